@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use raft_actor::StateMachine;
 use raft_actor::clock::TimeSource as _;
 use raft_actor::consensus::{LogIndex, NodeId};
+use raft_actor::{QueryContext, StateMachine};
 
 use super::client_sessions::SequenceNumber;
 use super::clients::{AnswerDeadline, Attempt, ClientOutcome, FinishedRequest, Outcome, Request};
@@ -274,7 +274,8 @@ impl<S: StateMachine> Sim<S> {
         let is_answered = matches!(shown, Outcome::Applied(_) | Outcome::Answered(_));
         let is_over = is_answered || is_numbered || self.hurries == 0;
         let again = if is_over { None } else { self.group().replay.pending_request(request) };
-        self.check_answer(request, index, &shown);
+        let ctx = if let Outcome::Answered(told) = &outcome { told.context() } else { QueryContext::default() };
+        self.check_answer(request, (index.unwrap_or_default(), ctx), &shown);
         let group = self.group().id;
         let back = Return { request, group, client, node, at_us, index, outcome: shown };
         if !self.workload_is_over
@@ -308,8 +309,12 @@ impl<S: StateMachine> Sim<S> {
     }
 
     /// Checks an answer against the log and against what the state machine would have answered.
-    fn check_answer(&mut self, request: u64, index: Option<LogIndex>, told: &Outcome<&S::Response, &S::Answer>) {
-        let at = index.unwrap_or_default();
+    fn check_answer(
+        &mut self,
+        request: u64,
+        (at, ctx): (LogIndex, QueryContext),
+        told: &Outcome<&S::Response, &S::Answer>,
+    ) {
         let fate = match told {
             Outcome::Applied(response) => Fate::Done { index: at, answer: hash_of(response) },
             Outcome::Answered(answer) => Fate::Done { index: at, answer: hash_of(answer) },
@@ -320,7 +325,9 @@ impl<S: StateMachine> Sim<S> {
         self.checks.on_outcome(*id, request, fate);
         self.checks.with_log(*id, |log, words| match told {
             Outcome::Applied(_) => replay.follow(log, words),
-            Outcome::Answered(answer) => replay.follow(log, words).and_then(|()| replay.answered(request, at, answer)),
+            Outcome::Answered(answer) => {
+                replay.follow(log, words).and_then(|()| replay.answered_with_context(request, (at, ctx), answer))
+            }
             Outcome::Failed => {
                 replay.unanswered(request, false);
                 Ok(())

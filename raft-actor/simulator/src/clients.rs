@@ -9,7 +9,7 @@ use raft_actor::consensus::{NodeId, Time};
 use raft_actor::{ReadError, StateMachine, WriteError};
 
 use super::client_sessions::SequenceNumber;
-use super::observed_machine::{CommandWithRequestId, IndexedValue};
+use super::observed_machine::{CommandWithRequestId, IndexedValue, ObservedQuery};
 use super::server_process::Handle;
 
 /// A request of a client.
@@ -164,23 +164,23 @@ impl<S: StateMachine> Clients<S> {
         let Attempt { request, number, what, asked_us } = attempt;
         let future: RequestFuture<S> = match (what, &number) {
             (Request::Write(command), None) => {
-                let pending = handle.write(CommandWithRequestId { request, command });
+                let pending = handle.write(CommandWithRequestId::new(request, command));
                 Box::pin(async move { pending.await.map_or_else(write_outcome::<S>, applied_result::<S>) })
             }
             (Request::Write(command), Some(number)) => {
-                let pending = handle.write_sequenced(number.sequence(), CommandWithRequestId { request, command });
+                let pending = handle.write_sequenced(number.sequence(), CommandWithRequestId::new(request, command));
                 Box::pin(async move { pending.await.map_or_else(write_outcome::<S>, applied_result::<S>) })
             }
             (Request::Read(query), _) => {
-                let pending = handle.read(query);
+                let pending = handle.read(ObservedQuery::Read(query));
                 Box::pin(async move { pending.await.map_or_else(read_outcome::<S>, answered_result::<S>) })
             }
             (Request::ReadLease(query), _) => {
-                let pending = handle.read_lease(query);
+                let pending = handle.read_lease(ObservedQuery::Read(query));
                 Box::pin(async move { pending.await.map_or_else(read_outcome::<S>, answered_result::<S>) })
             }
             (Request::ReadLocal(query), _) => {
-                let pending = handle.read_local(query);
+                let pending = handle.read_local(ObservedQuery::Read(query));
                 Box::pin(async move { pending.await.map_or_else(read_outcome::<S>, answered_result::<S>) })
             }
         };

@@ -9,6 +9,7 @@ use std::time::Duration;
 use raft_actor::log_storage::disk::Disk;
 use raft_actor::{Settings, StateMachine};
 
+use super::applications::ApplicationFactory;
 use super::checker::{Situations, Violation};
 use super::clients::Request;
 use super::clock_faults::ClockErrorBound;
@@ -74,6 +75,7 @@ pub struct SimCluster<S> {
     saves_alike: bool,
     traced: bool,
     listener: Option<Listener>,
+    pub(super) applications: Vec<ApplicationFactory<S>>,
     machine: MachineFactory<S>,
     of: PhantomData<fn() -> S>,
 }
@@ -194,6 +196,7 @@ impl<S: StateMachine> SimCluster<S> {
             saves_alike: true,
             traced: false,
             listener: None,
+            applications: Vec::new(),
             machine,
             of: PhantomData,
         }
@@ -359,6 +362,7 @@ impl<S: StateMachine> SimCluster<S> {
             session_silence_us: is_short.then(|| micros(session_lifetime)),
             upgrades: false,
             listener: self.listener.clone(),
+            applications: self.applications.clone(),
         }
     }
 
@@ -444,6 +448,25 @@ impl<S: StateMachine> SimCluster<S> {
         S::Query: Default,
     {
         let workload = |_: usize, _: &mut Chance| Request::Read(S::Query::default());
+        self.run_on_own_thread(self.setup(seed), seed, workload, script)
+    }
+
+    /// Like [`direct`](Self::direct), for a state machine whose queries have no default. The script sends all requests
+    /// itself.
+    ///
+    /// # Errors
+    /// If a check fails, or the script returns an error.
+    ///
+    /// # Panics
+    /// If the script [adds clients](Sim::add_clients), because they would have nothing to request.
+    pub fn script(
+        &self,
+        seed: u64,
+        script: impl FnOnce(&mut Sim<S>) -> Result<(), Violation> + Send,
+    ) -> Result<Report, Box<Failure>> {
+        let workload = |_: usize, _: &mut Chance| -> Request<S::Command, S::Query> {
+            panic!("clients need `run` or `direct`, not `script`")
+        };
         self.run_on_own_thread(self.setup(seed), seed, workload, script)
     }
 

@@ -12,6 +12,7 @@ use raft_actor::transport::{Credit, Hello, Refusal};
 use raft_actor::{Settings, StateMachine};
 
 use super::active_faults::{ActiveFaults, ServerFaults};
+use super::applications::ApplicationFactory;
 use super::bit_rot::BitRot;
 use super::checker::{Situations, Violation};
 use super::client_behaviour::RetryStorm;
@@ -139,6 +140,7 @@ pub(super) struct SimSetup<S> {
     /// Whether the first members begin with the previous version of commands, and are upgraded when they restart.
     pub(super) upgrades: bool,
     pub(super) listener: Option<Listener>,
+    pub(super) applications: Vec<ApplicationFactory<S>>,
 }
 
 /// The membership changes that leaders may make without an operator: adding nodes and replacing absent voters.

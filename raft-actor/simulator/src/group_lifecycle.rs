@@ -11,6 +11,7 @@ use raft_actor::log_storage::LogError;
 use raft_actor::state_machine::SnapshotError;
 use raft_actor::{GroupError, GroupOptions, StartError, StateMachine, StopReason};
 
+use super::applications::Applications;
 use super::checker::Violation;
 use super::event_loop::Sim;
 use super::latency_check::FaultFreePeriod;
@@ -35,6 +36,7 @@ pub(super) struct Group<S: StateMachine> {
     pub(super) elsewhere: BTreeSet<NodeId>,
     /// A separate state machine that applies the same log. The servers' answers must equal its answers.
     pub(super) replay: Replay<S>,
+    pub(super) applications: Applications<S>,
     /// The servers that have acknowledged a write.
     pub(super) acked_at: BTreeSet<NodeId>,
     /// Whether clients begin no new requests. Clients with sessions still repeat unfinished writes.
@@ -115,6 +117,7 @@ impl<S: StateMachine> Sim<S> {
             founders,
             elsewhere: BTreeSet::new(),
             replay: Replay::with_factory(self.setup.machine),
+            applications: Applications::new(&self.setup.applications),
             acked_at: BTreeSet::new(),
             is_quiet: false,
             is_silent: false,
@@ -159,7 +162,7 @@ impl<S: StateMachine> Sim<S> {
         let (node, id) = (node.into(), self.group().id);
         self.group_mut().stopped_on = Some(node);
         if let Some(process) = &mut self.node_mut(node).process {
-            process.handles.remove(&id);
+            process.remove_group(id);
         }
     }
 

@@ -74,6 +74,7 @@ impl<S: StateMachine> Sim<S> {
             return Ok(());
         }
         self.check(limit, "all members have the same log and state although no client writes", Self::members_agree)?;
+        self.check_no_wake_up_is_lost()?;
         self.check_failover(Self::crash)?;
         self.check(
             limit,

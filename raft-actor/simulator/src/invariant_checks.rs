@@ -1,5 +1,6 @@
 //! Passes what nodes and clients do to the checks, and keeps the first violation.
 
+mod alarms_and_waiters;
 mod committed_membership;
 mod majority_loss_recovery;
 mod step_observer;
@@ -21,6 +22,7 @@ use super::checker::{Checker, Situations, Verdict, Violation};
 use super::disk_readers::DiskReaders;
 use super::durable::{Damage, RecordPlace};
 use super::oracle::{Fate, Kind, Oracle};
+use super::replay::RecordedAnswer;
 use super::responses::{ADVICE, RecentResponses};
 use super::stable_hash::hash_of;
 use super::trace::{Trace, Travel};
@@ -69,6 +71,10 @@ struct GroupChecks {
     /// Hashes of the state after some entries, from the first member that reached each of these states.
     states: StateHashes,
     looks_at_every_state: bool,
+    /// The index of the last command of an alarm, and how long after its deadline it was written.
+    last_alarm: (LogIndex, Duration),
+    /// The answers that waiting reads have got, with the last command of their states.
+    waited_answers: Vec<(LogIndex, RecordedAnswer)>,
 }
 
 impl Default for ChecksState {

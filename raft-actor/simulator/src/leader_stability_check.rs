@@ -86,6 +86,10 @@ impl<S: StateMachine> Sim<S> {
         if self.setup.settings.quiesce_after().is_none() || self.intact_servers().len() < self.nodes.len() {
             return Ok(());
         }
+        // Each alarm wakes the group.
+        if self.next_alarm().is_some_and(|(_, due_in)| due_in < limit) {
+            return Ok(());
+        }
         self.await_quiescence(limit)?;
         self.check_failover(Self::crash_machine)?;
         if self.setup.groups == 1 {

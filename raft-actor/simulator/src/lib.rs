@@ -11,6 +11,7 @@
 //! | what scripts can measure | `script_measurements` |
 //! | what a server consists of | `server_process`, `observed_machine`, `disk_readers`, `virtual_time`, `network`, `handshakes` |
 //! | what clients do | `clients`, `client_behaviour`, `client_sessions`, `workload` |
+//! | what runs beside each node: waiting reads, workers of outboxes, consumers of feeds | `applications` |
 //! | which faults there are, and how they are carried out | `faults`, `fault_injection`, `bit_rot`, `delayed_election_messages`, `clock_faults`, `small_disks` |
 //! | how an operator grows a cluster, replaces disks and restores backups | `lifecycle` |
 //! | how a server is recovered after the majority was lost | `lost_majority` |
@@ -28,6 +29,7 @@ pub mod replay;
 pub mod trace;
 
 mod active_faults;
+mod applications;
 mod bit_rot;
 mod client_behaviour;
 mod client_sessions;
@@ -68,6 +70,7 @@ mod virtual_time;
 mod voter_replacement_check;
 mod workload;
 
+pub use applications::SimClient;
 pub use checker::{Situations, Violation};
 pub use clients::{Outcome, Request};
 pub use cluster::{Failure, Report, SimCluster};

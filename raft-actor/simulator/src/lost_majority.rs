@@ -151,6 +151,7 @@ impl<S: StateMachine> Sim<S> {
         let end = self.checks.begin_new_history((survivor, source), disks, is_damaged, applied);
         let group = &mut self.groups[0];
         group.replay.restart(end);
+        group.applications.all.iter().for_each(|application| application.history_is_lost());
         group.founders = [survivor].into();
         group.acked_at.clear();
         self.sessions.restart_all();

@@ -4,11 +4,12 @@ use std::fmt;
 use std::hash::Hasher;
 use std::io::{self, Read, Write};
 use std::sync::Arc;
+use std::time::Duration;
 
 use raft_actor::consensus::{LogIndex, LogPosition};
 use raft_actor::log_storage::disk::Disk;
 use raft_actor::log_storage::sim_disk::SimDisk;
-use raft_actor::{ApplyContext, OnDisk, Snapshot, StateMachine, View};
+use raft_actor::{ApplyContext, OnDisk, QueryContext, Snapshot, StateMachine, View};
 use serde::{Deserialize, Serialize};
 
 use super::invariant_checks::{ClusterChecks, GroupMemberKey};
@@ -17,8 +18,30 @@ use super::stable_hash::HashWriter;
 /// A command for the user's state machine, with the number of its request.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(super) struct CommandWithRequestId<C> {
-    pub(super) request: u64,
-    pub(super) command: C,
+    /// [`UNREQUESTED`] for a command of an alarm or an application.
+    request: u64,
+    command: C,
+    /// The deadline of the alarm that has written the command.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    deadline: Option<Duration>,
+}
+
+/// The number of a command that no simulated client has sent.
+pub(super) const UNREQUESTED: u64 = 0;
+
+impl<C> CommandWithRequestId<C> {
+    pub(super) fn new(request: u64, command: C) -> Self {
+        Self { request, command, deadline: None }
+    }
+}
+
+/// A query for the user's state machine.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(super) enum ObservedQuery<Q> {
+    /// The answer names its state.
+    Read(Q),
+    /// The answer names only the version of commands, because it would otherwise change with every command.
+    Waiting(Q),
 }
 
 /// A response or answer, with the index of the state that it comes from.
@@ -26,6 +49,29 @@ pub(super) struct CommandWithRequestId<C> {
 pub(super) struct IndexedValue<R> {
     pub(super) index: LogIndex,
     pub(super) value: R,
+    /// The index, the log time and the version that a query was given.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    context: Option<(LogIndex, Duration, u32)>,
+}
+
+impl<R> IndexedValue<R> {
+    pub(super) fn context(&self) -> QueryContext {
+        let (index, time, version) = self.context.unwrap_or_default();
+        QueryContext::for_test(index.get(), time).with_version(version)
+    }
+
+    /// Answers a query from the state whose last command is at `index`.
+    fn answer<Q>(index: LogIndex, ctx: &QueryContext, query: ObservedQuery<Q>, answer: impl FnOnce(Q) -> R) -> Self {
+        match query {
+            ObservedQuery::Read(query) => {
+                Self { index, value: answer(query), context: Some((ctx.index(), ctx.time(), ctx.version())) }
+            }
+            ObservedQuery::Waiting(query) => {
+                let context = Some((LogIndex::ZERO, Duration::ZERO, ctx.version()));
+                Self { index: LogIndex::ZERO, value: answer(query), context }
+            }
+        }
+    }
 }
 
 /// How state machines are created.
@@ -124,28 +170,50 @@ pub(super) fn state_hash<S: Snapshot>(machine: &S) -> io::Result<u64> {
 impl<S: StateMachine> StateMachine for ObservedMachine<S> {
     type Command = CommandWithRequestId<S::Command>;
     type Response = IndexedValue<S::Response>;
-    type Query = S::Query;
+    type Query = ObservedQuery<S::Query>;
     type Answer = IndexedValue<S::Answer>;
 
     fn apply(
         &mut self,
         ctx: &mut ApplyContext<'_>,
-        CommandWithRequestId { request, command }: Self::Command,
+        CommandWithRequestId { request, command, deadline }: Self::Command,
     ) -> Self::Response {
+        let position = LogPosition::new(ctx.term(), ctx.index());
+        let request = match request {
+            UNREQUESTED => self.checks.on_unrequested(
+                self.whose,
+                position,
+                &command,
+                deadline.map(|deadline| (deadline, ctx.time())),
+            ),
+            request => request,
+        };
         let value = self.machine.apply(ctx, command);
         let after = std::mem::replace(&mut self.applied, ctx.index());
-        let position = LogPosition::new(ctx.term(), ctx.index());
         self.checks.on_apply(self.whose, after, (position, ctx.time(), ctx.version()), request, &value);
         if self.checks.compares_every_state(self.whose.0) || self.applied.get().is_multiple_of(COMPARE_EVERY) {
             self.report_state_hash();
         }
-        let answer = IndexedValue { index: ctx.index(), value };
+        let answer = IndexedValue { index: ctx.index(), value, context: None };
         self.checks.on_answer(self.whose.0, ctx.index(), &answer);
         answer
     }
 
-    fn query(&self, query: S::Query) -> IndexedValue<S::Answer> {
-        IndexedValue { index: self.applied, value: self.machine.query(query) }
+    fn query(&self, query: Self::Query) -> Self::Answer {
+        self.query_at(&QueryContext::default(), query)
+    }
+
+    fn query_at(&self, ctx: &QueryContext, query: Self::Query) -> Self::Answer {
+        IndexedValue::answer(self.applied, ctx, query, |query| self.machine.query_at(ctx, query))
+    }
+
+    fn alarm(&self, ctx: &QueryContext) -> Option<(Duration, Self::Command)> {
+        let (deadline, command) = self.machine.alarm(ctx)?;
+        Some((deadline, CommandWithRequestId { request: UNREQUESTED, command, deadline: Some(deadline) }))
+    }
+
+    fn alarms_due(&self, time: Duration) -> usize {
+        self.machine.alarms_due(time)
     }
 
     fn frees_space(tagged: &Self::Command) -> bool {
@@ -158,7 +226,9 @@ impl<S: StateMachine> StateMachine for ObservedMachine<S> {
 
     fn view(&self) -> Option<View<Self>> {
         let (index, view) = (self.applied, self.machine.view().filter(|_| self.has_views)?);
-        Some(View::new(move |query| IndexedValue { index, value: view.query(query) }))
+        Some(View::with_context(move |ctx, query| {
+            IndexedValue::answer(index, ctx, query, |query| view.query_at(ctx, query))
+        }))
     }
 
     fn durable_through(&self) -> Option<LogIndex> {

@@ -80,6 +80,8 @@ struct Request {
 #[derive(Debug, Default)]
 pub struct Oracle {
     requests: BTreeMap<u64, Request>,
+    /// The encoded commands of alarms and applications, by the numbers that they were given.
+    unrequested: BTreeMap<u64, Vec<u8>>,
     log: BTreeMap<LogIndex, Applied>,
     /// The [time](raft_actor::ApplyContext::time) that state machines were given with each command.
     times: BTreeMap<LogIndex, Duration>,
@@ -116,6 +118,35 @@ impl Oracle {
         };
         let earlier = self.requests.insert(request, Request { kind, called_us: at_us, floor, fate: None, place: None });
         assert!(earlier.is_none(), "request {request} is called twice");
+    }
+
+    /// Records a command that no client has sent, when a member applies it. Returns the number of its request, which is
+    /// the same for all members, and above that of every client's request.
+    pub(crate) fn unrequested(&mut self, position: LogPosition, at_us: u64, command: Vec<u8>) -> u64 {
+        let request = (1 << 63) | ((position.term.get() << 40) ^ position.index.get());
+        self.requests.entry(request).or_insert(Request {
+            kind: Kind::Write,
+            called_us: at_us,
+            floor: LogIndex::ZERO,
+            fate: None,
+            place: None,
+        });
+        self.unrequested.insert(request, command);
+        request
+    }
+
+    pub(crate) fn unrequested_command(&self, request: u64) -> Option<&[u8]> {
+        self.unrequested.get(&request).map(Vec::as_slice)
+    }
+
+    /// Returns the latest index that a client has learned of. A linearizable read must see it from now on.
+    pub(crate) fn seen(&self) -> LogIndex {
+        self.seen
+    }
+
+    /// Returns the index of the last command up to `index`.
+    pub(crate) fn last_command_through(&self, index: LogIndex) -> LogIndex {
+        self.log.range(..=index).next_back().map_or(LogIndex::ZERO, |(index, _)| *index)
     }
 
     /// Records that a node was started. Its state may be older than before.

@@ -74,6 +74,7 @@ impl<S: StateMachine> Sim<S> {
             let mut clients = sim.clients.of(sim.selected);
             clients.all(|client| sim.clients.is_idle(client) && !sim.sessions.must_retry(client))
         })?;
+        self.check_applications_finish(&sound, limit)?;
         self.maybe_run_long_idle(limit)?;
         self.check_quiescent_failover(limit)?;
         self.check(limit, "all servers agree after the faults", |sim| {
@@ -142,9 +143,14 @@ impl<S: StateMachine> Sim<S> {
 
     /// Runs the checks that are possible only at the end of a run.
     pub(super) fn finish(&mut self) -> Result<(), Violation> {
-        for Group { id, replay, .. } in &mut self.groups {
+        for Group { id, replay, applications, .. } in &mut self.groups {
+            self.checks
+                .take_waited_answers(*id)
+                .into_iter()
+                .for_each(|(index, answer)| replay.check_at_finish(index, answer));
             self.checks.with_log(*id, |log, words| replay.follow(log, words));
             self.checks.with_states(*id, |log, states| replay.finish(log, states));
+            self.checks.with_log(*id, |log, _| applications.all.iter().try_for_each(|task| task.check(replay, log)));
         }
         self.checks.finish()?;
         let finished = if self.workload_is_over { Ok(()) } else { self.workload.finished() };

@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 
 use raft_actor::consensus::{LogIndex, NodeId};
-use raft_actor::{ApplyContext, StateMachine};
+use raft_actor::{ApplyContext, QueryContext, StateMachine};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -41,10 +41,12 @@ pub struct Replay<S: StateMachine> {
 }
 
 #[derive(Debug)]
-struct RecordedAnswer {
-    request: u64,
-    query: Vec<u8>,
-    answer: u64,
+pub(super) struct RecordedAnswer {
+    /// The number of the request. 0 for a waiting read.
+    pub(super) request: u64,
+    pub(super) query: Vec<u8>,
+    pub(super) ctx: QueryContext,
+    pub(super) answer: u64,
 }
 
 impl<S: StateMachine> Replay<S> {
@@ -126,13 +128,41 @@ impl<S: StateMachine> Replay<S> {
     /// If the replay's state machine gives another answer in that state. If the replay has already passed that state,
     /// [`finish`](Self::finish) reports the error instead.
     pub fn answered(&mut self, request: u64, index: LogIndex, answer: &S::Answer) -> Verdict {
+        self.answered_with_context(request, (index, QueryContext::default()), answer)
+    }
+
+    pub(super) fn answered_with_context(
+        &mut self,
+        request: u64,
+        (index, ctx): (LogIndex, QueryContext),
+        answer: &S::Answer,
+    ) -> Verdict {
         let Some(asked) = self.asked.remove(&request).filter(|_| self.is_possible) else { return Ok(()) };
-        let answered = RecordedAnswer { request, query: bytes_of(&asked).to_vec(), answer: hash_of(answer) };
+        let answered = RecordedAnswer { request, query: bytes_of(&asked).to_vec(), ctx, answer: hash_of(answer) };
         if index == self.applied {
             return answered.compare(&self.machine, index);
         }
-        self.late.entry(index).or_default().push(answered);
+        self.check_at_finish(index, answered);
         Ok(())
+    }
+
+    /// Keeps an answer from the state whose last command is at `index`.
+    pub(super) fn check_at_finish(&mut self, index: LogIndex, answered: RecordedAnswer) {
+        self.late.entry(index).or_default().push(answered);
+    }
+
+    /// Returns the state after the commands that were [followed](Self::follow), with the context of a query there.
+    pub(super) fn state(&self, oracle: &Oracle) -> Option<(&S, QueryContext)> {
+        self.is_possible.then(|| (&self.machine, context_after(self.applied, oracle)))
+    }
+
+    /// Applies the log to a new state machine, and shows the state after each command.
+    pub(super) fn for_each_state(&self, oracle: &Oracle, mut look: impl FnMut(&S, QueryContext)) {
+        let mut machine = self.fresh.fresh();
+        for applied in oracle.commands_after(LogIndex::ZERO) {
+            apply_next(&mut machine, &self.asked, applied, oracle);
+            look(&machine, context_after(applied.position.index, oracle));
+        }
     }
 
     /// Records that a request got no answer. If it may still happen, its content is kept.
@@ -189,11 +219,11 @@ fn compare_state<S: StateMachine>(machine: &S, index: LogIndex, node: NodeId, se
 
 impl RecordedAnswer {
     fn compare<S: StateMachine>(&self, machine: &S, index: LogIndex) -> Verdict {
-        let Self { request, query, answer: told } = self;
+        let Self { request, query, ctx, answer: told } = self;
         // A node can answer its own clients' queries without encoding them. A query that cannot be encoded is not
         // checked.
         let Some(query) = decode(query) else { return Ok(()) };
-        let answer = machine.query(query);
+        let answer = machine.query_at(ctx, query);
         if hash_of(&answer) == *told {
             return Ok(());
         }
@@ -215,9 +245,14 @@ fn apply_next<S: StateMachine>(
     next: &Applied,
     oracle: &Oracle,
 ) -> Option<S::Response> {
-    let command = decode(bytes_of(asked.get(&next.request)?)).expect("it was applied, so it can be decoded");
+    let command = asked.get(&next.request).map(bytes_of).or_else(|| oracle.unrequested_command(next.request))?;
+    let command = decode(command).expect("it was applied, so it can be decoded");
     let (time, version) = (oracle.time_at(next.position.index), oracle.version_at(next.position.index));
     Some(machine.apply(&mut ApplyContext::at_time(next.position, time).with_version(version), command))
+}
+
+fn context_after(index: LogIndex, oracle: &Oracle) -> QueryContext {
+    QueryContext::for_test(index.get(), oracle.time_at(index)).with_version(oracle.version_at(index))
 }
 
 fn bytes_of(asked: &Request<Vec<u8>, Vec<u8>>) -> &[u8] {

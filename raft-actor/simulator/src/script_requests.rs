@@ -167,6 +167,10 @@ impl<S: StateMachine> Sim<S> {
     pub fn situations(&self) -> Situations {
         let mut all = self.checks.situations();
         all.add(&self.situations);
+        self.groups
+            .iter()
+            .flat_map(|group| &group.applications.all)
+            .for_each(|application| application.count(&mut all));
         all
     }
 

@@ -290,10 +290,11 @@ impl<S: StateMachine> Sim<S> {
                     process.handles.insert(group, handle);
                 }
                 self.listen(id, group);
+                self.start_applications(id, group);
             }
             ProcessReport::GroupStopped(group, reason) => {
                 if let Some(process) = &mut self.node_mut(id).process {
-                    process.handles.remove(&group);
+                    process.remove_group(group);
                 }
                 self.on_group_stopped(id, group, &reason);
             }

@@ -13,7 +13,7 @@ use raft_actor::events::Events;
 use raft_actor::log_storage::disk::Disk;
 use raft_actor::{GroupError, GroupOptions, HostBuilder, RaftHandle, RaftHost, StartError, StateMachine, StopReason};
 use tokio::sync::mpsc::{Sender, channel};
-use tokio::task::{LocalSet, spawn_local};
+use tokio::task::{AbortHandle, LocalSet, spawn_local};
 
 use super::disk_readers::GROUP;
 use super::observed_machine::ObservedMachine;
@@ -75,6 +75,8 @@ pub(super) struct Process<S: StateMachine> {
     /// The disk of the server, as this process sees it.
     disk: Arc<dyn Disk>,
     reports: ReportQueue<S>,
+    /// The tasks of the applications of each group.
+    applications: Vec<(GroupId, AbortHandle)>,
     tasks: LocalSet,
     flag: Arc<WakeFlag>,
     waker: Waker,
@@ -141,7 +143,18 @@ impl<S: StateMachine> Process<S> {
         let flag = Arc::new(WakeFlag(AtomicBool::new(true)));
         let waker = Waker::from(Arc::clone(&flag));
         let (handles, events, reports) = (BTreeMap::new(), BTreeMap::new(), ReportQueue::default());
-        Self { handles, events, commands, disk, reports, tasks: LocalSet::new(), flag, waker }
+        Self { handles, events, commands, disk, reports, applications: Vec::new(), tasks: LocalSet::new(), flag, waker }
+    }
+
+    pub(super) fn spawn_application(&mut self, group: GroupId, task: impl Future<Output = ()> + 'static) {
+        self.applications.push((group, self.tasks.spawn_local(task).abort_handle()));
+        self.waker.wake_by_ref();
+    }
+
+    /// Drops all handles of a group, which stops it.
+    pub(super) fn remove_group(&mut self, group: GroupId) {
+        self.handles.remove(&group);
+        self.applications.extract_if(.., |(of, _)| *of == group).for_each(|(_, task)| task.abort());
     }
 
     pub(super) fn disk(&self) -> &Arc<dyn Disk> {

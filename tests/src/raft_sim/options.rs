@@ -48,6 +48,9 @@ pub struct Options {
     /// changes the membership until the faults end
     #[arg(long, conflicts_with = "groups")]
     pub replace: bool,
+    /// Run a replicated actor instead of the register: alarms, waiting reads, an outbox and a feed
+    #[arg(long, conflicts_with = "on_disk")]
+    pub actors: bool,
     /// Disks and state machines complete their work at once, so that servers do not have to wait for them [default:
     /// determined by the seed, mostly false]
     #[arg(long, value_name = "true | false", num_args = 0..=1, default_missing_value = "true")]
@@ -190,6 +193,7 @@ impl Options {
             lasting: self.virtual_seconds,
             faults: self.faults.clone().unwrap_or(drawn.faults),
             replaces: self.replace,
+            actors: self.actors,
             only_faults: self.only_faults.clone().map(|FaultNumbers(numbers)| numbers),
         }
     }

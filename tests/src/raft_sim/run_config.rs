@@ -29,6 +29,8 @@ pub struct RunConfig {
     pub faults: Faults,
     /// Whether leaders replace voters that are gone, without an operator.
     pub replaces: bool,
+    /// Whether the state machine is a replicated actor with timers, an outbox and a feed, instead of the register.
+    pub actors: bool,
     /// If set, only the planned faults with these numbers occur.
     pub only_faults: Option<Vec<usize>>,
 }
@@ -106,11 +108,27 @@ impl RunConfig {
         let no_time = Chance::new(seed ^ u64::from_be_bytes(*b"no time ")).happens(NO_TIME_PARTS);
         // All groups together have a few more clients than a single group would have.
         let clients = if groups > 1 { clients.div_ceil(2) } else { clients };
-        Self { seed, on_disk, nodes, groups, no_time, clients, lasting, faults, replaces: false, only_faults: None }
+        Self {
+            seed,
+            on_disk,
+            nodes,
+            groups,
+            no_time,
+            clients,
+            lasting,
+            faults,
+            replaces: false,
+            actors: false,
+            only_faults: None,
+        }
     }
 
     pub(super) fn cluster<S: Machine>(&self) -> SimCluster<S> {
-        let cluster = S::cluster(self.nodes).groups(self.groups).clients(self.clients);
+        self.configure(S::cluster(self.nodes))
+    }
+
+    pub(super) fn configure<S: StateMachine>(&self, cluster: SimCluster<S>) -> SimCluster<S> {
+        let cluster = cluster.groups(self.groups).clients(self.clients);
         let cluster = cluster.work_takes_no_time(self.no_time);
         let cluster = cluster.lasting(self.lasting);
         let cluster = match self.replaces {
@@ -158,10 +176,12 @@ fn group_count_for(seed: u64) -> u64 {
 /// Formats the command line for this run.
 impl fmt::Display for RunConfig {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { seed, on_disk, nodes, groups, no_time, clients, lasting, faults, replaces, only_faults } = self;
+        let Self { seed, on_disk, nodes, groups, no_time, clients, lasting, faults, replaces, actors, only_faults } =
+            self;
         let drawn = Self::of(*seed);
         write!(f, "raft-sim --seed {seed}{}", if *on_disk { " --on-disk" } else { "" })?;
         write!(f, "{}", if *replaces { " --replace" } else { "" })?;
+        write!(f, "{}", if *actors { " --actors" } else { "" })?;
         if *lasting != drawn.lasting {
             write!(f, " --virtual-seconds {}", lasting.as_secs_f64())?;
         }

@@ -6,11 +6,12 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::time::Duration;
 
-use raft_simulator::{Failure, Report};
+use raft_actor::StateMachine;
+use raft_simulator::{Failure, Report, SimCluster};
 
 use super::event_recording::Recording;
-use super::member_replacement;
 use super::run_config::{Machine, RunConfig};
+use super::{member_replacement, replicated_actor};
 use crate::register::{CheckCounts, RegisterClients};
 
 /// The result of a simulated run.
@@ -68,17 +69,14 @@ pub fn attempt<S: Machine>(run: &RunConfig, traced: bool) -> RunResult {
 /// Runs a simulation like [`attempt`], and saves the events that the nodes report.
 pub fn attempt_recorded<S: Machine>(run: &RunConfig, traced: bool, recording: Option<Arc<Recording>>) -> RunResult {
     let (clients, judged) = RegisterClients::new();
-    let mut cluster = run.cluster::<S>();
-    if traced {
-        cluster = cluster.traced();
-    }
-    if let Some(recording) = recording {
-        cluster = cluster.listener(move |at, heard| recording.record(at, heard));
-    }
     let attempt = |report, failed| RunResult { run: run.clone(), report, failed, judged };
     // A panic counts as a violation, and does not end the other runs.
     let simulate = || {
-        let mut report = cluster.run(run.seed, clients)?;
+        if run.actors {
+            let cluster = run.configure(replicated_actor::cluster(run.nodes));
+            return with_output(cluster, traced, recording).run(run.seed, replicated_actor::request);
+        }
+        let mut report = with_output(run.cluster::<S>(), traced, recording).run(run.seed, clients)?;
         if member_replacement::runs_for_seed(run) {
             report.situations.add(&member_replacement::run(run.seed, traced)?.situations);
         }
@@ -96,6 +94,18 @@ pub fn attempt_recorded<S: Machine>(run: &RunConfig, traced: bool, recording: Op
             let failed = RunFailure { invariant: "panic".to_owned(), what: panic_message(&*panic), at, trace };
             attempt(None, Some(Box::new(failed)))
         }
+    }
+}
+
+fn with_output<S: StateMachine>(
+    cluster: SimCluster<S>,
+    traced: bool,
+    recording: Option<Arc<Recording>>,
+) -> SimCluster<S> {
+    let cluster = if traced { cluster.traced() } else { cluster };
+    match recording {
+        Some(recording) => cluster.listener(move |at, heard| recording.record(at, heard)),
+        None => cluster,
     }
 }
 

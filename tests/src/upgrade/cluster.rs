@@ -83,7 +83,10 @@ impl Cluster {
     pub(super) fn start(&mut self, at: usize, build: &Build) -> Result<(), ClusterError> {
         let (process, name) = &mut self.nodes[at];
         (process.program, *name) = (build.program.clone(), build.name.clone());
-        process.try_start(|command| command).map_err(io_error(format!("run {}", build.program.display())))
+        // A group that uses a later version of commands cannot go back. Builds without this option ignore the variable.
+        process
+            .try_start(|command| command.env("RAFT_KV_COMMANDS_VERSION", "0"))
+            .map_err(io_error(format!("run {}", build.program.display())))
     }
 
     /// Stops a node, and waits until its process has ended.

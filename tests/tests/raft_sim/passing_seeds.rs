@@ -8,12 +8,15 @@ use raft_tests::length::scaled;
 use raft_tests::raft_sim::{self, Options};
 use serde_json::Value;
 
-/// Runs the seeds, or a part of them in a short test run. All checks must pass. Returns the summary if all seeds ran,
+/// Runs the seeds, or a few short ones in a short test run. All checks must pass. Returns the summary if all seeds ran,
 /// because only then is every fault and situation expected to come up.
 pub(crate) fn assert_seeds_pass(seeds: Range<u64>, arguments: &[&str]) -> Option<Value> {
     let end = seeds.start + scaled(seeds.end - seeds.start);
     let range = format!("{}..{end}", seeds.start);
-    let arguments = [&["raft-sim", "--json", "--seeds", &range], arguments].concat();
+    let mut arguments = [&["raft-sim", "--json", "--seeds", &range], arguments].concat();
+    if let Some(at) = arguments.iter().position(|word| *word == "--virtual-seconds").filter(|_| end < seeds.end) {
+        arguments[at + 1] = "4";
+    }
     let options = Options::try_parse_from(arguments).unwrap_or_else(|error| panic!("{error}"));
     let mut out = Vec::new();
     let code = raft_sim::main(&options, &mut out).expect("there is room");
@@ -105,4 +108,12 @@ fn clusters_on_small_disks_get_their_space_back() {
     assert!(summary["situations"]["full_disk_freed"].as_u64() >= Some(5), "{summary}");
     // When this was written, a server whose disk takes no time caught up between two periodic checks of its space.
     assert_seeds_pass(2367..2368, &[]);
+}
+
+#[test]
+fn seeds_with_replicated_actors_pass() {
+    let Some(summary) = assert_seeds_pass(0..40, &["--virtual-seconds", "20", "--actors"]) else { return };
+    for situation in ["message_delivered_again", "feed_compacted", "snapshot_installed"] {
+        assert!(summary["situations"][situation].as_u64() >= Some(20), "{situation}: {summary}");
+    }
 }

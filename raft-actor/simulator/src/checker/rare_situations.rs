@@ -142,6 +142,10 @@ situations! {
     disk_filled_under_load,
     /// A server got the space of a full disk back without an operator.
     full_disk_freed,
+    /// A worker got a message of an outbox in its second or a later attempt.
+    message_delivered_again,
+    /// A consumer of a feed was told that its next events are compacted.
+    feed_compacted,
 }
 
 /// The counts of rare situations, and the state that the checker needs to detect them.

@@ -45,6 +45,8 @@ impl ClusterChecks {
         case.oracle.begins_anew(|position| case.checker.is_committed(position));
         let end = case.oracle.end();
         case.seen.clear();
+        case.last_alarm = Default::default();
+        case.waited_answers.retain(|(index, _)| *index <= end);
         case.machines.clear();
         case.states.split_off(&end.next());
         case.responses.roll_back_to(end);

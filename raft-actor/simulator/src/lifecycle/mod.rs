@@ -146,7 +146,7 @@ pub(crate) fn plan_lost_disks(seed: u64, life: &BTreeSet<LifeEvent>, length_us: 
     planned
 }
 
-impl<S> SimSetup<S> {
+impl<S: StateMachine> SimSetup<S> {
     /// Returns the configuration of a cluster with these events in its life.
     pub(crate) fn with_lifecycle(self, life: BTreeSet<LifeEvent>) -> Self {
         let founders = if life.contains(&LifeEvent::Growth) { 1 } else { self.founders };

@@ -1,0 +1,117 @@
+//! The client that applications use on a simulated server. It checks their waiting reads.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures_util::future::BoxFuture;
+use raft_actor::client::RequestError;
+use raft_actor::consensus::{GroupId, NodeId};
+use raft_actor::remote::{self, Observed, Seen};
+use raft_actor::{QueryContext, RaftClient, ReadError, StateMachine, WriteError};
+use tokio::sync::Notify;
+
+use crate::invariant_checks::ClusterChecks;
+use crate::observed_machine::{CommandWithRequestId, IndexedValue, ObservedQuery, UNREQUESTED};
+use crate::replay::RecordedAnswer;
+use crate::server_process::Handle;
+use crate::stable_hash::hash_of;
+
+/// The [`RaftClient`] of an [application](crate::SimCluster::application) on a simulated server.
+///
+/// Every answer to a waiting read is checked: the first one is linearizable, later ones never go back, and each is what a
+/// replay of the log answers. When the faults are over, no read may wait whose answer has changed.
+pub struct SimClient<S: StateMachine> {
+    pub(super) handle: Handle<S>,
+    pub(super) member: (GroupId, NodeId),
+    pub(super) checks: ClusterChecks,
+    pub(super) audit: Arc<WaiterAudit>,
+}
+
+/// Finds reads that wait although their answers have changed.
+#[derive(Default)]
+pub(super) struct WaiterAudit {
+    /// Makes every waiting read compare what it has seen with the present answer.
+    pub(super) begin: Notify,
+    /// Each read that has found a difference holds a clone until it ends.
+    pub(super) outdated: Arc<()>,
+}
+
+impl<S: StateMachine> SimClient<S> {
+    /// Returns the server on which the application runs.
+    pub fn node(&self) -> NodeId {
+        self.member.1
+    }
+
+    /// Returns the group that this client uses.
+    pub fn group(&self) -> GroupId {
+        self.member.0
+    }
+
+    /// Takes part in audits for as long as the read waits. Never returns.
+    async fn audit(&self, query: &[u8], seen: Option<Seen>) -> Result<Observed, ReadError> {
+        let mut _outdated = None;
+        loop {
+            self.audit.begin.notified().await;
+            let (Some(seen), Ok(query)) = (seen, remote::decode_answer(query)) else { continue };
+            let present = self.handle.read_local(query).await.ok();
+            if let Some(answer) = present.and_then(|mut answer| remote::encode_answer(&mut answer).ok())
+                && Observed::new(answer, seen.index(), Duration::ZERO).seen() != seen
+            {
+                _outdated = Some(Arc::clone(&self.audit.outdated));
+            }
+        }
+    }
+}
+
+impl<S: StateMachine> Clone for SimClient<S> {
+    fn clone(&self) -> Self {
+        Self {
+            handle: self.handle.clone(),
+            member: self.member,
+            checks: self.checks.clone(),
+            audit: Arc::clone(&self.audit),
+        }
+    }
+}
+
+impl<S: StateMachine> RaftClient<S> for SimClient<S> {
+    type WriteError = WriteError;
+    type ReadError = ReadError;
+
+    fn write(&self, command: S::Command) -> BoxFuture<'static, Result<S::Response, WriteError>> {
+        let response = RaftClient::write(&self.handle, CommandWithRequestId::new(UNREQUESTED, command));
+        Box::pin(async { Ok(response.await?.value) })
+    }
+
+    fn read(&self, query: S::Query) -> BoxFuture<'static, Result<S::Answer, ReadError>> {
+        let answer = self.handle.read(ObservedQuery::Read(query));
+        Box::pin(async { Ok(answer.await?.value) })
+    }
+
+    fn observe(&self, query: Bytes, seen: Option<Seen>) -> BoxFuture<'static, Result<Observed, ReadError>> {
+        let client = self.clone();
+        let floor = seen.map_or_else(|| self.checks.linearizable_floor(self.member.0), |seen| seen.index());
+        let malformed = |_| ReadError::malformed(false);
+        Box::pin(async move {
+            let query: S::Query = remote::decode_answer(&query).map_err(malformed)?;
+            let plain = rmp_serde::to_vec_named(&query).unwrap_or_default();
+            let query = remote::encode_request(ObservedQuery::Waiting(query)).map_err(malformed)?;
+            let observed = tokio::select! {
+                biased;
+                observed = client.handle.observe(query.clone(), seen) => observed?,
+                never = client.audit(&query, seen) => never?,
+            };
+            let mut answer: IndexedValue<S::Answer> = remote::decode_answer(observed.answer()).map_err(malformed)?;
+            let ctx = QueryContext::for_test(observed.index().get(), observed.time())
+                .with_version(answer.context().version());
+            let recorded = RecordedAnswer { request: UNREQUESTED, query: plain, ctx, answer: hash_of(&answer.value) };
+            client.checks.on_waited_answer(client.member, floor, recorded);
+            Ok(observed.with_answer(remote::encode_answer(&mut answer.value).map_err(malformed)?))
+        })
+    }
+
+    fn sleep(&self, duration: Duration) -> BoxFuture<'static, ()> {
+        self.handle.sleep(duration)
+    }
+}

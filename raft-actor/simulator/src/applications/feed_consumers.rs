@@ -1,0 +1,151 @@
+//! Consumers of a feed, and the check that they get the events of the log.
+
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::rc::Rc;
+use std::time::Duration;
+
+use actix::Message;
+use futures_util::StreamExt;
+use futures_util::future::LocalBoxFuture;
+use raft_actor::client::FollowError;
+use raft_actor::collections::FeedPage;
+use raft_actor::consensus::{LogIndex, NodeId};
+use raft_actor::messages::HandlesQuery;
+use raft_actor::{QueryContext, RaftClient};
+use serde::Serialize;
+
+use super::{Application, SimClient};
+use crate::checker::{Situations, Verdict, Violation};
+use crate::oracle::Oracle;
+use crate::replay::Replay;
+use crate::seeded_rng::Chance;
+use crate::stable_hash::hash_of;
+
+/// Probability that a consumer pauses after a command, in parts per million, and for how many milliseconds at most.
+const PAUSES: (u32, u64) = (10_000, 4_000);
+const PAUSE_AFTER_ERROR: Duration = Duration::from_millis(300);
+
+/// The consumers of one feed. Each server has one, which remembers its index across restarts.
+pub(super) struct FeedConsumers<Q> {
+    query: fn(LogIndex) -> Q,
+    consumers: Rc<RefCell<BTreeMap<NodeId, Consumer>>>,
+}
+
+#[derive(Default)]
+struct Consumer {
+    /// The events that it has got, as index and hash.
+    events: Vec<(LogIndex, u64)>,
+    /// The ranges that were compacted when it needed them: after the first index, through the second.
+    gaps: Vec<(LogIndex, LogIndex)>,
+    cursor: LogIndex,
+}
+
+impl<Q> FeedConsumers<Q> {
+    pub(super) fn new(query: fn(LogIndex) -> Q) -> Self {
+        Self { query, consumers: Rc::default() }
+    }
+
+    /// Returns the first page after an index, or `None` if it is compacted.
+    fn page<S, E>(&self, state: &S, ctx: &QueryContext, after: LogIndex) -> Option<Vec<(LogIndex, u64)>>
+    where
+        S: HandlesQuery<Q>,
+        Q: Message<Result = FeedPage<E>>,
+        E: Serialize,
+    {
+        let page = S::unwrap_answer(state.query_at(ctx, S::wrap_query((self.query)(after))))?;
+        Some(page.into_events().ok()?.iter().map(|event| (event.index, hash_of(&event.event))).collect())
+    }
+}
+
+impl<S, Q, E> Application<S> for FeedConsumers<Q>
+where
+    S: HandlesQuery<Q>,
+    Q: Message<Result = FeedPage<E>> + 'static,
+    E: Serialize + Send + 'static,
+{
+    fn start(&self, client: SimClient<S>, mut chance: Chance) -> LocalBoxFuture<'static, Verdict> {
+        let (query, consumers, node) = (self.query, Rc::clone(&self.consumers), client.node());
+        Box::pin(async move {
+            loop {
+                let mut events = client.follow(consumers.borrow_mut().entry(node).or_default().cursor, query);
+                while let Some(next) = events.next().await {
+                    let pause = {
+                        let mut consumers = consumers.borrow_mut();
+                        let consumer = consumers.entry(node).or_default();
+                        match next {
+                            Ok(event) => {
+                                consumer.events.push((event.index, hash_of(&event.event)));
+                                consumer.cursor = if event.ends_command { event.index } else { consumer.cursor };
+                                (event.ends_command && chance.happens(PAUSES.0))
+                                    .then(|| Duration::from_millis(chance.between(0..=PAUSES.1)))
+                            }
+                            Err(FollowError::Compacted(compacted)) => {
+                                consumer.gaps.push((consumer.cursor, compacted.oldest.prev()));
+                                consumer.cursor = compacted.oldest.prev();
+                                Some(Duration::from_millis(1))
+                            }
+                            Err(FollowError::Read(_)) => Some(PAUSE_AFTER_ERROR),
+                        }
+                    };
+                    if let Some(pause) = pause {
+                        client.sleep(pause).await;
+                    }
+                }
+            }
+        })
+    }
+
+    fn backlog(&self, state: &S, ctx: &QueryContext, nodes: &[NodeId]) -> Option<&'static str> {
+        let consumers = self.consumers.borrow();
+        let mut cursors = nodes.iter().filter_map(|node| consumers.get(node)).map(|consumer| consumer.cursor);
+        // A consumer whose last event is compacted may be further on, so look at what the feed still has.
+        let oldest =
+            |after| S::unwrap_answer(state.query_at(ctx, S::wrap_query((self.query)(after))))?.into_events().err();
+        let has_backlog = |after| {
+            let after = oldest(after).map_or(after, |compacted| compacted.oldest.prev());
+            self.page(state, ctx, after).is_some_and(|events| !events.is_empty())
+        };
+        cursors.any(has_backlog).then_some("every consumer gets the last event of the feed")
+    }
+
+    /// The events of the log are taken from the feed after each single command, when nothing can be compacted yet.
+    fn check(&self, replay: &Replay<S>, oracle: &Oracle) -> Verdict {
+        let Some((last_state, last_ctx)) = replay.state(oracle) else { return Ok(()) };
+        let mut all = Vec::new();
+        replay.for_each_state(oracle, |state, ctx| {
+            all.extend(self.page(state, &ctx, ctx.index().prev()).into_iter().flatten())
+        });
+        for (node, Consumer { events, gaps, .. }) in &*self.consumers.borrow() {
+            let violation = |invariant, what| Err(Violation { invariant, node: Some(*node), what });
+            if let Some((after, _)) = gaps.iter().find(|(after, _)| self.page(last_state, &last_ctx, *after).is_some())
+            {
+                return violation(
+                    "compacted_is_true",
+                    format!("n{node} is told that the events after {after} are compacted"),
+                );
+            }
+            let mut wanted =
+                all.iter().filter(|(index, _)| !gaps.iter().any(|(after, through)| after < index && index <= through));
+            if let Some((got, wanted)) =
+                events.iter().map(|got| (got, wanted.next())).find(|(got, wanted)| Some(*got) != *wanted)
+            {
+                let (got, wanted) = (got.0, wanted.map(|wanted| wanted.0.get()));
+                let what = format!(
+                    "the consumer at n{node} gets an event of command {got}, but the next one is that of {wanted:?}"
+                );
+                return violation("each_event_once_in_order", what);
+            }
+        }
+        Ok(())
+    }
+
+    fn history_is_lost(&self) {
+        self.consumers.borrow_mut().clear();
+    }
+
+    fn count(&self, situations: &mut Situations) {
+        situations.feed_compacted +=
+            self.consumers.borrow().values().map(|consumer| consumer.gaps.len() as u64).sum::<u64>();
+    }
+}

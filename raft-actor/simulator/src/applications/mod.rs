@@ -1,0 +1,232 @@
+//! Tasks that run on every server beside its node: those of the user, workers of outboxes, and consumers of feeds.
+//!
+//! A task starts whenever its group starts on a server, and ends with it. So it meets every fault that the node meets.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use actix::Message;
+use futures_util::future::LocalBoxFuture;
+use raft_actor::collections::{AskOutbox, FeedPage, OutboxStep};
+use raft_actor::consensus::{GroupId, LogIndex, NodeId};
+use raft_actor::messages::{HandlesCommand, HandlesQuery};
+use raft_actor::{QueryContext, StateMachine};
+use serde::Serialize;
+
+use super::checker::{Situations, Verdict, Violation};
+use super::cluster::SimCluster;
+use super::event_loop::Sim;
+use super::invariant_checks::group_index;
+use super::oracle::Oracle;
+use super::replay::Replay;
+use super::seeded_rng::Chance;
+
+mod client;
+mod feed_consumers;
+mod outbox_workers;
+
+pub use client::SimClient;
+use client::WaiterAudit;
+
+/// How long after its deadline the leader may write an alarm, according to the manual.
+const ALARM_LATENESS_MAX: Duration = Duration::from_millis(20);
+/// After the faults, the simulation waits for alarms that are this near, and for this many of them.
+const AWAITED_ALARMS: (Duration, usize) = (Duration::from_secs(10), 120);
+
+/// The tasks of one kind in one group, and what they have seen.
+pub(super) trait Application<S> {
+    /// Returns the task for a server on which the group has started.
+    fn start(&self, client: SimClient<S>, chance: Chance) -> LocalBoxFuture<'static, Verdict>
+    where
+        S: StateMachine;
+
+    /// Returns what the tasks on these servers still have to do in this state.
+    fn backlog(&self, _state: &S, _ctx: &QueryContext, _nodes: &[NodeId]) -> Option<&'static str> {
+        None
+    }
+
+    /// Compares what the tasks have seen with the log.
+    fn check(&self, _replay: &Replay<S>, _oracle: &Oracle) -> Verdict
+    where
+        S: StateMachine,
+    {
+        Ok(())
+    }
+
+    /// A recovery or a restore has lost the end of the log. Its indexes and ids may be used again.
+    fn history_is_lost(&self) {}
+
+    fn count(&self, _situations: &mut Situations) {}
+}
+
+pub(super) type ApplicationFactory<S> = Arc<dyn Fn() -> Box<dyn Application<S>> + Send + Sync>;
+
+/// The applications of a group.
+pub(super) struct Applications<S: StateMachine> {
+    pub(super) all: Vec<Box<dyn Application<S>>>,
+    audit: Arc<WaiterAudit>,
+}
+
+impl<S: StateMachine> Applications<S> {
+    pub(super) fn new(factories: &[ApplicationFactory<S>]) -> Self {
+        Self { all: factories.iter().map(|factory| factory()).collect(), audit: Arc::default() }
+    }
+}
+
+struct UserTask<F>(F);
+
+impl<S: StateMachine, F: Fn(SimClient<S>) -> T, T: Future<Output = Result<(), String>> + 'static> Application<S>
+    for UserTask<F>
+{
+    fn start(&self, client: SimClient<S>, _: Chance) -> LocalBoxFuture<'static, Verdict> {
+        let (node, task) = (Some(client.node()), self.0(client));
+        Box::pin(async move { task.await.map_err(|what| Violation { invariant: "application", node, what }) })
+    }
+}
+
+impl<S: StateMachine> SimCluster<S> {
+    /// Runs your task on every server, each time that a group starts there. An error ends the simulation. The task may
+    /// start actors, but it must take all time from [`RaftClient::sleep`](raft_actor::RaftClient::sleep), and must stop
+    /// writing once the simulated clients have stopped.
+    #[must_use]
+    pub fn application<T>(mut self, task: impl Fn(SimClient<S>) -> T + Clone + Send + Sync + 'static) -> Self
+    where
+        T: Future<Output = Result<(), String>> + 'static,
+    {
+        self.applications.push(Arc::new(move || Box::new(UserTask(task.clone()))));
+        self
+    }
+
+    /// Delivers the outbox with messages of type `M` on every server, to a worker that is sometimes slow and sometimes
+    /// fails. Checks that each message is delivered, that its id is stable, and that no attempt is made twice.
+    #[must_use]
+    pub fn outbox<M: Serialize + Send + 'static>(mut self) -> Self
+    where
+        S: HandlesCommand<OutboxStep<M>> + HandlesQuery<AskOutbox<M>>,
+    {
+        self.applications.push(Arc::new(|| Box::new(outbox_workers::OutboxWorkers::<M>::default())));
+        self
+    }
+
+    /// Follows a feed with this query on every server, with a consumer that is sometimes slow. Checks that it gets each
+    /// event once and in order, or is rightly told that they are compacted.
+    #[must_use]
+    pub fn feed<Q, E>(mut self, query: fn(LogIndex) -> Q) -> Self
+    where
+        S: HandlesQuery<Q>,
+        Q: Message<Result = FeedPage<E>> + 'static,
+        E: Serialize + Send + 'static,
+    {
+        self.applications.push(Arc::new(move || Box::new(feed_consumers::FeedConsumers::new(query))));
+        self
+    }
+}
+
+impl<S: StateMachine> Sim<S> {
+    /// Starts the applications of a group that has started on this server.
+    pub(super) fn start_applications(&mut self, node: NodeId, group: GroupId) {
+        let Some(handle) = self.node(node).process.as_ref().and_then(|process| process.handles.get(&group)) else {
+            return;
+        };
+        let Applications { all, audit } = &self.groups[group_index(group)].applications;
+        let (handle, checks) = (handle.with_timeout(self.setup.request_timeout), self.checks.clone());
+        let client = SimClient { handle, member: (group, node), checks, audit: Arc::clone(audit) };
+        let tasks: Vec<_> = all
+            .iter()
+            .map(|application| application.start(client.clone(), Chance::new(self.chance.number())))
+            .collect();
+        for task in tasks {
+            let checks = self.checks.clone();
+            let Some(process) = &mut self.node_mut(node).process else { return };
+            process.spawn_application(group, async move {
+                if let Err(Violation { invariant, node, what }) = task.await {
+                    checks.flag_violation(invariant, node, what);
+                }
+            });
+        }
+    }
+
+    /// Shows the state after the last command that any member has applied. Returns `None` if there is no replay.
+    fn look_at_state<R>(&mut self, look: impl FnOnce(&S, &QueryContext, &Applications<S>) -> Option<R>) -> Option<R> {
+        let (group, mut result) = (&mut self.groups[self.selected], None);
+        self.checks.with_log(group.id, |log, responses| {
+            group.replay.follow(log, responses)?;
+            result = group.replay.state(log).and_then(|(state, ctx)| look(state, &ctx, &group.applications));
+            Ok(())
+        });
+        result
+    }
+
+    /// Returns the deadline of the group's alarm, and how long after the last command it comes.
+    pub(super) fn next_alarm(&mut self) -> Option<(Duration, Duration)> {
+        self.look_at_state(|state, ctx, _| {
+            state.alarm(ctx).map(|(deadline, _)| (deadline, deadline.saturating_sub(ctx.time())))
+        })
+    }
+
+    /// Checks that the applications on these servers finish their work, and that alarms ring in time. Nothing may be
+    /// broken, and the clients must be quiet.
+    pub(super) fn check_applications_finish(&mut self, nodes: &[NodeId], limit: Duration) -> Verdict {
+        self.await_no_backlog(nodes, limit)?;
+        self.check_alarms_ring()?;
+        self.await_no_backlog(nodes, limit)?;
+        self.check_no_wake_up_is_lost()
+    }
+
+    fn await_no_backlog(&mut self, nodes: &[NodeId], limit: Duration) -> Verdict {
+        let backlog = |sim: &mut Self| {
+            sim.look_at_state(|state, ctx, tasks| tasks.all.iter().find_map(|task| task.backlog(state, ctx, nodes)))
+        };
+        self.run_until(limit, |sim| backlog(sim).is_none())?;
+        // Name the work that is left, which gets the same time again.
+        backlog(self).map_or(Ok(()), |claim| self.check(limit, claim, |sim| backlog(sim).is_none()))
+    }
+
+    fn check_alarms_ring(&mut self) -> Verdict {
+        let (group, timeout, mut deadlines) = (self.group().id, self.setup.settings.election_timeout_min(), Vec::new());
+        while let Some((deadline, due_in)) = self.next_alarm().filter(|(_, due_in)| *due_in <= AWAITED_ALARMS.0)
+            && deadlines.len() < AWAITED_ALARMS.1
+        {
+            let (began, leader, (before, _)) = (self.now(), self.leader(), self.checks.last_alarm(group));
+            // Clocks may still be slow, and a new leader may need to be elected.
+            self.check(
+                2 * due_in + 20 * timeout,
+                "the alarm's command is applied, although no client writes",
+                |sim| {
+                    sim.checks.last_alarm(group).0 > before || sim.next_alarm().is_none_or(|(now, _)| now != deadline)
+                },
+            )?;
+            let (index, lateness) = self.checks.last_alarm(group);
+            // An alarm that rings at once may have waited for the command before it.
+            if index > before
+                && lateness > ALARM_LATENESS_MAX
+                && self.now() - began > timeout
+                && self.leader() == leader
+            {
+                let what =
+                    format!("the alarm for {deadline:?} is written {lateness:?} late, although nothing is broken");
+                return Err(Violation { invariant: "alarm_is_punctual", node: leader, what });
+            }
+            deadlines.push(deadline);
+        }
+        if deadlines.len() == AWAITED_ALARMS.1 && deadlines.first() == deadlines.last() {
+            let what = format!("the alarm for {:?} stays due; its command must remove what is due", deadlines[0]);
+            return Err(Violation { invariant: "alarm_ends", node: None, what });
+        }
+        Ok(())
+    }
+
+    /// Checks that no read waits although its answer has changed. Nothing may be broken.
+    pub(super) fn check_no_wake_up_is_lost(&mut self) -> Verdict {
+        if self.group().applications.all.is_empty() {
+            return Ok(());
+        }
+        let audit = Arc::clone(&self.group().applications.audit);
+        audit.begin.notify_waiters();
+        self.run_for(self.setup.settings.heartbeat())?;
+        // A read that a fault has interrupted may wait for its timeout.
+        self.check(3 * self.setup.request_timeout, "every waiting read wakes whose answer has changed", |_| {
+            Arc::strong_count(&audit.outdated) == 1
+        })
+    }
+}
