@@ -6,7 +6,7 @@ use std::error::Error;
 use std::time::Duration;
 
 use actix::prelude::*;
-use raft_actor::{ApplyContext, BecameFollower, BecameLeader, Gateway, LocalCluster, StateMachine, Write};
+use raft_actor::{ApplyContext, BecameFollower, BecameLeader, LocalCluster, RaftHandle, StateMachine};
 use serde::{Deserialize, Serialize};
 
 /// The state machine: the number of the worker that did each job, in the same order on every node.
@@ -31,7 +31,7 @@ impl StateMachine for Journal {
 
 struct Worker {
     node: u64,
-    raft: Addr<Gateway<Journal>>,
+    raft: RaftHandle<Journal>,
     job: Option<SpawnHandle>,
 }
 
@@ -44,8 +44,8 @@ impl Handler<BecameLeader> for Worker {
 
     fn handle(&mut self, now: BecameLeader, ctx: &mut Context<Self>) {
         println!("worker {}: my node leads in term {}, I go to work", self.node, now.term);
-        self.job = Some(ctx.run_interval(Duration::from_millis(50), |worker, _| {
-            worker.raft.do_send(Write(worker.node));
+        self.job = Some(ctx.run_interval(Duration::from_millis(50), move |worker, _| {
+            drop(worker.raft.write_as_leader(now.term, worker.node)); // refused as soon as that term is over
         }));
     }
 }
@@ -62,7 +62,7 @@ impl Handler<BecameFollower> for Worker {
 #[actix::main]
 async fn main() -> Result<(), Box<dyn Error>> {
     let mut cluster = LocalCluster::<Journal>::start(3).await?;
-    let workers = [1, 2, 3_u64].map(|node| Worker { node, raft: cluster.node(node).addr(), job: None }.start());
+    let workers = [1, 2, 3_u64].map(|node| Worker { node, raft: cluster.node(node).clone(), job: None }.start());
     for (node, worker) in (1_u64..).zip(&workers) {
         cluster.node(node).subscribe::<BecameLeader>(worker.clone());
         cluster.node(node).subscribe::<BecameFollower>(worker.clone());

@@ -172,6 +172,7 @@ Examples:
   raft-bench --peer openraft --repeat 5                  # side by side; needs the cargo feature openraft
   raft-bench --peer etcd --payload 256 --repeat 3        # side by side, processes; needs the cargo feature etcd
   raft-bench --peer openraft --json > rows.jsonl && raft-bench plot rows.jsonl
+  raft-bench actors                                      # waiting reads and timers; see raft-bench actors --help
   raft-bench storage --batch 256 --data-dir .            # the log alone, on the disk of this directory
   raft-bench --clients 256 --rate 70%                    # latencies at 70 % of the peak, none of them hidden
   raft-bench --nodes 1,3,5,7,9 --json > rows.jsonl && raft-bench plot rows.jsonl --x nodes

@@ -37,19 +37,27 @@ mod measure {
     use std::process::ExitCode;
 
     use clap::Parser;
+    use raft_examples::bench::actors::{self, ActorsBench};
     use raft_examples::bench::options::RaftBench;
     use raft_examples::bench::run;
     use raft_examples::output::log_to_stderr;
     use tokio::task::LocalSet;
 
+    /// `actors` is no variant of the other commands' enum, because programs match all variants of that.
+    async fn run_command() -> Result<(), Box<dyn std::error::Error>> {
+        if std::env::args_os().nth(1).is_some_and(|command| command == "actors") {
+            return actors::run(ActorsBench::parse_from(std::env::args_os().skip(1))).await;
+        }
+        Ok(run(RaftBench::parse()).await?)
+    }
+
     /// The clients run on this thread, and the nodes on threads of their own.
     #[tokio::main(flavor = "current_thread")]
     pub(super) async fn main() -> ExitCode {
-        let options = RaftBench::parse();
         let log = log_to_stderr("warn");
         // Run in a LocalSet, because it makes wake-ups from other threads cheap: each only adds a task to a queue, and
         // only the first of many wakes this thread.
-        match LocalSet::new().run_until(run(options)).await {
+        match LocalSet::new().run_until(run_command()).await {
             Ok(()) => ExitCode::SUCCESS,
             Err(error) => {
                 log.lines().say(format_args!("raft-bench: {error}"));

@@ -1,6 +1,7 @@
 //! `raft-kv`: a replicated, durable key-value service over HTTP.
 //!
-//! - [`state_machine`] is the part that is replicated: a map, and the four types of its interface.
+//! - [`store`] is the part that is replicated: a map with times to live and a feed of its changes. [`state_machine`] is the
+//!   plain map, for programs that need no more.
 //! - [`http`] converts requests to commands and queries, and their outcomes to responses. Any node accepts any request.
 //! - [`options`] defines the command lines, and [`config`] completes them from a file and the environment. [`dev`] and [`node`]
 //!   run them. [`browsers`] has the options for the page at `/`.
@@ -26,3 +27,4 @@ pub(crate) mod serve;
 mod snapshot_policy;
 pub mod state_machine;
 mod status_output;
+pub mod store;

@@ -29,10 +29,15 @@ pub async fn run(options: Node) -> Result<(), Failure> {
 /// # Errors
 /// The same errors as [`run`].
 pub async fn run_with_log(options: Node, log: Option<Lines>) -> Result<(), Failure> {
-    run_with(options, SnapshotPolicy::AsOrdered, log).await
+    run_with(options, SnapshotPolicy::AsOrdered, u32::MAX, log).await
 }
 
-pub(super) async fn run_with(options: Node, snapshots: SnapshotPolicy, log: Option<Lines>) -> Result<(), Failure> {
+pub(super) async fn run_with(
+    options: Node,
+    snapshots: SnapshotPolicy,
+    version_max: u32,
+    log: Option<Lines>,
+) -> Result<(), Failure> {
     options.check()?;
     let guard = options.access.guard()?;
     prepare_process();
@@ -47,7 +52,9 @@ pub(super) async fn run_with(options: Node, snapshots: SnapshotPolicy, log: Opti
     let tls = if options.tls.tls_cert.is_some() { ", with TLS" } else { "" };
     let scheme = if https.is_some() { "https" } else { "http" };
     let bind = move || of_seat.transport(&of_transport);
-    let slot = NodeSlot::new(id, options.allow_chaos, bind, move || snapshots.apply_to(host_builder(&of_host)));
+    let slot = NodeSlot::new(id, options.allow_chaos, bind, move || {
+        snapshots.apply_to(host_builder(&of_host)).commands_version_max(version_max)
+    });
     slot.start(slot.bind()?).await?;
 
     report.print(

@@ -12,7 +12,7 @@ use tokio::sync::{Mutex, watch};
 
 use super::failure::Failure;
 use super::fault_switch::FaultSwitch;
-use super::state_machine::Kv;
+use super::store::Store;
 
 /// A fault that a user can cause or undo on a node, for demonstrations and tests.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
@@ -55,7 +55,7 @@ pub(super) struct NodeSlot {
     build: BuildFn,
     /// The switch that pauses or cuts off the node. `None` if users may not stop, pause or cut off the node.
     switch: Option<Arc<FaultSwitch>>,
-    node: watch::Sender<Option<RaftHandle<Kv>>>,
+    node: watch::Sender<Option<RaftHandle<Store>>>,
     /// See [`NodeSlot::port_without_host`]. Zero stands for `None`.
     port_without_host: AtomicU16,
     /// Held while the node is being started or stopped. Has the reason if it could not start again, and has to.
@@ -125,19 +125,19 @@ impl NodeSlot {
             Some(switch) => host.transport(switch.wrap_transport(tcp)),
             None => host.transport(tcp),
         };
-        let raft = host.start(Kv::default()).await.map_err(|source| Failure::Start { id: self.id, source })?;
+        let raft = host.start(Store::default()).await.map_err(|source| Failure::Start { id: self.id, source })?;
         self.node.send_replace(Some(raft));
         Ok(())
     }
 
     /// Returns the handle of the running node, or `None` if people have stopped the node.
-    pub(super) fn node(&self) -> Option<RaftHandle<Kv>> {
+    pub(super) fn node(&self) -> Option<RaftHandle<Store>> {
         self.node.borrow().clone()
     }
 
     /// Returns a receiver for the node's handle. The node has a new handle after each start, and `None` while it is
     /// stopped.
-    pub(super) fn watch_node(&self) -> watch::Receiver<Option<RaftHandle<Kv>>> {
+    pub(super) fn watch_node(&self) -> watch::Receiver<Option<RaftHandle<Store>>> {
         self.node.subscribe()
     }
 

@@ -71,7 +71,7 @@ pub(super) async fn serve(
         let app = move || {
             let app = App::new().app_data(slots.clone()).app_data(page.clone()).app_data(log.clone());
             let app = app.app_data(network.clone()).app_data(guard.clone()).app_data(CurrentNode::of(&slots.own));
-            app.wrap(from_fn(http::middleware::check_request)).configure(http::routes)
+            app.wrap(from_fn(http::middleware::check_request)).configure(http::store_routes)
         };
         let server = HttpServer::new(app)
             .on_connect(move |connection, data| {

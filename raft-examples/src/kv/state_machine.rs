@@ -1,4 +1,5 @@
-//! The state machine of `raft-kv`: a map from text to text.
+//! A map from text to text. `raft-kv` runs the [`Store`](super::store::Store), which understands all these commands and
+//! queries, so a client can use either type.
 
 use std::sync::Arc;
 

@@ -6,7 +6,7 @@ use raft_actor::{NodeId, RaftHandle, Status, Term};
 use serde_json::{Value, json};
 use tokio::sync::watch;
 
-use super::state_machine::Kv;
+use super::store::Store;
 use crate::output::{Lines, Output};
 
 /// The output for the reports. If the reader exits, as in `raft-kv dev | head`, the program continues.
@@ -36,7 +36,7 @@ impl Reporter {
     }
 
     /// Reports each new leader that the node learns of, also after restarts of the node.
-    pub(super) async fn report_leaders(self, mut runs: watch::Receiver<Option<RaftHandle<Kv>>>) {
+    pub(super) async fn report_leaders(self, mut runs: watch::Receiver<Option<RaftHandle<Store>>>) {
         loop {
             let status = runs.borrow_and_update().as_ref().map(RaftHandle::watch);
             if let Some(mut status) = status {

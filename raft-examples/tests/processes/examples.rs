@@ -55,6 +55,26 @@ fn embedded_worker_moves_with_the_leadership() {
 }
 
 #[test]
+fn lock_passes_to_waiter_when_lease_ends() {
+    let printed = run("lock_service", &[]);
+    let tokens: Vec<&str> = printed.split("has token ").skip(1).filter_map(|rest| rest.split(',').next()).collect();
+    assert_eq!(tokens.len(), 2, "{printed}");
+    assert!(printed.contains(&format!("token {0}, and the printer is held by Some({0})", tokens[1])), "{printed}");
+}
+
+#[test]
+fn job_queue_retries_until_all_are_done() {
+    let printed = run("job_queue", &[]);
+    assert_eq!((printed.matches("fails in").count(), printed.matches("has sent mail").count()), (2, 3), "{printed}");
+}
+
+#[test]
+fn replicated_actor_keeps_stock_without_a_node() {
+    let printed = run("replicated_actor", &[]);
+    assert!(printed.contains("nine teas: Err(TooFew(5))") && printed.contains("node 1, in stock: 3"), "{printed}");
+}
+
+#[test]
 fn database_example_reapplies_nothing_on_restart() {
     let printed = run("on_disk", &[]);
     assert!(printed.contains("it holds Some(1100), with 0 deposits applied again"), "{printed}");

@@ -19,6 +19,7 @@ mod data_directories;
 mod dev_cluster;
 mod examples;
 mod http_api;
+mod jobs;
 mod majority_loss_recovery;
 mod membership;
 mod nemesis;
@@ -31,6 +32,7 @@ mod rolling_restart;
 #[path = "../../../raft-actor/lab/tests/page/tab.rs"]
 mod tab;
 mod tls;
+mod watches;
 mod web_page;
 mod web_page_in_browser;
 mod without_majority;

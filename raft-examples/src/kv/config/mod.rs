@@ -18,7 +18,7 @@ use clap::parser::ValueSource;
 use clap::{ArgMatches, CommandFactory, FromArgMatches, Parser};
 
 use super::failure::Failure;
-use super::options::{Command, RaftKv};
+use super::options::{COMMANDS_VERSION, Command, RaftKv};
 use super::snapshot_policy::SnapshotPolicy;
 use super::{dev, node};
 use crate::output::Lines;
@@ -127,8 +127,10 @@ impl Start {
     /// The reason why a node cannot start or continue.
     pub async fn run(self, log: Option<Lines>) -> Result<(), Failure> {
         let snapshots = self.snapshots();
+        let version = self.settings.iter().find(|setting| setting.name == COMMANDS_VERSION);
+        let version_max = version.and_then(|setting| setting.values.first()?.parse().ok()).unwrap_or(u32::MAX);
         match self.command {
-            Command::Node(options) => node::run_with(options, snapshots, log).await,
+            Command::Node(options) => node::run_with(options, snapshots, version_max, log).await,
             Command::Dev(options) => dev::run_with(options, snapshots, log).await,
         }
     }

@@ -31,6 +31,7 @@ fn required_role(method: &Method, path: &str) -> Option<Role> {
     match path {
         "/" | "/health/live" | "/health/ready" if is_read => None,
         _ if path.starts_with("/kv/") => Some(if is_read { Role::Read } else { Role::Write }),
+        "/kv" | "/watch" if is_read => Some(Role::Read),
         _ if is_read && SHOWN.contains(&path) => Some(Role::Read),
         _ => Some(Role::Administer),
     }

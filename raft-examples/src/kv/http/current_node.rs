@@ -8,9 +8,9 @@ use raft_actor::RaftHandle;
 use tokio::sync::watch;
 
 use crate::kv::node_slot::NodeSlot;
-use crate::kv::state_machine::Kv;
+use crate::kv::store::Store;
 
-type NodeWatch = watch::Receiver<Option<RaftHandle<Kv>>>;
+type NodeWatch = watch::Receiver<Option<RaftHandle<Store>>>;
 
 /// The node's handle as data for requests. Each worker keeps its own, so that a request neither locks nor allocates.
 pub(crate) struct CurrentNode(RefCell<(NodeWatch, Option<Rc<Extensions>>)>);

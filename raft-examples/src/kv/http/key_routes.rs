@@ -9,8 +9,8 @@ use actix_web::http::Method;
 use actix_web::{HttpRequest, HttpResponse, web};
 use raft_actor::RaftHandle;
 
+use super::key_value::KeyValue;
 use super::{no_such_route, read, write, wrong_method};
-use crate::kv::state_machine::Kv;
 
 /// The routes below `/kv/`.
 #[derive(Debug, PartialEq, Eq)]
@@ -29,9 +29,9 @@ pub(super) fn is_key_route(request: &GuardContext<'_>) -> bool {
 }
 
 /// Answers a request about a key.
-pub(super) async fn dispatch(
+pub(super) async fn dispatch<S: KeyValue>(
     http: HttpRequest,
-    raft: RaftHandle<Kv>,
+    raft: RaftHandle<S>,
     body: web::Payload,
 ) -> actix_web::Result<HttpResponse> {
     let place = route_of(http.match_info().unprocessed());

@@ -2,15 +2,14 @@
 //! log lines that this program has dropped.
 
 use actix_web::HttpRequest;
-use raft_actor::RaftHandle;
 use raft_actor::web::Metrics;
+use raft_actor::{RaftHandle, StateMachine};
 
 use crate::kv::raft_transport_setup::TransportStatus;
-use crate::kv::state_machine::Kv;
 use crate::output::Lines;
 
 /// Answers `GET /raft/metrics` with the node's status as numbers. It never waits for other nodes.
-pub(super) async fn metrics(http: HttpRequest, raft: RaftHandle<Kv>) -> Metrics {
+pub(super) async fn metrics<S: StateMachine>(http: HttpRequest, raft: RaftHandle<S>) -> Metrics {
     let mut metrics = Metrics::of(&raft.admin());
     if let Some(log) = http.app_data::<Option<Lines>>().and_then(Option::as_ref) {
         metrics.counter(

@@ -6,6 +6,9 @@
 //! | `GET /kv/{key}?consistency=linearizable\|lease\|stale` | 200 value, 404 if the key is absent; `HEAD` returns the same without the value |
 //! | `DELETE /kv/{key}` | 200 `{"index":N,"previous":..}` |
 //! | `POST /kv/{key}/cas` `{"expect":"a"\|null,"value":"b"}` | 200 `{"index":N}`, 409 `{"current":..}` |
+//! | `?ttl=30s` on `PUT` and `cas` | the key is deleted after that much log time |
+//! | `GET /kv?prefix=P&after=KEY&limit=N` | 200 `{"index":N,"items":[{"key":..,"value":..}],"more":bool}` |
+//! | `GET /watch?prefix=P&after=INDEX` | each later change as a server-sent event; 410 `{"error":"compacted","oldest":N}` |
 //! | headers `Raft-Client-Id`, `Raft-Sequence` on a write | a write with the same pair is applied once, and each repetition gets the first answer; 409 `{"error":"session_expired","maybe_applied":true}` if the cluster has forgotten the client |
 //! | every path below `/raft/` and `/health/` | the routes of [`raft_actor::web`], which any application can have |
 //! | `GET /` | the page "Raft made visible", which shows the cluster |
@@ -21,12 +24,13 @@
 //! `?timeout_ms=`, with a default of 5000. Keys and values are UTF-8 text. A write returns the previous value as a JSON
 //! string, which cannot contain any other encoding.
 
-use actix_web::guard::fn_guard;
+use actix_web::guard::{self, fn_guard};
 use actix_web::http::header::{ALLOW, HeaderValue};
 use actix_web::{HttpRequest, HttpResponse, ResponseError, web};
 use raft_actor::web::{admin_routes, page};
 
 use crate::kv::state_machine::Kv;
+use crate::kv::store::Store;
 
 pub(super) mod access;
 mod body;
@@ -34,28 +38,48 @@ pub(super) mod chaos;
 pub(super) mod current_node;
 mod init;
 mod key_routes;
+mod key_value;
 mod log_level;
 mod metrics;
 pub(super) mod middleware;
 mod read;
 mod request;
 mod request_errors;
+mod watch;
 mod write;
 
+use key_value::KeyValue;
 pub use request::{KEY_BYTES_MAX, VALUE_BYTES_MAX};
 pub use request_errors::Problem;
 
-/// Registers the routes. The application's data must contain the node's `RaftHandle<Kv>`.
+/// Registers all routes. The application's data must contain the node's `RaftHandle<Store>`.
+pub fn store_routes(config: &mut web::ServiceConfig) {
+    common_routes::<Store>(config);
+    let only_reads = || web::to(|| wrong_method("GET, HEAD"));
+    let reads = || web::route().guard(guard::Any(guard::Get()).or(guard::Head()));
+    config
+        .service(web::resource("/kv").route(reads().to(read::list)).default_service(only_reads()))
+        .service(web::resource(["/watch", "/watch/"]).route(reads().to(watch::watch)).default_service(only_reads()));
+}
+
+/// Registers the routes of the plain map, without times to live, listings and watches. The application's data must contain
+/// the node's `RaftHandle<Kv>`.
 pub fn routes(config: &mut web::ServiceConfig) {
+    common_routes::<Kv>(config);
+}
+
+fn common_routes<S: KeyValue>(config: &mut web::ServiceConfig) {
     config
         .service(
-            web::scope("/kv").guard(fn_guard(key_routes::is_key_route)).default_service(web::to(key_routes::dispatch)),
+            web::scope("/kv")
+                .guard(fn_guard(key_routes::is_key_route))
+                .default_service(web::to(key_routes::dispatch::<S>)),
         )
         // This route replaces the one for the same path in `admin_routes`, because it is registered first.
         .service(
             web::resource(["/raft/metrics", "/raft/metrics/"])
-                .route(web::get().to(metrics::metrics))
-                .route(web::head().to(metrics::metrics))
+                .route(web::get().to(metrics::metrics::<S>))
+                .route(web::head().to(metrics::metrics::<S>))
                 .default_service(web::to(|| wrong_method("GET, HEAD"))),
         )
         .service(web::resource("/").route(page()).default_service(web::to(|| wrong_method("GET, HEAD"))))
@@ -78,7 +102,7 @@ pub fn routes(config: &mut web::ServiceConfig) {
                 .route(web::post().to(init::init))
                 .default_service(web::to(|| wrong_method("POST"))),
         )
-        .configure(admin_routes::<Kv>)
+        .configure(admin_routes::<S>)
         .default_service(web::to(no_such_route));
 }
 

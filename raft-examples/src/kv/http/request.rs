@@ -1,17 +1,20 @@
 //! The parts that all requests to a key have: the key, a timeout, and perhaps a body.
 
-use std::fmt::Display;
 use std::time::{Duration, Instant};
 
+use actix_web::http::Method;
 use actix_web::http::header::{self, HeaderName};
 use actix_web::{HttpRequest, web};
 use futures_util::StreamExt;
-use raft_actor::{RaftHandle, WriteError};
+use raft_actor::handle::PendingRead;
+use raft_actor::{RaftHandle, StateMachine, WriteError};
 use serde::Deserialize;
+use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 use super::Problem;
-use crate::kv::state_machine::{Command, Kv, Outcome};
+use super::key_value::KeyValue;
+use crate::kv::state_machine::{Command, Outcome};
 
 /// Maximum length of a key, in bytes of UTF-8.
 pub const KEY_BYTES_MAX: usize = 1024;
@@ -42,11 +45,23 @@ pub(super) enum Consistency {
     Stale,
 }
 
+impl Consistency {
+    pub(super) fn read<S: StateMachine>(self, raft: &RaftHandle<S>, query: S::Query) -> PendingRead<S> {
+        match self {
+            Self::Linearizable => raft.read(query),
+            Self::Lease => raft.read_lease(query),
+            Self::Stale => raft.read_local(query),
+        }
+    }
+}
+
 /// An HTTP request that reads or writes a key.
 #[derive(Debug)]
 pub(super) struct KeyRequest {
     pub(super) key: String,
     pub(super) consistency: Consistency,
+    /// The time to live of the value that is written, in milliseconds.
+    pub(super) ttl_ms: Option<u64>,
     timeout: Duration,
     deadline: Instant,
     /// The name of the client and the number of its write. With them, a write that is sent again is applied only once.
@@ -60,20 +75,21 @@ pub(super) struct KeyRequest {
 struct KeyQuery {
     timeout_ms: Option<u64>,
     consistency: Option<String>,
+    ttl: Option<String>,
 }
 
 impl KeyRequest {
     /// Parses the key and the other parts of an HTTP request, except for its body.
     pub(super) fn of(request: &HttpRequest) -> Result<Self, Problem> {
         let key = key_of(request.uri().path())?;
-        let parameters = web::Query::<KeyQuery>::from_query(request.query_string())
-            .map_err(|error| bad_parameter(&error, "timeout_ms=MILLISECONDS and consistency=linearizable|lease|stale"))?
-            .into_inner();
+        let parameters: KeyQuery =
+            parameters(request, "timeout_ms=MILLISECONDS, consistency=linearizable|lease|stale and ttl=30s")?;
+        let ttl_ms = parameters.ttl.map(|ttl| ttl_ms_of(&ttl, request.method())).transpose()?;
         let timeout = timeout_of(parameters.timeout_ms)?;
         let consistency = consistency_of(parameters.consistency.as_deref())?;
         let length = request.headers().get(header::CONTENT_LENGTH).and_then(|length| length.to_str().ok());
         let announced = length.and_then(|length| length.parse().ok());
-        Ok(Self { key, consistency, timeout, deadline: Instant::now() + timeout, once: None, announced })
+        Ok(Self { key, consistency, ttl_ms, timeout, deadline: Instant::now() + timeout, once: None, announced })
     }
 
     /// Like [`KeyRequest::of`], for a write.
@@ -88,8 +104,12 @@ impl KeyRequest {
     }
 
     /// Writes a command. If the client numbers its writes, the command is applied only once.
-    pub(super) async fn write(&self, raft: &RaftHandle<Kv>, command: Command) -> Result<Outcome, WriteError> {
-        let raft = raft.with_timeout(self.time_left());
+    pub(super) async fn write<S: KeyValue>(
+        &self,
+        raft: &RaftHandle<S>,
+        command: Command,
+    ) -> Result<Outcome, WriteError> {
+        let (raft, command) = (raft.with_timeout(self.time_left()), S::command(command, self.ttl_ms));
         match &self.once {
             None => raft.write(command).await,
             Some((client, sequence)) => raft.write_once(client, *sequence, command).await,
@@ -159,13 +179,35 @@ struct CompareAndSwap {
     value: String,
 }
 
-/// Returns the error for invalid query parameters. `known` lists the valid ones.
-fn bad_parameter(error: &impl Display, known: &str) -> Problem {
-    Problem::BadParameter { detail: format!("{error}; known here: {known}") }
+/// Parses the query parameters. `known` lists the valid ones.
+pub(super) fn parameters<T: DeserializeOwned>(request: &HttpRequest, known: &str) -> Result<T, Problem> {
+    let parsed = web::Query::<T>::from_query(request.query_string());
+    parsed
+        .map(web::Query::into_inner)
+        .map_err(|error| Problem::BadParameter { detail: format!("{error}; known here: {known}") })
+}
+
+/// Parses a time to live. It is rounded up to whole milliseconds.
+fn ttl_ms_of(ttl: &str, method: &Method) -> Result<u64, Problem> {
+    let bad = |detail| Err(Problem::BadParameter { detail });
+    match humantime::parse_duration(ttl).map(|ttl| u64::try_from(ttl.as_nanos().div_ceil(1_000_000))) {
+        _ if ![Method::PUT, Method::POST].contains(method) => {
+            bad("ttl is for PUT and cas, which write a value".to_owned())
+        }
+        Ok(Ok(ttl_ms @ 1..)) => Ok(ttl_ms),
+        Ok(_) | Err(_) => {
+            bad(format!("ttl={ttl} is not a time to live; write a time above zero with its unit, as 500ms, 30s or 2h"))
+        }
+    }
+}
+
+pub(super) fn check_key_length(key: impl AsRef<[u8]>) -> Result<(), Problem> {
+    let bytes = key.as_ref().len();
+    if bytes > KEY_BYTES_MAX { Err(Problem::KeyTooLong { bytes }) } else { Ok(()) }
 }
 
 /// Returns the timeout of a request.
-fn timeout_of(asked_ms: Option<u64>) -> Result<Duration, Problem> {
+pub(super) fn timeout_of(asked_ms: Option<u64>) -> Result<Duration, Problem> {
     match asked_ms {
         None => Ok(Duration::from_millis(TIMEOUT_MS_DEFAULT)),
         Some(ms) if (1..=TIMEOUT_MS_MAX).contains(&ms) => Ok(Duration::from_millis(ms)),
@@ -191,7 +233,7 @@ fn session_of(request: &HttpRequest) -> Result<Option<(String, u64)>, Problem> {
     }
 }
 
-fn consistency_of(name: Option<&str>) -> Result<Consistency, Problem> {
+pub(super) fn consistency_of(name: Option<&str>) -> Result<Consistency, Problem> {
     match name.map(str::to_lowercase).as_deref() {
         None | Some("linearizable") => Ok(Consistency::Linearizable),
         Some("lease") => Ok(Consistency::Lease),
@@ -216,9 +258,7 @@ fn key_of(path: &str) -> Result<String, Problem> {
         };
         decoded.push(byte);
     }
-    if decoded.len() > KEY_BYTES_MAX {
-        return Err(Problem::KeyTooLong { bytes: decoded.len() });
-    }
+    check_key_length(&decoded)?;
     String::from_utf8(decoded).map_err(|_| Problem::BadKey)
 }
 

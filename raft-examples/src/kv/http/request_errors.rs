@@ -123,7 +123,7 @@ pub enum Problem {
     NoSuchKey,
     /// There is no such path.
     #[error(
-        "nothing is served at {path}; try /kv/{{key}}, /kv/{{key}}/cas, /raft/status, /raft/events, /raft/metrics or \
+        "nothing is served at {path}; try /kv/{{key}}, /kv/{{key}}/cas, /kv?prefix=, /watch, /raft/status, /raft/events, /raft/metrics or \
          /health/ready"
     )]
     NoSuchRoute {

@@ -7,13 +7,16 @@ use raft_actor::RaftHandle;
 use raft_actor::web::explained;
 use serde::Serialize;
 
+use super::Problem;
+use super::key_value::KeyValue;
 use super::request::KeyRequest;
-use crate::kv::state_machine::{Command, Kv, Outcome};
+use super::watch::require_version;
+use crate::kv::state_machine::{Command, Outcome};
 
 /// `PUT /kv/{key}` with the value as the body.
-pub(super) async fn put(
+pub(super) async fn put<S: KeyValue>(
     http: HttpRequest,
-    raft: RaftHandle<Kv>,
+    raft: RaftHandle<S>,
     body: web::Payload,
 ) -> actix_web::Result<HttpResponse> {
     let mut request = KeyRequest::of_write(&http)?;
@@ -23,16 +26,16 @@ pub(super) async fn put(
 }
 
 /// `DELETE /kv/{key}`. Deleting an absent key succeeds as well.
-pub(super) async fn delete(http: HttpRequest, raft: RaftHandle<Kv>) -> actix_web::Result<HttpResponse> {
+pub(super) async fn delete<S: KeyValue>(http: HttpRequest, raft: RaftHandle<S>) -> actix_web::Result<HttpResponse> {
     let mut request = KeyRequest::of_write(&http)?;
     let command = Command::Delete { key: request.take_key() };
     Ok(write_response(&execute_write(&request, &raft, command).await?))
 }
 
 /// `POST /kv/{key}/cas`.
-pub(super) async fn compare_and_swap(
+pub(super) async fn compare_and_swap<S: KeyValue>(
     http: HttpRequest,
-    raft: RaftHandle<Kv>,
+    raft: RaftHandle<S>,
     body: web::Payload,
 ) -> actix_web::Result<HttpResponse> {
     let mut request = KeyRequest::of_write(&http)?;
@@ -44,7 +47,18 @@ pub(super) async fn compare_and_swap(
     })
 }
 
-async fn execute_write(request: &KeyRequest, raft: &RaftHandle<Kv>, command: Command) -> actix_web::Result<Outcome> {
+async fn execute_write<S: KeyValue>(
+    request: &KeyRequest,
+    raft: &RaftHandle<S>,
+    command: Command,
+) -> actix_web::Result<Outcome> {
+    if request.ttl_ms.is_some() {
+        if !S::HAS_TTL {
+            return Err(Problem::BadParameter { detail: "the keys of this service have no ttl".to_owned() }.into());
+        }
+        // On the heap, so that the future of a plain write stays small.
+        Box::pin(require_version(raft, request.time_left())).await?;
+    }
     request.write(raft, command).await.map_err(|error| explained(&raft.admin())(error))
 }
 

@@ -1,6 +1,6 @@
 //! The command lines of `raft-kv`, and the checks before anything is started. Each group of options has its own file.
 
-use clap::{Parser, Subcommand};
+use clap::{Arg, Parser, Subcommand};
 
 mod access;
 mod address;
@@ -57,6 +57,19 @@ If other machines can reach the nodes, encrypt their connections; this creates t
   raftctl cert ca && raftctl cert node 1 2 3 --cluster demo
 Options can also come from a file: raft-kv node --config node-1.toml --check";
 
+/// The option `--commands-version`. It is no field of [`Node`], because programs construct that with all its fields.
+pub(super) const COMMANDS_VERSION: &str = "commands-version";
+
+fn commands_version() -> Arg {
+    let help = "Keep the cluster from using a later version of commands than this, so that an upgrade can be undone; times to \
+                live and watches need version 1";
+    Arg::new(COMMANDS_VERSION)
+        .long(COMMANDS_VERSION)
+        .value_name("VERSION")
+        .value_parser(clap::value_parser!(u32))
+        .help(help)
+}
+
 /// The subcommands.
 #[derive(Debug, Subcommand)]
 #[allow(clippy::large_enum_variant, reason = "a process has one")]
@@ -65,7 +78,7 @@ pub enum Command {
     #[command(after_help = EXAMPLE)]
     Dev(Dev),
     /// One node of a cluster
-    #[command(after_help = NODE_EXAMPLE)]
+    #[command(after_help = NODE_EXAMPLE, arg = commands_version())]
     Node(Node),
 }
 

@@ -1,0 +1,61 @@
+//! Lets the routes for single keys serve both state machines.
+
+use std::sync::Arc;
+
+use raft_actor::StateMachine;
+
+use crate::kv::state_machine::{self as plain, Kv, Outcome};
+use crate::kv::store::{self, Store};
+
+/// A state machine that has the commands and queries of [`Kv`].
+pub(super) trait KeyValue: StateMachine<Response = Outcome> {
+    /// Whether keys can have a time to live.
+    const HAS_TTL: bool;
+
+    fn command(command: plain::Command, ttl_ms: Option<u64>) -> Self::Command;
+
+    fn get(key: String) -> Self::Query;
+
+    fn value(answer: Self::Answer) -> Option<Arc<str>>;
+}
+
+impl KeyValue for Kv {
+    const HAS_TTL: bool = false;
+
+    fn command(command: plain::Command, _: Option<u64>) -> plain::Command {
+        command
+    }
+
+    fn get(key: String) -> plain::Query {
+        plain::Query::Get { key }
+    }
+
+    fn value(answer: Option<Arc<str>>) -> Option<Arc<str>> {
+        answer
+    }
+}
+
+impl KeyValue for Store {
+    const HAS_TTL: bool = true;
+
+    fn command(command: plain::Command, ttl_ms: Option<u64>) -> store::Command {
+        match command {
+            plain::Command::Put { key, value } => store::Command::Put { key: key.into(), value: value.into(), ttl_ms },
+            plain::Command::Delete { key } => store::Command::Delete { key: key.into() },
+            plain::Command::CompareAndSwap { key, expect, value } => store::Command::CompareAndSwap {
+                key: key.into(),
+                expect: expect.map(Into::into),
+                value: value.into(),
+                ttl_ms,
+            },
+        }
+    }
+
+    fn get(key: String) -> store::Query {
+        store::Query::Get { key }
+    }
+
+    fn value(answer: store::Answer) -> Option<Arc<str>> {
+        if let store::Answer::Value(value) = answer { value } else { None }
+    }
+}

@@ -1,0 +1,279 @@
+//! The state machine that `raft-kv` runs: the map of [`Kv`](super::state_machine::Kv), keys that expire, and a feed of the
+//! changes.
+//!
+//! It reads and writes everything that `Kv` does with the same bytes. So clients and members with either type work
+//! together, and the additions only begin with [`VERSION`] of the commands, when every member knows them.
+
+use std::ops::Bound;
+use std::sync::Arc;
+use std::time::Duration;
+
+use imbl::OrdMap;
+use raft_actor::messages::HandlesQuery;
+use raft_actor::prelude::{ApplyContext, Feed, FeedPage, LogIndex, QueryContext, StateMachine, Timers, View};
+use serde::{Deserialize, Serialize};
+
+pub use super::state_machine::Outcome;
+
+#[cfg(test)]
+mod tests;
+
+/// The version of commands that has brought times to live and the feed.
+pub const VERSION: u32 = 1;
+/// How far the log time of a command may lag behind the moment in which the leader got it. A time to live is longer by
+/// that, so that a key lives long enough by its writer's clock, too.
+const LOG_TIME_LAG_MAX: Duration = Duration::from_millis(11);
+/// A listing ends after the item with which it has this many bytes.
+const LISTING_BYTES_MAX: usize = 4 << 20;
+
+/// The keys with their values, their ends and their latest changes. A clone shares all data with the original.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Store {
+    values: OrdMap<Arc<str>, Arc<str>>,
+    #[serde(default)]
+    ends: Timers<Arc<str>>,
+    #[serde(default)]
+    changes: Feed<Change>,
+    /// Whether keys have changed before the feed began. That must be assumed of every snapshot of `Kv`.
+    #[serde(default = "is_assumed")]
+    has_unrecorded_changes: bool,
+}
+
+fn is_assumed() -> bool {
+    true
+}
+
+/// A command of the [`Store`].
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum Command {
+    /// Sets a key, whatever its value was.
+    Put {
+        /// The key to set.
+        key: Arc<str>,
+        /// The new value of the key.
+        value: Arc<str>,
+        /// After how many milliseconds of log time the key is deleted. Needs [`VERSION`]; before that, it is ignored.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        ttl_ms: Option<u64>,
+    },
+    /// Removes a key, if it is there.
+    Delete {
+        /// The key to remove.
+        key: Arc<str>,
+    },
+    /// Sets a key only if it has the expected value.
+    CompareAndSwap {
+        /// The key whose value is compared and replaced.
+        key: Arc<str>,
+        /// The value that the key must have. `None` means that the key must be absent.
+        expect: Option<Arc<str>>,
+        /// The value that the key gets if it has the expected one.
+        value: Arc<str>,
+        /// As for [`Put`](Self::Put).
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        ttl_ms: Option<u64>,
+    },
+    /// Removes one key whose time is over, so that each change has an index of its own. The leader writes it.
+    Expire,
+}
+
+/// A query of the [`Store`].
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum Query {
+    /// Reads the value of a key.
+    Get {
+        /// The key to read.
+        key: String,
+    },
+    /// Lists keys with their values, in the order of their bytes.
+    List {
+        /// What the keys begin with.
+        prefix: String,
+        /// The key after which the listing begins.
+        after: Option<String>,
+        /// Maximum number of items.
+        limit: usize,
+    },
+    /// Reads the next page of changes.
+    Watch(Watch),
+    /// Asks from which index a watch gets the changes that happen from now on.
+    Now,
+}
+
+/// The changes of the keys with a prefix, for [`RaftClient::follow`](raft_actor::RaftClient::follow).
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, actix::Message)]
+#[rtype(result = "FeedPage<Change>")]
+pub struct Watch {
+    /// What the keys begin with.
+    pub prefix: String,
+    /// The index after which the changes begin.
+    pub after: LogIndex,
+}
+
+/// The answer to a [`Query`]. It has no tag, because `Kv` answers with a bare value.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(untagged)]
+#[non_exhaustive]
+pub enum Answer {
+    /// The value of a key.
+    Value(Option<Arc<str>>),
+    /// Keys with their values.
+    Listing(Listing),
+    /// A page of changes.
+    Changes(FeedPage<Change>),
+    /// The index of the state, and whether the feed records the changes after it.
+    Now(LogIndex, bool),
+}
+
+/// Keys with their values, at one index.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Listing {
+    /// The index of the state. A watch from there misses no change.
+    pub index: LogIndex,
+    /// The keys in order.
+    pub items: Vec<Item>,
+    /// Whether further keys with the prefix follow.
+    pub more: bool,
+}
+
+/// A key and its value.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Item {
+    /// The key.
+    pub key: Arc<str>,
+    /// Its value.
+    pub value: Arc<str>,
+}
+
+/// A write to a key, or its removal.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Change {
+    /// The key.
+    pub key: Arc<str>,
+    /// Its new value, or `None` if it was removed.
+    pub value: Option<Arc<str>>,
+    /// Whether it was removed because its time to live was over.
+    pub expired: bool,
+}
+
+impl StateMachine for Store {
+    type Command = Command;
+    type Response = Outcome;
+    type Query = Query;
+    type Answer = Answer;
+
+    fn apply(&mut self, ctx: &mut ApplyContext<'_>, command: Command) -> Outcome {
+        if ctx.version() >= VERSION && std::mem::take(&mut self.has_unrecorded_changes) {
+            self.changes.clear(ctx);
+        }
+        let previous = match command {
+            Command::Put { key, value, ttl_ms } => self.put(key, value, ttl_ms, ctx),
+            Command::Delete { key } => self.remove(key, false, ctx),
+            Command::CompareAndSwap { key, expect, value, ttl_ms } => {
+                let current = self.values.get(&key);
+                if current != expect.as_ref() {
+                    return Outcome::Mismatch { current: current.cloned() };
+                }
+                self.put(key, value, ttl_ms, ctx)
+            }
+            Command::Expire => self.ends.pop_due(ctx).and_then(|key| self.remove(key, true, ctx)),
+        };
+        Outcome::Done { index: ctx.index().get(), previous }
+    }
+
+    fn query(&self, query: Query) -> Answer {
+        self.query_at(&QueryContext::default(), query)
+    }
+
+    fn query_at(&self, ctx: &QueryContext, query: Query) -> Answer {
+        match query {
+            Query::Get { key } => Answer::Value(self.values.get(key.as_str()).cloned()),
+            Query::List { prefix, after, limit } => Answer::Listing(self.list(&prefix, after.as_deref(), limit, ctx)),
+            Query::Watch(Watch { prefix, after }) => {
+                Answer::Changes(self.changes.after(after, |change| change.key.starts_with(&prefix)))
+            }
+            Query::Now => Answer::Now(ctx.index(), ctx.version() >= VERSION && !self.has_unrecorded_changes),
+        }
+    }
+
+    /// After an upgrade, one command begins the feed at once. If the next write began it, watches from before that write
+    /// would find it compacted.
+    fn alarm(&self, ctx: &QueryContext) -> Option<(Duration, Command)> {
+        let begins_feed = ctx.version() >= VERSION && self.has_unrecorded_changes;
+        Some((if begins_feed { Duration::ZERO } else { self.ends.next_deadline()? }, Command::Expire))
+    }
+
+    fn alarms_due(&self, time: Duration) -> usize {
+        self.ends.count_due(time)
+    }
+
+    fn version(&self) -> u32 {
+        VERSION
+    }
+
+    fn frees_space(command: &Command) -> bool {
+        matches!(command, Command::Delete { .. } | Command::Expire)
+    }
+
+    fn view(&self) -> Option<View<Self>> {
+        Some(View::of(self.clone()))
+    }
+}
+
+impl HandlesQuery<Watch> for Store {
+    fn wrap_query(watch: Watch) -> Query {
+        Query::Watch(watch)
+    }
+
+    fn unwrap_answer(answer: Answer) -> Option<FeedPage<Change>> {
+        if let Answer::Changes(page) = answer { Some(page) } else { None }
+    }
+}
+
+impl Store {
+    fn put(&mut self, key: Arc<str>, value: Arc<str>, ttl_ms: Option<u64>, ctx: &ApplyContext<'_>) -> Option<Arc<str>> {
+        match ttl_ms.filter(|_| ctx.version() >= VERSION) {
+            Some(ttl_ms) => self.ends.set(Arc::clone(&key), Duration::from_millis(ttl_ms) + LOG_TIME_LAG_MAX, ctx),
+            None => drop(self.ends.cancel(&key)),
+        }
+        self.record(Change { key: Arc::clone(&key), value: Some(Arc::clone(&value)), expired: false }, ctx);
+        self.values.insert(key, value)
+    }
+
+    fn remove(&mut self, key: Arc<str>, expired: bool, ctx: &ApplyContext<'_>) -> Option<Arc<str>> {
+        let previous = self.values.remove(&key)?;
+        self.ends.cancel(&key);
+        self.record(Change { key, value: None, expired }, ctx);
+        Some(previous)
+    }
+
+    /// Before the version, members change to this build at different entries, so their feeds would differ.
+    fn record(&mut self, change: Change, ctx: &ApplyContext<'_>) {
+        if ctx.version() >= VERSION {
+            self.changes.push(change, ctx);
+        } else {
+            self.has_unrecorded_changes = true;
+        }
+    }
+
+    fn list(&self, prefix: &str, after: Option<&str>, limit: usize, ctx: &QueryContext) -> Listing {
+        let from = after.filter(|after| *after >= prefix).map_or(Bound::Included(prefix), Bound::Excluded);
+        let mut rest =
+            self.values.range::<_, str>((from, Bound::Unbounded)).take_while(|(key, _)| key.starts_with(prefix));
+        let (mut items, mut bytes) = (Vec::new(), 0);
+        while items.len() < limit
+            && bytes < LISTING_BYTES_MAX
+            && let Some((key, value)) = rest.next()
+        {
+            bytes += key.len() + value.len();
+            items.push(Item { key: Arc::clone(key), value: Arc::clone(value) });
+        }
+        let is_full = items.len() == limit || bytes >= LISTING_BYTES_MAX;
+        Listing { index: ctx.index(), more: is_full && rest.next().is_some(), items }
+    }
+}

@@ -1,0 +1,138 @@
+//! Times to live, listings and watches.
+
+use std::collections::BTreeMap;
+use std::io::{BufRead, BufReader};
+use std::sync::mpsc;
+use std::thread;
+use std::time::{Duration, Instant};
+
+use raft_tests::length::scaled;
+use serde_json::{Value, json};
+
+use crate::client::{Client, DEADLINE, PendingResponse, Response, eventually};
+use crate::cluster::Cluster;
+
+fn send(node: &Client, method: &str, path: &str, body: &str) -> Response {
+    node.send(method, path, body.as_bytes()).expect("the node answers")
+}
+
+/// Returns the changes that a node sends, until it fails.
+fn watch(node: &Client, query: &str) -> impl Iterator<Item = Value> + use<> {
+    let body = ureq::get(format!("{}/watch?{query}", node.base())).call().map(|response| response.into_body());
+    let lines = body.into_iter().flat_map(|body| BufReader::new(body.into_reader()).lines().map_while(Result::ok));
+    lines.filter_map(|line| serde_json::from_str(line.strip_prefix("data: ")?).ok())
+}
+
+#[test]
+fn listing_has_pages_and_watch_continues_it() {
+    let cluster = Cluster::start(3);
+    let [first, second, third] = &cluster.clients[..] else { panic!("three nodes") };
+    for key in ["b2", "a", "b1", "c", "b3"] {
+        assert_eq!(send(first, "PUT", &format!("/kv/{key}"), key).status, 200);
+    }
+    let page = send(second, "GET", "/kv?prefix=b&limit=2", "").json();
+    let item = |key| json!({ "key": key, "value": key });
+    assert_eq!((&page["items"], &page["more"]), (&json!([item("b1"), item("b2")]), &json!(true)));
+    let rest = send(second, "GET", "/kv?prefix=b&after=b2", "").json();
+    assert_eq!((&rest["items"], &rest["more"]), (&json!([item("b3")]), &json!(false)));
+
+    send(first, "DELETE", "/kv/a", "");
+    send(first, "DELETE", "/kv/b1", "");
+    send(first, "PUT", "/kv/b2?ttl=2s", "short");
+    send(first, "PUT", "/kv/b2", "for ever");
+    send(first, "POST", "/kv/b3/cas?ttl=2100ms", r#"{"expect":"b3","value":"a\nb"}"#);
+    let changes: Vec<Value> = watch(third, &format!("prefix=b&after={}", page["index"])).take(5).collect();
+    let seen: Vec<Value> =
+        changes.iter().map(|change| json!([change["key"], change["value"], change["expired"]])).collect();
+    let expected = json!([
+        ["b1", null, false],
+        ["b2", "short", false],
+        ["b2", "for ever", false],
+        ["b3", "a\nb", false],
+        ["b3", null, true]
+    ]);
+    assert_eq!(json!(seen), expected);
+
+    let resume =
+        format!("GET /watch?after=0 HTTP/1.1\r\nHost: localhost\r\nLast-Event-ID: {}\r\n\r\n", changes[3]["index"]);
+    assert_eq!(PendingResponse::send(first, &resume).read_response("true}").matches("data: ").count(), 1);
+    for (method, path) in
+        [("PUT", "/kv/x?ttl=30"), ("PUT", "/kv/x?ttl=0s"), ("GET", "/kv?limit=0"), ("GET", "/watch?after=x")]
+    {
+        assert_eq!(send(first, method, path, "").json()["error"], "bad_parameter", "{method} {path}");
+    }
+}
+
+#[test]
+fn watch_of_forgotten_changes_is_gone() {
+    let cluster = Cluster::start(1);
+    let (node, value) = (&cluster.clients[0], "x".repeat(1 << 20));
+    let indexes: Vec<Value> = (0..33).map(|_| send(node, "PUT", "/kv/large", &value).json()["index"].clone()).collect();
+    let gone = send(node, "GET", "/watch?after=0", "");
+    assert_eq!((gone.status, &gone.json()["error"]), (410, &json!("compacted")));
+    let oldest = gone.json()["oldest"].as_u64().expect("an index");
+    assert_eq!(watch(node, &format!("after={}", oldest - 1)).next().expect("a change")["index"], indexes[2]);
+}
+
+#[test]
+fn held_back_version_refuses_ttl_and_watch() {
+    let mut cluster = Cluster::start_with(1, &["--commands-version", "0"]);
+    let node = cluster.clients[0].clone();
+    let before = send(&node, "PUT", "/kv/old", "1").json()["index"].clone();
+    for (method, path) in [("PUT", "/kv/x?ttl=1s&timeout_ms=500"), ("GET", "/watch?timeout_ms=500")] {
+        assert_eq!(send(&node, method, path, "").json()["error"], "upgrade_pending");
+    }
+    cluster.terminate(0);
+    let args = cluster.args(0);
+    cluster.nodes[0].restart_with(args[..args.len() - 2].to_vec());
+    cluster.await_leader();
+    assert_eq!(send(&node, "PUT", "/kv/x?ttl=1h", "").status, 200);
+    assert_eq!(send(&node, "GET", &format!("/watch?after={}", before.as_u64().expect("an index") - 1), "").status, 410);
+}
+
+/// The watcher moves to the next node whenever its own fails. Each key is written once, in a session, and then expires.
+#[test]
+fn watch_and_ttl_hold_while_leaders_are_killed() {
+    const TTL: Duration = Duration::from_millis(700);
+    let (mut cluster, kills) = (Cluster::start(3), 1 + scaled(8));
+    let (nodes, keys, (seen, changes)) = (cluster.clients.clone(), 30 * kills, mpsc::channel());
+    let watcher = thread::spawn(move || {
+        let (mut after, mut count) = (0, 0);
+        for node in nodes.iter().cycle() {
+            for change in watch(node, &format!("after={after}")) {
+                (after, count) = (change["index"].as_u64().expect("an index"), count + 1);
+                if seen.send((change, Instant::now())).is_err() || count == 2 * keys {
+                    return;
+                }
+            }
+        }
+    });
+    let (mut written, mut killed) = (BTreeMap::new(), 0);
+    for key in 1..=keys {
+        if key % 30 == 10 {
+            killed = cluster.await_leader();
+            cluster.nodes[killed].kill();
+        } else if key % 30 == 20 {
+            cluster.nodes[killed].restart();
+        }
+        let (sent, sequence) = (Instant::now(), key.to_string());
+        let (path, session) =
+            (format!("/kv/{key}?ttl={}ms", TTL.as_millis()), [("Raft-Client-Id", "a"), ("Raft-Sequence", &sequence)]);
+        let put = |node: &Client| node.send_with("PUT", &path, b"v", &session).ok().filter(|put| put.status == 200);
+        let index =
+            eventually("the write is accepted", || cluster.clients.iter().find_map(put)).json()["index"].clone();
+        written.insert(sequence, (index, sent, 0));
+    }
+    for _ in 0..2 * keys {
+        let (change, at) = changes.recv_timeout(DEADLINE).expect("the watch misses nothing");
+        let (index, sent, count) = written.get_mut(change["key"].as_str().expect("a key")).expect("it was written");
+        *count += 1;
+        match count {
+            1 => assert_eq!((&change["index"], &change["value"]), (&*index, &json!("v"))),
+            // A slow machine can only make this longer.
+            2 => assert!(change["expired"] == true && at >= *sent + TTL, "{change} after {:?}", at - *sent),
+            _ => panic!("repeated: {change}"),
+        }
+    }
+    watcher.join().expect("the watcher has seen everything");
+}
