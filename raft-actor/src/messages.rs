@@ -85,7 +85,8 @@ pub trait Answer<Q: Message> {
 /// state machine with an enum of its own implements it by hand, and keeps its stored bytes.
 #[diagnostic::on_unimplemented(
     message = "`{Self}` does not handle the command `{M}`",
-    note = "list it under `commands` in `replicated_actor!`; if it is a query, send it with `ask`"
+    note = "list it under `commands` in `replicated_actor!`; if it is a query, send it with `ask`",
+    note = "`deliver` needs the field of the outbox under `outboxes`"
 )]
 pub trait HandlesCommand<M: Message>: StateMachine {
     /// Returns the command for a message.
@@ -116,7 +117,7 @@ pub trait HandlesQuery<Q: Message>: StateMachine {
 /// replicated_actor!(Shop {
 ///     commands { order: Order, cancel: Cancel }    // NAME: TYPE, with impl Update<TYPE>
 ///     queries { stock: Stock }                     // NAME: TYPE, with impl Answer<TYPE>
-///     timers { reminders }                         // fields of type Timers<M>, with impl Update<M>
+///     timers { reminders }                         // FIELD, of type Timers<M>, with impl Update<M>
 ///     outboxes { mail: Mail }                      // FIELD: TYPE, for a field of type Outbox<TYPE>
 ///     methods { fn version(&self) -> u32 { 1 } }   // further methods of StateMachine
 /// });
@@ -132,7 +133,7 @@ macro_rules! replicated_actor {
     ($state:ty {
         $(commands { $($command:ident: $command_type:ty),* $(,)? })?
         $(queries { $($query:ident: $query_type:ty),* $(,)? })?
-        $(timers { $($timers:ident),* $(,)? })?
+        $(timers { $($timers:ident $(: $key:ty)?),* $(,)? })?
         $(outboxes { $($outbox:ident: $item:ty),* $(,)? })?
         $(methods { $($method:tt)* })?
     }) => {
@@ -230,6 +231,27 @@ macro_rules! replicated_actor {
                 $($method)*
             }
 
+            // With only one impl, the compiler would infer the type of every message, and not say that one is missing.
+            impl $crate::messages::HandlesCommand<__support::NoMessage> for $state {
+                fn wrap_command(message: __support::NoMessage) -> __Command {
+                    match message {}
+                }
+
+                fn unwrap_response(_: Self::Response) -> Option<()> {
+                    None
+                }
+            }
+
+            impl $crate::messages::HandlesQuery<__support::NoMessage> for $state {
+                fn wrap_query(query: __support::NoMessage) -> __Query {
+                    match query {}
+                }
+
+                fn unwrap_answer(_: __Answer) -> Option<()> {
+                    None
+                }
+            }
+
             $(impl $crate::messages::HandlesCommand<$command_type> for $state {
                 fn wrap_command(message: $command_type) -> __Command {
                     __Command::$command(message)
@@ -285,6 +307,10 @@ pub mod support {
     use std::time::Duration;
 
     pub use actix::Message;
+
+    #[derive(Message)]
+    #[rtype(result = "()")]
+    pub enum NoMessage {}
 
     pub fn earliest<const N: usize>(deadlines: [Option<Duration>; N]) -> Option<Duration> {
         deadlines.into_iter().flatten().min()

@@ -160,6 +160,8 @@ pub(super) struct Node<S: StateMachine> {
     pub(super) run: u64,
     /// The version of commands that this server's build understands, if the script has chosen one.
     pub(super) version: Option<u32>,
+    /// The version of commands of the running build, if that is an old one which the next start replaces.
+    pub(super) old_build: Option<u32>,
     /// Number of faults in force that pause this server's process.
     pub(super) pauses: u32,
     pub(super) start_is_planned: bool,
@@ -286,6 +288,7 @@ impl<S: StateMachine> Sim<S> {
             process: None,
             run: 0,
             version: None,
+            old_build: None,
             pauses: 0,
             start_is_planned: false,
             is_lost: false,
@@ -364,6 +367,7 @@ impl<S: StateMachine> Sim<S> {
         self.time.set(at);
         self.checks.at(at);
         self.handle_event(event);
+        self.upgrade_former_members();
         self.run_until_idle()
     }
 
@@ -485,7 +489,9 @@ impl<S: StateMachine> Sim<S> {
             self.checks.on_drop(&envelope);
             return;
         }
-        self.snapshots_sent += u64::from(matches!(&envelope.body, Body::SnapshotChunk(chunk) if chunk.is_question()));
+        // Every transfer begins with a question at offset 0. Later ones may come seconds after the peer has the file.
+        let begins = matches!(&envelope.body, Body::SnapshotChunk(chunk) if chunk.is_question() && chunk.offset == 0);
+        self.snapshots_sent += u64::from(begins);
         if let Some(envelope) = self.apply_intercept_rule(envelope) {
             self.schedule_delivery(envelope);
         }

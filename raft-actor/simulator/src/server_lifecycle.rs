@@ -90,10 +90,11 @@ impl<S: StateMachine> Sim<S> {
         checks.on_start(id, run);
         let maker = self.setup.machine;
         let is_upgraded_later = self.setup.upgrades && node.run == 1 && !joins;
-        let version = node.version;
-        let machine = |disk| {
+        node.old_build = None;
+        let mut machine = |disk| {
             let machine = maker.open(disk);
-            let version = version.or(is_upgraded_later.then(|| machine.version().saturating_sub(1)));
+            node.old_build = machine.version().checked_sub(1).filter(|_| is_upgraded_later && node.version.is_none());
+            let version = node.version.or(node.old_build);
             ObservedMachine::new(machine, (GROUP, id), run, checks.clone(), self.setup.saves_alike).of_version(version)
         };
         let machine = (self.setup.groups == 1).then(|| machine(&disk));
@@ -144,6 +145,18 @@ impl<S: StateMachine> Sim<S> {
         if self.node(id).is_up() {
             self.node(id).disk.kill_process();
             self.end_process(id, true);
+        }
+    }
+
+    /// Upgrades the servers that were no members when the group began a later version, as an operator would before adding
+    /// them again. Their old build could not apply the log.
+    pub(super) fn upgrade_former_members(&mut self) {
+        for at in 0..self.nodes.len() {
+            let Node { id, old_build, .. } = self.nodes[at];
+            if old_build.is_some_and(|version| self.is_up(id) && version < self.checks.version_in_use(GROUP)) {
+                self.crash(id);
+                self.start(id);
+            }
         }
     }
 

@@ -75,7 +75,9 @@ where
     for _ in 0..options.concurrency {
         loops.push(one_at_a_time(&client, worker.clone(), &options, &idle_turn));
     }
-    try_join_all(loops).await.map(drop)
+    try_join_all(loops).await?;
+    tracing::warn!(outbox = std::any::type_name::<M>(), "the worker has stopped, so this delivery ends");
+    Ok(())
 }
 
 /// Of the loops without a message, only the one with the `idle_turn` waits and claims. Otherwise each would write a

@@ -51,7 +51,8 @@ pub struct Feed<E: Clone> {
 pub struct FeedEvent<E> {
     /// The index of the command that has pushed the event.
     pub index: LogIndex,
-    /// Whether the consumer gets no further event of this command. Only then may it continue after `index`.
+    /// Whether the consumer gets no further event of this command. A consumer that stores its position does so only
+    /// then. The last event before an error always ends its command.
     pub ends_command: bool,
     /// The event itself.
     pub event: E,

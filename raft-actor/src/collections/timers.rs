@@ -12,6 +12,8 @@ use crate::state_machine::ApplyContext;
 
 /// The number of due timers up to which [`Timers::count_due`] counts.
 const COUNTED_MAX: usize = 1024;
+/// A timer that is overdue by this much log time suggests that no alarm serves it.
+const OVERDUE: Duration = Duration::from_secs(5);
 
 /// Timers in [log time](ApplyContext::time), at most one for each key.
 ///
@@ -35,11 +37,22 @@ pub struct Timers<K> {
     deadlines: OrdMap<K, u64>,
     /// The same timers, in the order in which they become due. Snapshots leave it out.
     queue: OrdSet<(u64, K)>,
+    /// Whether this process has reported an overdue timer. It is no part of the state.
+    has_warned: bool,
 }
 
 impl<K: Ord + Clone> Timers<K> {
     /// Sets the timer of a key to `delay` after the time of this command. An earlier timer of the key is replaced.
     pub fn set(&mut self, key: K, delay: Duration, ctx: &ApplyContext<'_>) {
+        let is_overdue = |deadline| ctx.time().saturating_sub(deadline) > OVERDUE;
+        if !self.has_warned && self.next_deadline().is_some_and(is_overdue) {
+            self.has_warned = true;
+            tracing::warn!(
+                key = std::any::type_name::<K>(),
+                "a timer is long overdue. Unless the leader was overloaded or short of space, nothing delivers these timers: \
+                 list their field under `timers` in replicated_actor!, or return their next_deadline from the alarm"
+            );
+        }
         self.insert(key, deadline_millis(ctx.time().saturating_add(delay)));
     }
 
@@ -99,7 +112,7 @@ impl<K: Ord + Clone> Timers<K> {
 
 impl<K> Default for Timers<K> {
     fn default() -> Self {
-        Self { deadlines: OrdMap::new(), queue: OrdSet::new() }
+        Self { deadlines: OrdMap::new(), queue: OrdSet::new(), has_warned: false }
     }
 }
 

@@ -179,7 +179,7 @@ fn lost_reply_fails_no_retryable_request() {
             let lost = Cell::new(false);
             sim.intercept(move |sent| {
                 // The highest ids are those of commit notices and clock readings.
-                let is_answer = matches!(sent.body, Body::ForwardReply(reply) if reply.id < u64::MAX - 2);
+                let is_answer = matches!(&sent.body, Body::ForwardReply(reply) if reply.id < u64::MAX - 2);
                 if is_answer && sent.to == 2.into() && !lost.replace(true) { Transit::Lost } else { Transit::Arrives }
             });
         };

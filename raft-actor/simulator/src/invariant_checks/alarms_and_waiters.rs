@@ -38,6 +38,11 @@ impl ClusterChecks {
         self.lock_state().of(group).last_alarm
     }
 
+    /// Returns the version that state machines got with the latest command.
+    pub(crate) fn version_in_use(&self, group: GroupId) -> u32 {
+        self.lock_state().of(group).oracle.version_at(LogIndex::new(u64::MAX))
+    }
+
     /// Returns the index that a linearizable read must see from now on.
     pub(crate) fn linearizable_floor(&self, group: GroupId) -> LogIndex {
         self.lock_state().of(group).oracle.seen()

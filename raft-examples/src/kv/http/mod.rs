@@ -64,6 +64,7 @@ pub fn store_routes(config: &mut web::ServiceConfig) {
 
 /// Registers the routes of the plain map, without times to live, listings and watches. The application's data must contain
 /// the node's `RaftHandle<Kv>`.
+#[inline] // Only a program that uses these routes has to compile them.
 pub fn routes(config: &mut web::ServiceConfig) {
     common_routes::<Kv>(config);
 }
