@@ -153,7 +153,7 @@ impl<S: StateMachine> Replay<S> {
 
     /// Returns the state after the commands that were [followed](Self::follow), with the context of a query there.
     pub(super) fn state(&self, oracle: &Oracle) -> Option<(&S, QueryContext)> {
-        self.is_possible.then(|| (&self.machine, context_after(self.applied, oracle)))
+        self.is_possible.then(|| (&self.machine, query_context_at(self.applied, oracle)))
     }
 
     /// Applies the log to a new state machine, and shows the state after each command.
@@ -161,7 +161,7 @@ impl<S: StateMachine> Replay<S> {
         let mut machine = self.fresh.fresh();
         for applied in oracle.commands_after(LogIndex::ZERO) {
             apply_next(&mut machine, &self.asked, applied, oracle);
-            look(&machine, context_after(applied.position.index, oracle));
+            look(&machine, query_context_at(applied.position.index, oracle));
         }
     }
 
@@ -251,7 +251,7 @@ fn apply_next<S: StateMachine>(
     Some(machine.apply(&mut ApplyContext::at_time(next.position, time).with_version(version), command))
 }
 
-fn context_after(index: LogIndex, oracle: &Oracle) -> QueryContext {
+fn query_context_at(index: LogIndex, oracle: &Oracle) -> QueryContext {
     QueryContext::for_test(index.get(), oracle.time_at(index)).with_version(oracle.version_at(index))
 }
 

@@ -11,7 +11,6 @@ use std::path::{Path, PathBuf};
 use raft_actor::log_storage::LogError;
 use raft_actor::{GroupError, StartError, StopReason, TransferError};
 
-pub mod actors;
 mod certificates;
 mod cluster;
 mod comparison;
@@ -31,6 +30,7 @@ mod resource_usage;
 mod result_row;
 mod slow_transport;
 mod target_system;
+pub mod waiters_and_timers;
 mod write_counter;
 
 use cluster::{Cluster, SLOW_TIMING};

@@ -37,16 +37,16 @@ mod measure {
     use std::process::ExitCode;
 
     use clap::Parser;
-    use raft_examples::bench::actors::{self, ActorsBench};
     use raft_examples::bench::options::RaftBench;
     use raft_examples::bench::run;
+    use raft_examples::bench::waiters_and_timers::{self, ActorsBench};
     use raft_examples::output::log_to_stderr;
     use tokio::task::LocalSet;
 
     /// `actors` is no variant of the other commands' enum, because programs match all variants of that.
     async fn run_command() -> Result<(), Box<dyn std::error::Error>> {
         if std::env::args_os().nth(1).is_some_and(|command| command == "actors") {
-            return actors::run(ActorsBench::parse_from(std::env::args_os().skip(1))).await;
+            return waiters_and_timers::run(ActorsBench::parse_from(std::env::args_os().skip(1))).await;
         }
         Ok(run(RaftBench::parse()).await?)
     }

@@ -121,7 +121,7 @@ replicated_actor!(Reminders {
 /// Configures clusters with workers, a busy and a quiet consumer, and a waiter on every server.
 pub(super) fn cluster(nodes: u64) -> SimCluster<Reminders> {
     let cluster = SimCluster::<Reminders>::of(nodes).outbox::<(u64, u64)>();
-    cluster.feed(|after| Events(after, KEYS)).feed(|after| Events(after, 1)).application(wait_for_rings)
+    cluster.feed(|after| Events(after, KEYS)).feed(|after| Events(after, 1)).server_task(wait_for_rings)
 }
 
 /// Waits for every second ring of a key.

@@ -17,7 +17,7 @@ use crate::replay::RecordedAnswer;
 use crate::server_process::Handle;
 use crate::stable_hash::hash_of;
 
-/// The [`RaftClient`] of an [application](crate::SimCluster::application) on a simulated server.
+/// The [`RaftClient`] of an [application](crate::SimCluster::server_task) on a simulated server.
 ///
 /// Every answer to a waiting read is checked: the first one is linearizable, later ones never go back, and each is what a
 /// replay of the log answers. When the faults are over, no read may wait whose answer has changed.

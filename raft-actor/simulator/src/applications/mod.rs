@@ -89,7 +89,7 @@ impl<S: StateMachine> SimCluster<S> {
     /// start actors, but it must take all time from [`RaftClient::sleep`](raft_actor::RaftClient::sleep), and must stop
     /// writing once the simulated clients have stopped.
     #[must_use]
-    pub fn application<T>(mut self, task: impl Fn(SimClient<S>) -> T + Clone + Send + Sync + 'static) -> Self
+    pub fn server_task<T>(mut self, task: impl Fn(SimClient<S>) -> T + Clone + Send + Sync + 'static) -> Self
     where
         T: Future<Output = Result<(), String>> + 'static,
     {
