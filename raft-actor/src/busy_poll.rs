@@ -174,12 +174,12 @@ impl Drop for PollGuard {
 /// ```
 pub async fn busy_poll(limit: Duration) {
     let mut yielder = CpuYielder::default();
-    poll_with(limit, || yielder.try_yield()).await;
+    run_poll_loop(limit, || yielder.try_yield()).await;
 }
 
 /// Busy-polls, and calls `give_way` whenever there is nothing to do. If that returns `false`, the thread may sleep.
 #[expect(clippy::disallowed_methods, reason = "it is about this thread, not about the time of nodes")]
-async fn poll_with(limit: Duration, mut give_way: impl FnMut() -> bool) {
+async fn run_poll_loop(limit: Duration, mut give_way: impl FnMut() -> bool) {
     if WATCH.with_borrow_mut(|watch| watch.limit.replace(limit)).is_some() {
         // Another task already busy-polls on this thread, and now uses the new limit. So this one has nothing to do.
         return std::future::pending().await;
@@ -244,7 +244,7 @@ mod tests {
 
     /// Busy-polls as on an idle machine, so that the tests do not depend on other programs.
     fn busy_poll(limit: Duration) -> impl Future<Output = ()> {
-        poll_with(limit, || true)
+        run_poll_loop(limit, || true)
     }
 
     /// Polls the future once, and returns whether it wants another turn.
@@ -267,7 +267,7 @@ mod tests {
     #[test]
     fn poller_sleeps_if_another_thread_needs_the_cpu() {
         let turns = Arc::<WakeScheduler>::default();
-        let mut polling = pin!(poll_with(Duration::from_secs(3600), || false));
+        let mut polling = pin!(run_poll_loop(Duration::from_secs(3600), || false));
         poll_once(&turns, polling.as_mut());
         note_activity();
         assert!(!poll_once(&turns, polling.as_mut()));

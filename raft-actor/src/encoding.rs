@@ -28,7 +28,7 @@ use fingerprint::Fingerprint;
 use head::is_nested_less_than;
 use large_stack::on_large_stack;
 use reader::Reader;
-pub(crate) use stream::{check, read_from, write_to};
+pub(crate) use stream::{check, read_state, write_state};
 use writer::{EncodingForm, LossyConstructs, write};
 
 /// Maximum capacity of the scratch buffer that a thread keeps.
@@ -203,7 +203,7 @@ fn try_encode<T: Encodable>(
     }
     written?;
     if !notes.may_be_lossy()
-        && (trust == ReadBackPolicy::Doubtful || decode_here::<T>(&out[begin..], depth_max).is_ok())
+        && (trust == ReadBackPolicy::Doubtful || decode_on_this_stack::<T>(&out[begin..], depth_max).is_ok())
     {
         return Ok(());
     }
@@ -219,10 +219,10 @@ fn encode_losslessly<T: Encodable>(
     begin: usize,
     out: &mut Vec<u8>,
 ) -> Result<(), encode::Error> {
-    let mut why = match decode_here::<T>(&out[begin..], depth_max) {
-        // Values that are written with the same bytes are equal. This check is faster than `is_same`.
-        Ok(read) if is_written_alike(&out[begin..], value, &read, notes, depth_max) => return Ok(()),
-        Ok(read) if is_same(value, &read, depth_max) => return Ok(()),
+    let mut why = match decode_on_this_stack::<T>(&out[begin..], depth_max) {
+        // Values that are written with the same bytes are equal. This check is faster than `serializes_equally`.
+        Ok(read) if reencodes_equally(&out[begin..], value, &read, notes, depth_max) => return Ok(()),
+        Ok(read) if serializes_equally(value, &read, depth_max) => return Ok(()),
         Ok(_) => None,
         Err(decode::Error::DepthLimitExceeded) => return Err(encode::Error::DepthLimitExceeded),
         Err(error) => Some(error),
@@ -231,8 +231,8 @@ fn encode_losslessly<T: Encodable>(
         out.truncate(begin);
         out.extend([NOT_PLAIN, name]);
         write(value, form, depth_max, out).1?;
-        match decode_here::<T>(&out[begin..], depth_max) {
-            Ok(read) if is_same(value, &read, depth_max) => return Ok(()),
+        match decode_on_this_stack::<T>(&out[begin..], depth_max) {
+            Ok(read) if serializes_equally(value, &read, depth_max) => return Ok(()),
             Ok(_) => {}
             Err(decode::Error::DepthLimitExceeded) => return Err(encode::Error::DepthLimitExceeded),
             Err(error) => why = Some(error),
@@ -245,7 +245,7 @@ fn encode_losslessly<T: Encodable>(
 
 /// Returns whether serde writes the same for both values. It compares fingerprints instead of bytes, because the values
 /// may be whole states that are too large to be held in memory twice.
-fn is_same<T: Serialize>(one: &T, other: &T, depth_max: u16) -> bool {
+fn serializes_equally<T: Serialize>(one: &T, other: &T, depth_max: u16) -> bool {
     let fingerprint = |value: &T, form| {
         let mut fingerprint = Fingerprint::new();
         write(value, form, depth_max, &mut fingerprint as &mut dyn Write).1.ok()?;
@@ -260,7 +260,7 @@ fn is_same<T: Serialize>(one: &T, other: &T, depth_max: u16) -> bool {
 /// Returns whether the decoded copy `read` is encoded to exactly the same bytes as the original `value`, in every form
 /// of encoding that matters. `plain` is `value` in plain MessagePack. If the result is `false`, the values may still be
 /// equal.
-fn is_written_alike<T: Serialize>(plain: &[u8], value: &T, read: &T, notes: &LossyConstructs, depth_max: u16) -> bool {
+fn reencodes_equally<T: Serialize>(plain: &[u8], value: &T, read: &T, notes: &LossyConstructs, depth_max: u16) -> bool {
     let written = |value: &T, form| {
         let mut bytes = Vec::with_capacity(plain.len());
         write(value, form, depth_max, &mut bytes).1.ok().map(|()| bytes)
@@ -296,7 +296,7 @@ pub(crate) fn to_remember<T: Encodable>(answer: &mut T, encoded: Result<Bytes, e
 }
 
 /// Returns the size of a remembered answer as all members count it, given the bytes from [`to_remember`].
-pub(crate) fn counted_size(remembered: &[u8]) -> u64 {
+pub(crate) fn accounted_answer_size(remembered: &[u8]) -> u64 {
     match (remembered.first(), remembered.last_chunk()) {
         (Some(&NOT_PLAIN), Some(length)) => u64::from_le_bytes(*length),
         _ => remembered.len() as u64,
@@ -330,12 +330,12 @@ pub(crate) fn decode<T: DeserializeOwned + Send>(bytes: &[u8]) -> Result<T, deco
 #[inline]
 fn decode_shallow<T: DeserializeOwned>(bytes: &[u8]) -> Option<Result<T, decode::Error>> {
     if bytes.first() == Some(&NOT_PLAIN) {
-        match decode_here(bytes, SHALLOW) {
+        match decode_on_this_stack(bytes, SHALLOW) {
             Err(decode::Error::DepthLimitExceeded) => None,
             outcome => Some(outcome),
         }
     } else if is_nested_less_than::<{ SHALLOW as usize }>(bytes) {
-        Some(decode_here(bytes, SHALLOW))
+        Some(decode_on_this_stack(bytes, SHALLOW))
     } else {
         None
     }
@@ -345,17 +345,17 @@ fn decode_shallow<T: DeserializeOwned>(bytes: &[u8]) -> Option<Result<T, decode:
 /// nesting of the value.
 pub(crate) fn decode_deep<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, decode::Error> {
     if is_nested_less_than::<LEVELS_MAX>(bytes) {
-        decode_here(bytes, DEPTH_MAX)
+        decode_on_this_stack(bytes, DEPTH_MAX)
     } else {
         Err(decode::Error::DepthLimitExceeded)
     }
 }
 
 /// Reads a value on this stack. `depth_max` only applies to the forms that rmp-serde does not read.
-fn decode_here<T: DeserializeOwned>(bytes: &[u8], depth_max: u16) -> Result<T, decode::Error> {
+fn decode_on_this_stack<T: DeserializeOwned>(bytes: &[u8], depth_max: u16) -> Result<T, decode::Error> {
     match bytes {
         [NOT_PLAIN, form, body @ ..] => {
-            let mut reader = Reader::of_user(body, is_readable(*form)?, depth_max);
+            let mut reader = Reader::for_user_value(body, is_readable(*form)?, depth_max);
             let value = T::deserialize(&mut reader);
             if reader.is_too_deep() { Err(decode::Error::DepthLimitExceeded) } else { value }
         }

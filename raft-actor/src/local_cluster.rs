@@ -132,7 +132,7 @@ impl LocalClusterBuilder {
         machine: impl Fn() -> S + Send + Sync + 'static,
     ) -> Result<LocalCluster<S>, StartError> {
         let directory = match (self.durable, &self.data_dir) {
-            (true, None) => Some(tempfile::tempdir().map_err(no_temporary_directory)?),
+            (true, None) => Some(tempfile::tempdir().map_err(temp_directory_error)?),
             (true | false, Some(_)) | (false, None) => None,
         };
         let mut cluster = LocalCluster {
@@ -153,7 +153,7 @@ impl LocalClusterBuilder {
     }
 }
 
-fn no_temporary_directory(source: std::io::Error) -> StartError {
+fn temp_directory_error(source: std::io::Error) -> StartError {
     StartError::Log(LogError::Io { action: "create a directory in", path: std::env::temp_dir(), source })
 }
 
@@ -345,7 +345,7 @@ impl<S: StateMachine> LocalCluster<S> {
         let founds = self.starts <= self.builder.nodes && !self.joined.contains(&id);
         let known = host.groups();
         for group in (1..=self.builder.groups).map(GroupId::new) {
-            let (machine, options) = ((self.machine)(), GroupOptions::of_member(self.builder.member.clone()));
+            let (machine, options) = ((self.machine)(), GroupOptions::from_member_options(self.builder.member.clone()));
             let started = match (known.contains_key(&group), founds) {
                 (true, _) => host.open_group(group, machine, options).await,
                 (false, true) => host.create_group(group, machine, options.members(self.addresses())).await,

@@ -84,7 +84,7 @@ pub fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, Malformed> {
 pub fn frame(sequence: Option<Sequence<'_>>, command: &[u8]) -> Result<Bytes, Malformed> {
     encoding::to_exact_buffer(|framed| {
         match sequence {
-            None => command::begin_plain(framed),
+            None => command::write_plain_header(framed),
             Some(Sequence { client, sequence, acknowledged, may_open }) => {
                 let once = SessionHeader { client, sequence, acknowledged, may_open };
                 command::begin_in_session(&once, framed).ok_or(Malformed)?;

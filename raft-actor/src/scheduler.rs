@@ -86,7 +86,7 @@ impl WakeScheduler {
     pub(crate) fn confirm(&self, confirmations: Vec<SyncConfirmation>) {
         let mut queue = lock(&self.queue);
         if queue.is_closed || (queue.confirmations.is_empty() && confirmations.len() <= WOKEN_PER_ROUND) {
-            // Send under the lock, as `next_round` does, so that a node learns of its writes in their order.
+            // Send under the lock, as `wake_next_round` does, so that a node learns of its writes in their order.
             return confirmations.into_iter().for_each(send_confirmation);
         }
         queue.confirmations.extend(confirmations);
@@ -111,11 +111,11 @@ impl WakeScheduler {
     /// Wakes the queued nodes, a few at a time. Never returns.
     pub(crate) async fn run(self) {
         let guard = CloseOnDrop(self);
-        poll_fn(|cx| guard.0.next_round(cx)).await
+        poll_fn(|cx| guard.0.wake_next_round(cx)).await
     }
 
     /// Wakes the next few nodes. Then this task queues up behind them, so that they run before the next round.
-    fn next_round(&self, cx: &mut Context<'_>) -> Poll<()> {
+    fn wake_next_round(&self, cx: &mut Context<'_>) -> Poll<()> {
         let mut queue = lock(&self.queue);
         let confirmed = queue.confirmations.len().min(WOKEN_PER_ROUND);
         queue.confirmations.drain(..confirmed).for_each(send_confirmation);
@@ -295,7 +295,7 @@ mod tests {
     }
 
     /// Returns what each of the nodes was told so far.
-    async fn told(nodes: &[Addr<ConfirmationRecorder>]) -> Vec<Vec<u64>> {
+    async fn received_confirmations(nodes: &[Addr<ConfirmationRecorder>]) -> Vec<Vec<u64>> {
         let mut all = Vec::new();
         for node in nodes {
             all.push(node.send(GetConfirmed).await.expect("it lives"));
@@ -320,16 +320,16 @@ mod tests {
             scheduler.confirm(nodes[..count].iter().map(confirmation).collect());
         };
         sync(1, 2);
-        assert_eq!(told(&nodes).await[..3], [vec![1], vec![1], vec![]], "few are told at once");
+        assert_eq!(received_confirmations(&nodes).await[..3], [vec![1], vec![1], vec![]], "few are told at once");
         sync(2, nodes.len());
         sync(3, 1);
-        assert_eq!(told(&nodes).await[0], [1], "a later sync does not overtake earlier ones");
+        assert_eq!(received_confirmations(&nodes).await[0], [1], "a later sync does not overtake earlier ones");
         assert_eq!(host.0.load(Ordering::Relaxed), 1, "one word from the log for all of them");
         assert!(queue.as_mut().poll(&mut cx).is_pending());
-        let after_one_round = told(&nodes).await;
+        let after_one_round = received_confirmations(&nodes).await;
         assert_eq!((&after_one_round[0], &after_one_round[WOKEN_PER_ROUND]), (&vec![1, 2], &vec![]));
         assert!(queue.as_mut().poll(&mut cx).is_pending());
-        let after_two = told(&nodes).await;
+        let after_two = received_confirmations(&nodes).await;
         assert_eq!((&after_two[0], &after_two[WOKEN_PER_ROUND]), (&vec![1, 2, 3], &vec![2]));
     }
 

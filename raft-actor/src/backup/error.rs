@@ -18,7 +18,7 @@ pub enum TakeBackupError {
     #[non_exhaustive]
     InProgress {},
     /// The node cannot learn which entries were committed before the backup was requested.
-    #[error("{}", without_confirmation(.0))]
+    #[error("{}", unconfirmed_message(.0))]
     Read(#[from] ReadError),
     /// The node cannot take a snapshot of its state machine.
     #[error(transparent)]
@@ -26,7 +26,7 @@ pub enum TakeBackupError {
 }
 
 /// Returns the message for a backup that no leader has confirmed. That of a read would advise a stale answer.
-fn without_confirmation(error: &ReadError) -> String {
+fn unconfirmed_message(error: &ReadError) -> String {
     if !matches!(error, ReadError::NoLeader { is_member: true, .. } | ReadError::TimedOut { .. }) {
         return error.to_string();
     }

@@ -12,7 +12,7 @@ use super::file::BackupFile;
 use crate::log_storage::disk::{Disk, HostDisk};
 use crate::log_storage::{DataDirectory, GroupWrite, Identity, LogStorage, Wal, WalOptions};
 use crate::recovery::identity::new_cluster_identity;
-use crate::recovery::new_term_and_index::{index_at, term_above};
+use crate::recovery::new_term_and_index::{restore_index_at, term_above};
 use crate::state_machine::SnapshotError;
 use crate::state_machine::snapshots::SnapshotStore;
 
@@ -163,7 +163,7 @@ fn plan_new_cluster(backups: &[BackupFile], cluster: &NewCluster) -> Result<Rest
     let address = cluster.address.as_ref().or_else(known).cloned();
     let address = address.ok_or(BackupError::NoAddress { node: cluster.node })?;
     let indexes = || backups.iter().map(|backup| backup.info().position.index);
-    let (by_clock, index) = (cluster.now.map(index_at), indexes().max().unwrap_or_default());
+    let (by_clock, index) = (cluster.now.map(restore_index_at), indexes().max().unwrap_or_default());
     if cluster.above.is_none() && by_clock.is_some_and(|by_clock| by_clock <= index) {
         return Err(BackupError::ClockBehind { index });
     }

@@ -46,7 +46,7 @@ fn open(disk: &dyn Disk, bytes: &[u8]) -> Result<BackupFile, BackupError> {
     BackupFile::open_on(disk, path, |_| ())
 }
 
-fn writer(disk: &Arc<dyn Disk>, replaces: bool) -> Result<BackupWriter, BackupError> {
+fn new_backup_writer(disk: &Arc<dyn Disk>, replaces: bool) -> Result<BackupWriter, BackupError> {
     disk.create_directory(Path::new("/backups")).expect("there is room");
     BackupWriter::create_on(Arc::clone(disk), Path::new(FILE), replaces)
 }
@@ -118,15 +118,15 @@ fn backup_file_is_renamed_only_when_complete() {
     let disk = SimDisk::new(1);
     let process = disk.process();
     let names = || process.list(Path::new("/backups")).expect("it is there");
-    let mut first = writer(&process, false).expect("there is no such file");
-    assert!(matches!(writer(&process, false), Err(BackupError::InUse { .. })));
+    let mut first = new_backup_writer(&process, false).expect("there is no such file");
+    assert!(matches!(new_backup_writer(&process, false), Err(BackupError::InUse { .. })));
     whole.chunks(1 << 20).for_each(|piece| first.write_all(piece).expect("it is in order"));
     assert_eq!(names(), ["shop.backup.partial"]);
     assert_eq!(first.finish().expect("it is in order").size_bytes, whole.len() as u64);
     assert_eq!(disk.files(), [Path::new(FILE)], "the name is durable");
 
-    assert!(matches!(writer(&process, false), Err(BackupError::Exists { .. })));
-    let mut second = writer(&process, true).expect("it may replace the first");
+    assert!(matches!(new_backup_writer(&process, false), Err(BackupError::Exists { .. })));
+    let mut second = new_backup_writer(&process, true).expect("it may replace the first");
     second.write_all(&whole[..whole.len() - 1]).expect("it is in order so far");
     second.finish().expect_err("a byte is missing");
     assert_eq!(names(), ["shop.backup"]);
@@ -137,7 +137,7 @@ fn backup_file_is_renamed_only_when_complete() {
 fn damage_in_transit_is_detected_early() {
     let mut altered = backup(40 << 20);
     altered[1 << 20] ^= 1;
-    let mut writer = writer(&SimDisk::new(1).process(), false).expect("there is no such file");
+    let mut writer = new_backup_writer(&SimDisk::new(1).process(), false).expect("there is no such file");
     let arrived = altered.chunks(1 << 20).take_while(|piece| writer.append(piece).is_ok()).count();
     assert!(arrived < 20, "{arrived} MiB");
 }

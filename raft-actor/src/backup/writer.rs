@@ -92,7 +92,7 @@ impl BackupWriter {
     /// they are no backup.
     pub fn append(&mut self, bytes: &[u8]) -> Result<(), BackupError> {
         self.file.file.write_at(bytes, self.length).map_err(io_error("write to", &self.path))?;
-        self.sync.wrote(self.file.file.as_ref(), bytes.len()).map_err(io_error("sync", &self.path))?;
+        self.sync.record_write(self.file.file.as_ref(), bytes.len()).map_err(io_error("sync", &self.path))?;
         self.length += bytes.len() as u64;
         if self.header.is_none() && self.length >= BEGINNING_BYTES_MAX {
             self.read_header()?;

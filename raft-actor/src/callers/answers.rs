@@ -63,7 +63,7 @@ impl AnswerSink {
     pub(crate) fn input<R: RequestKind>(&mut self) -> Option<R::Input> {
         let segment = self.segments.front()?;
         match &segment.callers {
-            SlotOwner::Local(page) => page_of::<R>(page)?.take_input(segment.start),
+            SlotOwner::Local(page) => try_downcast_page::<R>(page)?.take_input(segment.start),
             SlotOwner::Remote(page) => match decode(&page.request(segment.start)?) {
                 Ok(input) => Some(input),
                 Err(error) => {
@@ -80,7 +80,7 @@ impl AnswerSink {
     pub(crate) fn observed_query(&mut self) -> Option<Bytes> {
         let segment = self.segments.front()?;
         match &segment.callers {
-            SlotOwner::Local(page) => page_of::<Observations>(page)?.take_input(segment.start),
+            SlotOwner::Local(page) => try_downcast_page::<Observations>(page)?.take_input(segment.start),
             SlotOwner::Remote(page) => observation::decode_read(&page.request(segment.start)?),
             SlotOwner::Gone => None,
         }
@@ -92,9 +92,9 @@ impl AnswerSink {
         let Some(SlotRange { callers: SlotOwner::Local(page), start, .. }) = self.segments.front() else {
             return false;
         };
-        let is_given = page_of::<R>(page).is_some_and(|page| page.return_query(*start));
+        let is_given = try_downcast_page::<R>(page).is_some_and(|page| page.return_query(*start));
         if is_given {
-            returned.note(page);
+            returned.add_page(page);
             self.advance();
         }
         is_given
@@ -159,7 +159,7 @@ impl AnswerSink {
     /// it.
     pub(crate) fn skip(&mut self) {
         if let Some(SlotRange { callers: SlotOwner::Local(page), .. }) = self.segments.front()
-            && page_of::<ReadBarrier>(page).is_some()
+            && try_downcast_page::<ReadBarrier>(page).is_some()
         {
             return self.answer::<ReadBarrier>(());
         }
@@ -225,13 +225,13 @@ impl Drop for AnswerSink {
 /// Downcasts a page of callers' slots to the type of its requests. The type always fits, because the queue and the
 /// state machine's actor are created together.
 fn downcast<R: RequestKind>(page: &Arc<dyn AnySlotPage>) -> Option<&SlotPage<R>> {
-    let page = page_of(page);
+    let page = try_downcast_page(page);
     debug_assert!(page.is_some(), "answers of one state machine's actor belong to its own queue");
     page
 }
 
 /// Returns the page of slots if its requests are of type `R`.
-fn page_of<R: RequestKind>(page: &Arc<dyn AnySlotPage>) -> Option<&SlotPage<R>> {
+fn try_downcast_page<R: RequestKind>(page: &Arc<dyn AnySlotPage>) -> Option<&SlotPage<R>> {
     let page: &dyn std::any::Any = &**page;
     page.downcast_ref()
 }

@@ -14,7 +14,7 @@ pub(crate) struct LentCapacity {
 }
 
 impl LentCapacity {
-    pub(crate) fn holding(permit: Permit) -> Self {
+    pub(crate) fn with_permit(permit: Permit) -> Self {
         Self { permit: Mutex::new(Some(permit)), ..Self::default() }
     }
 
@@ -26,10 +26,10 @@ impl LentCapacity {
     /// Notes that all callers have been answered, and releases their capacity without waiting for the node.
     pub(crate) fn finish(&self) {
         self.answered.store(true, Ordering::Release);
-        self.give_back();
+        self.release();
     }
 
-    pub(crate) fn give_back(&self) {
+    pub(crate) fn release(&self) {
         drop(self.permit.lock().unwrap_or_else(PoisonError::into_inner).take());
     }
 }

@@ -18,7 +18,7 @@ pub struct QueueLimits {
 
 impl QueueLimits {
     /// Returns the maximum size of one command in bytes.
-    pub(crate) fn largest_command(&self) -> u64 {
+    pub(crate) fn effective_command_bytes_max(&self) -> u64 {
         self.bytes_max.min(self.command_bytes_max)
     }
 }

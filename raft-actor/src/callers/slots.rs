@@ -31,7 +31,7 @@ pub(crate) const PAGE_SLOTS_MIN: usize = 8;
 pub(crate) type Outcome<R> = Result<<R as RequestKind>::Output, <R as RequestKind>::Error>;
 
 /// A function that runs a query on its caller's thread, after [`SlotPage::return_query`]. Its argument takes the query out of
-/// the slot, and must be called once. Until then the slot is locked, so [`SlotPage::answer_returned`] waits.
+/// the slot, and must be called once. Until then the slot is locked, so [`SlotPage::run_returned_queries`] waits.
 pub(crate) type ResumeQuery<R> = Arc<dyn Fn(&mut dyn FnMut() -> <R as RequestKind>::Input) -> Outcome<R> + Send + Sync>;
 
 /// A fixed number of slots, in each of which one caller waits for its outcome. The client queue fills them in order,
@@ -202,12 +202,12 @@ impl<R: RequestKind> SlotPage<R> {
     }
 
     /// Runs the queries that were given back and that their callers have not taken yet.
-    fn answer_returned(&self, answer: &dyn Fn(R::Input) -> Outcome<R>) {
+    fn run_returned_queries(&self, answer: &dyn Fn(R::Input) -> Outcome<R>) {
         for index in 0..self.len() {
             let mut slot = self.slot(index);
             if matches!(slot.state, SlotState::Returned(_)) {
                 // The caller has been woken. If it polls before the answer is there, it leaves its waker again.
-                let input = slot.take_returned(SlotState::Open { input: None, waiter: Waiter::Future });
+                let input = slot.take_returned_query(SlotState::Open { input: None, waiter: Waiter::Future });
                 drop(slot);
                 let outcome = answer(input);
                 self.settle(index, || outcome);
@@ -246,7 +246,9 @@ impl<R: RequestKind> SlotPage<R> {
             SlotState::Returned(_) => {
                 let resume = self.resume.as_ref().expect("only queries are given back");
                 let mut slot = Some(slot);
-                Poll::Ready(resume(&mut || slot.take().expect("it is called once").take_returned(SlotState::Over)))
+                Poll::Ready(resume(&mut || {
+                    slot.take().expect("it is called once").take_returned_query(SlotState::Over)
+                }))
             }
             SlotState::Vacant | SlotState::Over => unreachable!("a future lets go of its slot when it is ready"),
         }
@@ -272,7 +274,7 @@ impl<R: RequestKind> SlotPage<R> {
 }
 
 impl<R: RequestKind> Slot<R> {
-    fn take_returned(&mut self, next: SlotState<R>) -> R::Input {
+    fn take_returned_query(&mut self, next: SlotState<R>) -> R::Input {
         let SlotState::Returned(input) = std::mem::replace(&mut self.state, next) else {
             unreachable!("only a query that was given back is taken")
         };
@@ -315,7 +317,7 @@ fn settle_open<R: RequestKind>(slot: &mut Slot<R>, outcome: Outcome<R>) -> Pendi
 pub(crate) struct ReturnedQueries(Vec<Weak<dyn AnySlotPage>>);
 
 impl ReturnedQueries {
-    pub(super) fn note(&mut self, page: &Arc<dyn AnySlotPage>) {
+    pub(super) fn add_page(&mut self, page: &Arc<dyn AnySlotPage>) {
         if self.0.last().is_some_and(|last| std::ptr::addr_eq(last.as_ptr(), Arc::as_ptr(page))) {
             return;
         }
@@ -331,7 +333,7 @@ impl ReturnedQueries {
     pub(crate) fn answer<R: RequestKind>(&mut self, answer: &dyn Fn(R::Input) -> Outcome<R>) {
         for page in self.0.drain(..).filter_map(|page| page.upgrade()) {
             let page: &dyn std::any::Any = &*page;
-            page.downcast_ref::<SlotPage<R>>().into_iter().for_each(|page| page.answer_returned(answer));
+            page.downcast_ref::<SlotPage<R>>().into_iter().for_each(|page| page.run_returned_queries(answer));
         }
     }
 }

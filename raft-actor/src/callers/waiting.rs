@@ -70,12 +70,12 @@ impl WaitingCallers {
     /// outcomes go to `outlet`.
     pub(crate) fn remote(forward_id: u64, first: u32, deadline: Time, requests: Vec<Bytes>, outlet: ReplySink) -> Self {
         let sizes = requests.iter().map(|request| request.len() as u64).collect();
-        Self::remote_sized(forward_id, first, deadline, requests, sizes, outlet)
+        Self::remote_with_sizes(forward_id, first, deadline, requests, sizes, outlet)
     }
 
     /// Like [`remote`](WaitingCallers::remote), for requests that are stored elsewhere. `sizes`: the size of each request in
     /// bytes.
-    pub(crate) fn remote_sized(
+    pub(crate) fn remote_with_sizes(
         forward_id: u64,
         first: u32,
         deadline: Time,
@@ -208,7 +208,7 @@ impl WaitingCallers {
     pub(crate) fn answers(&mut self) -> AnswerSink {
         let shared = match std::mem::replace(&mut self.permit, HeldCapacity::None) {
             HeldCapacity::None => Arc::new(LentCapacity::default()),
-            HeldCapacity::Own(permit) => Arc::new(LentCapacity::holding(permit)),
+            HeldCapacity::Own(permit) => Arc::new(LentCapacity::with_permit(permit)),
             HeldCapacity::Shared(shared) => shared,
         };
         self.permit = HeldCapacity::Shared(Arc::clone(&shared));
@@ -289,7 +289,7 @@ impl Drop for WaitingCallers {
     fn drop(&mut self) {
         self.fail_all(&Failure::lost("node", true));
         if let HeldCapacity::Shared(shared) = &self.permit {
-            shared.give_back();
+            shared.release();
         }
     }
 }

@@ -162,7 +162,7 @@ impl<M: Clone> Outbox<M> {
     /// Applies the command of a worker. Returns the message that it has claimed.
     pub fn step(&mut self, step: OutboxStep<M>, ctx: &ApplyContext<'_>) -> Option<Delivery<M>> {
         if let Some(finished) = step.finished {
-            self.finish(finished, ctx);
+            self.finish_attempt(finished, ctx);
         }
         let claim = Duration::from_millis(step.claim_ms?);
         let id = self.ready.remove_min()?;
@@ -172,7 +172,7 @@ impl<M: Clone> Outbox<M> {
         Some(Delivery { id, attempt: *attempts, message: message.clone() })
     }
 
-    fn finish(&mut self, FinishedAttempt { id, attempt, retry_ms }: FinishedAttempt, ctx: &ApplyContext<'_>) {
+    fn finish_attempt(&mut self, FinishedAttempt { id, attempt, retry_ms }: FinishedAttempt, ctx: &ApplyContext<'_>) {
         let Some(&(_, attempts)) = self.messages.get(&id) else { return };
         match retry_ms {
             // A success counts even if its claim is over. An attempt that this state never began was made for another

@@ -15,7 +15,7 @@ fn at(index: u64, time_ms: u64) -> ApplyContext<'static> {
 }
 
 /// Returns the value as a member gets it from a snapshot.
-fn reloaded<T: Snapshot + Default>(value: &T) -> T {
+fn snapshot_round_trip<T: Snapshot + Default>(value: &T) -> T {
     let (mut file, mut loaded) = (Vec::new(), T::default());
     T::save(value.freeze(), &mut file).unwrap();
     T::check_saved(&mut &file[..]).unwrap();
@@ -29,7 +29,7 @@ fn timers_fire_once_in_order_and_never_early() {
     for now in 0..5_000_u64 {
         let (key, delay) = (rng.random_range(0..200_u32), rng.random_range(0..300));
         match rng.random_range(0..50) {
-            0 => timers = reloaded(&timers),
+            0 => timers = snapshot_round_trip(&timers),
             1..10 => assert_eq!(timers.cancel(&key), model.remove(&key).is_some()),
             10..35 => {
                 timers.set(key, Duration::from_millis(delay), &at(1, now));
@@ -74,7 +74,7 @@ fn outbox_repeats_a_message_until_it_has_succeeded() {
     assert_eq!(step(&mut outbox, None, 0), Some((7, 1, 'a')));
     assert_eq!(step(&mut outbox, Some((7, 1, Some(500))), 0), Some((8, 1, 'b')));
     assert_eq!(step(&mut outbox, None, 99), None);
-    outbox = reloaded(&outbox);
+    outbox = snapshot_round_trip(&outbox);
     assert_eq!(step(&mut outbox, None, 100), Some((8, 2, 'b')), "its claim is over");
     assert_eq!(step(&mut outbox, Some((8, 1, Some(0))), 101), None);
     assert_eq!(step(&mut outbox, Some((8, 3, None)), 102), None, "neither the late failure nor this success counts");
@@ -97,7 +97,7 @@ fn feed_gives_each_event_once_or_says_compacted() {
         if index % 25 > 0 {
             continue;
         }
-        feed = if index % 500 == 0 { reloaded(&feed) } else { feed };
+        feed = if index % 500 == 0 { snapshot_round_trip(&feed) } else { feed };
         let (from, below) = (rng.random_range(0..=index), [2, 500, 1_000][rng.random_range(0..3)]);
         let later = || all.iter().copied().filter(|(index, _)| *index > from);
         let (mut cursor, mut got) = (LogIndex::new(from), Vec::new());

@@ -37,7 +37,7 @@ enum ParseState {
     Bytes { left: u64, hash: u64, word: u64 },
 }
 
-const fn mixed(hash: u64, word: u64) -> u64 {
+const fn mix_hash(hash: u64, word: u64) -> u64 {
     let product = (hash ^ 0x9e37_79b9_7f4a_7c15) as u128 * (word ^ 0xd1b5_4a32_d192_ed03) as u128;
     (product >> 64) as u64 ^ product as u64 ^ hash.rotate_left(23)
 }
@@ -62,25 +62,25 @@ impl Fingerprint {
         }
         let (words, rest) = bytes.split_at(count);
         for bytes in words.as_chunks().0 {
-            hash = mixed(hash, u64::from_be_bytes(*bytes));
+            hash = mix_hash(hash, u64::from_be_bytes(*bytes));
         }
         match left - count as u64 {
-            0 => self.complete(hash),
+            0 => self.complete_value(hash),
             left => self.state = ParseState::Bytes { left, hash, word },
         }
         rest
     }
 
     /// Handles the start of a value, once the number after its first byte is complete.
-    fn begin(&mut self, first: u8, number: u64) {
+    fn begin_value(&mut self, first: u8, number: u64) {
         let ValueHeader { fixed, content, .. } = ValueHeader::of(first);
         let count = number + u64::from(fixed);
         let left = match content {
             ContentKind::Bytes => {
-                let hash = mixed(u64::from(first), count);
+                let hash = mix_hash(u64::from(first), count);
                 self.state = ParseState::Bytes { left: count, hash, word: 0 };
                 if count == 0 {
-                    self.complete(hash);
+                    self.complete_value(hash);
                 }
                 return;
             }
@@ -89,29 +89,29 @@ impl Fingerprint {
         };
         self.state = ParseState::Between;
         if left == 0 {
-            return self.complete(mixed(u64::from(first), 0));
+            return self.complete_value(mix_hash(u64::from(first), 0));
         }
-        self.open.push(OpenContainer { left, content, sum: mixed(u64::from(first), count), key: None });
+        self.open.push(OpenContainer { left, content, sum: mix_hash(u64::from(first), count), key: None });
     }
 
     /// Adds a complete value to the list or map that contains it. If that one is now complete as well, adds it to the
     /// next outer one, and so on.
-    fn complete(&mut self, mut hash: u64) {
+    fn complete_value(&mut self, mut hash: u64) {
         self.state = ParseState::Between;
         while let Some(open) = self.open.last_mut() {
             open.left -= 1;
             match (open.content, open.key.take()) {
                 (ContentKind::Entries, None) => open.key = Some(hash),
-                (ContentKind::Entries, Some(key)) => open.sum = open.sum.wrapping_add(mixed(key, hash)),
-                (ContentKind::Elements | ContentKind::Bytes, _) => open.sum = open.sum.wrapping_add(mixed(0, hash)),
+                (ContentKind::Entries, Some(key)) => open.sum = open.sum.wrapping_add(mix_hash(key, hash)),
+                (ContentKind::Elements | ContentKind::Bytes, _) => open.sum = open.sum.wrapping_add(mix_hash(0, hash)),
             }
             if open.left > 0 {
                 return;
             }
-            hash = mixed(1, open.sum);
+            hash = mix_hash(1, open.sum);
             self.open.pop();
         }
-        self.sum = mixed(self.sum, hash);
+        self.sum = mix_hash(self.sum, hash);
     }
 }
 
@@ -124,13 +124,13 @@ impl Write for Fingerprint {
             left = rest;
             match self.state {
                 ParseState::Between => match ValueHeader::of(byte).width {
-                    0 => self.begin(byte, 0),
+                    0 => self.begin_value(byte, 0),
                     left => self.state = ParseState::Number { first: byte, left, number: 0 },
                 },
                 ParseState::Number { first, left, number } => {
                     let number = number << 8 | u64::from(byte);
                     match left - 1 {
-                        0 => self.begin(first, number),
+                        0 => self.begin_value(first, number),
                         left => self.state = ParseState::Number { first, left, number },
                     }
                 }
@@ -138,9 +138,9 @@ impl Write for Fingerprint {
                     let (left, word) = (left - 1, word << 8 | u64::from(byte));
                     // Add the bytes to the hash in words of eight. This is unambiguous, because `hash` started with the
                     // number of bytes.
-                    let hash = if left % 8 == 0 { mixed(hash, word) } else { hash };
+                    let hash = if left % 8 == 0 { mix_hash(hash, word) } else { hash };
                     match left {
-                        0 => self.complete(hash),
+                        0 => self.complete_value(hash),
                         left => self.state = ParseState::Bytes { left, hash, word },
                     }
                 }

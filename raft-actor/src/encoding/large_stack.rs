@@ -36,13 +36,13 @@ fn run(work: Box<dyn FnOnce() + Send + '_>) -> io::Result<()> {
 #[cfg(not(any(target_arch = "x86_64", all(unix, target_arch = "aarch64"))))]
 fn run(work: Box<dyn FnOnce() + Send + '_>) -> io::Result<()> {
     std::thread::scope(|scope| {
-        join(spawn(scope, work)?);
+        join(spawn_with_large_stack(scope, work)?);
         Ok(())
     })
 }
 
 /// Starts a thread with a large stack.
-pub(super) fn spawn<'scope>(
+pub(super) fn spawn_with_large_stack<'scope>(
     scope: &'scope Scope<'scope, '_>,
     work: Box<dyn FnOnce() + Send + 'scope>,
 ) -> io::Result<ScopedJoinHandle<'scope, ()>> {

@@ -78,24 +78,24 @@ enum Token<'a> {
 impl<'a> Reader<'a, false> {
     /// Returns a reader for a plain value of the framework's own.
     pub(super) fn new(bytes: &'a [u8], depth_max: u16) -> Self {
-        Self::of_bytes(bytes, depth_max)
+        Self::from_bytes(bytes, depth_max)
     }
 }
 
 impl<'a> Reader<'a, true> {
     /// Returns a reader for a value of a user's type in the form `Readable` or `Marked`.
-    pub(super) fn of_user(bytes: &'a [u8], is_readable: bool, depth_max: u16) -> Self {
-        Self { is_readable, ..Self::of_bytes(bytes, depth_max) }
+    pub(super) fn for_user_value(bytes: &'a [u8], is_readable: bool, depth_max: u16) -> Self {
+        Self { is_readable, ..Self::from_bytes(bytes, depth_max) }
     }
 
-    /// Like [`of_user`](Self::of_user), from a stream. The stream should be buffered.
-    pub(super) fn of_stream(stream: &'a mut dyn Read, is_readable: bool, depth_max: u16) -> Self {
-        Self { stream: Some(stream), ..Self::of_user(&[], is_readable, depth_max) }
+    /// Like [`for_user_value`](Self::for_user_value), from a stream. The stream should be buffered.
+    pub(super) fn from_stream(stream: &'a mut dyn Read, is_readable: bool, depth_max: u16) -> Self {
+        Self { stream: Some(stream), ..Self::for_user_value(&[], is_readable, depth_max) }
     }
 }
 
 impl<'a, const OF_USER: bool> Reader<'a, OF_USER> {
-    fn of_bytes(bytes: &'a [u8], depth_max: u16) -> Self {
+    fn from_bytes(bytes: &'a [u8], depth_max: u16) -> Self {
         Self { bytes, stream: None, is_readable: false, depth_left: depth_max, is_too_deep: false, next: None }
     }
 
@@ -105,7 +105,7 @@ impl<'a, const OF_USER: bool> Reader<'a, OF_USER> {
     }
 
     /// Reads the next `N` bytes.
-    fn array<const N: usize>(&mut self) -> Result<[u8; N], Error> {
+    fn read_array<const N: usize>(&mut self) -> Result<[u8; N], Error> {
         if let Some((array, rest)) = self.bytes.split_first_chunk() {
             self.bytes = rest;
             return Ok(*array);
@@ -120,9 +120,9 @@ impl<'a, const OF_USER: bool> Reader<'a, OF_USER> {
         if let Some(next) = self.next.take() {
             return Ok(next);
         }
-        match self.array::<1>()? {
+        match self.read_array::<1>()? {
             [NIL] => Ok(NextToken::Nil { somes: 0 }),
-            [EXTENSION_OF_TWO] => match self.array()? {
+            [EXTENSION_OF_TWO] => match self.read_array()? {
                 [kind, high, low] if kind == SOME_AROUND_NIL.to_be_bytes()[0] => {
                     Ok(NextToken::Nil { somes: u16::from_be_bytes([high, low]) })
                 }
@@ -137,9 +137,9 @@ impl<'a, const OF_USER: bool> Reader<'a, OF_USER> {
         let ValueHeader { width, fixed, .. } = ValueHeader::of(first);
         let number = match width {
             0 => 0,
-            1 => u32::from(u8::from_be_bytes(self.array()?)),
-            2 => u32::from(u16::from_be_bytes(self.array()?)),
-            _ => u32::from_be_bytes(self.array()?),
+            1 => u32::from(u8::from_be_bytes(self.read_array()?)),
+            2 => u32::from(u16::from_be_bytes(self.read_array()?)),
+            _ => u32::from_be_bytes(self.read_array()?),
         };
         Ok(number.saturating_add(u32::from(fixed)))
     }
@@ -162,7 +162,7 @@ impl<'a, const OF_USER: bool> Reader<'a, OF_USER> {
     /// Returns the next token if it is in memory and its first byte holds its value or length. This is the fast path
     /// for most tokens.
     #[inline]
-    fn short_token(&mut self) -> Result<Option<Token<'a>>, Error> {
+    fn try_short_token(&mut self) -> Result<Option<Token<'a>>, Error> {
         let (None, Some((&first, rest))) = (self.next, self.bytes.split_first()) else { return Ok(None) };
         let (token, rest) = match first {
             0x00..=0x7f => (Token::U8(first), rest),
@@ -179,7 +179,7 @@ impl<'a, const OF_USER: bool> Reader<'a, OF_USER> {
     }
 
     fn token(&mut self) -> Result<Token<'a>, Error> {
-        if let Some(token) = self.short_token()? {
+        if let Some(token) = self.try_short_token()? {
             return Ok(token);
         }
         let first = match self.next()? {
@@ -194,16 +194,16 @@ impl<'a, const OF_USER: bool> Reader<'a, OF_USER> {
             0x00..=0x7f => Token::U8(first),
             0xe0..=0xff => Token::I8(i8::from_be_bytes([first])),
             0xc2 | 0xc3 => Token::Bool(first == 0xc3),
-            0xca => Token::Float32(f32::from_be_bytes(self.array()?)),
-            0xcb => Token::Float64(f64::from_be_bytes(self.array()?)),
-            0xcc => Token::U8(u8::from_be_bytes(self.array()?)),
-            0xcd => Token::U16(u16::from_be_bytes(self.array()?)),
-            0xce => Token::U32(u32::from_be_bytes(self.array()?)),
-            0xcf => Token::U64(u64::from_be_bytes(self.array()?)),
-            0xd0 => Token::I8(i8::from_be_bytes(self.array()?)),
-            0xd1 => Token::I16(i16::from_be_bytes(self.array()?)),
-            0xd2 => Token::I32(i32::from_be_bytes(self.array()?)),
-            0xd3 => Token::I64(i64::from_be_bytes(self.array()?)),
+            0xca => Token::Float32(f32::from_be_bytes(self.read_array()?)),
+            0xcb => Token::Float64(f64::from_be_bytes(self.read_array()?)),
+            0xcc => Token::U8(u8::from_be_bytes(self.read_array()?)),
+            0xcd => Token::U16(u16::from_be_bytes(self.read_array()?)),
+            0xce => Token::U32(u32::from_be_bytes(self.read_array()?)),
+            0xcf => Token::U64(u64::from_be_bytes(self.read_array()?)),
+            0xd0 => Token::I8(i8::from_be_bytes(self.read_array()?)),
+            0xd1 => Token::I16(i16::from_be_bytes(self.read_array()?)),
+            0xd2 => Token::I32(i32::from_be_bytes(self.read_array()?)),
+            0xd3 => Token::I64(i64::from_be_bytes(self.read_array()?)),
             0xa0..=0xbf | 0xd9..=0xdb => match self.content(first)? {
                 Cow::Borrowed(text) => Token::Text(std::str::from_utf8(text).map_err(Error::Utf8Error)?),
                 Cow::Owned(text) => {
@@ -221,8 +221,8 @@ impl<'a, const OF_USER: bool> Reader<'a, OF_USER> {
         })
     }
 
-    /// Enters a nested value, and fails if it is nested too deeply. [`leave`](Self::leave) ends it.
-    fn enter(&mut self) -> Result<(), Error> {
+    /// Enters a nested value, and fails if it is nested too deeply. [`leave_nested`](Self::leave_nested) ends it.
+    fn enter_nested(&mut self) -> Result<(), Error> {
         let Some(depth_left) = self.depth_left.checked_sub(1) else {
             self.is_too_deep = true;
             return Err(Error::DepthLimitExceeded);
@@ -231,21 +231,21 @@ impl<'a, const OF_USER: bool> Reader<'a, OF_USER> {
         Ok(())
     }
 
-    fn leave<T>(&mut self, outcome: Result<T, Error>) -> Result<T, Error> {
+    fn leave_nested<T>(&mut self, outcome: Result<T, Error>) -> Result<T, Error> {
         self.depth_left += 1;
         outcome
     }
 
-    fn some<'de, V: Visitor<'de>>(&mut self, visitor: V) -> Result<V::Value, Error> {
-        self.enter()?;
+    fn read_some<'de, V: Visitor<'de>>(&mut self, visitor: V) -> Result<V::Value, Error> {
+        self.enter_nested()?;
         let value = visitor.visit_some(&mut *self);
-        self.leave(value)
+        self.leave_nested(value)
     }
 
     fn any<'de, V: Visitor<'de>>(&mut self, visitor: V) -> Result<V::Value, Error> {
         match self.token()? {
             Token::Nil => visitor.visit_unit(),
-            Token::Some => self.some(visitor),
+            Token::Some => self.read_some(visitor),
             Token::Bool(value) => visitor.visit_bool(value),
             Token::U8(value) => visitor.visit_u8(value),
             Token::U16(value) => visitor.visit_u16(value),
@@ -261,35 +261,35 @@ impl<'a, const OF_USER: bool> Reader<'a, OF_USER> {
             Token::LongText(text) => visitor.visit_string(text),
             Token::Bytes(Cow::Borrowed(bytes)) => visitor.visit_bytes(bytes),
             Token::Bytes(Cow::Owned(bytes)) => visitor.visit_byte_buf(bytes),
-            Token::List(count) => self.elements(count, visitor),
+            Token::List(count) => self.read_elements(count, visitor),
             Token::Map(count) => self.entries(count, visitor),
         }
     }
 
-    fn elements<'de, V: Visitor<'de>>(&mut self, count: u32, visitor: V) -> Result<V::Value, Error> {
-        self.enter()?;
+    fn read_elements<'de, V: Visitor<'de>>(&mut self, count: u32, visitor: V) -> Result<V::Value, Error> {
+        self.enter_nested()?;
         let mut items = ItemAccess { reader: self, left: count };
         let value = visitor.visit_seq(&mut items);
         items.end(count, value)
     }
 
     fn entries<'de, V: Visitor<'de>>(&mut self, count: u32, visitor: V) -> Result<V::Value, Error> {
-        self.enter()?;
+        self.enter_nested()?;
         let mut items = ItemAccess { reader: self, left: count };
         let value = visitor.visit_map(&mut items);
         items.end(count, value)
     }
 
     /// Reads a struct or a map. The framework writes its own structs as maps.
-    fn fields<'de, V: Visitor<'de>>(&mut self, visitor: V) -> Result<V::Value, Error> {
+    fn read_fields<'de, V: Visitor<'de>>(&mut self, visitor: V) -> Result<V::Value, Error> {
         if OF_USER {
             return self.any(visitor);
         }
-        let count = self.map_length()?;
+        let count = self.read_map_length()?;
         self.entries(count, visitor)
     }
 
-    fn map_length(&mut self) -> Result<u32, Error> {
+    fn read_map_length(&mut self) -> Result<u32, Error> {
         let Token::Map(count) = self.token()? else { return Err(Error::custom("a record is no map")) };
         Ok(count)
     }
@@ -314,7 +314,7 @@ impl<'a, const OF_USER: bool> Reader<'a, OF_USER> {
     }
 
     /// Reads the bytes of a 128-bit number. Returns `None` if it was written as a smaller number.
-    fn wide(&mut self) -> Result<Option<[u8; 16]>, Error> {
+    fn read_128_bits(&mut self) -> Result<Option<[u8; 16]>, Error> {
         match self.next()? {
             NextToken::Byte(first @ BINARY_8) => {
                 self.content(first)?.as_ref().try_into().map(Some).map_err(|_| Error::LengthMismatch(16))
@@ -348,13 +348,13 @@ impl<'de, const OF_USER: bool> Deserializer<'de> for &mut Reader<'_, OF_USER> {
             NextToken::Nil { somes } => self.next = Some(NextToken::Nil { somes: somes - 1 }),
             next @ NextToken::Byte(_) => self.next = Some(next),
         }
-        self.some(visitor)
+        self.read_some(visitor)
     }
 
     fn deserialize_newtype_struct<V: Visitor<'de>>(self, _: &'static str, visitor: V) -> Result<V::Value, Error> {
-        self.enter()?;
+        self.enter_nested()?;
         let value = visitor.visit_newtype_struct(&mut *self);
-        self.leave(value)
+        self.leave_nested(value)
     }
 
     fn deserialize_unit_struct<V: Visitor<'de>>(self, _: &'static str, visitor: V) -> Result<V::Value, Error> {
@@ -368,14 +368,14 @@ impl<'de, const OF_USER: bool> Deserializer<'de> for &mut Reader<'_, OF_USER> {
     }
 
     fn deserialize_i128<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
-        match self.wide()? {
+        match self.read_128_bits()? {
             Some(bytes) => visitor.visit_i128(i128::from_be_bytes(bytes)),
             None => self.any(visitor),
         }
     }
 
     fn deserialize_u128<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
-        match self.wide()? {
+        match self.read_128_bits()? {
             Some(bytes) => visitor.visit_u128(u128::from_be_bytes(bytes)),
             None => self.any(visitor),
         }
@@ -391,9 +391,9 @@ impl<'de, const OF_USER: bool> Deserializer<'de> for &mut Reader<'_, OF_USER> {
     ) -> Result<V::Value, Error> {
         match self.next()? {
             NextToken::Byte(MAP_OF_ONE) => {
-                self.enter()?;
+                self.enter_nested()?;
                 let value = visitor.visit_enum(VariantReader { reader: self, has_content: true });
-                self.leave(value)
+                self.leave_nested(value)
             }
             next => {
                 self.next = Some(next);
@@ -420,7 +420,7 @@ impl<'de, const OF_USER: bool> Deserializer<'de> for &mut Reader<'_, OF_USER> {
     }
 
     fn deserialize_map<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
-        self.fields(visitor)
+        self.read_fields(visitor)
     }
 
     fn deserialize_struct<V: Visitor<'de>>(
@@ -429,7 +429,7 @@ impl<'de, const OF_USER: bool> Deserializer<'de> for &mut Reader<'_, OF_USER> {
         _: &'static [&'static str],
         visitor: V,
     ) -> Result<V::Value, Error> {
-        self.fields(visitor)
+        self.read_fields(visitor)
     }
 
     fn deserialize_identifier<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
@@ -450,7 +450,7 @@ struct ItemAccess<'r, 'a, const OF_USER: bool> {
 impl<const OF_USER: bool> ItemAccess<'_, '_, OF_USER> {
     /// Ends a list or map that had `count` items. Fails if the visitor has not read all of them.
     fn end<T>(self, count: u32, value: Result<T, Error>) -> Result<T, Error> {
-        let value = self.reader.leave(value)?;
+        let value = self.reader.leave_nested(value)?;
         if self.left == 0 { Ok(value) } else { Err(Error::LengthMismatch(count - self.left)) }
     }
 }
@@ -522,6 +522,6 @@ impl<'de, const OF_USER: bool> VariantAccess<'de> for VariantReader<'_, '_, OF_U
     }
 
     fn struct_variant<V: Visitor<'de>>(mut self, _: &'static [&'static str], visitor: V) -> Result<V::Value, Error> {
-        self.content()?.reader.fields(visitor)
+        self.content()?.reader.read_fields(visitor)
     }
 }

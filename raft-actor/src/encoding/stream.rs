@@ -10,7 +10,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::fingerprint::Fingerprint;
-use super::large_stack::{join, on_large_stack, spawn};
+use super::large_stack::{join, on_large_stack, spawn_with_large_stack};
 use super::reader::Reader;
 use super::writer::{EncodingForm, write};
 use super::{DEPTH_MAX, Encodable, MARKED, NOT_PLAIN, READABLE, ReadBackPolicy, SHALLOW, encode, is_readable};
@@ -25,7 +25,7 @@ const PIECES_MAX: usize = 4;
 /// # Errors
 /// If `out` fails, if the state cannot be encoded, or if plain MessagePack may lose something and no other form keeps
 /// it.
-pub(crate) fn write_to<T: Encodable>(state: &mut T, out: &mut dyn Write) -> io::Result<()> {
+pub(crate) fn write_state<T: Encodable>(state: &mut T, out: &mut dyn Write) -> io::Result<()> {
     // First write the state to nowhere, only to find out whether the plain form may lose something. What has been
     // written to `out` could not be replaced by another form.
     let (notes, written) = write(state, EncodingForm::Plain, SHALLOW, &mut io::sink() as &mut dyn Write);
@@ -40,11 +40,11 @@ pub(crate) fn write_to<T: Encodable>(state: &mut T, out: &mut dyn Write) -> io::
     out.flush()
 }
 
-/// Reads a state that [`write_to`] of this build or an earlier one wrote.
+/// Reads a state that [`write_state`] of this build or an earlier one wrote.
 ///
 /// # Errors
 /// If `input` cannot be read, or does not contain a `T`.
-pub(crate) fn read_from<T: DeserializeOwned + Send>(input: &mut dyn Read) -> io::Result<T> {
+pub(crate) fn read_state<T: DeserializeOwned + Send>(input: &mut dyn Read) -> io::Result<T> {
     let first = read_chunk(input)?;
     if first.len() < PIECE_BYTES {
         return super::decode(&first).map_err(io::Error::other);
@@ -61,7 +61,7 @@ fn decode_on_large_stack(first: Vec<u8>, input: &mut dyn Read, decode: &mut (dyn
     let not_read = scope(|scope| {
         let decode = &mut *decode;
         let work = move || decode(&mut ChunkReader { received, piece: Vec::new(), read: 0 });
-        let Ok(reader) = spawn(scope, Box::new(work)) else { return Some(first) };
+        let Ok(reader) = spawn_with_large_stack(scope, Box::new(work)) else { return Some(first) };
         let mut next = Some(first);
         loop {
             let outcome = next.take().map_or_else(|| read_chunk(input), Ok);
@@ -115,17 +115,17 @@ fn decode_stream<T: DeserializeOwned>(input: &mut dyn Read) -> Result<T, decode:
     }
     let mut head = [0; 2];
     input.read_exact(&mut head).map_err(decode::Error::InvalidDataRead)?;
-    T::deserialize(&mut Reader::of_stream(&mut input, is_readable(head[1])?, DEPTH_MAX))
+    T::deserialize(&mut Reader::from_stream(&mut input, is_readable(head[1])?, DEPTH_MAX))
 }
 
 /// Reads a state and checks that it equals the one that was written. Writing it again must give the same bytes, apart
 /// from the order of the items in lists and maps.
 ///
 /// # Errors
-/// The errors of [`read_from`], and an error if the state that was read differs from the one that was written.
+/// The errors of [`read_state`], and an error if the state that was read differs from the one that was written.
 pub(crate) fn check<T: Encodable>(input: &mut dyn Read) -> io::Result<()> {
     let mut seen = FingerprintReader { input, fingerprint: Fingerprint::new(), head: [0; 2], read: 0 };
-    let mut state = read_from::<T>(&mut seen)?;
+    let mut state = read_state::<T>(&mut seen)?;
     io::copy(&mut seen, &mut io::sink())?;
     let (expected, head) = (seen.fingerprint.end(), seen.head);
     let mut found = reencoded_hash(&state, head, SHALLOW);

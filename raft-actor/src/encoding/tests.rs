@@ -15,15 +15,15 @@ use super::*;
 
 /// Returns the encoded value, after checking that every way of encoding reads it back unchanged.
 #[track_caller]
-fn kept<T: Encodable + Clone + Debug + PartialEq>(value: T) -> Vec<u8> {
+fn assert_round_trip<T: Encodable + Clone + Debug + PartialEq>(value: T) -> Vec<u8> {
     let mut request = Vec::new();
     encode_request(value.clone(), &mut request).unwrap_or_else(|error| panic!("{value:?}: {error}"));
     assert_eq!(decode::<T>(&request).expect("it was read before"), value);
     assert_eq!(encode_answer(&mut value.clone()).expect("as before"), request, "{value:?}");
     let mut state = Vec::new();
-    write_to(&mut value.clone(), &mut state).expect("as before");
+    write_state(&mut value.clone(), &mut state).expect("as before");
     assert_eq!(state, request, "{value:?}");
-    assert_eq!(read_from::<T>(&mut state.as_slice()).expect("as before"), value);
+    assert_eq!(read_state::<T>(&mut state.as_slice()).expect("as before"), value);
     check::<T>(&mut state.as_slice()).unwrap_or_else(|error| panic!("{value:?}: {error}"));
     request
 }
@@ -31,7 +31,7 @@ fn kept<T: Encodable + Clone + Debug + PartialEq>(value: T) -> Vec<u8> {
 /// Checks that a value is read back unchanged, and is written in plain MessagePack as released builds wrote it.
 #[track_caller]
 fn plain<T: Encodable + Clone + Debug + PartialEq>(value: T) {
-    assert_eq!(kept(value.clone()), rmp_serde::to_vec_named(&value).unwrap(), "{value:?}");
+    assert_eq!(assert_round_trip(value.clone()), rmp_serde::to_vec_named(&value).unwrap(), "{value:?}");
 }
 
 /// Checks a value that plain MessagePack loses.
@@ -39,7 +39,7 @@ fn plain<T: Encodable + Clone + Debug + PartialEq>(value: T) {
 fn lost<T: Encodable + Clone + Debug + PartialEq>(value: T) {
     let read = rmp_serde::from_slice::<T>(&rmp_serde::to_vec_named(&value).unwrap());
     assert!(read.is_err() || read.unwrap() != value, "{value:?} was not lost");
-    assert_eq!(kept(value)[0], NOT_PLAIN);
+    assert_eq!(assert_round_trip(value)[0], NOT_PLAIN);
 }
 
 /// Checks that every way of encoding refuses a value that serde itself cannot read back. Returns the error.
@@ -47,7 +47,7 @@ fn lost<T: Encodable + Clone + Debug + PartialEq>(value: T) {
 fn refused<T: Encodable + Clone + Debug>(value: T) -> String {
     let mut out = b"before".to_vec();
     let error = encode_request(value.clone(), &mut out).expect_err("it cannot be read");
-    assert!(write_to(&mut value.clone(), &mut Vec::new()).is_err(), "{value:?}");
+    assert!(write_state(&mut value.clone(), &mut Vec::new()).is_err(), "{value:?}");
     error.to_string()
 }
 
@@ -117,7 +117,9 @@ fn direct<T: Encodable + Clone + Debug + Ord>(value: T) -> impl Encodable + Clon
 }
 
 /// Wraps the value in every kind of type that serde buffers before it knows the content's type, such as untagged enums.
-fn buffered<T: Encodable + Clone + Debug + PartialEq>(value: T) -> impl Encodable + Clone + Debug + PartialEq {
+fn in_buffering_types<T: Encodable + Clone + Debug + PartialEq>(
+    value: T,
+) -> impl Encodable + Clone + Debug + PartialEq {
     let pair = |first: T| Pair { first, second: 1 };
     (
         [Internal::Newtype(pair(value.clone())), Internal::Struct { value: value.clone() }],
@@ -137,7 +139,7 @@ fn plain_values_encode_as_in_released_builds() {
         (BTreeMap::from([((1_u8, true), -5_i32)]), BTreeMap::<u8, u8>::new(), BTreeSet::from([Some(2), None])),
         (Duration::new(5, 7), SystemTime::UNIX_EPOCH + Duration::from_nanos(1_234_567_891)),
     );
-    plain(buffered((1.5_f32, f64::INFINITY, Internal::<u8>::Unit, Adjacent::<u8>::Unit, several.clone())));
+    plain(in_buffering_types((1.5_f32, f64::INFINITY, Internal::<u8>::Unit, Adjacent::<u8>::Unit, several.clone())));
     let address = IpAddr::from([10, 0, 0, 1]);
     // Plain MessagePack keeps these values if serde reads them without buffering, because serde can then ask for their
     // binary form.
@@ -153,19 +155,19 @@ fn some_none_and_some_unit_round_trip() {
         ([Some(None), None, Some(Some(1))], BTreeMap::from([(Some(None), 1), (None, 2), (Some(Some('a')), 3)])),
     );
     lost(direct(several.clone()));
-    lost(buffered((several, Some(serde_json::Value::Null), Some(Box::new(None::<String>)))));
+    lost(in_buffering_types((several, Some(serde_json::Value::Null), Some(Box::new(None::<String>)))));
     for value in [Some(None), Some(Some(None))] {
         lost::<Option<Option<Option<u8>>>>(value);
     }
     lost(Some(()));
-    lost(buffered((Unit, Some(Unit), PhantomData::<u8>)));
+    lost(in_buffering_types((Unit, Some(Unit), PhantomData::<u8>)));
 }
 
 #[test]
 fn human_readable_types_survive_flatten_and_tags() {
     let address = IpAddr::from([10, 0, 0, 1]);
-    lost(buffered(address));
-    lost(buffered(BTreeMap::from([(address, (Some(()), Some(SocketAddr::from((address, 7)))))])));
+    lost(in_buffering_types(address));
+    lost(in_buffering_types(BTreeMap::from([(address, (Some(()), Some(SocketAddr::from((address, 7)))))])));
 }
 
 #[test]
@@ -192,15 +194,15 @@ fn nan_keeps_every_bit() {
 #[test]
 fn bytes_of_extended_encodings_are_stable() {
     let marked = [0xc1, 1, 0xd5, 0x53, 0, 1];
-    assert_eq!(kept(Some(None::<u8>)), marked);
+    assert_eq!(assert_round_trip(Some(None::<u8>)), marked);
     let flat = Flattened { id: 7, rest: Pair { first: IpAddr::from([10, 0, 0, 1]), second: 1 } };
-    assert_eq!(kept(flat), b"\xc1\x02\x83\xa2id\x07\xa5first\xa810.0.0.1\xa6second\x01");
+    assert_eq!(assert_round_trip(flat), b"\xc1\x02\x83\xa2id\x07\xa5first\xa810.0.0.1\xa6second\x01");
     // A remembered answer, followed by its length in plain MessagePack.
     let mut answer = Some(None::<u8>);
     let encoded = encode_answer(&mut answer);
     let remembered = to_remember(&mut answer, encoded);
     assert_eq!(remembered, [&marked[..], &[1, 0, 0, 0, 0, 0, 0, 0]].concat());
-    assert_eq!((counted_size(&remembered), decode(&remembered).unwrap()), (1, answer));
+    assert_eq!((accounted_answer_size(&remembered), decode(&remembered).unwrap()), (1, answer));
 }
 
 #[test]
@@ -208,7 +210,7 @@ fn unreadable_answer_keeps_its_released_size() {
     let mut answer = Internal::Struct { value: 1_u128 };
     let encoded = encode_answer(&mut answer);
     let remembered = to_remember(&mut answer, encoded);
-    assert_eq!(counted_size(&remembered), rmp_serde::to_vec_named(&answer).unwrap().len() as u64);
+    assert_eq!(accounted_answer_size(&remembered), rmp_serde::to_vec_named(&answer).unwrap().len() as u64);
     assert!(decode::<Internal<u128>>(&remembered).is_err());
 }
 
@@ -348,9 +350,9 @@ fn large_state_is_streamed_and_may_be_reordered() {
         .collect();
     for mut state in [state.clone(), state.into_keys().map(|key| (key, [None].into())).collect()] {
         let mut out = Vec::new();
-        write_to(&mut state, &mut out).unwrap();
+        write_state(&mut state, &mut out).unwrap();
         assert!(out.len() > 70_000);
-        assert!(read_from::<Unordered>(&mut out.as_slice()).unwrap() == state);
+        assert!(read_state::<Unordered>(&mut out.as_slice()).unwrap() == state);
         check::<Unordered>(&mut out.as_slice()).unwrap();
         assert!(check::<Unordered>(&mut &out[..out.len() - 1]).is_err());
     }

@@ -114,11 +114,11 @@ impl<'a, S: Serializer> LossDetector<'a, S> {
     }
 
     #[inline]
-    fn part<'v, T: ?Sized>(&self, value: &'v T) -> Result<WatchedElement<'v, 'a, T>, S::Error> {
+    fn watch_element<'v, T: ?Sized>(&self, value: &'v T) -> Result<WatchedElement<'v, 'a, T>, S::Error> {
         Ok(WatchedElement { value, notes: self.notes, depth: self.child_depth()? })
     }
 
-    fn nil(self) -> Result<S::Ok, S::Error> {
+    fn write_nil(self) -> Result<S::Ok, S::Error> {
         if self.somes == 0 {
             return self.inner.serialize_unit();
         }
@@ -239,18 +239,18 @@ impl<'a, S: Serializer> Serializer for LossDetector<'a, S> {
         self.notes.has_two_forms.set(true);
         match self.notes.form {
             EncodingForm::Plain => self.inner.serialize_unit_struct(name),
-            EncodingForm::Marked | EncodingForm::Readable => self.nil(),
+            EncodingForm::Marked | EncodingForm::Readable => self.write_nil(),
         }
     }
 
     #[inline]
     fn serialize_unit(self) -> Result<S::Ok, S::Error> {
-        self.nil()
+        self.write_nil()
     }
 
     #[inline]
     fn serialize_none(self) -> Result<S::Ok, S::Error> {
-        self.nil()
+        self.write_nil()
     }
 
     #[inline]
@@ -278,7 +278,7 @@ impl<'a, S: Serializer> Serializer for LossDetector<'a, S> {
         variant: &'static str,
         value: &T,
     ) -> Result<S::Ok, S::Error> {
-        let part = self.part(value)?;
+        let part = self.watch_element(value)?;
         self.inner.serialize_newtype_variant(name, index, variant, &part)
     }
 

@@ -49,7 +49,11 @@ impl EventFeed {
         }
         if configured_now != configured {
             let (at, committed) = configured_now;
-            kinds.push(EventKind::ConfigurationChanged(summarize(raft.log().configuration(), at.index, committed)));
+            kinds.push(EventKind::ConfigurationChanged(summarize_configuration(
+                raft.log().configuration(),
+                at.index,
+                committed,
+            )));
         }
         if !kinds.is_empty() {
             self.publish(raft.term(), now, kinds);
@@ -143,7 +147,7 @@ fn push_write_events(write: &LogWrite, kinds: &mut Vec<EventKind>) {
     }
 }
 
-fn summarize(configuration: &Configuration, index: LogIndex, committed: bool) -> ConfigurationSummary {
+fn summarize_configuration(configuration: &Configuration, index: LogIndex, committed: bool) -> ConfigurationSummary {
     let Configuration { voters, voters_outgoing, learners, addresses, directories: _, wish: _, lease_reads: _ } =
         configuration.clone();
     ConfigurationSummary { index, committed, voters, voters_outgoing, learners, addresses }

@@ -18,7 +18,7 @@ use super::membership::{ChangeMembership, ChangePurpose, check_addresses};
 use super::responder::Responder;
 use super::transfer::{Leadership, TransferLeadership};
 use super::{
-    AskForSnapshot, AskForSnapshotFile, DirectRequest, JoiningNode, MembershipError, ReadError, Status, StatusWatch,
+    DirectRequest, JoiningNode, MembershipError, ReadError, RequestSnapshot, RequestSnapshotFile, Status, StatusWatch,
     StopReason, TakeSnapshotError, TransferError,
 };
 use crate::callers::DEFAULT_TIMEOUT;
@@ -61,8 +61,8 @@ pub(crate) struct NodeChannels {
     pub(crate) conflicts: Arc<dyn ConflictReport>,
     /// The node's actor, for requests that do not go through the queue.
     pub(crate) change_membership: WeakRecipient<ChangeMembership>,
-    pub(crate) take_snapshot: WeakRecipient<AskForSnapshot>,
-    pub(crate) read_snapshot: WeakRecipient<AskForSnapshotFile>,
+    pub(crate) take_snapshot: WeakRecipient<RequestSnapshot>,
+    pub(crate) read_snapshot: WeakRecipient<RequestSnapshotFile>,
     pub(crate) transfer_leadership: WeakRecipient<TransferLeadership>,
     pub(crate) requests: WeakRecipient<DirectRequest>,
     pub(crate) listen_from_status: WeakRecipient<SubscribeWithStatus>,
@@ -242,11 +242,11 @@ impl RaftAdmin {
     /// # }
     /// ```
     pub fn status_and_events(&self) -> impl Future<Output = (Arc<Status>, Events)> + Send + use<> {
-        self.listener().listen()
+        self.event_stream_factory().listen()
     }
 
     /// Returns a value that opens event streams of this node, but does not keep the node running.
-    pub(crate) fn listener(&self) -> EventStreamFactory {
+    pub(crate) fn event_stream_factory(&self) -> EventStreamFactory {
         let NodeChannels { listen_from_status, status, events, .. } = &*self.node;
         EventStreamFactory { node: listen_from_status.clone(), status: status.clone(), events: events.clone() }
     }
@@ -342,7 +342,7 @@ impl RaftAdmin {
         async move {
             checked?;
             let lost = |reason| Err(MembershipError::NodeStopped { reason, maybe_applied: is_asked });
-            answer_or_stop(answer, &mut stopped).await.unwrap_or_else(lost)
+            wait_for_answer(answer, &mut stopped).await.unwrap_or_else(lost)
         }
     }
 
@@ -372,7 +372,7 @@ impl RaftAdmin {
         let (listen, mut stopped) = (self.node.listen_from_status.clone(), self.node.stopped.clone());
         async move {
             let lost = |reason| Err(ReadError::NodeStopped { reason });
-            answer_or_stop(answered, &mut stopped).await.unwrap_or_else(lost)?;
+            wait_for_answer(answered, &mut stopped).await.unwrap_or_else(lost)?;
             // The node publishes its status only from time to time. After this barrier, the status has to be as new as
             // the applied state, so ask the node to publish it now.
             let (answer, published) = oneshot::channel();
@@ -428,12 +428,12 @@ impl RaftAdmin {
     pub fn snapshot(&self) -> impl Future<Output = Result<LogIndex, TakeSnapshotError>> + Send + use<> {
         let (answer, answered) = oneshot::channel();
         if let Some(node) = self.node.take_snapshot.upgrade() {
-            node.do_send(AskForSnapshot { timeout: self.timeout, answer });
+            node.do_send(RequestSnapshot { timeout: self.timeout, answer });
         }
         let mut stopped = self.node.stopped.clone();
         async move {
             let lost = |reason| Err(TakeSnapshotError::NodeStopped { reason });
-            answer_or_stop(answered, &mut stopped).await.unwrap_or_else(lost)
+            wait_for_answer(answered, &mut stopped).await.unwrap_or_else(lost)
         }
     }
 
@@ -472,7 +472,7 @@ impl RaftAdmin {
         let mut stopped = self.node.stopped.clone();
         Box::pin(async move {
             let lost = |reason| Err(TransferError::NodeStopped { reason });
-            answer_or_stop(answer, &mut stopped).await.unwrap_or_else(lost)
+            wait_for_answer(answer, &mut stopped).await.unwrap_or_else(lost)
         })
     }
 
@@ -492,7 +492,7 @@ impl RaftAdmin {
 
 /// Waits for the node's answer. If the node drops the request, waits until the host is down, and returns the reason why
 /// the node stopped.
-pub(super) async fn answer_or_stop<O>(
+pub(super) async fn wait_for_answer<O>(
     answer: oneshot::Receiver<O>,
     stopped: &mut watch::Receiver<Option<StopReason>>,
 ) -> Result<O, StopReason> {

@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use tokio::sync::oneshot;
 
-use super::admin::{RaftAdmin, answer_or_stop};
-use super::{AskForSnapshotFile, TakeSnapshotError};
+use super::admin::{RaftAdmin, wait_for_answer};
+use super::{RequestSnapshotFile, TakeSnapshotError};
 use crate::backup::{Backup, TakeBackupError};
 use crate::state_machine::SnapshotError;
 use crate::state_machine::snapshots::SnapshotFile;
@@ -60,9 +60,9 @@ impl RaftAdmin {
     ) -> Result<Result<SnapshotFile, Arc<SnapshotError>>, TakeSnapshotError> {
         let (answer, answered) = oneshot::channel();
         if let Some(node) = self.node.read_snapshot.upgrade() {
-            node.do_send(AskForSnapshotFile { in_memory, answer });
+            node.do_send(RequestSnapshotFile { in_memory, answer });
         }
         let mut stopped = self.node.stopped.clone();
-        answer_or_stop(answered, &mut stopped).await.map_err(|reason| TakeSnapshotError::NodeStopped { reason })
+        wait_for_answer(answered, &mut stopped).await.map_err(|reason| TakeSnapshotError::NodeStopped { reason })
     }
 }

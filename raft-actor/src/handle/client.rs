@@ -8,7 +8,7 @@ use futures_core::future::BoxFuture;
 use raft_actor_core::{Commands, Term};
 use tokio::sync::oneshot;
 
-use super::admin::answer_or_stop;
+use super::admin::wait_for_answer;
 use super::queue::AnyQueue;
 use super::{DirectRequest, RaftHandle, ReadError, WriteBatch, WriteError};
 use crate::callers::observation::{Observations, Observed, Seen};
@@ -130,7 +130,7 @@ impl<S: StateMachine> RaftHandle<S> {
         let mut stopped = self.node().stopped.clone();
         Box::pin(async move {
             let lost = |reason| Err(Failure::NodeStopped { reason, maybe_applied: true }.into());
-            answer_or_stop(answered, &mut stopped).await.unwrap_or_else(lost)
+            wait_for_answer(answered, &mut stopped).await.unwrap_or_else(lost)
         })
     }
 

@@ -63,10 +63,10 @@ impl ClientQueue {
     /// Take one batch in each poll of the actor's stream, and then wake the actor again. This keeps its timers on time
     /// under load.
     pub(crate) fn poll_batch(&self, cx: &mut Context<'_>) -> Poll<Option<ClientBatch>> {
-        let mut staged = self.staged();
+        let mut staged = self.lock_staged();
         let mut closed = false;
         if staged.is_empty() {
-            closed = self.stage(&mut staged, Some(cx));
+            closed = self.stage_requests(&mut staged, Some(cx));
         }
         if staged.is_empty() {
             return if closed { Poll::Ready(None) } else { Poll::Pending };
@@ -86,8 +86,8 @@ impl ClientQueue {
 
     /// Returns whether there is another batch, or the queue is closed. Otherwise, the next push wakes the task.
     pub(crate) fn has_more(&self, cx: &mut Context<'_>) -> bool {
-        let mut staged = self.staged();
-        !staged.is_empty() || self.stage(&mut staged, Some(cx)) || !staged.is_empty()
+        let mut staged = self.lock_staged();
+        !staged.is_empty() || self.stage_requests(&mut staged, Some(cx)) || !staged.is_empty()
     }
 
     /// Returns whether [`poll_batch`](ClientQueue::poll_batch) found nothing, so that the next push will wake the task.
@@ -104,8 +104,8 @@ impl ClientQueue {
     /// applied, because that is true for all of them.
     pub(crate) fn close(&self, failure: Failure) {
         self.queue.close(failure.clone());
-        let mut staged = self.staged();
-        self.stage(&mut staged, None);
+        let mut staged = self.lock_staged();
+        self.stage_requests(&mut staged, None);
         let batch = mem::take(&mut *staged);
         drop(staged);
         batch.fail(&failure);
@@ -117,19 +117,19 @@ impl ClientQueue {
         if self.earliest_deadline() > now {
             return;
         }
-        let mut staged = self.staged();
-        self.stage(&mut staged, None);
+        let mut staged = self.lock_staged();
+        self.stage_requests(&mut staged, None);
         let batch = mem::take(&mut *staged);
         drop(staged); // the callers' wakers may run arbitrary code
         let mut left = batch.remove_expired(now, &Failure::TimedOut { maybe_applied: false });
-        let mut staged = self.staged();
+        let mut staged = self.lock_staged();
         left.append(mem::take(&mut *staged));
         *staged = left;
     }
 
     /// Returns when to call [`expire`](ClientQueue::expire).
     pub(crate) fn earliest_deadline(&self) -> Time {
-        let staged = self.staged().waiting_mut().map(|waiting| waiting.earliest_deadline()).min();
+        let staged = self.lock_staged().waiting_mut().map(|waiting| waiting.earliest_deadline()).min();
         self.queue.earliest_deadline().min(staged.unwrap_or(Time::NEVER))
     }
 
@@ -167,7 +167,7 @@ impl ClientQueue {
             }
             ForwardKind::Write => {
                 let nothing = vec![Bytes::new(); forward.requests.len()];
-                let waiting = WaitingCallers::remote_sized(forward.id, 0, deadline, nothing, sizes, outlet);
+                let waiting = WaitingCallers::remote_with_sizes(forward.id, 0, deadline, nothing, sizes, outlet);
                 match permit {
                     Ok(permit) => {
                         batch.writes = self.refuse_undecodable(forward.requests, waiting.with_capacity_held(permit))
@@ -230,7 +230,7 @@ impl ClientQueue {
                 accepted.append(ClientBatch { writes: Some(run), ..ClientBatch::default() });
             }
         };
-        for (is_command, request) in self.queue.are_commands(&requests).into_iter().zip(requests) {
+        for (is_command, request) in self.queue.validate_commands(&requests).into_iter().zip(requests) {
             if is_command {
                 commands.push(request);
                 continue;
@@ -243,8 +243,8 @@ impl ClientQueue {
     }
 
     /// Returns whether these bytes are a command of the state machine that is not too large.
-    pub(crate) fn is_command(&self, command: &Bytes) -> bool {
-        self.queue.are_commands(std::slice::from_ref(command)) == [true]
+    pub(crate) fn is_valid_command(&self, command: &Bytes) -> bool {
+        self.queue.validate_commands(std::slice::from_ref(command)) == [true]
     }
 
     /// Returns whether these bytes are a command that makes the state smaller.
@@ -253,14 +253,14 @@ impl ClientQueue {
     }
 
     /// Moves all requests from the shared client queue to the end of `staged`. Returns whether the queue is closed.
-    fn stage(&self, staged: &mut ClientBatch, cx: Option<&mut Context<'_>>) -> bool {
+    fn stage_requests(&self, staged: &mut ClientBatch, cx: Option<&mut Context<'_>>) -> bool {
         let DrainedRequests { commands, writes, reads, lease_reads, local_reads, closed } = self.queue.drain(cx);
         let writes = writes.map(|waiting| WriteBatch { commands, waiting });
         staged.append(ClientBatch { writes, reads, lease_reads, local_reads });
         closed
     }
 
-    fn staged(&self) -> MutexGuard<'_, ClientBatch> {
+    fn lock_staged(&self) -> MutexGuard<'_, ClientBatch> {
         self.staged.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

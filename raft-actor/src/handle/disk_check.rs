@@ -108,24 +108,24 @@ mod tests {
     use super::*;
     use crate::log_storage::disk::RealDisk;
 
-    fn check_of(directory: &Path) -> DiskCheck {
+    fn disk_check_in(directory: &Path) -> DiskCheck {
         DiskCheck::new(Arc::new(RealDisk), directory)
     }
 
     #[actix_rt::test]
     async fn disk_check_fails_only_if_writes_fail() {
         let directory = tempfile::tempdir().expect("a temporary directory");
-        let check = check_of(directory.path());
+        let check = disk_check_in(directory.path());
         check.check().await.expect("it takes writes");
         check.check().await.expect("it still does");
-        let missing = check_of(&directory.path().join("missing")).check().await.expect_err("nowhere").to_string();
+        let missing = disk_check_in(&directory.path().join("missing")).check().await.expect_err("nowhere").to_string();
         assert!(missing.contains("cannot write") && missing.contains("missing"), "{missing}");
     }
 
     #[actix_rt::test]
     async fn hung_disk_blocks_only_one_thread() {
         let directory = tempfile::tempdir().expect("a temporary directory");
-        let check = check_of(directory.path());
+        let check = disk_check_in(directory.path());
         // Pretend that a check is in progress that never ends.
         check.shared.is_running.store(true, Ordering::Release);
         assert!(check.check().now_or_never().is_none());

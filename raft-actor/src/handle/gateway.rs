@@ -141,7 +141,7 @@ impl<S: StateMachine> Gateway<S> {
     /// Starts the gateway on the thread of the node. Only [`RaftHandle::addr`](super::RaftHandle::addr)
     /// does that: the compiler generates the actor again for each type of state machine, and most programs never ask
     /// for it.
-    pub(super) fn start_on(self, host: &dyn HostControl) -> Addr<Self> {
+    pub(super) fn start_on_node_thread(self, host: &dyn HostControl) -> Addr<Self> {
         let (sender, receiver) = channel::channel(MAILBOX_CAPACITY);
         host.run(Box::new(move || {
             actix_rt::spawn(Context::with_receiver(receiver).into_future(self));
@@ -189,7 +189,7 @@ impl<S: StateMachine> MessageResponse<Gateway<S>, Write<S>> for QueuedWrite<S> {
     fn handle(self, _: &mut Context<Gateway<S>>, reply: Option<OneshotSender<<Write<S> as Message>::Result>>) {
         // The user's code encodes the command. If it panics, the gateway must keep running for all other senders. Only
         // this sender is affected: its reply channel is closed.
-        let push = || self.queue.push_write(self.command, self.timeout, waiter(reply));
+        let push = || self.queue.push_write(self.command, self.timeout, waiter_for_reply(reply));
         match catch_unwind(AssertUnwindSafe(push)) {
             Ok(Ok(_)) => {}
             Ok(Err(refused)) => refuse(refused.waiter, refused.error),
@@ -210,7 +210,7 @@ impl<S: StateMachine> MessageResponse<Gateway<S>, Read<S>> for QueuedRead<S> {
     }
 }
 
-fn waiter<R: RequestKind>(reply: Option<OneshotSender<Outcome<R>>>) -> Waiter<R> {
+fn waiter_for_reply<R: RequestKind>(reply: Option<OneshotSender<Outcome<R>>>) -> Waiter<R> {
     reply.map_or(Waiter::Nobody, Waiter::Sender)
 }
 

@@ -174,7 +174,7 @@ pub(crate) fn encode(wanted: &Membership, instead_of: Option<&Membership>, purpo
 }
 
 /// Decodes a forwarded request. Returns `None` if it is not valid.
-pub(crate) fn decode_wanted(requests: &[Bytes]) -> Option<(Membership, Option<Membership>, ChangePurpose)> {
+pub(crate) fn decode_request(requests: &[Bytes]) -> Option<(Membership, Option<Membership>, ChangePurpose)> {
     let (wanted, instead_of) = match requests {
         [question, id] if question == STOP => {
             let id = NodeId::from(u64::from_le_bytes(id.as_ref().try_into().ok()?));
@@ -210,12 +210,12 @@ mod tests {
             (Membership::of_voters([1, 2]).learners([3]).address(3, "c:1"), Membership::of_voters([1]));
         for purpose in [ChangeOrigin::Operator, ChangeOrigin::Forced].map(ChangePurpose::Change) {
             let items = encode(&wanted, Some(&former), purpose);
-            assert_eq!(decode_wanted(&items), Some((wanted.clone(), Some(former.clone()), purpose)));
+            assert_eq!(decode_request(&items), Some((wanted.clone(), Some(former.clone()), purpose)));
             assert_eq!(decode_record::<Membership>(&items[0]).ok(), Some(wanted.clone()));
         }
         let question = ChangePurpose::AskToStop(NodeId::from(2));
         let items = encode(&Membership::default(), None, question);
-        assert_eq!(decode_wanted(&items), Some((Membership::default(), None, question)));
+        assert_eq!(decode_request(&items), Some((Membership::default(), None, question)));
         assert!(decode_record::<Membership>(&items[0]).is_err());
     }
 

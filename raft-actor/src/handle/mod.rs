@@ -55,13 +55,13 @@ pub(crate) use conflict::ConflictReport;
 pub(crate) use direct_request::DirectRequest;
 pub(crate) use events::Subscriptions;
 pub(crate) use membership::{
-    ChangeMembership, ChangePurpose, decode_wanted, encode as encode_wanted, from_wire as change_from_wire,
+    ChangeMembership, ChangePurpose, decode_request, encode as encode_wanted, from_wire as change_from_wire,
 };
 pub(crate) use queue::RequestQueue;
 pub(crate) use raft_handle::HandleParts;
 pub(crate) use responder::Responder;
 pub(crate) use session::{DEFAULT_LIFETIME, SessionState};
-pub(crate) use snapshot::{AskForSnapshot, AskForSnapshotFile};
+pub(crate) use snapshot::{RequestSnapshot, RequestSnapshotFile};
 pub(crate) use transfer::{
-    TransferLeadership, decode_wanted as decode_transfer, encode as encode_transfer, from_wire as transfer_from_wire,
+    TransferLeadership, decode_request as decode_transfer, encode as encode_transfer, from_wire as transfer_from_wire,
 };

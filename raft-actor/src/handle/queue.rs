@@ -105,7 +105,7 @@ impl<S: StateMachine> RequestQueue<S> {
 
     fn empty(limits: QueueLimits, clock: Clock) -> Self {
         let views = Arc::new(Views::new());
-        let resume = Some(Self::resume_reads(Arc::clone(&views)));
+        let resume = Some(Self::returned_query_runner(Arc::clone(&views)));
         let is_watched = Arc::<AtomicBool>::default();
         let inner = QueueState {
             closed: None,
@@ -124,7 +124,7 @@ impl<S: StateMachine> RequestQueue<S> {
 
     /// Returns the function with which a caller runs a query that the state machine's actor has given back. It answers
     /// the query from the published view of the state.
-    fn resume_reads(views: Arc<Views<S>>) -> ResumeQuery<ReadRequests<S>> {
+    fn returned_query_runner(views: Arc<Views<S>>) -> ResumeQuery<ReadRequests<S>> {
         Arc::new(move |take| views.answer_confirmed(take))
     }
 
@@ -141,12 +141,12 @@ impl<S: StateMachine> RequestQueue<S> {
     ) -> Vec<CallerFuture<WriteRequests<S>>> {
         let mut commands = commands.into_iter().fuse();
         let mut lined_up = Vec::with_capacity(commands.size_hint().0);
-        while with_scratch(|scratch| self.write_some(&mut commands, timeout, scratch, &mut lined_up)) {}
+        while with_scratch(|scratch| self.enqueue_batch(&mut commands, timeout, scratch, &mut lined_up)) {}
         lined_up
     }
 
     /// Enqueues one batch of commands. Returns whether there may be more.
-    fn write_some(
+    fn enqueue_batch(
         &self,
         commands: &mut impl Iterator<Item = S::Command>,
         timeout: Duration,
@@ -186,7 +186,7 @@ impl<S: StateMachine> RequestQueue<S> {
     /// Encodes a command that does not go through the queue.
     pub(crate) fn frame_plain(&self, command: S::Command) -> Result<Bytes, Failure> {
         to_exact_buffer(|framed| {
-            command::begin_plain(framed);
+            command::write_plain_header(framed);
             self.encode(command, framed, 0)
         })
     }
@@ -240,7 +240,7 @@ impl<S: StateMachine> RequestQueue<S> {
     /// Encodes a command without a session, and appends it to `out`.
     fn encode_plain(&self, command: S::Command, out: &mut Vec<u8>) -> Result<EncodedCommand, Failure> {
         let begin = out.len();
-        command::begin_plain(out);
+        command::write_plain_header(out);
         self.encode(command, out, begin).inspect_err(|_| out.truncate(begin))?;
         if out.len() - begin <= CommandPacker::COPIED_BYTES_MAX {
             return Ok(EncodedCommand::Small(begin..out.len()));
@@ -259,7 +259,7 @@ impl<S: StateMachine> RequestQueue<S> {
             return Err(Failure::NotEncodable { reason: error.to_string().into() });
         }
         let bytes = (out.len() - begin) as u64;
-        let bytes_max = self.limits.largest_command();
+        let bytes_max = self.limits.effective_command_bytes_max();
         if bytes > bytes_max {
             return Err(Failure::TooLarge { bytes, bytes_max });
         }
@@ -419,7 +419,7 @@ pub(crate) trait AnyQueue: Send + Sync {
     fn frees_space(&self, bytes: &[u8]) -> bool;
     /// Returns for each request whether it is a command of this state machine that is not too large. A command of a
     /// session must also acknowledge only sequence numbers below its own.
-    fn are_commands(&self, requests: &[Bytes]) -> Vec<bool>;
+    fn validate_commands(&self, requests: &[Bytes]) -> Vec<bool>;
 }
 
 impl<S: StateMachine> AnyQueue for RequestQueue<S> {
@@ -493,7 +493,7 @@ impl<S: StateMachine> AnyQueue for RequestQueue<S> {
         command.is_some_and(|command| decode::<S::Command>(command).is_ok_and(|command| S::frees_space(&command)))
     }
 
-    fn are_commands(&self, requests: &[Bytes]) -> Vec<bool> {
+    fn validate_commands(&self, requests: &[Bytes]) -> Vec<bool> {
         let is_command = |bytes: &Bytes| {
             let is_one = |framed: FramedCommand<'_>| match framed {
                 FramedCommand { command: None, .. } => true,
@@ -501,7 +501,7 @@ impl<S: StateMachine> AnyQueue for RequestQueue<S> {
                     once.is_none_or(|(once, _)| once.is_plausible()) && decode::<S::Command>(command).is_ok()
                 }
             };
-            bytes.len() as u64 <= self.limits.largest_command() && command::parse(bytes).is_some_and(is_one)
+            bytes.len() as u64 <= self.limits.effective_command_bytes_max() && command::parse(bytes).is_some_and(is_one)
         };
         requests.iter().map(is_command).collect()
     }

@@ -219,7 +219,9 @@ impl<S: StateMachine> RaftHandle<S> {
         let HandleParts { queue, gateway, node, session } = &*self.shared;
         let mut gateway = gateway.lock().unwrap_or_else(PoisonError::into_inner);
         gateway
-            .get_or_insert_with(|| Gateway::new(Arc::clone(queue), Arc::clone(session)).start_on(&*node.host))
+            .get_or_insert_with(|| {
+                Gateway::new(Arc::clone(queue), Arc::clone(session)).start_on_node_thread(&*node.host)
+            })
             .clone()
     }
 

@@ -106,7 +106,7 @@ impl SessionState {
         timeout: Duration,
         command: S::Command,
     ) -> SessionWrite<S> {
-        let (name, sequence, acknowledged, may_open) = self.begin(queue.now());
+        let (name, sequence, acknowledged, may_open) = self.begin_command(queue.now());
         let once = SessionHeader { client: &name, sequence, acknowledged, may_open };
         let outstanding = OutstandingCommand { client: Arc::clone(self), name: Arc::clone(&name), sequence };
         SessionWrite::new(queue, (timeout, self.names.lifetime), &once, command, Some(outstanding))
@@ -119,7 +119,7 @@ impl SessionState {
 
     /// Numbers the next command. Returns the client's name, the command's sequence, the sequence through which all
     /// answers have arrived, and whether the cluster may not know the client yet.
-    fn begin(&self, now: Time) -> (Arc<str>, u64, u64, bool) {
+    fn begin_command(&self, now: Time) -> (Arc<str>, u64, u64, bool) {
         let mut all = self.numbers();
         let place = all.iter().position(SequenceNumbers::has_capacity).unwrap_or(all.len());
         let is_stale = |numbers: &SequenceNumbers| now.since(numbers.used_at) > self.names.lifetime / 2;
@@ -265,7 +265,7 @@ struct OutstandingCommand {
 
 impl OutstandingCommand {
     /// Updates the session from the answer: whether the cluster knows the client, or has forgotten it.
-    fn answered(&self, is_known: bool) {
+    fn record_answer(&self, is_known: bool) {
         let mut all = self.client.numbers();
         let Some(numbers) = all.iter_mut().find(|numbers| *numbers.name == *self.name) else { return };
         if is_known {
@@ -307,7 +307,7 @@ impl<S: StateMachine> SessionWrite<S> {
         Self { queue, pending, framed, deadline, may_begin_until, tries: 1, outstanding }
     }
 
-    fn try_again(&mut self) {
+    fn retry(&mut self) {
         self.tries += 1;
         let mut deadline = self.deadline;
         if self.has_to_begin_soon() {
@@ -349,14 +349,14 @@ impl<S: StateMachine> Future for SessionWrite<S> {
             match ready!(Pin::new(&mut this.pending).poll(cx)) {
                 // The leader is gone or has lost track of the command. The next leader knows whether it was applied.
                 Err(WriteError::Unknown {}) if this.tries < TRIES_MAX => {
-                    this.try_again();
+                    this.retry();
                 }
-                Err(error) if this.may_continue(&error) => this.try_again(),
+                Err(error) if this.may_continue(&error) => this.retry(),
                 outcome => {
                     // The caller has its answer, so the cluster no longer has to remember it.
                     match (&outcome, this.outstanding.take()) {
-                        (Ok(_), Some(outstanding)) => outstanding.answered(true),
-                        (Err(WriteError::SessionExpired { .. }), Some(outstanding)) => outstanding.answered(false),
+                        (Ok(_), Some(outstanding)) => outstanding.record_answer(true),
+                        (Err(WriteError::SessionExpired { .. }), Some(outstanding)) => outstanding.record_answer(false),
                         (Ok(_) | Err(_), _) => {}
                     }
                     // The error only describes the last attempt. An earlier one may have been applied.
@@ -407,8 +407,8 @@ mod tests {
     fn shared_session_is_renamed_before_it_could_expire() {
         let client = SessionState::shared(7, Duration::from_secs(10));
         let write = |at_ms| {
-            let (name, sequence, ..) = client.begin(Time::from_millis(at_ms));
-            OutstandingCommand { client: Arc::clone(&client), name: Arc::clone(&name), sequence }.answered(true);
+            let (name, sequence, ..) = client.begin_command(Time::from_millis(at_ms));
+            OutstandingCommand { client: Arc::clone(&client), name: Arc::clone(&name), sequence }.record_answer(true);
             (name.to_string(), sequence)
         };
         let name = |count| format!("0000000000000007-{count}");
@@ -420,7 +420,7 @@ mod tests {
     #[test]
     fn in_flight_commands_fit_remembered_responses() {
         let client = Arc::new(client());
-        let begin = |at_ms| client.begin(Time::from_millis(at_ms));
+        let begin = |at_ms| client.begin_command(Time::from_millis(at_ms));
         let window = ANSWERS_MAX as u64;
         let (first, ..) = begin(0);
         assert!((2..=window).all(|number| begin(0) == (Arc::clone(&first), number, 0, true)));
@@ -429,7 +429,7 @@ mod tests {
         assert_eq!((sequence, acknowledged, may_open), (1, 0, true));
         let answered = |name: &Arc<str>, sequence| {
             let outstanding = OutstandingCommand { client: Arc::clone(&client), name: Arc::clone(name), sequence };
-            outstanding.answered(true);
+            outstanding.record_answer(true);
         };
         answered(&first, 2);
         assert_eq!(begin(0).0, second, "the first one is still to be remembered");

@@ -14,7 +14,7 @@ use crate::state_machine::snapshots::{SnapshotError, SnapshotFile};
 /// covers.
 #[derive(Message)]
 #[rtype(result = "()")]
-pub(crate) struct AskForSnapshot {
+pub(crate) struct RequestSnapshot {
     pub(crate) timeout: Duration,
     pub(crate) answer: oneshot::Sender<Result<LogIndex, TakeSnapshotError>>,
 }
@@ -23,7 +23,7 @@ pub(crate) struct AskForSnapshot {
 /// the node takes another one in its place, and answers with the error.
 #[derive(Message)]
 #[rtype(result = "()")]
-pub(crate) struct AskForSnapshotFile {
+pub(crate) struct RequestSnapshotFile {
     /// Whether to write a new snapshot into memory instead, because the disk has no space for one.
     pub(crate) in_memory: bool,
     pub(crate) answer: oneshot::Sender<Result<SnapshotFile, Arc<SnapshotError>>>,

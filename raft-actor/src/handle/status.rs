@@ -45,7 +45,7 @@ pub struct Status {
     pub was_removed: bool,
     /// How much space the disk of this node has for more entries. With `Low` and `Full`, the node takes no commands, and
     /// leads only if no other voter can. In JSON `enough`, `low` or `full`. See docs/operate/OPERATING.md.
-    #[serde(serialize_with = "room")]
+    #[serde(serialize_with = "serialize_disk_space")]
     pub disk_room: DiskSpace,
     /// The version of commands that the group uses, as far as this node has applied the log. See
     /// [`StateMachine::version`](crate::StateMachine::version).
@@ -82,7 +82,7 @@ pub struct Status {
     /// The longest time that this node has waited for the next message of the leader that it followed, since the node
     /// started. In a healthy cluster it is at most about the time between two heartbeats. Time in which the group is
     /// quiescent does not count.
-    #[serde(rename = "longest_silence_ms", serialize_with = "milliseconds")]
+    #[serde(rename = "longest_silence_ms", serialize_with = "serialize_millis")]
     pub longest_silence: Duration,
 }
 
@@ -156,7 +156,7 @@ impl Serialize for PeerStatus {
         let Self { match_index, state, damaged, last_contact } = self;
         let mut fields = serializer.serialize_struct("PeerStatus", 3)?;
         fields.serialize_field("match_index", match_index)?;
-        fields.serialize_field("state", if *damaged { "repair" } else { peer_state(*state) })?;
+        fields.serialize_field("state", if *damaged { "repair" } else { peer_state_name(*state) })?;
         fields.serialize_field("last_contact_ms", &last_contact.map(whole_milliseconds))?;
         fields.end()
     }
@@ -271,7 +271,7 @@ fn role<S: Serializer>(role: &Role, serializer: S) -> Result<S::Ok, S::Error> {
     })
 }
 
-fn room<S: Serializer>(room: &DiskSpace, serializer: S) -> Result<S::Ok, S::Error> {
+fn serialize_disk_space<S: Serializer>(room: &DiskSpace, serializer: S) -> Result<S::Ok, S::Error> {
     serializer.serialize_str(match room {
         DiskSpace::Enough => "enough",
         DiskSpace::Low => "low",
@@ -279,7 +279,7 @@ fn room<S: Serializer>(room: &DiskSpace, serializer: S) -> Result<S::Ok, S::Erro
     })
 }
 
-fn peer_state(state: PeerState) -> &'static str {
+fn peer_state_name(state: PeerState) -> &'static str {
     match state {
         PeerState::Probe => "probe",
         PeerState::Replicate => "replicate",
@@ -287,7 +287,7 @@ fn peer_state(state: PeerState) -> &'static str {
     }
 }
 
-fn milliseconds<S: Serializer>(duration: &Duration, serializer: S) -> Result<S::Ok, S::Error> {
+fn serialize_millis<S: Serializer>(duration: &Duration, serializer: S) -> Result<S::Ok, S::Error> {
     serializer.serialize_u64(whole_milliseconds(*duration))
 }
 

@@ -96,7 +96,7 @@ pub(crate) fn encode(to: Option<NodeId>) -> Bytes {
 }
 
 /// Decodes a forwarded transfer. Returns `None` if it is not valid.
-pub(crate) fn decode_wanted(requests: &[Bytes]) -> Option<Option<NodeId>> {
+pub(crate) fn decode_request(requests: &[Bytes]) -> Option<Option<NodeId>> {
     match requests {
         [request] => decode_record(request).ok(),
         [] | [_, ..] => None,

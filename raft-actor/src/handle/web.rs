@@ -50,14 +50,14 @@ impl<S: StateMachine> FromRequest for RaftHandle<S> {
 
 /// The body of a response for an error.
 #[derive(Serialize)]
-struct Body {
+struct ErrorBody {
     error: &'static str,
     maybe_applied: bool,
     leader_id: Option<NodeId>,
     detail: String,
 }
 
-impl Body {
+impl ErrorBody {
     fn answer(self, status: StatusCode) -> HttpResponse {
         HttpResponse::build(status).json(self)
     }
@@ -99,8 +99,12 @@ impl ResponseError for WriteError {
             Self::NotLeading { .. } => "not_leading",
             Self::BadResponse {} => "bad_response",
         };
-        let body =
-            Body { error, maybe_applied: self.maybe_applied(), leader_id: self.leader(), detail: self.to_string() };
+        let body = ErrorBody {
+            error,
+            maybe_applied: self.maybe_applied(),
+            leader_id: self.leader(),
+            detail: self.to_string(),
+        };
         body.answer(self.status_code())
     }
 }
@@ -134,8 +138,12 @@ impl ResponseError for MembershipError {
             Self::NodeStopped { reason: StopReason::ShutDown, .. } => "shutting_down",
             Self::NodeStopped { .. } => "node_stopped",
         };
-        let body =
-            Body { error, maybe_applied: self.maybe_applied(), leader_id: self.leader(), detail: self.to_string() };
+        let body = ErrorBody {
+            error,
+            maybe_applied: self.maybe_applied(),
+            leader_id: self.leader(),
+            detail: self.to_string(),
+        };
         body.answer(self.status_code())
     }
 }
@@ -159,7 +167,7 @@ impl ResponseError for CanStopError {
             Self::NoAnswer {} => ("timeout", None),
             Self::NodeStopped { .. } => ("node_stopped", None),
         };
-        Body { error, maybe_applied: false, leader_id, detail: self.to_string() }.answer(self.status_code())
+        ErrorBody { error, maybe_applied: false, leader_id, detail: self.to_string() }.answer(self.status_code())
     }
 }
 
@@ -189,7 +197,7 @@ impl ResponseError for TransferError {
             Self::TimedOut {} => ("timeout", None),
         };
         let maybe_applied = matches!(self, Self::NodeStopped { .. } | Self::TimedOut {});
-        Body { error, maybe_applied, leader_id, detail: self.to_string() }.answer(self.status_code())
+        ErrorBody { error, maybe_applied, leader_id, detail: self.to_string() }.answer(self.status_code())
     }
 }
 
@@ -210,7 +218,7 @@ impl ResponseError for TakeSnapshotError {
             Self::NodeStopped { .. } => "node_stopped",
         };
         // `maybe_applied` is always false, because a snapshot changes nothing that other callers could see.
-        let body = Body { error, maybe_applied: false, leader_id: None, detail: self.to_string() };
+        let body = ErrorBody { error, maybe_applied: false, leader_id: None, detail: self.to_string() };
         body.answer(self.status_code())
     }
 }
@@ -242,8 +250,12 @@ impl ResponseError for ReadError {
             Self::BadRequest {} => "bad_request",
             Self::QueryPanicked {} => "query_panicked",
         };
-        let body =
-            Body { error, maybe_applied: self.maybe_applied(), leader_id: self.leader(), detail: self.to_string() };
+        let body = ErrorBody {
+            error,
+            maybe_applied: self.maybe_applied(),
+            leader_id: self.leader(),
+            detail: self.to_string(),
+        };
         body.answer(self.status_code())
     }
 }

@@ -47,7 +47,7 @@ pub(super) struct Disconnect(pub(super) BTreeMap<NodeId, Option<String>>);
 /// Runs a function on the host's actor. Once the host is stopping, the function is dropped instead.
 #[derive(Message)]
 #[rtype(result = "()")]
-pub(super) struct WithHost(pub(super) HostTask);
+pub(super) struct RunOnHost(pub(super) HostTask);
 
 type HostTask = Box<dyn FnOnce(&mut HostActor, &mut Context<HostActor>) + Send>;
 
@@ -146,10 +146,10 @@ impl Handler<Disconnect> for HostActor {
     }
 }
 
-impl Handler<WithHost> for HostActor {
+impl Handler<RunOnHost> for HostActor {
     type Result = ();
 
-    fn handle(&mut self, WithHost(work): WithHost, ctx: &mut Context<Self>) {
+    fn handle(&mut self, RunOnHost(work): RunOnHost, ctx: &mut Context<Self>) {
         // Once the host is ending, drop the function without calling it. Its caller then sees a closed reply channel,
         // and knows that the host is stopping.
         if !self.is_ending {
@@ -174,7 +174,7 @@ impl Handler<GroupStopped> for HostActor {
                 tracing::error!(%group, "the state machine of a stopped group does not end; it is left behind");
             }
         };
-        self.liveness.group_stopped(group, self.resources.clock.now());
+        self.liveness.record_group_stopped(group, self.resources.clock.now());
         self.send_pulse_if_due();
         ctx.spawn(dropped.into_actor(self).map(move |(), host, ctx| host.notify_group_stopped(group, reason, ctx)));
     }
@@ -245,14 +245,14 @@ impl HostActor {
 
     fn wind_down_if_empty(&mut self, ctx: &mut Context<Self>) {
         if self.groups.is_empty() && !std::mem::replace(&mut self.is_winding_down, true) {
-            self.wind_down(ctx);
+            self.finish_shutdown(ctx);
         }
     }
 
     /// Waits until no thread uses the data directory, closes the log, waits until the nodes and streams on this thread
     /// have released the transport, and stops this actor. After that, the host can be started again at once with the
     /// same data directory and address.
-    fn wind_down(&mut self, ctx: &mut Context<Self>) {
+    fn finish_shutdown(&mut self, ctx: &mut Context<Self>) {
         let (storage, clock) = (self.storage.clone(), self.resources.clock.clone());
         let (groups, outbound) = (Arc::clone(&self.resources.groups), self.outbound.take());
         let parts_gone = async move {
@@ -325,7 +325,7 @@ impl HostControl for HostGuard {
     }
 
     fn run(&self, task: Box<dyn FnOnce() + Send>) {
-        self.host.do_send(WithHost(Box::new(|_, _| task())));
+        self.host.do_send(RunOnHost(Box::new(|_, _| task())));
     }
 }
 

@@ -33,8 +33,8 @@ pub(crate) struct AdmissionGate {
     hello: Hello,
     founders: BTreeSet<NodeId>,
     state: Mutex<AdmissionState>,
-    /// Whether a message may come from a host of another founding; see [`AdmissionState::is_undecided`].
-    is_undecided: AtomicBool,
+    /// Whether a message may come from a host of another founding; see [`AdmissionState::must_check_senders`].
+    must_check_senders: AtomicBool,
 }
 
 /// What the host has to do after a decision of its gate.
@@ -115,7 +115,7 @@ impl AdmissionState {
     }
 
     /// Sets the directory with which this host knows another one. The groups keep the one that they have bound.
-    fn set_peer(&mut self, node: NodeId, directory: DirectoryId) {
+    fn set_peer_directory(&mut self, node: NodeId, directory: DirectoryId) {
         if let Some(before) = self.identity.peers.insert(node, directory).filter(|before| *before != directory) {
             for group in self.bindings().bindings_to_keep(node) {
                 self.origin.bound.entry(group).or_default().entry(node).or_insert(before);
@@ -165,7 +165,12 @@ impl AdmissionGate {
             refused: BTreeMap::new(),
             entry: founding_progress::FoundingProgress::default(),
         };
-        Self { hello, founders, is_undecided: AtomicBool::new(state.is_undecided()), state: Mutex::new(state) }
+        Self {
+            hello,
+            founders,
+            must_check_senders: AtomicBool::new(state.must_check_senders()),
+            state: Mutex::new(state),
+        }
     }
 
     pub(crate) fn hello(&self) -> &Hello {
@@ -191,12 +196,13 @@ impl AdmissionGate {
         let verdict = if other.cluster != self.hello.cluster {
             Err(Refusal::Cluster { ours: self.hello.cluster.clone() })
         } else if !state.may_share_founding(other.node, &history) {
-            orders = state.on_claim(other.node, founding::size_of_claiming_cluster(self.hello.node, &history));
+            orders =
+                state.on_membership_claim(other.node, founding::size_of_claiming_cluster(self.hello.node, &history));
             Err(Refusal::Incarnation)
         } else if other.node == self.hello.node {
             Err(Refusal::Identity { node: other.node })
         } else if credentials.is_some_and(|theirs| state.is_older_copy(theirs)) {
-            orders = state.stop_for(other.node);
+            orders = state.stop_permanently(other.node);
             Err(Refusal::Incarnation)
         } else {
             let Credentials { configured, joining, .. } = credentials.cloned().unwrap_or_default();
@@ -206,7 +212,7 @@ impl AdmissionGate {
         if verdict.is_ok() {
             orders = self.begin_if_all_have_met(&mut state);
         }
-        self.is_undecided.store(state.is_undecided(), Ordering::Release);
+        self.must_check_senders.store(state.must_check_senders(), Ordering::Release);
         (verdict, orders)
     }
 
@@ -232,7 +238,7 @@ impl AdmissionGate {
         let is_recorded = (is_known || state.is_member(node)) && self.may_record(state, node, &admitted.history);
         let record = |state: &mut AdmissionState| {
             if is_recorded {
-                state.set_peer(node, directory);
+                state.set_peer_directory(node, directory);
             }
             // This host has lost the record of its founding, because it has run an earlier build in between.
             if state.origin.founding == Founding::Unrecorded && *admitted.history.founding() != Founding::Pending {

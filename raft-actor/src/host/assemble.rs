@@ -180,7 +180,7 @@ fn start_log(
     let (actor, orders) = match thread {
         Some(arbiter) => {
             let actor = LogStorageActor::start_on_own_thread(&arbiter.handle(), storage, clock, share.clone());
-            let orders = share.writer_to(actor.clone().recipient());
+            let orders = share.new_writer(actor.clone().recipient());
             (actor, orders)
         }
         None => LogStorageActor::new(storage, clock, share).start_on_node_thread(),

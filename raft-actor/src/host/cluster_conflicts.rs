@@ -78,7 +78,7 @@ fn is_from_before(theirs: (&Hello, &Credentials), ours: (&Hello, &Credentials)) 
     age(theirs) < age(ours)
 }
 
-fn reason_of(refusal: &Refusal) -> Option<ConflictReason> {
+fn conflict_reason(refusal: &Refusal) -> Option<ConflictReason> {
     match refusal {
         Refusal::Cluster { .. } => Some(ConflictReason::OtherName),
         Refusal::Incarnation => Some(ConflictReason::OtherHistory),
@@ -113,7 +113,7 @@ impl ClusterConflicts {
         ours: impl FnOnce() -> (&'a Hello, Credentials),
     ) {
         let node = hello.node;
-        match verdict.as_ref().map_err(reason_of) {
+        match verdict.as_ref().map_err(conflict_reason) {
             Ok(()) => {
                 let members = &mut self.state().members;
                 members.remove(&node);
@@ -132,14 +132,14 @@ impl ClusterConflicts {
     }
 
     /// Records that another host refuses this one.
-    pub(super) fn refused_by(&self, node: NodeId, refusal: &Refusal) {
-        if let Some(reason) = reason_of(refusal) {
+    pub(super) fn record_refused_by(&self, node: NodeId, refusal: &Refusal) {
+        if let Some(reason) = conflict_reason(refusal) {
             add(&mut self.state().refusing, node, reason, false, self.clock.now());
         }
     }
 
     /// Records that another host has admitted this one.
-    pub(super) fn admitted_by(&self, node: NodeId) {
+    pub(super) fn record_admitted_by(&self, node: NodeId) {
         self.state().refusing.remove(&node);
     }
 
@@ -209,7 +209,7 @@ mod tests {
     }
 
     /// Returns the state of a host that refuses these hosts, and is refused by them.
-    fn apart_from(others: &[u64], are_older: bool) -> ConflictState {
+    fn state_in_conflict_with(others: &[u64], are_older: bool) -> ConflictState {
         let mut state = ConflictState::default();
         for other in others {
             add(&mut state.refusing, NodeId::new(*other), OtherHistory, false, at(0));
@@ -227,7 +227,7 @@ mod tests {
     #[test]
     fn rival_single_nodes_report_wrong_cluster() {
         for others in [&[2][..], &[2, 3]] {
-            let state = apart_from(others, false);
+            let state = state_in_conflict_with(others, false);
             assert!(is_wrong(&state, &[1], 1));
             assert_eq!(state.list(at(1)).len(), others.len());
             assert!(!is_wrong(&state, &[1], 10) && state.list(at(10)).is_empty());
@@ -236,14 +236,14 @@ mod tests {
 
     #[test]
     fn old_members_leave_restored_node_ready() {
-        let state = apart_from(&[2, 3], true);
+        let state = state_in_conflict_with(&[2, 3], true);
         assert_eq!((is_wrong(&state, &[1], 5), state.list(at(5)).len()), (false, 2));
     }
 
     /// One foreign member leaves the majority ready, and is given as the reason if there is no leader.
     #[test]
     fn one_foreign_member_leaves_majority_ready() {
-        let state = apart_from(&[3], false);
+        let state = state_in_conflict_with(&[3], false);
         assert!(!is_wrong(&state, &[1, 2, 3], 5));
         assert!(is_in_wrong_cluster(&state, &[], false, at(5)));
     }

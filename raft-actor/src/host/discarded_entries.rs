@@ -50,7 +50,7 @@ impl<S: StateMachine> OpenedGroup<S> {
 
 /// Clears the hard state's note that entries were discarded, after the state machine and the log agree. Returns the new
 /// hard state.
-pub(super) fn accept(
+pub(super) fn clear_discarded_mark(
     storage: &mut dyn LogStorage,
     group: GroupId,
     hard_state: HardState,

@@ -17,7 +17,7 @@ use super::open_storage::StorageLocation;
 use super::outbound::GroupOutbound;
 use super::restore_group::{LoadedMachine, OpenedGroup};
 use super::start_group::GroupLifetime;
-use super::threads::on_a_thread;
+use super::threads::run_on_new_thread;
 use crate::events::EventFeed;
 use crate::handle::{
     ClientQueue, Conflict, ConflictReport, HandleParts, HostControl, NodeChannels, RaftHandle, RequestQueue,
@@ -172,7 +172,7 @@ impl HostActor {
         let (exists, machine_exists) = watch::channel(());
         let inbound = Arc::clone(&self.inbound);
         let joining = move || inbound.joining(group);
-        snapshots.shares_disk_with(self.storage.downgrade().recipient());
+        snapshots.set_log_on_same_disk(self.storage.downgrade().recipient());
         let node = RaftNode::create(|ctx| {
             let node = ctx.address();
             let context = self.stream_context(group, &node, &raft, snapshots.clone(), config.log_cache_bytes);
@@ -273,7 +273,7 @@ impl HostActor {
             remove();
             return forget(self);
         }
-        ctx.spawn(on_a_thread("raft-destroy", remove).into_actor(self).map(move |removed, host, _| {
+        ctx.spawn(run_on_new_thread("raft-destroy", remove).into_actor(self).map(move |removed, host, _| {
             if let Err(error) = removed {
                 tracing::warn!(%group, %error, "snapshots of a destroyed group may be left");
             }
@@ -291,7 +291,7 @@ fn start_machine(
         Some(arbiter) => (None, StateMachineActor::start_in_arbiter(arbiter, |_| new())),
         None => {
             let actor = new();
-            (actor.inline(), actor.start())
+            (actor.inline_handle(), actor.start())
         }
     };
     MachineAddresses {

@@ -21,7 +21,7 @@ pub struct GroupOptions {
 }
 
 impl GroupOptions {
-    pub(crate) fn of_member(member: MemberOptions) -> Self {
+    pub(crate) fn from_member_options(member: MemberOptions) -> Self {
         Self { member, ..Self::default() }
     }
 

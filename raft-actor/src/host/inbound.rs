@@ -177,7 +177,7 @@ impl HostInbound {
     /// Returns whether a message may be processed. A host that joins takes entries of one incarnation of the cluster
     /// only.
     fn accepts(&self, envelope: &Envelope) -> bool {
-        if !self.gate.is_undecided() {
+        if !self.gate.must_check_senders() {
             return true;
         }
         let sender = match &envelope.body {
@@ -188,7 +188,7 @@ impl HostInbound {
             _ => SenderRole::Any,
         };
         let (takes, orders) = self.gate.accepts_from(envelope.from, sender);
-        self.execute(orders);
+        self.execute_gate_actions(orders);
         takes
     }
 
@@ -216,7 +216,7 @@ impl HostInbound {
     }
 
     /// Carries out the orders of the gate.
-    fn execute(&self, GateActions { update_groups, disconnect, stop_for }: GateActions) {
+    fn execute_gate_actions(&self, GateActions { update_groups, disconnect, stop_for }: GateActions) {
         if let Some(member) = stop_for {
             self.send_to_host(Shutdown { reason: StopReason::SecondFounding { member } });
         }
@@ -248,11 +248,11 @@ impl HostInbound {
         let credentials = presented.unwrap_or(&none);
         self.conflicts.record_verdict(hello, credentials, &verdict, || (self.gate.hello(), self.gate.credentials()));
         if verdict.is_ok() {
-            self.labels.learn(hello.node, &credentials.labels, || self.gate.others());
+            self.labels.record_labels(hello.node, &credentials.labels, || self.gate.others());
             for (group, node) in self.groups.entries() {
                 node.do_send(self.gate.peer_info(group, hello.node, hello.directory));
             }
-            if let Some(meet) = self.joining_hosts.admitted(hello, credentials.joining.clone()) {
+            if let Some(meet) = self.joining_hosts.record_admitted(hello, credentials.joining.clone()) {
                 self.send_to_host(meet);
             }
         }
@@ -262,7 +262,7 @@ impl HostInbound {
         if let Err(refusal) = &verdict {
             log_limited!(warn, self, self.refusing.of(refusal), node = %self.gate.hello().node, from = %hello.node, "this node refuses another one: {refusal}");
         }
-        self.execute(orders);
+        self.execute_gate_actions(orders);
         verdict
     }
 }
@@ -282,19 +282,19 @@ impl Inbound for HostInbound {
 
     fn confirmed(&self, by: &Hello) {
         self.joining_hosts.record_connected(by);
-        self.conflicts.admitted_by(by.node);
-        self.execute(self.gate.confirmed(by));
+        self.conflicts.record_admitted_by(by.node);
+        self.execute_gate_actions(self.gate.confirmed(by));
     }
 
     fn still_refused(&self, by: NodeId, refusal: &Refusal) {
-        self.conflicts.refused_by(by, refusal);
+        self.conflicts.record_refused_by(by, refusal);
     }
 
     fn refused(&self, by: NodeId, refusal: Refusal) {
         if matches!(refusal, Refusal::Wiped { .. }) {
-            self.execute(self.gate.refused_as_wiped(by));
+            self.execute_gate_actions(self.gate.on_refused_as_wiped(by));
         }
-        self.conflicts.refused_by(by, &refusal);
+        self.conflicts.record_refused_by(by, &refusal);
         log_limited!(error, self, self.refused.of(&refusal), node = %self.gate.hello().node, %by, "another node refuses this one: {refusal}");
     }
 
@@ -331,7 +331,7 @@ impl Inbound for HostInbound {
     }
 
     fn hung_up(&self, peer: NodeId) {
-        if self.joining_hosts.on_exit(peer) {
+        if self.joining_hosts.on_peer_exit(peer) {
             self.send_to_host(ForgetJoiner(peer));
         }
         self.groups.values().iter().for_each(|group| group.do_send(PeerExited(peer)));

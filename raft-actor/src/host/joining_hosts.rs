@@ -68,7 +68,7 @@ impl JoiningHosts {
 
     /// Records an admitted host, and the groups that it says it is `joining`. If it is no member of one of them, returns
     /// the message that makes this host connect to it.
-    pub(super) fn admitted(&self, hello: &Hello, mut joining: BTreeSet<GroupId>) -> Option<ConnectToJoiner> {
+    pub(super) fn record_admitted(&self, hello: &Hello, mut joining: BTreeSet<GroupId>) -> Option<ConnectToJoiner> {
         let state = self.state();
         joining.retain(|group| state.has_joined(*group, hello.node) != Some(true));
         let is_outside = joining.iter().any(|group| state.has_joined(*group, hello.node).is_none());
@@ -110,7 +110,7 @@ impl JoiningHosts {
 
     /// Records that the process of another host has ended. Returns whether that host was admitted and waited to be
     /// added to a group.
-    pub(super) fn on_exit(&self, peer: NodeId) -> bool {
+    pub(super) fn on_peer_exit(&self, peer: NodeId) -> bool {
         let mut state = self.state();
         state.reached.remove(&peer);
         let is_newcomer = state.waiting.get(&peer).is_some_and(|newcomer| newcomer.refused_at.is_none());
@@ -207,9 +207,9 @@ mod tests {
     #[test]
     fn join_is_pending_until_host_is_member_or_gone() {
         let joining_hosts = JoiningHosts::default();
-        assert!(joining_hosts.admitted(&hello(3, 33), BTreeSet::new()).is_none(), "it waits for nothing");
+        assert!(joining_hosts.record_admitted(&hello(3, 33), BTreeSet::new()).is_none(), "it waits for nothing");
         for node in [4, 5] {
-            joining_hosts.admitted(&hello(node, node), [GROUP].into()).expect("it is to be met");
+            joining_hosts.record_admitted(&hello(node, node), [GROUP].into()).expect("it is to be met");
         }
         assert_eq!(waiting(&joining_hosts), [(4, false), (5, false)]);
         joining_hosts.record_connected(&hello(4, 4));
@@ -223,21 +223,21 @@ mod tests {
         joining_hosts.on_members_changed(GROUP, &with, &with);
         joining_hosts.on_members_changed(GROUP, &without, &without);
         assert_eq!(waiting(&joining_hosts), [(5, false)]);
-        assert!(joining_hosts.on_exit(5.into()) && !joining_hosts.on_exit(5.into()));
+        assert!(joining_hosts.on_peer_exit(5.into()) && !joining_hosts.on_peer_exit(5.into()));
         assert_eq!(waiting(&joining_hosts), []);
     }
 
     #[test]
     fn pending_join_shows_lost_connection() {
         let joining_hosts = JoiningHosts::default();
-        joining_hosts.admitted(&hello(4, 4), [GROUP].into());
+        joining_hosts.record_admitted(&hello(4, 4), [GROUP].into());
         joining_hosts.record_connected(&hello(4, 4));
-        joining_hosts.admitted(&hello(4, 4), [GROUP].into());
+        joining_hosts.record_admitted(&hello(4, 4), [GROUP].into());
         assert_eq!(waiting(&joining_hosts), [(4, true)], "it has connected again, and our connection is still there");
         joining_hosts.record_disconnected(4.into());
         assert_eq!(waiting(&joining_hosts), [(4, false)]);
         joining_hosts.record_connected(&hello(4, 4));
-        joining_hosts.admitted(&hello(4, 44), [GROUP].into());
+        joining_hosts.record_admitted(&hello(4, 44), [GROUP].into());
         assert_eq!(waiting(&joining_hosts), [(4, false)], "it has another disk");
     }
 
@@ -259,7 +259,7 @@ mod tests {
         joining_hosts.refused(&hello(3, 34), [GROUP].into(), Time::from_millis(11_000));
         joining_hosts.record_connected(&hello(3, 34));
         assert_eq!(waits_at(11), Some(true), "it answers at the member's address");
-        joining_hosts.admitted(&hello(3, 33), BTreeSet::new());
+        joining_hosts.record_admitted(&hello(3, 33), BTreeSet::new());
         assert_eq!(waits_at(11), None, "the old disk is back");
     }
 
@@ -267,7 +267,7 @@ mod tests {
     fn pending_joins_are_bounded() {
         let joining_hosts = JoiningHosts::default();
         for node in 1..=2 * JOINS_MAX as u64 {
-            joining_hosts.admitted(&hello(node, node), [GROUP].into());
+            joining_hosts.record_admitted(&hello(node, node), [GROUP].into());
         }
         assert_eq!(waiting(&joining_hosts).len(), JOINS_MAX);
     }

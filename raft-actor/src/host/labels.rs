@@ -62,7 +62,7 @@ impl KnownLabels {
 
     /// Records the labels of a host that was admitted. Invalid ones count as none. `members`: returns the members of all
     /// groups, whose labels are kept if there are too many hosts.
-    pub(super) fn learn(&self, host: NodeId, labels: &Labels, members: impl FnOnce() -> BTreeSet<NodeId>) {
+    pub(super) fn record_labels(&self, host: NodeId, labels: &Labels, members: impl FnOnce() -> BTreeSet<NodeId>) {
         let mut others = self.others();
         if labels.is_empty() || check(labels).is_err() {
             others.remove(&host);
@@ -110,13 +110,13 @@ mod tests {
     fn latest_labels_win_and_memory_is_bounded() {
         let known = KnownLabels::new(labels(&[("zone", "a")]));
         let members = || BTreeSet::from([NodeId::new(2)]);
-        known.learn(2.into(), &labels(&[("zone", "b")]), members);
-        known.learn(3.into(), &labels(&[("zone", "c")]), members);
-        known.learn(3.into(), &labels(&[("zone", "\n")]), members);
+        known.record_labels(2.into(), &labels(&[("zone", "b")]), members);
+        known.record_labels(3.into(), &labels(&[("zone", "c")]), members);
+        known.record_labels(3.into(), &labels(&[("zone", "\n")]), members);
         let found = known.all(1.into());
         assert_eq!(found, BTreeMap::from([(1.into(), labels(&[("zone", "a")])), (2.into(), labels(&[("zone", "b")]))]));
         for host in 10..1_000 {
-            known.learn(host.into(), &labels(&[("zone", "d")]), members);
+            known.record_labels(host.into(), &labels(&[("zone", "d")]), members);
         }
         let found = known.all(1.into());
         assert!(found.len() <= HOSTS_MAX + 1 && found.contains_key(&2.into()), "{} hosts", found.len());

@@ -88,7 +88,7 @@ impl Liveness {
     }
 
     /// Records that a group has stopped here.
-    pub(super) fn group_stopped(&mut self, group: GroupId, now: Time) {
+    pub(super) fn record_group_stopped(&mut self, group: GroupId, now: Time) {
         self.stops += 1;
         self.stopped.push_back(group);
         if self.stopped.len() > STOPPED_MAX {
@@ -173,7 +173,7 @@ mod tests {
         let mut host = Liveness::new(7);
         host.set_peers(&[A, B].into(), Time::ZERO);
         host.add_group(&Settings { rest_after_ms: 0, ..settings() }, Time::ZERO);
-        host.group_stopped(GroupId::new(1), Time::ZERO);
+        host.record_group_stopped(GroupId::new(1), Time::ZERO);
         assert_eq!(host.next_deadline(), Time::NEVER);
     }
 

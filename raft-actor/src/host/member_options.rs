@@ -66,15 +66,15 @@ impl MemberOptions {
     /// Returns how the only group of a host runs. By default it never becomes quiescent, because that would save
     /// nothing: the host would have to send signs of life as often as the group's leader sends heartbeats.
     pub(super) fn for_only_group(&self) -> MemberConfig {
-        let settings = self.settings_or(Settings::default);
+        let settings = self.effective_settings(Settings::default);
         let quiesce_after = Duration::from_millis(settings.rest_after_ms);
         self.with_defaults(settings, quiesce_after, ONLY_GROUP_CACHE_BYTES)
     }
 
     /// Returns how one of several groups runs. `host` are the options that the host's builder was given. Queue limits
     /// and the lifetime of sessions are not taken from it.
-    pub(super) fn for_group_of(&self, host: &Self) -> MemberConfig {
-        let settings = self.settings_or(|| host.settings_or(Settings::default));
+    pub(super) fn for_one_of_many(&self, host: &Self) -> MemberConfig {
+        let settings = self.effective_settings(|| host.effective_settings(Settings::default));
         let quiesce_after = 2 * settings.election_timeout_min();
         let options = Self {
             quiesce_after: self.quiesce_after.or(host.quiesce_after),
@@ -91,7 +91,7 @@ impl MemberOptions {
     }
 
     /// Returns the settings, with the options applied that take precedence over them.
-    fn settings_or(&self, default: impl FnOnce() -> Settings) -> Settings {
+    fn effective_settings(&self, default: impl FnOnce() -> Settings) -> Settings {
         let mut settings = self.settings.clone().unwrap_or_else(default);
         settings.election_priority = self.election_priority.unwrap_or(settings.election_priority);
         settings.snapshot_entries = self.snapshot_entries.unwrap_or(settings.snapshot_entries);
@@ -144,7 +144,7 @@ impl MemberConfig {
                 "at least one AppendEntries must be allowed on its way; set inflight_appends_max to 1 or more",
             );
         }
-        let largest = settings.append_batch_bytes_max.max(queue_limits.largest_command());
+        let largest = settings.append_batch_bytes_max.max(queue_limits.effective_command_bytes_max());
         if largest.saturating_add(MESSAGE_OVERHEAD_BYTES) > message_bytes_max {
             // The transport would drop such a message, and the leader would send it again for ever.
             return wrong(
@@ -348,7 +348,7 @@ mod tests {
             session_lifetime: Some(Duration::from_secs(1)),
             ..MemberOptions::default()
         };
-        let inherited = MemberOptions::default().for_group_of(&host);
+        let inherited = MemberOptions::default().for_one_of_many(&host);
         assert_eq!((inherited.settings.election_timeout_ms_min, inherited.settings.snapshot_entries), (2000, 7));
         assert_eq!((inherited.settings.rest_after_ms, inherited.log_cache_bytes), (4000, 1));
         assert_eq!(inherited.lease_reads.map(|lease| lease.election_timeout_ms_min), Some(2000));
@@ -360,7 +360,7 @@ mod tests {
             lease_drift_percent_max: Some(None),
             ..MemberOptions::default()
         };
-        let own = own.for_group_of(&host);
+        let own = own.for_one_of_many(&host);
         assert_eq!((own.settings.snapshot_entries, own.settings.snapshot_bytes), (0, 8), "its settings replace all");
         assert_eq!((own.settings.rest_after_ms, own.lease_reads), (0, None));
     }

@@ -134,14 +134,16 @@ impl StorageLocation {
     /// Opens the snapshots of a group.
     pub(super) fn snapshots(&self, group: GroupId) -> Result<SnapshotStore, SnapshotError> {
         match &self.path {
-            Some(path) => SnapshotStore::open(Arc::clone(&self.disk), &DataDirectory::snapshots_of(path, group), group),
+            Some(path) => {
+                SnapshotStore::open(Arc::clone(&self.disk), &DataDirectory::snapshot_directory(path, group), group)
+            }
             None => Ok(SnapshotStore::in_memory(group)),
         }
     }
 
     /// Removes the snapshots of a destroyed group. A file that cannot be removed does no harm.
     pub(super) fn remove_snapshots(&self, group: GroupId) {
-        let Some(path) = self.path.as_ref().map(|path| DataDirectory::snapshots_of(path, group)) else { return };
+        let Some(path) = self.path.as_ref().map(|path| DataDirectory::snapshot_directory(path, group)) else { return };
         // Ignore a missing directory: most groups never had a snapshot.
         let Ok(names) = self.disk.list(&path) else { return };
         for name in names {

@@ -9,7 +9,7 @@ use actix::prelude::*;
 use raft_actor_core::{GroupId, NodeId};
 use tokio::sync::oneshot;
 
-use super::actor::{HostActor, HostGuard, WithHost};
+use super::actor::{HostActor, HostGuard, RunOnHost};
 use super::builder::HostBuilder;
 use super::group_options::GroupOptions;
 use super::group_table::{GroupClaim, GroupTable};
@@ -65,7 +65,7 @@ pub(super) struct HostState {
     node: NodeId,
     pub(super) home: StorageLocation,
     pub(super) groups: Arc<GroupTable>,
-    host: Recipient<WithHost>,
+    host: Recipient<RunOnHost>,
     log: Recipient<RunOnLog>,
     /// Whether the host runs entirely on the caller's thread, and may start no other.
     pub(super) is_on_one_thread: bool,
@@ -142,7 +142,7 @@ impl RaftHost {
     ) -> Result<RaftHandle<S>, GroupError> {
         let group = group.into();
         let claim = self.claim(group, GroupTable::claim_new).await?;
-        let (founders, config) = (self.founders(&options)?, self.config(&options)?);
+        let (founders, config) = (self.founders(&options)?, self.resolve_config(&options)?);
         config.check_lease_reads()?;
         let lease_reads = config.lease_reads;
         let create = move |log: &mut dyn LogStorage, claim: &mut GroupClaim| {
@@ -171,7 +171,7 @@ impl RaftHost {
     ) -> Result<RaftHandle<S>, GroupError> {
         let group = group.into();
         let claim = self.claim(group, GroupTable::claim_closed).await?;
-        let config = self.config(&options)?;
+        let config = self.resolve_config(&options)?;
         self.start_group(group, machine, config, claim, GroupLifetime::OfItsOwn).await
     }
 
@@ -213,7 +213,7 @@ impl RaftHost {
             destroy_group(log, group)?;
             claim.mark_destroyed();
             // The snapshots must now be deleted as well, even if the caller does not wait for that.
-            host.do_send(WithHost(Box::new(move |host, ctx| host.forget_group(group, home, done, ctx))));
+            host.do_send(RunOnHost(Box::new(move |host, ctx| host.forget_group(group, home, done, ctx))));
             Ok(())
         };
         self.write_to_log(claim, destroy).await?;
@@ -251,9 +251,9 @@ impl RaftHost {
     }
 
     /// Completes the options of a group with those of the host, and checks them.
-    fn config(&self, options: &GroupOptions) -> Result<MemberConfig, StartError> {
+    fn resolve_config(&self, options: &GroupOptions) -> Result<MemberConfig, StartError> {
         let defaults = &self.shared.defaults;
-        let config = options.member.for_group_of(&defaults.member);
+        let config = options.member.for_one_of_many(&defaults.member);
         config.check(defaults.message_bytes_max)?;
         Ok(config)
     }
@@ -273,13 +273,13 @@ impl RaftHost {
         if groups.is_stopping(group) {
             self.stop(group).await?;
         }
-        self.with_log(|_| ()).await?;
+        self.run_on_log(|_| ()).await?;
         claim(groups, group)
     }
 
     /// Stops a group, and waits until it has stopped.
     async fn stop(&self, group: GroupId) -> Result<(), GroupError> {
-        if let Some(mut stopped) = self.with_host(move |host, _| host.stop_group(group)).await? {
+        if let Some(mut stopped) = self.run_on_host(move |host, _| host.stop_group(group)).await? {
             // An error means that the whole host has stopped.
             let _ = stopped.wait_for(Option::is_some).await;
         }
@@ -305,19 +305,19 @@ impl RaftHost {
     }
 
     /// Runs a function on the host's thread. If the caller gives up, its result is dropped.
-    pub(super) async fn with_host<T: Send + 'static>(
+    pub(super) async fn run_on_host<T: Send + 'static>(
         &self,
         work: impl FnOnce(&mut HostActor, &mut Context<HostActor>) -> T + Send + 'static,
     ) -> Result<T, GroupError> {
         let (done, result) = oneshot::channel();
-        self.shared.host.do_send(WithHost(Box::new(move |host, ctx| {
+        self.shared.host.do_send(RunOnHost(Box::new(move |host, ctx| {
             let _ = done.send(work(host, ctx));
         })));
         result.await.map_err(|_| GroupError::HostStopped)
     }
 
     /// Runs a function with the log, on the log's thread, after everything that was ordered before.
-    pub(super) async fn with_log<T: Send + 'static>(
+    pub(super) async fn run_on_log<T: Send + 'static>(
         &self,
         work: impl FnOnce(&mut dyn LogStorage) -> T + Send + 'static,
     ) -> Result<T, GroupError> {

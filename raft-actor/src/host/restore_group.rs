@@ -29,7 +29,7 @@ pub(super) fn recover(
     check_repairable(&recovered, covered, home)?;
     match LogAtStart::of(&recovered.log, covered) {
         LogAtStart::Continues => Ok(recovered),
-        LogAtStart::LacksSnapshot { reset_to } => reset(storage, group, reset_to),
+        LogAtStart::LacksSnapshot { reset_to } => reset_log_to_snapshot(storage, group, reset_to),
         LogAtStart::BeginsAboveSnapshot => Err(StartError::SnapshotMissing {
             path: home.path.clone().unwrap_or_default(),
             node: home.node,
@@ -66,7 +66,11 @@ fn check_repairable(
 }
 
 /// Resets the log to the snapshot that was installed last (Figure 13, rule 7), because a crash came before that.
-fn reset(storage: &mut dyn LogStorage, group: GroupId, to: LogPosition) -> Result<RecoveredGroup, StartError> {
+fn reset_log_to_snapshot(
+    storage: &mut dyn LogStorage,
+    group: GroupId,
+    to: LogPosition,
+) -> Result<RecoveredGroup, StartError> {
     tracing::info!(%group, %to, "the log is reset to the snapshot that was installed last");
     storage.write(&[GroupWrite { group, hard_state: None, log: Some(LogWrite::Reset { to }) }])?;
     storage.sync()?;
@@ -134,7 +138,7 @@ impl<S: StateMachine> OpenedGroup<S> {
         let (held, sessions) = held.map(|StoredState { covered, sessions }| (covered, sessions)).unzip();
         let mut sessions = sessions.unwrap_or_default();
         if machine.on_disk().is_some() {
-            sessions.note_changes();
+            sessions.start_tracking_changes();
         }
         if let Some(file) = newest.as_ref().filter(|_| applied < snapshot_index) {
             if !has_given_up {
@@ -143,12 +147,12 @@ impl<S: StateMachine> OpenedGroup<S> {
             let known = machine.version();
             sessions.replace(load(machine, known, &mut file.body())?);
             let mut loaded = LoadedMachine { covered: file.meta().clone(), sessions, stored };
-            loaded.store_in(machine, owner)?;
+            loaded.persist_to_machine(machine, owner)?;
             return Ok(loaded);
         }
         if let Some(file) = newest.as_ref().filter(|_| has_given_up && applied == snapshot_index) {
             let mut loaded = LoadedMachine { covered: file.meta().clone(), sessions, stored };
-            loaded.store_in(machine, owner)?;
+            loaded.persist_to_machine(machine, owner)?;
             return Ok(loaded);
         }
         let covered = match held {
@@ -169,7 +173,7 @@ impl<S: StateMachine> OpenedGroup<S> {
 
 impl LoadedMachine {
     /// Makes a loaded snapshot durable in a state machine on disk. Does nothing for a state machine in memory.
-    fn store_in<S: StateMachine>(&mut self, machine: &mut S, owner: &Owner) -> Result<(), MachineError> {
+    fn persist_to_machine<S: StateMachine>(&mut self, machine: &mut S, owner: &Owner) -> Result<(), MachineError> {
         let Some(disk) = machine.on_disk() else { return Ok(()) };
         on_disk::commit(disk, owner, &self.covered, &mut self.sessions, &mut self.stored)?;
         on_disk::sync(disk)

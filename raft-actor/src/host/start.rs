@@ -7,7 +7,7 @@ use super::assemble::assemble;
 use super::builder::HostBuilder;
 use super::open_storage::{GROUP, open};
 use super::raft_host::RaftHost;
-use super::threads::on_a_thread;
+use super::threads::run_on_new_thread;
 use super::{GroupError, StartError};
 use crate::handle::RaftHandle;
 use crate::state_machine::StateMachine;
@@ -39,7 +39,7 @@ impl HostBuilder {
     /// The documentation of [`RaftHost`] has an example.
     pub async fn start_host(self) -> Result<RaftHost, StartError> {
         let host = self.launch(None).await?;
-        let connected = host.with_host(|host, _| host.connect()).await;
+        let connected = host.run_on_host(|host, _| host.connect()).await;
         stop_on_error(&host, connected.and_then(|connected| Ok(connected?))).await?;
         Ok(host)
     }
@@ -53,7 +53,7 @@ impl HostBuilder {
             return assemble(self, opened, only_group, None);
         }
         // Reading the disk may take long and must not block the caller's runtime.
-        let (opened, builder) = on_a_thread("raft-open", move || (open(&mut self, only_group), self)).await?;
+        let (opened, builder) = run_on_new_thread("raft-open", move || (open(&mut self, only_group), self)).await?;
         let opened = opened?;
         let thread = builder.placement.node_thread(builder.node.expect("validated before"));
         let thread = thread.map_err(StartError::Thread)?.expect("only the current thread is no other one");

@@ -7,13 +7,13 @@ use actix::prelude::*;
 use raft_actor_core::GroupId;
 
 use super::actor::HostActor;
-use super::discarded_entries::accept;
+use super::discarded_entries::clear_discarded_mark;
 use super::group_lifecycle::GroupToStart;
 use super::group_table::GroupClaim;
 use super::member_options::MemberConfig;
 use super::raft_host::RaftHost;
 use super::restore_group::{OpenedGroup, recover};
-use super::threads::on_a_thread;
+use super::threads::run_on_new_thread;
 use super::{GroupError, StartError};
 use crate::handle::RaftHandle;
 use crate::log_storage::RecoveredGroup;
@@ -60,7 +60,8 @@ impl RaftHost {
         let (mut opened, claim, loaded) = self.run_blocking(may_block, load).await??;
         if opened.has_discarded_entries() {
             let hard_state = opened.recovered.hard_state;
-            opened.recovered.hard_state = self.with_log(move |log| accept(log, group, hard_state)).await??;
+            opened.recovered.hard_state =
+                self.run_on_log(move |log| clear_discarded_mark(log, group, hard_state)).await??;
         }
         // Give every start another seed. An odd factor maps different counts to different numbers.
         let starts = self.shared.starts.fetch_add(1, Ordering::Relaxed);
@@ -76,12 +77,12 @@ impl RaftHost {
             drop(claim);
             Ok::<_, StartError>(handle)
         };
-        Ok(self.with_host(run).await??)
+        Ok(self.run_on_host(run).await??)
     }
 
     async fn recover(&self, group: GroupId, snapshots: &SnapshotStore) -> Result<RecoveredGroup, GroupError> {
         let (home, snapshots) = (self.shared.home.clone(), snapshots.clone());
-        Ok(self.with_log(move |log| recover(log, group, &home, &snapshots)).await??)
+        Ok(self.run_on_log(move |log| recover(log, group, &home, &snapshots)).await??)
     }
 
     /// Runs work. If the work may block, and the host may start threads, runs it on a new thread.
@@ -101,7 +102,7 @@ impl RaftHost {
             drop(preparing);
             (result, hold)
         };
-        let (result, _) = on_a_thread("raft-open", work).await?;
+        let (result, _) = run_on_new_thread("raft-open", work).await?;
         Ok(result)
     }
 }

@@ -146,7 +146,7 @@ pub(super) fn spawn_arbiter() -> Arbiter {
 }
 
 /// Runs blocking work on a thread of its own. The work also runs to its end if the caller gives up.
-pub(super) async fn on_a_thread<T: Send + 'static>(
+pub(super) async fn run_on_new_thread<T: Send + 'static>(
     name: &str,
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Result<T, StartError> {

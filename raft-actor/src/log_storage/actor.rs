@@ -105,7 +105,7 @@ impl SharedLogState {
     }
 
     /// Returns what a node needs to queue writes for the log's actor. `flush` is the address of that actor.
-    pub(crate) fn writer_to(&self, flush: Recipient<Flush>) -> LogWriter {
+    pub(crate) fn new_writer(&self, flush: Recipient<Flush>) -> LogWriter {
         LogWriter::Sent { share: self.clone(), flush }
     }
 
@@ -264,7 +264,7 @@ impl LogStorageActor {
                 let refused = FailureRecipient(actor.clone().recipient());
                 LogWriter::Here { storage, refused, has_failed: Rc::default() }
             }
-            None => share.writer_to(actor.clone().recipient()),
+            None => share.new_writer(actor.clone().recipient()),
         };
         (actor, orders)
     }
@@ -316,7 +316,7 @@ impl LogStorageActor {
         self.storage.borrow_mut().write(&self.queue)?;
         self.report_space();
         self.watch.unmeasured_bytes += self.queue.iter().map(GroupWrite::entry_bytes).sum::<u64>();
-        let counts = LogCounts::of_sync(&self.queue);
+        let counts = LogCounts::for_one_sync(&self.queue);
         self.entries_before = counts.entries;
         self.queue.clear();
         self.syncing = Some(UnsyncedWrites { began, newest: std::mem::take(&mut self.newest), counts });
@@ -347,7 +347,7 @@ impl LogStorageActor {
     }
 
     /// Performs and syncs all queued writes at once, without waiting for more.
-    fn finish(&mut self, ctx: &mut Context<Self>) -> Result<(), LogError> {
+    fn flush_now(&mut self, ctx: &mut Context<Self>) -> Result<(), LogError> {
         self.sync()?;
         self.flush(ctx)?;
         self.sync()
@@ -356,7 +356,7 @@ impl LogStorageActor {
     fn continue_work(&mut self, outcome: Result<(), LogError>, ctx: &mut Context<Self>) {
         match outcome {
             Ok(()) => {
-                self.schedule_idle(ctx);
+                self.schedule_idle_work(ctx);
                 self.watch_space_if_due(ctx);
             }
             Err(error) => self.fail(error, ctx),
@@ -375,7 +375,7 @@ impl LogStorageActor {
         }
     }
 
-    fn schedule_idle(&mut self, ctx: &mut Context<Self>) {
+    fn schedule_idle_work(&mut self, ctx: &mut Context<Self>) {
         if self.storage.borrow().is_volatile() || self.idle_timer.is_some() {
             return;
         }
@@ -387,11 +387,11 @@ impl LogStorageActor {
             // it.
             let has_orders = !actor.share.writer().is_empty();
             if std::mem::take(&mut actor.wrote_lately) || has_orders || actor.syncing.is_some() {
-                return actor.schedule_idle(ctx);
+                return actor.schedule_idle_work(ctx);
             }
             let idle = actor.storage.borrow_mut().idle();
             match idle {
-                Ok(true) => actor.schedule_idle(ctx),
+                Ok(true) => actor.schedule_idle_work(ctx),
                 Ok(false) => {}
                 Err(error) => actor.fail(error, ctx),
             }
@@ -404,7 +404,7 @@ impl Actor for LogStorageActor {
 
     fn started(&mut self, ctx: &mut Context<Self>) {
         ctx.set_mailbox_capacity(0);
-        self.schedule_idle(ctx);
+        self.schedule_idle_work(ctx);
         self.watch_space(ctx);
     }
 }
@@ -442,13 +442,13 @@ impl Handler<RunOnLog> for LogStorageActor {
     type Result = ();
 
     fn handle(&mut self, RunOnLog(work): RunOnLog, ctx: &mut Context<Self>) {
-        if let Err(error) = self.finish(ctx) {
+        if let Err(error) = self.flush_now(ctx) {
             // The log has failed, so drop `work` without running it. Its sender notices that.
             return self.fail(error, ctx);
         }
         work(self.storage.borrow_mut().as_mut());
         self.wrote_lately = true;
-        self.schedule_idle(ctx);
+        self.schedule_idle_work(ctx);
     }
 }
 
@@ -484,7 +484,7 @@ impl Handler<CloseLog> for LogStorageActor {
     type Result = ();
 
     fn handle(&mut self, _: CloseLog, ctx: &mut Context<Self>) {
-        match self.finish(ctx) {
+        match self.flush_now(ctx) {
             Ok(()) => {
                 let closed = self.storage.borrow_mut().close();
                 if let Err(error) = closed {

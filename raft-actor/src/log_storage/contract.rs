@@ -108,7 +108,7 @@ impl<'a, L: LogStorage> LogUnderTest<'a, L> {
         self.log().sync().expect("a sync succeeds");
     }
 
-    fn change(&mut self, change: LogWrite) {
+    fn apply_write(&mut self, change: LogWrite) {
         self.write(&[GroupWrite { group: GROUP.into(), hard_state: None, log: Some(change) }]);
     }
 
@@ -141,20 +141,20 @@ fn unwritten_group_is_empty<L: LogStorage>(subject: &mut LogUnderTest<'_, L>) {
 }
 
 fn writes_are_readable_at_once<L: LogStorage>(subject: &mut LogUnderTest<'_, L>) {
-    subject.change(LogWrite::Append(commands(1, 1..=3)));
-    subject.change(LogWrite::Append(commands(1, 4..=4)));
+    subject.apply_write(LogWrite::Append(commands(1, 1..=3)));
+    subject.apply_write(LogWrite::Append(commands(1, 4..=4)));
     let mut pieces = commands(2, 5..=9);
     pieces.append(commands(4, 10..=12));
-    subject.change(LogWrite::Append(pieces));
+    subject.apply_write(LogWrite::Append(pieces));
     subject.assert_matches_model();
-    subject.change(LogWrite::Append(commands(4, 13..=400)));
+    subject.apply_write(LogWrite::Append(commands(4, 13..=400)));
     subject.assert_matches_model();
 }
 
 fn read_respects_limits<L: LogStorage>(subject: &mut LogUnderTest<'_, L>) {
-    subject.change(LogWrite::Append(commands(1, 1..=6)));
-    subject.change(LogWrite::Append(commands(1, 7..=10)));
-    subject.change(LogWrite::Purge { through: LogIndex::new(2) });
+    subject.apply_write(LogWrite::Append(commands(1, 1..=6)));
+    subject.apply_write(LogWrite::Append(commands(1, 7..=10)));
+    subject.apply_write(LogWrite::Purge { through: LogIndex::new(2) });
     assert_eq!(subject.read(3, 8, u64::MAX), [3, 4, 5, 6, 7, 8]);
     assert_eq!(subject.read(9, 20, u64::MAX), [9, 10], "what is beyond the end is not there");
     assert_eq!(subject.read(11, 20, u64::MAX), [0; 0]);
@@ -176,27 +176,27 @@ fn payloads_round_trip<L: LogStorage>(subject: &mut LogUnderTest<'_, L>) {
         entry(1, 5, Payload::Command(large)),
         configuration(1, 6, 1..=5),
     ];
-    subject.change(LogWrite::Append(entries.into_iter().collect()));
+    subject.apply_write(LogWrite::Append(entries.into_iter().collect()));
     subject.assert_matches_model();
 }
 
 fn overwrite_truncates_suffix<L: LogStorage>(subject: &mut LogUnderTest<'_, L>) {
-    subject.change(LogWrite::Append(commands(1, 1..=5)));
-    subject.change(LogWrite::Append(commands(1, 6..=10)));
-    subject.change(LogWrite::Replace(commands(2, 4..=5)));
+    subject.apply_write(LogWrite::Append(commands(1, 1..=5)));
+    subject.apply_write(LogWrite::Append(commands(1, 6..=10)));
+    subject.apply_write(LogWrite::Replace(commands(2, 4..=5)));
     subject.assert_matches_model();
-    subject.change(LogWrite::Append(commands(2, 6..=8)));
-    subject.change(LogWrite::Replace(commands(3, 9..=9)));
+    subject.apply_write(LogWrite::Append(commands(2, 6..=8)));
+    subject.apply_write(LogWrite::Replace(commands(3, 9..=9)));
     subject.assert_matches_model();
-    subject.change(LogWrite::Replace(commands(4, 1..=1)));
+    subject.apply_write(LogWrite::Replace(commands(4, 1..=1)));
     subject.assert_matches_model();
 }
 
 fn a_truncated_configuration_is_rolled_back<L: LogStorage>(subject: &mut LogUnderTest<'_, L>) {
-    subject.change(LogWrite::Append([configuration(1, 1, 1..=3)].into_iter().collect()));
-    subject.change(LogWrite::Append([configuration(1, 2, 1..=4)].into_iter().collect()));
-    subject.change(LogWrite::Append(commands(1, 3..=5)));
-    subject.change(LogWrite::Replace(commands(2, 2..=2)));
+    subject.apply_write(LogWrite::Append([configuration(1, 1, 1..=3)].into_iter().collect()));
+    subject.apply_write(LogWrite::Append([configuration(1, 2, 1..=4)].into_iter().collect()));
+    subject.apply_write(LogWrite::Append(commands(1, 3..=5)));
+    subject.apply_write(LogWrite::Replace(commands(2, 2..=2)));
     subject.assert_matches_model();
     let recovered = subject.log().recover(GROUP.into()).expect("a log that was just written can be recovered");
     assert_eq!(recovered.log.configuration_entry().0, LogIndex::new(1));
@@ -204,30 +204,30 @@ fn a_truncated_configuration_is_rolled_back<L: LogStorage>(subject: &mut LogUnde
 
 fn reset_continues_after_snapshot<L: LogStorage>(subject: &mut LogUnderTest<'_, L>) {
     let at = |term, index| LogWrite::Reset { to: LogPosition::new(Term::new(term), LogIndex::new(index)) };
-    subject.change(LogWrite::Append(commands(1, 1..=5)));
-    subject.change(at(3, 100));
+    subject.apply_write(LogWrite::Append(commands(1, 1..=5)));
+    subject.apply_write(at(3, 100));
     subject.assert_matches_model();
-    subject.change(LogWrite::Append(commands(3, 101..=105)));
+    subject.apply_write(LogWrite::Append(commands(3, 101..=105)));
     subject.assert_matches_model();
-    subject.change(at(3, 103));
-    subject.change(LogWrite::Append(commands(4, 104..=104)));
+    subject.apply_write(at(3, 103));
+    subject.apply_write(LogWrite::Append(commands(4, 104..=104)));
     subject.assert_matches_model();
-    subject.change(at(5, 2));
+    subject.apply_write(at(5, 2));
     subject.assert_matches_model();
 }
 
 fn purge_drops_only_prefix<L: LogStorage>(subject: &mut LogUnderTest<'_, L>) {
-    subject.change(LogWrite::Append([configuration(1, 1, 1..=3)].into_iter().collect()));
-    subject.change(LogWrite::Append(commands(1, 2..=10)));
-    subject.change(LogWrite::Append(commands(2, 11..=20)));
+    subject.apply_write(LogWrite::Append([configuration(1, 1, 1..=3)].into_iter().collect()));
+    subject.apply_write(LogWrite::Append(commands(1, 2..=10)));
+    subject.apply_write(LogWrite::Append(commands(2, 11..=20)));
     for through in [1, 4, 10, 15, 3, 20] {
-        subject.change(LogWrite::Purge { through: LogIndex::new(through) });
+        subject.apply_write(LogWrite::Purge { through: LogIndex::new(through) });
         subject.assert_matches_model();
     }
     let recovered = subject.log().recover(GROUP.into()).expect("a log that was just written can be recovered");
     assert_eq!(recovered.log.base(), LogPosition::new(Term::new(2), LogIndex::new(20)));
     assert_eq!(recovered.log.configuration().voters.len(), 3, "the configuration outlives its entry");
-    subject.change(LogWrite::Append(commands(2, 21..=22)));
+    subject.apply_write(LogWrite::Append(commands(2, 21..=22)));
     subject.assert_matches_model();
 }
 
@@ -238,7 +238,7 @@ fn last_hard_state_wins<L: LogStorage>(subject: &mut LogUnderTest<'_, L>) {
     subject.vote(GROUP, damaged);
     subject.vote(GROUP, HardState { damage: None, ..damaged });
     subject.vote(GROUP, HardState { damage: Some(DamageId(0)), vote: None, ..hard_state(4, None) });
-    subject.change(LogWrite::Reset { to: LogPosition::new(Term::new(4), LogIndex::new(40)) });
+    subject.apply_write(LogWrite::Reset { to: LogPosition::new(Term::new(4), LogIndex::new(40)) });
     subject.assert_matches_model();
     subject.vote(GROUP, hard_state(9, Some(u64::MAX)));
     subject.vote(1, hard_state(u64::MAX, None));
@@ -281,7 +281,7 @@ fn groups_do_not_see_each_other<L: LogStorage>(subject: &mut LogUnderTest<'_, L>
 }
 
 fn destroyed_group_is_remembered<L: LogStorage>(subject: &mut LogUnderTest<'_, L>) {
-    subject.change(LogWrite::Append(commands(1, 1..=5)));
+    subject.apply_write(LogWrite::Append(commands(1, 1..=5)));
     let other = GroupWrite { group: 8.into(), hard_state: None, log: Some(LogWrite::Append(commands(1, 1..=2))) };
     subject.write(&[GroupWrite::tombstone(GROUP.into()), other]);
     subject.assert_matches_model();
@@ -290,7 +290,7 @@ fn destroyed_group_is_remembered<L: LogStorage>(subject: &mut LogUnderTest<'_, L
 }
 
 fn a_reader_works_while_the_owner_writes<L: LogStorage>(subject: &mut LogUnderTest<'_, L>) {
-    subject.change(LogWrite::Append(commands(1, 1..=50)));
+    subject.apply_write(LogWrite::Append(commands(1, 1..=50)));
     let reader = subject.log().reader();
     let done = Arc::new(AtomicBool::new(false));
     let is_done = Arc::clone(&done);
@@ -302,7 +302,7 @@ fn a_reader_works_while_the_owner_writes<L: LogStorage>(subject: &mut LogUnderTe
     });
     for step in 0..50 {
         let first = 51 + step * 10;
-        subject.change(LogWrite::Append(commands(1, first..=first + 9)));
+        subject.apply_write(LogWrite::Append(commands(1, first..=first + 9)));
     }
     done.store(true, Ordering::Release);
     thread.join().expect("the reading thread saw what was written");
@@ -310,11 +310,11 @@ fn a_reader_works_while_the_owner_writes<L: LogStorage>(subject: &mut LogUnderTe
 }
 
 fn idle_work_ends_without_changes<L: LogStorage>(subject: &mut LogUnderTest<'_, L>) {
-    subject.change(LogWrite::Append(commands(1, 1..=3)));
+    subject.apply_write(LogWrite::Append(commands(1, 1..=3)));
     let calls = (0..1_000_000).take_while(|_| subject.log().idle().expect("idle work succeeds")).count();
     assert!(calls < 1_000_000, "idle work never ends");
     subject.assert_matches_model();
-    subject.change(LogWrite::Append(commands(1, 4..=4)));
+    subject.apply_write(LogWrite::Append(commands(1, 4..=4)));
     subject.assert_matches_model();
 }
 

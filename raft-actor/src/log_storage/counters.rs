@@ -82,7 +82,7 @@ impl LogCounters {
 
 impl LogCounts {
     /// Returns the counts of one sync that makes these writes durable.
-    pub(super) fn of_sync(writes: &[GroupWrite]) -> Self {
+    pub(super) fn for_one_sync(writes: &[GroupWrite]) -> Self {
         let entries = Self::entries(writes.iter().map(|write| write.log.as_ref()));
         Self { syncs: 1, writes: writes.len() as u64, entries, disk_free_bytes: None }
     }

@@ -56,17 +56,17 @@ impl DataDirectory {
         let path = path.into();
         disk.create_directory(&path).map_err(io_error("open the data directory", &path))?;
         let lock = Self::lock(disk.as_ref(), &path)?;
-        remove_leftover(disk.as_ref(), &path)?;
+        remove_temporary_identity(disk.as_ref(), &path)?;
         // The previous process may have crashed right after it renamed the identity file, so the new name may not be
         // durable. Sync the directory before this host tells others about that identity. Otherwise a crash of the
         // machine could bring back the previous one.
         disk.sync_directory(&path).map_err(io_error("sync", &path))?;
         let (identity, origin) = read_identity_file(disk.as_ref(), &path)?.unzip();
-        if backup_restore::is_marked(disk.as_ref(), &path)? {
+        if backup_restore::has_restore_marker(disk.as_ref(), &path)? {
             if identity.is_none() {
                 return Err(LogError::HalfRestored { path });
             }
-            backup_restore::remove_marker(disk.as_ref(), &path);
+            backup_restore::remove_restore_marker(disk.as_ref(), &path);
         }
         if identity.is_none() {
             refuse_orphaned_log(disk.as_ref(), &path)?;
@@ -132,16 +132,16 @@ impl DataDirectory {
 
     /// Returns the directory of a group's snapshots.
     pub fn snapshots_path(&self, group: GroupId) -> PathBuf {
-        Self::snapshots_of(&self.path, group)
+        Self::snapshot_directory(&self.path, group)
     }
 
     /// Returns the directory of a group's snapshots in the data directory `path`.
-    pub(crate) fn snapshots_of(path: &Path, group: GroupId) -> PathBuf {
+    pub(crate) fn snapshot_directory(path: &Path, group: GroupId) -> PathBuf {
         path.join(SNAPSHOTS_DIRECTORY).join(group.to_string())
     }
 }
 
-fn remove_leftover(disk: &dyn Disk, path: &Path) -> Result<(), LogError> {
+fn remove_temporary_identity(disk: &dyn Disk, path: &Path) -> Result<(), LogError> {
     let temporary = disk::temporary_name(IDENTITY_FILE);
     let names = disk.list(path).map_err(io_error("list", path))?;
     if names.iter().any(|name| Path::new(name) == temporary) {
@@ -159,7 +159,7 @@ pub(crate) fn read_identity(disk: &dyn Disk, path: &Path) -> Result<Option<Ident
 /// Like [`read_identity`], together with the origin.
 pub(crate) fn read_identity_file(disk: &dyn Disk, path: &Path) -> Result<Option<(Identity, DiskOrigin)>, LogError> {
     let file_path = path.join(IDENTITY_FILE);
-    let file = disk::read_small(disk, &file_path, IDENTITY_BYTES_MAX).map_err(io_error("read", &file_path))?;
+    let file = disk::read_small_file(disk, &file_path, IDENTITY_BYTES_MAX).map_err(io_error("read", &file_path))?;
     file.map(|file| identity::decode(&file_path, &file)).transpose()
 }
 

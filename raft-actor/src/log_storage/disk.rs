@@ -211,13 +211,13 @@ pub(crate) fn copy(disk: &(impl Disk + ?Sized), from: &Path, to: &Path) -> io::R
             return sync.end(target.as_ref());
         }
         target.write_at(&buffer[..count], offset)?;
-        sync.wrote(target.as_ref(), count)?;
+        sync.record_write(target.as_ref(), count)?;
         offset += count as u64;
     }
 }
 
 /// Reads a small file completely, or its first `length_max` bytes if it is larger. Returns `None` if it does not exist.
-pub(super) fn read_small(disk: &dyn Disk, path: &Path, length_max: usize) -> io::Result<Option<Vec<u8>>> {
+pub(super) fn read_small_file(disk: &dyn Disk, path: &Path, length_max: usize) -> io::Result<Option<Vec<u8>>> {
     let file = match disk.open(path) {
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
         other => other?,

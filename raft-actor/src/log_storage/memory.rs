@@ -58,7 +58,7 @@ impl LogStorage for MemoryLog {
                 group.hard_state = hard_state;
             }
             if let Some(change) = &write.log {
-                group.change(change, &mut dropped);
+                group.apply_write(change, &mut dropped);
             }
         }
         drop(groups);
@@ -121,7 +121,7 @@ impl GroupLog {
         self.pieces.back().and_then(Entries::last_position).unwrap_or(self.base)
     }
 
-    fn change(&mut self, change: &LogWrite, dropped: &mut Vec<Entries>) {
+    fn apply_write(&mut self, change: &LogWrite, dropped: &mut Vec<Entries>) {
         match change {
             LogWrite::Append(entries) => self.append(entries),
             LogWrite::Replace(entries) => {

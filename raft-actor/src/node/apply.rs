@@ -14,7 +14,7 @@ use crate::events::EventKind;
 use crate::handle::{CannotApply, StopReason};
 use crate::log_storage::LogError;
 use crate::state_machine::{Applied, Apply, StateMachineStopped};
-use crate::tasks::blocking;
+use crate::tasks::start_blocking;
 
 /// Maximum size of the entries in one message to the state machine.
 const APPLY_BATCH_BYTES_MAX: u64 = 1 << 20;
@@ -89,23 +89,23 @@ impl ApplyFeed {
     }
 
     /// Records that reading entries from disk has ended, with or without success.
-    fn read_done(&mut self) {
+    fn record_read_done(&mut self) {
         self.reading = false;
     }
 
     /// Returns whether the entries that were read are still the next ones. A snapshot may have replaced them meanwhile.
-    fn expects(&self, next: NextBatch) -> bool {
+    fn is_next_to_apply(&self, next: NextBatch) -> bool {
         !self.held && self.sent.next() == next.from
     }
 
     /// A snapshot is being installed. The state machine gets no entries until that has ended.
-    pub(super) fn hold(&mut self) {
+    pub(super) fn pause_for_snapshot(&mut self) {
         self.held = true;
     }
 
     /// The state machine has loaded a snapshot that covers the log through `through`. It continues from there, even if
     /// it had stopped applying.
-    fn installed(&mut self, through: LogIndex) {
+    fn record_snapshot_installed(&mut self, through: LogIndex) {
         self.held = false;
         self.halted = None;
         self.sent = self.sent.max(through);
@@ -162,7 +162,7 @@ impl Part for ApplyFeed {
     }
 
     fn on_snapshot_installed(&mut self, applied: &Applied, _: Time) {
-        self.installed(applied.through);
+        self.record_snapshot_installed(applied.through);
     }
 }
 
@@ -174,7 +174,7 @@ pub(super) fn feed_machine(node: &mut RaftNode, ctx: &mut Context<RaftNode>) {
             Some(entries) => send_to_machine(node, entries),
             None if node.context.reader_is_fast => {
                 let read = node.context.reader.read(node.group, next.from, next.through, APPLY_BATCH_BYTES_MAX);
-                if !entries_read(node, next, read, ctx) {
+                if !on_entries_read(node, next, read, ctx) {
                     return;
                 }
             }
@@ -188,11 +188,13 @@ fn read_from_disk(node: &mut RaftNode, next: NextBatch, ctx: &mut Context<RaftNo
     node.parts.feed.reading();
     let reader = Arc::clone(&node.context.reader);
     let group = node.group;
-    let read = blocking(move || reader.read(group, next.from, next.through, APPLY_BATCH_BYTES_MAX));
+    let read = start_blocking(move || reader.read(group, next.from, next.through, APPLY_BATCH_BYTES_MAX));
     let done = read.into_actor(node).map(move |result, node, ctx| {
-        node.parts.feed.read_done();
+        node.parts.feed.record_read_done();
         // Drop the entries if a snapshot has replaced them meanwhile.
-        if !node.parts.feed.expects(next) || entries_read(node, next, result.unwrap_or(Err(LogError::Stopped)), ctx) {
+        if !node.parts.feed.is_next_to_apply(next)
+            || on_entries_read(node, next, result.unwrap_or(Err(LogError::Stopped)), ctx)
+        {
             feed_machine(node, ctx);
         }
         node.run_timers(ctx);
@@ -201,7 +203,7 @@ fn read_from_disk(node: &mut RaftNode, next: NextBatch, ctx: &mut Context<RaftNo
 }
 
 /// Gives entries that were read to the state machine. Returns whether to continue with the next ones.
-fn entries_read(
+fn on_entries_read(
     node: &mut RaftNode,
     next: NextBatch,
     read: Result<Entries, LogError>,
@@ -340,12 +342,12 @@ mod tests {
         feed.allow(LogIndex::new(6));
         let read = feed.next().expect("5 and 6");
         feed.reading();
-        feed.hold();
-        feed.read_done();
-        assert!(!feed.expects(read), "what was read meanwhile is below the snapshot");
+        feed.pause_for_snapshot();
+        feed.record_read_done();
+        assert!(!feed.is_next_to_apply(read), "what was read meanwhile is below the snapshot");
         assert_eq!(feed.next(), None);
-        feed.installed(LogIndex::new(9));
-        assert!(!feed.expects(read));
+        feed.record_snapshot_installed(LogIndex::new(9));
+        assert!(!feed.is_next_to_apply(read));
         assert_eq!((feed.sent(), feed.next()), (LogIndex::new(9), None));
         feed.allow(LogIndex::new(10));
         assert_eq!(feed.next(), Some(NextBatch { from: LogIndex::new(10), through: LogIndex::new(10) }));
@@ -357,7 +359,7 @@ mod tests {
         feed.allow(LogIndex::new(6));
         feed.reading();
         assert_eq!(feed.next(), None);
-        feed.read_done();
+        feed.record_read_done();
         assert_eq!(feed.next(), Some(NextBatch { from: LogIndex::new(5), through: LogIndex::new(6) }));
     }
 }

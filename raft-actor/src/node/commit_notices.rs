@@ -105,6 +105,6 @@ pub(super) fn receive_notice(node: &mut RaftNode, from: NodeId, reply: &ForwardR
     }
 }
 
-pub(super) fn follower_has_waiters(node: &mut RaftNode) {
+pub(super) fn record_follower_waiters(node: &mut RaftNode) {
     node.parts.commit_notices.urgent_until = node.clock.now().after(3 * ASK_INTERVAL);
 }

@@ -8,7 +8,7 @@ use super::requests::forwarding;
 use super::{HostSilent, PeerExited, PeerMet, PeerMoved, RaftNode, Suffrage};
 use crate::replication::PeerUnreachable;
 
-fn peer_lost(node: &mut RaftNode, peer: NodeId, input: Input, ctx: &mut Context<RaftNode>) {
+fn handle_peer_lost(node: &mut RaftNode, peer: NodeId, input: Input, ctx: &mut Context<RaftNode>) {
     node.parts.on_peer_lost(peer);
     node.step(input, ctx);
     forwarding::peer_unreachable(node, peer);
@@ -19,7 +19,7 @@ impl Handler<PeerUnreachable> for RaftNode {
     type Result = ();
 
     fn handle(&mut self, PeerUnreachable(peer): PeerUnreachable, ctx: &mut Context<Self>) {
-        peer_lost(self, peer, Input::Unreachable(peer), ctx);
+        handle_peer_lost(self, peer, Input::Unreachable(peer), ctx);
     }
 }
 
@@ -27,7 +27,7 @@ impl Handler<PeerExited> for RaftNode {
     type Result = ();
 
     fn handle(&mut self, PeerExited(peer): PeerExited, ctx: &mut Context<Self>) {
-        peer_lost(self, peer, Input::HungUp(peer), ctx);
+        handle_peer_lost(self, peer, Input::HungUp(peer), ctx);
     }
 }
 

@@ -3,7 +3,7 @@
 //!
 //! This module contains no rules of Raft. The node compares no terms, counts no votes and computes no index. It reads
 //! the clock, calls [`Raft::step`], and carries out the effects in their order. Every input passes through
-//! [`RaftNode::step`], and every effect through [`RaftNode::carry_out`].
+//! [`RaftNode::step`], and every effect through [`RaftNode::execute_effect`].
 //!
 //! Each feature around the core is a [`Part`], whose state only its own file can touch.
 //!
@@ -142,7 +142,7 @@ impl RaftNode {
         // Send the reading first, so that a candidate has it before the vote.
         log_time::send_reading(self, from, &message, now);
         self.step(Input::Received { from, message }, ctx);
-        self.parts.log_time.heard_from(from, &self.raft, now);
+        self.parts.log_time.on_message_from(from, &self.raft, now);
         versions::ask(self, from);
     }
 
@@ -167,19 +167,19 @@ impl RaftNode {
         if let Some(before) = before {
             self.client_side.events.after(before, now, &self.raft, effects.as_slice());
         }
-        status::warn_of_loss(self, now);
-        peer_addresses::follow_members(self, now);
+        status::warn_of_data_loss(self, now);
+        peer_addresses::propagate_member_changes(self, now);
         for effect in effects.drain() {
-            self.carry_out(effect, ctx);
+            self.execute_effect(effect, ctx);
         }
         self.effects = effects;
         self.drain_completions(ctx);
-        changes::resolve(self);
+        changes::answer_finished_changes(self);
         leadership::transfer_if_being_removed(self, ctx);
     }
 
     /// Passes one effect to the actor or the part that it is meant for.
-    fn carry_out(&mut self, effect: Effect, ctx: &mut Context<Self>) {
+    fn execute_effect(&mut self, effect: Effect, ctx: &mut Context<Self>) {
         match effect {
             Effect::Persist { seq, hard_state, log } => {
                 if let Some(write) = &log {
@@ -192,7 +192,7 @@ impl RaftNode {
                 // Ignore a failure: the core sends lost messages again.
                 self.send(to, Body::Raft(message));
             }
-            Effect::Replicate(order) => self.streams.entry(order.peer).or_default().carry_out(&self.context, order),
+            Effect::Replicate(order) => self.streams.entry(order.peer).or_default().execute_order(&self.context, order),
             Effect::Apply { through } => {
                 self.parts.proposals.committed(through, self.stepped_at);
                 self.parts.feed.allow(through);
@@ -202,9 +202,9 @@ impl RaftNode {
             Effect::SendSnapshot(order) => transfers::send(self, order),
             Effect::InstallSnapshot(meta) => snapshots::install(self, meta.position, ctx),
             Effect::DropSnapshot { position } => snapshots::drop_received(self, position),
-            Effect::Proposed { id: _, outcome } => proposals::answered(self, outcome),
-            Effect::MembershipChange { id: _, outcome } => changes::answered(self, outcome),
-            Effect::Transfer { id, outcome } => leadership::answered(self, id, outcome),
+            Effect::Proposed { id: _, outcome } => proposals::on_core_decision(self, outcome),
+            Effect::MembershipChange { id: _, outcome } => changes::on_core_decision(self, outcome),
+            Effect::Transfer { id, outcome } => leadership::on_core_decision(self, id, outcome),
             Effect::ReadReady { id, index } => {
                 self.parts.pending.confirm(id, self.raft.term(), index);
                 reads::serve_confirmed(self);
@@ -244,12 +244,12 @@ impl RaftNode {
     fn applied(&mut self, applied: Applied, ctx: &mut Context<Self>) {
         self.parts.on_applied(&applied, self.clock.now());
         self.step(Input::Applied(applied.through), ctx);
-        self.continue_after(applied.through, ctx);
+        self.resume_after_apply(applied.through, ctx);
     }
 
     /// Continues the work that has waited for the state machine to reach `applied`, by entries or by a snapshot.
-    fn continue_after(&mut self, applied: LogIndex, ctx: &mut Context<Self>) {
-        snapshots::order_for_callers(self, ctx);
+    fn resume_after_apply(&mut self, applied: LogIndex, ctx: &mut Context<Self>) {
+        snapshots::request_for_callers(self, ctx);
         proposals::announce_leadership(self, applied);
         apply::feed_machine(self, ctx);
         self.parts.status.mark_stale();
@@ -312,13 +312,13 @@ impl RaftNode {
                 tracing::error!(node = %self.context.node, group = %self.group, %reason, "node stops")
             }
         }
-        self.answer_all(&reason);
+        self.announce_stop(&reason);
         self.stopped = Some(reason);
         ctx.stop();
     }
 
     /// Tells all callers, the handles and the host that this member has stopped.
-    fn answer_all(&mut self, reason: &StopReason) {
+    fn announce_stop(&mut self, reason: &StopReason) {
         self.parts.on_stop(reason);
         self.client_side.close(reason, self.raft.term(), self.clock.now());
         self.host.do_send(GroupStopped { group: self.group, reason: reason.clone() });
@@ -330,8 +330,8 @@ impl Actor for RaftNode {
 
     fn started(&mut self, ctx: &mut Context<Self>) {
         self.address = Some(ctx.address().downgrade());
-        peer_addresses::follow_members(self, self.clock.now());
-        snapshots::report_size(self);
+        peer_addresses::propagate_member_changes(self, self.clock.now());
+        snapshots::report_snapshot_size(self);
         self.alarm = Some(self.timer.alarm(ctx.address().recipient()));
         Self::add_stream(self.client_side.client_batches(self.scheduler.register()), ctx);
         self.run_timers(ctx);
@@ -342,7 +342,7 @@ impl Actor for RaftNode {
 impl Drop for RaftNode {
     fn drop(&mut self) {
         if self.stopped.is_none() {
-            self.answer_all(&StopReason::Lost { part: "RaftNode" });
+            self.announce_stop(&StopReason::Lost { part: "RaftNode" });
         }
     }
 }
@@ -362,7 +362,7 @@ impl Handler<Received> for RaftNode {
                 None if reply.id == commit_notices::NOTICE_ID => {
                     commit_notices::receive_notice(self, from, &reply, ctx)
                 }
-                None if reply.id == commit_notices::HAS_WAITERS_ID => commit_notices::follower_has_waiters(self),
+                None if reply.id == commit_notices::HAS_WAITERS_ID => commit_notices::record_follower_waiters(self),
                 None => forwarding::receive_reply(self, from, reply, ctx),
             },
             Body::SnapshotReply(reply) => transfers::receive_reply(self, from, reply),

@@ -15,8 +15,8 @@ use crate::log_storage::LogWriter;
 use crate::observer::Observer;
 use crate::replication::StreamContext;
 use crate::scheduler::WakeScheduler;
-use crate::state_machine::waiters::{WaiterLimit, WaiterOrder};
-use crate::state_machine::{Apply, AskAlarm, InlineMachine, Query, RestoreSnapshot, SharedSessions, TakeSnapshot};
+use crate::state_machine::waiters::{WaiterLimit, WaiterNotice};
+use crate::state_machine::{Apply, GetDueAlarm, InlineMachine, Query, RestoreSnapshot, SharedSessions, TakeSnapshot};
 
 /// The state machine's actor, without the types that the application defines.
 #[derive(Clone)]
@@ -25,8 +25,8 @@ pub(crate) struct MachineAddresses {
     pub(crate) inline: Option<Rc<dyn InlineMachine>>,
     pub(crate) apply: Recipient<Apply>,
     pub(crate) query: Recipient<Query>,
-    pub(crate) waiters: Recipient<WaiterOrder>,
-    pub(crate) alarm: Recipient<AskAlarm>,
+    pub(crate) waiters: Recipient<WaiterNotice>,
+    pub(crate) alarm: Recipient<GetDueAlarm>,
     pub(crate) take_snapshot: Recipient<TakeSnapshot>,
     pub(crate) restore: Recipient<RestoreSnapshot>,
 }

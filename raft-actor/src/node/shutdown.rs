@@ -18,9 +18,9 @@ use crate::handle::StopReason;
 
 /// The shutdown of a node, once it has begun.
 #[derive(Default)]
-pub(super) struct Shutdown(Option<Progress>);
+pub(super) struct Shutdown(Option<ShutdownProgress>);
 
-struct Progress {
+struct ShutdownProgress {
     /// The time at which the node stops even if callers still wait.
     until: Time,
     /// The leadership transfer that the node has requested, until the core has answered.
@@ -84,7 +84,7 @@ fn begin(node: &mut RaftNode, ctx: &mut Context<RaftNode>) {
     let has_led = node.raft.role() == Role::Leader;
     let id = ProposalId(node.ids.next_id());
     let transfer = has_led.then_some(id);
-    node.parts.shutdown.0 = Some(Progress { until, transfer, has_led, done_at: None, check_at: Time::NEVER });
+    node.parts.shutdown.0 = Some(ShutdownProgress { until, transfer, has_led, done_at: None, check_at: Time::NEVER });
     if has_led {
         log_time::record_if_idle(node, node.clock.now(), ctx);
         node.step(Input::TransferLeadership { id, to: None }, ctx);

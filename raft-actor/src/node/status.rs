@@ -79,7 +79,7 @@ pub(super) fn announce_role(node: &RaftNode, &RoleChange { role, term, leader, .
 }
 
 /// Logs a warning if the last step has shown that a member has lost entries.
-pub(super) fn warn_of_loss(node: &mut RaftNode, now: Time) {
+pub(super) fn warn_of_data_loss(node: &mut RaftNode, now: Time) {
     let status = &mut node.parts.status;
     let Some(loss) = node.raft.latest_loss().filter(|loss| loss.number > status.losses_reported) else { return };
     status.losses_reported = loss.number;

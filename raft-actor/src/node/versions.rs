@@ -212,7 +212,7 @@ fn raise_if_possible(node: &mut RaftNode, ctx: &mut Context<RaftNode>) {
         return;
     }
     // Until the leader has applied the entries of its predecessors, it may not know the version in use.
-    if node.parts.proposals.has_unapplied_noop() || !proposals::may_propose_own(node) {
+    if node.parts.proposals.has_unapplied_noop() || !proposals::may_propose_internal(node) {
         return;
     }
     node.parts.versions.must_check = false;
@@ -222,7 +222,7 @@ fn raise_if_possible(node: &mut RaftNode, ctx: &mut Context<RaftNode>) {
     let others = node.raft.log().configuration().members().into_iter().filter(|id| *id != node.context.node);
     let Some(version) = node.parts.versions.next(others) else { return };
     node.wake_group(ctx);
-    if proposals::propose_own(node, Commands::from(vec![command::use_version(version).into()]), ctx) {
+    if proposals::propose_internal(node, Commands::from(vec![command::version_entry(version).into()]), ctx) {
         node.parts.versions.appended = version;
     } else {
         // The leader has too many entries that are not committed yet. Try again soon.
@@ -275,7 +275,7 @@ mod tests {
         MEMBERS.into_iter().map(NodeId::new)
     }
 
-    fn tell(versions: &mut Versions, member: u64, answer: Result<Vec<u8>, ForwardError>) {
+    fn report_version(versions: &mut Versions, member: u64, answer: Result<Vec<u8>, ForwardError>) {
         let member = NodeId::new(member);
         versions.others.insert(member, PeerVersion::Asked { id: 7, at: Time::ZERO });
         assert!(!versions.has_asked(member, 8), "it answers another question");
@@ -283,17 +283,17 @@ mod tests {
         versions.receive_answer(member, &ForwardReply { id: 7, first: 0, outcomes: vec![answer.map(Bytes::from)] });
     }
 
-    fn understands(versions: &mut Versions, member: u64, version: u32) {
-        tell(versions, member, Ok(version.to_le_bytes().to_vec()));
+    fn report_understood_version(versions: &mut Versions, member: u64, version: u32) {
+        report_version(versions, member, Ok(version.to_le_bytes().to_vec()));
     }
 
     #[test]
     fn group_uses_version_that_all_members_support() {
         let mut versions = Versions::new(OWN, 5, 1);
         assert_eq!(versions.next(others()), None, "no member has answered");
-        understands(&mut versions, 2, 4);
+        report_understood_version(&mut versions, 2, 4);
         assert_eq!(versions.next(others()), None, "one has not");
-        understands(&mut versions, 3, 3);
+        report_understood_version(&mut versions, 3, 3);
         assert_eq!(versions.next(others()), Some(3));
         assert_eq!(versions.next([NodeId::new(2)]), Some(4), "the other one was removed");
         assert_eq!(versions.next([]), Some(5), "this node is alone");
@@ -301,19 +301,19 @@ mod tests {
         assert_eq!(versions.next(others()), None, "it is in the log already");
         versions.leader_changed();
         assert!(versions.applied(3) && !versions.applied(3));
-        understands(&mut versions, 2, 3);
-        understands(&mut versions, 3, 3);
+        report_understood_version(&mut versions, 2, 3);
+        report_understood_version(&mut versions, 3, 3);
         assert_eq!(versions.next(others()), None, "it is in use");
     }
 
     #[test]
     fn absent_or_returned_member_holds_version_back() {
         let mut versions = Versions::new(OWN, 2, 1);
-        understands(&mut versions, 2, 2);
-        understands(&mut versions, 3, 2);
+        report_understood_version(&mut versions, 2, 2);
+        report_understood_version(&mut versions, 3, 2);
         versions.on_peer_lost(NodeId::new(3));
         assert_eq!(versions.next(others()), None);
-        understands(&mut versions, 3, 1);
+        report_understood_version(&mut versions, 3, 1);
         assert_eq!(versions.next(others()), None, "it runs an older build now");
     }
 
@@ -323,8 +323,8 @@ mod tests {
     fn build_without_versions_understands_version_0() {
         for answer in [Err(ForwardError::NotLeader { leader: None }), Ok(vec![0; 16]), Ok(Vec::new())] {
             let mut versions = Versions::new(OWN, 1, 0);
-            understands(&mut versions, 2, 1);
-            tell(&mut versions, 3, answer);
+            report_understood_version(&mut versions, 2, 1);
+            report_version(&mut versions, 3, answer);
             assert_eq!(versions.next(others()), None);
             assert!(!versions.must_ask(NodeId::new(3), Time::from_millis(60_000)));
         }

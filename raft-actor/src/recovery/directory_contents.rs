@@ -93,7 +93,7 @@ impl DirectoryContents {
         let mut snapshots = LiteMap::new_vec();
         for group in groups_with_snapshots(disk, path)?.into_iter().chain(log.groups.keys().copied()) {
             if let Entry::Vacant(place) = snapshots.entry(group) {
-                place.insert(list_snapshots(disk, &DataDirectory::snapshots_of(path, group), group)?);
+                place.insert(list_snapshots(disk, &DataDirectory::snapshot_directory(path, group), group)?);
             }
         }
         // If all records of a group are lost, only its snapshot shows that it exists.
@@ -105,7 +105,7 @@ impl DirectoryContents {
     }
 
     /// Returns what the newest readable snapshot of a group covers.
-    pub(super) fn newest_intact(&self, group: GroupId) -> Option<&SnapshotMeta> {
+    pub(super) fn newest_intact_snapshot(&self, group: GroupId) -> Option<&SnapshotMeta> {
         self.snapshots.get(&group)?.iter().find_map(|snapshot| snapshot.meta.as_ref().ok())
     }
 

@@ -56,7 +56,7 @@ pub(super) fn copy_directory<'a>(
     }
     disk.sync_directory(&wal_copy).map_err(io_error("sync", &wal_copy))?;
     for (group, snapshot) in snapshots {
-        let directory = DataDirectory::snapshots_of(&target, group);
+        let directory = DataDirectory::snapshot_directory(&target, group);
         disk.create_directory(&directory).map_err(io_error("create the directory", &directory))?;
         let name = snapshot.path.file_name().unwrap_or_default();
         disk.link(&snapshot.path, &directory.join(name)).map_err(io_error("copy", &snapshot.path))?;

@@ -70,7 +70,7 @@ pub(super) struct GroupOutcome<'a> {
 
 impl<'a> GroupOutcome<'a> {
     pub(super) fn of(survey: &'a DirectoryContents, id: GroupId, present: &'a SalvagedGroup) -> Self {
-        let snapshot = survey.newest_intact(id);
+        let snapshot = survey.newest_intact_snapshot(id);
         let covered = snapshot.map_or(LogPosition::ZERO, |meta| meta.position);
         let earlier = survey.before_repair.groups.get(&id);
         let sources = [Some((&survey.log, present)), earlier.map(|earlier| (&survey.before_repair, earlier))];
@@ -82,14 +82,14 @@ impl<'a> GroupOutcome<'a> {
         let choice = choices.reduce(|best, next| if next.last() > best.last() { next } else { best });
         let through = choice.map_or(covered.index, |choice| choice.through);
         let in_snapshots = survey.snapshots.get(&id).into_iter().flatten().map(|snapshot| snapshot.id.position);
-        let ends = logs().map(end_of).chain(in_snapshots);
+        let ends = logs().map(last_position).chain(in_snapshots);
         let last_index = ends.clone().map(|end| end.index).max().unwrap_or_default();
         let terms = logs().map(|remains| remains.term_max.max(remains.hard_state.term));
         // A log that a repair has cut says neither where it ended nor who the voters are. The one from before does.
         let is_cut = |remains: &SalvagedGroup| awaits_repair(remains.hard_state);
         let is_found_by_storage = present.hard_state.damage.is_some_and(DamageId::is_found_by_storage);
         let is_end_lost = is_cut(present) && !(is_found_by_storage && earlier.is_some_and(|log| !is_cut(log)));
-        let latest = earlier.filter(|earlier| end_of(earlier) > end_of(present)).unwrap_or(present);
+        let latest = earlier.filter(|earlier| last_position(earlier) > last_position(present)).unwrap_or(present);
         let is_outdated = through > covered.index
             && !(latest.is_current(through) && latest.position_at(through) == choice.map(|choice| choice.last()));
         let in_log = latest.configuration(latest.last_index());
@@ -105,6 +105,6 @@ impl<'a> GroupOutcome<'a> {
     }
 }
 
-fn end_of(remains: &SalvagedGroup) -> LogPosition {
+fn last_position(remains: &SalvagedGroup) -> LogPosition {
     remains.position_at(remains.last_index()).unwrap_or(remains.base)
 }

@@ -32,7 +32,7 @@ fn unix_millis(now: SystemTime) -> u64 {
 }
 
 /// Returns the index after which a cluster continues that is restored at this time.
-pub(crate) fn index_at(now: SystemTime) -> LogIndex {
+pub(crate) fn restore_index_at(now: SystemTime) -> LogIndex {
     LogIndex::new(unix_millis(now) * INDEXES_PER_MS)
 }
 

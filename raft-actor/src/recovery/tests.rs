@@ -67,7 +67,7 @@ fn disk_with_groups(groups: &[(u64, Configuration)]) -> SimDisk {
 /// Writes a snapshot of group 1 that covers the log through `through`.
 fn snapshot(disk: &SimDisk, through: u64) {
     let group = GroupId::new(1);
-    let store = SnapshotStore::open(disk.process(), &DataDirectory::snapshots_of(Path::new(DATA), group), group);
+    let store = SnapshotStore::open(disk.process(), &DataDirectory::snapshot_directory(Path::new(DATA), group), group);
     let position = LogPosition::new(Term::new(3), index(through));
     let configured_at = LogPosition::new(Term::new(3), index(1));
     let meta = SnapshotMeta { position, configuration: voters_of(1..=3), configured_at };
@@ -145,7 +145,7 @@ fn recovery_copies_original_data_directory() {
     let before = open_directory(&disk, DATA);
     let copy = recover_now(&disk).expect("it can be recovered").copy.expect("a copy");
     assert_eq!(open_directory(&disk, &copy), before);
-    let names = disk.process().list(&DataDirectory::snapshots_of(&copy, 1.into())).expect("its snapshots");
+    let names = disk.process().list(&DataDirectory::snapshot_directory(&copy, 1.into())).expect("its snapshots");
     assert_eq!(names.len(), 1);
     assert_serves(&disk, &[(1, 301), (2, 301)]);
 }
@@ -242,7 +242,7 @@ fn recovery_keeps_log_before_damage() {
 fn nothing_is_lost_if_a_snapshot_covers_the_damage() {
     let disk = disk_with_groups(&[(2, voters_of(1..=3))]);
     let group = GroupId::new(2);
-    let store = SnapshotStore::open(disk.process(), &DataDirectory::snapshots_of(Path::new(DATA), group), group);
+    let store = SnapshotStore::open(disk.process(), &DataDirectory::snapshot_directory(Path::new(DATA), group), group);
     let position = LogPosition::new(Term::new(3), index(180));
     let configured_at = LogPosition::new(Term::new(3), index(1));
     let meta = SnapshotMeta { position, configuration: voters_of(1..=3), configured_at };
@@ -279,7 +279,7 @@ fn damaged_snapshot_is_skipped_if_log_covers_it() {
     let copy = recover_now(&disk).expect("it can be recovered").copy.expect("a copy");
     assert_serves(&disk, &[(1, 301)]);
     assert!(disk.process().open(file).is_err(), "a node would refuse to start on it");
-    let in_copy = DataDirectory::snapshots_of(&copy, 1.into()).join(file.file_name().expect("a name"));
+    let in_copy = DataDirectory::snapshot_directory(&copy, 1.into()).join(file.file_name().expect("a name"));
     disk.process().open(&in_copy).expect("the copy has it");
 }
 

@@ -24,7 +24,7 @@ use crate::clock::Clock;
 use crate::envelope::{Body, Envelope};
 use crate::log_storage::{LogCache, LogError, LogReader};
 use crate::state_machine::snapshots::{SnapshotError, SnapshotId, SnapshotStore};
-use crate::tasks::blocking;
+use crate::tasks::start_blocking;
 use crate::transport::Outbound;
 
 mod blocking_io;
@@ -35,7 +35,7 @@ mod snapshot_sender;
 pub(crate) use blocking_io::run_blocking;
 pub(crate) use send_window::SnapshotLimits;
 pub(crate) use snapshot_receiver::{SnapshotReceived, SnapshotReception};
-pub(crate) use snapshot_sender::SnapshotSending;
+pub(crate) use snapshot_sender::OutgoingTransfer;
 
 /// Asks a stream to send the log entries that the core has ordered.
 #[derive(Debug, Message)]
@@ -98,7 +98,7 @@ pub(crate) struct PeerStream {
 
 impl PeerStream {
     /// Sends the entries that the core has ordered, or passes the order to the stream's actor.
-    pub(crate) fn carry_out(&mut self, context: &StreamContext, order: ReplicationOrder) {
+    pub(crate) fn execute_order(&mut self, context: &StreamContext, order: ReplicationOrder) {
         if let Some(actor) = &self.actor {
             if actor.connected() && self.pending_orders.get() > 0 {
                 self.pending_orders.update(|orders| orders + 1);
@@ -194,7 +194,7 @@ impl ReplicationStream {
         Self { context, waiting: VecDeque::new(), pending_orders: Rc::default() }
     }
 
-    fn carry_out(&mut self, order: ReplicationOrder, ctx: &mut Context<Self>) {
+    fn execute_order(&mut self, order: ReplicationOrder, ctx: &mut Context<Self>) {
         if self.context.send_now(&order) {
             self.order_completed();
         } else {
@@ -210,7 +210,7 @@ impl ReplicationStream {
         self.waiting.push_front(order);
         let reader = Arc::clone(&self.context.reader);
         let group = self.context.group;
-        let read = blocking(move || reader.read(group, order.prev.index.next(), order.through.index, u64::MAX));
+        let read = start_blocking(move || reader.read(group, order.prev.index.next(), order.through.index, u64::MAX));
         let done = read.into_actor(self).map(move |result, stream, ctx| {
             let read = result.unwrap_or(Err(LogError::Stopped));
             stream.waiting.pop_front();
@@ -218,9 +218,9 @@ impl ReplicationStream {
             stream.order_completed();
             while let Some(next) = stream.waiting.pop_front() {
                 let behind = stream.waiting.len();
-                stream.carry_out(next, ctx);
-                // `carry_out` has put the order back into the queue, because it needs the disk as well. Wait for that
-                // read.
+                stream.execute_order(next, ctx);
+                // `execute_order` has put the order back into the queue, because it needs the disk as well. Wait for
+                // that read.
                 if stream.waiting.len() > behind {
                     break;
                 }
@@ -239,7 +239,7 @@ impl Handler<Replicate> for ReplicationStream {
 
     fn handle(&mut self, Replicate(order): Replicate, ctx: &mut Context<Self>) {
         if self.waiting.is_empty() {
-            self.carry_out(order, ctx);
+            self.execute_order(order, ctx);
         } else {
             self.waiting.push_back(order);
         }

@@ -8,7 +8,7 @@ use raft_actor_core::{NodeId, Round, Term};
 
 use super::StreamContext;
 use super::blocking_io::run_blocking;
-use super::snapshot_sender::Stop;
+use super::snapshot_sender::StopSender;
 use crate::envelope::{Body, Envelope, SnapshotChunk, SnapshotOutcome, SnapshotReply};
 use crate::state_machine::snapshots::{PartialSnapshot, ReceivedSnapshot, SnapshotError, SnapshotId, SnapshotStore};
 use crate::transport::Credit;
@@ -46,14 +46,14 @@ impl SnapshotReception {
     }
 
     /// Accepts a chunk from the leader that the node follows.
-    pub(crate) fn arrived(&self, from: NodeId, chunk: SnapshotChunk, credit: Credit) {
+    pub(crate) fn accept_chunk(&self, from: NodeId, chunk: SnapshotChunk, credit: Credit) {
         self.0.do_send(ChunkArrived { from, chunk, credit });
     }
 }
 
 impl Drop for SnapshotReception {
     fn drop(&mut self) {
-        self.0.do_send(Stop);
+        self.0.do_send(StopSender);
     }
 }
 
@@ -141,7 +141,7 @@ impl SnapshotReceiver {
     }
 
     /// Opens the file of this chunk's snapshot, which replaces the current reception.
-    fn begin(&mut self, from: NodeId, chunk: &SnapshotChunk, ctx: &mut Context<Self>) {
+    fn begin_reception(&mut self, from: NodeId, chunk: &SnapshotChunk, ctx: &mut Context<Self>) {
         self.serial += 1;
         let SnapshotChunk { term, round, id, .. } = *chunk;
         self.current = Some(IncomingSnapshot {
@@ -274,7 +274,7 @@ impl Handler<ChunkArrived> for SnapshotReceiver {
         let Some(current) = self.current.as_mut().filter(|current| current.id == chunk.id) else {
             let ordered = |current: &IncomingSnapshot| (current.term, current.round) < (chunk.term, chunk.round);
             if self.current.as_ref().is_none_or(ordered) {
-                self.begin(from, &chunk, ctx);
+                self.begin_reception(from, &chunk, ctx);
             }
             return;
         };
@@ -307,10 +307,10 @@ impl Handler<ChunkArrived> for SnapshotReceiver {
     }
 }
 
-impl Handler<Stop> for SnapshotReceiver {
+impl Handler<StopSender> for SnapshotReceiver {
     type Result = ();
 
-    fn handle(&mut self, _: Stop, ctx: &mut Context<Self>) {
+    fn handle(&mut self, _: StopSender, ctx: &mut Context<Self>) {
         ctx.stop();
     }
 }

@@ -18,28 +18,28 @@ pub(super) struct ReplyArrived(pub(super) SnapshotReply);
 /// Stops the actor immediately.
 #[derive(Debug, Message)]
 #[rtype(result = "()")]
-pub(super) struct Stop;
+pub(super) struct StopSender;
 
 /// A transfer in progress. Dropping it stops the transfer.
 #[derive(Debug)]
-pub(crate) struct SnapshotSending(Addr<SnapshotSender>);
+pub(crate) struct OutgoingTransfer(Addr<SnapshotSender>);
 
-impl SnapshotSending {
+impl OutgoingTransfer {
     /// Starts to send `file` as the core ordered.
     pub(crate) fn start(context: StreamContext, order: SnapshotOrder, file: SnapshotFile) -> Self {
         Self(SnapshotSender::new(context, order, file).start())
     }
 
     /// Passes on a reply from the peer.
-    pub(crate) fn answered(&self, reply: SnapshotReply) {
+    pub(crate) fn accept_reply(&self, reply: SnapshotReply) {
         self.0.do_send(ReplyArrived(reply));
     }
 }
 
-impl Drop for SnapshotSending {
+impl Drop for OutgoingTransfer {
     fn drop(&mut self) {
         // Stop the sender at once. Its timer would otherwise keep the transport alive while the host shuts down.
-        self.0.do_send(Stop);
+        self.0.do_send(StopSender);
     }
 }
 
@@ -146,14 +146,14 @@ impl SnapshotSender {
         };
         // If the offsets differ, the peer has asked for another part of the file while this one was being read. Do not
         // send it then.
-        if offset == self.window.next() && self.send_all(offset, bytes) {
+        if offset == self.window.next() && self.send_chunks(offset, bytes) {
             self.send_window(ctx);
         }
     }
 
     /// Sends the bytes in chunks. Returns whether the transport took all of them. If not, the sender later asks the
     /// peer how much it has, and sends the rest.
-    fn send_all(&mut self, mut offset: u64, mut bytes: Bytes) -> bool {
+    fn send_chunks(&mut self, mut offset: u64, mut bytes: Bytes) -> bool {
         let chunk_bytes = usize::try_from(self.context.snapshot_limits.chunk_bytes).unwrap_or(usize::MAX);
         while !bytes.is_empty() {
             let chunk = bytes.split_to(bytes.len().min(chunk_bytes));
@@ -229,10 +229,10 @@ impl Handler<ReplyArrived> for SnapshotSender {
     }
 }
 
-impl Handler<Stop> for SnapshotSender {
+impl Handler<StopSender> for SnapshotSender {
     type Result = ();
 
-    fn handle(&mut self, _: Stop, ctx: &mut Context<Self>) {
+    fn handle(&mut self, _: StopSender, ctx: &mut Context<Self>) {
         ctx.stop();
     }
 }

@@ -81,9 +81,9 @@ impl Handler<Unreadable> for FakeNode {
 }
 
 /// A disk whose reads wait until the test supplies the entries.
-struct Disk(Mutex<mpsc::Receiver<Result<Entries, LogError>>>);
+struct GatedDisk(Mutex<mpsc::Receiver<Result<Entries, LogError>>>);
 
-impl LogReader for Disk {
+impl LogReader for GatedDisk {
     fn read(&self, _: GroupId, from: LogIndex, through: LogIndex, _: u64) -> Result<Entries, LogError> {
         let held = self.0.lock().expect("one read at a time").recv().expect("the test answers every read")?;
         Ok(held.range(from, through))
@@ -109,7 +109,7 @@ fn fixture() -> StreamFixture {
         node: NodeId::new(1),
         group: GroupId::new(1),
         cache: Rc::clone(&cache),
-        reader: Arc::new(Disk(Mutex::new(held))),
+        reader: Arc::new(GatedDisk(Mutex::new(held))),
         reader_is_fast: false,
         outbound: Rc::new(FakeTransport(done)),
         unreadable: owner.downgrade().recipient(),
@@ -205,15 +205,15 @@ async fn cached_entries_are_sent_inline_and_in_order() {
     let mut fixture = fixture();
     let mut peer = PeerStream::default();
     fixture.cache.borrow_mut().write(&LogWrite::Append(entries(3, 6..=9)));
-    peer.carry_out(&fixture.context, first);
+    peer.execute_order(&fixture.context, first);
     assert_eq!(fixture.outcomes.try_recv().ok(), sent(1, position(3, 6), position(3, 7)));
-    peer.carry_out(&fixture.context, order(position(3, 1), position(3, 5), 2).0);
-    peer.carry_out(&fixture.context, order(position(3, 5), position(3, 9), 3).0);
+    peer.execute_order(&fixture.context, order(position(3, 1), position(3, 5), 2).0);
+    peer.execute_order(&fixture.context, order(position(3, 5), position(3, 9), 3).0);
     assert!(fixture.outcomes.try_recv().is_err(), "it waits for the disk");
     fixture.disk.send(Ok(entries(3, 1..=9))).expect("the disk is there");
     assert_eq!(fixture.outcomes.recv().await, sent(2, position(3, 2), position(3, 5)));
     assert_eq!(fixture.outcomes.recv().await, sent(3, position(3, 6), position(3, 9)));
-    peer.carry_out(&fixture.context, order(position(3, 7), position(3, 9), 4).0);
+    peer.execute_order(&fixture.context, order(position(3, 7), position(3, 9), 4).0);
     let outcome = fixture.outcomes.try_recv().ok();
     assert_eq!(outcome, sent(4, position(3, 8), position(3, 9)), "nothing is left to wait for");
 }

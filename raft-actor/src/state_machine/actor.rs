@@ -190,7 +190,7 @@ pub(super) trait AnyMachine: Send {
     fn restored(&mut self, outcome: Result<LogPosition, StopReason>);
 
     /// Why the state machine must not be used any more. Every later caller gets this error.
-    fn halted(&self) -> Option<&Failure>;
+    fn halt_reason(&self) -> Option<&Failure>;
 }
 
 /// A state machine on the node's own thread, if `apply` was declared cheap. The node applies committed entries with a
@@ -213,7 +213,7 @@ impl StateMachineActor {
 
     /// Lets a node on this thread apply entries with a function call. Returns `None` if applying has to take virtual
     /// time in a simulation.
-    pub(crate) fn inline(&self) -> Option<Rc<dyn InlineMachine>> {
+    pub(crate) fn inline_handle(&self) -> Option<Rc<dyn InlineMachine>> {
         self.clock.takes_no_time().then(|| Rc::clone(&self.owned) as Rc<dyn InlineMachine>)
     }
 
@@ -265,7 +265,7 @@ impl Handler<Query> for StateMachineActor {
         let mut place = self.owned.borrow_mut();
         let Some(owned) = &mut *place else { return };
         for mut callers in answers {
-            match owned.halted() {
+            match owned.halt_reason() {
                 None => owned.answer_queries(&mut callers),
                 Some(failure) => callers.fail(failure),
             }
@@ -278,7 +278,7 @@ impl Drop for StateMachineActor {
     fn drop(&mut self) {
         // The state machine is still borrowed if a panic interrupted its use.
         let Ok(place) = self.owned.try_borrow() else { return };
-        if place.as_ref().is_none_or(|owned| owned.halted().is_none()) {
+        if place.as_ref().is_none_or(|owned| owned.halt_reason().is_none()) {
             // Tell the node that this actor has ended, whatever the reason. After a clean stop, the node has already
             // gone or ignores this.
             let reason = StopReason::Lost { part: "state machine" };

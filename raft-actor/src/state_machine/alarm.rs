@@ -21,7 +21,7 @@ const COPIES_BYTES_MAX: usize = 256 << 10;
 /// command is encoded in vain.
 #[derive(Message)]
 #[rtype(result = "()")]
-pub(crate) struct AskAlarm {
+pub(crate) struct GetDueAlarm {
     pub(crate) time: Duration,
     /// Dropped without an answer if the state machine has no alarm, or one that cannot be written.
     pub(crate) answer: oneshot::Sender<DueAlarm>,
@@ -41,15 +41,15 @@ pub(crate) struct DueAlarm {
 
 /// Returns the state machine's next deadline, in milliseconds of log time.
 pub(super) fn deadline_ms<S: StateMachine>(machine: &S, ctx: &QueryContext) -> Option<u64> {
-    unless_it_panics(|| Some(deadline_millis(machine.alarm(ctx)?.0)))
+    catch_alarm_panic(|| Some(deadline_millis(machine.alarm(ctx)?.0)))
 }
 
 /// Returns the state machine's alarm, with the number of commands that are due at this log time.
-pub(super) fn due<S: StateMachine>(machine: &S, ctx: &QueryContext, time: Duration) -> Option<DueAlarm> {
-    unless_it_panics(|| {
+pub(super) fn due_alarm<S: StateMachine>(machine: &S, ctx: &QueryContext, time: Duration) -> Option<DueAlarm> {
+    catch_alarm_panic(|| {
         let (deadline, command) = machine.alarm(ctx)?;
         let framed = to_exact_buffer(|out| {
-            command::begin_plain(out);
+            command::write_plain_header(out);
             encode_request(command, out)
         });
         let unusable =
@@ -67,20 +67,20 @@ pub(super) fn due<S: StateMachine>(machine: &S, ctx: &QueryContext, time: Durati
 }
 
 /// The user's code borrows the state immutably here, so a panic in it cannot have changed the state.
-fn unless_it_panics<T>(ask: impl FnOnce() -> Option<T>) -> Option<T> {
+fn catch_alarm_panic<T>(ask: impl FnOnce() -> Option<T>) -> Option<T> {
     catch_unwind(AssertUnwindSafe(ask)).unwrap_or_else(|panic| {
         tracing::error!(message = panic_message(&*panic), "the state machine panicked in alarm; no alarm is set");
         None
     })
 }
 
-impl Handler<AskAlarm> for StateMachineActor {
+impl Handler<GetDueAlarm> for StateMachineActor {
     type Result = ();
 
-    fn handle(&mut self, AskAlarm { time, answer }: AskAlarm, _: &mut Self::Context) {
+    fn handle(&mut self, GetDueAlarm { time, answer }: GetDueAlarm, _: &mut Self::Context) {
         let slot = self.owned.borrow();
         if let Some(due) =
-            slot.as_ref().filter(|machine| machine.halted().is_none()).and_then(|machine| machine.due_alarm(time))
+            slot.as_ref().filter(|machine| machine.halt_reason().is_none()).and_then(|machine| machine.due_alarm(time))
         {
             // The node may have stopped. Ignore the error.
             let _ = answer.send(due);

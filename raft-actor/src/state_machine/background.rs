@@ -11,7 +11,7 @@ use tokio::runtime::Handle;
 
 /// Runs `work` on a thread that gets little time while others need the processors, and waits for the result. If no
 /// thread can be started, runs it on this one.
-pub(super) fn in_background<T: Send>(work: impl FnOnce() -> T + Send) -> T {
+pub(super) fn run_at_low_priority<T: Send>(work: impl FnOnce() -> T + Send) -> T {
     // The user's code finds the same subscriber and runtime there as on this thread.
     let (dispatch, runtime) = (tracing::dispatcher::get_default(Clone::clone), Handle::try_current().ok());
     let mut work = Some(work);
@@ -46,13 +46,13 @@ mod tests {
     #[test]
     fn background_work_returns_result_or_panic() {
         let here = std::thread::current().id();
-        assert_ne!(in_background(|| std::thread::current().id()), here);
-        assert!(std::panic::catch_unwind(|| in_background(|| panic!("it fails"))).is_err());
+        assert_ne!(run_at_low_priority(|| std::thread::current().id()), here);
+        assert!(std::panic::catch_unwind(|| run_at_low_priority(|| panic!("it fails"))).is_err());
     }
 
     #[tokio::test]
     async fn background_work_can_use_callers_runtime() {
-        let task = in_background(|| tokio::spawn(async { 7 }));
+        let task = run_at_low_priority(|| tokio::spawn(async { 7 }));
         assert_eq!(task.await.expect("it runs here"), 7);
     }
 
@@ -61,7 +61,7 @@ mod tests {
     fn only_background_thread_gets_lower_priority() {
         let niceness = || rustix::process::nice(0).expect("Linux tells it");
         let before = niceness();
-        assert_eq!(in_background(niceness), (before + NICENESS).min(19));
+        assert_eq!(run_at_low_priority(niceness), (before + NICENESS).min(19));
         assert_eq!(niceness(), before);
     }
 }

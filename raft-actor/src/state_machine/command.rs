@@ -90,7 +90,7 @@ pub(crate) fn tick(given: LeaderStamp) -> Vec<u8> {
 }
 
 /// Creates an entry from which on the group uses this version of commands.
-pub(crate) fn use_version(version: u32) -> Vec<u8> {
+pub(crate) fn version_entry(version: u32) -> Vec<u8> {
     let mut framed = vec![VERSION];
     framed.put_u32_le(version);
     framed
@@ -122,7 +122,7 @@ pub(crate) struct FramedCommand<'a> {
 }
 
 /// Writes the header of a command outside of any session.
-pub(crate) fn begin_plain(out: &mut Vec<u8>) {
+pub(crate) fn write_plain_header(out: &mut Vec<u8>) {
     out.push(PLAIN);
 }
 
@@ -132,17 +132,17 @@ pub(crate) fn begin_in_session(once: &SessionHeader<'_>, out: &mut Vec<u8>) -> O
     if !once.is_plausible() {
         return None;
     }
-    head_of_session(once, if once.may_open { MAY_OPEN } else { 0 }, out)
+    write_session_header(once, if once.may_open { MAY_OPEN } else { 0 }, out)
 }
 
 /// Writes an entry that extends a session by another lifetime, if the session exists. Returns `None` if the client's
 /// name is empty or too long.
 pub(crate) fn keep_alive(client: &str, acknowledged: u64, out: &mut Vec<u8>) -> Option<()> {
-    head_of_session(&SessionHeader { client, sequence: 0, acknowledged, may_open: false }, KEEP_ALIVE, out)
+    write_session_header(&SessionHeader { client, sequence: 0, acknowledged, may_open: false }, KEEP_ALIVE, out)
 }
 
-fn head_of_session(once: &SessionHeader<'_>, flags: u8, out: &mut Vec<u8>) -> Option<()> {
-    let length = u8::try_from(once.client.len()).ok().filter(|_| is_name(once.client))?;
+fn write_session_header(once: &SessionHeader<'_>, flags: u8, out: &mut Vec<u8>) -> Option<()> {
+    let length = u8::try_from(once.client.len()).ok().filter(|_| is_valid_client_name(once.client))?;
     out.put_u8(SESSION);
     out.put_bytes(0, STAMP_BYTES);
     out.put_u8(flags);
@@ -154,16 +154,16 @@ fn head_of_session(once: &SessionHeader<'_>, flags: u8, out: &mut Vec<u8>) -> Op
 }
 
 /// Returns whether `client` is a valid name.
-pub(crate) fn is_name(client: &str) -> bool {
+pub(crate) fn is_valid_client_name(client: &str) -> bool {
     (1..=CLIENT_BYTES_MAX).contains(&client.len())
 }
 
 /// Returns whether the leader has to write a time stamp into this command.
-pub(crate) fn wants_stamp(framed: &[u8]) -> bool {
+pub(crate) fn needs_time_stamp(framed: &[u8]) -> bool {
     framed.first() == Some(&SESSION)
 }
 
-/// Writes the leader's time stamp into a command that [needs it](wants_stamp).
+/// Writes the leader's time stamp into a command that [needs it](needs_time_stamp).
 pub(crate) fn stamp(framed: &mut [u8], stamp: LeaderStamp) {
     if framed.len() < SESSION_HEAD_BYTES {
         return;
@@ -175,7 +175,7 @@ pub(crate) fn stamp(framed: &mut [u8], stamp: LeaderStamp) {
 
 /// Returns the client that wants to open a session with this command, if there is one.
 pub(crate) fn opening_client(framed: &[u8]) -> Option<&str> {
-    if !wants_stamp(framed) || framed.get(FLAGS_AT)? & MAY_OPEN == 0 {
+    if !needs_time_stamp(framed) || framed.get(FLAGS_AT)? & MAY_OPEN == 0 {
         return None;
     }
     parse(framed)?.once.map(|(once, _)| once.client)
@@ -200,7 +200,7 @@ pub(crate) fn parse(framed: &[u8]) -> Option<FramedCommand<'_>> {
             let (sequence, acknowledged) = (rest.get_u64_le(), rest.get_u64_le());
             let length = usize::from(rest.get_u8());
             let (name, command) = rest.split_at_checked(length)?;
-            let client = std::str::from_utf8(name).ok().filter(|name| is_name(name))?;
+            let client = std::str::from_utf8(name).ok().filter(|name| is_valid_client_name(name))?;
             let once = SessionHeader { client, sequence, acknowledged, may_open: flags & MAY_OPEN != 0 };
             let command = if flags & KEEP_ALIVE == 0 { Some(command) } else { None };
             Some(FramedCommand { once: Some((once, stamp)), command })
@@ -213,7 +213,7 @@ pub(crate) fn parse(framed: &[u8]) -> Option<FramedCommand<'_>> {
 #[cfg(test)]
 pub(crate) fn plain<T: serde::Serialize>(command: &T) -> bytes::Bytes {
     let mut framed = Vec::new();
-    begin_plain(&mut framed);
+    write_plain_header(&mut framed);
     crate::encoding::encode_into(command, &mut framed).expect("encodes");
     framed.into()
 }
@@ -236,11 +236,11 @@ mod tests {
     #[test]
     fn plain_command_has_one_byte_overhead() {
         let mut out = Vec::new();
-        begin_plain(&mut out);
+        write_plain_header(&mut out);
         out.extend_from_slice(b"pay");
         assert_eq!(out.len(), 4);
         assert_eq!(parse(&out), Some(FramedCommand { once: None, command: Some(b"pay") }));
-        assert!(!wants_stamp(&out));
+        assert!(!needs_time_stamp(&out));
     }
 
     #[test]
@@ -249,7 +249,7 @@ mod tests {
         let mut stamped = framed();
         stamp(&mut stamped, given);
         assert_eq!(parse(&stamped), Some(FramedCommand { once: Some((once(), given)), command: Some(b"pay") }));
-        assert!(wants_stamp(&stamped));
+        assert!(needs_time_stamp(&stamped));
     }
 
     #[test]
@@ -266,10 +266,10 @@ mod tests {
     /// `None`.
     #[test]
     fn version_entry_is_not_a_command() {
-        let framed = use_version(3);
+        let framed = version_entry(3);
         assert_eq!(version_in(&framed), Some(3));
         assert_eq!(parse(&framed), None);
-        assert!(!wants_stamp(&framed));
+        assert!(!needs_time_stamp(&framed));
         assert_eq!(version_in(&framed[..4]), None, "it is cut");
         assert_eq!(version_in(&self::framed()), None, "it is a command");
     }

@@ -37,7 +37,7 @@ pub(crate) use actor::{
     Applied, Apply, InlineMachine, MachineParts, MachineReports, Query, RestoreSnapshot, SnapshotDone,
     StateMachineActor, StateMachineStopped, TakeSnapshot,
 };
-pub(crate) use alarm::{AskAlarm, DueAlarm};
+pub(crate) use alarm::{DueAlarm, GetDueAlarm};
 pub use context::{QueryContext, Stamped};
 pub use on_disk::{MachineError, OnDisk, Owner, Records};
 pub(crate) use requests::{ReadRequests, WriteRequests};

@@ -236,11 +236,11 @@ impl<S: StateMachine> AnyMachine for MachineRunner<S> {
 
     fn check_waiters(&mut self) -> Time {
         let ctx = self.query_context();
-        self.waiters.check(ctx.index(), &self.clock, &|query, seen| observe(&self.machine, &ctx, query, seen))
+        self.waiters.check(ctx.index(), &self.clock, &|query, seen| run_encoded_query(&self.machine, &ctx, query, seen))
     }
 
     fn due_alarm(&self, time: Duration) -> Option<DueAlarm> {
-        alarm::due(&self.machine, &self.query_context(), time)
+        alarm::due_alarm(&self.machine, &self.query_context(), time)
     }
 
     fn publish_missing_view(&mut self) {
@@ -274,7 +274,7 @@ impl<S: StateMachine> AnyMachine for MachineRunner<S> {
                 (Ok(Ok(())), Ok(())) => {
                     if self.waiters.state_changed() {
                         let next = self.check_waiters();
-                        self.waiters.continue_at(next);
+                        self.waiters.schedule_check(next);
                     }
                     return Some(self.report());
                 }
@@ -306,7 +306,9 @@ impl<S: StateMachine> AnyMachine for MachineRunner<S> {
                 continue;
             }
             if let Some(query) = callers.observed_query() {
-                match observe(&self.machine, &ctx, &query, 0).and_then(|observed| observed.ok_or(Failure::Unknown)) {
+                match run_encoded_query(&self.machine, &ctx, &query, 0)
+                    .and_then(|observed| observed.ok_or(Failure::Unknown))
+                {
                     Ok(observed) => callers.answer::<Observations>(observed),
                     Err(failure) => callers.fail_next(&failure),
                 }
@@ -344,13 +346,13 @@ impl<S: StateMachine> AnyMachine for MachineRunner<S> {
         }
     }
 
-    fn halted(&self) -> Option<&Failure> {
+    fn halt_reason(&self) -> Option<&Failure> {
         self.halted.as_ref()
     }
 }
 
 /// Runs an encoded query. Returns its encoded answer, unless that has the fingerprint `seen`.
-fn observe<S: StateMachine>(
+fn run_encoded_query<S: StateMachine>(
     machine: &S,
     ctx: &QueryContext,
     query: &[u8],

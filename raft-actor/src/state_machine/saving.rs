@@ -10,15 +10,15 @@ use actix::prelude::*;
 use raft_actor_core::{LogPosition, SnapshotMeta};
 
 use super::actor::{MachineReports, RestoreSnapshot, SnapshotDone, StateMachineActor, TakeSnapshot};
-use super::background::in_background;
+use super::background::run_at_low_priority;
 use super::on_disk::{self, MachineError};
 use super::runner::{MachineRunner, check_version, panic_message};
 use super::sessions::Sessions;
-use super::snapshots::{ReceivedSnapshot, SnapshotError, SnapshotStore, format_for};
+use super::snapshots::{ReceivedSnapshot, SnapshotError, SnapshotStore, format_version_for};
 use super::{Snapshot, StateMachine};
 use crate::callers::{Failure, StopReason};
 use crate::clock::{Clock, Work};
-use crate::tasks::blocking;
+use crate::tasks::start_blocking;
 
 /// A future that writes a snapshot. Resolves to what the snapshot covers, or to the error.
 pub(super) type SnapshotFuture = Pin<Box<dyn Future<Output = Result<SnapshotMeta, SnapshotError>>>>;
@@ -82,7 +82,7 @@ fn save_inline(save: SaveJob, clock: Clock) -> SnapshotFuture {
 }
 
 fn save_in_background(save: SaveJob) -> SnapshotFuture {
-    let saved = blocking(move || in_background(save));
+    let saved = start_blocking(move || run_at_low_priority(save));
     Box::pin(async move { saved.await.unwrap_or(Err(SnapshotError::Over { reason: "its thread has ended" })) })
 }
 
@@ -105,7 +105,7 @@ pub(crate) fn save<S: StateMachine>(
             sessions.save(out)?;
             S::save(frozen, out)
         };
-        snapshots.write_checked(&meta, format_for(sessions.version()), fill, check::<S>)
+        snapshots.write_checked(&meta, format_version_for(sessions.version()), fill, check::<S>)
     });
     catch_unwind(written).unwrap_or_else(|panic| Err(panicked("save", &*panic)))?;
     Ok(meta)
@@ -152,7 +152,7 @@ impl MachineReports {
         self.snapshots.do_send(SnapshotDone::Restored(position));
     }
 
-    fn snapshot_ended(&self, outcome: Result<SnapshotMeta, SnapshotError>) {
+    fn report_snapshot_outcome(&self, outcome: Result<SnapshotMeta, SnapshotError>) {
         let news = match outcome {
             Ok(meta) => {
                 tracing::debug!(position = %meta.position, "a snapshot was taken");
@@ -179,9 +179,13 @@ impl Handler<TakeSnapshot> for StateMachineActor {
         match order {
             TakeSnapshot::ForLog => match owned.begin_snapshot(None) {
                 Ok(saving) => {
-                    ctx.spawn(saving.into_actor(self).map(|outcome, actor, _| actor.feedback.snapshot_ended(outcome)));
+                    ctx.spawn(
+                        saving
+                            .into_actor(self)
+                            .map(|outcome, actor, _| actor.feedback.report_snapshot_outcome(outcome)),
+                    );
                 }
-                Err(error) => self.feedback.snapshot_ended(Err(error)),
+                Err(error) => self.feedback.report_snapshot_outcome(Err(error)),
             },
             TakeSnapshot::InMemory(store, answer) => {
                 let saving = owned.begin_snapshot(Some(store));
@@ -202,7 +206,7 @@ impl Handler<RestoreSnapshot> for StateMachineActor {
         }
         self.simulate_delay(Work::Load, ctx);
         let Some(mut owned) = self.owned.take() else { return };
-        match owned.halted() {
+        match owned.halt_reason() {
             // If the state machine stopped at an entry that this build cannot decode, it can continue now, because the
             // snapshot covers that entry.
             None | Some(Failure::CannotApply { .. }) => {}
@@ -218,7 +222,7 @@ impl Handler<RestoreSnapshot> for StateMachineActor {
             return;
         }
         // Load on another thread, because the node or the machines of other groups may run on this one.
-        let restoring = blocking(move || {
+        let restoring = start_blocking(move || {
             let outcome = owned.restore(snapshot);
             (owned, outcome)
         });

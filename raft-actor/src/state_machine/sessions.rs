@@ -15,7 +15,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::command::{LeaderStamp, SessionHeader};
-use crate::encoding::{counted_size, decode_record};
+use crate::encoding::{accounted_answer_size, decode_record};
 
 mod evicted;
 mod shared;
@@ -153,7 +153,7 @@ impl Sessions {
             let client = ClientSession { ends_ms: 0, forgotten: 0, answers: BTreeMap::new() };
             self.clients.insert(once.client.to_owned(), Arc::new(client));
             self.ends.insert((0, once.client.to_owned()));
-            note(&mut self.changed, || SessionKey::Client(once.client.to_owned()));
+            record_changed_key(&mut self.changed, || SessionKey::Client(once.client.to_owned()));
         }
         let Some(client) = self.touch(once.client, stamp) else { return DuplicateCheck::Forgotten };
         let seen = match client.answers.get(&once.sequence) {
@@ -187,7 +187,7 @@ impl Sessions {
             self.ends.remove(&(known.ends_ms, client.to_owned()));
             self.ends.insert((ends_ms, client.to_owned()));
             Arc::make_mut(known).ends_ms = ends_ms;
-            note(&mut self.changed, || SessionKey::Client(client.to_owned()));
+            record_changed_key(&mut self.changed, || SessionKey::Client(client.to_owned()));
         }
         Some(known)
     }
@@ -197,11 +197,11 @@ impl Sessions {
         let Some(known) = self.clients.get_mut(client).filter(|known| known.forgotten < sequence) else { return };
         let known = Arc::make_mut(known);
         known.forgotten = sequence;
-        note(&mut self.changed, || SessionKey::Client(client.to_owned()));
+        record_changed_key(&mut self.changed, || SessionKey::Client(client.to_owned()));
         while let Some(oldest) = known.answers.first_entry().filter(|oldest| *oldest.key() <= sequence) {
             let (sequence, answer) = oldest.remove_entry();
             self.bytes -= size(&answer);
-            note(&mut self.changed, || SessionKey::Answer(client.to_owned(), sequence));
+            record_changed_key(&mut self.changed, || SessionKey::Answer(client.to_owned(), sequence));
         }
     }
 
@@ -213,12 +213,12 @@ impl Sessions {
         known.answers.insert(sequence, answer);
         let has_too_many = known.answers.len() > ANSWERS_MAX;
         let oldest = known.answers.keys().next().copied().filter(|_| has_too_many);
-        note(&mut self.changed, || SessionKey::Answer(client.to_owned(), sequence));
+        record_changed_key(&mut self.changed, || SessionKey::Answer(client.to_owned(), sequence));
         if let Some(oldest) = oldest {
             self.forget_through(client, oldest);
         }
         while self.bytes > BYTES_MAX && self.clients.len() > 1 {
-            self.evict_first();
+            self.evict_longest_idle();
         }
         if self.bytes > BYTES_MAX {
             self.empty_oldest_answers();
@@ -239,8 +239,8 @@ impl Sessions {
             if later_bytes <= BYTES_MAX {
                 later_bytes += size(answer);
             } else if !answer.is_empty() {
-                self.bytes -= counted_size(&std::mem::take(answer));
-                note(&mut self.changed, || SessionKey::Answer(name.clone(), *sequence));
+                self.bytes -= accounted_answer_size(&std::mem::take(answer));
+                record_changed_key(&mut self.changed, || SessionKey::Answer(name.clone(), *sequence));
             }
         }
     }
@@ -269,33 +269,33 @@ impl Sessions {
 
     fn forget_ended(&mut self) {
         while self.ends.first().is_some_and(|(ends_ms, _)| *ends_ms < self.time_ms) {
-            self.forget_first();
+            self.forget_longest_idle();
         }
-        if self.evicted.has_ended(self.time_ms) {
+        if self.evicted.has_expired_client(self.time_ms) {
             for hash in Arc::make_mut(&mut self.evicted).forget_ended(self.time_ms) {
-                note(&mut self.changed, || SessionKey::Evicted(hash));
+                record_changed_key(&mut self.changed, || SessionKey::Evicted(hash));
             }
         }
     }
 
     fn evict_to_fit(&mut self) {
         while self.clients.len() >= CLIENTS_MAX {
-            self.evict_first();
+            self.evict_longest_idle();
         }
     }
 
     /// Evicts the client that has been idle longest. Only the fact that it was known is kept, because a command that it
     /// sends again may have been applied.
-    fn evict_first(&mut self) {
+    fn evict_longest_idle(&mut self) {
         let Some((ends_ms, name)) = self.ends.first() else { return };
         for hash in Arc::make_mut(&mut self.evicted).insert(name, *ends_ms) {
-            note(&mut self.changed, || SessionKey::Evicted(hash));
+            record_changed_key(&mut self.changed, || SessionKey::Evicted(hash));
         }
-        self.forget_first();
+        self.forget_longest_idle();
     }
 
     /// Forgets the client that has been idle longest.
-    fn forget_first(&mut self) {
+    fn forget_longest_idle(&mut self) {
         let Some((_, name)) = self.ends.pop_first() else { return };
         if let Some(gone) = self.clients.remove(&name) {
             self.bytes -= gone.size();
@@ -307,7 +307,7 @@ impl Sessions {
     }
 
     /// Starts to record changes, for a state machine on disk that stores the sessions record by record.
-    pub(crate) fn note_changes(&mut self) {
+    pub(crate) fn start_tracking_changes(&mut self) {
         self.changed.get_or_insert_default();
     }
 
@@ -367,7 +367,7 @@ impl Sessions {
 
     /// Restores the sessions from stored records, in any order. Returns `None` if an answer belongs to no client, or if
     /// the type of a value does not fit its key.
-    pub(crate) fn of_stored(time_ms: u64, stored: BTreeMap<SessionKey, SessionValue>) -> Option<Self> {
+    pub(crate) fn from_records(time_ms: u64, stored: BTreeMap<SessionKey, SessionValue>) -> Option<Self> {
         let (mut clients, mut evicted) = (BTreeMap::new(), BTreeMap::new());
         // All clients come before the answers, because their keys sort first.
         for (key, value) in stored {
@@ -386,10 +386,10 @@ impl Sessions {
                 | (SessionKey::Evicted(_), SessionValue::Client { .. } | SessionValue::Answer(_)) => return None,
             }
         }
-        Some(Self::of_clients(time_ms, clients, evicted))
+        Some(Self::from_clients(time_ms, clients, evicted))
     }
 
-    fn of_clients(time_ms: u64, clients: BTreeMap<String, Arc<ClientSession>>, evicted: BTreeMap<u64, u64>) -> Self {
+    fn from_clients(time_ms: u64, clients: BTreeMap<String, Arc<ClientSession>>, evicted: BTreeMap<u64, u64>) -> Self {
         let ends = clients.iter().map(|(name, client)| (client.ends_ms, name.clone())).collect();
         let bytes = clients.values().map(|client| client.size()).sum();
         Self { time_ms, version: 0, clients, ends, bytes, evicted: Arc::new(evicted.into()), changed: None }
@@ -420,7 +420,7 @@ impl Sessions {
         let mut saved = Vec::new();
         input.take(u64::from_le_bytes(length)).read_to_end(&mut saved)?;
         let SavedSessions { time_ms, version, clients, evicted } = decode_record(&saved).map_err(io::Error::other)?;
-        Ok(Self { version, ..Self::of_clients(time_ms, clients, evicted) })
+        Ok(Self { version, ..Self::from_clients(time_ms, clients, evicted) })
     }
 }
 
@@ -431,7 +431,7 @@ impl ClientSession {
 }
 
 /// Records that a key has changed, if a state machine on disk stores the sessions.
-fn note(changed: &mut Option<BTreeSet<SessionKey>>, key: impl FnOnce() -> SessionKey) {
+fn record_changed_key(changed: &mut Option<BTreeSet<SessionKey>>, key: impl FnOnce() -> SessionKey) {
     if let Some(changed) = changed {
         changed.insert(key());
     }
@@ -442,7 +442,7 @@ fn is_zero(version: &u32) -> bool {
 }
 
 fn size(answer: &Bytes) -> u64 {
-    counted_size(answer) + ANSWER_OVERHEAD_BYTES
+    accounted_answer_size(answer) + ANSWER_OVERHEAD_BYTES
 }
 
 #[cfg(test)]

@@ -89,11 +89,11 @@ where
     }
 
     fn save(mut frozen: T, out: &mut dyn Write) -> io::Result<()> {
-        encoding::write_to(&mut frozen, out)
+        encoding::write_state(&mut frozen, out)
     }
 
     fn load(&mut self, input: &mut dyn Read) -> io::Result<()> {
-        *self = encoding::read_from(input)?;
+        *self = encoding::read_state(input)?;
         Ok(())
     }
 

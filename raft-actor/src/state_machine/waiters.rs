@@ -220,7 +220,7 @@ impl Waiters {
     }
 
     /// Makes sure that the task checks again by this time.
-    pub(super) fn continue_at(&mut self, next: Time) {
+    pub(super) fn schedule_check(&mut self, next: Time) {
         if next < self.task_wakes_at {
             self.task_wakes_at = next;
             self.wake_task.notify_one();
@@ -277,25 +277,25 @@ async fn check_in_background(slot: Weak<RefCell<MachineSlot>>, wake: Arc<Notify>
 /// What the node tells the state machine's actor about waiting reads.
 #[derive(Message)]
 #[rtype(result = "()")]
-pub(crate) enum WaiterOrder {
+pub(crate) enum WaiterNotice {
     Add(Vec<Waiter>),
     /// The node has lost its leader or shuts down, so its state may not change any more.
     Interrupt,
 }
 
-impl Handler<WaiterOrder> for StateMachineActor {
+impl Handler<WaiterNotice> for StateMachineActor {
     type Result = ();
 
-    fn handle(&mut self, order: WaiterOrder, _: &mut Self::Context) {
+    fn handle(&mut self, order: WaiterNotice, _: &mut Self::Context) {
         let mut slot = self.owned.borrow_mut();
-        let Some(machine) = slot.as_mut().filter(|machine| machine.halted().is_none()) else { return };
-        let WaiterOrder::Add(added) = order else { return machine.waiters().interrupt() };
+        let Some(machine) = slot.as_mut().filter(|machine| machine.halt_reason().is_none()) else { return };
+        let WaiterNotice::Add(added) = order else { return machine.waiters().interrupt() };
         added.into_iter().for_each(|waiter| machine.waiters().add(waiter));
         if !std::mem::replace(&mut self.has_waiter_task, true) {
             let wake = Arc::clone(&machine.waiters().wake_task);
             actix_rt::spawn(check_in_background(Rc::downgrade(&self.owned), wake, self.clock.clone()));
         }
         let next = machine.check_waiters();
-        machine.waiters().continue_at(next);
+        machine.waiters().schedule_check(next);
     }
 }

@@ -13,9 +13,9 @@ use serde_json::json;
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 
-use super::{TargetNode, timeout_of};
+use super::{TargetNode, request_timeout};
 use crate::backup::{Backup, TakeBackupError};
-use crate::tasks::blocking;
+use crate::tasks::start_blocking;
 use crate::{NodeId, ReadError, TakeSnapshotError};
 
 /// Default timeout until the first byte. A large state takes long to save.
@@ -30,7 +30,7 @@ const PIECE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// `GET /raft/backup`: the state of the group, as a file for `raftctl restore`.
 pub(super) async fn backup(http: HttpRequest, TargetNode(node): TargetNode) -> actix_web::Result<HttpResponse> {
-    let patience = timeout_of(&http, TIMEOUT_MS_DEFAULT)?;
+    let patience = request_timeout(&http, TIMEOUT_MS_DEFAULT)?;
     let late = |_elapsed| TakeBackupError::Snapshot(TakeSnapshotError::TimedOut {});
     let backup = timeout(patience + LATE_MARGIN, node.with_timeout(patience).backup()).await.map_err(late)??;
     let size_bytes = backup.info().size_bytes;
@@ -51,7 +51,7 @@ fn backup_chunks(backup: Backup, patience: Duration) -> impl Stream<Item = io::R
     actix_rt::spawn(async move {
         let mut rest = Some(backup);
         while let Some(mut backup) = rest.take() {
-            let read = blocking(move || (next_chunk(&mut backup), backup));
+            let read = start_blocking(move || (next_chunk(&mut backup), backup));
             // The read has no result if the server is shutting down.
             let Some((piece, backup)) = read.await else { return };
             // Drop the backup before its last piece is sent, so that the client can ask for another one at once.

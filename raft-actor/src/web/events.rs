@@ -43,7 +43,7 @@ pub(super) async fn events(http: HttpRequest, TargetNode(node): TargetNode) -> a
     let limit = parameters.per_second.map(|per_second| RateLimit::new(per_second.max(2)));
     let http = http.app_data::<PageOptions>().map(|options| options.nodes().clone());
     // An open connection must not keep the node running. So the stream gets a listener, and no handle.
-    let source = EventStream { listener: node.listener(), http, events: None, limit };
+    let source = EventStream { listener: node.event_stream_factory(), http, events: None, limit };
     Ok(headers().streaming(json_lines(source)))
 }
 

@@ -8,7 +8,7 @@ use raft_actor_core::DiskSpace;
 use serde_json::json;
 
 use super::not_ready::wrong_cluster;
-use super::{TargetNode, explained, timeout_of};
+use super::{TargetNode, explained, request_timeout};
 use crate::Status;
 
 #[cfg(test)]
@@ -32,7 +32,7 @@ pub(super) async fn live(TargetNode(node): TargetNode) -> HttpResponse {
 /// committed. In addition, the node's own disk has to confirm a write, and the node must be able to take entries and vote.
 /// Otherwise an upgrade that restarts one node after another would stop the next one too early.
 pub(super) async fn ready(http: HttpRequest, TargetNode(node): TargetNode) -> actix_web::Result<HttpResponse> {
-    let timeout = timeout_of(&http, TIMEOUT_MS_DEFAULT)?;
+    let timeout = request_timeout(&http, TIMEOUT_MS_DEFAULT)?;
     if let Some((error, detail)) = degraded_reason(&node.status()) {
         return Ok(unhealthy_response(error, detail));
     }

@@ -10,7 +10,7 @@ use serde::de::{Deserializer, Error, MapAccess, Visitor};
 use serde_json::json;
 
 use super::bad_request::BadRequest;
-use super::{TIMEOUT_MS_DEFAULT, TargetNode, body_of, explained, timeout, timeout_of};
+use super::{TIMEOUT_MS_DEFAULT, TargetNode, explained, read_body, request_timeout, timeout};
 
 /// Maximum size of the body. This is enough for a thousand members.
 const BODY_BYTES_MAX: usize = 64 * 1024;
@@ -23,7 +23,7 @@ struct MembershipRequest {
     #[serde(default)]
     learners: Vec<NodeId>,
     /// The addresses of members that are new or have moved.
-    #[serde(default, deserialize_with = "unique")]
+    #[serde(default, deserialize_with = "deserialize_unique_keys")]
     peers: BTreeMap<String, String>,
     /// If set, change the membership only if the cluster has these members now, or is changing to them.
     instead_of: Option<ExpectedMembers>,
@@ -43,7 +43,7 @@ struct ExpectedMembers {
 
 /// Reads a map and refuses duplicate keys. serde would use the last value, so a typing error could give a member the
 /// wrong address.
-fn unique<'de, D: Deserializer<'de>>(deserializer: D) -> Result<BTreeMap<String, String>, D::Error> {
+fn deserialize_unique_keys<'de, D: Deserializer<'de>>(deserializer: D) -> Result<BTreeMap<String, String>, D::Error> {
     struct UniqueKeyMap;
 
     impl<'de> Visitor<'de> for UniqueKeyMap {
@@ -74,9 +74,9 @@ pub(super) async fn membership(
     TargetNode(node): TargetNode,
     body: web::Payload,
 ) -> actix_web::Result<HttpResponse> {
-    let timeout = timeout_of(&http, TIMEOUT_MS_DEFAULT)?;
+    let timeout = request_timeout(&http, TIMEOUT_MS_DEFAULT)?;
     let bad = |detail: String| BadRequest::Membership { detail };
-    let body = body_of(body, BODY_BYTES_MAX, timeout, bad).await?;
+    let body = read_body(body, BODY_BYTES_MAX, timeout, bad).await?;
     let mut wanted: MembershipRequest = serde_json::from_slice(&body).map_err(|error| bad(error.to_string()))?;
     let former = wanted.instead_of.take().map(|was| Membership::of_voters(was.voters).learners(was.learners));
     let is_forced = wanted.force;

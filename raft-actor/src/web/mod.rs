@@ -156,7 +156,7 @@ async fn wrong_method(allowed: &'static str) -> HttpResponse {
 }
 
 /// Returns the timeout of a request that has no other parameter.
-fn timeout_of(request: &HttpRequest, default_ms: u64) -> Result<Duration, BadRequest> {
+fn request_timeout(request: &HttpRequest, default_ms: u64) -> Result<Duration, BadRequest> {
     #[derive(Deserialize)]
     #[serde(deny_unknown_fields)]
     struct TimeoutQuery {
@@ -175,7 +175,7 @@ fn timeout(ms: u64) -> Result<Duration, BadRequest> {
 }
 
 /// Reads a short body within the timeout of the request. `bad` makes the error for an invalid body.
-async fn body_of(
+async fn read_body(
     body: web::Payload,
     bytes_max: usize,
     timeout: Duration,

@@ -3,10 +3,10 @@
 use actix_web::{HttpRequest, HttpResponse};
 use serde_json::json;
 
-use super::{TIMEOUT_MS_DEFAULT, TargetNode, timeout_of};
+use super::{TIMEOUT_MS_DEFAULT, TargetNode, request_timeout};
 
 /// `POST /raft/snapshot`: takes a snapshot of this node, whether it leads or not.
 pub(super) async fn snapshot(http: HttpRequest, TargetNode(node): TargetNode) -> actix_web::Result<HttpResponse> {
-    let through = node.with_timeout(timeout_of(&http, TIMEOUT_MS_DEFAULT)?).snapshot().await?;
+    let through = node.with_timeout(request_timeout(&http, TIMEOUT_MS_DEFAULT)?).snapshot().await?;
     Ok(HttpResponse::Ok().json(json!({ "index": through })))
 }

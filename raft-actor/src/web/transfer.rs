@@ -6,7 +6,7 @@ use serde::Deserialize;
 use serde_json::json;
 
 use super::bad_request::BadRequest;
-use super::{TIMEOUT_MS_DEFAULT, TargetNode, body_of, explained, timeout_of};
+use super::{TIMEOUT_MS_DEFAULT, TargetNode, explained, read_body, request_timeout};
 
 /// Maximum size of the body.
 const BODY_BYTES_MAX: usize = 1024;
@@ -24,9 +24,9 @@ pub(super) async fn transfer(
     TargetNode(node): TargetNode,
     body: web::Payload,
 ) -> actix_web::Result<HttpResponse> {
-    let timeout = timeout_of(&http, TIMEOUT_MS_DEFAULT)?;
+    let timeout = request_timeout(&http, TIMEOUT_MS_DEFAULT)?;
     let bad = |detail: String| BadRequest::Transfer { detail };
-    let body = body_of(body, BODY_BYTES_MAX, timeout, bad).await?;
+    let body = read_body(body, BODY_BYTES_MAX, timeout, bad).await?;
     let TransferRequest { to } = serde_json::from_slice(&body).map_err(|error| bad(error.to_string()))?;
     let new = node.with_timeout(timeout).transfer_leadership(to).await.map_err(explained(&node))?;
     Ok(HttpResponse::Ok().json(json!({ "leader_id": new.leader, "term": new.term })))

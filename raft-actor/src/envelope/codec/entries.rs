@@ -62,9 +62,9 @@ pub(super) fn read(prev: LogPosition, count: u32, mut region: PayloadReader<'_>)
     let mut packer = EntryPacker::with_room(usize::try_from(count).unwrap_or(0), region.remaining());
     let mut term = prev.term.get();
     while left > 0 {
-        let delta = region.varint()?;
+        let delta = region.read_varint()?;
         term = term.checked_add(delta).ok_or(DecodeError::Payload("a term exceeds 64 bits"))?;
-        let run = region.varint()?;
+        let run = region.read_varint()?;
         if run == 0 || run > left {
             return Err(DecodeError::Payload("a run of terms is empty or longer than the batch"));
         }
@@ -83,7 +83,7 @@ fn read_entry(
     region: &mut PayloadReader<'_>,
     packer: &mut EntryPacker,
 ) -> Result<(), DecodeError> {
-    let tag = region.varint()?;
+    let tag = region.read_varint()?;
     let (length, kind) = (tag >> KIND_BITS, tag & ((1 << KIND_BITS) - 1));
     let bytes = region.take(length)?;
     match kind {

@@ -26,7 +26,7 @@ pub(super) fn read_requests(count: u32, payload: &[u8]) -> Result<Vec<Bytes>, De
     let mut region = PayloadReader::new(&copy, count)?;
     let mut requests = Vec::with_capacity(usize::try_from(count).unwrap_or(0));
     for _ in 0..count {
-        let length = region.varint()?;
+        let length = region.read_varint()?;
         requests.push(copy.slice_ref(region.take(length)?));
     }
     region.finish()?;
@@ -65,7 +65,7 @@ pub(super) fn read_outcomes(count: u32, payload: &[u8]) -> Result<Vec<Result<Byt
     let mut region = PayloadReader::new(&copy, count)?;
     let mut outcomes = Vec::with_capacity(usize::try_from(count).unwrap_or(0));
     for _ in 0..count {
-        let tag = region.varint()?;
+        let tag = region.read_varint()?;
         let bytes = region.take(tag >> 1)?;
         outcomes.push(if tag & ERROR == 0 {
             Ok(copy.slice_ref(bytes))

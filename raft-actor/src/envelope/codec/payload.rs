@@ -34,7 +34,7 @@ impl<'a> PayloadReader<'a> {
 
     // A call for each entry costs a twentieth of decoding an append, and a hint alone does not always prevent it.
     #[inline(always)]
-    pub(super) fn varint(&mut self) -> Result<u64, DecodeError> {
+    pub(super) fn read_varint(&mut self) -> Result<u64, DecodeError> {
         let mut value = 0_u64;
         for (position, byte) in self.bytes[self.at..].iter().take(VARINT_BYTES_MAX).enumerate() {
             let bits = u64::from(byte & 0x7f);

@@ -369,7 +369,7 @@ fn message() -> impl Strategy<Value = Message> {
     prop_oneof![small, append()]
 }
 
-fn forward_error() -> impl Strategy<Value = ForwardError> {
+fn any_forward_error() -> impl Strategy<Value = ForwardError> {
     prop_oneof![
         proptest::option::of(any::<u64>().prop_map(NodeId::from)).prop_map(|leader| ForwardError::NotLeader { leader }),
         Just(ForwardError::Overloaded),
@@ -394,7 +394,7 @@ fn any_envelope() -> impl Strategy<Value = Envelope> {
     let forward =
         (any::<u64>(), any::<u32>(), kind, proptest::option::of(any::<u64>().prop_map(Term::new)), vec(bytes(), 0..20))
             .prop_map(|(id, timeout_ms, kind, term, requests)| Forward { id, timeout_ms, kind, term, requests });
-    let outcome = prop_oneof![2 => bytes().prop_map(Ok), 1 => forward_error().prop_map(Err)];
+    let outcome = prop_oneof![2 => bytes().prop_map(Ok), 1 => any_forward_error().prop_map(Err)];
     let reply = (any::<u64>(), any::<u32>(), vec(outcome, 0..20)).prop_map(|(id, first, outcomes)| ForwardReply {
         id,
         first,

@@ -7,7 +7,7 @@ use crate::callers::Failure;
 use crate::handle::queue::RequestQueue;
 use crate::handle::{ClientQueue, DEFAULT_LIFETIME, Gateway, Read, ReadError, SessionState, Write, WriteError};
 
-fn gateway() -> (Addr<Gateway<WordList>>, std::sync::Arc<RequestQueue<WordList>>, ClientQueue) {
+fn start_gateway() -> (Addr<Gateway<WordList>>, std::sync::Arc<RequestQueue<WordList>>, ClientQueue) {
     let (queue, node) = words();
     (Gateway::new(queue.clone(), SessionState::shared(7, DEFAULT_LIFETIME)).start(), queue, node)
 }
@@ -18,7 +18,7 @@ async fn batch(node: &ClientQueue) -> crate::handle::ClientBatch {
 
 #[actix_rt::test]
 async fn gateway_answers_like_the_handle() {
-    let (gateway, _queue, node) = gateway();
+    let (gateway, _queue, node) = start_gateway();
     let request = gateway.send(Write("word".to_owned()));
     let node = async {
         let mut waiting = batch(&node).await.writes.expect("a write").waiting;
@@ -31,7 +31,7 @@ async fn gateway_answers_like_the_handle() {
 
 #[actix_rt::test]
 async fn query_to_the_gateway_is_linearizable() {
-    let (gateway, _queue, node) = gateway();
+    let (gateway, _queue, node) = start_gateway();
     let request = gateway.send(Read(3));
     let node = async {
         let mut waiting = batch(&node).await.reads.expect("a linearizable read");
@@ -45,7 +45,7 @@ async fn query_to_the_gateway_is_linearizable() {
 
 #[actix_rt::test]
 async fn refused_message_is_answered_at_once() {
-    let (gateway, _queue, node) = gateway();
+    let (gateway, _queue, node) = start_gateway();
     node.close(Failure::ShuttingDown);
     let write = gateway.send(Write("late".to_owned())).await.expect("the gateway runs");
     assert!(matches!(write, Err(WriteError::ShuttingDown {})));
@@ -55,7 +55,7 @@ async fn refused_message_is_answered_at_once() {
 
 #[actix_rt::test]
 async fn stopped_node_fails_gateway_senders() {
-    let (gateway, _queue, node) = gateway();
+    let (gateway, _queue, node) = start_gateway();
     let (write, read) = (gateway.send(Write("word".to_owned())), gateway.send(Read(1)));
     let gone = async { drop(batch(&node).await) };
     let (write, read, ()) = tokio::join!(write, read, gone);
@@ -65,7 +65,7 @@ async fn stopped_node_fails_gateway_senders() {
 
 #[actix_rt::test]
 async fn fire_and_forget_command_is_written() {
-    let (gateway, _queue, node) = gateway();
+    let (gateway, _queue, node) = start_gateway();
     gateway.do_send(Write("word".to_owned()));
     gateway.do_send(Read(1));
     let batch = batch(&node).await;

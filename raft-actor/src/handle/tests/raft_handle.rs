@@ -222,7 +222,7 @@ async fn status_is_latest_and_can_be_awaited() {
 fn status_serializes_like_status_page() {
     let json = crate::encoding::encode_to_bytes(&*status(Role::Leader)).expect("encodes");
     #[derive(Debug, PartialEq, serde::Deserialize)]
-    struct Page {
+    struct StatusJson {
         node_id: u64,
         cluster: String,
         role: String,
@@ -237,18 +237,18 @@ fn status_serializes_like_status_page() {
         learners: Vec<u64>,
         addresses: BTreeMap<u64, String>,
         changing_to: Option<()>,
-        peers: BTreeMap<u64, Peer>,
+        peers: BTreeMap<u64, PeerJson>,
         longest_silence_ms: u64,
     }
     #[derive(Debug, PartialEq, serde::Deserialize)]
-    struct Peer {
+    struct PeerJson {
         match_index: u64,
         state: String,
         last_contact_ms: Option<u64>,
     }
-    let page: Page = crate::encoding::decode(&json).expect("has all fields of the status page");
-    let peer = Peer { match_index: 9, state: "replicate".to_owned(), last_contact_ms: Some(60) };
-    let expected = Page {
+    let page: StatusJson = crate::encoding::decode(&json).expect("has all fields of the status page");
+    let peer = PeerJson { match_index: 9, state: "replicate".to_owned(), last_contact_ms: Some(60) };
+    let expected = StatusJson {
         node_id: 1,
         cluster: "test".to_owned(),
         role: "leader".to_owned(),

@@ -29,7 +29,7 @@ struct AnswerTask {
 }
 
 /// Acts as a node that splits its callers into parts, and answers, fails, expires or drops the parts at random.
-fn random_node(node: &ClientQueue, rng: &mut StdRng, elsewhere: &Sender<AnswerTask>) -> bool {
+fn run_random_node(node: &ClientQueue, rng: &mut StdRng, elsewhere: &Sender<AnswerTask>) -> bool {
     if rng.random_bool(0.05) {
         node.expire(if rng.random_bool(0.5) { far_deadline() } else { raft_actor_core::Time::ZERO });
     }
@@ -115,7 +115,7 @@ fn every_caller_gets_exactly_one_outcome() {
                     scope.spawn(move || {
                         let mut rng = StdRng::seed_from_u64(seed * 100 + client);
                         for _ in 0..ROUNDS {
-                            client_round(queue, outcomes, &mut rng);
+                            run_client_round(queue, outcomes, &mut rng);
                         }
                     })
                 })
@@ -124,7 +124,7 @@ fn every_caller_gets_exactly_one_outcome() {
             let node = scope.spawn(move || {
                 let mut rng = StdRng::seed_from_u64(seed);
                 while !done.load(Ordering::Acquire) {
-                    random_node(&node, &mut rng, &sender);
+                    run_random_node(&node, &mut rng, &sender);
                 }
             });
             for client in clients {
@@ -139,7 +139,7 @@ fn every_caller_gets_exactly_one_outcome() {
 }
 
 /// Sends a burst of writes and reads, drops some of the futures, and waits for the others.
-fn client_round(queue: &crate::handle::RequestQueue<WordList>, outcomes: &AtomicU64, rng: &mut StdRng) {
+fn run_client_round(queue: &crate::handle::RequestQueue<WordList>, outcomes: &AtomicU64, rng: &mut StdRng) {
     let timeout = if rng.random_bool(0.2) { Duration::ZERO } else { Duration::from_secs(7200) };
     let mut writes = Vec::new();
     let mut reads = Vec::new();

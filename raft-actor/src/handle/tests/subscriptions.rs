@@ -36,11 +36,11 @@ hears!(NodeStopped);
 /// messages.
 #[derive(Message)]
 #[rtype(result = "usize")]
-struct CountEvents;
+struct GetEventCount;
 
-impl Handler<CountEvents> for EventRecorder {
+impl Handler<GetEventCount> for EventRecorder {
     type Result = usize;
-    fn handle(&mut self, _: CountEvents, _: &mut Self::Context) -> usize {
+    fn handle(&mut self, _: GetEventCount, _: &mut Self::Context) -> usize {
         self.0.lock().expect("no panic").len()
     }
 }
@@ -69,7 +69,7 @@ async fn subscriber_gets_only_its_events_in_order() {
     subscriptions.publish(&follower(3));
     subscriptions.publish(&leader(4));
     subscriptions.publish(&NodeStopped { reason: StopReason::ShutDown });
-    assert_eq!(listener.send(CountEvents).await.expect("it listens"), 3);
+    assert_eq!(listener.send(GetEventCount).await.expect("it listens"), 3);
     let heard = heard.lock().expect("no panic");
     assert_eq!(heard[..2], ["BecameLeader { term: Term(2) }", "BecameLeader { term: Term(4) }"]);
     assert!(heard[2].starts_with("NodeStopped"));
@@ -80,13 +80,13 @@ async fn late_subscriber_gets_current_state_at_once() {
     let subscriptions = Subscriptions::default();
     let listener = EventRecorder(ReceivedEvent::default()).start();
     subscriptions.subscribe::<BecameLeader>(listener.clone().into());
-    assert_eq!(listener.send(CountEvents).await.expect("it listens"), 0, "nothing is known yet");
+    assert_eq!(listener.send(GetEventCount).await.expect("it listens"), 0, "nothing is known yet");
     subscriptions.publish(&leader(2));
     let late = EventRecorder(ReceivedEvent::default()).start();
     subscriptions.subscribe::<BecameFollower>(late.clone().into());
-    assert_eq!(late.send(CountEvents).await.expect("it listens"), 0, "it is not a follower");
+    assert_eq!(late.send(GetEventCount).await.expect("it listens"), 0, "it is not a follower");
     subscriptions.subscribe::<BecameLeader>(late.clone().into());
-    assert_eq!(late.send(CountEvents).await.expect("it listens"), 1);
+    assert_eq!(late.send(GetEventCount).await.expect("it listens"), 1);
 }
 
 /// A subscription does not keep its actor alive.
@@ -96,7 +96,7 @@ async fn subscription_ends_with_its_actor() {
     let listener = EventRecorder(heard.clone()).start();
     let weak = listener.downgrade();
     subscriptions.subscribe::<BecameLeader>(listener.clone().into());
-    assert_eq!(listener.send(CountEvents).await.expect("it listens"), 0);
+    assert_eq!(listener.send(GetEventCount).await.expect("it listens"), 0);
     drop(listener);
     while weak.upgrade().is_some() || Arc::strong_count(&heard) > 1 {
         tokio::task::yield_now().await;

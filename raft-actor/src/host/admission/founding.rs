@@ -154,7 +154,7 @@ pub(super) fn may_be_same_founding(cluster: &str, ours: &LogHistory, node: NodeI
 
 /// Returns the history that a founder takes over when all other `founders` have met it. `None` if all of them are new,
 /// so that they found the cluster now, on their directories.
-pub(super) fn begun_among(own: DirectoryId, founders: &[LogHistory]) -> Option<&LogHistory> {
+pub(super) fn history_from_founders(own: DirectoryId, founders: &[LogHistory]) -> Option<&LogHistory> {
     let begun = founders.iter().filter(|founder| *founder.founding() != Founding::Pending);
     begun.max_by_key(|founder| (founder.has_begun_without(own), *founder.founding() != Founding::Unrecorded))
 }

@@ -56,7 +56,7 @@ impl AdmissionState {
     }
 
     /// Returns whether each incoming message must be checked, because its sender may belong to another founding.
-    pub(super) fn is_undecided(&self) -> bool {
+    pub(super) fn must_check_senders(&self) -> bool {
         self.is_pending() || self.identity.incarnation == UNKNOWN || !self.entry.foreign_hosts.is_empty()
     }
 
@@ -97,7 +97,7 @@ impl AdmissionState {
 
     /// Handles a host of another founding that may `claim` this node as a member. Stops this host, durably, if it has
     /// founded a second cluster.
-    pub(super) fn on_claim(&mut self, by: NodeId, claim: Option<usize>) -> GateActions {
+    pub(super) fn on_membership_claim(&mut self, by: NodeId, claim: Option<usize>) -> GateActions {
         // A member of both clusters may be on an old volume, as after a new installation. So several founders count only
         // hosts that were added to the other cluster.
         let is_founder = self.origin.founded_alone || (self.is_first_directory() && !self.is_member(by));
@@ -110,7 +110,7 @@ impl AdmissionState {
         if !founding::is_second_founding(self.is_alone(), to_outnumber, &self.entry.claims) {
             return GateActions::default();
         }
-        self.stop_for(by)
+        self.stop_permanently(by)
     }
 
     /// Returns whether this host has no other members. A log that was cut because of damage may name none, but the
@@ -133,7 +133,7 @@ impl AdmissionState {
     }
 
     /// Stops this host for good, because a member has shown that the cluster has gone on without this directory.
-    pub(super) fn stop_for(&mut self, by: NodeId) -> GateActions {
+    pub(super) fn stop_permanently(&mut self, by: NodeId) -> GateActions {
         self.origin.stopped_by = Some(by);
         // Stop despite an error. After a restart, the other host connects again.
         self.store_or_log("record on its disk that it must not serve again");
@@ -169,7 +169,7 @@ impl AdmissionGate {
         if is_news && !state.identity.confirmed {
             tracing::info!(node = %self.hello.node, waiting_for = ?self.missing_founders(&state), "a new cluster begins when all its first members have met; waiting for these");
         }
-        self.is_undecided.store(state.is_undecided(), Ordering::Release);
+        self.must_check_senders.store(state.must_check_senders(), Ordering::Release);
         orders
     }
 
@@ -181,7 +181,7 @@ impl AdmissionGate {
         let (own, others) = (self.hello.directory, state.entry.confirmed_by.clone());
         let histories: Vec<LogHistory> = others.keys().map(|founder| state.admitted[founder].history.clone()).collect();
         let begin = |state: &mut AdmissionState| {
-            match founding::begun_among(own, &histories) {
+            match founding::history_from_founders(own, &histories) {
                 Some(begun) => state.adopt_founding(begun),
                 None if state.is_pending() => {
                     state.origin.founding = Founding::Directories(others.values().copied().chain([own]).collect());
@@ -191,7 +191,7 @@ impl AdmissionGate {
             state.identity.confirmed = true;
             // Remember the directories of all founders. Every host with a vote then knows them, and can record them in
             // the configuration when the membership changes.
-            others.iter().for_each(|(founder, directory)| state.set_peer(*founder, *directory));
+            others.iter().for_each(|(founder, directory)| state.set_peer_directory(*founder, *directory));
         };
         // After an error, the next contact with any founder tries again.
         if !state.store_change("record on its disk that all first members have met, so it has no vote yet", begin) {
@@ -228,8 +228,8 @@ impl AdmissionGate {
 
     /// Handles the refusal of a host that knows this node with another disk. Earlier builds show in this way that they
     /// have this node as a member.
-    pub(crate) fn refused_as_wiped(&self, by: NodeId) -> GateActions {
-        self.state().on_claim(by, Some(usize::MAX))
+    pub(crate) fn on_refused_as_wiped(&self, by: NodeId) -> GateActions {
+        self.state().on_membership_claim(by, Some(usize::MAX))
     }
 
     /// Records that a group starts with an empty log, so that this directory is not among its founders.
@@ -251,8 +251,8 @@ impl AdmissionGate {
 
     /// Returns whether each incoming message must be checked with [`accepts_from`](Self::accepts_from). Nearly always
     /// `false`.
-    pub(crate) fn is_undecided(&self) -> bool {
-        self.is_undecided.load(Ordering::Acquire)
+    pub(crate) fn must_check_senders(&self) -> bool {
+        self.must_check_senders.load(Ordering::Acquire)
     }
 
     /// Returns whether a message may be processed, although its sender may have been admitted before this host knew its
@@ -267,7 +267,7 @@ impl AdmissionGate {
             None if state.is_pending() => (false, GateActions::default()),
             Some(_) | None => (!state.entry.foreign_hosts.contains(&peer), GateActions::default()),
         };
-        self.is_undecided.store(state.is_undecided(), Ordering::Release);
+        self.must_check_senders.store(state.must_check_senders(), Ordering::Release);
         verdict
     }
 
@@ -297,7 +297,7 @@ impl AdmissionGate {
         }
         let enter = |state: &mut AdmissionState| {
             state.adopt_founding(&theirs);
-            state.set_peer(peer, theirs.directory);
+            state.set_peer_directory(peer, theirs.directory);
         };
         if !state.store_change("record on its disk to which cluster it belongs, so it takes no entries", enter) {
             return (false, nothing);

@@ -27,7 +27,7 @@ impl AdmissionGate {
         self.confirmed(by).update_groups || admitted.update_groups
     }
 
-    fn has_suffrage(&self) -> bool {
+    fn may_vote(&self) -> bool {
         self.suffrage(GROUP).is_granted
     }
 
@@ -67,12 +67,12 @@ fn identity() -> Identity {
 }
 
 /// Returns the `AdmissionGate`, which admits other hosts, of node 1 of three. Its identity is in memory.
-fn gate() -> AdmissionGate {
+fn new_gate() -> AdmissionGate {
     AdmissionGate::new(hello(1, 11), founders(3), (identity(), DiskOrigin::default()), None)
 }
 
 /// Returns the `AdmissionGate`, which admits other hosts, of node 1 of three. Its identity is in this directory.
-fn gate_in(path: &std::path::Path) -> AdmissionGate {
+fn new_gate_in(path: &std::path::Path) -> AdmissionGate {
     let mut directory = DataDirectory::open(path).expect("opens");
     let identity = directory.identity().cloned().unwrap_or_else(|| {
         let identity = identity();
@@ -84,34 +84,34 @@ fn gate_in(path: &std::path::Path) -> AdmissionGate {
 
 #[test]
 fn founder_votes_after_all_others_confirm_it() {
-    let gate = gate();
+    let gate = new_gate();
     assert!(!gate.is_confirmed_by(&hello(2, 22)));
     assert_eq!(gate.waiting_for(), [3]);
     assert!(!gate.is_confirmed_by(&hello(2, 22)), "twice the same is not two");
     assert!(!gate.is_confirmed_by(&hello(9, 99)), "no founder");
-    assert!(!gate.has_suffrage());
+    assert!(!gate.may_vote());
     assert!(gate.is_confirmed_by(&hello(3, 33)));
-    assert!(gate.has_suffrage() && gate.waiting_for().is_empty());
+    assert!(gate.may_vote() && gate.waiting_for().is_empty());
     assert!(!gate.is_confirmed_by(&hello(3, 33)), "that was news once");
 }
 
 /// A known node connects again with the same id and an empty disk.
 #[test]
 fn wiped_disk_is_refused_and_confirms_nothing() {
-    let gate = gate();
+    let gate = new_gate();
     gate.verdict(&hello(2, 22), &NOTHING).expect("the first time");
     gate.verdict(&hello(2, 22), &NOTHING).expect("again");
     let refusal = gate.verdict(&hello(2, 23), &NOTHING).expect_err("another directory");
     assert_eq!(refusal, Refusal::Wiped { node: NodeId::from(2), known: DirectoryId(22) });
     assert!(!gate.is_confirmed_by(&hello(3, 33)));
     assert!(!gate.is_confirmed_by(&hello(2, 23)));
-    assert!(!gate.has_suffrage());
+    assert!(!gate.may_vote());
     assert!(gate.is_confirmed_by(&hello(2, 22)), "the disk we know still counts");
 }
 
 #[test]
 fn foreign_hosts_are_refused_with_reason() {
-    let gate = gate();
+    let gate = new_gate();
     let other = |change: fn(&mut Hello)| {
         let mut hello = hello(2, 22);
         change(&mut hello);
@@ -126,15 +126,15 @@ fn foreign_hosts_are_refused_with_reason() {
 #[test]
 fn joiner_without_founding_is_admitted() {
     let joining = Hello { incarnation: Incarnation::default(), ..hello(4, 44) };
-    assert_eq!(gate().verdict(&joining, &NOTHING), Ok(()));
+    assert_eq!(new_gate().verdict(&joining, &NOTHING), Ok(()));
 }
 
 #[test]
 fn host_without_log_reports_its_wait_reason() {
-    let gate = gate();
-    gate.on_members_changed(&with_disks(0, &[], &[]));
+    let gate = new_gate();
+    gate.on_members_changed(&members_with_disks(0, &[], &[]));
     assert_eq!(gate.claims(), Credentials { joining: [GROUP].into(), ..NOTHING });
-    gate.on_members_changed(&with_disks(5, &[2, 3], &[]));
+    gate.on_members_changed(&members_with_disks(5, &[2, 3], &[]));
     assert_eq!(gate.claims(), NOTHING, "it may have been removed again, which must last");
 }
 
@@ -150,7 +150,7 @@ fn different_initial_members_give_other_founding() {
 
 #[test]
 fn peer_table_is_bounded_and_admits_known_peers() {
-    let gate = gate();
+    let gate = new_gate();
     for node in 2..2 + PEERS_MAX as u64 {
         gate.verdict(&hello(node, node), &NOTHING).expect("there is room");
     }
@@ -161,29 +161,29 @@ fn peer_table_is_bounded_and_admits_known_peers() {
 #[test]
 fn admissions_and_confirmations_survive_restart() {
     let place = tempfile::tempdir().expect("a directory");
-    let gate = gate_in(place.path());
+    let gate = new_gate_in(place.path());
     gate.verdict(&hello(2, 22), &NOTHING).expect("the first time");
     gate.is_confirmed_by(&hello(2, 22));
     drop(gate);
-    let gate = gate_in(place.path());
+    let gate = new_gate_in(place.path());
     assert!(matches!(gate.verdict(&hello(2, 23), &NOTHING), Err(Refusal::Wiped { .. })));
     assert_eq!(gate.waiting_for(), [2, 3], "earlier confirmations must be repeated until all have confirmed");
     gate.is_confirmed_by(&hello(3, 33));
     assert!(gate.is_confirmed_by(&hello(2, 22)));
     drop(gate);
-    assert!(gate_in(place.path()).has_suffrage());
+    assert!(new_gate_in(place.path()).may_vote());
 }
 
 #[test]
 fn unrecorded_confirmation_is_retried() {
     let place = tempfile::tempdir().expect("a directory");
     let path = place.path().join("data");
-    let gate = gate_in(&path);
+    let gate = new_gate_in(&path);
     gate.is_confirmed_by(&hello(2, 22));
     let away = place.path().join("away");
     std::fs::rename(&path, &away).expect("moves");
     assert!(!gate.is_confirmed_by(&hello(3, 33)), "nothing can be recorded");
-    assert!(!gate.has_suffrage());
+    assert!(!gate.may_vote());
     assert_eq!(gate.verdict(&hello(3, 33), &NOTHING), Err(Refusal::Busy));
     assert!(!gate.known_directories().contains_key(&3.into()), "what could not be recorded was not recorded");
     std::fs::rename(&away, &path).expect("moves back");
@@ -193,7 +193,7 @@ fn unrecorded_confirmation_is_retried() {
 #[test]
 fn closed_gate_releases_its_directory() {
     let place = tempfile::tempdir().expect("a directory");
-    let gate = gate_in(place.path());
+    let gate = new_gate_in(place.path());
     assert!(matches!(DataDirectory::open(place.path()), Err(LogError::Locked { .. })));
     gate.close();
     DataDirectory::open(place.path()).expect("it is free");
@@ -220,7 +220,7 @@ fn members(committed: u64, left: &[u64], members: &[u64]) -> MembersChanged {
 #[test]
 fn readded_wiped_node_is_bound_to_new_disk() {
     let place = tempfile::tempdir().expect("a directory");
-    let gate = gate_in(place.path());
+    let gate = new_gate_in(place.path());
     gate.on_members_changed(&members(1, &[], &[1, 2, 3]));
     gate.verdict(&hello(3, 33), &NOTHING).expect("a member");
     assert!(matches!(gate.verdict(&hello(3, 34), &NOTHING), Err(Refusal::Wiped { .. })));
@@ -231,7 +231,7 @@ fn readded_wiped_node_is_bound_to_new_disk() {
     gate.verdict(&hello(3, 34), &NOTHING).expect("the disk that it had when it was added");
     assert!(matches!(gate.verdict(&hello(3, 33), &NOTHING), Err(Refusal::Wiped { .. })));
     drop(gate);
-    let gate = gate_in(place.path());
+    let gate = new_gate_in(place.path());
     assert_eq!(gate.configuration_index(GROUP), LogIndex::new(7));
     gate.on_members_changed(&members(7, &[], &[1, 2, 3]));
     let is_refused = matches!(gate.verdict(&hello(3, 33), &NOTHING), Err(Refusal::Wiped { .. }));
@@ -240,7 +240,7 @@ fn readded_wiped_node_is_bound_to_new_disk() {
 
 #[test]
 fn quickly_readded_member_is_recorded_again() {
-    let gate = gate();
+    let gate = new_gate();
     gate.on_members_changed(&members(1, &[], &[1, 2, 3]));
     gate.verdict(&hello(3, 33), &NOTHING).expect("a member");
     gate.on_members_changed(&members(7, &[3], &[1, 2, 3]));
@@ -253,7 +253,7 @@ fn quickly_readded_member_is_recorded_again() {
 /// more.
 #[test]
 fn host_changing_groups_introduces_itself_again() {
-    let gate = gate();
+    let gate = new_gate();
     let other = MembersChanged { group: GroupId::new(2), ..members(3, &[], &[1, 2, 3]) };
     gate.on_members_changed(&members(1, &[], &[1, 2, 3]));
     gate.verdict(&hello(3, 33), &NOTHING).expect("a member");
@@ -267,7 +267,7 @@ fn host_changing_groups_introduces_itself_again() {
 
 #[test]
 fn host_remaining_in_one_group_stays_known() {
-    let gate = gate();
+    let gate = new_gate();
     let other = |left: &[u64], of: &[u64]| MembersChanged { group: GroupId::new(2), ..members(3, left, of) };
     gate.on_members_changed(&members(1, &[], &[1, 2, 3]));
     gate.on_members_changed(&other(&[], &[1, 2, 3]));
@@ -280,7 +280,7 @@ fn host_remaining_in_one_group_stays_known() {
 }
 
 /// Like [`members`], with the directories that the latest configuration records.
-fn with_disks(committed: u64, of: &[u64], directories: &[(u64, u64)]) -> MembersChanged {
+fn members_with_disks(committed: u64, of: &[u64], directories: &[(u64, u64)]) -> MembersChanged {
     let directories = directories.iter().map(|(id, directory)| (NodeId::from(*id), DirectoryId(*directory)));
     MembersChanged { directories: directories.collect(), ..members(committed, &[], of) }
 }
@@ -290,11 +290,11 @@ fn with_disks(committed: u64, of: &[u64], directories: &[(u64, u64)]) -> Members
 #[test]
 fn recorded_disk_wins_over_observed_disk() {
     let place = tempfile::tempdir().expect("a directory");
-    let gate = gate_in(place.path());
+    let gate = new_gate_in(place.path());
     gate.on_members_changed(&members(1, &[], &[1, 2, 3, 4]));
     gate.verdict(&hello(2, 22), &NOTHING).expect("a member");
     gate.verdict(&hello(3, 34), &NOTHING).expect("whichever comes first");
-    let recorded = with_disks(5, &[1, 2, 3, 4], &[(1, 11), (2, 22), (3, 33), (4, 44)]);
+    let recorded = members_with_disks(5, &[1, 2, 3, 4], &[(1, 11), (2, 22), (3, 33), (4, 44)]);
     assert_eq!(gate.on_members_changed(&recorded), [3.into()].into(), "the one that is connected is another one");
     let lets_in_those_only = |gate: AdmissionGate| {
         let wiped = |node: u64, known| Err(Refusal::Wiped { node: NodeId::from(node), known: DirectoryId(known) });
@@ -304,18 +304,18 @@ fn recorded_disk_wins_over_observed_disk() {
         gate.verdict(&hello(4, 44), &NOTHING).expect("the one that counts");
     };
     lets_in_those_only(gate);
-    let restarted = gate_in(place.path());
+    let restarted = new_gate_in(place.path());
     restarted.on_members_changed(&recorded);
     lets_in_those_only(restarted);
 }
 
 #[test]
 fn group_gets_observed_disks_not_recorded_ones() {
-    let gate = gate();
+    let gate = new_gate();
     gate.on_members_changed(&members(1, &[], &[1, 2, 3]));
     gate.verdict(&hello(3, 34), &NOTHING).expect("whichever comes first");
     gate.verdict(&hello(9, 99), &NOTHING).expect("a stranger");
-    gate.on_members_changed(&with_disks(5, &[1, 2, 3], &[(2, 22), (3, 33)]));
+    gate.on_members_changed(&members_with_disks(5, &[1, 2, 3], &[(2, 22), (3, 33)]));
     let met = |gate: &AdmissionGate| {
         gate.known_directories().into_iter().map(|(id, met)| (id.get(), met.0)).collect::<Vec<_>>()
     };
@@ -327,7 +327,7 @@ fn group_gets_observed_disks_not_recorded_ones() {
 /// A founder may vote once all others have confirmed its directory. It then knows the directories of all founders.
 #[test]
 fn founder_that_confirms_this_host_counts_as_known() {
-    let gate = gate();
+    let gate = new_gate();
     gate.is_confirmed_by(&hello(2, 22));
     assert!(gate.is_confirmed_by(&hello(3, 33)));
     assert_eq!(gate.known_directories().len(), 2);
@@ -335,7 +335,7 @@ fn founder_that_confirms_this_host_counts_as_known() {
 }
 
 /// Returns the credentials of a host whose log names its directory in the configuration at `index`.
-fn with_disk(index: u64) -> Credentials {
+fn credentials_with_disk(index: u64) -> Credentials {
     Credentials { configured: [(GROUP, LogIndex::new(index))].into(), ..NOTHING }
 }
 
@@ -344,27 +344,27 @@ fn with_disk(index: u64) -> Credentials {
 #[test]
 fn stale_log_does_not_block_member_with_new_disk() {
     let place = tempfile::tempdir().expect("a directory");
-    let gate = gate_in(place.path());
-    let old = |index| with_disks(index, &[1, 2, 3], &[(2, 22), (3, 33)]);
+    let gate = new_gate_in(place.path());
+    let old = |index| members_with_disks(index, &[1, 2, 3], &[(2, 22), (3, 33)]);
     gate.on_members_changed(&old(5));
     let wiped = Err(Refusal::Wiped { node: NodeId::from(2), known: DirectoryId(22) });
     assert_eq!(gate.verdict(&hello(2, 23), &NOTHING), wiped, "it may just be wiped");
-    assert_eq!(gate.verdict(&hello(2, 23), &with_disk(5)), wiped, "no later than what we know");
-    assert_eq!(gate.verdict(&hello(2, 23), &with_disk(9)), Ok(()));
+    assert_eq!(gate.verdict(&hello(2, 23), &credentials_with_disk(5)), wiped, "no later than what we know");
+    assert_eq!(gate.verdict(&hello(2, 23), &credentials_with_disk(9)), Ok(()));
     assert_eq!(gate.on_members_changed(&old(7)), [].into(), "history closes no connection");
-    assert_eq!(gate.verdict(&hello(2, 23), &with_disk(9)), Ok(()), "nor does it keep anybody out");
-    gate.on_members_changed(&with_disks(9, &[1, 2, 3], &[(2, 23), (3, 33)]));
-    let is_refused = matches!(gate.verdict(&hello(2, 22), &with_disk(7)), Err(Refusal::Wiped { .. }));
+    assert_eq!(gate.verdict(&hello(2, 23), &credentials_with_disk(9)), Ok(()), "nor does it keep anybody out");
+    gate.on_members_changed(&members_with_disks(9, &[1, 2, 3], &[(2, 23), (3, 33)]));
+    let is_refused = matches!(gate.verdict(&hello(2, 22), &credentials_with_disk(7)), Err(Refusal::Wiped { .. }));
     assert!(is_refused, "the old disk comes back");
     gate.verdict(&hello(2, 23), &NOTHING).expect("the one that counts");
 }
 
 #[test]
 fn joiner_keeps_leader_while_replaying_old_members() {
-    let gate = gate();
-    gate.verdict(&hello(2, 23), &with_disk(9)).expect("nothing is known yet");
+    let gate = new_gate();
+    gate.verdict(&hello(2, 23), &credentials_with_disk(9)).expect("nothing is known yet");
     for index in 1..9 {
-        let history = with_disks(index, &[1, 2, 3], &[(1, 10), (2, 22)]);
+        let history = members_with_disks(index, &[1, 2, 3], &[(1, 10), (2, 22)]);
         assert_eq!(gate.on_members_changed(&history), [].into(), "at {index}");
     }
     let claims = gate.claims();
@@ -373,8 +373,8 @@ fn joiner_keeps_leader_while_replaying_old_members() {
         Credentials { joining: [GROUP].into(), ..NOTHING },
         "it has another directory than the last one names"
     );
-    gate.on_members_changed(&with_disks(10, &[1, 2, 3], &[(1, 11), (2, 23)]));
-    assert_eq!(gate.claims(), with_disk(10));
+    gate.on_members_changed(&members_with_disks(10, &[1, 2, 3], &[(1, 11), (2, 23)]));
+    assert_eq!(gate.claims(), credentials_with_disk(10));
 }
 
 /// Identifies a cluster that was recovered from the original cluster, which the hosts of [`hello`] belong to.
@@ -412,7 +412,7 @@ fn joiner_accepts_entries_of_one_history_only() {
     assert_eq!(gate.claims().incarnation, RECOVERED, "its hello does not say so before the next start");
     gate.close();
     let gate = joined_gate(directory.path());
-    assert_eq!((gate.hello().incarnation, gate.is_undecided()), (RECOVERED, false));
+    assert_eq!((gate.hello().incarnation, gate.must_check_senders()), (RECOVERED, false));
     assert_eq!(gate.verdict(&hello(3, 33), &NOTHING), Err(Refusal::Incarnation), "a restart does not forget it");
 }
 
@@ -422,14 +422,14 @@ fn recovered_cluster_refuses_unknown_history() {
     let recovered = Hello { incarnation: RECOVERED, ..hello(1, 12) };
     let identity = Identity::new(recovered.node, CLUSTER, RECOVERED, recovered.directory);
     let gate = AdmissionGate::new(recovered, BTreeSet::new(), (identity, DiskOrigin::default()), None);
-    gate.on_members_changed(&with_disks(5, &[1, 5], &[(5, 55)]));
+    gate.on_members_changed(&members_with_disks(5, &[1, 5], &[(5, 55)]));
     let joined = |node, directory| Hello { incarnation: Incarnation::default(), ..hello(node, directory) };
     gate.verdict(&joined(4, 44), &NOTHING).expect("it has no entries, so it may join");
-    assert_eq!(gate.verdict(&joined(4, 44), &with_disk(9)), Err(Refusal::Incarnation));
-    gate.verdict(&joined(5, 55), &with_disk(9)).expect("the log of this cluster names its disk");
-    let learned = Credentials { incarnation: RECOVERED, ..with_disk(9) };
+    assert_eq!(gate.verdict(&joined(4, 44), &credentials_with_disk(9)), Err(Refusal::Incarnation));
+    gate.verdict(&joined(5, 55), &credentials_with_disk(9)).expect("the log of this cluster names its disk");
+    let learned = Credentials { incarnation: RECOVERED, ..credentials_with_disk(9) };
     gate.verdict(&joined(4, 44), &learned).expect("it belongs to this cluster");
     // In a cluster that was never recovered, there is no other history.
     let founded = AdmissionGate::new(hello(1, 11), founders(3), (self::identity(), DiskOrigin::default()), None);
-    founded.verdict(&joined(4, 44), &with_disk(9)).expect("a member that joined");
+    founded.verdict(&joined(4, 44), &credentials_with_disk(9)).expect("a member that joined");
 }

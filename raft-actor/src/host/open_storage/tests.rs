@@ -32,7 +32,7 @@ pub(in crate::host) fn open_in(path: &Path) -> Result<OpenedHost, StartError> {
 }
 
 /// Creates a directory that has an identity and no log.
-fn identity_only(path: &Path) -> Identity {
+fn create_identity_without_log(path: &Path) -> Identity {
     let founders = (1..=3).map(NodeId::from).collect();
     let (identity, _) = new_identity(&mut builder(path), NodeId::from(1), &founders);
     DataDirectory::open(path).and_then(|mut directory| directory.store(&identity)).expect("stores");
@@ -48,7 +48,7 @@ fn is_founded_once(opened: &OpenedHost) -> bool {
 #[test]
 fn founding_resumes_after_crash_before_log() {
     let place = tempfile::tempdir().expect("a directory");
-    let identity = identity_only(place.path());
+    let identity = create_identity_without_log(place.path());
     let opened = open_in(place.path()).expect("opens");
     assert!(is_founded_once(&opened));
     assert_eq!(opened.identity.directory, identity.directory, "peers may remember it");
@@ -57,7 +57,7 @@ fn founding_resumes_after_crash_before_log() {
 #[test]
 fn founding_resumes_after_crash_before_first_entry() {
     let place = tempfile::tempdir().expect("a directory");
-    identity_only(place.path());
+    create_identity_without_log(place.path());
     drop(
         Wal::open(place.path().join("wal"), WalOptions { segment_bytes: 64 << 10, ..WalOptions::default() })
             .expect("opens"),
@@ -68,7 +68,7 @@ fn founding_resumes_after_crash_before_first_entry() {
 #[test]
 fn crash_before_log_is_recorded_founds_only_once() {
     let place = tempfile::tempdir().expect("a directory");
-    let mut identity = identity_only(place.path());
+    let mut identity = create_identity_without_log(place.path());
     drop(open_in(place.path()).expect("opens"));
     // Restore the state before the last step of the founding: the log contains the founding entry, and the identity
     // file does not record that yet.

@@ -17,9 +17,9 @@ use crate::transport::LocalNetwork;
 
 /// A state machine on disk that has stored nothing yet. Its function is called when the host reads what is stored.
 #[derive(Clone)]
-struct Machine(Arc<dyn Fn() -> io::Result<()> + Send + Sync>);
+struct EmptyDiskMachine(Arc<dyn Fn() -> io::Result<()> + Send + Sync>);
 
-impl StateMachine for Machine {
+impl StateMachine for EmptyDiskMachine {
     type Command = u64;
     type Response = u64;
     type Query = ();
@@ -38,7 +38,7 @@ impl StateMachine for Machine {
     }
 }
 
-impl OnDisk for Machine {
+impl OnDisk for EmptyDiskMachine {
     fn commit(&mut self, _: &Records) -> io::Result<()> {
         Ok(())
     }
@@ -52,7 +52,7 @@ impl OnDisk for Machine {
     }
 }
 
-impl Snapshot for Machine {
+impl Snapshot for EmptyDiskMachine {
     type Frozen = ();
 
     fn freeze(&self) {}
@@ -66,13 +66,13 @@ impl Snapshot for Machine {
     }
 }
 
-fn working_machine() -> Machine {
-    Machine(Arc::new(|| Ok(())))
+fn working_machine() -> EmptyDiskMachine {
+    EmptyDiskMachine(Arc::new(|| Ok(())))
 }
 
 /// Returns a state machine that reports when the host reads what it has stored, and then blocks until the test lets it
 /// continue.
-fn blocking_machine() -> (Machine, UnboundedReceiver<()>, mpsc::Sender<()>) {
+fn blocking_machine() -> (EmptyDiskMachine, UnboundedReceiver<()>, mpsc::Sender<()>) {
     let (reads, is_reading) = unbounded_channel();
     let (go_on, may_go_on) = mpsc::channel();
     let may_go_on = Mutex::new(may_go_on);
@@ -80,7 +80,7 @@ fn blocking_machine() -> (Machine, UnboundedReceiver<()>, mpsc::Sender<()>) {
         reads.send(()).expect("the test waits");
         may_go_on.lock().expect("no panic").recv().map_err(io::Error::other)
     };
-    (Machine(Arc::new(read)), is_reading, go_on)
+    (EmptyDiskMachine(Arc::new(read)), is_reading, go_on)
 }
 
 /// Builds a host that is a cluster of its own.
@@ -100,7 +100,7 @@ async fn failed_start_frees_directory_and_address() {
     for placement in [Placement::own_threads(), Placement::on_thread(&thread), Placement::current_thread()] {
         let (network, place) = (LocalNetwork::default(), tempfile::tempdir().expect("a directory"));
         for _ in 0..3 {
-            let refusing = Machine(Arc::new(|| Err(io::ErrorKind::PermissionDenied.into())));
+            let refusing = EmptyDiskMachine(Arc::new(|| Err(io::ErrorKind::PermissionDenied.into())));
             let error = builder(&network, place.path(), &placement).start(refusing).await.err();
             assert!(matches!(error, Some(StartError::Machine(_))), "{error:?}");
         }

@@ -34,7 +34,8 @@ pub(crate) enum SpaceNotice {
     Changed(DiskSpace),
     /// Number of bytes of commands that the group may store from now on, although the disk is full.
     Allowance(u64),
-    /// The node is to take a snapshot, purge its log except for this tail, and then call [`SpaceUsage::attempt_ended`].
+    /// The node is to take a snapshot, purge its log except for this tail, and then call
+    /// [`SpaceUsage::report_reclaim_outcome`].
     FreeLog { tail_bytes_max: u64 },
 }
 
@@ -51,7 +52,7 @@ pub(crate) struct SpaceUsage {
 
 impl SpaceUsage {
     /// Reports the outcome of [`SpaceNotice::FreeLog`]. The sizes must be up to date.
-    pub(crate) fn attempt_ended(&self, has_failed: bool) {
+    pub(crate) fn report_reclaim_outcome(&self, has_failed: bool) {
         self.has_failed.store(has_failed, Ordering::Relaxed);
         self.is_freeing.store(false, Ordering::Release);
     }

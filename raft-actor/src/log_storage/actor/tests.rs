@@ -57,7 +57,7 @@ impl<M: actix::Message<Result = ()>> Handler<M> for FakeNode {
 }
 
 /// Returns where the log sends its answers to the node of group 1.
-fn client_of(member: &Addr<FakeNode>) -> LogClient {
+fn log_client_for(member: &Addr<FakeNode>) -> LogClient {
     let (persisted, failed, space_notices) =
         (member.clone().recipient(), member.clone().recipient(), member.clone().recipient());
     LogClient { group: 1.into(), persisted: Arc::new(persisted), failed, space_notices }
@@ -98,13 +98,13 @@ async fn only_diskless_log_is_written_synchronously() {
 async fn write_before_group_registration_is_executed() {
     let share = SharedLogState::default();
     let addr = LogStorageActor::new(Box::<RecordingLog>::default(), Clock::start(), share.clone()).start();
-    let orders = share.writer_to(addr.clone().recipient());
+    let orders = share.new_writer(addr.clone().recipient());
     orders.submit(persist_term(1));
     // The log's actor does not perform this write yet, because it does not know where to send the confirmation.
     addr.send(Flush).await.expect("it runs");
     assert_eq!(share.counters.read().writes, 0);
     let client = FakeNode.start();
-    addr.send(client_of(&client)).await.expect("it runs");
+    addr.send(log_client_for(&client)).await.expect("it runs");
     addr.send(Flush).await.expect("it runs");
     assert_eq!(share.counters.read().writes, 1);
 }
@@ -118,8 +118,8 @@ fn background_work_does_not_delay_writes() {
         let calls = Arc::clone(&log.calls);
         let addr = LogStorageActor::new(Box::new(log), clock.clone(), share.clone()).start();
         let client = FakeNode.start();
-        let orders = share.writer_to(addr.clone().recipient());
-        addr.do_send(client_of(&client));
+        let orders = share.new_writer(addr.clone().recipient());
+        addr.do_send(log_client_for(&client));
         for seq in 1..=200 {
             orders.submit(persist_term(seq));
             clock.sleep(Duration::from_millis(5)).await;
@@ -156,8 +156,8 @@ async fn log_thread_waits_briefly_to_batch_writes() {
     let clock = Clock::of(watched.clone());
     let log = LogStorageActor::start_on_own_thread(&arbiter.handle(), Box::new(MemoryLog::new()), clock, share.clone());
     let client = FakeNode.start();
-    log.send(client_of(&client)).await.expect("it runs");
-    let orders = share.writer_to(log.clone().recipient());
+    log.send(log_client_for(&client)).await.expect("it runs");
+    let orders = share.new_writer(log.clone().recipient());
     let append = |indices: std::ops::RangeInclusive<u64>| {
         let seq = WriteSeq::new(*indices.end());
         let noops = indices.map(|index| Entry {

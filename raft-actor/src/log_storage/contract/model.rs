@@ -34,7 +34,7 @@ impl Model {
                 group.hard_state = hard_state;
             }
             if let Some(change) = &write.log {
-                group.change(change);
+                group.apply_write(change);
             }
         }
     }
@@ -104,7 +104,7 @@ impl ModelGroup {
         self.entries.last().map_or(self.base, |entry| entry.position)
     }
 
-    fn change(&mut self, change: &LogWrite) {
+    fn apply_write(&mut self, change: &LogWrite) {
         match change {
             LogWrite::Append(entries) => self.append(entries),
             LogWrite::Replace(entries) => {

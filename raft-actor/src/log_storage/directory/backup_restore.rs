@@ -25,11 +25,11 @@ impl DataDirectory {
     pub(crate) fn begin_restore(disk: Arc<dyn Disk>, path: &Path) -> Result<Self, LogError> {
         // Check that the directory is empty before anything is written, because the operator may have named a wrong
         // one.
-        refuse_full(disk.as_ref(), path)?;
+        refuse_non_empty(disk.as_ref(), path)?;
         disk.create_directory(path).map_err(io_error("create the data directory", path))?;
         let lock = Self::lock(disk.as_ref(), path)?;
-        refuse_full(disk.as_ref(), path)?;
-        remove_all(disk.as_ref(), path)?;
+        refuse_non_empty(disk.as_ref(), path)?;
+        remove_restored_files(disk.as_ref(), path)?;
         let marker = path.join(MARKER_FILE);
         disk.create(&marker).map_err(io_error("create", &marker))?;
         disk.sync_directory(path).map_err(io_error("sync", path))?;
@@ -43,14 +43,14 @@ impl DataDirectory {
     /// [`LogError::Io`] if the identity file cannot be written.
     pub(crate) fn finish_restore(&mut self, identity: &Identity) -> Result<(), LogError> {
         self.store(identity)?;
-        remove_marker(self.disk.as_ref(), &self.path);
+        remove_restore_marker(self.disk.as_ref(), &self.path);
         Ok(())
     }
 
     /// Removes everything that a failed restore has written.
     pub(crate) fn abandon_restore(self) {
-        match remove_all(self.disk.as_ref(), &self.path) {
-            Ok(()) => remove_marker(self.disk.as_ref(), &self.path),
+        match remove_restored_files(self.disk.as_ref(), &self.path) {
+            Ok(()) => remove_restore_marker(self.disk.as_ref(), &self.path),
             // The file that marks an unfinished restore stays, so that the next attempt can remove the remaining files.
             Err(error) => tracing::warn!(%error, "some files of the interrupted restore are left"),
         }
@@ -59,21 +59,21 @@ impl DataDirectory {
 
 /// Returns whether the directory has the marker file of a restore. That restore is then unfinished, or has ended just
 /// before it could remove the marker.
-pub(super) fn is_marked(disk: &dyn Disk, path: &Path) -> Result<bool, LogError> {
+pub(super) fn has_restore_marker(disk: &dyn Disk, path: &Path) -> Result<bool, LogError> {
     Ok(list(disk, path)?.iter().any(|name| name == MARKER_FILE))
 }
 
 /// Removes the file that marks an unfinished restore. If that fails, or a crash brings the file back, the next start
 /// removes it.
-pub(super) fn remove_marker(disk: &dyn Disk, path: &Path) {
+pub(super) fn remove_restore_marker(disk: &dyn Disk, path: &Path) {
     let removed = disk.remove(&path.join(MARKER_FILE)).and_then(|()| disk.sync_directory(path));
     if let Err(error) = removed {
         tracing::debug!(path = %path.display(), %error, "the marker of a restore stays until the next start");
     }
 }
 
-fn refuse_full(disk: &dyn Disk, path: &Path) -> Result<(), LogError> {
-    if is_marked(disk, path)? {
+fn refuse_non_empty(disk: &dyn Disk, path: &Path) -> Result<(), LogError> {
+    if has_restore_marker(disk, path)? {
         return Ok(());
     }
     match files(disk, path)?.into_iter().next() {
@@ -84,7 +84,7 @@ fn refuse_full(disk: &dyn Disk, path: &Path) -> Result<(), LogError> {
 
 /// Durably removes all files that a restore has written. The identity file goes first, because it would make the rest
 /// look like a valid data directory.
-fn remove_all(disk: &dyn Disk, path: &Path) -> Result<(), LogError> {
+fn remove_restored_files(disk: &dyn Disk, path: &Path) -> Result<(), LogError> {
     let (identity, others): (Vec<_>, Vec<_>) =
         files(disk, path)?.into_iter().partition(|file| *file == path.join(IDENTITY_FILE));
     for files in [identity, others] {

@@ -236,7 +236,7 @@ mod tests {
 
     use super::*;
 
-    fn none_left() -> io::Error {
+    fn out_of_descriptors_error() -> io::Error {
         io::Error::from_raw_os_error(24)
     }
 
@@ -244,8 +244,13 @@ mod tests {
     fn descriptor_reserve_is_used_and_refilled() {
         let reserve = DescriptorReserve::default();
         reserve.refill();
-        let open =
-            || if reserve.descriptors().len() == RESERVED { Err(none_left()) } else { Ok(reserve.descriptors().len()) };
+        let open = || {
+            if reserve.descriptors().len() == RESERVED {
+                Err(out_of_descriptors_error())
+            } else {
+                Ok(reserve.descriptors().len())
+            }
+        };
         let left = reserve.open_fd(open, || unreachable!("nobody need wait")).expect("there is a reserve");
         assert_eq!(left, RESERVED - 1);
         assert_eq!(reserve.descriptors().len(), RESERVED);
@@ -269,12 +274,12 @@ mod tests {
         let (mut attempts, mut pauses) = (0, 0);
         let open = || {
             attempts += 1;
-            if attempts < 3 { Err(none_left()) } else { Ok(()) }
+            if attempts < 3 { Err(out_of_descriptors_error()) } else { Ok(()) }
         };
         reserve.open_fd(open, || true).expect("the third attempt succeeds");
         reserve.descriptors().clear();
         let error = reserve.open_fd(
-            || Err::<(), _>(none_left()),
+            || Err::<(), _>(out_of_descriptors_error()),
             || {
                 pauses += 1;
                 pauses < 5

@@ -22,7 +22,7 @@ impl GradualSync {
     ///
     /// # Errors
     /// If the file cannot be synced, now or earlier. It then has to be written again from the beginning.
-    pub(crate) fn wrote(&mut self, file: &dyn DiskFile, bytes: usize) -> io::Result<()> {
+    pub(crate) fn record_write(&mut self, file: &dyn DiskFile, bytes: usize) -> io::Result<()> {
         self.unsynced += bytes;
         if self.unsynced < SYNC_EVERY_BYTES && !self.has_failed {
             return Ok(());
@@ -33,7 +33,7 @@ impl GradualSync {
     /// Makes everything durable that was written.
     ///
     /// # Errors
-    /// Fails if the file cannot be synced, now or earlier, as in [`wrote`](Self::wrote).
+    /// Fails if the file cannot be synced, now or earlier, as in [`record_write`](Self::record_write).
     pub(crate) fn end(&mut self, file: &dyn DiskFile) -> io::Result<()> {
         if self.has_failed {
             return Err(io::Error::other("an earlier sync of this file failed"));
@@ -61,7 +61,7 @@ mod tests {
         let mut sync = GradualSync::default();
         let mut write = |number: usize| {
             file.write_at(&piece, (number * piece.len()) as u64).unwrap();
-            sync.wrote(file.as_ref(), piece.len())
+            sync.record_write(file.as_ref(), piece.len())
         };
         (0..10).for_each(|number| write(number).unwrap());
         assert!(disk.with_durable(path, |durable| durable.len()).unwrap() >= 2 * SYNC_EVERY_BYTES);

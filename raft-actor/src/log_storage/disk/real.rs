@@ -19,7 +19,7 @@ impl RealDisk {
     }
 }
 
-fn unless_forbidden(error: io::Error) -> io::Result<()> {
+fn ignore_permission_denied(error: io::Error) -> io::Result<()> {
     if error.kind() == ErrorKind::PermissionDenied { Ok(()) } else { Err(error) }
 }
 
@@ -28,7 +28,7 @@ impl Disk for RealDisk {
         match fs::metadata(path) {
             // The directory exists, but its name may not be durable yet, so sync its parent. Skip this if the process
             // may not read the parent, because it cannot sync it then.
-            Ok(metadata) if metadata.is_dir() => return self.sync_parent(path).or_else(unless_forbidden),
+            Ok(metadata) if metadata.is_dir() => return self.sync_parent(path).or_else(ignore_permission_denied),
             Ok(_) => return Err(ErrorKind::NotADirectory.into()),
             Err(error) if error.kind() == ErrorKind::NotFound => {}
             Err(error) => return Err(error),
@@ -221,7 +221,7 @@ mod tests {
     use super::*;
 
     /// Locks the file if that is possible without waiting.
-    fn lock_now(path: &Path) -> Option<Box<dyn Lock>> {
+    fn try_lock_file(path: &Path) -> Option<Box<dyn Lock>> {
         let file = File::options().write(true).create(true).truncate(false).open(path).expect("a file");
         lock_file(file, File::try_lock, || false).expect("it can be locked")
     }
@@ -235,18 +235,18 @@ mod tests {
         lock.0.try_lock().expect("it is new");
         // A copy of the descriptor, as fork makes for every open file.
         let _copy = lock.0.try_clone().expect("a second descriptor");
-        assert!(lock_now(&path).is_none(), "it is taken");
+        assert!(try_lock_file(&path).is_none(), "it is taken");
         drop(lock);
-        assert!(lock_now(&path).is_some());
+        assert!(try_lock_file(&path).is_some());
     }
 
     #[test]
     fn briefly_held_lock_is_waited_for() {
         let directory = tempfile::tempdir().expect("a directory");
         let path = directory.path().join("lock");
-        let mut held = lock_now(&path);
+        let mut held = try_lock_file(&path);
         let second = File::open(&path).expect("it is there");
         let lock = lock_file(second, File::try_lock, || held.take().is_some()).expect("it can be locked");
-        assert!(lock.is_some() && lock_now(&path).is_none());
+        assert!(lock.is_some() && try_lock_file(&path).is_none());
     }
 }

@@ -468,7 +468,7 @@ impl DiskState {
     /// Frees files that no name and no open handle refers to.
     fn free_unlinked_files(&mut self) {
         let names = &self.names;
-        self.files.retain(|id, file| file.opened > 0 || names.leads_to(*id));
+        self.files.retain(|id, file| file.opened > 0 || names.may_refer_to(*id));
     }
 }
 

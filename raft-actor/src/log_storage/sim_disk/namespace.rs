@@ -99,7 +99,7 @@ impl Namespace {
         &self.cached
     }
 
-    pub(super) fn change(&mut self, change: NameChange) {
+    pub(super) fn apply_change(&mut self, change: NameChange) {
         change.apply(&mut self.cached);
         self.changes.push(change);
     }
@@ -130,7 +130,7 @@ impl Namespace {
     }
 
     /// Returns whether a file has a name, or could get one in a crash.
-    pub(super) fn leads_to(&self, file: FileId) -> bool {
+    pub(super) fn may_refer_to(&self, file: FileId) -> bool {
         let is_created = |change: &NameChange| matches!(change, NameChange::Create(_, created) if *created == file);
         self.cached.values().chain(self.durable.values()).any(|named| *named == file)
             || self.changes.iter().any(is_created)

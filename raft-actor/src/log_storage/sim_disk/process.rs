@@ -31,7 +31,7 @@ impl ProcessDisk {
 
     /// Returns the state of the disk for a change, and whether the process dies during this change because a test has
     /// ordered that. The caller then decides which part of the change still happens.
-    fn change(&self) -> io::Result<(MutexGuard<'_, DiskState>, bool)> {
+    fn begin_change(&self) -> io::Result<(MutexGuard<'_, DiskState>, bool)> {
         let mut state = self.state()?;
         let dies = match &mut state.orders.changes_before_death {
             None => false,
@@ -49,12 +49,12 @@ impl ProcessDisk {
     }
 
     fn change_name(&self, change: impl FnOnce(&mut DiskState) -> io::Result<NameChange>) -> io::Result<()> {
-        let (mut state, dies) = self.change()?;
+        let (mut state, dies) = self.begin_change()?;
         if dies {
             return Err(dead_process_error());
         }
         let change = change(&mut state)?;
-        state.names.change(change);
+        state.names.apply_change(change);
         Ok(())
     }
 
@@ -118,7 +118,7 @@ impl Disk for ProcessDisk {
     }
 
     fn sync_directory(&self, directory: &Path) -> io::Result<()> {
-        let (mut state, dies) = self.change()?;
+        let (mut state, dies) = self.begin_change()?;
         if dies {
             return Err(dead_process_error());
         }
@@ -185,7 +185,7 @@ impl DiskFile for SimFile {
     }
 
     fn write_at(&self, bytes: &[u8], offset: u64) -> io::Result<()> {
-        let (mut state, dies) = self.process.change()?;
+        let (mut state, dies) = self.process.begin_change()?;
         let count = state.bytes_that_fit(self.id, offset, if dies { bytes.len() / 2 } else { bytes.len() });
         state.writable_bytes = state.writable_bytes.map(|writable_bytes| writable_bytes - count as u64);
         state.file_mut(self.id).pages.write(&bytes[..count], offset);
@@ -206,7 +206,7 @@ impl DiskFile for SimFile {
 
     /// Truncates the file durably, without a sync.
     fn truncate(&self, length: u64) -> io::Result<()> {
-        let (mut state, dies) = self.process.change()?;
+        let (mut state, dies) = self.process.begin_change()?;
         if dies {
             return Err(dead_process_error());
         }
@@ -215,7 +215,7 @@ impl DiskFile for SimFile {
     }
 
     fn sync_data(&self) -> io::Result<()> {
-        let (mut state, dies) = self.process.change()?;
+        let (mut state, dies) = self.process.begin_change()?;
         if dies {
             return Err(dead_process_error());
         }

@@ -4,7 +4,7 @@ use std::io::ErrorKind;
 use std::path::Path;
 use std::sync::Arc;
 
-use super::batch::{Label, RecordBatch};
+use super::batch::{RecordBatch, RecordLabel};
 use super::files::{SpareFile, WalDirectory};
 use super::index::WalIndex;
 use super::record::{HEADER_BYTES, LAST, RecordHeader, RecordKind};
@@ -75,7 +75,7 @@ pub(super) struct SegmentLink {
 }
 
 /// A record to copy from an old segment: the fields of its header that describe the content, and its payload.
-pub(super) type CopiedRecord = (Label, Vec<u8>);
+pub(super) type CopiedRecord = (RecordLabel, Vec<u8>);
 
 impl ActiveSegment {
     /// Creates a segment with two batches: the encoded `beginning`, and one with the records `carried`. Returns the
@@ -88,7 +88,7 @@ impl ActiveSegment {
         carried: &[CopiedRecord],
     ) -> Result<(Self, Vec<u8>), LogError> {
         let prepared = Self::prepare(files, spare, link, beginning, carried)?;
-        files.publish_next(link.number)?;
+        files.publish_next_segment(link.number)?;
         Ok(prepared)
     }
 
@@ -100,10 +100,10 @@ impl ActiveSegment {
         beginning: &[u8],
         carried: &[CopiedRecord],
     ) -> Result<(Self, Vec<u8>), LogError> {
-        let path = files.path_of(link.number);
+        let path = files.segment_path(link.number);
         let too_large = |_| too_large(&path);
         let end = u64::from(u32::try_from(beginning.len()).map_err(too_large)?);
-        let (file, length) = files.prepare_next(spare)?;
+        let (file, length) = files.prepare_next_segment(spare)?;
         file.write_at(beginning, 0).map_err(io_error("write to", &path))?;
         let segment = Arc::new(Segment { number: link.number, path, file });
         let (length, first_batch) = (length.max(end), link.first_batch);
@@ -208,7 +208,7 @@ impl ActiveSegment {
     }
 
     /// Returns how the next segment continues the log.
-    pub(super) fn link_after(&self) -> SegmentLink {
+    pub(super) fn next_segment_link(&self) -> SegmentLink {
         SegmentLink {
             number: self.segment.number.checked_add(1).expect("four thousand million segments outlast any disk"),
             previous_end: Some(u32::try_from(self.end).expect("a batch beyond 4 GiB is refused")),
@@ -246,7 +246,7 @@ pub(super) fn write_zeros(
 
 /// Writes a seal at the end of a segment. It says that another segment follows. If that one is missing, the log is
 /// damaged.
-pub(super) fn seal(segment: &Segment, end: u32, batch: u32) -> Result<(), LogError> {
+pub(super) fn write_seal(segment: &Segment, end: u32, batch: u32) -> Result<(), LogError> {
     let header = RecordHeader {
         payload_crc: 0,
         length: 0,
@@ -278,10 +278,10 @@ pub(super) fn encode_beginning(link: SegmentLink, index: &WalIndex) -> Vec<u8> {
     let encoded = rmp_serde::to_vec_named(&beginning).expect("numbers can be encoded");
     let mut buffer = Vec::new();
     let mut batch = RecordBatch::begin(&mut buffer, 0, link.number, 0);
-    batch.record(Label::of_segment(RecordKind::Segment, u64::from(link.number)), &encoded);
+    batch.record(RecordLabel::for_segment(RecordKind::Segment, u64::from(link.number)), &encoded);
     for (id, group) in &index.groups {
         let encoded = rmp_serde::to_vec_named(&group.shape).expect("a shape is plain data");
-        let label = Label { group: id.get(), ..Label::of_segment(RecordKind::GroupState, 0) };
+        let label = RecordLabel { group: id.get(), ..RecordLabel::for_segment(RecordKind::GroupState, 0) };
         batch.record(label, &encoded);
     }
     batch.finish();

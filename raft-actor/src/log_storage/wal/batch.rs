@@ -22,7 +22,7 @@ pub(super) struct RecordBatch<'a> {
 
 /// The fields of a record's header that describe its content.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Label {
+pub(super) struct RecordLabel {
     pub(super) kind: RecordKind,
     pub(super) flags: u8,
     pub(super) group: u64,
@@ -30,9 +30,9 @@ pub(super) struct Label {
     pub(super) index: u64,
 }
 
-impl Label {
+impl RecordLabel {
     /// Returns the header fields for a record that concerns the segment and no group.
-    pub(super) const fn of_segment(kind: RecordKind, index: u64) -> Self {
+    pub(super) const fn for_segment(kind: RecordKind, index: u64) -> Self {
         Self { kind, flags: 0, group: 0, term: 0, index }
     }
 }
@@ -67,7 +67,7 @@ impl<'a> RecordBatch<'a> {
 
     /// Adds a list of all groups with their hard states. These are then known even if earlier records are damaged.
     pub(super) fn add_hard_states(&mut self, hard_states: &[(GroupId, HardState)]) {
-        self.record(Label::of_segment(RecordKind::Barrier, hard_states.len() as u64), &[]);
+        self.record(RecordLabel::for_segment(RecordKind::Barrier, hard_states.len() as u64), &[]);
         hard_states.iter().for_each(|(group, hard_state)| self.hard_state(*group, *hard_state));
     }
 
@@ -76,13 +76,18 @@ impl<'a> RecordBatch<'a> {
         let (voted, index) = vote.map_or((0, 0), |vote| (VOTED, vote.get()));
         let damaged = if damage.is_some() { DAMAGED } else { 0 };
         let damage = damage.map(|damage| damage.0.to_le_bytes());
-        let label =
-            Label { kind: RecordKind::HardState, flags: voted | damaged, group: group.get(), term: term.get(), index };
+        let label = RecordLabel {
+            kind: RecordKind::HardState,
+            flags: voted | damaged,
+            group: group.get(),
+            term: term.get(),
+            index,
+        };
         self.record(label, damage.as_ref().map_or(&[], |number| number.as_slice()));
     }
 
     fn add_marker_record(&mut self, group: GroupId, kind: RecordKind, term: u64, index: LogIndex) {
-        self.record(Label { kind, flags: 0, group: group.get(), term, index: index.get() }, &[]);
+        self.record(RecordLabel { kind, flags: 0, group: group.get(), term, index: index.get() }, &[]);
     }
 
     fn entries(&mut self, group: GroupId, entries: &Entries) {
@@ -91,8 +96,13 @@ impl<'a> RecordBatch<'a> {
             let LogPosition { term, index } = run.first();
             assert_eq!(Some(index), expected, "entries must follow on");
             expected = Some(run.last().index.next());
-            let mut label =
-                Label { kind: RecordKind::Noop, flags: 0, group: group.get(), term: term.get(), index: index.get() };
+            let mut label = RecordLabel {
+                kind: RecordKind::Noop,
+                flags: 0,
+                group: group.get(),
+                term: term.get(),
+                index: index.get(),
+            };
             match run {
                 Run::Commands(_, commands) => {
                     label.kind = RecordKind::Command;
@@ -104,20 +114,20 @@ impl<'a> RecordBatch<'a> {
                 Run::Noop(_) => self.record(label, &[]),
                 Run::Configuration(_, configuration) => {
                     let encoded = rmp_serde::to_vec_named(configuration).expect("a configuration is plain data");
-                    self.record(Label { kind: RecordKind::Configuration, ..label }, &encoded);
+                    self.record(RecordLabel { kind: RecordKind::Configuration, ..label }, &encoded);
                 }
             }
         }
     }
 
     /// Adds a copy of an entry that an older segment contains.
-    pub(super) fn add_moved_entry(&mut self, mut label: Label, payload: &[u8]) {
+    pub(super) fn add_moved_entry(&mut self, mut label: RecordLabel, payload: &[u8]) {
         label.flags |= MOVED;
         self.record(label, payload);
     }
 
     /// Adds a record.
-    pub(super) fn record(&mut self, label: Label, payload: &[u8]) {
+    pub(super) fn record(&mut self, label: RecordLabel, payload: &[u8]) {
         let header = RecordHeader {
             payload_crc: crc32fast::hash(payload),
             length: u32::try_from(payload.len()).expect("commands are limited to far less than 4 GiB"),

@@ -4,7 +4,9 @@ use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use super::segment::{LOCK_NAME, NEXT_NAME, RESERVE_NAME, Segment, WalFileName, aside_name, segment_name, spare_name};
+use super::segment::{
+    LOCK_NAME, NEXT_NAME, RESERVE_NAME, Segment, WalFileName, segment_name, set_aside_name, spare_name,
+};
 use crate::log_storage::LogError;
 use crate::log_storage::disk::{Disk, DiskFile, Lock};
 use crate::log_storage::error::io_error;
@@ -79,12 +81,12 @@ impl WalDirectory {
         &self.directory
     }
 
-    pub(super) fn path_of(&self, number: u32) -> PathBuf {
+    pub(super) fn segment_path(&self, number: u32) -> PathBuf {
         self.directory.join(segment_name(number))
     }
 
     pub(super) fn open_segment(&self, number: u32) -> Result<Segment, LogError> {
-        let path = self.path_of(number);
+        let path = self.segment_path(number);
         let file = self.disk.open(&path).map_err(io_error("open", &path))?;
         Ok(Segment { number, path, file })
     }
@@ -141,7 +143,7 @@ impl WalDirectory {
 
     /// Returns a file for the next segment, and its length. The file has a temporary name, so it is not part of the log
     /// yet.
-    pub(super) fn prepare_next(&self, spare: Option<SpareFile>) -> Result<(Box<dyn DiskFile>, u64), LogError> {
+    pub(super) fn prepare_next_segment(&self, spare: Option<SpareFile>) -> Result<(Box<dyn DiskFile>, u64), LogError> {
         let path = self.directory.join(NEXT_NAME);
         let Some(spare) = spare else {
             return Ok((self.disk.create(&path).map_err(io_error("create", &path))?, 0));
@@ -154,7 +156,7 @@ impl WalDirectory {
     }
 
     /// Gives the file of the next segment its final name. From now on it is part of the log.
-    pub(super) fn publish_next(&self, number: u32) -> Result<(), LogError> {
+    pub(super) fn publish_next_segment(&self, number: u32) -> Result<(), LogError> {
         self.rename(NEXT_NAME, &segment_name(number))?;
         self.sync_directory()
     }
@@ -177,13 +179,13 @@ impl WalDirectory {
 
     /// Renames damaged segments durably, so that they are no longer part of the log.
     pub(super) fn set_aside(&self, numbers: &[u32]) -> Result<(), LogError> {
-        numbers.iter().try_for_each(|number| self.rename(&segment_name(*number), &aside_name(*number)))?;
+        numbers.iter().try_for_each(|number| self.rename(&segment_name(*number), &set_aside_name(*number)))?;
         self.sync_directory()
     }
 
     /// Removes a segment that was set aside.
     pub(super) fn remove_set_aside_segment(&self, number: u32) -> Result<(), LogError> {
-        self.remove(&aside_name(number))
+        self.remove(&set_aside_name(number))
     }
 
     fn remove(&self, name: &str) -> Result<(), LogError> {

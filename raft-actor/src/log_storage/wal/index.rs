@@ -279,7 +279,7 @@ impl WalIndex {
     }
 
     /// Checks that the state of a group at the beginning of a later segment matches the records before that segment.
-    pub(super) fn confirm(&self, group: GroupId, shape: &LogMetadata) -> Result<(), &'static str> {
+    pub(super) fn verify_checkpoint(&self, group: GroupId, shape: &LogMetadata) -> Result<(), &'static str> {
         match self.groups.get(&group) {
             Some(known) if known.shape == *shape => Ok(()),
             Some(_) | None => Err("a segment begins with another state than the one before ends with"),

@@ -68,7 +68,7 @@ pub(crate) use salvage::SalvagedLog;
 pub(crate) use salvaged_group::SalvagedGroup;
 
 use self::active_segment::{ActiveSegment, MissingResource};
-use self::batch::{Label, RecordBatch};
+use self::batch::{RecordBatch, RecordLabel};
 use self::files::{SpareFile, WalDirectory};
 use self::index::WalIndex;
 use self::open::OpenedWal;
@@ -92,7 +92,7 @@ const RESTATEMENTS_APART: u64 = 16;
 const BUFFER_KEPT_BYTES: usize = 8 << 20;
 
 /// An entry to copy to the end of the log, so that its old segment can be removed.
-type EntryToMove = (Label, Bytes);
+type EntryToMove = (RecordLabel, Bytes);
 
 /// A durable [`LogStorage`] that consists of segment files in a directory.
 #[derive(Debug)]
@@ -191,7 +191,7 @@ impl Wal {
             is_lending: false,
         };
         wal.recycle_segments(usize::MAX)?;
-        wal.is_moving = wal.should_move();
+        wal.is_moving = wal.should_move_entries();
         Ok(wal)
     }
 
@@ -273,9 +273,9 @@ impl Wal {
 
     fn idle_step(&mut self) -> Result<bool, LogError> {
         self.sync_batch()?;
-        let moves = self.next_moves(&[])?;
+        let moves = self.next_entries_to_move(&[])?;
         if !moves.is_empty() {
-            return self.append_moves(&moves);
+            return self.append_moved_entries(&moves);
         }
         // Do one piece of work at a time, because a write may be waiting.
         if !self.is_settled {
@@ -284,11 +284,11 @@ impl Wal {
                 None => self.write_barrier(),
             };
         }
-        Ok(self.do_idle_work()? || self.may_move())
+        Ok(self.do_idle_work()? || self.may_move_entries())
     }
 
     /// Writes and syncs copies of old entries. Returns whether there was space for them.
-    fn append_moves(&mut self, moves: &[EntryToMove]) -> Result<bool, LogError> {
+    fn append_moved_entries(&mut self, moves: &[EntryToMove]) -> Result<bool, LogError> {
         let is_moved = self.append_if_it_fits(&|batch| {
             moves.iter().for_each(|(label, payload)| batch.add_moved_entry(*label, payload))
         })?;
@@ -311,7 +311,7 @@ impl Wal {
     /// looks like an interrupted write. Returns whether there was space for the barrier.
     fn write_barrier(&mut self) -> Result<bool, LogError> {
         self.is_settled =
-            self.append_if_it_fits(&|batch| batch.record(Label::of_segment(RecordKind::Barrier, 0), &[]))?;
+            self.append_if_it_fits(&|batch| batch.record(RecordLabel::for_segment(RecordKind::Barrier, 0), &[]))?;
         self.sync_batch()?;
         Ok(self.is_settled)
     }
@@ -354,7 +354,7 @@ impl LogStorage for Wal {
         self.run_or_stop(|wal| {
             wal.sync_batch()?;
             check(&wal.shared.index(), writes);
-            let moves = wal.next_moves(writes)?;
+            let moves = wal.next_entries_to_move(writes)?;
             let limits = RESTATED_AFTER_BYTES;
             let least = (wal.limit_bytes / RESTATEMENTS_APART).clamp(*limits.start(), *limits.end());
             let restated = if writes.is_empty() { None } else { wal.hard_states_if_due(least) };
@@ -434,7 +434,7 @@ impl LogStorage for Wal {
     }
 
     fn shrink(&mut self) -> Result<bool, LogError> {
-        self.run_or_stop(Self::give_space_back)
+        self.run_or_stop(Self::release_space_step)
     }
 
     fn close(&mut self) -> Result<(), LogError> {

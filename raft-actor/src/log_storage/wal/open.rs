@@ -16,8 +16,8 @@ use raft_actor_core::GroupId;
 use serde::Deserialize;
 
 use super::WalOptions;
-use super::active_segment::{ActiveSegment, CopiedRecord, MissingResource, SegmentLink, encode_beginning, seal};
-use super::batch::Label;
+use super::active_segment::{ActiveSegment, CopiedRecord, MissingResource, SegmentLink, encode_beginning, write_seal};
+use super::batch::RecordLabel;
 use super::files::{FileListing, SpareFile, WalDirectory};
 use super::index::WalIndex;
 use super::log_metadata::LogMetadata;
@@ -73,7 +73,7 @@ fn open_intact(files: &WalDirectory, options: &WalOptions) -> Result<OpenedWal, 
     let mut older = VecDeque::new();
     for at in 0..found.len() {
         let next = found.get(at + 1).unwrap_or(&last).beginning.clone();
-        let end = read_older(&mut index, &mut found[at], at == 0, &next)?;
+        let end = read_older_segment(&mut index, &mut found[at], at == 0, &next)?;
         older.push_back((Arc::clone(&found[at].segment), end));
     }
     let tail = find_tail(files, &mut last)?;
@@ -119,7 +119,7 @@ fn take_spare(files: &WalDirectory, survey: &FileListing) -> Result<Option<Spare
 fn find_segments(files: &WalDirectory, numbers: &[u32]) -> Result<Vec<FoundSegment>, LogError> {
     for pair in numbers.windows(2) {
         if pair[0] + 1 != pair[1] {
-            return Err(damage_error(&files.path_of(pair[0] + 1), 0, "the segment is missing"));
+            return Err(damage_error(&files.segment_path(pair[0] + 1), 0, "the segment is missing"));
         }
     }
     numbers
@@ -127,13 +127,13 @@ fn find_segments(files: &WalDirectory, numbers: &[u32]) -> Result<Vec<FoundSegme
         .map(|number| {
             let segment = Arc::new(files.open_segment(*number)?);
             let mut scanner = SegmentScanner::new(&segment)?;
-            let beginning = read_beginning(&segment, &mut scanner)?;
+            let beginning = read_segment_header(&segment, &mut scanner)?;
             Ok(FoundSegment { segment, scanner, beginning })
         })
         .collect()
 }
 
-pub(super) fn read_beginning(segment: &Segment, scanner: &mut SegmentScanner) -> Result<SegmentHeader, LogError> {
+pub(super) fn read_segment_header(segment: &Segment, scanner: &mut SegmentScanner) -> Result<SegmentHeader, LogError> {
     #[derive(Deserialize)]
     struct VersionField {
         version: u32,
@@ -160,7 +160,7 @@ pub(super) fn read_beginning(segment: &Segment, scanner: &mut SegmentScanner) ->
 
 /// Reads a segment that has a successor. All of it was durable before the successor was created. Returns the offset at
 /// which it ends.
-fn read_older(
+fn read_older_segment(
     index: &mut WalIndex,
     found: &mut FoundSegment,
     is_oldest: bool,
@@ -179,7 +179,7 @@ fn read_older(
     // Write the seal, the record that ends a segment, if it is missing. This happens if a crash came after the next
     // segment was created, and before this one was sealed.
     if !matches!(found.scanner.record(end)?, Some((header, _)) if header.kind == RecordKind::Seal) {
-        seal(&found.segment, end, tail.next_batch())?;
+        write_seal(&found.segment, end, tail.next_batch())?;
     }
     Ok(u64::from(end))
 }
@@ -212,7 +212,7 @@ pub(super) fn read(
 
 fn apply_checkpoint(index: &mut WalIndex, group: GroupId, payload: &[u8], is_oldest: bool) -> Result<(), &'static str> {
     let shape: LogMetadata = decode_record(payload).map_err(|_| "the state of a group cannot be decoded")?;
-    if is_oldest { index.restore(group, shape) } else { index.confirm(group, &shape) }
+    if is_oldest { index.restore(group, shape) } else { index.verify_checkpoint(group, &shape) }
 }
 
 /// Finds the end of the last segment. Fails if the data after it is damaged, and not just the rest of an interrupted
@@ -225,7 +225,11 @@ fn find_tail(files: &WalDirectory, last: &mut FoundSegment) -> Result<SegmentTai
         return Err(damage_error(path, tail.end, "the beginning of the segment cannot be read"));
     }
     if tail.last.kind == RecordKind::Seal {
-        return Err(damage_error(&files.path_of(last.segment.number.saturating_add(1)), 0, "the segment is missing"));
+        return Err(damage_error(
+            &files.segment_path(last.segment.number.saturating_add(1)),
+            0,
+            "the segment is missing",
+        ));
     }
     if last.scanner.find_batch(tail.end, tail.next_batch() + 1)?.is_some() {
         return Err(damage_error(path, tail.end, "a record of an earlier batch cannot be read"));
@@ -287,7 +291,7 @@ fn continue_in_new_segment(
         let (header, payload) =
             record.ok_or_else(|| damage_error(&last.segment.path, offset, "a record changed while it was read"))?;
         let RecordHeader { kind, flags, group, term, index, .. } = header;
-        carried.push((Label { kind, flags: flags & !LAST, group, term, index }, payload.to_vec()));
+        carried.push((RecordLabel { kind, flags: flags & !LAST, group, term, index }, payload.to_vec()));
         offset += header.record_bytes();
     }
     let batches = if start == tail.end { tail.next_batch() } else { tail.batch };
@@ -303,7 +307,7 @@ fn continue_in_new_segment(
         .map_err(|what| damage_error(&active.segment.path, first, what))?;
     // The seal, which ends the old segment, overwrites the first of the copied records. They are not needed there any
     // more.
-    seal(&last.segment, previous_end, batches)?;
+    write_seal(&last.segment, previous_end, batches)?;
     Ok(active)
 }
 

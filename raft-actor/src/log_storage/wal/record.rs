@@ -104,17 +104,17 @@ impl RecordHeader {
     #[inline]
     pub(super) fn encode(&self, offset: u32) -> [u8; HEADER_BYTES] {
         let mut bytes = [0; HEADER_BYTES];
-        put(&mut bytes, 4, self.payload_crc.to_le_bytes());
-        put(&mut bytes, 8, self.length.to_le_bytes());
-        put(&mut bytes, 12, self.epoch.to_le_bytes());
-        put(&mut bytes, 16, self.batch.to_le_bytes());
+        write_at(&mut bytes, 4, self.payload_crc.to_le_bytes());
+        write_at(&mut bytes, 8, self.length.to_le_bytes());
+        write_at(&mut bytes, 12, self.epoch.to_le_bytes());
+        write_at(&mut bytes, 16, self.batch.to_le_bytes());
         bytes[20] = self.kind as u8;
         bytes[21] = self.flags;
-        put(&mut bytes, 24, self.group.to_le_bytes());
-        put(&mut bytes, 32, self.term.to_le_bytes());
-        put(&mut bytes, 40, self.index.to_le_bytes());
+        write_at(&mut bytes, 24, self.group.to_le_bytes());
+        write_at(&mut bytes, 32, self.term.to_le_bytes());
+        write_at(&mut bytes, 40, self.index.to_le_bytes());
         let crc = header_crc(&bytes, offset);
-        put(&mut bytes, 0, crc.to_le_bytes());
+        write_at(&mut bytes, 0, crc.to_le_bytes());
         bytes
     }
 
@@ -169,7 +169,7 @@ pub(super) fn may_be_header(bytes: &[u8], epoch: u32) -> bool {
 
 /// Stores `value` at `at`. An array of known size costs one instruction, and a slice may cost a call of `memcpy`.
 #[inline]
-fn put<const N: usize>(bytes: &mut [u8; HEADER_BYTES], at: usize, value: [u8; N]) {
+fn write_at<const N: usize>(bytes: &mut [u8; HEADER_BYTES], at: usize, value: [u8; N]) {
     *bytes[at..].first_chunk_mut().expect("a field is inside of the header") = value;
 }
 

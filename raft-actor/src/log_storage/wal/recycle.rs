@@ -7,8 +7,8 @@
 
 use std::sync::Arc;
 
-use super::active_segment::{ActiveSegment, MissingResource, encode_beginning, seal, write_zeros};
-use super::batch::Label;
+use super::active_segment::{ActiveSegment, MissingResource, encode_beginning, write_seal, write_zeros};
+use super::batch::RecordLabel;
 use super::{EntryToMove, Wal};
 use crate::log_storage::disk::lacks_descriptors;
 use crate::log_storage::error::io_error;
@@ -32,23 +32,23 @@ impl Wal {
         // Recycle only the one segment that is needed now, because writes wait meanwhile. Other obsolete ones are
         // recycled when later segments start, unless the log becomes idle or too large.
         self.recycle_segments(1)?;
-        let link = self.active.link_after();
+        let link = self.active.next_segment_link();
         let beginning = encode_beginning(link, &self.shared.index());
         let next = match ActiveSegment::prepare(&self.files, self.spare.take(), link, &beginning, &[]) {
             Err(error) if error.is_out_of_space() => return Ok(Some(error)),
             prepared => prepared?.0,
         };
-        self.files.publish_next(link.number)?;
+        self.files.publish_next_segment(link.number)?;
         let full = std::mem::replace(&mut self.active, next);
         if self.is_scarce {
             self.active.shortage = MissingResource::Disk;
         }
         self.unrestated_bytes = 0;
         let end = link.previous_end.expect("the link leads from the full segment");
-        let sealed = seal(&full.segment, end, full.next_batch);
+        let sealed = write_seal(&full.segment, end, full.next_batch);
         self.older.push_back((full.segment, full.end));
         sealed?;
-        self.is_moving = self.should_move();
+        self.is_moving = self.should_move_entries();
         Ok(None)
     }
 
@@ -81,7 +81,7 @@ impl Wal {
     }
 
     /// Returns whether old segments take up much more space than the entries that are left in them.
-    pub(super) fn should_move(&self) -> bool {
+    pub(super) fn should_move_entries(&self) -> bool {
         let live_bytes = self.shared.index().live_bytes();
         let is_large = self.total_bytes() > 2 * live_bytes + SLACK_SEGMENTS * self.limit_bytes;
         // Also limit the number of segments, because many restarts leave many small ones.
@@ -90,36 +90,41 @@ impl Wal {
     }
 
     /// Returns whether entries are being copied out of the oldest segment, and there is space for the copies.
-    pub(super) fn may_move(&self) -> bool {
+    pub(super) fn may_move_entries(&self) -> bool {
         self.is_moving && self.active.shortage == MissingResource::None
     }
 
     /// Returns the next entries of the oldest segment that are to be copied with a batch of `writes`. They have twice
     /// as many bytes as the writes, so that old segments are emptied faster than new ones are filled.
-    pub(super) fn next_moves(&mut self, writes: &[GroupWrite]) -> Result<Vec<EntryToMove>, LogError> {
-        if !self.may_move() {
+    pub(super) fn next_entries_to_move(&mut self, writes: &[GroupWrite]) -> Result<Vec<EntryToMove>, LogError> {
+        if !self.may_move_entries() {
             return Ok(Vec::new());
         }
         let moves =
-            self.read_oldest(MOVE_BYTES_MIN.max(2 * writes.iter().map(GroupWrite::entry_bytes).sum::<u64>()))?;
+            self.read_oldest_entries(MOVE_BYTES_MIN.max(2 * writes.iter().map(GroupWrite::entry_bytes).sum::<u64>()))?;
         if moves.is_empty() {
             self.recycle_segments(1)?;
-            self.is_moving = self.should_move();
+            self.is_moving = self.should_move_entries();
         }
         Ok(moves)
     }
 
     /// Returns the next entries of the oldest segment, up to `bytes_max` bytes but at least one. Returns none if that
     /// is the active segment.
-    pub(super) fn read_oldest(&self, bytes_max: u64) -> Result<Vec<EntryToMove>, LogError> {
+    pub(super) fn read_oldest_entries(&self, bytes_max: u64) -> Result<Vec<EntryToMove>, LogError> {
         let Some((oldest, _)) = self.older.front() else { return Ok(Vec::new()) };
         let locations = self.shared.index().entries_in(oldest, bytes_max);
         locations
             .into_iter()
             .map(|location| {
                 let (header, payload) = self.shared.read_record(oldest, location)?;
-                let label =
-                    Label { kind: header.kind, flags: 0, group: header.group, term: header.term, index: header.index };
+                let label = RecordLabel {
+                    kind: header.kind,
+                    flags: 0,
+                    group: header.group,
+                    term: header.term,
+                    index: header.index,
+                };
                 Ok((label, payload))
             })
             .collect()

@@ -14,13 +14,13 @@ const COPIED_PER_FREED_MAX: u64 = 4;
 
 impl Wal {
     /// Does one piece of work that frees space. Returns whether there was any.
-    pub(super) fn give_space_back(&mut self) -> Result<bool, LogError> {
+    pub(super) fn release_space_step(&mut self) -> Result<bool, LogError> {
         self.sync_batch()?;
-        Ok(self.recycle_segments(usize::MAX)? > 0 || self.drop_prepared()? || self.empty_oldest()?)
+        Ok(self.recycle_segments(usize::MAX)? > 0 || self.free_preallocated_space()? || self.drain_oldest_segment()?)
     }
 
     /// Frees the space that only makes later writes faster.
-    fn drop_prepared(&mut self) -> Result<bool, LogError> {
+    fn free_preallocated_space(&mut self) -> Result<bool, LogError> {
         // Without a complete reserve, the rest of the active segment may be what is left of it.
         let has_reserve = matches!(self.reserve, SpaceReserve::Ready(_) | SpaceReserve::Unsupported);
         let has_zeros = has_reserve && self.active.length > self.active.end;
@@ -35,7 +35,7 @@ impl Wal {
     }
 
     /// Takes the next step to remove the oldest segment, if that is worth the work and there is space for it.
-    fn empty_oldest(&mut self) -> Result<bool, LogError> {
+    fn drain_oldest_segment(&mut self) -> Result<bool, LogError> {
         let piece_bytes = self.full_reserve_bytes() / 8;
         let live_bytes = self.shared.index().live_bytes();
         let obsolete_bytes = self.total_bytes().saturating_sub(live_bytes);
@@ -43,7 +43,7 @@ impl Wal {
             return Ok(false);
         }
         // Each segment begins with the state of all groups, so a new one frees less than it seems.
-        let beginning_bytes = encode_beginning(self.active.link_after(), &self.shared.index()).len() as u64;
+        let beginning_bytes = encode_beginning(self.active.next_segment_link(), &self.shared.index()).len() as u64;
         if obsolete_bytes < piece_bytes + beginning_bytes {
             return Ok(false);
         }
@@ -57,7 +57,7 @@ impl Wal {
         if entries.is_empty() || !fits(copied_bytes, self.free_bytes + (self.active.length - self.active.end)) {
             return Ok(false);
         }
-        let moves = self.read_oldest(piece_bytes)?;
-        self.append_moves(&moves)
+        let moves = self.read_oldest_entries(piece_bytes)?;
+        self.append_moved_entries(&moves)
     }
 }

@@ -20,11 +20,11 @@ use litemap::LiteMap;
 use raft_actor_core::{DamageId, GroupId, HardState};
 
 use super::active_segment::{ActiveSegment, CopiedRecord, SegmentLink, encode_beginning};
-use super::batch::Label;
+use super::batch::RecordLabel;
 use super::files::{FileListing, WalDirectory};
 use super::index::{self, WalIndex};
 use super::log_metadata::LogMetadata;
-use super::open::{FoundSegment, read, read_beginning};
+use super::open::{FoundSegment, read, read_segment_header};
 use super::record::{LAST, MOVED, RecordHeader, RecordKind};
 use super::repair_sources::{self, RepairSources};
 use super::scan::SegmentScanner;
@@ -70,7 +70,7 @@ pub(super) fn advice_while_running(index: &WalIndex, repair: bool) -> &'static s
 /// which the repaired log begins.
 pub(super) fn finish_interrupted_repair(files: &WalDirectory, survey: &mut FileListing) -> Result<(), LogError> {
     for at in (1..survey.segments.len()).rev() {
-        let beginning = beginning_of(files, survey.segments[at])?;
+        let beginning = open_segment_with_header(files, survey.segments[at])?;
         if beginning.is_some_and(|(_, beginning)| beginning.previous_end.is_none()) {
             let aside: Vec<u32> = survey.segments.drain(..at).collect();
             return files.set_aside(&aside);
@@ -87,7 +87,7 @@ pub(super) fn repair(files: &WalDirectory, options: &WalOptions, damage: LogErro
     let survey = files.list_files()?;
     let Some(last) = survey.segments.last() else { return Err(damage) };
     let words = LatestHardStates::read(files, *last)?;
-    let mut index = intact_prefix(files, &survey.segments)?;
+    let mut index = read_intact_prefix(files, &survey.segments)?;
     let repairers = repair_sources::sources_of_groups(files)?;
     if repairers.values().any(|repairers| *repairers == RepairSources::None) {
         return Err(with_advice(damage, NO_PEER_ADVICE));
@@ -211,13 +211,13 @@ impl LatestHardStates {
 }
 
 /// Reads the undamaged beginning of the log. Leaves out entries whose only copy is after the first damage.
-fn intact_prefix(files: &WalDirectory, numbers: &[u32]) -> Result<WalIndex, LogError> {
+fn read_intact_prefix(files: &WalDirectory, numbers: &[u32]) -> Result<WalIndex, LogError> {
     let mut index = WalIndex::default();
-    let mut next = numbers.first().map(|first| beginning_of(files, *first)).transpose()?.flatten();
+    let mut next = numbers.first().map(|first| open_segment_with_header(files, *first)).transpose()?.flatten();
     for (at, number) in numbers.iter().enumerate() {
         let Some((segment, beginning)) = next.take() else { break };
         if let Some(following) = numbers.get(at + 1).filter(|following| **following == number + 1) {
-            next = beginning_of(files, *following)?;
+            next = open_segment_with_header(files, *following)?;
         }
         let scanner = SegmentScanner::new(&segment)?;
         let mut found = FoundSegment { segment, scanner, beginning };
@@ -235,10 +235,13 @@ fn intact_prefix(files: &WalDirectory, numbers: &[u32]) -> Result<WalIndex, LogE
 }
 
 /// Returns a segment and its beginning. Returns `None` if the beginning is damaged.
-fn beginning_of(files: &WalDirectory, number: u32) -> Result<Option<(Arc<Segment>, SegmentHeader)>, LogError> {
+fn open_segment_with_header(
+    files: &WalDirectory,
+    number: u32,
+) -> Result<Option<(Arc<Segment>, SegmentHeader)>, LogError> {
     let segment = Arc::new(files.open_segment(number)?);
     let mut scanner = SegmentScanner::new(&segment)?;
-    match read_beginning(&segment, &mut scanner) {
+    match read_segment_header(&segment, &mut scanner) {
         Ok(beginning) => Ok(Some((segment, beginning))),
         Err(LogError::Damaged { .. }) => Ok(None),
         Err(error) => Err(error),
@@ -283,7 +286,8 @@ fn read_kept_entries(index: &mut WalIndex, bytes_max: u64) -> Result<Vec<CopiedR
                     return Err(damage_error(&segment.path, place, "a record changed while it was read"));
                 };
                 let RecordHeader { kind, flags, group, term, index, .. } = header;
-                carried.push((Label { kind, flags: (flags & !LAST) | MOVED, group, term, index }, payload.to_vec()));
+                carried
+                    .push((RecordLabel { kind, flags: (flags & !LAST) | MOVED, group, term, index }, payload.to_vec()));
                 kept = kept.next();
             }
         }

@@ -10,7 +10,7 @@ use litemap::LiteMap;
 use raft_actor_core::{Configuration, GroupId, HardState, LogIndex, LogPosition};
 
 use super::active_segment::{ActiveSegment, SegmentLink, encode_beginning, too_large};
-use super::batch::Label;
+use super::batch::RecordLabel;
 use super::damage_error;
 use super::files::WalDirectory;
 use super::index::WalIndex;
@@ -40,7 +40,7 @@ pub(crate) struct KeptGroup<'a> {
 }
 
 /// The header fields and the payload of a record for the rewritten log.
-type RecordToWrite = (Label, Vec<u8>);
+type RecordToWrite = (RecordLabel, Vec<u8>);
 
 /// Writes a new log in `directory`, and removes the old one. All entries that are kept must be readable.
 ///
@@ -69,9 +69,9 @@ pub(crate) fn rewrite(
     }
     next.write()?;
     // End with a barrier: a record that shows that everything before it was durable.
-    next.add((Label::of_segment(RecordKind::Barrier, 0), Vec::new()))?;
+    next.add((RecordLabel::for_segment(RecordKind::Barrier, 0), Vec::new()))?;
     next.write()?;
-    files.publish_next(number)?;
+    files.publish_next_segment(number)?;
     files.set_aside(&survey.segments)?;
     survey.segments.iter().chain(&survey.aside).try_for_each(|old| files.remove_set_aside_segment(*old))
 }
@@ -114,7 +114,7 @@ impl SegmentWriter {
 
 impl KeptGroup<'_> {
     /// Returns the term and index of the configuration entry that is appended after the kept entries.
-    fn added_at(&self) -> LogPosition {
+    fn added_configuration_position(&self) -> LogPosition {
         LogPosition::new(self.hard_state.term, self.through.next())
     }
 
@@ -132,7 +132,7 @@ impl KeptGroup<'_> {
             shape.append(position, remains.configuration_at(index).cloned())?;
         }
         if let Some(configuration) = &self.configuration {
-            shape.append(self.added_at(), Some(configuration.clone()))?;
+            shape.append(self.added_configuration_position(), Some(configuration.clone()))?;
         }
         Ok(shape)
     }
@@ -154,14 +154,14 @@ impl KeptGroup<'_> {
             let changed = || damage_error(&segment.path, u64::from(offset), "a record changed while it was read");
             let (header, payload) = scanner.record(offset)?.ok_or_else(changed)?;
             let RecordHeader { kind, flags, group, term, index, .. } = header;
-            next.add((Label { kind, flags: (flags & !LAST) | MOVED, group, term, index }, payload.to_vec()))?;
+            next.add((RecordLabel { kind, flags: (flags & !LAST) | MOVED, group, term, index }, payload.to_vec()))?;
             open = Some((place.segment, scanner));
         }
         if let Some(configuration) = &self.configuration {
-            let LogPosition { term, index } = self.added_at();
+            let LogPosition { term, index } = self.added_configuration_position();
             let (group, term, index) = (id.get(), term.get(), index.get());
             let encoded = rmp_serde::to_vec_named(configuration).expect("a configuration is plain data");
-            next.add((Label { kind: RecordKind::Configuration, flags: MOVED, group, term, index }, encoded))?;
+            next.add((RecordLabel { kind: RecordKind::Configuration, flags: MOVED, group, term, index }, encoded))?;
         }
         Ok(())
     }

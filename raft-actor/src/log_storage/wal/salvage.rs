@@ -12,11 +12,11 @@ use raft_actor_core::{GroupId, LogIndex};
 
 use super::index::RecordLocation;
 use super::log_metadata::LogMetadata;
-use super::open::read_beginning;
+use super::open::read_segment_header;
 use super::record::{HEADER_BYTES, RecordHeader, RecordKind};
 use super::salvaged_group::{SalvagedGroup, SalvagedLocation};
 use super::scan::SegmentScanner;
-use super::segment::{Segment, SegmentHeader, WalFileName, aside_name, segment_name};
+use super::segment::{Segment, SegmentHeader, WalFileName, segment_name, set_aside_name};
 use crate::encoding::decode_record;
 use crate::log_storage::LogError;
 use crate::log_storage::disk::Disk;
@@ -93,7 +93,7 @@ impl SalvagedLog {
     /// Fails for the same reasons as [`read`](Self::read).
     pub(crate) fn read_set_aside(disk: &dyn Disk, directory: &Path) -> Result<Self, LogError> {
         Self::read_segments(disk, directory, |name| match WalFileName::parse(name) {
-            WalFileName::Aside(number) => Some((number, aside_name(number))),
+            WalFileName::Aside(number) => Some((number, set_aside_name(number))),
             _ => None,
         })
     }
@@ -114,7 +114,7 @@ impl SalvagedLog {
             found.push(FoundSegment::open(disk, number, directory.join(name))?);
         }
         // If the log was repaired, it begins with the last segment that has no predecessor.
-        let begins_at = found.iter().rposition(|found| found.continues_nothing()).unwrap_or(0);
+        let begins_at = found.iter().rposition(|found| found.starts_new_log()).unwrap_or(0);
         let mut salvage = Self::default();
         salvage.scan_segments(&found[begins_at..], directory)?;
         Ok(salvage)
@@ -134,7 +134,7 @@ impl SalvagedLog {
                 self.is_damaged(&current.segment.path, 0, "the segment does not begin as one");
                 is_doubtful = true;
             }
-            let is_sealed = self.scan(current, end, &mut is_doubtful)?;
+            let is_sealed = self.scan_segment(current, end, &mut is_doubtful)?;
             if !is_next_there && (next.is_some() || is_sealed) {
                 self.is_damaged(&directory.join(segment_name(number.saturating_add(1))), 0, "the segment is missing");
                 is_doubtful = true;
@@ -167,7 +167,12 @@ impl SalvagedLog {
 
     /// Reads one segment. `end` is the offset at which it ends, if the next segment says so. Returns whether a seal,
     /// the record that ends a segment, was found before that offset.
-    fn scan(&mut self, found: &FoundSegment, end: Option<u32>, is_doubtful: &mut bool) -> Result<bool, LogError> {
+    fn scan_segment(
+        &mut self,
+        found: &FoundSegment,
+        end: Option<u32>,
+        is_doubtful: &mut bool,
+    ) -> Result<bool, LogError> {
         let segment = &found.segment;
         let mut scanner = SegmentScanner::new(segment)?;
         let length = scanner.length();
@@ -280,7 +285,7 @@ impl FoundSegment {
     fn open(disk: &dyn Disk, number: u32, path: PathBuf) -> Result<Self, LogError> {
         let file = disk.open(&path).map_err(io_error("open", &path))?;
         let segment = Arc::new(Segment { number, path, file });
-        let beginning = match read_beginning(&segment, &mut SegmentScanner::new(&segment)?) {
+        let beginning = match read_segment_header(&segment, &mut SegmentScanner::new(&segment)?) {
             Ok(beginning) => Some(beginning),
             Err(LogError::Damaged { .. }) => None,
             Err(error) => return Err(error),
@@ -288,7 +293,7 @@ impl FoundSegment {
         Ok(Self { segment, beginning })
     }
 
-    fn continues_nothing(&self) -> bool {
+    fn starts_new_log(&self) -> bool {
         self.beginning.as_ref().is_some_and(|beginning| beginning.previous_end.is_none())
     }
 }

@@ -9,11 +9,11 @@
 //! also a truncation or a reset. So the entries before it may have been replaced, and those after it may continue the
 //! replacements. Together they would be a log that never existed. The holes divide the records into *stretches*.
 //!
-//! **The rule:** an entry [follows](SalvagedEntry::leads_to) the one before it only if both were in the log within one stretch,
-//! or if both have the same term. In the first case they were seen next to each other. In the second, one leader has
-//! written both, and a leader never changes its own log (§5.3). An entry determines all entries before it (log matching,
-//! §5.3). So entries that follow one another are the beginning of a log that existed. That log may be an earlier one
-//! than the last, unless they lead on to an end that was written after the last hole.
+//! **The rule:** an entry [follows](SalvagedEntry::is_followed_by) the one before it only if both were in the log
+//! within one stretch, or if both have the same term. In the first case they were seen next to each other. In the
+//! second, one leader has written both, and a leader never changes its own log (§5.3). An entry determines all entries
+//! before it (log matching, §5.3). So entries that follow one another are the beginning of a log that existed. That log
+//! may be an earlier one than the last, unless they lead on to an end that was written after the last hole.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -70,7 +70,7 @@ impl SalvagedEntry {
     }
 
     /// Returns whether `next`, at the next index, is known to follow this entry.
-    fn leads_to(&self, next: &Self) -> bool {
+    fn is_followed_by(&self, next: &Self) -> bool {
         self.term != Term::ZERO && next.term != Term::ZERO && (self.stretch == next.stretch || self.term == next.term)
     }
 }
@@ -108,8 +108,8 @@ impl SalvagedGroup {
     pub(crate) fn follows_previous(&self, index: LogIndex) -> bool {
         let Some(slot) = self.slot(index) else { return false };
         match (self.slot(index.prev()), self.base_stretch) {
-            (Some(before), _) => before.leads_to(slot),
-            (None, Some(stretch)) => SalvagedEntry::lost(self.base.term, stretch).leads_to(slot),
+            (Some(before), _) => before.is_followed_by(slot),
+            (None, Some(stretch)) => SalvagedEntry::lost(self.base.term, stretch).is_followed_by(slot),
             (None, None) => true,
         }
     }

@@ -74,7 +74,7 @@ impl WalFileName {
         if let Some(number) = number(PREFIX).filter(|number| segment_name(*number) == name) {
             return Self::Segment(number);
         }
-        if let Some(number) = number(ASIDE_PREFIX).filter(|number| aside_name(*number) == name) {
+        if let Some(number) = number(ASIDE_PREFIX).filter(|number| set_aside_name(*number) == name) {
             return Self::Aside(number);
         }
         number(SPARE_PREFIX).filter(|number| spare_name(*number) == name).map_or(Self::Foreign, Self::Spare)
@@ -89,6 +89,6 @@ pub(super) fn spare_name(number: u32) -> String {
     format!("{SPARE_PREFIX}{number:010}{SUFFIX}")
 }
 
-pub(super) fn aside_name(number: u32) -> String {
+pub(super) fn set_aside_name(number: u32) -> String {
     format!("{ASIDE_PREFIX}{number:010}{SUFFIX}")
 }

@@ -27,7 +27,7 @@ impl AutopilotDriver {
     }
 
     /// Records that a peer has this many bytes of a snapshot, and so is catching up.
-    pub(crate) fn snapshot_received(&mut self, peer: NodeId, bytes: u64) {
+    pub(crate) fn record_snapshot_progress(&mut self, peer: NodeId, bytes: u64) {
         self.upkeep.snapshot_received(peer, bytes);
     }
 

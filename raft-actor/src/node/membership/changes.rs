@@ -17,7 +17,7 @@ use raft_actor_core::{
 use super::removal;
 use crate::callers::Failure;
 use crate::envelope::{Forward, ForwardError};
-use crate::handle::{ChangeMembership, ChangePurpose, MembershipError, Responder, StopReason, decode_wanted};
+use crate::handle::{ChangeMembership, ChangePurpose, MembershipError, Responder, StopReason, decode_request};
 use crate::node::parts::Part;
 use crate::node::requests::leader_request::LeaderRequest;
 use crate::node::requests::{forwarding, incoming};
@@ -97,7 +97,7 @@ impl Part for Changes {
     }
 
     fn expire(node: &mut RaftNode, now: Time) {
-        resolve(node);
+        answer_finished_changes(node);
         let Changes { in_doubt, begun, .. } = &mut node.parts.changes;
         let in_doubt = in_doubt.extract_if(.., |(_, change)| change.deadline <= now).map(|(_, change)| change);
         let begun = begun.extract_if(.., |(_, change)| change.deadline <= now).map(|(_, change)| change);
@@ -110,7 +110,7 @@ impl Part for Changes {
             match node.raft.presence(&check, now) {
                 _ if change.deadline <= now => change.answer(Err(MembershipError::TimedOut { maybe_applied: false })),
                 Some(presence) => {
-                    let undecided = decide(node, change, Some(&presence), ctx);
+                    let undecided = answer_or_propose(node, change, Some(&presence), ctx);
                     node.parts.changes.checking.extend(undecided.map(|change| (check, change)));
                 }
                 // This node no longer leads. The next leader makes its own automatic changes.
@@ -138,7 +138,7 @@ impl Part for Changes {
 
 /// Accepts a request about the members. Only called on the leader.
 pub(crate) fn begin(node: &mut RaftNode, change: Box<Change>, ctx: &mut Context<RaftNode>) {
-    if let Some(change) = decide(node, change, None, ctx)
+    if let Some(change) = answer_or_propose(node, change, None, ctx)
         && let Some(check) = node.raft.begin_presence_check(node.clock.now())
     {
         node.parts.changes.checking.push((check, change));
@@ -149,7 +149,7 @@ pub(crate) fn begin(node: &mut RaftNode, change: Box<Change>, ctx: &mut Context<
 }
 
 /// Answers a request, or passes it to the core. Returns it if that depends on answers that have not arrived.
-fn decide(
+fn answer_or_propose(
     node: &mut RaftNode,
     change: Box<Change>,
     presence: Option<&Presence>,
@@ -198,7 +198,7 @@ fn propose(node: &mut RaftNode, change: Box<Change>, origin: ChangeOrigin, ctx: 
 }
 
 /// Handles the consensus core's decision to begin or refuse the membership change that was just requested.
-pub(crate) fn answered(node: &mut RaftNode, outcome: Result<LogPosition, MembershipRefusal>) {
+pub(crate) fn on_core_decision(node: &mut RaftNode, outcome: Result<LogPosition, MembershipRefusal>) {
     let Some(change) = node.parts.changes.proposing.take() else { return };
     match outcome {
         Ok(first) => node.parts.changes.begun.push((first, change)),
@@ -228,8 +228,8 @@ pub(crate) fn answered(node: &mut RaftNode, outcome: Result<LogPosition, Members
 }
 
 /// Answers the callers whose changes have ended. To be called after every step.
-pub(crate) fn resolve(node: &mut RaftNode) {
-    resolve_doubted(node);
+pub(crate) fn answer_finished_changes(node: &mut RaftNode) {
+    resolve_in_doubt(node);
     if node.parts.changes.begun.is_empty() {
         return;
     }
@@ -256,7 +256,7 @@ pub(crate) fn resolve(node: &mut RaftNode) {
 
 /// The leader of `term` will not answer whether it has begun this change. Keeps the change until the log of the
 /// next leader shows that.
-pub(crate) fn doubt(node: &mut RaftNode, term: Term, change: Box<Change>) {
+pub(crate) fn mark_in_doubt(node: &mut RaftNode, term: Term, change: Box<Change>) {
     if matches!(change.purpose, ChangePurpose::AskToStop(_)) {
         return forwarding::park_for_retry(node, LeaderRequest::Change(change));
     }
@@ -269,7 +269,7 @@ pub(crate) fn doubt(node: &mut RaftNode, term: Term, change: Box<Change>) {
 
 /// Resolves the forwarded membership changes that a former leader never answered, as soon as an entry of the next
 /// leader's own term is committed. If such a change is not in this node's log by then, it will never happen.
-fn resolve_doubted(node: &mut RaftNode) {
+fn resolve_in_doubt(node: &mut RaftNode) {
     let (log, term) = (node.raft.log(), node.raft.term());
     if node.parts.changes.in_doubt.is_empty() || log.term_at(node.raft.commit()) != Some(term) {
         return;
@@ -302,11 +302,11 @@ pub(crate) fn watch_if_begun(node: &mut RaftNode, change: Box<Change>) -> Option
 
 /// Accepts a change that another node has forwarded.
 pub(crate) fn accept_forwarded(node: &mut RaftNode, origin: NodeId, forward: Forward, ctx: &mut Context<RaftNode>) {
-    let Some((wanted, instead_of, purpose)) = decode_wanted(&forward.requests) else {
+    let Some((wanted, instead_of, purpose)) = decode_request(&forward.requests) else {
         return incoming::refuse(node, origin, &forward, ForwardError::BadRequest);
     };
     let timeout = Duration::from_millis(u64::from(forward.timeout_ms));
-    let responder = Responder::remote(forward.id, incoming::outlet(node, origin));
+    let responder = Responder::remote(forward.id, incoming::reply_sender(node, origin));
     accept(node, ChangeMembership { wanted, instead_of, purpose, timeout, responder }, ctx);
 }
 

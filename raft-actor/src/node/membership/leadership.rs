@@ -33,7 +33,7 @@ impl Transfer {
 
     /// Answers the caller, because another leader was elected meanwhile. That is a success if the caller wanted this
     /// leader, or any new one.
-    pub(crate) fn superseded_by(self, new: Leadership) {
+    pub(crate) fn answer_superseded(self, new: Leadership) {
         let Leadership { leader, term } = new;
         let is_wanted = self.to.is_none_or(|to| to == leader);
         self.answer(if is_wanted { Ok(new) } else { Err(TransferError::Superseded { leader, term }) });
@@ -98,7 +98,7 @@ pub(crate) fn transfer_if_being_removed(node: &mut RaftNode, ctx: &mut Context<R
 }
 
 /// Handles the core's answer to a transfer, which may come long after the request.
-pub(crate) fn answered(node: &mut RaftNode, id: ProposalId, outcome: TransferOutcome) {
+pub(crate) fn on_core_decision(node: &mut RaftNode, id: ProposalId, outcome: TransferOutcome) {
     // Requests that had to wait for the leadership transfer can continue, here or at the new leader.
     node.parts.forwarding.retry_after_this_step();
     node.parts.shutdown.transfer_ended(id);
@@ -127,7 +127,7 @@ pub(crate) fn accept_forwarded(node: &mut RaftNode, origin: NodeId, forward: For
         return incoming::refuse(node, origin, &forward, ForwardError::BadRequest);
     };
     let timeout = Duration::from_millis(u64::from(forward.timeout_ms));
-    let responder = Responder::remote(forward.id, incoming::outlet(node, origin));
+    let responder = Responder::remote(forward.id, incoming::reply_sender(node, origin));
     accept(node, TransferLeadership { to, timeout, responder }, ctx);
 }
 

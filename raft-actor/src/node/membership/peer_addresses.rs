@@ -55,7 +55,7 @@ impl PeerAddresses {
         for peer in &left {
             if self.members.remove(peer).is_some() {
                 self.operator.remove(peer);
-                self.leaving.insert(*peer, now.after(disconnect_after(raft)));
+                self.leaving.insert(*peer, now.after(disconnect_delay(raft)));
             }
         }
         self.update_addresses(raft.id(), log.configuration(), outbound);
@@ -125,18 +125,18 @@ impl Part for PeerAddresses {
 }
 
 /// Tells the other parts, the host and the transport if the members have changed. To be called after every step.
-pub(crate) fn follow_members(node: &mut RaftNode, now: Time) {
+pub(crate) fn propagate_member_changes(node: &mut RaftNode, now: Time) {
     if let Some(change) = node.parts.peer_addresses.follow(node.group, &node.raft, now, &*node.context.outbound) {
         node.streams.retain(|peer, _| !change.is_gone(*peer));
         node.parts.on_members_change(&change);
-        removal::follow_members(node, &change);
+        removal::update_from_members(node, &change);
         node.members.do_send(change);
     }
 }
 
 /// Returns how long the connection to a removed member stays open. This is enough for messages in flight, and this host
 /// does not try for ever to reach one that was switched off.
-fn disconnect_after(raft: &Raft) -> Duration {
+fn disconnect_delay(raft: &Raft) -> Duration {
     raft.settings().election_timeout_min() * 2
 }
 
@@ -214,7 +214,7 @@ mod tests {
         assert_eq!(transport.take(), ["2 at new"]);
     }
 
-    fn left(changed: Option<MembersChanged>) -> Vec<u64> {
+    fn removed_members(changed: Option<MembersChanged>) -> Vec<u64> {
         changed.into_iter().flat_map(|changed| changed.left).map(NodeId::get).collect()
     }
 
@@ -225,13 +225,13 @@ mod tests {
         let configurations = [of(&[(1, "a"), (2, "b"), (3, "c")]), of(&[(1, "a"), (2, "b")])];
         peers.follow(GROUP, &node(&configurations[..1], 1), Time::ZERO, &transport);
         assert_eq!(
-            left(peers.follow(GROUP, &node(&configurations, 1), Time::ZERO, &transport)),
+            removed_members(peers.follow(GROUP, &node(&configurations, 1), Time::ZERO, &transport)),
             [0_u64; 0],
             "it may be rolled back"
         );
         let changed = peers.follow(GROUP, &node(&configurations, 2), Time::ZERO, &transport).expect("a change");
         assert_eq!((changed.committed, changed.members.len()), (LogIndex::new(2), 2));
-        assert_eq!(left(Some(changed)), [3]);
+        assert_eq!(removed_members(Some(changed)), [3]);
         assert_eq!(transport.take(), ["2 at b", "3 at c"]);
         let at = peers.next_disconnect();
         assert!(at > Time::ZERO && at < Time::NEVER);
@@ -266,7 +266,7 @@ mod tests {
         let configurations = [with.clone(), of(&[(1, "a")]), with];
         let mut peers = PeerAddresses::new(BTreeMap::new(), LogIndex::new(3));
         peers.follow(GROUP, &node(&configurations, 0), Time::ZERO, &transport);
-        assert_eq!(left(peers.follow(GROUP, &node(&configurations, 3), Time::ZERO, &transport)), [0_u64; 0]);
+        assert_eq!(removed_members(peers.follow(GROUP, &node(&configurations, 3), Time::ZERO, &transport)), [0_u64; 0]);
         assert_eq!(transport.take(), ["3 at c"]);
     }
 }

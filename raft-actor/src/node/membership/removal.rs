@@ -112,7 +112,7 @@ pub(crate) fn is_member_in_log(node: &RaftNode) -> bool {
 }
 
 /// Finds out whether a change of the members has removed this node, or added it again.
-pub(super) fn follow_members(node: &mut RaftNode, change: &MembersChanged) {
+pub(super) fn update_from_members(node: &mut RaftNode, change: &MembersChanged) {
     node.parts.removal.has_left |= change.left.contains(&node.context.node);
     let is_removed = node.parts.removal.has_left && is_removed(node);
     if is_removed {
@@ -123,7 +123,7 @@ pub(super) fn follow_members(node: &mut RaftNode, change: &MembersChanged) {
 }
 
 /// Returns the index of the configuration without this node, if the answer names one.
-fn removed_by(answer: &[u8]) -> Option<LogIndex> {
+fn removal_index(answer: &[u8]) -> Option<LogIndex> {
     let Some((&REMOVED, index)) = answer.split_first() else { return None };
     <[u8; 8]>::try_from(index).ok().map(|index| LogIndex::new(u64::from_le_bytes(index)))
 }
@@ -155,7 +155,7 @@ pub(crate) fn receive_answer(node: &mut RaftNode, member: NodeId, reply: &Forwar
     let Some(Ok(answer)) = reply.outcomes.first() else { return };
     // A member that has missed the latest changes may know an older configuration than this node.
     let is_news = |index| index > node.raft.log().configured_at().index && !node.parts.removal.is_reported;
-    if removed_by(answer).is_some_and(is_news) {
+    if removal_index(answer).is_some_and(is_news) {
         set_removed(node, true);
         tracing::warn!(node = %node.context.node, group = %node.group,
             "node {member} says that this node was removed from the cluster while it was away. Its data is not used any \
@@ -187,10 +187,10 @@ mod tests {
 
     #[test]
     fn only_complete_reply_confirms_removal() {
-        assert_eq!(removed_by(&[1, 7, 0, 0, 0, 0, 0, 0, 0]), Some(LogIndex::new(7)));
+        assert_eq!(removal_index(&[1, 7, 0, 0, 0, 0, 0, 0, 0]), Some(LogIndex::new(7)));
         // An empty answer, a truncated one, and the read index that an older build answers with.
         for other in [&[][..], &[1], &[0; 9], &[1; 16]] {
-            assert_eq!(removed_by(other), None);
+            assert_eq!(removal_index(other), None);
         }
     }
 }

@@ -52,7 +52,7 @@ const FORWARD_BYTES_MAX: usize = 8 << 20;
 const FORWARD_REQUESTS_MAX: usize = 16_384;
 
 /// A request that was sent to the leader.
-struct Forwarded {
+struct ForwardedRequest {
     to: NodeId,
     /// The term in which the node `to` leads.
     term: Term,
@@ -66,7 +66,7 @@ struct Forwarded {
     overdue_at: Time,
 }
 
-impl Forwarded {
+impl ForwardedRequest {
     /// Returns whether to stop waiting for the answer: another node leads now, and the time for late answers is over.
     fn is_abandoned(&self, now: Time) -> bool {
         self.abandon_at.is_some_and(|abandon_at| abandon_at <= now)
@@ -77,7 +77,7 @@ impl Forwarded {
 pub(crate) struct Forwarding {
     parked: VecDeque<LeaderRequest>,
     /// The requests that were sent to a leader, by the id of the [`Forward`] that contains them.
-    forwarded: BTreeMap<u64, Forwarded>,
+    forwarded: BTreeMap<u64, ForwardedRequest>,
     /// The next time at which a caller's deadline may pass, or an answer may be overdue.
     earliest_deadline: Time,
     /// The latest term whose leader is known to have restarted. The term has no leader any more.
@@ -113,14 +113,14 @@ impl Forwarding {
         self.retry_at = Time::ZERO;
     }
 
-    fn keep_forwarded(&mut self, id: u64, forwarded: Forwarded) {
+    fn keep_forwarded(&mut self, id: u64, forwarded: ForwardedRequest) {
         let deadline = forwarded.request.earliest_deadline().min(forwarded.overdue_at);
         self.earliest_deadline = self.earliest_deadline.min(deadline).min(forwarded.abandon_at.unwrap_or(Time::NEVER));
         self.forwarded.insert(id, forwarded);
     }
 
     /// Removes the forwarded requests for which `is_taken` holds. Their answers will be ignored.
-    fn take_forwarded(&mut self, is_taken: impl Fn(&Forwarded) -> bool) -> Vec<LeaderRequest> {
+    fn take_forwarded(&mut self, is_taken: impl Fn(&ForwardedRequest) -> bool) -> Vec<LeaderRequest> {
         let taken = self.forwarded.extract_if(.., |_, forwarded| is_taken(forwarded));
         taken.map(|(_, forwarded)| forwarded.request).collect()
     }
@@ -139,7 +139,12 @@ impl Forwarding {
 
     /// Fails the callers whose deadlines have passed. `leader` and `latest` are the leader and the configuration that
     /// this node knows. Returns the forwarded requests whose answers are overdue, by their ids.
-    fn fail_expired(&mut self, now: Time, leader: Option<NodeId>, latest: &Configuration) -> Vec<(u64, Forwarded)> {
+    fn fail_expired(
+        &mut self,
+        now: Time,
+        leader: Option<NodeId>,
+        latest: &Configuration,
+    ) -> Vec<(u64, ForwardedRequest)> {
         let mut overdue = Vec::new();
         self.earliest_deadline = Time::NEVER;
         for request in std::mem::take(&mut self.parked) {
@@ -149,7 +154,7 @@ impl Forwarding {
         }
         for (id, forwarded) in std::mem::take(&mut self.forwarded) {
             let Some(request) = forwarded.request.expire_forwarded(now, latest) else { continue };
-            let forwarded = Forwarded { request, ..forwarded };
+            let forwarded = ForwardedRequest { request, ..forwarded };
             if forwarded.overdue_at <= now || forwarded.is_abandoned(now) {
                 overdue.push((id, forwarded));
             } else {
@@ -194,7 +199,7 @@ impl Part for Forwarding {
     fn on_role_change(&mut self, change: &RoleChange) {
         let Some(leader) = change.leader else { return };
         self.retry_after = RETRY_AFTER;
-        let may_repeat = |forwarded: &Forwarded| forwarded.to != leader && forwarded.request.may_repeat();
+        let may_repeat = |forwarded: &ForwardedRequest| forwarded.to != leader && forwarded.request.may_repeat();
         self.take_forwarded(may_repeat).into_iter().for_each(|request| self.park(request));
         // A leader that has transferred its leadership still answers the requests that are in its log, and sends the
         // others back. A leader that was replaced because it was silent probably does neither.
@@ -263,7 +268,7 @@ fn retry_parked(node: &mut RaftNode, ctx: &mut Context<RaftNode>) {
             // The transfer was requested from a former leader. Another node leads now, and that is the answer to
             // the request.
             LeaderRequest::Transfer(transfer) if transfer.asked.is_some_and(|asked| asked != leader) => {
-                transfer.superseded_by(leadership);
+                transfer.answer_superseded(leadership);
             }
             request => requests::dispatch(node, request, ctx),
         }
@@ -301,7 +306,8 @@ fn send_to_leader(node: &mut RaftNode, leader: NodeId, mut request: LeaderReques
     if node.send(leader, Body::Forward(forward)) {
         let overdue_at = sent_at.after(reply_timeout(node, &request));
         let (is_disconnected, abandon_at) = (false, None);
-        let forwarded = Forwarded { to: leader, term, request, is_disconnected, abandon_at, sent_at, overdue_at };
+        let forwarded =
+            ForwardedRequest { to: leader, term, request, is_disconnected, abandon_at, sent_at, overdue_at };
         node.parts.forwarding.keep_forwarded(id, forwarded);
     } else {
         park_for_retry(node, request);
@@ -336,17 +342,17 @@ pub(crate) fn receive_reply(node: &mut RaftNode, from: NodeId, reply: ForwardRep
     let waited = node.clock.now().since(forwarded.sent_at);
     match forwarded.request {
         LeaderRequest::Write(ref mut batch) => {
-            node.parts.forwarding.reply_timeouts.answered(false, waited);
-            commands_answered(node, batch, first, outcomes);
+            node.parts.forwarding.reply_timeouts.record_reply_time(false, waited);
+            on_commands_reply(node, batch, first, outcomes);
             if !batch.waiting.is_empty() {
                 node.parts.forwarding.forwarded.insert(id, forwarded);
             }
         }
         LeaderRequest::Read { waiting, by_lease } => {
-            node.parts.forwarding.reply_timeouts.answered(true, waited);
-            read_index_answered(node, waiting, by_lease, only_outcome(outcomes), ctx);
+            node.parts.forwarding.reply_timeouts.record_reply_time(true, waited);
+            on_read_index_reply(node, waiting, by_lease, only_outcome(outcomes), ctx);
         }
-        LeaderRequest::Change(change) if has_restarted => changes::doubt(node, forwarded.term, change),
+        LeaderRequest::Change(change) if has_restarted => changes::mark_in_doubt(node, forwarded.term, change),
         LeaderRequest::Change(change) => match change_from_wire(only_outcome(outcomes)) {
             Some(outcome) => change.answer(outcome),
             None => park_for_retry(node, LeaderRequest::Change(change)),
@@ -360,7 +366,7 @@ pub(crate) fn receive_reply(node: &mut RaftNode, from: NodeId, reply: ForwardRep
 }
 
 /// Passes the leader's answers on to the callers. Commands that were certainly not appended are tried again.
-fn commands_answered(
+fn on_commands_reply(
     node: &mut RaftNode,
     batch: &mut WriteBatch,
     first: u32,
@@ -383,7 +389,7 @@ fn commands_answered(
 }
 
 /// Handles the read index that the leader has told for reads of this node.
-fn read_index_answered(
+fn on_read_index_reply(
     node: &mut RaftNode,
     waiting: WaitingCallers,
     by_lease: bool,
@@ -427,15 +433,15 @@ fn expire_requests(node: &mut RaftNode, now: Time) {
                     batch.waiting.remove_at(run).fail(Failure::Unknown);
                 }
                 if !batch.waiting.is_empty() {
-                    node.parts.forwarding.keep_forwarded(id, Forwarded { overdue_at: Time::NEVER, ..forwarded });
+                    node.parts.forwarding.keep_forwarded(id, ForwardedRequest { overdue_at: Time::NEVER, ..forwarded });
                 }
             }
-            LeaderRequest::Change(change) if is_abandoned => changes::doubt(node, forwarded.term, change),
+            LeaderRequest::Change(change) if is_abandoned => changes::mark_in_doubt(node, forwarded.term, change),
             LeaderRequest::Change(change) => {
                 if let Some(change) = changes::watch_if_begun(node, change) {
                     let request = LeaderRequest::Change(change);
                     let overdue_at = now.after(reply_timeout(node, &request));
-                    node.parts.forwarding.keep_forwarded(id, Forwarded { request, overdue_at, ..forwarded });
+                    node.parts.forwarding.keep_forwarded(id, ForwardedRequest { request, overdue_at, ..forwarded });
                 }
             }
         }
@@ -494,7 +500,7 @@ fn count_fitting(encoded: &[Bytes]) -> usize {
 /// Returns the positions of the commands that belong to sessions, as ranges within the request.
 fn session_ranges(commands: &Commands) -> Vec<Range<usize>> {
     let mut runs: Vec<Range<usize>> = Vec::new();
-    for (place, _) in commands.iter().enumerate().filter(|(_, framed)| command::wants_stamp(framed)) {
+    for (place, _) in commands.iter().enumerate().filter(|(_, framed)| command::needs_time_stamp(framed)) {
         match runs.last_mut() {
             Some(run) if run.end == place => run.end += 1,
             Some(_) | None => runs.push(place..place + 1),

@@ -48,7 +48,7 @@ pub(crate) fn receive(node: &mut RaftNode, origin: NodeId, forward: Forward, ctx
         ForwardKind::Transfer => leadership::accept_forwarded(node, origin, forward, ctx),
         ForwardKind::ReadIndex | ForwardKind::LeaseReadIndex => reads::reply_read_index(node, origin, &forward, ctx),
         ForwardKind::Write | ForwardKind::Read | ForwardKind::LeaseRead | ForwardKind::ReadLocal => {
-            let outlet = outlet(node, origin);
+            let outlet = reply_sender(node, origin);
             accept_forward(node, forward, outlet, ctx);
         }
     }
@@ -98,7 +98,7 @@ pub(crate) fn refuse(node: &mut RaftNode, origin: NodeId, forward: &Forward, err
 
 /// Returns a function that sends answers to the node `origin`, which forwarded the requests. Any thread may call
 /// it.
-pub(crate) fn outlet(node: &RaftNode, origin: NodeId) -> ReplySink {
+pub(crate) fn reply_sender(node: &RaftNode, origin: NodeId) -> ReplySink {
     let (from, group) = (node.context.node, node.group);
     let addr = node.address.clone();
     Arc::new(move |reply| {

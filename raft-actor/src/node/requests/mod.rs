@@ -124,7 +124,7 @@ fn serve(node: &mut RaftNode, request: LeaderRequest, ctx: &mut Context<RaftNode
         LeaderRequest::Read { waiting, by_lease } => {
             let id = ReadId(node.ids.next_id());
             node.parts.pending.ask(id, waiting);
-            reads::confirm(node, id, by_lease, ctx);
+            reads::request_read_index(node, id, by_lease, ctx);
         }
         LeaderRequest::Change(change) => changes::begin(node, change, ctx),
         LeaderRequest::Transfer(transfer) => leadership::begin(node, transfer, ctx),

@@ -52,7 +52,7 @@ impl NewSessions {
 
     /// This node was elected. Forgets the clients in its proposals of earlier terms: the entries are applied or
     /// overwritten before this leader checks another command.
-    pub(super) fn becomes_leader(&mut self) {
+    pub(super) fn on_elected(&mut self) {
         self.unapplied.clear();
         self.names.clear();
         self.last = LogIndex::ZERO;
@@ -122,7 +122,7 @@ mod tests {
         }
 
         /// Returns whether the first command of a client may begin a session if it is proposed now.
-        fn lets_begin(&mut self, client: &str, time_ms: u64) -> bool {
+        fn may_begin_session(&mut self, client: &str, time_ms: u64) -> bool {
             let mut framed = Vec::new();
             begin_in_session(&SessionHeader { client, sequence: 1, acknowledged: 0, may_open: true }, &mut framed)
                 .unwrap();
@@ -131,7 +131,7 @@ mod tests {
             command::opening_client(&framed).is_some()
         }
 
-        fn applies(&mut self, client: &str, time_ms: u64, index: u64) {
+        fn apply_command(&mut self, client: &str, time_ms: u64, index: u64) {
             let once = SessionHeader { client, sequence: 1, acknowledged: 0, may_open: true };
             self.sessions.look_up(&once, LeaderStamp { time_ms, lifetime_ms: 10 });
             self.new_sessions.applied(LogIndex::new(index));
@@ -141,37 +141,37 @@ mod tests {
     #[test]
     fn duplicate_first_command_opens_one_session() {
         let mut leader = Leader::new();
-        assert!(leader.lets_begin("a", 0));
-        assert!(!leader.lets_begin("a", 0), "in the same proposal");
+        assert!(leader.may_begin_session("a", 0));
+        assert!(!leader.may_begin_session("a", 0), "in the same proposal");
         leader.new_sessions.proposed(Some(LogIndex::new(2)));
-        assert!(!leader.lets_begin("a", 0), "in the next one");
+        assert!(!leader.may_begin_session("a", 0), "in the next one");
         leader.new_sessions.proposed(Some(LogIndex::new(3)));
-        leader.applies("a", 0, 3);
-        assert!(!leader.lets_begin("a", 0), "it is known");
+        leader.apply_command("a", 0, 3);
+        assert!(!leader.may_begin_session("a", 0), "it is known");
     }
 
     #[test]
     fn next_command_opens_session_if_first_failed() {
         let mut leader = Leader::new();
-        assert!(leader.lets_begin("a", 0));
+        assert!(leader.may_begin_session("a", 0));
         leader.new_sessions.proposed(None);
-        assert!(leader.lets_begin("a", 0));
+        assert!(leader.may_begin_session("a", 0));
         leader.new_sessions.proposed(Some(LogIndex::new(2)));
         // Another leader has overwritten the entry.
-        leader.new_sessions.becomes_leader();
-        assert!(leader.lets_begin("a", 0));
+        leader.new_sessions.on_elected();
+        assert!(leader.may_begin_session("a", 0));
     }
 
     /// A command in flight may have prolonged the session.
     #[test]
     fn expired_client_reopens_unless_possibly_renewed() {
         let mut leader = Leader::new();
-        leader.applies("a", 0, 1);
-        assert!(leader.lets_begin("b", 11));
+        leader.apply_command("a", 0, 1);
+        assert!(leader.may_begin_session("b", 11));
         leader.new_sessions.proposed(Some(LogIndex::new(2)));
-        assert!(!leader.lets_begin("a", 11));
+        assert!(!leader.may_begin_session("a", 11));
         leader.new_sessions.proposed(None);
         leader.new_sessions.applied(LogIndex::new(2));
-        assert!(leader.lets_begin("a", 11));
+        assert!(leader.may_begin_session("a", 11));
     }
 }

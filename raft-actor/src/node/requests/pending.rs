@@ -100,7 +100,7 @@ impl PendingRequests {
     }
 
     /// Adds the request of another node for a read index.
-    pub(super) fn ask_for_index(&mut self, id: ReadId, waiting: WaitingCallers) {
+    pub(super) fn add_read_index_request(&mut self, id: ReadId, waiting: WaitingCallers) {
         self.ask(id, waiting);
         self.indexes.insert(id);
     }

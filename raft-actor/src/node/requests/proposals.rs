@@ -18,7 +18,7 @@ use crate::state_machine::Applied;
 /// What a leader remembers of the commands that it proposes. Their callers wait in [`pending`](super::pending).
 pub(crate) struct Proposals {
     /// The commands that were passed to the core, until the core appends or refuses them within the same step.
-    proposing: Option<Proposing>,
+    proposing: Option<ProposalInFlight>,
     /// The term that this node leads and the index of its no-op, until the no-op is applied here.
     unapplied_noop: Option<(Term, LogIndex)>,
     new_sessions: NewSessions,
@@ -26,7 +26,7 @@ pub(crate) struct Proposals {
 }
 
 /// Commands that were passed to the core, which has yet to append or refuse them.
-struct Proposing {
+struct ProposalInFlight {
     /// The callers that have sent these commands.
     waiting: WaitingCallers,
     /// Whether the node has inserted an entry before these commands that tells the state machine the time.
@@ -58,7 +58,7 @@ impl Part for Proposals {
         self.commit_times.clear();
         self.unapplied_noop = change.noop.map(|index| (change.term, index));
         if change.role == Role::Leader {
-            self.new_sessions.becomes_leader();
+            self.new_sessions.on_elected();
         }
     }
 
@@ -79,10 +79,10 @@ pub(super) fn propose(node: &mut RaftNode, batch: WriteBatch, ctx: &mut Context<
         new_sessions.check(framed, time_ms, is_applying);
     });
     let has_tick = node.parts.log_time.tick(&mut commands, now);
-    node.parts.proposals.proposing = Some(Proposing { waiting, has_tick, at: now });
+    node.parts.proposals.proposing = Some(ProposalInFlight { waiting, has_tick, at: now });
     node.step(Input::Propose { id: ProposalId(0), commands }, ctx);
     // The core appends or refuses commands within the same step. If it has done neither, it has stopped.
-    if let Some(Proposing { waiting, .. }) = node.parts.proposals.proposing.take() {
+    if let Some(ProposalInFlight { waiting, .. }) = node.parts.proposals.proposing.take() {
         node.parts.proposals.new_sessions.proposed(None);
         waiting.fail(node.stop_failure());
     }
@@ -104,8 +104,8 @@ fn must_wait_for_noop(node: &RaftNode) -> bool {
 }
 
 /// Handles the consensus core's decision to append or refuse the commands that were just proposed.
-pub(crate) fn answered(node: &mut RaftNode, outcome: ProposalOutcome) {
-    let Some(Proposing { waiting, has_tick, at }) = node.parts.proposals.proposing.take() else { return };
+pub(crate) fn on_core_decision(node: &mut RaftNode, outcome: ProposalOutcome) {
+    let Some(ProposalInFlight { waiting, has_tick, at }) = node.parts.proposals.proposing.take() else { return };
     let failure = match outcome {
         ProposalOutcome::Appended { first } => {
             let first = LogPosition::new(first.term, first.index.plus(u64::from(has_tick)));
@@ -126,12 +126,12 @@ pub(crate) fn answered(node: &mut RaftNode, outcome: ProposalOutcome) {
 }
 
 /// Returns whether this leader may append an entry of its own: it is not transferring its leadership, and has space.
-pub(crate) fn may_propose_own(node: &RaftNode) -> bool {
+pub(crate) fn may_propose_internal(node: &RaftNode) -> bool {
     node.raft.hands_over_to().is_none() && disk_space::disk_full_failure(node).is_none()
 }
 
 /// Proposes commands for which no caller waits. Returns whether they were appended. The group must not be quiescent.
-pub(crate) fn propose_own(node: &mut RaftNode, commands: Commands, ctx: &mut Context<RaftNode>) -> bool {
+pub(crate) fn propose_internal(node: &mut RaftNode, commands: Commands, ctx: &mut Context<RaftNode>) -> bool {
     let last = node.raft.log().last();
     node.step(Input::Propose { id: ProposalId(0), commands }, ctx);
     node.raft.log().last() != last

@@ -13,7 +13,7 @@ use crate::state_machine::Query;
 
 /// Asks the core for the read index. The requests arrived before this step reads the clock. So if the lease is
 /// valid at that time, these requests may rely on it.
-pub(super) fn confirm(node: &mut RaftNode, id: ReadId, by_lease: bool, ctx: &mut Context<RaftNode>) {
+pub(super) fn request_read_index(node: &mut RaftNode, id: ReadId, by_lease: bool, ctx: &mut Context<RaftNode>) {
     let lease = node.raft.log().configuration().lease_reads.filter(|_| by_lease).map(|reads| reads.lease());
     let input = match lease {
         Some(lease) if node.parts.suspension.allows_leases(node.clock.suspended(), node.clock.now(), lease) => {
@@ -26,11 +26,11 @@ pub(super) fn confirm(node: &mut RaftNode, id: ReadId, by_lease: bool, ctx: &mut
 
 /// Tells a follower the read index for its reads.
 pub(super) fn reply_read_index(node: &mut RaftNode, origin: NodeId, forward: &Forward, ctx: &mut Context<RaftNode>) {
-    let outlet = incoming::outlet(node, origin);
+    let outlet = incoming::reply_sender(node, origin);
     let Some(waiting) = node.client_side.queue.accept_index_read(forward, node.clock.now(), outlet) else { return };
     let id = ReadId(node.ids.next_id());
-    node.parts.pending.ask_for_index(id, waiting);
-    confirm(node, id, forward.kind == ForwardKind::LeaseReadIndex, ctx);
+    node.parts.pending.add_read_index_request(id, waiting);
+    request_read_index(node, id, forward.kind == ForwardKind::LeaseReadIndex, ctx);
 }
 
 /// Tries reads again that the core cannot confirm, because this node has lost its leadership.

@@ -28,19 +28,19 @@ impl ReplyTimeouts {
     }
 
     /// Adapts the timeout to `after`, the time that the leader took to answer.
-    pub(super) fn answered(&mut self, is_read: bool, after: Duration) {
-        *self.of_mut(is_read) = after.saturating_mul(LATENCY_FACTOR).max(self.shortest);
+    pub(super) fn record_reply_time(&mut self, is_read: bool, after: Duration) {
+        *self.timeout_mut(is_read) = after.saturating_mul(LATENCY_FACTOR).max(self.shortest);
     }
 
     /// No answer has come in time. Doubles the timeout.
     pub(super) fn missed(&mut self, is_read: bool) {
         let longest = self.shortest.saturating_mul(BACKOFF_FACTOR_MAX);
-        let timeout = self.of_mut(is_read);
+        let timeout = self.timeout_mut(is_read);
         // A slow answer may have set a longer timeout than this limit. Keep it.
         *timeout = timeout.saturating_mul(2).min(longest).max(*timeout);
     }
 
-    fn of_mut(&mut self, is_read: bool) -> &mut Duration {
+    fn timeout_mut(&mut self, is_read: bool) -> &mut Duration {
         if is_read { &mut self.reads } else { &mut self.writes }
     }
 }
@@ -58,9 +58,9 @@ mod tests {
         assert_eq!((timeout.of(false), timeout.of(true)), (ms(2_000), ms(500)));
         (0..100).for_each(|_| timeout.missed(false));
         assert_eq!(timeout.of(false), ms(4_000));
-        timeout.answered(false, ms(900));
+        timeout.record_reply_time(false, ms(900));
         assert_eq!(timeout.of(false), ms(3_600));
-        timeout.answered(false, ms(1));
+        timeout.record_reply_time(false, ms(1));
         assert_eq!(timeout.of(false), ms(500));
     }
 }

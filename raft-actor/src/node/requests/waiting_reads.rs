@@ -11,7 +11,7 @@ use crate::callers::observation;
 use crate::envelope::ForwardError;
 use crate::node::parts::Part;
 use crate::node::{NodeSetup, RaftNode};
-use crate::state_machine::waiters::{HOLD_MAX, RemoteWaiter, Waiter, WaiterLimit, WaiterOrder, WaitingCaller};
+use crate::state_machine::waiters::{HOLD_MAX, RemoteWaiter, Waiter, WaiterLimit, WaiterNotice, WaitingCaller};
 use crate::transport::ClientRequest;
 
 /// What a node knows of its waiting reads. The state machine's actor keeps them.
@@ -36,7 +36,7 @@ impl Part for WaitingReads {
     fn poll(node: &mut RaftNode, now: Time, _: &mut Context<RaftNode>) {
         if node.parts.waiting_reads.has_passed_any && !is_kept_current(node, now) {
             node.parts.waiting_reads.has_passed_any = false;
-            node.machine.waiters.do_send(WaiterOrder::Interrupt);
+            node.machine.waiters.do_send(WaiterNotice::Interrupt);
         }
     }
 }
@@ -49,7 +49,7 @@ fn is_kept_current(node: &RaftNode, now: Time) -> bool {
 
 pub(super) fn add(node: &mut RaftNode, waiters: Vec<Waiter>) {
     node.parts.waiting_reads.has_passed_any = true;
-    node.machine.waiters.do_send(WaiterOrder::Add(waiters));
+    node.machine.waiters.do_send(WaiterNotice::Add(waiters));
 }
 
 /// Accepts a remote client's message with waiting reads. Those that are malformed or too many are refused.

@@ -85,7 +85,7 @@ pub(super) fn end_freeing_log(node: &mut RaftNode, has_failed: bool) {
     if std::mem::take(&mut node.parts.disk_space.is_freeing) {
         node.raft.limit_log_tail(None);
         report_log_size(node);
-        node.parts.disk_space.usage.attempt_ended(has_failed);
+        node.parts.disk_space.usage.report_reclaim_outcome(has_failed);
     }
 }
 
@@ -98,7 +98,7 @@ pub(crate) fn disk_full_failure(node: &RaftNode) -> Option<Failure> {
 
 /// Returns whether a leader whose disk is nearly full takes this command. Commands that make the state smaller may use
 /// the last free space, but no member's reserve.
-pub(crate) fn is_taken_anyway(node: &RaftNode, command: &[u8]) -> bool {
+pub(crate) fn is_accepted_when_full(node: &RaftNode, command: &[u8]) -> bool {
     let is_low = node.raft.disk_space() == DiskSpace::Low && !node.raft.needs_full_followers();
     is_low && command.len() <= FREEING_BYTES_MAX && node.client_side.queue.frees_space(command)
 }
@@ -110,7 +110,7 @@ pub(crate) fn refuse_if_full(node: &RaftNode, batch: WriteBatch) -> Option<Write
     let (mut taken, mut their_callers) = (CommandPacker::default(), waiting.split_to(0));
     let mut refused = 0;
     for command in commands.iter() {
-        if is_taken_anyway(node, command) {
+        if is_accepted_when_full(node, command) {
             waiting.split_to(std::mem::take(&mut refused)).fail(failure.clone());
             their_callers.append(waiting.split_to(1));
             taken.copy(command);
@@ -136,7 +136,7 @@ impl Handler<SpaceNotice> for RaftNode {
         match news {
             SpaceNotice::Watched(usage) => {
                 self.parts.disk_space.usage = usage;
-                snapshots::report_size(self);
+                snapshots::report_snapshot_size(self);
                 return report_log_size(self);
             }
             SpaceNotice::Allowance(bytes) => return self.raft.set_allowance(bytes),

@@ -9,11 +9,11 @@ use tokio::sync::oneshot;
 
 use super::parts::Part;
 use super::{NodeSetup, RaftNode, status};
-use crate::handle::{AskForSnapshot, AskForSnapshotFile, StopReason, TakeSnapshotError};
+use crate::handle::{RequestSnapshot, RequestSnapshotFile, StopReason, TakeSnapshotError};
 use crate::replication::run_blocking;
 use crate::state_machine::snapshots::{ReceivedSnapshot, SnapshotError, SnapshotFile, SnapshotId, SnapshotStore};
 use crate::state_machine::{Applied, RestoreSnapshot, SharedSessions, SnapshotDone, TakeSnapshot};
-use crate::tasks::blocking;
+use crate::tasks::start_blocking;
 
 pub(super) mod disk_space;
 pub(super) mod transfers;
@@ -74,7 +74,7 @@ impl Part for Snapshots {
 }
 
 /// Tells the core how large the log may grow after the newest snapshot. The core does not know the sizes of files.
-pub(crate) fn report_size(node: &mut RaftNode) {
+pub(crate) fn report_snapshot_size(node: &mut RaftNode) {
     let bytes = node.context.snapshots.newest().map_or(0, |newest| newest.id().size_bytes);
     node.parts.disk_space.set_snapshot_bytes(bytes);
     node.raft.postpone_snapshots(bytes.saturating_mul(node.parts.snapshots.expansion.into()));
@@ -129,7 +129,7 @@ pub(crate) fn install(node: &mut RaftNode, position: LogPosition, ctx: &mut Cont
     };
     // Give the state machine no entries until the snapshot is loaded. The snapshot covers the next ones, which may
     // be gone from the log by then.
-    node.parts.feed.hold();
+    node.parts.feed.pause_for_snapshot();
     node.machine.restore.do_send(RestoreSnapshot { snapshot });
 }
 
@@ -142,17 +142,17 @@ pub(crate) fn drop_received(node: &mut RaftNode, position: LogPosition) {
 /// Deletes a received snapshot, on another thread because deleting a large file takes long.
 fn discard(node: &RaftNode, unwanted: Option<ReceivedSnapshot>) {
     if let Some(unwanted) = unwanted.filter(|_| !node.context.reader_is_fast) {
-        drop(blocking(move || drop(unwanted)));
+        drop(start_blocking(move || drop(unwanted)));
     }
 }
 
-fn installed(node: &mut RaftNode, position: LogPosition, ctx: &mut Context<RaftNode>) {
+fn on_installed(node: &mut RaftNode, position: LogPosition, ctx: &mut Context<RaftNode>) {
     let (time_ms, version) = node.parts.snapshots.sessions.time_and_version();
     // Only a leader needs the alarm, and it learns of that with its no-op.
     let applied = Applied { through: position.index, time_ms, version, alarm_ms: None };
     node.parts.on_snapshot_installed(&applied, node.clock.now());
     node.step(Input::SnapshotInstalled(position), ctx);
-    node.continue_after(position.index, ctx);
+    node.resume_after_apply(position.index, ctx);
 }
 
 /// Answers the callers when a snapshot was taken or has failed. Requests another snapshot for callers whose entries
@@ -170,12 +170,12 @@ fn ended(node: &mut RaftNode, outcome: Result<LogIndex, TakeSnapshotError>, ctx:
             outcome => caller.answer(outcome.clone()),
         }
     }
-    order_for_callers(node, ctx);
+    request_for_callers(node, ctx);
 }
 
 /// Requests a snapshot for the waiting callers, as soon as the entries that it must cover are applied. Call this
 /// whenever entries were applied.
-pub(crate) fn order_for_callers(node: &mut RaftNode, ctx: &mut Context<RaftNode>) {
+pub(crate) fn request_for_callers(node: &mut RaftNode, ctx: &mut Context<RaftNode>) {
     disk_space::report_log_size(node);
     let applied = node.raft.applied();
     let is_ready = |caller: &SnapshotCaller| caller.through <= applied;
@@ -199,7 +199,7 @@ impl Handler<SnapshotDone> for RaftNode {
     type Result = ();
 
     fn handle(&mut self, news: SnapshotDone, ctx: &mut Context<Self>) {
-        report_size(self);
+        report_snapshot_size(self);
         match news {
             SnapshotDone::Taken(meta) => {
                 let through = meta.position.index;
@@ -212,33 +212,33 @@ impl Handler<SnapshotDone> for RaftNode {
                 self.step(Input::SnapshotFailed, ctx);
                 ended(self, Err(TakeSnapshotError::Failed(Arc::clone(&error))), ctx);
             }
-            SnapshotDone::Restored(position) => installed(self, position, ctx),
+            SnapshotDone::Restored(position) => on_installed(self, position, ctx),
         }
         self.parts.status.mark_stale();
         self.run_timers(ctx);
     }
 }
 
-impl Handler<AskForSnapshot> for RaftNode {
+impl Handler<RequestSnapshot> for RaftNode {
     type Result = ();
 
-    fn handle(&mut self, AskForSnapshot { timeout, answer }: AskForSnapshot, ctx: &mut Context<Self>) {
+    fn handle(&mut self, RequestSnapshot { timeout, answer }: RequestSnapshot, ctx: &mut Context<Self>) {
         // The state machine may have applied entries and answered their callers before the core learns of it. The
         // snapshot must contain what these callers know. So it has to cover all entries that the state machine has been
         // given.
         let through = if self.parts.feed.is_halted() { self.raft.applied() } else { self.parts.feed.sent() };
         let deadline = self.clock.now().after(timeout);
         self.parts.snapshots.callers.push(SnapshotCaller { through, deadline, answer });
-        order_for_callers(self, ctx);
+        request_for_callers(self, ctx);
         self.parts.status.mark_stale();
         self.run_timers(ctx);
     }
 }
 
-impl Handler<AskForSnapshotFile> for RaftNode {
+impl Handler<RequestSnapshotFile> for RaftNode {
     type Result = ();
 
-    fn handle(&mut self, AskForSnapshotFile { in_memory, answer }: AskForSnapshotFile, ctx: &mut Context<Self>) {
+    fn handle(&mut self, RequestSnapshotFile { in_memory, answer }: RequestSnapshotFile, ctx: &mut Context<Self>) {
         if in_memory {
             return copy_into_memory(self, answer, ctx);
         }

@@ -11,13 +11,13 @@ use crate::envelope::{Body, SnapshotChunk, SnapshotOutcome, SnapshotReply};
 use crate::handle::StopReason;
 use crate::node::parts::{Part, RoleChange};
 use crate::node::{MembersChanged, NodeSetup, RaftNode};
-use crate::replication::{SnapshotReception, SnapshotSending};
+use crate::replication::{OutgoingTransfer, SnapshotReception};
 use crate::transport::Credit;
 
 /// The transfers in progress. Dropping this ends all of them.
 #[derive(Default)]
 pub(crate) struct SnapshotTransfers {
-    sendings: LiteMap<NodeId, SnapshotSending>,
+    sendings: LiteMap<NodeId, OutgoingTransfer>,
     /// Receives snapshots. Started when the first chunk arrives.
     reception: Option<SnapshotReception>,
 }
@@ -51,7 +51,7 @@ pub(crate) fn send(node: &mut RaftNode, order: SnapshotOrder) {
     };
     tracing::info!(node = %node.context.node, peer = %order.peer, position = %file.id().position,
         bytes = file.id().size_bytes, "sends a snapshot");
-    let sending = SnapshotSending::start(node.context.clone(), order, file);
+    let sending = OutgoingTransfer::start(node.context.clone(), order, file);
     node.parts.snapshot_transfers.sendings.insert(order.peer, sending);
 }
 
@@ -75,13 +75,13 @@ pub(crate) fn receive_chunk(
         return;
     }
     let start = || SnapshotReception::start(node.context.clone(), ctx.address().recipient());
-    node.parts.snapshot_transfers.reception.get_or_insert_with(start).arrived(from, chunk, credit);
+    node.parts.snapshot_transfers.reception.get_or_insert_with(start).accept_chunk(from, chunk, credit);
 }
 
 pub(crate) fn receive_reply(node: &mut RaftNode, from: NodeId, reply: SnapshotReply) {
     // Replies to a transfer that has ended are ignored.
     if let Some(sending) = node.parts.snapshot_transfers.sendings.get(&from) {
-        node.parts.autopilot.snapshot_received(from, reply.received);
-        sending.answered(reply);
+        node.parts.autopilot.record_snapshot_progress(from, reply.received);
+        sending.accept_reply(reply);
     }
 }

@@ -16,7 +16,7 @@ use crate::node::parts::{Part, RoleChange};
 use crate::node::requests::proposals;
 use crate::node::snapshots::disk_space;
 use crate::node::{NodeSetup, RaftNode};
-use crate::state_machine::{Applied, AskAlarm, DueAlarm};
+use crate::state_machine::{Applied, DueAlarm, GetDueAlarm};
 
 /// How long the leader waits after an alarm that it could not write, or whose command has no effect.
 const RETRY_AFTER: Duration = Duration::from_millis(100);
@@ -69,7 +69,7 @@ impl Part for MachineAlarm {
         }
         alarm.phase = Phase::Asking;
         let (answer, answered) = oneshot::channel();
-        node.machine.alarm.do_send(AskAlarm { time, answer });
+        node.machine.alarm.do_send(GetDueAlarm { time, answer });
         ctx.spawn(answered.into_actor(node).map(move |due, node, ctx| {
             node.parts.machine_alarm.phase = Phase::Waiting;
             if let Ok(due) = due {
@@ -129,12 +129,13 @@ fn write_if_due(node: &mut RaftNode, due: DueAlarm, ctx: &mut Context<RaftNode>)
 
 /// Appends the copies of the command after a time stamp. Returns whether it did.
 fn try_propose(node: &mut RaftNode, due: &DueAlarm, now: Time, ctx: &mut Context<RaftNode>) -> bool {
-    if !node.client_side.queue.is_command(&due.command) {
+    if !node.client_side.queue.is_valid_command(&due.command) {
         tracing::error!(node = %node.context.node, group = %node.group, bytes = due.command.len(),
             "the command of the alarm is larger than the queue's limits allow; it is not written");
         return false;
     }
-    let has_space = disk_space::disk_full_failure(node).is_none() || disk_space::is_taken_anyway(node, &due.command);
+    let has_space =
+        disk_space::disk_full_failure(node).is_none() || disk_space::is_accepted_when_full(node, &due.command);
     if !has_space || node.raft.hands_over_to().is_some() {
         return false;
     }
@@ -142,7 +143,7 @@ fn try_propose(node: &mut RaftNode, due: &DueAlarm, now: Time, ctx: &mut Context
     let mut commands = Commands::from(vec![due.command.clone(); due.copies]);
     node.parts.log_time.forget_last_stamp();
     node.parts.log_time.tick(&mut commands, now);
-    let is_appended = proposals::propose_own(node, commands, ctx);
+    let is_appended = proposals::propose_internal(node, commands, ctx);
     if !is_appended {
         node.parts.log_time.forget_last_stamp();
     }

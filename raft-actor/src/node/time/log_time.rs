@@ -67,7 +67,7 @@ impl LogTime {
     }
 
     /// Counts the time until now if the message that the core has just handled came from the leader.
-    pub(crate) fn heard_from(&mut self, member: NodeId, raft: &Raft, now: Time) {
+    pub(crate) fn on_message_from(&mut self, member: NodeId, raft: &Raft, now: Time) {
         if raft.leader() == Some(member) && raft.hears_leader(now) {
             self.clock.leader_is_alive(now);
         }
@@ -91,7 +91,7 @@ impl LogTime {
     }
 
     /// The state machine has loaded a snapshot, whose log time is `time_ms`. Any of its entries may be a command.
-    fn installed(&mut self, through: LogIndex, time_ms: u64, now: Time) {
+    fn on_snapshot_loaded(&mut self, through: LogIndex, time_ms: u64, now: Time) {
         self.last_command = self.last_command.max(through);
         self.applied(through, time_ms, now);
     }
@@ -114,7 +114,7 @@ impl LogTime {
     /// Stamps the commands of sessions, and passes each of them to `then` with its time in milliseconds.
     pub(crate) fn stamp(&self, commands: &mut Commands, now: Time, mut then: impl FnMut(&mut [u8], u64)) {
         let stamp = self.stamp_at(now);
-        commands.change(command::wants_stamp, |framed| {
+        commands.change(command::needs_time_stamp, |framed| {
             command::stamp(framed, stamp);
             then(framed, stamp.time_ms);
         });
@@ -130,7 +130,7 @@ impl LogTime {
         }
         self.stamped_ms = Some(stamp.time_ms);
         self.clock.proposed(Duration::from_millis(stamp.time_ms));
-        if commands.iter().next().is_none_or(command::wants_stamp) {
+        if commands.iter().next().is_none_or(command::needs_time_stamp) {
             return false;
         }
         let mut all = Commands::from(vec![command::tick(stamp).into()]);
@@ -168,7 +168,7 @@ impl Part for LogTime {
     }
 
     fn on_snapshot_installed(&mut self, applied: &Applied, now: Time) {
-        self.installed(applied.through, applied.time_ms, now);
+        self.on_snapshot_loaded(applied.through, applied.time_ms, now);
     }
 }
 
@@ -197,13 +197,14 @@ pub(crate) fn receive_reading(node: &mut RaftNode, from: NodeId, reply: &Forward
 
 /// Appends an entry that only holds the time, if this leader has been idle for long.
 pub(crate) fn record_if_idle(node: &mut RaftNode, now: Time, ctx: &mut Context<RaftNode>) {
-    if !node.parts.log_time.clock.must_record(node.parts.shutdown.has_begun(), now) || !proposals::may_propose_own(node)
+    if !node.parts.log_time.clock.must_record(node.parts.shutdown.has_begun(), now)
+        || !proposals::may_propose_internal(node)
     {
         return;
     }
     node.wake_group(ctx);
     let stamp = node.parts.log_time.stamp_at(now);
-    if proposals::propose_own(node, Commands::from(vec![command::tick(stamp).into()]), ctx) {
+    if proposals::propose_internal(node, Commands::from(vec![command::tick(stamp).into()]), ctx) {
         node.parts.log_time.clock.recorded(Duration::from_millis(stamp.time_ms));
     }
 }
@@ -211,7 +212,7 @@ pub(crate) fn record_if_idle(node: &mut RaftNode, now: Time, ctx: &mut Context<R
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::state_machine::command::{SessionHeader, begin_in_session, begin_plain, parse};
+    use crate::state_machine::command::{SessionHeader, begin_in_session, parse, write_plain_header};
 
     fn at_ms(ms: u64) -> Time {
         Time::from_micros(ms * 1_000)
@@ -219,29 +220,29 @@ mod tests {
 
     fn plain() -> Vec<u8> {
         let mut plain = Vec::new();
-        begin_plain(&mut plain);
+        write_plain_header(&mut plain);
         plain
     }
 
-    fn of_session() -> Vec<u8> {
+    fn session_command() -> Vec<u8> {
         let mut framed = Vec::new();
         begin_in_session(&SessionHeader { client: "a", sequence: 1, acknowledged: 0, may_open: true }, &mut framed)
             .unwrap();
         framed
     }
 
-    fn time_of(framed: &[u8]) -> u64 {
+    fn stamp_of(framed: &[u8]) -> u64 {
         let (_, stamp) = parse(framed).unwrap().once.unwrap();
         assert_eq!(stamp.lifetime_ms, 500);
         stamp.time_ms
     }
 
     fn stamped(time: &LogTime, now: Time) -> u64 {
-        let mut commands = Commands::from(vec![plain().into(), of_session().into()]);
+        let mut commands = Commands::from(vec![plain().into(), session_command().into()]);
         time.stamp(&mut commands, now, |_, _| {});
         let commands: Vec<&[u8]> = commands.iter().collect();
         assert_eq!(commands[0], plain(), "it has no stamp");
-        time_of(commands[1])
+        stamp_of(commands[1])
     }
 
     /// Returns the time in the entry that is inserted before a command without a session, if one is inserted.
@@ -251,7 +252,7 @@ mod tests {
         let commands: Vec<&[u8]> = commands.iter().collect();
         assert_eq!(commands.len(), 1 + usize::from(has_tick));
         assert_eq!(commands.last(), Some(&&*plain()));
-        has_tick.then(|| time_of(commands[0]))
+        has_tick.then(|| stamp_of(commands[0]))
     }
 
     /// Returns a member that has been elected at 0 ms, and has applied its no-op.
@@ -265,7 +266,7 @@ mod tests {
     #[test]
     fn log_time_advances_with_leaders_clock() {
         let mut time = LogTime::new(Duration::from_millis(500), LogIndex::ZERO, 0, at_ms(1_000));
-        time.installed(LogIndex::new(5), 70_000, at_ms(2_000));
+        time.on_snapshot_loaded(LogIndex::new(5), 70_000, at_ms(2_000));
         time.leader_changed(Some(LogIndex::new(6)), at_ms(9_000));
         assert_eq!(stamped(&time, at_ms(9_000)), 0, "the no-op is not applied");
         time.applied(LogIndex::new(6), 70_000, at_ms(9_100));
@@ -287,7 +288,7 @@ mod tests {
     #[test]
     fn session_command_carries_its_own_timestamp() {
         let mut time = leader();
-        let mut commands = Commands::from(vec![of_session().into(), plain().into()]);
+        let mut commands = Commands::from(vec![session_command().into(), plain().into()]);
         assert!(!time.tick(&mut commands, at_ms(30)));
         assert_eq!(tick(&mut time, at_ms(31)), None);
     }

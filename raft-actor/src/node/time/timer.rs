@@ -200,7 +200,7 @@ mod tests {
         });
     }
 
-    fn sleeper(clock: &Clock, timer: &Timer) -> (Alarm, Rc<RefCell<Vec<u64>>>) {
+    fn start_wake_recorder(clock: &Clock, timer: &Timer) -> (Alarm, Rc<RefCell<Vec<u64>>>) {
         let woken = Rc::<RefCell<Vec<u64>>>::default();
         let addr = WakeRecorder { clock: clock.clone(), woken: Rc::clone(&woken) }.start();
         (timer.alarm(addr.recipient()), woken)
@@ -213,8 +213,8 @@ mod tests {
     #[test]
     fn each_node_is_woken_once_at_the_time_of_its_alarm() {
         with_timer(|clock, timer| async move {
-            let (one, one_woken) = sleeper(&clock, &timer);
-            let (other, other_woken) = sleeper(&clock, &timer);
+            let (one, one_woken) = start_wake_recorder(&clock, &timer);
+            let (other, other_woken) = start_wake_recorder(&clock, &timer);
             one.set(Time::from_millis(50));
             other.set(Time::from_millis(20));
             until(&clock, 1000).await;
@@ -226,7 +226,7 @@ mod tests {
     #[test]
     fn alarm_can_move_both_ways_while_timer_sleeps() {
         with_timer(|clock, timer| async move {
-            let (alarm, woken) = sleeper(&clock, &timer);
+            let (alarm, woken) = start_wake_recorder(&clock, &timer);
             alarm.set(Time::from_millis(500));
             until(&clock, 10).await;
             alarm.set(Time::from_millis(100));
@@ -240,8 +240,8 @@ mod tests {
     #[test]
     fn unset_or_dropped_alarms_wake_no_node() {
         with_timer(|clock, timer| async move {
-            let (_never, never_woken) = sleeper(&clock, &timer);
-            let (gone, gone_woken) = sleeper(&clock, &timer);
+            let (_never, never_woken) = start_wake_recorder(&clock, &timer);
+            let (gone, gone_woken) = start_wake_recorder(&clock, &timer);
             gone.set(Time::from_millis(10));
             drop(gone);
             until(&clock, 1000).await;
@@ -252,7 +252,7 @@ mod tests {
     #[test]
     fn often_moved_alarm_is_bounded_and_fires_once() {
         with_timer(|clock, timer| async move {
-            let (alarm, woken) = sleeper(&clock, &timer);
+            let (alarm, woken) = start_wake_recorder(&clock, &timer);
             for ms in (100..1_000).chain((200..1_000).rev()) {
                 alarm.set(Time::from_millis(ms));
             }
@@ -266,7 +266,7 @@ mod tests {
     #[test]
     fn past_alarm_fires_at_once() {
         with_timer(|clock, timer| async move {
-            let (alarm, woken) = sleeper(&clock, &timer);
+            let (alarm, woken) = start_wake_recorder(&clock, &timer);
             until(&clock, 40).await;
             alarm.set(Time::ZERO);
             until(&clock, 100).await;

@@ -49,7 +49,7 @@ impl GroupHistory {
 
     fn save_snapshot(&mut self, disk: &Arc<dyn Disk>, group: u64, through: usize) {
         self.covered = through;
-        let path = DataDirectory::snapshots_of(Path::new(DATA), group.into());
+        let path = DataDirectory::snapshot_directory(Path::new(DATA), group.into());
         let meta = SnapshotMeta {
             position: self.position(through),
             configuration: voters_of(1..=3),
@@ -60,7 +60,7 @@ impl GroupHistory {
     }
 
     /// Makes a random change, as leaders and snapshots do, and returns its write.
-    fn change(&mut self, disk: &Arc<dyn Disk>, group: u64, random: &mut ChaCha8Rng) -> LogWrite {
+    fn random_change(&mut self, disk: &Arc<dyn Disk>, group: u64, random: &mut ChaCha8Rng) -> LogWrite {
         let (last, count) = (self.log.len(), random.random_range(1..12));
         let kept = random.random_range(self.covered.max(1).max(last.saturating_sub(25))..=last);
         match random.random_range(0..20) {
@@ -100,7 +100,7 @@ fn write_random_history(random: &mut ChaCha8Rng) -> (SimDisk, BTreeMap<u64, Grou
     for step in 0..if random.random_bool(0.2) { 300 } else { random.random_range(5..60) } {
         let group = random.random_range(1..=if step < 10 { 3 } else { 2 });
         let past = pasts.get_mut(&group).expect("it was created");
-        let log = past.change(&process, group, random);
+        let log = past.random_change(&process, group, random);
         write(&mut wal, group, past, log);
         match random.random_range(0..40) {
             0 => {

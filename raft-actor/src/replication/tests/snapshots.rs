@@ -106,7 +106,7 @@ struct TransferFixture {
     leader: SnapshotStore,
     follower_disk: SimDisk,
     follower: SnapshotStore,
-    sending: Option<SnapshotSending>,
+    sending: Option<OutgoingTransfer>,
     reception: SnapshotReception,
     clock: Clock,
     /// Messages that were sent and not delivered yet.
@@ -154,7 +154,7 @@ impl TransferFixture {
         let (term, round) = (Term::new(term), Round::new(round));
         let order = SnapshotOrder { peer: FOLLOWER, term, round, position: file.id().position };
         let context = context(LEADER, &self.happens, &self.leader, &self.clock, &self.owner);
-        self.sending = Some(SnapshotSending::start(context, order, file.clone()));
+        self.sending = Some(OutgoingTransfer::start(context, order, file.clone()));
         (self.sent_bytes, self.questions) = (0, 0);
     }
 
@@ -168,8 +168,8 @@ impl TransferFixture {
 
     fn deliver(&mut self, envelope: Envelope) {
         match envelope.body {
-            Body::SnapshotChunk(chunk) => self.reception.arrived(envelope.from, chunk, Credit::none()),
-            Body::SnapshotReply(reply) => self.sending.as_ref().expect("one is under way").answered(reply),
+            Body::SnapshotChunk(chunk) => self.reception.accept_chunk(envelope.from, chunk, Credit::none()),
+            Body::SnapshotReply(reply) => self.sending.as_ref().expect("one is under way").accept_reply(reply),
             Body::Raft(_) | Body::Forward(_) | Body::ForwardReply(_) | Body::Pulse(_) => {
                 panic!("nobody here says that")
             }
@@ -228,7 +228,7 @@ fn context(
         node,
         group: GROUP,
         cache: Rc::new(RefCell::new(LogCache::new(0))),
-        reader: Arc::new(Disk(Mutex::new(mpsc::channel().1))),
+        reader: Arc::new(GatedDisk(Mutex::new(mpsc::channel().1))),
         // All disk work runs on this thread, as in a simulation.
         reader_is_fast: true,
         outbound: Rc::new(FakeNetwork(happens.clone())),
@@ -262,7 +262,7 @@ fn cut_after(bytes: u64) -> impl FnMut(&mut Vec<Envelope>) -> Option<Vec<Envelop
 }
 
 /// Delivers all messages until the follower has replied this often that it has the whole file.
-fn until_reported_whole(times: usize) -> impl FnMut(&mut Vec<Envelope>) -> Option<Vec<Envelope>> {
+fn deliver_until_complete(times: usize) -> impl FnMut(&mut Vec<Envelope>) -> Option<Vec<Envelope>> {
     let mut wholes = 0;
     move |in_flight| {
         wholes += in_flight.iter().filter(|envelope| outcome(envelope) == Some(SnapshotOutcome::Whole)).count();
@@ -478,7 +478,7 @@ fn snapshot_is_resent_only_if_core_dropped_it() {
     in_virtual_time(async {
         let (mut world, file) = TransferFixture::with_transfer();
         let kept = world.receive(deliver_all).await;
-        assert!(world.run(until_reported_whole(5)).await.is_none());
+        assert!(world.run(deliver_until_complete(5)).await.is_none());
         assert_eq!(world.sent_bytes, file.id().size_bytes);
         drop(kept);
         let again = world.receive(deliver_all).await;
@@ -486,7 +486,7 @@ fn snapshot_is_resent_only_if_core_dropped_it() {
         world.assert_same_file(again, &file);
         // Once the core has accepted the snapshot, the follower keeps it, even while its state machine is still loading
         // it.
-        assert!(world.run(until_reported_whole(5)).await.is_none());
+        assert!(world.run(deliver_until_complete(5)).await.is_none());
         assert_eq!(world.sent_bytes, 2 * file.id().size_bytes);
     });
 }
@@ -525,11 +525,11 @@ fn invalid_replies_and_chunks_are_ignored() {
             reply(id, 7, u64::MAX, SnapshotOutcome::Continue),
             reply(id, 7, id.size_bytes, SnapshotOutcome::Gap),
         ] {
-            world.sending.as_ref().expect("it was begun").answered(reply);
+            world.sending.as_ref().expect("it was begun").accept_reply(reply);
         }
         let (term, round) = (Term::new(9), Round::new(9));
         let beyond = SnapshotChunk { term, round, id, offset: u64::MAX, bytes: Bytes::from_static(b"x") };
-        world.reception.arrived(LEADER, beyond, Credit::none());
+        world.reception.accept_chunk(LEADER, beyond, Credit::none());
         world.assert_arrives(&file).await;
     });
 }

@@ -222,7 +222,7 @@ pub(crate) fn commit(
     if *stored == Some(now) || covered.position == LogPosition::ZERO {
         return Ok(());
     }
-    let changes = records::changes(owner, covered, &mut sessions, *stored)?;
+    let changes = records::changed_records(owner, covered, &mut sessions, *stored)?;
     drop(sessions);
     let records = Records { through: covered.position.index, changes };
     catch_panic("commit", || disk.commit(&records))?;

@@ -77,7 +77,7 @@ struct StoredMembers {
 }
 
 /// Returns the records that have to be written with the entries applied since `stored`.
-pub(super) fn changes(
+pub(super) fn changed_records(
     owner: &Owner,
     covered: &SnapshotMeta,
     sessions: &mut Sessions,
@@ -134,7 +134,7 @@ pub(super) fn read(records: Vec<(Vec<u8>, Vec<u8>)>, owner: &Owner) -> Result<Op
             None => return Err(damaged("one has no key")),
         }
     }
-    let sessions = Sessions::of_stored(head.time_ms, sessions);
+    let sessions = Sessions::from_records(head.time_ms, sessions);
     let mut sessions = sessions.ok_or(damaged("an answer belongs to no client"))?;
     sessions.raise_version(head.commands_version);
     if sessions.usage() != head.extent {

@@ -93,7 +93,7 @@ impl MachineWithState {
     fn new() -> Self {
         let covered = SnapshotMeta { position: at(1), configuration: members(&[1, 2]), configured_at: at(1) };
         let mut sessions = Sessions::default();
-        sessions.note_changes();
+        sessions.start_tracking_changes();
         Self { keeper: MemoryRecords::default(), covered, sessions, stored: None }
     }
 

@@ -58,13 +58,13 @@ impl EvictedClients {
     }
 
     /// Returns whether the lifetime of any evicted client is over.
-    pub(super) fn has_ended(&self, time_ms: u64) -> bool {
+    pub(super) fn has_expired_client(&self, time_ms: u64) -> bool {
         self.order.first().is_some_and(|(ends_ms, _)| *ends_ms < time_ms)
     }
 
     /// Forgets clients whose lifetime is over, and returns their hashes.
     pub(super) fn forget_ended(&mut self, time_ms: u64) -> impl Iterator<Item = u64> {
-        std::iter::from_fn(move || if self.has_ended(time_ms) { self.pop_first() } else { None })
+        std::iter::from_fn(move || if self.has_expired_client(time_ms) { self.pop_first() } else { None })
     }
 
     fn pop_first(&mut self) -> Option<u64> {

@@ -140,14 +140,14 @@ fn apply_unconfirmed(sessions: &mut Sessions, sequences: impl IntoIterator<Item 
 #[test]
 fn dropping_oldest_responses_reapplies_nothing() {
     let mut sessions = Sessions::default();
-    sessions.note_changes();
+    sessions.start_tracking_changes();
     let mut stored = BTreeMap::new();
     for sequence in 2..=20 {
         let large = apply_unconfirmed(&mut sessions, [sequence]);
         assert!(sessions.bytes <= BYTES_MAX + size(&large));
         stored.extend(sessions.take_changes().into_iter().map(|(key, value)| (key, value.expect("none is removed"))));
     }
-    assert_eq!(Sessions::of_stored(0, stored).unwrap().usage(), sessions.usage(), "the records on disk follow");
+    assert_eq!(Sessions::from_records(0, stored).unwrap().usage(), sessions.usage(), "the records on disk follow");
     for sequence in 2..=20 {
         let seen = ask(&mut sessions, "a", sequence, 1, 0);
         assert!(

@@ -64,7 +64,7 @@ impl From<io::Error> for FormatError {
 }
 
 /// Returns the format version of snapshots of a group that uses this version of its commands.
-pub(crate) fn format_for(commands_version: u32) -> u32 {
+pub(crate) fn format_version_for(commands_version: u32) -> u32 {
     if commands_version == 0 { VERSION_PLAIN } else { VERSION }
 }
 
@@ -95,16 +95,16 @@ impl<'a> SnapshotWriter<'a> {
         let block = vec![0; BLOCK_HEADER_BYTES];
         let (meta, sync, whole) = (meta.clone(), GradualSync::default(), Hasher::new());
         let mut writer = Self { file, meta, offset: 0, sync, whole, block, failed: None };
-        writer.put(&start)?;
+        writer.write_bytes(&start)?;
         Ok(writer)
     }
 
-    fn put(&mut self, bytes: &[u8]) -> io::Result<()> {
+    fn write_bytes(&mut self, bytes: &[u8]) -> io::Result<()> {
         if self.failed.is_some() {
             return Err(io::Error::other("an earlier write failed"));
         }
         let written = self.file.write_at(bytes, self.offset);
-        if let Err(error) = written.and_then(|()| self.sync.wrote(self.file, bytes.len())) {
+        if let Err(error) = written.and_then(|()| self.sync.record_write(self.file, bytes.len())) {
             let kind = error.kind();
             self.failed = Some(error);
             return Err(kind.into());
@@ -114,14 +114,14 @@ impl<'a> SnapshotWriter<'a> {
         Ok(())
     }
 
-    fn put_block(&mut self, kind: u32) -> io::Result<()> {
+    fn write_block(&mut self, kind: u32) -> io::Result<()> {
         let mut block = std::mem::take(&mut self.block);
         let length = u32::try_from(block.len() - BLOCK_HEADER_BYTES).expect("a block is small");
         block[4..8].copy_from_slice(&length.to_le_bytes());
         block[8..BLOCK_HEADER_BYTES].copy_from_slice(&kind.to_le_bytes());
         let crc = block_crc(self.offset, &block[4..]);
         block[..4].copy_from_slice(&crc.to_le_bytes());
-        let outcome = self.put(&block);
+        let outcome = self.write_bytes(&block);
         block.truncate(BLOCK_HEADER_BYTES);
         self.block = block;
         outcome
@@ -130,13 +130,13 @@ impl<'a> SnapshotWriter<'a> {
     /// Writes the last bytes and the end of the file. The caller has to sync it.
     pub(super) fn end(mut self) -> io::Result<(SnapshotId, GradualSync)> {
         if self.block.len() > BLOCK_HEADER_BYTES {
-            self.put_block(KIND_MACHINE)?;
+            self.write_block(KIND_MACHINE)?;
         }
         let size_bytes = self.offset + (BLOCK_HEADER_BYTES + END_BYTES) as u64;
         let checksum = self.whole.clone().finalize();
         self.block.extend_from_slice(&size_bytes.to_le_bytes());
         self.block.extend_from_slice(&checksum.to_le_bytes());
-        self.put_block(KIND_END)?;
+        self.write_block(KIND_END)?;
         Ok((SnapshotId { position: self.meta.position, size_bytes, checksum }, self.sync))
     }
 }
@@ -147,7 +147,7 @@ impl Write for SnapshotWriter<'_> {
         let count = room.min(bytes.len());
         self.block.extend_from_slice(&bytes[..count]);
         if count == room {
-            self.put_block(KIND_MACHINE)?;
+            self.write_block(KIND_MACHINE)?;
         }
         Ok(count)
     }
@@ -191,25 +191,25 @@ impl SnapshotParser {
     pub(super) fn begin(file: &dyn DiskFile) -> Result<Self, FormatError> {
         let damaged = |offset: usize, what| FormatError::Damaged { offset: offset as u64, what };
         let mut raw = Vec::new();
-        if !read_to(file, 0, &mut raw, PREAMBLE_BYTES)? {
+        if !fill_buffer(file, 0, &mut raw, PREAMBLE_BYTES)? {
             return Err(damaged(raw.len(), "the file is cut short"));
         }
         if raw[..MAGIC.len()] != *MAGIC {
             return Err(damaged(0, "this is no snapshot"));
         }
-        let length = number_at(&raw, 12) as usize;
+        let length = u32_at(&raw, 12) as usize;
         if length > HEADER_BYTES_MAX {
             return Err(damaged(12, "the length of the header makes no sense"));
         }
         let end = PREAMBLE_BYTES + length;
-        if !read_to(file, 0, &mut raw, end + 4)? {
+        if !fill_buffer(file, 0, &mut raw, end + 4)? {
             return Err(damaged(raw.len(), "the file is cut short"));
         }
-        if crc32fast::hash(&raw[..end]) != number_at(&raw, end) {
+        if crc32fast::hash(&raw[..end]) != u32_at(&raw, end) {
             return Err(damaged(end, "the checksum of the header does not match"));
         }
         // Check the version only after the CRC, so that a flipped bit is not mistaken for a newer version.
-        let version = number_at(&raw, 8);
+        let version = u32_at(&raw, 8);
         if !(VERSION_PLAIN..=VERSION).contains(&version) {
             return Err(FormatError::Version { found: version });
         }
@@ -225,23 +225,23 @@ impl SnapshotParser {
         let offset = self.offset;
         let damaged = |offset: u64, what| FormatError::Damaged { offset, what };
         self.raw.clear();
-        if !read_to(file, offset, &mut self.raw, BLOCK_HEADER_BYTES)? {
+        if !fill_buffer(file, offset, &mut self.raw, BLOCK_HEADER_BYTES)? {
             return Err(damaged(offset + self.raw.len() as u64, "the file is cut short"));
         }
-        let length = number_at(&self.raw, 4) as usize;
+        let length = u32_at(&self.raw, 4) as usize;
         if length > BLOCK_BYTES_MAX {
             return Err(damaged(offset, "the length of the block makes no sense"));
         }
-        if !read_to(file, offset, &mut self.raw, BLOCK_HEADER_BYTES + length)? {
+        if !fill_buffer(file, offset, &mut self.raw, BLOCK_HEADER_BYTES + length)? {
             return Err(damaged(offset + self.raw.len() as u64, "the file is cut short"));
         }
-        if block_crc(offset, &self.raw[4..]) != number_at(&self.raw, 0) {
+        if block_crc(offset, &self.raw[4..]) != u32_at(&self.raw, 0) {
             return Err(damaged(offset, "the checksum of the block does not match"));
         }
         let before = self.whole.clone();
         self.whole.update(&self.raw);
         self.offset += self.raw.len() as u64;
-        match number_at(&self.raw, 8) {
+        match u32_at(&self.raw, 8) {
             KIND_MACHINE => Ok(VerifiedBlock::Machine),
             KIND_END => self.end(file, offset, before).map(VerifiedBlock::End),
             _ => Err(damaged(offset, "the block is of an unknown kind")),
@@ -254,7 +254,7 @@ impl SnapshotParser {
             return damaged(offset, "the last block has the wrong size");
         }
         let size_bytes = u64::from_le_bytes(self.content()[..8].try_into().expect("eight bytes"));
-        let checksum = number_at(self.content(), 8);
+        let checksum = u32_at(self.content(), 8);
         if size_bytes != self.offset || checksum != before.finalize() {
             return damaged(offset, "the checksum of the whole does not match");
         }
@@ -289,7 +289,7 @@ impl SnapshotParser {
 }
 
 /// Reads until `buffer` holds the `length` bytes that start at `offset`. Returns whether the file has that many.
-fn read_to(file: &dyn DiskFile, offset: u64, buffer: &mut Vec<u8>, length: usize) -> io::Result<bool> {
+fn fill_buffer(file: &dyn DiskFile, offset: u64, buffer: &mut Vec<u8>, length: usize) -> io::Result<bool> {
     let done = buffer.len();
     buffer.resize(length, 0);
     let count = file.read_at(&mut buffer[done..], offset + done as u64)?;
@@ -297,6 +297,6 @@ fn read_to(file: &dyn DiskFile, offset: u64, buffer: &mut Vec<u8>, length: usize
     Ok(buffer.len() == length)
 }
 
-fn number_at(bytes: &[u8], offset: usize) -> u32 {
+fn u32_at(bytes: &[u8], offset: usize) -> u32 {
     u32::from_le_bytes(bytes[offset..offset + 4].try_into().expect("the slice has four bytes"))
 }

@@ -33,7 +33,7 @@ mod verifier;
 
 pub use crate::machine_errors::snapshot::SnapshotError;
 pub(crate) use file::SnapshotFile;
-pub(crate) use format::{VERSION as SNAPSHOT_FORMAT, format_for};
+pub(crate) use format::{VERSION as SNAPSHOT_FORMAT, format_version_for};
 pub use id::SnapshotId;
 pub(crate) use inspect::{FoundSnapshot, list_snapshots};
 pub(crate) use partial::{PartialSnapshot, ReceivedSnapshot};

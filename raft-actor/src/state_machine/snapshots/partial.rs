@@ -12,7 +12,7 @@ use super::format::{FormatError, SnapshotParser, VerifiedBlock};
 use super::id::SnapshotId;
 use super::store::StoreState;
 use crate::log_storage::disk::{DiskFile, GradualSync};
-use crate::machine_errors::snapshot::{io_error, remove_useless};
+use crate::machine_errors::snapshot::{io_error, remove_obsolete_file};
 
 /// The snapshots that a store receives. At most one is being received. Complete ones wait until they are adopted or
 /// dropped.
@@ -60,7 +60,7 @@ pub(super) fn receive(shared: &Arc<StoreState>, id: SnapshotId) -> Result<Partia
     let disk = shared.disk.as_ref();
     let others = [receptions.current.take_if(|current| current.id != id).map(|current| current.id)];
     for other in others.into_iter().chain([receptions.leftover.take_if(|left| *left != id)]).flatten() {
-        remove_useless(disk, &shared.directory.join(other.receiving_name()));
+        remove_obsolete_file(disk, &shared.directory.join(other.receiving_name()));
     }
     let open = || disk.open(&path).map_err(io_error("open", &path));
     let leftover = receptions.leftover.take();
@@ -158,8 +158,8 @@ impl PartialSnapshot {
         self.file
             .write_at(news, self.received)
             .map_err(io_error("write to", &self.path))
-            .inspect_err(|error| self.shared.has_failed(error))?;
-        if let Err(error) = self.sync.wrote(self.file.as_ref(), news.len()) {
+            .inspect_err(|error| self.shared.on_write_failure(error))?;
+        if let Err(error) = self.sync.record_write(self.file.as_ref(), news.len()) {
             self.restart();
             return Err(io_error("sync", &self.path)(error));
         }
@@ -175,7 +175,7 @@ impl PartialSnapshot {
         let mut receptions = self.shared.receptions();
         if receptions.is_owned_by(self.owner) && !self.shared.is_closed() {
             receptions.current = None;
-            remove_useless(self.shared.disk.as_ref(), &self.path);
+            remove_obsolete_file(self.shared.disk.as_ref(), &self.path);
         }
     }
 
@@ -204,7 +204,7 @@ impl PartialSnapshot {
                 Ok(ReceivedSnapshot { shared, id, meta, path, file: Some(file), is_adopted: false })
             }
             Err(error) => {
-                remove_useless(self.shared.disk.as_ref(), &self.path);
+                remove_obsolete_file(self.shared.disk.as_ref(), &self.path);
                 Err(error)
             }
         }
@@ -255,7 +255,7 @@ impl Drop for ReceivedSnapshot {
         // again just before it is removed.
         let mut receptions = self.shared.receptions();
         if !self.is_adopted && !self.shared.is_closed() {
-            remove_useless(self.shared.disk.as_ref(), &self.path);
+            remove_obsolete_file(self.shared.disk.as_ref(), &self.path);
         }
         receptions.complete.retain(|id| *id != self.id);
     }

@@ -12,14 +12,14 @@ use super::SnapshotError;
 use super::file::SnapshotFile;
 use super::format::SnapshotWriter;
 #[cfg(test)]
-use super::format::format_for;
+use super::format::format_version_for;
 use super::id::{SnapshotFileName, SnapshotId, writing_name};
 use super::memory_disk::MemoryDisk;
 use super::partial::{IncomingSnapshots, PartialSnapshot, ReceivedSnapshot, receive};
 use super::space_margin::FileWithMargin;
 use crate::log_storage::ReleaseSpace;
 use crate::log_storage::disk::{Disk, DiskFile};
-use crate::machine_errors::snapshot::{io_error, remove_useless};
+use crate::machine_errors::snapshot::{io_error, remove_obsolete_file};
 
 /// Keeps the newest snapshot of a group, writes newer ones, and receives those of other members. Clones refer to the
 /// same store, and any thread may use it.
@@ -68,7 +68,7 @@ impl StoreState {
     }
 
     /// Reacts to a failed write. If the disk was full, asks the log to free space for the next snapshot.
-    pub(super) fn has_failed(&self, error: &SnapshotError) {
+    pub(super) fn on_write_failure(&self, error: &SnapshotError) {
         if error.is_out_of_space()
             && let Some(log) = lock(&self.log).as_ref().and_then(WeakRecipient::upgrade)
         {
@@ -91,7 +91,7 @@ impl StoreState {
         if let Err(source) = self.disk.sync_directory(&self.directory) {
             // If the file cannot be removed, a restart may find it. That does no harm, because it is complete and
             // covers committed entries.
-            remove_useless(self.disk.as_ref(), &path);
+            remove_obsolete_file(self.disk.as_ref(), &path);
             return Err(io_error("sync", &self.directory)(source));
         }
         let published = SnapshotFile::new(id, meta, path, self.group, file);
@@ -101,7 +101,7 @@ impl StoreState {
         drop(newest);
         if let Some(replaced) = replaced.filter(|replaced| is_late || replaced.path() != published.path()) {
             // A transfer that has the removed file open can still read it.
-            remove_useless(self.disk.as_ref(), replaced.path());
+            remove_obsolete_file(self.disk.as_ref(), replaced.path());
         }
         Ok(published)
     }
@@ -181,7 +181,7 @@ impl SnapshotStore {
     }
 
     /// Sets the log that is asked to free space when the disk is too full for a snapshot.
-    pub(crate) fn shares_disk_with(&self, log: WeakRecipient<ReleaseSpace>) {
+    pub(crate) fn set_log_on_same_disk(&self, log: WeakRecipient<ReleaseSpace>) {
         *lock(&self.shared.log) = Some(log);
     }
 
@@ -197,12 +197,12 @@ impl SnapshotStore {
         meta: &SnapshotMeta,
         fill: impl FnOnce(&mut dyn Write) -> io::Result<()>,
     ) -> Result<SnapshotFile, SnapshotError> {
-        self.write_checked(meta, format_for(0), fill, |_| Ok(()))
+        self.write_checked(meta, format_version_for(0), fill, |_| Ok(()))
     }
 
     /// Writes a snapshot. `fill` writes the state machine's part, and `check` reads it back before the snapshot
     /// replaces the older ones. When this returns, the snapshot is durable and the older ones are removed.
-    /// `format`: the version of the format; see [`format_for`].
+    /// `format`: the version of the format; see [`format_version_for`].
     ///
     /// # Errors
     /// [`SnapshotError::Machine`] if `fill` itself fails, [`SnapshotError::Io`] if the disk fails, and the errors of
@@ -215,7 +215,7 @@ impl SnapshotStore {
         check: impl FnOnce(&mut dyn Read) -> Result<(), SnapshotError>,
     ) -> Result<SnapshotFile, SnapshotError> {
         self.write_file(meta, format, Box::new(fill), Box::new(check))
-            .inspect_err(|error| self.shared.has_failed(error))
+            .inspect_err(|error| self.shared.on_write_failure(error))
     }
 
     fn write_file(
@@ -328,7 +328,7 @@ impl Drop for TemporaryFile<'_> {
     fn drop(&mut self) {
         let _publishing = lock(&self.shared.publishing);
         if let Some(path) = self.path.as_ref().filter(|_| !self.shared.is_closed()) {
-            remove_useless(self.shared.disk.as_ref(), path);
+            remove_obsolete_file(self.shared.disk.as_ref(), path);
         }
     }
 }

@@ -37,7 +37,7 @@ impl Fixture {
         partial.finish().expect("all of it is there")
     }
 
-    async fn took(&self) -> SnapshotFile {
+    async fn take_snapshot(&self) -> SnapshotFile {
         self.machine.do_send(TakeSnapshot::ForLog);
         let news = self.next_snapshot_message().await;
         assert!(matches!(news, SnapshotDone::Taken(_)), "{news:?}");
@@ -69,7 +69,7 @@ async fn snapshot_has_state_and_members_at_request() {
 async fn machine_resumes_after_loaded_snapshot() {
     let other = start(FailingList::default());
     other.apply(1, &["a", "b", "c"]);
-    let file = other.took().await;
+    let file = other.take_snapshot().await;
     let bench = start(FailingList::default());
     bench.apply(1, &["x"]);
     bench.machine.do_send(RestoreSnapshot { snapshot: bench.received(&file) });
@@ -81,14 +81,14 @@ async fn machine_resumes_after_loaded_snapshot() {
     assert_eq!(bench.ask(3).await.expect("answered").as_deref(), Some("d 4@3"));
     assert_eq!(bench.ask(4).await.expect("answered"), None);
     assert_eq!(bench.snapshots.newest().expect("adopted").id(), file.id());
-    assert_eq!(bench.took().await.meta().position.index.get(), 4);
+    assert_eq!(bench.take_snapshot().await.meta().position.index.get(), 4);
 }
 
 #[actix_rt::test]
 async fn snapshot_gets_machine_past_undecodable_command() {
     let other = start(FailingList::default());
     other.apply(1, &["a", "b"]);
-    let file = other.took().await;
+    let file = other.take_snapshot().await;
     let bench = start(FailingList::default());
     let unknown = Bytes::from_static(b"\xc1from a newer build");
     bench.machine.do_send(Apply { entries: commands(1, vec![unknown]), answers: Vec::new() });
@@ -117,7 +117,7 @@ async fn machine_continues_after_failed_freeze_or_save() {
 async fn machine_that_cannot_load_snapshot_stops_its_group() {
     let other = start(FailingList::default());
     other.apply(1, &["no load"]);
-    let file = other.took().await;
+    let file = other.take_snapshot().await;
     let bench = start(FailingList::default());
     bench.machine.do_send(RestoreSnapshot { snapshot: bench.received(&file) });
     let (_, stopped) = bench.take_messages().await;

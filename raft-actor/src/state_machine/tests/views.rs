@@ -13,18 +13,18 @@ fn start_with_views() -> Fixture {
 
 impl Fixture {
     /// Returns the result of a stale read, if it needs neither the node nor the actor.
-    fn look(&self, index: usize) -> Option<Result<Option<String>, ReadError>> {
-        look(&self.queue, index)
+    fn read_from_view(&self, index: usize) -> Option<Result<Option<String>, ReadError>> {
+        read_from_view(&self.queue, index)
     }
 
-    async fn has_applied(&self, first: u64, words: &[&str]) {
+    async fn apply_words(&self, first: u64, words: &[&str]) {
         let entries = commands(first, words.iter().map(|word| command(word)).collect::<Vec<_>>());
         self.machine.do_send(Apply { entries, answers: Vec::new() });
         self.take_messages().await;
     }
 }
 
-fn look(queue: &RequestQueue<FailingList>, index: usize) -> Option<Result<Option<String>, ReadError>> {
+fn read_from_view(queue: &RequestQueue<FailingList>, index: usize) -> Option<Result<Option<String>, ReadError>> {
     let mut read = queue.read(index, Consistency::Local, SECOND);
     match std::pin::Pin::new(&mut read).poll(&mut Context::from_waker(Waker::noop())) {
         Poll::Ready(answer) => Some(answer),
@@ -35,10 +35,10 @@ fn look(queue: &RequestQueue<FailingList>, index: usize) -> Option<Result<Option
 #[actix_rt::test]
 async fn stale_read_uses_latest_view_without_node() {
     let bench = start_with_views();
-    assert!(matches!(bench.look(0), Some(Ok(None))), "the machine had a view before its first command");
-    bench.has_applied(1, &["a", "b"]).await;
-    assert!(matches!(bench.look(1), Some(Ok(Some(word))) if word == "b in a view"));
-    assert!(start(FailingList::default()).look(0).is_none(), "a machine without views answers itself");
+    assert!(matches!(bench.read_from_view(0), Some(Ok(None))), "the machine had a view before its first command");
+    bench.apply_words(1, &["a", "b"]).await;
+    assert!(matches!(bench.read_from_view(1), Some(Ok(Some(word))) if word == "b in a view"));
+    assert!(start(FailingList::default()).read_from_view(0).is_none(), "a machine without views answers itself");
 }
 
 /// Reads from the view at the moment when a writer is told that its command was applied.
@@ -46,7 +46,7 @@ struct ReadsWhenWoken(Arc<RequestQueue<FailingList>>, Mutex<Vec<Option<String>>>
 
 impl Wake for ReadsWhenWoken {
     fn wake(self: Arc<Self>) {
-        let seen = look(&self.0, 0).expect("there is a view").expect("it is answered");
+        let seen = read_from_view(&self.0, 0).expect("there is a view").expect("it is answered");
         self.1.lock().expect("no panic").push(seen);
     }
 }
@@ -91,7 +91,7 @@ fn is_pending(read: &mut CallerFuture<ReadRequests<FailingList>>) -> bool {
 #[actix_rt::test]
 async fn confirmed_read_uses_view_during_shutdown() {
     let bench = start_with_views();
-    bench.has_applied(1, &["a"]).await;
+    bench.apply_words(1, &["a"]).await;
     let read = bench.confirmed_read().await;
     bench.clients.close(Failure::ShuttingDown);
     assert_eq!(read.await.expect("answered").as_deref(), Some("a in a view"));
@@ -100,14 +100,14 @@ async fn confirmed_read_uses_view_during_shutdown() {
 #[actix_rt::test]
 async fn confirmed_reads_are_answered_after_actor_exit() {
     let bench = start_with_views();
-    bench.has_applied(1, &["a"]).await;
+    bench.apply_words(1, &["a"]).await;
     let mut reads = Vec::new();
     for _ in 0..100 {
         reads.push(bench.confirmed_read().await);
     }
     let Fixture { queue, clients: _clients, machine, .. } = bench;
     drop(machine);
-    while look(&queue, 0).is_some() {
+    while read_from_view(&queue, 0).is_some() {
         tokio::task::yield_now().await;
     }
     for read in reads {
@@ -118,25 +118,25 @@ async fn confirmed_reads_are_answered_after_actor_exit() {
 #[actix_rt::test]
 async fn withdrawn_view_costs_no_second_round() {
     let bench = start_with_views();
-    bench.has_applied(1, &["a"]).await;
+    bench.apply_words(1, &["a"]).await;
     let read = bench.confirmed_read().await;
-    bench.has_applied(2, &["no view"]).await;
-    assert!(bench.look(0).is_none());
+    bench.apply_words(2, &["no view"]).await;
+    assert!(bench.read_from_view(0).is_none());
     assert_eq!(read.await.expect("answered").as_deref(), Some("a in a view"));
 }
 
 #[actix_rt::test]
 async fn panic_in_a_view_fails_this_query_alone() {
     let bench = start_with_views();
-    assert!(matches!(bench.look(999), Some(Err(ReadError::QueryPanicked {}))));
-    assert!(matches!(bench.look(0), Some(Ok(None))));
+    assert!(matches!(bench.read_from_view(999), Some(Err(ReadError::QueryPanicked {}))));
+    assert!(matches!(bench.read_from_view(0), Some(Ok(None))));
 }
 
 #[actix_rt::test]
 async fn machine_without_view_answers_queries_itself() {
     let bench = start_with_views();
-    bench.has_applied(1, &["no view"]).await;
-    assert!(bench.look(0).is_none(), "the last view is older than the state");
+    bench.apply_words(1, &["no view"]).await;
+    assert!(bench.read_from_view(0).is_none(), "the last view is older than the state");
     assert_eq!(bench.ask(0).await.expect("answered").as_deref(), Some("no view 1@3"));
 }
 
@@ -144,13 +144,13 @@ async fn machine_without_view_answers_queries_itself() {
 async fn views_pause_without_readers_and_resume_on_read() {
     let bench = start_with_views();
     for index in 1..=300 {
-        bench.has_applied(index, &["a"]).await;
+        bench.apply_words(index, &["a"]).await;
     }
-    assert!(bench.look(0).is_none(), "the node answers this read");
+    assert!(bench.read_from_view(0).is_none(), "the node answers this read");
     assert_eq!(bench.ask(0).await.expect("answered").as_deref(), Some("a 1@3"));
     for index in 301..=900 {
-        assert!(matches!(bench.look(0), Some(Ok(Some(_)))), "the view of entry {}", index - 1);
-        bench.has_applied(index, &["a"]).await;
+        assert!(matches!(bench.read_from_view(0), Some(Ok(Some(_)))), "the view of entry {}", index - 1);
+        bench.apply_words(index, &["a"]).await;
     }
 }
 
@@ -162,7 +162,7 @@ async fn halted_machine_has_no_view() {
     let [first, second] = callers;
     assert_eq!(first.await.expect("applied before the panic").0, 1);
     assert!(second.await.is_err());
-    assert!(bench.look(0).is_none());
+    assert!(bench.read_from_view(0).is_none());
     assert!(matches!(bench.ask(0).await, Err(ReadError::NodeStopped { .. })));
 }
 
@@ -170,14 +170,14 @@ async fn halted_machine_has_no_view() {
 async fn node_refusing_requests_also_refuses_view_reads() {
     let bench = start_with_views();
     bench.clients.close(Failure::ShuttingDown);
-    assert!(matches!(bench.look(0), Some(Err(ReadError::ShuttingDown { .. }))));
+    assert!(matches!(bench.read_from_view(0), Some(Err(ReadError::ShuttingDown { .. }))));
 }
 
 #[actix_rt::test]
 async fn actor_exit_withdraws_its_view() {
     let Fixture { queue, clients: _clients, machine, .. } = start_with_views();
     drop(machine);
-    while look(&queue, 0).is_some() {
+    while read_from_view(&queue, 0).is_some() {
         tokio::task::yield_now().await;
     }
 }

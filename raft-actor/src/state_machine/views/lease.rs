@@ -20,7 +20,7 @@ pub(crate) struct SharedLease {
 
 impl SharedLease {
     /// Asks the node to publish its lease from its next step on.
-    pub(super) fn want(&self) {
+    pub(super) fn request_publishing(&self) {
         self.is_wanted.store(true, Ordering::Relaxed);
     }
 

@@ -82,7 +82,7 @@ impl<S: StateMachine> Views<S> {
     }
 
     /// Returns whether a caller has looked for a view since the last call.
-    fn take_read(&self) -> bool {
+    fn take_was_read(&self) -> bool {
         self.is_read.load(Ordering::Relaxed) && self.is_read.swap(false, Ordering::Relaxed)
     }
 

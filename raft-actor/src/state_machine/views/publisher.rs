@@ -45,7 +45,7 @@ impl<S: StateMachine> ViewPublisher<S> {
 
     /// Publishes the present state of the machine, if it has views and callers read them.
     pub(crate) fn publish(&mut self, machine: &S, ctx: QueryContext) {
-        self.unread = if self.views.take_read() { 0 } else { (self.unread + 1).min(UNREAD_MAX) };
+        self.unread = if self.views.take_was_read() { 0 } else { (self.unread + 1).min(UNREAD_MAX) };
         if self.unread == UNREAD_MAX {
             return self.withdraw();
         }
@@ -59,7 +59,7 @@ impl<S: StateMachine> ViewPublisher<S> {
         let published = PublishedView { view, ctx, _exists: Arc::clone(&self.exists) };
         self.views.latest.store(Some(Arc::new(published)));
         if !std::mem::replace(&mut self.has_view, true) {
-            self.views.lease.want();
+            self.views.lease.request_publishing();
         }
     }
 

@@ -32,7 +32,7 @@ fn cluster(base: u64, origin: &DiskOrigin) -> [AdmissionGate; 3] {
     let all = [1, 2, 3].map(|node| host(node, base + node, founders(3), origin.clone()));
     all.iter().for_each(|gate| assert!(gate.on_members_changed(&members(1, &[], &[1, 2, 3])).is_empty()));
     connect_all(&all.each_ref());
-    assert!(all.iter().all(AdmissionGate::has_suffrage));
+    assert!(all.iter().all(AdmissionGate::may_vote));
     all
 }
 
@@ -54,7 +54,7 @@ fn directory_of_another_founding_is_refused() {
     ] {
         let (old, new) = (cluster(100, &earlier), cluster(200, &later));
         let old_volume = follower_of(&old[0], 4, 104);
-        old_volume.on_members_changed(&with_disks(90, &[1, 2, 3, 4], &[(4, 104)]));
+        old_volume.on_members_changed(&members_with_disks(90, &[1, 2, 3, 4], &[(4, 104)]));
         assert_eq!(connect(&old_volume, &new[1]).0, Err(Refusal::Incarnation));
         assert_eq!(connect(&new[1], &old_volume).0, Err(Refusal::Incarnation));
         connect_all(&[&old_volume, &old[1]]);
@@ -69,7 +69,7 @@ fn bootstrap_disconnects_host_of_older_cluster() {
     connect(&old_volume, &new[0]).0.expect("the founder has no founding yet");
     assert!(!new[0].accepts(4.into(), SenderRole::Candidate).0);
     connect_all(&new.each_ref());
-    assert!(new[0].has_suffrage() && !new[0].accepts(4.into(), SenderRole::Leader).0);
+    assert!(new[0].may_vote() && !new[0].accepts(4.into(), SenderRole::Leader).0);
     assert_eq!(connect(&old_volume, &new[0]).0, Err(Refusal::Incarnation));
 }
 
@@ -111,7 +111,7 @@ fn mistaken_founder_stops_for_existing_cluster() {
     connect_all(&[&two, &three]);
     let wiped = sole_founder(201);
     assert_eq!(connect(&two, &wiped).1.stop_for, Some(2.into()));
-    assert!(!wiped.has_suffrage());
+    assert!(!wiped.may_vote());
     let grown = sole_founder(301);
     grown.on_members_changed(&members(5, &[], &[1, 4]));
     assert_eq!(connect(&two, &grown), (Err(Refusal::Incarnation), GateActions::default()));
@@ -128,7 +128,7 @@ fn old_members_do_not_stop_a_restored_node() {
     for member in &old[1..] {
         assert_eq!(connect(member, &restored), (Err(Refusal::Incarnation), GateActions::default()));
     }
-    assert_eq!(restored.refused_as_wiped(2.into()), GateActions::default());
+    assert_eq!(restored.on_refused_as_wiped(2.into()), GateActions::default());
 }
 
 #[test]
@@ -151,13 +151,16 @@ fn stale_single_node_copy_stops_on_meeting_later_voter() {
     let (original, copy, shrunk) = (sole_founder(101), sole_founder(101), sole_founder(101));
     let two = follower_of(&original, 2, 102);
     two.record_group_join(GROUP);
-    two.on_members_changed(&MembersChanged { placed: [1.into()].into(), ..with_disks(8, &[1, 2], &[(2, 102)]) });
+    two.on_members_changed(&MembersChanged {
+        placed: [1.into()].into(),
+        ..members_with_disks(8, &[1, 2], &[(2, 102)])
+    });
     assert_eq!(connect(&two, &copy), (Ok(()), GateActions::default()), "the addition may never have been committed");
-    two.on_members_changed(&with_disks(9, &[1, 2], &[(2, 102)]));
+    two.on_members_changed(&members_with_disks(9, &[1, 2], &[(2, 102)]));
     shrunk.on_members_changed(&members(7, &[2], &[1]));
     assert_eq!(connect(&two, &shrunk).1.stop_for, None, "a removed leader may have a longer log");
     let (verdict, orders) = connect(&two, &copy);
-    assert_eq!((verdict, orders.stop_for, copy.has_suffrage()), (Err(Refusal::Incarnation), Some(2.into()), false));
+    assert_eq!((verdict, orders.stop_for, copy.may_vote()), (Err(Refusal::Incarnation), Some(2.into()), false));
 }
 
 #[test]

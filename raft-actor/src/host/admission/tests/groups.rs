@@ -5,8 +5,8 @@ use super::*;
 const OTHER: GroupId = GroupId::new(2);
 
 /// Returns the gate of a host on which node 3, with disk 33, is a first member of two groups.
-fn in_two_groups(path: &std::path::Path) -> AdmissionGate {
-    let gate = gate_in(path);
+fn gate_in_two_groups(path: &std::path::Path) -> AdmissionGate {
+    let gate = new_gate_in(path);
     gate.on_members_changed(&members(1, &[], &[1, 2, 3]));
     gate.on_members_changed(&MembersChanged { group: OTHER, ..members(1, &[], &[1, 2, 3]) });
     gate
@@ -20,7 +20,7 @@ fn with_learner(index: u64, learner: u64) -> MembersChanged {
 #[test]
 fn disk_admitted_by_one_group_is_no_voter_of_other() {
     let place = tempfile::tempdir().expect("a directory");
-    let gate = in_two_groups(place.path());
+    let gate = gate_in_two_groups(place.path());
     gate.verdict(&hello(3, 33), &NOTHING).expect("a member");
     let waits = Credentials { joining: [GROUP, OTHER].into(), ..NOTHING };
     assert!(matches!(gate.verdict(&hello(3, 34), &waits), Err(Refusal::Wiped { .. })));
@@ -29,22 +29,22 @@ fn disk_admitted_by_one_group_is_no_voter_of_other() {
     gate.verdict(&hello(3, 34), &waits).expect("a learner may have any disk");
     assert_eq!((gate.joiners_with_new_disk(GROUP).len(), gate.joiners_with_new_disk(OTHER).len()), (0, 1));
     drop(gate);
-    let gate = in_two_groups(place.path());
+    let gate = gate_in_two_groups(place.path());
     assert_eq!(gate.peer_info(OTHER, 3.into(), DirectoryId(34)).bound, DirectoryId(33), "also after a restart");
 }
 
 #[test]
 fn disk_replaced_in_one_group_stays_bound_in_others() {
     let place = tempfile::tempdir().expect("a directory");
-    let gate = in_two_groups(place.path());
+    let gate = gate_in_two_groups(place.path());
     gate.verdict(&hello(3, 33), &NOTHING).expect("a member");
-    gate.verdict(&hello(3, 34), &with_disk(9)).expect("our log of the first group is behind");
+    gate.verdict(&hello(3, 34), &credentials_with_disk(9)).expect("our log of the first group is behind");
     assert_eq!(gate.peer_info(OTHER, 3.into(), DirectoryId(34)).bound, DirectoryId(33));
 }
 
 #[test]
 fn learner_disk_changes_only_if_old_one_is_silent() {
-    let gate = gate();
+    let gate = new_gate();
     gate.on_members_changed(&with_learner(5, 4));
     gate.verdict(&hello(4, 44), &NOTHING).expect("a member");
     let refused = gate.admit(&hello(4, 45), Some(&NOTHING), Some(DirectoryId(44))).0;

@@ -12,7 +12,7 @@ fn disk_bytes(directory: &Path) -> u64 {
 }
 
 /// Creates a log with two groups: a busy one that is purged again and again, and an idle one with two old entries.
-fn busy_and_idle(directory: &Path) -> (Wal, Model, u64) {
+fn log_with_busy_and_idle_group(directory: &Path) -> (Wal, Model, u64) {
     let mut wal = open(directory);
     let mut model = Model::default();
     write(&mut wal, &mut model, &[append(9, commands(1, 1..=2)), vote(9, 4)]);
@@ -28,7 +28,7 @@ fn busy_and_idle(directory: &Path) -> (Wal, Model, u64) {
 #[test]
 fn idle_group_does_not_pin_oldest_segment() {
     let directory = temp_dir();
-    let (mut wal, model, _) = busy_and_idle(directory.path());
+    let (mut wal, model, _) = log_with_busy_and_idle_group(directory.path());
     model.assert_same(&mut wal);
     let newest: u32 = wal.active.segment.number;
     assert!(newest > 20, "the test writes far more than it keeps: segment {newest}");
@@ -57,7 +57,7 @@ fn busy_log_reuses_all_purged_segments() {
 #[test]
 fn recycled_segment_leaks_no_old_records() {
     let directory = temp_dir();
-    let (mut wal, mut model, mut next) = busy_and_idle(directory.path());
+    let (mut wal, mut model, mut next) = log_with_busy_and_idle_group(directory.path());
     for _ in 0..60 {
         write(&mut wal, &mut model, &[append(1, commands(2, next..=next + 4)), purge(1, next)]);
         next += 5;
@@ -117,7 +117,7 @@ fn batch_larger_than_segment_gets_segment_of_its_own() {
 #[test]
 fn log_opens_with_another_segment_size() {
     let directory = temp_dir();
-    let (wal, model, _) = busy_and_idle(directory.path());
+    let (wal, model, _) = log_with_busy_and_idle_group(directory.path());
     drop(wal);
     for bytes in [1 << 20, 0, 64 << 20, SMALL] {
         let mut wal = Wal::open(directory.path(), options(bytes)).unwrap();

@@ -3,7 +3,7 @@
 use super::*;
 
 /// Creates a log of several segments, all of which hold entries that are still needed.
-fn several_segments(directory: &Path) -> Vec<PathBuf> {
+fn write_several_segments(directory: &Path) -> Vec<PathBuf> {
     let mut wal = open(directory);
     let mut next = 1;
     while segments(directory).len() < 4 {
@@ -22,7 +22,7 @@ fn refusal(directory: &Path) -> LogError {
 fn missing_segment_is_refused_wherever_it_was() {
     for missing in 0..4 {
         let directory = temp_dir();
-        let found = several_segments(directory.path());
+        let found = write_several_segments(directory.path());
         fs::remove_file(&found[missing]).unwrap();
         let error = refusal(directory.path());
         assert!(matches!(error, LogError::Damaged { .. }), "segment {missing}: {error}");
@@ -33,7 +33,7 @@ fn missing_segment_is_refused_wherever_it_was() {
 #[test]
 fn segment_under_another_name_is_refused() {
     let directory = temp_dir();
-    let found = several_segments(directory.path());
+    let found = write_several_segments(directory.path());
     // Copied: the file has the name of the next segment.
     let next = directory.path().join(segment::segment_name(5));
     fs::copy(&found[1], &next).unwrap();
@@ -56,7 +56,7 @@ fn segment_under_another_name_is_refused() {
 fn empty_or_headless_segment_is_refused() {
     for at in [0, 3] {
         let directory = temp_dir();
-        let found = several_segments(directory.path());
+        let found = write_several_segments(directory.path());
         let whole = fs::read(&found[at]).unwrap();
         for length in [0, 10, 60] {
             fs::write(&found[at], &whole[..length]).unwrap();
@@ -68,7 +68,7 @@ fn empty_or_headless_segment_is_refused() {
 #[test]
 fn cut_in_an_older_segment_is_refused() {
     let directory = temp_dir();
-    let found = several_segments(directory.path());
+    let found = write_several_segments(directory.path());
     let whole = fs::read(&found[1]).unwrap();
     // Cut the segment only before its last record. That record only marks the end, and the next opening can write it
     // again.
@@ -112,7 +112,7 @@ fn log_of_a_newer_build_is_refused() {
     let beginning = segment::SegmentHeader { version: 2, first_batch: 1, previous_end: None, groups: 0 };
     let mut buffer = Vec::new();
     let mut batch = RecordBatch::begin(&mut buffer, 0, 1, 0);
-    batch.record(Label::of_segment(RecordKind::Segment, 1), &rmp_serde::to_vec_named(&beginning).unwrap());
+    batch.record(RecordLabel::for_segment(RecordKind::Segment, 1), &rmp_serde::to_vec_named(&beginning).unwrap());
     batch.finish();
     fs::write(&path, &buffer).unwrap();
     let error = refusal(directory.path());

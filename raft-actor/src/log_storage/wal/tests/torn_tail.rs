@@ -7,7 +7,7 @@ const FIRST_SEGMENT: &str = "segment-0000000001.wal";
 /// Writes four batches into one segment, with the entries 1..=9 of group 1. The last batch has three of them. No later
 /// record shows that it was durable.
 /// Returns the directory, and the bytes and records of the segment.
-fn four_batches() -> (TempDir, Vec<u8>, Vec<RecordLocation>) {
+fn write_four_batches() -> (TempDir, Vec<u8>, Vec<RecordLocation>) {
     let directory = temp_dir();
     let mut wal = open(directory.path());
     write_and_sync(&mut wal, &[vote(1, 1), append(1, commands(1, 1..=2))]);
@@ -28,7 +28,7 @@ fn is_entry(place: &RecordLocation) -> bool {
 }
 
 /// Returns the last entry before the first record that is not complete.
-fn last_intact(places: &[RecordLocation], bytes: &[u8], torn: &[u8]) -> u64 {
+fn last_intact_entry(places: &[RecordLocation], bytes: &[u8], torn: &[u8]) -> u64 {
     let is_whole =
         |place: &&RecordLocation| torn.get(place.offset..place.end()) == bytes.get(place.offset..place.end());
     let whole = places.iter().take_while(is_whole);
@@ -42,7 +42,7 @@ fn body_start(places: &[RecordLocation]) -> usize {
 
 #[test]
 fn log_cut_anywhere_keeps_earlier_records() {
-    let (directory, bytes, places) = four_batches();
+    let (directory, bytes, places) = write_four_batches();
     for cut in body_start(&places)..bytes.len() {
         for fill_with_zeros in [false, true] {
             let mut torn = bytes[..cut].to_vec();
@@ -50,7 +50,7 @@ fn log_cut_anywhere_keeps_earlier_records() {
                 torn.resize(bytes.len(), 0);
             }
             // If only zeros at the end of a record were cut off, filling up with zeros has completed the record again.
-            let expected = last_intact(&places, &bytes, &torn);
+            let expected = last_intact_entry(&places, &bytes, &torn);
             let mut wal = open_with(directory.path(), FIRST_SEGMENT, &torn)
                 .unwrap_or_else(|error| panic!("cut at {cut}: {error}"));
             assert_eq!(last_index(&mut wal), expected, "cut at {cut}");
@@ -65,7 +65,7 @@ fn log_cut_anywhere_keeps_earlier_records() {
 /// The error names the file and the offset.
 #[test]
 fn bit_flip_in_earlier_batch_is_refused_with_advice() {
-    let (directory, bytes, places) = four_batches();
+    let (directory, bytes, places) = write_four_batches();
     let last_batch = places.last().unwrap().header.batch;
     for place in places.iter().filter(|place| place.header.batch < last_batch) {
         for bit in place.offset * 8..place.end() * 8 {
@@ -85,7 +85,7 @@ fn bit_flip_in_earlier_batch_is_refused_with_advice() {
 
 #[test]
 fn every_flipped_bit_of_the_last_batch_is_a_torn_tail() {
-    let (directory, bytes, places) = four_batches();
+    let (directory, bytes, places) = write_four_batches();
     let last_batch = places.last().unwrap().header.batch;
     for place in places.iter().filter(|place| place.header.batch == last_batch) {
         for bit in place.offset * 8..place.end() * 8 {
@@ -156,7 +156,7 @@ fn log_continues_in_same_segment_after_barrier() {
 /// previous one, so this is damage.
 #[test]
 fn hole_before_a_later_batch_is_damage() {
-    let (directory, bytes, places) = four_batches();
+    let (directory, bytes, places) = write_four_batches();
     for hole in places.iter().filter(|place| place.header.batch == 3) {
         let mut holed = bytes.clone();
         holed[hole.offset..hole.end()].fill(0);
@@ -169,7 +169,7 @@ fn hole_before_a_later_batch_is_damage() {
 /// ones are still there.
 #[test]
 fn records_behind_hole_in_last_batch_never_come_back() {
-    let (directory, bytes, places) = four_batches();
+    let (directory, bytes, places) = write_four_batches();
     let last: Vec<_> = places.iter().filter(|place| place.header.batch == 4).collect();
     let mut holed = bytes.clone();
     holed[last[0].offset..last[0].end()].fill(0);
@@ -188,7 +188,7 @@ fn records_behind_hole_in_last_batch_never_come_back() {
 
 #[test]
 fn huge_length_is_torn_tail_and_allocates_nothing() {
-    let (directory, bytes, places) = four_batches();
+    let (directory, bytes, places) = write_four_batches();
     let last = places.last().unwrap();
     let mut raw = bytes.clone();
     raw[last.offset + 8..last.offset + 12].fill(0xff);
@@ -204,7 +204,7 @@ fn huge_length_is_torn_tail_and_allocates_nothing() {
 
 #[test]
 fn garbage_after_log_end_is_ignored() {
-    let (directory, bytes, places) = four_batches();
+    let (directory, bytes, places) = write_four_batches();
     let end = places.last().unwrap().end().next_multiple_of(8);
     for pattern in [0xff_u8, 0x01, 0xa5] {
         let mut garbage = bytes.clone();
@@ -217,7 +217,7 @@ fn garbage_after_log_end_is_ignored() {
 /// A user may store a part of the log's file as a command. The records in it must not count.
 #[test]
 fn record_bytes_inside_command_are_not_parsed() {
-    let (directory, bytes, places) = four_batches();
+    let (directory, bytes, places) = write_four_batches();
     let mut wal = open(directory.path());
     let payload = raft_actor_core::Payload::Command(Bytes::from(bytes.clone()));
     let position = raft_actor_core::LogPosition::new(Term::new(2), LogIndex::new(10));

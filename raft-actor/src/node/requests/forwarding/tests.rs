@@ -163,7 +163,7 @@ impl Follower {
     }
 
     /// Receives a message from a leader whose log is empty.
-    async fn hear(&self, leader: u64, term: u64) {
+    async fn hear_from_leader(&self, leader: u64, term: u64) {
         self.append(leader, term, LogPosition::ZERO, Vec::new()).await;
         assert_eq!(self.raft.status().leader_id, Some(leader.into()));
     }
@@ -178,7 +178,7 @@ impl Follower {
     fn ask(&self, kind: ForwardKind, timeout: Duration) -> Answer {
         match kind {
             ForwardKind::Write => self.write(timeout),
-            ForwardKind::Membership => self.change(Membership::of_voters([1, 2]), timeout),
+            ForwardKind::Membership => self.request_change(Membership::of_voters([1, 2]), timeout),
             ForwardKind::Transfer => self.transfer(None, timeout),
             _ => {
                 let read = self.raft.with_timeout(timeout).read(());
@@ -207,7 +207,7 @@ impl Follower {
         })
     }
 
-    fn change(&self, wanted: Membership, timeout: Duration) -> Answer {
+    fn request_change(&self, wanted: Membership, timeout: Duration) -> Answer {
         let change = self.raft.admin().with_timeout(timeout).change_membership(wanted);
         Box::pin(async {
             match change.await {
@@ -234,7 +234,7 @@ impl Follower {
 
     /// Returns what the node has forwarded since the last call, and to which node. A node without a leader also asks the
     /// others whether it is still a member; that is left out.
-    async fn forwards(&self) -> Vec<(u64, Forward)> {
+    async fn take_forwards(&self) -> Vec<(u64, Forward)> {
         self.wait(Duration::from_millis(1)).await;
         let sent = std::mem::take(&mut self.wire.peers().sent);
         let forward = |envelope: Envelope| match envelope.body {
@@ -248,7 +248,7 @@ impl Follower {
 
     /// Returns the only request that the node has forwarded since the last call, and to which node.
     async fn forward(&self) -> (u64, Forward) {
-        let mut forwards = self.forwards().await;
+        let mut forwards = self.take_forwards().await;
         assert_eq!(forwards.len(), 1, "{forwards:?}");
         forwards.remove(0)
     }
@@ -314,7 +314,7 @@ fn requests_time_out_with_or_without_leader() {
                 let waited = node.clock.now().since(asked_at);
                 assert!(waited >= timeout && waited < timeout + TIMEOUT / 10, "{kind:?} took {waited:?}");
             }
-            node.hear(1, 5).await;
+            node.hear_from_leader(1, 5).await;
         }
     });
 }
@@ -324,7 +324,7 @@ fn request_without_deadline_waits_forever() {
     with_follower(async |node| {
         let write = node.write(Duration::MAX);
         node.wait(HOUR).await;
-        node.hear(1, 5).await;
+        node.hear_from_leader(1, 5).await;
         let (_, forward) = node.forward().await;
         node.wait(HOUR).await;
         node.answer(1, &forward, Ok(encode_to_bytes(&1_u64).expect("a number"))).await;
@@ -339,7 +339,7 @@ fn cancelled_leaderless_commands_are_dropped() {
     with_follower(async |node| {
         let writes = [TIMEOUT, HOUR, TIMEOUT].map(|timeout| node.write(timeout));
         node.wait(TIMEOUT * 2).await;
-        node.hear(1, 5).await;
+        node.hear_from_leader(1, 5).await;
         assert_eq!(node.forward().await.1.requests.len(), 1);
         let [first, _, last] = writes;
         assert_eq!([first.await, last.await], [Outcome::NoLeader; 2]);
@@ -349,16 +349,16 @@ fn cancelled_leaderless_commands_are_dropped() {
 #[test]
 fn requests_wait_for_next_leader_after_restart() {
     with_follower(async |node| {
-        node.hear(1, 5).await;
+        node.hear_from_leader(1, 5).await;
         let lost = node.write(HOUR);
         let (_, forward) = node.forward().await;
         node.answer(1, &forward, Err(ForwardError::Forgotten)).await;
         assert_eq!(lost.await, Outcome::NoAnswer);
         let waiting = KINDS.map(|kind| node.ask(kind, HOUR));
         node.wait(TIMEOUT).await;
-        assert_eq!(node.forwards().await, []);
-        node.hear(3, 6).await;
-        let forwards = kinds(&node.forwards().await);
+        assert_eq!(node.take_forwards().await, []);
+        node.hear_from_leader(3, 6).await;
+        let forwards = kinds(&node.take_forwards().await);
         assert!(
             forwards.len() == KINDS.len() && KINDS.iter().all(|kind| forwards.contains(&(3, *kind))),
             "{forwards:?}"
@@ -386,9 +386,9 @@ fn restarted_node_refuses_requests_of_its_old_term() {
 #[test]
 fn next_leaders_log_resolves_interrupted_change() {
     with_follower(async |node| {
-        node.hear(1, 5).await;
-        let [begun, lost] = [[1, 2], [2, 3]].map(|voters| node.change(Membership::of_voters(voters), HOUR));
-        for (_, forward) in node.forwards().await {
+        node.hear_from_leader(1, 5).await;
+        let [begun, lost] = [[1, 2], [2, 3]].map(|voters| node.request_change(Membership::of_voters(voters), HOUR));
+        for (_, forward) in node.take_forwards().await {
             node.answer(1, &forward, Err(ForwardError::Forgotten)).await;
         }
         node.append(3, 6, LogPosition::ZERO, vec![configuration(&[1, 2]), Payload::Noop]).await;
@@ -399,8 +399,8 @@ fn next_leaders_log_resolves_interrupted_change() {
 #[test]
 fn change_with_lost_reply_resolves_from_local_log() {
     with_follower(async |node| {
-        node.hear(1, 5).await;
-        let change = node.change(Membership::of_voters([1, 2]), HOUR);
+        node.hear_from_leader(1, 5).await;
+        let change = node.request_change(Membership::of_voters([1, 2]), HOUR);
         node.append(1, 5, LogPosition::ZERO, vec![configuration(&[1, 2])]).await;
         assert_eq!(change.await, Outcome::Success);
     });
@@ -410,13 +410,13 @@ fn change_with_lost_reply_resolves_from_local_log() {
 #[test]
 fn change_returned_by_old_leader_goes_to_next() {
     with_follower(async |node| {
-        node.hear(1, 5).await;
+        node.hear_from_leader(1, 5).await;
         let change = node.ask(ForwardKind::Membership, HOUR);
         let (_, forward) = node.forward().await;
         node.append(3, 6, LogPosition::ZERO, vec![Payload::Noop]).await;
         node.answer(1, &forward, Err(ForwardError::NotLeader { leader: Some(3.into()) })).await;
         node.wait(TIMEOUT / 10).await;
-        assert_eq!(kinds(&node.forwards().await), [(3, ForwardKind::Membership)]);
+        assert_eq!(kinds(&node.take_forwards().await), [(3, ForwardKind::Membership)]);
         drop(change);
     });
 }
@@ -426,17 +426,17 @@ fn change_returned_by_old_leader_goes_to_next() {
 fn unanswered_transfer_ends_with_next_leader() {
     for answer in [None, Some(ForwardError::Forgotten)] {
         with_follower(async |node| {
-            node.hear(1, 5).await;
+            node.hear_from_leader(1, 5).await;
             let transfers = [None, Some(3)].map(|to| node.transfer(to, HOUR));
-            for (_, forward) in node.forwards().await {
+            for (_, forward) in node.take_forwards().await {
                 if let Some(error) = answer {
                     node.answer(1, &forward, Err(error)).await;
                 }
             }
             node.lose_leader(6).await;
             node.wait(TIMEOUT * 3).await;
-            node.hear(3, 7).await;
-            assert_eq!(node.forwards().await, []);
+            node.hear_from_leader(3, 7).await;
+            assert_eq!(node.take_forwards().await, []);
             for transfer in transfers {
                 assert_eq!(transfer.await, Outcome::Success);
             }
@@ -447,13 +447,13 @@ fn unanswered_transfer_ends_with_next_leader() {
 #[test]
 fn only_reads_are_resent_on_broken_connection() {
     with_follower(async |node| {
-        node.hear(1, 5).await;
+        node.hear_from_leader(1, 5).await;
         let asked = KINDS.map(|kind| node.ask(kind, HOUR));
-        assert_eq!(node.forwards().await.len(), KINDS.len());
+        assert_eq!(node.take_forwards().await.len(), KINDS.len());
         let inbound = node.wire.peers().inbound.clone().expect("it was started");
         inbound.unreachable(1.into());
         node.wait(TIMEOUT / 10).await;
-        assert_eq!(kinds(&node.forwards().await), [(1, ForwardKind::ReadIndex)]);
+        assert_eq!(kinds(&node.take_forwards().await), [(1, ForwardKind::ReadIndex)]);
         drop(asked);
     });
 }
@@ -463,7 +463,7 @@ fn every_caller_is_answered_when_the_node_stops() {
     for (has_leader, expected) in [(false, Outcome::Stopped), (true, Outcome::NoAnswer)] {
         with_follower(async |node| {
             if has_leader {
-                node.hear(1, 5).await;
+                node.hear_from_leader(1, 5).await;
             }
             let asked = [ForwardKind::Write, ForwardKind::Membership].map(|kind| node.ask(kind, HOUR));
             node.wait(TIMEOUT / 10).await;

@@ -74,7 +74,7 @@ impl Node {
         self.requests.applied(through);
     }
 
-    fn room_is_free(&self) -> bool {
+    fn has_full_capacity(&self) -> bool {
         let callers: Vec<Caller> = (0..100).map(|_| self.write(HOUR)).collect();
         let all = callers.into_iter().all(|mut caller| outcome(&mut caller).is_none());
         let _ = self.face.poll_batch(&mut Context::from_waker(Waker::noop()));
@@ -99,7 +99,7 @@ fn outcome(caller: &mut Caller) -> Option<Result<u64, WriteError>> {
 
 /// Returns what each caller was told: the index of its command, `unknown` or `not applied`. Or `waits`, if it has no
 /// answer.
-fn told(callers: &mut [Caller]) -> Vec<String> {
+fn caller_outcomes(callers: &mut [Caller]) -> Vec<String> {
     let told = |caller: &mut Caller| match outcome(caller) {
         None => "waits".to_owned(),
         Some(Ok(index)) => index.to_string(),
@@ -116,8 +116,8 @@ fn callers_are_answered_by_position_in_any_batching() {
     let mut second = node.propose(2, 1, 8);
     node.apply(1, &[1, 1, 1, 1, 1]);
     node.apply(6, &[1, 1, 1]);
-    assert_eq!(told(&mut first), ["5", "6", "7"]);
-    assert_eq!(told(&mut second), ["8", "waits"]);
+    assert_eq!(caller_outcomes(&mut first), ["5", "6", "7"]);
+    assert_eq!(caller_outcomes(&mut second), ["8", "waits"]);
     node.apply(9, &[1, 1]);
     assert_eq!(outcome(&mut second[1]).and_then(Result::ok), Some(9));
 }
@@ -127,7 +127,7 @@ fn command_overwritten_by_other_term_is_not_applied() {
     let mut node = Node::new();
     let mut callers = node.propose(4, 3, 5);
     node.apply(5, &[3, 3, 4, 4]);
-    assert_eq!(told(&mut callers), ["5", "6", "not applied", "not applied"]);
+    assert_eq!(caller_outcomes(&mut callers), ["5", "6", "not applied", "not applied"]);
 }
 
 /// Terms in a log never decrease, so no entry of an earlier term can follow an applied entry of a later one.
@@ -137,8 +137,8 @@ fn later_term_fails_higher_positions_and_frees_them() {
     let mut callers = node.propose(100, 3, 50);
     assert!(matches!(outcome(&mut node.write(HOUR)), Some(Err(WriteError::Overloaded {}))));
     node.apply(50, &[4]);
-    assert_eq!(told(&mut callers), vec!["not applied"; 100]);
-    assert!(node.room_is_free(), "the log may never grow as long again");
+    assert_eq!(caller_outcomes(&mut callers), vec!["not applied"; 100]);
+    assert!(node.has_full_capacity(), "the log may never grow as long again");
 }
 
 #[test]
@@ -146,7 +146,7 @@ fn same_term_entry_resolves_no_higher_position() {
     let mut node = Node::new();
     let mut callers = node.propose(2, 3, 50);
     node.apply(40, &[2, 3]);
-    assert_eq!(told(&mut callers), ["waits", "waits"]);
+    assert_eq!(caller_outcomes(&mut callers), ["waits", "waits"]);
 }
 
 /// The node led two terms. Its second term began at a lower index than its first term had reached.
@@ -156,8 +156,8 @@ fn overlapping_positions_are_kept_apart_by_term() {
     let mut lost = node.propose(4, 3, 10);
     let mut kept = node.propose(2, 5, 9);
     node.apply(8, &[5, 5, 5, 5]);
-    assert_eq!(told(&mut lost), vec!["not applied"; 4]);
-    assert_eq!(told(&mut kept), ["9", "10"]);
+    assert_eq!(caller_outcomes(&mut lost), vec!["not applied"; 4]);
+    assert_eq!(caller_outcomes(&mut kept), ["9", "10"]);
 }
 
 #[test]
@@ -165,10 +165,10 @@ fn timeout_after_append_reports_maybe_applied() {
     let mut node = Node::new();
     let mut callers = node.propose(2, 1, 1);
     node.requests.fail_expired(Time::from_millis(7_200_000));
-    assert_eq!(told(&mut callers), ["unknown", "unknown"]);
+    assert_eq!(caller_outcomes(&mut callers), ["unknown", "unknown"]);
     assert_eq!(node.requests.earliest_deadline, Time::NEVER);
     node.apply(1, &[1, 1]);
-    assert!(node.room_is_free());
+    assert!(node.has_full_capacity());
 }
 
 /// Answers to an earlier run of this node may still be in flight, and arrive at this run.
@@ -192,6 +192,6 @@ fn all_callers_are_answered_when_the_node_stops() {
     node.requests.on_stop(&StopReason::ShutDown);
     drop(answers);
     for mut unknown in [proposed.remove(0), applying.remove(0)] {
-        assert_eq!(told(std::slice::from_mut(&mut unknown)), ["unknown"]);
+        assert_eq!(caller_outcomes(std::slice::from_mut(&mut unknown)), ["unknown"]);
     }
 }

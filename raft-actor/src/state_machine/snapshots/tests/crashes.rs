@@ -48,7 +48,7 @@ fn crash_at_every_step(length: usize, work: impl Fn(&SnapshotStore) -> bool) {
                 disk.crash_machine_keeping(keep);
             }
             check(&disk, was_told, length);
-            if was_told && changes > 3 && disk_is_through(changes, length, &work) {
+            if was_told && changes > 3 && finishes_within_changes(changes, length, &work) {
                 break;
             }
             changes += 1;
@@ -58,7 +58,7 @@ fn crash_at_every_step(length: usize, work: impl Fn(&SnapshotStore) -> bool) {
 }
 
 /// Returns whether `work` makes no more than this many changes to the disk.
-fn disk_is_through(changes: u32, length: usize, work: &impl Fn(&SnapshotStore) -> bool) -> bool {
+fn finishes_within_changes(changes: u32, length: usize, work: &impl Fn(&SnapshotStore) -> bool) -> bool {
     let disk = SimDisk::new(0);
     let process = disk.process();
     let store = SnapshotStore::open(Arc::clone(&process), &directory(), GROUP).unwrap();
