@@ -72,7 +72,11 @@ mod tests {
         }
     }
 
-    fn recorded(moves: &mut AddressChanges, configuration: &Configuration, seconds: u64) -> Vec<(u64, String)> {
+    fn recorded_addresses(
+        moves: &mut AddressChanges,
+        configuration: &Configuration,
+        seconds: u64,
+    ) -> Vec<(u64, String)> {
         let membership = moves.next_record(configuration, Time::from_millis(seconds * 1_000));
         assert!(
             membership
@@ -88,10 +92,14 @@ mod tests {
         moves.insert(moved_server(2, "new", &["n2", "older"]));
         moves.insert(moved_server(3, "proxy", &["another"]));
         moves.insert(moved_server(4, "stranger", &["n4"]));
-        assert_eq!(recorded(&mut moves, &members, 1), [(2, "new".to_owned())], "n3 still works, and 4 is no member");
+        assert_eq!(
+            recorded_addresses(&mut moves, &members, 1),
+            [(2, "new".to_owned())],
+            "n3 still works, and 4 is no member"
+        );
         let mut changed = members;
         changed.addresses.insert(id(2), "new".to_owned());
-        assert_eq!(recorded(&mut moves, &changed, 100), []);
+        assert_eq!(recorded_addresses(&mut moves, &changed, 100), []);
         assert!(moves.is_empty(), "nothing is left to do");
     }
 
@@ -101,7 +109,7 @@ mod tests {
         for second in 0..600 {
             let (before, now) = (members.addresses[&id(2)].clone(), format!("place {second}"));
             moves.insert(moved_server(2, &now, &[&before]));
-            if recorded(&mut moves, &members, second) == [(2, now.clone())] {
+            if recorded_addresses(&mut moves, &members, second) == [(2, now.clone())] {
                 members.addresses.insert(id(2), now);
                 entries += 1;
             }
@@ -114,6 +122,6 @@ mod tests {
         let mut moves = AddressChanges::default();
         moves.insert(moved_server(2, "new", &["n2"]));
         moves.remove(id(2));
-        assert_eq!(recorded(&mut moves, &configuration(1..=3), 1), []);
+        assert_eq!(recorded_addresses(&mut moves, &configuration(1..=3), 1), []);
     }
 }

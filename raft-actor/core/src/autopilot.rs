@@ -156,7 +156,7 @@ impl Autopilot {
 
     /// Returns whether this leader makes automatic changes, or has to end one that a leader with other rules began.
     fn is_active(&self, configuration: &Configuration) -> bool {
-        self.rules != AutopilotRules::default() || configuration.waits_automatically()
+        self.rules != AutopilotRules::default() || configuration.awaits_automatic_voters()
     }
 
     /// Returns the membership that this leader should change to now, if any. `waiting` are the servers that wait to be
@@ -188,7 +188,7 @@ impl Autopilot {
         self.term = raft.term();
         let Some(presence) = check.and_then(|check| raft.presence(&check, now)) else {
             self.absences.clear();
-            self.attempts.leadership_begins();
+            self.attempts.reset_progress();
             return false;
         };
         // While the group is quiescent, the hosts of its members show that they are alive.
@@ -233,7 +233,7 @@ impl Autopilot {
         waiting: &[WaitingServer],
         spare: Option<&WaitingServer>,
     ) -> Option<Membership> {
-        let is_lost = |id: &&NodeId| self.has_new_disk(**id, waiting) && self.silent_for(**id) >= DISK_LOST_AFTER;
+        let is_lost = |id: &&NodeId| self.can_restore_vote(**id, waiting) && self.silent_for(**id) >= DISK_LOST_AFTER;
         let (mut next, leaving) = match configuration.voters.iter().find(is_lost) {
             // The server with the new disk keeps waiting, and is added by the first check after the removal.
             Some(lost) => (members_of(configuration), *lost),
@@ -266,14 +266,14 @@ impl Autopilot {
     }
 
     /// Returns whether a voter waits with a new disk, and the rules allow giving it its vote back.
-    fn has_new_disk(&self, voter: NodeId, waiting: &[WaitingServer]) -> bool {
+    fn can_restore_vote(&self, voter: NodeId, waiting: &[WaitingServer]) -> bool {
         self.rules.adds_servers && waiting.iter().any(|server| server.id == voter)
     }
 
     /// Returns the voter that has been silent for longest, if the rules allow replacing it by now.
     fn voter_to_replace(&self, configuration: &Configuration, waiting: &[WaitingServer]) -> Option<NodeId> {
         let after = self.rules.replaces_after?;
-        let voters = configuration.voters.iter().copied().filter(|id| !self.has_new_disk(*id, waiting));
+        let voters = configuration.voters.iter().copied().filter(|id| !self.can_restore_vote(*id, waiting));
         let longest = voters.max_by_key(|id| self.silent_for(*id))?;
         (self.silent_for(longest) >= after && !self.silent_for(longest).is_zero()).then_some(longest)
     }
@@ -285,7 +285,7 @@ impl Autopilot {
         wish: &TargetMembership,
         waiting: &[WaitingServer],
     ) -> Option<Membership> {
-        let is_automatic = configuration.waits_automatically();
+        let is_automatic = configuration.awaits_automatic_voters();
         let future: Vec<NodeId> = configuration.future_voters().collect();
         if is_automatic && configuration.voters.difference(&wish.voters).any(|id| self.silent_for(*id).is_zero()) {
             return Some(without_future_voters(configuration, wish, &future));

@@ -97,7 +97,7 @@ impl CommandRun {
     }
 
     /// Returns the running sums of [`Entry::size_bytes`]: the size of the first command, of the first two, and so on.
-    pub(crate) fn sums_bytes(&self) -> impl ExactSizeIterator<Item = u64> {
+    pub(crate) fn cumulative_bytes(&self) -> impl ExactSizeIterator<Item = u64> {
         let (before, each) = (to_u64(self.offset(self.start)), u64::from(Entry::size_bytes_of(0)));
         let ends = self.common.ends[self.start..self.end].iter().enumerate();
         ends.map(move |(at, end)| u64::from(*end) - before + (to_u64(at) + 1) * each)
@@ -250,7 +250,7 @@ impl CommandPacker {
         if command.len() <= Self::COPIED_BYTES_MAX {
             return self.copy(&command);
         }
-        self.close();
+        self.finish_chunk();
         let end = offset_as_u32(command.len());
         self.done.runs.push(CommandRun::new(command, vec![end]));
     }
@@ -259,7 +259,7 @@ impl CommandPacker {
     pub fn copy(&mut self, command: &[u8]) {
         if self.bytes.capacity() - self.bytes.len() < command.len() {
             // The current block is full. Start a new one, because growing this one would copy its commands.
-            self.close();
+            self.finish_chunk();
             self.bytes.reserve(command.len().max(self.piece_bytes.max(Self::PIECE_BYTES_MIN)));
         }
         if self.ends.capacity() == 0 {
@@ -271,11 +271,11 @@ impl CommandPacker {
 
     /// Returns all commands that were added since the last call.
     pub fn take(&mut self) -> Commands {
-        self.close();
+        self.finish_chunk();
         std::mem::take(&mut self.done)
     }
 
-    fn close(&mut self) {
+    fn finish_chunk(&mut self) {
         if !self.ends.is_empty() {
             self.came_lately = self.ends.len();
             self.piece_bytes = (2 * self.bytes.len()).min(Self::PIECE_BYTES_MAX);

@@ -86,7 +86,7 @@ pub(crate) struct CommonState {
 impl CommonState {
     pub(crate) fn new(mut start: Start) -> Self {
         if let Some(snapshot) = &start.snapshot {
-            start.log.learn_configuration(snapshot);
+            start.log.adopt_snapshot_configuration(snapshot);
         }
         let compaction = Compaction::new(start.snapshot);
         let quorum = Quorum::of(start.log.configuration());
@@ -229,7 +229,7 @@ impl CommonState {
     }
 
     /// Records that the log equals that of this term's leader through `index`.
-    pub(crate) fn verify_through(&mut self, index: LogIndex) {
+    pub(crate) fn record_verified_through(&mut self, index: LogIndex) {
         self.verified = self.verified.max(index);
         self.commit = commit::follower_commit_index(self.commit, self.announced, self.verified);
     }
@@ -291,7 +291,7 @@ impl CommonState {
     /// last heard the leader still counts: until a minimum election timeout after it, the member neither votes nor
     /// campaigns, because the leader may rely on that for a lease (dissertation 6.4.1).
     pub(crate) fn forget_leader(&mut self) {
-        self.election_timer.restart_late(self.now, self.leader_heard.unwrap_or(Time::ZERO));
+        self.election_timer.restart_after_leader_loss(self.now, self.leader_heard.unwrap_or(Time::ZERO));
     }
 
     /// Handles the end of the leader's process. The leader no longer counts as alive, and this member campaigns soon,
@@ -405,7 +405,7 @@ impl CommonState {
     pub(crate) fn append(&mut self, entries: Entries, effects: &mut Effects) {
         self.log.append(&entries);
         self.outbox.write_log(self.now, LogWrite::Append(entries), effects);
-        self.follow_configuration();
+        self.update_quorum();
     }
 
     /// Removes all existing entries from the first index of `entries` on, then appends `entries` (§5.3).
@@ -415,7 +415,7 @@ impl CommonState {
         self.log.truncate_after(first.prev());
         self.log.append(&entries);
         self.outbox.write_log(self.now, LogWrite::Replace(entries), effects);
-        self.follow_configuration();
+        self.update_quorum();
     }
 
     /// Purges the log up to and including `through`, if it is not purged that far yet.
@@ -452,12 +452,12 @@ impl CommonState {
             self.log = Log::after(&snapshot);
             self.outbox.write_log(self.now, LogWrite::Reset { to: position }, effects);
             // "... and load snapshot's cluster configuration" (rule 8).
-            self.follow_configuration();
+            self.update_quorum();
         }
         // Entries that a snapshot covers are committed, so every leader of this term or a later one holds them (Leader
         // Completeness).
         self.commit_through(position.index);
-        self.verify_through(position.index);
+        self.record_verified_through(position.index);
         // The state machine continues from the snapshot, even if it could not apply an earlier entry.
         self.can_apply = true;
         self.applied = self.applied.max(position.index);
@@ -466,7 +466,7 @@ impl CommonState {
     }
 
     /// Updates the voters. A server always uses the latest configuration in its log, committed or not (§6).
-    fn follow_configuration(&mut self) {
+    fn update_quorum(&mut self) {
         let configuration = self.log.configuration();
         if !self.quorum.matches_configuration(configuration) {
             self.quorum = Quorum::of(configuration);
@@ -480,7 +480,7 @@ impl CommonState {
 
     /// Returns the index through which the state machine is to apply entries now. `None` if there are no new ones to
     /// apply, or while a snapshot is being installed.
-    pub(crate) fn take_applicable(&mut self) -> Option<LogIndex> {
+    pub(crate) fn take_apply_index(&mut self) -> Option<LogIndex> {
         let through = commit::last_applicable(self.commit, self.outbox.durable());
         (through > self.apply_ordered && self.installation.is_none()).then(|| {
             self.apply_ordered = through;

@@ -76,7 +76,7 @@ impl Compaction {
     }
 
     /// Records that the ordered snapshot has ended, successfully or not.
-    pub(crate) fn snapshot_ended(&mut self) {
+    pub(crate) fn on_snapshot_ended(&mut self) {
         self.is_taking = false;
     }
 
@@ -110,7 +110,7 @@ pub(crate) fn purge_through(
     let wanted = needed_after.map_or(behind_tail, |needed| behind_tail.min(needed));
     // The byte limit holds even if a follower still needs older entries, so that the log cannot fill memory and disk.
     // That follower receives the snapshot instead.
-    wanted.max(log.start_of_last(settings.log_tail_bytes_max, covered)).min(covered)
+    wanted.max(log.purge_point_keeping(settings.log_tail_bytes_max, covered)).min(covered)
 }
 
 #[cfg(test)]

@@ -97,7 +97,7 @@ impl Configuration {
     /// Returns whether this configuration waits for future voters that a leader has chosen by itself. Only then does it
     /// record their disks before they have a vote. Such a record binds nothing. It lets the next leader tell an automatic
     /// replacement, which ends when the voter returns, from an operator's, in a form that earlier versions keep.
-    pub(crate) fn waits_automatically(&self) -> bool {
+    pub(crate) fn awaits_automatic_voters(&self) -> bool {
         self.future_voters().any(|id| self.directories.contains_key(&id))
     }
 

@@ -107,7 +107,7 @@ impl ElectionTimer {
 
     /// Restarts the timer because the leader seems to be gone. So the timeout does not count from `now`, but from when
     /// a leader was last `heard`, or from one minimum timeout before `now`, whichever is later.
-    pub(crate) fn restart_late(&mut self, now: Time, heard: Time) {
+    pub(crate) fn restart_after_leader_loss(&mut self, now: Time, heard: Time) {
         self.deadline = heard.after(self.timeout).max(now.after(self.timeout.saturating_sub(self.min)));
     }
 

@@ -275,7 +275,7 @@ impl EntryPacker {
         // For the highest possible index, `next` returns that same index. No entry can follow it.
         let follows = |last: LogPosition| last.index < position.index && last.index.next() == position.index;
         if !self.open.is_some_and(|(_, last)| last.term == position.term && follows(last)) {
-            self.close();
+            self.finish_chunk();
         }
         self.open.get_or_insert((position, position)).1 = position;
         &mut self.packer
@@ -283,13 +283,13 @@ impl EntryPacker {
 
     /// Adds a no-op.
     pub fn noop(&mut self, position: LogPosition) {
-        self.close();
+        self.finish_chunk();
         self.entries.pieces.push(EntryChunk { first: position, content: ChunkContent::Noop });
     }
 
     /// Adds a configuration.
     pub fn configuration(&mut self, position: LogPosition, configuration: Configuration) {
-        self.close();
+        self.finish_chunk();
         self.entries
             .pieces
             .push(EntryChunk { first: position, content: ChunkContent::Configuration(Arc::new(configuration)) });
@@ -297,11 +297,11 @@ impl EntryPacker {
 
     /// Returns all entries that were added.
     pub fn finish(mut self) -> Entries {
-        self.close();
+        self.finish_chunk();
         self.entries
     }
 
-    fn close(&mut self) {
+    fn finish_chunk(&mut self) {
         if let Some((first, _)) = self.open.take() {
             self.entries.pieces.extend(Entries::of_commands(first, self.packer.take()).pieces);
         }

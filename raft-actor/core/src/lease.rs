@@ -102,7 +102,7 @@ impl LeaseChange {
 mod tests {
     use super::*;
 
-    fn lease_of(election_timeout_ms_min: u64, drift_percent_max: u8) -> LeaseReads {
+    fn lease_settings(election_timeout_ms_min: u64, drift_percent_max: u8) -> LeaseReads {
         LeaseReads { election_timeout_ms_min, drift_percent_max }
     }
 
@@ -110,19 +110,19 @@ mod tests {
     #[test]
     fn lease_expires_before_follower_promise() {
         for drift_percent_max in [0, 1, 5, 10, 25, 49] {
-            let lease_reads = lease_of(1000, drift_percent_max);
+            let lease_reads = lease_settings(1000, drift_percent_max);
             let off = lease_reads.promise() * u32::from(drift_percent_max) / 100;
             let longest_lease = lease_reads.lease() + off;
             let shortest_promise = lease_reads.promise() - off;
             assert!(longest_lease <= shortest_promise, "{drift_percent_max} %");
         }
-        assert_eq!(lease_of(1000, 10).lease(), Duration::from_millis(800));
+        assert_eq!(lease_settings(1000, 10).lease(), Duration::from_millis(800));
     }
 
     /// Returns how much longer the lease lasts than the voter's promise, in milliseconds of real time, if the time
     /// daemon slows the leader's clock and speeds up the voter's clock by `slew` each.
-    fn excess_ms(drift_percent_max: u8, slew: f64) -> f64 {
-        let lease_reads = lease_of(1000, drift_percent_max);
+    fn lease_excess_ms(drift_percent_max: u8, slew: f64) -> f64 {
+        let lease_reads = lease_settings(1000, drift_percent_max);
         let true_ms = |by_clock: Duration, rate: f64| by_clock.as_secs_f64() * 1000.0 / rate;
         true_ms(lease_reads.lease(), 1.0 - slew) - true_ms(lease_reads.promise(), 1.0 + slew)
     }
@@ -131,21 +131,30 @@ mod tests {
     #[test]
     fn slewed_clocks_need_ten_percent_drift_bound() {
         let (chrony, kernel, others) = (0.083_333, 0.1, 0.000_5);
-        assert!((excess_ms(1, chrony) - 146.0).abs() < 0.5, "{}", excess_ms(1, chrony));
-        assert!(excess_ms(8, chrony) < 0.0 && excess_ms(10, chrony) < -50.0 + 0.5, "{}", excess_ms(10, chrony));
-        assert!(excess_ms(10, kernel) < 0.0 && excess_ms(1, others) < 0.0);
+        assert!((lease_excess_ms(1, chrony) - 146.0).abs() < 0.5, "{}", lease_excess_ms(1, chrony));
+        assert!(
+            lease_excess_ms(8, chrony) < 0.0 && lease_excess_ms(10, chrony) < -50.0 + 0.5,
+            "{}",
+            lease_excess_ms(10, chrony)
+        );
+        assert!(lease_excess_ms(10, kernel) < 0.0 && lease_excess_ms(1, others) < 0.0);
     }
 
     #[test]
     fn invalid_values_give_no_lease_or_endless_promise() {
-        assert!(lease_of(1, 0).is_sound() && lease_of(LEASE_TIMEOUT_MS_MAX, LEASE_DRIFT_PERCENT_MAX).is_sound());
-        for unsound in
-            [lease_of(0, 10), lease_of(1000, 50), lease_of(LEASE_TIMEOUT_MS_MAX + 1, 10), lease_of(u64::MAX, u8::MAX)]
-        {
+        assert!(
+            lease_settings(1, 0).is_sound() && lease_settings(LEASE_TIMEOUT_MS_MAX, LEASE_DRIFT_PERCENT_MAX).is_sound()
+        );
+        for unsound in [
+            lease_settings(0, 10),
+            lease_settings(1000, 50),
+            lease_settings(LEASE_TIMEOUT_MS_MAX + 1, 10),
+            lease_settings(u64::MAX, u8::MAX),
+        ] {
             assert!(!unsound.is_sound(), "{unsound:?}");
             assert!(unsound.promise() <= Duration::from_millis(LEASE_TIMEOUT_MS_MAX));
         }
-        assert_eq!(lease_of(1000, 50).lease(), Duration::ZERO);
-        assert_eq!(lease_of(u64::MAX, u8::MAX).lease(), Duration::ZERO);
+        assert_eq!(lease_settings(1000, 50).lease(), Duration::ZERO);
+        assert_eq!(lease_settings(u64::MAX, u8::MAX).lease(), Duration::ZERO);
     }
 }

@@ -33,13 +33,13 @@ impl Log {
     /// Returns an empty log that continues after a snapshot.
     pub(crate) fn after(snapshot: &SnapshotMeta) -> Self {
         let mut log = Self::new(snapshot.position, Configuration::default());
-        log.learn_configuration(snapshot);
+        log.adopt_snapshot_configuration(snapshot);
         log
     }
 
     /// Copies from a snapshot the configuration that is in force at the last purged entry. A log that was read from the
     /// disk may lack that configuration, because its entry can be purged.
-    pub(crate) fn learn_configuration(&mut self, snapshot: &SnapshotMeta) {
+    pub(crate) fn adopt_snapshot_configuration(&mut self, snapshot: &SnapshotMeta) {
         if snapshot.configured_at.index <= self.base.index {
             self.configurations = self.configurations.split_off(&self.base.index.next());
             self.configurations.insert(snapshot.configured_at.index, snapshot.configuration.clone());
@@ -105,7 +105,7 @@ impl Log {
     /// Appends an entry like [`Log::push`]. A storage can use this if it knows the term, index and size of an entry
     /// without reading it.
     pub fn push_shape(&mut self, position: LogPosition, size_bytes: u32, configuration: Option<&Configuration>) {
-        let sum_bytes = self.begin(position);
+        let sum_bytes = self.begin_entry(position);
         self.sums_bytes.push_back(sum_bytes.saturating_add(u64::from(size_bytes)));
         if let Some(configuration) = configuration {
             self.configurations.insert(position.index, configuration.clone());
@@ -114,7 +114,7 @@ impl Log {
 
     /// Checks that the next entry may have this term and index, and records its term if that is a new one. Returns the
     /// total size of all entries in the log so far, in bytes.
-    fn begin(&mut self, position: LogPosition) -> u64 {
+    fn begin_entry(&mut self, position: LogPosition) -> u64 {
         let last = self.last();
         assert_eq!(position.index, last.index.next(), "a log has no gaps");
         assert!(position.term >= last.term, "terms in a log never decrease: {position} after {last}");
@@ -130,8 +130,8 @@ impl Log {
             match run {
                 // A run may hold thousands of commands. The only work for each of them is to record its size.
                 Run::Commands(first, commands) => {
-                    let before_bytes = self.begin(first);
-                    self.sums_bytes.extend(commands.sums_bytes().map(|sum_bytes| before_bytes + sum_bytes));
+                    let before_bytes = self.begin_entry(first);
+                    self.sums_bytes.extend(commands.cumulative_bytes().map(|sum_bytes| before_bytes + sum_bytes));
                 }
                 Run::Noop(position) => self.push_shape(position, Entry::size_bytes_of(0), None),
                 Run::Configuration(position, configuration) => {
@@ -173,7 +173,7 @@ impl Log {
 
     /// Returns how far to purge the log so that the remaining entries up to `through` take at most `bytes_max` bytes:
     /// the lowest such index, but at least the base.
-    pub(crate) fn start_of_last(&self, bytes_max: u64, through: LogIndex) -> LogIndex {
+    pub(crate) fn purge_point_keeping(&self, bytes_max: u64, through: LogIndex) -> LogIndex {
         let end_bytes = self.bytes_through(through);
         let too_early = self.sums_bytes.partition_point(|sum_bytes| end_bytes.saturating_sub(*sum_bytes) > bytes_max);
         let is_all = end_bytes <= bytes_max;

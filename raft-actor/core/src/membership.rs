@@ -200,12 +200,16 @@ pub(crate) fn promote_future_voters(
     if !are_recorded && !voters.is_subset(&current.voters) {
         return None;
     }
-    validated(next)
+    validate_configuration(next)
 }
 
 /// Returns the configuration that ends a joint one: the new voters alone (§6).
 pub(crate) fn leave_joint(joint: &Configuration) -> Option<Configuration> {
-    validated(retain_members(Configuration { voters_outgoing: BTreeSet::new(), wish: None, ..joint.clone() }))
+    validate_configuration(retain_members(Configuration {
+        voters_outgoing: BTreeSet::new(),
+        wish: None,
+        ..joint.clone()
+    }))
 }
 
 /// Returns the state of the change to `wanted` whose first configuration was appended at `first`.
@@ -240,7 +244,7 @@ pub(crate) fn state(log: &Log, commit: LogIndex, first: LogPosition, wanted: &Me
 
 /// Returns `next` if it is valid. It can be invalid if a broken leader wrote an invalid configuration to the log and
 /// `next` was computed from that.
-fn validated(next: Configuration) -> Option<Configuration> {
+fn validate_configuration(next: Configuration) -> Option<Configuration> {
     (!next.voters.is_empty() && next.voters.is_disjoint(&next.learners)).then_some(next)
 }
 

@@ -88,7 +88,7 @@ pub(crate) struct AppendBatch {
 
 /// What the leader does when a peer refuses an AppendEntries.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum OnReject {
+pub(crate) enum RejectionOutcome {
     /// The leader accepts the refusal, and continues to send from another index.
     Used,
     /// The refusal is outdated and changes nothing.
@@ -177,7 +177,7 @@ impl Progress {
 
     /// Records that the peer durably holds the log through `durable` and reports no damage. Returns whether this
     /// completes a repair.
-    pub(crate) fn is_repaired_by(&mut self, durable: LogIndex) -> bool {
+    pub(crate) fn record_repair(&mut self, durable: LogIndex) -> bool {
         self.repair.take_if(|target| target.through <= durable).is_some()
     }
 
@@ -248,12 +248,12 @@ impl Progress {
     }
 
     /// Returns whether a snapshot is being sent to the peer.
-    pub(crate) fn is_sent_snapshot(&self) -> bool {
+    pub(crate) fn is_receiving_snapshot(&self) -> bool {
         self.snapshot.is_some()
     }
 
     /// Records that a snapshot of the log through `covered` was sent as message number `round`.
-    pub(crate) fn sent_snapshot(&mut self, covered: LogIndex, round: Round) {
+    pub(crate) fn record_snapshot_sent(&mut self, covered: LogIndex, round: Round) {
         self.snapshot = Some(SentSnapshot { round, covered });
     }
 
@@ -304,8 +304,8 @@ impl Progress {
         }
         self.next = self.next.max(self.matched.next());
         if self.state == PeerState::Snapshot {
-            self.acknowledged_in_snapshot(has_moved, round, last_round, log);
-        } else if self.fits_probe(round) {
+            self.on_ack_during_snapshot(has_moved, round, last_round, log);
+        } else if self.ack_resolves_probe(round) {
             // The leader has found where the logs agree, so start to pipeline messages.
             self.state = PeerState::Replicate;
         }
@@ -318,7 +318,7 @@ impl Progress {
     }
 
     /// Handles an acknowledgement from a peer that waits for a snapshot.
-    fn acknowledged_in_snapshot(&mut self, has_moved: bool, round: Round, last_round: Round, log: &Log) {
+    fn on_ack_during_snapshot(&mut self, has_moved: bool, round: Round, last_round: Round, log: &Log) {
         if self.matched >= log.base().index {
             // This leader's log still holds all entries that the peer lacks, so send entries again. The peer got this
             // far with the snapshot or, if this reply is late, with entries.
@@ -332,7 +332,7 @@ impl Progress {
 
     /// Returns whether the acknowledgement of message number `round` shows where the logs agree, which ends the state
     /// *probe*.
-    fn fits_probe(&self, round: Round) -> bool {
+    fn ack_resolves_probe(&self, round: Round) -> bool {
         if self.state != PeerState::Probe {
             return false;
         }
@@ -359,17 +359,17 @@ impl Progress {
         round: Round,
         last_round: Round,
         log: &Log,
-    ) -> OnReject {
+    ) -> RejectionOutcome {
         // Acknowledged entries keep matching while this leader leads, so a refusal at or below `matched` is outdated.
         // So is every refusal while a snapshot is being sent, because no entries are sent meanwhile.
         if round <= self.state_since || refused <= self.matched || self.state == PeerState::Snapshot {
-            return OnReject::Late;
+            return RejectionOutcome::Late;
         }
         let candidate = log.last_index_at_most(hint.term, hint.index);
         self.next = candidate.index.max(self.matched).next();
         let is_compacted = hint.index < log.base().index && self.matched < log.base().index;
         self.enter_state(if is_compacted { PeerState::Snapshot } else { PeerState::Probe }, last_round);
-        OnReject::Used
+        RejectionOutcome::Used
     }
 
     /// Records that the messages in flight are lost.

@@ -475,7 +475,7 @@ impl Raft {
         }
         let leader = self.leader();
         self.common.resolve_transfer(leader, effects);
-        if let Some(through) = self.common.take_applicable() {
+        if let Some(through) = self.common.take_apply_index() {
             effects.push(Effect::Apply { through });
         }
         let report = self.role_report();

@@ -44,7 +44,7 @@ impl ReadIndex {
     }
 
     /// Records that a heartbeat is being sent to all peers. `first_round` is the number of the first of these messages.
-    pub(crate) fn round_started(&mut self, first_round: Round) {
+    pub(crate) fn on_round_started(&mut self, first_round: Round) {
         self.asked = first_round;
     }
 
@@ -96,14 +96,14 @@ mod tests {
         let mut reads = ReadIndex::default();
         add_read_after_round(&mut reads, 1, 4);
         assert!(reads.wants_round(Round::new(4)), "no heartbeat is in flight");
-        reads.round_started(Round::new(5));
+        reads.on_round_started(Round::new(5));
         reads.mark_read_round();
         assert!(!reads.wants_round(Round::new(4)), "round 5 will confirm the read");
         add_read_after_round(&mut reads, 2, 6);
         add_read_after_round(&mut reads, 3, 6);
         assert!(!reads.wants_round(Round::new(4)), "further reads wait until round 5 is answered");
         assert!(reads.wants_round(Round::new(5)));
-        reads.round_started(Round::new(7));
+        reads.on_round_started(Round::new(7));
         let confirmed: Vec<_> = std::iter::from_fn(|| reads.take_confirmed(Round::new(7))).collect();
         assert_eq!(confirmed.len(), 3, "one round confirms all reads that arrived before it");
         assert!(!reads.wants_round(Round::new(7)));
@@ -112,10 +112,10 @@ mod tests {
     #[test]
     fn read_does_not_wait_for_heartbeat_in_flight() {
         let mut reads = ReadIndex::default();
-        reads.round_started(Round::new(5));
+        reads.on_round_started(Round::new(5));
         add_read_after_round(&mut reads, 1, 6);
         assert!(reads.wants_round(Round::new(4)), "rounds 5 and 6 were sent before the read arrived");
-        reads.round_started(Round::new(7));
+        reads.on_round_started(Round::new(7));
         assert!(!reads.wants_round(Round::new(4)), "round 7 will confirm the read, whatever it was sent for");
     }
 

@@ -24,7 +24,7 @@ struct MessageForger {
 
 impl MessageForger {
     /// Returns a random number: mostly one close to `about`, sometimes an absurd one.
-    fn number(&mut self, about: u64) -> u64 {
+    fn random_number_near(&mut self, about: u64) -> u64 {
         match self.rng.random_range(0..10) {
             0 => 0,
             1 => u64::MAX,
@@ -36,11 +36,11 @@ impl MessageForger {
     }
 
     fn term(&mut self, lone: &SingleNode) -> Term {
-        Term::new(self.number(lone.status().term.get()))
+        Term::new(self.random_number_near(lone.status().term.get()))
     }
 
     fn index(&mut self, lone: &SingleNode) -> LogIndex {
-        LogIndex::new(self.number(lone.status().last.index.get()))
+        LogIndex::new(self.random_number_near(lone.status().last.index.get()))
     }
 
     fn position(&mut self, lone: &SingleNode) -> LogPosition {
@@ -83,7 +83,7 @@ impl MessageForger {
     }
 
     fn message(&mut self, lone: &SingleNode) -> Message {
-        let (term, last, round) = (self.term(lone), self.position(lone), Round::new(self.number(3)));
+        let (term, last, round) = (self.term(lone), self.position(lone), Round::new(self.random_number_near(3)));
         let granted = self.rng.random_bool(0.5);
         if self.rng.random_bool(0.02) {
             let configured_at = self.position(lone);
@@ -179,7 +179,7 @@ fn leader_rewriting_own_entries_is_ignored() {
     lone.receive(2, append(3, LogPosition::ZERO, noops(&[2]), 0));
     assert_eq!(lone.status().last, at(3, 3));
     lone.persist();
-    assert!(lone.sent().iter().any(|(to, message)| *to == 2
+    assert!(lone.take_sent().iter().any(|(to, message)| *to == 2
         && matches!(message, Message::AppendEntriesReply(AppendEntriesReply {
             outcome: AppendOutcome::Matched { durable }, ..
         }) if durable.get() == 3)));
@@ -234,15 +234,15 @@ fn replies_waiting_for_slow_disk_are_bounded() {
         lone.receive(3, request_vote(1, LogPosition::ZERO));
         lone.receive(3, pre_vote(2, LogPosition::ZERO));
     }
-    assert_eq!(lone.sent(), []);
+    assert_eq!(lone.take_sent(), []);
     lone.persist();
-    let sent = lone.sent();
+    let sent = lone.take_sent();
     assert!(sent.len() <= 6, "{} messages were waiting", sent.len());
 }
 
 #[test]
 fn maximum_term_from_peer_disables_no_member() {
-    let mut cluster = ClusterSetup::of(3).fast().start_led_by_1();
+    let mut cluster = ClusterSetup::of(3).with_short_timeouts().start_led_by_1();
     let max = term(u64::MAX);
     let hostile = [
         Message::RequestVote(RequestVote { term: max, last: at(9, 9), leadership_transfer: true }),

@@ -34,10 +34,10 @@ macro_rules! actions {
                 let mut fields = ObjectFields::from_json(value)?;
                 let act: String = fields.take("act")?;
                 let action = match act.as_str() {
-                    $($act => Self::$name { $($field: <$kind>::take_from(&mut fields, stringify!($field))?),* },)*
+                    $($act => Self::$name { $($field: <$kind>::take_field(&mut fields, stringify!($field))?),* },)*
                     _ => return Err(format!("There is no action \"{act}\".")),
                 };
-                fields.end().map(|()| action)
+                fields.reject_unknown_fields().map(|()| action)
             }
         }
     };
@@ -176,7 +176,7 @@ impl Simulation {
                 let id = self.existing_server(*server)?;
                 let paused_inputs = self.servers.get_mut(&id).and_then(|server| server.paused_inputs.take());
                 let missed = paused_inputs.ok_or_else(|| format!("S{id} does not hang."))?;
-                missed.into_iter().for_each(|input| drop(self.give_input(id, input)));
+                missed.into_iter().for_each(|input| drop(self.deliver_input(id, input)));
             }
             Action::Request { command, client, server } => self.send_request(command.as_ref(), *client, *server)?,
             Action::Drop { message } => {
@@ -185,7 +185,7 @@ impl Simulation {
                 }
             }
             Action::Loss { permille } => {
-                at_most(*permille, 1000, "So many of 1000 messages can be lost")?;
+                check_at_most(*permille, 1000, "So many of 1000 messages can be lost")?;
                 self.network.loss_permille = *permille;
             }
             Action::Cut { from, to } => {
@@ -229,21 +229,21 @@ impl Simulation {
                 let leader = self.leader_or_error()?;
                 let to = to.map(|to| self.existing_server(to)).transpose()?;
                 let id = self.next_request_id();
-                self.give_input(leader, Input::TransferLeadership { id, to }).map_or(Ok(()), Err)?;
+                self.deliver_input(leader, Input::TransferLeadership { id, to }).map_or(Ok(()), Err)?;
             }
             Action::Snapshot { server } => {
                 let id = self.unpaused_server(*server)?;
-                self.give_input(id, Input::TakeSnapshot);
+                self.deliver_input(id, Input::TakeSnapshot);
                 if self.core(id).is_some_and(|core| !core.is_taking_snapshot()) {
                     return Err(format!("S{id} has applied nothing since its last snapshot."));
                 }
             }
             Action::Clients { count, every_us } => {
-                at_most(*count, CLIENTS_MAX, "So many clients can ask by themselves")?;
+                check_at_most(*count, CLIENTS_MAX, "So many clients can ask by themselves")?;
                 if !(20_000..=60_000_000).contains(every_us) {
                     return Err("A client asks every 20 ms to 60 s.".to_owned());
                 }
-                self.clients.keep_busy(self.now_us, *count, *every_us);
+                self.clients.set_automatic_clients(self.now_us, *count, *every_us);
             }
             Action::Settings { change } => self.settings = self.settings.changed(change)?,
             Action::Scene { name } => self.begin_scene(name)?,
@@ -352,7 +352,7 @@ impl Simulation {
             }
         }
         let id = self.next_request_id();
-        self.give_input(leader, Input::ChangeMembership { id, membership }).map_or(Ok(()), Err)
+        self.deliver_input(leader, Input::ChangeMembership { id, membership }).map_or(Ok(()), Err)
     }
 
     // ---- election timers ----
@@ -369,7 +369,7 @@ impl Simulation {
     }
 
     /// Returns the two servers whose election timers expire next, with the times.
-    fn next_campaigns(&self) -> Result<[(u64, NodeId); 2], String> {
+    fn next_two_election_deadlines(&self) -> Result<[(u64, NodeId); 2], String> {
         let [mut first, mut second] = [None, None];
         for (id, server) in self.servers.iter().filter(|(_, server)| server.paused_inputs.is_none()) {
             let core = server.core.as_ref().filter(|core| core.role() != Role::Learner);
@@ -386,21 +386,21 @@ impl Simulation {
     }
 
     fn spread_timers(&mut self) -> Result<(), String> {
-        let [(first_us, first), (second_us, _)] = self.next_campaigns()?;
+        let [(first_us, first), (second_us, _)] = self.next_two_election_deadlines()?;
         // Time for a pre-vote, a vote and the first heartbeat to arrive.
         let enough_us = 8 * self.settings.one_way_us;
-        self.advance_timer(first, enough_us.saturating_sub(second_us - first_us));
+        self.shorten_election_timer(first, enough_us.saturating_sub(second_us - first_us));
         Ok(())
     }
 
     fn align_timers(&mut self) -> Result<(), String> {
-        let [(first_us, _), (second_us, second)] = self.next_campaigns()?;
-        self.advance_timer(second, second_us - first_us);
+        let [(first_us, _), (second_us, second)] = self.next_two_election_deadlines()?;
+        self.shorten_election_timer(second, second_us - first_us);
         Ok(())
     }
 
     /// Lets the election timer of a server expire `by_us` earlier, but not before now.
-    fn advance_timer(&mut self, id: NodeId, by_us: u64) {
+    fn shorten_election_timer(&mut self, id: NodeId, by_us: u64) {
         let now_us = self.now_us;
         let ends = self.election_deadline(id);
         if let (Some(server), Some(ends)) = (self.servers.get_mut(&id), ends) {
@@ -419,6 +419,6 @@ fn id_numbers(ids: &BTreeSet<NodeId>) -> BTreeSet<u64> {
     numbers
 }
 
-fn at_most(number: u64, max: u64, what: &str) -> Result<(), String> {
+fn check_at_most(number: u64, max: u64, what: &str) -> Result<(), String> {
     if number <= max { Ok(()) } else { Err(format!("{what}: 0 to {max}.")) }
 }

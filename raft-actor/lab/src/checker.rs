@@ -25,7 +25,7 @@ impl SafetyChecker {
         &self.violations
     }
 
-    pub(crate) fn report(&mut self, violation: String) {
+    pub(crate) fn report_violation(&mut self, violation: String) {
         self.violations.push(violation);
     }
 
@@ -47,14 +47,14 @@ impl SafetyChecker {
         let first = self.leaders.get(&term).copied().unwrap_or(id);
         self.leaders.insert(term, first);
         if first != id {
-            self.report(format!("S{first} and S{id} both lead term {term}."));
+            self.report_violation(format!("S{first} and S{id} both lead term {term}."));
         }
         // Leader Completeness (§5.4).
         let earlier = self.committed_in.iter().filter(|(committed_in, _)| *committed_in < term).map(|(_, last)| *last);
         if let Some(last) =
             earlier.max_by_key(|last| last.index).filter(|last| last.index > log.base().index && !log.contains(*last))
         {
-            self.report(format!("S{id} leads term {term} and lacks the committed entry {last}."));
+            self.report_violation(format!("S{id} leads term {term} and lacks the committed entry {last}."));
         }
     }
 
@@ -67,18 +67,18 @@ impl SafetyChecker {
             let known = self.committed_term(index);
             if known.is_some_and(|known| known != entry_term) {
                 let entry = LogPosition::new(entry_term, index);
-                return self.report(format!("S{id} commits {entry}, another entry was committed there."));
+                return self.report_violation(format!("S{id} commits {entry}, another entry was committed there."));
             }
             if known.is_none() {
-                self.extend(LogPosition::new(entry_term, index), term);
+                self.record_commit(LogPosition::new(entry_term, index), term);
             }
         }
     }
 
-    fn extend(&mut self, entry: LogPosition, in_term: Term) {
+    fn record_commit(&mut self, entry: LogPosition, in_term: Term) {
         if entry.index != self.committed.index.next() {
             let last = self.committed;
-            return self.report(format!("{entry} is committed, and nobody knows what follows {last}."));
+            return self.report_violation(format!("{entry} is committed, and nobody knows what follows {last}."));
         }
         if self.runs.last().is_none_or(|run| run.term != entry.term) {
             self.runs.push(entry);
@@ -92,10 +92,14 @@ impl SafetyChecker {
         let place = usize::try_from(index.prev().get()).unwrap_or(usize::MAX);
         // State Machine Safety (§5.4.3).
         match self.digests.get(place) {
-            Some(first) if *first != digest => self.report(format!("S{id} has another state than others at {index}.")),
+            Some(first) if *first != digest => {
+                self.report_violation(format!("S{id} has another state than others at {index}."))
+            }
             Some(_) => {}
             None if place == self.digests.len() => self.digests.push(digest),
-            None => self.report(format!("S{id} applies {index} before what precedes it was applied anywhere.")),
+            None => {
+                self.report_violation(format!("S{id} applies {index} before what precedes it was applied anywhere."))
+            }
         }
     }
 }

@@ -109,7 +109,7 @@ impl Clients {
     }
 
     /// Lets the first `count` clients send commands by themselves, and stops the others.
-    pub(crate) fn keep_busy(&mut self, now_us: u64, count: u64, every_us: u64) {
+    pub(crate) fn set_automatic_clients(&mut self, now_us: u64, count: u64, every_us: u64) {
         for id in 1..=count {
             self.all.entry(id);
         }
@@ -135,7 +135,7 @@ impl Clients {
     ) -> Option<ClientAction> {
         let (id, client) = self.all.iter_mut().find(|(_, client)| client.due_us().is_some_and(|due| due <= now_us))?;
         if client.waiting.is_none() {
-            client.begin_automatic(now_us, random, servers);
+            client.begin_automatic_command(now_us, random, servers);
         }
         let request = RequestId { client: *id, sequence: client.sequence };
         let waiting = client.waiting.as_mut()?;
@@ -198,7 +198,7 @@ impl Client {
         }
     }
 
-    fn begin_automatic(&mut self, now_us: u64, random: &mut Random, servers: &[NodeId]) {
+    fn begin_automatic_command(&mut self, now_us: u64, random: &mut Random, servers: &[NodeId]) {
         let Some((every_us, next_us)) = &mut self.busy else { return };
         *next_us = now_us + *every_us;
         let Some(server) = self.prefers.or_else(|| servers.first().copied()) else { return };

@@ -58,7 +58,7 @@ impl Server {
         waiting: &mut VecDeque<CoreInput>,
         env: &mut ServerEnvironment<'_>,
     ) {
-        let before = StateBeforeStep::of(core);
+        let before = StateBeforeStep::capture(core);
         if let Input::Received { from, message } = &input
             && let Some(reason) = core.vote_refusal(*from, message)
         {
@@ -96,7 +96,7 @@ impl Server {
                 if env.events.is_collecting() {
                     write_events(hard_state, log.as_ref()).into_iter().for_each(|event| env.emit(core, event));
                 }
-                self.forget_overwritten(log.as_ref(), env);
+                self.refuse_overwritten_writes(log.as_ref(), env);
                 self.disk.write(seq, hard_state, log);
             }
             Effect::Send { to, message } => self.send(core, to, message, env),
@@ -112,14 +112,14 @@ impl Server {
             Effect::TakeSnapshot => {
                 env.emit(core, EventKind::SnapshotStarted {});
                 match self.machine.snapshot() {
-                    Some(snapshot) => self.saving = Some((self.stored_us(env), Arc::new(snapshot))),
+                    Some(snapshot) => self.saving = Some((self.snapshot_durable_at_us(env), Arc::new(snapshot))),
                     None => waiting.push_back(Input::SnapshotFailed.into()),
                 }
             }
             Effect::SendSnapshot(order) => self.send_snapshot(core, order, env),
             Effect::InstallSnapshot(snapshot) => {
                 let received = self.received.remove(&snapshot.position);
-                self.installing = received.map(|snapshot| (self.stored_us(env), snapshot));
+                self.installing = received.map(|snapshot| (self.snapshot_durable_at_us(env), snapshot));
             }
             Effect::DropSnapshot { position } => drop(self.received.remove(&position)),
             Effect::Proposed { id, outcome } => self.on_proposal_outcome(id.0, outcome, env),
@@ -130,7 +130,7 @@ impl Server {
                 }
             }
             Effect::ReadRefused { id: ReadId(id), leader } => {
-                self.refuse_request(id, not_leader(self.id, leader), leader, env)
+                self.refuse_request(id, not_leader_reply(self.id, leader), leader, env)
             }
             Effect::MembershipChange { outcome, .. } => {
                 if let Err(refusal) = outcome {
@@ -155,14 +155,14 @@ impl Server {
                 env.emit(core, role_event(before.role, role, leader));
             }
             Effect::Halt { violation } => {
-                env.judge.report(format!("S{} halts: {violation}", self.id));
+                env.judge.report_violation(format!("S{} halts: {violation}", self.id));
                 env.emit(core, EventKind::Violation { reason: violation });
             }
         }
     }
 
     /// Returns when a snapshot will be durable if the disk begins to write it now.
-    fn stored_us(&self, env: &ServerEnvironment<'_>) -> u64 {
+    fn snapshot_durable_at_us(&self, env: &ServerEnvironment<'_>) -> u64 {
         // A snapshot is larger than a few entries, so its sync takes longer.
         env.now_us.saturating_add(self.disk.delay_us.unwrap_or(env.settings.disk_us).saturating_mul(4))
     }
@@ -227,7 +227,9 @@ impl Server {
                     self.requests.entries.insert(first.index, (first.term, request));
                 }
             }
-            ProposalOutcome::NotLeader { leader } => self.refuse_request(id, not_leader(self.id, leader), leader, env),
+            ProposalOutcome::NotLeader { leader } => {
+                self.refuse_request(id, not_leader_reply(self.id, leader), leader, env)
+            }
             ProposalOutcome::Overloaded => {
                 self.refuse_request(id, format!("S{} has too much that is not committed.", self.id), None, env);
             }
@@ -245,7 +247,7 @@ impl Server {
     }
 
     /// Refuses the writes whose log entries are overwritten, because those entries are never applied.
-    fn forget_overwritten(&mut self, write: Option<&LogWrite>, env: &mut ServerEnvironment<'_>) {
+    fn refuse_overwritten_writes(&mut self, write: Option<&LogWrite>, env: &mut ServerEnvironment<'_>) {
         let from = match write {
             Some(LogWrite::Replace(entries)) => entries.first_index(),
             Some(LogWrite::Reset { .. }) => Some(LogIndex::ZERO),
@@ -258,7 +260,7 @@ impl Server {
     }
 }
 
-fn not_leader(id: NodeId, leader: Option<NodeId>) -> String {
+fn not_leader_reply(id: NodeId, leader: Option<NodeId>) -> String {
     match leader.filter(|leader| *leader != id) {
         Some(leader) => format!("S{id} does not lead. S{leader} does."),
         None => format!("S{id} does not lead."),

@@ -28,12 +28,12 @@ pub(crate) trait FromJson: Sized {
     fn from_json(value: Value) -> Result<Self, String>;
 
     /// Returns the value for a missing field, or `None` if the field is required.
-    fn left_out() -> Option<Self> {
+    fn default_if_missing() -> Option<Self> {
         None
     }
 
     /// Reads a value of this type from the field `name` of an object.
-    fn take_from(fields: &mut ObjectFields, name: &str) -> Result<Self, String> {
+    fn take_field(fields: &mut ObjectFields, name: &str) -> Result<Self, String> {
         fields.take(name)
     }
 }
@@ -63,7 +63,7 @@ impl ObjectFields {
     pub(crate) fn take<T: FromJson>(&mut self, name: &str) -> Result<T, String> {
         match self.find(name) {
             Some(value) => T::from_json(value).map_err(|why| field_error(name, T::WHAT, &why)),
-            None => T::left_out().ok_or_else(|| format!("\"{name}\" is missing.")),
+            None => T::default_if_missing().ok_or_else(|| format!("\"{name}\" is missing.")),
         }
     }
 
@@ -73,7 +73,7 @@ impl ObjectFields {
     }
 
     /// Fails if the JSON object has a field that was not read, and so is unknown.
-    pub(crate) fn end(self) -> Result<(), String> {
+    pub(crate) fn reject_unknown_fields(self) -> Result<(), String> {
         match self.0.first() {
             Some((name, _)) => Err(format!("There is no field \"{name}\" here.")),
             None => Ok(()),
@@ -113,7 +113,7 @@ impl<T: FromJson> FromJson for Vec<T> {
         if let Value::List(all) = value { all.into_iter().map(T::from_json).collect() } else { type_error() }
     }
 
-    fn left_out() -> Option<Self> {
+    fn default_if_missing() -> Option<Self> {
         Some(Self::new())
     }
 }
@@ -129,7 +129,7 @@ impl FromJson for BTreeSet<u64> {
         Ok(set)
     }
 
-    fn left_out() -> Option<Self> {
+    fn default_if_missing() -> Option<Self> {
         Some(Self::new())
     }
 }
@@ -141,7 +141,7 @@ impl<T: FromJson> FromJson for Option<T> {
         T::from_json(value).map(Some)
     }
 
-    fn left_out() -> Option<Self> {
+    fn default_if_missing() -> Option<Self> {
         Some(None)
     }
 }
@@ -224,7 +224,7 @@ mod tests {
         assert_eq!(fields.take::<Vec<Vec<u64>>>("b"), Ok(vec![vec![2], vec![]]));
         assert_eq!(fields.take::<u64>("c"), Err("\"c\" is a whole number, not negative.".to_owned()));
         assert_eq!(fields.take::<ObjectFields>("d").expect("an object").take::<String>("e"), Ok("ä".to_owned()));
-        assert_eq!(fields.end(), Err("There is no field \"f\" here.".to_owned()));
+        assert_eq!(fields.reject_unknown_fields(), Err("There is no field \"f\" here.".to_owned()));
         for text in ["", "[]", "3", "{", "{\"a\":}", "{\"a\":1}}"] {
             assert!(ObjectFields::parse(text).is_err(), "{text}");
         }

@@ -72,52 +72,52 @@ impl Lab {
         let events = match what.as_str() {
             "load" => {
                 let run = fields.take("run")?;
-                fields.end()?;
+                fields.reject_unknown_fields()?;
                 let events;
                 (*timeline, events) = Timeline::new(run)?;
                 events
             }
             "act" => {
                 let action = fields.take("action")?;
-                fields.end()?;
+                fields.reject_unknown_fields()?;
                 timeline.act(action)?
             }
-            "advance" => timeline.advance(last(fields, "to_us")?),
+            "advance" => timeline.advance(take_last_field(fields, "to_us")?),
             "seek" => {
                 let events_from_us = fields.take("events_from_us")?;
-                timeline.seek(last(fields, "to_us")?, events_from_us)
+                timeline.seek(take_last_field(fields, "to_us")?, events_from_us)
             }
             "step" => {
-                fields.end()?;
+                fields.reject_unknown_fields()?;
                 timeline.step()
             }
             "view" => {
-                let entries: Option<u64> = last(fields, "entries")?;
+                let entries: Option<u64> = take_last_field(fields, "entries")?;
                 return Ok(Answer::View(Box::new(timeline.world().view(entries.unwrap_or(ENTRIES_SHOWN)))));
             }
             "run" => {
-                fields.end()?;
+                fields.reject_unknown_fields()?;
                 return Ok(Answer::Run(timeline.run()));
             }
             "scenes" => {
-                fields.end()?;
+                fields.reject_unknown_fields()?;
                 let scenes = scenes::all().map(|scene| SceneName { name: scene.name, title: scene.title }).collect();
                 return Ok(Answer::Scenes { scenes });
             }
             "hash" => {
-                let (hash, events) = timeline.hash(last(fields, "to_us")?)?;
+                let (hash, events) = timeline.hash(take_last_field(fields, "to_us")?)?;
                 return Ok(Answer::Hash { hash: format!("{hash:016x}"), events });
             }
             _ => return Err(format!("The lab does not know how to do \"{what}\".")),
         };
         let begins_scene = matches!(what.as_str(), "act" | "load") && timeline.world().has_begun_scene();
-        let scene = if begins_scene { timeline.scene_ahead() } else { None };
+        let scene = if begins_scene { timeline.scene_with_end_times() } else { None };
         Ok(Answer::Happened { now_us: timeline.world().now_us, events, scene })
     }
 }
 
 /// Reads the field `name` of a request, and fails if any other field is left unread.
-fn last<T: FromJson>(mut fields: ObjectFields, name: &str) -> Result<T, String> {
+fn take_last_field<T: FromJson>(mut fields: ObjectFields, name: &str) -> Result<T, String> {
     let value = fields.take(name)?;
-    fields.end().map(|()| value)
+    fields.reject_unknown_fields().map(|()| value)
 }

@@ -48,7 +48,7 @@ impl FromJson for Command {
             (None, Some(key)) => Self::Get(key),
             _ => return Err("A command is {\"set\":[KEY,VALUE]} or {\"get\":KEY}.".to_owned()),
         };
-        fields.end().map(|()| command)
+        fields.reject_unknown_fields().map(|()| command)
     }
 }
 

@@ -72,7 +72,7 @@ impl FromJson for Run {
             settings: fields.take("settings")?,
             actions: fields.take("actions")?,
         };
-        fields.end().map(|()| run)
+        fields.reject_unknown_fields().map(|()| run)
     }
 }
 
@@ -121,15 +121,15 @@ macro_rules! settings {
 
             fn from_json(value: Value) -> Result<Self, String> {
                 let mut fields = ObjectFields::from_json(value)?;
-                let change = Self::take_from(&mut fields, "")?;
-                fields.end().map(|()| change)
+                let change = Self::take_field(&mut fields, "")?;
+                fields.reject_unknown_fields().map(|()| change)
             }
 
-            fn left_out() -> Option<Self> {
+            fn default_if_missing() -> Option<Self> {
                 Some(Self::NONE)
             }
 
-            fn take_from(fields: &mut ObjectFields, _: &str) -> Result<Self, String> {
+            fn take_field(fields: &mut ObjectFields, _: &str) -> Result<Self, String> {
                 Ok(Self { $($name: fields.take(stringify!($name))?,)* })
             }
         }

@@ -141,7 +141,7 @@ impl Simulation {
     }
 
     /// Returns whether all running servers know the same leader.
-    fn follow_one_leader(&self) -> bool {
+    fn all_know_same_leader(&self) -> bool {
         let leader = self.leader();
         leader.is_some() && self.running_cores().all(|core| core.leader() == leader)
     }

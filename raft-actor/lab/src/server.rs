@@ -130,11 +130,11 @@ impl Server {
 
     /// Returns when this server's next event is due: the end of a sync or of a snapshot, or a deadline of its core.
     pub(crate) fn due_us(&self) -> Option<u64> {
-        earlier_of(self.disk.due_us(), earlier_of(self.snapshot_us(), self.deadline_us()))
+        earlier_of(self.disk.due_us(), earlier_of(self.next_snapshot_due_us(), self.deadline_us()))
     }
 
     /// Returns when the next snapshot becomes durable. Returns `None` while the process is suspended.
-    fn snapshot_us(&self) -> Option<u64> {
+    fn next_snapshot_due_us(&self) -> Option<u64> {
         let ends_us = |writing: &Option<(u64, _)>| writing.as_ref().map(|(ends_us, _)| *ends_us);
         earlier_of(ends_us(&self.saving), ends_us(&self.installing)).filter(|_| self.paused_inputs.is_none())
     }

@@ -106,12 +106,12 @@ impl Simulation {
     // ---- time ----
 
     /// Returns when the next event happens.
-    pub(crate) fn next_us(&self) -> Option<u64> {
-        self.next_source().map(|(due_us, _)| due_us.max(self.now_us))
+    pub(crate) fn next_event_us(&self) -> Option<u64> {
+        self.next_event_source().map(|(due_us, _)| due_us.max(self.now_us))
     }
 
     /// Returns when and where the next event happens.
-    fn next_source(&self) -> Option<(u64, EventSource)> {
+    fn next_event_source(&self) -> Option<(u64, EventSource)> {
         let mut next = self.network.due_us().map(|due_us| (due_us, EventSource::Message));
         let mut offer = |due_us: Option<u64>, turn| {
             if let Some(due_us) = due_us.filter(|due_us| next.is_none_or(|(next_us, _)| *due_us < next_us)) {
@@ -125,7 +125,7 @@ impl Simulation {
 
     /// Advances the virtual time to `to_us`, and handles all events on the way.
     pub(crate) fn advance(&mut self, to_us: u64) {
-        let mut next_us = self.next_us();
+        let mut next_us = self.next_event_us();
         while let Some(at_us) = next_us.filter(|next_us| *next_us <= to_us) {
             self.now_us = at_us;
             next_us = self.run_due_events();
@@ -136,13 +136,13 @@ impl Simulation {
     /// Handles all events that are due now. Returns when the next event happens.
     pub(crate) fn run_due_events(&mut self) -> Option<u64> {
         loop {
-            let next = self.next_source();
+            let next = self.next_event_source();
             match next.filter(|(due_us, _)| *due_us <= self.now_us) {
                 Some((_, EventSource::Message)) => {
                     self.network.take_due(self.now_us).into_iter().for_each(|packet| self.deliver_packet(*packet));
                 }
                 Some((_, EventSource::Server(id))) => self.run_server_event(id),
-                Some((_, EventSource::Client)) => self.next_client(),
+                Some((_, EventSource::Client)) => self.run_next_client(),
                 None if self.play_scene_step() => {}
                 None => return next.map(|(due_us, _)| due_us),
             }
@@ -150,7 +150,7 @@ impl Simulation {
     }
 
     /// Lets the next client act.
-    fn next_client(&mut self) {
+    fn run_next_client(&mut self) {
         let ids = self.ids();
         match self.clients.next_step(self.now_us, &self.settings, &mut self.random, &ids) {
             Some(ClientAction::Ask(request, server, command)) => self.send_command(request, server, &command),
@@ -170,20 +170,20 @@ impl Simulation {
         let is_running = server.paused_inputs.is_none();
         if server.disk.due_us().is_some_and(is_due) {
             if let Some(seq) = server.disk.end_sync() {
-                self.give_input(id, Input::Persisted(seq));
+                self.deliver_input(id, Input::Persisted(seq));
             }
         } else if let Some((_, snapshot)) = server.saving.take_if(|(ends_us, _)| is_running && is_due(*ends_us)) {
             let meta = snapshot.meta.clone();
             server.store_snapshot(snapshot);
-            self.give_input(id, Input::SnapshotTaken(meta));
+            self.deliver_input(id, Input::SnapshotTaken(meta));
         } else if let Some((_, snapshot)) = server.installing.take_if(|(ends_us, _)| is_running && is_due(*ends_us)) {
             let position = snapshot.meta.position;
             server.machine = snapshot.machine.clone();
             server.store_snapshot(snapshot);
-            self.give_input(id, Input::SnapshotInstalled(position));
+            self.deliver_input(id, Input::SnapshotInstalled(position));
         } else if server.deadline_us().is_some_and(is_due) {
             let deadline = server.deadline(now_us);
-            self.give_input(id, deadline);
+            self.deliver_input(id, deadline);
         }
     }
 
@@ -198,7 +198,7 @@ impl Simulation {
     }
 
     /// Gives a server an input. Returns why the server refused a change of the membership or a transfer, if it did.
-    pub(crate) fn give_input(&mut self, id: NodeId, input: impl Into<CoreInput>) -> Option<String> {
+    pub(crate) fn deliver_input(&mut self, id: NodeId, input: impl Into<CoreInput>) -> Option<String> {
         let server = self.servers.get_mut(&id)?;
         let mut env = ServerEnvironment {
             now_us: self.now_us,
@@ -238,7 +238,7 @@ impl Simulation {
     /// Tells a server that the snapshot it was sending has failed.
     fn fail_snapshot_send(&mut self, from: NodeId, to: NodeId) {
         if self.servers.get(&from).is_some_and(|server| server.sends_snapshot_to(to)) {
-            self.give_input(from, Input::Unreachable(to));
+            self.deliver_input(from, Input::Unreachable(to));
         }
     }
 
@@ -258,7 +258,7 @@ impl Simulation {
         if let (Some(server), Some(snapshot)) = (self.servers.get_mut(&to), snapshot) {
             server.received.insert(snapshot.meta.position, snapshot);
         }
-        self.give_input(to, CoreInput { input: Input::Received { from, message }, message_id });
+        self.deliver_input(to, CoreInput { input: Input::Received { from, message }, message_id });
     }
 
     /// Tells a server the id of the sender's disk, before it handles the first message from that disk.
@@ -267,7 +267,7 @@ impl Simulation {
         if let Some(server) = self.servers.get_mut(&to)
             && server.met.insert(from, directory) != Some(directory)
         {
-            self.give_input(to, Input::Met { peer: from, directory });
+            self.deliver_input(to, Input::Met { peer: from, directory });
         }
     }
 
@@ -297,7 +297,7 @@ impl Simulation {
                 Input::Read { id: ReadId(question) }
             }
         };
-        self.give_input(id, input);
+        self.deliver_input(id, input);
     }
 
     /// Gives a client the reply of a server.

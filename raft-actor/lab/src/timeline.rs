@@ -64,7 +64,7 @@ impl Timeline {
 
     /// Returns the current scene, with the times at which its setup ends and at which the scene ends. Finds these times
     /// by advancing a copy of the simulation.
-    pub(crate) fn scene_ahead(&self) -> Option<SceneView> {
+    pub(crate) fn scene_with_end_times(&self) -> Option<SceneView> {
         let mut ahead = self.world.clone();
         let until_us = ahead.now_us + SCENE_US_MAX;
         while ahead.scene.is_some_and(|scene| scene.ends_us.is_none()) && ahead.now_us < until_us {
@@ -83,7 +83,7 @@ impl Timeline {
     /// Advances to the next time at which anything happens.
     pub(crate) fn step(&mut self) -> Vec<Event> {
         let action_us = self.run.actions.get(self.world.actions_done).map(|(at_us, _)| *at_us);
-        let next_us = self.world.next_us().into_iter().chain(action_us).min();
+        let next_us = self.world.next_event_us().into_iter().chain(action_us).min();
         self.advance(next_us.unwrap_or(self.world.now_us))
     }
 
@@ -128,14 +128,14 @@ impl Timeline {
                 self.world.actions_done += 1;
             } else if copy_us <= to_us {
                 self.world.advance(copy_us);
-                self.keep_copy();
+                self.save_checkpoint();
             } else {
                 return self.world.advance(to_us);
             }
         }
     }
 
-    fn keep_copy(&mut self) {
+    fn save_checkpoint(&mut self) {
         let now_us = self.world.now_us;
         if self.copies.get(&now_us).is_none() {
             self.copies.insert(now_us, self.world.clone());

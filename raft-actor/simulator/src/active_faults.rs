@@ -64,7 +64,7 @@ impl<S: StateMachine> Node<S> {
     }
 
     /// Returns how often the server's disk has reported a failure to a process so far.
-    pub(super) fn disk_failures(&self) -> u64 {
+    pub(super) fn disk_failure_count(&self) -> u64 {
         let DiskFaultCounts { failed_syncs, failed_reads, full_writes, .. } = self.disk.happened();
         failed_syncs + failed_reads + full_writes
     }
@@ -72,7 +72,7 @@ impl<S: StateMachine> Node<S> {
     /// Returns whether the server's disk has failed since its process was started. If so, the process may stop or fail
     /// to start.
     pub(super) fn disk_has_failed(&self) -> bool {
-        self.disk_failures() > self.failures_before
+        self.disk_failure_count() > self.failures_before
     }
 }
 
@@ -103,10 +103,10 @@ mod tests {
     #[test]
     fn faults_of_one_kind_do_not_end_each_other() {
         let mut sync = ActiveFaults::default();
-        sync.activate(1, WorkDuration::of(Duration::from_millis(9)));
-        sync.activate(2, WorkDuration::of(Duration::from_millis(5)));
+        sync.activate(1, WorkDuration::constant(Duration::from_millis(9)));
+        sync.activate(2, WorkDuration::constant(Duration::from_millis(5)));
         sync.deactivate(1);
-        assert_eq!(sync.all().copied().collect::<Vec<_>>(), [WorkDuration::of(Duration::from_millis(5))]);
+        assert_eq!(sync.all().copied().collect::<Vec<_>>(), [WorkDuration::constant(Duration::from_millis(5))]);
         sync.deactivate(2);
         assert!(sync.is_empty(), "{:?}", FaultKind::SlowDisk);
     }

@@ -31,12 +31,12 @@ impl BitRot {
     }
 
     /// Returns whether the log was damaged while the process was running.
-    pub(super) fn is_in_log(&self) -> bool {
+    pub(super) fn has_damaged_log(&self) -> bool {
         !self.records.is_empty()
     }
 
     /// Returns whether the newest snapshot is damaged.
-    pub(super) fn is_in_snapshot(&self) -> bool {
+    pub(super) fn has_damaged_snapshot(&self) -> bool {
         self.snapshot.is_some()
     }
 }
@@ -57,12 +57,12 @@ impl<S: StateMachine> Node<S> {
     /// the file with the flipped bit, or the disk has failed since the process started.
     pub(super) fn may_report_snapshot_damage(&self, error: &SnapshotError) -> bool {
         match error {
-            SnapshotError::Damaged { path, .. } => self.is_snapshot_flipped(path),
+            SnapshotError::Damaged { path, .. } => self.is_snapshot_damaged(path),
             _ => self.disk_has_failed(),
         }
     }
 
-    fn is_snapshot_flipped(&self, snapshot: &Path) -> bool {
+    fn is_snapshot_damaged(&self, snapshot: &Path) -> bool {
         self.rot.snapshot.as_ref().is_some_and(|(path, _)| path == snapshot)
     }
 }
@@ -140,7 +140,8 @@ impl<S: StateMachine> Sim<S> {
     /// Checks that damaged disks hold up no other member: each gets the entries that it lacks from this leader or the
     /// next. Then restarts the servers with damaged disks, so that they find the damage.
     pub(super) fn check_rot_is_detected(&mut self, limit: Duration) -> Result<(), Violation> {
-        let has_rotted = |node: &Node<S>| node.is_up() && (node.rot.is_in_log() || node.rot.is_in_snapshot());
+        let has_rotted =
+            |node: &Node<S>| node.is_up() && (node.rot.has_damaged_log() || node.rot.has_damaged_snapshot());
         if !self.nodes.iter().any(has_rotted) {
             return Ok(());
         }

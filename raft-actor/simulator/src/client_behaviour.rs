@@ -234,7 +234,7 @@ impl<S: StateMachine> Sim<S> {
         let is_numbered = number.is_some();
         let outcome = match number {
             None => Some(outcome),
-            Some(_) if self.is_scripted(client) => self.on_script_try(request, outcome),
+            Some(_) if self.is_scripted(client) => self.on_script_attempt(request, outcome),
             Some(number) => self.on_attempt_outcome(client, request, number, outcome, is_forgotten),
         };
         if let Some(outcome) = outcome {
@@ -323,7 +323,7 @@ impl<S: StateMachine> Sim<S> {
         };
         let Group { id, replay, .. } = &mut self.groups[self.selected];
         self.checks.on_outcome(*id, request, fate);
-        self.checks.with_log(*id, |log, words| match told {
+        self.checks.check_with_log(*id, |log, words| match told {
             Outcome::Applied(_) => replay.follow(log, words),
             Outcome::Answered(answer) => {
                 replay.follow(log, words).and_then(|()| replay.answered_with_context(request, (at, ctx), answer))

@@ -49,7 +49,7 @@ pub(super) struct SequenceNumber {
 
 impl SequenceNumber {
     /// Creates a sequence number that a script has chosen.
-    pub(super) fn of(sequence: Sequence<'_>, now_us: u64) -> Self {
+    pub(super) fn scripted(sequence: Sequence<'_>, now_us: u64) -> Self {
         let Sequence { client, sequence, acknowledged, may_open } = sequence;
         let (client, session) = (Arc::from(client), None);
         Self { client, sequence, acknowledged, may_open, session, since_us: now_us, may_have_happened: false }
@@ -118,7 +118,7 @@ impl Sessions {
             since_us: now_us,
             may_have_happened: false,
         };
-        Some(self.refresh(number))
+        Some(self.refresh_sequence(number))
     }
 
     /// Returns the session to which this sequence number belongs, unless a new session has replaced it.
@@ -128,7 +128,7 @@ impl Sessions {
 
     /// Updates what a repeated command tells the servers: whether it may open the session (`may_open`), and which
     /// answers the client has received (`acknowledged`).
-    fn refresh(&mut self, mut number: SequenceNumber) -> SequenceNumber {
+    fn refresh_sequence(&mut self, mut number: SequenceNumber) -> SequenceNumber {
         if number.session.is_some() {
             let known = self.session_of(&number);
             let first = |session: &Session| session.outstanding.first().copied().unwrap_or(session.next);
@@ -148,7 +148,7 @@ impl Sessions {
             return None;
         }
         let (request, number) = self.again.remove(&client)?;
-        Some((request, self.refresh(number)))
+        Some((request, self.refresh_sequence(number)))
     }
 
     /// Returns whether a client still has a request to repeat.
@@ -181,7 +181,7 @@ impl Sessions {
 
     /// Gives all clients new sessions with new names, because the servers may have lost what they knew about the old
     /// sessions.
-    pub(super) fn restart_all(&mut self) {
+    pub(super) fn replace_all_sessions(&mut self) {
         for (place, session) in self.list.iter_mut().enumerate() {
             *session = Session { clients: session.clients, ..Session::new(session.group, place, session.before + 1) };
         }
@@ -189,7 +189,7 @@ impl Sessions {
 
     /// Returns whether a write that could open its session was repeated for too long. After the lifetime of the
     /// session, it could open the session a second time.
-    fn opens_too_late(&mut self, number: &SequenceNumber, now_us: u64) -> bool {
+    fn is_too_late_to_open(&mut self, number: &SequenceNumber, now_us: u64) -> bool {
         let is_late = now_us > number.since_us + OPENS_WITHIN_US;
         is_late && self.session_of(number).is_some_and(|session| session.open_since_us.is_none())
     }
@@ -260,7 +260,7 @@ impl<S: StateMachine> Sim<S> {
             self.maybe_pause_clients(&number);
             return Some(outcome);
         }
-        let opens_too_late = self.sessions.opens_too_late(&number, now_us);
+        let opens_too_late = self.sessions.is_too_late_to_open(&number, now_us);
         if opens_too_late || self.group().is_silent || (!self.group().is_quiet && self.chance.happens(GIVE_UP_PARTS)) {
             self.sessions.on_write_ended(&number);
             if opens_too_late {

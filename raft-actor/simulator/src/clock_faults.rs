@@ -58,7 +58,7 @@ impl<S: StateMachine> Sim<S> {
     /// Gives each clock a wrong rate from the beginning, if clock errors are limited.
     pub(super) fn skew_clocks(&mut self) {
         let Some(bound) = self.setup.clock_bound else { return };
-        let mut chance = Chance::of(self.setup.seed, 5);
+        let mut chance = Chance::for_purpose(self.setup.seed, 5);
         for node in &mut self.nodes {
             let rate = bound.rate(&mut chance);
             node.broken.own_rate = Some(rate);
@@ -89,7 +89,7 @@ impl<S: StateMachine> Sim<S> {
     pub(super) fn inject_clock_drift(&mut self, fault: usize, victim: NodeId, die: u64) {
         let rate = match self.setup.clock_bound {
             None => RATE_UNBOUNDED.start + die % (RATE_UNBOUNDED.end - RATE_UNBOUNDED.start),
-            Some(bound) => bound.rate(&mut Chance::of(die, 0)),
+            Some(bound) => bound.rate(&mut Chance::for_purpose(die, 0)),
         };
         let is_right = rate == self.node(victim).broken.own_rate.unwrap_or(CORRECT_RATE);
         self.tally.add(FaultKind::ClockDrift, u64::from(self.is_up(victim) && !is_right));

@@ -320,16 +320,16 @@ impl<S: StateMachine> SimCluster<S> {
 
     fn setup(&self, seed: u64) -> SimSetup<S> {
         let is_drawn = self.settings.is_none();
-        let settings = self.settings.clone().unwrap_or_else(|| random_settings(&mut Chance::of(seed, 2)));
+        let settings = self.settings.clone().unwrap_or_else(|| random_settings(&mut Chance::for_purpose(seed, 2)));
         let settings =
             if self.faults.has_small_disks() { small_disks::small_disk_settings(settings) } else { settings };
-        let mut chance = Chance::of(seed, 4);
+        let mut chance = Chance::for_purpose(seed, 4);
         let drawn = self.settings.is_none().then(|| *chance.pick(&LEASE_DRIFTS_PERCENT)).flatten();
         let lease_drift_percent_max = self.lease_drift_percent_max.or(drawn);
         let clock_bound = lease_drift_percent_max.map(|percent| ClockErrorBound::draw(percent, &settings, &mut chance));
         let members_change = self.faults.contains(FaultKind::MembershipChange);
         let clocks_leap = clock_bound.is_none() && self.faults.contains(FaultKind::ClockJump);
-        let mut chance = Chance::of(seed, 6);
+        let mut chance = Chance::for_purpose(seed, 6);
         let session_parts = *chance.pick(&SESSION_PARTS);
         let drawn = *chance.pick(if clocks_leap { &LONG_LIFETIMES } else { &LIFETIMES });
         let session_lifetime = self.session_lifetime.unwrap_or(drawn);
@@ -347,12 +347,12 @@ impl<S: StateMachine> SimCluster<S> {
             settings,
             lease_drift_percent_max,
             clock_bound,
-            log_cache_bytes: *Chance::of(seed, 7).pick(if is_drawn {
+            log_cache_bytes: *Chance::for_purpose(seed, 7).pick(if is_drawn {
                 &LOG_CACHE_BYTES[..]
             } else {
                 &LOG_CACHE_BYTES[..1]
             }),
-            piece_bytes_max: *Chance::of(seed, 3).pick(&PIECE_BYTES_MAX),
+            piece_bytes_max: *Chance::for_purpose(seed, 3).pick(&PIECE_BYTES_MAX),
             machine: self.machine,
             saves_alike: self.saves_alike,
             request_timeout: Duration::from_secs(2),

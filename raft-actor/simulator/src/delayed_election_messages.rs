@@ -35,7 +35,7 @@ enum ReleaseTrigger {
 }
 
 impl ReleaseTrigger {
-    fn is_reached_by(self, message: &Message) -> bool {
+    fn is_triggered_by(self, message: &Message) -> bool {
         match (self, message) {
             (Self::Campaigns(term), Message::RequestVote(_)) => message.term() > term,
             (Self::Follows, Message::AppendEntriesReply(_)) => true,
@@ -47,7 +47,7 @@ impl ReleaseTrigger {
 impl HeldMessages {
     /// Removes and returns the held-back messages to `node` that become due because `node` sends `message`.
     fn take(&mut self, node: NodeId, message: &Message) -> Vec<HeldMessage> {
-        let is_due = |held: &mut HeldMessage| held.envelope.to == node && held.until.is_reached_by(message);
+        let is_due = |held: &mut HeldMessage| held.envelope.to == node && held.until.is_triggered_by(message);
         self.messages.extract_if(.., is_due).collect()
     }
 }

@@ -133,7 +133,7 @@ impl DiskReaders {
     }
 
     /// Records that the process on this disk has ended. Returns whether a bit was flipped while it was running.
-    pub(super) fn has_rotted(&mut self, node: NodeId) -> bool {
+    pub(super) fn take_rot_mark(&mut self, node: NodeId) -> bool {
         self.rotten.remove(&node)
     }
 

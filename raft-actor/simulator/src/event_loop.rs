@@ -223,7 +223,7 @@ impl<S: StateMachine> Sim<S> {
     pub(super) fn new(setup: SimSetup<S>, workload: Box<dyn Workload<S>>) -> Self {
         let checks = ClusterChecks::default();
         let mut sim = Self {
-            chance: Chance::of(setup.seed, 0),
+            chance: Chance::for_purpose(setup.seed, 0),
             time: VirtualTime::default(),
             schedule: EventQueue::new(),
             network: Network::new(checks.clone()),
@@ -260,7 +260,7 @@ impl<S: StateMachine> Sim<S> {
             workload_is_over: false,
             setup,
         };
-        sim.checks.check_replacements(sim.setup.autopilot.replaces_after.is_some());
+        sim.checks.set_replacement_check(sim.setup.autopilot.replaces_after.is_some());
         for _ in 0..sim.setup.groups {
             sim.register_group((1..=sim.setup.founders).map(NodeId::from).collect());
         }
@@ -449,7 +449,7 @@ impl<S: StateMachine> Sim<S> {
     pub(super) fn schedule_timer(&mut self, at: usize) {
         let now = self.now_us();
         let node = &mut self.nodes[at];
-        let Some(next) = node.clock.next_timer().map(|next| next.max(now)) else { return };
+        let Some(next) = node.clock.next_timer_expiry().map(|next| next.max(now)) else { return };
         if node.armed_at.is_none_or(|armed| next < armed || armed < now) {
             node.armed_at = Some(next);
             let id = node.id;

@@ -277,14 +277,14 @@ const FAMILIES: [(&str, FaultFamily); 6] = [
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error(
     "{word:?} names no faults; say all, none, or some of net, disk, crash, clock, membership, leadership, lost, recovery, small_disks, or of: {}",
-    names()
+    fault_names()
 )]
 pub struct UnknownFault {
     /// The word that is not the name of a fault.
     pub word: String,
 }
 
-fn names() -> String {
+fn fault_names() -> String {
     FaultKind::ALL
         .iter()
         .map(|kind| kind.name())
@@ -357,7 +357,7 @@ const DURATION_US: RangeInclusive<u64> = 50_000..=2_500_000;
 
 /// Plans all faults for a run of this length.
 pub(super) fn plan(seed: u64, faults: &Faults, length_us: u64) -> Vec<Fault> {
-    let mut chance = Chance::of(seed, 1);
+    let mut chance = Chance::for_purpose(seed, 1);
     let mut kinds: Vec<FaultKind> = faults.kinds().collect();
     if faults.majority_may_be_lost {
         kinds.extend(faults.kinds().filter(|kind| kind.loses_server_data()));

@@ -209,11 +209,11 @@ impl<S: StateMachine> Sim<S> {
             return;
         }
         self.send_to_host(node, |sim, id, process| {
-            HostCommand::Serve(id, sim.machine_of(node, process), sim.group_options(node))
+            HostCommand::Serve(id, sim.open_machine(node, process), sim.group_options(node))
         });
     }
 
-    fn machine_of(&self, node: NodeId, process: &Process<S>) -> Box<ObservedMachine<S>> {
+    fn open_machine(&self, node: NodeId, process: &Process<S>) -> Box<ObservedMachine<S>> {
         let (machine, run) = (self.setup.machine.open(process.disk()), self.node(node).run);
         Box::new(ObservedMachine::new(
             machine,
@@ -232,7 +232,7 @@ impl<S: StateMachine> Sim<S> {
             .members(founders.iter().map(|id| (*id, format!("sim:{id}"))))
             .session_lifetime(self.setup.session_lifetime)
             .quiesce_after(self.setup.settings.quiesce_after().unwrap_or(Duration::ZERO));
-        let may_found = !self.node(node).is_wiped || self.recreate_groups(node);
+        let may_found = !self.node(node).is_wiped || self.recreates_groups(node);
         if founders.contains(&node) && may_found { options } else { options.join() }
     }
 
@@ -246,7 +246,7 @@ impl<S: StateMachine> Sim<S> {
                 None => sim.start_serving(node),
                 Some(DestroyProgress::Wanted) => sim.send_to_host(node, |_, id, _| HostCommand::Destroy(id)),
                 Some(DestroyProgress::Done) => sim.send_to_host(node, |sim, id, process| {
-                    HostCommand::Revive(id, sim.machine_of(node, process), sim.group_options(node))
+                    HostCommand::Revive(id, sim.open_machine(node, process), sim.group_options(node))
                 }),
                 Some(DestroyProgress::Forgotten) => {}
             });

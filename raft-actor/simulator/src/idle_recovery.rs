@@ -20,7 +20,7 @@ const SILENT_PARTS: u32 = 300_000;
 /// of a session, in parts per million.
 const OUTAGE_PARTS: u32 = 300_000;
 /// Identifies this module's stream of random numbers, so that its choices do not depend on those of other modules: see
-/// [`Chance::of`].
+/// [`Chance::for_purpose`].
 const PURPOSE: u64 = 8;
 
 /// A time without any leader, in microseconds since the beginning.
@@ -33,7 +33,7 @@ pub(super) struct Outage {
 impl<S: StateMachine> Sim<S> {
     /// In some runs, stops all clients after the faults. In some others, cuts all links for a long time.
     pub(super) fn maybe_stop_clients(&mut self) -> Result<(), Violation> {
-        let mut chance = Chance::of(self.setup.seed, PURPOSE);
+        let mut chance = Chance::for_purpose(self.setup.seed, PURPOSE);
         if chance.happens(SILENT_PARTS) {
             self.groups.iter_mut().for_each(|group| group.is_silent = true);
             return Ok(());

@@ -95,19 +95,19 @@ impl ChecksState {
     }
 
     /// Returns the checks of a group.
-    fn of(&mut self, group: GroupId) -> &mut GroupChecks {
+    fn group_checks(&mut self, group: GroupId) -> &mut GroupChecks {
         self.trace.about(group);
         &mut self.cases[group_index(group)]
     }
 
     /// Reads what has become durable on a server's disk.
     fn follow(&mut self, group: GroupId, node: NodeId) {
-        let verdict = self.of(group).follow(node);
+        let verdict = self.group_checks(group).follow(node);
         self.record_result(verdict);
     }
 
     /// Runs a check on each group.
-    fn all(&mut self, mut look: impl FnMut(&mut GroupChecks) -> Verdict) {
+    fn check_each_group(&mut self, mut look: impl FnMut(&mut GroupChecks) -> Verdict) {
         for at in 0..self.cases.len() {
             let verdict = look(&mut self.cases[at]);
             self.record_result(verdict);
@@ -189,21 +189,21 @@ impl ClusterChecks {
     }
 
     pub(super) fn running(&self, group: GroupId) -> Vec<ObservedState> {
-        self.lock_state().of(group).seen.values().copied().collect()
+        self.lock_state().group_checks(group).seen.values().copied().collect()
     }
 
     /// Turns the check of automatic voter replacements on or off. It must be off once an operator changes the
     /// membership.
-    pub(super) fn check_replacements(&self, is_watched: bool) {
+    pub(super) fn set_replacement_check(&self, is_watched: bool) {
         self.lock_state().replacing.set_enabled(is_watched);
     }
 
     /// Returns how many voters leaders have replaced without an operator.
-    pub(super) fn replaced_voters(&self) -> u64 {
+    pub(super) fn replaced_voter_count(&self) -> u64 {
         self.lock_state().replacing.replaced_count()
     }
 
-    pub(super) fn steps(&self) -> u64 {
+    pub(super) fn step_count(&self) -> u64 {
         self.lock_state().steps
     }
 
@@ -260,9 +260,9 @@ impl ClusterChecks {
     /// Handles a crash. The disks are checked first, because nothing is written to them now.
     pub(super) fn on_crash(&self, node: NodeId) {
         self.trace_event(Some(node), "crashes", 0);
-        self.lock_state().all(|case| {
+        self.lock_state().check_each_group(|case| {
             let verdict = case.on_process_end(node);
-            if case.disks.has_rotted(node) {
+            if case.disks.take_rot_mark(node) {
                 case.disks.damaged(node);
                 case.checker.damaged(node);
             }
@@ -274,22 +274,22 @@ impl ClusterChecks {
     pub(super) fn on_group_stop(&self, group: GroupId, node: NodeId) {
         self.trace_event(Some(node), "stops the group", group.get());
         let state = &mut *self.lock_state();
-        let verdict = state.of(group).on_process_end(node);
+        let verdict = state.group_checks(group).on_process_end(node);
         state.record_result(verdict);
-        state.of(group).oracle.started(node);
+        state.group_checks(group).oracle.started(node);
     }
 
     /// Records that a server was ordered to destroy a group.
     pub(super) fn on_order_to_destroy_group(&self, group: GroupId, node: NodeId) {
         self.trace_event(Some(node), "is to destroy the group", group.get());
-        self.lock_state().of(group).checker.destroys(node);
+        self.lock_state().group_checks(group).checker.destroys(node);
     }
 
     /// Records that a server has confirmed the destruction of a group.
     pub(super) fn on_destroyed(&self, group: GroupId, node: NodeId) {
         self.trace_event(Some(node), "has destroyed the group", group.get());
         let state = &mut *self.lock_state();
-        let case = state.of(group);
+        let case = state.group_checks(group);
         let verdict = case.disks.reread(node).map_err(|damage| unreadable_log_violation(node, &damage));
         let verdict = verdict.and_then(|()| case.follow(node));
         let verdict = verdict.and_then(|()| match case.disks.reader(node) {
@@ -301,7 +301,7 @@ impl ClusterChecks {
 
     pub(super) fn on_wipe(&self, node: NodeId) {
         self.trace_event(Some(node), "has an empty disk", 0);
-        self.lock_state().all(|case| {
+        self.lock_state().check_each_group(|case| {
             case.checker.wiped(node);
             case.follow(node)
         });
@@ -310,7 +310,7 @@ impl ClusterChecks {
     /// Records that a bit of this disk was flipped. From now on it may be unreadable.
     pub(super) fn on_damage(&self, node: NodeId) {
         self.trace_event(Some(node), "has a damaged disk", 0);
-        self.lock_state().all(|case| {
+        self.lock_state().check_each_group(|case| {
             let verdict = case.follow(node);
             case.disks.damaged(node);
             case.checker.damaged(node);
@@ -322,7 +322,7 @@ impl ClusterChecks {
     /// it.
     pub(super) fn on_bit_rot(&self, node: NodeId) {
         self.trace_event(Some(node), "has a rotten disk", 0);
-        self.lock_state().all(|case| {
+        self.lock_state().check_each_group(|case| {
             let verdict = case.follow(node);
             case.disks.mark_rotted(node);
             verdict
@@ -332,14 +332,14 @@ impl ClusterChecks {
     /// Returns the file of a server's newest snapshot, from the first group that has one.
     pub(super) fn snapshot_file(&self, node: NodeId) -> Option<PathBuf> {
         let state = &mut *self.lock_state();
-        state.all(|case| case.follow(node));
+        state.check_each_group(|case| case.follow(node));
         state.cases.iter().find_map(|case| case.disks.snapshot_file(node))
     }
 
     /// Returns whether a server's newest snapshots are intact.
     pub(super) fn snapshot_is_sound(&self, node: NodeId) -> bool {
         let state = &mut *self.lock_state();
-        state.all(|case| case.follow(node));
+        state.check_each_group(|case| case.follow(node));
         state.cases.iter().all(|case| case.disks.snapshot_is_sound(node))
     }
 
@@ -353,7 +353,7 @@ impl ClusterChecks {
     /// Returns whether this server's disk has lost no data of this Raft group, or was repaired.
     pub(super) fn is_intact_in(&self, group: GroupId, node: NodeId) -> bool {
         let state = &mut *self.lock_state();
-        let case = state.of(group);
+        let case = state.group_checks(group);
         !case.disks.is_damaged(node) && case.checker.is_intact(node)
     }
 
@@ -364,12 +364,12 @@ impl ClusterChecks {
 
     /// Returns whether this server runs and its group is quiescent there.
     pub(super) fn is_quiescent(&self, group: GroupId, node: NodeId) -> bool {
-        self.lock_state().of(group).checker.is_quiescent(node)
+        self.lock_state().group_checks(group).checker.is_quiescent(node)
     }
 
     pub(super) fn earlier_records(&self, node: NodeId) -> Vec<RecordPlace> {
         let state = &mut *self.lock_state();
-        state.all(|case| case.follow(node));
+        state.check_each_group(|case| case.follow(node));
         // All Raft groups of a server share one log, so the reader of the first group knows all records.
         state.cases.first().map(|case| case.disks.earlier_records(node)).unwrap_or_default()
     }
@@ -378,7 +378,7 @@ impl ClusterChecks {
         let state = &mut *self.lock_state();
         if !matches!(envelope.body, Body::Pulse(_)) {
             state.follow(envelope.group, envelope.from);
-            let case = state.of(envelope.group);
+            let case = state.group_checks(envelope.group);
             let verdict = case.checker.leaves(envelope, &case.disks);
             state.record_result(verdict);
         }
@@ -403,43 +403,43 @@ impl ClusterChecks {
     pub(super) fn on_request(&self, group: GroupId, request: u64, kind: Kind) {
         let state = &mut *self.lock_state();
         let at_us = state.now.as_micros();
-        state.of(group).oracle.called(request, at_us, kind);
+        state.group_checks(group).oracle.called(request, at_us, kind);
     }
 
     /// Checks the outcome that a client was told.
     pub(super) fn on_outcome(&self, group: GroupId, request: u64, fate: Fate) {
         let state = &mut *self.lock_state();
         let at_us = state.now.as_micros();
-        let verdict = state.of(group).oracle.returned(request, at_us, fate);
+        let verdict = state.group_checks(group).oracle.returned(request, at_us, fate);
         state.record_result(verdict);
     }
 
     /// Checks that a request was not applied, because all its attempts have failed.
     pub(super) fn check_not_applied(&self, group: GroupId, request: u64) {
         let state = &mut *self.lock_state();
-        let verdict = state.of(group).oracle.has_failed_so_far(request);
+        let verdict = state.group_checks(group).oracle.has_failed_so_far(request);
         state.record_result(verdict);
     }
 
     /// Checks that a session has really expired, because its client was told so.
     pub(super) fn check_expired(&self, group: GroupId, client: &str, sequence: u64) {
         let state = &mut *self.lock_state();
-        let verdict = state.of(group).checker.told_expired(client, sequence);
+        let verdict = state.group_checks(group).checker.told_expired(client, sequence);
         state.record_result(verdict);
     }
 
     /// Runs a check on the log that the clients' requests have produced.
-    pub(super) fn with_log(&self, group: GroupId, look: impl FnOnce(&Oracle, &RecentResponses) -> Verdict) {
+    pub(super) fn check_with_log(&self, group: GroupId, look: impl FnOnce(&Oracle, &RecentResponses) -> Verdict) {
         let state = &mut *self.lock_state();
-        let case = state.of(group);
+        let case = state.group_checks(group);
         let verdict = look(&case.oracle, &case.responses);
         state.record_result(verdict);
     }
 
     /// Runs a check on the log, and on the hashes of the state machines' states after some of its entries.
-    pub(super) fn with_states(&self, group: GroupId, look: impl FnOnce(&Oracle, &StateHashes) -> Verdict) {
+    pub(super) fn check_with_states(&self, group: GroupId, look: impl FnOnce(&Oracle, &StateHashes) -> Verdict) {
         let state = &mut *self.lock_state();
-        let case = state.of(group);
+        let case = state.group_checks(group);
         let verdict = look(&case.oracle, &case.states);
         state.record_result(verdict);
     }
@@ -447,7 +447,7 @@ impl ClusterChecks {
     /// Checks that these servers have applied the whole log. No requests may be in progress.
     pub(super) fn check_nothing_lost(&self, group: GroupId, nodes: &[NodeId]) -> Verdict {
         let state = &mut *self.lock_state();
-        let case = state.of(group);
+        let case = state.group_checks(group);
         let last = |node: &NodeId| (*node, case.machines.get(node).copied().unwrap_or_default());
         case.oracle.finish(nodes.iter().map(last))
     }
@@ -463,10 +463,10 @@ impl ClusterChecks {
     ) {
         let state = &mut *self.lock_state();
         let response = hash_of(value);
-        let case = state.of(group);
+        let case = state.group_checks(group);
         case.responses.record(node, position.index, || rmp_serde::to_vec_named(value).ok());
         let verdict = case.checker.applied(node, position, request, response);
-        let verdict = verdict.map_err(|violation| case.responses.annotate(violation, position, value));
+        let verdict = verdict.map_err(|violation| case.responses.annotate_violation(violation, position, value));
         let told = case.oracle.applied(node, after, position, request, response);
         let told = told.and_then(|()| case.oracle.told_time(node, position.index, time));
         let told = told.and_then(|()| case.oracle.told_version(node, position.index, version));
@@ -480,14 +480,14 @@ impl ClusterChecks {
     /// remember for sessions.
     pub(super) fn on_answer<R: Serialize>(&self, group: GroupId, index: LogIndex, answer: &R) {
         let bytes = || rmp_serde::to_vec_named(answer).map_or(0, |answer| answer.len() as u64);
-        self.lock_state().of(group).checker.answered(index, bytes);
+        self.lock_state().group_checks(group).checker.answered(index, bytes);
     }
 
     /// Records that a state machine has opened its state on disk. `index` is that of the last command in this state.
     pub(super) fn on_state_opened(&self, (group, node): GroupMemberKey, index: LogIndex) {
         self.trace_event(Some(node), "holds a state", index.get());
         let state = &mut *self.lock_state();
-        let case = state.of(group);
+        let case = state.group_checks(group);
         case.checker.holds(node, index);
         case.machines.insert(node, index);
     }
@@ -496,7 +496,7 @@ impl ClusterChecks {
     pub(super) fn on_snapshot_loaded(&self, (group, node): GroupMemberKey, index: LogIndex) {
         self.trace_event(Some(node), "loads a state", index.get());
         let state = &mut *self.lock_state();
-        let case = state.of(group);
+        let case = state.group_checks(group);
         let verdict = case.checker.loaded(node, index);
         case.machines.insert(node, index);
         state.record_result(verdict);
@@ -504,17 +504,17 @@ impl ClusterChecks {
 
     /// Compares the states of the members after each command from now on.
     pub(super) fn compare_every_state(&self, group: GroupId) {
-        self.lock_state().of(group).looks_at_every_state = true;
+        self.lock_state().group_checks(group).looks_at_every_state = true;
     }
 
     pub(super) fn compares_every_state(&self, group: GroupId) -> bool {
-        self.lock_state().of(group).looks_at_every_state
+        self.lock_state().group_checks(group).looks_at_every_state
     }
 
     /// Compares the hash of a state after the entry at `index` with that of other members.
     pub(super) fn compare_state_hash(&self, (group, node): GroupMemberKey, index: LogIndex, fingerprint: u64) {
         let state = &mut *self.lock_state();
-        let (first, known) = *state.of(group).states.entry(index).or_insert((node, fingerprint));
+        let (first, known) = *state.group_checks(group).states.entry(index).or_insert((node, fingerprint));
         if known != fingerprint {
             let what = format!(
                 "after entry {index} the state machines of n{first} and n{node} are saved as different bytes: {ADVICE}. If the states are equal and only their order differs, as that \
@@ -534,7 +534,7 @@ impl ClusterChecks {
         for case in &mut state.cases {
             case.disks.check().map_err(|(node, damage)| unreadable_log_violation(node, &damage))?;
         }
-        state.all(|case| case.checker.recheck(&case.disks));
+        state.check_each_group(|case| case.checker.recheck(&case.disks));
         state.violation.clone().map_or(Ok(()), Err)
     }
 }

@@ -22,7 +22,7 @@ impl<S: StateMachine> Sim<S> {
     /// Returns the maximum duration of a request while nothing is broken. A request takes a few round trips and syncs,
     /// and at most one heartbeat interval of waiting. That fits into an election timeout, or else leaders could not
     /// keep their leadership.
-    fn answered_within_us(&self) -> u64 {
+    fn latency_limit_us(&self) -> u64 {
         u64::try_from(self.setup.settings.election_timeout_min().as_micros()).unwrap_or(u64::MAX)
     }
 
@@ -35,7 +35,7 @@ impl<S: StateMachine> Sim<S> {
     /// Called before the next fault. Checks that no request has been waiting for too long.
     pub(super) fn end_fault_free(&mut self) -> Result<(), Violation> {
         let Some(calm) = self.group_mut().calm.take() else { return Ok(()) };
-        let (now_us, within_us) = (self.now_us(), self.answered_within_us());
+        let (now_us, within_us) = (self.now_us(), self.latency_limit_us());
         let sound = self.intact_servers();
         let waits_long = self.clients.in_progress(self.selected).find(|(_, node, asked_us)| {
             *asked_us >= calm.since_us && now_us - asked_us > within_us && sound.contains(node)
@@ -66,7 +66,7 @@ impl<S: StateMachine> Sim<S> {
         }
         let took_us = self.now_us() - asked_us;
         let is_answered = matches!(outcome, Outcome::Applied(_) | Outcome::Answered(_));
-        if !is_answered || took_us > self.answered_within_us() {
+        if !is_answered || took_us > self.latency_limit_us() {
             let how = if is_answered { "is answered" } else { "fails" };
             let took = Duration::from_micros(took_us);
             let what = format!("request {request} {how} after {took:?} at n{node} although nothing is broken");

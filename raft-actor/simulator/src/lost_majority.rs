@@ -21,7 +21,7 @@ use super::lifecycle::DiskOrigin;
 use super::seeded_rng::Chance;
 use super::server_lifecycle::DATA_DIRECTORY;
 
-/// Gives this module its own sequence of random numbers, independent of other modules: see [`Chance::of`].
+/// Gives this module its own sequence of random numbers, independent of other modules: see [`Chance::for_purpose`].
 const PURPOSE: u64 = 9;
 /// Number of members after the recovery, so that one of them can fail.
 const MEMBERS_MIN: usize = 3;
@@ -55,7 +55,7 @@ impl<S: StateMachine> Sim<S> {
         if self.recovered.is_some() || (self.has_operator() && self.checks.voters_min(GROUP) < 2) {
             return Ok(());
         }
-        let mut chance = Chance::of(self.setup.seed, PURPOSE);
+        let mut chance = Chance::for_purpose(self.setup.seed, PURPOSE);
         self.crash_all_servers(&mut chance)?;
         let Some(survivor) = self.recover_any_server(&mut chance)? else { return Ok(()) };
         self.tally.recoveries += 1;
@@ -151,10 +151,10 @@ impl<S: StateMachine> Sim<S> {
         let end = self.checks.begin_new_history((survivor, source), disks, is_damaged, applied);
         let group = &mut self.groups[0];
         group.replay.restart(end);
-        group.applications.all.iter().for_each(|application| application.history_is_lost());
+        group.applications.all.iter().for_each(|application| application.on_history_lost());
         group.founders = [survivor].into();
         group.acked_at.clear();
-        self.sessions.restart_all();
+        self.sessions.replace_all_sessions();
         self.setup.majority_may_be_lost = false;
         self.recovered = Some(RecoveredCluster { old_member: None });
         for (id, disk) in old_disks {

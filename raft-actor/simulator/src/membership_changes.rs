@@ -80,7 +80,7 @@ impl<S: StateMachine> Sim<S> {
 
     fn request_membership(&mut self, node: NodeId, membership: Membership, is_forced: bool) -> bool {
         let Some(handle) = self.handle(node) else { return false };
-        self.checks.check_replacements(false);
+        self.checks.set_replacement_check(false);
         let admin = handle.admin().with_timeout(CHANGE_TIMEOUT);
         let status = handle.status();
         // Count the change only if the requested membership differs from the present one.

@@ -107,7 +107,7 @@ impl<S> MachineFactory<S> {
     }
 
     /// Creates a state machine that has applied nothing.
-    pub(super) fn fresh(self) -> S {
+    pub(super) fn create_empty(self) -> S {
         self.open(&SimDisk::new(0).process())
     }
 }
@@ -143,7 +143,7 @@ impl<S: StateMachine> ObservedMachine<S> {
     }
 
     /// Sets the version of commands that the server's build understands.
-    pub(super) fn of_version(self, version: Option<u32>) -> Self {
+    pub(super) fn with_version(self, version: Option<u32>) -> Self {
         Self { version, ..self }
     }
 
@@ -180,7 +180,7 @@ impl<S: StateMachine> StateMachine for ObservedMachine<S> {
     ) -> Self::Response {
         let position = LogPosition::new(ctx.term(), ctx.index());
         let request = match request {
-            UNREQUESTED => self.checks.on_unrequested(
+            UNREQUESTED => self.checks.on_internal_command(
                 self.whose,
                 position,
                 &command,

@@ -122,7 +122,7 @@ impl Oracle {
 
     /// Records a command that no client has sent, when a member applies it. Returns the number of its request, which is
     /// the same for all members, and above that of every client's request.
-    pub(crate) fn unrequested(&mut self, position: LogPosition, at_us: u64, command: Vec<u8>) -> u64 {
+    pub(crate) fn record_internal_command(&mut self, position: LogPosition, at_us: u64, command: Vec<u8>) -> u64 {
         let request = (1 << 63) | ((position.term.get() << 40) ^ position.index.get());
         self.requests.entry(request).or_insert(Request {
             kind: Kind::Write,
@@ -135,7 +135,7 @@ impl Oracle {
         request
     }
 
-    pub(crate) fn unrequested_command(&self, request: u64) -> Option<&[u8]> {
+    pub(crate) fn internal_command(&self, request: u64) -> Option<&[u8]> {
         self.unrequested.get(&request).map(Vec::as_slice)
     }
 

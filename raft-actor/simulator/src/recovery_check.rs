@@ -145,12 +145,13 @@ impl<S: StateMachine> Sim<S> {
     pub(super) fn finish(&mut self) -> Result<(), Violation> {
         for Group { id, replay, applications, .. } in &mut self.groups {
             self.checks
-                .take_waited_answers(*id)
+                .take_waiting_read_answers(*id)
                 .into_iter()
-                .for_each(|(index, answer)| replay.check_at_finish(index, answer));
-            self.checks.with_log(*id, |log, words| replay.follow(log, words));
-            self.checks.with_states(*id, |log, states| replay.finish(log, states));
-            self.checks.with_log(*id, |log, _| applications.all.iter().try_for_each(|task| task.check(replay, log)));
+                .for_each(|(index, answer)| replay.defer_answer_check(index, answer));
+            self.checks.check_with_log(*id, |log, words| replay.follow(log, words));
+            self.checks.check_with_states(*id, |log, states| replay.finish(log, states));
+            self.checks
+                .check_with_log(*id, |log, _| applications.all.iter().try_for_each(|task| task.check(replay, log)));
         }
         self.checks.finish()?;
         let finished = if self.workload_is_over { Ok(()) } else { self.workload.finished() };
@@ -160,7 +161,7 @@ impl<S: StateMachine> Sim<S> {
     pub(super) fn report(&self) -> Report {
         let mut tally = self.tally.clone();
         self.count_disk_faults(&mut tally);
-        tally.add(FaultKind::MembershipChange, self.checks.replaced_voters());
+        tally.add(FaultKind::MembershipChange, self.checks.replaced_voter_count());
         Report {
             seed: self.setup.seed,
             lasted: self.now(),
@@ -168,7 +169,7 @@ impl<S: StateMachine> Sim<S> {
             acked_writes: self.acked_writes,
             answered_reads: self.answered_reads,
             tally,
-            steps: self.checks.steps(),
+            steps: self.checks.step_count(),
             situations: self.situations(),
             hash: self.checks.hash(),
         }

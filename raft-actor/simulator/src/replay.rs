@@ -57,7 +57,7 @@ impl<S: StateMachine> Replay<S> {
     }
 
     pub(super) fn with_factory(fresh: MachineFactory<S>) -> Self {
-        let machine = fresh.fresh();
+        let machine = fresh.create_empty();
         let is_possible = machine.durable_through().is_none_or(|index| index == LogIndex::ZERO);
         let (asked, late) = (BTreeMap::new(), BTreeMap::new());
         Self { fresh, machine, applied: LogIndex::ZERO, is_possible, asked, late }
@@ -66,7 +66,7 @@ impl<S: StateMachine> Replay<S> {
     /// Restarts the replay from the first command. Answers from states after `end` are forgotten, because these states
     /// are lost.
     pub(super) fn restart(&mut self, end: LogIndex) {
-        self.machine = self.fresh.fresh();
+        self.machine = self.fresh.create_empty();
         self.applied = LogIndex::ZERO;
         self.late.split_off(&end.next());
     }
@@ -109,8 +109,9 @@ impl<S: StateMachine> Replay<S> {
             self.applied = applied.position.index;
             if hash_of(&response) != applied.response {
                 let Applied { request, position, .. } = applied;
-                let command = self.asked.get(request).map(|asked| format_encoded(bytes_of(asked))).unwrap_or_default();
-                let (first, second) = (words.describe_first(position.index), format_value(&response));
+                let command =
+                    self.asked.get(request).map(|asked| format_encoded(request_bytes(asked))).unwrap_or_default();
+                let (first, second) = (words.describe_first_response(position.index), format_value(&response));
                 let what = format!(
                     "{first} to {command}, request {request} at {position}, but a new state machine responds {second} \
                      after the same commands: {ADVICE}"
@@ -138,16 +139,16 @@ impl<S: StateMachine> Replay<S> {
         answer: &S::Answer,
     ) -> Verdict {
         let Some(asked) = self.asked.remove(&request).filter(|_| self.is_possible) else { return Ok(()) };
-        let answered = RecordedAnswer { request, query: bytes_of(&asked).to_vec(), ctx, answer: hash_of(answer) };
+        let answered = RecordedAnswer { request, query: request_bytes(&asked).to_vec(), ctx, answer: hash_of(answer) };
         if index == self.applied {
             return answered.compare(&self.machine, index);
         }
-        self.check_at_finish(index, answered);
+        self.defer_answer_check(index, answered);
         Ok(())
     }
 
     /// Keeps an answer from the state whose last command is at `index`.
-    pub(super) fn check_at_finish(&mut self, index: LogIndex, answered: RecordedAnswer) {
+    pub(super) fn defer_answer_check(&mut self, index: LogIndex, answered: RecordedAnswer) {
         self.late.entry(index).or_default().push(answered);
     }
 
@@ -158,7 +159,7 @@ impl<S: StateMachine> Replay<S> {
 
     /// Applies the log to a new state machine, and shows the state after each command.
     pub(super) fn for_each_state(&self, oracle: &Oracle, mut look: impl FnMut(&S, QueryContext)) {
-        let mut machine = self.fresh.fresh();
+        let mut machine = self.fresh.create_empty();
         for applied in oracle.commands_after(LogIndex::ZERO) {
             apply_next(&mut machine, &self.asked, applied, oracle);
             look(&machine, query_context_at(applied.position.index, oracle));
@@ -183,7 +184,7 @@ impl<S: StateMachine> Replay<S> {
         if !self.is_possible {
             return Ok(());
         }
-        let mut machine = self.fresh.fresh();
+        let mut machine = self.fresh.create_empty();
         self.compare_answers_at(LogIndex::ZERO, &machine)?;
         for applied in oracle.commands_after(LogIndex::ZERO).take_while(|applied| applied.position.index <= last) {
             let index = applied.position.index;
@@ -245,7 +246,7 @@ fn apply_next<S: StateMachine>(
     next: &Applied,
     oracle: &Oracle,
 ) -> Option<S::Response> {
-    let command = asked.get(&next.request).map(bytes_of).or_else(|| oracle.unrequested_command(next.request))?;
+    let command = asked.get(&next.request).map(request_bytes).or_else(|| oracle.internal_command(next.request))?;
     let command = decode(command).expect("it was applied, so it can be decoded");
     let (time, version) = (oracle.time_at(next.position.index), oracle.version_at(next.position.index));
     Some(machine.apply(&mut ApplyContext::at_time(next.position, time).with_version(version), command))
@@ -255,7 +256,7 @@ fn query_context_at(index: LogIndex, oracle: &Oracle) -> QueryContext {
     QueryContext::for_test(index.get(), oracle.time_at(index)).with_version(oracle.version_at(index))
 }
 
-fn bytes_of(asked: &Request<Vec<u8>, Vec<u8>>) -> &[u8] {
+fn request_bytes(asked: &Request<Vec<u8>, Vec<u8>>) -> &[u8] {
     match asked {
         Request::Write(bytes) | Request::Read(bytes) | Request::ReadLease(bytes) | Request::ReadLocal(bytes) => bytes,
     }

@@ -45,18 +45,23 @@ impl RecentResponses {
     }
 
     /// If the violation is that two members responded differently to one entry, adds both responses to its message.
-    pub(super) fn annotate(&self, violation: Violation, position: LogPosition, response: &impl Serialize) -> Violation {
+    pub(super) fn annotate_violation(
+        &self,
+        violation: Violation,
+        position: LogPosition,
+        response: &impl Serialize,
+    ) -> Violation {
         let Some(node) = violation.node.filter(|_| violation.invariant == "same_response_everywhere") else {
             return violation;
         };
-        let (first, second) = (self.describe_first(position.index), format_value(response));
+        let (first, second) = (self.describe_first_response(position.index), format_value(response));
         let what =
             format!("{first} and n{node} responded {second} to the same entry {position}, in the same state: {ADVICE}");
         Violation { what, ..violation }
     }
 
     /// Describes the first response to the entry at `index`, if it is still remembered.
-    pub(super) fn describe_first(&self, index: LogIndex) -> String {
+    pub(super) fn describe_first_response(&self, index: LogIndex) -> String {
         match self.said.get(&index) {
             Some((node, response)) => format!("n{node} responded {}", format_encoded(response)),
             None => "the first server gave another response".to_owned(),
@@ -177,7 +182,7 @@ mod tests {
         let index = LogIndex::new(7);
         words.record(1.into(), index, || rmp_serde::to_vec_named(&5).ok());
         words.record(2.into(), index, || panic!("the second response is not encoded"));
-        assert_eq!(words.describe_first(index), "n1 responded 5");
+        assert_eq!(words.describe_first_response(index), "n1 responded 5");
         (8..10_000).for_each(|at| words.record(1.into(), LogIndex::new(at), || Some(vec![0])));
         assert_eq!(words.said.len(), RESPONSES_MAX);
     }

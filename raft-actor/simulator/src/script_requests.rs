@@ -53,7 +53,7 @@ impl<S: StateMachine> Sim<S> {
         command: S::Command,
     ) -> Option<Ticket> {
         let client = self.add_script_client();
-        let number = SequenceNumber::of(sequence, self.now_us());
+        let number = SequenceNumber::scripted(sequence, self.now_us());
         let request = self.request_in_session(client, node.into(), Request::Write(command), Some(number.clone()))?;
         self.scripted.as_mut()?.numbers.insert(request, (client, number));
         Some(Ticket { request })
@@ -76,7 +76,7 @@ impl<S: StateMachine> Sim<S> {
 
     /// Records the outcome of an attempt to send a numbered command. Only an answer ends the command. After any other
     /// outcome, the script can send it again.
-    pub(super) fn on_script_try(&mut self, request: u64, outcome: ClientOutcome<S>) -> Option<ClientOutcome<S>> {
+    pub(super) fn on_script_attempt(&mut self, request: u64, outcome: ClientOutcome<S>) -> Option<ClientOutcome<S>> {
         if matches!(outcome, Outcome::Applied(_)) {
             return Some(outcome);
         }

@@ -24,7 +24,7 @@ impl Chance {
 
     /// Creates a generator for one purpose. Each purpose has its own random choices, so more choices for one purpose do
     /// not change those for the others.
-    pub(super) fn of(seed: u64, purpose: u64) -> Self {
+    pub(super) fn for_purpose(seed: u64, purpose: u64) -> Self {
         let mut chance = SeededRng::from_seed(seed);
         chance.set_stream(purpose);
         Self(chance)

@@ -31,7 +31,7 @@ impl<S: StateMachine> Node<S> {
 
     /// Returns whether this server's disk has lost nothing.
     pub(super) fn is_intact(&self) -> bool {
-        !self.is_lost && !self.is_wiped && !self.disk_is_damaged && !self.rot.is_in_snapshot()
+        !self.is_lost && !self.is_wiped && !self.disk_is_damaged && !self.rot.has_damaged_snapshot()
     }
 
     /// Returns whether this server has lost data that its peers can restore.
@@ -84,7 +84,7 @@ impl<S: StateMachine> Sim<S> {
         let (checks, observer) = (self.checks_of(id), self.observer_of(id));
         let node = &mut self.nodes[node_index(id)];
         node.run += 1;
-        node.failures_before = node.disk_failures();
+        node.failures_before = node.disk_failure_count();
         node.rot.on_process_start();
         let (run, disk) = (node.run, node.disk.process());
         checks.on_start(id, run);
@@ -95,7 +95,8 @@ impl<S: StateMachine> Sim<S> {
             let machine = maker.open(disk);
             node.old_build = machine.version().checked_sub(1).filter(|_| is_upgraded_later && node.version.is_none());
             let version = node.version.or(node.old_build);
-            ObservedMachine::new(machine, (GROUP, id), run, checks.clone(), self.setup.saves_alike).of_version(version)
+            ObservedMachine::new(machine, (GROUP, id), run, checks.clone(), self.setup.saves_alike)
+                .with_version(version)
         };
         let machine = (self.setup.groups == 1).then(|| machine(&disk));
         let builder = RaftHost::builder()
@@ -277,7 +278,7 @@ impl<S: StateMachine> Sim<S> {
             return self.restart_failed_process(id);
         }
         // After its peers have restored what it had lost, the disk counts as healthy.
-        node.disk_is_damaged = node.disk_is_damaged && (node.rot.is_in_log() || !self.checks.is_intact(id));
+        node.disk_is_damaged = node.disk_is_damaged && (node.rot.has_damaged_log() || !self.checks.is_intact(id));
         self.check_snapshot_rot(id);
         while let Some(report) = self.nodes[at].process.as_mut().and_then(Process::take_report) {
             if self.is_foreign(id) { self.on_foreign_report(id, report) } else { self.on_report(id, report) }

@@ -133,7 +133,7 @@ impl<S: StateMachine> Process<S> {
                 of_the_end.borrow_mut().push_back(ProcessReport::Stopped(reason));
             });
             while let Some(order) = told.recv().await {
-                execute(&host, order, &reports).await;
+                execute_host_command(&host, order, &reports).await;
             }
         });
         process
@@ -205,9 +205,9 @@ impl<S: StateMachine> Process<S> {
     }
 }
 
-async fn execute<S: StateMachine>(host: &RaftHost, order: HostCommand<S>, reports: &ReportQueue<S>) {
+async fn execute_host_command<S: StateMachine>(host: &RaftHost, order: HostCommand<S>, reports: &ReportQueue<S>) {
     let new = match order {
-        HostCommand::Serve(group, machine, options) => match serve(host, group, *machine, options).await {
+        HostCommand::Serve(group, machine, options) => match serve_group(host, group, *machine, options).await {
             Ok(handle) => {
                 let (end, of_the_end) = (handle.admin().stopped(), Rc::clone(reports));
                 spawn_local(async move {
@@ -231,7 +231,7 @@ async fn execute<S: StateMachine>(host: &RaftHost, order: HostCommand<S>, report
     reports.borrow_mut().push_back(new);
 }
 
-async fn serve<S: StateMachine>(
+async fn serve_group<S: StateMachine>(
     host: &RaftHost,
     group: GroupId,
     machine: ObservedMachine<S>,

@@ -45,7 +45,7 @@ fn durable_bytes(disk: &SimDisk, counts: impl Fn(&PathBuf) -> bool) -> u64 {
 impl<S: StateMachine> Sim<S> {
     /// Gives one server, a majority or all servers a disk of a few segments. They must not have run yet.
     pub(super) fn make_disks_small(&mut self) -> SmallDisks {
-        let (mut chance, count) = (Chance::of(self.setup.seed, 50), self.nodes.len() as u64);
+        let (mut chance, count) = (Chance::for_purpose(self.setup.seed, 50), self.nodes.len() as u64);
         let first = chance.between(0..=self.setup.founders - 1);
         let small = *chance.pick(&[1, count / 2 + 1, count]);
         let size = |chance: &mut Chance| chance.between(3 * SEGMENT_BYTES..=6 * SEGMENT_BYTES);
@@ -69,7 +69,7 @@ impl<S: StateMachine> Sim<S> {
         let grows = small.0.iter().map(|(id, _)| *id).filter(|id| voters.contains(id) && self.node(*id).is_intact());
         let grows: Vec<NodeId> = grows.collect();
         self.run_until(GROWS_WITHIN, |sim| grows.iter().all(|id| has_grown(sim, *id)))?;
-        let mut chance = Chance::of(self.setup.seed, 51);
+        let mut chance = Chance::for_purpose(self.setup.seed, 51);
         let mut filled = Vec::new();
         for id in grows.into_iter().filter(|id| has_grown(self, *id)) {
             let free = *chance.pick(&[0, 0, 2_000, SEGMENT_BYTES / 2]);

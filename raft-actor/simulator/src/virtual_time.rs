@@ -35,7 +35,7 @@ impl VirtualTime {
     }
 
     /// Returns the gain of the clocks until now.
-    fn gain(&self) -> MutexGuard<'_, MaxClockGain> {
+    fn clock_gain(&self) -> MutexGuard<'_, MaxClockGain> {
         let (mut gain, now) = (self.1.lock().unwrap_or_else(PoisonError::into_inner), self.now());
         let excess = gain.rates.iter().max().map_or(0, |rate| rate - CORRECT_RATE);
         gain.us += (now.saturating_sub(gain.at) * excess).div_ceil(CORRECT_RATE);
@@ -89,7 +89,7 @@ impl WorkDuration {
     pub(super) const INSTANT: Self = Self { min_us: 0, max_us: 0 };
 
     /// Work that always takes the same time.
-    pub(super) fn of(duration: Duration) -> Self {
+    pub(super) fn constant(duration: Duration) -> Self {
         let us = u64::try_from(duration.as_micros()).unwrap_or(u64::MAX / 4);
         Self { min_us: us, max_us: us }
     }
@@ -139,7 +139,7 @@ impl NodeClock {
         let mut state = self.state();
         state.local_base = state.at(world);
         state.world_base = world;
-        let mut gain = self.world.gain();
+        let mut gain = self.world.clock_gain();
         if let Some(place) = gain.rates.iter().position(|rate| *rate == state.rate) {
             gain.rates.swap_remove(place);
         }
@@ -148,8 +148,8 @@ impl NodeClock {
     }
 
     /// Returns the time of a clock that always runs as fast as the fastest one in the simulation, and makes all jumps.
-    pub(super) fn fastest(&self) -> Time {
-        Time::from_micros(self.world.now() + self.world.gain().us)
+    pub(super) fn fastest_clock_time(&self) -> Time {
+        Time::from_micros(self.world.now() + self.world.clock_gain().us)
     }
 
     /// Makes the clock advance at the correct rate again. It does not go back to the correct time.
@@ -161,7 +161,7 @@ impl NodeClock {
     pub(super) fn jump(&self, by: Duration) {
         let by_us = u64::try_from(by.as_micros()).unwrap_or(u64::MAX / 4);
         self.state().local_base += by_us;
-        self.world.gain().us += by_us;
+        self.world.clock_gain().us += by_us;
     }
 
     /// Sets the duration of syncs from now on.
@@ -185,7 +185,7 @@ impl NodeClock {
     }
 
     /// Returns the virtual time at which the first timer expires.
-    pub(super) fn next_timer(&self) -> Option<u64> {
+    pub(super) fn next_timer_expiry(&self) -> Option<u64> {
         let state = self.state();
         let ((local, _), _) = state.sleepers.first_key_value()?;
         let ahead = local.as_micros().saturating_sub(state.local_base);
@@ -280,10 +280,10 @@ mod tests {
         let start = clock.now();
         clock.set_rate(2_000_000);
         clock.wake_at(start.after(Duration::from_millis(10)), Waker::noop());
-        assert_eq!(clock.next_timer(), Some(5_000));
+        assert_eq!(clock.next_timer_expiry(), Some(5_000));
         world.set(5_000);
         clock.wake_due_timers();
-        assert_eq!(clock.next_timer(), None);
+        assert_eq!(clock.next_timer_expiry(), None);
     }
 
     #[test]
@@ -292,7 +292,7 @@ mod tests {
         clock.wake_at(clock.now().after(Duration::from_secs(10)), Waker::noop());
         world.set(1_000);
         clock.jump(Duration::from_secs(60));
-        assert!(clock.next_timer().is_some_and(|at| at <= 1_000));
+        assert!(clock.next_timer_expiry().is_some_and(|at| at <= 1_000));
     }
 
     #[test]

@@ -7,12 +7,12 @@ use serde::{Deserialize, Serialize};
 
 /// A state machine that adds numbers, and knows which member it belongs to.
 #[derive(Clone, Serialize, Deserialize)]
-struct Sum {
+struct SumMachine {
     of: u64,
     value: u64,
 }
 
-impl StateMachine for Sum {
+impl StateMachine for SumMachine {
     type Command = u64;
     type Response = u64;
     type Query = ();
@@ -30,8 +30,8 @@ impl StateMachine for Sum {
 
 async fn assert_reads_are_fresh(lease_drift_percent: Option<u8>) {
     let count = AtomicU64::new(0);
-    let sum = move || Sum { of: count.fetch_add(1, Ordering::Relaxed) + 1, value: 0 };
-    let builder = LocalCluster::<Sum>::builder(3);
+    let sum = move || SumMachine { of: count.fetch_add(1, Ordering::Relaxed) + 1, value: 0 };
+    let builder = LocalCluster::<SumMachine>::builder(3);
     let builder = lease_drift_percent.into_iter().fold(builder, |builder, percent| builder.lease_reads(percent));
     let cluster = builder.start(sum).await.expect("starts");
     for written in 1..200 {

@@ -30,7 +30,7 @@ impl Drop for TmpfsMount<'_> {
 }
 
 /// Writes a file until the disk is full.
-fn fill(path: &Path) {
+fn fill_disk(path: &Path) {
     let mut file = File::create(path).expect("a file");
     while file.write_all(&[1; 4096]).is_ok() {}
 }
@@ -50,7 +50,7 @@ async fn full_disk_refuses_writes_but_serves_reads() {
     assert!(raft.log_counts().disk_free_bytes.is_some_and(|free| free < 8 << 20));
 
     let ballast = place.path().join("ballast");
-    fill(&ballast);
+    fill_disk(&ballast);
     raft.watch().wait_for(|status| status.disk_room != DiskSpace::Enough).await.expect("it runs");
     let refused = raft.write(1).await.expect_err("the disk is full");
     assert!(matches!(refused, WriteError::DiskFull { free_bytes: Some(free), .. } if free < 1 << 20), "{refused}");

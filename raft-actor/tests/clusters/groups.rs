@@ -44,14 +44,14 @@ struct MultiGroupCluster {
 
 impl MultiGroupCluster {
     async fn start() -> Self {
-        Self::begin(true).await
+        Self::start_hosts(true).await
     }
 
     async fn in_memory() -> Self {
-        Self::begin(false).await
+        Self::start_hosts(false).await
     }
 
-    async fn begin(is_durable: bool) -> Self {
+    async fn start_hosts(is_durable: bool) -> Self {
         let thread = NodeThread::spawn("raft-hosts").expect("a thread");
         let place = tempfile::tempdir().expect("a directory");
         let network = LocalNetwork::default();
@@ -86,7 +86,7 @@ impl MultiGroupCluster {
     }
 
     /// Creates the group on the hosts 1 to 3.
-    async fn create<S: StateMachine + Default>(&self, group: u64) -> Vec<RaftHandle<S>> {
+    async fn create_on_all_hosts<S: StateMachine + Default>(&self, group: u64) -> Vec<RaftHandle<S>> {
         self.create_with(group, GroupOptions::default()).await
     }
 
@@ -116,9 +116,9 @@ fn ids(groups: &BTreeMap<GroupId, bool>) -> Vec<(u64, bool)> {
 #[actix_rt::test]
 async fn groups_are_created_and_destroyed_at_run_time() {
     let hosts = MultiGroupCluster::start().await;
-    let counters = hosts.create::<Counter>(7).await;
+    let counters = hosts.create_on_all_hosts::<Counter>(7).await;
     assert_eq!(counters[0].write(5).await.expect("a majority is there"), 5);
-    let words = hosts.create::<LastWordMachine>(9).await;
+    let words = hosts.create_on_all_hosts::<LastWordMachine>(9).await;
     assert_eq!(words[1].write("first".to_owned()).await.expect("a majority is there"), "");
     assert_eq!(counters[2].read(()).await.expect("a majority is there"), 5);
     assert_eq!(ids(&hosts.host(2).groups()), [(7, true), (9, true)]);
@@ -133,7 +133,8 @@ async fn groups_are_created_and_destroyed_at_run_time() {
 #[actix_rt::test]
 async fn groups_and_their_data_survive_restart() {
     let mut hosts = MultiGroupCluster::start().await;
-    let (counters, words) = (hosts.create::<Counter>(7).await, hosts.create::<LastWordMachine>(9).await);
+    let (counters, words) =
+        (hosts.create_on_all_hosts::<Counter>(7).await, hosts.create_on_all_hosts::<LastWordMachine>(9).await);
     for round in 1..=20 {
         counters[0].write(1).await.expect("a majority is there");
         words[0].write(format!("word {round}")).await.expect("a majority is there");
@@ -157,7 +158,8 @@ async fn groups_and_their_data_survive_restart() {
 #[actix_rt::test]
 async fn group_stops_and_reopens_on_running_host() {
     let hosts = MultiGroupCluster::start().await;
-    let (counters, words) = (hosts.create::<Counter>(7).await, hosts.create::<LastWordMachine>(9).await);
+    let (counters, words) =
+        (hosts.create_on_all_hosts::<Counter>(7).await, hosts.create_on_all_hosts::<LastWordMachine>(9).await);
     counters[0].write(5).await.expect("a majority is there");
     let mut members = counters;
     for round in 1..=5 {
@@ -175,7 +177,7 @@ async fn group_stops_and_reopens_on_running_host() {
 #[actix_rt::test]
 async fn destroyed_group_stays_destroyed() {
     let mut hosts = MultiGroupCluster::start().await;
-    let counters = hosts.create::<Counter>(7).await;
+    let counters = hosts.create_on_all_hosts::<Counter>(7).await;
     counters[0].write(5).await.expect("a majority is there");
     hosts.host(3).destroy_group(7).await.expect("it is there");
     for run in 0..3 {
@@ -197,7 +199,8 @@ async fn destroyed_group_stays_destroyed() {
 async fn host_leaves_and_joins_groups_independently() {
     let mut hosts = MultiGroupCluster::start().await;
     hosts.restart(4).await;
-    let (counters, words) = (hosts.create::<Counter>(7).await, hosts.create::<LastWordMachine>(9).await);
+    let (counters, words) =
+        (hosts.create_on_all_hosts::<Counter>(7).await, hosts.create_on_all_hosts::<LastWordMachine>(9).await);
     counters[0].write(5).await.expect("a majority is there");
     let joined = hosts.host(4).create_group(7, Counter::default(), GroupOptions::default().join()).await;
     let joined = joined.expect("a new group");
@@ -245,7 +248,7 @@ async fn non_initial_member_cannot_found_group() {
 #[actix_rt::test]
 async fn host_runs_while_any_handle_exists() {
     let mut hosts = MultiGroupCluster::start().await;
-    let counters = hosts.create::<Counter>(7).await;
+    let counters = hosts.create_on_all_hosts::<Counter>(7).await;
     let stopped = hosts.host(1).stopped();
     hosts.hosts.clear();
     assert_eq!(counters[0].write(5).await.expect("a majority is there"), 5);
@@ -272,7 +275,7 @@ async fn thousand_groups_elect_quiesce_and_serve() {
     let hosts = MultiGroupCluster::in_memory().await;
     let mut groups = Vec::new();
     for group in 1..=scaled(1000) {
-        groups.push(hosts.create::<Counter>(group).await);
+        groups.push(hosts.create_on_all_hosts::<Counter>(group).await);
     }
     for round in 1..=2 {
         for (group, members) in (1_u64..).zip(&groups) {
@@ -290,7 +293,7 @@ async fn quiescent_groups_fail_over_on_host_loss() {
     let hosts = MultiGroupCluster::in_memory().await;
     let mut groups = Vec::new();
     for group in 1..=30 {
-        groups.push(hosts.create::<Counter>(group).await);
+        groups.push(hosts.create_on_all_hosts::<Counter>(group).await);
     }
     for members in &groups {
         members[0].write(1).await.expect("a majority is there");
@@ -313,8 +316,8 @@ async fn quiescent_groups_fail_over_on_host_loss() {
 #[actix_rt::test]
 async fn quiescent_group_replaces_stopped_leader() {
     let hosts = MultiGroupCluster::in_memory().await;
-    let counters = hosts.create::<Counter>(7).await;
-    let words = hosts.create::<LastWordMachine>(9).await;
+    let counters = hosts.create_on_all_hosts::<Counter>(7).await;
+    let words = hosts.create_on_all_hosts::<LastWordMachine>(9).await;
     counters[0].write(5).await.expect("a majority is there");
     words[0].write("there".to_owned()).await.expect("a majority is there");
     wait_until_quiescent(&counters).await;
@@ -354,7 +357,8 @@ impl StateMachine for SlowMachine {
 #[actix_rt::test]
 async fn slow_state_machine_causes_no_election_in_other_group() {
     let hosts = MultiGroupCluster::in_memory().await;
-    let (slow, counters) = (hosts.create::<SlowMachine>(7).await, hosts.create::<Counter>(9).await);
+    let (slow, counters) =
+        (hosts.create_on_all_hosts::<SlowMachine>(7).await, hosts.create_on_all_hosts::<Counter>(9).await);
     slow[0].write(0).await.expect("a majority is there");
     counters[0].write(1).await.expect("a majority is there");
     let terms = |members: &[RaftHandle<Counter>]| members.iter().map(|raft| raft.status().term).collect::<Vec<_>>();

@@ -25,14 +25,14 @@ struct WriteLoad {
 }
 
 impl WriteLoad {
-    fn on(nodes: impl IntoIterator<Item = RaftHandle<Counter>>) -> Self {
+    fn start(nodes: impl IntoIterator<Item = RaftHandle<Counter>>) -> Self {
         let stop = Arc::new(AtomicBool::new(false));
         let writer = |raft| actix_rt::spawn(keep_writing(raft, Arc::clone(&stop)));
         Self { writers: nodes.into_iter().flat_map(|raft| [raft.clone(), raft]).map(writer).collect(), stop }
     }
 
     /// Stops the writers, and returns the number of acknowledged writes.
-    async fn end(self) -> u64 {
+    async fn stop_and_count(self) -> u64 {
         self.stop.store(true, Ordering::Relaxed);
         let mut written = 0;
         for writer in self.writers {
@@ -46,7 +46,7 @@ impl WriteLoad {
 async fn leadership_rotates_under_load_without_failures() {
     let cluster = LocalCluster::<Counter>::start(3).await.unwrap();
     cluster.leader().await;
-    let load = WriteLoad::on((1..=3).map(|id| cluster.node(id).clone()));
+    let load = WriteLoad::start((1..=3).map(|id| cluster.node(id).clone()));
     for round in 0..9_u64 {
         // The node that receives the request changes, and each node becomes the leader in turn.
         let (asked, to) = (round % 2 + 1, NodeId::from(round % 3 + 1));
@@ -55,7 +55,7 @@ async fn leadership_rotates_under_load_without_failures() {
         cluster.node(to.get()).watch().leading().await.unwrap();
         cluster.node(asked).write(1).await.unwrap();
     }
-    let written = load.end().await + 9;
+    let written = load.stop_and_count().await + 9;
     assert_eq!(cluster.node(1).read(()).await.unwrap(), written);
 }
 
@@ -65,7 +65,7 @@ async fn leader_shutdown_hands_over_without_failures() {
     let leader = cluster.leader().await.status().node_id;
     let term = cluster.node(leader.get()).status().term;
     let others: Vec<u64> = (1..=3).filter(|id| *id != leader.get()).collect();
-    let load = WriteLoad::on(others.iter().map(|id| cluster.node(*id).clone()));
+    let load = WriteLoad::start(others.iter().map(|id| cluster.node(*id).clone()));
     cluster.node(leader.get()).shutdown().await;
     let mut watch = cluster.node(others[0]).watch();
     let new = watch.wait_for(|status| status.leader_id.is_some_and(|id| id != leader)).await.unwrap();
@@ -73,7 +73,7 @@ async fn leader_shutdown_hands_over_without_failures() {
     for id in &others {
         cluster.node(*id).write(1).await.unwrap();
     }
-    let written = load.end().await + 2;
+    let written = load.stop_and_count().await + 2;
     assert_eq!(cluster.node(others[1]).read(()).await.unwrap(), written);
 }
 
@@ -102,11 +102,11 @@ async fn transfer_to_dead_target_keeps_leader_and_writes() {
         _ => (1, 2),
     };
     cluster.node(down).shutdown().await;
-    let load = WriteLoad::on([cluster.node(leader.get()).clone(), cluster.node(up).clone()]);
+    let load = WriteLoad::start([cluster.node(leader.get()).clone(), cluster.node(up).clone()]);
     let outcome = cluster.node(up).transfer_leadership(NodeId::from(down)).await;
     assert!(matches!(outcome, Err(TransferError::TimedOut { .. })), "{outcome:?}");
     assert_eq!(cluster.node(up).status().leader_id, Some(leader));
-    assert!(load.end().await > 0);
+    assert!(load.stop_and_count().await > 0);
 }
 
 #[actix_rt::test]

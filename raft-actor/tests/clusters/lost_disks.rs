@@ -8,11 +8,11 @@ use raft_actor::{GroupOptions, HostBuilder, Membership, RaftHandle, RaftHost, Ro
 use crate::counter::Counter;
 use crate::support::{LONG_TIMEOUT, host_on_disk, local_peers};
 
-async fn start(host: HostBuilder) -> RaftHandle<Counter> {
+async fn start_counter(host: HostBuilder) -> RaftHandle<Counter> {
     host.start(Counter::default()).await.expect("starts").with_timeout(LONG_TIMEOUT)
 }
 
-async fn create(host: &RaftHost, group: u64, options: GroupOptions) -> RaftHandle<Counter> {
+async fn create_counter_group(host: &RaftHost, group: u64, options: GroupOptions) -> RaftHandle<Counter> {
     host.create_group(group, Counter::default(), options).await.expect("is created").with_timeout(LONG_TIMEOUT)
 }
 
@@ -20,29 +20,29 @@ async fn create(host: &RaftHost, group: u64, options: GroupOptions) -> RaftHandl
 async fn wiped_single_founder_stops_permanently() {
     let (network, place) = (LocalNetwork::default(), tempfile::tempdir().expect("a directory"));
     let founder = || host_on_disk(&network, place.path(), 1).peers(local_peers([1]));
-    let first = start(founder()).await;
-    let _second = start(host_on_disk(&network, place.path(), 2).join()).await;
+    let first = start_counter(founder()).await;
+    let _second = start_counter(host_on_disk(&network, place.path(), 2).join()).await;
     first.change_membership(Membership::of_voters([1, 2]).address(2, "local:2")).await.expect("grows");
     first.shutdown().await;
     std::fs::remove_dir_all(place.path().join("1")).expect("removes");
 
-    let reason = start(founder()).await.stopped().await;
+    let reason = start_counter(founder()).await.stopped().await;
     let refused = founder().start(Counter::default()).await.err();
     assert!(matches!(reason, StopReason::SecondFounding { member } if member.get() == 2), "{reason}");
     assert!(matches!(refused, Some(StartError::SecondFounding { .. })), "{refused:?}");
 
     // The operator decides that the new cluster is the right one.
     assert!(raft_actor::recovery::recover(place.path().join("1")).expect("recovers").is_needed);
-    assert_eq!(start(founder()).await.write(7).await.expect("the old member stops it no more"), 7);
+    assert_eq!(start_counter(founder()).await.write(7).await.expect("the old member stops it no more"), 7);
 }
 
 #[tokio::test]
 async fn joining_host_bootstraps_once_and_keeps_data() {
     let (network, place) = (LocalNetwork::default(), tempfile::tempdir().expect("a directory"));
     let joining = || host_on_disk(&network, place.path(), 1).join();
-    start(joining()).await.shutdown().await;
+    start_counter(joining()).await.shutdown().await;
     for (host, sum) in [(joining().found(), 1), (joining(), 2), (joining().found(), 3)] {
-        let raft = start(host).await;
+        let raft = start_counter(host).await;
         assert_eq!(raft.write(1).await.expect("it leads"), sum);
         raft.shutdown().await;
     }
@@ -56,9 +56,9 @@ async fn new_disk_votes_only_in_group_that_added_it() {
     let (mut hosts, mut one, mut two) = (Vec::new(), Vec::new(), Vec::new());
     for id in 1..=5 {
         let host = builder(id).start_host().await.expect("starts");
-        one.push(create(&host, 1, GroupOptions::default()).await);
+        one.push(create_counter_group(&host, 1, GroupOptions::default()).await);
         if id >= 3 {
-            two.push(create(&host, 2, GroupOptions::default().members(local_peers(3..=5))).await);
+            two.push(create_counter_group(&host, 2, GroupOptions::default().members(local_peers(3..=5))).await);
         }
         hosts.push(host);
     }
@@ -73,7 +73,7 @@ async fn new_disk_votes_only_in_group_that_added_it() {
     network.isolate(3);
     let new = builder(5).join().start_host().await.expect("starts");
     let join = || GroupOptions::default().join();
-    let _groups = (create(&new, 1, join()).await, create(&new, 2, join()).await);
+    let _groups = (create_counter_group(&new, 1, join()).await, create_counter_group(&new, 2, join()).await);
     one[0].change_membership(Membership::of_voters([1, 2, 3, 4])).await.expect("removes");
     one[0].change_membership(Membership::of_voters(1..=5).address(5, "local:5")).await.expect("adds");
 
@@ -90,8 +90,8 @@ async fn new_disk_votes_only_in_group_that_added_it() {
 #[tokio::test]
 async fn node_stops_when_its_directory_is_deleted() {
     let (network, place) = (LocalNetwork::default(), tempfile::tempdir().expect("a directory"));
-    let busy = start(host_on_disk(&network, place.path(), 1).found()).await;
-    let idle = start(host_on_disk(&network, place.path(), 2).found()).await;
+    let busy = start_counter(host_on_disk(&network, place.path(), 1).found()).await;
+    let idle = start_counter(host_on_disk(&network, place.path(), 2).found()).await;
     assert_eq!((busy.write(1).await.expect("it leads"), idle.write(1).await.expect("it leads")), (1, 1));
     // Move the directories, because the logs may create files while they are being deleted.
     let aside = tempfile::tempdir().expect("a directory");
@@ -107,19 +107,19 @@ async fn node_stops_when_its_directory_is_deleted() {
 async fn stale_single_node_copy_stops_permanently() {
     let (network, place) = (LocalNetwork::default(), tempfile::tempdir().expect("a directory"));
     let joining = |id| host_on_disk(&network, place.path(), id).join();
-    start(joining(1).found()).await.shutdown().await;
+    start_counter(joining(1).found()).await.shutdown().await;
     let (directory, copy) = (place.path().join("1"), place.path().join("copy"));
     assert!(std::process::Command::new("cp").arg("-R").args([&directory, &copy]).status().expect("runs").success());
-    let (first, second) = (start(joining(1)).await, start(joining(2)).await);
+    let (first, second) = (start_counter(joining(1)).await, start_counter(joining(2)).await);
     first.change_membership(Membership::of_voters([1, 2]).address(2, "local:2")).await.expect("grows");
     second.write(1).await.expect("both run");
     first.shutdown().await;
     std::fs::remove_dir_all(&directory).and_then(|()| std::fs::rename(&copy, &directory)).expect("puts the copy back");
 
-    let reason = start(joining(1)).await.stopped().await;
+    let reason = start_counter(joining(1)).await.stopped().await;
     assert!(matches!(reason, StopReason::SecondFounding { member } if member.get() == 2), "{reason}");
     assert!(raft_actor::recovery::recover(&directory).expect("recovers").is_needed);
-    assert_eq!(start(joining(1)).await.write(7).await.expect("the old member stops it no more"), 7);
+    assert_eq!(start_counter(joining(1)).await.write(7).await.expect("the old member stops it no more"), 7);
 }
 
 #[tokio::test]
@@ -129,16 +129,16 @@ async fn new_disk_that_founds_a_group_again_gets_no_entries() {
     let start_host = async |builder: HostBuilder| builder.peers(local_peers(1..=3)).start_host().await.expect("starts");
     for id in 1..=3 {
         let host = start_host(host_on_disk(&network, place.path(), id)).await;
-        one.push(create(&host, 1, GroupOptions::default()).await);
-        two.push(create(&host, 2, GroupOptions::default()).await);
+        one.push(create_counter_group(&host, 1, GroupOptions::default()).await);
+        two.push(create_counter_group(&host, 2, GroupOptions::default()).await);
         hosts.push(host);
     }
     two[0].transfer_leadership(raft_actor::NodeId::new(1)).await.expect("all run");
     hosts[2].shutdown().await;
     std::fs::remove_dir_all(place.path().join("3")).expect("removes");
     let new = start_host(host_on_disk(&network, place.path(), 3).join()).await;
-    let joined = create(&new, 1, GroupOptions::default().join()).await;
-    let founded = create(&new, 2, GroupOptions::default().members(local_peers(1..=3))).await;
+    let joined = create_counter_group(&new, 1, GroupOptions::default().join()).await;
+    let founded = create_counter_group(&new, 2, GroupOptions::default().members(local_peers(1..=3))).await;
     one[0].change_membership(Membership::of_voters([1, 2])).await.expect("removes");
     one[0].change_membership(Membership::of_voters(1..=3).address(3, "local:3")).await.expect("adds");
     assert_eq!((two[0].write(1).await.expect("1 and 2 run"), joined.write(1).await.expect("all run")), (1, 1));

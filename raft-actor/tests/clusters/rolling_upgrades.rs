@@ -55,9 +55,9 @@ impl Command for IncompatibleCommand {
 }
 
 #[derive(Clone, Serialize, Deserialize)]
-struct Sum<C>(u64, std::marker::PhantomData<fn() -> C>);
+struct SumMachine<C>(u64, std::marker::PhantomData<fn() -> C>);
 
-impl<C: Command> StateMachine for Sum<C> {
+impl<C: Command> StateMachine for SumMachine<C> {
     type Command = C;
     type Response = u64;
     type Query = ();
@@ -84,21 +84,21 @@ impl Servers {
     }
 
     /// Starts server `id` with the build whose commands are `C`.
-    async fn start<C: Command>(&self, id: u64) -> RaftHandle<Sum<C>> {
+    async fn start<C: Command>(&self, id: u64) -> RaftHandle<SumMachine<C>> {
         let settings = Settings { election_timeout_ms_min: 300, heartbeat_ms: 50, ..Settings::default() };
         let builder = host_on_disk(&self.network, self.place.path(), id).log_segment_bytes(64 << 10);
         let builder = builder.settings(settings).peers(local_peers(1..=3));
-        let handle = builder.start(Sum(0, std::marker::PhantomData)).await.expect("starts");
+        let handle = builder.start(SumMachine(0, std::marker::PhantomData)).await.expect("starts");
         handle.with_timeout(Duration::from_secs(30))
     }
 }
 
 /// Waits until this node has found a command that its build cannot decode.
-async fn wait_until_unable_to_apply<C: Command>(raft: &RaftHandle<Sum<C>>) {
+async fn wait_until_unable_to_apply<C: Command>(raft: &RaftHandle<SumMachine<C>>) {
     raft.watch().wait_for(|status| status.cannot_apply.is_some()).await.expect("it runs");
 }
 
-async fn transfer_leadership_to<C: Command>(raft: &RaftHandle<Sum<C>>, id: u64) {
+async fn transfer_leadership_to<C: Command>(raft: &RaftHandle<SumMachine<C>>, id: u64) {
     while raft.transfer_leadership(NodeId::from(id)).await.is_err() {}
 }
 

@@ -277,7 +277,7 @@ enum Formula {
     All(Vec<Formula>),
 }
 
-fn nested(levels: usize) -> Formula {
+fn nested_formula(levels: usize) -> Formula {
     (0..levels).fold(Formula::Value(true), |inner, level| {
         if level % 2 == 0 { Formula::Not(Box::new(inner)) } else { Formula::All(vec![inner]) }
     })
@@ -290,14 +290,14 @@ async fn deeply_nested_command_crashes_no_member() {
     for id in cluster.ids() {
         let raft = cluster.node(id).with_timeout(LONG_TIMEOUT);
         for levels in [10, 100, 1_000] {
-            raft.write((0, nested(levels))).await.expect("it is written");
-            let held = raft.write((0, nested(levels))).await.expect("it is written");
-            assert!(held == Some(nested(levels)), "{levels} levels");
+            raft.write((0, nested_formula(levels))).await.expect("it is written");
+            let held = raft.write((0, nested_formula(levels))).await.expect("it is written");
+            assert!(held == Some(nested_formula(levels)), "{levels} levels");
         }
         for levels in [10_000, 100_000] {
-            let refused = raft.write((0, nested(levels))).await.expect_err("no member could read it");
+            let refused = raft.write((0, nested_formula(levels))).await.expect_err("no member could read it");
             assert!(matches!(refused, WriteError::BadRequest { .. }), "{refused}");
-            let refused = raft.session().write((0, nested(levels))).await.expect_err("no member could read it");
+            let refused = raft.session().write((0, nested_formula(levels))).await.expect_err("no member could read it");
             assert!(matches!(refused, WriteError::BadRequest { .. }), "{refused}");
         }
         raft.snapshot().await.expect("it can be read back");
@@ -309,6 +309,6 @@ async fn deeply_nested_command_crashes_no_member() {
         cluster.restart(id).await.expect("its snapshot can be read");
     }
     let held = cluster.node(1).with_timeout(LONG_TIMEOUT).read(None).await.expect("a majority runs");
-    assert!(held == [Some(nested(1_000))]);
+    assert!(held == [Some(nested_formula(1_000))]);
     cluster.shutdown().await;
 }

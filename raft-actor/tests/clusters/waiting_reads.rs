@@ -11,7 +11,7 @@ use crate::counter::Counter;
 use crate::support::LONG_TIMEOUT;
 
 /// Starts a waiter for a sum, and returns when it has seen its first answer.
-async fn waiter(raft: &RaftHandle<Counter>, sum: u64) -> JoinHandle<Result<u64, ReadError>> {
+async fn spawn_waiter(raft: &RaftHandle<Counter>, sum: u64) -> JoinHandle<Result<u64, ReadError>> {
     let (seen, mut answers) = mpsc::unbounded_channel();
     let mut last = 0;
     let waiter = tokio::spawn(raft.wait_for((), move |answer| {
@@ -28,7 +28,7 @@ async fn waiter_on_follower_outlasts_leader() {
     let mut cluster = LocalCluster::<Counter>::start(3).await.expect("starts");
     let leader = cluster.leader().await.status().node_id;
     let raft = cluster.node(leader.get() % 3 + 1).with_timeout(LONG_TIMEOUT);
-    let waiter = waiter(&raft, 3).await;
+    let waiter = spawn_waiter(&raft, 3).await;
     raft.write(1).await.expect("served");
     cluster.stop(leader).await;
     raft.session().write(2).await.expect("two of three serve");
@@ -40,7 +40,7 @@ async fn waiter_on_follower_outlasts_leader() {
 async fn waiter_on_isolated_node_fails() {
     let cluster = LocalCluster::<Counter>::start(3).await.expect("starts");
     cluster.node(1).with_timeout(LONG_TIMEOUT).read(()).await.expect("served");
-    let waiter = waiter(&cluster.node(1).with_timeout(Duration::from_secs(2)), 1).await;
+    let waiter = spawn_waiter(&cluster.node(1).with_timeout(Duration::from_secs(2)), 1).await;
     cluster.network().isolate(1);
     let error = waiter.await.expect("no panic").expect_err("it must not look idle");
     assert!(matches!(error, ReadError::NoLeader { .. } | ReadError::TimedOut { .. }), "{error}");
@@ -51,7 +51,7 @@ async fn waiter_on_isolated_node_fails() {
 async fn shutdown_ends_waiters_and_streams() {
     let cluster = LocalCluster::<Counter>::start(3).await.expect("starts");
     let raft = cluster.node(1).with_timeout(LONG_TIMEOUT);
-    let (waiter, statuses) = (waiter(&raft, 1).await, raft.watch().into_stream());
+    let (waiter, statuses) = (spawn_waiter(&raft, 1).await, raft.watch().into_stream());
     cluster.shutdown().await;
     let error = waiter.await.expect("no panic").expect_err("nothing was written");
     assert!(matches!(error, ReadError::ShuttingDown { .. } | ReadError::NodeStopped { .. }), "{error}");
@@ -62,12 +62,12 @@ async fn shutdown_ends_waiters_and_streams() {
 async fn waiter_beyond_limit_is_refused_until_one_leaves() {
     let cluster = LocalCluster::<Counter>::builder(1).waiters_max(1).start(Counter::default).await.expect("starts");
     let raft = cluster.node(1).with_timeout(LONG_TIMEOUT);
-    let first = waiter(&raft, 1).await;
-    let refused = waiter(&raft, 1).await.await.expect("no panic");
+    let first = spawn_waiter(&raft, 1).await;
+    let refused = spawn_waiter(&raft, 1).await.await.expect("no panic");
     assert!(matches!(refused, Err(ReadError::TooManyWaiters { max: 1, .. })), "{refused:?}");
     first.abort();
     first.await.expect_err("it was dropped");
-    let next = waiter(&raft, 1).await;
+    let next = spawn_waiter(&raft, 1).await;
     raft.write(1).await.expect("waiters leave the queue to writers");
     assert_eq!(next.await.expect("no panic").expect("admitted"), 1);
     cluster.shutdown().await;

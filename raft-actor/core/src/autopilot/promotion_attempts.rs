@@ -44,7 +44,7 @@ struct PromotionFailures {
 
 impl PromotionAttempts {
     /// Forgets the progress that an earlier leadership of this member has measured.
-    pub(super) fn leadership_begins(&mut self) {
+    pub(super) fn reset_progress(&mut self) {
         self.running.clear();
     }
 

@@ -96,7 +96,7 @@ fn replaced_disk_gets_its_old_role_back() {
 fn dead_voter_is_replaced_before_a_server_is_added() {
     assert_eq!(voters_after(&autopilot(BOTH, &[(5, MINUTE / 2)]), &[1, 2, 3, 4, 5], &[6]), None, "it may be needed");
     let mut gone = autopilot(BOTH, &[(3, MINUTE)]);
-    assert_eq!(revise(&mut gone, &automatic_change(&[1, 2, 3, 4]), &[]), Some((ids(&[1, 2, 4]), ids(&[]))));
+    assert_eq!(revised_voters(&mut gone, &automatic_change(&[1, 2, 3, 4]), &[]), Some((ids(&[1, 2, 4]), ids(&[]))));
 }
 
 /// Returns a configuration of the voters 1, 2 and 3 that waits for an operator's change to these voters.
@@ -111,7 +111,7 @@ fn automatic_change(voters: &[u64]) -> Configuration {
     Configuration { directories: waiting.learners.iter().map(|id| (*id, DirectoryId(7))).collect(), ..waiting }
 }
 
-fn revise(
+fn revised_voters(
     autopilot: &mut Autopilot,
     now: &Configuration,
     spares: &[u64],
@@ -123,7 +123,7 @@ fn revise(
 
 /// Lets server 4 lack the same entries for this time.
 fn stall_joiner(autopilot: &mut Autopilot, time: Duration) {
-    autopilot.attempts.leadership_begins();
+    autopilot.attempts.reset_progress();
     (0..2).for_each(|_| autopilot.attempts.record_progress([(id(4), 100)].into_iter(), time));
 }
 
@@ -131,14 +131,14 @@ fn stall_joiner(autopilot: &mut Autopilot, time: Duration) {
 fn stalled_joiner_is_dropped_and_retried_last() {
     let (mut autopilot, addition) = (autopilot(ADDS, &[]), automatic_change(&[1, 2, 3, 4]));
     stall_joiner(&mut autopilot, STALL_TIMEOUT_MIN / 2);
-    assert_eq!(revise(&mut autopilot, &addition, &[]), None);
+    assert_eq!(revised_voters(&mut autopilot, &addition, &[]), None);
     stall_joiner(&mut autopilot, STALL_TIMEOUT_MIN);
-    assert_eq!(revise(&mut autopilot, &addition, &[]), Some((ids(&[1, 2, 3]), ids(&[]))));
+    assert_eq!(revised_voters(&mut autopilot, &addition, &[]), Some((ids(&[1, 2, 3]), ids(&[]))));
     assert_eq!(voters_after(&autopilot, &[1, 2, 3], &[4]), None, "not at once");
     stall_joiner(&mut autopilot, STALL_TIMEOUT_MIN);
     assert_eq!(voters_after(&autopilot, &[1, 2, 3], &[4, 5]), Some(ids(&[1, 2, 3, 5])));
     assert_eq!(voters_after(&autopilot, &[1, 2, 3], &[4]), Some(ids(&[1, 2, 3, 4])));
-    assert_eq!(revise(&mut autopilot, &addition, &[]), None, "the second attempt gets twice the time");
+    assert_eq!(revised_voters(&mut autopilot, &addition, &[]), None, "the second attempt gets twice the time");
 }
 
 #[test]
@@ -158,21 +158,21 @@ fn joiner_progress_needs_a_new_best_lag() {
 fn operator_change_may_stall_for_five_minutes() {
     let (mut autopilot, addition) = (autopilot(REPLACES, &[(3, MINUTE)]), operator_change(&[1, 2, 3, 4, 5]));
     stall_joiner(&mut autopilot, MINUTE);
-    assert_eq!(revise(&mut autopilot, &addition, &[]), None);
-    assert_eq!(revise(&mut autopilot, &addition, &[6]), Some((ids(&[1, 2, 3, 5]), ids(&[]))));
+    assert_eq!(revised_voters(&mut autopilot, &addition, &[]), None);
+    assert_eq!(revised_voters(&mut autopilot, &addition, &[6]), Some((ids(&[1, 2, 3, 5]), ids(&[]))));
     stall_joiner(&mut autopilot, STALL_TIMEOUT_MAX);
-    assert_eq!(revise(&mut autopilot, &operator_change(&[1, 2, 4]), &[]), Some((ids(&[1, 2, 3]), ids(&[]))));
+    assert_eq!(revised_voters(&mut autopilot, &operator_change(&[1, 2, 4]), &[]), Some((ids(&[1, 2, 3]), ids(&[]))));
 }
 
 /// An automatic replacement ends when the voter returns, but an operator's replacement continues.
 #[test]
 fn returning_voter_cancels_automatic_replacement() {
-    assert_eq!(revise(&mut autopilot(REPLACES, &[(3, MINUTE)]), &automatic_change(&[1, 2, 4]), &[]), None);
+    assert_eq!(revised_voters(&mut autopilot(REPLACES, &[(3, MINUTE)]), &automatic_change(&[1, 2, 4]), &[]), None);
     assert_eq!(
-        revise(&mut autopilot(REPLACES, &[]), &automatic_change(&[1, 2, 4]), &[]),
+        revised_voters(&mut autopilot(REPLACES, &[]), &automatic_change(&[1, 2, 4]), &[]),
         Some((ids(&[1, 2, 3]), ids(&[])))
     );
-    assert_eq!(revise(&mut autopilot(REPLACES, &[]), &operator_change(&[1, 2, 4]), &[]), None);
+    assert_eq!(revised_voters(&mut autopilot(REPLACES, &[]), &operator_change(&[1, 2, 4]), &[]), None);
 }
 
 proptest! {

@@ -42,7 +42,7 @@ proptest! {
             let mut sum = 0;
             let sizes = run.iter().map(|command| u64::from(Entry::size_bytes_of(offset_as_u32(command.len()))));
             let sums: Vec<u64> = sizes.map(|size| { sum += size; sum }).collect();
-            prop_assert_eq!(run.sums_bytes().collect::<Vec<_>>(), sums);
+            prop_assert_eq!(run.cumulative_bytes().collect::<Vec<_>>(), sums);
             prop_assert_eq!(run.size_bytes(), sum);
         }
     }

@@ -5,7 +5,7 @@ use crate::testing::{at, configuration, entries, id};
 
 /// Returns a log that begins after `base` entries of term 1, and the positions and sizes of its entries as a plain
 /// list.
-fn log_and_list(base: u64, steps: &[(u64, u8)]) -> (Log, Vec<(LogPosition, u64)>) {
+fn log_with_model(base: u64, steps: &[(u64, u8)]) -> (Log, Vec<(LogPosition, u64)>) {
     let base = if base == 0 { LogPosition::ZERO } else { at(1, base) };
     let mut log = Log::new(base, configuration([1]));
     let mut list = Vec::new();
@@ -20,17 +20,17 @@ fn log_and_list(base: u64, steps: &[(u64, u8)]) -> (Log, Vec<(LogPosition, u64)>
     (log, list)
 }
 
-fn steps() -> impl Strategy<Value = Vec<(u64, u8)>> {
+fn any_log_steps() -> impl Strategy<Value = Vec<(u64, u8)>> {
     proptest::collection::vec((prop_oneof![3 => Just(0_u64), 1 => 1..4_u64], any::<u8>()), 0..40)
 }
 
 proptest! {
     #[test]
     fn log_behaves_like_a_vec(
-        base in 0..5_u64, steps in steps(), cut in 0..45_u64, purge in 0..45_u64,
+        base in 0..5_u64, steps in any_log_steps(), cut in 0..45_u64, purge in 0..45_u64,
         probe in 0..50_u64, term in 0..20_u64, bytes_max in 0..3000_u64
     ) {
-        let (mut log, mut list) = log_and_list(base, &steps);
+        let (mut log, mut list) = log_with_model(base, &steps);
         let through = LogIndex::new(cut.max(base));
         log.truncate_after(through);
         list.retain(|(position, _)| position.index <= through);
@@ -64,14 +64,14 @@ proptest! {
         let within = |from: &LogIndex| list.iter().filter(|(p, _)| p.index > *from && p.index <= probe).map(|(_, b)| b).sum::<u64>();
         let mut starts = std::iter::successors(Some(log.base().index), |index| Some(index.next()));
         let start = starts.find(|from| within(from) <= bytes_max);
-        prop_assert_eq!(Some(log.start_of_last(bytes_max, probe)), start);
+        prop_assert_eq!(Some(log.purge_point_keeping(bytes_max, probe)), start);
 
         let all: u64 = list.iter().filter(|(position, _)| position.index > probe).map(|(_, bytes)| bytes).sum();
         prop_assert_eq!(log.bytes_between(probe, log.last().index), all);
     }
 }
 
-fn with_configurations() -> Log {
+fn log_with_configurations() -> Log {
     let mut log = Log::new(LogPosition::ZERO, configuration([1, 2, 3]));
     log.append(&entries(1, &[1]));
     let payload = Payload::Configuration(Box::new(configuration([2, 3, 4])));
@@ -82,7 +82,7 @@ fn with_configurations() -> Log {
 
 #[test]
 fn configuration_follows_append_and_truncation() {
-    let mut log = with_configurations();
+    let mut log = log_with_configurations();
     assert_eq!(log.configuration_entry(), (LogIndex::new(2), &configuration([2, 3, 4])));
     log.truncate_after(LogIndex::new(1));
     assert_eq!(log.configuration_entry(), (LogIndex::ZERO, &configuration([1, 2, 3])));
@@ -90,7 +90,7 @@ fn configuration_follows_append_and_truncation() {
 
 #[test]
 fn member_may_be_voter_until_removal_commits() {
-    let log = with_configurations();
+    let log = log_with_configurations();
     assert!(log.may_be_voter(id(1), LogIndex::new(1)), "the removal can be rolled back");
     assert!(!log.may_be_voter(id(1), LogIndex::new(2)), "the removal is committed");
     assert!(log.may_be_voter(id(4), LogIndex::new(1)), "an added voter counts at once");
@@ -99,12 +99,12 @@ fn member_may_be_voter_until_removal_commits() {
 #[test]
 #[should_panic(expected = "a log has no gaps")]
 fn appending_with_a_gap_panics() {
-    with_configurations().append(&entries(9, &[1]));
+    log_with_configurations().append(&entries(9, &[1]));
 }
 
 #[test]
 fn purge_keeps_configuration_and_its_position() {
-    let mut log = with_configurations();
+    let mut log = log_with_configurations();
     log.append(&entries(4, &[1, 1]));
     log.purge(LogIndex::new(4));
     assert_eq!(log.base(), at(1, 4));
@@ -128,6 +128,6 @@ fn purged_log_equals_log_that_began_there() {
     read.append(&entries(4, &[2, 3]));
     let snapshot =
         SnapshotMeta { position: at(2, 4), configuration: configuration([1]), configured_at: LogPosition::ZERO };
-    read.learn_configuration(&snapshot);
+    read.adopt_snapshot_configuration(&snapshot);
     assert_eq!(log, read);
 }

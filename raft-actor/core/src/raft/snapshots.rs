@@ -55,7 +55,7 @@ impl Raft {
     /// snapshot cannot exist, because then this member's node is broken.
     pub(super) fn snapshot_taken(&mut self, snapshot: SnapshotMeta, effects: &mut Effects) -> Result<(), String> {
         let common = &mut self.common;
-        common.compaction.snapshot_ended();
+        common.compaction.on_snapshot_ended();
         if snapshot.position.index <= common.compaction.snapshot_position().index {
             // This snapshot is not needed. Either a newer one was installed meanwhile, and the log may no longer hold
             // the last entry of this one. Or it replaces a snapshot of the same position that could not be read.
@@ -122,7 +122,7 @@ impl Raft {
         };
         let covered = common.compaction.snapshot_position().index;
         let through = compaction::purge_through(common.log(), &common.settings, covered, needed_after);
-        let for_space = common.compaction.tail_bytes_max.map(|bytes| common.log().start_of_last(bytes, covered));
+        let for_space = common.compaction.tail_bytes_max.map(|bytes| common.log().purge_point_keeping(bytes, covered));
         common.purge(through.max(for_space.unwrap_or(through)), effects);
     }
 

@@ -125,7 +125,7 @@ impl Candidate {
         match self.phase {
             ElectionPhase::Election if common.outbox.is_hard_state_durable() => {
                 self.votes.insert(common.id, true);
-                self.after_election_vote(common)
+                self.transition_after_vote(common)
             }
             ElectionPhase::Election | ElectionPhase::PreVote => NextRole::Stay,
         }
@@ -135,7 +135,7 @@ impl Candidate {
         common.quorum.vote_result(|voter| self.votes.get(&voter).copied())
     }
 
-    fn after_election_vote(&self, common: &CommonState) -> NextRole {
+    fn transition_after_vote(&self, common: &CommonState) -> NextRole {
         match self.vote_result(common) {
             // Other voters can form a quorum without this member, but its own term and vote must be durable before it
             // leads.
@@ -230,7 +230,7 @@ impl Handle<RequestVoteReply> for Candidate {
         }
         // Only a voter's first answer counts.
         self.votes.entry(from).or_insert(message.granted);
-        self.after_election_vote(common)
+        self.transition_after_vote(common)
     }
 }
 

@@ -174,7 +174,7 @@ impl Handle<AppendEntries> for Follower {
                     LogChange::Append(entries) => common.append(entries, effects),
                     LogChange::Replace(entries) => common.replace(entries, effects),
                 }
-                common.verify_through(verified);
+                common.record_verified_through(verified);
                 common.commit_through(commit::follower_commit_index(common.commit(), leader_commit, verified));
                 if common.has_vote_of_founder() {
                     // The leader may take this disk for that of a first member, so no commit may rely on it. If it was
@@ -238,7 +238,7 @@ impl Handle<InstallSnapshot> for Follower {
             }
             SnapshotNeed::Covered | SnapshotNeed::Contained => {
                 self.accept_leader(from, common);
-                common.verify_through(covered);
+                common.record_verified_through(covered);
                 common.commit_through(covered);
                 common.outbox.acknowledge(from, round, covered, effects);
             }

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::{Handle, Transition, answer_pre_vote, answer_request_vote};
 use crate::check_quorum::RoundTracker;
 use crate::common_state::CommonState;
-use crate::progress::{AppendBatch, OnReject, Progress};
+use crate::progress::{AppendBatch, Progress, RejectionOutcome};
 use crate::read_index::ReadIndex;
 use crate::{
     AppendEntries, AppendEntriesReply, AppendOutcome, Commands, Effect, Effects, Entries, Entry, Ignored,
@@ -340,7 +340,7 @@ impl Leader {
     /// Sends a heartbeat to all peers (§5.2).
     fn send_heartbeats(&mut self, common: &mut CommonState, effects: &mut Effects) {
         self.heartbeat_at = common.now.after(common.settings.heartbeat());
-        self.reads.round_started(self.rounds.last().next());
+        self.reads.on_round_started(self.rounds.last().next());
         let rest = self.requests_quiescence(common);
         for PeerReplication { id, progress } in &mut self.peers {
             // The heartbeat refers to an entry that the peer is known to hold. So it never fails the log check, even if
@@ -444,9 +444,9 @@ impl Handle<AppendEntriesReply> for Leader {
         match outcome {
             AppendOutcome::Matched { durable } => {
                 progress.record_reply(round, sent_at, now);
-                let was_sent_snapshot = progress.is_sent_snapshot();
+                let was_sent_snapshot = progress.is_receiving_snapshot();
                 let has_moved = progress.record_ack(durable, round, last_round, common.log(), now);
-                if was_sent_snapshot && !progress.is_sent_snapshot() {
+                if was_sent_snapshot && !progress.is_receiving_snapshot() {
                     // The peer's state machine continues from the snapshot, even if it could not apply an earlier
                     // entry.
                     self.unwilling.remove(&from);
@@ -456,7 +456,7 @@ impl Handle<AppendEntriesReply> for Leader {
             }
             AppendOutcome::Conflict { refused, hint } => {
                 progress.record_reply(round, sent_at, now);
-                if progress.record_refusal(refused, hint, round, last_round, common.log()) == OnReject::Late {
+                if progress.record_refusal(refused, hint, round, last_round, common.log()) == RejectionOutcome::Late {
                     common.count_ignored(Ignored::UnexpectedReply);
                 }
             }
@@ -526,7 +526,7 @@ impl Handle<PreVoteReply> for Leader {
         if message.granted || message.term != common.term() {
             // This leader is already elected, so another pre-vote does not matter.
             common.count_ignored(Ignored::UnexpectedReply);
-        } else if !self.is_refused_by(common, from, effects) {
+        } else if !self.on_transfer_refusal(common, from, effects) {
             self.mark_follower_full(common, from);
         }
         NextRole::Stay

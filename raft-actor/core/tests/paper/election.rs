@@ -12,7 +12,7 @@ fn server_starts_as_a_follower() {
         let mut lone = SingleNode::with(&ClusterSetup::of(count).term(1, 4));
         assert_eq!((lone.status().role, lone.status().term), (Role::Follower, term(4)));
         assert_eq!(lone.status().leader, None);
-        assert!(lone.sent().is_empty(), "a new follower sends nothing");
+        assert!(lone.take_sent().is_empty(), "a new follower sends nothing");
     }
 }
 
@@ -24,7 +24,7 @@ fn idle_leader_sends_heartbeats_to_all_followers() {
     leader.become_candidate();
     leader.receive(2, vote(1, true));
     leader.receive(3, vote(1, true));
-    for (to, append) in leader.sent_appends() {
+    for (to, append) in leader.take_sent_appends() {
         leader.acknowledge(to, &append);
     }
     leader.clear_output();
@@ -33,7 +33,7 @@ fn idle_leader_sends_heartbeats_to_all_followers() {
         leader.deadline();
         let is_in_time = leader.now.since(before) <= leader.member.settings.heartbeat();
         assert!(is_in_time, "the leader waited longer than a heartbeat interval");
-        let heartbeats = leader.sent_appends();
+        let heartbeats = leader.take_sent_appends();
         let mut receivers: Vec<u64> = heartbeats.iter().map(|(to, _)| *to).collect();
         receivers.sort_unstable();
         assert_eq!(receivers, [2, 3, 4, 5]);
@@ -52,7 +52,7 @@ fn assert_campaigns(lone: &mut SingleNode, in_term: u64) {
     let durable = lone.member.disk.durable().hard_state;
     assert_eq!(durable, HardState { term: term(in_term), vote: Some(node(1)), damage: None });
     let requests: Vec<(u64, Message)> =
-        lone.sent().into_iter().filter(|(_, message)| matches!(message, Message::RequestVote(_))).collect();
+        lone.take_sent().into_iter().filter(|(_, message)| matches!(message, Message::RequestVote(_))).collect();
     let expected = request_vote(in_term, at(0, 0));
     assert_eq!(requests, [2, 3, 4, 5].map(|to| (to, expected.clone())));
 }
@@ -147,11 +147,11 @@ fn server_votes_for_one_candidate_per_term() {
     for (first, second, granted) in [(2, 2, true), (3, 3, true), (2, 3, false), (3, 2, false)] {
         let mut lone = SingleNode::of(3);
         lone.receive(first, request_vote(1, at(0, 0)));
-        assert_eq!(lone.sent(), [(first, vote(1, true))]);
+        assert_eq!(lone.take_sent(), [(first, vote(1, true))]);
         lone.receive(second, request_vote(1, at(0, 0)));
-        assert_eq!(lone.sent(), [(second, vote(1, granted))], "n{first} asked before n{second}");
+        assert_eq!(lone.take_sent(), [(second, vote(1, granted))], "n{first} asked before n{second}");
         lone.receive(second, request_vote(2, at(0, 0)));
-        assert_eq!(lone.sent(), [(second, vote(2, true))], "in the next term the vote is free again");
+        assert_eq!(lone.take_sent(), [(second, vote(2, true))], "in the next term the vote is free again");
     }
 }
 
@@ -164,7 +164,7 @@ fn vote_is_remembered_across_a_restart() {
     lone.member.start(lone.now);
     lone.clear_output();
     lone.receive(3, request_vote(1, at(0, 0)));
-    assert_eq!(lone.sent(), [(3, vote(1, false))]);
+    assert_eq!(lone.take_sent(), [(3, vote(1, false))]);
 }
 
 /// §5.2, 11: "If the leader's term is at least as large as the candidate's current term, then the

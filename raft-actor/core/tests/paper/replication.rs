@@ -21,7 +21,7 @@ fn settled_leader(setup: &ClusterSetup, count: u64) -> SingleNode {
     }
     assert_eq!(leader.status().role, Role::Leader);
     for _ in 0..2 {
-        for (to, append) in leader.sent_appends() {
+        for (to, append) in leader.take_sent_appends() {
             leader.acknowledge(to, &append);
         }
     }
@@ -50,7 +50,7 @@ fn proposal_is_appended_persisted_and_replicated() {
     };
     assert_eq!(effects.iter().filter(is_append).count(), 1, "{effects:?}");
 
-    let sent = leader.sent_appends();
+    let sent = leader.take_sent_appends();
     assert_eq!(sent.iter().map(|(to, _)| *to).collect::<Vec<_>>(), [2, 3]);
     for (_, AppendEntries { prev, entries, commit, .. }) in sent {
         assert_eq!((prev, commit), (at(1, 1), index(1)));
@@ -64,13 +64,13 @@ fn proposal_is_appended_persisted_and_replicated() {
 fn replicated_entry_is_applied_and_commit_spreads() {
     let mut leader = settled_leader(&ClusterSetup::of(3), 3);
     propose(&mut leader, &["x"]);
-    let (_, sent) = leader.sent_appends().remove(0);
+    let (_, sent) = leader.take_sent_appends().remove(0);
     assert_eq!(leader.applied(), [at(1, 1)], "the entry is applied only after it is replicated");
     leader.acknowledge(2, &sent);
     assert_eq!(leader.status().commit, index(2));
     assert_eq!(leader.applied(), [at(1, 1), at(2, 1)]);
     leader.deadline();
-    let told: Vec<_> = leader.sent_appends();
+    let told: Vec<_> = leader.take_sent_appends();
     assert!(told.iter().any(|(to, append)| *to == 2 && append.commit == index(2)), "{told:?}");
 }
 
@@ -84,7 +84,7 @@ fn entry_is_committed_exactly_when_a_majority_has_it() {
                 let mut leader = settled_leader(&ClusterSetup::of(size), size);
                 leader.member.disk.held = !own_disk;
                 propose(&mut leader, &["x"]);
-                let sent = leader.sent_appends();
+                let sent = leader.take_sent_appends();
                 for (to, append) in sent.iter().take(usize::try_from(acknowledged).expect("small")) {
                     leader.acknowledge(*to, append);
                 }
@@ -105,7 +105,7 @@ fn entry_is_committed_exactly_when_a_majority_has_it() {
 fn duplicate_and_non_voter_acks_do_not_count() {
     let mut leader = settled_leader(&ClusterSetup::of(5), 5);
     propose(&mut leader, &["x"]);
-    let (_, append) = leader.sent_appends().remove(0);
+    let (_, append) = leader.take_sent_appends().remove(0);
     for from in [2, 2, 2, 77] {
         leader.acknowledge(from, &append);
     }
@@ -135,7 +135,7 @@ fn committing_an_entry_commits_all_before_it_in_order() {
 /// Plays server `from`, which acknowledges every message until no more are sent.
 fn acknowledge_all(leader: &mut SingleNode, from: u64) {
     for _ in 0..10 {
-        for (to, append) in leader.sent_appends() {
+        for (to, append) in leader.take_sent_appends() {
             if to == from {
                 leader.acknowledge(from, &append);
             }

@@ -33,7 +33,7 @@ fn follower_commits_only_verified_entries() {
 fn answer_to(lone: &mut SingleNode, message: Message) -> AppendEntriesReply {
     lone.clear_output();
     lone.receive(2, message);
-    let answers = lone.sent();
+    let answers = lone.take_sent();
     let [(2, Message::AppendEntriesReply(reply))] = answers.as_slice() else { panic!("{answers:?}") };
     reply.clone()
 }
@@ -94,7 +94,7 @@ fn conflicting_suffix_is_replaced() {
         let what = format!("prev {prev}, sent {sent:?}");
         assert_eq!(reply.outcome, AppendOutcome::Matched { durable: verified }, "{what}");
         assert_eq!(terms(&lone.log()), expected, "{what}");
-        assert_eq!(lone.log_writes(), Vec::from_iter(write), "{what}");
+        assert_eq!(lone.take_log_writes(), Vec::from_iter(write), "{what}");
     }
 }
 

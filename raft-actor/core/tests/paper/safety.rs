@@ -14,7 +14,7 @@ fn request_vote_carries_last_index_and_term() {
         lone.receive(2, append(own, at(0, 0), log, 0));
         lone.become_candidate();
         let requests: Vec<(u64, RequestVote)> = lone
-            .sent()
+            .take_sent()
             .into_iter()
             .filter_map(
                 |(to, message)| if let Message::RequestVote(request) = message { Some((to, request)) } else { None },
@@ -44,14 +44,14 @@ fn vote_is_denied_to_less_up_to_date_log() {
         let setup = ClusterSetup::of(3).log(1, log_of_terms(log));
         let mut voter = SingleNode::with(&setup);
         voter.receive(2, request_vote(3, last));
-        assert_eq!(voter.sent(), [(2, vote(3, granted))], "log {log:?}, candidate {last}");
+        assert_eq!(voter.take_sent(), [(2, vote(3, granted))], "log {log:?}, candidate {last}");
         assert_eq!(voter.status().term, term(3), "the term is adopted either way");
 
         let mut asked = SingleNode::with(&setup);
         let own = asked.status().term.get();
         asked.receive(2, pre_vote(3, last));
         let expected = pre_vote_reply(if granted { 3 } else { own }, granted);
-        assert_eq!(asked.sent(), [(2, expected)], "log {log:?}, prospective candidate {last}");
+        assert_eq!(asked.take_sent(), [(2, expected)], "log {log:?}, prospective candidate {last}");
     }
 }
 
@@ -63,8 +63,12 @@ fn older_term_is_not_committed_by_counting() {
         leader.become_candidate();
         leader.receive(2, vote(3, true));
         assert_eq!((leader.status().role, leader.status().last), (Role::Leader, at(3, 3)));
-        let rounds: Vec<u64> =
-            leader.sent_appends().iter().filter(|(to, _)| *to == 2).map(|(_, append)| append.round.get()).collect();
+        let rounds: Vec<u64> = leader
+            .take_sent_appends()
+            .iter()
+            .filter(|(to, _)| *to == 2)
+            .map(|(_, append)| append.round.get())
+            .collect();
         let round = *rounds.last().expect("a new leader sends AppendEntries at once");
         leader.receive(2, matched(3, round, acknowledged));
         assert_eq!(leader.status().commit, index(committed), "acknowledged up to {acknowledged}");

@@ -92,7 +92,7 @@ fn stale_term_request_is_refused_with_newer_term() {
             let after = lone.status();
             assert_eq!((after.role, after.term, after.commit), (before.role, before.term, before.commit));
             assert_eq!(after.last, before.last, "the log is untouched by {message:?}");
-            let answers = lone.sent();
+            let answers = lone.take_sent();
             let [(2, answer)] = answers.as_slice() else { panic!("{answers:?} to {message:?}") };
             assert_eq!(answer.term(), before.term);
             match answer {

@@ -22,7 +22,7 @@ mod recovery;
 mod snapshots;
 
 use leases::LeaseSetup;
-use snapshots::SnapshotOdds;
+use snapshots::SnapshotProbabilities;
 
 /// The probability of each fault in a run, per mille of the steps. It is drawn for each seed and is often zero, because
 /// a run with few kinds of faults makes more progress than one with all of them.
@@ -51,7 +51,7 @@ struct FaultMix {
     disk: u32,
     machine: u32,
     streams: u32,
-    snapshots: SnapshotOdds,
+    snapshots: SnapshotProbabilities,
     /// Maximum time between two steps, in microseconds.
     pause_us: u64,
     steps: u32,
@@ -78,7 +78,7 @@ impl FaultMix {
             disk: 10 + sometimes(90),
             machine: 10 + sometimes(90),
             streams: 2 + sometimes(98),
-            snapshots: SnapshotOdds::draw(&mut sometimes),
+            snapshots: SnapshotProbabilities::draw(&mut sometimes),
             pause_us: 1000 + u64::from(sometimes(8_000)),
             steps: 1200,
         }
@@ -187,7 +187,7 @@ impl FaultyCluster {
         for _ in 0..self.mix.steps {
             let pause = self.rng.random_range(0..=self.mix.pause_us);
             self.cluster.now = self.cluster.now.after(Duration::from_micros(pause));
-            self.wake();
+            self.resume_paused();
             self.handle_deadlines();
             for n in 1..=self.count {
                 self.run_pending_work(n);
@@ -201,7 +201,7 @@ impl FaultyCluster {
 
     /// Continues paused members. They may receive a read before they check the clock, and a paused leader may have been
     /// replaced.
-    fn wake(&mut self) {
+    fn resume_paused(&mut self) {
         for n in 1..=self.count {
             if self.paused.contains_key(&n) && self.is_awake(n) {
                 self.paused.remove(&n);
@@ -233,7 +233,7 @@ impl FaultyCluster {
         }
         if self.rng.random_range(0..100) < self.mix.streams && !self.cluster.member(n).orders.is_empty() {
             let before = self.cluster.trace.len();
-            self.cluster.run_order(node(n));
+            self.cluster.run_replication_order(node(n));
             let void = self.cluster.trace[before..].iter().any(|line| line.ends_with(": overwritten"));
             self.tally.count("void_orders", usize::from(void));
         }
@@ -305,7 +305,7 @@ impl FaultyCluster {
     /// Asks a member to hand over its leadership to any other one, including one that cannot lead.
     fn transfer(&mut self, n: u64) {
         let to = if self.rng.random_bool(0.3) { None } else { Some(self.any_member()) };
-        let id = self.cluster.fresh_transfer(n);
+        let id = self.cluster.new_transfer_id(n);
         self.handing_over.insert(id, node(n));
         self.cluster.step(node(n), Input::TransferLeadership { id, to: to.map(node) });
     }
@@ -320,17 +320,17 @@ impl FaultyCluster {
                 _ => {}
             }
         }
-        let id = self.cluster.fresh_proposal();
-        let membership = membership(&voters, &learners).lease_reads(self.leases.change());
+        let id = self.cluster.new_proposal_id();
+        let membership = membership(&voters, &learners).lease_reads(self.leases.draw_lease_change());
         self.cluster.step(node(n), Input::ChangeMembership { id, membership });
         assert!(self.cluster.changes.contains_key(&id), "a change is answered at once");
     }
 
     fn read(&mut self, n: u64) {
         let input = if self.leases.wants_lease() {
-            Input::ReadByLease { id: self.cluster.fresh_lease_read() }
+            Input::ReadByLease { id: self.cluster.new_lease_read_id() }
         } else {
-            Input::Read { id: self.cluster.fresh_read() }
+            Input::Read { id: self.cluster.new_read_id() }
         };
         if let Input::Read { id } | Input::ReadByLease { id } = input {
             self.asked.insert(id, node(n));
@@ -345,7 +345,7 @@ impl FaultyCluster {
         let batch = self.rng.random_range(1..=4_u64);
         let commands: Vec<Bytes> = (0..batch).map(|i| Bytes::from(format!("c{}", self.commands + i))).collect();
         self.commands += batch;
-        let id = self.cluster.fresh_proposal();
+        let id = self.cluster.new_proposal_id();
         self.proposed.insert(id, commands.clone());
         self.cluster.step(node(n), Input::Propose { id, commands: commands.into() });
         assert!(self.cluster.proposals.contains_key(&id), "a proposal is answered at once");
@@ -391,7 +391,7 @@ impl FaultyCluster {
         if self.random_chance(self.mix.crash) && self.is_up(n) {
             self.crash(n);
         }
-        if self.random_chance(self.mix.crash_in_change) && self.leads_a_change(n) {
+        if self.random_chance(self.mix.crash_in_change) && self.is_changing_membership(n) {
             self.tally.count("crashes_in_a_change", 1);
             self.crash(n);
         }
@@ -401,7 +401,7 @@ impl FaultyCluster {
     }
 
     /// Returns whether `n` leads and has not completed its membership change.
-    fn leads_a_change(&self, n: u64) -> bool {
+    fn is_changing_membership(&self, n: u64) -> bool {
         self.is_up(n) && self.cluster.role(n) == Role::Leader && {
             let status = self.cluster.status(n);
             !status.configuration.is_settled() || self.cluster.configured_at(n) > status.commit
@@ -428,9 +428,9 @@ impl FaultyCluster {
         tally.count("leaders", cluster.checker.leaders().len());
         tally.count("committed", cluster.checker.applied().len());
         tally.count("reads_served", served);
-        tally.count("reads_served_by_lease", cluster.checker.served_by_lease());
+        tally.count("reads_served_by_lease", cluster.checker.lease_read_count());
         tally.count("reads_refused", cluster.reads.len() - served);
-        tally.count("told_to_campaign", cluster.checker.told_to_campaign());
+        tally.count("told_to_campaign", cluster.checker.timeout_now_count());
         for outcome in cluster.transfers.values() {
             let event = match outcome {
                 TransferOutcome::Done { .. } => "transfers",
@@ -449,7 +449,7 @@ impl FaultyCluster {
         let pairs = configurations.windows(2).filter(|pair| pair[0].1);
         tally.count("changes_taken_over", pairs.filter(|pair| pair[0].0.term < pair[1].0.term).count());
         tally.count("changes", configurations.iter().filter(|(_, is_joint)| *is_joint).count());
-        tally.count("changes_rolled_back", cluster.checker.configurations_written() - configurations.len());
+        tally.count("changes_rolled_back", cluster.checker.configuration_count() - configurations.len());
         tally.count("changes_refused", cluster.changes.values().filter(|outcome| outcome.is_err()).count());
         for (event, words) in [
             ("truncations", " replace "),

@@ -36,7 +36,7 @@ impl LeaseSetup {
     }
 
     /// Returns the effect of a membership change on lease reads.
-    pub(super) fn change(&mut self) -> LeaseChange {
+    pub(super) fn draw_lease_change(&mut self) -> LeaseChange {
         match self.drift_percent {
             Some(_) if self.rng.random_bool(0.15) => LeaseChange::Off,
             Some(drift_percent) if self.rng.random_bool(0.4) => LeaseChange::On(self.lease_reads(drift_percent)),

@@ -21,7 +21,7 @@ impl FaultyCluster {
         self.cluster.run(200);
         self.check_served(leader, first, read);
         self.make_all_voters(leader);
-        self.check_equal();
+        self.check_converged();
         self.check_answers();
         self.count_events();
     }
@@ -82,7 +82,7 @@ impl FaultyCluster {
     }
 
     /// Checks that all logs and states are equal, and that no applied entry is missing.
-    fn check_equal(&self) {
+    fn check_converged(&self) {
         let all = self.cluster.checker.applied();
         for n in 1..=self.count {
             self.require(self.cluster.applied(n) == all, "every state machine has applied everything");

@@ -8,7 +8,7 @@ use super::{FaultyCluster, node};
 
 /// The probabilities of events with snapshots in a run.
 #[derive(Debug)]
-pub(super) struct SnapshotOdds {
+pub(super) struct SnapshotProbabilities {
     /// The percentage of steps in which a new or a received snapshot is stored.
     store: u32,
     /// The probabilities, per mille of the steps, that a member is asked for a snapshot, cannot store one, or gives up
@@ -18,7 +18,7 @@ pub(super) struct SnapshotOdds {
     give_up: u32,
 }
 
-impl SnapshotOdds {
+impl SnapshotProbabilities {
     pub(super) fn draw(mut sometimes: impl FnMut(u32) -> u32) -> Self {
         Self { store: 5 + sometimes(95), ask: sometimes(20), fail: sometimes(100), give_up: 3 + sometimes(20) }
     }
@@ -61,7 +61,7 @@ impl FaultyCluster {
         if self.random_chance(self.mix.snapshots.give_up) {
             self.abort_snapshot_sends(n);
         }
-        self.cluster.report_failure(id);
+        self.cluster.report_snapshot_failure(id);
     }
 
     /// Returns whether a leader's snapshot is stored, but the log is not durably reset to it yet.
@@ -74,6 +74,6 @@ impl FaultyCluster {
     /// Makes a member treat all snapshots that it is sending as lost.
     pub(super) fn abort_snapshot_sends(&mut self, n: u64) {
         let sending = self.cluster.member(n).sending.clone();
-        sending.into_iter().for_each(|peer| self.cluster.snapshot_lost(node(n), peer));
+        sending.into_iter().for_each(|peer| self.cluster.on_snapshot_lost(node(n), peer));
     }
 }

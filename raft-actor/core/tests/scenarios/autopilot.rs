@@ -6,7 +6,7 @@ use raft_actor_core::{Autopilot, AutopilotRules, Membership, Time, WaitingServer
 
 use crate::support::{Cluster, ClusterSetup, node};
 
-fn replacing_after(millis: u64) -> Autopilot {
+fn autopilot_replacing_after(millis: u64) -> Autopilot {
     Autopilot::new(AutopilotRules { adds_servers: false, replaces_after: Some(Duration::from_millis(millis)) })
 }
 
@@ -25,7 +25,8 @@ fn poll_for(cluster: &mut Cluster, autopilot: &mut Autopilot, seconds: u64) -> O
 
 #[test]
 fn voter_absence_is_timed_only_while_leader_runs() {
-    let (mut cluster, mut autopilot) = (ClusterSetup::of(3).fast().start(), replacing_after(8000));
+    let (mut cluster, mut autopilot) =
+        (ClusterSetup::of(3).with_short_timeouts().start(), autopilot_replacing_after(8000));
     cluster.elect(1);
     assert_eq!(autopilot.next_deadline(cluster.raft(2)), Time::NEVER, "it does not lead");
     assert_eq!(autopilot.next_deadline(cluster.raft(1)), Time::ZERO);
@@ -40,7 +41,7 @@ fn voter_absence_is_timed_only_while_leader_runs() {
 
     // If the leader is paused for an hour between two checks, that counts as an absence of two seconds.
     for (limit_ms, is_replaced) in [(2000, true), (2001, false)] {
-        let mut autopilot = replacing_after(limit_ms);
+        let mut autopilot = autopilot_replacing_after(limit_ms);
         assert_eq!(poll_for(&mut cluster, &mut autopilot, 1), None);
         cluster.run(1000);
         let later = cluster.now.after(Duration::from_secs(3600));
@@ -51,7 +52,7 @@ fn voter_absence_is_timed_only_while_leader_runs() {
 #[test]
 fn new_leader_waits_to_learn_which_voters_answer() {
     let adding = || Autopilot::new(AutopilotRules { adds_servers: true, replaces_after: None });
-    let mut cluster = ClusterSetup::of(3).fast().start();
+    let mut cluster = ClusterSetup::of(3).with_short_timeouts().start();
     cluster.partition(&[3]);
     cluster.elect(1);
     assert_eq!(poll_for(&mut cluster, &mut adding(), 60), None, "voters 1 and 2 are no majority of four");

@@ -59,7 +59,7 @@ fn reordered_acks_never_lower_commit_index() {
         cluster.propose(1, command);
     }
     assert_eq!(cluster.deliver(1, 2), 2);
-    let replies = cluster.network.take_all(|packet| packet.to == node(1));
+    let replies = cluster.network.take_matching(|packet| packet.to == node(1));
     assert_eq!(replies.len(), 2);
     let mut commits = Vec::new();
     for packet in replies.iter().rev().chain(&replies) {
@@ -91,12 +91,12 @@ fn deposed_leader_keeps_uncommitted_entries() {
     // Both followers hold the entry, but the leader never learns of it.
     cluster.deliver(1, 2);
     cluster.deliver(1, 3);
-    cluster.network.take_all(|_| true);
+    cluster.network.take_matching(|_| true);
     cluster.partition(&[1]);
     cluster.advance_time(1500, false);
     assert_eq!(cluster.role(1), Role::Follower, "check-quorum makes the leader step down");
     assert_eq!(cluster.status(1).last, at(2, 1));
-    cluster.network.take_all(|_| true);
+    cluster.network.take_matching(|_| true);
 
     // The old leader votes only for a candidate that holds this entry, and the next leader commits it.
     cluster.heal();
@@ -114,7 +114,7 @@ fn deposed_leader_keeps_uncommitted_entries() {
 fn deposed_leader_commits_nothing_more() {
     let mut leader = SingleNode::leader(&ClusterSetup::of(3), 3);
     leader.input(Input::Propose { id: raft_actor_core::ProposalId(1), commands: vec!["x".into()].into() });
-    let appends = leader.sent_appends();
+    let appends = leader.take_sent_appends();
     leader.receive(3, crate::support::single_node::vote(2, false));
     assert_eq!(leader.status().role, Role::Follower);
     // The followers' acknowledgements arrive after the leader has stepped down.
@@ -124,7 +124,7 @@ fn deposed_leader_commits_nothing_more() {
     leader.receive(2, crate::support::single_node::matched(1, 1, 2));
     assert_eq!(leader.status().commit, index(0));
     assert_eq!(leader.status().last, at(2, 1));
-    let late: Vec<(u64, Message)> = leader.sent();
+    let late: Vec<(u64, Message)> = leader.take_sent();
     assert!(late.iter().all(|(_, message)| !matches!(message, Message::AppendEntries(_))), "{late:?}");
 }
 

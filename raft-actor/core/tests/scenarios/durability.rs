@@ -11,7 +11,7 @@ fn acked_indexes(lone: &mut SingleNode) -> Vec<u64> {
         let AppendOutcome::Matched { durable } = reply.outcome else { return None };
         Some(durable.get())
     };
-    lone.sent().into_iter().filter_map(matched).collect()
+    lone.take_sent().into_iter().filter_map(matched).collect()
 }
 
 /// etcd #14370: a single server commits and applies only entries that its own disk holds.
@@ -64,9 +64,9 @@ fn vote_is_durable_before_reply() {
     let mut voter = SingleNode::of(3);
     voter.member.disk.held = true;
     voter.receive(2, request_vote(1, at(0, 0)));
-    assert_eq!(voter.sent(), []);
+    assert_eq!(voter.take_sent(), []);
     voter.persist();
-    assert_eq!(voter.sent(), [(2, vote(1, true))]);
+    assert_eq!(voter.take_sent(), [(2, vote(1, true))]);
     let expected = HardState { term: term(1), vote: Some(node(2)), damage: None };
     assert_eq!(voter.member.disk.durable().hard_state, expected);
 }
@@ -78,7 +78,7 @@ fn candidate_requests_votes_after_own_is_durable() {
     lone.member.disk.held = true;
     lone.become_candidate();
     let requests =
-        |lone: &mut SingleNode| lone.sent().iter().filter(|(_, m)| matches!(m, Message::RequestVote(_))).count();
+        |lone: &mut SingleNode| lone.take_sent().iter().filter(|(_, m)| matches!(m, Message::RequestVote(_))).count();
     assert_eq!(requests(&mut lone), 0);
     lone.persist();
     assert_eq!(requests(&mut lone), 2);
@@ -92,11 +92,11 @@ fn pre_vote_does_not_clear_the_vote() {
     voter.receive(3, pre_vote(2, at(0, 0)));
     voter.clear_output();
     voter.receive(3, request_vote(1, at(0, 0)));
-    assert_eq!(voter.sent(), [(3, vote(1, false))]);
+    assert_eq!(voter.take_sent(), [(3, vote(1, false))]);
     voter.member.crash();
     voter.member.start(voter.now);
     voter.receive(3, request_vote(1, at(0, 0)));
-    assert_eq!(voter.sent(), [(3, vote(1, false))], "the vote survives a restart");
+    assert_eq!(voter.take_sent(), [(3, vote(1, false))], "the vote survives a restart");
 }
 
 /// etcd-io/raft #8: if a write was replaced, its confirmation does not count for the entries that replaced it.
@@ -204,7 +204,7 @@ fn proposal_is_answered_at_once_with_its_position() {
 /// A leader with a stuck disk steps down, and neither campaigns nor votes until the disk answers.
 #[test]
 fn leader_with_stuck_disk_steps_down_and_abstains() {
-    let mut cluster = ClusterSetup::of(3).fast().start_led_by_1();
+    let mut cluster = ClusterSetup::of(3).with_short_timeouts().start_led_by_1();
     cluster.member_mut(1).disk.held = true;
     cluster.propose(1, "x");
     cluster.settle();
@@ -231,7 +231,7 @@ fn leader_with_stuck_disk_steps_down_and_abstains() {
 
 #[test]
 fn slow_follower_disks_do_not_depose_a_leader() {
-    let mut cluster = ClusterSetup::of(3).fast().start_led_by_1();
+    let mut cluster = ClusterSetup::of(3).with_short_timeouts().start_led_by_1();
     cluster.member_mut(2).disk.held = true;
     cluster.member_mut(3).disk.held = true;
     cluster.propose(1, "x");

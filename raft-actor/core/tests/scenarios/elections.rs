@@ -67,10 +67,10 @@ fn request_vote_is_ignored_while_leader_is_live() {
     follower.receive(2, append(1, at(0, 0), vec![], 0));
     follower.clear_output();
     follower.receive(3, request_vote(9, at(9, 8)));
-    assert_eq!(follower.sent(), []);
+    assert_eq!(follower.take_sent(), []);
     assert_eq!(follower.status().term, term(1));
     follower.receive(3, pre_vote(9, at(9, 8)));
-    assert_eq!(follower.sent(), [(3, pre_vote_reply(1, false))]);
+    assert_eq!(follower.take_sent(), [(3, pre_vote_reply(1, false))]);
 
     // After a minimum election timeout without the leader, the follower handles the PreVote and the RequestVote.
     follower.now = follower.now.after(follower.member.settings.election_timeout_min());
@@ -155,7 +155,7 @@ fn delayed_reply_does_not_extend_the_leadership() {
     cluster.deadline(1);
     let sent_at = cluster.now;
     cluster.deliver(1, 2);
-    let answers = cluster.network.take_all(|packet| packet.to == node(1));
+    let answers = cluster.network.take_matching(|packet| packet.to == node(1));
     assert_eq!(answers.len(), 1);
     cluster.partition(&[1]);
     cluster.advance_time(850, false);
@@ -192,7 +192,7 @@ fn learner_votes_when_asked() {
     learner.deadline();
     assert_eq!((learner.status().role, learner.status().term), (Role::Learner, term(0)), "a learner does not campaign");
     learner.receive(2, request_vote(1, at(0, 0)));
-    assert_eq!(learner.sent(), [(2, crate::support::single_node::vote(1, true))]);
+    assert_eq!(learner.take_sent(), [(2, crate::support::single_node::vote(1, true))]);
 }
 
 /// A server without the right to vote neither votes nor campaigns, but replicates.
@@ -201,7 +201,7 @@ fn server_without_suffrage_only_replicates() {
     let mut cluster = ClusterSetup::of(3).without_suffrage(3).start();
     cluster.advance_time(10_000, false);
     assert_eq!((cluster.role(3), cluster.term(3)), (Role::Follower, term(0)));
-    cluster.network.take_all(|_| true);
+    cluster.network.take_matching(|_| true);
     cluster.run(10_000);
     let leader = cluster.leader().expect("n1 and n2 suffice");
     assert!(cluster.trace.iter().all(|line| !line.starts_with("n3") || !line.contains(" granted")));
@@ -232,7 +232,7 @@ fn pre_vote_won_with_stuck_disk_starts_no_election() {
 
 #[test]
 fn isolated_leader_steps_down_and_follows_successor() {
-    let mut cluster = ClusterSetup::of(3).fast().start_led_by_1();
+    let mut cluster = ClusterSetup::of(3).with_short_timeouts().start_led_by_1();
     cluster.partition(&[1]);
     cluster.propose(1, "x");
     cluster.run(500);

@@ -31,7 +31,7 @@ fn crash_at_end_of_repair_heals_without_writes() {
     }
     assert!(cluster.is_damaged(3), "n3 was repaired too early for this test");
     cluster.deliver(3, 1);
-    cluster.network.take_all(|_| true);
+    cluster.network.take_matching(|_| true);
     cluster.crash(3);
     cluster.restart(3);
     cluster.run(1_000);
@@ -112,7 +112,7 @@ fn earlier_term_reply_is_ignored_for_repair() {
     // After that n2 answers correctly, and holds only the first entry.
     for _ in 0..20 {
         lone.deadline();
-        for (_, append) in lone.sent_appends().into_iter().filter(|(to, _)| *to == 2) {
+        for (_, append) in lone.take_sent_appends().into_iter().filter(|(to, _)| *to == 2) {
             if !append.entries.is_empty() {
                 return;
             }

@@ -8,8 +8,10 @@ use crate::support::{Cluster, ClusterSetup, Packet, node, voters};
 
 /// Returns three members under leader 1. The minimum election timeout is 100 ms.
 fn led_by_1(lease_reads: Option<LeaseReads>) -> Cluster {
-    let mut cluster =
-        ClusterSetup::of(3).fast().configuration(voters(3).with_lease_reads(lease_reads)).start_led_by_1();
+    let mut cluster = ClusterSetup::of(3)
+        .with_short_timeouts()
+        .configuration(voters(3).with_lease_reads(lease_reads))
+        .start_led_by_1();
     cluster.run(30);
     cluster
 }

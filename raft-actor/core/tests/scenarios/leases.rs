@@ -41,7 +41,7 @@ fn lease_length_comes_from_configuration() {
 fn reads_ask_a_majority_without_leases() {
     let mut leader = SingleNode::leader(&ClusterSetup::of(3), 3);
     leader.input(Input::ReadByLease { id: ReadId(1) });
-    assert!(!leader.sent_appends().is_empty(), "it asks");
+    assert!(!leader.take_sent_appends().is_empty(), "it asks");
     let is_answered = leader.effects().iter().any(|effect| matches!(effect, Effect::ReadReady { .. }));
     assert!(!is_answered);
 }

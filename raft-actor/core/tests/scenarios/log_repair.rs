@@ -66,7 +66,7 @@ fn damaged_member_does_not_campaign_with_longest_log() {
     // grants one.
     let is_empty =
         |message: &Message| matches!(message, Message::PreVote(request) if request.last == LogPosition::ZERO);
-    assert!(lone.sent().iter().all(|(_, message)| is_empty(message)));
+    assert!(lone.take_sent().iter().all(|(_, message)| is_empty(message)));
 }
 
 #[test]
@@ -75,10 +75,10 @@ fn damaged_member_grants_neither_vote_nor_pre_vote() {
     lone.deadline();
     lone.clear_output();
     lone.receive(2, pre_vote(9, at(50, 8)));
-    assert_eq!(lone.sent(), [(2, pre_vote_reply(1, false))]);
+    assert_eq!(lone.take_sent(), [(2, pre_vote_reply(1, false))]);
     lone.clear_output();
     lone.receive(2, request_vote(9, at(50, 8)));
-    assert!(matches!(lone.sent().as_slice(), [(2, Message::RequestVoteReply(reply))] if !reply.granted));
+    assert!(matches!(lone.take_sent().as_slice(), [(2, Message::RequestVoteReply(reply))] if !reply.granted));
 }
 
 /// The entries that a damaged member has recovered are correct, but it may have acknowledged more. So its log counts
@@ -271,7 +271,7 @@ impl LeaderOfThree {
     fn heartbeat(&mut self) -> Round {
         self.0.clear_output();
         self.0.deadline();
-        let to_n2 = self.0.sent_appends().into_iter().rfind(|(to, _)| *to == 2);
+        let to_n2 = self.0.take_sent_appends().into_iter().rfind(|(to, _)| *to == 2);
         to_n2.expect("a heartbeat is due").1.round
     }
 

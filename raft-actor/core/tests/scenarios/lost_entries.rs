@@ -168,7 +168,7 @@ fn follower_that_lost_purged_entries_gets_a_snapshot() {
 fn follower_told_of_loss(damage: u64) -> (SingleNode, Vec<(u64, Message)>) {
     let mut lone = SingleNode::with(&ClusterSetup::of(3).log(1, log_of_terms(&[1])));
     lone.receive(2, with_repair_target(append(1, at(1, 1), vec![], 0), damage, 3));
-    let sent = lone.sent();
+    let sent = lone.take_sent();
     (lone, sent)
 }
 
@@ -180,9 +180,9 @@ fn damage_mark_is_durable_before_reply() {
     lone.deadline();
     lone.clear_output();
     lone.receive(3, pre_vote(9, at(2, 1)));
-    assert_eq!(lone.sent(), [(3, pre_vote_reply(1, false))], "the follower may have acknowledged entry 3");
+    assert_eq!(lone.take_sent(), [(3, pre_vote_reply(1, false))], "the follower may have acknowledged entry 3");
     lone.receive(3, pre_vote(9, at(3, 1)));
-    assert_eq!(lone.sent(), [(3, pre_vote_reply(9, true))]);
+    assert_eq!(lone.take_sent(), [(3, pre_vote_reply(9, true))]);
     lone.receive(2, append(1, at(1, 1), vec![entry(2, 1), entry(3, 1)], 0));
     assert_eq!(lone.member.disk.durable().hard_state.damage, None, "the follower has recovered all entries");
 }
@@ -197,7 +197,7 @@ fn leader_with_caught_up_follower() -> (SingleNode, Term, Round) {
     });
     let mut round = Round::ZERO;
     for _ in 0..3 {
-        for (_, append) in lone.sent_appends().into_iter().filter(|(to, _)| *to == 2) {
+        for (_, append) in lone.take_sent_appends().into_iter().filter(|(to, _)| *to == 2) {
             round = append.round;
             lone.acknowledge(2, &append);
         }
@@ -229,7 +229,7 @@ fn older_build_follower_regains_its_entries() {
     lone.deadline();
     let mut holds = 1;
     for _ in 0..10 {
-        for (_, append) in lone.sent_appends().into_iter().filter(|(to, _)| *to == 2) {
+        for (_, append) in lone.take_sent_appends().into_iter().filter(|(to, _)| *to == 2) {
             let outcome = if append.prev.index > index(holds) {
                 AppendOutcome::Conflict { refused: append.prev.index, hint: at(1, holds) }
             } else {

@@ -88,19 +88,19 @@ fn refused_membership_change_gives_its_reason() {
     let mut cluster = cluster(4);
     let invalid = MembershipRefusal::Invalid;
     let not_leader = MembershipRefusal::NotLeader { leader: Some(node(1)) };
-    assert_eq!(cluster.refuse_membership(2, &[1, 2], &[]), not_leader);
-    assert_eq!(cluster.refuse_membership(1, &[], &[]), invalid(InvalidMembership::NoVoters));
+    assert_eq!(cluster.membership_refusal(2, &[1, 2], &[]), not_leader);
+    assert_eq!(cluster.membership_refusal(1, &[], &[]), invalid(InvalidMembership::NoVoters));
     let both = InvalidMembership::VoterAndLearner { id: node(2) };
-    assert_eq!(cluster.refuse_membership(1, &[1, 2], &[2]), invalid(both));
-    assert_eq!(cluster.refuse_membership(1, &[1, 2, 3], &[]), MembershipRefusal::Unchanged);
+    assert_eq!(cluster.membership_refusal(1, &[1, 2], &[2]), invalid(both));
+    assert_eq!(cluster.membership_refusal(1, &[1, 2, 3], &[]), MembershipRefusal::Unchanged);
     cluster.change_membership(1, &[1, 2, 3], &[4]);
-    assert_eq!(cluster.refuse_membership(1, &[1, 2], &[]), MembershipRefusal::InProgress, "not committed");
+    assert_eq!(cluster.membership_refusal(1, &[1, 2], &[]), MembershipRefusal::InProgress, "not committed");
     cluster.settle();
     cluster.change_membership(1, &[1, 2], &[]);
-    assert_eq!(cluster.refuse_membership(1, &[1], &[]), MembershipRefusal::InProgress, "joint");
+    assert_eq!(cluster.membership_refusal(1, &[1], &[]), MembershipRefusal::InProgress, "joint");
     cluster.run(200);
     assert_settled(&cluster, &[1, 2], &[1, 2]);
-    assert_eq!(cluster.checker.configurations_written(), 3, "what was refused was not written");
+    assert_eq!(cluster.checker.configuration_count(), 3, "what was refused was not written");
 }
 
 /// etcd #7625: a configuration takes effect when it is appended, not when it is applied. So commits, elections, reads
@@ -276,7 +276,7 @@ fn next_leader_notifies_removed_members() {
     cluster.deliver_round();
     cluster.deliver_round();
     cluster.deliver(1, 2);
-    cluster.network.take_all(|_| true);
+    cluster.network.take_matching(|_| true);
     cluster.crash(1);
     assert_eq!(voter_sets(&cluster, 2), (ids(&[1, 2, 3]), vec![]));
     cluster.elect(2);
@@ -309,7 +309,7 @@ fn server_campaigns_until_its_removal_commits() {
     cluster.change_membership(1, &[2, 3], &[]);
     cluster.deliver_round();
     cluster.deliver_round();
-    cluster.network.take_all(|_| true);
+    cluster.network.take_matching(|_| true);
     cluster.crash(1);
     cluster.restart(1);
     assert_eq!(voter_sets(&cluster, 1), (ids(&[2, 3]), vec![]), "only n1 has the last configuration");
@@ -384,10 +384,10 @@ fn unaware_promoted_learner_votes() {
     cluster.run(200);
     // n1, n2 and n3 use the joint configuration, but n4 does not have it yet.
     cluster.change_membership(1, &[1, 2, 4], &[]);
-    cluster.network.take_all(|packet| packet.to == node(4));
+    cluster.network.take_matching(|packet| packet.to == node(4));
     cluster.deliver_round();
     assert_eq!((cluster.role(4), voter_sets(&cluster, 2).0), (Role::Learner, ids(&[1, 2, 4])));
-    cluster.network.take_all(|_| true);
+    cluster.network.take_matching(|_| true);
     cluster.crash(1);
     cluster.elect(2);
     cluster.run(200);
@@ -435,7 +435,7 @@ fn silent_server_blocks_only_its_own_promotion() {
     cluster.propose(1, "x");
     cluster.run(100);
     assert_eq!(cluster.status(1).commit, cluster.status(1).last.index, "the cluster still commits commands");
-    let refusal = cluster.refuse_membership(1, &[1, 4, 5], &[]);
+    let refusal = cluster.membership_refusal(1, &[1, 4, 5], &[]);
     assert_eq!(refusal, MembershipRefusal::Unchanged, "the same change is already in progress");
     cluster.change_membership(1, &[1, 2, 3], &[]);
     cluster.run(100);
@@ -473,7 +473,7 @@ fn reply_from_before_removal_does_not_count() {
     cluster.change_membership(1, &[1, 2, 3], &[]);
     cluster.propose(1, "x");
     cluster.deliver_round();
-    let late = cluster.network.take_all(|packet| packet.from == node(3));
+    let late = cluster.network.take_matching(|packet| packet.from == node(3));
     assert!(!late.is_empty());
     cluster.change_membership(1, &[1, 2], &[]);
     cluster.run(200);

@@ -17,7 +17,8 @@ fn quiescent_cluster() -> Cluster {
 
 /// Returns three quiescent members under leader 1, with these lease reads. Their election timeouts depend on `seed`.
 fn quiescent_cluster_with(lease_reads: Option<LeaseReads>, seed: u64) -> Cluster {
-    let setup = ClusterSetup::of(3).fast().seed(seed).configuration(voters(3).with_lease_reads(lease_reads));
+    let setup =
+        ClusterSetup::of(3).with_short_timeouts().seed(seed).configuration(voters(3).with_lease_reads(lease_reads));
     let mut cluster =
         setup.settings(|settings| (settings.rest_after_ms, settings.rest_ms_max) = (50, QUIESCENT_MS_MAX)).start();
     // A member that has just started may have heard a leader before its restart. That leader may hold a lease, so the
@@ -77,7 +78,7 @@ fn quiescent_leader_does_not_count_as_silent() {
 
 #[test]
 fn quiescence_needs_its_setting() {
-    let mut cluster = ClusterSetup::of(3).fast().start_led_by_1();
+    let mut cluster = ClusterSetup::of(3).with_short_timeouts().start_led_by_1();
     cluster.run(5000);
     assert!((1..=3).all(|n| !cluster.raft(n).is_quiescent()));
     let is_call = |message: &Message| matches!(message, Message::AppendEntries(append) if append.rest);
@@ -243,7 +244,8 @@ fn host_silence_does_not_reset_leader_contact() {
 
 #[test]
 fn single_member_becomes_quiescent_too() {
-    let mut cluster = ClusterSetup::of(1).fast().settings(|settings| settings.rest_after_ms = 50).start();
+    let mut cluster =
+        ClusterSetup::of(1).with_short_timeouts().settings(|settings| settings.rest_after_ms = 50).start();
     cluster.run(200);
     assert!(cluster.raft(1).is_quiescent());
     cluster.propose(1, "x");

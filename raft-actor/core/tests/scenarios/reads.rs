@@ -35,7 +35,7 @@ fn earlier_round_does_not_confirm_read() {
     cluster.deliver(1, 2);
     // The reply to the heartbeat is in flight when the read arrives and n1 is cut off.
     let read = cluster.read(1);
-    cluster.network.take_all(|packet| packet.from == node(1));
+    cluster.network.take_matching(|packet| packet.from == node(1));
     assert!(cluster.deliver(2, 1) > 0);
     assert_eq!(cluster.reads.get(&read), None);
     cluster.deadline(1);
@@ -72,7 +72,7 @@ fn concurrent_reads_share_a_round() {
     for read in 0..100 {
         leader.input(Input::Read { id: ReadId(read) });
     }
-    let sent = leader.sent_appends().len();
+    let sent = leader.take_sent_appends().len();
     assert!(sent <= 6, "100 reads caused {sent} messages");
     let answered = leader.effects().iter().filter(|effect| matches!(effect, Effect::ReadReady { .. })).count();
     assert_eq!(answered, 0);

@@ -159,7 +159,7 @@ fn wiped_joiner_restarts_its_catch_up() {
     cluster.wipe(3);
     cluster.restart(3);
     cluster.deadline(1);
-    let packets = cluster.network.take_all(|packet| packet.to == node(3));
+    let packets = cluster.network.take_matching(|packet| packet.to == node(3));
     packets.into_iter().for_each(|packet| cluster.deliver_packet(packet));
     cluster.member_mut(3).disk.held = true;
     cluster.network.heal_link(node(2), node(1));

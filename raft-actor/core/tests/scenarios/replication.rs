@@ -20,7 +20,7 @@ fn late_duplicate_does_not_truncate_committed_entries() {
         assert_eq!(follower.log(), [at(1, 1), at(2, 1), at(3, 1)]);
         assert_eq!(follower.status().commit, index(3));
     }
-    assert_eq!(follower.log_writes(), []);
+    assert_eq!(follower.take_log_writes(), []);
 }
 
 /// Leader Completeness (§5.4): no correct leader contradicts a committed entry, so such a message is ignored.
@@ -31,7 +31,7 @@ fn contradicting_committed_entries_changes_nothing() {
     follower.clear_output();
     follower.receive(3, append(2, at(1, 1), vec![entry(2, 2)], 3));
     assert_eq!(follower.log(), [at(1, 1), at(2, 1), at(3, 1)]);
-    assert_eq!(follower.log_writes(), []);
+    assert_eq!(follower.take_log_writes(), []);
 }
 
 /// A leader orders entries to be sent, and they are read from the log a little later. By then the leader may have
@@ -81,7 +81,7 @@ fn lost_messages_are_sent_again() {
     let mut cluster = Cluster::led_by_1(3);
     for n in 0..10 {
         cluster.propose(1, &format!("{n}"));
-        cluster.network.take_all(|_| true);
+        cluster.network.take_matching(|_| true);
     }
     cluster.run(300);
     assert_eq!((cluster.status(1).commit, cluster.status(1).peers[&node(2)].matched), (index(11), index(11)));
@@ -91,7 +91,7 @@ fn lost_messages_are_sent_again() {
 }
 
 /// Lets time pass and returns the number of entries that were sent to a server meanwhile.
-fn entries_sent(cluster: &mut Cluster, to: u64, millis: u64) -> usize {
+fn count_entries_sent(cluster: &mut Cluster, to: u64, millis: u64) -> usize {
     let mut sent = 0;
     let end = cluster.now.after(std::time::Duration::from_millis(millis));
     while cluster.now < end {
@@ -127,7 +127,7 @@ fn reconnected_server_gets_only_missing_entries() {
             cluster.input(node(1), Input::Unreachable(node(3)));
         }
         cluster.restart(3);
-        let sent = entries_sent(&mut cluster, 3, 1000);
+        let sent = count_entries_sent(&mut cluster, 3, 1000);
         assert_eq!(cluster.log(3), cluster.log(1));
         assert!(sent < 30, "{sent} entries were sent for the 11 that it lacked (reported broken: {reported})");
     }
@@ -178,7 +178,7 @@ fn leader_refuses_proposals_over_uncommitted_limit() {
     cluster.partition(&[1]);
     let large = Commands::from(vec![Bytes::from(vec![0; 40 << 20])]);
     let [_, second, third] = [(); 3].map(|()| {
-        let id = cluster.fresh_proposal();
+        let id = cluster.new_proposal_id();
         cluster.input(node(1), Input::Propose { id, commands: large.clone() });
         cluster.proposals[&id]
     });

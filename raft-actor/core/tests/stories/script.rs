@@ -92,18 +92,18 @@ fn id(word: &str) -> u64 {
     number.unwrap_or_else(|| panic!("`{word}` is not a server, expected one like `n1`"))
 }
 
-fn percent_of(word: &str) -> u8 {
+fn parse_percent(word: &str) -> u8 {
     let number = word.strip_suffix('%').and_then(|number| number.parse().ok());
     number.unwrap_or_else(|| panic!("`{word}` is not a bound, expected one like `10%`"))
 }
 
-fn millis(word: &str) -> u64 {
+fn parse_millis(word: &str) -> u64 {
     let number = word.strip_suffix("ms").and_then(|number| number.parse().ok());
     number.unwrap_or_else(|| panic!("`{word}` is not a time, expected one like `100ms`"))
 }
 
 /// Parses an entry: `4` is a command of term 4, `4:n1,n2` a configuration of that term.
-fn log_entry(index: u64, word: &str) -> Entry {
+fn parse_entry(index: u64, word: &str) -> Entry {
     let (term, members) = word.split_once(':').map_or((word, None), |(term, members)| (term, Some(members)));
     let term = term.parse().unwrap_or_else(|_| panic!("`{word}` is not an entry, expected one like `4` or `4:n1,n2`"));
     let Some(members) = members else { return entry(index, term) };
@@ -159,11 +159,11 @@ impl StoryRunner {
                 setup().settings(|settings| changes.iter().for_each(|word| change_setting(settings, word)))
             }
             ["log", n, entries @ ..] => {
-                let entries = (1..).zip(entries).map(|(index, word)| log_entry(index, word)).collect();
+                let entries = (1..).zip(entries).map(|(index, word)| parse_entry(index, word)).collect();
                 setup().log(id(n), entries)
             }
             ["term", n, term] => setup().term(id(n), term.parse().expect("a term")),
-            ["lease", percent] => setup().lease_reads(percent_of(percent)),
+            ["lease", percent] => setup().lease_reads(parse_percent(percent)),
             ["without-suffrage", n] => setup().without_suffrage(id(n)),
             ["disks"] => setup().disks(),
             ["joining", servers @ ..] => servers.iter().fold(setup(), |setup, n| setup.joining(id(n))),
@@ -177,13 +177,13 @@ impl StoryRunner {
     fn run_command(&mut self, words: &[&str]) {
         match words {
             ["deadline", n] => self.cluster().deadline(id(n)),
-            ["tick", time] => self.cluster().advance_time(millis(time), false),
-            ["run", time] => self.cluster().run(millis(time)),
+            ["tick", time] => self.cluster().advance_time(parse_millis(time), false),
+            ["run", time] => self.cluster().run(parse_millis(time)),
             ["elect", n] => self.cluster().elect(id(n)),
             ["settle"] => self.cluster().settle(),
             ["deliver", link @ ..] => self.deliver(link),
             ["drop", link @ ..] => self.drop(link),
-            ["delay", link @ ..] => self.delay(link),
+            ["delay", link @ ..] => self.delay_messages(link),
             ["copy", link @ ..] => self.duplicate_messages(link),
             ["release"] => {
                 let packets = std::mem::take(&mut self.kept_back);
@@ -220,13 +220,13 @@ impl StoryRunner {
             ["crash", n] => self.cluster().crash(id(n)),
             ["restart", n] => self.cluster().restart(id(n)),
             ["wipe", n] => self.cluster().wipe(id(n)),
-            ["damage", n, "replacement"] => self.cluster().damage_replacement(id(n)),
+            ["damage", n, "replacement"] => self.cluster().lose_last_overwrite(id(n)),
             ["damage", n, through] => self.cluster().damage(id(n), through.parse().expect("an index")),
             ["grant-suffrage", n] => {
                 self.cluster().member_mut(id(n)).suffrage = true;
                 self.cluster().input(node(id(n)), Input::SuffrageGranted);
             }
-            ["show"] => self.show(),
+            ["show"] => self.show_members(),
             ["configurations"] => self.show_configurations(),
             _ => self.run_environment_command(words),
         }
@@ -238,11 +238,13 @@ impl StoryRunner {
         let election_timeout_ms_min = self.cluster().member(n).settings.election_timeout_ms_min;
         let change = match change {
             "off" => LeaseChange::Off,
-            percent => LeaseChange::On(LeaseReads { election_timeout_ms_min, drift_percent_max: percent_of(percent) }),
+            percent => {
+                LeaseChange::On(LeaseReads { election_timeout_ms_min, drift_percent_max: parse_percent(percent) })
+            }
         };
         let Configuration { voters, learners, .. } = status.configuration;
         let membership = Membership { voters, learners, lease_reads: change, ..Membership::default() };
-        let proposal = self.cluster().fresh_proposal();
+        let proposal = self.cluster().new_proposal_id();
         self.cluster().input(node(n), Input::ChangeMembership { id: proposal, membership });
     }
 
@@ -295,7 +297,7 @@ impl StoryRunner {
     }
 
     fn deliver(&mut self, words: &[&str]) {
-        let packets = self.cluster().network.take_all(link_filter(words));
+        let packets = self.cluster().network.take_matching(link_filter(words));
         assert!(!packets.is_empty(), "there is nothing to deliver");
         for packet in packets {
             self.cluster().deliver_packet(packet);
@@ -303,19 +305,19 @@ impl StoryRunner {
     }
 
     fn drop(&mut self, words: &[&str]) {
-        let packets = self.cluster().network.take_all(link_filter(words));
+        let packets = self.cluster().network.take_matching(link_filter(words));
         assert!(!packets.is_empty(), "there is nothing to drop");
         for Packet { from, to, message } in packets {
             if let Message::InstallSnapshot(_) = message {
                 // The sender of the snapshot receives no reply and gives up.
-                self.cluster().snapshot_lost(from, to);
+                self.cluster().on_snapshot_lost(from, to);
                 self.cluster().work(from);
             }
         }
     }
 
-    fn delay(&mut self, words: &[&str]) {
-        let packets = self.cluster().network.take_all(link_filter(words));
+    fn delay_messages(&mut self, words: &[&str]) {
+        let packets = self.cluster().network.take_matching(link_filter(words));
         assert!(!packets.is_empty(), "there is nothing to delay");
         self.kept_back.extend(packets);
     }
@@ -335,17 +337,17 @@ impl StoryRunner {
 
     fn show_configurations(&mut self) {
         let cluster = self.cluster();
-        let up = cluster.ids_up();
+        let up = cluster.running_ids();
         let lines: Vec<String> = up.iter().map(|id| configuration_line(&cluster.status(id.get()))).collect();
         cluster.trace.extend(lines);
     }
 
-    fn show(&mut self) {
+    fn show_members(&mut self) {
         let cluster = self.cluster();
         for id in cluster.ids() {
             let member = cluster.member(id.get());
             let written = member.disk.written();
-            let log: Vec<String> = written.entries.iter().map(show_entry).collect();
+            let log: Vec<String> = written.entries.iter().map(format_entry).collect();
             let state = if member.is_up() {
                 let status = member.status();
                 let leader = status.leader.filter(|_| status.role != Role::Leader);
@@ -372,7 +374,7 @@ fn configuration_line(status: &Status) -> String {
 }
 
 /// Formats an entry as its term, with the members if it is a configuration.
-fn show_entry(entry: &Entry) -> String {
+fn format_entry(entry: &Entry) -> String {
     let term = entry.position.term;
     match &entry.payload {
         Payload::Noop | Payload::Command(_) => term.to_string(),

@@ -90,7 +90,7 @@ impl Checker {
         ensure!(status.last == durable.last(), "n{} forgot entries: it starts at {}", status.id, status.last);
         ensure!(status.applied == member.machine.applied(), "n{} starts with a wrong applied index", status.id);
         let all: Vec<Entry> = durable.iter().cloned().collect();
-        self.remember_entries(&all, LogPosition::ZERO)?;
+        self.check_log_matching(&all, LogPosition::ZERO)?;
         self.ends.insert(status.id, durable.last());
         self.running.insert(status.id, status);
         Ok(())
@@ -103,7 +103,7 @@ impl Checker {
     }
 
     /// Records a new read. It must see all entries that are committed now.
-    pub fn read_begins(&mut self, id: ReadId) {
+    pub fn on_read_start(&mut self, id: ReadId) {
         self.reads.insert(id, self.committed());
     }
 
@@ -123,7 +123,7 @@ impl Checker {
         for effect in effects {
             self.check_effect(members, &before, after, effect)?;
             if matches!(effect, Effect::ReadReady { id, .. } if Some(*id) == by_lease) {
-                self.served_at_once(after)?;
+                self.check_lease_read(after)?;
             }
         }
         self.check_commit(members, &before, after)
@@ -181,7 +181,7 @@ impl Checker {
                 self.reads.remove(read).ok_or("a read was answered twice")?;
                 Ok(())
             }
-            Effect::Transfer { id: transfer, .. } => self.transfer_ends(*transfer),
+            Effect::Transfer { id: transfer, .. } => self.check_transfer_end(*transfer),
             Effect::SendSnapshot(order) => self.check_snapshot_order(members, before, after, order),
             Effect::InstallSnapshot(snapshot) => self.check_installation(members, after, snapshot),
             Effect::TakeSnapshot
@@ -224,12 +224,12 @@ impl Checker {
         ensure!(prev.index.next() == first, "n{} writes {first} after {prev}", after.id);
         let all: Vec<Entry> = entries.iter().collect();
         self.ends.insert(after.id, entries.last_position().unwrap_or(prev));
-        self.remember_entries(&all, prev)
+        self.check_log_matching(&all, prev)
     }
 
     /// Checks Log Matching (§5.3): term and index identify one entry and, through the position before it, the whole log
     /// up to it.
-    fn remember_entries(&mut self, entries: &[Entry], mut prev: LogPosition) -> Verdict {
+    fn check_log_matching(&mut self, entries: &[Entry], mut prev: LogPosition) -> Verdict {
         for Entry { position, payload } in entries {
             let known = self.written.entry(*position).or_insert_with(|| (payload.clone(), prev));
             ensure!(known.0 == *payload, "two different entries at {position}: {:?} and {payload:?}", known.0);
@@ -396,7 +396,7 @@ impl Checker {
     }
 
     /// Checks State Machine Safety (§5.4.3): no two members apply different entries at the same index.
-    pub fn machine_applied(&mut self, id: NodeId, entries: &[Entry]) -> Verdict {
+    pub fn check_applied(&mut self, id: NodeId, entries: &[Entry]) -> Verdict {
         for entry in entries {
             let place = usize::try_from(entry.position.index.prev().get()).map_err(|error| error.to_string())?;
             if place == self.applied.len() {

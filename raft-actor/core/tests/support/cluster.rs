@@ -99,7 +99,7 @@ impl Cluster {
     }
 
     /// Returns the ids of the running members.
-    pub fn ids_up(&self) -> Vec<NodeId> {
+    pub fn running_ids(&self) -> Vec<NodeId> {
         self.members.values().filter(|member| member.is_up()).map(|member| member.id).collect()
     }
 
@@ -152,7 +152,7 @@ impl Cluster {
 
     /// Returns all running members that consider themselves leaders.
     pub fn leaders(&self) -> Vec<u64> {
-        self.ids_up().into_iter().map(NodeId::get).filter(|n| self.role(*n) == Role::Leader).collect()
+        self.running_ids().into_iter().map(NodeId::get).filter(|n| self.role(*n) == Role::Leader).collect()
     }
 
     // ---- events at one member ----
@@ -211,7 +211,7 @@ impl Cluster {
             }
             let mut line = notation::effect(before, after, effect);
             if let (Some(line), Effect::Send { to, .. }) = (&mut line, effect)
-                && !self.network.connects(after.id, *to)
+                && !self.network.is_link_up(after.id, *to)
             {
                 *line = line.replacen(" -> ", " -x ", 1);
             }
@@ -252,11 +252,11 @@ impl Cluster {
                 return;
             }
             if !member.orders.is_empty() && !member.streams_held {
-                self.run_order(id);
+                self.run_replication_order(id);
             } else if !member.snapshot_orders.is_empty() && !member.streams_held {
                 self.run_snapshot_order(id);
             } else if !member.failed.is_empty() {
-                self.report_failure(id);
+                self.report_snapshot_failure(id);
             } else if member.snapshots.saving.is_some() && !member.snapshots.held {
                 self.store_snapshot(id);
             } else if member.snapshots.adopting.is_some() && !member.snapshots.held {
@@ -273,16 +273,16 @@ impl Cluster {
     }
 
     /// Carries out a member's oldest order to send entries to a peer.
-    pub fn run_order(&mut self, id: NodeId) {
+    pub fn run_replication_order(&mut self, id: NodeId) {
         let member = self.members.get_mut(&id).expect("a member of this cluster");
-        match member.run_order() {
+        match member.run_replication_order() {
             None => {}
             Some(Err(order)) => self.trace.push(notation::void_order(id, &order)),
             Some(Ok((to, message))) => {
                 let verdict = self.checker.message_sent(&self.members, id, to, &message);
                 self.assert_ok(verdict);
                 let term = self.members[&id].term();
-                let arrow = if self.network.connects(id, to) { "->" } else { "-x" };
+                let arrow = if self.network.is_link_up(id, to) { "->" } else { "-x" };
                 let what = notation::message(message.term(), &message);
                 self.trace.push(format!("n{id}@{term} {arrow} n{to} {what}"));
                 self.enqueue(id, to, message);
@@ -308,19 +308,19 @@ impl Cluster {
             Some(TaskResult::Applied(entries)) => {
                 let last = entries.last().expect("an order applies something").position.index;
                 self.trace.push(notation::applied(id, &entries));
-                let verdict = self.checker.machine_applied(id, &entries);
+                let verdict = self.checker.check_applied(id, &entries);
                 self.assert_ok(verdict);
                 self.step(id, Input::Applied(last));
             }
             Some(TaskResult::Frozen(snapshot)) => {
                 member.snapshots.saving = Some(snapshot.clone());
-                let verdict = self.checker.machine_frozen(id, &snapshot);
+                let verdict = self.checker.check_new_snapshot(id, &snapshot);
                 self.assert_ok(verdict);
             }
             Some(TaskResult::Loaded(snapshot)) => {
                 let position = snapshot.meta.position;
                 self.trace.push(format!("n{id} loads the snapshot through {position}"));
-                let verdict = self.checker.machine_loaded(id, &snapshot);
+                let verdict = self.checker.check_loaded_snapshot(id, &snapshot);
                 self.assert_ok(verdict);
                 self.step(id, Input::SnapshotInstalled(position));
             }
@@ -332,7 +332,7 @@ impl Cluster {
     }
 
     pub fn propose_all(&mut self, n: u64, commands: &[&str]) -> ProposalId {
-        let id = self.fresh_proposal();
+        let id = self.new_proposal_id();
         let commands = commands.iter().map(|command| Bytes::copy_from_slice(command.as_bytes())).collect();
         self.input(node(n), Input::Propose { id, commands });
         id
@@ -344,65 +344,65 @@ impl Cluster {
 
     /// Asks a member to change the membership to these voters and learners. Their names are their addresses.
     pub fn change_membership(&mut self, n: u64, voters: &[u64], learners: &[u64]) -> ProposalId {
-        let id = self.fresh_proposal();
+        let id = self.new_proposal_id();
         self.input(node(n), Input::ChangeMembership { id, membership: membership(voters, learners) });
         id
     }
 
     /// Asks for a membership change that must be refused, and returns the reason.
-    pub fn refuse_membership(&mut self, n: u64, voters: &[u64], learners: &[u64]) -> MembershipRefusal {
+    pub fn membership_refusal(&mut self, n: u64, voters: &[u64], learners: &[u64]) -> MembershipRefusal {
         let id = self.change_membership(n, voters, learners);
         self.changes[&id].expect_err("the change was expected to be refused")
     }
 
     /// Asks a member to hand over its leadership.
     pub fn transfer(&mut self, n: u64, to: Option<u64>) -> ProposalId {
-        let id = self.fresh_transfer(n);
+        let id = self.new_transfer_id(n);
         self.input(node(n), Input::TransferLeadership { id, to: to.map(node) });
         id
     }
 
     /// Returns a new id for a leadership transfer, which the test requests from `n` next.
-    pub fn fresh_transfer(&mut self, n: u64) -> ProposalId {
-        let id = self.fresh_proposal();
-        self.checker.transfer_begins(id, node(n));
+    pub fn new_transfer_id(&mut self, n: u64) -> ProposalId {
+        let id = self.new_proposal_id();
+        self.checker.on_transfer_start(id, node(n));
         id
     }
 
     /// Asks for a linearizable read.
     pub fn read(&mut self, n: u64) -> ReadId {
-        let id = self.fresh_read();
+        let id = self.new_read_id();
         self.input(node(n), Input::Read { id });
         id
     }
 
     /// Asks for a linearizable read that may use the lease.
     pub fn read_by_lease(&mut self, n: u64) -> ReadId {
-        let id = self.fresh_lease_read();
+        let id = self.new_lease_read_id();
         self.input(node(n), Input::ReadByLease { id });
         id
     }
 
     /// Returns a new id for a proposal.
-    pub fn fresh_proposal(&mut self) -> ProposalId {
-        ProposalId(self.fresh_id())
+    pub fn new_proposal_id(&mut self) -> ProposalId {
+        ProposalId(self.allocate_id())
     }
 
     /// Returns a new id for a read that begins now: it must see all entries that are committed.
-    pub fn fresh_read(&mut self) -> ReadId {
-        let id = ReadId(self.fresh_id());
-        self.checker.read_begins(id);
+    pub fn new_read_id(&mut self) -> ReadId {
+        let id = ReadId(self.allocate_id());
+        self.checker.on_read_start(id);
         id
     }
 
     /// Returns a new id for a read that may use the lease. A member must receive that read in the next step.
-    pub fn fresh_lease_read(&mut self) -> ReadId {
-        let id = ReadId(self.fresh_id());
-        self.checker.lease_read_begins(id);
+    pub fn new_lease_read_id(&mut self) -> ReadId {
+        let id = ReadId(self.allocate_id());
+        self.checker.on_lease_read_start(id);
         id
     }
 
-    fn fresh_id(&mut self) -> u64 {
+    fn allocate_id(&mut self) -> u64 {
         let id = self.next_id;
         self.next_id += 1;
         id
@@ -414,7 +414,7 @@ impl Cluster {
         self.checker.record_crash(node(n));
         // The crashed member's connections break, so snapshots that are being sent to it are lost.
         for id in self.ids() {
-            self.snapshot_lost(id, node(n));
+            self.on_snapshot_lost(id, node(n));
         }
     }
 
@@ -425,9 +425,9 @@ impl Cluster {
     }
 
     /// Damages the disk of a crashed member: its log loses the write that last replaced entries, and all later ones.
-    pub fn damage_replacement(&mut self, n: u64) {
+    pub fn lose_last_overwrite(&mut self, n: u64) {
         assert!(!self.member(n).is_up(), "n{n} must be down, because it reads its disk only when it starts");
-        self.disk(node(n)).damage_replacement();
+        self.disk(node(n)).lose_last_overwrite();
     }
 
     /// Crashes a member if it is running, and gives it an empty disk. All messages in flight from and to it are lost.
@@ -435,7 +435,7 @@ impl Cluster {
         if self.member(n).is_up() {
             self.crash(n);
         }
-        self.network.take_all(|packet| packet.from == node(n) || packet.to == node(n));
+        self.network.take_matching(|packet| packet.from == node(n) || packet.to == node(n));
         self.member_mut(n).wipe();
     }
 
@@ -465,10 +465,10 @@ impl Cluster {
         let Packet { from, to, message } = packet.clone();
         if self.members.get(&to).is_some_and(Member::is_up) {
             self.delivered.push(packet);
-            self.introduce(from, to);
+            self.announce_disk_id(from, to);
             self.input(to, Input::Received { from, message });
         } else if let Message::InstallSnapshot(_) = message {
-            self.snapshot_lost(from, to);
+            self.on_snapshot_lost(from, to);
         }
     }
 
@@ -478,7 +478,7 @@ impl Cluster {
     }
 
     /// Tells the receiver which disk the sender has, unless the receiver knows it already.
-    fn introduce(&mut self, from: NodeId, to: NodeId) {
+    fn announce_disk_id(&mut self, from: NodeId, to: NodeId) {
         let directory = self.members.get(&from).and_then(|member| member.directory);
         if let Some(directory) = directory
             && self.member_mut(to.get()).met.insert(from, directory) != Some(directory)
@@ -489,7 +489,7 @@ impl Cluster {
 
     /// Delivers the messages that are in flight now, but not those that they cause. Returns their number.
     pub fn deliver_round(&mut self) -> usize {
-        let packets = self.network.take_all(|_| true);
+        let packets = self.network.take_matching(|_| true);
         let count = packets.len();
         packets.into_iter().for_each(|packet| self.deliver_packet(packet));
         count
@@ -497,7 +497,7 @@ impl Cluster {
 
     /// Delivers the messages in flight from one member to another. Returns their number.
     pub fn deliver(&mut self, from: u64, to: u64) -> usize {
-        let packets = self.network.take_all(|packet| packet.from == node(from) && packet.to == node(to));
+        let packets = self.network.take_matching(|packet| packet.from == node(from) && packet.to == node(to));
         let count = packets.len();
         packets.into_iter().for_each(|packet| self.deliver_packet(packet));
         count

@@ -215,7 +215,7 @@ impl Disk {
 
     /// Damages the disk: it loses the last write that replaced entries, and all later ones. So the log holds the
     /// replaced entries again.
-    pub fn damage_replacement(&mut self) {
+    pub fn lose_last_overwrite(&mut self) {
         let DiskImage { base, entries, .. } = self.before_replacement.take().expect("entries were replaced");
         (self.durable.base, self.durable.entries) = (base, entries);
         self.damage(LogIndex::new(u64::MAX));

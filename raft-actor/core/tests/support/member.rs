@@ -83,7 +83,7 @@ impl Member {
     /// last run ended before a reset was durable.
     pub fn start(&mut self, now: Time) -> Option<LogPosition> {
         assert!(self.core.is_none(), "n{} is already running", self.id);
-        let reset = self.snapshots.reset_needed(&self.disk.log(&self.first_configuration));
+        let reset = self.snapshots.pending_reset_position(&self.disk.log(&self.first_configuration));
         reset.into_iter().for_each(|to| self.disk.reset(to));
         self.machine.start(self.snapshots.newest.as_ref());
         self.core = Some(Raft::new(Start {
@@ -150,7 +150,7 @@ impl Member {
     }
 
     /// Lets the member check which voters are present before promotions, until it restarts.
-    pub fn check_presence(&mut self) {
+    pub fn enable_presence_check(&mut self) {
         self.core.as_mut().expect("the member is running").check_presence_before_promotions();
     }
 
@@ -203,7 +203,7 @@ impl Member {
         for effect in &effects {
             match effect {
                 Effect::Persist { seq, hard_state, log } => self.disk.write(*seq, *hard_state, log.clone()),
-                Effect::Apply { through } => self.machine.order(*through),
+                Effect::Apply { through } => self.machine.queue_apply(*through),
                 Effect::Replicate(order) => self.orders.push_back(*order),
                 Effect::TakeSnapshot => self.machine.freeze(),
                 Effect::SendSnapshot(order) => {
@@ -233,7 +233,7 @@ impl Member {
 
     /// Carries out the oldest replication order with the log as it is *now*. Returns `Some(Err)` if the entries were
     /// overwritten since, so that the order is void.
-    pub fn run_order(&mut self) -> Option<Result<(NodeId, Message), ReplicationOrder>> {
+    pub fn run_replication_order(&mut self) -> Option<Result<(NodeId, Message), ReplicationOrder>> {
         let order = self.orders.pop_front()?;
         let log = self.disk.written();
         if !log.contains(order.through) || !log.contains(order.prev) {
@@ -272,7 +272,7 @@ impl Member {
         // Keep the written entries even if a stored snapshot covers more: they are replaced only when it is loaded.
         let snapshot = self.snapshots.newest.as_ref();
         let prefix = |snapshot: &&Snapshot| snapshot.meta.position.index >= written.base.index;
-        FullLog::over(written, snapshot.filter(prefix))
+        FullLog::from_image(written, snapshot.filter(prefix))
     }
 
     /// Returns the complete log that would survive a restart.

@@ -23,7 +23,7 @@ pub struct Network {
 impl Network {
     /// Sends a message. Returns `false` if the link is cut, so that the message is lost.
     pub fn send(&mut self, packet: Packet) -> bool {
-        let connected = self.connects(packet.from, packet.to);
+        let connected = self.is_link_up(packet.from, packet.to);
         if connected {
             self.in_flight.push_back(packet);
         }
@@ -31,7 +31,7 @@ impl Network {
     }
 
     /// Returns whether messages from `from` reach `to`.
-    pub fn connects(&self, from: NodeId, to: NodeId) -> bool {
+    pub fn is_link_up(&self, from: NodeId, to: NodeId) -> bool {
         !self.cut.contains(&(from, to))
     }
 
@@ -52,7 +52,7 @@ impl Network {
     }
 
     /// Takes all messages for which `wanted` holds.
-    pub fn take_all(&mut self, wanted: impl Fn(&Packet) -> bool) -> Vec<Packet> {
+    pub fn take_matching(&mut self, wanted: impl Fn(&Packet) -> bool) -> Vec<Packet> {
         let (taken, left) = std::mem::take(&mut self.in_flight).into_iter().partition(|packet| wanted(packet));
         self.in_flight = left;
         taken.into()

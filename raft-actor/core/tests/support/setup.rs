@@ -52,7 +52,7 @@ impl ClusterSetup {
     }
 
     /// Shortens the minimum election timeout to 100 ms and the heartbeat interval to 10 ms.
-    pub fn fast(self) -> Self {
+    pub fn with_short_timeouts(self) -> Self {
         self.settings(|settings| (settings.election_timeout_ms_min, settings.heartbeat_ms) = (100, 10))
     }
 

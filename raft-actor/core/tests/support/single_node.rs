@@ -70,7 +70,7 @@ impl SingleNode {
 
     fn work(&mut self) {
         if !self.member.streams_held {
-            while let Some(order) = self.member.run_order() {
+            while let Some(order) = self.member.run_replication_order() {
                 let (to, message) = order.expect("the log was not overwritten");
                 self.sent.push((to.get(), message));
             }
@@ -128,19 +128,19 @@ impl SingleNode {
     }
 
     /// Returns the messages sent since the last call, with their receivers.
-    pub fn sent(&mut self) -> Vec<(u64, Message)> {
+    pub fn take_sent(&mut self) -> Vec<(u64, Message)> {
         std::mem::take(&mut self.sent)
     }
 
     /// Returns the AppendEntries sent since the last call, with their receivers. All other messages are dropped.
-    pub fn sent_appends(&mut self) -> Vec<(u64, AppendEntries)> {
+    pub fn take_sent_appends(&mut self) -> Vec<(u64, AppendEntries)> {
         let append =
             |(to, message)| if let Message::AppendEntries(append) = message { Some((to, append)) } else { None };
-        self.sent().into_iter().filter_map(append).collect()
+        self.take_sent().into_iter().filter_map(append).collect()
     }
 
     /// Returns the log writes ordered since the last call. Other effects are dropped.
-    pub fn log_writes(&mut self) -> Vec<LogWrite> {
+    pub fn take_log_writes(&mut self) -> Vec<LogWrite> {
         let write = |effect| if let Effect::Persist { log, .. } = effect { log } else { None };
         self.effects().into_iter().filter_map(write).collect()
     }

@@ -44,7 +44,7 @@ impl<'a> FullLog<'a> {
         let all = snapshot.map_or(&[][..], |snapshot| &snapshot.entries[..]);
         let position = snapshot.map_or(LogPosition::ZERO, |snapshot| snapshot.meta.position);
         if image.contains(position) {
-            Self::over(image, snapshot)
+            Self::from_image(image, snapshot)
         } else {
             // The log lacks the snapshot's last entry, so it is reset before the member starts.
             Self { covered: all, entries: &[] }
@@ -52,7 +52,7 @@ impl<'a> FullLog<'a> {
     }
 
     /// Returns the complete log: the purged entries come from the snapshot, all others from `image`.
-    pub fn over(image: &'a DiskImage, snapshot: Option<&'a Snapshot>) -> Self {
+    pub fn from_image(image: &'a DiskImage, snapshot: Option<&'a Snapshot>) -> Self {
         let all = snapshot.map_or(&[][..], |snapshot| &snapshot.entries[..]);
         let base = usize::try_from(image.base.index.get()).expect("a test log is short");
         Self { covered: &all[..base], entries: &image.entries }
@@ -125,7 +125,7 @@ impl SnapshotStore {
     ///
     /// # Panics
     /// If the log begins after the end of the snapshot, because the entries between them are lost then.
-    pub fn reset_needed(&self, log: &raft_actor_core::Log) -> Option<LogPosition> {
+    pub fn pending_reset_position(&self, log: &raft_actor_core::Log) -> Option<LogPosition> {
         match LogAtStart::of(log, self.newest.as_ref().map(|snapshot| &snapshot.meta)) {
             LogAtStart::Continues => None,
             LogAtStart::LacksSnapshot { reset_to } => Some(reset_to),

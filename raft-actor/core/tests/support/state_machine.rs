@@ -57,7 +57,7 @@ impl Machine {
     }
 
     /// Queues an order to apply the entries up to and including `through`.
-    pub fn order(&mut self, through: LogIndex) {
+    pub fn queue_apply(&mut self, through: LogIndex) {
         let ends = self.ordered.iter().rev().find_map(|order| match order {
             MachineTask::Apply(through) => Some(*through),
             MachineTask::Load(snapshot) => Some(snapshot.meta.position.index),

@@ -20,10 +20,11 @@ use sha2::{Digest, Sha256};
 const RESULT: &str = "raft.html";
 
 fn main() -> ExitCode {
-    let written = compressed_lab(&page_directory()).and_then(|lab| build(&page_directory(), &lab)).and_then(|page| {
-        fs::write(page_directory().join(RESULT), &page)?;
-        Ok(page.len())
-    });
+    let written =
+        compressed_wasm(&page_directory()).and_then(|lab| build_page(&page_directory(), &lab)).and_then(|page| {
+            fs::write(page_directory().join(RESULT), &page)?;
+            Ok(page.len())
+        });
     match written {
         Ok(length) => {
             println!("{RESULT}: {} KB", length / 1000);
@@ -44,7 +45,7 @@ fn page_directory() -> PathBuf {
 }
 
 /// Returns the WebAssembly simulation `lab.wasm`, compressed with `gzip` and encoded in base64.
-fn compressed_lab(folder: &Path) -> io::Result<String> {
+fn compressed_wasm(folder: &Path) -> io::Result<String> {
     let output = Command::new("gzip").args(["-9nc", "lab.wasm"]).current_dir(folder).stderr(Stdio::inherit()).output();
     let output = output.map_err(|error| error_with_file_name(&error, "gzip"))?;
     if output.status.success() { Ok(base64(&output.stdout)) } else { Err(io::Error::other("gzip has failed")) }
@@ -52,7 +53,7 @@ fn compressed_lab(folder: &Path) -> io::Result<String> {
 
 /// Returns the whole page as one file. The caller passes in the compressed `lab`, because versions of gzip compress the
 /// same bytes differently.
-fn build(folder: &Path, lab: &str) -> io::Result<String> {
+fn build_page(folder: &Path, lab: &str) -> io::Result<String> {
     let (index, style) = take_styles(folder)?;
     let mut script = String::new();
     add_module(folder, "app.js", &mut BTreeSet::new(), &mut script)?;
@@ -179,7 +180,7 @@ mod tests {
         let committed = fs::read_to_string(page_directory().join(RESULT)).expect("it is committed");
         let (_, lab) = committed.rsplit_once("\">").expect("the lab is the last thing that stands in it");
         let (lab, _) = lab.split_once("</script>").expect("and ends");
-        let page = build(&page_directory(), lab).expect("it can be built");
+        let page = build_page(&page_directory(), lab).expect("it can be built");
         assert!(committed == page, "raft.html is stale: run `cargo run -p raft-lab --bin build-page`");
         assert!(page.len() <= 600_000, "the page has {} bytes; 600 000 are the most", page.len());
     }

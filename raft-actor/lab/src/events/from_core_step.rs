@@ -22,7 +22,7 @@ pub(crate) struct StateBeforeStep {
 }
 
 impl StateBeforeStep {
-    pub(crate) fn of(raft: &Raft) -> Self {
+    pub(crate) fn capture(raft: &Raft) -> Self {
         Self {
             role: raft.role(),
             commit: raft.commit(),

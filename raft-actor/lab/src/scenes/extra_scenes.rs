@@ -60,7 +60,7 @@ pub(super) const SCENES: &[Scene] = &[
         logs: &[&[1], &[1, 1, 1], &[1, 1, 1], &[1, 1, 1], &[1, 1]],
         then: &[
             SceneStep { when: |_| true, act: |_| vec![Action::TimeOut { server: 1 }] },
-            SceneStep { when: |world| world.follow_one_leader(), act: |_| vec![] },
+            SceneStep { when: |world| world.all_know_same_leader(), act: |_| vec![] },
         ],
         promise: |world| !world.is_leader(1) && !world.is_leader(5) && world.have_all_committed(4),
         ..PLAIN

@@ -16,7 +16,7 @@ pub(super) const SCENES: &[Scene] = &[
         name: "election",
         title: "The servers elect a leader",
         then: &[SceneStep { when: |_| true, act: |_| vec![Action::SpreadTimers {}] }],
-        promise: |world| world.follow_one_leader(),
+        promise: |world| world.all_know_same_leader(),
         ..PLAIN
     },
     Scene {
@@ -34,7 +34,7 @@ pub(super) const SCENES: &[Scene] = &[
         then: &[
             SceneStep { when: |_| true, act: |_| vec![write("colour", "blue", None)] },
             SceneStep { when: |world| world.have_all_committed(2), act: |_| vec![Action::Stop { server: 1 }] },
-            SceneStep { when: |world| world.follow_one_leader(), act: |_| vec![write("colour", "green", None)] },
+            SceneStep { when: |world| world.all_know_same_leader(), act: |_| vec![write("colour", "green", None)] },
         ],
         promise: |world| world.have_all_committed(4),
         ..PLAIN
@@ -64,7 +64,7 @@ pub(super) const SCENES: &[Scene] = &[
                 },
             },
         ],
-        promise: |world| world.follow_one_leader() && world.running_cores().all(|core| core.term().get() >= 2),
+        promise: |world| world.all_know_same_leader() && world.running_cores().all(|core| core.term().get() >= 2),
         ..PLAIN
     },
     Scene {

@@ -49,7 +49,7 @@ fn lab_events_match_production_names_and_fields() {
     for line in read("tests/hashes.txt").lines() {
         let run: Value = serde_json::from_str(line.splitn(4, ' ').last().expect("a run")).expect("a run");
         let mut lab = JsonLab::of(&run);
-        for event in lab.pass_ms(10_000) {
+        for event in lab.advance_ms(10_000) {
             check(event["event"].as_str().expect("a name"), &event, &always);
             if let Some(kind) = event["message"]["kind"].as_str() {
                 check(kind, &event["message"], &["kind", "term"]);

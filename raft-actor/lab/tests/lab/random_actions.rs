@@ -77,7 +77,7 @@ fn only_refused_votes_have_a_reason() {
         for _ in 0..20 {
             let action = random.action();
             lab.try_ask(&json!({"do": "act", "action": action}));
-            for event in lab.pass_ms(200) {
+            for event in lab.advance_ms(200) {
                 let message = &event["message"];
                 let is_vote = message["kind"] == "pre_vote_reply" || message["kind"] == "request_vote_reply";
                 if event["event"] == "message_sent" && is_vote {

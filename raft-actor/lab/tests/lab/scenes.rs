@@ -41,7 +41,7 @@ fn scenes_match_their_titles() {
     let terms = |lab: &mut JsonLab| -> Vec<Vec<u64>> {
         let terms =
             |log: &Value| log.as_array().expect("a log").iter().filter_map(|entry| entry["term"].as_u64()).collect();
-        lab.of_servers("log").iter().map(terms).collect()
+        lab.field_of_servers("log").iter().map(terms).collect()
     };
     let mut figure_7 = at("figure_7", "begins_us");
     assert_eq!(terms(&mut figure_7)[5], [1, 1, 1, 4, 4, 4, 4], "follower (e)");
@@ -51,7 +51,11 @@ fn scenes_match_their_titles() {
 
     let mut figure_8 = at("figure_8", "begins_us");
     assert_eq!(terms(&mut figure_8)[..3], [vec![1, 2, 4], vec![1, 2, 4], vec![1, 2]]);
-    assert_eq!(figure_8.of_servers("commit_index")[..3], [0, 0, 0], "entry 2 is on a majority, and not committed");
+    assert_eq!(
+        figure_8.field_of_servers("commit_index")[..3],
+        [0, 0, 0],
+        "entry 2 is on a majority, and not committed"
+    );
     let mut figure_8 = at("figure_8", "ends_us");
     assert_eq!(terms(&mut figure_8)[2][1], 3, "it was overwritten");
 
@@ -65,7 +69,7 @@ fn user_action_cancels_scene_script() {
     let answer = lab.ask(&json!({"do": "act", "action": {"act": "scene", "name": "leader_loss"}}));
     lab.ask(&json!({"do": "seek", "to_us": answer["scene"]["begins_us"]}));
     lab.act(json!({"act": "request"}));
-    lab.pass_ms(2_000);
+    lab.advance_ms(2_000);
     assert_eq!(lab.leaders(), [1], "nobody stops the leader");
-    assert_eq!(lab.refusal_of(json!({"act": "scene", "name": "opera"})), "There is no scene \"opera\".");
+    assert_eq!(lab.action_error(json!({"act": "scene", "name": "opera"})), "There is no scene \"opera\".");
 }

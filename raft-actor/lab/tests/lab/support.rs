@@ -24,7 +24,7 @@ impl JsonLab {
     pub(crate) fn led_by_1(servers: u64) -> Self {
         let mut asked = Self::with(3, servers);
         asked.act(json!({"act": "time_out", "server": 1}));
-        asked.pass_ms(140);
+        asked.advance_ms(140);
         assert_eq!(asked.server(1)["role"], "leader");
         asked
     }
@@ -50,14 +50,14 @@ impl JsonLab {
 
     /// Tries an action that must fail. Returns the reason.
     #[track_caller]
-    pub(crate) fn refusal_of(&mut self, action: Value) -> String {
+    pub(crate) fn action_error(&mut self, action: Value) -> String {
         let answer = self.try_ask(&json!({"do": "act", "action": action}));
         answer["error"].as_str().unwrap_or_else(|| panic!("{action} was not refused")).to_owned()
     }
 
     /// Advances the virtual time by `ms` milliseconds. Returns the events that happened meanwhile.
     #[track_caller]
-    pub(crate) fn pass_ms(&mut self, ms: u64) -> Vec<Value> {
+    pub(crate) fn advance_ms(&mut self, ms: u64) -> Vec<Value> {
         let to_us = self.now_us() + ms * 1_000;
         events(self.ask(&json!({"do": "advance", "to_us": to_us})))
     }
@@ -78,11 +78,11 @@ impl JsonLab {
 
     /// Returns the roles of all servers, in the order of their ids.
     pub(crate) fn roles(&mut self) -> Vec<String> {
-        self.of_servers("role").iter().map(|role| role.as_str().expect("a role").to_owned()).collect()
+        self.field_of_servers("role").iter().map(|role| role.as_str().expect("a role").to_owned()).collect()
     }
 
     /// Returns this field of all servers, in the order of their ids.
-    pub(crate) fn of_servers(&mut self, field: &str) -> Vec<Value> {
+    pub(crate) fn field_of_servers(&mut self, field: &str) -> Vec<Value> {
         let view = self.view();
         view["servers"].as_array().expect("servers").iter().map(|server| server[field].clone()).collect()
     }
@@ -101,6 +101,6 @@ fn events(mut answer: Value) -> Vec<Value> {
 }
 
 /// Returns the events of this kind.
-pub(crate) fn of_kind<'a>(events: &'a [Value], kind: &str) -> Vec<&'a Value> {
+pub(crate) fn events_of_kind<'a>(events: &'a [Value], kind: &str) -> Vec<&'a Value> {
     events.iter().filter(|event| event["event"] == kind).collect()
 }

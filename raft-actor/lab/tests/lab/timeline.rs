@@ -73,7 +73,7 @@ fn action_in_the_past_discards_later_events() {
     let mut lab = JsonLab::of(&eventful_run());
     lab.ask(&json!({"do": "seek", "to_us": 6_000_000}));
     lab.ask(&json!({"do": "seek", "to_us": 1_600_000}));
-    assert!(lab.refusal_of(json!({"act": "stop", "server": 2})).contains("does not run"));
+    assert!(lab.action_error(json!({"act": "stop", "server": 2})).contains("does not run"));
     assert_eq!(lab.ask(&json!({"do": "run"})), eventful_run(), "a refused action changes nothing");
     lab.act(json!({"act": "resume", "server": 2}));
     let run = lab.ask(&json!({"do": "run"}));
@@ -82,7 +82,7 @@ fn action_in_the_past_discards_later_events() {
     // From here on, everything follows from the changed run, and not from the original one.
     lab.ask(&json!({"do": "seek", "to_us": 5_000_000}));
     assert_eq!(lab.view(), view_at(&mut JsonLab::of(&run), 5_000_000));
-    assert_eq!(lab.of_servers("voters")[0], json!([1, 2, 3, 4, 5]));
+    assert_eq!(lab.field_of_servers("voters")[0], json!([1, 2, 3, 4, 5]));
 }
 
 #[test]
@@ -100,7 +100,7 @@ fn step_advances_to_next_event() {
 #[test]
 fn invalid_run_is_refused_and_old_one_continues() {
     let mut lab = JsonLab::with(1, 3);
-    lab.pass_ms(100);
+    lab.advance_ms(100);
     for (run, reason) in [
         (json!({"version": 2, "seed": 1, "servers": 3}), "This lab reads runs of version 1, not 2."),
         (json!({"version": 1, "seed": 1, "servers": 10}), "There can be 1 to 9 servers."),

@@ -49,7 +49,7 @@ impl<S: StateMachine> SimClient<S> {
     }
 
     /// Takes part in audits for as long as the read waits. Never returns.
-    async fn audit(&self, query: &[u8], seen: Option<Seen>) -> Result<Observed, ReadError> {
+    async fn join_waiter_audits(&self, query: &[u8], seen: Option<Seen>) -> Result<Observed, ReadError> {
         let mut _outdated = None;
         loop {
             self.audit.begin.notified().await;
@@ -91,7 +91,7 @@ impl<S: StateMachine> RaftClient<S> for SimClient<S> {
 
     fn observe(&self, query: Bytes, seen: Option<Seen>) -> BoxFuture<'static, Result<Observed, ReadError>> {
         let client = self.clone();
-        let floor = seen.map_or_else(|| self.checks.linearizable_floor(self.member.0), |seen| seen.index());
+        let floor = seen.map_or_else(|| self.checks.min_linearizable_index(self.member.0), |seen| seen.index());
         let malformed = |_| ReadError::malformed(false);
         Box::pin(async move {
             let query: S::Query = remote::decode_answer(&query).map_err(malformed)?;
@@ -100,13 +100,13 @@ impl<S: StateMachine> RaftClient<S> for SimClient<S> {
             let observed = tokio::select! {
                 biased;
                 observed = client.handle.observe(query.clone(), seen) => observed?,
-                never = client.audit(&query, seen) => never?,
+                never = client.join_waiter_audits(&query, seen) => never?,
             };
             let mut answer: IndexedValue<S::Answer> = remote::decode_answer(observed.answer()).map_err(malformed)?;
             let ctx = QueryContext::for_test(observed.index().get(), observed.time())
                 .with_version(answer.context().version());
             let recorded = RecordedAnswer { request: UNREQUESTED, query: plain, ctx, answer: hash_of(&answer.value) };
-            client.checks.on_waited_answer(client.member, floor, recorded);
+            client.checks.on_waiting_read_answer(client.member, floor, recorded);
             Ok(observed.with_answer(remote::encode_answer(&mut answer.value).map_err(malformed)?))
         })
     }

@@ -140,7 +140,7 @@ where
         Ok(())
     }
 
-    fn history_is_lost(&self) {
+    fn on_history_lost(&self) {
         self.consumers.borrow_mut().clear();
     }
 

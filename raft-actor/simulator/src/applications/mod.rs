@@ -54,7 +54,7 @@ pub(super) trait Application<S> {
     }
 
     /// A recovery or a restore has lost the end of the log. Its indexes and ids may be used again.
-    fn history_is_lost(&self) {}
+    fn on_history_lost(&self) {}
 
     fn count(&self, _situations: &mut Situations) {}
 }
@@ -147,9 +147,12 @@ impl<S: StateMachine> Sim<S> {
     }
 
     /// Shows the state after the last command that any member has applied. Returns `None` if there is no replay.
-    fn look_at_state<R>(&mut self, look: impl FnOnce(&S, &QueryContext, &Applications<S>) -> Option<R>) -> Option<R> {
+    fn with_latest_state<R>(
+        &mut self,
+        look: impl FnOnce(&S, &QueryContext, &Applications<S>) -> Option<R>,
+    ) -> Option<R> {
         let (group, mut result) = (&mut self.groups[self.selected], None);
-        self.checks.with_log(group.id, |log, responses| {
+        self.checks.check_with_log(group.id, |log, responses| {
             group.replay.follow(log, responses)?;
             result = group.replay.state(log).and_then(|(state, ctx)| look(state, &ctx, &group.applications));
             Ok(())
@@ -159,7 +162,7 @@ impl<S: StateMachine> Sim<S> {
 
     /// Returns the deadline of the group's alarm, and how long after the last command it comes.
     pub(super) fn next_alarm(&mut self) -> Option<(Duration, Duration)> {
-        self.look_at_state(|state, ctx, _| {
+        self.with_latest_state(|state, ctx, _| {
             state.alarm(ctx).map(|(deadline, _)| (deadline, deadline.saturating_sub(ctx.time())))
         })
     }
@@ -175,7 +178,7 @@ impl<S: StateMachine> Sim<S> {
 
     fn await_no_backlog(&mut self, nodes: &[NodeId], limit: Duration) -> Verdict {
         let backlog = |sim: &mut Self| {
-            sim.look_at_state(|state, ctx, tasks| tasks.all.iter().find_map(|task| task.backlog(state, ctx, nodes)))
+            sim.with_latest_state(|state, ctx, tasks| tasks.all.iter().find_map(|task| task.backlog(state, ctx, nodes)))
         };
         self.run_until(limit, |sim| backlog(sim).is_none())?;
         // Name the work that is left, which gets the same time again.

@@ -102,7 +102,7 @@ where
         Err(Violation { invariant: "delivered_at_least_once", node: None, what })
     }
 
-    fn history_is_lost(&self) {
+    fn on_history_lost(&self) {
         let seen = &mut *self.seen.borrow_mut();
         seen.messages.clear();
         seen.attempts.clear();

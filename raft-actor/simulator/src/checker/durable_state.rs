@@ -5,7 +5,7 @@ use raft_actor::consensus::{HardState, LogIndex, LogPosition, NodeId, Raft};
 use super::ClusterHistory;
 use super::disk_interface::Durable;
 use super::member_record::{CoreState, DurableSummary, MemberRecord, RunRecord};
-use super::step_invariants::next_recheck;
+use super::step_invariants::next_full_check_step;
 use super::violation::{Verdict, ensure};
 
 impl ClusterHistory {
@@ -115,7 +115,7 @@ impl ClusterHistory {
         // The server has started from its disk, so earlier writes that are not durable now were lost.
         member.writes.clear();
         let DurableSummary { hard_state, log, snapshot } = &member.durable;
-        let state = CoreState::of(raft);
+        let state = CoreState::capture(raft);
         let held = HardState { term: state.term, vote: state.vote, damage: state.damage };
         ensure!(
             "starts_with_what_is_durable",
@@ -148,7 +148,7 @@ impl ClusterHistory {
         self.limits = raft.settings().clone();
         self.record_lease_promise(id);
         let mut run = RunRecord::new(raft, log.clone());
-        run.recheck_at = next_recheck(0, state.last.index);
+        run.recheck_at = next_full_check_step(0, state.last.index);
         member.run = Some(run);
         member.runs += 1;
         Ok(())

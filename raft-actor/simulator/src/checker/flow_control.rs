@@ -8,7 +8,7 @@ use super::violation::{Verdict, ensure};
 
 impl RunRecord {
     /// Records that a peer has acknowledged all entries through `durable`.
-    pub(super) fn acknowledged(&mut self, peer: NodeId, durable: LogIndex) {
+    pub(super) fn record_ack(&mut self, peer: NodeId, durable: LogIndex) {
         if let Some(window) = self.windows.get_mut(&peer) {
             while window.front().is_some_and(|order| order.through <= durable) {
                 window.pop_front();
@@ -38,7 +38,7 @@ impl ClusterHistory {
     }
 
     /// Checks that the unacknowledged entries for a peer do not exceed the limits.
-    pub(super) fn check_window(&self, id: NodeId, run: &mut RunRecord, order: &ReplicationOrder) -> Verdict {
+    pub(super) fn check_inflight_limits(&self, id: NodeId, run: &mut RunRecord, order: &ReplicationOrder) -> Verdict {
         let bytes_before = self.written.bytes_through(order.prev);
         let bytes = self.written.bytes_through(order.through).saturating_sub(bytes_before);
         let is_single = order.through.index == order.prev.index.next();

@@ -38,7 +38,7 @@ impl ClusterHistory {
 
     /// Checks that a member keeps its promise: it helps no candidate, unless the leader itself has requested the
     /// election.
-    pub(super) fn check_promise(
+    pub(super) fn check_lease_promise(
         &self,
         step: Step<'_>,
         run: &RunRecord,

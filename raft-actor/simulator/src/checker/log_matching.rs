@@ -102,7 +102,7 @@ impl WrittenEntries {
 
     /// Forgets all entries outside the log that ends with `last`. Returns the entries of that log, or `None` if one of
     /// them was never written by a member.
-    pub(super) fn keep_only_before(&mut self, last: LogPosition) -> Option<BTreeSet<LogPosition>> {
+    pub(super) fn retain_log_ending_at(&mut self, last: LogPosition) -> Option<BTreeSet<LogPosition>> {
         let mut kept = BTreeMap::new();
         let mut at = last;
         while at != LogPosition::ZERO {

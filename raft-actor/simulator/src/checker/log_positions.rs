@@ -91,7 +91,7 @@ mod tests {
     use super::*;
     use crate::checker::tests::at;
 
-    fn shape(terms: &[u64]) -> LogShape {
+    fn shape_of_terms(terms: &[u64]) -> LogShape {
         let mut shape = LogShape::default();
         for (index, term) in (1..).zip(terms) {
             shape.push(at(index, *term), false);
@@ -101,7 +101,7 @@ mod tests {
 
     #[test]
     fn log_shape_gives_entry_at_each_index() {
-        let shape = shape(&[1, 1, 3, 3, 4]);
+        let shape = shape_of_terms(&[1, 1, 3, 3, 4]);
         let held: Vec<_> = (0..7).map(|index| shape.position_at(LogIndex::new(index))).collect();
         let wanted = [at(0, 0), at(1, 1), at(2, 1), at(3, 3), at(4, 3), at(5, 4)];
         assert_eq!(held[..6], wanted.map(Some));
@@ -110,18 +110,18 @@ mod tests {
 
     #[test]
     fn truncation_restores_earlier_log_shape() {
-        let mut longer = shape(&[1, 1, 3]);
+        let mut longer = shape_of_terms(&[1, 1, 3]);
         longer.push(at(4, 3), true);
         longer.push(at(5, 4), true);
         assert_eq!(longer.truncate_after(LogIndex::new(3)), 2);
-        assert_eq!(longer, shape(&[1, 1, 3]));
+        assert_eq!(longer, shape_of_terms(&[1, 1, 3]));
         longer.truncate_after(LogIndex::ZERO);
         assert_eq!(longer, LogShape::default());
     }
 
     #[test]
     fn purged_log_shape_keeps_later_entries() {
-        let mut shape = shape(&[1, 1, 3, 3, 4]);
+        let mut shape = shape_of_terms(&[1, 1, 3, 3, 4]);
         shape.purge_through(LogIndex::new(3));
         assert_eq!(shape.position_at(LogIndex::new(2)), None);
         assert_eq!(shape.position_at(LogIndex::new(3)), Some(at(3, 3)));

@@ -66,7 +66,7 @@ impl Checker {
             configuration.members() == BTreeSet::from([node]) && configuration.is_settled()
         });
         ensure!("recovery_adds_a_configuration", node, is_alone, "the recovered log of n{node} ends with {entry:?}");
-        let kept = known.written.keep_only_before(before);
+        let kept = known.written.retain_log_ending_at(before);
         ensure!("log_matching", node, kept.is_some(), "the recovered log of n{node} has {before}, which nobody wrote");
         let kept = kept.unwrap_or_default();
         let had = self.members.get(&node).map(|member| member.durable.log.last()).unwrap_or_default();
@@ -96,7 +96,7 @@ impl Checker {
 
     /// Begins a new history with a backup that ends at `end`. It was restored as a snapshot at `snapshot`, with this
     /// configuration. No server may run, and all others begin with empty disks.
-    pub(crate) fn begins_from_backup(
+    pub(crate) fn begin_from_backup(
         &mut self,
         node: NodeId,
         end: LogPosition,
@@ -115,7 +115,7 @@ impl Checker {
         known.applied.truncate(entries.len() + 1);
         // The snapshot stands for a configuration entry, and for no-ops at the indexes that it skips.
         known.commits.truncate_after(end.index.prev());
-        known.written.keep_only_before(known.commits.last());
+        known.written.retain_log_ending_at(known.commits.last());
         let first = Payload::Configuration(Box::new(configuration));
         while known.commits.last() != snapshot {
             let prev = known.commits.last();

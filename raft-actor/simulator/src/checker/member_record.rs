@@ -142,7 +142,7 @@ pub(super) struct CoreState {
 }
 
 impl CoreState {
-    pub(super) fn of(raft: &Raft) -> Self {
+    pub(super) fn capture(raft: &Raft) -> Self {
         let log = raft.log();
         Self {
             role: raft.role(),
@@ -207,7 +207,7 @@ pub(super) enum InputSummary {
 }
 
 impl InputSummary {
-    pub(super) fn of(input: &Input) -> Self {
+    pub(super) fn from_input(input: &Input) -> Self {
         match input {
             Input::Deadline => Self::Deadline,
             Input::Propose { commands, .. } => Self::Proposal { commands: commands.len() },
@@ -248,7 +248,7 @@ impl InputSummary {
 
 impl RunRecord {
     pub(super) fn new(raft: &Raft, log: LogShape) -> Self {
-        let state = CoreState::of(raft);
+        let state = CoreState::capture(raft);
         Self {
             state,
             cause: InputSummary::Other,

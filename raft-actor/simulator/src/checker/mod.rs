@@ -69,7 +69,7 @@ use member_record::{DurableSummary, InputSummary, MemberRecord};
 use rare_situations::RareSituationCounter;
 use sessions::SessionTable;
 use state_machine_safety::AppliedResult;
-use step_invariants::next_recheck;
+use step_invariants::next_full_check_step;
 use violation::ensure;
 
 /// Checks one group from its beginning.
@@ -238,7 +238,7 @@ impl Checker {
     /// Records that a server will process `input`. `now` is the time by its own clock.
     pub fn before(&mut self, node: NodeId, input: &Input, now: Time) {
         if let Some(run) = self.members.get_mut(&node).and_then(|member| member.run.as_mut()) {
-            run.cause = InputSummary::of(input);
+            run.cause = InputSummary::from_input(input);
             run.unheard.on_input(input);
             run.leadership.record_input(input, now);
         }
@@ -264,7 +264,7 @@ impl Checker {
         }
         run.steps += 1;
         if run.steps >= run.recheck_at {
-            run.recheck_at = next_recheck(run.steps, run.log.last().index);
+            run.recheck_at = next_full_check_step(run.steps, run.log.last().index);
             self.known.recheck_running_log(node, run, raft)?;
             if let Some(disk) = disks.disk(node) {
                 self.known.recheck_disk(node, member, disk)?;

@@ -258,12 +258,18 @@ impl ClusterHistory {
             "n{from} sends a snapshot through {position}, but its disk has one through {stored}"
         );
         self.situations.on_snapshot_chunk((from, to), chunk);
-        self.check_send_start(from, to, chunk, disks)
+        self.check_snapshot_send_start(from, to, chunk, disks)
     }
 
     /// Checks that a snapshot is intact when a server begins to send it. If it is damaged later, the receiver will
     /// notice.
-    fn check_send_start(&mut self, from: NodeId, to: NodeId, chunk: &SnapshotChunk, disks: &dyn Disks) -> Verdict {
+    fn check_snapshot_send_start(
+        &mut self,
+        from: NodeId,
+        to: NodeId,
+        chunk: &SnapshotChunk,
+        disks: &dyn Disks,
+    ) -> Verdict {
         let sending = (chunk.term, chunk.round);
         if chunk.is_question() || self.sendings.insert((from, to), sending) == Some(sending) {
             return Ok(());

@@ -23,7 +23,7 @@ impl ClusterHistory {
             return Ok(());
         };
         let (before, cause, owes) = (run.state, run.cause, !member.writes.is_empty());
-        let after = CoreState::of(raft);
+        let after = CoreState::capture(raft);
         let step = Step::new(id, &before, &after);
         if let InputSummary::Persisted(seq) = cause {
             self.check_persisted(id, member, seq, disks)?;
@@ -35,7 +35,7 @@ impl ClusterHistory {
         self.check_snapshot(step, is_installed, disks)?;
         check_durable_index(step, run, disks)?;
         self.check_vote(step, run)?;
-        self.check_promise(step, run, cause, effects)?;
+        self.check_lease_promise(step, run, cause, effects)?;
         Self::check_vote_is_given(step, cause, owes, raft, effects)?;
         self.check_input(step, run, cause)?;
         if after.leads() {
@@ -69,7 +69,7 @@ impl ClusterHistory {
             }
             Effect::Replicate(order) => {
                 check_replication_order(step, run, order)?;
-                self.check_window(id, run, order)
+                self.check_inflight_limits(id, run, order)
             }
             Effect::Apply { through } => {
                 ensure!(
@@ -157,7 +157,7 @@ impl ClusterHistory {
             InputSummary::Applied(index) => self.check_applied_report(id, run, index),
             InputSummary::Proposal { commands } => self.check_proposal(step, run, commands),
             InputSummary::Matched { peer, durable } => {
-                run.acknowledged(peer, durable);
+                run.record_ack(peer, durable);
                 Ok(())
             }
             InputSummary::Refused { peer } | InputSummary::Unreachable { peer } => {
@@ -258,7 +258,7 @@ fn check_replication_order(step: Step<'_>, run: &RunRecord, order: &ReplicationO
 }
 
 /// Returns the step count at which the next full check is due. The longer the log, the less frequent these checks are.
-pub(super) fn next_recheck(steps: u64, log: LogIndex) -> u64 {
+pub(super) fn next_full_check_step(steps: u64, log: LogIndex) -> u64 {
     const STEPS_MIN: u64 = 4096;
     steps + log.get().max(STEPS_MIN)
 }

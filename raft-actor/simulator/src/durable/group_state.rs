@@ -122,7 +122,7 @@ impl DurableState {
     }
 
     /// Returns whether both states are equal, whatever records led to them.
-    pub(super) fn is_same(&self, other: &Self) -> bool {
+    pub(super) fn has_same_content(&self, other: &Self) -> bool {
         let parts = |state: &'_ Self| (state.hard_state, state.base, Arc::clone(&state.base_configuration));
         parts(self) == parts(other) && self.slots == other.slots && self.configurations == other.configurations
     }
@@ -165,8 +165,8 @@ impl DurableState {
             RecordKind::HardState => {
                 self.hard_state = raw.hard_state()?;
             }
-            RecordKind::Entry(kind) if raw.is_moved => return self.relocate(&record_of(raw, kind)?, segment),
-            RecordKind::Entry(kind) => return self.append(record_of(raw, kind)?, segment),
+            RecordKind::Entry(kind) if raw.is_moved => return self.relocate(&entry_record(raw, kind)?, segment),
+            RecordKind::Entry(kind) => return self.append(entry_record(raw, kind)?, segment),
             RecordKind::Truncate => return self.truncate(LogIndex::new(raw.index)),
             RecordKind::Purge => return self.purge(LogIndex::new(raw.index)),
             RecordKind::Reset => self.reset(raw.position()),
@@ -288,7 +288,7 @@ impl DurableState {
     }
 }
 
-fn record_of(raw: &RawRecord<'_>, kind: PayloadKind) -> Result<Record, &'static str> {
+fn entry_record(raw: &RawRecord<'_>, kind: PayloadKind) -> Result<Record, &'static str> {
     let configuration = match kind {
         PayloadKind::Noop if !raw.payload.is_empty() => return Err("a no-op has a payload"),
         PayloadKind::Noop | PayloadKind::Command => None,

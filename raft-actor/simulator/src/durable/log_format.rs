@@ -31,7 +31,7 @@ pub(super) enum RecordKind {
 }
 
 impl RecordKind {
-    fn of_byte(byte: u8) -> Option<Self> {
+    fn from_byte(byte: u8) -> Option<Self> {
         Some(match byte {
             1 => Self::Segment,
             2 => Self::GroupState,
@@ -119,7 +119,7 @@ pub(super) fn record_at(bytes: &[u8], offset: usize, epoch: u32) -> Option<RawRe
     }
     let flags = header[21];
     Some(RawRecord {
-        kind: RecordKind::of_byte(header[20])?,
+        kind: RecordKind::from_byte(header[20])?,
         batch: u32_at(header, 16),
         is_last: flags & LAST != 0,
         is_moved: flags & MOVED != 0,

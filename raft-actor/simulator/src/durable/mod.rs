@@ -112,7 +112,7 @@ impl DurableReader {
         self.version = synced.version;
         self.groups.values_mut().for_each(DurableState::forget_changes);
         if synced.names {
-            let found = self.list();
+            let found = self.list_segments();
             if !self.follow_segments(&found)? {
                 self.reread()?;
             }
@@ -135,7 +135,7 @@ impl DurableReader {
         self.version = self.disk.version();
         self.groups.clear();
         self.segments.clear();
-        let mut found = self.list();
+        let mut found = self.list_segments();
         self.skip_damaged_segments(&mut found);
         if !found.is_empty() && !self.add_segments(&mut found)? {
             return Err(self.segment_gap_error(found.front().expect("the segment that does not follow is still there")));
@@ -164,7 +164,7 @@ impl DurableReader {
                 .groups
                 .iter()
                 .zip(&recovered.groups)
-                .all(|(ours, theirs)| ours.0 == theirs.0 && ours.1.is_same(theirs.1));
+                .all(|(ours, theirs)| ours.0 == theirs.0 && ours.1.has_same_content(theirs.1));
         if is_same { Ok(()) } else { Err(damage_at(&self.directory, (0, "durable data has changed without a sync"))) }
     }
 
@@ -191,7 +191,7 @@ impl DurableReader {
     }
 
     /// Returns the durable segments, oldest first.
-    fn list(&self) -> VecDeque<PathBuf> {
+    fn list_segments(&self) -> VecDeque<PathBuf> {
         // The numbers in the names have ten digits, so the alphabetical order is the numerical one.
         let mut found = self.disk.files();
         found.retain(|path| path.parent() == Some(&self.directory) && segment_number(path).is_some());
@@ -241,7 +241,7 @@ impl DurableReader {
                 self.read_last_segment()?;
                 return Ok(true);
             };
-            if !self.read_up_to(path)? {
+            if !self.read_until_segment(path)? {
                 return Ok(false);
             }
             let path = new.pop_front().expect("it has just been read");
@@ -264,7 +264,7 @@ impl DurableReader {
 
     /// Reads the last known segment up to the point where the segment at path `next` continues it. Returns `false` if
     /// the last known segment does not end there.
-    fn read_up_to(&mut self, next: &Path) -> Result<bool, Damage> {
+    fn read_until_segment(&mut self, next: &Path) -> Result<bool, Damage> {
         let link = self.disk.with_durable(next, |bytes| segment_reader::link_to_previous(next, bytes));
         let link = link.unwrap_or(Err((0, "the segment vanished while it was read")));
         let link = link.map_err(|fault| damage_at(next, fault))?;

@@ -101,7 +101,7 @@ impl SegmentCursor {
                 return Err((at, "the beginning of the segment describes a group wrongly"));
             }
             restated += 1;
-            segment.take(&record);
+            segment.advance_past(&record);
         }
         if restated != segment.beginning.groups || restated != groups.len() as u64 {
             return Err((0, "the beginning of the segment does not describe every group once"));
@@ -109,7 +109,7 @@ impl SegmentCursor {
         Ok(segment)
     }
 
-    fn take(&mut self, record: &RawRecord<'_>) {
+    fn advance_past(&mut self, record: &RawRecord<'_>) {
         self.end = record.end;
         self.batch = record.batch;
         self.is_complete = record.is_last;
@@ -120,19 +120,19 @@ impl SegmentCursor {
         if self.is_complete { self.batch + 1 } else { self.batch }
     }
 
-    fn next<'a>(&self, bytes: &'a [u8]) -> Option<RawRecord<'a>> {
+    fn peek_record<'a>(&self, bytes: &'a [u8]) -> Option<RawRecord<'a>> {
         record_at(bytes, self.end, self.number).filter(|record| record.batch == self.next_batch())
     }
 
     /// Reads the records up to `limit`. Stops at a seal: a record that says that there is a next segment.
     pub(super) fn read(&mut self, bytes: &[u8], limit: usize, groups: &mut GroupStates) -> Result<(), FormatError> {
         while self.end < limit {
-            let Some(record) = self.next(bytes).filter(|record| record.kind != RecordKind::Seal) else { break };
+            let Some(record) = self.peek_record(bytes).filter(|record| record.kind != RecordKind::Seal) else { break };
             if record.kind != RecordKind::Barrier {
                 let group = groups.entry(record.group).or_default();
                 group.apply(&record, self.number).map_err(|what| (self.end, what))?;
             }
-            self.take(&record);
+            self.advance_past(&record);
         }
         Ok(())
     }
@@ -146,7 +146,7 @@ impl SegmentCursor {
 
     /// Checks that this can be the last segment of an intact log.
     pub(super) fn check_can_be_last(&self, bytes: &[u8]) -> Result<(), FormatError> {
-        if self.next(bytes).is_some_and(|record| record.kind == RecordKind::Seal) {
+        if self.peek_record(bytes).is_some_and(|record| record.kind == RecordKind::Seal) {
             return Err((self.end, "a seal announces another segment, but there is none"));
         }
         if log_format::contains_batch(bytes, self.end, self.number, self.next_batch() + 1) {

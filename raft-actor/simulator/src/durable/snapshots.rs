@@ -90,7 +90,7 @@ impl SnapshotReader {
 
     /// Returns whether the newest durable snapshot, if any, is unchanged since it was read.
     pub fn is_sound(&self) -> bool {
-        let is_same = |path: &Path, bytes: &[u8], known| read(path, bytes, self.group).as_ref() == Ok(known);
+        let is_same = |path: &Path, bytes: &[u8], known| decode_snapshot(path, bytes, self.group).as_ref() == Ok(known);
         self.newest.as_ref().is_none_or(|(path, known)| {
             self.disk.with_durable(path, |bytes| is_same(path, bytes, known)).unwrap_or(false)
         })
@@ -115,7 +115,7 @@ impl SnapshotReader {
         }
         self.newest = match newest {
             Some(path) => {
-                let read = self.disk.with_durable(&path, |bytes| read(&path, bytes, self.group));
+                let read = self.disk.with_durable(&path, |bytes| decode_snapshot(&path, bytes, self.group));
                 let read = read.unwrap_or(Err((0, "the snapshot vanished while it was read")));
                 let snapshot = read.map_err(|fault| damage_at(&path, fault))?;
                 Some((path, snapshot))
@@ -155,7 +155,7 @@ fn u32_at(bytes: &[u8], at: usize) -> Result<u32, FormatError> {
 }
 
 /// Decodes a snapshot, and checks all of its bytes.
-fn read(path: &Path, bytes: &[u8], group: GroupId) -> Result<DurableSnapshot, FormatError> {
+fn decode_snapshot(path: &Path, bytes: &[u8], group: GroupId) -> Result<DurableSnapshot, FormatError> {
     let name = parse_snapshot_name(path).ok_or((0, "the name of the file is invalid"))?;
     if bytes.len() as u64 != name.size_bytes {
         return Err((bytes.len(), "the snapshot has another length than its name says"));

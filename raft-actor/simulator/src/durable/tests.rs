@@ -42,7 +42,7 @@ fn assert_same(reader: &DurableReader, wal: &mut Wal) {
         assert_eq!((state.base(), state.last()), (found.log.base(), found.log.last()), "group {id}");
         assert_eq!(state.configuration(), found.log.configuration(), "group {id}");
         let entries = wal.reader().read(id, found.log.first_index(), found.log.last().index, u64::MAX).unwrap();
-        let expected: Vec<Record> = entries.iter().map(|entry| record_of(&entry)).collect();
+        let expected: Vec<Record> = entries.iter().map(|entry| entry_record(&entry)).collect();
         assert_eq!(state.entries().cloned().collect::<Vec<_>>(), expected, "group {id}");
         for record in expected {
             assert!(state.contains(record.position));
@@ -53,7 +53,7 @@ fn assert_same(reader: &DurableReader, wal: &mut Wal) {
     }
 }
 
-fn record_of(entry: &Entry) -> Record {
+fn entry_record(entry: &Entry) -> Record {
     let (kind, payload_hash, configuration) = match &entry.payload {
         Payload::Noop => (PayloadKind::Noop, payload_hash(&[]), None),
         Payload::Command(command) => (PayloadKind::Command, payload_hash(command), None),

@@ -18,7 +18,7 @@ use crate::seeded_rng::Chance;
 
 /// Fraction of the runs with faults that end with an idle time, in parts per million.
 const IDLE_PARTS: u32 = 150_000;
-/// Identifies this module's stream of random numbers: see [`Chance::of`].
+/// Identifies this module's stream of random numbers: see [`Chance::for_purpose`].
 const PURPOSE: u64 = 30;
 /// Durations of the idle time before the first restart, in seconds. Short sessions expire in 17 s.
 const IDLE_SECONDS: [u64; 4] = [17, 17, 25, 65];
@@ -28,7 +28,7 @@ const LOSS_MAX: Duration = Duration::from_secs(1);
 impl<S: StateMachine> Sim<S> {
     /// In some runs, lets the group be idle while its servers restart. Its clients must be quiet.
     pub(crate) fn maybe_run_long_idle(&mut self, limit: Duration) -> Result<(), Violation> {
-        let mut chance = Chance::of(self.setup.seed, PURPOSE);
+        let mut chance = Chance::for_purpose(self.setup.seed, PURPOSE);
         let has_had_faults = self.tally.faults().next().is_some();
         let is_chosen = chance.happens(IDLE_PARTS) && has_had_faults && self.scripted.is_none();
         if !is_chosen
@@ -108,7 +108,7 @@ impl<S: StateMachine> Sim<S> {
         let Some(write) = requests.find(|what| matches!(what, Request::Write(_))) else { return Ok(None) };
         let Some(leader) = self.leader().and_then(|leader| self.seen(leader)) else { return Ok(None) };
         let sequence = Sequence { client: session, sequence: 1, acknowledged: 0, may_open: true };
-        self.request_in_session(client, leader.node, write, Some(SequenceNumber::of(sequence, self.now_us())));
+        self.request_in_session(client, leader.node, write, Some(SequenceNumber::scripted(sequence, self.now_us())));
         if leader_dies {
             let is_replicated =
                 |sim: &mut Self| sim.running().iter().filter(|seen| seen.last > leader.last).count() > 1;
@@ -119,7 +119,7 @@ impl<S: StateMachine> Sim<S> {
         self.check(limit, "a write to an idle group ends", is_over)?;
         self.start(leader.node);
         let mut time = Duration::ZERO;
-        self.checks.with_log(self.group().id, |log, _| {
+        self.checks.check_with_log(self.group().id, |log, _| {
             time = log.time_at(log.end());
             Ok(())
         });

@@ -12,7 +12,7 @@ use crate::replay::RecordedAnswer;
 impl ClusterChecks {
     /// Records a command that no client has sent, and returns a number for its request. `alarm`: the deadline of the alarm
     /// that has written it, and the log time that it has got.
-    pub(crate) fn on_unrequested(
+    pub(crate) fn on_internal_command(
         &self,
         (group, node): GroupMemberKey,
         position: LogPosition,
@@ -26,40 +26,49 @@ impl ClusterChecks {
                     format!("n{node} applies the alarm for {deadline:?} at {position}, whose log time is {time:?}");
                 state.record_result(Err(Violation { invariant: "alarm_is_never_early", node: Some(node), what }));
             }
-            let case = state.of(group);
+            let case = state.group_checks(group);
             case.last_alarm = case.last_alarm.max((position.index, time.saturating_sub(deadline)));
         }
         let at_us = state.now.as_micros();
-        state.of(group).oracle.unrequested(position, at_us, rmp_serde::to_vec_named(command).unwrap_or_default())
+        state.group_checks(group).oracle.record_internal_command(
+            position,
+            at_us,
+            rmp_serde::to_vec_named(command).unwrap_or_default(),
+        )
     }
 
     /// Returns the index of the last command of an alarm, and how long after its deadline it was written.
     pub(crate) fn last_alarm(&self, group: GroupId) -> (LogIndex, Duration) {
-        self.lock_state().of(group).last_alarm
+        self.lock_state().group_checks(group).last_alarm
     }
 
     /// Returns the version that state machines got with the latest command.
     pub(crate) fn version_in_use(&self, group: GroupId) -> u32 {
-        self.lock_state().of(group).oracle.version_at(LogIndex::new(u64::MAX))
+        self.lock_state().group_checks(group).oracle.version_at(LogIndex::new(u64::MAX))
     }
 
     /// Returns the index that a linearizable read must see from now on.
-    pub(crate) fn linearizable_floor(&self, group: GroupId) -> LogIndex {
-        self.lock_state().of(group).oracle.seen()
+    pub(crate) fn min_linearizable_index(&self, group: GroupId) -> LogIndex {
+        self.lock_state().group_checks(group).oracle.seen()
     }
 
     /// Checks that the answer of a waiting read is not older than `floor`, and keeps it for the replay.
-    pub(crate) fn on_waited_answer(&self, (group, node): GroupMemberKey, floor: LogIndex, answer: RecordedAnswer) {
+    pub(crate) fn on_waiting_read_answer(
+        &self,
+        (group, node): GroupMemberKey,
+        floor: LogIndex,
+        answer: RecordedAnswer,
+    ) {
         let (state, index) = (&mut *self.lock_state(), answer.ctx.index());
         if index < floor {
             let what = format!("a waiting read at n{node} gets the state at {index}, but {floor} had been seen");
             state.record_result(Err(Violation { invariant: "waiting_read_goes_forward", node: Some(node), what }));
         }
-        let case = state.of(group);
+        let case = state.group_checks(group);
         case.waited_answers.push((case.oracle.last_command_through(index), answer));
     }
 
-    pub(crate) fn take_waited_answers(&self, group: GroupId) -> Vec<(LogIndex, RecordedAnswer)> {
-        std::mem::take(&mut self.lock_state().of(group).waited_answers)
+    pub(crate) fn take_waiting_read_answers(&self, group: GroupId) -> Vec<(LogIndex, RecordedAnswer)> {
+        std::mem::take(&mut self.lock_state().group_checks(group).waited_answers)
     }
 }

@@ -29,7 +29,7 @@ impl ClusterChecks {
     ) -> LogIndex {
         self.trace_event(Some(node), "was recovered", 0);
         let state = &mut *self.lock_state();
-        let case = state.of(GroupId::new(1));
+        let case = state.group_checks(GroupId::new(1));
         case.disks = DiskReaders::default();
         disks.for_each(|(id, disk)| case.disks.add(id, disk));
         let read = case.disks.follow(node).map(|_| ()).map_err(|damage| unreadable_log_violation(node, &damage));
@@ -38,7 +38,7 @@ impl ClusterChecks {
                 case.checker.begins_anew_with_state(node, disk, is_damaged, applied)
             }
             (Some(disk), RecoverySource::Backup(end)) => {
-                case.checker.begins_from_backup(node, end, disk.snapshot(), disk.snapshot_configuration())
+                case.checker.begin_from_backup(node, end, disk.snapshot(), disk.snapshot_configuration())
             }
             (None, _) => Ok(()),
         });
@@ -57,6 +57,6 @@ impl ClusterChecks {
     /// Returns whether the log of the first group on this server's disk contains or has contained an entry.
     pub(crate) fn has_log(&self, node: NodeId) -> bool {
         let state = &mut *self.lock_state();
-        state.of(GroupId::new(1)).disks.reader(node).is_some_and(|disk| disk.last() != LogPosition::ZERO)
+        state.group_checks(GroupId::new(1)).disks.reader(node).is_some_and(|disk| disk.last() != LogPosition::ZERO)
     }
 }

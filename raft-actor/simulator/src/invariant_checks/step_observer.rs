@@ -26,24 +26,24 @@ struct StepObserver {
 impl Observer for StepObserver {
     fn before(&self, group: GroupId, raft: &Raft, input: &Input) {
         let state = &mut *self.checks.lock_state();
-        let case = state.of(group);
+        let case = state.group_checks(group);
         let looked = case.disks.reread(self.node);
         state.record_result(looked.map_err(|damage| unreadable_log_violation(self.node, &damage)));
         state.follow(group, self.node);
-        let case = state.of(group);
+        let case = state.group_checks(group);
         if !case.checker.is_running(self.node)
             && let Some(disk) = case.disks.reader(self.node)
         {
             let verdict = case.checker.started(self.node, raft, disk);
             state.record_result(verdict);
         }
-        state.of(group).checker.before(self.node, input, self.clock.now());
+        state.group_checks(group).checker.before(self.node, input, self.clock.now());
         state.before = Some(Moment::from(raft));
     }
 
     fn after(&self, group: GroupId, raft: &Raft, effects: &[Effect]) {
         let state = &mut *self.checks.lock_state();
-        let case = state.of(group);
+        let case = state.group_checks(group);
         let verdict = case.checker.after(self.node, raft, effects, &case.disks);
         state.record_result(verdict);
         let verdict = state.replacing.check_leader_step(self.node, raft, effects, state.now);
@@ -55,11 +55,11 @@ impl Observer for StepObserver {
         let Moment { role, term, commit, .. } = after;
         let (applied, last) = (raft.applied(), raft.log().last().index);
         let seen = ObservedState { node: self.node, role, term, commit, applied, last };
-        let case = state.of(group);
+        let case = state.group_checks(group);
         if let Some(before) =
             case.seen.insert(self.node, seen).filter(|before| role == Role::Leader && before.last < last)
         {
-            case.oracle.stamps.record_append(before.last, raft.log().last(), self.clock.fastest());
+            case.oracle.stamps.record_append(before.last, raft.log().last(), self.clock.fastest_clock_time());
         }
         state.steps += 1;
     }

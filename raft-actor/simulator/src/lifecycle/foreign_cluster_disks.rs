@@ -55,7 +55,7 @@ struct ForeignServer {
 }
 
 impl ForeignServers {
-    pub(super) fn exist(&self) -> bool {
+    pub(super) fn has_any(&self) -> bool {
         !self.servers.is_empty()
     }
 

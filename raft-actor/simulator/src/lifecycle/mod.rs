@@ -34,7 +34,7 @@ use foreign_cluster_disks::ForeignServers;
 use restore_and_recovery::ClusterRebuild;
 use simulated_operator::Operator;
 
-/// The streams of random numbers for the operator and for the plan of lost disks: see [`Chance::of`].
+/// The streams of random numbers for the operator and for the plan of lost disks: see [`Chance::for_purpose`].
 const OPERATOR: u64 = 20;
 const LOST_DISKS: u64 = 21;
 /// The number of the first fault that costs a disk. It does not depend on the length of the run.
@@ -102,7 +102,7 @@ pub(crate) struct Lifecycle {
 impl Lifecycle {
     pub(crate) fn new(seed: u64) -> Self {
         Self {
-            chance: Chance::of(seed, OPERATOR),
+            chance: Chance::for_purpose(seed, OPERATOR),
             operator: Operator::default(),
             foreign: ForeignServers::default(),
             rebuild: None,
@@ -136,7 +136,7 @@ impl<T> OperatorRequest<T> {
 /// Plans the loss of disks, in addition to the other faults of a run of this length.
 pub(crate) fn plan_lost_disks(seed: u64, life: &BTreeSet<LifeEvent>, length_us: u64) -> Vec<Fault> {
     let loses_disks = life.contains(&LifeEvent::NewDisks) || life.contains(&LifeEvent::SecondFounding);
-    let (mut chance, mut planned) = (Chance::of(seed, LOST_DISKS), Vec::new());
+    let (mut chance, mut planned) = (Chance::for_purpose(seed, LOST_DISKS), Vec::new());
     let mut at_us = chance.between(LOST_DISK_GAP_US);
     while loses_disks && at_us < length_us {
         let (number, rng) = (LOST_DISKS_FROM + planned.len(), [chance.number(), chance.number(), chance.number()]);
@@ -219,7 +219,7 @@ impl<S: StateMachine> Sim<S> {
         }
         self.end_old_cluster();
         self.heal_all();
-        self.life.operator.finish_without_delay();
+        self.life.operator.skip_remaining_delays();
         let end = self.now() + limit;
         while let Some(node) = self.life.operator.replaced_server() {
             if self.now() >= end {
@@ -245,6 +245,6 @@ impl<S: StateMachine> Sim<S> {
     pub(crate) fn has_voters_to_spare(&self) -> bool {
         let mut groups = self.groups.iter().filter(|group| !group.is_over);
         let are_enough = groups.all(|group| self.checks.voters_min(group.id) >= VOTERS_MIN);
-        are_enough && self.life.operator.replaced_server().is_none() && !self.life.foreign.exist()
+        are_enough && self.life.operator.replaced_server().is_none() && !self.life.foreign.has_any()
     }
 }

@@ -72,7 +72,7 @@ impl<S: StateMachine> Sim<S> {
         let Some(rebuild) = self.life.rebuild.take_if(|rebuild| rebuild.from_us <= now_us) else { return Ok(()) };
         let (next, waits) = match rebuild.next {
             RebuildStep::BackUp(pending) => {
-                let next = self.back_up(pending)?;
+                let next = self.advance_backup(pending)?;
                 let is_done = matches!(next, RebuildStep::Restore(_));
                 (next, is_done)
             }
@@ -86,7 +86,10 @@ impl<S: StateMachine> Sim<S> {
     }
 
     /// Asks any server for a backup, or looks at its answer.
-    fn back_up(&mut self, pending: Option<(LogIndex, OperatorRequest<Backup>)>) -> Result<RebuildStep, Violation> {
+    fn advance_backup(
+        &mut self,
+        pending: Option<(LogIndex, OperatorRequest<Backup>)>,
+    ) -> Result<RebuildStep, Violation> {
         let now_us = self.now_us();
         let Some((committed, mut pending)) = pending else {
             let ids = self.ids();

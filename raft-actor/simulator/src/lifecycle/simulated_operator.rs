@@ -53,7 +53,7 @@ impl Operator {
     }
 
     /// Ends the growth, and lets nothing of a replacement wait any more.
-    pub(super) fn finish_without_delay(&mut self) {
+    pub(super) fn skip_remaining_delays(&mut self) {
         self.grows.clear();
         if let Some(DiskReplacement { mistake_until_us, due, .. }) = &mut self.replacement {
             *mistake_until_us = mistake_until_us.and(Some(0));
@@ -70,7 +70,7 @@ impl<S: StateMachine> Sim<S> {
     }
 
     /// Returns whether this server creates the groups that it has founded, although its disk was replaced.
-    pub(crate) fn recreate_groups(&self, id: NodeId) -> bool {
+    pub(crate) fn recreates_groups(&self, id: NodeId) -> bool {
         let replacement = self.life.operator.replacement.as_ref();
         replacement.is_some_and(|replacement| replacement.node == id && replacement.creates_groups)
     }

@@ -65,13 +65,13 @@ impl AnsweredOp {
 
 /// The effect of an operation without an answer, if it happens.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum UnknownEffect {
+enum UnansweredOpEffect {
     Set(Option<Value>),
     Swap { expect: Option<Value>, value: Value },
 }
 
-impl UnknownEffect {
-    fn of(action: Action) -> Option<Self> {
+impl UnansweredOpEffect {
+    fn from_action(action: Action) -> Option<Self> {
         match action {
             Action::Get => None,
             Action::Put(value) => Some(Self::Set(Some(value))),
@@ -80,7 +80,7 @@ impl UnknownEffect {
         }
     }
 
-    const fn result(self) -> Option<Value> {
+    const fn value_after(self) -> Option<Value> {
         match self {
             Self::Set(value) => value,
             Self::Swap { value, .. } => Some(value),
@@ -91,8 +91,8 @@ impl UnknownEffect {
 /// Unknown operations with the same effect, in the order of their calls. Each may happen arbitrarily late, so an
 /// explanation that uses a later one can use an earlier one instead. Therefore they are used in this order.
 #[derive(Debug)]
-struct UnknownOps {
-    effect: UnknownEffect,
+struct UnansweredOps {
+    effect: UnansweredOpEffect,
     called: Vec<u64>,
     used: usize,
 }
@@ -102,12 +102,12 @@ struct UnknownOps {
 ///
 /// All other unknown operations can be left out of an explanation, and so can compare-and-swaps that changed nothing.
 /// The operation after them does not depend on them, because its answer would otherwise reveal it.
-fn needed_values(steps: &[AnsweredOp], unknown: &BTreeMap<UnknownEffect, Vec<u64>>) -> BTreeSet<Option<Value>> {
+fn needed_values(steps: &[AnsweredOp], unknown: &BTreeMap<UnansweredOpEffect, Vec<u64>>) -> BTreeSet<Option<Value>> {
     let mut wanted: BTreeSet<Option<Value>> = steps.iter().map(|step| step.requires).collect();
     loop {
         let before = wanted.len();
         for effect in unknown.keys() {
-            if let UnknownEffect::Swap { expect, value } = *effect
+            if let UnansweredOpEffect::Swap { expect, value } = *effect
                 && wanted.contains(&Some(value))
             {
                 wanted.insert(expect);
@@ -121,9 +121,9 @@ fn needed_values(steps: &[AnsweredOp], unknown: &BTreeMap<UnknownEffect, Vec<u64
 
 /// Returns whether an answer contains a value that no operation can have written. The search would also find that, but
 /// only after trying every order.
-fn has_phantom_value(steps: &[AnsweredOp], unknown: &BTreeMap<UnknownEffect, Vec<u64>>) -> bool {
+fn has_phantom_value(steps: &[AnsweredOp], unknown: &BTreeMap<UnansweredOpEffect, Vec<u64>>) -> bool {
     let changes = steps.iter().filter(|step| !step.changes_nothing()).map(|step| step.leaves);
-    let written: BTreeSet<Option<Value>> = changes.chain(unknown.keys().map(|effect| effect.result())).collect();
+    let written: BTreeSet<Option<Value>> = changes.chain(unknown.keys().map(|effect| effect.value_after())).collect();
     steps.iter().any(|step| step.requires.is_some() && !written.contains(&step.requires))
 }
 
@@ -135,16 +135,17 @@ pub(super) fn relevant_operations(operations: &[Operation]) -> Vec<Operation> {
     let matters = |operation: &&Operation| match operation.outcome {
         Outcome::Done(_) => true,
         Outcome::Failed => false,
-        Outcome::Unknown => UnknownEffect::of(operation.action).is_some_and(|effect| wanted.contains(&effect.result())),
+        Outcome::Unknown => UnansweredOpEffect::from_action(operation.action)
+            .is_some_and(|effect| wanted.contains(&effect.value_after())),
     };
     operations.iter().filter(matters).copied().collect()
 }
 
 /// Returns the operations with answers, or `None` if no state explains one of the answers. Also returns the effects of
 /// unknown operations, with the times of their calls.
-fn answered_ops(operations: &[Operation]) -> (Option<Vec<AnsweredOp>>, BTreeMap<UnknownEffect, Vec<u64>>) {
+fn answered_ops(operations: &[Operation]) -> (Option<Vec<AnsweredOp>>, BTreeMap<UnansweredOpEffect, Vec<u64>>) {
     let mut steps = Some(Vec::new());
-    let mut unknown: BTreeMap<UnknownEffect, Vec<u64>> = BTreeMap::new();
+    let mut unknown: BTreeMap<UnansweredOpEffect, Vec<u64>> = BTreeMap::new();
     for operation in operations {
         match operation.outcome {
             Outcome::Done(answer) => match (AnsweredOp::new(operation, answer), &mut steps) {
@@ -153,7 +154,7 @@ fn answered_ops(operations: &[Operation]) -> (Option<Vec<AnsweredOp>>, BTreeMap<
             },
             Outcome::Failed => {}
             Outcome::Unknown => {
-                if let Some(effect) = UnknownEffect::of(operation.action) {
+                if let Some(effect) = UnansweredOpEffect::from_action(operation.action) {
                     unknown.entry(effect).or_default().push(operation.called_us);
                 }
             }
@@ -196,7 +197,7 @@ struct LinearizationSearch {
     /// are placed.
     by_index: Vec<usize>,
     indexed_taken: usize,
-    unknown: Vec<UnknownOps>,
+    unknown: Vec<UnansweredOps>,
     /// The current value of the key.
     value: Option<Value>,
     /// Whether the last placed operation was an unknown one. The next one must need its effect; otherwise the unknown
@@ -218,13 +219,13 @@ impl LinearizationSearch {
             return None; // Two commands have the same position in the log.
         }
         let wanted = needed_values(&steps, &unknown);
-        unknown.retain(|effect, _| wanted.contains(&effect.result()));
+        unknown.retain(|effect, _| wanted.contains(&effect.value_after()));
         if has_phantom_value(&steps, &unknown) {
             return None;
         }
-        let in_order = |(effect, mut called): (UnknownEffect, Vec<u64>)| {
+        let in_order = |(effect, mut called): (UnansweredOpEffect, Vec<u64>)| {
             called.sort_unstable();
-            UnknownOps { effect, called, used: 0 }
+            UnansweredOps { effect, called, used: 0 }
         };
         Some(Self {
             taken: vec![false; steps.len()],
@@ -308,21 +309,22 @@ impl LinearizationSearch {
     fn possible_moves(&self) -> Vec<SearchMove> {
         let next: Vec<usize> = self.next_candidates().filter(|at| self.is_next_in_log(*at)).collect();
         let now = self.next_candidates().map(|at| self.steps[at].returned).min().unwrap_or(u64::MAX);
-        let can_happen = |unknown: &UnknownOps| unknown.called.get(unknown.used).is_some_and(|called| *called <= now);
+        let can_happen =
+            |unknown: &UnansweredOps| unknown.called.get(unknown.used).is_some_and(|called| *called <= now);
         // The effect of an unknown operation must be needed by an answer that may come next, or by another unknown
         // operation.
         let mut needed: BTreeSet<Option<Value>> = next.iter().map(|at| self.steps[*at].requires).collect();
         for unknown in self.unknown.iter().filter(|unknown| can_happen(unknown)) {
-            if let UnknownEffect::Swap { expect, .. } = unknown.effect {
+            if let UnansweredOpEffect::Swap { expect, .. } = unknown.effect {
                 needed.insert(expect);
             }
         }
-        let useful = |unknown: &UnknownOps| {
+        let useful = |unknown: &UnansweredOps| {
             let follows = match unknown.effect {
-                UnknownEffect::Set(_) => !self.dangling,
-                UnknownEffect::Swap { expect, .. } => expect == self.value,
+                UnansweredOpEffect::Set(_) => !self.dangling,
+                UnansweredOpEffect::Swap { expect, .. } => expect == self.value,
             };
-            let leaves = unknown.effect.result();
+            let leaves = unknown.effect.value_after();
             follows && leaves != self.value && needed.contains(&leaves) && can_happen(unknown)
         };
         let groups = (0..self.unknown.len()).filter(|group| useful(&self.unknown[*group]));
@@ -350,7 +352,7 @@ impl LinearizationSearch {
             SearchMove::Use(group) => {
                 self.placed ^= pair_hash(2 + group as u64, self.unknown[group].used as u64);
                 self.unknown[group].used += 1;
-                self.value = self.unknown[group].effect.result();
+                self.value = self.unknown[group].effect.value_after();
                 self.dangling = true;
             }
         }

@@ -86,7 +86,12 @@ impl Leader {
 
     /// Handles a denying PreVoteReply of `from`. Returns whether it means that the target of a leadership transfer
     /// refuses to lead.
-    pub(super) fn is_refused_by(&mut self, common: &mut CommonState, from: NodeId, effects: &mut Effects) -> bool {
+    pub(super) fn on_transfer_refusal(
+        &mut self,
+        common: &mut CommonState,
+        from: NodeId,
+        effects: &mut Effects,
+    ) -> bool {
         let Some(mut refused) =
             common.transfer.take_if(|transfer| transfer.timeout_now_sent && transfer.target == from)
         else {

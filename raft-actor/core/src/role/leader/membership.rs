@@ -114,7 +114,7 @@ impl Leader {
     }
 
     /// Measures how well the future voters keep up with the log.
-    fn measure_rounds(&mut self, common: &CommonState) {
+    fn measure_catch_up(&mut self, common: &CommonState) {
         let configuration = common.log().configuration();
         let Some(wish) = &configuration.wish else { return };
         let (last, timeout) = (common.log().last().index, common.settings.election_timeout_min());
@@ -127,7 +127,7 @@ impl Leader {
 
     /// Returns the joint configuration, if all future voters have caught up and enough voters are present.
     fn joint_if_caught_up(&mut self, common: &mut CommonState, effects: &mut Effects) -> Option<Configuration> {
-        self.measure_rounds(common);
+        self.measure_catch_up(common);
         // Take the check out, so that its answers are not used later if a future voter has fallen behind.
         let check = self.change.check.take();
         let current = common.log().configuration();
@@ -142,7 +142,7 @@ impl Leader {
             return None;
         };
         let presence = self.presence(common, &check, common.now);
-        let origin = if current.waits_automatically() { ChangeOrigin::Automatic } else { ChangeOrigin::Operator };
+        let origin = if current.awaits_automatic_voters() { ChangeOrigin::Automatic } else { ChangeOrigin::Operator };
         // The voter that is to be replaced may have returned since `Autopilot` last looked.
         let are_gone = current.voters.difference(&next.voters).all(|id| presence.is_silent(*id));
         let is_wanted = origin == ChangeOrigin::Operator || are_gone;
@@ -211,7 +211,7 @@ impl Leader {
         let payload = Payload::Configuration(Box::new(configuration));
         common.append(Entries::from_iter([Entry { position, payload }]), effects);
         let mut known = std::mem::take(&mut self.peers);
-        self.take_removed(common, &mut known);
+        self.track_removed_peers(common, &mut known);
         self.peers = peers(common, known, before, self.rounds.last());
         let wish = common.log().configuration().wish.as_ref();
         self.has_target_membership = wish.is_some();
@@ -222,7 +222,7 @@ impl Leader {
 }
 
 /// Records in a configuration that waits for future voters whether a leader has chosen them by itself; see
-/// [`Configuration::waits_automatically`].
+/// [`Configuration::awaits_automatic_voters`].
 fn mark_origin(waiting: &mut Configuration, origin: ChangeOrigin, common: &CommonState) {
     let mut future = Configuration { voters_outgoing: waiting.voters.clone(), ..Configuration::default() };
     future.voters.extend(waiting.future_voters());

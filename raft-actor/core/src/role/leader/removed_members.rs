@@ -94,7 +94,7 @@ impl Leader {
     }
 
     /// Moves the peers that are not in the latest configuration from `known` to the removed members.
-    pub(super) fn take_removed(&mut self, common: &CommonState, known: &mut Vec<PeerReplication>) {
+    pub(super) fn track_removed_peers(&mut self, common: &CommonState, known: &mut Vec<PeerReplication>) {
         let (removed_by, configuration) = (common.log().configured_at(), common.log().configuration());
         // A member that was added again starts with a new replication state. Its replies to messages from before belong
         // to its earlier membership.

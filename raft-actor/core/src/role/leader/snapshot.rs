@@ -22,7 +22,7 @@ impl Leader {
         // The snapshot covers all purged entries, because only entries that a snapshot covers are purged.
         let Some(snapshot) = common.compaction.snapshot() else { return };
         let (position, round) = (snapshot.position, self.rounds.next_round(common.now));
-        progress.sent_snapshot(position.index, round);
+        progress.record_snapshot_sent(position.index, round);
         effects.push(Effect::SendSnapshot(SnapshotOrder { peer, term: common.term(), round, position }));
     }
 

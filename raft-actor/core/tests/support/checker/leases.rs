@@ -22,19 +22,19 @@ impl LeaseChecks {
 
 impl Checker {
     /// Records that the next step receives a read that may use the lease.
-    pub fn lease_read_begins(&mut self, id: ReadId) {
-        self.read_begins(id);
+    pub fn on_lease_read_start(&mut self, id: ReadId) {
+        self.on_read_start(id);
         self.leases.beginning = Some(id);
     }
 
     /// Returns the number of reads that were answered by a lease.
-    pub fn served_by_lease(&self) -> usize {
+    pub fn lease_read_count(&self) -> usize {
         self.leases.served
     }
 
     /// Checks a read that was answered without a quorum: no later leader was elected that could have committed entries
     /// since.
-    pub(super) fn served_at_once(&mut self, by: &Status) -> Verdict {
+    pub(super) fn check_lease_read(&mut self, by: &Status) -> Verdict {
         let latest = self.leaders.last_key_value().map(|(term, leader)| (*term, *leader));
         let is_latest = latest.is_some_and(|(term, _)| term <= by.term);
         ensure!(is_latest, "n{}@{} serves a read by its lease, but {latest:?} was elected", by.id, by.term);

@@ -18,7 +18,7 @@ pub(in crate::support) fn configurations(member: &Member) -> Vec<(LogIndex, &Con
 
 impl Checker {
     /// Returns the number of configurations that were ever written to any log.
-    pub fn configurations_written(&self) -> usize {
+    pub fn configuration_count(&self) -> usize {
         self.written.values().filter(|(payload, _)| matches!(payload, Payload::Configuration(_))).count()
     }
 

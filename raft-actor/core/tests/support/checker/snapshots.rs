@@ -16,7 +16,7 @@ impl Checker {
 
     /// Checks a new snapshot: it holds the state after committed entries, and is the same on every member (State
     /// Machine Safety, §5.4.3).
-    pub fn machine_frozen(&mut self, id: raft_actor_core::NodeId, snapshot: &Snapshot) -> Verdict {
+    pub fn check_new_snapshot(&mut self, id: raft_actor_core::NodeId, snapshot: &Snapshot) -> Verdict {
         let position = snapshot.meta.position;
         self.check_content(id, &snapshot.entries)?;
         ensure!(snapshot.entries.last().is_some(), "n{id} makes an empty snapshot");
@@ -26,7 +26,7 @@ impl Checker {
     }
 
     /// Checks that a state machine loads the same state that all others have after the snapshot's last entry.
-    pub fn machine_loaded(&self, id: raft_actor_core::NodeId, snapshot: &Snapshot) -> Verdict {
+    pub fn check_loaded_snapshot(&self, id: raft_actor_core::NodeId, snapshot: &Snapshot) -> Verdict {
         self.check_content(id, &snapshot.entries)
     }
 

@@ -17,17 +17,17 @@ pub(super) struct TransferChecks {
 
 impl Checker {
     /// Records that a member is asked to hand over its leadership.
-    pub fn transfer_begins(&mut self, id: ProposalId, member: NodeId) {
+    pub fn on_transfer_start(&mut self, id: ProposalId, member: NodeId) {
         let term = self.running[&member].term;
         self.transfers.open.insert(id, (member, term));
     }
 
     /// Returns how often a voter was told to campaign, counted once per term.
-    pub fn told_to_campaign(&self) -> usize {
+    pub fn timeout_now_count(&self) -> usize {
         self.transfers.timeout_now_sent.len()
     }
 
-    pub(super) fn transfer_ends(&mut self, id: ProposalId) -> Verdict {
+    pub(super) fn check_transfer_end(&mut self, id: ProposalId) -> Verdict {
         ensure!(
             self.transfers.open.remove(&id).is_some(),
             "transfer {} is answered, but no request waits for it",

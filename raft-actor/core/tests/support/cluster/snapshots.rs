@@ -9,19 +9,19 @@ impl Cluster {
     pub fn run_snapshot_order(&mut self, id: NodeId) {
         let member = self.members.get_mut(&id).expect("a member of this cluster");
         let Some((to, message)) = member.run_snapshot_order() else { return };
-        let is_connected = self.network.connects(id, to);
+        let is_connected = self.network.is_link_up(id, to);
         let term = self.members[&id].term();
         let arrow = if is_connected { "->" } else { "-x" };
         let what = notation::message(message.term(), &message);
         self.trace.push(format!("n{id}@{term} {arrow} n{to} {what}"));
         self.enqueue(id, to, message);
         if !is_connected {
-            self.snapshot_lost(id, to);
+            self.on_snapshot_lost(id, to);
         }
     }
 
     /// Records that a snapshot in flight was lost. Its sender reports the failure later.
-    pub fn snapshot_lost(&mut self, from: NodeId, to: NodeId) {
+    pub fn on_snapshot_lost(&mut self, from: NodeId, to: NodeId) {
         let member = self.members.get_mut(&from).expect("a member of this cluster");
         if member.sending.remove(&to) {
             member.failed.insert(to);
@@ -29,7 +29,7 @@ impl Cluster {
     }
 
     /// Makes a member report to its core that one of its snapshots did not arrive.
-    pub fn report_failure(&mut self, id: NodeId) {
+    pub fn report_snapshot_failure(&mut self, id: NodeId) {
         let member = self.members.get_mut(&id).expect("a member of this cluster");
         if let Some(peer) = member.failed.pop_first() {
             self.trace.push(format!("n{id} does not reach n{peer} with its snapshot"));

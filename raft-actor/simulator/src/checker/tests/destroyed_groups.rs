@@ -18,7 +18,7 @@ impl ModelCluster {
 
 /// Returns a cluster of three servers, of which the last has destroyed the group.
 fn with_destroyed_member() -> ModelCluster {
-    let mut world = ModelCluster::with_commits(&["a", "b"]);
+    let mut world = ModelCluster::with_committed_commands(&["a", "b"]);
     world.checker.destroys(node(3));
     world.write_tombstone(3).expect("it was told to");
     world

@@ -158,7 +158,7 @@ fn invented_entry_on_disk_is_caught() {
     let mut world = ModelCluster::led_by_1();
     world.disk(2).entries.push(command(3, 2, "a"));
     assert_violation(world.check_disk(2), "log_matching");
-    let mut world = ModelCluster::with_commits(&["a"]);
+    let mut world = ModelCluster::with_committed_commands(&["a"]);
     world.disk(2).entries[2] = command(3, 2, "b");
     assert_violation(world.checker.recheck(&world.disks), "log_matching");
 }

@@ -39,7 +39,7 @@ impl ModelCluster {
         let before = self.run(2).state;
         let after = CoreState { term: before.term.next(), vote: Some(node(3)), ..before };
         let run = self.checker.members[&node(2)].run.as_ref().unwrap();
-        self.checker.known.check_promise(Step::new(node(2), &before, &after), run, cause, &[])
+        self.checker.known.check_lease_promise(Step::new(node(2), &before, &after), run, cause, &[])
     }
 
     fn vote_request_input(&mut self, is_handed_over: bool) -> InputSummary {

@@ -10,7 +10,7 @@ use crate::checker::Verdict;
 impl ModelCluster {
     /// Removes everything after `kept` from the log of a server that is down, and marks the log as damaged. The checker
     /// is told about the damage.
-    pub(super) fn cut_log(&mut self, n: u64, kept: u64) {
+    pub(super) fn truncate_as_damaged(&mut self, n: u64, kept: u64) {
         self.checker.damaged(node(n));
         let number = self.next_id();
         self.disk(n).truncate(LogIndex::new(kept));
@@ -34,7 +34,7 @@ impl ModelCluster {
 
 #[test]
 fn damaged_disk_may_lose_and_regain_entries() {
-    let mut world = ModelCluster::with_commits(&["a", "b"]);
+    let mut world = ModelCluster::with_committed_commands(&["a", "b"]);
     world.restart_with_damage(3, 1).expect("it reports the loss");
     assert!(!world.checker.is_intact(node(3)));
     for _ in 0..5 {
@@ -47,11 +47,11 @@ fn damaged_disk_may_lose_and_regain_entries() {
 
 #[test]
 fn false_damage_mark_is_caught() {
-    let mut world = ModelCluster::with_commits(&["a", "b"]);
+    let mut world = ModelCluster::with_committed_commands(&["a", "b"]);
     world.crash_and_lose_log(3, 1);
     assert_violation(world.start(3), "what_is_durable_stays");
     // A log must not be marked as damaged while its server runs, even if the disk was damaged.
-    let mut world = ModelCluster::with_commits(&["a", "b"]);
+    let mut world = ModelCluster::with_committed_commands(&["a", "b"]);
     world.checker.damaged(node(3));
     world.disk(3).hard_state.damage = Some(DamageId(1));
     assert_violation(world.check_disk(3), "what_is_durable_stays");
@@ -59,7 +59,7 @@ fn false_damage_mark_is_caught() {
 
 #[test]
 fn unreported_loss_on_damaged_disk_is_caught() {
-    let mut world = ModelCluster::with_commits(&["a", "b"]);
+    let mut world = ModelCluster::with_committed_commands(&["a", "b"]);
     world.checker.damaged(node(3));
     world.crash_and_lose_log(3, 1);
     world.disk(3).hard_state.damage = None;
@@ -68,7 +68,7 @@ fn unreported_loss_on_damaged_disk_is_caught() {
 
 #[test]
 fn vote_lost_to_damage_is_caught() {
-    let mut world = ModelCluster::with_commits(&["a", "b"]);
+    let mut world = ModelCluster::with_committed_commands(&["a", "b"]);
     world.checker.damaged(node(3));
     world.crash_and_lose_log(3, 1);
     world.disk(3).hard_state.vote = None;
@@ -77,7 +77,7 @@ fn vote_lost_to_damage_is_caught() {
 
 #[test]
 fn early_end_of_repair_is_caught() {
-    let mut world = ModelCluster::with_commits(&["a", "b"]);
+    let mut world = ModelCluster::with_committed_commands(&["a", "b"]);
     world.restart_with_damage(3, 1).expect("it reports the loss");
     world.disk(3).hard_state.damage = None;
     assert_violation(world.check_disk(3), "the_damaged_become_whole");
@@ -87,7 +87,7 @@ fn early_end_of_repair_is_caught() {
 /// opens the log.
 #[test]
 fn written_mark_removal_may_apply_at_reopen() {
-    let mut world = ModelCluster::with_commits(&["a", "b"]);
+    let mut world = ModelCluster::with_committed_commands(&["a", "b"]);
     world.restart_with_damage(3, 1).expect("it reports the loss");
     world.held.push(node(3));
     let removes = |world: &mut ModelCluster| {
@@ -110,7 +110,7 @@ fn written_mark_removal_may_apply_at_reopen() {
 
 #[test]
 fn damage_mark_vanishing_offline_is_caught() {
-    let mut world = ModelCluster::with_commits(&["a", "b"]);
+    let mut world = ModelCluster::with_committed_commands(&["a", "b"]);
     world.restart_with_damage(3, 1).expect("it reports the loss");
     world.crash(3, usize::MAX, 0).expect("a sound end");
     let whole = world.disks[&node(1)].entries.clone();
@@ -121,7 +121,7 @@ fn damage_mark_vanishing_offline_is_caught() {
 
 #[test]
 fn commit_counting_damaged_server_is_caught() {
-    let mut world = ModelCluster::with_commits(&["a", "b"]);
+    let mut world = ModelCluster::with_committed_commands(&["a", "b"]);
     world.cut = vec![NodeId::from(2)];
     world.restart_with_damage(3, 1).expect("it reports the loss");
     // The leader considers the server repaired, so it counts the entries that the server stores.
@@ -166,7 +166,7 @@ impl ModelCluster {
 /// before its disk was wiped.
 #[test]
 fn transfer_to_wiped_server_is_allowed_if_unaware() {
-    let mut world = ModelCluster::with_commits(&["a", "b"]);
+    let mut world = ModelCluster::with_committed_commands(&["a", "b"]);
     world.report_peer_disk(1, 3, 30).expect("a sound step");
     world.restart_wiped(3, 1);
     world.report_peer_disk(1, 3, 30).expect("it is told so again");
@@ -177,7 +177,7 @@ fn transfer_to_wiped_server_is_allowed_if_unaware() {
 /// A flipped bit in an entry that a snapshot covers loses nothing, so the server does not report it.
 #[test]
 fn transfer_after_harmless_damage_is_allowed() {
-    let mut world = ModelCluster::with_commits(&["a", "b"]);
+    let mut world = ModelCluster::with_committed_commands(&["a", "b"]);
     for transfers in 1..=2 {
         world.checker.damaged(node(3));
         world.write(1, &["c"]);
@@ -191,7 +191,7 @@ fn transfer_after_harmless_damage_is_allowed() {
 
 #[test]
 fn leader_ignoring_reported_wipe_is_caught() {
-    let mut world = ModelCluster::with_commits(&["a", "b"]);
+    let mut world = ModelCluster::with_committed_commands(&["a", "b"]);
     world.restart_wiped(3, 1);
     // The core of n1 never learned the id of the old disk, so it does not notice that the new disk is another one.
     world.report_peer_disk(1, 3, 31).expect("a sound step");
@@ -200,7 +200,7 @@ fn leader_ignoring_reported_wipe_is_caught() {
 
 #[test]
 fn unknown_wipe_excuses_no_transfer_in_later_term() {
-    let mut world = ModelCluster::with_commits(&["a", "b"]);
+    let mut world = ModelCluster::with_committed_commands(&["a", "b"]);
     world.restart_wiped(3, 1);
     world.cut = vec![node(3)];
     world.elect(2);
@@ -215,7 +215,7 @@ fn unknown_wipe_excuses_no_transfer_in_later_term() {
 
 #[test]
 fn transfer_is_allowed_until_damage_is_reported() {
-    let mut world = ModelCluster::with_commits(&["a", "b"]);
+    let mut world = ModelCluster::with_committed_commands(&["a", "b"]);
     world.restart_with_damage(3, 1).expect("it reports the loss");
     world.transfer(1, 3).expect("as far as it knows, 3 has the whole log");
     assert_eq!(world.checker.situations().told_to_campaign, 1);

@@ -138,7 +138,7 @@ impl ModelCluster {
     }
 
     /// Like [`led_by_1`](Self::led_by_1), after n1 has committed these commands.
-    pub(super) fn with_commits(commands: &[&str]) -> Self {
+    pub(super) fn with_committed_commands(commands: &[&str]) -> Self {
         let mut world = Self::led_by_1();
         world.write(1, commands);
         world
@@ -198,13 +198,13 @@ impl ModelCluster {
         self.disks.get_mut(&node(n)).expect("it exists")
     }
 
-    pub(super) fn ids_up(&self) -> Vec<u64> {
+    pub(super) fn running_ids(&self) -> Vec<u64> {
         self.servers.iter().filter(|(_, server)| server.raft.is_some()).map(|(id, _)| id.get()).collect()
     }
 
     pub(super) fn leader(&self) -> Option<u64> {
         let leads = |n: &u64| self.raft(*n).role() == Role::Leader;
-        self.ids_up().into_iter().filter(leads).max_by_key(|n| self.raft(*n).term())
+        self.running_ids().into_iter().filter(leads).max_by_key(|n| self.raft(*n).term())
     }
 
     /// Creates a core from the content of the disk, without telling the checker.
@@ -242,7 +242,7 @@ impl ModelCluster {
     /// Crashes the process while some writes are pending. The first `whole` writes become durable. Of the next write,
     /// only the first `some` entries do.
     pub(super) fn crash(&mut self, n: u64, whole: usize, some: usize) -> Verdict {
-        self.sync_unreported(n, whole);
+        self.sync_without_confirming(n, whole);
         let server = self.server(n);
         let torn = server.pending.pop_front();
         *server = Server::default();
@@ -339,7 +339,7 @@ impl ModelCluster {
         self.send(Envelope { from: node(n), to: peer, group: GroupId::new(1), body: Body::Raft(message) })
     }
 
-    fn sync_unreported(&mut self, n: u64, count: usize) -> Option<WriteSeq> {
+    fn sync_without_confirming(&mut self, n: u64, count: usize) -> Option<WriteSeq> {
         let mut last = None;
         for _ in 0..count {
             let Some((seq, hard_state, log)) = self.server(n).pending.pop_front() else { break };
@@ -350,7 +350,7 @@ impl ModelCluster {
     }
 
     pub(super) fn sync(&mut self, n: u64, count: usize) -> Verdict {
-        let Some(seq) = self.sync_unreported(n, count) else { return Ok(()) };
+        let Some(seq) = self.sync_without_confirming(n, count) else { return Ok(()) };
         self.check_disk(n)?;
         self.step(n, Input::Persisted(seq))
     }

@@ -22,7 +22,7 @@ impl TestRng {
 }
 
 fn run_random_event(world: &mut ModelCluster, rng: &mut TestRng) -> Result<(), crate::checker::Violation> {
-    let up = world.ids_up();
+    let up = world.running_ids();
     match rng.below(1000) {
         0..600 if !world.network.is_empty() => {
             let place = rng.below(4.min(world.network.len() as u64)) as usize;
@@ -88,7 +88,7 @@ fn run_random_event(world: &mut ModelCluster, rng: &mut TestRng) -> Result<(), c
                 // Damage only one server at a time. With two damaged ones, it might be impossible to elect a leader.
                 if world.disks.values().all(|disk| disk.hard_state.damage.is_none()) && rng.below(3) == 0 {
                     let last = world.disks[&node(n)].entries.len() as u64;
-                    world.cut_log(n, rng.below(last.max(1)));
+                    world.truncate_as_damaged(n, rng.below(last.max(1)));
                 }
                 Ok(())
             }
@@ -131,7 +131,7 @@ fn random_faults_are_safe_and_reach_rare_cases() {
             }
         }
         // Start all servers, because only then do they report what their damaged disks have lost.
-        let up = world.ids_up();
+        let up = world.running_ids();
         for n in (1..=5).filter(|n| !up.contains(n)) {
             world.start(n).unwrap_or_else(|violation| panic!("seed {seed}, n{n}: {violation}"));
         }

@@ -35,7 +35,7 @@ impl ModelCluster {
         while self.raft(n).term() == term {
             self.fire_deadline(n).expect("a sound step");
             // Let all other running servers grant the candidate's pre-vote.
-            for other in self.ids_up().into_iter().filter(|other| *other != n) {
+            for other in self.running_ids().into_iter().filter(|other| *other != n) {
                 let reply = raft_actor::consensus::PreVoteReply { term: self.raft(n).term().next(), granted: true };
                 if self.raft(n).term() == term {
                     let message = Message::PreVoteReply(reply);
@@ -174,7 +174,7 @@ fn conflicting_commit_at_same_index_is_caught() {
 
 #[test]
 fn truncating_committed_entries_is_caught() {
-    let mut world = ModelCluster::with_commits(&["a"]);
+    let mut world = ModelCluster::with_committed_commands(&["a"]);
     let entries = Entries::from(vec![command(3, 3, "b")]);
     assert_violation(world.idle_step(2, &[write(9, LogWrite::Replace(entries))]), "committed_is_immutable");
 }
@@ -183,7 +183,7 @@ fn truncating_committed_entries_is_caught() {
 #[test]
 fn diverging_state_machines_are_caught() {
     let applied = |position, command, response, invariant| {
-        let mut world = ModelCluster::with_commits(&["a", "b"]);
+        let mut world = ModelCluster::with_committed_commands(&["a", "b"]);
         let run = world.checker.members.get_mut(&node(3)).unwrap().run.as_mut().unwrap();
         // Pretend that the member was told to apply the entries 3 and 4, and has not done so yet.
         (run.machine_applied, run.apply_ordered) = (LogIndex::new(2), LogIndex::new(4));

@@ -149,7 +149,7 @@ fn loading_older_snapshot_is_caught() {
 /// A state machine knows only its last command. Later entries without a command do not change the state.
 #[test]
 fn state_age_ignores_entries_without_commands() {
-    let mut world = ModelCluster::with_commits(&["the last command"]);
+    let mut world = ModelCluster::with_committed_commands(&["the last command"]);
     let last_command = world.disk(1).last().index;
     world.change_members(1, &[1, 2], &[]).unwrap();
     world.deliver_all().unwrap();

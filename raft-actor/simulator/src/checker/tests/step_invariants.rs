@@ -36,7 +36,7 @@ impl ModelCluster {
 
 #[test]
 fn falling_term_commit_or_applied_is_caught() {
-    let fallen = |change: fn(&mut CoreState)| ModelCluster::with_commits(&["a"]).idle_step_after(1, change);
+    let fallen = |change: fn(&mut CoreState)| ModelCluster::with_committed_commands(&["a"]).idle_step_after(1, change);
     assert_violation(fallen(|before| before.term = Term::new(3)), "term_never_falls");
     assert_violation(fallen(|before| before.vote = Some(node(2))), "one_vote_a_term");
     assert_violation(fallen(|before| before.commit = index(4)), "commit_never_falls");
@@ -46,10 +46,10 @@ fn falling_term_commit_or_applied_is_caught() {
 
 #[test]
 fn log_differing_from_writes_is_caught() {
-    let mut world = ModelCluster::with_commits(&["a"]);
+    let mut world = ModelCluster::with_committed_commands(&["a"]);
     world.run(1).log.truncate_after(index(2));
     assert_violation(world.idle_step(1, &[]), "log_as_written");
-    let mut world = ModelCluster::with_commits(&["a"]);
+    let mut world = ModelCluster::with_committed_commands(&["a"]);
     world.run(1).recheck_at = 0;
     let run = world.run(1);
     // The recorded log ends with the same entry as the real one, but has a different entry in the middle.
@@ -61,20 +61,20 @@ fn log_differing_from_writes_is_caught() {
 
 #[test]
 fn leader_without_election_is_caught() {
-    let mut world = ModelCluster::with_commits(&["a"]);
+    let mut world = ModelCluster::with_committed_commands(&["a"]);
     assert_violation(world.idle_step_after(1, |before| before.role = Role::Follower), "election_safety");
 }
 
 #[test]
 fn durable_index_beyond_the_disk_is_caught() {
-    let mut world = ModelCluster::with_commits(&["a"]);
+    let mut world = ModelCluster::with_committed_commands(&["a"]);
     world.disk(1).truncate(index(2));
     assert_violation(world.idle_step_after(1, |before| before.durable = index(2)), "persisted_is_durable");
 }
 
 #[test]
 fn invalid_effects_are_caught() {
-    let of = |effect: Effect| ModelCluster::with_commits(&["a"]).idle_step(1, &[effect]);
+    let of = |effect: Effect| ModelCluster::with_committed_commands(&["a"]).idle_step(1, &[effect]);
     assert_violation(of(Effect::Halt { violation: "a violation".to_owned() }), "halted");
     assert_violation(of(Effect::Apply { through: index(9) }), "order_of_indexes");
     assert_violation(of(Effect::ReadReady { id: ReadId(77), index: index(3) }), "reads_are_answered_once");
@@ -90,7 +90,7 @@ fn invalid_effects_are_caught() {
     let purge = Some(LogWrite::Purge { through: index(9) });
     assert_violation(of(Effect::Persist { seq: WriteSeq::new(9), hard_state: None, log: purge }), "purged_is_covered");
     let reset = Some(LogWrite::Reset { to: at(9, 2) });
-    let mut world = ModelCluster::with_commits(&["a"]);
+    let mut world = ModelCluster::with_committed_commands(&["a"]);
     let effect = Effect::Persist { seq: WriteSeq::new(9), hard_state: None, log: reset };
     assert_violation(world.idle_step(2, &[effect]), "purged_is_covered");
 }
@@ -98,12 +98,15 @@ fn invalid_effects_are_caught() {
 #[test]
 fn writes_out_of_order_are_caught() {
     let write = |seq| Effect::Persist { seq: WriteSeq::new(seq), hard_state: None, log: None };
-    assert_violation(ModelCluster::with_commits(&["a"]).idle_step(1, &[write(9), write(8)]), "writes_in_order");
+    assert_violation(
+        ModelCluster::with_committed_commands(&["a"]).idle_step(1, &[write(9), write(8)]),
+        "writes_in_order",
+    );
 }
 
 #[test]
 fn apply_before_durable_is_caught() {
-    let mut world = ModelCluster::with_commits(&["a"]);
+    let mut world = ModelCluster::with_committed_commands(&["a"]);
     world.disk(1).truncate(index(2));
     assert_violation(world.idle_step(1, &[Effect::Apply { through: index(3) }]), "applied_is_durable");
 }
@@ -113,7 +116,7 @@ fn replicating_entries_not_in_log_is_caught() {
     let order = |prev: LogPosition, through: LogPosition, term: u64, commit: u64| {
         let (term, commit, round) = (Term::new(term), index(commit), Round::new(50));
         let order = ReplicationOrder { peer: node(2), term, prev, through, commit, round };
-        ModelCluster::with_commits(&["a"]).idle_step(1, &[Effect::Replicate(order)])
+        ModelCluster::with_committed_commands(&["a"]).idle_step(1, &[Effect::Replicate(order)])
     };
     order(at(2, 2), at(3, 2), 2, 3).unwrap();
     assert_violation(order(at(2, 2), at(4, 2), 2, 3), "orders_are_in_the_log");
@@ -125,7 +128,7 @@ fn replicating_entries_not_in_log_is_caught() {
 
 #[test]
 fn read_missing_committed_entry_is_caught() {
-    let mut world = ModelCluster::with_commits(&["a"]);
+    let mut world = ModelCluster::with_committed_commands(&["a"]);
     world.run(1).reads.insert(ReadId(5), index(3));
     assert_violation(
         world.idle_step(1, &[Effect::ReadReady { id: ReadId(5), index: index(2) }]),
@@ -135,7 +138,7 @@ fn read_missing_committed_entry_is_caught() {
 
 #[test]
 fn false_applied_index_is_caught() {
-    let mut world = ModelCluster::with_commits(&["a"]);
+    let mut world = ModelCluster::with_committed_commands(&["a"]);
     let run = world.run(2);
     (run.machine_applied, run.machine_reported) = (index(2), index(2));
     run.cause = InputSummary::Applied(index(3));
@@ -144,7 +147,7 @@ fn false_applied_index_is_caught() {
 
 /// Checks a leader that appends `new` after the configuration of servers 1 to 3.
 fn check_change_to(new: Configuration, prepare: impl Fn(&mut Checker)) -> Verdict {
-    let mut world = ModelCluster::with_commits(&["a"]);
+    let mut world = ModelCluster::with_committed_commands(&["a"]);
     let entry = Entry { position: at(4, 2), payload: Payload::Configuration(Box::new(new)) };
     world.checker.known.written.record_entry(node(1), &entry, at(3, 2)).unwrap();
     world.run(1).log.push(at(4, 2), true);
@@ -183,7 +186,7 @@ fn invalid_membership_changes_are_caught() {
 
 #[test]
 fn removed_leader_staying_leader_is_caught() {
-    let mut world = ModelCluster::with_commits(&["a"]);
+    let mut world = ModelCluster::with_committed_commands(&["a"]);
     world.change_members(1, &[2, 3], &[]).unwrap();
     while world.raft(1).role() == Role::Leader {
         let envelope = world.network.pop_front().expect("the change goes on");
@@ -206,7 +209,7 @@ fn memory_use_above_limits_is_caught() {
         Effect::Replicate(ReplicationOrder { peer: node(2), term, prev, through, commit, round })
     };
     let with = |limits: &Settings, effects: &[Effect]| {
-        let mut world = ModelCluster::with_commits(&["a"]);
+        let mut world = ModelCluster::with_committed_commands(&["a"]);
         world.write(1, &["b", "c"]);
         world.checker.known.limits = limits.clone();
         world.idle_step(1, effects)
@@ -225,7 +228,7 @@ fn memory_use_above_limits_is_caught() {
 
 #[test]
 fn step_of_stopped_server_is_caught() {
-    let mut world = ModelCluster::with_commits(&["a"]);
+    let mut world = ModelCluster::with_committed_commands(&["a"]);
     world.checker.crashed(node(1));
     assert_violation(world.step(1, Input::Deadline), "starts_with_what_is_durable");
     assert_violation(world.checker.applied(node(1), at(3, 2), 0, 0), "applied_in_order");

@@ -49,13 +49,13 @@ fn snapshot_reader_follows_format_and_detects_flips() {
         assert!(!newest.sessions.is_empty(), "even without answers, there are some bytes");
         let path = reader.newest_name().unwrap();
         let bytes = disk.with_durable(&path, <[u8]>::to_vec).unwrap();
-        assert_eq!(read(&path, &bytes, group), Ok(newest));
-        assert!(read(&path, &bytes, GroupId::new(2)).is_err());
+        assert_eq!(decode_snapshot(&path, &bytes, group), Ok(newest));
+        assert!(decode_snapshot(&path, &bytes, GroupId::new(2)).is_err());
         for at in 0..bytes.len() {
             let mut changed = bytes.clone();
             changed[at] ^= 1 << (at % 8);
-            assert!(read(&path, &changed, group).is_err(), "byte {at}");
-            assert!(read(&path, &bytes[..at], group).is_err(), "cut at {at}");
+            assert!(decode_snapshot(&path, &changed, group).is_err(), "byte {at}");
+            assert!(decode_snapshot(&path, &bytes[..at], group).is_err(), "cut at {at}");
         }
 
         // An older snapshot that is completed late must not make the reader read the newest one again.
