@@ -114,13 +114,13 @@ impl StateMachine for Accounts {
     }
 
     fn query(&self, account: String) -> Option<u64> {
-        balance(&self.database.begin_read().ok()?, &account).ok()
+        read_balance(&self.database.begin_read().ok()?, &account).ok()
     }
 
     /// Clients read from this transaction on their own threads, until the next batch of deposits is committed.
     fn view(&self) -> Option<View<Self>> {
         let read = self.database.begin_read().ok()?;
-        Some(View::new(move |account: String| balance(&read, &account).ok()))
+        Some(View::new(move |account: String| read_balance(&read, &account).ok()))
     }
 
     fn on_disk(&mut self) -> Option<&mut dyn OnDisk> {
@@ -185,7 +185,7 @@ impl Snapshot for Accounts {
     }
 }
 
-fn balance(read: &ReadTransaction, account: &str) -> Result<u64, Error> {
+fn read_balance(read: &ReadTransaction, account: &str) -> Result<u64, Error> {
     let balances = read.open_table(BALANCES)?;
     Ok(balances.get(account)?.map_or(0, |balance| balance.value()))
 }

@@ -90,7 +90,7 @@ pub fn log_to_stderr(default_filter: &str) -> Output {
     let (level, targets) = asked.as_deref().zip(filter.and_then(Result::ok)).unwrap_or_else(default);
     let (filter, selects) = LogFilter::new(level, targets);
     tracing_subscriber::registry().with(selects).with(layer).init();
-    lines.shared.queue().filter = Some(filter);
+    lines.shared.lock_queue().filter = Some(filter);
     std::panic::set_hook(Box::new(move |panic| lines.say(panic_message(panic))));
     output
 }
@@ -121,7 +121,7 @@ impl Output {
         let thread = thread::Builder::new().name(name.to_owned());
         if thread.spawn(move || shared.write_to(out, tells_gaps)).is_err() {
             // The thread could not be started, so nothing can be written, and all lines count as dropped.
-            lines.shared.queue().is_closed = true;
+            lines.shared.lock_queue().is_closed = true;
         }
         Self { lines }
     }
@@ -136,7 +136,7 @@ impl Drop for Output {
     fn drop(&mut self) {
         let shared = &self.lines.shared;
         let give_up_at = Instant::now() + LAST_LINES_TIMEOUT;
-        let mut queue = shared.queue();
+        let mut queue = shared.lock_queue();
         queue.is_closed = true;
         shared.changed.notify_all();
         while queue.is_writing || !queue.waiting.is_empty() {
@@ -157,16 +157,16 @@ impl Lines {
 
     /// Returns the filter that selects which messages are logged, or `None` if this output is not the program's log.
     pub fn filter(&self) -> Option<LogFilter> {
-        self.shared.queue().filter.clone()
+        self.shared.lock_queue().filter.clone()
     }
 
     /// Returns the number of lines that the reader did not get, because it was too slow or had exited.
     pub fn dropped(&self) -> u64 {
-        self.shared.queue().dropped
+        self.shared.lock_queue().dropped
     }
 
     fn push(&self, message: Vec<u8>) {
-        let mut queue = self.shared.queue();
+        let mut queue = self.shared.lock_queue();
         if queue.is_closed {
             queue.dropped += count_lines(&message);
             return;
@@ -205,21 +205,21 @@ impl MakeWriter<'_> for Lines {
 }
 
 impl OutputState {
-    fn queue(&self) -> MutexGuard<'_, LineQueue> {
+    fn lock_queue(&self) -> MutexGuard<'_, LineQueue> {
         self.queue.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Writes the messages in order, until the output is closed and the queue is empty. This is the work of the
     /// separate thread.
     fn write_to(&self, mut out: impl Write, tells_gaps: bool) {
-        while let Some((message, missing)) = self.next() {
+        while let Some((message, missing)) = self.wait_for_message() {
             let mut told = 0;
             if tells_gaps && missing > 0 {
                 let gap = format!("({missing} lines are missing here: the reader of this log did not take them)\n");
                 told = if write_all(&mut out, gap.as_bytes()).is_ok() { missing } else { 0 };
             }
             let is_written = write_all(&mut out, &message).is_ok();
-            let mut queue = self.queue();
+            let mut queue = self.lock_queue();
             queue.is_writing = false;
             queue.dropped_reported += told;
             if !is_written {
@@ -232,8 +232,8 @@ impl OutputState {
 
     /// Waits for the next message. Returns it with the number of lines that are missing before it, or `None` at the
     /// end.
-    fn next(&self) -> Option<(Vec<u8>, u64)> {
-        let mut queue = self.queue();
+    fn wait_for_message(&self) -> Option<(Vec<u8>, u64)> {
+        let mut queue = self.lock_queue();
         loop {
             if let Some(message) = queue.waiting.pop_front() {
                 queue.bytes -= message.len();
@@ -290,7 +290,7 @@ mod tests {
         }
     }
 
-    fn output() -> (Output, Sender<()>, Arc<Mutex<String>>) {
+    fn output_with_slow_reader() -> (Output, Sender<()>, Arc<Mutex<String>>) {
         let (allow, allowed) = channel();
         let heard = Arc::default();
         (Output::start("test", SlowReader { allowed, heard: Arc::clone(&heard) }, true), allow, heard)
@@ -298,7 +298,7 @@ mod tests {
 
     #[test]
     fn stalled_reader_loses_oldest_lines_with_a_count() {
-        let (output, allow, heard) = output();
+        let (output, allow, heard) = output_with_slow_reader();
         let lines = output.lines();
         let long = "x".repeat(WAITING_BYTES_MAX / 4);
         (0..10).for_each(|number| lines.say(format_args!("{number} {long}")));
@@ -316,7 +316,7 @@ mod tests {
 
     #[test]
     fn lines_for_a_reader_that_has_exited_are_counted() {
-        let (output, allow, _) = output();
+        let (output, allow, _) = output_with_slow_reader();
         drop(allow);
         let lines = output.lines();
         lines.say("one");
@@ -328,7 +328,7 @@ mod tests {
 
     #[test]
     fn exit_flushes_last_lines() {
-        let (output, allow, heard) = output();
+        let (output, allow, heard) = output_with_slow_reader();
         (0..100).for_each(|number| output.lines().say(number));
         (0..100).for_each(|_| allow.send(()).expect("it listens"));
         drop(output);

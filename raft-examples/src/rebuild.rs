@@ -67,19 +67,19 @@ impl Rebuild<'_> {
             return Ok(ExitCode::FAILURE);
         }
         let program = target.join(directory).join(format!("{program}{}", env::consts::EXE_SUFFIX));
-        start(Command::new(program).args(env::args_os().skip(1)))
+        exec_program(Command::new(program).args(env::args_os().skip(1)))
     }
 }
 
 /// Replaces this process, so that signals reach the new program.
 #[cfg(unix)]
-fn start(command: &mut Command) -> io::Result<ExitCode> {
+fn exec_program(command: &mut Command) -> io::Result<ExitCode> {
     use std::os::unix::process::CommandExt;
     Err(command.exec())
 }
 
 #[cfg(not(unix))]
-fn start(command: &mut Command) -> io::Result<ExitCode> {
+fn exec_program(command: &mut Command) -> io::Result<ExitCode> {
     let status = command.status()?;
     Ok(status.code().and_then(|code| u8::try_from(code).ok()).map_or(ExitCode::FAILURE, ExitCode::from))
 }

@@ -38,10 +38,10 @@ pub(crate) struct Dialer {
 impl Dialer {
     /// Uses the names and the network of the operating system.
     pub(crate) fn of_system() -> Self {
-        Self::of(Resolver::of_system(), |address| TcpStream::connect(address).boxed())
+        Self::from_parts(Resolver::of_system(), |address| TcpStream::connect(address).boxed())
     }
 
-    pub(crate) fn of(
+    pub(crate) fn from_parts(
         names: Resolver,
         open: impl Fn(SocketAddr) -> BoxFuture<'static, io::Result<TcpStream>> + Send + Sync + 'static,
     ) -> Self {
@@ -104,7 +104,7 @@ impl Candidate {
     }
 
     /// Returns whether `address` is the text that the caller wrote.
-    pub(crate) fn has_text(&self, address: &str) -> bool {
+    pub(crate) fn was_given_as(&self, address: &str) -> bool {
         self.given == address
     }
 }

@@ -36,10 +36,10 @@ pub(crate) struct Resolver {
 impl Resolver {
     /// Looks up names with the operating system.
     pub(crate) fn of_system() -> Self {
-        Self::of(|name| name.to_socket_addrs().map(Iterator::collect))
+        Self::from_fn(|name| name.to_socket_addrs().map(Iterator::collect))
     }
 
-    pub(crate) fn of(look_up: impl Fn(&str) -> io::Result<Vec<SocketAddr>> + Send + Sync + 'static) -> Self {
+    pub(crate) fn from_fn(look_up: impl Fn(&str) -> io::Result<Vec<SocketAddr>> + Send + Sync + 'static) -> Self {
         Self { look_up: Arc::new(look_up), lookups: Arc::default() }
     }
 
@@ -107,7 +107,7 @@ mod tests {
         let (answer_now, wait) = mpsc::channel::<()>();
         let (wait, asked) = (Mutex::new(wait), Arc::new(AtomicUsize::new(0)));
         let count = Arc::clone(&asked);
-        let names = Resolver::of(move |_| {
+        let names = Resolver::from_fn(move |_| {
             count.fetch_add(1, Ordering::SeqCst);
             // This fails when the test has ended. Then the answer no longer matters.
             let _ = wait.lock().unwrap().recv();
@@ -141,7 +141,7 @@ mod tests {
 
     #[tokio::test]
     async fn concurrent_lookups_are_bounded() {
-        let quick = Resolver::of(|_| Ok(vec![ADDRESS]));
+        let quick = Resolver::from_fn(|_| Ok(vec![ADDRESS]));
         for name in 0..2 * LOOKUPS_MAX {
             quick.resolve(&format!("{name}:1")).await.unwrap();
         }
@@ -155,7 +155,7 @@ mod tests {
     #[tokio::test]
     async fn failed_lookup_is_not_cached() {
         let asked = AtomicUsize::new(0);
-        let names = Resolver::of(move |_| match asked.fetch_add(1, Ordering::SeqCst) {
+        let names = Resolver::from_fn(move |_| match asked.fetch_add(1, Ordering::SeqCst) {
             0 => Err(io::Error::new(io::ErrorKind::NotFound, "no such name")),
             _ => Ok(vec![ADDRESS]),
         });

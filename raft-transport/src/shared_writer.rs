@@ -64,17 +64,17 @@ impl SharedWriter {
 
     /// Writes a message, at once or after the earlier ones. Never blocks.
     pub(crate) fn push(&self, envelope: &Envelope) -> Result<(), PushError> {
-        self.accept(envelope, true)
+        self.enqueue(envelope, true)
     }
 
     /// Like [`push`](Self::push), but leaves the writing to [`run`](Self::run), so that all messages until its next turn
     /// share a system call. Use this on the thread of `run`.
     pub(crate) fn push_deferred(&self, envelope: &Envelope) -> Result<(), PushError> {
-        self.accept(envelope, false)
+        self.enqueue(envelope, false)
     }
 
-    fn accept(&self, envelope: &Envelope, is_urgent: bool) -> Result<(), PushError> {
-        let mut waiting = self.waiting();
+    fn enqueue(&self, envelope: &Envelope, is_urgent: bool) -> Result<(), PushError> {
+        let mut waiting = self.lock_buffer();
         if waiting.closed {
             return Err(PushError::Closed);
         }
@@ -114,7 +114,7 @@ impl SharedWriter {
         };
         let encoded = codec::encode(envelope, self.frame_bytes_max, plain).map_err(PushError::Unsendable);
         // Encryption fails if the TLS session is broken. The task that reads from the session then ends the connection.
-        let sealed = encoded.and_then(|()| session.seal(plain, bytes).map_err(|_| PushError::Closed));
+        let sealed = encoded.and_then(|()| session.encrypt(plain, bytes).map_err(|_| PushError::Closed));
         plain.clear();
         plain.shrink_to(KEPT_BUFFER_BYTES_MAX);
         sealed
@@ -147,7 +147,7 @@ impl SharedWriter {
     fn take(&self, buffer: &mut Vec<u8>) -> io::Result<bool> {
         buffer.clear();
         buffer.shrink_to(KEPT_BUFFER_BYTES_MAX);
-        let mut waiting = self.waiting();
+        let mut waiting = self.lock_buffer();
         if waiting.closed {
             return Err(io::Error::new(io::ErrorKind::TimedOut, "the other end reads too slowly"));
         }
@@ -160,7 +160,7 @@ impl SharedWriter {
     }
 
     /// Waits until at most half of the capacity is used.
-    pub(crate) async fn has_capacity(&self) {
+    pub(crate) async fn wait_for_capacity(&self) {
         while self.bytes() > self.bytes_max / 2 {
             self.drained.notified().await;
         }
@@ -168,18 +168,18 @@ impl SharedWriter {
 
     /// Returns the number of bytes that wait or are being written.
     fn bytes(&self) -> usize {
-        let waiting = self.waiting();
+        let waiting = self.lock_buffer();
         waiting.bytes.len() + waiting.writing
     }
 
     /// Closes the pipe: drops the data that the kernel does not accept at once, and accepts no more messages.
     pub(crate) fn close(&self) {
-        let mut waiting = self.waiting();
+        let mut waiting = self.lock_buffer();
         self.write_gathered(&mut waiting);
         *waiting = WriteBuffer { closed: true, ..WriteBuffer::default() };
     }
 
-    fn waiting(&self) -> MutexGuard<'_, WriteBuffer> {
+    fn lock_buffer(&self) -> MutexGuard<'_, WriteBuffer> {
         // If a thread has panicked while it held this lock, the state is still consistent, because no code of the user
         // runs under the lock.
         self.waiting.lock().unwrap_or_else(PoisonError::into_inner)
@@ -205,7 +205,7 @@ mod tests {
 
     const FRAME_BYTES_MAX: u32 = 32 << 20;
 
-    async fn connected(bytes_max: usize) -> (SharedWriter, TcpStream) {
+    async fn connected_writer(bytes_max: usize) -> (SharedWriter, TcpStream) {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let here = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
         let (_, writer) = Stream::Plain(here).into_split().unwrap();
@@ -213,7 +213,7 @@ mod tests {
     }
 
     /// Returns an answer of this size, and appends its frame to `sent`.
-    fn answer(bytes: usize, sent: &mut Vec<u8>) -> Envelope {
+    fn reply_of_size(bytes: usize, sent: &mut Vec<u8>) -> Envelope {
         let reply = ForwardReply { id: sent.len() as u64, first: 0, outcomes: vec![Ok(Bytes::from(vec![7; bytes]))] };
         let envelope = Envelope { from: 1.into(), to: 0.into(), group: 1.into(), body: Body::ForwardReply(reply) };
         codec::encode(&envelope, FRAME_BYTES_MAX, sent).unwrap();
@@ -222,9 +222,9 @@ mod tests {
 
     #[tokio::test]
     async fn deferred_messages_are_flushed_on_close() {
-        let ((pipe, mut there), mut sent, mut received) = (connected(500).await, Vec::new(), Vec::new());
+        let ((pipe, mut there), mut sent, mut received) = (connected_writer(500).await, Vec::new(), Vec::new());
         while sent.len() < 2_000 || pipe.bytes() == 0 {
-            pipe.push_deferred(&answer(10, &mut sent)).unwrap();
+            pipe.push_deferred(&reply_of_size(10, &mut sent)).unwrap();
         }
         drop(pipe);
         there.read_to_end(&mut received).await.unwrap();
@@ -233,10 +233,10 @@ mod tests {
 
     #[tokio::test]
     async fn partial_writes_keep_message_order() {
-        let ((pipe, mut there), mut sent) = (connected(usize::MAX).await, Vec::new());
+        let ((pipe, mut there), mut sent) = (connected_writer(usize::MAX).await, Vec::new());
         for bytes in [10, 16 << 20, 10] {
-            pipe.push_deferred(&answer(bytes, &mut sent)).unwrap();
-            pipe.push(&answer(10, &mut sent)).unwrap();
+            pipe.push_deferred(&reply_of_size(bytes, &mut sent)).unwrap();
+            pipe.push(&reply_of_size(10, &mut sent)).unwrap();
         }
         let mut received = vec![0; sent.len()];
         tokio::select! {

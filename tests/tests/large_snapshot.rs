@@ -34,12 +34,12 @@ struct LargeState {
 
 const BLOCK_BYTES: usize = 1 << 16;
 
-fn block(number: u64) -> Vec<u8> {
+fn block_bytes(number: u64) -> Vec<u8> {
     let words = (0..BLOCK_BYTES as u64 / 8).map(|word| (number << 32 | word).wrapping_mul(0x9e37_79b9_7f4a_7c15));
     words.flat_map(u64::to_le_bytes).collect()
 }
 
-fn blocks(mib: u64) -> u64 {
+fn block_count(mib: u64) -> u64 {
     (mib << 20) / BLOCK_BYTES as u64
 }
 
@@ -53,7 +53,7 @@ impl Snapshot for LargeState {
     fn save((mib, applied): (u64, u64), out: &mut dyn Write) -> io::Result<()> {
         out.write_all(&mib.to_le_bytes())?;
         out.write_all(&applied.to_le_bytes())?;
-        (0..blocks(mib)).try_for_each(|number| out.write_all(&block(number)))
+        (0..block_count(mib)).try_for_each(|number| out.write_all(&block_bytes(number)))
     }
 
     fn load(&mut self, input: &mut dyn Read) -> io::Result<()> {
@@ -63,9 +63,9 @@ impl Snapshot for LargeState {
         };
         let (mib, applied) = (number()?, number()?);
         let mut found = vec![0; BLOCK_BYTES];
-        for number in 0..blocks(mib) {
+        for number in 0..block_count(mib) {
             input.read_exact(&mut found)?;
-            if found != block(number) {
+            if found != block_bytes(number) {
                 return Err(io::Error::other(format!("block {number} is not what was saved")));
             }
         }
@@ -104,7 +104,7 @@ struct Cluster {
 }
 
 impl Cluster {
-    async fn start(&self, at: usize, tcp: Tcp) -> Host {
+    async fn start_host(&self, at: usize, tcp: Tcp) -> Host {
         let own = tcp.address();
         let peers = (0..3).map(|to| {
             let address = if to == at { own.clone() } else { self.mesh.link(at, to).address().to_string() };
@@ -138,7 +138,7 @@ async fn eventually<T>(what: &str, mut look: impl AsyncFnMut() -> Option<T>) -> 
 
 /// Returns the peak memory of this process since the last call, in MiB. Returns `None` if the operating system does not
 /// provide it.
-fn peak_mib() -> Option<u64> {
+fn take_peak_memory_mib() -> Option<u64> {
     let status = fs::read_to_string("/proc/self/status").ok()?;
     let line = status.lines().find_map(|line| line.strip_prefix("VmHWM:"))?;
     let kib: u64 = line.trim().strip_suffix("kB")?.trim().parse().ok()?;
@@ -157,7 +157,7 @@ async fn large_snapshot_transfers_in_bounded_memory() {
     let cluster = Cluster { mesh, addresses, dir: TempDir::new().expect("a temporary directory") };
     let mut hosts = Vec::new();
     for (at, tcp) in transports.into_iter().enumerate() {
-        hosts.push(cluster.start(at, tcp).await);
+        hosts.push(cluster.start_host(at, tcp).await);
     }
     let leader = eventually("a leader", async || {
         let leader = usize::try_from(hosts[0].raft.status().leader_id?.get()).expect("a small number") - 1;
@@ -180,9 +180,9 @@ async fn large_snapshot_transfers_in_bounded_memory() {
     eventually("the log is purged", async || (leads.status().first_log_index > covered).then_some(())).await;
     let term = hosts[leader].raft.status().term;
 
-    let before = peak_mib();
+    let before = take_peak_memory_mib();
     let tcp = Tcp::bind(cluster.addresses[behind]).expect("its port");
-    hosts[behind] = cluster.start(behind, tcp).await;
+    hosts[behind] = cluster.start_host(behind, tcp).await;
     let received = || hosts[behind].counters.get(Count::BulkBytesIn);
     let heartbeats = || hosts[behind].counters.get(Count::MessagesIn);
     // Break the links twice during the transfer: within the first third and within the second.
@@ -199,7 +199,7 @@ async fn large_snapshot_transfers_in_bounded_memory() {
     })
     .await;
     assert_eq!(answer, (mib, applied));
-    let peak = peak_mib();
+    let peak = take_peak_memory_mib();
 
     assert!(received() < (mib << 20) / 4 * 5, "{} bytes were sent for {mib} MiB", received());
     assert_eq!(hosts[leader].counters.get(Count::BulkDisconnected), 2, "it was resumed twice");

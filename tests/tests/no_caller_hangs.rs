@@ -198,7 +198,7 @@ impl Outbound for KillableOutbound {
 }
 
 /// Starts `nodes` nodes that share the trigger, so the fault happens in only one of them.
-async fn start(nodes: u64, part: NodePart, trigger: &FaultTrigger) -> Vec<RaftHandle<KillableMachine>> {
+async fn start_nodes(nodes: u64, part: NodePart, trigger: &FaultTrigger) -> Vec<RaftHandle<KillableMachine>> {
     let network = LocalNetwork::default();
     let at = |wanted: NodePart| (part == wanted).then(|| trigger.clone());
     let mut handles = Vec::new();
@@ -222,7 +222,7 @@ async fn start(nodes: u64, part: NodePart, trigger: &FaultTrigger) -> Vec<RaftHa
 /// Sends requests to all nodes until shortly after the kill. Every caller must get an answer.
 async fn assert_all_answered(nodes: u64, part: NodePart, kill: FaultKind, calls_before: u64) {
     let trigger = FaultTrigger::new(kill, calls_before);
-    let handles = start(nodes, part, &trigger).await;
+    let handles = start_nodes(nodes, part, &trigger).await;
     trigger.armed.store(true, Ordering::SeqCst);
     let clients: Vec<_> = handles
         .iter()

@@ -91,7 +91,7 @@ impl Cluster {
     }
 
     /// Returns the nodes that are running.
-    pub(super) fn running(&self) -> Vec<u64> {
+    pub(super) fn running_nodes(&self) -> Vec<u64> {
         self.nodes.keys().copied().collect()
     }
 

@@ -36,7 +36,7 @@ impl DiskLatencies {
     /// If no files can be written in the directory.
     pub(super) fn measure(directory: &Path, nodes: u64) -> io::Result<Self> {
         let synced_append_us = synced_append_us(directory)?;
-        let mut quorum = quorum_appends(directory, nodes, APPENDS)?;
+        let mut quorum = time_quorum_appends(directory, nodes, APPENDS)?;
         Ok(Self {
             synced_append_us,
             quorum_append_us: quiet_median_us(&mut quorum),
@@ -111,7 +111,7 @@ impl Appender {
     }
 }
 
-fn quorum_appends(directory: &Path, nodes: u64, appends: u64) -> io::Result<Vec<Duration>> {
+fn time_quorum_appends(directory: &Path, nodes: u64, appends: u64) -> io::Result<Vec<Duration>> {
     let (done, finished) = mpsc::channel();
     let mut writers = Vec::new();
     for _ in 0..nodes {
@@ -174,7 +174,7 @@ mod tests {
     fn quorum_appends_finish_for_any_node_count() {
         let directory = tempfile::tempdir().expect("a temporary directory");
         for nodes in [1, 2, 3] {
-            assert_eq!(quorum_appends(directory.path(), nodes, 20).expect("the directory takes files").len(), 20);
+            assert_eq!(time_quorum_appends(directory.path(), nodes, 20).expect("the directory takes files").len(), 20);
         }
     }
 }

@@ -63,9 +63,9 @@ async fn measure_local_nodes(options: &RaftBench, times: u32, report: &Report) -
     for kill in 1..=times {
         report.show_progress(&format!("failover {kill} of {times}"));
         let leader = cluster.leader().await?;
-        write(&cluster, leader).await?;
+        write_until_accepted(&cluster, leader).await?;
         cluster.wait_until_applied().await;
-        outages.push(failover(&mut cluster, leader).await?);
+        outages.push(measure_one_failover(&mut cluster, leader).await?);
         match options.store {
             Store::Wal => cluster.restart(leader).await?,
             Store::Memory => {
@@ -101,20 +101,20 @@ async fn measure_processes(options: &RaftBench, times: u32, report: &Report) -> 
 }
 
 /// Kills the leader. Returns the time until another node has accepted a write.
-async fn failover(cluster: &mut Cluster, leader: u64) -> Result<Duration, BenchError> {
+async fn measure_one_failover(cluster: &mut Cluster, leader: u64) -> Result<Duration, BenchError> {
     let killed = Instant::now();
     // Wait until the leader has stopped. Before that, it might answer a write that another node forwards, which would
     // not be a failover.
     cluster.kill(leader).await;
-    let survivors = cluster.running();
+    let survivors = cluster.running_nodes();
     // Use any of the other nodes, because a client does not know the next leader.
     let survivor = survivors[leader as usize % survivors.len()];
-    write(cluster, survivor).await?;
+    write_until_accepted(cluster, survivor).await?;
     Ok(killed.elapsed())
 }
 
 /// Sends a write to a node until it is accepted.
-async fn write(cluster: &Cluster, node: u64) -> Result<(), BenchError> {
+async fn write_until_accepted(cluster: &Cluster, node: u64) -> Result<(), BenchError> {
     try_write(cluster.handle(node)).await
 }
 

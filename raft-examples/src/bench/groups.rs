@@ -55,7 +55,7 @@ pub(super) async fn run(options: &RaftBench, groups: u64, report: &mut Report) -
     let mut hosts = Hosts::start(options).await?;
     let (before, begun) = (resource_usage::resident_bytes(), Instant::now());
     for group in 1..=groups {
-        hosts.create(group, options).await?;
+        hosts.create_group(group, options).await?;
     }
     hosts.await_leaders().await?;
     let created_s = begun.elapsed().as_secs_f64();
@@ -86,7 +86,7 @@ pub(super) async fn run(options: &RaftBench, groups: u64, report: &mut Report) -
             let log_of = leaders[0].clone();
             let before = hosts.leader_contacts();
             let result = match hosts.thread.as_ref().filter(|_| options.threads() == Threads::One) {
-                Some(thread) => load::run_on(thread, leaders, options.clone(), *clients).await?,
+                Some(thread) => load::run_on_node_thread(thread, leaders, options.clone(), *clients).await?,
                 None => load::run(&leaders, options, *clients, &ResourceMeter::default()).await?,
             };
             let row =
@@ -141,7 +141,7 @@ impl Hosts {
         Ok(Self { thread, hosts, groups: Vec::new(), _directory: directory })
     }
 
-    async fn create(&mut self, group: u64, options: &RaftBench) -> Result<(), BenchError> {
+    async fn create_group(&mut self, group: u64, options: &RaftBench) -> Result<(), BenchError> {
         let mut members = Vec::new();
         for host in &self.hosts {
             let group_options = GroupOptions::default()

@@ -92,16 +92,16 @@ impl Connection {
         loop {
             if let Some(head) = ResponseHead::parse(&self.buffer)? {
                 while self.buffer.len() < head.bytes + head.body_bytes {
-                    self.read().await?;
+                    self.fill_buffer().await?;
                 }
                 self.buffer.advance(head.bytes + head.body_bytes);
                 return Ok(head.status);
             }
-            self.read().await?;
+            self.fill_buffer().await?;
         }
     }
 
-    async fn read(&mut self) -> io::Result<()> {
+    async fn fill_buffer(&mut self) -> io::Result<()> {
         match self.stream.read_buf(&mut self.buffer).await? {
             0 => Err(io::ErrorKind::UnexpectedEof.into()),
             _ => Ok(()),

@@ -86,7 +86,7 @@ impl Measurements {
 ///
 /// # Errors
 /// If no request was answered.
-pub(super) async fn run_on<T: Target + Send>(
+pub(super) async fn run_on_node_thread<T: Target + Send>(
     thread: &NodeThread,
     targets: Vec<T>,
     options: RaftBench,
@@ -158,7 +158,7 @@ pub(super) async fn run<T: Target>(
                 // same time.
                 let mix = ReadWriteMix { reads: options.reads(), share: (number * 37 % 100) as u32 };
                 let client = client(target_of(number));
-                tasks.spawn_local(client.closed_loop(mix, end, options.entries));
+                tasks.spawn_local(client.run_closed_loop(mix, end, options.entries));
             }
             while let Some(client) = tasks.join_next().await {
                 client.map_err(io::Error::other)?;
@@ -227,7 +227,7 @@ impl<T: Target> Client<T> {
 
     /// Sends one request after another, each when the previous one is answered. Stops at `end`, or when all clients
     /// together have sent the requested number.
-    async fn closed_loop(self, mut mix: ReadWriteMix, end: Instant, entries: Option<u64>) {
+    async fn run_closed_loop(self, mut mix: ReadWriteMix, end: Instant, entries: Option<u64>) {
         let mut now = Instant::now();
         while now < end && entries.is_none_or(|entries| self.notes.borrow().begun < entries) {
             now = self.send(mix.next_is_read(), now).await;

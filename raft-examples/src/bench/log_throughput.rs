@@ -93,7 +93,7 @@ fn measure_append(directory: &Path, options: &StorageBench, batch: u64) -> Resul
     let mut batches = 0;
     let begun = Instant::now();
     while begun.elapsed() < Duration::from_secs(options.seconds) {
-        let mut writes: Vec<GroupWrite> = (0..BATCHES_IN_TURN).map(|_| source.next(batch)).collect();
+        let mut writes: Vec<GroupWrite> = (0..BATCHES_IN_TURN).map(|_| source.next_batch(batch)).collect();
         writes.extend(source.purge_behind(options.keep));
         logged.measure_each(writes, |write| {
             log.write(&[write])?;
@@ -122,7 +122,7 @@ fn measure_open(directory: &Path, options: &StorageBench) -> Result<OpenRow, Ben
     let mut log = Wal::open(directory, WalOptions::default())?;
     let mut source = EntryGenerator::new(options.payload);
     while source.last < options.entries {
-        log.write(&[source.next(OPENED_BATCH.min(options.entries - source.last))])?;
+        log.write(&[source.next_batch(OPENED_BATCH.min(options.entries - source.last))])?;
         log.sync()?;
     }
     // Dropping the log without closing it is like a crash.
@@ -157,7 +157,7 @@ impl EntryGenerator {
         Self { payload: Bytes::from(vec![0x5a; payload_bytes]), last: 0 }
     }
 
-    fn next(&mut self, batch: u64) -> GroupWrite {
+    fn next_batch(&mut self, batch: u64) -> GroupWrite {
         let entries: Entries = (self.last + 1..=self.last + batch)
             .map(|index| Entry {
                 position: LogPosition::new(Term::new(1), LogIndex::new(index)),
@@ -229,7 +229,7 @@ mod tests {
         let options = options(directory.path());
         let mut source = EntryGenerator::new(options.payload);
         let mut log = Wal::open(directory.path(), WalOptions::default()).expect("it opens");
-        log.write(&[source.next(3)]).expect("it is written");
+        log.write(&[source.next_batch(3)]).expect("it is written");
         let segment = std::fs::read(directory.path().join("segment-0000000001.wal")).expect("it is there");
         let end = segment.iter().rposition(|byte| *byte != 0).expect("it holds records") + 1;
         // The batch begins with its first record and ends after its last one, with the zeros that fill it up to a

@@ -298,7 +298,9 @@ async fn measure(options: &RaftBench, clients: usize, through: Through) -> Resul
     let log = cluster.handle(leader).log_counts();
     let before = cluster.leader_contacts();
     let result = match cluster.clients_thread() {
-        Some(thread) => load::run_on(thread, vec![cluster.handle(leader).clone()], options.clone(), clients).await?,
+        Some(thread) => {
+            load::run_on_node_thread(thread, vec![cluster.handle(leader).clone()], options.clone(), clients).await?
+        }
         None => load::run(&[cluster.handle(leader).clone()], options, clients, &ResourceMeter::default()).await?,
     };
     let memory = memory.read_peak();
@@ -320,7 +322,7 @@ async fn measure(options: &RaftBench, clients: usize, through: Through) -> Resul
 async fn measure_processes(options: &RaftBench, clients: usize, through: Through) -> Result<Row, BenchError> {
     let memory = MemoryUsage::watch();
     let processes = ProcessCluster::start(options, SLOW_TIMING).await?;
-    let (meter, before) = (processes.meter(), processes.leader_contacts());
+    let (meter, before) = (processes.resource_meter(), processes.leader_contacts());
     let result = match through {
         Through::Http => load::run(&[processes.http_client().await?], options, clients, &meter).await?,
         Through::Client => load::run(&[processes.client().await?], options, clients, &meter).await?,

@@ -18,7 +18,13 @@ pub struct RaftBench {
     #[command(subcommand)]
     pub command: Option<Command>,
     /// Number of clients; one row for each number
-    #[arg(long, default_value = "1,64,256,1024,4096", value_delimiter = ',', value_name = "N,N,..", value_parser = clients)]
+    #[arg(
+        long,
+        default_value = "1,64,256,1024,4096",
+        value_delimiter = ',',
+        value_name = "N,N,..",
+        value_parser = parse_client_count
+    )]
     pub clients: Vec<usize>,
     /// Number of nodes; rows for each number
     #[arg(long, default_value = "3", value_delimiter = ',', value_name = "N,N,..", value_parser = clap::value_parser!(u64).range(1..=9))]
@@ -63,7 +69,7 @@ pub struct RaftBench {
     pub read_kind: ReadKind,
     /// Number of writes that a client submits with one call before it waits for all of them; each is counted, with the
     /// latency of its batch
-    #[arg(long, default_value_t = 1, value_name = "WRITES", conflicts_with = "reads", value_parser = batch)]
+    #[arg(long, default_value_t = 1, value_name = "WRITES", conflicts_with = "reads", value_parser = parse_batch_size)]
     pub batch: usize,
     /// Number of runs for each row; the row shows the run with the median throughput
     #[arg(long, default_value_t = 1, value_name = "RUNS", value_parser = clap::value_parser!(u32).range(1..=1000))]
@@ -395,14 +401,14 @@ impl RaftBench {
     }
 }
 
-fn clients(text: &str) -> Result<usize, String> {
+fn parse_client_count(text: &str) -> Result<usize, String> {
     match text.parse() {
         Ok(clients @ 1..=1_000_000) => Ok(clients),
         Ok(_) | Err(_) => Err("a number of clients is between 1 and 1000000".to_owned()),
     }
 }
 
-fn batch(text: &str) -> Result<usize, String> {
+fn parse_batch_size(text: &str) -> Result<usize, String> {
     match text.parse() {
         Ok(batch @ 1..=10_000) => Ok(batch),
         Ok(_) | Err(_) => Err("a number of writes in one call is between 1 and 10000".to_owned()),

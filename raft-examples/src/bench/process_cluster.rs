@@ -132,7 +132,7 @@ impl ProcessCluster {
     pub(super) async fn leader(&self) -> Result<u64, BenchError> {
         let give_up = Instant::now() + ANSWER_TIMEOUT;
         loop {
-            let leads = |id: &u64| status(&self.addresses[id].1).is_some_and(|status| status["role"] == "leader");
+            let leads = |id: &u64| fetch_status(&self.addresses[id].1).is_some_and(|status| status["role"] == "leader");
             if let Some(leader) = self.running.keys().copied().find(leads) {
                 return Ok(leader);
             }
@@ -146,7 +146,7 @@ impl ProcessCluster {
     /// Waits until all nodes run and have applied everything that any of them knows to be committed now.
     pub(super) async fn wait_until_applied(&self) -> Result<(), BenchError> {
         let give_up = Instant::now() + ANSWER_TIMEOUT;
-        let field = |id: &u64, name: &str| status(&self.addresses[id].1).and_then(|status| status[name].as_u64());
+        let field = |id: &u64, name: &str| fetch_status(&self.addresses[id].1).and_then(|status| status[name].as_u64());
         let committed = self.running.keys().filter_map(|id| field(id, "commit_index")).max();
         while !self.running.keys().all(|id| field(id, "last_applied") >= committed) {
             if Instant::now() > give_up {
@@ -178,7 +178,7 @@ impl ProcessCluster {
     /// that does not answer.
     pub(super) fn leader_contacts(&self) -> Vec<Vec<LeaderContact>> {
         let seen = self.running.keys().map(|id| {
-            let status = status(&self.addresses[id].1);
+            let status = fetch_status(&self.addresses[id].1);
             let field = |name: &str| status.as_ref().and_then(|status| status[name].as_u64()).unwrap_or(0);
             LeaderContact { term: field("term"), longest_silence_ms: field("longest_silence_ms") }
         });
@@ -186,7 +186,7 @@ impl ProcessCluster {
     }
 
     /// Returns a meter for the running processes.
-    pub(super) fn meter(&self) -> ResourceMeter {
+    pub(super) fn resource_meter(&self) -> ResourceMeter {
         ResourceMeter::with_nodes(self.running.values().map(|running| running.0.id()))
     }
 
@@ -196,7 +196,7 @@ impl ProcessCluster {
     }
 }
 
-fn status(http: &str) -> Option<serde_json::Value> {
+fn fetch_status(http: &str) -> Option<serde_json::Value> {
     let body = ureq::get(format!("http://{http}/raft/status")).call().ok()?.into_body().read_to_vec().ok()?;
     serde_json::from_slice(&body).ok()
 }
@@ -209,7 +209,7 @@ pub(super) struct KvClient {
 }
 
 impl KvClient {
-    fn put(&self, data: &Payload) -> state_machine::Command {
+    fn put_command(&self, data: &Payload) -> state_machine::Command {
         let value = str::from_utf8(&data.0).expect("the payload is letters").to_owned();
         state_machine::Command::Put { key: self.keys.next(), value }
     }
@@ -217,11 +217,11 @@ impl KvClient {
 
 impl Target for KvClient {
     async fn write(&self, data: Payload) -> Result<(), String> {
-        self.kv.write(self.put(&data)).await.map(drop).map_err(|error| error.to_string())
+        self.kv.write(self.put_command(&data)).await.map(drop).map_err(|error| error.to_string())
     }
 
     async fn write_many(&self, data: Payload, writes: usize) -> Result<(), String> {
-        let outcomes = self.kv.write_many((0..writes).map(|_| self.put(&data))).await;
+        let outcomes = self.kv.write_many((0..writes).map(|_| self.put_command(&data))).await;
         outcomes.into_iter().try_for_each(|outcome| outcome.map(drop).map_err(|error| error.to_string()))
     }
 

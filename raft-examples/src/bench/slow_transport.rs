@@ -27,7 +27,7 @@ impl<T: Transport> Transport for SlowTransport<T> {
         // answers before it sends more.
         let (queue, waiting) = mpsc::unbounded_channel();
         spawn_local(deliver_slowly(waiting, Arc::clone(&inbound), self.factor));
-        Box::new(self.transport).start(hello, Arc::new(Queue { inbound, queue }))
+        Box::new(self.transport).start(hello, Arc::new(QueueingInbound { inbound, queue }))
     }
 
     fn address(&self) -> String {
@@ -62,12 +62,12 @@ async fn deliver_slowly(
 }
 
 /// Queues the messages from other nodes, for [`deliver_slowly`]. Client requests and everything else reach the node at once.
-struct Queue {
+struct QueueingInbound {
     inbound: Arc<dyn Inbound>,
     queue: mpsc::UnboundedSender<(Envelope, Credit)>,
 }
 
-impl Inbound for Queue {
+impl Inbound for QueueingInbound {
     fn admit(&self, hello: &Hello) -> Result<(), Refusal> {
         self.inbound.admit(hello)
     }

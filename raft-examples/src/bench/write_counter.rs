@@ -20,7 +20,7 @@ pub(super) struct Payload(pub(super) Bytes);
 
 impl WriteCounter {
     /// Counts a write.
-    pub(super) fn count(&mut self, data: &Payload) {
+    pub(super) fn count_write(&mut self, data: &Payload) {
         self.bytes += data.0.len() as u64;
         self.writes += 1;
     }
@@ -33,7 +33,7 @@ impl StateMachine for WriteCounter {
     type Answer = u64;
 
     fn apply(&mut self, _: &mut ApplyContext<'_>, data: Payload) -> u64 {
-        self.count(&data);
+        self.count_write(&data);
         self.writes - 1
     }
 

@@ -10,7 +10,7 @@ use clap::Args;
 use raft_actor::backup::BackupWriter;
 use serde_json::json;
 
-use super::backup_file::{failed, is_stdio_name};
+use super::backup_file::{file_error, is_stdio_name};
 use super::node_client::NodeClient;
 use super::progress::{ProgressLine, format_size};
 use super::unfinished_file::UnfinishedFile;
@@ -41,7 +41,7 @@ const SILENCE_MAX: Duration = Duration::from_secs(60);
 
 pub(super) fn backup(node: &NodeClient, out: Printer, options: &Backup) -> Result<(), Failure> {
     if is_stdio_name(&options.file) {
-        return to_standard_output(node);
+        return stream_to_stdout(node);
     }
     let mut partial = options.file.clone().into_os_string();
     partial.push(".partial");
@@ -62,9 +62,9 @@ pub(super) fn backup(node: &NodeClient, out: Printer, options: &Backup) -> Resul
 }
 
 /// Writes the backup to a pipe as it arrives, and nothing else. The node has checked it, and its length is checked here.
-fn to_standard_output(node: &NodeClient) -> Result<(), Failure> {
+fn stream_to_stdout(node: &NodeClient) -> Result<(), Failure> {
     // This is not `Failure::Output`, because a reader that has exited early is a failure here.
-    let failed = || failed("write the backup to", Path::new("standard output"));
+    let failed = || file_error("write the backup to", Path::new("standard output"));
     let mut stdout = io::stdout().lock();
     if stdout.is_terminal() {
         return Err(failed()(io::Error::other("it is a terminal; name a file, or add a pipe")));

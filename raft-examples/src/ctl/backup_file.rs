@@ -21,20 +21,20 @@ pub(super) fn open(path: &Path, scratch: &Path, out: Printer) -> Result<BackupFi
     let mut pipe: Box<dyn Read> = if is_stdio_name(path) {
         Box::new(io::stdin())
     } else if path.metadata().is_ok_and(|found| !found.is_file() && !found.is_dir()) {
-        Box::new(File::open(path).map_err(failed("open", path))?)
+        Box::new(File::open(path).map_err(file_error("open", path))?)
     } else {
         return open_file(path, out);
     };
-    fs::create_dir_all(scratch).map_err(failed("create the directory", scratch))?;
+    fs::create_dir_all(scratch).map_err(file_error("create the directory", scratch))?;
     let copy = scratch.join(format!("backup-from-pipe-{}", std::process::id()));
     let mut options = File::options();
     #[cfg(unix)]
     std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
-    let create = || options.write(true).create_new(true).open(&copy).map_err(failed("create", &copy));
+    let create = || options.write(true).create_new(true).open(&copy).map_err(file_error("create", &copy));
     let (mut file, _unfinished) = UnfinishedFile::create(copy.clone(), create)?;
-    let copied = io::copy(&mut pipe, &mut file).map_err(failed("copy the backup to", &copy));
+    let copied = io::copy(&mut pipe, &mut file).map_err(file_error("copy the backup to", &copy));
     let opened = copied.and_then(|_| open_file(&copy, out));
-    fs::remove_file(&copy).map_err(failed("remove", &copy))?;
+    fs::remove_file(&copy).map_err(file_error("remove", &copy))?;
     opened
 }
 
@@ -44,7 +44,7 @@ fn open_file(path: &Path, out: Printer) -> Result<BackupFile, Failure> {
 }
 
 /// Returns a function that adds the attempted operation and the path to an error of the operating system.
-pub(super) fn failed(action: &'static str, path: &Path) -> impl FnOnce(io::Error) -> Failure {
+pub(super) fn file_error(action: &'static str, path: &Path) -> impl FnOnce(io::Error) -> Failure {
     let path = path.to_owned();
     move |source| BackupError::Io { action, path, source }.into()
 }

@@ -23,7 +23,7 @@ pub(super) struct MajorityOptions {
 
 impl MajorityOptions {
     /// Adds the subcommand and the option to a command line.
-    pub(super) fn augment(command: clap::Command) -> clap::Command {
+    pub(super) fn add_to_command(command: clap::Command) -> clap::Command {
         let id =
             Arg::new("id").value_name("ID").required(true).value_parser(value_parser!(u64)).help("Number of the node");
         let about = "Says whether a node can be stopped now. The exit code is 0 only if the others keep a majority";
@@ -37,7 +37,7 @@ impl MajorityOptions {
             .mut_subcommand("remove", |remove| remove.arg(force))
     }
 
-    pub(super) fn of(matches: &ArgMatches) -> Self {
+    pub(super) fn from_matches(matches: &ArgMatches) -> Self {
         let can_stop = matches.subcommand_matches(CAN_STOP).and_then(|matches| matches.get_one("id").copied());
         let is_forced = matches!(matches.subcommand(), Some(("add" | "remove", matches)) if matches.get_flag("force"));
         Self { can_stop, is_forced }

@@ -25,9 +25,9 @@ impl CommandLine {
             let about = restore.get_about().cloned().unwrap_or_default();
             IndexOptions::augment_args(restore).about(about)
         });
-        let mut matches = MajorityOptions::augment(command).subcommand(init::command()).get_matches();
+        let mut matches = MajorityOptions::add_to_command(command).subcommand(init::command()).get_matches();
         let is_init = matches.subcommand_name() == Some("init");
-        let majority = MajorityOptions::of(&matches);
+        let majority = MajorityOptions::from_matches(&matches);
         let options = if is_init || majority.can_stop.is_some() {
             // `RaftCtl` has no such command, so it carries only the options of all commands.
             matches.remove_subcommand();

@@ -25,17 +25,17 @@ pub(super) struct Credentials {
 
 impl Credentials {
     /// Reads the token and the certificates that the command line or the environment gives.
-    pub(super) fn of(options: &RaftCtl) -> Result<Self, Failure> {
+    pub(super) fn from_options(options: &RaftCtl) -> Result<Self, Failure> {
         let token = match &options.token_file {
             Some(path) => {
                 let place = path.display().to_string();
                 let text = fs::read_to_string(path);
                 let text =
                     text.map_err(|error| Failure::BadToken { place: place.clone(), reason: error.to_string() })?;
-                Some(header(&place, &text)?)
+                Some(authorization_header(&place, &text)?)
             }
             None => match env::var(VARIABLE) {
-                Ok(text) if !text.is_empty() => Some(header(VARIABLE, &text)?),
+                Ok(text) if !text.is_empty() => Some(authorization_header(VARIABLE, &text)?),
                 Ok(_) | Err(_) => None,
             },
         };
@@ -92,7 +92,7 @@ fn tls_config(options: &RaftCtl) -> Result<Option<ureq::tls::TlsConfig>, Failure
 }
 
 /// Returns the header with the token in this text. Editors add a new line at the end.
-fn header(place: &str, text: &str) -> Result<HeaderValue, Failure> {
+fn authorization_header(place: &str, text: &str) -> Result<HeaderValue, Failure> {
     let token = text.trim();
     let is_token = !token.is_empty() && token.bytes().all(|byte| byte.is_ascii_graphic());
     let header = HeaderValue::from_str(&format!("Bearer {token}")).ok().filter(|_| is_token);
@@ -111,7 +111,7 @@ mod tests {
 
     #[test]
     fn token_is_a_single_word() {
-        let header = |text: &str| header("file", text).ok().map(|header| header.as_bytes().to_owned());
+        let header = |text: &str| authorization_header("file", text).ok().map(|header| header.as_bytes().to_owned());
         assert_eq!(header("abc\n"), Some(b"Bearer abc".to_vec()));
         assert_eq!(["", " \n", "write sha256:12 shop", "a\nb"].map(header), [const { None }; 4]);
     }

@@ -41,7 +41,7 @@ pub enum Failure {
         text: String,
     },
     /// The node refused the request. Its text says what to do.
-    #[error("{detail}{}", hint(error))]
+    #[error("{detail}{}", refusal_advice(error))]
     Refused {
         /// The code of the node's error.
         error: String,
@@ -212,7 +212,7 @@ fn certificate_advice(error: &io::Error) -> &'static str {
 }
 
 /// Returns advice that follows the error message of the node.
-fn hint(error: &str) -> &'static str {
+fn refusal_advice(error: &str) -> &'static str {
     match error {
         "no_such_route" => " (this node runs an older build than raftctl)",
         "timeout" => " (--timeout gives it longer)",

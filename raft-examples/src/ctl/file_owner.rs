@@ -9,7 +9,7 @@ use super::Failure;
 /// Runs `work`, which writes into `data_dir`. If this process is root's, gives what it has written to the owner of the
 /// directory, or of the nearest one above that existed before. Also returns a note if the files stay root's.
 #[cfg(unix)]
-pub(super) fn keeping_owner<T>(
+pub(super) fn run_preserving_owner<T>(
     data_dir: &Path,
     work: impl FnOnce() -> Result<T, Failure>,
 ) -> Result<(T, String), Failure> {
@@ -33,7 +33,10 @@ pub(super) fn keeping_owner<T>(
 }
 
 #[cfg(not(unix))]
-pub(super) fn keeping_owner<T>(_: &Path, work: impl FnOnce() -> Result<T, Failure>) -> Result<(T, String), Failure> {
+pub(super) fn run_preserving_owner<T>(
+    _: &Path,
+    work: impl FnOnce() -> Result<T, Failure>,
+) -> Result<(T, String), Failure> {
     Ok((work()?, String::new()))
 }
 

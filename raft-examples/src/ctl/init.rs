@@ -17,7 +17,7 @@ pub(super) fn command() -> clap::Command {
 
 /// Founds the cluster, and adds each node that the founder has met.
 pub(super) fn run(options: &RaftCtl) -> Result<(), Failure> {
-    let node = NodeClient::new(&options.node, options.timeout, Credentials::of(options)?)?;
+    let node = NodeClient::new(&options.node, options.timeout, Credentials::from_options(options)?)?;
     let founded = node.post("/raft/init", &Value::Null)?;
     let founder = &founded["node_id"];
     let mut left_out = Vec::new();

@@ -31,7 +31,7 @@ pub(super) fn run(options: &Inspecting, out: Printer) -> Result<(), Failure> {
         return describe_backup(path, backup_file::open(path, &std::env::temp_dir(), out)?.info(), out);
     }
     let found = inspect(path)?;
-    out.print(|| text(&found), [json!(found)])
+    out.print(|| format_inspection(&found), [json!(found)])
 }
 
 /// Describes a backup that was checked.
@@ -59,7 +59,7 @@ pub(super) const ENDS_ABRUPTLY: &str = "The log ends abruptly, as after a crash 
     stopped in order, the last entries of its log may be lost.";
 
 /// Formats the contents of an inspected data directory as text for people.
-fn text(found: &Inspection) -> String {
+fn format_inspection(found: &Inspection) -> String {
     let path = found.path.display();
     let owner = match &found.identity {
         Some(IdentityFound { node_id, cluster, directory_id, incarnation, .. }) => format!(

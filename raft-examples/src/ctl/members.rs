@@ -88,10 +88,10 @@ pub(super) fn has_other_disk(status: &Value, id: u64) -> bool {
 }
 
 /// Returns all members in a status.
-pub(super) fn list(status: &Value) -> Vec<Member> {
-    let (voters, learners) = (ids(&status["voters"]), ids(&status["learners"]));
+pub(super) fn members_in_status(status: &Value) -> Vec<Member> {
+    let (voters, learners) = (parse_id_set(&status["voters"]), parse_id_set(&status["learners"]));
     let next = &status["changing_to"];
-    let (next_voters, next_learners) = (ids(&next["voters"]), ids(&next["learners"]));
+    let (next_voters, next_learners) = (parse_id_set(&next["voters"]), parse_id_set(&next["learners"]));
     let member = |id: u64| {
         let is_voter = voters.contains(&id);
         let becomes = match (next_voters.contains(&id), next_learners.contains(&id)) {
@@ -147,7 +147,7 @@ pub(super) fn has_member(status: &Value, peer: &Peer, as_learner: bool) -> bool 
     let role = if as_learner { "learners" } else { "voters" };
     let address = status["addresses"][peer.id.to_string()].as_str();
     let is_same = |address: &str| address.parse::<NodeAddress>() == peer.address.parse();
-    status["changing_to"].is_null() && ids(&status[role]).contains(&peer.id) && address.is_some_and(is_same)
+    status["changing_to"].is_null() && parse_id_set(&status[role]).contains(&peer.id) && address.is_some_and(is_same)
 }
 
 /// Returns whether the leader has heard from a member within this time. `None` if the status is not from the leader, or
@@ -177,10 +177,10 @@ pub(super) fn remove_request(status: &Value, id: u64) -> Result<Value, Failure> 
 fn target_membership(status: &Value) -> (BTreeSet<u64>, BTreeSet<u64>) {
     let next = &status["changing_to"];
     let now = if next.is_null() { status } else { next };
-    (ids(&now["voters"]), ids(&now["learners"]))
+    (parse_id_set(&now["voters"]), parse_id_set(&now["learners"]))
 }
 
-fn ids(list: &Value) -> BTreeSet<u64> {
+fn parse_id_set(list: &Value) -> BTreeSet<u64> {
     list.as_array().into_iter().flatten().filter_map(Value::as_u64).collect()
 }
 
@@ -278,11 +278,12 @@ mod tests {
 
     #[test]
     fn member_list_shows_target_roles() {
-        let becomes =
-            |status: &Value| list(status).iter().map(|member| (member.id, member.becomes)).collect::<Vec<_>>();
+        let becomes = |status: &Value| {
+            members_in_status(status).iter().map(|member| (member.id, member.becomes)).collect::<Vec<_>>()
+        };
         assert_eq!(becomes(&status()), [(1, None), (2, None), (3, None), (4, None)]);
         assert_eq!(becomes(&changing_status()), [(1, None), (2, None), (3, Some("removed")), (4, Some("voter"))]);
-        let lines: Vec<Value> = list(&status()).iter().map(|member| member.json(true)).collect();
+        let lines: Vec<Value> = members_in_status(&status()).iter().map(|member| member.json(true)).collect();
         assert_eq!(
             lines[1],
             json!({ "id": 2, "role": "voter", "becomes": null, "leader": false, "address": "a:2", "match_index": 7,

@@ -81,7 +81,7 @@ fn run_command(options: &RaftCtl, indexes: &restore::IndexOptions, majority: Maj
     if let Command::Token(options) = &options.command {
         return token::create(out, options);
     }
-    let node = NodeClient::new(&options.node, options.timeout, Credentials::of(options)?)?;
+    let node = NodeClient::new(&options.node, options.timeout, Credentials::from_options(options)?)?;
     if let Some(id) = majority.can_stop {
         return can_stop::can_stop(&node, out, id);
     }
@@ -92,13 +92,13 @@ fn run_command(options: &RaftCtl, indexes: &restore::IndexOptions, majority: Maj
         }
         Command::Members => {
             let (status, is_latest) = node.latest_status_if_any()?;
-            let (members, waiting) = (members::list(&status), members::joining_nodes(&status));
+            let (members, waiting) = (members::members_in_status(&status), members::joining_nodes(&status));
             let text =
                 || tables::format_members(&status, &members, is_latest) + &tables::format_joining(&waiting, node.url());
             let objects = members.iter().map(|member| member.json(is_latest));
             out.print(text, objects.chain(waiting.iter().map(JoiningMember::json)))
         }
-        Command::Add { peer, learner } => add(&node, out, peer, *learner, majority.is_forced),
+        Command::Add { peer, learner } => add_member(&node, out, peer, *learner, majority.is_forced),
         Command::Remove { id } => {
             let (_, answer) =
                 change_membership(&node, majority.is_forced, |status| members::remove_request(status, *id))?;
@@ -129,7 +129,7 @@ fn run_command(options: &RaftCtl, indexes: &restore::IndexOptions, majority: Maj
 
 /// Adds a node. If the node already is a member, reports that, because people try to add a node again if it does not
 /// work. If the disk of a member was replaced, removes the member first: its number belongs to the old disk.
-fn add(node: &NodeClient, out: Printer, peer: &Peer, learner: bool, is_forced: bool) -> Result<(), Failure> {
+fn add_member(node: &NodeClient, out: Printer, peer: &Peer, learner: bool, is_forced: bool) -> Result<(), Failure> {
     let contact = probe_member(node, peer.id)?;
     if contact == ProbeResult::OtherDisk {
         change_membership(node, is_forced, |status| members::remove_request(status, peer.id))?;

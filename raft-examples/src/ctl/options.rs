@@ -26,7 +26,7 @@ pub struct RaftCtl {
     pub json: bool,
     /// Maximum time for the whole command, for example 500ms, 90s or 10m. Adding a voter may take long, because it
     /// first receives the whole state
-    #[arg(long, global = true, default_value = "60s", value_name = "TIME", value_parser = timeout)]
+    #[arg(long, global = true, default_value = "60s", value_name = "TIME", value_parser = parse_timeout)]
     pub timeout: Duration,
     /// File with the token that the nodes ask for, if they run with --tokens. Without it, the variable RAFT_TOKEN counts
     #[arg(long, global = true, value_name = "FILE")]
@@ -133,7 +133,7 @@ pub struct Recording {
     /// The new file, with one JSON object per line (docs/reference/EVENTS.md describes them)
     pub file: PathBuf,
     /// End when the file has this size, for example 500k, 100M or 2G
-    #[arg(long, default_value = "100M", value_name = "SIZE", value_parser = size)]
+    #[arg(long, default_value = "100M", value_name = "SIZE", value_parser = parse_size)]
     pub max_bytes: u64,
     /// Save about this many events a second of each node, and leave out what is more. By default, all are saved
     #[arg(long, value_name = "EVENTS", value_parser = clap::value_parser!(u32).range(2..))]
@@ -145,7 +145,7 @@ pub struct Recording {
 }
 
 /// Parses a number of bytes with an optional unit.
-fn size(text: &str) -> Result<u64, String> {
+fn parse_size(text: &str) -> Result<u64, String> {
     let text = text.trim().trim_end_matches(['b', 'B']);
     let unit = match text.chars().last().map(|unit| unit.to_ascii_lowercase()) {
         Some('k') => 1_000,
@@ -159,7 +159,7 @@ fn size(text: &str) -> Result<u64, String> {
 }
 
 /// Parses the timeout of a command. The limits are those that a node accepts for the timeout of a request.
-fn timeout(text: &str) -> Result<Duration, String> {
+fn parse_timeout(text: &str) -> Result<Duration, String> {
     let timeout = humantime::parse_duration(text).map_err(|error| error.to_string())?;
     let allowed = Duration::from_millis(1)..=Duration::from_secs(600);
     if allowed.contains(&timeout) { Ok(timeout) } else { Err("from 1ms to 10m are possible".into()) }
@@ -171,7 +171,7 @@ mod tests {
 
     #[test]
     fn sizes_have_units() {
-        let read = |text: &str| size(text).ok();
+        let read = |text: &str| parse_size(text).ok();
         assert_eq!(
             [read("1000"), read("500k"), read("100 MB"), read("2G")],
             [1_000, 500_000, 100_000_000, 2_000_000_000].map(Some)

@@ -31,11 +31,11 @@ impl ProgressLine {
         if next.is_some_and(|next| next <= now) {
             *next = Some(now + SHOWN_FOR);
             // The progress line is only informative, so ignore a failure to write it.
-            let _ = write!(stderr(), "\r\x1b[K{}", self.line(bytes));
+            let _ = write!(stderr(), "\r\x1b[K{}", self.format_line(bytes));
         }
     }
 
-    fn line(&self, bytes: u64) -> String {
+    fn format_line(&self, bytes: u64) -> String {
         let percent = u128::from(bytes) * 100 / u128::from(self.total_bytes.max(1));
         let bar: String = (0..20).map(|at| if at * 5 < percent { '#' } else { '.' }).collect();
         format!("{bar} {percent:3} %  {} of {} {}", format_size(bytes), format_size(self.total_bytes), self.done)
@@ -68,7 +68,7 @@ mod tests {
     #[test]
     fn progress_line_shows_completed_share() {
         let progress = ProgressLine::new("saved", 2_000_000, false);
-        assert_eq!(progress.line(500_000), "#####...............  25 %  500.0 kB of 2.0 MB saved");
+        assert_eq!(progress.format_line(500_000), "#####...............  25 %  500.0 kB of 2.0 MB saved");
         assert_eq!(
             [format_size(999), format_size(1_234), format_size(73_400_000_000)],
             ["999 bytes", "1.2 kB", "73.4 GB"]

@@ -39,11 +39,11 @@ pub(super) fn record(node: NodeClient, out: Printer, options: &Recording) -> Res
     let (sender, heard) = sync_channel(WAITING_MAX);
     let mut nodes = RecordedNodes { known: BTreeSet::new(), sender, options, reach: node.credentials().clone() };
     let status = node.status()?;
-    nodes.follow(&status, node);
+    nodes.start_recording(&status, node);
     for url in &options.also {
         let node = NodeClient::new(url, RECONNECT_DELAY, nodes.reach.clone())?;
         let status = node.status()?;
-        nodes.follow(&status, node);
+        nodes.start_recording(&status, node);
     }
     nodes.discover_nodes(&status);
     let file = File::options().write(true).create_new(true).open(&options.file);
@@ -58,7 +58,7 @@ pub(super) fn record(node: NodeClient, out: Printer, options: &Recording) -> Res
         }
     });
     if !out.json {
-        let ids = nodes.ids();
+        let ids = nodes.format_ids();
         out.print(|| format!("recording node {ids} to {}; Ctrl-C ends it", options.file.display()), [])?;
         if nodes.known.len() < status["voters"].as_array().map_or(0, Vec::len) {
             let advice = "start the nodes with --http-peer, or name the others with --also URL";
@@ -70,7 +70,7 @@ pub(super) fn record(node: NodeClient, out: Printer, options: &Recording) -> Res
     }
     let is_full = tape.write_events(&heard, &mut nodes, options.max_bytes).map_err(failed)?;
     let RecordingFile { bytes, events, .. } = tape;
-    let (file, ids) = (options.file.display(), nodes.ids());
+    let (file, ids) = (options.file.display(), nodes.format_ids());
     let sentence = || {
         let end = if is_full { "it is full (--max-bytes)" } else { "open it on the page of a node" };
         format!("{file} has {events} events of node {ids} in {bytes} bytes; {end}")
@@ -89,12 +89,12 @@ struct RecordedNodes<'a> {
 }
 
 impl RecordedNodes<'_> {
-    fn ids(&self) -> String {
+    fn format_ids(&self) -> String {
         tables::format_ids(&json!(self.known)).unwrap_or_default()
     }
 
     /// Starts recording the events of the node that reported this status, unless they are recorded already.
-    fn follow(&mut self, status: &Value, node: NodeClient) {
+    fn start_recording(&mut self, status: &Value, node: NodeClient) {
         if let Some(id) = status["node_id"].as_u64() {
             self.start_listener(id, node);
         }

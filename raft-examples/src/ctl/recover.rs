@@ -6,7 +6,7 @@ use clap::Args;
 use raft_actor::recovery::{self, GroupRecovery, Recovery};
 use serde_json::json;
 
-use super::file_owner::keeping_owner;
+use super::file_owner::run_preserving_owner;
 use super::inspect::ENDS_ABRUPTLY;
 use super::new_cluster_commands::{NewClusterPlan, shell_quote};
 use super::{Failure, Printer, tables};
@@ -30,7 +30,7 @@ pub struct Recovering {
 pub(super) fn run(options: &Recovering, out: Printer) -> Result<(), Failure> {
     let path = &options.data_dir;
     let (recovery, note) = if options.yes {
-        keeping_owner(path, || Ok(recovery::recover(path)?))?
+        run_preserving_owner(path, || Ok(recovery::recover(path)?))?
     } else {
         (recovery::plan(path)?, String::new())
     };

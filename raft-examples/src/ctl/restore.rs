@@ -9,7 +9,7 @@ use raft_actor::backup::{self, BackupInfo, NewCluster, Restored};
 use raft_transport::tcp::{AddressError, NodeAddress};
 use serde_json::json;
 
-use super::file_owner::keeping_owner;
+use super::file_owner::run_preserving_owner;
 use super::new_cluster_commands::{NewClusterPlan, shell_quote};
 use super::{Failure, Printer, backup_file};
 
@@ -68,7 +68,7 @@ pub(super) fn restore(out: Printer, options: &Restore, indexes: &IndexOptions) -
     if let Some(address) = &options.address {
         cluster = cluster.address(address);
     }
-    let ((info, restored), note) = keeping_owner(&options.data_dir, || {
+    let ((info, restored), note) = run_preserving_owner(&options.data_dir, || {
         let backup = backup_file::open(&options.file, &options.data_dir, out)?;
         let cluster = if indexes.keep_indexes { cluster } else { cluster.at(SystemTime::now()) };
         Ok((backup.info().clone(), backup::restore(&[backup], &options.data_dir, &cluster)?))

@@ -14,25 +14,28 @@ pub(super) fn format_status(status: &Value) -> String {
     let mut row = |name: &str, value: String| {
         table.add_row([name, &value]);
     };
-    row("node", format!("{} of cluster {}", cell(&status["node_id"]), cell(&status["cluster"])));
-    row("role", cell(&status["role"]));
-    row("term", cell(&status["term"]));
-    row("leader", cell(&status["leader_id"]));
+    row("node", format!("{} of cluster {}", format_cell(&status["node_id"]), format_cell(&status["cluster"])));
+    row("role", format_cell(&status["role"]));
+    row("term", format_cell(&status["term"]));
+    row("leader", format_cell(&status["leader_id"]));
     if let Some(missing) = format_ids(&status["waiting_for"]) {
         row("waits for", format!("node {missing}: a new cluster begins when all its first members run"));
     }
     if status["voters"].as_array().is_some_and(Vec::is_empty) && status["last_log_index"] == 0 {
         row("waits for", "raftctl add through a member, or raftctl init if the cluster is new".into());
     }
-    row("committed", cell(&status["commit_index"]));
-    row("applied", cell(&status["last_applied"]));
-    row("log", format!("{} to {}", cell(&status["first_log_index"]), cell(&status["last_log_index"])));
-    row("snapshot", cell(&status["snapshot_index"]));
+    row("committed", format_cell(&status["commit_index"]));
+    row("applied", format_cell(&status["last_applied"]));
+    row("log", format!("{} to {}", format_cell(&status["first_log_index"]), format_cell(&status["last_log_index"])));
+    row("snapshot", format_cell(&status["snapshot_index"]));
     if status["damaged"] == Value::Bool(true) {
         row("damaged", "yes: its peers repair its log, until then it has no vote".into());
     }
     if let Some(index) = status["cannot_apply"]["index"].as_u64() {
-        row("cannot apply", format!("entry {index}: {}; it does not lead", cell(&status["cannot_apply"]["reason"])));
+        row(
+            "cannot apply",
+            format!("entry {index}: {}; it does not lead", format_cell(&status["cannot_apply"]["reason"])),
+        );
     }
     match status["disk_room"].as_str() {
         Some("low") => row("disk", "nearly full: it takes no commands from clients".into()),
@@ -40,7 +43,7 @@ pub(super) fn format_status(status: &Value) -> String {
         Some(_) | None => {}
     }
     if let Some(known @ 1..) = status["commands_version_max"].as_u64() {
-        row("commands", format!("version {}; this build knows {known}", cell(&status["commands_version"])));
+        row("commands", format!("version {}; this build knows {known}", format_cell(&status["commands_version"])));
     }
     if status["was_removed"] == Value::Bool(true) {
         row(
@@ -52,7 +55,7 @@ pub(super) fn format_status(status: &Value) -> String {
         row("wrong cluster", "yes: nodes that it should work with refuse it, so it is not ready".into());
     }
     for conflict in status["conflicts"].as_array().into_iter().flatten() {
-        row("conflict", cell(&conflict["detail"]));
+        row("conflict", format_cell(&conflict["detail"]));
     }
     row("voters", format_ids(&status["voters"]).unwrap_or_else(|| "-".into()));
     row("learners", format_ids(&status["learners"]).unwrap_or_else(|| "-".into()));
@@ -116,7 +119,7 @@ pub(super) fn format_members(status: &Value, members: &[Member], is_latest: bool
 /// Formats labels as `rack=7 zone=b`.
 fn format_labels(labels: &Value) -> String {
     let labels = labels.as_object().into_iter().flatten();
-    let labels: Vec<String> = labels.map(|(name, value)| format!("{name}={}", cell(value))).collect();
+    let labels: Vec<String> = labels.map(|(name, value)| format!("{name}={}", format_cell(value))).collect();
     if labels.is_empty() { "-".to_owned() } else { labels.join(" ") }
 }
 
@@ -136,16 +139,16 @@ pub(super) fn format_joining(newcomers: &[JoiningMember], url: &str) -> String {
 
 /// Formats numbers as `1, 2, 3`. Returns `None` for an empty list.
 pub(super) fn format_ids(list: &Value) -> Option<String> {
-    let ids: Vec<String> = list.as_array()?.iter().map(cell).collect();
+    let ids: Vec<String> = list.as_array()?.iter().map(format_cell).collect();
     (!ids.is_empty()).then(|| ids.join(", "))
 }
 
 fn format_progress(peer: &Value) -> Vec<String> {
     let contact = peer["last_contact_ms"].as_u64().map_or("-".to_owned(), |ms| format!("{ms} ms ago"));
-    vec![cell(&peer["match_index"]), cell(&peer["state"]), contact]
+    vec![format_cell(&peer["match_index"]), format_cell(&peer["state"]), contact]
 }
 
-fn cell(value: &Value) -> String {
+fn format_cell(value: &Value) -> String {
     match value {
         Value::Null => "-".to_owned(),
         Value::String(text) => text.clone(),

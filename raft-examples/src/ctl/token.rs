@@ -24,14 +24,14 @@ pub struct Token {
 
 /// Makes a token, adds its hash to the file, and prints the token.
 pub(super) fn create(out: Printer, options: &Token) -> Result<(), Failure> {
-    let token = add(options)?;
+    let token = add_new_token(options)?;
     let Token { role, name, tokens } = options;
     let object = json!({ "token": token, "role": role.to_string(), "name": name, "file": tokens });
     out.print(|| token.clone(), [object])
 }
 
 /// Makes a token, and adds its hash to the file.
-fn add(Token { role, name, tokens: path }: &Token) -> Result<String, Failure> {
+fn add_new_token(Token { role, name, tokens: path }: &Token) -> Result<String, Failure> {
     let token: String = rand::random::<[u8; 32]>().iter().map(|byte| format!("{byte:02x}")).collect();
     let failed = |reason: String| Failure::TokenNotAdded { path: path.clone(), reason };
     let present = match fs::read_to_string(path) {
@@ -44,11 +44,11 @@ fn add(Token { role, name, tokens: path }: &Token) -> Result<String, Failure> {
     let is_line = line.trim().lines().count() == 1;
     let checked = format!("{present}{line}").parse::<AccessList>().map_err(|error| error.to_string());
     checked.and_then(|_| is_line.then_some(()).ok_or("the name has to be on one line".into())).map_err(failed)?;
-    append(path, &line).map_err(|error| failed(error.to_string()))?;
+    append_line(path, &line).map_err(|error| failed(error.to_string()))?;
     Ok(token)
 }
 
-fn append(path: &Path, line: &str) -> io::Result<()> {
+fn append_line(path: &Path, line: &str) -> io::Result<()> {
     let mut options = File::options();
     options.create(true).append(true);
     #[cfg(unix)]
@@ -66,7 +66,8 @@ mod tests {
     fn new_token_is_appended_to_existing_ones() {
         let dir = tempfile::tempdir().expect("a temporary directory");
         let path = dir.path().join("tokens");
-        let make = |name: &str| add(&Token { role: Role::Write, name: name.to_owned(), tokens: path.clone() });
+        let make =
+            |name: &str| add_new_token(&Token { role: Role::Write, name: name.to_owned(), tokens: path.clone() });
         make("shop").expect("a new file");
         let text = fs::read_to_string(&path).expect("a file");
         fs::write(&path, format!("# ours\n{}", text.trim_end())).expect("a file");

@@ -34,7 +34,7 @@ impl ConnectionLimiter {
         if supply == Supply::Ample {
             return;
         }
-        self.warn();
+        self.warn_throttled();
         data.insert(RefusedConnection);
         if supply == Supply::Exhausted {
             // Close the connection at once. It would keep its file descriptor until the client sends a request that can
@@ -43,7 +43,7 @@ impl ConnectionLimiter {
         }
     }
 
-    fn warn(&self) {
+    fn warn_throttled(&self) {
         let mut last = self.last_warning.lock().unwrap_or_else(PoisonError::into_inner);
         if last.is_none_or(|last| last.elapsed() >= WARNING_INTERVAL) {
             *last = Some(Instant::now());
@@ -63,7 +63,7 @@ pub(super) fn is_over_limit(request: &ServiceRequest) -> bool {
 
 /// Returns a 503 response if the request's connection was accepted while file descriptors were scarce. Returns `None`
 /// otherwise, and for the paths that are always served.
-pub(super) fn refusal(request: &ServiceRequest) -> Option<HttpResponse> {
+pub(super) fn overload_response(request: &ServiceRequest) -> Option<HttpResponse> {
     // Serve these paths even now. A supervisor that gets no answer would stop the node, although it only has too many
     // clients.
     if !is_over_limit(request) || ALWAYS_ANSWERED.contains(&request.path()) {

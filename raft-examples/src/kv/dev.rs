@@ -85,7 +85,7 @@ pub(super) async fn run_with(options: Dev, snapshots: SnapshotPolicy, log: Optio
         actix_web::rt::spawn(report.clone().report_leaders(node.slot.watch_node()));
         nodes.push(node);
     }
-    report.hint(&example_commands(&addresses));
+    report.print_hint(&example_commands(&addresses));
     serve(nodes, log, guard).await?;
     report.print("stopped; the data is kept", &json!({ "event": "stopped" }));
     Ok(())

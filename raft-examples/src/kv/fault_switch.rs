@@ -36,7 +36,7 @@ impl FaultSwitch {
     }
 
     /// Drops all messages from and to the node, or lets them through again.
-    pub(super) fn cut(&self, is_cut: bool) {
+    pub(super) fn set_cut_off(&self, is_cut: bool) {
         self.is_cut.store(is_cut, Ordering::Relaxed);
     }
 
@@ -44,23 +44,23 @@ impl FaultSwitch {
         self.is_cut.load(Ordering::Relaxed)
     }
 
-    /// Drops all messages like [`cut`](Self::cut), while the node is being killed. So it cannot tell the others that it
-    /// stops.
+    /// Drops all messages like [`set_cut_off`](Self::set_cut_off), while the node is being killed. So it cannot tell
+    /// the others that it stops.
     pub(super) fn cut_for_kill(&self, is_dying: bool) {
         self.is_dying.store(is_dying, Ordering::Relaxed);
     }
 
     /// Lets the node's thread hang, like SIGSTOP, or continue.
-    pub(super) fn pause(&self, is_paused: bool) {
-        *self.paused_flag() = is_paused;
+    pub(super) fn set_paused(&self, is_paused: bool) {
+        *self.lock_paused_flag() = is_paused;
         if is_paused { self.paused.notify_one() } else { self.continued.notify_all() }
     }
 
     pub(super) fn is_paused(&self) -> bool {
-        *self.paused_flag()
+        *self.lock_paused_flag()
     }
 
-    fn paused_flag(&self) -> MutexGuard<'_, bool> {
+    fn lock_paused_flag(&self) -> MutexGuard<'_, bool> {
         self.is_paused.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -73,7 +73,11 @@ impl FaultSwitch {
         loop {
             self.paused.notified().await;
             let still_paused = |is_paused: &mut bool| *is_paused;
-            drop(self.continued.wait_while(self.paused_flag(), still_paused).unwrap_or_else(PoisonError::into_inner));
+            drop(
+                self.continued
+                    .wait_while(self.lock_paused_flag(), still_paused)
+                    .unwrap_or_else(PoisonError::into_inner),
+            );
         }
     }
 }

@@ -67,7 +67,7 @@ mod present {
             Some(HttpsFiles::OfNode) => Ok(network.certificate(&options.tls)?.map(|tls| tls.server_config())),
             Some(HttpsFiles::Own([certificate, key])) => {
                 let own = Arc::new(HttpsCertificate::open([certificate.clone(), key.clone()])?);
-                actix_web::rt::spawn(Arc::clone(&own).keep_current());
+                actix_web::rt::spawn(Arc::clone(&own).reload_periodically());
                 let config = ServerConfig::builder_with_provider(Arc::new(crypto_provider()));
                 let config = config.with_protocol_versions(&[&version::TLS13]).expect("the library has TLS 1.3");
                 Ok(Some(config.with_no_client_auth().with_cert_resolver(own)))
@@ -122,7 +122,7 @@ mod present {
             Ok(Self { present: Mutex::new(CurrentCertificate { files, certified }), paths })
         }
 
-        async fn keep_current(self: Arc<Self>) -> Infallible {
+        async fn reload_periodically(self: Arc<Self>) -> Infallible {
             loop {
                 tokio::time::sleep(CHECK_EVERY).await;
                 let own = Arc::clone(&self);
@@ -134,7 +134,7 @@ mod present {
 
         fn reload(&self) {
             let files = self.paths.each_ref().map(|path| fs::read(path).unwrap_or_default());
-            let mut present = self.present();
+            let mut present = self.lock_current();
             if files == present.files {
                 return;
             }
@@ -151,14 +151,14 @@ mod present {
             present.files = files;
         }
 
-        fn present(&self) -> MutexGuard<'_, CurrentCertificate> {
+        fn lock_current(&self) -> MutexGuard<'_, CurrentCertificate> {
             self.present.lock().unwrap_or_else(PoisonError::into_inner)
         }
     }
 
     impl ResolvesServerCert for HttpsCertificate {
         fn resolve(&self, _: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
-            Some(Arc::clone(&self.present().certified))
+            Some(Arc::clone(&self.lock_current().certified))
         }
     }
 
@@ -190,14 +190,14 @@ mod present {
             create("node 1 2 --cluster demo");
             let [certificate, key] = ["node-1.pem", "node-1.key"].map(|name| dir.path().join(name));
             let own = HttpsCertificate::open([certificate.clone(), key.clone()]).expect("a certificate");
-            let before = Arc::clone(&own.present().certified);
+            let before = Arc::clone(&own.lock_current().certified);
             let replace = |name: &str, path: &PathBuf| fs::copy(dir.path().join(name), path).expect("both exist");
             replace("node-2.pem", &certificate);
             own.reload();
-            assert!(Arc::ptr_eq(&own.present().certified, &before), "the key is still the old one");
+            assert!(Arc::ptr_eq(&own.lock_current().certified, &before), "the key is still the old one");
             replace("node-2.key", &key);
             own.reload();
-            assert!(!Arc::ptr_eq(&own.present().certified, &before));
+            assert!(!Arc::ptr_eq(&own.lock_current().certified, &before));
             assert!(HttpsCertificate::open([key, certificate]).is_err());
         }
     }

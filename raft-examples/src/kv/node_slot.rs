@@ -96,7 +96,7 @@ impl NodeSlot {
     }
 
     pub(super) async fn start(&self, tcp: Tcp) -> Result<(), Failure> {
-        self.start_as((self.build)(), tcp).await
+        self.start_with_builder((self.build)(), tcp).await
     }
 
     /// Returns the node's port if it listens on all interfaces and has no address for the others.
@@ -111,14 +111,14 @@ impl NodeSlot {
         let waiting = self.node().ok_or("this node was stopped")?;
         check(&waiting.admin())?;
         waiting.shutdown().await;
-        let started = async { self.start_as((self.build)().found(), self.bind()?).await };
+        let started = async { self.start_with_builder((self.build)().found(), self.bind()?).await };
         started.await.map_err(|failure| {
             self.node.send_replace(None);
             turn.insert(failure).to_string()
         })
     }
 
-    async fn start_as(&self, host: HostBuilder, tcp: Tcp) -> Result<(), Failure> {
+    async fn start_with_builder(&self, host: HostBuilder, tcp: Tcp) -> Result<(), Failure> {
         let anywhere = tcp.address().parse::<SocketAddr>().ok().filter(|address| address.ip().is_unspecified());
         self.port_without_host.store(anywhere.map_or(0, |address| address.port()), Ordering::Relaxed);
         let host = match &self.switch {
@@ -165,7 +165,7 @@ impl NodeSlot {
     /// Stops the node at the end of the process. It hands over its leadership.
     pub(super) async fn shut_down(&self) {
         if let Some(switch) = &self.switch {
-            switch.pause(false);
+            switch.set_paused(false);
         }
         let _turn = self.turn.lock().await;
         if let Some(raft) = self.node() {
@@ -194,10 +194,10 @@ impl NodeSlot {
                 self.kill(switch).await;
                 self.resume().await?;
             }
-            ChaosAction::Pause => switch.pause(self.node.borrow().is_some()),
-            ChaosAction::Unpause => switch.pause(false),
-            ChaosAction::Isolate => switch.cut(true),
-            ChaosAction::Heal => switch.cut(false),
+            ChaosAction::Pause => switch.set_paused(self.node.borrow().is_some()),
+            ChaosAction::Unpause => switch.set_paused(false),
+            ChaosAction::Isolate => switch.set_cut_off(true),
+            ChaosAction::Heal => switch.set_cut_off(false),
         }
         Ok(())
     }
@@ -205,7 +205,7 @@ impl NodeSlot {
     async fn kill(&self, switch: &FaultSwitch) {
         if let Some(raft) = self.node.send_replace(None) {
             switch.cut_for_kill(true);
-            switch.pause(false);
+            switch.set_paused(false);
             raft.shutdown().await;
             switch.cut_for_kill(false);
         }

@@ -70,7 +70,8 @@ pub(super) async fn serve(
         let (limiter, guard) = (ConnectionLimiter::default(), guard.clone());
         let app = move || {
             let app = App::new().app_data(slots.clone()).app_data(page.clone()).app_data(log.clone());
-            let app = app.app_data(network.clone()).app_data(guard.clone()).app_data(CurrentNode::of(&slots.own));
+            let app =
+                app.app_data(network.clone()).app_data(guard.clone()).app_data(CurrentNode::from_slot(&slots.own));
             app.wrap(from_fn(http::middleware::check_request)).configure(http::store_routes)
         };
         let server = HttpServer::new(app)

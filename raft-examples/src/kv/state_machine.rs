@@ -77,7 +77,7 @@ impl StateMachine for Kv {
     type Answer = Option<Arc<str>>;
 
     fn apply(&mut self, ctx: &mut ApplyContext<'_>, command: Command) -> Outcome {
-        self.change(ctx.index().get(), command)
+        self.apply_command(ctx.index().get(), command)
     }
 
     fn frees_space(command: &Command) -> bool {
@@ -97,7 +97,7 @@ impl StateMachine for Kv {
 
 impl Kv {
     /// Applies a command. It depends only on the map and the command, so that all nodes get the same map.
-    fn change(&mut self, index: u64, command: Command) -> Outcome {
+    fn apply_command(&mut self, index: u64, command: Command) -> Outcome {
         match command {
             Command::Put { key, value } => Outcome::Done { index, previous: self.put(key, value) },
             Command::Delete { key } => Outcome::Done { index, previous: self.values.remove(key.as_str()) },
@@ -133,12 +133,12 @@ mod tests {
     fn put_and_delete_return_previous_value() {
         let mut kv = Kv::default();
         let put = |value: &str| Command::Put { key: "x".into(), value: value.into() };
-        assert_eq!(kv.change(1, put("a")), Outcome::Done { index: 1, previous: None });
-        assert_eq!(kv.change(2, put("b")), Outcome::Done { index: 2, previous: Some("a".into()) });
+        assert_eq!(kv.apply_command(1, put("a")), Outcome::Done { index: 1, previous: None });
+        assert_eq!(kv.apply_command(2, put("b")), Outcome::Done { index: 2, previous: Some("a".into()) });
         assert_eq!(get(&kv, "x"), Some("b".into()));
         let delete = Command::Delete { key: "x".into() };
-        assert_eq!(kv.change(3, delete.clone()), Outcome::Done { index: 3, previous: Some("b".into()) });
-        assert_eq!(kv.change(4, delete), Outcome::Done { index: 4, previous: None });
+        assert_eq!(kv.apply_command(3, delete.clone()), Outcome::Done { index: 3, previous: Some("b".into()) });
+        assert_eq!(kv.apply_command(4, delete), Outcome::Done { index: 4, previous: None });
         assert_eq!(get(&kv, "x"), None);
     }
 
@@ -150,10 +150,10 @@ mod tests {
             expect: expect.map(str::to_owned),
             value: value.into(),
         };
-        assert_eq!(kv.change(1, cas(Some("a"), "b")), Outcome::Mismatch { current: None });
-        assert_eq!(kv.change(2, cas(None, "a")), Outcome::Done { index: 2, previous: None });
-        assert_eq!(kv.change(3, cas(None, "c")), Outcome::Mismatch { current: Some("a".into()) });
-        assert_eq!(kv.change(4, cas(Some("a"), "b")), Outcome::Done { index: 4, previous: Some("a".into()) });
+        assert_eq!(kv.apply_command(1, cas(Some("a"), "b")), Outcome::Mismatch { current: None });
+        assert_eq!(kv.apply_command(2, cas(None, "a")), Outcome::Done { index: 2, previous: None });
+        assert_eq!(kv.apply_command(3, cas(None, "c")), Outcome::Mismatch { current: Some("a".into()) });
+        assert_eq!(kv.apply_command(4, cas(Some("a"), "b")), Outcome::Done { index: 4, previous: Some("a".into()) });
         assert_eq!(get(&kv, "x"), Some("b".into()));
     }
 }

@@ -29,7 +29,7 @@ impl Reporter {
     }
 
     /// Prints a text for people. Programs that read JSON do not get it.
-    pub(super) fn hint(&self, text: &str) {
+    pub(super) fn print_hint(&self, text: &str) {
         if !self.json {
             self.out.say(text);
         }
@@ -40,7 +40,7 @@ impl Reporter {
         loop {
             let status = runs.borrow_and_update().as_ref().map(RaftHandle::watch);
             if let Some(mut status) = status {
-                while let Ok(now) = status.wait_for(|now| leader_of(now) > *self.last_leader()).await {
+                while let Ok(now) = status.wait_for(|now| leader_of(now) > *self.lock_last_leader()).await {
                     self.report_leader(&now);
                 }
             }
@@ -50,12 +50,12 @@ impl Reporter {
         }
     }
 
-    fn last_leader(&self) -> MutexGuard<'_, Option<(Term, NodeId)>> {
+    fn lock_last_leader(&self) -> MutexGuard<'_, Option<(Term, NodeId)>> {
         self.leader.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn report_leader(&self, now: &Status) {
-        let mut last = self.last_leader();
+        let mut last = self.lock_last_leader();
         // Another node of this process may have reported the same leader meanwhile.
         let Some((term, node)) = leader_of(now).filter(|_| leader_of(now) > *last) else { return };
         *last = Some((term, node));

@@ -241,19 +241,19 @@ impl Store {
             Some(ttl_ms) => self.ends.set(Arc::clone(&key), Duration::from_millis(ttl_ms) + LOG_TIME_LAG_MAX, ctx),
             None => drop(self.ends.cancel(&key)),
         }
-        self.record(Change { key: Arc::clone(&key), value: Some(Arc::clone(&value)), expired: false }, ctx);
+        self.record_change(Change { key: Arc::clone(&key), value: Some(Arc::clone(&value)), expired: false }, ctx);
         self.values.insert(key, value)
     }
 
     fn remove(&mut self, key: Arc<str>, expired: bool, ctx: &ApplyContext<'_>) -> Option<Arc<str>> {
         let previous = self.values.remove(&key)?;
         self.ends.cancel(&key);
-        self.record(Change { key, value: None, expired }, ctx);
+        self.record_change(Change { key, value: None, expired }, ctx);
         Some(previous)
     }
 
     /// Before the version, members change to this build at different entries, so their feeds would differ.
-    fn record(&mut self, change: Change, ctx: &ApplyContext<'_>) {
+    fn record_change(&mut self, change: Change, ctx: &ApplyContext<'_>) {
         if ctx.version() >= VERSION {
             self.changes.push(change, ctx);
         } else {

@@ -57,8 +57,8 @@ impl LogFilter {
     /// If `level` is not a valid log level. Nothing was changed.
     pub fn set(&self, level: &str, time: Option<Duration>) -> Result<LogLevel, LogLevelError> {
         let level = level.trim();
-        let targets = parse(level)?;
-        let mut levels = self.levels();
+        let targets = parse_level(level)?;
+        let mut levels = self.lock_levels();
         match time {
             Some(time) => levels.passing = Some((level.to_owned(), Instant::now() + time)),
             None => *levels = LevelState { usual: level.to_owned(), passing: None },
@@ -70,7 +70,7 @@ impl LogFilter {
 
     /// Returns what is logged at present.
     pub fn present(&self) -> LogLevel {
-        self.levels().present()
+        self.lock_levels().present()
     }
 
     /// Restores the usual log level whenever a temporary level ends. Run this once, as long as the program runs.
@@ -89,7 +89,7 @@ impl LogFilter {
     }
 
     fn end_temporary_level(&self, now: Instant) {
-        let mut levels = self.levels();
+        let mut levels = self.lock_levels();
         if levels.passing.take_if(|(_, end)| *end <= now).is_some()
             && let Ok(usual) = levels.usual.parse()
         {
@@ -103,7 +103,7 @@ impl LogFilter {
         let _ = self.targets.reload(targets);
     }
 
-    fn levels(&self) -> MutexGuard<'_, LevelState> {
+    fn lock_levels(&self) -> MutexGuard<'_, LevelState> {
         self.levels.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -122,7 +122,7 @@ impl LevelState {
 
 /// Parses a level. Unlike `RUST_LOG`, this refuses a target without a level, because `debgu` would then be a target, and
 /// nothing else would be logged.
-fn parse(level: &str) -> Result<Targets, LogLevelError> {
+fn parse_level(level: &str) -> Result<Targets, LogLevelError> {
     let is_level = |part: &str| !part.is_empty() && part.parse::<LevelFilter>().is_ok();
     let is_complete = |part: &&str| is_level(part.trim()) || (part.contains('=') && !part.contains('['));
     if let Some(part) = level.split(',').find(|part| !is_complete(part)) {
@@ -137,7 +137,7 @@ mod tests {
     use super::*;
 
     fn filter() -> (LogFilter, Layer<Targets, Registry>) {
-        LogFilter::new("warn", parse("warn").expect("a level"))
+        LogFilter::new("warn", parse_level("warn").expect("a level"))
     }
 
     #[test]

@@ -46,7 +46,7 @@ impl Writers {
     }
 
     /// Waits until every client has written at least 5 more times, and all together at least 20.
-    pub(crate) fn progress(&self) {
+    pub(crate) fn await_progress(&self) {
         let (before, more) = (lock(&self.state).written.clone(), 20_usize.div_ceil(self.threads.len()).max(5));
         eventually("every writer's writes go on", || {
             assert!(self.threads.iter().all(|thread| !thread.is_finished()), "a write failed");
@@ -55,13 +55,13 @@ impl Writers {
     }
 
     /// Makes the clients use these nodes. When this returns, no client still waits for one of the former nodes.
-    pub(crate) fn move_to(&self, nodes: &[Client]) {
+    pub(crate) fn switch_to_nodes(&self, nodes: &[Client]) {
         lock(&self.state).nodes = Some(nodes.to_vec());
-        self.progress();
+        self.await_progress();
     }
 
     /// Stops the clients, and reads every key that they have written, using these nodes in turn.
-    pub(crate) fn finish(self, nodes: &[Client]) {
+    pub(crate) fn stop_and_verify(self, nodes: &[Client]) {
         lock(&self.state).nodes = None;
         self.threads.into_iter().for_each(|thread| thread.join().expect("no write failed"));
         let written = lock(&self.state).written.clone();

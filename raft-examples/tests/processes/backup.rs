@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use crate::client::{Client, eventually};
 use crate::cluster::{Cluster, start_kv};
 use crate::process::{Process, spawn};
-use crate::raftctl::{fails, run, succeeds};
+use crate::raftctl::{run, run_expecting_failure, run_expecting_success};
 
 /// Returns the command line of an initial member with another data directory. With `joins`, the node joins a cluster.
 fn args_with_data_dir(cluster: &Cluster, at: usize, data_dir: &Path, joins: bool) -> Vec<String> {
@@ -56,14 +56,14 @@ fn backup_under_load_restores_a_new_cluster() {
     let saved: Value = serde_json::from_slice(&output.stdout).expect("an object");
     assert_eq!((&saved["cluster"], &saved["file"]), (&json!("test"), &json!(file)), "{saved}");
     assert_eq!(saved["bytes"].as_u64(), fs::metadata(file).ok().map(|file| file.len()));
-    let again = fails(&["--node", node.base(), "backup", file]);
+    let again = run_expecting_failure(&["--node", node.base(), "backup", file]);
     assert!(again.contains("exists already") && again.contains("--force"), "{again}");
     (0..3).for_each(|at| cluster.terminate(at));
 
     let old = cluster.data_dir(0);
-    let full = fails(&["restore", file, "--data-dir", old.to_str().expect("text")]);
+    let full = run_expecting_failure(&["restore", file, "--data-dir", old.to_str().expect("text")]);
     assert!(full.contains("is not empty"), "{full}");
-    let said = succeeds(&["restore", file, "--data-dir", new]);
+    let said = run_expecting_success(&["restore", file, "--data-dir", new]);
     assert!(said.contains("raft-kv node --id 1 --cluster test") && said.contains("--join --id 2"), "{said}");
     assert!(said.contains(&format!("add 3={}", cluster.raft_address(2))), "{said}");
 
@@ -83,7 +83,7 @@ fn backup_under_load_restores_a_new_cluster() {
         let output = place.join(format!("new-{}.txt", at + 1));
         let args = args_with_data_dir(&cluster, at, &place.join(format!("new-{}", at + 1)), true);
         cluster.nodes[at] = start_kv(args, &output);
-        succeeds(&["--node", first.base(), "add", &format!("{}={}", at + 1, cluster.raft_address(at))]);
+        run_expecting_success(&["--node", first.base(), "add", &format!("{}={}", at + 1, cluster.raft_address(at))]);
     }
     cluster.nodes[0].kill();
     cluster.write_until_accepted("after", "the restore");
@@ -130,7 +130,7 @@ fn failed_backup_is_reported_and_leaves_no_file() {
     cluster.nodes[1..].iter_mut().for_each(Process::kill);
     let (file, partial) = (cluster.dir.path().join("one"), cluster.dir.path().join("one.partial"));
     let args = ["--node", cluster.clients[0].base(), "backup", file.to_str().expect("text")];
-    let said = fails(&[&args[..], &["--timeout", "500ms"]].concat());
+    let said = run_expecting_failure(&[&args[..], &["--timeout", "500ms"]].concat());
     assert!(said.contains("a leader has to confirm") && !said.contains("stale"), "{said}");
 
     eventually("it has no leader", || cluster.clients[0].status().ok()?["leader_id"].is_null().then_some(()));
@@ -150,7 +150,7 @@ fn released_backup_restores_with_sessions() {
     let (new, output) = (cluster.dir.path().join("new"), cluster.dir.path().join("new.txt"));
     let address = cluster.raft_address(0);
     let directory = new.to_str().expect("text");
-    succeeds(&["restore", file, "--data-dir", directory, "--cluster", "test", "--address", &address]);
+    run_expecting_success(&["restore", file, "--data-dir", directory, "--cluster", "test", "--address", &address]);
 
     cluster.nodes[0] = start_kv(args_with_data_dir(&cluster, 0, &new, false), &output);
     let node = &cluster.clients[0];

@@ -56,7 +56,7 @@ impl Cluster {
 
     /// Starts up to five more nodes that know the address of the first one, and wait until they are added. Returns their
     /// Raft addresses.
-    pub(crate) fn join(&mut self, count: usize) -> Vec<String> {
+    pub(crate) fn start_joining_nodes(&mut self, count: usize) -> Vec<String> {
         let ports = PortBlock::reserve();
         let addresses = (0..count).map(|at| {
             let id = self.nodes.len() + 1;

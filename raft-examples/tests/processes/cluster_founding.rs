@@ -7,7 +7,7 @@ use serde_json::json;
 use crate::client::{Client, eventually};
 use crate::cluster::{Cluster, start_kv};
 use crate::process::{PortBlock, Process};
-use crate::raftctl::{fails_on, json_output, succeeds_on};
+use crate::raftctl::{expect_failure_on, expect_success_on, json_output};
 
 fn is_unready_as(node: &Client, error: &str) -> Option<()> {
     let answer = node.send("GET", "/health/ready", b"").ok()?;
@@ -28,13 +28,13 @@ fn init_founds_only_once() {
     });
     let [first, second, _] = &[0, 1, 2].map(|at| ports.client(at));
     eventually("the nodes meet", || (first.status().ok()?["joining"].as_array()?.len() == 2).then_some(()));
-    let waits = succeeds_on(first, &["status"]);
+    let waits = expect_success_on(first, &["status"]);
     assert!(waits.contains("raftctl init") && waits.contains("raftctl add"), "{waits}");
 
     assert_eq!(json_output(first, &["init"]), [json!({ "node_id": 1, "cluster": "test", "voters": [1, 2, 3] })]);
     assert_eq!(second.put("x", "kept", 30_000).expect("it runs").status, 200);
     for node in [first, second] {
-        let again = fails_on(node, &["init"]);
+        let again = expect_failure_on(node, &["init"]);
         assert!(again.contains("belongs to a cluster already"), "{again}");
     }
 
@@ -51,9 +51,9 @@ fn init_founds_only_once() {
         let status = second.status().ok()?;
         (status["joining"][0]["is_reached"] == true && !status["leader_id"].is_null()).then_some(())
     });
-    let exists = fails_on(first, &["init"]);
+    let exists = expect_failure_on(first, &["init"]);
     assert!(exists.contains("the cluster exists already"), "{exists}");
-    succeeds_on(second, &["add", &format!("1={}", ports.raft(0))]);
+    expect_success_on(second, &["add", &format!("1={}", ports.raft(0))]);
     assert_eq!(first.get("x", 30_000).expect("it runs").text, "kept");
 }
 
@@ -62,7 +62,7 @@ fn removed_node_reports_removal_after_restart() {
     let mut cluster = Cluster::start(3);
     let leader = cluster.await_leader();
     let at = (leader + 1) % 3;
-    succeeds_on(&cluster.clients[leader], &["remove", &(at + 1).to_string()]);
+    expect_success_on(&cluster.clients[leader], &["remove", &(at + 1).to_string()]);
     eventually("it is told", || is_unready_as(&cluster.clients[at], "removed"));
     cluster.terminate(at);
     cluster.nodes[at].restart();
@@ -74,12 +74,12 @@ fn separately_restored_nodes_are_not_ready() {
     let mut cluster = Cluster::start(3);
     cluster.write_until_accepted("x", "1");
     let (file, node) = (cluster.dir.path().join("backup").display().to_string(), cluster.clients[0].clone());
-    succeeds_on(&node, &["backup", &file]);
+    expect_success_on(&node, &["backup", &file]);
     cluster.nodes.iter_mut().for_each(Process::kill);
     for at in 0..3 {
         let data_dir = cluster.data_dir(at).display().to_string();
         fs::remove_dir_all(&data_dir).expect("its directory");
-        succeeds_on(&node, &["restore", &file, "--data-dir", &data_dir, "--id", &(at + 1).to_string()]);
+        expect_success_on(&node, &["restore", &file, "--data-dir", &data_dir, "--id", &(at + 1).to_string()]);
         cluster.nodes[at].restart();
     }
     let wrong = eventually("at most one is ready", || {
@@ -102,7 +102,7 @@ fn members_that_all_move_find_each_other_through_a_third() {
     let mut nodes = [0, 1, 2].map(|at| start_kv(args(at, ports.raft(at)), &dir.path().join(format!("{at}.txt"))));
     let clients = [0, 1, 2].map(|at| Client::new(&format!("http://{}", ports.http(at))));
     eventually("the nodes meet", || (clients[0].status().ok()?["joining"].as_array()?.len() == 2).then_some(()));
-    succeeds_on(&clients[0], &["init"]);
+    expect_success_on(&clients[0], &["init"]);
     nodes.iter_mut().for_each(Process::kill);
     (1..3).for_each(|at| nodes[at].restart_with(args(at, moved.raft(at))));
     eventually("they run", || clients[1].status().and(clients[2].status()).ok());

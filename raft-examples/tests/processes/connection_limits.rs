@@ -58,7 +58,7 @@ fn node_out_of_descriptors_refuses_new_clients() {
 #[test]
 fn large_responses_arrive_complete_and_in_order() {
     let (dir, ports) = (TempDir::new().expect("a temporary directory"), PortBlock::reserve());
-    let (_process, nodes) = dev_cluster::start(&dir, &ports, 1);
+    let (_process, nodes) = dev_cluster::start_dev_cluster(&dir, &ports, 1);
     let values: Vec<String> = ('a'..='l').map(|letter| letter.to_string().repeat(1 << 20)).collect();
     for (at, value) in values.iter().enumerate() {
         assert_eq!(nodes[0].put(&at.to_string(), value, 20_000).expect("an answer").status, 200);

@@ -9,7 +9,7 @@ use crate::cluster::Cluster;
 use crate::process::Process;
 
 /// How often the leader is killed. Set `RAFT_KV_LEADER_KILLS=100` for a soak test.
-fn leader_kills() -> usize {
+fn leader_kill_count() -> usize {
     std::env::var("RAFT_KV_LEADER_KILLS").map_or(4, |kills| kills.parse().expect("a number"))
 }
 
@@ -21,15 +21,15 @@ fn kill_9_under_load_loses_no_acked_write() {
     let pause = Duration::from_millis(1);
     let plan = LoadPlan { clients: 4, keys: 16, reads_percent: 0, pause, timeout_ms: 1_500, retries: false, seed: 1 };
     let load = Load::start(&cluster.clients, plan);
-    load.progress();
+    load.await_progress();
 
-    for kill in 1..=leader_kills() {
+    for kill in 1..=leader_kill_count() {
         let leader = cluster.await_leader();
         cluster.nodes[leader].kill();
         let killed = Instant::now();
         cluster.write_until_accepted(&format!("after-kill-{kill}"), "x");
         println!("kill -9 of leader {}: a write was accepted again after {:?}", leader + 1, killed.elapsed());
-        load.progress();
+        load.await_progress();
         cluster.nodes[leader].restart();
     }
 
@@ -39,13 +39,13 @@ fn kill_9_under_load_loses_no_acked_write() {
     cluster.nodes.iter_mut().for_each(Process::restart);
     cluster.write_until_accepted("after-kill-of-all", "x");
     println!("kill -9 of all: a write was accepted again after {:?}", killed.elapsed());
-    load.progress();
+    load.await_progress();
 
     cluster.stop_and_check(load);
 }
 
 /// Repeats a linearizable read until it is answered.
-fn read(client: &Client, key: &str) -> Option<String> {
+fn read_until_answered(client: &Client, key: &str) -> Option<String> {
     eventually("a linearizable read is answered", || match client.get(key, 5000) {
         Ok(answer) if answer.status == 200 => Some(Some(answer.text)),
         Ok(answer) if answer.status == 404 => Some(None),
@@ -64,7 +64,7 @@ fn sigterm_exits_cleanly_and_keeps_data() {
     (0..3).for_each(|at| cluster.terminate(at));
     cluster.nodes.iter_mut().for_each(Process::restart);
     for client in &cluster.clients {
-        assert_eq!(read(client, "x").as_deref(), Some("3"));
+        assert_eq!(read_until_answered(client, "x").as_deref(), Some("3"));
     }
 }
 

@@ -6,7 +6,7 @@ use crate::client::{Client, eventually};
 use crate::cluster::start_kv;
 use crate::process::{PortBlock, Process};
 
-fn args(dir: &TempDir, ports: &PortBlock, nodes: usize) -> Vec<String> {
+fn dev_args(dir: &TempDir, ports: &PortBlock, nodes: usize) -> Vec<String> {
     let mut args: Vec<String> = ["dev"].map(str::to_owned).into();
     let mut option = |name: &str, value: String| args.extend([name.to_owned(), value]);
     option("--nodes", nodes.to_string());
@@ -19,8 +19,8 @@ fn args(dir: &TempDir, ports: &PortBlock, nodes: usize) -> Vec<String> {
 }
 
 /// Starts `raft-kv dev` with at most four nodes, and waits until they know a leader.
-pub(crate) fn start(dir: &TempDir, ports: &PortBlock, nodes: usize) -> (Process, Vec<Client>) {
-    let mut process = start_kv(args(dir, ports, nodes), &dir.path().join("dev.txt"));
+pub(crate) fn start_dev_cluster(dir: &TempDir, ports: &PortBlock, nodes: usize) -> (Process, Vec<Client>) {
+    let mut process = start_kv(dev_args(dir, ports, nodes), &dir.path().join("dev.txt"));
     let clients: Vec<Client> = (0..nodes).map(|at| ports.client(at)).collect();
     eventually("it serves", || {
         assert!(process.is_running(), "{}", process.printed());
@@ -33,7 +33,7 @@ pub(crate) fn start(dir: &TempDir, ports: &PortBlock, nodes: usize) -> (Process,
 #[test]
 fn dev_serves_through_every_node_and_keeps_its_data() {
     let (dir, ports) = (TempDir::new().expect("a temporary directory"), PortBlock::reserve());
-    let (mut process, nodes) = start(&dir, &ports, 3);
+    let (mut process, nodes) = start_dev_cluster(&dir, &ports, 3);
     let put = eventually("a write is accepted", || nodes[0].put("x", "3", 5000).ok().filter(|put| put.status == 200));
     assert!(put.json()["index"].is_u64() && put.json()["previous"].is_null(), "{put:?}");
     assert_eq!(nodes[2].get("x", 5000).expect("an answer").text, "3");
@@ -51,9 +51,9 @@ fn dev_serves_through_every_node_and_keeps_its_data() {
 #[test]
 fn dev_refuses_changed_node_count_on_same_data() {
     let (dir, ports) = (TempDir::new().expect("a temporary directory"), PortBlock::reserve());
-    let (mut process, _) = start(&dir, &ports, 1);
+    let (mut process, _) = start_dev_cluster(&dir, &ports, 1);
     assert!(process.terminate().success());
-    let mut process = start_kv(args(&dir, &ports, 3), &dir.path().join("dev.txt"));
+    let mut process = start_kv(dev_args(&dir, &ports, 3), &dir.path().join("dev.txt"));
     assert!(!process.exited().success());
     assert!(process.printed().contains("--nodes 1"), "{}", process.printed());
 }
@@ -61,10 +61,10 @@ fn dev_refuses_changed_node_count_on_same_data() {
 #[test]
 fn dev_finds_its_nodes_again_on_other_ports() {
     let (dir, before) = (TempDir::new().expect("a temporary directory"), PortBlock::reserve());
-    let (mut process, nodes) = start(&dir, &before, 3);
+    let (mut process, nodes) = start_dev_cluster(&dir, &before, 3);
     assert_eq!(nodes[1].put("x", "3", 20_000).expect("an answer").status, 200);
     assert!(process.terminate().success());
     let after = PortBlock::reserve();
-    let (_process, nodes) = start(&dir, &after, 3);
+    let (_process, nodes) = start_dev_cluster(&dir, &after, 3);
     assert_eq!(nodes[0].get("x", 20_000).expect("an answer").text, "3");
 }

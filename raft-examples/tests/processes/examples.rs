@@ -11,7 +11,7 @@ use crate::cluster::Cluster;
 use crate::process::{PortBlock, Process};
 
 /// Returns the path of an example.
-fn program(name: &str) -> PathBuf {
+fn example_path(name: &str) -> PathBuf {
     let tests = std::env::current_exe().expect("this program");
     let program = tests.parent().and_then(|deps| deps.parent()).expect("target/debug").join("examples").join(name);
     assert!(program.exists(), "{} is missing: run cargo build -p raft-examples --examples", program.display());
@@ -28,35 +28,35 @@ fn start(program: &Path, args: &[String], dir: &TempDir) -> Process {
 }
 
 /// Waits until an example has ended without an error, and returns its output.
-fn finish(mut example: Process) -> String {
+fn await_output(mut example: Process) -> String {
     let status = example.exited();
     assert!(status.success(), "{status}: {}", example.printed());
     example.printed()
 }
 
 /// Runs an example in a directory of its own, and returns its output.
-fn run(name: &str, args: &[String]) -> String {
+fn run_example(name: &str, args: &[String]) -> String {
     let dir = TempDir::new().expect("a temporary directory");
-    finish(start(&program(name), args, &dir))
+    await_output(start(&example_path(name), args, &dir))
 }
 
 #[test]
 fn counter_example_survives_leader_loss() {
-    let printed = run("counter", &[]);
+    let printed = run_example("counter", &[]);
     assert!(printed.contains("node 3 says 1000"), "{printed}");
     assert!(printed.contains("counting: 1001"), "{printed}");
 }
 
 #[test]
 fn embedded_worker_moves_with_the_leadership() {
-    let printed = run("embedded_actor", &[]);
+    let printed = run_example("embedded_actor", &[]);
     assert!(printed.matches("I go to work").count() >= 2, "{printed}");
     assert!(printed.contains("the journal: ["), "{printed}");
 }
 
 #[test]
 fn lock_passes_to_waiter_when_lease_ends() {
-    let printed = run("lock_service", &[]);
+    let printed = run_example("lock_service", &[]);
     let tokens: Vec<&str> = printed.split("has token ").skip(1).filter_map(|rest| rest.split(',').next()).collect();
     assert_eq!(tokens.len(), 2, "{printed}");
     assert!(printed.contains(&format!("token {0}, and the printer is held by Some({0})", tokens[1])), "{printed}");
@@ -64,19 +64,19 @@ fn lock_passes_to_waiter_when_lease_ends() {
 
 #[test]
 fn job_queue_retries_until_all_are_done() {
-    let printed = run("job_queue", &[]);
+    let printed = run_example("job_queue", &[]);
     assert_eq!((printed.matches("fails in").count(), printed.matches("has sent mail").count()), (2, 3), "{printed}");
 }
 
 #[test]
 fn replicated_actor_keeps_stock_without_a_node() {
-    let printed = run("replicated_actor", &[]);
+    let printed = run_example("replicated_actor", &[]);
     assert!(printed.contains("nine teas: Err(TooFew(5))") && printed.contains("node 1, in stock: 3"), "{printed}");
 }
 
 #[test]
 fn database_example_reapplies_nothing_on_restart() {
-    let printed = run("on_disk", &[]);
+    let printed = run_example("on_disk", &[]);
     assert!(printed.contains("it holds Some(1100), with 0 deposits applied again"), "{printed}");
     assert!(printed.contains("asks again: it came to 1100"), "{printed}");
     assert!(printed.contains("and one more: Some(1101)"), "{printed}");
@@ -85,7 +85,7 @@ fn database_example_reapplies_nothing_on_restart() {
 #[test]
 fn simulation_example_finds_only_planted_bug() {
     let seeds = scaled(20);
-    let printed = run("simulate", &[seeds.to_string()]);
+    let printed = run_example("simulate", &[seeds.to_string()]);
     let verdict = printed.lines().find(|line| line.contains("apply must depend on the state and the command alone"));
     assert!(verdict.is_some_and(|verdict| verdict.contains("responded")), "{printed}");
     assert!(printed.contains(&format!("{seeds} seeds")) && printed.contains("nothing found"), "{printed}");
@@ -95,7 +95,7 @@ fn simulation_example_finds_only_planted_bug() {
 fn remote_client_example_counts_across_processes() {
     let cluster = Cluster::start(3);
     // One address is enough, because that node tells the client the others.
-    let printed = run("remote_client", &["test".to_owned(), cluster.raft_address(1)]);
+    let printed = run_example("remote_client", &["test".to_owned(), cluster.raft_address(1)]);
     assert_eq!(printed.matches("came to 10").count(), 10, "{printed}");
     assert!(printed.contains("task-9 = 10") && printed.contains("before that 9"), "{printed}");
 }
@@ -105,7 +105,7 @@ fn chat_shows_every_line_at_every_node() {
     let (dir, ports) = (TempDir::new().expect("a temporary directory"), PortBlock::reserve());
     let addresses = [0, 1, 2].map(|at| ports.raft(at));
     let args = |id: usize| [vec![id.to_string()], addresses.to_vec()].concat();
-    let mut nodes: Vec<Process> = (1..=3).map(|id| start(&program("remote_nodes"), &args(id), &dir)).collect();
+    let mut nodes: Vec<Process> = (1..=3).map(|id| start(&example_path("remote_nodes"), &args(id), &dir)).collect();
     for node in &mut nodes {
         node.type_line("hello");
     }
@@ -114,13 +114,13 @@ fn chat_shows_every_line_at_every_node() {
         nodes.iter().map(Process::printed).all(shows_all).then_some(())
     });
     for node in nodes {
-        finish(node);
+        await_output(node);
     }
 }
 
 #[test]
 fn web_example_reserves_each_seat_once() {
-    seats_are_reserved_once(&program("web_service"));
+    seats_are_reserved_once(&example_path("web_service"));
 }
 
 /// Runs the web service as three processes, and stops one of them.

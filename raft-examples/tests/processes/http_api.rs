@@ -7,14 +7,14 @@ use crate::client::{Client, PendingResponse, Response};
 use crate::dev_cluster;
 use crate::process::PortBlock;
 
-fn ask(node: &Client, method: &str, path: &str, body: &str) -> Response {
+fn send_request(node: &Client, method: &str, path: &str, body: &str) -> Response {
     node.send(method, path, body.as_bytes()).expect("an answer")
 }
 
 #[test]
 fn http_surface_is_as_documented() {
     let (dir, ports) = (TempDir::new().expect("a temporary directory"), PortBlock::reserve());
-    let (_process, nodes) = dev_cluster::start(&dir, &ports, 1);
+    let (_process, nodes) = dev_cluster::start_dev_cluster(&dir, &ports, 1);
     let node = &nodes[0];
     check_writes_and_reads(node);
     check_swaps(node);
@@ -27,38 +27,38 @@ fn http_surface_is_as_documented() {
     check_metrics_and_events(node);
     check_health(node);
     check_head_requests(node);
-    let leads = ask(node, "POST", "/raft/transfer", r#"{"to":1}"#);
+    let leads = send_request(node, "POST", "/raft/transfer", r#"{"to":1}"#);
     assert_eq!((leads.status, &leads.json()["leader_id"]), (200, &json!(1)), "it leads already");
 }
 
 fn check_snapshot(node: &Client) {
-    let taken = ask(node, "POST", "/raft/snapshot", "");
+    let taken = send_request(node, "POST", "/raft/snapshot", "");
     let through = taken.json()["index"].as_u64();
     assert!(taken.status == 200 && through > Some(1), "{}", taken.text);
-    assert_eq!(ask(node, "GET", "/raft/status", "").json()["snapshot_index"].as_u64(), through);
-    assert_eq!(ask(node, "GET", "/raft/snapshot", "").status, 405);
+    assert_eq!(send_request(node, "GET", "/raft/status", "").json()["snapshot_index"].as_u64(), through);
+    assert_eq!(send_request(node, "GET", "/raft/snapshot", "").status, 405);
 }
 
 fn check_membership(node: &Client) {
-    let change = |body: Value| ask(node, "POST", "/raft/membership?timeout_ms=300", &body.to_string());
+    let change = |body: Value| send_request(node, "POST", "/raft/membership?timeout_ms=300", &body.to_string());
     let unchanged = change(json!({ "voters": [1] }));
     assert_eq!((unchanged.status, &unchanged.json()["voters"]), (200, &json!([1])), "{unchanged:?}");
     let with_learner = change(json!({ "voters": [1], "learners": [2], "peers": { "2": "127.0.0.1:9" } }));
     assert_eq!((with_learner.status, &with_learner.json()["learners"]), (200, &json!([2])), "{with_learner:?}");
-    let status = ask(node, "GET", "/raft/status?consistency=linearizable", "").json();
+    let status = send_request(node, "GET", "/raft/status?consistency=linearizable", "").json();
     assert_eq!((&status["learners"], &status["addresses"]["2"]), (&json!([2]), &json!("127.0.0.1:9")), "{status}");
     // Node 2 does not run, so it cannot catch up, and the voters stay the same.
     let too_slow = change(json!({ "voters": [1, 2] }));
     assert_eq!((too_slow.status, &too_slow.json()["error"]), (503, &json!("timeout")), "{too_slow:?}");
     assert!(too_slow.maybe_applied(), "it becomes a voter yet, if it runs one day");
-    let status = ask(node, "GET", "/raft/status", "").json();
+    let status = send_request(node, "GET", "/raft/status", "").json();
     assert_eq!((&status["voters"], &status["changing_to"]["voters"]), (&json!([1]), &json!([1, 2])), "{status}");
     assert_eq!(change(json!({ "voters": [1] })).status, 200, "it can be called off");
-    assert_eq!(ask(node, "GET", "/raft/status", "").json()["changing_to"], Value::Null);
+    assert_eq!(send_request(node, "GET", "/raft/status", "").json()["changing_to"], Value::Null);
 }
 
 fn check_metrics_and_events(node: &Client) {
-    let metrics = ask(node, "GET", "/raft/metrics", "");
+    let metrics = send_request(node, "GET", "/raft/metrics", "");
     assert_eq!(metrics.status, 200);
     for line in [
         "# TYPE raft_commit_index gauge",
@@ -78,7 +78,7 @@ fn check_metrics_and_events(node: &Client) {
     let mut events = PendingResponse::get(node, "/raft/events");
     // The stream begins with the node's status. After that has arrived, the stream contains every later event.
     let begin = events.read_response(r#""event":"status""#);
-    assert_eq!(ask(node, "PUT", "/kv/heard", "x").status, 200);
+    assert_eq!(send_request(node, "PUT", "/kv/heard", "x").status, 200);
     let heard = begin + &events.read_response(r#"data: {"event":"applied","#);
     assert!(heard.starts_with("HTTP/1.1 200") && heard.contains("text/event-stream"), "{heard}");
     let (_, first) = heard.split_once("data: ").expect("an event");
@@ -91,10 +91,10 @@ fn check_metrics_and_events(node: &Client) {
 
 fn check_health(node: &Client) {
     for path in ["/health/live", "/health/ready", "/health/ready/", "/health/ready?timeout_ms=20000"] {
-        let well = ask(node, "GET", path, "");
+        let well = send_request(node, "GET", path, "");
         assert_eq!(well.status, 200, "{path}: {well:?}");
     }
-    assert_eq!(ask(node, "GET", "/health/ready?timeout_ms=soon", "").status, 400);
+    assert_eq!(send_request(node, "GET", "/health/ready?timeout_ms=soon", "").status, 400);
 }
 
 fn check_head_requests(node: &Client) {
@@ -115,34 +115,34 @@ fn check_head_requests(node: &Client) {
 }
 
 fn check_writes_and_reads(node: &Client) {
-    let first = ask(node, "PUT", "/kv/x", "a");
+    let first = send_request(node, "PUT", "/kv/x", "a");
     assert_eq!((first.status, first.json()["previous"].clone()), (200, Value::Null));
-    let second = ask(node, "PUT", "/kv/x", "b");
+    let second = send_request(node, "PUT", "/kv/x", "b");
     assert_eq!(second.json()["previous"], "a");
     assert!(second.json()["index"].as_u64() > first.json()["index"].as_u64());
-    assert_eq!(ask(node, "GET", "/kv/x", "").text, "b");
-    assert_eq!(ask(node, "GET", "/kv/x?consistency=stale", "").text, "b");
-    assert_eq!(ask(node, "DELETE", "/kv/x", "").json()["previous"], "b");
-    assert_eq!(ask(node, "DELETE", "/kv/x", "").json()["previous"], Value::Null);
-    assert_eq!(ask(node, "GET", "/kv/x", "").status, 404);
-    assert_eq!(ask(node, "PUT", "/kv/empty", "").status, 200);
+    assert_eq!(send_request(node, "GET", "/kv/x", "").text, "b");
+    assert_eq!(send_request(node, "GET", "/kv/x?consistency=stale", "").text, "b");
+    assert_eq!(send_request(node, "DELETE", "/kv/x", "").json()["previous"], "b");
+    assert_eq!(send_request(node, "DELETE", "/kv/x", "").json()["previous"], Value::Null);
+    assert_eq!(send_request(node, "GET", "/kv/x", "").status, 404);
+    assert_eq!(send_request(node, "PUT", "/kv/empty", "").status, 200);
     assert_eq!(
-        (ask(node, "GET", "/kv/empty", "").status, ask(node, "GET", "/kv/empty", "").text),
+        (send_request(node, "GET", "/kv/empty", "").status, send_request(node, "GET", "/kv/empty", "").text),
         (200, String::new())
     );
     let head = PendingResponse::send(node, "HEAD /kv/empty HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n").answer();
     assert!(head.starts_with("HTTP/1.1 200"), "{head}");
     // Keys with characters that a path cannot contain.
-    assert_eq!(ask(node, "PUT", "/kv/a%2Fb%20%C3%A4", "slash").status, 200);
-    assert_eq!(ask(node, "GET", "/kv/a%2fb%20%c3%a4", "").text, "slash");
+    assert_eq!(send_request(node, "PUT", "/kv/a%2Fb%20%C3%A4", "slash").status, 200);
+    assert_eq!(send_request(node, "GET", "/kv/a%2fb%20%c3%a4", "").text, "slash");
 }
 
 fn check_swaps(node: &Client) {
-    assert_eq!(ask(node, "POST", "/kv/c/cas", r#"{"expect":"a","value":"b"}"#).status, 409);
-    let founded = ask(node, "POST", "/kv/c/cas", r#"{"expect":null,"value":"a"}"#);
+    assert_eq!(send_request(node, "POST", "/kv/c/cas", r#"{"expect":"a","value":"b"}"#).status, 409);
+    let founded = send_request(node, "POST", "/kv/c/cas", r#"{"expect":null,"value":"a"}"#);
     assert_eq!(founded.status, 200);
     assert_eq!(founded.json().as_object().map(|body| body.keys().cloned().collect()), Some(vec!["index".to_owned()]));
-    let again = ask(node, "POST", "/kv/c/cas", r#"{"expect":null,"value":"a"}"#);
+    let again = send_request(node, "POST", "/kv/c/cas", r#"{"expect":null,"value":"a"}"#);
     assert_eq!((again.status, again.json()), (409, json!({ "current": "a" })));
 }
 
@@ -191,7 +191,7 @@ fn check_bad_input(node: &Client) {
         ("GET", "/nowhere", "", 404, "no_such_route"),
         ("GET", "/kv/absent", "", 404, "no_such_key"),
     ] {
-        let answer = ask(node, method, path, body);
+        let answer = send_request(node, method, path, body);
         let path = &path[..path.len().min(40)];
         assert_eq!((answer.status, &answer.json()["error"]), (status, &json!(error)), "{method} {path}: {answer:?}");
         assert!(answer.json()["detail"].is_string(), "{method} {path}: {answer:?}");
@@ -201,8 +201,8 @@ fn check_bad_input(node: &Client) {
     let session = node.send_with("PUT", "/kv/x", b"x", &[("Raft-Client-Id", "7")]).expect("an answer");
     assert_eq!((session.status, &session.json()["error"]), (400, &json!("bad_session")));
     let largest = "v".repeat(1 << 20);
-    assert_eq!(ask(node, "PUT", "/kv/large", &largest).status, 200);
-    assert_eq!(ask(node, "GET", "/kv/large", "").text, largest);
+    assert_eq!(send_request(node, "PUT", "/kv/large", &largest).status, 200);
+    assert_eq!(send_request(node, "GET", "/kv/large", "").text, largest);
 }
 
 fn check_repeated_write(node: &Client) {
@@ -215,7 +215,7 @@ fn check_repeated_write(node: &Client) {
     assert_eq!(put("2", b"20").json()["previous"], json!("10"));
     let again = put("1", b"10");
     assert_eq!((again.status, &again.text), (200, &first.text), "the first answer, to the letter");
-    assert_eq!(ask(node, "GET", "/kv/till", "").text, "20", "not applied again");
+    assert_eq!(send_request(node, "GET", "/kv/till", "").text, "20", "not applied again");
 
     let swap = |sequence: &str| {
         let headers = [("Raft-Client-Id", "till-8"), ("Raft-Sequence", sequence)];
@@ -223,7 +223,7 @@ fn check_repeated_write(node: &Client) {
     };
     let refused = swap("1");
     assert_eq!((refused.status, &refused.json()["current"]), (409, &json!("20")));
-    ask(node, "PUT", "/kv/till", "10");
+    send_request(node, "PUT", "/kv/till", "10");
     assert_eq!((swap("1").status, swap("2").status), (409, 200), "an answer is an answer, also if it is a refusal");
 
     let stranger = [("Raft-Client-Id", "till-9"), ("Raft-Sequence", "2")];
@@ -237,7 +237,7 @@ fn check_repeated_write(node: &Client) {
     let long = "n".repeat(129);
     let headers = [("Raft-Client-Id", &*long), ("Raft-Sequence", "1")];
     assert_eq!(node.send_with("PUT", "/kv/till", b"50", &headers).expect("an answer").status, 400);
-    assert_eq!(ask(node, "GET", "/kv/till", "").text, "30");
+    assert_eq!(send_request(node, "GET", "/kv/till", "").text, "30");
 }
 
 fn check_missing_body(node: &Client) {
@@ -247,7 +247,7 @@ fn check_missing_body(node: &Client) {
     let head = "PUT /kv/slow HTTP/1.1\r\nHost: x\r\nContent-Length: 99999999999\r\n\r\n";
     let answer = PendingResponse::send(node, head).answer();
     assert!(answer.starts_with("HTTP/1.1 413") && answer.contains("value_too_long"), "{answer}");
-    assert_eq!(ask(node, "GET", "/kv/slow", "").status, 404);
+    assert_eq!(send_request(node, "GET", "/kv/slow", "").status, 404);
 }
 
 fn check_status(node: &Client) {

@@ -4,7 +4,7 @@ use serde_json::json;
 
 use crate::client::eventually;
 use crate::cluster::Cluster;
-use crate::raftctl::{fails_on, json_output, succeeds_on};
+use crate::raftctl::{expect_failure_on, expect_success_on, json_output};
 
 /// New members join, and an old one is refused.
 #[test]
@@ -18,17 +18,17 @@ fn single_survivor_recovers_and_regrows_cluster() {
         node.get_stale("x").is_ok_and(|answer| answer.text == "before").then_some(())
     });
     let data_dir = cluster.data_dir(survivor).display().to_string();
-    let in_use = succeeds_on(&node, &["inspect", &data_dir]);
+    let in_use = expect_success_on(&node, &["inspect", &data_dir]);
     assert!(in_use.contains("node 1 of cluster test") && in_use.contains("A process uses it"), "{in_use}");
-    assert!(fails_on(&node, &["recover", "--data-dir", &data_dir]).contains("in use by another process"));
+    assert!(expect_failure_on(&node, &["recover", "--data-dir", &data_dir]).contains("in use by another process"));
     cluster.nodes.iter_mut().for_each(|node| node.kill());
 
     let found = json_output(&node, &["inspect", "--data-dir", &data_dir]).remove(0);
     assert_eq!(found["groups"][0]["voters"], json!([1, 2, 3]), "{found}");
     assert_eq!(found["damage"], json!([]), "{found}");
-    let intended = succeeds_on(&node, &["recover", "--data-dir", &data_dir]);
+    let intended = expect_success_on(&node, &["recover", "--data-dir", &data_dir]);
     assert!(intended.contains("Nothing was changed yet") && intended.contains("--yes"), "{intended}");
-    let recovered = succeeds_on(&node, &["recover", "--data-dir", &data_dir, "--yes"]);
+    let recovered = expect_success_on(&node, &["recover", "--data-dir", &data_dir, "--yes"]);
     assert!(recovered.contains("before-recovery-1") && recovered.contains("add 2="), "{recovered}");
     let again = json_output(&node, &["recover", "--data-dir", &data_dir, "--yes"]).remove(0);
     assert_eq!((&again["is_needed"], &again["copy"]), (&json!(false), &json!(null)), "{again}");
@@ -42,9 +42,9 @@ fn single_survivor_recovers_and_regrows_cluster() {
         |at: usize, cluster: &Cluster| cluster.nodes[at].printed().contains("different clusters of the same name");
     eventually("both sides say why", || (is_told(survivor, &cluster) && is_told(old, &cluster)).then_some(()));
 
-    let addresses = cluster.join(2);
+    let addresses = cluster.start_joining_nodes(2);
     for (id, address) in [4, 5].iter().zip(&addresses) {
-        succeeds_on(&node, &["add", &format!("{id}={address}")]);
+        expect_success_on(&node, &["add", &format!("{id}={address}")]);
     }
     let status = node.status().expect("an answer");
     assert_eq!(status["voters"], json!([1, 4, 5]), "{status}");

@@ -8,7 +8,7 @@ use crate::cluster::Cluster;
 use crate::process::PortBlock;
 
 /// Sends a write to one node after another, as long as it certainly was not applied. Any other failure fails the test.
-fn write(clients: &[Client], writer: usize, turn: usize, key: &str) {
+fn write_through_any_node(clients: &[Client], writer: usize, turn: usize, key: &str) {
     eventually("some node takes the write", || {
         for client in clients.iter().cycle().skip((writer + turn) % clients.len()).take(clients.len()) {
             let answer = client.put(key, key, 1_000).expect("no node is stopped that is still used");
@@ -31,7 +31,7 @@ fn change_membership(node: &Client, wanted: Value) {
 fn cluster_adds_pending_nodes_if_allowed() {
     let mut cluster = Cluster::start_with(1, &["--auto", "--label", "zone=a"]);
     cluster.write_until_accepted("x", "3");
-    cluster.join(2);
+    cluster.start_joining_nodes(2);
     eventually("all are voters", || (cluster.clients[2].status().ok()?["voters"] == json!([1, 2, 3])).then_some(()));
     assert_eq!(cluster.clients[2].get("x", 5_000).expect("an answer").text, "3");
     eventually("the last one knows the label of the first", || {
@@ -58,22 +58,22 @@ fn moved_members_address_is_recorded_in_log() {
 #[test]
 fn replacing_all_members_fails_no_write() {
     let mut cluster = Cluster::start_with(3, &["--snapshot-every", "100"]);
-    let load = Writers::start(&cluster.clients, 8, write);
+    let load = Writers::start(&cluster.clients, 8, write_through_any_node);
     eventually("the founders let go of the beginning of their logs", || {
         let lacks_the_beginning =
             |client: &Client| client.status().ok()?["first_log_index"].as_u64().filter(|at| *at > 1);
         cluster.clients.iter().all(|client| lacks_the_beginning(client).is_some()).then_some(())
     });
-    let addresses = cluster.join(3);
+    let addresses = cluster.start_joining_nodes(3);
     let peers = json!({ "4": addresses[0], "5": addresses[1], "6": addresses[2] });
     change_membership(&cluster.clients[1], json!({ "voters": [1, 2, 3, 4, 5, 6], "peers": peers }));
     // Let the clients use the new nodes before the old ones lose their votes. The leader is one of the old ones.
     let new = &cluster.clients[3..].to_vec();
-    load.move_to(new);
+    load.switch_to_nodes(new);
     change_membership(&new[0], json!({ "voters": [4, 5, 6] }));
-    load.progress();
+    load.await_progress();
     (0..3).for_each(|at| cluster.terminate(at));
-    load.progress();
+    load.await_progress();
     for client in new {
         let status = client.status().expect("an answer");
         assert_eq!((&status["voters"], &status["learners"]), (&json!([4, 5, 6]), &json!([])), "{status}");
@@ -82,5 +82,5 @@ fn replacing_all_members_fails_no_write() {
         let (snapshot, first) = (status["snapshot_index"].as_u64(), status["first_log_index"].as_u64());
         assert!(snapshot > Some(0) && first > Some(1), "it got the log and no snapshot: {status}");
     }
-    load.finish(new);
+    load.stop_and_verify(new);
 }

@@ -12,27 +12,27 @@ use crate::process::spawn;
 const PACKAGES: [&str; 4] = ["raft-actor-core", "raft-actor", "raft-simulator", "raft-transport"];
 
 /// Runs `command`, and checks that it succeeds.
-fn run(command: &mut Command) {
+fn run_checked(command: &mut Command) {
     let status = spawn(command).wait().expect("a child of ours");
     assert!(status.success(), "{command:?}: {status}");
 }
 
 /// Packs the libraries and unpacks them below `place`. Returns the part of a manifest that contains their paths.
-fn packages(workspace: &Path, place: &Path) -> String {
-    let mut pack = cargo(workspace, &["package", "--no-verify", "--allow-dirty", "--quiet"]);
-    run(pack.args(PACKAGES.iter().flat_map(|name| ["-p", name])).arg("--target-dir").arg(place.join("packed")));
+fn pack_and_unpack_libraries(workspace: &Path, place: &Path) -> String {
+    let mut pack = cargo_offline(workspace, &["package", "--no-verify", "--allow-dirty", "--quiet"]);
+    run_checked(pack.args(PACKAGES.iter().flat_map(|name| ["-p", name])).arg("--target-dir").arg(place.join("packed")));
     let version = env!("CARGO_PKG_VERSION");
     let mut patches = "[patch.crates-io]\n".to_owned();
     for name in PACKAGES {
         let packed = place.join(format!("packed/package/{name}-{version}.crate"));
-        run(Command::new("tar").arg("-xzf").arg(packed).arg("-C").arg(place));
+        run_checked(Command::new("tar").arg("-xzf").arg(packed).arg("-C").arg(place));
         patches.push_str(&format!("{name} = {{ path = \"{name}-{version}\" }}\n"));
     }
     patches
 }
 
 /// Runs cargo offline. Everything that it needs was downloaded to build this test.
-fn cargo(directory: &Path, args: &[&str]) -> Command {
+fn cargo_offline(directory: &Path, args: &[&str]) -> Command {
     let mut cargo = Command::new(env!("CARGO"));
     cargo.current_dir(directory).args(args).arg("--offline");
     cargo
@@ -57,7 +57,7 @@ tokio = {{ version = "1", features = ["macros"] }}
 
 {patches}"#,
         version = env!("CARGO_PKG_VERSION"),
-        patches = packages(workspace, place.path()),
+        patches = pack_and_unpack_libraries(workspace, place.path()),
     );
     let write = |name: &str, content: &[u8]| std::fs::write(place.path().join(name), content).expect("it is ours");
     let read = |name: &str| std::fs::read(workspace.join(name)).expect("a file of the workspace");
@@ -71,10 +71,12 @@ tokio = {{ version = "1", features = ["macros"] }}
     }
     // Keep this directory, so that only the first run has to build the dependencies.
     let target = PathBuf::from(env!("CARGO_TARGET_TMPDIR")).join("packages");
-    run(cargo(place.path(), &["build", "--quiet"])
-        .env("CARGO_PROFILE_DEV_DEBUG", "false")
-        .env_remove("CARGO_PROFILE_DEV_OPT_LEVEL")
-        .arg("--target-dir")
-        .arg(&target));
+    run_checked(
+        cargo_offline(place.path(), &["build", "--quiet"])
+            .env("CARGO_PROFILE_DEV_DEBUG", "false")
+            .env_remove("CARGO_PROFILE_DEV_OPT_LEVEL")
+            .arg("--target-dir")
+            .arg(&target),
+    );
     seats_are_reserved_once(&target.join("debug/seats"));
 }

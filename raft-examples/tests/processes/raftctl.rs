@@ -27,7 +27,7 @@ pub(crate) fn start(node: &Client, args: &[&str]) -> Child {
 
 /// Runs a command that must succeed, and returns its output.
 #[track_caller]
-pub(crate) fn succeeds(args: &[&str]) -> String {
+pub(crate) fn run_expecting_success(args: &[&str]) -> String {
     let output = run(args);
     assert!(output.status.success() && output.stderr.is_empty(), "{args:?}: {output:?}");
     String::from_utf8_lossy(&output.stdout).into_owned()
@@ -35,29 +35,29 @@ pub(crate) fn succeeds(args: &[&str]) -> String {
 
 /// Runs a command that must fail, and returns its error message.
 #[track_caller]
-pub(crate) fn fails(args: &[&str]) -> String {
+pub(crate) fn run_expecting_failure(args: &[&str]) -> String {
     let output = run(args);
     assert!(!output.status.success() && output.stdout.is_empty(), "{args:?}: {output:?}");
     String::from_utf8_lossy(&output.stderr).into_owned()
 }
 
-/// Like [`succeeds`], for a command to a node.
+/// Like [`run_expecting_success`], for a command to a node.
 #[track_caller]
-pub(crate) fn succeeds_on(node: &Client, args: &[&str]) -> String {
-    succeeds(&[&["--node", node.base()], args].concat())
+pub(crate) fn expect_success_on(node: &Client, args: &[&str]) -> String {
+    run_expecting_success(&[&["--node", node.base()], args].concat())
 }
 
 /// Runs a command with `--json`, and returns the objects that it prints.
 #[track_caller]
 pub(crate) fn json_output(node: &Client, args: &[&str]) -> Vec<Value> {
-    let printed = succeeds_on(node, &[args, &["--json"]].concat());
+    let printed = expect_success_on(node, &[args, &["--json"]].concat());
     printed.lines().map(|line| serde_json::from_str(line).expect("an object per line")).collect()
 }
 
-/// Like [`fails`], for a command to a node.
+/// Like [`run_expecting_failure`], for a command to a node.
 #[track_caller]
-pub(crate) fn fails_on(node: &Client, args: &[&str]) -> String {
-    fails(&[&["--node", node.base()], args].concat())
+pub(crate) fn expect_failure_on(node: &Client, args: &[&str]) -> String {
+    run_expecting_failure(&[&["--node", node.base()], args].concat())
 }
 
 fn roles(members: &[Value]) -> Vec<(u64, &str)> {
@@ -71,27 +71,27 @@ fn roles(members: &[Value]) -> Vec<(u64, &str)> {
 fn raftctl_changes_members_and_leader() {
     let mut cluster = Cluster::start(3);
     cluster.await_leader();
-    let address = cluster.join(1).remove(0);
+    let address = cluster.start_joining_nodes(1).remove(0);
     let [first, second] = &[0, 1].map(|at| cluster.clients[at].clone());
 
-    let status = succeeds_on(first, &["status"]);
+    let status = expect_success_on(first, &["status"]);
     assert!(status.contains("node") && status.contains("1 of cluster test"), "{status}");
     let object = &json_output(first, &["status"])[0];
     assert_eq!((&object["node_id"], &object["voters"]), (&json!(1), &json!([1, 2, 3])), "{object}");
 
     let peer = format!("4={address}");
     let command = format!("node 4 waits to be added: raftctl --node {} add {peer}", second.base());
-    eventually("node 2 has met node 4", || succeeds_on(second, &["members"]).contains(&command).then_some(()));
+    eventually("node 2 has met node 4", || expect_success_on(second, &["members"]).contains(&command).then_some(()));
     assert_eq!(roles(&json_output(second, &["members"]))[3], (4, "waiting"));
-    assert!(succeeds_on(second, &["add", &peer]).contains("voters 1, 2, 3, 4"));
+    assert!(expect_success_on(second, &["add", &peer]).contains("voters 1, 2, 3, 4"));
 
     // The disk of node 4 is replaced. A single command adds the node again, with its old id and the new disk.
     cluster.nodes[3].kill();
     fs::remove_dir_all(cluster.data_dir(3)).expect("the directory of the killed node");
     cluster.nodes[3].restart();
     let again = format!("node 4 waits to be added again, with a new disk: raftctl --node {} add {peer}", second.base());
-    eventually("node 2 has refused node 4", || succeeds_on(second, &["members"]).contains(&again).then_some(()));
-    assert!(succeeds_on(second, &["add", &peer]).contains("voters 1, 2, 3, 4"));
+    eventually("node 2 has refused node 4", || expect_success_on(second, &["members"]).contains(&again).then_some(()));
+    assert!(expect_success_on(second, &["add", &peer]).contains("voters 1, 2, 3, 4"));
     eventually("node 4 has the log", || {
         (cluster.clients[3].status().ok()?["voters"] == json!([1, 2, 3, 4])).then_some(())
     });
@@ -99,21 +99,21 @@ fn raftctl_changes_members_and_leader() {
     let members = json_output(second, &["members"]);
     assert_eq!(roles(&members), [(1, "voter"), (2, "voter"), (3, "voter"), (4, "voter")]);
     assert_eq!(members[3]["address"], json!(address));
-    assert!(succeeds_on(first, &["members"]).contains(&address));
-    assert!(succeeds_on(second, &["add", &peer, "--learner"]).contains("learners 4"));
+    assert!(expect_success_on(first, &["members"]).contains(&address));
+    assert!(expect_success_on(second, &["add", &peer, "--learner"]).contains("learners 4"));
     assert_eq!(roles(&json_output(first, &["members"]))[3], (4, "learner"));
 
-    assert!(succeeds_on(first, &["transfer", "3"]).contains("node 3 leads"));
+    assert!(expect_success_on(first, &["transfer", "3"]).contains("node 3 leads"));
     assert_eq!(json_output(first, &["transfer", "2"])[0]["leader_id"], json!(2));
-    assert!(succeeds_on(second, &["snapshot"]).contains("snapshot"));
+    assert!(expect_success_on(second, &["snapshot"]).contains("snapshot"));
     // Node 2, which is removed here, is the leader.
     assert_eq!(json_output(second, &["remove", "2"])[0]["voters"], json!([1, 3]));
     assert_eq!(json_output(first, &["remove", "4"])[0]["learners"], json!([]));
     assert_eq!(roles(&json_output(first, &["members"])), [(1, "voter"), (3, "voter")]);
 
-    let nobody = fails_on(first, &["remove", "9"]);
+    let nobody = expect_failure_on(first, &["remove", "9"]);
     assert!(nobody.contains("node 9 is no member"), "{nobody}");
-    let stranger = fails_on(first, &["transfer", "4"]);
+    let stranger = expect_failure_on(first, &["transfer", "4"]);
     assert!(stranger.contains("raftctl members"), "{stranger}");
 }
 
@@ -123,17 +123,17 @@ fn members_are_listed_without_a_leader() {
     let mut cluster = Cluster::start(3);
     let leader = cluster.await_leader();
     let (first, address) = (cluster.clients[leader].clone(), cluster.raft_address(leader));
-    let again = succeeds_on(&first, &["add", &format!("{}={address}", leader + 1)]);
+    let again = expect_success_on(&first, &["add", &format!("{}={address}", leader + 1)]);
     assert!(again.contains("nothing was changed") && again.contains("voter"), "{again}");
     let other = (leader + 1) % 3;
-    let taken = fails_on(&first, &["add", &format!("9={address}")]);
+    let taken = expect_failure_on(&first, &["add", &format!("9={address}")]);
     assert!(taken.contains("has the address"), "{taken}");
 
     for at in [other, (leader + 2) % 3] {
         cluster.nodes[at].kill();
     }
     eventually("it does not lead any more", || (first.status().ok()?["role"] != "leader").then_some(()));
-    let members = succeeds_on(&first, &["members"]);
+    let members = expect_success_on(&first, &["members"]);
     assert!(members.contains(&address) && members.contains("There is no leader now"), "{members}");
     assert_eq!(json_output(&first, &["members"]).len(), 3);
 }
@@ -161,7 +161,7 @@ fn watch_prints_events_until_node_stops() {
     assert_eq!((&begin["event"], &begin["role"]), (&json!("status"), &json!("leader")), "{begin}");
 
     let target = (leader + 1) % 3 + 1;
-    succeeds_on(&node, &["transfer", &target.to_string()]);
+    expect_success_on(&node, &["transfer", &target.to_string()]);
     let lost = events.next().expect("it does not lead any more");
     assert_eq!(
         (&lost["event"], &lost["from"], &lost["role"]),
@@ -181,18 +181,18 @@ fn errors_come_with_advice() {
     let cluster = Cluster::start(1);
     let node = &cluster.clients[0];
     eventually("it leads", || (node.status().ok()?["role"] == "leader").then_some(()));
-    let last = fails_on(node, &["remove", "1"]);
+    let last = expect_failure_on(node, &["remove", "1"]);
     assert!(last.contains("last voter"), "{last}");
-    let usage = fails_on(node, &["add", "4"]);
+    let usage = expect_failure_on(node, &["add", "4"]);
     assert!(usage.contains("ID=HOST:PORT"), "{usage}");
-    let slow = fails_on(node, &["add", "2=127.0.0.1:9", "--timeout", "300ms"]);
+    let slow = expect_failure_on(node, &["add", "2=127.0.0.1:9", "--timeout", "300ms"]);
     assert!(slow.contains("did not catch up") && slow.contains("--timeout"), "{slow}");
     let nobody = Client::new("http://127.0.0.1:9");
-    let silent = fails_on(&nobody, &["status"]);
+    let silent = expect_failure_on(&nobody, &["status"]);
     assert!(silent.contains("does not answer") && silent.contains("--node"), "{silent}");
-    let nonsense = fails_on(&Client::new("ftp://node"), &["status"]);
+    let nonsense = expect_failure_on(&Client::new("ftp://node"), &["status"]);
     assert!(nonsense.contains("http://HOST:PORT"), "{nonsense}");
-    assert!(succeeds_on(node, &["--help"]).contains("Example"));
+    assert!(expect_success_on(node, &["--help"]).contains("Example"));
 }
 
 /// The follower is paused, so no connection breaks, and the leader has heard from it a moment ago.
@@ -203,14 +203,14 @@ fn needed_voter_is_stopped_or_removed_only_by_force() {
     let (healthy, silent) = ((leader + 1) % 3, (leader + 2) % 3);
     let (asked, id) = (cluster.clients[healthy].clone(), (healthy + 1).to_string());
     assert_eq!(json_output(&asked, &["can-stop", &id]), [json!({ "id": healthy + 1, "can_stop": true })]);
-    assert!(fails_on(&asked, &["can-stop", "9"]).contains("node 9 is no member"));
+    assert!(expect_failure_on(&asked, &["can-stop", "9"]).contains("node 9 is no member"));
 
     cluster.nodes[silent].pause();
     for command in ["remove", "can-stop"] {
-        let reason = fails_on(&asked, &[command, &id]);
+        let reason = expect_failure_on(&asked, &[command, &id]);
         assert!(reason.contains(&format!("node {} does not answer", silent + 1)), "{reason}");
     }
-    assert!(succeeds_on(&asked, &["can-stop", &(silent + 1).to_string()]).contains("can be stopped"));
+    assert!(expect_success_on(&asked, &["can-stop", &(silent + 1).to_string()]).contains("can be stopped"));
     cluster.write_until_accepted("key", "the two still serve");
 
     let mut forced = start(&asked, &["remove", &id, "--force"]);

@@ -15,7 +15,12 @@ const WAIT_MAX: Duration = Duration::from_secs(60);
 
 /// Sets a key to 1, 2, 3, ... and checks the previous value each time. A write that was applied twice or too late would
 /// be found by the next one.
-async fn count(kv: RemoteClient<Kv>, key: String, stop: Arc<AtomicBool>, counted: Arc<AtomicU64>) -> u64 {
+async fn write_increasing_values(
+    kv: RemoteClient<Kv>,
+    key: String,
+    stop: Arc<AtomicBool>,
+    counted: Arc<AtomicU64>,
+) -> u64 {
     let mut last = 0;
     while !stop.load(Ordering::Relaxed) {
         let next = last + 1;
@@ -34,12 +39,14 @@ async fn count(kv: RemoteClient<Kv>, key: String, stop: Arc<AtomicBool>, counted
 }
 
 /// Runs the clients in a plain tokio runtime, because they must also work without an actix System.
-fn count_all(addresses: Vec<String>, stop: &Arc<AtomicBool>, counted: &Arc<AtomicU64>) -> Vec<u64> {
+fn run_counting_clients(addresses: Vec<String>, stop: &Arc<AtomicBool>, counted: &Arc<AtomicU64>) -> Vec<u64> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
     runtime.block_on(async {
         let kv = RemoteClient::<Kv>::connect("test", addresses).await.expect("connected").with_timeout(WAIT_MAX);
         let tasks: Vec<_> = (0..16)
-            .map(|task| count(kv.clone(), format!("count-{task}"), Arc::clone(stop), Arc::clone(counted)))
+            .map(|task| {
+                write_increasing_values(kv.clone(), format!("count-{task}"), Arc::clone(stop), Arc::clone(counted))
+            })
             .map(tokio::spawn)
             .collect();
         let mut counts = Vec::new();
@@ -57,7 +64,7 @@ fn remote_client_counts_exactly_across_leader_kills() {
     let (stop, counted) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicU64::new(0)));
     let client = {
         let (stop, counted) = (Arc::clone(&stop), Arc::clone(&counted));
-        std::thread::spawn(move || count_all(addresses, &stop, &counted))
+        std::thread::spawn(move || run_counting_clients(addresses, &stop, &counted))
     };
     let progress = || {
         let before = counted.load(Ordering::Relaxed);

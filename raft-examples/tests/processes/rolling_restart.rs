@@ -9,7 +9,7 @@ use crate::cluster::Cluster;
 /// Sends a write to one node after another until one accepts it. A node that is stopping refuses the write, or its
 /// socket is closed. The write then goes to the next node with the same number, so that it cannot be applied twice. Any
 /// other outcome fails the test: no response in time, no leader, or an unknown outcome.
-pub(crate) fn write(clients: &[Client], writer: usize, turn: usize, key: &str) {
+pub(crate) fn write_until_accepted(clients: &[Client], writer: usize, turn: usize, key: &str) {
     let (name, sequence) = (format!("writer-{writer}"), (turn + 1).to_string());
     let numbers = [("Raft-Client-Id", name.as_str()), ("Raft-Sequence", sequence.as_str())];
     eventually("some node takes the write", || {
@@ -32,7 +32,7 @@ pub(crate) fn write(clients: &[Client], writer: usize, turn: usize, key: &str) {
 /// Stops a node and starts it again, with these arguments. Returns when the next one can be stopped.
 pub(crate) fn restart(cluster: &mut Cluster, load: &Writers, at: usize, args: Vec<String>) {
     cluster.terminate(at);
-    load.progress();
+    load.await_progress();
     cluster.nodes[at].restart_with(args);
     eventually("the node follows again", || {
         let status = cluster.clients[at].status().ok()?;
@@ -40,14 +40,14 @@ pub(crate) fn restart(cluster: &mut Cluster, load: &Writers, at: usize, args: Ve
         let matched = leader["peers"][(at + 1).to_string()]["match_index"].as_u64()?;
         (matched > 0 && matched + 200 >= leader["last_log_index"].as_u64()?).then_some(())
     });
-    load.progress();
+    load.await_progress();
 }
 
 #[test]
 fn rolling_restart_under_load_shows_no_failed_write() {
     let mut cluster = Cluster::start(3);
-    let load = Writers::start(&cluster.clients, 4, write);
-    load.progress();
+    let load = Writers::start(&cluster.clients, 4, write_until_accepted);
+    load.await_progress();
     for round in 0..2 {
         for at in 0..3 {
             // The leader is restarted as well. In the second round, each node is made the leader before it is
@@ -63,5 +63,5 @@ fn rolling_restart_under_load_shows_no_failed_write() {
             restart(&mut cluster, &load, at, args);
         }
     }
-    load.finish(&cluster.clients);
+    load.stop_and_verify(&cluster.clients);
 }

@@ -12,7 +12,7 @@ use crate::cluster::Cluster;
 use crate::rolling_restart::{self, restart};
 
 /// Runs `raftctl cert` to create certificates, and returns its output.
-fn cert(dir: &Path, args: &str) -> String {
+fn run_raftctl_cert(dir: &Path, args: &str) -> String {
     let mut command = Command::new(env!("CARGO_BIN_EXE_raftctl"));
     let output = command.arg("cert").args(args.split(' ')).arg("--dir").arg(dir).output().expect("raftctl");
     assert!(output.status.success(), "{args}: {}", String::from_utf8_lossy(&output.stderr));
@@ -20,7 +20,7 @@ fn cert(dir: &Path, args: &str) -> String {
 }
 
 /// Connects a client to the cluster, and writes something.
-async fn write(addresses: &[String], tls: Option<Tls>) -> Result<(), String> {
+async fn connect_and_write(addresses: &[String], tls: Option<Tls>) -> Result<(), String> {
     let client = RemoteClient::<Kv>::builder("test", addresses.iter().cloned());
     let client = match tls {
         Some(tls) => client.tls(tls),
@@ -35,11 +35,11 @@ async fn write(addresses: &[String], tls: Option<Tls>) -> Result<(), String> {
 fn rolling_switch_to_tls_fails_no_write() {
     let mut cluster = Cluster::start(3);
     let dir: PathBuf = cluster.dir.path().join("certs");
-    cert(&dir, "ca");
-    let options = cert(&dir, "node 1 2 3 --cluster test");
-    cert(&dir, "client counter --cluster test");
-    let load = Writers::start(&cluster.clients, 2, rolling_restart::write);
-    load.progress();
+    run_raftctl_cert(&dir, "ca");
+    let options = run_raftctl_cert(&dir, "node 1 2 3 --cluster test");
+    run_raftctl_cert(&dir, "client counter --cluster test");
+    let load = Writers::start(&cluster.clients, 2, rolling_restart::write_until_accepted);
+    load.await_progress();
     for mode in ["prefer", "require"] {
         for (at, line) in options.lines().enumerate() {
             // `raftctl cert` has printed one line for each node. Take this node's TLS options from its line.
@@ -49,7 +49,7 @@ fn rolling_switch_to_tls_fails_no_write() {
             restart(&mut cluster, &load, at, args);
         }
     }
-    load.finish(&cluster.clients);
+    load.stop_and_verify(&cluster.clients);
 
     for client in &cluster.clients {
         let metrics = client.send("GET", "/raft/metrics", b"").expect("metrics").text;
@@ -68,8 +68,8 @@ fn rolling_switch_to_tls_fails_no_write() {
         Tls::from_files(file("ca.pem"), file("client-counter.pem"), file("client-counter.key")).expect("a client");
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
     runtime.block_on(async {
-        write(&addresses, Some(tls)).await.expect("it has a certificate");
-        let refused = write(&addresses, None).await.expect_err("it has none");
+        connect_and_write(&addresses, Some(tls)).await.expect("it has a certificate");
+        let refused = connect_and_write(&addresses, None).await.expect_err("it has none");
         assert!(refused.contains("accepts only connections with TLS"), "{refused}");
     });
 }

@@ -28,7 +28,7 @@ fn apply_chaos(node: &Client, what: &str, id: u64) -> Value {
 }
 
 /// Waits until one of these nodes, counted from 1, leads in a term after `term`, and returns it.
-fn leader_among(nodes: &[Client], ids: &[u64], term: u64) -> u64 {
+fn await_leader_among(nodes: &[Client], ids: &[u64], term: u64) -> u64 {
     eventually("one of them leads", || {
         ids.iter().copied().find(|id| {
             let status = nodes[usize::try_from(*id).expect("small") - 1].status();
@@ -40,7 +40,7 @@ fn leader_among(nodes: &[Client], ids: &[u64], term: u64) -> u64 {
 #[test]
 fn every_dev_node_serves_page_and_lists_peers() {
     let (dir, ports) = (TempDir::new().expect("a temporary directory"), PortBlock::reserve());
-    let (_process, nodes) = dev_cluster::start(&dir, &ports, 3);
+    let (_process, nodes) = dev_cluster::start_dev_cluster(&dir, &ports, 3);
     for node in &nodes {
         let answer = PendingResponse::get(node, "/").answer();
         let (head, page) = answer.split_once("\r\n\r\n").expect("a head");
@@ -64,15 +64,15 @@ fn every_dev_node_serves_page_and_lists_peers() {
 #[test]
 fn page_can_stop_pause_and_isolate_dev_nodes() {
     let (dir, ports) = (TempDir::new().expect("a temporary directory"), PortBlock::reserve());
-    let (mut process, nodes) = dev_cluster::start(&dir, &ports, 3);
-    let mut leader = leader_among(&nodes, &[1, 2, 3], 0);
+    let (mut process, nodes) = dev_cluster::start_dev_cluster(&dir, &ports, 3);
+    let mut leader = await_leader_among(&nodes, &[1, 2, 3], 0);
     for (harm, repair) in [("stop", "resume"), ("pause", "unpause"), ("isolate", "heal")] {
         let node = &nodes[usize::try_from(leader).expect("small") - 1];
         let others: Vec<u64> = (1..=3).filter(|id| *id != leader).collect();
         let term = node.status().expect("an answer")["term"].as_u64().expect("a number");
         let harmed = apply_chaos(node, harm, leader);
         assert_eq!(harmed["node_id"], json!(leader));
-        let next = leader_among(&nodes, &others, term);
+        let next = await_leader_among(&nodes, &others, term);
         let witness = &nodes[usize::try_from(next).expect("small") - 1];
         eventually("the others serve", || witness.put("x", harm, 5000).ok().filter(|put| put.status == 200));
         if harm == "stop" {
@@ -89,7 +89,7 @@ fn page_can_stop_pause_and_isolate_dev_nodes() {
             (status["leader_id"].is_u64() && status["last_applied"].as_u64() > Some(1)).then_some(())
         });
         eventually("it has what they wrote", || (node.get("x", 5000).ok()?.text == harm).then_some(()));
-        leader = leader_among(&nodes, &[1, 2, 3], term);
+        leader = await_leader_among(&nodes, &[1, 2, 3], term);
     }
     assert_eq!(apply_chaos(&nodes[0], "restart", 2)["is_running"], json!(true));
     // A node that hangs does not keep the process from ending.
@@ -134,7 +134,7 @@ fn chaos_is_accepted_only_from_own_page() {
 }
 
 /// Returns the lines of a recording.
-fn lines(file: &Path) -> Vec<Value> {
+fn recording_lines(file: &Path) -> Vec<Value> {
     let text = std::fs::read_to_string(file).unwrap_or_default();
     text.lines().filter_map(|line| serde_json::from_str(line).ok()).collect()
 }
@@ -142,23 +142,25 @@ fn lines(file: &Path) -> Vec<Value> {
 #[test]
 fn recording_covers_all_nodes_and_ends_on_ctrl_c() {
     let (dir, ports) = (TempDir::new().expect("a temporary directory"), PortBlock::reserve());
-    let (_process, nodes) = dev_cluster::start(&dir, &ports, 3);
+    let (_process, nodes) = dev_cluster::start_dev_cluster(&dir, &ports, 3);
     let file = dir.path().join("incident.jsonl");
     let record = |args: &[&str]| spawn(raftctl::command(&["--node", nodes[1].base(), "record"]).arg(&file).args(args));
     let recorder = record(&[]);
     eventually("all nodes are recorded", || {
-        let begun = lines(&file).iter().filter(|line| line["event"] == "status").count();
+        let begun = recording_lines(&file).iter().filter(|line| line["event"] == "status").count();
         (begun == 3).then_some(())
     });
     assert_eq!(nodes[0].put("x", "3", 20_000).expect("an answer").status, 200);
     let applied_by = |id: u64| move |line: &Value| line["event"] == "applied" && line["node"].as_u64() == Some(id);
-    eventually("all have applied it", || (1..=3).all(|id| lines(&file).iter().any(applied_by(id))).then_some(()));
+    eventually("all have applied it", || {
+        (1..=3).all(|id| recording_lines(&file).iter().any(applied_by(id))).then_some(())
+    });
     let sent = Command::new("kill").args(["-INT", &recorder.id().to_string()]).status().expect("the kill command");
     assert!(sent.success());
     let ended = recorder.wait_with_output().expect("a child of ours");
     let said = String::from_utf8_lossy(&ended.stdout);
     assert!(ended.status.success() && said.contains("events of node 1, 2, 3"), "{said}{ended:?}");
-    let recorded = lines(&file);
+    let recorded = recording_lines(&file);
     assert_eq!((&recorded[0]["event"], &recorded[0]["version"]), (&json!("recording"), &json!(1)));
     assert!(recorded.iter().filter(|line| line["event"] == "status").all(|line| line["unix_ms"].is_u64()));
 

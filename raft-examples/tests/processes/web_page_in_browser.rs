@@ -65,7 +65,7 @@ fn click_server_button(tab: &mut Tab, label: &str) {
 #[test]
 fn live_picture_matches_node_status() {
     let (dir, ports) = (TempDir::new().expect("a temporary directory"), PortBlock::reserve());
-    let (_process, nodes) = dev_cluster::start(&dir, &ports, 3);
+    let (_process, nodes) = dev_cluster::start_dev_cluster(&dir, &ports, 3);
     let Some(mut tab) = Tab::navigate(nodes[1].base(), 1280, 800) else { return };
     assert_eq!(nodes[0].put("x", "1", 20_000).expect("an answer").status, 200);
     assert_shows(&mut tab, &nodes);
@@ -92,7 +92,7 @@ fn live_picture_matches_node_status() {
 #[test]
 fn simulation_recording_plays_forward_and_back() {
     let (dir, ports) = (TempDir::new().expect("a temporary directory"), PortBlock::reserve());
-    let (_process, nodes) = dev_cluster::start(&dir, &ports, 1);
+    let (_process, nodes) = dev_cluster::start_dev_cluster(&dir, &ports, 1);
     let Some(mut tab) = Tab::navigate(nodes[0].base(), 1280, 800) else { return };
     let file = dir.path().join("run.jsonl");
     let faults = "crash,loss".parse().expect("kinds of faults");

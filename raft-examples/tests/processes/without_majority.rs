@@ -20,7 +20,7 @@ fn minority_serves_only_stale_reads_and_status() {
 
     let mut refused = 0;
     for attempt in 0..6 {
-        refused += u32::from(!write_is_unavailable(&survivor, &format!("cut-off-{attempt}")));
+        refused += u32::from(!assert_write_unavailable(&survivor, &format!("cut-off-{attempt}")));
         let read = survivor.get("x", 300).expect("an answer");
         assert_eq!(read.status, 503, "a linearizable read without a majority: {read:?}");
         let stale = survivor.get_stale("x").expect("an answer");
@@ -57,7 +57,7 @@ fn new_cluster_names_missing_initial_member() {
 
 /// Sends a write to a node that cannot commit it. Returns whether the response says that the write may still be
 /// applied.
-fn write_is_unavailable(node: &Client, key: &str) -> bool {
+fn assert_write_unavailable(node: &Client, key: &str) -> bool {
     let answer = node.put(key, "x", 300).expect("an answer");
     assert_eq!(answer.status, 503, "a write without a majority: {answer:?}");
     let json = answer.json();

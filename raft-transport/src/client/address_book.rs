@@ -73,7 +73,7 @@ impl AddressBook {
     }
 
     /// Returns whether every address has failed in a way that another attempt would only repeat.
-    pub(super) fn all_failed_for_good(&self) -> bool {
+    pub(super) fn all_failed_permanently(&self) -> bool {
         let is_final = |address| self.failures.get(address).is_some_and(|(_, error)| error.is_final());
         self.addresses.iter().all(is_final)
     }
@@ -100,10 +100,10 @@ mod tests {
         let mut book = AddressBook::new(vec!["a".to_owned(), "b".to_owned()]);
         let refused = || AttemptError::Refused(Refusal::Cluster { ours: "other".to_owned() });
         book.record_failure("a", Instant::now(), refused());
-        assert!(!book.all_failed_for_good());
+        assert!(!book.all_failed_permanently());
         book.record_failure("b", Instant::now(), AttemptError::Unanswered(Duration::ZERO));
-        assert!(!book.all_failed_for_good());
+        assert!(!book.all_failed_permanently());
         book.record_failure("b", Instant::now(), refused());
-        assert!(book.all_failed_for_good());
+        assert!(book.all_failed_permanently());
     }
 }

@@ -40,11 +40,11 @@ impl ClientState {
 
     /// Calls `change` on the locked set of unanswered requests. Outcomes are delivered to callers after the lock is
     /// released, because a waker may run arbitrary code.
-    pub(super) fn with<R>(&self, change: impl FnOnce(&mut PendingRequests) -> R) -> R {
+    pub(super) fn with_requests<R>(&self, change: impl FnOnce(&mut PendingRequests) -> R) -> R {
         let mut requests = self.lock();
         let before = requests.next_deadline();
         let result = change(&mut requests);
-        let settled = requests.take_settled();
+        let settled = requests.take_outcomes();
         let is_earlier = requests.next_deadline().is_some_and(|alarm| before.is_none_or(|before| alarm < before));
         let is_leaving = requests.is_leaving();
         drop(requests);
@@ -66,7 +66,7 @@ impl ClientState {
         self.news.notify_one();
     }
 
-    pub(super) fn attempts(&self) -> watch::Receiver<bool> {
+    pub(super) fn watch_attempts(&self) -> watch::Receiver<bool> {
         self.attempts.subscribe()
     }
 
@@ -77,7 +77,7 @@ impl ClientState {
     }
 
     fn close(&self) {
-        self.with(|requests| requests.close(Instant::now()));
+        self.with_requests(|requests| requests.close(Instant::now()));
     }
 }
 
@@ -104,7 +104,7 @@ async fn run_timers(shared: &ClientState) -> Infallible {
     loop {
         let alarm = shared.lock().next_deadline();
         match alarm {
-            Some(at) if at <= Instant::now() => shared.with(|requests| {
+            Some(at) if at <= Instant::now() => shared.with_requests(|requests| {
                 let now = Instant::now();
                 requests.on_timer(now);
                 requests.flush(now);
@@ -122,14 +122,14 @@ async fn run_timers(shared: &ClientState) -> Infallible {
 async fn connect_loop(shared: &Arc<ClientState>) {
     let ClientOptions { retry_delay_min, retry_delay_max, .. } = *shared.options;
     let mut wait = Backoff::new(retry_delay_min, retry_delay_max);
-    while let Some(address) = shared.with(PendingRequests::next_address) {
+    while let Some(address) = shared.with_requests(PendingRequests::next_address) {
         match shared.pool.connect(&address).await {
             Ok(connection) => {
                 let node = connection.welcome.hello.node;
-                shared.with(|requests| requests.book.record_members(&address, &connection.welcome));
+                shared.with_requests(|requests| requests.book.record_members(&address, &connection.welcome));
                 tracing::debug!(%node, address, "connected");
                 let since = Instant::now();
-                let why = serve(shared, connection).await;
+                let why = serve_connection(shared, connection).await;
                 tracing::debug!(%node, address, why = why.as_ref().map(tracing::field::display), "disconnected");
                 if since.elapsed() >= retry_delay_max {
                     wait.reset();
@@ -142,7 +142,7 @@ async fn connect_loop(shared: &Arc<ClientState>) {
             }
             Err(error) => {
                 tracing::debug!(address, %error, "cannot connect");
-                shared.with(|requests| requests.book.record_failure(&address, Instant::now(), error));
+                shared.with_requests(|requests| requests.book.record_failure(&address, Instant::now(), error));
                 shared.attempts.send_replace(false);
             }
         }
@@ -151,18 +151,18 @@ async fn connect_loop(shared: &Arc<ClientState>) {
 }
 
 /// Sends requests to this node until there is a better one to use. Returns an error if the connection breaks first.
-async fn serve(shared: &Arc<ClientState>, connection: Arc<Connection>) -> Option<Arc<io::Error>> {
+async fn serve_connection(shared: &Arc<ClientState>, connection: Arc<Connection>) -> Option<Arc<io::Error>> {
     let _route = connection.route_replies_to(shared);
-    shared.with(|requests| {
-        requests.connected(connection.welcome.hello.node, Arc::clone(&connection.pipe), Instant::now())
+    shared.with_requests(|requests| {
+        requests.on_connected(connection.welcome.hello.node, Arc::clone(&connection.pipe), Instant::now())
     });
     shared.attempts.send_replace(true);
     let why = tokio::select! {
         biased;
-        error = connection.broken() => Some(error),
+        error = connection.wait_until_broken() => Some(error),
         () = send_until_leaving(shared) => None,
     };
-    shared.with(|requests| requests.disconnected(Instant::now()));
+    shared.with_requests(|requests| requests.on_disconnected(Instant::now()));
     why
 }
 
@@ -171,7 +171,7 @@ async fn serve(shared: &Arc<ClientState>, connection: Arc<Connection>) -> Option
 async fn send_until_leaving(shared: &ClientState) {
     loop {
         shared.news.notified().await;
-        shared.with(|requests| requests.flush(Instant::now()));
+        shared.with_requests(|requests| requests.flush(Instant::now()));
         if shared.lock().is_leaving() {
             break;
         }

@@ -46,7 +46,7 @@ impl<S: StateMachine> ClientBuilder<S> {
     /// # Panics
     /// Outside of a tokio runtime with I/O and time.
     pub async fn connect(self) -> Result<RemoteClient<S>, ConnectError> {
-        RemoteClient::connect_as_built(self).await
+        RemoteClient::connect_from_builder(self).await
     }
 }
 

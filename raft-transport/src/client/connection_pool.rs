@@ -67,7 +67,7 @@ pub(super) struct Connection {
 type Routes = Mutex<BTreeMap<GroupId, Weak<ClientState>>>;
 
 /// Passes the replies of a group to its client until it is dropped.
-pub(super) struct Route<'a>(&'a Routes, &'a Arc<ClientState>);
+pub(super) struct ReplyRouteGuard<'a>(&'a Routes, &'a Arc<ClientState>);
 
 /// A task that ends with this value.
 pub(super) struct AbortOnDrop(pub(super) AbortHandle);
@@ -85,7 +85,7 @@ pub(super) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 
 impl ConnectionPool {
     pub(super) fn new(cluster: String, options: ClientOptions, tls: Option<Tls>) -> Arc<Self> {
-        let _renewal = tls.clone().map(|tls| AbortOnDrop(tokio::spawn(tls.renew()).abort_handle()));
+        let _renewal = tls.clone().map(|tls| AbortOnDrop(tokio::spawn(tls.keep_renewed()).abort_handle()));
         let (runtime, dialer, by_address, groups) =
             (Handle::current(), Dialer::of_system(), Mutex::default(), Mutex::default());
         Arc::new(Self { runtime, cluster, options, dialer, tls, _renewal, by_address, groups })
@@ -102,8 +102,9 @@ impl ConnectionPool {
         if let Some((_, error)) = last.failure.as_ref().filter(|(at, _)| *at > asked_at) {
             return Err(error.clone());
         }
-        let opened =
-            open(self, address).await.and_then(|(stream, welcome)| Connection::start(stream, welcome, &self.options));
+        let opened = open_stream(self, address)
+            .await
+            .and_then(|(stream, welcome)| Connection::start(stream, welcome, &self.options));
         match &opened {
             Ok(connection) => last.connection = Arc::downgrade(connection),
             Err(error) => last.failure = Some((Instant::now(), error.clone())),
@@ -131,7 +132,7 @@ impl Connection {
         let task = tokio::spawn(async move {
             let error = tokio::select! {
                 biased;
-                Err(error) = read(&receivers, reader, frame_bytes_max) => error,
+                Err(error) = read_replies(&receivers, reader, frame_bytes_max) => error,
                 Err(error) = writer.run(stall_timeout) => error,
             };
             writer.close();
@@ -140,13 +141,13 @@ impl Connection {
         Ok(Arc::new(Self { welcome, pipe, routes, error, _task: AbortOnDrop(task.abort_handle()) }))
     }
 
-    pub(super) fn route_replies_to<'a>(&'a self, client: &'a Arc<ClientState>) -> Route<'a> {
+    pub(super) fn route_replies_to<'a>(&'a self, client: &'a Arc<ClientState>) -> ReplyRouteGuard<'a> {
         lock(&self.routes).insert(client.options.group, Arc::downgrade(client));
-        Route(&self.routes, client)
+        ReplyRouteGuard(&self.routes, client)
     }
 
     /// Waits until the connection has broken.
-    pub(super) async fn broken(&self) -> Arc<io::Error> {
+    pub(super) async fn wait_until_broken(&self) -> Arc<io::Error> {
         let error = self.error.clone().wait_for(Option::is_some).await.ok().and_then(|error| error.clone());
         error.unwrap_or_else(|| Arc::new(io::Error::other("its task has ended")))
     }
@@ -158,7 +159,7 @@ impl Drop for Connection {
     }
 }
 
-impl Drop for Route<'_> {
+impl Drop for ReplyRouteGuard<'_> {
     fn drop(&mut self) {
         let (mut routes, group) = (lock(self.0), self.1.options.group);
         // A new client of the same group may already have taken the route.
@@ -169,7 +170,7 @@ impl Drop for Route<'_> {
 }
 
 /// Reads answers, and passes each to the client of its group.
-async fn read(routes: &Routes, reader: ReadHalf, frame_bytes_max: u32) -> io::Result<Infallible> {
+async fn read_replies(routes: &Routes, reader: ReadHalf, frame_bytes_max: u32) -> io::Result<Infallible> {
     let mut reader = FramedRead::with_capacity(reader, FrameDecoder::new(frame_bytes_max), READ_BUFFER_BYTES);
     while let Some(frame) = reader.next().await {
         let frame = frame?;
@@ -177,7 +178,7 @@ async fn read(routes: &Routes, reader: ReadHalf, frame_bytes_max: u32) -> io::Re
             Ok(Envelope { body: Body::ForwardReply(reply), group, .. }) => {
                 let client = lock(routes).get(&group).and_then(Weak::upgrade);
                 if let Some(client) = client {
-                    client.with(|requests| {
+                    client.with_requests(|requests| {
                         let now = Instant::now();
                         requests.on_reply(reply, now);
                         requests.flush(now);
@@ -198,7 +199,7 @@ async fn read(routes: &Routes, reader: ReadHalf, frame_bytes_max: u32) -> io::Re
 
 /// Connects to the node at `address`. If a name stands for several addresses, the first one at which a node accepts the
 /// client is used.
-async fn open(pool: &ConnectionPool, address: &str) -> Result<(Stream, ClientWelcome), AttemptError> {
+async fn open_stream(pool: &ConnectionPool, address: &str) -> Result<(Stream, ClientWelcome), AttemptError> {
     let mut dial = pool.dialer.dial([address.to_owned()], pool.options.connect_timeout);
     let mut failure = None;
     while let Some((_, opened)) = dial.next().await {
@@ -247,7 +248,7 @@ async fn greet(pool: &ConnectionPool, mut stream: Stream) -> Result<(Stream, Cli
     let greeting = timeout(limit, handshake::greet_as_client(&mut stream, &pool.cluster)).await;
     let welcome = greeting.map_err(|_| AttemptError::Unanswered(limit))??;
     if let Stream::Tls(stream) = &stream {
-        stream.is_node(welcome.hello.node, &pool.cluster).map_err(TlsProblem::from)?;
+        stream.check_is_node(welcome.hello.node, &pool.cluster).map_err(TlsProblem::from)?;
     }
     Ok((stream, welcome))
 }

@@ -113,7 +113,7 @@ struct GroupClient {
 
 impl GroupClient {
     /// Returns the client of the group that `options` names, and starts it unless it runs.
-    fn of(pool: &Arc<ConnectionPool>, options: ClientOptions, book: AddressBook) -> Arc<Self> {
+    fn get_or_start(pool: &Arc<ConnectionPool>, options: ClientOptions, book: AddressBook) -> Arc<Self> {
         let (mut groups, group) = (connection_pool::lock(&pool.groups), options.group);
         groups.get(&group).and_then(Weak::upgrade).unwrap_or_else(|| {
             let shared = Arc::new(ClientState::new(Arc::clone(pool), options, book));
@@ -134,14 +134,14 @@ struct SessionGuard {
 
 impl SessionGuard {
     fn new(shared: &Arc<ClientState>) -> Arc<Self> {
-        let id = shared.with(PendingRequests::open_session);
+        let id = shared.with_requests(PendingRequests::open_session);
         Arc::new(Self { shared: Arc::clone(shared), id })
     }
 }
 
 impl Drop for SessionGuard {
     fn drop(&mut self) {
-        self.shared.with(|requests| requests.close_session(self.id, Instant::now()));
+        self.shared.with_requests(|requests| requests.close_session(self.id, Instant::now()));
     }
 }
 
@@ -184,14 +184,17 @@ impl<S: StateMachine> RemoteClient<S> {
         Self::builder(cluster, addresses).options(options).connect().await
     }
 
-    async fn connect_as_built(builder: ClientBuilder<S>) -> Result<Self, ConnectError> {
+    async fn connect_from_builder(builder: ClientBuilder<S>) -> Result<Self, ConnectError> {
         let ClientBuilder { cluster, addresses, options, tls, .. } = builder;
         let deadline = deadline_after(options.timeout, Instant::now());
-        let core =
-            GroupClient::of(&ConnectionPool::new(cluster, options.clone(), tls), options, AddressBook::new(addresses));
-        let mut attempts = core.shared.attempts();
+        let core = GroupClient::get_or_start(
+            &ConnectionPool::new(cluster, options.clone(), tls),
+            options,
+            AddressBook::new(addresses),
+        );
+        let mut attempts = core.shared.watch_attempts();
         while !*attempts.borrow_and_update() {
-            if core.shared.lock().book.all_failed_for_good()
+            if core.shared.lock().book.all_failed_permanently()
                 || !matches!(timeout_at(deadline, attempts.changed()).await, Ok(Ok(())))
             {
                 return Err(ConnectError::new(core.shared.lock().book.failures()));
@@ -216,7 +219,7 @@ impl<S: StateMachine> RemoteClient<S> {
     /// in the order of the commands.
     pub fn write_many(&self, commands: impl IntoIterator<Item = S::Command>) -> RemoteAnswers<S::Response> {
         let encoded = commands.into_iter().map(|command| self.encode(command)).collect();
-        RemoteAnswers::new(self.push_all(ForwardKind::Write, encoded))
+        RemoteAnswers::new(self.submit_all(ForwardKind::Write, encoded))
     }
 
     /// Answers a query linearizably: it sees every write that was answered before the query was sent, to whichever
@@ -269,7 +272,7 @@ impl<S: StateMachine> RemoteClient<S> {
         let shared = &self.core.shared;
         let (options, book) =
             (ClientOptions { group: group.into(), ..(*shared.options).clone() }, shared.lock().book.clone());
-        let core = GroupClient::of(&shared.pool, options, book);
+        let core = GroupClient::get_or_start(&shared.pool, options, book);
         RemoteClient {
             session: Some(SessionGuard::new(&core.shared)),
             core,
@@ -286,7 +289,7 @@ impl<S: StateMachine> RemoteClient<S> {
 
     /// Returns the node that the client is connected to at the moment.
     pub fn connected_to(&self) -> Option<NodeId> {
-        self.core.shared.lock().node()
+        self.core.shared.lock().connected_node()
     }
 
     fn send_request<Q, A>(&self, kind: ForwardKind, request: Q) -> RemoteAnswer<A>
@@ -295,7 +298,7 @@ impl<S: StateMachine> RemoteClient<S> {
         A: DeserializeOwned + Send,
     {
         let encoded = self.encode(request);
-        let mut answers = self.push_all(kind, vec![encoded]);
+        let mut answers = self.submit_all(kind, vec![encoded]);
         answers.pop().expect("one request, one answer")
     }
 
@@ -312,14 +315,14 @@ impl<S: StateMachine> RemoteClient<S> {
         if bytes > bytes_max { Err(RemoteError::TooLarge { bytes, bytes_max }) } else { Ok(encoded) }
     }
 
-    fn push_all<A>(&self, kind: ForwardKind, encoded: Vec<Result<bytes::Bytes, RemoteError>>) -> Vec<RemoteAnswer<A>>
+    fn submit_all<A>(&self, kind: ForwardKind, encoded: Vec<Result<bytes::Bytes, RemoteError>>) -> Vec<RemoteAnswer<A>>
     where
         A: DeserializeOwned + Send,
     {
         let shared = &self.core.shared;
         let is_write = kind == ForwardKind::Write;
         let session = self.session.as_ref().filter(|_| is_write).map(|session| session.id);
-        let (answers, is_sent) = shared.with(|requests| {
+        let (answers, is_sent) = shared.with_requests(|requests| {
             let now = Instant::now();
             let is_idle = requests.is_idle();
             let mut push = |bytes| {

@@ -58,7 +58,7 @@ impl<S: StateMachine> RemoteClient<S> {
     async fn wait_for_change(&self, request: Bytes) -> Result<Option<Observed>, RemoteError> {
         loop {
             let request = self.check_size(request.clone())?;
-            let sent = self.core.shared.with(|requests| requests.wait(request, Instant::now()));
+            let sent = self.core.shared.with_requests(|requests| requests.send_waiting_read(request, Instant::now()));
             match RemoteAnswer::<Option<Observed>>::new(self.core.clone(), None, false, sent).await {
                 Ok(Some(changed)) => return Ok(Some(changed)),
                 // The node has held the request for as long as it does.
@@ -74,6 +74,6 @@ impl<S: StateMachine> RemoteClient<S> {
     }
 
     fn read_encoded<A: DeserializeOwned + Send>(&self, request: Bytes) -> RemoteAnswer<A> {
-        self.push_all(ForwardKind::Read, vec![self.check_size(request)]).pop().expect("one request, one answer")
+        self.submit_all(ForwardKind::Read, vec![self.check_size(request)]).pop().expect("one request, one answer")
     }
 }

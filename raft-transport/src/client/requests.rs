@@ -201,15 +201,15 @@ impl PendingRequests {
         {
             request.number = session.next_sequence_number(id);
             if request.number.is_none() {
-                session.hold(request);
+                session.hold_command(request);
                 return Ok(());
             }
         }
-        self.queue(request);
+        self.enqueue(request);
         Ok(())
     }
 
-    fn queue(&mut self, request: PendingRequest) {
+    fn enqueue(&mut self, request: PendingRequest) {
         self.queues[queue_index(request.kind)].push_back(request);
     }
 
@@ -223,13 +223,13 @@ impl PendingRequests {
     pub(super) fn flush(&mut self, now: Instant) {
         for at in 0..self.queues.len() {
             while !self.queues[at].is_empty() && self.line.as_ref().is_some_and(|line| !line.leaving) {
-                self.send_some(at, now);
+                self.send_batch(at, now);
             }
         }
     }
 
     /// Sends requests of one kind, as many as fit into one message.
-    fn send_some(&mut self, at: usize, now: Instant) {
+    fn send_batch(&mut self, at: usize, now: Instant) {
         let (mut requests, mut framed, mut bytes) = (Vec::new(), Vec::new(), 0);
         let mut latest = now;
         while let Some(request) = self.queues[at].front()
@@ -237,7 +237,7 @@ impl PendingRequests {
             && (requests.is_empty() || bytes + request.bytes.len() <= MESSAGE_BYTES_MAX)
             && let Some(mut request) = self.queues[at].pop_front()
         {
-            let Some(frame) = self.frame(&request, now) else {
+            let Some(frame) = self.encode_request(&request, now) else {
                 let error = RemoteError::SessionExpired { maybe_applied: request.maybe_applied() };
                 self.complete_request(request, Err(error), now);
                 continue;
@@ -263,7 +263,7 @@ impl PendingRequests {
                 self.line = None;
                 for mut request in flight.requests.into_iter().flatten() {
                     request.doubts -= 1;
-                    self.queue(request);
+                    self.enqueue(request);
                 }
             }
             Err(PushError::Unsendable(_)) => {
@@ -286,7 +286,7 @@ impl PendingRequests {
     }
 
     /// Returns the encoded request with its header, or `None` if its session has ended.
-    fn frame(&self, request: &PendingRequest, now: Instant) -> Option<Bytes> {
+    fn encode_request(&self, request: &PendingRequest, now: Instant) -> Option<Bytes> {
         match (request.kind, &request.number, &request.waiter) {
             (ForwardKind::Write, Some(number), ResponseWaiter::Caller(_)) => {
                 let mut sequence = self.sessions.get(&number.session)?.sequence(number)?;
@@ -315,11 +315,11 @@ impl PendingRequests {
             if flight.left == 0 {
                 self.flights.remove(&id);
             }
-            self.classify_answer(request, outcome, now);
+            self.handle_outcome(request, outcome, now);
         }
     }
 
-    fn classify_answer(&mut self, mut request: PendingRequest, outcome: Result<Bytes, ForwardError>, now: Instant) {
+    fn handle_outcome(&mut self, mut request: PendingRequest, outcome: Result<Bytes, ForwardError>, now: Instant) {
         match outcome {
             Ok(answer) => {
                 self.retry.reset();
@@ -368,7 +368,7 @@ impl PendingRequests {
                     self.redirects += 1;
                 }
                 self.leave_node();
-                self.queue(request);
+                self.enqueue(request);
             }
             None => {
                 self.leaderless = true;
@@ -403,30 +403,30 @@ impl PendingRequests {
         self.count -= 1;
         self.bytes -= request.bytes.len();
         if let Some(number) = &request.number {
-            self.done(number, &outcome, now);
+            self.on_command_done(number, &outcome, now);
         }
         match request.waiter {
             ResponseWaiter::Caller(caller) => self.settled.push((caller, outcome)),
-            ResponseWaiter::KeepAlive { session, client } => self.keep_alive_done(session, &client, &outcome, now),
+            ResponseWaiter::KeepAlive { session, client } => self.on_keep_alive_done(session, &client, &outcome, now),
         }
     }
 
-    fn done(&mut self, number: &SequenceNumber, outcome: &Outcome, now: Instant) {
+    fn on_command_done(&mut self, number: &SequenceNumber, outcome: &Outcome, now: Instant) {
         let Some(session) = self.sessions.get_mut(&number.session) else { return };
         let answered_at = outcome.is_ok().then_some(now);
-        session.done(number, answered_at);
+        session.mark_done(number, answered_at);
         if matches!(outcome, Err(RemoteError::SessionExpired { .. })) {
             session.replace_expired(number.client());
         }
         let due = session.keep_alive_due();
-        let released = session.release(number.session);
-        released.into_iter().for_each(|request| self.queue(request));
+        let released = session.release_held(number.session);
+        released.into_iter().for_each(|request| self.enqueue(request));
         if let Some(due) = due {
             self.wake_at(due);
         }
     }
 
-    fn keep_alive_done(&mut self, id: u64, client: &str, outcome: &Outcome, now: Instant) {
+    fn on_keep_alive_done(&mut self, id: u64, client: &str, outcome: &Outcome, now: Instant) {
         let Some(session) = self.sessions.get_mut(&id) else { return };
         let lifetime_ms = outcome.as_ref().ok().and_then(|answer| remote::decode::<u32>(answer).ok());
         session.keep_alive_answered(client, now, lifetime_ms.map(|ms| Duration::from_millis(ms.into())));
@@ -439,20 +439,20 @@ impl PendingRequests {
     }
 
     /// Sends the waiting requests over a new connection.
-    pub(super) fn connected(&mut self, node: NodeId, pipe: Arc<SharedWriter>, now: Instant) {
+    pub(super) fn on_connected(&mut self, node: NodeId, pipe: Arc<SharedWriter>, now: Instant) {
         self.line = Some(ActiveConnection { node, pipe, leaving: false, heard_at: now });
         self.destination = None;
         self.flush(now);
     }
 
     /// Handles the loss of the connection. The answers to all requests in progress are lost with it.
-    pub(super) fn disconnected(&mut self, now: Instant) {
+    pub(super) fn on_disconnected(&mut self, now: Instant) {
         self.line = None;
         self.interrupt_waits();
         for flight in std::mem::take(&mut self.flights).into_values() {
             for request in flight.requests.into_iter().flatten() {
                 if request.may_be_repeated() {
-                    self.queue(request);
+                    self.enqueue(request);
                 } else {
                     let maybe_applied = request.maybe_applied();
                     self.complete_request(request, Err(RemoteError::Unknown { maybe_applied }), now);
@@ -462,7 +462,7 @@ impl PendingRequests {
     }
 
     /// Returns the node that the client is connected to.
-    pub(super) fn node(&self) -> Option<NodeId> {
+    pub(super) fn connected_node(&self) -> Option<NodeId> {
         self.line.as_ref().map(|line| line.node)
     }
 
@@ -505,7 +505,7 @@ impl PendingRequests {
     }
 
     /// Returns the outcomes to deliver after the lock is released.
-    pub(super) fn take_settled(&mut self) -> Vec<(oneshot::Sender<Outcome>, Outcome)> {
+    pub(super) fn take_outcomes(&mut self) -> Vec<(oneshot::Sender<Outcome>, Outcome)> {
         std::mem::take(&mut self.settled)
     }
 

@@ -84,12 +84,12 @@ impl Session {
     }
 
     /// Keeps a command until a sequence number is available for it.
-    pub(super) fn hold(&mut self, request: PendingRequest) {
+    pub(super) fn hold_command(&mut self, request: PendingRequest) {
         self.held.push_back(request);
     }
 
     /// Returns the commands for which sequence numbers are available now.
-    pub(super) fn release(&mut self, session: u64) -> Vec<PendingRequest> {
+    pub(super) fn release_held(&mut self, session: u64) -> Vec<PendingRequest> {
         let mut released = Vec::new();
         while !self.held.is_empty()
             && let Some(number) = self.next_sequence_number(session)
@@ -118,7 +118,7 @@ impl Session {
 
     /// Records that the client no longer waits for the answer to the command with this sequence number. `answered_at`
     /// is set if the answer has arrived.
-    pub(super) fn done(&mut self, number: &SequenceNumber, answered_at: Option<Instant>) {
+    pub(super) fn mark_done(&mut self, number: &SequenceNumber, answered_at: Option<Instant>) {
         if number.client == self.name {
             self.outstanding.remove(&number.sequence);
             self.known_at = answered_at.or(self.known_at);
@@ -190,9 +190,9 @@ mod tests {
         let mut session = Session::new();
         let numbers: Vec<SequenceNumber> = (0..3).map(|_| session.next_sequence_number(0).unwrap()).collect();
         assert_eq!(acknowledged(&session, &numbers[2]), (3, 0, true));
-        session.done(&numbers[1], Some(Instant::now()));
+        session.mark_done(&numbers[1], Some(Instant::now()));
         assert_eq!(acknowledged(&session, &numbers[2]), (3, 0, false), "the first is still in progress");
-        session.done(&numbers[0], None);
+        session.mark_done(&numbers[0], None);
         assert_eq!(acknowledged(&session, &numbers[2]), (3, 2, false));
     }
 
@@ -202,7 +202,7 @@ mod tests {
     fn next_command_opens_session_if_first_ones_fail() {
         let mut session = Session::new();
         let first = session.next_sequence_number(0).unwrap();
-        session.done(&first, None);
+        session.mark_done(&first, None);
         let second = session.next_sequence_number(0).unwrap();
         assert_eq!(acknowledged(&session, &second), (2, 1, true));
     }
@@ -212,9 +212,9 @@ mod tests {
         let mut session = Session::new();
         let numbers: Vec<SequenceNumber> = std::iter::from_fn(|| session.next_sequence_number(0)).take(5_000).collect();
         assert_eq!(numbers.len() as u64, SESSION_WINDOW);
-        session.done(&numbers[1], None);
+        session.mark_done(&numbers[1], None);
         assert!(session.next_sequence_number(0).is_none(), "the first is still to be remembered");
-        session.done(&numbers[0], None);
+        session.mark_done(&numbers[0], None);
         assert_eq!(session.next_sequence_number(0).unwrap().sequence, SESSION_WINDOW + 1);
     }
 
@@ -237,7 +237,7 @@ mod tests {
         let start = Instant::now();
         assert_eq!(session.keep_alive_due(), None, "the cluster does not know it");
         let first = session.next_sequence_number(0).unwrap();
-        session.done(&first, Some(start));
+        session.mark_done(&first, Some(start));
         let due = session.keep_alive_due().unwrap();
         assert_eq!(session.begin_keep_alive(start), None, "not yet");
         let (name, acknowledged) = session.begin_keep_alive(due).unwrap();

@@ -10,11 +10,11 @@ pub(crate) const BLACK_HOLE: SocketAddr = SocketAddr::new(std::net::IpAddr::V6(I
 
 /// Returns a dialer that knows the name `node:1`, which stands for these addresses.
 pub(crate) fn dialer(addresses: Vec<SocketAddr>) -> Dialer {
-    let names = Resolver::of(move |name| match name {
+    let names = Resolver::from_fn(move |name| match name {
         "node:1" => Ok(addresses.clone()),
         _ => Err(io::Error::new(io::ErrorKind::NotFound, "no such name")),
     });
-    Dialer::of(names, |address| match address {
+    Dialer::from_parts(names, |address| match address {
         BLACK_HOLE => pending().boxed(),
         _ => TcpStream::connect(address).boxed(),
     })

@@ -122,7 +122,7 @@ impl FromStr for NodeAddress {
                 {
                     return Err(AddressError::NoBrackets { text: whole() });
                 } else {
-                    (host_name(host, text)?, port)
+                    (normalize_host(host, text)?, port)
                 }
             }
         };
@@ -137,7 +137,7 @@ impl FromStr for NodeAddress {
 }
 
 /// Returns a name or an IPv4 address in the form that is compared.
-fn host_name(host: &str, text: &str) -> Result<String, AddressError> {
+fn normalize_host(host: &str, text: &str) -> Result<String, AddressError> {
     if host.is_empty() {
         return Err(AddressError::NoHost { text: text.to_owned() });
     }
@@ -156,7 +156,7 @@ fn host_name(host: &str, text: &str) -> Result<String, AddressError> {
 }
 
 /// Refuses a list that contains an invalid address, or the same address for two nodes.
-pub(super) fn check(own: NodeId, peers: &BTreeMap<NodeId, String>) -> Result<(), String> {
+pub(super) fn check_peer_addresses(own: NodeId, peers: &BTreeMap<NodeId, String>) -> Result<(), String> {
     let mut known = LiteMap::new_vec();
     for (id, text) in peers {
         let address: NodeAddress = match text.parse() {
@@ -225,7 +225,7 @@ mod tests {
     fn peer_list_with_duplicates_is_refused() {
         let list = |peers: &[(u64, &str)]| {
             let peers = peers.iter().map(|(id, text)| (NodeId::from(*id), (*text).to_owned()));
-            check(NodeId::from(1), &peers.collect())
+            check_peer_addresses(NodeId::from(1), &peers.collect())
         };
         assert_eq!(list(&[(1, "a:1"), (2, "b:1")]), Ok(()));
         assert_eq!(list(&[(1, "-"), (2, "b:1")]), Ok(()), "a node does not connect to itself");

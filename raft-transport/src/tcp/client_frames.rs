@@ -50,7 +50,7 @@ impl MemoryBudget {
         Rc::new(Self { bytes_max, patience, state: RefCell::default(), changed: Notify::new() })
     }
 
-    fn begin(self: &Rc<Self>) -> MemoryClaim {
+    fn new_claim(self: &Rc<Self>) -> MemoryClaim {
         let mut state = self.state.borrow_mut();
         let id = state.next;
         state.next += 1;
@@ -116,7 +116,7 @@ impl MemoryClaim {
     }
 
     /// Waits until the frame has taken too long while others wait for memory.
-    async fn is_too_slow(&self) {
+    async fn wait_until_too_slow(&self) {
         sleep_until(self.late_at.get()).await;
         loop {
             let changed = self.budget.changed.notified();
@@ -167,14 +167,14 @@ impl<R: AsyncRead + Unpin> ClientFrameReader<R> {
             };
             let bytes = self.buffer.len() + room;
             if bytes > SMALL_BYTES {
-                self.claim.get_or_insert_with(|| self.budget.begin()).grow(bytes).await;
+                self.claim.get_or_insert_with(|| self.budget.new_claim()).grow(bytes).await;
             }
             self.buffer.reserve(room);
             let read = match &self.claim {
                 Some(claim) => tokio::select! {
                     biased;
                     read = self.reader.read_buf(&mut self.buffer) => read,
-                    () = claim.is_too_slow() => {
+                    () = claim.wait_until_too_slow() => {
                         // Release the memory, because other frames are waiting for it.
                         (self.claim, self.buffer) = (None, BytesMut::new());
                         return Err(CloseReason::SlowFrame);
@@ -201,7 +201,9 @@ mod tests {
 
     const FRAME: usize = 1 << 20;
 
-    fn frames(budget: &Rc<MemoryBudget>) -> (tokio::io::DuplexStream, ClientFrameReader<tokio::io::DuplexStream>) {
+    fn connected_reader(
+        budget: &Rc<MemoryBudget>,
+    ) -> (tokio::io::DuplexStream, ClientFrameReader<tokio::io::DuplexStream>) {
         let (client, host) = tokio::io::duplex(2 * FRAME);
         let limit = u32::try_from(FRAME).unwrap();
         (client, ClientFrameReader::new(host, FrameDecoder::new(limit), Rc::clone(budget)))
@@ -216,7 +218,7 @@ mod tests {
     #[tokio::test]
     async fn partial_client_frames_share_one_budget() {
         let budget = MemoryBudget::new(FRAME, Duration::from_secs(600));
-        let mut clients: Vec<_> = (0..50).map(|_| frames(&budget)).collect();
+        let mut clients: Vec<_> = (0..50).map(|_| connected_reader(&budget)).collect();
         for (client, frames) in &mut clients {
             send(client, FRAME / 2).await;
             assert!(frames.next().now_or_never().is_none(), "half of it is missing");
@@ -234,7 +236,8 @@ mod tests {
     #[tokio::test]
     async fn slow_client_is_disconnected_when_others_wait() {
         let budget = MemoryBudget::new(FRAME, Duration::ZERO);
-        let ((mut slow, mut from_slow), (mut quick, mut from_quick)) = (frames(&budget), frames(&budget));
+        let ((mut slow, mut from_slow), (mut quick, mut from_quick)) =
+            (connected_reader(&budget), connected_reader(&budget));
         send(&mut slow, FRAME - 1).await;
         send(&mut quick, FRAME).await;
         let slow_one = async { from_slow.next().await.map(|_| ()) };

@@ -29,7 +29,7 @@ pub(crate) const CLIENT_NODE_ID: NodeId = NodeId::new(0);
 /// Runs the connection of a client after it was accepted.
 pub(super) async fn serve(shared: &Rc<TransportState>, mut stream: Stream, address: SocketAddr) {
     let members = shared.outgoing.borrow().known_addresses().into_iter();
-    let welcome = handshake::welcome_client(&mut stream, &shared.hello, members);
+    let welcome = handshake::send_client_welcome(&mut stream, &shared.hello, members);
     if !matches!(timeout(shared.options.handshake_timeout, welcome).await, Ok(Ok(()))) {
         return shared.counters.increment(Count::HandshakeCutOff);
     }
@@ -47,7 +47,7 @@ pub(super) async fn serve(shared: &Rc<TransportState>, mut stream: Stream, addre
             io::ErrorKind::TimedOut => CloseReason::SlowClient,
             _ => CloseReason::ByPeer(Some(error)),
         },
-        reason = read(shared, reader, &pipe) => reason,
+        reason = read_requests(shared, reader, &pipe) => reason,
     };
     // No client is left to receive the remaining answers.
     pipe.close();
@@ -56,13 +56,13 @@ pub(super) async fn serve(shared: &Rc<TransportState>, mut stream: Stream, addre
 }
 
 /// Passes the client's requests to the host until the connection ends.
-async fn read(shared: &TransportState, reader: ReadHalf, pipe: &Arc<SharedWriter>) -> CloseReason {
+async fn read_requests(shared: &TransportState, reader: ReadHalf, pipe: &Arc<SharedWriter>) -> CloseReason {
     let frames = FrameDecoder::new(shared.options.frame_bytes_max);
     let mut reader = ClientFrameReader::new(reader, frames, Rc::clone(&shared.clients_frames));
     loop {
         // While a client does not read its answers, no further request is read from it, and no memory is reserved for
         // one.
-        pipe.has_capacity().await;
+        pipe.wait_for_capacity().await;
         let (frame, _claim) = match reader.next().await {
             Ok(frame) => frame,
             Err(reason) => return reason,

@@ -46,7 +46,7 @@ impl TransportState {
         }
         match tls.accept(stream).await {
             Ok(stream) => Some(Stream::Tls(stream)),
-            Err(problem) if problem.is_silence() => {
+            Err(problem) if problem.is_closed_by_peer() => {
                 self.counters.increment(Count::HandshakeCutOff);
                 tracing::debug!(%address, "closed before TLS was established");
                 None
@@ -80,7 +80,7 @@ impl TransportState {
             Err(ConnectError::Tls(problem)) => problem,
             introduced => return introduced,
         };
-        if tls.is_required() || !problem.is_silence() {
+        if tls.is_required() || !problem.is_closed_by_peer() {
             self.counters.increment(problem.count());
             self.warn_of_tls(problem.count(), format_args!("no TLS with {whom} at {address}: {problem}"));
         }
@@ -102,8 +102,8 @@ impl TransportState {
             Stream::Tls(stream) => stream,
         };
         match newcomer {
-            AnyGreeting::Peer(greeting) => stream.is_node(greeting.hello.node, &greeting.hello.cluster)?,
-            AnyGreeting::Client(greeting) => stream.is_client(&greeting.cluster)?,
+            AnyGreeting::Peer(greeting) => stream.check_is_node(greeting.hello.node, &greeting.hello.cluster)?,
+            AnyGreeting::Client(greeting) => stream.check_is_client(&greeting.cluster)?,
         }
         Ok(())
     }

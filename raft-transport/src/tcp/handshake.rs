@@ -122,7 +122,7 @@ struct HandshakeRefusal {
 
 /// The part of [`HandshakeRefusal`] that exists in every version.
 #[derive(Deserialize)]
-struct RefusedText {
+struct RefusalText {
     text: String,
 }
 
@@ -180,21 +180,25 @@ impl AnyGreeting {
         if frame.kind != GREETING && frame.kind != CLIENT_GREETING {
             return Err(HandshakeError::Kind { kind: frame.kind });
         }
-        let versions: GreetingVersions = header(&frame)?;
+        let versions: GreetingVersions = decode_header(&frame)?;
         if versions.magic != MAGIC {
             return Err(HandshakeError::Magic);
         }
         // Check the version before reading the rest, because another version may have fields that this build cannot
         // decode.
         common_version(versions.version_min, versions.version_max).ok_or(HandshakeError::Version)?;
-        if frame.kind == CLIENT_GREETING { Ok(Self::Client(header(&frame)?)) } else { Ok(Self::Peer(header(&frame)?)) }
+        if frame.kind == CLIENT_GREETING {
+            Ok(Self::Client(decode_header(&frame)?))
+        } else {
+            Ok(Self::Peer(decode_header(&frame)?))
+        }
     }
 }
 
 /// Introduces this host. Returns the peer that has accepted it.
 pub(super) async fn greet(stream: &mut Stream, greeting: &Greeting) -> Result<Hello, HandshakeError> {
     write_frame(stream, GREETING, greeting).await?;
-    let welcome: Welcome = read_answer(stream).await?;
+    let welcome: Welcome = read_welcome(stream).await?;
     common_version(welcome.version, welcome.version).ok_or(HandshakeError::Version)?;
     if welcome.hello.node != greeting.to {
         return Err(HandshakeError::WrongNode { found: welcome.hello.node });
@@ -205,33 +209,33 @@ pub(super) async fn greet(stream: &mut Stream, greeting: &Greeting) -> Result<He
 /// Introduces a client of `cluster`. Returns the answer of the node that has accepted it.
 pub(crate) async fn greet_as_client(stream: &mut Stream, cluster: &str) -> Result<ClientWelcome, HandshakeError> {
     write_frame(stream, CLIENT_GREETING, &ClientGreeting::new(cluster)).await?;
-    let welcome: ClientWelcome = read_answer(stream).await?;
+    let welcome: ClientWelcome = read_welcome(stream).await?;
     common_version(welcome.version, welcome.version).ok_or(HandshakeError::Version)?;
     Ok(welcome)
 }
 
 /// Reads a Welcome for a host or a client.
-async fn read_answer<W: serde::de::DeserializeOwned>(stream: &mut Stream) -> Result<W, HandshakeError> {
+async fn read_welcome<W: serde::de::DeserializeOwned>(stream: &mut Stream) -> Result<W, HandshakeError> {
     let bytes = read_frame(stream).await?;
     let frame = Frame::parse(&bytes, HANDSHAKE_VERSION)?;
     match frame.kind {
-        WELCOME => header(&frame),
-        REFUSED => Err(match header::<HandshakeRefusal>(&frame) {
+        WELCOME => decode_header(&frame),
+        REFUSED => Err(match decode_header::<HandshakeRefusal>(&frame) {
             Ok(refused) => HandshakeError::Refused(refused.refusal),
-            Err(_) => HandshakeError::RefusedInWords(header::<RefusedText>(&frame)?.text),
+            Err(_) => HandshakeError::RefusedInWords(decode_header::<RefusalText>(&frame)?.text),
         }),
         kind => Err(HandshakeError::Kind { kind }),
     }
 }
 
 /// Accepts a host.
-pub(super) async fn welcome(stream: &mut Stream, hello: &Hello) -> Result<(), HandshakeError> {
+pub(super) async fn send_welcome(stream: &mut Stream, hello: &Hello) -> Result<(), HandshakeError> {
     // There is only one version so far. With more versions, `common_version` chooses one.
     write_frame(stream, WELCOME, &Welcome { version: VERSION, hello: hello.clone() }).await
 }
 
 /// Accepts a client, and sends it as many addresses of the other members as fit.
-pub(super) async fn welcome_client(
+pub(super) async fn send_client_welcome(
     stream: &mut Stream,
     hello: &Hello,
     members: impl Iterator<Item = (NodeId, String)>,
@@ -247,7 +251,7 @@ pub(super) async fn welcome_client(
 }
 
 /// Sends the reason of a refusal. The caller closes the connection.
-pub(super) async fn refuse(stream: &mut Stream, refusal: &Refusal) -> Result<(), HandshakeError> {
+pub(super) async fn send_refusal(stream: &mut Stream, refusal: &Refusal) -> Result<(), HandshakeError> {
     let text = refusal.to_string();
     write_frame(stream, REFUSED, &HandshakeRefusal { refusal: refusal.clone(), text }).await?;
     Ok(stream.shutdown().await?)
@@ -265,7 +269,7 @@ pub(super) fn hello_fits_frame(hello: &Hello) -> bool {
     FrameWriter::begin(&mut Vec::new(), HANDSHAKE_VERSION, GREETING, &greeting, HANDSHAKE_BYTES_MAX).finish().is_ok()
 }
 
-fn header<H: serde::de::DeserializeOwned>(frame: &Frame<'_>) -> Result<H, HandshakeError> {
+fn decode_header<H: serde::de::DeserializeOwned>(frame: &Frame<'_>) -> Result<H, HandshakeError> {
     frame.header().map_err(|error| HandshakeError::Header(error.to_string()))
 }
 

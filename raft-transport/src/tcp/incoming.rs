@@ -79,7 +79,7 @@ impl IncomingConnections {
     /// Removes the connection of a client that has ended by itself.
     fn remove_client(&mut self, connection: u64) {
         if let Some(task) = self.clients.remove(&connection) {
-            task.release();
+            task.detach();
         }
     }
 
@@ -114,7 +114,7 @@ impl IncomingConnections {
             self.admitted
                 .retain(|_, known| known.connection.is_some() || known.credit.available_permits() < credit_bytes);
             if self.admitted.len() >= connections_max {
-                connection.1.release();
+                connection.1.detach();
                 return None;
             }
         }
@@ -133,13 +133,13 @@ impl IncomingConnections {
             && place.connection.as_ref().is_some_and(|(current, _)| *current == connection)
             && let Some((_, task)) = place.connection.take()
         {
-            task.release();
+            task.detach();
         }
     }
 }
 
 /// Accepts connections until the transport is stopped.
-pub(super) async fn accept(shared: Rc<TransportState>) {
+pub(super) async fn accept_loop(shared: Rc<TransportState>) {
     loop {
         match poll_fn(|cx| shared.incoming.borrow().poll_accept(cx)).await {
             Some(Ok((stream, address))) => {
@@ -169,12 +169,12 @@ fn accept_connection(shared: &Rc<TransportState>, stream: TcpStream, address: So
     }
     let connection = incoming.next_connection;
     incoming.next_connection += 1;
-    let task = TaskGuard::spawn(serve(Rc::clone(shared), stream, address, connection));
+    let task = TaskGuard::spawn(serve_connection(Rc::clone(shared), stream, address, connection));
     incoming.unidentified.insert(connection, task);
 }
 
 /// Runs an incoming connection from the handshake to its end.
-async fn serve(shared: Rc<TransportState>, stream: TcpStream, address: SocketAddr, connection: u64) {
+async fn serve_connection(shared: Rc<TransportState>, stream: TcpStream, address: SocketAddr, connection: u64) {
     let introduced = handshake(&shared, stream, address);
     let newcomer = timeout(shared.options.handshake_timeout, introduced).await.unwrap_or_else(|_| {
         shared.counters.increment(Count::HandshakeTimedOut);
@@ -191,7 +191,7 @@ async fn serve(shared: Rc<TransportState>, stream: TcpStream, address: SocketAdd
             clients::serve(&shared, stream, address).await;
             return shared.incoming.borrow_mut().remove_client(connection);
         }
-        None => return task.release(),
+        None => return task.detach(),
     };
     let key = (greeting.hello.node, greeting.lane);
     let credit = shared.incoming.borrow_mut().admit(key, (connection, task), &shared);
@@ -200,7 +200,7 @@ async fn serve(shared: Rc<TransportState>, stream: TcpStream, address: SocketAdd
         complain!(shared, peer = %greeting.hello.node, %address, "closed the connection of a node: there are too many");
         return;
     };
-    let welcomed = timeout(shared.options.handshake_timeout, handshake::welcome(&mut stream, &shared.hello)).await;
+    let welcomed = timeout(shared.options.handshake_timeout, handshake::send_welcome(&mut stream, &shared.hello)).await;
     if let Ok(Ok(())) = welcomed {
         shared.counters.increment(Count::Admitted);
         let _counted = count_unencrypted(&shared, &stream);
@@ -267,7 +267,7 @@ async fn handshake(shared: &TransportState, stream: TcpStream, address: SocketAd
         }
     };
     shared.counters.increment(Count::of_refusal(&refusal));
-    if let Err(error) = handshake::refuse(&mut stream, &refusal).await {
+    if let Err(error) = handshake::send_refusal(&mut stream, &refusal).await {
         tracing::debug!(%error, "could not send a refusal");
     }
     None

@@ -176,7 +176,7 @@ impl Tcp {
 
     /// Returns the address that this host announces to peers: the one that the operator has set, or else the listening
     /// address. Returns an empty string if peers can use neither.
-    fn announced(&self, hello: &Hello) -> String {
+    fn announced_address(&self, hello: &Hello) -> String {
         let operator = self.advertised.iter().chain([&hello.address]);
         let address =
             operator.cloned().chain([self.local.to_string()]).find(|address| peer_addresses::is_usable(address));
@@ -212,8 +212,8 @@ impl Tcp {
 
 impl Transport for Tcp {
     fn start(self: Box<Self>, mut hello: Hello, inbound: Arc<dyn Inbound>) -> io::Result<Rc<dyn Outbound>> {
-        hello.address = self.announced(&hello);
-        if let Some(Err(problem)) = self.tls.as_ref().map(|tls| tls.is_for_node(hello.node, &hello.cluster)) {
+        hello.address = self.announced_address(&hello);
+        if let Some(Err(problem)) = self.tls.as_ref().map(|tls| tls.check_own_identity(hello.node, &hello.cluster)) {
             return Err(io::Error::new(io::ErrorKind::InvalidInput, problem));
         }
         if !handshake::hello_fits_frame(&hello) {
@@ -244,9 +244,9 @@ impl Transport for Tcp {
             tls_warnings: RefCell::default(),
             search: Notify::new(),
         });
-        let accept = TaskGuard::spawn(incoming::accept(Rc::clone(&shared)));
+        let accept = TaskGuard::spawn(incoming::accept_loop(Rc::clone(&shared)));
         let find = TaskGuard::spawn(seed_discovery::find_members(Rc::clone(&shared), self.seeds));
-        let renew = shared.tls.clone().map(|tls| TaskGuard::spawn(async move { match tls.renew().await {} }));
+        let renew = shared.tls.clone().map(|tls| TaskGuard::spawn(async move { match tls.keep_renewed().await {} }));
         Ok(Rc::new(TcpOutbound { shared, _tasks: [Some(accept), Some(find), renew] }))
     }
 
@@ -255,7 +255,7 @@ impl Transport for Tcp {
     }
 
     fn check_peers(&self, own: NodeId, peers: &BTreeMap<NodeId, String>) -> Result<(), String> {
-        address::check(own, peers)
+        address::check_peer_addresses(own, peers)
     }
 
     fn address_rule(&self) -> Option<AddressRule> {
@@ -357,7 +357,7 @@ impl TaskGuard {
     }
 
     /// Lets the task continue after this value is dropped.
-    fn release(mut self) {
+    fn detach(mut self) {
         self.0 = None;
     }
 }

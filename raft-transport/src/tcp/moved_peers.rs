@@ -46,6 +46,6 @@ pub(super) async fn report_move(
 async fn has_left(peer: NodeId, address: &str, shared: &TransportState) -> bool {
     match seed_discovery::query_seeds(shared, &[address.to_owned()]).await {
         Ok((_, welcome)) => welcome.hello.node != peer,
-        Err(failures) => failures.are_all_resolved() && failures.show_peer_has_moved(),
+        Err(failures) => failures.are_all_resolved() && failures.indicate_peer_moved(),
     }
 }

@@ -94,7 +94,7 @@ impl TransportState {
     pub(super) fn send(self: &Rc<Self>, envelope: &Envelope) -> bool {
         let peer = envelope.to;
         let lane = connection_kind_of(&envelope.body);
-        let pushed = match self.link(peer, lane, true) {
+        let pushed = match self.get_or_open_link(peer, lane, true) {
             Some(link) => link.push(envelope, self),
             None => Err(DropReason::Unconnected),
         };
@@ -134,7 +134,7 @@ impl TransportState {
         let closed = if is_new { std::mem::take(&mut known.links) } else { LiteMap::new() };
         drop(outgoing);
         self.report_lost_queue(peer, &closed);
-        self.link(peer, ConnectionKind::Raft, false);
+        self.get_or_open_link(peer, ConnectionKind::Raft, false);
     }
 
     /// Handles an incoming connection from `peer`. The peer runs, so connect to it without delay. `address` is the
@@ -151,7 +151,7 @@ impl TransportState {
         let is_told = known.peer_addresses.borrow().is_configured();
         let is_connected = known.links.get(&ConnectionKind::Raft).is_some_and(|open| open.link.is_connected());
         let announced = address.map_or(AddressChange::Same, |(address, is_certain)| {
-            known.peer_addresses.borrow_mut().announce(address, is_certain)
+            known.peer_addresses.borrow_mut().record_announced(address, is_certain)
         });
         let begins_anew = match announced {
             AddressChange::Same => false,
@@ -167,7 +167,7 @@ impl TransportState {
         drop(outgoing);
         self.report_lost_queue(peer, &closed);
         if is_told {
-            self.link(peer, ConnectionKind::Raft, false);
+            self.get_or_open_link(peer, ConnectionKind::Raft, false);
         }
     }
 
@@ -187,7 +187,12 @@ impl TransportState {
     /// `for_message` says whether there is a message to send. If that message causes the connection to open, it and
     /// later messages are queued until then. They are lost if the first attempt to connect fails. Without this
     /// queueing, a host could not answer a peer that it does not connect to by itself, such as a removed member.
-    fn link(self: &Rc<Self>, peer: NodeId, lane: ConnectionKind, for_message: bool) -> Option<Rc<PeerLink>> {
+    fn get_or_open_link(
+        self: &Rc<Self>,
+        peer: NodeId,
+        lane: ConnectionKind,
+        for_message: bool,
+    ) -> Option<Rc<PeerLink>> {
         let mut outgoing = self.outgoing.borrow_mut();
         let Peer { peer_addresses, links } = outgoing.peers.get_mut(&peer)?;
         let open = links.entry(lane).or_insert_with(|| {
@@ -203,13 +208,13 @@ impl TransportState {
     }
 
     /// Removes the connection for snapshots. Its task calls this before it ends. The next snapshot opens another one.
-    pub(super) fn remove_bulk_link(&self, link: &Rc<PeerLink>) {
+    pub(super) fn remove_snapshot_link(&self, link: &Rc<PeerLink>) {
         let mut outgoing = self.outgoing.borrow_mut();
         let Some(peer) = outgoing.peers.get_mut(&link.peer) else { return };
         if peer.links.get(&ConnectionKind::Bulk).is_some_and(|open| Rc::ptr_eq(&open.link, link))
             && let Some(open) = peer.links.remove(&ConnectionKind::Bulk)
         {
-            open.task.release();
+            open.task.detach();
         }
     }
 }

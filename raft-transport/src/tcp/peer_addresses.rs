@@ -79,7 +79,7 @@ impl PeerAddresses {
     }
 
     /// Records the address that the peer has sent. `is_certain` is false if it has sent only a port.
-    pub(super) fn announce(&mut self, address: String, is_certain: bool) -> AddressChange {
+    pub(super) fn record_announced(&mut self, address: String, is_certain: bool) -> AddressChange {
         match &self.announced {
             Some((before, _)) if *before == address => AddressChange::Same,
             Some(_) if is_certain => {
@@ -105,7 +105,7 @@ impl PeerAddresses {
         let reached = if is_known { self.reached.take() } else { None }.unwrap_or_else(|| place.clone());
         (self.unreachable_since, self.warn_interval) = (None, Duration::ZERO);
         if let Some((address, worth)) = &mut self.announced
-            && !reached.has_text(address)
+            && !reached.was_given_as(address)
         {
             *worth = AddressPolicy::Nothing;
         }
@@ -156,7 +156,7 @@ impl PeerAddresses {
     /// Returns whether the peer last answered at this address.
     fn is_reached(&self, address: &str) -> bool {
         let is_same =
-            |place: &Candidate| place.has_text(address) || address.parse().ok().is_some_and(|at| place.is_at(at));
+            |place: &Candidate| place.was_given_as(address) || address.parse().ok().is_some_and(|at| place.is_at(at));
         self.reached.as_ref().is_some_and(is_same)
     }
 
@@ -179,7 +179,7 @@ impl PeerAddresses {
     }
 
     /// Records that all attempts have failed. Returns whether it is time for a warning.
-    pub(super) fn is_unreachable(&mut self, now: Instant) -> bool {
+    pub(super) fn record_unreachable(&mut self, now: Instant) -> bool {
         let since = *self.unreachable_since.get_or_insert(now);
         let is_time = now.duration_since(since) >= WARN_AFTER
             && self.warned_at.is_none_or(|last| now.duration_since(last) >= self.warn_interval.max(WARN_INTERVAL));
@@ -262,14 +262,14 @@ mod tests {
     fn announced_address_counts_only_after_a_move() {
         let (mut peer, proxy) = (PeerAddresses::default(), "127.0.0.1:1");
         peer.add_configured(proxy);
-        assert_eq!(peer.announce("itself:1".to_owned(), true), AddressChange::First);
+        assert_eq!(peer.record_announced("itself:1".to_owned(), true), AddressChange::First);
         assert_eq!((peer.preferred(), peer.last_resort()), (vec![proxy.to_owned()], Some("itself:1".to_owned())));
         peer.record_reached(&Candidate::new(proxy.to_owned()));
-        assert_eq!(peer.announce("itself:1".to_owned(), true), AddressChange::Same);
+        assert_eq!(peer.record_announced("itself:1".to_owned(), true), AddressChange::Same);
         assert_eq!(peer.last_resort(), None, "the proxy leads to it");
-        assert_eq!(peer.announce("elsewhere:1".to_owned(), true), AddressChange::Moved);
+        assert_eq!(peer.record_announced("elsewhere:1".to_owned(), true), AddressChange::Moved);
         assert_eq!((peer.preferred(), peer.last_resort()), (vec!["elsewhere:1".to_owned(), proxy.to_owned()], None));
-        assert_eq!(peer.announce("a-guess:1".to_owned(), false), AddressChange::First);
+        assert_eq!(peer.record_announced("a-guess:1".to_owned(), false), AddressChange::First);
         assert_eq!(peer.last_resort().as_deref(), Some("a-guess:1"));
     }
 
@@ -300,7 +300,7 @@ mod tests {
     fn moved_peer_is_found_by_announced_name() {
         let mut peer = PeerAddresses::default();
         peer.add_configured("old:1");
-        assert_eq!(peer.announce("new:1".to_owned(), true), AddressChange::First);
+        assert_eq!(peer.record_announced("new:1".to_owned(), true), AddressChange::First);
         let at = |given: &str| {
             let mut place = Candidate::new(given.to_owned());
             place.address = Some(SocketAddr::from(([10, 0, 0, 9], 1)));
@@ -322,7 +322,7 @@ mod tests {
     fn late_address_update_keeps_the_connection() {
         let mut peer = PeerAddresses::default();
         peer.add_configured("10.0.0.7:1");
-        peer.announce("10.0.0.8:1".to_owned(), true);
+        peer.record_announced("10.0.0.8:1".to_owned(), true);
         peer.record_reached(&Candidate::new("10.0.0.8:1".to_owned()));
         assert!(!peer.add_configured("10.0.0.8:1"), "it was found there");
         assert_eq!(peer.preferred(), ["10.0.0.8:1", "10.0.0.8:1", "10.0.0.7:1"]);
@@ -333,7 +333,7 @@ mod tests {
     fn unreachable_peer_warning_is_rate_limited() {
         let (mut peer, start) = (PeerAddresses::default(), Instant::now());
         let mut warnings = |from: u64, to: u64| -> Vec<u64> {
-            (from..to).filter(|second| peer.is_unreachable(start + Duration::from_secs(*second))).collect()
+            (from..to).filter(|second| peer.record_unreachable(start + Duration::from_secs(*second))).collect()
         };
         assert_eq!(warnings(0, 500), [3, 63, 183, 423]);
         assert!(warnings(500, 100_000).len() < 35, "an hour lies between them in the end");

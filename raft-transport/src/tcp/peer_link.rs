@@ -44,7 +44,7 @@ impl PeerLink {
         lane: ConnectionKind,
         options: &TcpOptions,
     ) -> Self {
-        let (queue, limits) = (RefCell::new(SendQueue::default()), SendLimits::of(options, lane));
+        let (queue, limits) = (RefCell::new(SendQueue::default()), SendLimits::from_options(options, lane));
         let (is_connected, filled, retry) = (Cell::new(false), Notify::new(), Notify::new());
         Self { peer, peer_addresses, lane, limits, queue, is_connected, filled, retry }
     }
@@ -106,7 +106,7 @@ impl ConnectFailures {
     /// Returns whether the peer has left all addresses that were tried: at each, either no connection opens or another
     /// node answers. A connection that opens but brings no answer proves nothing, because it may end at a proxy that
     /// cannot reach the peer.
-    pub(super) fn show_peer_has_moved(&self) -> bool {
+    pub(super) fn indicate_peer_moved(&self) -> bool {
         self.0.iter().all(|(_, error)| match error {
             ConnectError::Dial(_) => true,
             ConnectError::Unanswered(_) | ConnectError::Tls(_) => false,
@@ -146,7 +146,7 @@ pub(super) async fn run(link: Rc<PeerLink>, shared: Rc<TransportState>) {
             Ok((stream, hello, place)) => {
                 (last_refusal, was_there) = (None, true);
                 let since = Instant::now();
-                serve(&link, &shared, stream, &hello, &place).await;
+                serve_connection(&link, &shared, stream, &hello, &place).await;
                 // A connection that closes soon after it was opened is not a success, so it does not reset the
                 // reconnect delay.
                 if since.elapsed() >= shared.options.reconnect_delay_max {
@@ -159,10 +159,10 @@ pub(super) async fn run(link: Rc<PeerLink>, shared: Rc<TransportState>) {
                     // The messages that waited for the first connection are lost.
                     shared.inbound.unreachable(link.peer);
                 }
-                if link.peer_addresses.borrow_mut().is_unreachable(Instant::now()) {
+                if link.peer_addresses.borrow_mut().record_unreachable(Instant::now()) {
                     peer_addresses::warn_unreachable(link.peer, &failures);
                 }
-                if failures.show_peer_has_moved() {
+                if failures.indicate_peer_moved() {
                     shared.search.notify_one();
                 }
                 match failures.refusal() {
@@ -210,7 +210,7 @@ pub(super) async fn connect(
     if let Some(connection) = try_all_addresses(link, shared, promising, was_there, &mut failures).await {
         return Ok(connection);
     }
-    let elsewhere = if failures.show_peer_has_moved() { link.peer_addresses.borrow().fallbacks() } else { Vec::new() };
+    let elsewhere = if failures.indicate_peer_moved() { link.peer_addresses.borrow().fallbacks() } else { Vec::new() };
     try_all_addresses(link, shared, elsewhere, was_there, &mut failures).await.ok_or(failures)
 }
 
@@ -270,13 +270,13 @@ async fn greet(link: &PeerLink, shared: &TransportState, mut stream: Stream) -> 
     let greeted = timeout(limit, handshake::greet(&mut stream, &greeting));
     let hello = greeted.await.map_err(|_| ConnectError::Unanswered(limit))??;
     if let Stream::Tls(stream) = &stream {
-        stream.is_node(hello.node, &shared.hello.cluster).map_err(TlsProblem::from)?;
+        stream.check_is_node(hello.node, &shared.hello.cluster).map_err(TlsProblem::from)?;
     }
     Ok((stream, hello))
 }
 
 /// Writes the queue until the connection breaks.
-async fn serve(link: &PeerLink, shared: &TransportState, stream: Stream, hello: &Hello, place: &Candidate) {
+async fn serve_connection(link: &PeerLink, shared: &TransportState, stream: Stream, hello: &Hello, place: &Candidate) {
     shared.counters.increment(Count::Connected);
     tracing::info!(peer = %link.peer, address = %place, "connected");
     link.is_connected.set(true);
@@ -286,7 +286,7 @@ async fn serve(link: &PeerLink, shared: &TransportState, stream: Stream, hello: 
     let error = tokio::select! {
         biased;
         Err(error) = wait_for_close(StreamHalf(&stream)) => error,
-        Err(error) = write(link, shared, StreamHalf(&stream)) => error,
+        Err(error) = write_queue(link, shared, StreamHalf(&stream)) => error,
         never = moved_peers::report_move(link.peer, &link.peer_addresses, shared) => match never {},
     };
     link.is_connected.set(false);
@@ -304,7 +304,7 @@ pub(super) async fn wait_for_close(mut reader: StreamHalf<'_>) -> io::Result<Inf
     Err(io::Error::other(what))
 }
 
-async fn write(link: &PeerLink, shared: &TransportState, mut writer: StreamHalf<'_>) -> io::Result<Infallible> {
+async fn write_queue(link: &PeerLink, shared: &TransportState, mut writer: StreamHalf<'_>) -> io::Result<Infallible> {
     let mut buffer = Vec::new();
     loop {
         buffer = link.queue.borrow_mut().take(buffer);

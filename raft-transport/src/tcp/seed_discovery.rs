@@ -93,7 +93,7 @@ pub(super) async fn query_seeds<'a>(
         let asked = match opened {
             Ok(stream) => {
                 let whom = format_args!("a member");
-                shared.connect_tls(stream, whom, async |stream| greet(shared, stream).await).await
+                shared.connect_tls(stream, whom, async |stream| query_seed(shared, stream).await).await
             }
             Err(error) => Err(error.into()),
         };
@@ -103,7 +103,7 @@ pub(super) async fn query_seeds<'a>(
                 failures.0.push((place, HandshakeError::WrongNode { found: hello.node }.into()));
             }
             Ok(welcome) => {
-                let seed = seeds.iter().find(|seed| place.has_text(seed)).expect("only these are tried");
+                let seed = seeds.iter().find(|seed| place.was_given_as(seed)).expect("only these are tried");
                 return Ok((seed, welcome));
             }
             Err(error) => failures.0.push((place, error)),
@@ -113,12 +113,12 @@ pub(super) async fn query_seeds<'a>(
 }
 
 /// Asks a member for its id and the addresses of the others.
-async fn greet(shared: &TransportState, mut stream: Stream) -> Result<ClientWelcome, ConnectError> {
+async fn query_seed(shared: &TransportState, mut stream: Stream) -> Result<ClientWelcome, ConnectError> {
     let (limit, cluster) = (shared.options.handshake_timeout, &shared.hello.cluster);
     let greeted = timeout(limit, handshake::greet_as_client(&mut stream, cluster)).await;
     let welcome = greeted.map_err(|_| ConnectError::Unanswered(limit))??;
     if let Stream::Tls(stream) = &stream {
-        stream.is_node(welcome.hello.node, cluster).map_err(TlsProblem::from)?;
+        stream.check_is_node(welcome.hello.node, cluster).map_err(TlsProblem::from)?;
     }
     Ok(welcome)
 }

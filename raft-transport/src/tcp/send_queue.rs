@@ -29,7 +29,7 @@ pub(super) struct SendLimits {
 }
 
 impl SendLimits {
-    pub(super) fn of(options: &TcpOptions, lane: ConnectionKind) -> Self {
+    pub(super) fn from_options(options: &TcpOptions, lane: ConnectionKind) -> Self {
         let bytes_max = match lane {
             ConnectionKind::Raft => options.queue_bytes_max,
             ConnectionKind::Bulk => options.bulk_queue_bytes_max,
@@ -125,11 +125,11 @@ mod tests {
         SendLimits { bytes_max, messages_max, frame_bytes_max: 1 << 20 }
     }
 
-    fn defaults() -> SendLimits {
-        SendLimits::of(&TcpOptions::default(), ConnectionKind::Raft)
+    fn default_limits() -> SendLimits {
+        SendLimits::from_options(&TcpOptions::default(), ConnectionKind::Raft)
     }
 
-    fn open() -> SendQueue {
+    fn open_queue() -> SendQueue {
         let mut queue = SendQueue::default();
         assert!(queue.set_open(true));
         queue
@@ -138,9 +138,9 @@ mod tests {
     #[test]
     fn nothing_is_kept_for_a_peer_without_a_connection() {
         let mut queue = SendQueue::default();
-        assert_eq!(queue.push(&message(1), &defaults()), Err(DropReason::Unconnected));
+        assert_eq!(queue.push(&message(1), &default_limits()), Err(DropReason::Unconnected));
         queue.set_open(true);
-        queue.push(&message(1), &defaults()).unwrap();
+        queue.push(&message(1), &default_limits()).unwrap();
         queue.set_open(false);
         queue.set_open(true);
         assert!(queue.take(Vec::new()).is_empty());
@@ -148,16 +148,16 @@ mod tests {
 
     #[test]
     fn queued_messages_survive_connection_open() {
-        let mut queue = open();
-        queue.push(&message(1), &defaults()).unwrap();
+        let mut queue = open_queue();
+        queue.push(&message(1), &default_limits()).unwrap();
         assert!(!queue.set_open(true));
         assert!(!queue.take(Vec::new()).is_empty());
     }
 
     #[test]
     fn only_the_first_message_wakes_the_writer() {
-        let mut queue = open();
-        let limits = defaults();
+        let mut queue = open_queue();
+        let limits = default_limits();
         assert_eq!(queue.push(&message(1), &limits), Ok(true));
         assert_eq!(queue.push(&message(1), &limits), Ok(false));
         queue.take(Vec::new());
@@ -166,7 +166,7 @@ mod tests {
 
     #[test]
     fn queued_and_in_flight_bytes_share_the_limit() {
-        let mut queue = open();
+        let mut queue = open_queue();
         let limits = limits(10_000, 1000);
         while queue.push(&message(1000), &limits).is_ok() {}
         assert!(queue.bytes() <= 10_000);
@@ -178,7 +178,7 @@ mod tests {
 
     #[test]
     fn queued_message_count_is_bounded() {
-        let mut queue = open();
+        let mut queue = open_queue();
         let limits = limits(usize::MAX, 3);
         for _ in 0..3 {
             queue.push(&message(0), &limits).unwrap();
@@ -190,7 +190,7 @@ mod tests {
 
     #[test]
     fn one_message_alone_may_exceed_queue_but_not_frame() {
-        let mut queue = open();
+        let mut queue = open_queue();
         let limits = limits(100, 10);
         queue.push(&message(5000), &limits).unwrap();
         assert_eq!(queue.push(&message(1), &limits), Err(DropReason::Full));

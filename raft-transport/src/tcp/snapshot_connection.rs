@@ -18,11 +18,11 @@ use crate::stream::{Stream, StreamHalf};
 /// Runs one connection, from the first message in the queue to the last.
 pub(super) async fn run(link: Rc<PeerLink>, shared: Rc<TransportState>) {
     let pause = match peer_link::connect(&link, &shared, &mut false).await {
-        Ok((stream, hello, place)) => match serve(&link, &shared, stream, &hello).await {
+        Ok((stream, hello, place)) => match serve_connection(&link, &shared, stream, &hello).await {
             Ok(()) => {
                 tracing::debug!(peer = %link.peer, "closed the connection for snapshots, which was idle");
                 shared.counters.increment(Count::BulkClosedIdle);
-                return shared.remove_bulk_link(&link);
+                return shared.remove_snapshot_link(&link);
             }
             Err(error) => {
                 tracing::info!(peer = %link.peer, address = %place, %error, "connection for snapshots lost");
@@ -39,11 +39,11 @@ pub(super) async fn run(link: Rc<PeerLink>, shared: Rc<TransportState>) {
     // The waiting messages are lost, and so are those that are sent before the next attempt to connect.
     link.queue.borrow_mut().set_open(false);
     tokio::time::sleep(pause).await;
-    shared.remove_bulk_link(&link);
+    shared.remove_snapshot_link(&link);
 }
 
 /// Writes the messages in the queue until it has been empty for a while.
-async fn serve(link: &PeerLink, shared: &TransportState, stream: Stream, hello: &Hello) -> io::Result<()> {
+async fn serve_connection(link: &PeerLink, shared: &TransportState, stream: Stream, hello: &Hello) -> io::Result<()> {
     shared.counters.increment(Count::BulkConnected);
     tracing::debug!(peer = %link.peer, "connected for snapshots");
     shared.inbound.confirmed(hello);
@@ -51,11 +51,11 @@ async fn serve(link: &PeerLink, shared: &TransportState, stream: Stream, hello: 
     tokio::select! {
         biased;
         Err(error) = peer_link::wait_for_close(StreamHalf(&stream)) => Err(error),
-        written = write(link, shared, StreamHalf(&stream)) => written,
+        written = write_until_idle(link, shared, StreamHalf(&stream)) => written,
     }
 }
 
-async fn write(link: &PeerLink, shared: &TransportState, mut writer: StreamHalf<'_>) -> io::Result<()> {
+async fn write_until_idle(link: &PeerLink, shared: &TransportState, mut writer: StreamHalf<'_>) -> io::Result<()> {
     let mut buffer = Vec::new();
     loop {
         buffer = link.queue.borrow_mut().take(buffer);

@@ -38,7 +38,7 @@ impl Tls {
         match *self {}
     }
 
-    pub(crate) fn is_for_node(&self, _: NodeId, _: &str) -> Result<(), TlsProblem> {
+    pub(crate) fn check_own_identity(&self, _: NodeId, _: &str) -> Result<(), TlsProblem> {
         match *self {}
     }
 
@@ -50,17 +50,17 @@ impl Tls {
         match *self {}
     }
 
-    pub(crate) async fn renew(self) -> Infallible {
+    pub(crate) async fn keep_renewed(self) -> Infallible {
         match self {}
     }
 }
 
 impl TlsStream {
-    pub(crate) fn is_node(&self, _: NodeId, _: &str) -> Result<(), IdentityMismatch> {
+    pub(crate) fn check_is_node(&self, _: NodeId, _: &str) -> Result<(), IdentityMismatch> {
         match *self {}
     }
 
-    pub(crate) fn is_client(&self, _: &str) -> Result<(), IdentityMismatch> {
+    pub(crate) fn check_is_client(&self, _: &str) -> Result<(), IdentityMismatch> {
         match *self {}
     }
 
@@ -96,7 +96,7 @@ impl AsyncRead for Decryptor {
 }
 
 impl Session {
-    pub(crate) fn seal(&self, _: &[u8], _: &mut Vec<u8>) -> io::Result<()> {
+    pub(crate) fn encrypt(&self, _: &[u8], _: &mut Vec<u8>) -> io::Result<()> {
         match *self {}
     }
 }
@@ -110,7 +110,7 @@ impl TlsProblem {
         match *self {}
     }
 
-    pub(crate) fn is_silence(&self) -> bool {
+    pub(crate) fn is_closed_by_peer(&self) -> bool {
         match *self {}
     }
 }

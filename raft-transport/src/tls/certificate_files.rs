@@ -103,7 +103,7 @@ pub(super) struct LoadedTls {
 
 impl TlsFiles {
     pub(super) fn load(&self) -> Result<LoadedTls, TlsError> {
-        self.prepare(self.read()?)
+        self.build_from_contents(self.read()?)
     }
 
     /// Loads the files again. Returns `None` if they are still the same.
@@ -112,7 +112,7 @@ impl TlsFiles {
         if contents == before.contents {
             return Ok(None);
         }
-        let loaded = self.prepare(contents)?;
+        let loaded = self.build_from_contents(contents)?;
         match before.names.iter().find(|name| !loaded.names.contains(name)) {
             Some(name) => Err(TlsError::OtherName { certificate: self.certificate.clone(), name: name.clone() }),
             None => Ok(Some(loaded)),
@@ -125,21 +125,22 @@ impl TlsFiles {
         Ok([read(&self.ca)?, read(&self.certificate)?, read(&self.key)?])
     }
 
-    fn prepare(&self, contents: [Vec<u8>; 3]) -> Result<LoadedTls, TlsError> {
+    fn build_from_contents(&self, contents: [Vec<u8>; 3]) -> Result<LoadedTls, TlsError> {
         let [ca, certificate, key] = &contents;
         let provider = Arc::new(crypto_provider());
         let mut roots = RootCertStore::empty();
-        for trusted in certificates(ca).ok_or_else(|| malformed_file_error(&self.ca, "certificate"))? {
+        for trusted in parse_certificates(ca).ok_or_else(|| malformed_file_error(&self.ca, "certificate"))? {
             roots.add(trusted).map_err(|_| malformed_file_error(&self.ca, "certificate"))?;
         }
-        let chain = certificates(certificate).ok_or_else(|| malformed_file_error(&self.certificate, "certificate"))?;
+        let chain =
+            parse_certificates(certificate).ok_or_else(|| malformed_file_error(&self.certificate, "certificate"))?;
         let key = PrivateKeyDer::from_pem_slice(key).map_err(|_| malformed_file_error(&self.key, "private key"))?;
         let names = names_in(&chain[0]).map_err(|error| self.unusable_files_error(&error))?;
 
         let roots = Arc::new(roots);
         let clients = WebPkiClientVerifier::builder_with_provider(Arc::clone(&roots), Arc::clone(&provider)).build();
         let clients = clients.map_err(|error| self.unusable_files_error(&Error::General(error.to_string())))?;
-        self.check(&*clients, &chain)?;
+        self.verify_own_certificate(&*clients, &chain)?;
         let expires_at = SystemTime::UNIX_EPOCH + expiry(&*clients, &chain);
         let certified = CertifiedKey::from_der(chain, key, &provider).map_err(|error| match error {
             Error::InconsistentKeys(_) => {
@@ -156,7 +157,11 @@ impl TlsFiles {
 
     /// Verifies this side's certificate as the other side will. Ignores its dates, because an expired certificate can
     /// be replaced while the node runs.
-    fn check(&self, clients: &dyn ClientCertVerifier, chain: &[CertificateDer<'_>]) -> Result<(), TlsError> {
+    fn verify_own_certificate(
+        &self,
+        clients: &dyn ClientCertVerifier,
+        chain: &[CertificateDer<'_>],
+    ) -> Result<(), TlsError> {
         match clients.verify_client_cert(&chain[0], &chain[1..], UnixTime::now()) {
             Ok(_) => Ok(()),
             Err(error) => match TlsProblem::from_rustls(&error) {
@@ -185,7 +190,7 @@ fn malformed_file_error(path: &Path, wanted: &'static str) -> TlsError {
 }
 
 /// Returns the certificates in a PEM file, or `None` if there is none, or a damaged one.
-fn certificates(pem: &[u8]) -> Option<Vec<CertificateDer<'static>>> {
+fn parse_certificates(pem: &[u8]) -> Option<Vec<CertificateDer<'static>>> {
     let certificates: Vec<_> = CertificateDer::pem_slice_iter(pem).collect::<Result<_, _>>().ok()?;
     (!certificates.is_empty()).then_some(certificates)
 }

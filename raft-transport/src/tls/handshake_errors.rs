@@ -81,7 +81,7 @@ impl From<IdentityMismatch> for Refusal {
 
 impl TlsProblem {
     /// Returns the problem that an error of an encrypted connection stands for.
-    pub(super) fn of(error: &io::Error) -> Self {
+    pub(super) fn from_io_error(error: &io::Error) -> Self {
         Self::in_error(error).unwrap_or_else(|| match error.kind() {
             io::ErrorKind::UnexpectedEof
             | io::ErrorKind::ConnectionReset
@@ -139,7 +139,7 @@ impl TlsProblem {
     }
 
     /// Returns whether the other side only closed the connection, as nodes without TLS do.
-    pub(crate) fn is_silence(&self) -> bool {
+    pub(crate) fn is_closed_by_peer(&self) -> bool {
         *self == Self::Unanswered
     }
 }
@@ -151,13 +151,14 @@ mod tests {
     #[test]
     fn both_sides_report_same_tls_failure() {
         let told = |error: CertificateError| {
-            let here = TlsProblem::of(&io::Error::new(io::ErrorKind::InvalidData, Error::from(error.clone())));
+            let here =
+                TlsProblem::from_io_error(&io::Error::new(io::ErrorKind::InvalidData, Error::from(error.clone())));
             (here, TlsProblem::from_rustls(&Error::AlertReceived(AlertDescription::from(error))))
         };
         assert_eq!(told(CertificateError::Expired), (TlsProblem::Expired, TlsProblem::OwnExpired));
         assert_eq!(told(CertificateError::UnknownIssuer), (TlsProblem::ForeignCa, TlsProblem::OwnForeignCa));
         assert_eq!(told(CertificateError::BadSignature), (TlsProblem::ForeignCa, TlsProblem::OwnForeignCa));
         assert_eq!(told(CertificateError::InvalidPurpose), (TlsProblem::NoCertificate, TlsProblem::OwnRefused));
-        assert_eq!(TlsProblem::of(&io::ErrorKind::ConnectionReset.into()), TlsProblem::Unanswered);
+        assert_eq!(TlsProblem::from_io_error(&io::ErrorKind::ConnectionReset.into()), TlsProblem::Unanswered);
     }
 }

@@ -150,8 +150,8 @@ impl Tls {
     }
 
     /// Checks that the certificate is that of this node.
-    pub(crate) fn is_for_node(&self, node: NodeId, cluster: &str) -> Result<(), TlsProblem> {
-        Ok(stream::is_node(&self.loaded().names, node, cluster)?)
+    pub(crate) fn check_own_identity(&self, node: NodeId, cluster: &str) -> Result<(), TlsProblem> {
+        Ok(stream::check_is_node(&self.loaded().names, node, cluster)?)
     }
 
     /// Answers the TLS handshake of the other side.
@@ -165,17 +165,18 @@ impl Tls {
                 let _ = stream.shutdown().await;
                 let (mut rest, mut nowhere) = (stream.take(LINGER_BYTES_MAX), tokio::io::sink());
                 let _ = timeout(LINGER_MAX, tokio::io::copy(&mut rest, &mut nowhere)).await;
-                Err(TlsProblem::of(&error))
+                Err(TlsProblem::from_io_error(&error))
             }
         }
     }
 
-    /// Begins TLS on a connection to a node. The caller has to check [which node](TlsStream::is_node) has answered.
+    /// Begins TLS on a connection to a node. The caller has to check [which node](TlsStream::check_is_node) has
+    /// answered.
     pub(crate) async fn connect(&self, stream: TcpStream) -> Result<TlsStream, TlsProblem> {
-        let address = stream.peer_addr().map_err(|error| TlsProblem::of(&error))?;
+        let address = stream.peer_addr().map_err(|error| TlsProblem::from_io_error(&error))?;
         let connector = TlsConnector::from(Arc::clone(&self.loaded().client));
         let connected = connector.connect(ServerName::from(address.ip()), stream::buffered(stream)).await;
-        TlsStream::new(connected.map_err(|error| TlsProblem::of(&error))?.into())
+        TlsStream::new(connected.map_err(|error| TlsProblem::from_io_error(&error))?.into())
     }
 }
 

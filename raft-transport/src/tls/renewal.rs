@@ -53,7 +53,7 @@ impl RenewalWarnings {
 
 impl Tls {
     /// Keeps the certificate up to date, as long as the returned future is polled.
-    pub(crate) async fn renew(self) -> Infallible {
+    pub(crate) async fn keep_renewed(self) -> Infallible {
         let mut watch = RenewalWarnings::default();
         loop {
             let (expires_at, now) = (self.expires_at(), SystemTime::now());

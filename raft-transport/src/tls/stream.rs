@@ -46,12 +46,12 @@ impl TlsStream {
     }
 
     /// Checks that the other side's certificate is that of a node.
-    pub(crate) fn is_node(&self, node: NodeId, cluster: &str) -> Result<(), IdentityMismatch> {
-        is_node(&self.names, node, cluster)
+    pub(crate) fn check_is_node(&self, node: NodeId, cluster: &str) -> Result<(), IdentityMismatch> {
+        check_is_node(&self.names, node, cluster)
     }
 
     /// Checks that the other side's certificate is that of a client of the cluster, or of a node.
-    pub(crate) fn is_client(&self, cluster: &str) -> Result<(), IdentityMismatch> {
+    pub(crate) fn check_is_client(&self, cluster: &str) -> Result<(), IdentityMismatch> {
         if self.names.iter().any(|name| name.is_client(cluster)) {
             return Ok(());
         }
@@ -84,7 +84,7 @@ impl TlsStream {
 }
 
 /// Checks that one of the names is that of this node.
-pub(super) fn is_node(names: &[CertificateName], node: NodeId, cluster: &str) -> Result<(), IdentityMismatch> {
+pub(super) fn check_is_node(names: &[CertificateName], node: NodeId, cluster: &str) -> Result<(), IdentityMismatch> {
     if names.iter().any(|name| name.is_node(cluster, node)) {
         return Ok(());
     }
@@ -102,7 +102,7 @@ fn format_names(names: &[CertificateName]) -> String {
 
 /// Treats the end of the TCP connection like an end that TLS has announced. An attacker gains nothing by cutting off a
 /// connection, because messages have lengths of their own.
-fn end(result: io::Result<()>) -> io::Result<()> {
+fn treat_eof_as_close(result: io::Result<()>) -> io::Result<()> {
     match result {
         Err(error) if error.kind() == ErrorKind::UnexpectedEof => Ok(()),
         result => result,
@@ -111,7 +111,7 @@ fn end(result: io::Result<()>) -> io::Result<()> {
 
 impl AsyncRead for TlsStream {
     fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut *self.stream).poll_read(cx, buffer).map(end)
+        Pin::new(&mut *self.stream).poll_read(cx, buffer).map(treat_eof_as_close)
     }
 }
 
@@ -135,7 +135,7 @@ pub(crate) struct Session(Arc<Mutex<Connection>>);
 
 impl Session {
     /// Encrypts data, and appends the result to `wire`. The results must be written to the socket in this order.
-    pub(crate) fn seal(&self, mut data: &[u8], wire: &mut Vec<u8>) -> io::Result<()> {
+    pub(crate) fn encrypt(&self, mut data: &[u8], wire: &mut Vec<u8>) -> io::Result<()> {
         let mut session = self.lock();
         while !data.is_empty() {
             // The TLS session accepts only a part of the data at a time. It accepts more after its encrypted output was
@@ -178,7 +178,7 @@ impl AsyncRead for Decryptor {
                     return Poll::Ready(Ok(()));
                 }
                 Err(error) if error.kind() == ErrorKind::WouldBlock => {}
-                Err(error) => return Poll::Ready(end(Err(error))),
+                Err(error) => return Poll::Ready(treat_eof_as_close(Err(error))),
             }
             ready!(read_tls(&mut session, reader, cx))?;
             session.process_new_packets().map_err(|error| io::Error::new(ErrorKind::InvalidData, error))?;

@@ -14,7 +14,7 @@ use tokio_rustls::rustls::{DigitallySignedStruct, Error, RootCertStore, Signatur
 /// Accepts the certificates that a trusted CA has issued for servers.
 ///
 /// It does not compare their names with the address, because the address does not say which node listens there. The
-/// caller compares them with the node that answers: see [`TlsStream::is_node`](super::TlsStream::is_node).
+/// caller compares them with the node that answers: see [`check_is_node`](super::TlsStream::check_is_node).
 #[derive(Debug)]
 pub(super) struct NodeVerifier {
     roots: Arc<RootCertStore>,

@@ -59,7 +59,7 @@ impl FakeNode {
         let (stream, _) = self.listener.accept().unwrap();
         stream.set_read_timeout(Some(WAIT_MAX)).unwrap();
         let mut line = ClientConnection { node: self.id, group: GroupId::from(1), stream };
-        let bytes = line.frame().expect("a greeting");
+        let bytes = line.read_frame().expect("a greeting");
         let frame = Frame::parse(&bytes, 0).unwrap();
         assert_eq!(frame.kind, CLIENT_GREETING);
         let greeting: ClientGreeting = frame.header().unwrap();
@@ -91,7 +91,7 @@ pub(crate) struct ClientConnection {
 
 impl ClientConnection {
     /// Reads a frame. Returns `None` if the client has closed the connection.
-    fn frame(&mut self) -> Option<Vec<u8>> {
+    fn read_frame(&mut self) -> Option<Vec<u8>> {
         let mut length = [0; 4];
         self.stream.read_exact(&mut length).ok()?;
         let mut frame = vec![0; u32::from_be_bytes(length) as usize];
@@ -101,7 +101,7 @@ impl ClientConnection {
 
     /// Reads the next request of the client.
     pub(crate) fn next_request(&mut self) -> Forward {
-        let bytes = self.frame().expect("the client sends a request");
+        let bytes = self.read_frame().expect("the client sends a request");
         let envelope = codec::decode(&bytes).unwrap();
         self.group = envelope.group;
         match envelope.body {
@@ -111,7 +111,7 @@ impl ClientConnection {
     }
 
     /// Gives the same answer to all requests in the message.
-    pub(crate) fn answer(&mut self, forward: &Forward, outcome: Result<u64, ForwardError>) {
+    pub(crate) fn answer_all(&mut self, forward: &Forward, outcome: Result<u64, ForwardError>) {
         let outcome = outcome.map(|mut sum| raft_actor::remote::encode_answer(&mut sum).unwrap());
         self.answer_with(forward, vec![outcome; forward.requests.len()]);
     }
@@ -119,7 +119,7 @@ impl ClientConnection {
     /// Reads the next request of the client, gives it this answer, and returns it.
     pub(crate) fn answer_next(&mut self, outcome: Result<u64, ForwardError>) -> Forward {
         let forward = self.next_request();
-        self.answer(&forward, outcome);
+        self.answer_all(&forward, outcome);
         forward
     }
 
@@ -133,7 +133,7 @@ impl ClientConnection {
 
     /// Waits until the client closes the connection.
     pub(crate) fn wait_closed(mut self) {
-        assert!(self.frame().is_none(), "the client stays");
+        assert!(self.read_frame().is_none(), "the client stays");
     }
 }
 

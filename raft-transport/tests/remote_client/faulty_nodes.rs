@@ -53,7 +53,7 @@ async fn lost_response_without_session_is_not_retried() {
         let mut line = node.admit();
         let read = line.next_request();
         assert_eq!(read.kind, ForwardKind::Read);
-        line.answer(&read, Ok(3));
+        line.answer_all(&read, Ok(3));
         line
     });
     let client = connect([address], options()).await.without_session();
@@ -199,8 +199,8 @@ async fn client_refuses_requests_over_capacity() {
     let (address, node) = spawn_scripted_node(|_, mut line| {
         let first = line.next_request();
         let second = line.next_request();
-        line.answer(&first, Ok(1));
-        line.answer(&second, Ok(2));
+        line.answer_all(&first, Ok(1));
+        line.answer_all(&second, Ok(2));
         line
     });
     let client = connect([address], ClientOptions { requests_max: 2, ..options() }).await;

@@ -18,7 +18,7 @@ struct TestCluster {
 }
 
 impl TestCluster {
-    async fn with(groups: [u64; 2]) -> Self {
+    async fn start_with_groups(groups: [u64; 2]) -> Self {
         let (transports, addresses) = bind_three();
         let mut all = Self { addresses, hosts: Vec::new(), groups: Vec::new() };
         for (id, tcp) in transports {
@@ -41,7 +41,7 @@ impl TestCluster {
 
 #[tokio::test]
 async fn client_reaches_only_its_named_group() {
-    let hosts = TestCluster::with([7, 9]).await;
+    let hosts = TestCluster::start_with_groups([7, 9]).await;
     let patience = Duration::from_secs(60);
     let (seven, nine) = (hosts.client(7, patience).await, hosts.client(9, patience).await);
     assert_eq!(seven.write(5).await.unwrap(), 5);
@@ -58,7 +58,7 @@ async fn client_reaches_only_its_named_group() {
 
 #[tokio::test]
 async fn client_of_missing_group_names_the_cause() {
-    let hosts = TestCluster::with([7, 9]).await;
+    let hosts = TestCluster::start_with_groups([7, 9]).await;
     let seven = hosts.client(7, Duration::from_secs(60)).await;
     assert_eq!((seven.write(5).await.unwrap(), seven.group::<Sum>(9).write(1).await.unwrap()), (5, 1));
     let error = seven.group::<Sum>(8).with_timeout(Duration::from_secs(2)).read(()).await.unwrap_err();
@@ -77,7 +77,7 @@ async fn clients_of_groups_share_one_connection() {
         let mut line = node.admit();
         for _ in 0..3 {
             let forward = line.next_request();
-            line.answer(&forward, Ok(line.group.get()));
+            line.answer_all(&forward, Ok(line.group.get()));
         }
         line
     });

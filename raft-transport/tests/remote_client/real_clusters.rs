@@ -28,7 +28,7 @@ async fn client_finds_and_follows_leader_from_any_node() {
         written += 1;
         assert_eq!(client.connected_to().map(|node| node.get()), Some(hosts.leader().await));
     }
-    hosts.end().await;
+    hosts.shut_down().await;
 }
 
 #[tokio::test]
@@ -44,7 +44,7 @@ async fn thousands_of_pipelined_commands_are_answered() {
     let (a, b) = tokio::join!(client.write_many([1; 1_000]), other.write_many([1; 1_000]));
     assert!(a.iter().chain(&b).all(Result::is_ok));
     assert_eq!(client.read(()).await.unwrap(), 7_000);
-    hosts.end().await;
+    hosts.shut_down().await;
 }
 
 /// Tasks that add 1 repeatedly until they are stopped. Each returns how often it has done so.
@@ -73,12 +73,12 @@ impl Writers {
         Self { tasks: tasks.collect(), stop, written }
     }
 
-    async fn progress(&mut self) {
+    async fn await_progress(&mut self) {
         let before = *self.written.borrow();
         self.written.wait_for(|written| *written >= before + 50).await.unwrap();
     }
 
-    async fn end(self) -> u64 {
+    async fn stop_and_count(self) -> u64 {
         self.stop.send_replace(true);
         let mut all = 0;
         for task in self.tasks {
@@ -94,19 +94,19 @@ async fn commands_apply_once_across_leader_deaths() {
     let client = hosts.client().await.with_timeout(WAIT_MAX);
     let mut writers = Writers::start(&client, 16);
     for _ in 0..2 {
-        writers.progress().await;
+        writers.await_progress().await;
         let leader = hosts.leader().await;
         hosts.crash(leader).await;
-        writers.progress().await;
+        writers.await_progress().await;
         hosts.restart(leader).await;
     }
     // Also shut down a leader without a crash, so that it transfers its leadership.
     let leader = hosts.leader().await;
     hosts.stop(leader).await;
-    writers.progress().await;
-    let written = writers.end().await;
+    writers.await_progress().await;
+    let written = writers.stop_and_count().await;
     assert_eq!(client.read(()).await.unwrap(), written);
-    hosts.end().await;
+    hosts.shut_down().await;
 }
 
 /// Commands that it sends meanwhile are applied once.
@@ -129,7 +129,7 @@ async fn client_survives_restart_of_all_nodes() {
     assert!(read.await.unwrap() >= 1);
     let sum = client.read(()).await.unwrap();
     assert_eq!(sum, 101 + u64::from(sum == 102 && impatient.maybe_applied()));
-    hosts.end().await;
+    hosts.shut_down().await;
 }
 
 #[tokio::test]
@@ -141,5 +141,5 @@ async fn client_of_another_cluster_is_refused_at_once() {
         assert!(matches!(error, AttemptError::Refused(Refusal::Cluster { ours }) if ours == "sum"), "{error}");
     }
     assert!(refused.to_string().contains("sum"), "{refused}");
-    hosts.end().await;
+    hosts.shut_down().await;
 }

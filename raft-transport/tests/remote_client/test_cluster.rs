@@ -21,12 +21,12 @@ impl TestCluster {
         let (transports, addresses) = bind_three();
         let mut hosts = Self { running: BTreeMap::new(), addresses, directory };
         for (id, tcp) in transports {
-            hosts.start_on(id, tcp).await;
+            hosts.start_host(id, tcp).await;
         }
         hosts
     }
 
-    async fn start_on(&mut self, id: u64, tcp: Tcp) {
+    async fn start_host(&mut self, id: u64, tcp: Tcp) {
         let builder = host_builder(id, tcp).data_dir(self.directory.join(id.to_string())).peers(self.addresses.clone());
         self.running.insert(id, builder.start(Sum::default()).await.unwrap());
     }
@@ -34,7 +34,7 @@ impl TestCluster {
     /// Starts a host again at the same address.
     pub(crate) async fn restart(&mut self, id: u64) {
         let tcp = Tcp::bind(&self.addresses[&id]).unwrap();
-        self.start_on(id, tcp).await;
+        self.start_host(id, tcp).await;
     }
 
     pub(crate) async fn stop(&mut self, id: u64) {
@@ -61,7 +61,7 @@ impl TestCluster {
         RemoteClient::connect("sum", self.addresses.values().cloned()).await.unwrap()
     }
 
-    pub(crate) async fn end(mut self) {
+    pub(crate) async fn shut_down(mut self) {
         for id in self.running.keys().copied().collect::<Vec<_>>() {
             self.stop(id).await;
         }

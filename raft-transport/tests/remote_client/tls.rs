@@ -23,5 +23,5 @@ async fn client_uses_plaintext_only_if_configured() {
     let reasons = refused.attempts().iter().map(|(_, error)| error);
     assert!(reasons.clone().all(|error| matches!(error, AttemptError::Tls(TlsProblem::Unanswered))), "{refused}");
     assert!(reasons.count() > 0, "{refused}");
-    hosts.end().await;
+    hosts.shut_down().await;
 }

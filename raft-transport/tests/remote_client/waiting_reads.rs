@@ -31,7 +31,7 @@ async fn waiter_sees_rising_answers_across_crashes() {
         assert_eq!(answers.recv().await, Some(sum));
     }
     assert_eq!(waiter.await.unwrap().unwrap(), 4);
-    hosts.end().await;
+    hosts.shut_down().await;
 }
 
 /// A build without waiting reads refuses everything but the plain query.
@@ -45,7 +45,7 @@ async fn waiter_polls_node_of_older_build() {
             let forward = line.next_request();
             let is_plain = !forward.requests[0].starts_with(&[0xc1]);
             sum += u64::from(is_plain);
-            line.answer(&forward, if is_plain { Ok(sum) } else { Err(ForwardError::BadRequest) });
+            line.answer_all(&forward, if is_plain { Ok(sum) } else { Err(ForwardError::BadRequest) });
         }
         line
     });

@@ -55,7 +55,7 @@ fn member_has_moved_only_if_old_address_fails() {
     drop(b);
     let moved = Node::start(2);
     moved.connect(&a);
-    let mut left = a.wait("a move", |event| match event {
+    let mut left = a.wait_for_event("a move", |event| match event {
         Event::Moved { peer, to, left } if (peer, &to) == (moved.id, &moved.address) => Some(left),
         _ => None,
     });
@@ -72,7 +72,7 @@ fn host_finds_all_members_via_any_one_address() {
     let newcomer = Node::start_on(tcp.seeds([unused_address(), a.address.clone()]), hello(4));
     let is_of = |event: &Event, id| matches!(event, Event::Confirmed(by) if by.node == node(id));
     let mut missing = vec![1, 2];
-    newcomer.wait("confirmations of both", |event| {
+    newcomer.wait_for_event("confirmations of both", |event| {
         missing.retain(|id| !is_of(&event, *id));
         missing.is_empty().then_some(())
     });

@@ -44,7 +44,7 @@ fn connect_client(to: &Node) -> (RawSocket, ClientWelcome) {
 }
 
 fn expect_refusal(greeting: &ClientGreeting, to: &Node) -> Refusal {
-    RawSocket::refused_with_kind(CLIENT_GREETING, greeting, to)
+    RawSocket::expect_refusal_of_kind(CLIENT_GREETING, greeting, to)
 }
 
 /// Returns a request for an answer of this size; see `RecordingHost::asked`.
@@ -72,7 +72,7 @@ fn client_gets_member_addresses_and_replies() {
     assert_eq!(read_reply(&mut client), (1, 10));
     assert_eq!(read_reply(&mut client), (2, 100_000));
     assert_eq!(host.count(Count::ClientsAdmitted), 1);
-    client.finish();
+    client.close_and_wait();
     host.eventually("the client is gone", |host| host.count(Count::ClosedByPeer) == 1);
 }
 
@@ -92,7 +92,7 @@ fn client_limit_holds_and_slots_are_reused() {
     let (_second, _) = connect_client(&host);
     assert_eq!(expect_refusal(&greeting(), &host), Refusal::Crowded);
     assert_eq!(host.count(Count::RefusedCrowded), 1);
-    first.finish();
+    first.close_and_wait();
     host.eventually("the first is gone", |host| host.count(Count::ClosedByPeer) == 1);
     connect_client(&host);
 }

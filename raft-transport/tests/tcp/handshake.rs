@@ -46,7 +46,7 @@ fn dialing_wrong_node_reports_its_node_id() {
 #[test]
 fn peer_with_our_node_id_is_refused() {
     let a = Node::start(1);
-    assert_eq!(RawSocket::refused(&greeting(1, a.id), &a), Refusal::Identity { node: a.id });
+    assert_eq!(RawSocket::expect_refusal(&greeting(1, a.id), &a), Refusal::Identity { node: a.id });
     assert_eq!(a.count(Count::RefusedIdentity), 1);
 }
 
@@ -61,9 +61,9 @@ fn peer_without_common_version_is_refused() {
     }
     let a = Node::start(1);
     let future = NewerGreeting { magic: "raft-actor", version_min: 8, version_max: 9, everything_else: [1, 2, 3] };
-    assert_eq!(RawSocket::refused(&future, &a), Refusal::Version { ours: 1 });
+    assert_eq!(RawSocket::expect_refusal(&future, &a), Refusal::Version { ours: 1 });
     let past = Greeting { version_min: 0, version_max: 0, ..greeting(9, a.id) };
-    assert_eq!(RawSocket::refused(&past, &a), Refusal::Version { ours: 1 });
+    assert_eq!(RawSocket::expect_refusal(&past, &a), Refusal::Version { ours: 1 });
     assert_eq!(a.count(Count::RefusedVersion), 2);
     // A peer that supports this version and newer ones is accepted, and told to use this version.
     let mut newer = RawSocket::greet(&Greeting { version_max: 9, ..greeting(9, a.id) }, &a);
@@ -101,7 +101,7 @@ fn invalid_handshake_reply_is_retried() {
         let (kind, heard): (u8, Greeting) = raw.read_header();
         assert_eq!((kind, heard.to, heard.hello.node), (GREETING, 7, a.id), "{what}");
         raw.write(&answer);
-        raw.finish();
+        raw.close_and_wait();
     }
     // A silent listener is disconnected after the timeout.
     let mut silent = RawSocket::accept(&listener);

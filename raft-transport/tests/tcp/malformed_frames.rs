@@ -11,12 +11,12 @@ use crate::support::*;
 
 const FRAME_BYTES_MAX: u32 = 64 << 10;
 
-fn small_frames() -> TcpOptions {
+fn small_frame_options() -> TcpOptions {
     TcpOptions { frame_bytes_max: FRAME_BYTES_MAX, ..options() }
 }
 
 /// Returns a message of node 9 with entries.
-fn append(to: &Node, term: u64, index: u64) -> Envelope {
+fn append_entries_message(to: &Node, term: u64, index: u64) -> Envelope {
     let prev = LogPosition::new(Term::new(term), LogIndex::new(index));
     let at = |count| LogPosition::new(Term::new(term), LogIndex::new(index.saturating_add(count)));
     let entries = if index == u64::MAX {
@@ -42,16 +42,16 @@ fn forged_frame<H: Serialize>(version: u8, kind: u8, header: &H, payload: &[u8])
 
 #[test]
 fn frames_of_impossible_lengths_close_the_connection() {
-    let pair = HostAndPeer::start(small_frames());
+    let pair = HostAndPeer::start(small_frame_options());
     for length in [0, 1, 9] {
-        let mut raw = RawSocket::admitted(9, &pair.target);
+        let mut raw = RawSocket::connect_admitted(9, &pair.target);
         raw.write(&u32::to_be_bytes(length));
         raw.try_write(&vec![0; length as usize]);
         raw.wait_closed();
     }
     assert_eq!(pair.target.count(Count::ClosedFrameBroken), 3);
     for length in [FRAME_BYTES_MAX + 1, 1 << 30, u32::MAX] {
-        let mut raw = RawSocket::admitted(9, &pair.target);
+        let mut raw = RawSocket::connect_admitted(9, &pair.target);
         // The connection is closed because of the length alone, before more data is sent.
         raw.write(&length.to_be_bytes());
         raw.wait_closed();
@@ -62,8 +62,8 @@ fn frames_of_impossible_lengths_close_the_connection() {
 
 #[test]
 fn frame_limit_is_exact() {
-    let target = Node::start_with(hello(1), small_frames());
-    let mut raw = RawSocket::admitted(9, &target);
+    let target = Node::start_with(hello(1), small_frame_options());
+    let mut raw = RawSocket::connect_admitted(9, &target);
     let overhead = frame(&large_message(node(9), target.id, 1, 30_000)).len() - 30_000 - 4;
     let most = FRAME_BYTES_MAX as usize - overhead;
     let largest = large_message(node(9), target.id, 2, most);
@@ -78,11 +78,11 @@ fn frame_limit_is_exact() {
 #[test]
 fn truncated_frame_is_not_delivered() {
     let pair = HostAndPeer::start(options());
-    let whole = frame(&append(&pair.target, 3, 4));
+    let whole = frame(&append_entries_message(&pair.target, 3, 4));
     for end in 0..whole.len() {
-        let mut raw = RawSocket::admitted(9, &pair.target);
+        let mut raw = RawSocket::connect_admitted(9, &pair.target);
         raw.write(&whole[..end]);
-        raw.finish();
+        raw.close_and_wait();
     }
     assert_eq!(pair.target.count(Count::ClosedByPeer), whole.len() as u64);
     pair.assert_serves_only_peer();
@@ -90,16 +90,16 @@ fn truncated_frame_is_not_delivered() {
 
 #[test]
 fn frame_with_any_byte_changed_closes_the_connection() {
-    let pair = HostAndPeer::start(small_frames());
-    let whole = frame(&append(&pair.target, 3, 4));
+    let pair = HostAndPeer::start(small_frame_options());
+    let whole = frame(&append_entries_message(&pair.target, 3, 4));
     for at in 0..whole.len() {
         let mut changed = whole.clone();
         changed[at] ^= 0x40;
-        let mut raw = RawSocket::admitted(9, &pair.target);
+        let mut raw = RawSocket::connect_admitted(9, &pair.target);
         raw.try_write(&changed);
         // The flipped bit may be in the length of the frame. If the length became shorter, the rest of the frame is
         // invalid. If it became longer, the frame stays incomplete until the test ends the connection.
-        raw.finish();
+        raw.close_and_wait();
     }
     pair.assert_serves_only_peer();
 }
@@ -107,7 +107,7 @@ fn frame_with_any_byte_changed_closes_the_connection() {
 #[test]
 fn frame_of_a_future_version_closes_the_connection() {
     let pair = HostAndPeer::start(options());
-    let mut raw = RawSocket::admitted(9, &pair.target);
+    let mut raw = RawSocket::connect_admitted(9, &pair.target);
     raw.write(&forged_frame(2, 16, &(), &[]));
     raw.wait_closed();
     assert_eq!(pair.target.count(Count::ClosedFrameBroken), 1);
@@ -151,7 +151,7 @@ fn invalid_message_is_skipped_and_next_delivered() {
         ("a header that is none", forged_frame(1, 16, &(1, 2), &[])),
         ("a body that is none", forged_frame(1, 16, &Header { from: 9, to, group: 1, body: "x" }, &[])),
     ];
-    let mut raw = RawSocket::admitted(9, &pair.target);
+    let mut raw = RawSocket::connect_admitted(9, &pair.target);
     for (ignored, (what, bytes)) in (1..).zip(malformed) {
         raw.write(&bytes);
         raw.write(&frame(&message(node(9), pair.target.id, ignored)));
@@ -168,10 +168,10 @@ fn invalid_message_is_skipped_and_next_delivered() {
 #[test]
 fn extreme_numbers_are_passed_to_the_core() {
     let target = Node::start(1);
-    let mut raw = RawSocket::admitted(9, &target);
+    let mut raw = RawSocket::connect_admitted(9, &target);
     for (term, index) in [(u64::MAX, 0), (0, u64::MAX - 1), (u64::MAX, u64::MAX)] {
-        raw.write(&frame(&append(&target, term, index)));
-        assert_eq!(target.next_delivered(), append(&target, term, index));
+        raw.write(&frame(&append_entries_message(&target, term, index)));
+        assert_eq!(target.next_delivered(), append_entries_message(&target, term, index));
     }
 }
 
@@ -181,7 +181,7 @@ fn misaddressed_message_closes_the_connection() {
     let (us, friend) = (pair.target.id, pair.friend.id);
     let misaddressed = [message(friend, us, 1), message(us, us, 1), message(node(9), friend, 1)];
     for (closed, envelope) in (1..).zip(misaddressed) {
-        let mut raw = RawSocket::admitted(9, &pair.target);
+        let mut raw = RawSocket::connect_admitted(9, &pair.target);
         raw.write(&frame(&envelope));
         raw.wait_closed();
         assert_eq!(pair.target.count(Count::ClosedMisaddressed), closed, "{envelope:?}");
@@ -191,11 +191,11 @@ fn misaddressed_message_closes_the_connection() {
 
 #[test]
 fn noisy_peer_does_not_affect_others() {
-    let pair = HostAndPeer::start(small_frames());
+    let pair = HostAndPeer::start(small_frame_options());
     proptest!(ProptestConfig::with_cases(100), |(noise in proptest::collection::vec(any::<u8>(), 0..2000))| {
-        let mut raw = RawSocket::admitted(9, &pair.target);
+        let mut raw = RawSocket::connect_admitted(9, &pair.target);
         raw.try_write(&noise);
-        raw.finish();
+        raw.close_and_wait();
     });
     pair.assert_serves_only_peer();
 }

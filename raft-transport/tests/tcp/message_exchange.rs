@@ -58,7 +58,7 @@ fn forgotten_peer_is_answered_after_reconnect() {
 fn undeliverable_queued_message_is_reported_once() {
     let a = Node::start(1);
     // Nobody listens at the address that node 7 sends.
-    let _raw = RawSocket::admitted(7, &a);
+    let _raw = RawSocket::connect_admitted(7, &a);
     a.send(message(a.id, node(7), 1));
     a.wait_for_loss(node(7));
     assert_eq!(a.count(Count::DroppedUnconnected), 0, "it was dropped later");
@@ -107,7 +107,7 @@ fn incoming_connection_skips_reconnect_backoff() {
     first.write(&handshake_frame(REFUSED, &Refused { text: refusal.to_string(), refusal: refusal.clone() }));
     // After a refusal, the reconnect delay is at its maximum. Only a connection from the peer ends it earlier.
     assert_eq!(a.wait_refused_by(node(7)), refusal);
-    RawSocket::admitted(7, &a);
+    RawSocket::connect_admitted(7, &a);
     let mut second = RawSocket::accept(&listener);
     let (kind, _): (u8, Greeting) = second.read_header();
     assert_eq!(kind, GREETING);
@@ -153,8 +153,8 @@ fn forgotten_peer_is_disconnected_both_ways() {
 #[test]
 fn newer_connection_of_a_peer_replaces_the_older() {
     let a = Node::start(1);
-    let mut first = RawSocket::admitted(9, &a);
-    let mut second = RawSocket::admitted(9, &a);
+    let mut first = RawSocket::connect_admitted(9, &a);
+    let mut second = RawSocket::connect_admitted(9, &a);
     first.wait_closed();
     second.write(&frame(&message(node(9), a.id, 1)));
     assert_eq!(message_id(&a.next_delivered()), 1);
@@ -164,7 +164,7 @@ fn newer_connection_of_a_peer_replaces_the_older() {
 #[test]
 fn raft_and_snapshot_connections_of_a_peer_coexist() {
     let a = Node::start(1);
-    let mut raft = RawSocket::admitted(9, &a);
+    let mut raft = RawSocket::connect_admitted(9, &a);
     let lane = "Bulk".to_owned();
     let mut bulk = RawSocket::greet(&Greeting { lane, ..greeting(9, a.id) }, &a);
     bulk.read_frame();
@@ -179,12 +179,12 @@ fn dropping_transport_frees_port_and_connections() {
     let (a, b) = connected_pair();
     b.connect(&a);
     let mut silent = RawSocket::connect(&a);
-    let mut admitted = RawSocket::admitted(9, &a);
+    let mut admitted = RawSocket::connect_admitted(9, &a);
     a.stop_transport();
     TcpListener::bind(&a.address).unwrap();
     silent.wait_closed();
     admitted.wait_closed();
-    b.hung_up(a.id);
+    b.wait_for_disconnect(a.id);
 }
 
 #[test]
@@ -192,7 +192,7 @@ fn connections_made_before_the_start_are_served() {
     let tcp = Tcp::bind("127.0.0.1:0").unwrap().options(options());
     let early = std::net::TcpStream::connect(tcp.local_addr()).unwrap();
     let a = Node::start_on(tcp, hello(1));
-    let mut early = RawSocket::over(early);
+    let mut early = RawSocket::from_stream(early);
     early.write(&handshake_frame(GREETING, &greeting(9, a.id)));
     early.read_frame();
 }

@@ -46,7 +46,7 @@ fn black_holed_peer_does_not_delay_others() {
         assert_eq!(message_id(&friend.next_delivered()), expected);
         a.wait_for_loss(node(7));
     }
-    a.barrier();
+    a.await_sends_processed();
     assert_eq!(a.count(Count::DroppedUnconnected), 100);
     assert_eq!(a.count(Count::BytesOut), 100 * frame(&message(a.id, friend.id, 0)).len() as u64);
 }
@@ -78,7 +78,7 @@ fn slow_host_applies_backpressure() {
     sender.wait_for_loss(slow.id);
     assert!(slow.held_credits() <= CREDIT_BYTES as usize / 10_000, "{} messages at once", slow.held_credits());
     assert_eq!(sender.count(Count::Disconnected), 0);
-    sender.barrier();
+    sender.await_sends_processed();
     slow.release_credit();
     let delivered = sender.count(Count::MessagesOut);
     for _ in 0..delivered {
@@ -93,15 +93,15 @@ fn reconnecting_grants_no_extra_credit() {
     pair.target.hold_credit();
     let whole = frame(&large_message(node(9), pair.target.id, 1, 30_000));
     for _ in 0..20 {
-        let mut raw = RawSocket::admitted(9, &pair.target);
+        let mut raw = RawSocket::connect_admitted(9, &pair.target);
         raw.try_write(&whole);
     }
-    let mut last = RawSocket::admitted(9, &pair.target);
+    let mut last = RawSocket::connect_admitted(9, &pair.target);
     pair.assert_serves_peer(9);
     assert!(pair.target.held_credits() <= 3 + 1, "three of node 9, one of the friend");
     last.write(&frame(&message(node(9), pair.target.id, 2)));
     pair.target.release_credit();
-    pair.target.wait("the last message", |event| {
+    pair.target.wait_for_event("the last message", |event| {
         matches!(&event, Event::Delivered(envelope) if message_id(envelope) == 2).then_some(())
     });
 }
@@ -109,7 +109,7 @@ fn reconnecting_grants_no_extra_credit() {
 #[test]
 fn frame_larger_than_whole_credit_still_gets_through() {
     let target = Node::start_with(hello(1), TcpOptions { credit_bytes: 1000, ..options() });
-    let mut raw = RawSocket::admitted(9, &target);
+    let mut raw = RawSocket::connect_admitted(9, &target);
     for mark_sent in 0..3 {
         raw.write(&frame(&large_message(node(9), target.id, mark_sent, 50_000)));
         assert_eq!(message_id(&target.next_delivered()), mark_sent);
@@ -133,7 +133,7 @@ fn flow_control_charges_decoded_size_of_tiny_entries() {
         repair: None,
     });
     let envelope = Envelope { body: Body::Raft(message), ..self::message(node(9), pair.target.id, 0) };
-    let mut raw = RawSocket::admitted(9, &pair.target);
+    let mut raw = RawSocket::connect_admitted(9, &pair.target);
     raw.write(&frame(&envelope).repeat(20));
     let turns = 50;
     (0..turns).for_each(|_| pair.assert_serves_peer(9));

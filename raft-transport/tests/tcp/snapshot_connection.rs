@@ -12,14 +12,14 @@ use crate::support::*;
 
 const CHUNK_BYTES: usize = 100_000;
 
-fn id() -> SnapshotId {
+fn snapshot_id() -> SnapshotId {
     SnapshotId { position: LogPosition::new(Term::new(1), LogIndex::new(9)), size_bytes: 1 << 40, checksum: 7 }
 }
 
 /// Returns a part of a snapshot. `offset` is its position, and identifies it.
 fn chunk(from: &Node, to: raft_actor::NodeId, offset: u64) -> Envelope {
     let (term, round, bytes) = (Term::new(1), Round::new(1), vec![7; CHUNK_BYTES].into());
-    let body = Body::SnapshotChunk(SnapshotChunk { term, round, id: id(), offset, bytes });
+    let body = Body::SnapshotChunk(SnapshotChunk { term, round, id: snapshot_id(), offset, bytes });
     Envelope { from: from.id, to, group: GroupId::from(1), body }
 }
 
@@ -51,7 +51,8 @@ fn snapshot_chunks_use_separate_connection() {
 #[test]
 fn snapshot_replies_use_heartbeat_connection() {
     let (a, b) = connected_pair();
-    let reply = SnapshotReply { id: id(), round: Round::new(1), received: 5, outcome: SnapshotOutcome::Continue };
+    let reply =
+        SnapshotReply { id: snapshot_id(), round: Round::new(1), received: 5, outcome: SnapshotOutcome::Continue };
     let sent = Envelope { from: a.id, to: b.id, group: GroupId::from(1), body: Body::SnapshotReply(reply) };
     a.send(sent.clone());
     assert_eq!(b.next_delivered(), sent);
@@ -99,7 +100,7 @@ fn slow_snapshot_receiver_delays_only_snapshots() {
         a.send(message(a.id, slow.id, 1000 + at));
     }
     for at in 0..1000 {
-        let arrived = slow.wait("a heartbeat", |event| match event {
+        let arrived = slow.wait_for_event("a heartbeat", |event| match event {
             Event::Delivered(envelope) if matches!(envelope.body, Body::Raft(_)) => Some(envelope),
             _ => None,
         });
@@ -123,7 +124,7 @@ fn stalled_bulk_connection_is_replaced() {
     listener.set_nonblocking(true).unwrap();
     a.eventually("another one is opened", |a| {
         a.send(chunk(a, node(7), 1_000));
-        a.barrier();
+        a.await_sends_processed();
         listener.accept().is_ok()
     });
     a.send(message(a.id, node(7), 5));
@@ -153,7 +154,7 @@ fn snapshot_for_silent_peer_is_dropped_in_time() {
     a.send(chunk(&a, node(7), 0));
     a.eventually("the attempt ends", |a| a.count(Count::ConnectFailed) == 1);
     a.send(chunk(&a, node(7), 1));
-    a.barrier();
+    a.await_sends_processed();
     a.send(message(a.id, node(7), 5));
     assert_eq!(raft.read_frame(), frame(&message(a.id, node(7), 5))[4..]);
 }

@@ -198,7 +198,7 @@ impl Node {
     }
 
     /// Waits until all messages are queued, sent or dropped.
-    pub(crate) fn barrier(&self) {
+    pub(crate) fn await_sends_processed(&self) {
         let (done, reached) = channel();
         self.command(Command::Barrier(done));
         reached.recv_timeout(WAIT_MAX).unwrap();
@@ -222,17 +222,19 @@ impl Node {
     }
 
     /// Waits for an event, and ignores the earlier ones.
-    pub(crate) fn wait<T>(&self, what: &str, is_it: impl FnMut(Event) -> Option<T>) -> T {
+    pub(crate) fn wait_for_event<T>(&self, what: &str, is_it: impl FnMut(Event) -> Option<T>) -> T {
         let mut events = std::iter::from_fn(|| self.events.recv_timeout(WAIT_MAX).ok());
         events.find_map(is_it).unwrap_or_else(|| panic!("node {} has not got {what}; {:?}", self.id, self.counters))
     }
 
     pub(crate) fn wait_confirmed_by(&self, peer: NodeId) {
-        self.wait("a confirmation", |event| matches!(event, Event::Confirmed(by) if by.node == peer).then_some(()));
+        self.wait_for_event("a confirmation", |event| {
+            matches!(event, Event::Confirmed(by) if by.node == peer).then_some(())
+        });
     }
 
     pub(crate) fn wait_refused_by(&self, peer: NodeId) -> Refusal {
-        self.wait("a refusal", |event| match event {
+        self.wait_for_event("a refusal", |event| match event {
             Event::Refused(by, refusal) if by == peer => Some(refusal),
             _ => None,
         })
@@ -240,16 +242,16 @@ impl Node {
 
     pub(crate) fn wait_for_loss(&self, peer: NodeId) {
         let is_lost = |event| event == Event::Unreachable(peer) || event == Event::HungUp(peer);
-        self.wait("the loss of a peer", |event| is_lost(event).then_some(()));
+        self.wait_for_event("the loss of a peer", |event| is_lost(event).then_some(()));
     }
 
     /// Waits for the report that a peer has ended its connection.
-    pub(crate) fn hung_up(&self, peer: NodeId) {
-        self.wait("a peer that ends its connection", |event| (event == Event::HungUp(peer)).then_some(()));
+    pub(crate) fn wait_for_disconnect(&self, peer: NodeId) {
+        self.wait_for_event("a peer that ends its connection", |event| (event == Event::HungUp(peer)).then_some(()));
     }
 
     pub(crate) fn next_delivered(&self) -> Envelope {
-        self.wait("a message", |event| match event {
+        self.wait_for_event("a message", |event| match event {
             Event::Delivered(envelope) => Some(envelope),
             _ => None,
         })
@@ -412,17 +414,17 @@ pub(crate) struct RawSocket(pub TcpStream);
 
 impl RawSocket {
     pub(crate) fn connect(to: &Node) -> Self {
-        Self::over(TcpStream::connect(&to.address).unwrap())
+        Self::from_stream(TcpStream::connect(&to.address).unwrap())
     }
 
-    pub(crate) fn over(stream: TcpStream) -> Self {
+    pub(crate) fn from_stream(stream: TcpStream) -> Self {
         stream.set_read_timeout(Some(WAIT_MAX)).unwrap();
         stream.set_write_timeout(Some(WAIT_MAX)).unwrap();
         Self(stream)
     }
 
     pub(crate) fn accept(listener: &TcpListener) -> Self {
-        Self::over(listener.accept().unwrap().0)
+        Self::from_stream(listener.accept().unwrap().0)
     }
 
     /// Accepts a connection as node 7, and completes the handshake. Also returns whether the connection is for Raft
@@ -443,7 +445,7 @@ impl RawSocket {
     }
 
     /// Connects as node `from`, and completes the handshake.
-    pub(crate) fn admitted(from: u64, to: &Node) -> Self {
+    pub(crate) fn connect_admitted(from: u64, to: &Node) -> Self {
         let mut raw = Self::greet(&greeting(from, to.id), to);
         let (kind, welcome): (u8, Welcome) = raw.read_header();
         assert_eq!((kind, welcome.hello.node, welcome.version), (WELCOME, to.id, 1));
@@ -451,12 +453,12 @@ impl RawSocket {
     }
 
     /// Sends `greeting`, and returns the reason of the refusal.
-    pub(crate) fn refused<H: Serialize>(greeting: &H, to: &Node) -> Refusal {
-        Self::refused_with_kind(GREETING, greeting, to)
+    pub(crate) fn expect_refusal<H: Serialize>(greeting: &H, to: &Node) -> Refusal {
+        Self::expect_refusal_of_kind(GREETING, greeting, to)
     }
 
     /// Sends a first message of another kind, and returns the reason of the refusal.
-    pub(crate) fn refused_with_kind<H: Serialize>(kind: u8, greeting: &H, to: &Node) -> Refusal {
+    pub(crate) fn expect_refusal_of_kind<H: Serialize>(kind: u8, greeting: &H, to: &Node) -> Refusal {
         let mut raw = Self::connect(to);
         raw.write(&handshake_frame(kind, greeting));
         let (kind, refused): (u8, Refused) = raw.read_header();
@@ -501,7 +503,7 @@ impl RawSocket {
     }
 
     /// Closes the connection for writing, and waits until the other end has closed it as well.
-    pub(crate) fn finish(mut self) {
+    pub(crate) fn close_and_wait(mut self) {
         let _ = self.0.shutdown(Shutdown::Write);
         self.wait_closed();
     }
@@ -546,6 +548,6 @@ impl HostAndPeer {
             Event::Delivered(envelope) if envelope.from != node(other) => Some(envelope),
             _ => None,
         };
-        assert_eq!(self.target.wait("the friend", heard), sent);
+        assert_eq!(self.target.wait_for_event("the friend", heard), sent);
     }
 }

@@ -11,7 +11,7 @@ fn silent_connections_do_not_lock_out_peers() {
     let pair = HostAndPeer::start(options);
     let mut silent: Vec<RawSocket> = (0..300).map(|_| RawSocket::connect(&pair.target)).collect();
     // The peer is last in the queue and still gets accepted, because the oldest silent connections are closed.
-    RawSocket::admitted(9, &pair.target);
+    RawSocket::connect_admitted(9, &pair.target);
     assert_eq!(pair.target.count(Count::Accepted), 302);
     assert!(pair.target.count(Count::HandshakeCrowdedOut) >= 293 - 1);
     for raw in &mut silent[..292] {
@@ -68,7 +68,7 @@ fn truncated_or_corrupt_handshake_is_refused() {
     for end in 0..whole.len() {
         let mut raw = RawSocket::connect(&pair.target);
         raw.write(&whole[..end]);
-        raw.finish();
+        raw.close_and_wait();
     }
     assert_eq!(pair.target.count(Count::HandshakeCutOff), whole.len() as u64);
     for at in 0..whole.len() {
@@ -76,7 +76,7 @@ fn truncated_or_corrupt_handshake_is_refused() {
         changed[at] ^= 0x10;
         let mut raw = RawSocket::connect(&pair.target);
         raw.try_write(&changed);
-        raw.finish();
+        raw.close_and_wait();
     }
     assert_eq!(pair.target.count(Count::Admitted), 1, "the friend alone");
     pair.assert_serves_only_peer();
@@ -113,16 +113,16 @@ fn messages_before_handshake_are_not_delivered() {
 #[test]
 fn peers_over_limit_are_closed_until_slot_frees() {
     let pair = HostAndPeer::start(TcpOptions { connections_max: 3, ..options() });
-    let first = RawSocket::admitted(11, &pair.target);
-    let _second = RawSocket::admitted(12, &pair.target);
+    let first = RawSocket::connect_admitted(11, &pair.target);
+    let _second = RawSocket::connect_admitted(12, &pair.target);
     let mut third = RawSocket::greet(&greeting(13, pair.target.id), &pair.target);
     third.wait_closed();
     assert_eq!(pair.target.count(Count::ClosedTooMany), 1);
     // The host has its maximum number of connections. It still tells an invalid peer the reason of its refusal, and
     // still accepts a known peer that reconnects.
-    assert!(matches!(RawSocket::refused(&greeting(14, node(5)), &pair.target), Refusal::Target { .. }));
-    RawSocket::admitted(12, &pair.target);
-    first.finish();
-    RawSocket::admitted(13, &pair.target);
+    assert!(matches!(RawSocket::expect_refusal(&greeting(14, node(5)), &pair.target), Refusal::Target { .. }));
+    RawSocket::connect_admitted(12, &pair.target);
+    first.close_and_wait();
+    RawSocket::connect_admitted(13, &pair.target);
     pair.assert_serves_only_peer();
 }

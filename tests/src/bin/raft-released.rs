@@ -26,7 +26,7 @@ Example, within the repository:
 
 fn main() -> ExitCode {
     let directory = Options::parse().directory;
-    match write(&directory) {
+    match write_fixtures(&directory) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
             eprintln!("raft-released: cannot write to {}: {error}", directory.display());
@@ -35,7 +35,7 @@ fn main() -> ExitCode {
     }
 }
 
-fn write(directory: &Path) -> io::Result<()> {
+fn write_fixtures(directory: &Path) -> io::Result<()> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_io().build()?;
     fs::create_dir_all(directory)?;
     for scenario in Scenario::ALL {

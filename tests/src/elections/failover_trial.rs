@@ -58,11 +58,11 @@ pub fn trial(line: &Experiment, network: &NetworkDelays, seed: u64) -> Option<Du
     let mut cluster =
         Cluster { line: *line, network: *network, rng, servers: BTreeMap::new(), queue: BTreeMap::new(), queued: 0 };
     for (id, length) in SURVIVORS.map(NodeId::from).into_iter().zip(lengths) {
-        cluster.start(id, length, id == preferred, crash);
+        cluster.start_server(id, length, id == preferred, crash);
     }
     let until = crash.after(CAP);
     loop {
-        let (now, id, input) = cluster.next();
+        let (now, id, input) = cluster.next_event();
         if now > until {
             return None;
         }
@@ -85,7 +85,7 @@ struct Cluster {
 
 impl Cluster {
     /// Starts a server that has `length` entries in its log, and lets it hear the leader for the last time.
-    fn start(&mut self, id: NodeId, length: u64, is_preferred: bool, crash: Time) {
+    fn start_server(&mut self, id: NodeId, length: u64, is_preferred: bool, crash: Time) {
         let voters = (1..=5).map(|n| (NodeId::from(n), String::new()));
         let mut log = Log::new(LogPosition::ZERO, Configuration::of_voters(voters));
         for index in 1..=length {
@@ -123,7 +123,7 @@ impl Cluster {
     }
 
     /// Returns the next event, its time, and the server that it concerns.
-    fn next(&mut self) -> (Time, NodeId, Input) {
+    fn next_event(&mut self) -> (Time, NodeId, Input) {
         let deadlines = self.servers.values().map(|raft| (raft.next_deadline(), raft.id()));
         let (deadline, id) = deadlines.min().expect("there are survivors");
         match self.queue.first_entry() {

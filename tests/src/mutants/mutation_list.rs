@@ -108,7 +108,7 @@ pub fn mutations(workspace: &Path) -> Result<Vec<Mutation>, ListError> {
     names.sort();
     let mut all = Vec::new();
     for name in names {
-        all.extend(read(&directory, &name)?);
+        all.extend(read_mutation_file(&directory, &name)?);
     }
     Ok(all)
 }
@@ -119,10 +119,10 @@ pub fn mutations(workspace: &Path) -> Result<Vec<Mutation>, ListError> {
 /// # Errors
 /// If the file with these changes cannot be read.
 pub fn disabled_self_checks(workspace: &Path) -> Result<Vec<Mutation>, ListError> {
-    read(&workspace.join(LISTS), SECOND_OPINION)
+    read_mutation_file(&workspace.join(LISTS), SECOND_OPINION)
 }
 
-fn read(directory: &Path, name: &str) -> Result<Vec<Mutation>, ListError> {
+fn read_mutation_file(directory: &Path, name: &str) -> Result<Vec<Mutation>, ListError> {
     let path = format!("{LISTS}/{name}");
     match fs::read_to_string(directory.join(name)) {
         Ok(text) => parse(&path, &text),

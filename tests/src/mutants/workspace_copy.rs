@@ -119,7 +119,7 @@ impl WorkspaceCopy {
     /// # Errors
     /// If the copy of the workspace does not compile.
     pub fn build(&self) -> Result<PathBuf, WorkspaceCopyError> {
-        self.cargo(&["build", "--release", "-p", "raft-tests", "--bin", "raft-sim"])?;
+        self.run_cargo(&["build", "--release", "-p", "raft-tests", "--bin", "raft-sim"])?;
         Ok(self.target.join("release").join(format!("raft-sim{}", std::env::consts::EXE_SUFFIX)))
     }
 
@@ -128,10 +128,10 @@ impl WorkspaceCopy {
     /// # Errors
     /// If they do not.
     pub fn check(&self) -> Result<(), WorkspaceCopyError> {
-        self.cargo(&["check", "-p", "raft-actor", "--features", "sim"])
+        self.run_cargo(&["check", "-p", "raft-actor", "--features", "sim"])
     }
 
-    fn cargo(&self, arguments: &[&str]) -> Result<(), WorkspaceCopyError> {
+    fn run_cargo(&self, arguments: &[&str]) -> Result<(), WorkspaceCopyError> {
         let cargo = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
         let output = Command::new(cargo)
             .args(arguments)

@@ -44,7 +44,7 @@ enum Direction {
 }
 
 impl Direction {
-    fn other(self) -> Self {
+    fn opposite(self) -> Self {
         match self {
             Self::There => Self::Back,
             Self::Back => Self::There,
@@ -109,13 +109,13 @@ impl Connection {
     pub(super) async fn forward(self, mut client: TcpStream) {
         let opened = tokio::select! {
             biased;
-            end = self.ended_by_test() => Err(end),
+            end = self.wait_until_ended_by_test() => Err(end),
             opened = self.open(&mut client) => opened,
         };
         let mut server = match opened {
             Ok(server) => server,
             Err(end) => {
-                end.count(&self.shared);
+                end.record_in_counters(&self.shared);
                 return reset_on_close(&client);
             }
         };
@@ -126,18 +126,18 @@ impl Connection {
             let (server_in, server_out) = server.split();
             let both = async {
                 tokio::try_join!(
-                    self.pump(Direction::There, client_in, server_out),
-                    self.pump(Direction::Back, server_in, client_out),
+                    self.forward_direction(Direction::There, client_in, server_out),
+                    self.forward_direction(Direction::Back, server_in, client_out),
                 )
             };
             tokio::select! {
                 biased;
-                end = self.ended_by_test() => Err(end),
+                end = self.wait_until_ended_by_test() => Err(end),
                 result = both => result.map(drop),
             }
         };
         let Err(end) = ended else { return };
-        end.count(&self.shared);
+        end.record_in_counters(&self.shared);
         reset_on_close(&client);
         reset_on_close(&server);
         drop(client);
@@ -146,7 +146,7 @@ impl Connection {
         }
     }
 
-    async fn ended_by_test(&self) -> CloseReason {
+    async fn wait_until_ended_by_test(&self) -> CloseReason {
         let RequestedFaults { resets, abandons, .. } = self.opened_at;
         self.await_faults(|orders| orders.resets != resets || orders.abandons != abandons).await;
         if self.orders.borrow().resets != resets { CloseReason::Requested } else { CloseReason::Abandoned }
@@ -217,7 +217,12 @@ impl Connection {
     }
 
     /// Forwards the bytes of one direction. Returns when that direction was closed in order.
-    async fn pump(&self, way: Direction, reader: ReadHalf<'_>, writer: WriteHalf<'_>) -> Result<(), CloseReason> {
+    async fn forward_direction(
+        &self,
+        way: Direction,
+        reader: ReadHalf<'_>,
+        writer: WriteHalf<'_>,
+    ) -> Result<(), CloseReason> {
         let (pieces, to_write) = mpsc::channel(PIECES_MAX);
         tokio::try_join!(self.read(way, reader, pieces), self.write(way, writer, to_write)).map(drop)
     }
@@ -312,7 +317,7 @@ impl Connection {
             if written.is_err() {
                 // The receiver is gone. The sender learns that from a notice in the opposite direction, so wait until
                 // data can pass in that direction.
-                self.await_flow(way.other()).await;
+                self.await_flow(way.opposite()).await;
                 return Err(CloseReason::Broken);
             }
             add(way.forwarded_bytes(&self.shared.counts), bytes);
@@ -322,7 +327,7 @@ impl Connection {
 }
 
 impl CloseReason {
-    fn count(self, shared: &LinkState) {
+    fn record_in_counters(self, shared: &LinkState) {
         match self {
             Self::Requested => increment(&shared.counts.resets),
             Self::Abandoned => increment(&shared.counts.abandoned),

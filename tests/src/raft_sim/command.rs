@@ -40,7 +40,7 @@ pub fn main_with<S: Machine>(options: &Options, out: &mut dyn Write) -> io::Resu
     }
     let seeds = options.range();
     let jobs = options.jobs().min(usize::try_from(seeds.end - seeds.start).unwrap_or(usize::MAX));
-    let since = Stopwatch::now();
+    let since = Stopwatch::start();
     let bar = progress_bar(seeds.end - seeds.start).with_message("0 failed");
     let mut totals = Totals::default();
     let mut written = Ok(());

@@ -115,10 +115,10 @@ impl<A: Fn(&RunConfig) -> Option<Box<RunFailure>> + Sync> Shrinker<A> {
         loop {
             let before = self.best.run.clone();
             self.shorten_faults();
-            self.fewer_faults();
-            self.fewer_clients();
-            self.fewer_servers();
-            self.fewer_groups();
+            self.reduce_faults();
+            self.reduce_clients();
+            self.reduce_servers();
+            self.reduce_groups();
             if self.best.run == before || self.is_exhausted() {
                 return;
             }
@@ -144,8 +144,8 @@ impl<A: Fn(&RunConfig) -> Option<Box<RunFailure>> + Sync> Shrinker<A> {
 
     /// Leaves out as many faults as possible, first many at a time. This is the algorithm ddmin of Zeller and
     /// Hildebrandt.
-    fn fewer_faults(&mut self) {
-        let mut left = self.faults();
+    fn reduce_faults(&mut self) {
+        let mut left = self.fault_numbers();
         if left.is_empty() || self.any_fails([self.with_only_faults(Vec::new())]) {
             return;
         }
@@ -157,7 +157,7 @@ impl<A: Fn(&RunConfig) -> Option<Box<RunFailure>> + Sync> Shrinker<A> {
                 (0..left.len()).step_by(size).map(|start| self.with_only_faults(without(start))).collect();
             if self.any_fails(smaller) {
                 pieces = (pieces - 1).max(2);
-                left = self.faults();
+                left = self.fault_numbers();
             } else if size == 1 {
                 return;
             } else {
@@ -167,7 +167,7 @@ impl<A: Fn(&RunConfig) -> Option<Box<RunFailure>> + Sync> Shrinker<A> {
     }
 
     /// Returns the numbers of the faults in the best run.
-    fn faults(&self) -> Vec<usize> {
+    fn fault_numbers(&self) -> Vec<usize> {
         self.best.run.planned().iter().map(|fault| fault.number).collect()
     }
 
@@ -175,18 +175,18 @@ impl<A: Fn(&RunConfig) -> Option<Box<RunFailure>> + Sync> Shrinker<A> {
         RunConfig { only_faults: Some(faults), ..self.best.run.clone() }
     }
 
-    fn fewer_clients(&mut self) {
+    fn reduce_clients(&mut self) {
         let run = self.best.run.clone();
         self.any_fails((0..run.clients).map(|clients| RunConfig { clients, ..run.clone() }));
     }
 
-    fn fewer_servers(&mut self) {
+    fn reduce_servers(&mut self) {
         let run = self.best.run.clone();
         let fewer = [1, 3, 5].into_iter().filter(|nodes| *nodes < run.nodes);
         self.any_fails(fewer.map(|nodes| RunConfig { nodes, ..run.clone() }));
     }
 
-    fn fewer_groups(&mut self) {
+    fn reduce_groups(&mut self) {
         let run = self.best.run.clone();
         self.any_fails((1..run.groups).map(|groups| RunConfig { groups, ..run.clone() }));
     }

@@ -21,7 +21,7 @@ pub(super) struct Stopwatch {
 }
 
 impl Stopwatch {
-    pub(super) fn now() -> Self {
+    pub(super) fn start() -> Self {
         Self { begun: Instant::now(), cpu: cpu_time() }
     }
 

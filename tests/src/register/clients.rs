@@ -8,7 +8,7 @@ use raft_actor::consensus::GroupId;
 use raft_simulator::history::{Action, Answer, Outcome as Ended};
 use raft_simulator::{Call, Chance, Outcome, Request, Return, Workload};
 
-use super::key_histories::{CheckCounts, FOR_EVER, KeyHistories, key_of};
+use super::key_histories::{CheckCounts, FOR_EVER, KeyHistories, key_in_use_at};
 use super::{Command, Get, Key, Response, Value};
 
 /// Clients that read, write and compare-and-swap a few keys, and check the answers.
@@ -49,7 +49,7 @@ impl RegisterClients {
         (Self { histories, counts, now_us: 0, made_for: Vec::new(), believed: Vec::new() }, told)
     }
 
-    fn of(&mut self, group: GroupId) -> &mut KeyHistories {
+    fn histories_of(&mut self, group: GroupId) -> &mut KeyHistories {
         self.histories.entry(group).or_insert_with(|| KeyHistories::new(Arc::clone(&self.counts)))
     }
 
@@ -73,7 +73,8 @@ impl RegisterClients {
     }
 
     fn request(&mut self, client: usize, chance: &mut Chance) -> Request<Command, Get> {
-        let mut key = if chance.happens(FOR_EVER_PARTS) { FOR_EVER } else { key_of(self.now_us, chance.number()) };
+        let mut key =
+            if chance.happens(FOR_EVER_PARTS) { FOR_EVER } else { key_in_use_at(self.now_us, chance.number()) };
         match chance.between(0..=99) {
             0..=44 => {
                 let length = if chance.happens(LONG_PARTS) { chance.between(0..=LONG_BYTES_MAX) } else { 0 };
@@ -119,15 +120,15 @@ where
         let (key, action) = match call.what {
             Request::Write(command) => (command.key(), action_of(command)),
             Request::Read(Get(key)) | Request::ReadLease(Get(key)) => (*key, Action::Get),
-            Request::ReadLocal(Get(key)) => return self.of(call.group).record_stale_read(call.request, *key),
+            Request::ReadLocal(Get(key)) => return self.histories_of(call.group).record_stale_read(call.request, *key),
         };
-        self.of(call.group).record_call(call.request, call.client, key, action, call.at_us);
+        self.histories_of(call.group).record_call(call.request, call.client, key, action, call.at_us);
     }
 
     fn returned(&mut self, returned: &Return<'_, S>) -> Result<(), String> {
         self.now_us = returned.at_us;
         let client = returned.client;
-        if let Some(key) = self.of(returned.group).take_stale_read(returned.request) {
+        if let Some(key) = self.histories_of(returned.group).take_stale_read(returned.request) {
             return match returned.outcome {
                 Outcome::Answered(value) => self.check_stale_read(key, *value),
                 Outcome::Applied(_) | Outcome::Failed | Outcome::Unknown => Ok(()),
@@ -143,7 +144,7 @@ where
             Outcome::Failed => Ended::Failed,
             Outcome::Unknown => Ended::Unknown,
         };
-        let (key, action) = self.of(returned.group).record_outcome(returned.request, returned.at_us, ended);
+        let (key, action) = self.histories_of(returned.group).record_outcome(returned.request, returned.at_us, ended);
         match (ended, action) {
             (Ended::Done(Answer::Found(value) | Answer::Mismatch { current: value }), _) => {
                 self.note_value(client, key, value);
@@ -154,7 +155,7 @@ where
             (Ended::Done(Answer::Changed { .. }), Action::Delete | Action::Get) => self.note_value(client, key, None),
             (Ended::Failed | Ended::Unknown, _) => {}
         }
-        self.of(returned.group).check_finished_keys(returned.at_us)
+        self.histories_of(returned.group).check_finished_keys(returned.at_us)
     }
 
     fn finished(&mut self) -> Result<(), String> {

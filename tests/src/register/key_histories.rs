@@ -21,12 +21,12 @@ const KEYS_AT_A_TIME: u64 = 3;
 const GRACE_US: u64 = EPOCH_US;
 
 /// Returns one of the keys that are in use at this time.
-pub(super) fn key_of(now_us: u64, which: u64) -> Key {
+pub(super) fn key_in_use_at(now_us: u64, which: u64) -> Key {
     1 + now_us / EPOCH_US * KEYS_AT_A_TIME + which % KEYS_AT_A_TIME
 }
 
 /// Returns the time at which the use of a key ends.
-fn end_us(key: Key) -> u64 {
+fn key_end_us(key: Key) -> u64 {
     if key == FOR_EVER { u64::MAX } else { ((key - 1) / KEYS_AT_A_TIME + 1) * EPOCH_US }
 }
 
@@ -72,7 +72,7 @@ impl KeyHistories {
 
     /// Returns whether new requests for this key may begin at this time.
     pub(super) fn is_in_use(key: Key, now_us: u64) -> bool {
-        now_us < end_us(key)
+        now_us < key_end_us(key)
     }
 
     /// Records a request that belongs to a history.
@@ -102,7 +102,7 @@ impl KeyHistories {
     pub(super) fn check_finished_keys(&mut self, now_us: u64) -> Result<(), String> {
         while let Some((&key, _)) = self.keys.range(FOR_EVER + 1..).next() {
             let is_asked_about = || self.under_way.values().any(|(about, ..)| *about == key);
-            if now_us < end_us(key).saturating_add(GRACE_US) || is_asked_about() {
+            if now_us < key_end_us(key).saturating_add(GRACE_US) || is_asked_about() {
                 break;
             }
             let history = self.keys.remove(&key).expect("it was just found");

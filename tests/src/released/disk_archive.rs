@@ -52,15 +52,15 @@ fn pack_file(bytes: &[u8], out: &mut Vec<u8>) {
 pub fn unpack(packed: &[u8]) -> Disks {
     let (mut disks, mut rest) = (Disks::new(), PackedDisk(packed));
     while !rest.0.is_empty() {
-        let length = rest.number::<2>();
+        let length = rest.read_number::<2>();
         let name = std::str::from_utf8(rest.take(length)).expect("a name is text");
         let (node, path) = name.split_once('/').expect("a name begins with the node's id");
-        let length = rest.number::<8>();
+        let length = rest.read_number::<8>();
         let mut bytes = Vec::with_capacity(length);
         while bytes.len() < length {
-            let literal = rest.number::<4>();
+            let literal = rest.read_number::<4>();
             bytes.extend_from_slice(rest.take(literal));
-            let equal = rest.number::<4>();
+            let equal = rest.read_number::<4>();
             bytes.resize(bytes.len() + equal, rest.take(1)[0]);
         }
         let node = node.parse().expect("a node's id is a number");
@@ -89,7 +89,7 @@ impl<'a> PackedDisk<'a> {
         taken
     }
 
-    fn number<const BYTES: usize>(&mut self) -> usize {
+    fn read_number<const BYTES: usize>(&mut self) -> usize {
         let mut number = [0; 8];
         number[..BYTES].copy_from_slice(self.take(BYTES));
         usize::try_from(u64::from_le_bytes(number)).expect("packed files fit into memory")

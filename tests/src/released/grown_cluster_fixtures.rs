@@ -28,7 +28,7 @@ pub(super) async fn write_founded() -> (Disks, BTreeMap<u64, ClientView>) {
 }
 
 pub(super) async fn write_restored() -> (Disks, BTreeMap<u64, ClientView>) {
-    let (old, members, in_backup) = old_cluster().await;
+    let (old, members, in_backup) = start_old_cluster().await;
     let backup = members.nodes[&3].with_timeout(WAIT_MAX).admin().backup().await.expect("it serves");
     let mut bytes = Vec::new();
     { backup }.read_to_end(&mut bytes).expect("it can be read");
@@ -42,7 +42,7 @@ pub(super) async fn write_restored() -> (Disks, BTreeMap<u64, ClientView>) {
 }
 
 pub(super) async fn write_recovered() -> (Disks, BTreeMap<u64, ClientView>) {
-    let (old, members, mut told) = old_cluster().await;
+    let (old, members, mut told) = start_old_cluster().await;
     members.nodes[&1].with_timeout(WAIT_MAX).snapshot().await.expect("there is space");
     finish_cluster(members, &mut told).await;
     recover_on(&old[&1].process(), DATA, 1).expect("it is intact");
@@ -61,7 +61,7 @@ pub fn restore_backup(disk: &SimDisk) -> SimDisk {
     restored
 }
 
-async fn old_cluster() -> (Disks, RunningHosts, ClientView) {
+async fn start_old_cluster() -> (Disks, RunningHosts, ClientView) {
     let disks: Disks = FOUNDERS.into_iter().map(|node| (node, SimDisk::new(node))).collect();
     let (members, mut told) = (RunningHosts::start(&disks).await, ClientView::default());
     told.write(&members.nodes[&1], 20).await;

@@ -16,7 +16,7 @@ pub const LABELS: [(&str, &str); 2] = [("rack", "7"), ("zone", "b")];
 /// Nothing can listen at this address, so a recorded greeting leads no host to another program.
 const ANY_PORT: &str = "127.0.0.1:0";
 
-fn host(node: u64, tcp: Tcp, founder: SocketAddr) -> HostBuilder {
+fn host_builder(node: u64, tcp: Tcp, founder: SocketAddr) -> HostBuilder {
     let builder = RaftHost::builder().node(node).cluster("released").disk(SimDisk::new(node).process()).data_dir(DATA);
     builder.transport(tcp).peers([(1, founder.to_string())])
 }
@@ -28,7 +28,7 @@ fn host(node: u64, tcp: Tcp, founder: SocketAddr) -> HostBuilder {
 pub async fn greeting() -> Vec<u8> {
     let listener = TcpListener::bind(ANY_PORT).await.expect("a port is free");
     let tcp = Tcp::bind(ANY_PORT).expect("a port is free").advertise(ANY_PORT);
-    let builder = host(2, tcp, listener.local_addr().expect("it listens")).join();
+    let builder = host_builder(2, tcp, listener.local_addr().expect("it listens")).join();
     let builder = LABELS.into_iter().fold(builder, |builder, (name, value)| builder.label(name, value));
     let raft = builder.start(Register::default()).await.expect("the host starts");
     let (mut connection, _) = listener.accept().await.expect("the host connects");
@@ -46,5 +46,5 @@ pub async fn greeting() -> Vec<u8> {
 pub async fn greeted_host() -> (RaftHandle<Register>, SocketAddr) {
     let tcp = Tcp::bind(ANY_PORT).expect("a port is free");
     let address = tcp.local_addr();
-    (host(1, tcp, address).start(Register::default()).await.expect("the host starts"), address)
+    (host_builder(1, tcp, address).start(Register::default()).await.expect("the host starts"), address)
 }

@@ -51,7 +51,7 @@ pub fn frame_bytes(digits: &str) -> Vec<u8> {
     (0..digits.len()).step_by(2).map(byte).collect()
 }
 
-fn at(term: u64, index: u64) -> LogPosition {
+fn log_position(term: u64, index: u64) -> LogPosition {
     LogPosition::new(Term::new(term), LogIndex::new(index))
 }
 
@@ -66,23 +66,26 @@ fn raft_messages() -> Vec<(&'static str, Message)> {
         rest: false,
         repair: None,
     };
-    let heartbeat = append(at(7, 41), vec![]);
+    let heartbeat = append(log_position(7, 41), vec![]);
     let repair = Some(RepairTarget { damage: DamageId(99), through: LogIndex::new(41) });
     let reply = |outcome, damage| Message::AppendEntriesReply(AppendEntriesReply { term, round, outcome, damage });
-    let conflict = AppendOutcome::Conflict { refused: LogIndex::new(41), hint: at(5, 30) };
+    let conflict = AppendOutcome::Conflict { refused: LogIndex::new(41), hint: log_position(5, 30) };
     vec![
-        ("PreVote", Message::PreVote(PreVote { term, last: at(6, 41) })),
+        ("PreVote", Message::PreVote(PreVote { term, last: log_position(6, 41) })),
         ("PreVoteReply", Message::PreVoteReply(PreVoteReply { term, granted: true })),
-        ("RequestVote", Message::RequestVote(RequestVote { term, last: at(6, 41), leadership_transfer: false })),
+        (
+            "RequestVote",
+            Message::RequestVote(RequestVote { term, last: log_position(6, 41), leadership_transfer: false }),
+        ),
         (
             "RequestVote.of_transfer",
-            Message::RequestVote(RequestVote { term, last: at(6, 41), leadership_transfer: true }),
+            Message::RequestVote(RequestVote { term, last: log_position(6, 41), leadership_transfer: true }),
         ),
         ("RequestVoteReply", Message::RequestVoteReply(RequestVoteReply { term, granted: false })),
         ("AppendEntries.heartbeat", Message::AppendEntries(heartbeat.clone())),
         ("AppendEntries.rest", Message::AppendEntries(AppendEntries { rest: true, ..heartbeat.clone() })),
         ("AppendEntries.repair", Message::AppendEntries(AppendEntries { repair, ..heartbeat })),
-        ("AppendEntries.entries", Message::AppendEntries(append(at(5, 41), entries()))),
+        ("AppendEntries.entries", Message::AppendEntries(append(log_position(5, 41), entries()))),
         ("AppendEntriesReply.matched", reply(AppendOutcome::Matched { durable: LogIndex::new(41) }, None)),
         ("AppendEntriesReply.conflict", reply(conflict, None)),
         ("AppendEntriesReply.stale", reply(AppendOutcome::Stale, None)),
@@ -113,7 +116,15 @@ fn entries() -> Vec<Entry> {
         Payload::Configuration(Box::new(waiting)),
         Payload::Configuration(Box::new(joint)),
     ];
-    let positions = [at(5, 42), at(5, 43), at(5, 44), at(5, 45), at(6, 46), at(6, 47), at(7, 48)];
+    let positions = [
+        log_position(5, 42),
+        log_position(5, 43),
+        log_position(5, 44),
+        log_position(5, 45),
+        log_position(6, 46),
+        log_position(6, 47),
+        log_position(7, 48),
+    ];
     positions.into_iter().zip(payloads).map(|(position, payload)| Entry { position, payload }).collect()
 }
 
@@ -156,7 +167,7 @@ fn reply_messages() -> Vec<(String, Body)> {
 }
 
 fn snapshot_messages() -> Vec<(String, Body)> {
-    let id = SnapshotId { position: at(6, 41), size_bytes: 5_000, checksum: 0xdead_beef };
+    let id = SnapshotId { position: log_position(6, 41), size_bytes: 5_000, checksum: 0xdead_beef };
     let (term, round) = (Term::new(7), Round::new(900));
     let chunk = |offset, bytes: &[u8]| {
         Body::SnapshotChunk(SnapshotChunk { term, round, id, offset, bytes: bytes.to_vec().into() })

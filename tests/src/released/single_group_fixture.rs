@@ -45,7 +45,7 @@ impl RunningHosts {
     async fn start_with(disks: &Disks, founders: &'static [u64]) -> Self {
         let mut members = Self { nodes: BTreeMap::new(), network: LocalNetwork::default(), founders };
         for (node, disk) in disks {
-            members.nodes.insert(*node, start_one(*node, disk, &members.network, founders).await);
+            members.nodes.insert(*node, start_host(*node, disk, &members.network, founders).await);
         }
         members
     }
@@ -55,7 +55,7 @@ impl RunningHosts {
     /// # Panics
     /// If the host does not start.
     pub async fn start_old_member(&self, node: u64, disk: &SimDisk) -> RaftHandle<Register> {
-        start_one(node, disk, &self.network, &FOUNDERS).await
+        start_host(node, disk, &self.network, &FOUNDERS).await
     }
 
     /// Starts a host on an empty disk, and makes it a voter. Returns the disk.
@@ -64,7 +64,7 @@ impl RunningHosts {
     /// If the host does not start, or is not added.
     pub async fn add_voter(&mut self, node: u64) -> SimDisk {
         let disk = SimDisk::new(node + self.nodes[&1].status().last_log_index.get() * 100);
-        self.nodes.insert(node, start_one(node, &disk, &self.network, self.founders).await);
+        self.nodes.insert(node, start_host(node, &disk, &self.network, self.founders).await);
         let wanted = self.membership(|_| true, Some(node)).address(node, format!("local:{node}"));
         self.nodes[&1].with_timeout(WAIT_MAX).change_membership(wanted).await.expect("the voter is added");
         disk
@@ -101,7 +101,7 @@ impl RunningHosts {
     }
 }
 
-async fn start_one(node: u64, disk: &SimDisk, network: &LocalNetwork, founders: &[u64]) -> RaftHandle<Register> {
+async fn start_host(node: u64, disk: &SimDisk, network: &LocalNetwork, founders: &[u64]) -> RaftHandle<Register> {
     let builder = RaftHost::builder()
         .node(node)
         .cluster("released")

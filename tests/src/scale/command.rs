@@ -14,8 +14,8 @@ use crate::chart::Figure;
 /// If a place or a table is invalid, a simulation fails, or the output cannot be written.
 pub fn main(options: &Options, out: &mut dyn Write) -> io::Result<()> {
     let (name, figure) = match &options.subject {
-        Topic::Regions(regions) => ("regions", latency_report::show(regions, options, out)?),
-        Topic::Groups(groups) => ("groups", group_cost_report::show(groups, options, out)?),
+        Topic::Regions(regions) => ("regions", latency_report::print_and_chart(regions, options, out)?),
+        Topic::Groups(groups) => ("groups", group_cost_report::print_and_chart(groups, options, out)?),
     };
     options.plot.as_deref().map_or(Ok(()), |directory| save_figure(directory, name, &figure))
 }

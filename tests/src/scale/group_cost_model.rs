@@ -92,11 +92,11 @@ pub fn measure(fleet: &Fleet, seed: u64) -> Result<MeasuredRates, Box<Failure>> 
         sim.run_for(OBSERVED)?;
         measured.idle_messages_per_s = per_second(sent.get() - before);
         // Write for a while before measuring, so that the messages that wake quiescent groups are not counted.
-        write(sim, fleet, Duration::from_secs(2))?;
-        let before = (sent.get(), syncs(sim));
-        write(sim, fleet, OBSERVED)?;
+        write_to_busy_groups(sim, fleet, Duration::from_secs(2))?;
+        let before = (sent.get(), total_syncs(sim));
+        write_to_busy_groups(sim, fleet, OBSERVED)?;
         measured.messages_per_s = per_second(sent.get() - before.0);
-        measured.syncs_per_s = per_second(syncs(sim) - before.1);
+        measured.syncs_per_s = per_second(total_syncs(sim) - before.1);
         Ok(())
     })?;
     Ok(measured)
@@ -106,12 +106,12 @@ fn per_second(count: u64) -> f64 {
     count as f64 / OBSERVED.as_secs_f64()
 }
 
-fn syncs(sim: &Sim<Counter>) -> u64 {
+fn total_syncs(sim: &Sim<Counter>) -> u64 {
     sim.ids().into_iter().map(|host| sim.syncs(host)).sum()
 }
 
 /// Writes to the busy groups in turn, at the leader of each.
-fn write(sim: &mut Sim<Counter>, fleet: &Fleet, lasting: Duration) -> Result<(), Violation> {
+fn write_to_busy_groups(sim: &mut Sim<Counter>, fleet: &Fleet, lasting: Duration) -> Result<(), Violation> {
     let writes = fleet.busy as f64 * fleet.writes_per_s;
     let pause = Duration::from_secs_f64(1.0 / writes);
     let end = sim.now() + lasting;

@@ -15,7 +15,7 @@ const SIMULATED: [(u64, u64); 4] = [(3, 25), (3, 50), (3, 100), (5, 25)];
 const MB: f64 = 1e6;
 
 /// Prints what many groups cost in messages, memory and syncs, and returns a chart.
-pub(super) fn show(groups: &GroupsOptions, options: &Options, out: &mut dyn Write) -> io::Result<Figure> {
+pub(super) fn print_and_chart(groups: &GroupsOptions, options: &Options, out: &mut dyn Write) -> io::Result<Figure> {
     let GroupsOptions { hosts, groups, members, writes_per_s } = *groups;
     if members > hosts {
         let what = format!("{members} members of a group need as many hosts, but there are {hosts}");
@@ -36,7 +36,7 @@ pub(super) fn show(groups: &GroupsOptions, options: &Options, out: &mut dyn Writ
     let mut busy = vec![0, groups / 100, groups / 10, groups];
     busy.dedup();
     for busy in busy {
-        print(&fleet(busy), options, out)?;
+        print_fleet_costs(&fleet(busy), options, out)?;
     }
     if !options.json {
         writeln!(out, "\nAll hosts together each second, by formula, and simulated with each host in each group:\n")?;
@@ -72,7 +72,7 @@ pub(super) fn show(groups: &GroupsOptions, options: &Options, out: &mut dyn Writ
     })
 }
 
-fn print(fleet: &Fleet, options: &Options, out: &mut dyn Write) -> io::Result<()> {
+fn print_fleet_costs(fleet: &Fleet, options: &Options, out: &mut dyn Write) -> io::Result<()> {
     let hosts = fleet.hosts as f64;
     let (messages, syncs) = (fleet.messages_per_s() / hosts, fleet.syncs_per_s() / hosts);
     if !options.json {

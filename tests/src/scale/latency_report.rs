@@ -15,7 +15,7 @@ const EXAMPLES: [&str; 3] =
     ["virginia,iowa,washington", "virginia,dublin,singapore", "virginia,washington,dublin,singapore,tokyo"];
 
 /// Prints how long requests take for each placement of the members, and returns a chart.
-pub(super) fn show(regions: &RegionsOptions, options: &Options, out: &mut dyn Write) -> io::Result<Figure> {
+pub(super) fn print_and_chart(regions: &RegionsOptions, options: &Options, out: &mut dyn Write) -> io::Result<Figure> {
     let invalid = |what: String| io::Error::new(io::ErrorKind::InvalidInput, what);
     let trips = match &regions.round_trips {
         None => RoundTrips::of_cloud(),
@@ -77,12 +77,12 @@ struct LatencyTable<'a> {
 }
 
 impl LatencyTable<'_> {
-    fn name(&self, place: usize) -> &str {
+    fn place_name(&self, place: usize) -> &str {
         &self.deployment.trips.places()[place]
     }
 
     fn member_names(&self) -> Vec<&str> {
-        self.deployment.members.iter().map(|member| self.name(*member)).collect()
+        self.deployment.members.iter().map(|member| self.place_name(*member)).collect()
     }
 
     /// Returns the same deployment with each of its members as the leader.
@@ -102,13 +102,13 @@ impl LatencyTable<'_> {
         for at in self.leader_placements() {
             let (majority, mean) = (at.majority_ms(), at.mean_write_ms(self.clients));
             let longest = at.longest_write_ms(self.clients);
-            writeln!(out, "{:<14}{majority:>9.0} ms{mean:>11.0} ms{longest:>13.0} ms", self.name(at.leader))?;
+            writeln!(out, "{:<14}{majority:>9.0} ms{mean:>11.0} ms{longest:>13.0} ms", self.place_name(at.leader))?;
         }
-        let leader = self.name(self.deployment.leader);
+        let leader = self.place_name(self.deployment.leader);
         writeln!(out, "\nWith the leader in {leader}, in ms by formula, and simulated where there is a member:\n")?;
         writeln!(out, "{:<14}{:>14}{:>14}{:>14}{:>14}", "client in", "write", "read", "lease read", "stale read")?;
         for client in self.clients {
-            write!(out, "{:<14}", self.name(*client))?;
+            write!(out, "{:<14}", self.place_name(*client))?;
             for (at, operation) in Operation::ALL.into_iter().enumerate() {
                 let formula = self.deployment.takes_ms(operation, *client);
                 let cell = match self.simulated_latency(*client) {
@@ -127,7 +127,7 @@ impl LatencyTable<'_> {
         for at in self.leader_placements() {
             let row = json!({
                 "members": members,
-                "leader": self.name(at.leader),
+                "leader": self.place_name(at.leader),
                 "majority_ms": at.majority_ms(),
                 "mean_write_ms": at.mean_write_ms(self.clients),
                 "longest_write_ms": at.longest_write_ms(self.clients),
@@ -138,8 +138,8 @@ impl LatencyTable<'_> {
             for (at, operation) in Operation::ALL.into_iter().enumerate() {
                 let row = json!({
                     "members": members,
-                    "leader": self.name(self.deployment.leader),
-                    "client": self.name(*client),
+                    "leader": self.place_name(self.deployment.leader),
+                    "client": self.place_name(*client),
                     "operation": operation.name(),
                     "formula_ms": self.deployment.takes_ms(operation, *client),
                     "simulated_ms": self.simulated_latency(*client).map(|simulated| simulated[at]),

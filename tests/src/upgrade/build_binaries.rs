@@ -53,12 +53,12 @@ impl Build {
     pub(super) fn of_workspace(workspace: &Path) -> Result<Self, BuildError> {
         eprintln!("building raft-kv of the workspace");
         let target = std::env::var_os("CARGO_TARGET_DIR").map_or_else(|| workspace.join("target"), PathBuf::from);
-        let program = build(workspace, &target, &[])?;
+        let program = cargo_build(workspace, &target, &[])?;
         Ok(Self { name: "workspace".to_owned(), program })
     }
 
     /// Takes `source` as it is if it is the path of a file. Otherwise builds the commit that it names.
-    pub(super) fn of(workspace: &Path, workshop: &Path, source: &str) -> Result<Self, BuildError> {
+    pub(super) fn from_path_or_commit(workspace: &Path, workshop: &Path, source: &str) -> Result<Self, BuildError> {
         if Path::new(source).is_file() {
             // A bare name would be looked for in PATH.
             return Ok(Self { name: source.to_owned(), program: Path::new(".").join(source) });
@@ -70,7 +70,7 @@ impl Build {
     /// Builds a commit in a directory of its own below `workshop`, unless that was done before.
     fn of_commit(workspace: &Path, workshop: &Path, commit: &str) -> Result<Self, BuildError> {
         let commit = format!("{commit}^{{commit}}");
-        let name = run(Command::new("git").args(["rev-parse", "--short=7", &commit]).current_dir(workspace))?;
+        let name = run_checked(Command::new("git").args(["rev-parse", "--short=7", &commit]).current_dir(workspace))?;
         let name = String::from_utf8_lossy(&name.stdout).trim().to_owned();
         let place = workshop.join(&name);
         let source = place.join("source");
@@ -82,26 +82,30 @@ impl Build {
         fs::create_dir_all(&source).map_err(|error| BuildError::Directory { path: source.clone(), source: error })?;
         // Use a separate Git index, so that the index of the workspace stays as it is.
         let git = |args: &[&OsStr]| {
-            run(Command::new("git").args(args).env("GIT_INDEX_FILE", place.join("index")).current_dir(workspace))
+            run_checked(
+                Command::new("git").args(args).env("GIT_INDEX_FILE", place.join("index")).current_dir(workspace),
+            )
         };
         let mut prefix = OsStr::new("--prefix=").to_owned();
         // Git needs a path separator at the end of the prefix.
         prefix.push(source.join(""));
         git(&["read-tree".as_ref(), name.as_ref()])?;
         git(&["checkout-index".as_ref(), "--all".as_ref(), "--force".as_ref(), &prefix])?;
-        let program = build(&source, &target, &QUICK)?;
+        let program = cargo_build(&source, &target, &QUICK)?;
         fs::write(&done, "").map_err(|error| BuildError::Directory { path: done, source: error })?;
         Ok(Self { name, program })
     }
 }
 
-fn build(source: &Path, target: &Path, settings: &[(&str, &str)]) -> Result<PathBuf, BuildError> {
+fn cargo_build(source: &Path, target: &Path, settings: &[(&str, &str)]) -> Result<PathBuf, BuildError> {
     let cargo = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
-    run(Command::new(cargo)
-        .args(["build", "--locked", "--quiet", "-p", "raft-examples", "--bin", "raft-kv"])
-        .env("CARGO_TARGET_DIR", target)
-        .envs(settings.iter().copied())
-        .current_dir(source))?;
+    run_checked(
+        Command::new(cargo)
+            .args(["build", "--locked", "--quiet", "-p", "raft-examples", "--bin", "raft-kv"])
+            .env("CARGO_TARGET_DIR", target)
+            .envs(settings.iter().copied())
+            .current_dir(source),
+    )?;
     Ok(program_in(target))
 }
 
@@ -109,7 +113,7 @@ fn program_in(target: &Path) -> PathBuf {
     target.join("debug").join(format!("raft-kv{}", std::env::consts::EXE_SUFFIX))
 }
 
-fn run(command: &mut Command) -> Result<Output, BuildError> {
+fn run_checked(command: &mut Command) -> Result<Output, BuildError> {
     let name = command.get_program().to_string_lossy().into_owned();
     let output = command.output();
     let output = output.map_err(|source| BuildError::Run { program: name.clone(), source })?;

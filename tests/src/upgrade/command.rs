@@ -54,9 +54,9 @@ struct UpgradeStep {
 pub fn main(options: &Options, out: &mut dyn Write) -> Result<ExitCode, Error> {
     let workspace = &workspace();
     let workshop = options.workshop.clone().unwrap_or_else(|| workspace.join("target/upgrade"));
-    let from = Build::of(workspace, &workshop, &options.from)?;
+    let from = Build::from_path_or_commit(workspace, &workshop, &options.from)?;
     let to = match &options.to {
-        Some(source) => Build::of(workspace, &workshop, source)?,
+        Some(source) => Build::from_path_or_commit(workspace, &workshop, source)?,
         None => Build::of_workspace(workspace)?,
     };
     let temporary = tempfile::Builder::new().prefix("raft-upgrade-").tempdir()?;

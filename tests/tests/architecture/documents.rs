@@ -6,7 +6,7 @@ use crate::assert_none;
 use crate::source::{SourceFile, files, manifest_keys, read, sources, workspace};
 
 /// Returns the lines of a page that are not in code blocks.
-fn prose(page: &str) -> impl Iterator<Item = &str> {
+fn prose_lines(page: &str) -> impl Iterator<Item = &str> {
     let mut in_block = false;
     page.lines().filter(move |line| {
         in_block ^= line.trim_start().starts_with("```");
@@ -15,8 +15,8 @@ fn prose(page: &str) -> impl Iterator<Item = &str> {
 }
 
 /// Returns the texts between backquotes, except in code blocks.
-fn quoted(page: &str) -> impl Iterator<Item = &str> {
-    prose(page).flat_map(|line| line.split('`').skip(1).step_by(2))
+fn backquoted_texts(page: &str) -> impl Iterator<Item = &str> {
+    prose_lines(page).flat_map(|line| line.split('`').skip(1).step_by(2))
 }
 
 /// Returns the pages in `docs` and those at the root.
@@ -30,7 +30,8 @@ fn pages() -> Vec<SourceFile> {
 
 /// Returns whether the anchor is empty, or GitHub makes it from one of the page's headings.
 fn has_anchor(page: &str, anchor: &str) -> bool {
-    let mut headings = prose(page).filter(|line| line.starts_with('#')).map(|line| line.trim_start_matches('#').trim());
+    let mut headings =
+        prose_lines(page).filter(|line| line.starts_with('#')).map(|line| line.trim_start_matches('#').trim());
     let is_kept = |c: &char| c.is_alphanumeric() || "-_".contains(*c);
     anchor.is_empty()
         || headings.any(|heading| heading.to_lowercase().replace(' ', "-").chars().filter(is_kept).eq(anchor.chars()))
@@ -41,7 +42,8 @@ fn links_and_anchors_resolve() {
     let mut broken = Vec::new();
     for page in pages() {
         let own = workspace().join(&page.path);
-        let links = prose(&page.text).flat_map(|line| line.split("](").skip(1)).filter_map(|rest| rest.split_once(')'));
+        let links =
+            prose_lines(&page.text).flat_map(|line| line.split("](").skip(1)).filter_map(|rest| rest.split_once(')'));
         for (link, _) in links.filter(|(link, _)| !link.contains("://")) {
             let (file, anchor) = link.split_once('#').unwrap_or((link, ""));
             let target = if file.is_empty() { own.clone() } else { own.with_file_name(file) };
@@ -86,7 +88,7 @@ fn paths_named_in_internals_exist() {
     for page in files("docs/internals", ".md").iter().filter(|page| !page.path.ends_with("PROTOCOL.md")) {
         let is_path =
             |name: &&str| name.split_once('/').is_some_and(|(top, _)| top.starts_with("raft-") || top == "tests");
-        let paths = quoted(&page.text).filter(|name| is_path(name) && !name.contains(' '));
+        let paths = backquoted_texts(&page.text).filter(|name| is_path(name) && !name.contains(' '));
         missing
             .extend(paths.filter(|path| !workspace().join(path).exists()).map(|path| format!("{}: {path}", page.path)));
     }

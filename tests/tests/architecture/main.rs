@@ -6,7 +6,7 @@
 mod documents;
 mod source;
 
-use source::{manifest_keys, read, sources, violations};
+use source::{find_forbidden_words, manifest_keys, read, sources};
 
 /// The directories with Rust code of this project.
 const CRATES: [&str; 6] = [
@@ -44,20 +44,23 @@ fn consensus_uses_no_io_clock_or_threads() {
         "eprintln!",
     ];
     assert_none(
-        violations("raft-actor/core/src", &words),
+        find_forbidden_words("raft-actor/core/src", &words),
         "the core is pure: the caller passes in time and randomness",
     );
 }
 
 #[test]
 fn consensus_contains_no_await() {
-    assert_none(violations("raft-actor/core/src", &["async", ".await", "Future", "Pin"]), "the core never waits");
+    assert_none(
+        find_forbidden_words("raft-actor/core/src", &["async", ".await", "Future", "Pin"]),
+        "the core never waits",
+    );
 }
 
 #[test]
 fn consensus_is_deterministic() {
     let words = ["HashMap", "HashSet", "thread_rng", "RandomState", "rand::rng()", "random", "SysRng", "from_os_rng"];
-    assert_none(violations("raft-actor/core/src", &words), "the same inputs and seed give the same effects");
+    assert_none(find_forbidden_words("raft-actor/core/src", &words), "the same inputs and seed give the same effects");
 }
 
 #[test]
@@ -114,7 +117,10 @@ const THREAD_LOCAL_FILES: [&str; 3] =
 fn no_static_variables_exist() {
     let mut found = Vec::new();
     for folder in CRATES {
-        found.extend(violations(folder, &["static mut", "thread_local!", "lazy_static!", "OnceLock", "LazyLock"]));
+        found.extend(find_forbidden_words(
+            folder,
+            &["static mut", "thread_local!", "lazy_static!", "OnceLock", "LazyLock"],
+        ));
         for source in sources(folder).iter().filter(|source| !source.is_test()) {
             let items = source.product_code().filter(|(_, line)| {
                 let line = line.trim_start().trim_start_matches("pub(crate) ").trim_start_matches("pub ");
@@ -146,28 +152,37 @@ fn node_contains_no_raft_rules() {
         "RequestVoteReply",
         "PreVote",
     ];
-    assert_none(violations("raft-actor/src/node", &words), "the core decides elections, commits and what to send next");
+    assert_none(
+        find_forbidden_words("raft-actor/src/node", &words),
+        "the core decides elections, commits and what to send next",
+    );
     let words = ["next_index", "match_index", "majority", "quorum", "Role", "RequestVote"];
-    assert_none(violations("raft-actor/src/replication", &words), "a stream sends only what the core has ordered");
+    assert_none(
+        find_forbidden_words("raft-actor/src/replication", &words),
+        "a stream sends only what the core has ordered",
+    );
 }
 
 #[test]
 fn logs_know_neither_roles_nor_messages() {
     let words = ["Role", "Envelope", "AppendEntries", "RequestVote", "Transport", "Outbound"];
-    assert_none(violations("raft-actor/src/log_storage", &words), "to a log, terms and indexes are labels");
+    assert_none(find_forbidden_words("raft-actor/src/log_storage", &words), "to a log, terms and indexes are labels");
 }
 
 #[test]
 fn state_machines_know_no_wall_clock_and_no_network() {
     let words = ["SystemTime", "Instant", "std::net", "tokio::net", "std::fs", "Role", "AppendEntries", "RequestVote"];
-    assert_none(violations("raft-actor/src/state_machine", &words), "apply must see the same on every member");
+    assert_none(
+        find_forbidden_words("raft-actor/src/state_machine", &words),
+        "apply must see the same on every member",
+    );
 }
 
 #[test]
 fn transports_have_no_unbounded_queues() {
     let words = ["unbounded_channel", "UnboundedSender", "unbounded", "mpsc::channel::<", "std::sync::mpsc"];
     assert_none(
-        violations("raft-transport/src", &words),
+        find_forbidden_words("raft-transport/src", &words),
         "a transport must drop messages and report that, instead of queueing without limit",
     );
 }
@@ -175,22 +190,22 @@ fn transports_have_no_unbounded_queues() {
 #[test]
 fn transports_do_not_look_into_bodies() {
     let words = ["RequestVote", "PreVote", "AppendEntries", "HardState", "LogPosition", "Term", "LogIndex"];
-    assert_none(violations("raft-transport/src", &words), "a transport must not interpret messages");
+    assert_none(find_forbidden_words("raft-transport/src", &words), "a transport must not interpret messages");
 }
 
 #[test]
 fn log_checker_shares_no_code_with_log() {
     let words = ["Wal", "WalOptions", "LogStorage", "LogReader", "RecoveredGroup", "GroupWrite"];
     assert_none(
-        violations("raft-actor/simulator/src/durable", &words),
+        find_forbidden_words("raft-actor/simulator/src/durable", &words),
         "the reader for the checks must be independent of the log",
     );
 }
 
 #[test]
 fn examples_use_only_public_api() {
-    let mut found = violations("raft-examples/src", &["consensus::", "raft_actor_core"]);
-    found.extend(violations("raft-examples/examples", &["consensus::", "raft_actor_core"]));
+    let mut found = find_forbidden_words("raft-examples/src", &["consensus::", "raft_actor_core"]);
+    found.extend(find_forbidden_words("raft-examples/examples", &["consensus::", "raft_actor_core"]));
     assert_none(found, "if an example needs an internal item, a user would need it as well");
 }
 

@@ -68,7 +68,7 @@ pub(crate) fn sources(folder: &str) -> Vec<SourceFile> {
 pub(crate) fn files(folder: &str, ending: &str) -> Vec<SourceFile> {
     let root = workspace();
     let mut found = Vec::new();
-    collect(&root.join(folder), ending, &mut found);
+    collect_files(&root.join(folder), ending, &mut found);
     found.sort();
     assert!(!found.is_empty(), "no files *{ending} in {folder}: was it moved?");
     let relative =
@@ -76,13 +76,13 @@ pub(crate) fn files(folder: &str, ending: &str) -> Vec<SourceFile> {
     found.iter().map(|path| SourceFile { path: relative(path), text: fs::read_to_string(path).unwrap() }).collect()
 }
 
-fn collect(folder: &Path, ending: &str, found: &mut Vec<PathBuf>) {
+fn collect_files(folder: &Path, ending: &str, found: &mut Vec<PathBuf>) {
     let Ok(entries) = fs::read_dir(folder) else { return };
     for entry in entries {
         let path = entry.unwrap().path();
         let name = path.file_name().unwrap_or_default().to_string_lossy().into_owned();
         if path.is_dir() && name != "target" && !name.starts_with('.') {
-            collect(&path, ending, found);
+            collect_files(&path, ending, found);
         } else if path.is_file() && name.ends_with(ending) {
             found.push(path);
         }
@@ -90,7 +90,7 @@ fn collect(folder: &Path, ending: &str, found: &mut Vec<PathBuf>) {
 }
 
 /// Returns every place in the product code of `folder` that contains one of `words` as a whole word.
-pub(crate) fn violations(folder: &str, words: &[&str]) -> Vec<String> {
+pub(crate) fn find_forbidden_words(folder: &str, words: &[&str]) -> Vec<String> {
     let mut found = Vec::new();
     for source in sources(folder).iter().filter(|source| !source.is_test()) {
         for (number, line) in source.product_code() {

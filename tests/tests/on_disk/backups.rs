@@ -81,7 +81,7 @@ fn in_2030(seconds: u64) -> SystemTime {
     SystemTime::UNIX_EPOCH + Duration::from_secs(1_893_456_000 + seconds)
 }
 
-async fn start_new<S: StateMachine>(disk: &Arc<dyn Disk>, machine: S) -> Result<RaftHandle<S>, StartError> {
+async fn start_restored_host<S: StateMachine>(disk: &Arc<dyn Disk>, machine: S) -> Result<RaftHandle<S>, StartError> {
     let host = RaftHost::builder().node(1).cluster("local").disk(Arc::clone(disk)).data_dir("/data");
     let raft = host.transport(LocalNetwork::default().transport(1)).peers([(1, "local:1")]).start(machine).await?;
     Ok(raft.with_timeout(WAIT_MAX))
@@ -115,7 +115,7 @@ async fn backup_under_load_is_consistent_and_current() {
         let disk = SimDisk::new(node).process();
         back_up(&cluster.node(node).admin(), disk.as_ref()).await;
         restore(&disk, "/data").expect("the directory is new");
-        let raft = start_new(&disk, Bank::default()).await.expect("it was restored");
+        let raft = start_restored_host(&disk, Bank::default()).await.expect("it was restored");
         let bank = raft.read(()).await.expect("it leads alone");
         assert!(bank.transfers >= acknowledged, "{} transfers, of {acknowledged} at least", bank.transfers);
         assert_eq!(bank.balances.iter().sum::<i64>(), 1_000 * ACCOUNTS as i64);
@@ -191,7 +191,7 @@ async fn interrupted_restore_leaves_no_startable_data() {
             }
             // Starting a node takes longer than the rest of this loop, so do it only for some of the crash points.
             if is_complete || steps % 8 == 0 {
-                let raft = start_new(&process, Bank::default()).await.expect("it is complete");
+                let raft = start_restored_host(&process, Bank::default()).await.expect("it is complete");
                 assert_eq!(raft.read(()).await.expect("it leads alone").balances[1], 1_700);
                 raft.shutdown().await;
             }
@@ -211,7 +211,7 @@ async fn backup_of_another_application_is_refused() {
     let process = disk.process();
     back_up(&cluster.node(1).admin(), process.as_ref()).await;
     restore(&process, "/data").expect("the directory is new");
-    let error = start_new(&process, DiskRegister::open(Arc::clone(&process))).await;
+    let error = start_restored_host(&process, DiskRegister::open(Arc::clone(&process))).await;
     let error = error.map(|raft| raft.status()).expect_err("this is a bank").to_string();
     assert!(error.contains("cannot load its state") && error.contains("another application"), "{error}");
     cluster.shutdown().await;
@@ -239,7 +239,7 @@ async fn disk_machine_is_restored_with_its_sessions() {
         .start(DiskRegister::open(process))
         .await
         .expect("its database is new, too");
-    client.check(&raft).await;
+    client.check_applied_once(&raft).await;
     client.write(&raft).await.expect("it goes on");
     kill(&new, raft).await;
 }
@@ -289,13 +289,15 @@ async fn restored_single_node_refuses_damaged_log() {
     back_up(&cluster.node(1).admin(), disk.process().as_ref()).await;
     cluster.shutdown().await;
     restore(&disk.process(), "/data").expect("the directory is new");
-    let raft = start_new(&disk.process(), Bank::default()).await.expect("it was restored");
+    let raft = start_restored_host(&disk.process(), Bank::default()).await.expect("it was restored");
     raft.write((0, 1, 0x0102_0304_0506_0708)).await.expect("it leads alone");
     raft.shutdown().await;
     damage_entry(&disk, &[1, 2, 3, 4, 5, 6, 7, 8], 0);
     for _ in 0..2 {
-        let error =
-            start_new(&disk.process(), Bank::default()).await.map(|raft| raft.status()).expect_err("it is alone");
+        let error = start_restored_host(&disk.process(), Bank::default())
+            .await
+            .map(|raft| raft.status())
+            .expect_err("it is alone");
         assert!(error.to_string().contains("raftctl recover"), "{error}");
     }
 }

@@ -35,7 +35,7 @@ async fn assert_survives(seed: u64, keep: Option<Keep>, strikes: impl Fn(&SimDis
         disk.crash_machine_keeping(keep);
     }
     let raft = start(&disk).await.expect("it opens its data");
-    client.check(&raft).await;
+    client.check_applied_once(&raft).await;
     kill(&disk, raft).await;
     is_unhurt
 }

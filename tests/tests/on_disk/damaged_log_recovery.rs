@@ -55,7 +55,7 @@ async fn disk_machine_keeps_entries_lost_from_log() {
     }
     for _ in 0..2 {
         let raft = start(&disk).await.expect("the state machine has everything");
-        client.check(&raft).await;
+        client.check_applied_once(&raft).await;
         client.write(&raft).await.expect("it works");
         kill(&disk, raft).await;
     }
@@ -75,7 +75,7 @@ async fn log_continues_after_recovered_state() {
         let recovery = recover_on(&disk.process(), "/data", 5).expect("it can be recovered");
         assert!(recovery.groups[0].lost.is_some(), "{recovery:?}");
         let raft = start(&disk).await.expect("the state machine has everything");
-        client.check(&raft).await;
+        client.check_applied_once(&raft).await;
         let status = raft.status();
         assert!(status.first_log_index > status.snapshot_index && status.snapshot_index > LogIndex::ZERO, "{status:?}");
         raft.shutdown().await;

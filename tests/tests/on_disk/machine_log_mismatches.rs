@@ -69,12 +69,12 @@ async fn machine_behind_log_loads_snapshot() {
     replace_machine_file(&disk, &backup);
     let raft = start(&disk).await.expect("the snapshot covers the purged entries");
     assert!(raft.status().first_log_index.get() > 20);
-    client.check(&raft).await;
+    client.check_applied_once(&raft).await;
     kill(&disk, raft).await;
     // Start again with the same snapshot and a state machine that has lost everything.
     replace_machine_file(&disk, &[]);
     let raft = start(&disk).await.expect("the same snapshot is enough");
-    client.check(&raft).await;
+    client.check_applied_once(&raft).await;
     kill(&disk, raft).await;
 }
 
@@ -125,7 +125,7 @@ async fn machine_of_another_group_is_refused_by_name() {
     let error = host.create_group(8, open(), GroupOptions::default()).await.expect_err("it is the machine of group 7");
     let GroupError::Start(StartError::Machine(MachineError::OtherGroup { .. })) = &error else { panic!("{error}") };
     let raft = host.open_group(7, open(), GroupOptions::default()).await.expect("it is its own");
-    client.check(&raft).await;
+    client.check_applied_once(&raft).await;
     drop(raft);
     host.shutdown().await;
 }
@@ -141,6 +141,6 @@ async fn unreadable_machine_is_refused_with_disk_error() {
     let error = snapshotting_host(process).start(machine).await.map(|raft| raft.status()).expect_err("it has no state");
     assert!(matches!(error, StartError::Machine(MachineError::Failed { .. })), "{error}");
     let raft = start(&disk).await.expect("only that read fails");
-    client.check(&raft).await;
+    client.check_applied_once(&raft).await;
     kill(&disk, raft).await;
 }

@@ -75,7 +75,7 @@ impl SessionClient {
     }
 
     /// Repeats all writes, and checks that each was applied once and in order.
-    pub(crate) async fn check(&mut self, raft: &Handle) {
+    pub(crate) async fn check_applied_once(&mut self, raft: &Handle) {
         let mut values = BTreeMap::new();
         for number in 0..self.asked.len() {
             self.send_write(raft, number).await.expect("it works");

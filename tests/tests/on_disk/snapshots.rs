@@ -23,12 +23,12 @@ async fn log_is_purged_only_up_to_durable_state() {
     let held = held.durable_through().expect("it is on disk");
     assert!(held >= covered.prev(), "it holds {held}, but the log may begin after {covered}");
     let raft = start(&disk).await.expect("starts");
-    client.check(&raft).await;
+    client.check_applied_once(&raft).await;
     kill(&disk, raft).await;
 }
 
 /// Starts one of three members. None of them keeps log entries for a member that is away.
-async fn start_in(network: &LocalNetwork, node: u64, disk: &SimDisk) -> Result<Handle, StartError> {
+async fn start_member(network: &LocalNetwork, node: u64, disk: &SimDisk) -> Result<Handle, StartError> {
     let process = disk.process();
     let peers = (1..=3).map(|id| (id, format!("local:{id}")));
     let settings = Settings { log_tail_bytes_max: 0, ..Settings::default() };
@@ -44,7 +44,7 @@ async fn returning_member_stores_snapshot_in_machine() {
     let mut client = SessionClient::default();
     let mut nodes = Vec::new();
     for (node, disk) in (1..).zip(&disks) {
-        nodes.push(start_in(&network, node, disk).await.expect("starts"));
+        nodes.push(start_member(&network, node, disk).await.expect("starts"));
     }
     client.write_many(&nodes[0], 10).await;
     let away = nodes.pop().expect("three");
@@ -59,7 +59,7 @@ async fn returning_member_stores_snapshot_in_machine() {
     let mut deaths = 0;
     let back = loop {
         disks[2].kill_process_after(10 + 9 * deaths);
-        let Ok(raft) = start_in(&network, 3, &disks[2]).await else {
+        let Ok(raft) = start_member(&network, 3, &disks[2]).await else {
             deaths += 1;
             continue;
         };
@@ -83,9 +83,9 @@ async fn returning_member_stores_snapshot_in_machine() {
     }
     let mut nodes = Vec::new();
     for (node, disk) in (1..).zip(&disks) {
-        nodes.push(start_in(&network, node, disk).await.expect("starts"));
+        nodes.push(start_member(&network, node, disk).await.expect("starts"));
     }
-    client.check(&nodes[2]).await;
+    client.check_applied_once(&nodes[2]).await;
     let filler = String::new();
     nodes[2].write(Command::Put { key: 9, value: 9, filler }).await.expect("all run");
     for (raft, disk) in nodes.into_iter().zip(&disks) {

@@ -14,7 +14,7 @@ fn uncached_cluster(founders: u64) -> SimCluster<Journal> {
 }
 
 /// Configures a cluster whose servers also take snapshots often. The log keeps no entries that a snapshot covers.
-fn with_snapshots(founders: u64) -> SimCluster<Journal> {
+fn snapshotting_cluster(founders: u64) -> SimCluster<Journal> {
     let settings = Settings { snapshot_entries: 10, log_tail_entries: 0, log_tail_bytes_max: 0, ..settings() };
     SimCluster::of(founders).settings(settings)
 }
@@ -126,7 +126,7 @@ fn corrupt_needed_snapshot(sim: &mut Script) -> ScriptResult {
 #[test]
 fn corrupt_snapshot_is_retaken_instead_of_sent() {
     for writes_more in [false, true] {
-        let report = run_script_on(&with_snapshots(3), |sim| {
+        let report = run_script_on(&snapshotting_cluster(3), |sim| {
             corrupt_needed_snapshot(sim)?;
             if writes_more {
                 write(sim, 1, "one more")?;
@@ -150,7 +150,7 @@ fn corrupt_snapshot_is_retaken_instead_of_sent() {
 /// lags waits.
 #[test]
 fn corrupt_snapshot_is_retaken_when_space_returns() {
-    run_script_on(&with_snapshots(3), |sim| {
+    run_script_on(&snapshotting_cluster(3), |sim| {
         corrupt_needed_snapshot(sim)?;
         sim.fill_disk(1, 100);
         sim.heal_network();
@@ -166,7 +166,7 @@ fn corrupt_snapshot_is_retaken_when_space_returns() {
 /// and does not start again by itself. The others continue.
 #[test]
 fn corrupt_snapshot_is_refused_at_start_with_advice() {
-    run_led_by_1_on(&with_snapshots(3), |sim| {
+    run_led_by_1_on(&snapshotting_cluster(3), |sim| {
         write_many(sim, 1, 15)?;
         await_converged(sim)?;
         sim.run_for(ms(500))?;

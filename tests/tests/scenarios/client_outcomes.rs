@@ -91,7 +91,7 @@ fn duplicated_forward_is_applied_once() {
 #[test]
 fn forward_repeated_after_restart_is_applied_once() {
     run_script(3, |sim| {
-        let ticket = forwarded_and_applied_unanswered(sim)?;
+        let ticket = forward_write_without_reply(sim)?;
         sim.crash_in_silence(1);
         sim.start(1);
         elect(sim, 1)?;
@@ -107,7 +107,7 @@ fn forward_repeated_after_restart_is_applied_once() {
 #[test]
 fn restarted_leader_never_claims_not_appended() {
     run_script(3, |sim| {
-        let ticket = forwarded_and_applied_unanswered(sim)?;
+        let ticket = forward_write_without_reply(sim)?;
         sim.crash_in_silence(1);
         sim.start(1);
         // Server 1 is connected to the others again, and no server campaigns yet.
@@ -125,7 +125,7 @@ fn restarted_leader_never_claims_not_appended() {
 
 /// Makes server 2 forward a write to server 1, which applies it. The answer is lost, and the network holds a copy of
 /// the write.
-fn forwarded_and_applied_unanswered(sim: &mut Script) -> Result<Ticket, Violation> {
+fn forward_write_without_reply(sim: &mut Script) -> Result<Ticket, Violation> {
     elect_and_converge(sim, 1)?;
     sim.intercept(|sent| match sent.body {
         Body::Forward(_) => Transit::Copied,

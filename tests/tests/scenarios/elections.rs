@@ -12,7 +12,7 @@ fn vote_survives_power_loss_and_is_given_once() {
     run_led_by_1(5, |sim| {
         sim.crash(1);
         // Neither candidate receives messages from the other.
-        cut_both(sim, 2, 3);
+        cut_both_directions(sim, 2, 3);
         intercept_if(sim, Transit::Held, is_vote_request);
         campaign(sim, 2)?;
         campaign(sim, 3)?;
@@ -101,7 +101,7 @@ fn better_log_is_elected_despite_lowest_term() {
 fn partial_partition_causes_no_election() {
     run_led_by_1(3, |sim| {
         let term = state_of(sim, 1).term;
-        cut_both(sim, 1, 3);
+        cut_both_directions(sim, 1, 3);
         // At first, server 3 has all entries, so its log is no reason to refuse a vote. Server 2 refuses only because
         // it hears the leader.
         sim.run_for(TIMEOUT * 20)?;

@@ -7,7 +7,7 @@ use raft_simulator::{SimCluster, Ticket, Transit, Violation};
 use crate::support::*;
 
 /// Configures a cluster whose clocks are wrong by at most 10 % of an election timeout.
-fn with_leases() -> SimCluster<Journal> {
+fn lease_cluster() -> SimCluster<Journal> {
     SimCluster::of(3).settings(settings()).lease_reads(10)
 }
 
@@ -38,7 +38,7 @@ fn followers_of(leader: u64) -> [u64; 2] {
 /// contacts the others and gets no reply.
 #[test]
 fn isolated_leader_reads_only_during_lease() {
-    run_script_on(&with_leases(), |sim| {
+    run_script_on(&lease_cluster(), |sim| {
         let leader = await_stable_leader(sim)?;
         sim.run_for(ms(100))?;
         sim.isolate(leader);
@@ -61,7 +61,7 @@ fn isolated_leader_reads_only_during_lease() {
 /// A leader that was paused must not rely on its expired lease when it continues (etcd #20418).
 #[test]
 fn paused_leader_does_not_use_expired_lease() {
-    run_script_on(&with_leases(), |sim| {
+    run_script_on(&lease_cluster(), |sim| {
         let leader = await_stable_leader(sim)?;
         sim.pause(leader);
         // This read waits in the queue of the paused leader, which processes it first when it continues.
@@ -84,7 +84,7 @@ fn paused_leader_does_not_use_expired_lease() {
 /// The client's thread notices by itself that the lease has ended.
 #[test]
 fn view_serves_lease_reads_only_during_lease() {
-    run_script_on(&with_leases(), |sim| {
+    run_script_on(&lease_cluster(), |sim| {
         // The simulator lets a server publish read views only after every other start. Server 1 does so after its
         // first.
         let leader = await_stable_leader(sim)?;
@@ -109,10 +109,10 @@ fn view_serves_lease_reads_only_during_lease() {
 /// a restart, and refuse its vote to a server that does not hear the leader.
 #[test]
 fn restarted_server_does_not_break_lease() {
-    run_script_on(&with_leases(), |sim| {
+    run_script_on(&lease_cluster(), |sim| {
         let leader = await_stable_leader(sim)?;
         let [bound, cut_off] = followers_of(leader);
-        cut_both(sim, leader, cut_off);
+        cut_both_directions(sim, leader, cut_off);
         // The server that does not hear the leader has enough time to campaign, and is refused.
         sim.run_for(TIMEOUT * 3)?;
         let term = state_of(sim, leader).term;
@@ -138,7 +138,7 @@ fn is_timeout_now(sent: &Envelope) -> bool {
 /// all servers have heard the leader.
 #[test]
 fn late_timeout_now_does_not_break_lease() {
-    run_script_on(&with_leases(), |sim| {
+    run_script_on(&lease_cluster(), |sim| {
         let leader = await_stable_leader(sim)?;
         let [target, _] = followers_of(leader);
         intercept_if(sim, Transit::Held, is_timeout_now);
@@ -180,7 +180,7 @@ fn excess_clock_drift_breaks_lease_and_is_caught() {
     };
     // The number of pre-vote rounds that server 2 needs is random. In some runs, the lease has expired by then, so try
     // several seeds.
-    let failure = (7..40).find_map(|seed| with_leases().direct(seed, script).err());
+    let failure = (7..40).find_map(|seed| lease_cluster().direct(seed, script).err());
     let failure = failure.expect("n2 is elected while n1 has a lease");
     assert_eq!(failure.violation.invariant, "words_are_kept");
 }

@@ -22,7 +22,7 @@ fn remove_the_only_follower(sim: &mut Script) -> ScriptResult {
     sim.change_membership(1, of_voters(&[1, 2, 3]).learners([4]));
     sim.expect("4 learns", |sim| sim.status(1).is_some_and(|status| status.learners.len() == 1))?;
     await_converged(sim)?;
-    [2, 3].into_iter().for_each(|other| cut_both(sim, 1, other));
+    [2, 3].into_iter().for_each(|other| cut_both_directions(sim, 1, other));
     let before = last_index(sim, 1);
     sim.change_membership(1, of_voters(&[1, 2, 3]));
     sim.expect("4 has the configuration without it", |sim| last_index(sim, 4) > before)?;

@@ -21,7 +21,7 @@ fn new_leader_does_not_count_replaced_disk() {
     let patient = Settings { election_timeout_ms_min: 3000, ..settings() };
     let cluster: SimCluster<Journal> = SimCluster::of(2).joiners(1).settings(patient);
     run_script_on(&cluster, |sim| {
-        cut_both(sim, 2, 3);
+        cut_both_directions(sim, 2, 3);
         elect_and_converge(sim, 1)?;
         sim.change_membership(1, of_voters(&[1, 2, 3]));
         sim.expect("3 has a vote", |sim| (1..=3).all(|id| voters_at(sim, id) == [1, 2, 3]))?;
@@ -29,12 +29,12 @@ fn new_leader_does_not_count_replaced_disk() {
         sim.expect("2 leads", |sim| sim.leader() == Some(2.into()))?;
         write(sim, 2, "under 2")?;
 
-        cut_both(sim, 1, 2);
+        cut_both_directions(sim, 1, 2);
         sim.jump_clock(3, ms(4000));
         sim.jump_clock(1, ms(4000));
         elect(sim, 1)?;
         sim.wipe(3);
-        cut_both(sim, 1, 3);
+        cut_both_directions(sim, 1, 3);
         sim.heal(2, 3);
         sim.heal(3, 2);
         sim.start(3);
@@ -65,7 +65,7 @@ fn new_leader_does_not_count_replaced_disk() {
 #[test]
 fn wiped_joiner_votes_with_disk_that_caught_up() {
     run_script_on(&cluster_of(3, 1), |sim| {
-        cut_both(sim, 2, 4);
+        cut_both_directions(sim, 2, 4);
         elect_and_converge(sim, 1)?;
         write(sim, 1, "for all")?;
         sim.slow_disk(4, ms(200));

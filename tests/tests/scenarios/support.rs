@@ -207,7 +207,7 @@ pub(crate) fn voters_at(sim: &Script, node: u64) -> Vec<u64> {
 }
 
 /// Cuts the link between two servers in both directions.
-pub(crate) fn cut_both(sim: &mut Script, a: u64, b: u64) {
+pub(crate) fn cut_both_directions(sim: &mut Script, a: u64, b: u64) {
     sim.cut(a, b);
     sim.cut(b, a);
 }

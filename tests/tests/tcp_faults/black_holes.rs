@@ -25,7 +25,7 @@ async fn black_holed_follower_is_harmless_and_catches_up() {
     cluster.mesh.heal();
     eventually("it follows again", async || (cluster.await_leader().await == reign).then_some(())).await;
     cluster.assert_still_leads(reign);
-    cluster.check().await;
+    cluster.heal_and_check().await;
 }
 
 #[tokio::test]
@@ -65,7 +65,7 @@ async fn assert_leader_replaced(from_it: Flow, to_it: Flow) {
     .await;
     cluster.mesh.heal();
     assert!(cluster.await_leader().await.term >= new.term);
-    cluster.check().await;
+    cluster.heal_and_check().await;
 }
 
 /// Two of three nodes cannot communicate, but both can communicate with the third. The leader must keep the leadership.
@@ -83,7 +83,7 @@ async fn black_hole_between_two_deposes_no_leader() {
     .await;
     cluster.commit_lines(bridge, 50, 100).await;
     cluster.assert_still_leads(reign);
-    cluster.check().await;
+    cluster.heal_and_check().await;
 }
 
 #[tokio::test]
@@ -104,5 +104,5 @@ async fn refusing_port_costs_only_connection_attempts() {
     cluster.await_count(reign.leader, Count::ConnectFailed, failed, 20).await;
     cluster.await_count(reign.leader, Count::DroppedUnconnected, unsent, 1).await;
     cluster.assert_still_leads(reign);
-    cluster.check().await;
+    cluster.heal_and_check().await;
 }

@@ -18,7 +18,7 @@ use crate::write_outcomes::{LedgerLine, LineCounter, WriteOutcomes};
 const WAIT_MAX: Duration = Duration::from_secs(60);
 /// Timeout of client requests. It is short, so that a client soon continues after a failure.
 const CLIENT_TIMEOUT: Duration = Duration::from_secs(2);
-/// Number of clients that write during `load`.
+/// Number of clients that write during `run_load`.
 const CLIENTS: usize = 9;
 /// Number of concurrent writes during `commits`.
 const LINES_AT_A_TIME: usize = 16;
@@ -104,12 +104,12 @@ impl Cluster {
             let own = tcp.address();
             let peers = (0..3).map(|to| {
                 let address = if to == at { own.clone() } else { mesh.link(at, to).address().to_string() };
-                (id_of(to), address)
+                (node_id_at(to), address)
             });
             let peers: BTreeMap<u64, String> = peers.collect();
             let counters = tcp.counters();
             let host = RaftHost::builder()
-                .node(id_of(at))
+                .node(node_id_at(at))
                 .cluster("fire")
                 .data_dir(dir.path().join(at.to_string()))
                 .log_segment_bytes(4 << 20)
@@ -177,7 +177,7 @@ impl Cluster {
 
     /// Writes a line of text, `bytes` long, on node `at`, and records the outcome. Returns whether it was acknowledged.
     pub(crate) async fn write(&self, at: usize, bytes: usize) -> bool {
-        let number = self.known.lock().await.next();
+        let number = self.known.lock().await.next_line_number();
         let outcome = self.nodes[at].raft.write(LedgerLine { number, padding: "x".repeat(bytes) }).await;
         self.known.lock().await.record_outcome(number, &outcome);
         outcome.is_ok()
@@ -196,7 +196,7 @@ impl Cluster {
     }
 
     /// Runs some clients on every node, which write until they are told to stop.
-    pub(crate) async fn load(&self, bytes: usize, stop: &AtomicBool) {
+    pub(crate) async fn run_load(&self, bytes: usize, stop: &AtomicBool) {
         let clients = (0..CLIENTS).map(async |client| {
             while !stop.load(Ordering::Relaxed) {
                 self.write(client % 3, bytes).await;
@@ -232,12 +232,12 @@ impl Cluster {
     }
 
     /// Returns the sum of a counter over all nodes.
-    pub(crate) fn sum(&self, count: Count) -> u64 {
+    pub(crate) fn total_count(&self, count: Count) -> u64 {
         self.nodes.iter().map(|node| node.count(count)).sum()
     }
 
     /// Ends all faults. Then every node must catch up, commit writes, and have all acknowledged lines.
-    pub(crate) async fn check(self) {
+    pub(crate) async fn heal_and_check(self) {
         self.mesh.heal();
         self.await_connected().await;
         self.await_leader().await;
@@ -252,7 +252,7 @@ impl Cluster {
         }
         assert!(states.windows(2).all(|pair| pair[0] == pair[1]), "the nodes' states differ");
         for impossible in [Count::IgnoredMalformed, Count::ClosedFrameBroken, Count::ClosedMisaddressed] {
-            assert_eq!(self.sum(impossible), 0, "a broken link must not damage messages: {impossible:?}");
+            assert_eq!(self.total_count(impossible), 0, "a broken link must not damage messages: {impossible:?}");
         }
         for node in &self.nodes {
             node.raft.shutdown().await;
@@ -260,7 +260,7 @@ impl Cluster {
     }
 }
 
-fn id_of(place: usize) -> u64 {
+fn node_id_at(place: usize) -> u64 {
     u64::try_from(place).expect("few nodes") + 1
 }
 

@@ -24,13 +24,13 @@ async fn connections_cut_mid_frame_lose_nothing() {
         }
         stop.store(true, Ordering::Relaxed);
     };
-    tokio::join!(fire, cluster.load(8_000, &stop));
+    tokio::join!(fire, cluster.run_load(8_000, &stop));
     cluster.assert_still_leads(reign);
     assert!(cluster.acknowledged().await > 0, "nothing was acknowledged during the cuts");
     let cuts = cluster.mesh.counts().cuts;
-    assert!(cluster.sum(Count::Disconnected) >= cuts / 2, "{cuts} cuts, some of them during a handshake");
+    assert!(cluster.total_count(Count::Disconnected) >= cuts / 2, "{cuts} cuts, some of them during a handshake");
     println!("{cuts} connections cut in mid-frame, {} lines acknowledged", cluster.acknowledged().await);
-    cluster.check().await;
+    cluster.heal_and_check().await;
 }
 
 #[tokio::test]
@@ -49,7 +49,7 @@ async fn cut_handshakes_are_counted_and_retried() {
     cluster.commit_lines(friend, 20, 100).await;
     assert!(cluster.nodes[reign.leader].count(Count::ConnectFailed) >= failed + 10);
     cluster.assert_still_leads(reign);
-    cluster.check().await;
+    cluster.heal_and_check().await;
 }
 
 #[tokio::test]
@@ -59,17 +59,18 @@ async fn repeated_resets_of_all_links_cause_no_election() {
     let stop = AtomicBool::new(false);
     let fire = async {
         for round in 1..=30 {
-            let disconnected = cluster.sum(Count::Disconnected);
+            let disconnected = cluster.total_count(Count::Disconnected);
             cluster.mesh.links().for_each(|(_, _, line)| line.reset());
             let claim = format!("all nodes notice it, round {round}");
-            eventually(&claim, async || (cluster.sum(Count::Disconnected) >= disconnected + 6).then_some(())).await;
+            eventually(&claim, async || (cluster.total_count(Count::Disconnected) >= disconnected + 6).then_some(()))
+                .await;
             cluster.await_connected().await;
             cluster.await_next_ack().await;
         }
         stop.store(true, Ordering::Relaxed);
     };
-    tokio::join!(fire, cluster.load(1000, &stop));
+    tokio::join!(fire, cluster.run_load(1000, &stop));
     cluster.assert_still_leads(reign);
     assert!(cluster.mesh.counts().resets >= 6 * 30);
-    cluster.check().await;
+    cluster.heal_and_check().await;
 }

@@ -29,7 +29,7 @@ async fn leader_serves_and_heals_half_open_connection() {
     line.set(LinkFaults::default());
     cluster.await_count(reign.leader, Count::Disconnected, before, 1).await;
     cluster.assert_still_leads(reign);
-    cluster.check().await;
+    cluster.heal_and_check().await;
 }
 
 /// The leader's messages arrive, but its peer's answers do not.
@@ -51,7 +51,7 @@ async fn handshake_with_lost_reply_is_retried() {
     cluster.commit_lines(friend, 50, 100).await;
     cluster.assert_still_leads(reign);
     line.set(LinkFaults::default());
-    cluster.check().await;
+    cluster.heal_and_check().await;
 }
 
 /// The peer's end of the connection is closed, and the notice of that was lost. So the other end stays open without a
@@ -69,5 +69,5 @@ async fn new_connection_replaces_half_open_one() {
     cluster.commit_lines(friend, 50, 100).await;
     cluster.assert_still_leads(reign);
     line.reset();
-    cluster.check().await;
+    cluster.heal_and_check().await;
 }

@@ -19,12 +19,12 @@ async fn thousands_of_reconnects_leak_nothing() {
     let cluster = Cluster::start(SLOW_ELECTIONS, quick).await;
     let reign = cluster.await_leader().await;
     let descriptors_before = open_descriptors();
-    let connected_before = cluster.sum(Count::Connected);
+    let connected_before = cluster.total_count(Count::Connected);
     let stop = AtomicBool::new(false);
     let fire = async {
         let mut welcomed = BTreeMap::new();
         let lines = cluster.mesh.links().cycle();
-        let storm = lines.take_while(|_| cluster.sum(Count::Connected) < connected_before + RECONNECTS);
+        let storm = lines.take_while(|_| cluster.total_count(Count::Connected) < connected_before + RECONNECTS);
         for (turn, (from, to, line)) in storm.enumerate() {
             // Reset the connections in turn, and only those whose handshake was completed since the last reset.
             let heard = line.counts().back_bytes;
@@ -41,20 +41,20 @@ async fn thousands_of_reconnects_leak_nothing() {
         cluster.await_connected().await;
         stop.store(true, Ordering::Relaxed);
     };
-    tokio::join!(fire, cluster.load(100, &stop));
+    tokio::join!(fire, cluster.run_load(100, &stop));
     cluster.assert_still_leads(reign);
-    let (connected, acknowledged) = (cluster.sum(Count::Connected), cluster.acknowledged().await);
+    let (connected, acknowledged) = (cluster.total_count(Count::Connected), cluster.acknowledged().await);
     println!("{} reconnects, {acknowledged} lines acknowledged meanwhile", connected - connected_before);
     assert!(acknowledged > 0, "nothing was acknowledged during the resets");
     // Each accepted connection must be counted as closed, except the six that are open now.
     eventually("every accepted connection except the last is closed", async || {
-        let closed = cluster.sum(Count::ClosedByPeer) + cluster.sum(Count::ClosedReplaced);
-        (cluster.sum(Count::Admitted) <= closed + 6).then_some(())
+        let closed = cluster.total_count(Count::ClosedByPeer) + cluster.total_count(Count::ClosedReplaced);
+        (cluster.total_count(Count::Admitted) <= closed + 6).then_some(())
     })
     .await;
     // Other tests in this process also use descriptors, but a leak would be far larger.
     assert!(open_descriptors() < descriptors_before + 1_000, "descriptors are left behind");
-    cluster.check().await;
+    cluster.heal_and_check().await;
 }
 
 /// All nodes repeatedly lose all connections and reconnect, at the same moment. A refused connection suggests that the
@@ -65,17 +65,20 @@ async fn storm_of_refused_attempts_ends_when_ports_are_back() {
     let cluster = Cluster::start_nodes(SLOW_ELECTIONS, options(), Some(10)).await;
     let reign = cluster.await_leader().await;
     for round in 1..=5 {
-        let failed = cluster.sum(Count::ConnectFailed);
+        let failed = cluster.total_count(Count::ConnectFailed);
         cluster.mesh.set(|_, _| LinkFaults { refuse: true, ..LinkFaults::default() });
         eventually("nobody listens", async || (cluster.mesh.counts().deaf == 6 * round).then_some(())).await;
         cluster.mesh.links().for_each(|(_, _, link)| link.reset());
-        eventually("everybody tries", async || (cluster.sum(Count::ConnectFailed) >= failed + 30).then_some(())).await;
+        eventually("everybody tries", async || {
+            (cluster.total_count(Count::ConnectFailed) >= failed + 30).then_some(())
+        })
+        .await;
         cluster.mesh.heal();
         cluster.await_connected().await;
         cluster.commit_lines(0, 5, 100).await;
     }
     cluster.assert_still_leads(reign);
-    cluster.check().await;
+    cluster.heal_and_check().await;
 }
 
 /// Returns the number of open files of this process, including sockets. Returns 0 if it is not available.

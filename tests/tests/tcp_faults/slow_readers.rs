@@ -37,7 +37,7 @@ async fn slow_reader_costs_only_one_window_of_memory() {
     assert_eq!(leader.count(Count::DroppedQueueFull), 0, "the window is smaller than the queue");
     println!("at most {peak} bytes waited for the slow one while {} went to others", LINES * LINE_BYTES);
     line.set(LinkFaults::default());
-    cluster.check().await;
+    cluster.heal_and_check().await;
 }
 
 /// Here, Raft's window is larger than the transport's queue. The queue drops messages and reports that, and Raft sends
@@ -59,7 +59,7 @@ async fn full_queue_drops_and_reports_messages() {
     let peak = leader.counters.queue_bytes_peak();
     assert!(peak <= u64::try_from(queue_bytes_max).expect("small"), "{peak} bytes waited for one peer");
     line.set(LinkFaults::default());
-    cluster.check().await;
+    cluster.heal_and_check().await;
 }
 
 #[tokio::test]
@@ -77,7 +77,7 @@ async fn non_reading_follower_is_dropped_and_retried() {
     assert!(line.counts().held >= 1);
     cluster.assert_still_leads(reign);
     line.set(LinkFaults::default());
-    cluster.check().await;
+    cluster.heal_and_check().await;
 }
 
 /// Messages that take long to arrive are not lost. The connections stay open, and there is no election.
@@ -91,5 +91,5 @@ async fn high_latency_breaks_no_connection() {
     }
     assert!(cluster.mesh.counts().delays > 0);
     cluster.assert_still_leads(reign);
-    cluster.check().await;
+    cluster.heal_and_check().await;
 }

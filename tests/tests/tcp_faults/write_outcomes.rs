@@ -43,7 +43,7 @@ pub(crate) struct WriteOutcomes {
 
 impl WriteOutcomes {
     /// Returns a new number, which identifies the next line of text.
-    pub(crate) fn next(&mut self) -> u64 {
+    pub(crate) fn next_line_number(&mut self) -> u64 {
         self.next += 1;
         self.next
     }

@@ -46,7 +46,7 @@ pub(super) async fn run(options: &RaftBench, clients: usize, placement: Placemen
 async fn run_on_workers(options: &RaftBench, clients: usize, workers: usize) -> Result<LoadResult, BenchError> {
     let runtime = Builder::new_multi_thread().worker_threads(workers).thread_name("openraft").enable_all().build()?;
     let cluster = runtime.spawn(Cluster::start(options.nodes())).await.map_err(io::Error::other)??;
-    let result = load::run(&[cluster.leader()], options, clients, &ResourceMeter::default()).await;
+    let result = load::run(&[cluster.leader_client()], options, clients, &ResourceMeter::default()).await;
     runtime.spawn(cluster.shutdown()).await.map_err(io::Error::other)??;
     // End the runtime, so that its threads do not take processor time from the next run. Dropping a runtime needs a
     // thread that may block.
@@ -61,7 +61,7 @@ async fn run_on_one_thread(options: RaftBench, clients: usize) -> Result<LoadRes
         let outcome = Builder::new_current_thread().enable_all().build().map_err(BenchError::Io).and_then(|runtime| {
             LocalSet::new().block_on(&runtime, async {
                 let cluster = Cluster::start(options.nodes()).await?;
-                let result = load::run(&[cluster.leader()], &options, clients, &ResourceMeter::default()).await;
+                let result = load::run(&[cluster.leader_client()], &options, clients, &ResourceMeter::default()).await;
                 cluster.shutdown().await?;
                 result
             })
@@ -82,7 +82,7 @@ struct Cluster {
 
 impl Cluster {
     async fn start(nodes: u64) -> Result<Self, BenchError> {
-        let config = Arc::new(config().validate().map_err(openraft_error)?);
+        let config = Arc::new(openraft_config().validate().map_err(openraft_error)?);
         let network = Network::default();
         let mut cluster = Self { network: network.clone(), nodes: Vec::new(), writes: Arc::default() };
         for id in 1..=nodes {
@@ -109,7 +109,7 @@ impl Cluster {
         Ok(cluster)
     }
 
-    fn leader(&self) -> LeaderClient {
+    fn leader_client(&self) -> LeaderClient {
         LeaderClient { raft: self.nodes[0].clone(), writes: Arc::clone(&self.writes) }
     }
 
@@ -163,7 +163,7 @@ impl Target for LeaderClient {
 
 /// The settings of openraft's own minimal benchmark. Its snapshots, one for every 5000 entries, cost less than a log
 /// that keeps growing.
-fn config() -> Config {
+fn openraft_config() -> Config {
     Config {
         election_timeout_min: 200,
         election_timeout_max: 2000,
@@ -191,7 +191,7 @@ mod tests {
     #[tokio::test]
     async fn openraft_answers_only_applied_writes() {
         let cluster = Cluster::start(3).await.expect("three nodes start");
-        let (leader, data) = (cluster.leader(), Payload(Bytes::from_static(b"some data")));
+        let (leader, data) = (cluster.leader_client(), Payload(Bytes::from_static(b"some data")));
         for _ in 0..10 {
             leader.write(data.clone()).await.expect("it is answered");
         }

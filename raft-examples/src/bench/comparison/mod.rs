@@ -44,12 +44,12 @@ impl Placement {
 
     fn system(self) -> MeasuredSystem {
         match self {
-            Self::Workers(workers) => Self::on(Threads::Nodes, workers),
-            Self::WithClients => Self::on(Threads::One, 1),
+            Self::Workers(workers) => Self::openraft_system(Threads::Nodes, workers),
+            Self::WithClients => Self::openraft_system(Threads::One, 1),
         }
     }
 
-    fn on(threads: Threads, workers: usize) -> MeasuredSystem {
+    fn openraft_system(threads: Threads, workers: usize) -> MeasuredSystem {
         MeasuredSystem { name: "openraft", threads, workers: Some(workers), through: None, connections: None }
     }
 }
@@ -91,7 +91,7 @@ async fn compare_with_openraft(options: &RaftBench, report: &mut Report) -> Resu
         let mut row = Row::median_of(theirs.clone());
         row.tried = tried;
         report.print_row(&row);
-        report.print_ratio(&RatioRow::of("raft-actor/openraft", &ours, &theirs));
+        report.print_ratio(&RatioRow::from_run_pairs("raft-actor/openraft", &ours, &theirs));
     }
     Ok(())
 }
@@ -142,7 +142,7 @@ pub(super) struct RatioRow {
 
 impl RatioRow {
     /// Computes the ratios from pairs of runs. The two runs of a pair were made directly after each other.
-    fn of(of: &'static str, ours: &[Row], theirs: &[Row]) -> Self {
+    fn from_run_pairs(of: &'static str, ours: &[Row], theirs: &[Row]) -> Self {
         let turns = || ours.iter().zip(theirs);
         let ops = turns().map(|(ours, theirs)| ours.ops_per_s / theirs.ops_per_s).collect::<Vec<_>>();
         let cpu = turns().map(|(ours, theirs)| ours.cpu_us_per_op / theirs.cpu_us_per_op).collect::<Vec<_>>();

@@ -162,7 +162,7 @@ impl RaftStateMachine<Types> for Machine {
             let before = state.tally.writes;
             match entry.payload {
                 EntryPayload::Blank => {}
-                EntryPayload::Normal(data) => state.tally.count(&data),
+                EntryPayload::Normal(data) => state.tally.count_write(&data),
                 EntryPayload::Membership(membership) => {
                     state.membership = StoredMembershipOf::<Types>::new(state.applied, membership);
                 }

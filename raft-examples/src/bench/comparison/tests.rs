@@ -9,14 +9,15 @@ fn rows(ops_per_s: &[f64]) -> Vec<Row> {
 
 #[test]
 fn each_run_is_compared_with_the_run_of_the_same_turn() {
-    let ratio = RatioRow::of("raft-actor/openraft", &rows(&[100.0, 400.0, 900.0]), &rows(&[50.0, 400.0, 300.0]));
+    let ratio =
+        RatioRow::from_run_pairs("raft-actor/openraft", &rows(&[100.0, 400.0, 900.0]), &rows(&[50.0, 400.0, 300.0]));
     assert_eq!((ratio.min, ratio.median, ratio.max), (1.0, 2.0, 3.0));
     assert_eq!(ratio.cpu_median, 1.0);
 }
 
 #[test]
 fn ratio_row_has_min_median_and_max() {
-    let ratio = RatioRow::of("raft-actor/openraft", &rows(&[300.0]), &rows(&[200.0]));
+    let ratio = RatioRow::from_run_pairs("raft-actor/openraft", &rows(&[300.0]), &rows(&[200.0]));
     let json = serde_json::to_value(ratio).expect("a row is numbers and names");
     assert_eq!(json["system"], "ratio");
     for field in ["min", "median", "max"] {

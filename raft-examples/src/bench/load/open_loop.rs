@@ -37,7 +37,7 @@ struct RequestSchedule {
 }
 
 impl RequestSchedule {
-    fn due(&self, number: u64) -> Instant {
+    fn due_time(&self, number: u64) -> Instant {
         self.start + Duration::from_secs_f64(number as f64 / self.rate)
     }
 
@@ -112,7 +112,7 @@ async fn run_client<T: Target>(client: Client<T>, shared: Rc<OpenLoopState>) {
             shared.became_idle.notify_one();
             return;
         }
-        let due = shared.schedule.due(number);
+        let due = shared.schedule.due_time(number);
         if due > now {
             shared.idle.set(shared.idle.get() + 1);
             shared.became_idle.notify_one();
@@ -143,11 +143,11 @@ async fn wake_clients(shared: &OpenLoopState, alarm: &Alarm) -> io::Error {
             shared.became_idle.notified().await;
             continue;
         }
-        let now = match alarm.until(shared.schedule.due(number)).await {
+        let now = match alarm.sleep_until(shared.schedule.due_time(number)).await {
             Ok(now) => now,
             Err(error) => return error,
         };
-        let waiting = (number..).take_while(|number| shared.schedule.due(*number) <= now).take(shared.idle.get());
+        let waiting = (number..).take_while(|number| shared.schedule.due_time(*number) <= now).take(shared.idle.get());
         waiting.for_each(|_| shared.due.notify_one());
         // Let the woken clients take the requests that are due, before looking for the next one.
         yield_now().await;
@@ -157,7 +157,7 @@ async fn wake_clients(shared: &OpenLoopState, alarm: &Alarm) -> io::Error {
 impl OpenLoopState {
     /// Skips requests that were due during the warm-up but not sent, so that they do not delay the measured ones.
     fn skip_warm_up(&self, begin: Instant, now: Instant) {
-        if now >= begin && self.schedule.due(self.next.get()) < begin {
+        if now >= begin && self.schedule.due_time(self.next.get()) < begin {
             let begun = RequestSchedule { end: begin, ..self.schedule }.count();
             self.next.set(self.next.get().max(begun));
         }
@@ -173,7 +173,7 @@ mod tests {
         let start = Instant::now();
         let schedule = RequestSchedule { start, end: start + Duration::from_secs(2), rate: 4.0 };
         assert_eq!(schedule.count(), 8);
-        assert_eq!(schedule.due(2), start + Duration::from_millis(500));
-        assert!(schedule.due(schedule.count()) >= schedule.end);
+        assert_eq!(schedule.due_time(2), start + Duration::from_millis(500));
+        assert!(schedule.due_time(schedule.count()) >= schedule.end);
     }
 }

@@ -39,7 +39,7 @@ impl Alarm {
     ///
     /// # Errors
     /// If the system refuses to set the timer.
-    pub(super) async fn until(&self, time: Instant) -> io::Result<Instant> {
+    pub(super) async fn sleep_until(&self, time: Instant) -> io::Result<Instant> {
         loop {
             let now = Instant::now();
             let left = time.saturating_duration_since(now);
@@ -84,7 +84,7 @@ mod tests {
         let alarm = Alarm::new().expect("one alarm");
         for wait_us in [1, 100, 3_000, 100] {
             let time = Instant::now() + Duration::from_micros(wait_us);
-            assert!(alarm.until(time).await.expect("it rings") >= time);
+            assert!(alarm.sleep_until(time).await.expect("it rings") >= time);
         }
     }
 }

@@ -66,7 +66,7 @@ pub(super) fn draw(files: &[PathBuf], directory: &Path, x: Axis) -> Result<Vec<P
     let mut pictures = Vec::new();
     for file in files {
         let text = fs::read_to_string(file).map_err(|error| plot_error(file, &error))?;
-        let chart = Chart::of(&text, x).map_err(|reason| plot_error(file, &reason))?;
+        let chart = Chart::from_json_lines(&text, x).map_err(|reason| plot_error(file, &reason))?;
         let stem = file.file_stem().unwrap_or(file.as_os_str()).to_string_lossy();
         let (throughput, latency) = (format!("{stem}-throughput.svg"), format!("{stem}-latency.svg"));
         for (name, svg) in [(throughput, svg::draw_throughput(&chart)?), (latency, svg::draw_latency(&chart)?)] {
@@ -84,7 +84,7 @@ fn plot_error(path: &Path, reason: &impl ToString) -> BenchError {
 
 impl Chart {
     /// Reads JSON lines. It ignores other rows, such as ratios, failovers and parts of runs.
-    fn of(text: &str, x: Axis) -> Result<Self, String> {
+    fn from_json_lines(text: &str, x: Axis) -> Result<Self, String> {
         let mut rows = Vec::new();
         for (number, line) in (1..).zip(text.lines()) {
             let value: serde_json::Value =
@@ -117,7 +117,7 @@ impl Chart {
                 series.push(Series { label, rows: BTreeMap::new() });
                 series.len() - 1
             });
-            series[position].rows.insert(row.at(x), row);
+            series[position].rows.insert(row.x_value(x), row);
         }
         Ok(Self { x, conditions, series })
     }
@@ -125,7 +125,7 @@ impl Chart {
 
 impl Row {
     /// Returns this row's value on the horizontal axis.
-    fn at(&self, x: Axis) -> u64 {
+    fn x_value(&self, x: Axis) -> u64 {
         match x {
             Axis::Clients => self.clients,
             Axis::Nodes => self.nodes,

@@ -36,7 +36,7 @@ pub(super) fn draw_throughput(chart: &Chart) -> Result<String, BenchError> {
         line.ranges = series.rows.iter().map(|(x, row)| (*x as f64, row.ops_per_s_min, row.ops_per_s_max)).collect();
         lines.push(line);
     }
-    render_svg(chart, "Throughput", "operations per second", &lines, &count)
+    render_svg(chart, "Throughput", "operations per second", &lines, &format_count)
 }
 
 /// Draws the median and the 99th percentile of the latency.
@@ -47,7 +47,7 @@ pub(super) fn draw_latency(chart: &Chart) -> Result<String, BenchError> {
         let p99 = Line::new(format!("{}: p99", series.label), colour, &series.rows, |row| row.p99_us);
         lines.push(Line { dashed: true, ..p99 });
     }
-    render_svg(chart, "Latency", "time until the answer", &lines, &time)
+    render_svg(chart, "Latency", "time until the answer", &lines, &format_micros)
 }
 
 struct Line {
@@ -76,12 +76,12 @@ fn render_svg(
     y_label: &dyn Fn(&f64) -> String,
 ) -> Result<String, BenchError> {
     let mut svg = String::new();
-    let drawn = draw(&mut svg, &format!("{title} ({})", chart.conditions), chart.x, y_title, lines, y_label);
+    let drawn = draw_lines(&mut svg, &format!("{title} ({})", chart.conditions), chart.x, y_title, lines, y_label);
     drawn.map_err(|error| BenchError::Plot { path: PathBuf::from(title), reason: error.to_string() })?;
     Ok(svg)
 }
 
-fn draw(
+fn draw_lines(
     svg: &mut String,
     title: &str,
     x: Axis,
@@ -214,7 +214,7 @@ fn ticks(range: &Range<f64>, multiples: &[f64]) -> Vec<f64> {
 }
 
 /// Formats 1000 as `1 k`.
-fn count(value: &f64) -> String {
+fn format_count(value: &f64) -> String {
     let (divisor, unit) = match *value {
         value if value >= 1e6 => (1e6, " M"),
         value if value >= 1e3 => (1e3, " k"),
@@ -224,7 +224,7 @@ fn count(value: &f64) -> String {
 }
 
 /// Formats a time in microseconds with a suitable unit.
-fn time(us: &f64) -> String {
+fn format_micros(us: &f64) -> String {
     let (divisor, unit) = match *us {
         us if us >= 1e6 => (1e6, "s"),
         us if us >= 1e3 => (1e3, "ms"),

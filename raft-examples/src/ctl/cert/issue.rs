@@ -79,8 +79,8 @@ pub(super) fn create(kind: &Kind) -> Result<Vec<IssuedCert>, Failure> {
 
 fn create_ca(place: &Place) -> Result<IssuedCert, Failure> {
     let key = new_key()?;
-    let certificate = valid_for(ca_params(&key), CA_DAYS).self_signed(&key).map_err(issue_error)?;
-    write(&place.dir, "ca", &certificate.pem(), &key, None)
+    let certificate = with_validity_days(ca_params(&key), CA_DAYS).self_signed(&key).map_err(issue_error)?;
+    write_cert_and_key(&place.dir, "ca", &certificate.pem(), &key, None)
 }
 
 /// Returns the settings of the CA with this key. Its name depends on the key alone, so the key is enough to issue
@@ -116,7 +116,7 @@ fn distinguished_name(name: &str) -> DistinguishedName {
     named
 }
 
-fn valid_for(mut params: CertificateParams, days: u32) -> CertificateParams {
+fn with_validity_days(mut params: CertificateParams, days: u32) -> CertificateParams {
     let now = SystemTime::now();
     (params.not_before, params.not_after) = ((now - CLOCKS_BEHIND).into(), (now + days * DAY).into());
     params
@@ -130,8 +130,9 @@ fn issue(terms: &Terms, file: &str, params: CertificateParams) -> Result<IssuedC
     let ca_key = KeyPair::from_pem(&ca_pem).map_err(issue_error)?;
     let issuer = Issuer::new(ca_params(&ca_key), ca_key);
     let key = new_key()?;
-    let certificate = valid_for(params, terms.days).signed_by(&key, &issuer).map_err(issue_error)?;
-    let created = write(terms.out.as_ref().unwrap_or(dir), file, &certificate.pem(), &key, Some(ca_file.clone()))?;
+    let certificate = with_validity_days(params, terms.days).signed_by(&key, &issuer).map_err(issue_error)?;
+    let created =
+        write_cert_and_key(terms.out.as_ref().unwrap_or(dir), file, &certificate.pem(), &key, Some(ca_file.clone()))?;
     // Check the new certificate against the CA. This fails if another tool has created the CA, because the CA then has
     // another name than the one derived from its key.
     if let Err(error) = Tls::from_files(ca_file, &created.certificate, &created.key) {
@@ -152,7 +153,13 @@ fn issue_error(error: rcgen::Error) -> Failure {
 }
 
 /// Writes a certificate and its key to new files.
-fn write(dir: &Path, file: &str, certificate: &str, key: &KeyPair, ca: Option<PathBuf>) -> Result<IssuedCert, Failure> {
+fn write_cert_and_key(
+    dir: &Path,
+    file: &str,
+    certificate: &str,
+    key: &KeyPair,
+    ca: Option<PathBuf>,
+) -> Result<IssuedCert, Failure> {
     let (certificate_path, is_node) = (dir.join(format!("{file}.pem")), file.starts_with("node-"));
     let created = IssuedCert { certificate: certificate_path, key: dir.join(format!("{file}.key")), ca, is_node };
     let fail = |path: &Path| {

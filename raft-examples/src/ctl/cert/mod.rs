@@ -46,7 +46,7 @@ pub enum Kind {
     /// Creates a certificate for a service that uses the cluster without a node
     Client {
         /// Name of the service: letters, digits, - and _
-        #[arg(value_parser = client_name)]
+        #[arg(value_parser = parse_client_name)]
         name: String,
         /// The cluster that the certificate is for, and how long it is valid.
         #[command(flatten)]
@@ -80,7 +80,7 @@ pub struct Terms {
 }
 
 /// Parses the name of a client, which becomes the name of a file.
-fn client_name(text: &str) -> Result<String, String> {
+fn parse_client_name(text: &str) -> Result<String, String> {
     let is_simple = |c: char| c.is_ascii_alphanumeric() || c == '-' || c == '_';
     if !text.is_empty() && text.len() <= 64 && text.chars().all(is_simple) {
         Ok(text.to_owned())

@@ -71,8 +71,8 @@ impl Guard {
     /// # Errors
     /// If the token file cannot be read, has an invalid line, or has no entry.
     pub fn open(path: &Path) -> Result<Self, AccessError> {
-        let text = read(path)?;
-        let list = Arc::new(parse(path, &text)?);
+        let text = read_token_file(path)?;
+        let list = Arc::new(parse_access_list(path, &text)?);
         Ok(Self { path: path.to_owned(), present: Mutex::new(CurrentList { text, list, warning: None }) })
     }
 
@@ -93,9 +93,9 @@ impl Guard {
 
     /// Reads the token file again. If it cannot be used, keeps the old access list and logs a warning.
     fn reload(&self) {
-        let read = read(&self.path).and_then(|text| {
+        let read = read_token_file(&self.path).and_then(|text| {
             let is_new = text != self.lock_list().text;
-            Ok(is_new.then_some((parse(&self.path, &text)?, text)))
+            Ok(is_new.then_some((parse_access_list(&self.path, &text)?, text)))
         });
         let mut present = self.lock_list();
         match read {
@@ -129,11 +129,11 @@ impl Access {
     }
 }
 
-fn read(path: &Path) -> Result<String, AccessError> {
+fn read_token_file(path: &Path) -> Result<String, AccessError> {
     fs::read_to_string(path).map_err(|source| AccessError::Unreadable { path: path.to_owned(), source })
 }
 
-fn parse(path: &Path, text: &str) -> Result<AccessList, AccessError> {
+fn parse_access_list(path: &Path, text: &str) -> Result<AccessList, AccessError> {
     let list: AccessList = text.parse().map_err(|source| AccessError::Invalid { path: path.to_owned(), source })?;
     if list.is_empty() { Err(AccessError::Empty { path: path.to_owned() }) } else { Ok(list) }
 }

@@ -47,7 +47,7 @@ pub(super) fn read(
             }
             let likely = known.closest_option(&name).filter(|option| is_mistyped(&name, option));
             if let Some(option) = likely {
-                let option = variable_of(option);
+                let option = variable_name(option);
                 return Err(ConfigError::MistypedVariable { variable: variable.to_owned(), option });
             }
             found.unknown.push(variable.to_owned());
@@ -70,7 +70,7 @@ pub(super) fn read(
 }
 
 /// Returns the variable for an option.
-fn variable_of(option: &str) -> String {
+fn variable_name(option: &str) -> String {
     format!("{PREFIX}{}", option.to_uppercase().replace('-', "_"))
 }
 

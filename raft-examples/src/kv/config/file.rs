@@ -45,7 +45,8 @@ pub(super) fn parse(
         let (origin, name) = (at(name.span()), name.into_inner().into_owned());
         let option = known.option(&name).filter(|_| name != option_catalog::CONFIG);
         let given = option.ok_or_else(|| unknown_option_error(known, &name)).and_then(|option| {
-            let value = value_of(value.into_inner()).ok_or_else(|| format!("{name} takes no such value"))?;
+            let value =
+                option_value_from_toml(value.into_inner()).ok_or_else(|| format!("{name} takes no such value"))?;
             to_arguments(option, value)
         });
         let args = given.map_err(|reason| ConfigError::Value { origin: origin.clone(), reason })?;
@@ -72,7 +73,7 @@ fn unknown_option_error(known: &OptionCatalog, name: &str) -> String {
 
 /// Converts a TOML value into an option's value. A table stands for a list of `NAME=VALUE`, such as the addresses of
 /// the nodes.
-fn value_of(value: DeValue<'_>) -> Option<OptionValue> {
+fn option_value_from_toml(value: DeValue<'_>) -> Option<OptionValue> {
     match value {
         DeValue::Boolean(value) => Some(OptionValue::Switch(value)),
         DeValue::Array(values) => {

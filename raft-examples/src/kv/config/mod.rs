@@ -126,7 +126,7 @@ impl Start {
     /// # Errors
     /// The reason why a node cannot start or continue.
     pub async fn run(self, log: Option<Lines>) -> Result<(), Failure> {
-        let snapshots = self.snapshots();
+        let snapshots = self.snapshot_policy();
         let version = self.settings.iter().find(|setting| setting.name == COMMANDS_VERSION);
         let version_max = version.and_then(|setting| setting.values.first()?.parse().ok()).unwrap_or(u32::MAX);
         match self.command {
@@ -135,7 +135,7 @@ impl Start {
         }
     }
 
-    fn snapshots(&self) -> SnapshotPolicy {
+    fn snapshot_policy(&self) -> SnapshotPolicy {
         let is_default = |setting: &Setting| setting.name == "snapshot-every" && setting.origin == Origin::Default;
         if self.settings.iter().any(is_default) { SnapshotPolicy::BySize } else { SnapshotPolicy::AsOrdered }
     }

@@ -17,7 +17,7 @@ heartbeat-ms = 50
 "#;
 
 /// Reads a configuration with this file, these variables and these arguments.
-fn read(file: &str, variables: &[(&str, &str)], args: &str) -> Result<Start, String> {
+fn read_config(file: &str, variables: &[(&str, &str)], args: &str) -> Result<Start, String> {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let path = dir.path().join("raft.toml");
     std::fs::write(&path, file).expect("a temporary directory");
@@ -28,7 +28,7 @@ fn read(file: &str, variables: &[(&str, &str)], args: &str) -> Result<Start, Str
     Start::read(words, variables).map_err(shown)
 }
 
-fn node(start: Start) -> Node {
+fn node_options(start: Start) -> Node {
     match start.command {
         Command::Node(node) => node,
         Command::Dev(_) => panic!("it says node"),
@@ -43,12 +43,12 @@ fn origin(start: &Start, name: &str) -> String {
 #[test]
 fn flags_override_environment_and_that_the_file() {
     let variables = [("RAFT_KV_ID", "2"), ("RAFT_KV_CLUSTER", "true"), ("HOME", "/")];
-    let start = read(FILE, &variables, "node --cluster typed").expect("it is valid");
+    let start = read_config(FILE, &variables, "node --cluster typed").expect("it is valid");
     assert_eq!(origin(&start, "cluster"), "command line");
     assert_eq!(origin(&start, "id"), "variable RAFT_KV_ID");
     assert_eq!(origin(&start, "heartbeat-ms"), "raft.toml, line 7");
     assert_eq!(origin(&start, "election-timeout-ms"), "default");
-    let node = node(start);
+    let node = node_options(start);
     assert_eq!((node.cluster.as_str(), node.id, node.timing.heartbeat_ms), ("typed", 2, 50));
     let peer = |id: u64, address: &str| Peer { id, address: address.to_owned() };
     assert_eq!(node.peers, [peer(2, "db-2:7102"), peer(1, "db-1:7101")]);
@@ -58,12 +58,14 @@ fn flags_override_environment_and_that_the_file() {
 fn lists_and_switches_parse_as_on_command_line() {
     let rest = FILE.split("[peer]").next().expect("the first part");
     for peers in [r#"peer = ["1=a:1", "2=b:1"]"#, r#"peer = "1=a:1,2=b:1""#, r#"peer = { 1 = "a:1", 2 = "b:1" }"#] {
-        let node = node(read(&format!("{rest}\n{peers}\nlease-reads = true"), &[], "node").expect(peers));
+        let node =
+            node_options(read_config(&format!("{rest}\n{peers}\nlease-reads = true"), &[], "node").expect(peers));
         assert_eq!((node.peers.len(), node.timing.lease_reads), (2, Some(10)), "{peers}");
     }
     let joins = |file: &str, variables: &[(&str, &str)]| {
-        let start = read(&format!("{rest}{file}\n{}", &FILE[rest.len()..]), variables, "node").expect("it is valid");
-        node(start).joining.join
+        let start =
+            read_config(&format!("{rest}{file}\n{}", &FILE[rest.len()..]), variables, "node").expect("it is valid");
+        node_options(start).joining.join
     };
     assert!(joins("join = true", &[]).is_some() && joins("join = false", &[("RAFT_KV_JOIN", "TRUE")]).is_some());
     assert_eq!(joins("join = true", &[("RAFT_KV_JOIN", "false")]), None);
@@ -86,7 +88,7 @@ fn error_names_source_and_allowed_values() {
         ("config = 'other.toml'", &[], "a file cannot name another one"),
         ("", &[("RAFT_KV_DATADIR", "d")], "did you mean RAFT_KV_DATA_DIR?"),
     ] {
-        let error = read(file, variables, "node").expect_err(says);
+        let error = read_config(file, variables, "node").expect_err(says);
         assert!(error.contains(says), "{file} {variables:?}: {error}");
     }
     let error = Start::read(["raft-kv", "--config", "absent.toml"].map(OsString::from), []).expect_err("no such file");
@@ -95,11 +97,12 @@ fn error_names_source_and_allowed_values() {
 
 #[test]
 fn conflicting_options_are_named_with_sources() {
-    let error = read(FILE, &[("RAFT_KV_ELECTION_TIMEOUT_MS", "60")], "node").expect_err("the heartbeat is too slow");
+    let error =
+        read_config(FILE, &[("RAFT_KV_ELECTION_TIMEOUT_MS", "60")], "node").expect_err("the heartbeat is too slow");
     assert!(error.contains("has to be at most half of"), "{error}");
     assert!(error.contains("\n--heartbeat-ms comes from: raft.toml, line 7\n"), "{error}");
     assert!(error.contains("\n--election-timeout-ms comes from: variable RAFT_KV_ELECTION_TIMEOUT_MS\n"), "{error}");
-    let error = read("id = 1", &[], "node --data-dir d").expect_err("more is required");
+    let error = read_config("id = 1", &[], "node --data-dir d").expect_err("more is required");
     assert!(error.contains("required arguments were not provided") && error.contains("--cluster <NAME>"), "{error}");
 }
 
@@ -107,7 +110,7 @@ fn conflicting_options_are_named_with_sources() {
 #[test]
 fn unknown_variables_are_only_reported() {
     let others = [("RAFT_KV_PORT", "tcp://10.0.0.1:8101"), ("RAFT_KV_NODES", "5"), ("RAFT_KV_IMAGE", "x")];
-    let start = read(FILE, &others, "node").expect("it is valid");
+    let start = read_config(FILE, &others, "node").expect("it is valid");
     assert_eq!(start.unknown_variables, ["RAFT_KV_IMAGE", "RAFT_KV_PORT"]);
 }
 
@@ -123,11 +126,11 @@ fn config_file_is_optional() {
 
 #[test]
 fn check_shows_each_option_with_value_and_source() {
-    let start = read(FILE, &[], "node --check --json").expect("it is valid");
+    let start = read_config(FILE, &[], "node --check --json").expect("it is valid");
     assert!(start.is_check());
     let objects = start.overview();
     assert!(objects.contains(r#"{"option":"peer","origin":""#), "{objects}");
-    let start = read(FILE, &[], "node --check").expect("it is valid");
+    let start = read_config(FILE, &[], "node --check").expect("it is valid");
     let table = start.overview();
     let line =
         |name: &str| table.lines().find(|line| line.trim_start().starts_with(name)).expect("an option").to_owned();
@@ -140,7 +143,7 @@ fn check_shows_each_option_with_value_and_source() {
 fn explicit_snapshot_interval_is_exact() {
     let snapshots = |args: &str, variable: Option<&str>| {
         let variables = variable.map(|value| ("RAFT_KV_SNAPSHOT_EVERY".into(), value.into()));
-        Start::read(args.split(' ').map(Into::into), variables).expect("it is valid").snapshots()
+        Start::read(args.split(' ').map(Into::into), variables).expect("it is valid").snapshot_policy()
     };
     assert_eq!(snapshots("raft-kv", None), SnapshotPolicy::BySize);
     assert_eq!(snapshots("raft-kv dev --snapshot-every 100000", None), SnapshotPolicy::AsOrdered);

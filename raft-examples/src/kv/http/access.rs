@@ -39,9 +39,9 @@ fn required_role(method: &Method, path: &str) -> Option<Role> {
 
 /// Returns an error response if the node has an access list and the sender lacks the role that the request needs. Also
 /// answers CORS preflight requests, in which a browser asks whether a page may send a token.
-pub(super) fn refusal(request: &ServiceRequest) -> Option<HttpResponse> {
+pub(super) fn denial_response(request: &ServiceRequest) -> Option<HttpResponse> {
     let guard = request.app_data::<Option<Arc<Guard>>>()?.as_ref()?;
-    let mut answer = match preflight(request) {
+    let mut answer = match cors_preflight_response(request) {
         Some(answer) => answer,
         None => refusal_response(&authorize(guard, request).err()?),
     };
@@ -59,7 +59,7 @@ fn authorize(guard: &Guard, request: &ServiceRequest) -> Result<(), Problem> {
     let Some(needed) = required_role(request.method(), path) else { return Ok(()) };
     let list = guard.list();
     let certificate = request.conn_data::<CertificateNames>();
-    let holder = match (token(request), certificate) {
+    let holder = match (bearer_token(request), certificate) {
         (Some(token), _) => list.holder_of_token(token).ok_or(Problem::UnknownToken)?,
         (None, Some(CertificateNames(names))) => {
             list.holder_of_certificate(names).ok_or_else(|| Problem::UnknownCertificate { names: names.join(", ") })?
@@ -76,7 +76,7 @@ fn authorize(guard: &Guard, request: &ServiceRequest) -> Result<(), Problem> {
 }
 
 /// Returns the token of a request, without `Bearer` in front of it.
-fn token(request: &ServiceRequest) -> Option<&str> {
+fn bearer_token(request: &ServiceRequest) -> Option<&str> {
     let header = request.headers().get(AUTHORIZATION)?;
     // If the header does not have the form `Bearer TOKEN`, return an empty token, so that the request is refused.
     let (scheme, token) = header.to_str().ok().and_then(|text| text.split_once(' ')).unwrap_or_default();
@@ -92,7 +92,7 @@ fn refusal_response(problem: &Problem) -> HttpResponse {
 }
 
 /// Answers the question of a browser whether a page of another node may send a token.
-fn preflight(request: &ServiceRequest) -> Option<HttpResponse> {
+fn cors_preflight_response(request: &ServiceRequest) -> Option<HttpResponse> {
     let is_asked = request.method() == Method::OPTIONS && request.headers().contains_key(ACCESS_CONTROL_REQUEST_METHOD);
     let _ = allowed_origin(request).filter(|_| is_asked)?;
     let mut answer = HttpResponse::NoContent();

@@ -43,9 +43,9 @@ pub(super) async fn get_conditions(http: HttpRequest) -> HttpResponse {
 pub(super) async fn post_action(http: HttpRequest, body: web::Payload) -> actix_web::Result<HttpResponse> {
     let slots =
         http.app_data::<NodeSlots>().filter(|slots| slots.own.allows_chaos()).ok_or(Problem::ChaosNotAllowed)?;
-    check_sender(&http)?;
+    refuse_cross_site_request(&http)?;
     let bad = |detail: String| Problem::BadAct { detail };
-    let body = body::read_short(body, bad).await?;
+    let body = body::read_short_body(body, bad).await?;
     let ChaosRequest { act, node } = serde_json::from_slice(&body).map_err(|error| bad(error.to_string()))?;
     let id = node.unwrap_or(slots.own.id());
     let slot = slots.all.iter().find(|slot| slot.id() == id).cloned();
@@ -59,7 +59,7 @@ pub(super) async fn post_action(http: HttpRequest, body: web::Payload) -> actix_
 }
 
 /// Refuses requests that the page of another site has made the operator's browser send.
-fn check_sender(http: &HttpRequest) -> Result<(), Problem> {
+fn refuse_cross_site_request(http: &HttpRequest) -> Result<(), Problem> {
     let header = |name: HeaderName| http.headers().get(name).and_then(|value| value.to_str().ok());
     let host = header(HOST).unwrap_or_default();
     let is_own_page = header(ORIGIN).is_none_or(|origin| origin.split_once("://").is_some_and(|(_, own)| own == host));
@@ -125,7 +125,7 @@ mod tests {
         let page = PageOptions::default().node(1, "http://db-1:8101");
         let check = |headers: &[(&'static str, &'static str)]| {
             let request = headers.iter().fold(TestRequest::post(), |request, header| request.insert_header(*header));
-            check_sender(&request.app_data(page.clone()).to_http_request())
+            refuse_cross_site_request(&request.app_data(page.clone()).to_http_request())
         };
         let json = ("content-type", "application/json");
         for host in ["127.0.0.1:8101", "localhost:8101", "[::1]:8101", "db-1:8101", "10.0.0.1"] {

@@ -16,7 +16,7 @@ type NodeWatch = watch::Receiver<Option<RaftHandle<Store>>>;
 pub(crate) struct CurrentNode(RefCell<(NodeWatch, Option<Rc<Extensions>>)>);
 
 impl CurrentNode {
-    pub(crate) fn of(slot: &NodeSlot) -> Self {
+    pub(crate) fn from_slot(slot: &NodeSlot) -> Self {
         let mut runs = slot.watch_node();
         runs.mark_changed();
         Self(RefCell::new((runs, None)))

@@ -20,30 +20,30 @@ struct LogLevelQuery {
 }
 
 /// `GET /raft/log-level`: the present level, and how long it remains.
-pub(super) async fn show(http: HttpRequest) -> Result<HttpResponse, Problem> {
-    Ok(level_response(&filter(&http)?.present()))
+pub(super) async fn get_log_level(http: HttpRequest) -> Result<HttpResponse, Problem> {
+    Ok(level_response(&log_filter(&http)?.present()))
 }
 
 /// `POST /raft/log-level?for=10m` with a body like `info,raft_actor=debug`: changes the level.
-pub(super) async fn change(http: HttpRequest, body: web::Payload) -> Result<HttpResponse, Problem> {
-    let filter = filter(&http)?;
-    let time = time(&http)?;
+pub(super) async fn set_log_level(http: HttpRequest, body: web::Payload) -> Result<HttpResponse, Problem> {
+    let filter = log_filter(&http)?;
+    let time = requested_duration(&http)?;
     let bad = |detail| Problem::BadLogLevel { detail };
-    let level = body::read_short(body, bad).await?;
+    let level = body::read_short_body(body, bad).await?;
     let level = std::str::from_utf8(&level).map_err(|_| bad("the body is not UTF-8".into()))?;
     let level = filter.set(level, time).map_err(|error| bad(error.to_string()))?;
     tracing::info!("logging {}", level.level);
     Ok(level_response(&level))
 }
 
-fn filter(http: &HttpRequest) -> Result<LogFilter, Problem> {
+fn log_filter(http: &HttpRequest) -> Result<LogFilter, Problem> {
     let lines = http.app_data::<Option<Lines>>().and_then(Option::as_ref);
     // A program that sets up its logging in another way has no filter to change, so answer that the route does not
     // exist.
     lines.and_then(Lines::filter).ok_or_else(|| Problem::NoSuchRoute { path: http.path().to_owned() })
 }
 
-fn time(http: &HttpRequest) -> Result<Option<Duration>, Problem> {
+fn requested_duration(http: &HttpRequest) -> Result<Option<Duration>, Problem> {
     let bad = |detail: String| Problem::BadParameter { detail };
     let parameters = web::Query::<LogLevelQuery>::from_query(http.query_string());
     let parameters = parameters.map_err(|error| bad(format!("{error}; known here: for=TIME, such as for=10m")))?;

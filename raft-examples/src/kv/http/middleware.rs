@@ -19,8 +19,8 @@ pub(crate) async fn check_request(
     next: Next<impl MessageBody + 'static>,
 ) -> Result<ServiceResponse<impl MessageBody>, Error> {
     let closes = connection_limit::is_over_limit(&request);
-    let refusal = connection_limit::refusal(&request)
-        .or_else(|| access::refusal(&request))
+    let refusal = connection_limit::overload_response(&request)
+        .or_else(|| access::denial_response(&request))
         .or_else(|| chaos::add_current_node(&mut request));
     let mut answer = match refusal {
         Some(refusal) => request.into_response(refusal).map_into_right_body(),

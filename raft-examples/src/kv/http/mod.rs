@@ -54,7 +54,7 @@ pub use request_errors::Problem;
 
 /// Registers all routes. The application's data must contain the node's `RaftHandle<Store>`.
 pub fn store_routes(config: &mut web::ServiceConfig) {
-    common_routes::<Store>(config);
+    add_common_routes::<Store>(config);
     let only_reads = || web::to(|| wrong_method("GET, HEAD"));
     let reads = || web::route().guard(guard::Any(guard::Get()).or(guard::Head()));
     config
@@ -66,10 +66,10 @@ pub fn store_routes(config: &mut web::ServiceConfig) {
 /// the node's `RaftHandle<Kv>`.
 #[inline] // Only a program that uses these routes has to compile them.
 pub fn routes(config: &mut web::ServiceConfig) {
-    common_routes::<Kv>(config);
+    add_common_routes::<Kv>(config);
 }
 
-fn common_routes<S: KeyValue>(config: &mut web::ServiceConfig) {
+fn add_common_routes<S: KeyValue>(config: &mut web::ServiceConfig) {
     config
         .service(
             web::scope("/kv")
@@ -93,9 +93,9 @@ fn common_routes<S: KeyValue>(config: &mut web::ServiceConfig) {
         )
         .service(
             web::resource(["/raft/log-level", "/raft/log-level/"])
-                .route(web::get().to(log_level::show))
-                .route(web::head().to(log_level::show))
-                .route(web::post().to(log_level::change))
+                .route(web::get().to(log_level::get_log_level))
+                .route(web::head().to(log_level::get_log_level))
+                .route(web::post().to(log_level::set_log_level))
                 .default_service(web::to(|| wrong_method("GET, HEAD, POST"))),
         )
         .service(

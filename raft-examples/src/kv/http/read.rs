@@ -8,7 +8,7 @@ use serde::Deserialize;
 
 use super::Problem;
 use super::key_value::KeyValue;
-use super::request::{KeyRequest, check_key_length, consistency_of, parameters, timeout_of};
+use super::request::{KeyRequest, check_key_length, parse_consistency, parse_query, parse_timeout};
 use crate::kv::store::{Query, Store};
 
 const LIMIT_DEFAULT: usize = 1_000;
@@ -17,7 +17,7 @@ const LIMIT_MAX: usize = 10_000;
 
 /// `GET /kv/{key}?consistency=linearizable|lease|stale`.
 pub(super) async fn get<S: KeyValue>(http: HttpRequest, raft: RaftHandle<S>) -> actix_web::Result<HttpResponse> {
-    let request = KeyRequest::of(&http)?;
+    let request = KeyRequest::parse(&http)?;
     let raft = raft.with_timeout(request.time_left());
     let answer = request.consistency.read(&raft, S::get(request.key)).await;
     let value = S::value(answer.map_err(explained(&raft.admin()))?).ok_or(Problem::NoSuchKey)?;
@@ -42,13 +42,13 @@ struct ListParameters {
 /// `GET /kv?prefix=P&after=KEY&limit=N`.
 pub(super) async fn list(http: HttpRequest, raft: RaftHandle<Store>) -> actix_web::Result<HttpResponse> {
     let known = "prefix=TEXT, after=KEY, limit=ITEMS, consistency=linearizable|lease|stale and timeout_ms=MILLISECONDS";
-    let ListParameters { prefix, after, limit, consistency, timeout_ms } = parameters(&http, known)?;
+    let ListParameters { prefix, after, limit, consistency, timeout_ms } = parse_query(&http, known)?;
     check_key_length(&prefix)?;
     let limit = match limit.unwrap_or(LIMIT_DEFAULT) {
         0 => return Err(Problem::BadParameter { detail: "limit is at least 1".to_owned() }.into()),
         limit => limit.min(LIMIT_MAX),
     };
-    let raft = raft.with_timeout(timeout_of(timeout_ms)?);
-    let listing = consistency_of(consistency.as_deref())?.read(&raft, Query::List { prefix, after, limit }).await;
+    let raft = raft.with_timeout(parse_timeout(timeout_ms)?);
+    let listing = parse_consistency(consistency.as_deref())?.read(&raft, Query::List { prefix, after, limit }).await;
     Ok(HttpResponse::Ok().json(listing.map_err(explained(&raft.admin()))?))
 }

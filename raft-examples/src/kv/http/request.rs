@@ -80,22 +80,22 @@ struct KeyQuery {
 
 impl KeyRequest {
     /// Parses the key and the other parts of an HTTP request, except for its body.
-    pub(super) fn of(request: &HttpRequest) -> Result<Self, Problem> {
-        let key = key_of(request.uri().path())?;
+    pub(super) fn parse(request: &HttpRequest) -> Result<Self, Problem> {
+        let key = key_from_path(request.uri().path())?;
         let parameters: KeyQuery =
-            parameters(request, "timeout_ms=MILLISECONDS, consistency=linearizable|lease|stale and ttl=30s")?;
-        let ttl_ms = parameters.ttl.map(|ttl| ttl_ms_of(&ttl, request.method())).transpose()?;
-        let timeout = timeout_of(parameters.timeout_ms)?;
-        let consistency = consistency_of(parameters.consistency.as_deref())?;
+            parse_query(request, "timeout_ms=MILLISECONDS, consistency=linearizable|lease|stale and ttl=30s")?;
+        let ttl_ms = parameters.ttl.map(|ttl| parse_ttl_ms(&ttl, request.method())).transpose()?;
+        let timeout = parse_timeout(parameters.timeout_ms)?;
+        let consistency = parse_consistency(parameters.consistency.as_deref())?;
         let length = request.headers().get(header::CONTENT_LENGTH).and_then(|length| length.to_str().ok());
         let announced = length.and_then(|length| length.parse().ok());
         Ok(Self { key, consistency, ttl_ms, timeout, deadline: Instant::now() + timeout, once: None, announced })
     }
 
-    /// Like [`KeyRequest::of`], for a write.
-    pub(super) fn of_write(request: &HttpRequest) -> Result<Self, Problem> {
-        let once = session_of(request)?;
-        Ok(Self { once, ..Self::of(request)? })
+    /// Like [`KeyRequest::parse`], for a write.
+    pub(super) fn parse_write(request: &HttpRequest) -> Result<Self, Problem> {
+        let once = parse_session_headers(request)?;
+        Ok(Self { once, ..Self::parse(request)? })
     }
 
     /// Moves the key out of the request, so that a command can own it.
@@ -123,13 +123,13 @@ impl KeyRequest {
     }
 
     /// Reads the body as the new value.
-    pub(super) async fn value(&self, body: web::Payload) -> Result<String, Problem> {
-        String::from_utf8(self.bytes(body, VALUE_BYTES_MAX).await?).map_err(|_| Problem::BadValue)
+    pub(super) async fn read_value(&self, body: web::Payload) -> Result<String, Problem> {
+        String::from_utf8(self.read_body(body, VALUE_BYTES_MAX).await?).map_err(|_| Problem::BadValue)
     }
 
     /// Reads the body as the expected value and the new value.
-    pub(super) async fn compare_and_swap(&self, body: web::Payload) -> Result<(Option<String>, String), Problem> {
-        let bytes = self.bytes(body, JSON_BYTES_MAX).await?;
+    pub(super) async fn read_compare_and_swap(&self, body: web::Payload) -> Result<(Option<String>, String), Problem> {
+        let bytes = self.read_body(body, JSON_BYTES_MAX).await?;
         let swap: CompareAndSwap =
             serde_json::from_slice(&bytes).map_err(|error| Problem::BadJson { detail: error.to_string() })?;
         let expect = match swap.expect {
@@ -146,7 +146,7 @@ impl KeyRequest {
     }
 
     /// Reads a body of at most `limit` bytes, within the timeout of the request.
-    async fn bytes(&self, body: web::Payload, limit: usize) -> Result<Vec<u8>, Problem> {
+    async fn read_body(&self, body: web::Payload, limit: usize) -> Result<Vec<u8>, Problem> {
         // Refuse a body that is too large before the client sends it.
         if self.announced.is_some_and(|bytes| bytes > limit as u64) {
             return Err(Problem::ValueTooLong);
@@ -180,7 +180,7 @@ struct CompareAndSwap {
 }
 
 /// Parses the query parameters. `known` lists the valid ones.
-pub(super) fn parameters<T: DeserializeOwned>(request: &HttpRequest, known: &str) -> Result<T, Problem> {
+pub(super) fn parse_query<T: DeserializeOwned>(request: &HttpRequest, known: &str) -> Result<T, Problem> {
     let parsed = web::Query::<T>::from_query(request.query_string());
     parsed
         .map(web::Query::into_inner)
@@ -188,7 +188,7 @@ pub(super) fn parameters<T: DeserializeOwned>(request: &HttpRequest, known: &str
 }
 
 /// Parses a time to live. It is rounded up to whole milliseconds.
-fn ttl_ms_of(ttl: &str, method: &Method) -> Result<u64, Problem> {
+fn parse_ttl_ms(ttl: &str, method: &Method) -> Result<u64, Problem> {
     let bad = |detail| Err(Problem::BadParameter { detail });
     match humantime::parse_duration(ttl).map(|ttl| u64::try_from(ttl.as_nanos().div_ceil(1_000_000))) {
         _ if ![Method::PUT, Method::POST].contains(method) => {
@@ -207,7 +207,7 @@ pub(super) fn check_key_length(key: impl AsRef<[u8]>) -> Result<(), Problem> {
 }
 
 /// Returns the timeout of a request.
-pub(super) fn timeout_of(asked_ms: Option<u64>) -> Result<Duration, Problem> {
+pub(super) fn parse_timeout(asked_ms: Option<u64>) -> Result<Duration, Problem> {
     match asked_ms {
         None => Ok(Duration::from_millis(TIMEOUT_MS_DEFAULT)),
         Some(ms) if (1..=TIMEOUT_MS_MAX).contains(&ms) => Ok(Duration::from_millis(ms)),
@@ -216,7 +216,7 @@ pub(super) fn timeout_of(asked_ms: Option<u64>) -> Result<Duration, Problem> {
 }
 
 /// Reads the headers that name the client and number its write. A request must have both or neither.
-fn session_of(request: &HttpRequest) -> Result<Option<(String, u64)>, Problem> {
+fn parse_session_headers(request: &HttpRequest) -> Result<Option<(String, u64)>, Problem> {
     let bad = |detail| Err(Problem::BadSession { detail });
     let header = |name: HeaderName| request.headers().get(name).map(|value| value.to_str().unwrap_or_default());
     match (header(CLIENT_ID), header(SEQUENCE)) {
@@ -233,7 +233,7 @@ fn session_of(request: &HttpRequest) -> Result<Option<(String, u64)>, Problem> {
     }
 }
 
-pub(super) fn consistency_of(name: Option<&str>) -> Result<Consistency, Problem> {
+pub(super) fn parse_consistency(name: Option<&str>) -> Result<Consistency, Problem> {
     match name.map(str::to_lowercase).as_deref() {
         None | Some("linearizable") => Ok(Consistency::Linearizable),
         Some("lease") => Ok(Consistency::Lease),
@@ -247,7 +247,7 @@ pub(super) fn consistency_of(name: Option<&str>) -> Result<Consistency, Problem>
 
 /// Returns the key in `/kv/{key}` or `/kv/{key}/cas`. It is decoded here, because the router replaces bytes that are
 /// not UTF-8, and two different keys could then become the same.
-fn key_of(path: &str) -> Result<String, Problem> {
+fn key_from_path(path: &str) -> Result<String, Problem> {
     let encoded = path.strip_prefix("/kv/").and_then(|rest| rest.split('/').next()).ok_or(Problem::BadKey)?;
     let mut decoded = Vec::with_capacity(encoded.len());
     let mut bytes = encoded.bytes();
@@ -277,28 +277,28 @@ mod tests {
 
     #[test]
     fn key_is_percent_decoded() {
-        assert_eq!(key_of("/kv/x"), Ok("x".into()));
-        assert_eq!(key_of("/kv/a%2Fb%20c/cas"), Ok("a/b c".into()));
-        assert_eq!(key_of("/kv/%C3%A4"), Ok("ä".into()));
-        assert_eq!(key_of("/kv/100%2525"), Ok("100%25".into()));
+        assert_eq!(key_from_path("/kv/x"), Ok("x".into()));
+        assert_eq!(key_from_path("/kv/a%2Fb%20c/cas"), Ok("a/b c".into()));
+        assert_eq!(key_from_path("/kv/%C3%A4"), Ok("ä".into()));
+        assert_eq!(key_from_path("/kv/100%2525"), Ok("100%25".into()));
         for bad in ["/kv/%", "/kv/%4", "/kv/%zz", "/kv/%ff"] {
-            assert_eq!(key_of(bad), Err(Problem::BadKey), "{bad}");
+            assert_eq!(key_from_path(bad), Err(Problem::BadKey), "{bad}");
         }
     }
 
     #[test]
     fn key_length_is_limited() {
         let path = |bytes: usize| format!("/kv/{}", "k".repeat(bytes));
-        assert!(key_of(&path(KEY_BYTES_MAX)).is_ok());
-        assert_eq!(key_of(&path(KEY_BYTES_MAX + 1)), Err(Problem::KeyTooLong { bytes: KEY_BYTES_MAX + 1 }));
+        assert!(key_from_path(&path(KEY_BYTES_MAX)).is_ok());
+        assert_eq!(key_from_path(&path(KEY_BYTES_MAX + 1)), Err(Problem::KeyTooLong { bytes: KEY_BYTES_MAX + 1 }));
     }
 
     /// An unknown consistency is refused.
     #[test]
     fn consistency_defaults_to_linearizable() {
-        assert_eq!(consistency_of(None), Ok(Consistency::Linearizable));
-        assert_eq!(consistency_of(Some("Stale")), Ok(Consistency::Stale));
-        assert_eq!(consistency_of(Some("lease")), Ok(Consistency::Lease));
-        assert!(matches!(consistency_of(Some("eventual")), Err(Problem::BadParameter { .. })));
+        assert_eq!(parse_consistency(None), Ok(Consistency::Linearizable));
+        assert_eq!(parse_consistency(Some("Stale")), Ok(Consistency::Stale));
+        assert_eq!(parse_consistency(Some("lease")), Ok(Consistency::Lease));
+        assert!(matches!(parse_consistency(Some("eventual")), Err(Problem::BadParameter { .. })));
     }
 }

@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use super::Problem;
-use super::request::{check_key_length, parameters, timeout_of};
+use super::request::{check_key_length, parse_query, parse_timeout};
 use crate::kv::store::{self, Answer, Change, Query, Store, Watch};
 
 /// Maximum time without data. After that, a comment is sent, which shows whether the connection still exists.
@@ -43,18 +43,18 @@ struct ChangeData<'a> {
 /// `GET /watch?prefix=P&after=INDEX`. The stream ends if this node cannot continue it; the client then resumes at any node.
 pub(super) async fn watch(http: HttpRequest, raft: RaftHandle<Store>) -> actix_web::Result<HttpResponse> {
     let WatchParameters { prefix, after, timeout_ms } =
-        parameters(&http, "prefix=TEXT, after=INDEX and timeout_ms=MILLISECONDS")?;
+        parse_query(&http, "prefix=TEXT, after=INDEX and timeout_ms=MILLISECONDS")?;
     check_key_length(&prefix)?;
     // A browser resumes with its first URL and this header.
     let after = last_event_id(&http)?.or(after).map(LogIndex::new);
-    let timeout = timeout_of(timeout_ms)?;
+    let timeout = parse_timeout(timeout_ms)?;
     let raft = raft.with_timeout(timeout);
     let now = feed_position(&raft, timeout).await?;
     let query = move |after| Watch { prefix: prefix.clone(), after };
     if let Some(after) = after
         && let Err(compacted) = raft.ask(query(after)).await.map_err(explained(&raft.admin()))?.into_events()
     {
-        return Ok(gone(compacted));
+        return Ok(compacted_response(compacted));
     }
     let mut response = HttpResponse::Ok();
     response.content_type("text/event-stream; charset=utf-8").insert_header((header::CACHE_CONTROL, "no-cache"));
@@ -84,7 +84,7 @@ fn last_event_id(http: &HttpRequest) -> Result<Option<u64>, Problem> {
 
 /// Returns the present index, once the feed records the changes after it.
 async fn feed_position(raft: &RaftHandle<Store>, timeout: Duration) -> actix_web::Result<LogIndex> {
-    require_version(raft, timeout).await?;
+    await_feed_version(raft, timeout).await?;
     let recording = raft.wait_for(Query::Now, |now| matches!(now, Answer::Now(_, true)));
     // The read reports a missing leader at the timeout. So this waits longer.
     match tokio::time::timeout(2 * timeout, recording).await {
@@ -95,7 +95,10 @@ async fn feed_position(raft: &RaftHandle<Store>, timeout: Duration) -> actix_web
 }
 
 /// Waits until all members know times to live and the feed. In a new cluster, that takes a moment.
-pub(super) async fn require_version<S: StateMachine>(raft: &RaftHandle<S>, timeout: Duration) -> actix_web::Result<()> {
+pub(super) async fn await_feed_version<S: StateMachine>(
+    raft: &RaftHandle<S>,
+    timeout: Duration,
+) -> actix_web::Result<()> {
     if matches!(tokio::time::timeout(timeout, raft.wait_for_version(store::VERSION)).await, Ok(Ok(()))) {
         return Ok(());
     }
@@ -112,7 +115,7 @@ fn upgrade_pending<S: StateMachine>(raft: &RaftHandle<S>) -> actix_web::Error {
     InternalError::from_response(detail, HttpResponse::ServiceUnavailable().json(body)).into()
 }
 
-fn gone(Compacted { oldest, .. }: Compacted) -> HttpResponse {
+fn compacted_response(Compacted { oldest, .. }: Compacted) -> HttpResponse {
     let detail = format!(
         "the changes before index {oldest} are forgotten; list the keys again, and watch from the listing's index"
     );

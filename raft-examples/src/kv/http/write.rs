@@ -10,7 +10,7 @@ use serde::Serialize;
 use super::Problem;
 use super::key_value::KeyValue;
 use super::request::KeyRequest;
-use super::watch::require_version;
+use super::watch::await_feed_version;
 use crate::kv::state_machine::{Command, Outcome};
 
 /// `PUT /kv/{key}` with the value as the body.
@@ -19,15 +19,15 @@ pub(super) async fn put<S: KeyValue>(
     raft: RaftHandle<S>,
     body: web::Payload,
 ) -> actix_web::Result<HttpResponse> {
-    let mut request = KeyRequest::of_write(&http)?;
-    let value = request.value(body).await?;
+    let mut request = KeyRequest::parse_write(&http)?;
+    let value = request.read_value(body).await?;
     let command = Command::Put { key: request.take_key(), value };
     Ok(write_response(&execute_write(&request, &raft, command).await?))
 }
 
 /// `DELETE /kv/{key}`. Deleting an absent key succeeds as well.
 pub(super) async fn delete<S: KeyValue>(http: HttpRequest, raft: RaftHandle<S>) -> actix_web::Result<HttpResponse> {
-    let mut request = KeyRequest::of_write(&http)?;
+    let mut request = KeyRequest::parse_write(&http)?;
     let command = Command::Delete { key: request.take_key() };
     Ok(write_response(&execute_write(&request, &raft, command).await?))
 }
@@ -38,8 +38,8 @@ pub(super) async fn compare_and_swap<S: KeyValue>(
     raft: RaftHandle<S>,
     body: web::Payload,
 ) -> actix_web::Result<HttpResponse> {
-    let mut request = KeyRequest::of_write(&http)?;
-    let (expect, value) = request.compare_and_swap(body).await?;
+    let mut request = KeyRequest::parse_write(&http)?;
+    let (expect, value) = request.read_compare_and_swap(body).await?;
     let command = Command::CompareAndSwap { key: request.take_key(), expect, value };
     Ok(match execute_write(&request, &raft, command).await? {
         Outcome::Done { index, previous: _ } => json_response(StatusCode::OK, &SwapResponse { index }),
@@ -57,7 +57,7 @@ async fn execute_write<S: KeyValue>(
             return Err(Problem::BadParameter { detail: "the keys of this service have no ttl".to_owned() }.into());
         }
         // On the heap, so that the future of a plain write stays small.
-        Box::pin(require_version(raft, request.time_left())).await?;
+        Box::pin(await_feed_version(raft, request.time_left())).await?;
     }
     request.write(raft, command).await.map_err(|error| explained(&raft.admin())(error))
 }

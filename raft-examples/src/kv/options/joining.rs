@@ -11,7 +11,7 @@ use raft_transport::tcp::{AddressError, NodeAddress};
 pub struct Joining {
     /// Where the members listen for other nodes; this one may be among them. Keep it for the life of the node: with an
     /// empty --data-dir, the node waits for raftctl add, or for raftctl init if the cluster is new. With data, it just starts
-    #[arg(long, value_name = "HOST:PORT", value_delimiter = ',', num_args = 0.., value_parser = node_address)]
+    #[arg(long, value_name = "HOST:PORT", value_delimiter = ',', num_args = 0.., value_parser = parse_node_address)]
     pub join: Option<Vec<String>>,
     /// Add nodes that wait with --join, without an operator: each becomes a voter when it has caught up. The leader's option
     /// counts, so give it to all members. Everybody who reaches --listen can then join: keep others out
@@ -32,7 +32,7 @@ fn replace_after(text: &str) -> Result<Duration, String> {
 }
 
 /// Parses the address where a node listens for others.
-fn node_address(text: &str) -> Result<String, String> {
+fn parse_node_address(text: &str) -> Result<String, String> {
     let text = text.trim();
     let _: NodeAddress = text.parse().map_err(|error: AddressError| error.to_string())?;
     Ok(text.to_owned())
@@ -66,6 +66,6 @@ impl FromStr for Peer {
         if address.contains(',') {
             return Err(format!("{address:?} has a comma; a node has one address"));
         }
-        Ok(Self { id, address: node_address(address)? })
+        Ok(Self { id, address: parse_node_address(address)? })
     }
 }

@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use clap::Args;
 use raft_transport::tcp::NodeAddress;
 
-use super::address::listen_address;
+use super::address::parse_listen_address;
 use super::timing::SNAPSHOT_EVERY;
 use super::{Access, Https, Joining, Label, OptionsError, Peer, Source, Timing, Tls};
 use crate::kv::browsers::{HttpPeer, Readers};
@@ -25,10 +25,10 @@ pub struct Node {
     #[arg(long, value_name = "DIR")]
     pub data_dir: PathBuf,
     /// Address on which this node listens for the other nodes
-    #[arg(long, value_name = "HOST:PORT", value_parser = listen_address)]
+    #[arg(long, value_name = "HOST:PORT", value_parser = parse_listen_address)]
     pub listen: SocketAddr,
     /// Address on which this node listens for HTTP
-    #[arg(long, value_name = "HOST:PORT", value_parser = listen_address)]
+    #[arg(long, value_name = "HOST:PORT", value_parser = parse_listen_address)]
     pub http: SocketAddr,
     /// Where nodes are reached, this one included, as 1=HOST:PORT,2=HOST:PORT or with one --peer for each. Without --join,
     /// these nodes found a cluster whenever their directories are empty, and need the same list

@@ -1,6 +1,6 @@
 use super::*;
 
-fn node(args: &str) -> Result<Node, String> {
+fn parse_node_options(args: &str) -> Result<Node, String> {
     let all = format!("raft-kv node {args}");
     let parsed = RaftKv::try_parse_from(all.split_whitespace()).map_err(|error| error.to_string())?;
     match parsed.command {
@@ -9,7 +9,7 @@ fn node(args: &str) -> Result<Node, String> {
     }
 }
 
-fn dev(args: &str) -> Result<Dev, String> {
+fn parse_dev_options(args: &str) -> Result<Dev, String> {
     let all = format!("raft-kv {args}");
     let parsed = RaftKv::try_parse_from(all.split_whitespace()).map_err(|error| error.to_string())?;
     let dev = match parsed.command {
@@ -24,9 +24,9 @@ const REST: &str = "--cluster c --data-dir d --listen 127.0.0.1:7101 --http 127.
 
 #[test]
 fn default_subcommand_is_dev() {
-    assert_eq!(dev("").unwrap().nodes, 3);
-    assert_eq!(dev("--nodes 5").unwrap().nodes, 5);
-    assert_eq!(dev("dev --nodes 1").unwrap().members().len(), 1);
+    assert_eq!(parse_dev_options("").unwrap().nodes, 3);
+    assert_eq!(parse_dev_options("--nodes 5").unwrap().nodes, 5);
+    assert_eq!(parse_dev_options("dev --nodes 1").unwrap().members().len(), 1);
 }
 
 #[test]
@@ -39,7 +39,7 @@ fn help_shows_an_example() {
 
 #[test]
 fn complete_node_command_line_is_accepted() {
-    let node = node(&format!("--id 1 {REST} --peer 1=127.0.0.1:7101 --peer 2=db-2.local:7102")).unwrap();
+    let node = parse_node_options(&format!("--id 1 {REST} --peer 1=127.0.0.1:7101 --peer 2=db-2.local:7102")).unwrap();
     assert_eq!(node.peers[1], Peer { id: 2, address: "db-2.local:7102".into() });
     assert_eq!((node.timing.election_timeout_ms, node.timing.heartbeat_ms), (1000, 100));
 }
@@ -48,7 +48,7 @@ fn complete_node_command_line_is_accepted() {
 /// cluster of its own.
 #[test]
 fn one_peer_option_accepts_a_list() {
-    let apart = node(&format!("--id 1 {REST} --peer 1=a:7101 --peer 2=b:7102 --peer 3=c:7103")).unwrap();
+    let apart = parse_node_options(&format!("--id 1 {REST} --peer 1=a:7101 --peer 2=b:7102 --peer 3=c:7103")).unwrap();
     for list in ["1=a:7101,2=b:7102,3=c:7103", "1 = a:7101, 2 = b:7102, 3 = c:7103"] {
         let line = format!("raft-kv node --id 1 {REST} --peer");
         let parsed = RaftKv::try_parse_from(line.split(' ').chain([list])).unwrap();
@@ -59,7 +59,7 @@ fn one_peer_option_accepts_a_list() {
 
 #[test]
 fn option_names_and_units_are_parsed() {
-    let node = node(
+    let node = parse_node_options(
         "--id 1 --cluster c --data-dir d --listen localhost:7101 --http localhost:8101 --peer 1=localhost:7101 \
          --election-timeout-ms 2s --heartbeat-ms 200ms",
     );
@@ -70,13 +70,13 @@ fn option_names_and_units_are_parsed() {
 
 #[test]
 fn node_that_joins_needs_no_peers() {
-    let joins = |line: &str| node(&format!("--id 4 {line}")).expect(line).joining.join;
+    let joins = |line: &str| parse_node_options(&format!("--id 4 {line}")).expect(line).joining.join;
     assert_eq!(joins(&format!("--join {REST}")), Some(vec![]));
     let seeds = vec!["a:7101".to_owned(), "b:7102".to_owned()];
     for list in ["a:7101,b:7102", "a:7101 b:7102"] {
         assert_eq!(joins(&format!("--join {list} {REST}")), Some(seeds.clone()), "{list}");
     }
-    assert!(node(&format!("--id 4 {REST} --join 1=a:7101")).is_err());
+    assert!(parse_node_options(&format!("--id 4 {REST} --join 1=a:7101")).is_err());
 }
 
 #[test]
@@ -119,15 +119,15 @@ fn invalid_node_command_line_is_explained() {
         ),
         (format!("--id 1 --data-dir d --listen 127.0.0.1:1 --http 127.0.0.1:2 {peers}"), "--cluster"),
     ] {
-        let error = node(&line).unwrap_err();
+        let error = parse_node_options(&line).unwrap_err();
         assert!(error.contains(says), "{line}: {error}");
     }
 }
 
 #[test]
 fn invalid_ports_are_refused() {
-    assert!(dev("--http-base 65535").unwrap_err().contains("leaves no room"));
-    assert!(dev("--http-base 7103").unwrap_err().contains("overlap"));
-    assert!(dev("--raft-base 0").unwrap_err().contains("0 is not in 1.."));
-    assert!(dev("--nodes 0").is_err());
+    assert!(parse_dev_options("--http-base 65535").unwrap_err().contains("leaves no room"));
+    assert!(parse_dev_options("--http-base 7103").unwrap_err().contains("overlap"));
+    assert!(parse_dev_options("--raft-base 0").unwrap_err().contains("0 is not in 1.."));
+    assert!(parse_dev_options("--nodes 0").is_err());
 }

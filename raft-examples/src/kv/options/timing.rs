@@ -13,10 +13,10 @@ pub(super) const SNAPSHOT_EVERY: u64 = 100_000;
 #[derive(Debug, Clone, Copy, Args)]
 pub struct Timing {
     /// A follower that hears no leader for this long (up to twice as long, at random) starts an election
-    #[arg(long, default_value_t = 1000, value_name = "MS", value_parser = milliseconds)]
+    #[arg(long, default_value_t = 1000, value_name = "MS", value_parser = parse_milliseconds)]
     pub election_timeout_ms: u64,
     /// How often a leader sends a heartbeat
-    #[arg(long, default_value_t = 100, value_name = "MS", value_parser = milliseconds)]
+    #[arg(long, default_value_t = 100, value_name = "MS", value_parser = parse_milliseconds)]
     pub heartbeat_ms: u64,
     /// Start the cluster with lease reads (GET with consistency=lease), for clocks that are off by at most this
     /// percentage of the election timeout. Give all first members the same value. Below 10, reads may be stale while
@@ -30,7 +30,7 @@ pub struct Timing {
 }
 
 /// Parses a number of milliseconds, or a time with a unit: `1000`, `1000ms`, `1s`.
-fn milliseconds(text: &str) -> Result<u64, String> {
+fn parse_milliseconds(text: &str) -> Result<u64, String> {
     let ms = match text.trim().parse() {
         Ok(ms) => ms,
         Err(_) => {

@@ -5,7 +5,7 @@ use raft_actor::remote::{decode_answer, encode_answer, encode_request};
 use super::*;
 use crate::kv::state_machine::{self as earlier, Kv};
 
-fn at(index: u64, time_ms: u64) -> ApplyContext<'static> {
+fn context_at(index: u64, time_ms: u64) -> ApplyContext<'static> {
     ApplyContext::for_test(index, Duration::from_millis(time_ms)).with_version(VERSION)
 }
 
@@ -30,10 +30,10 @@ fn next_write_replaces_or_ends_a_time_to_live() {
     let first = ["a", "b", "c", "d"].map(|key| put(key, Some(100)));
     let then = [put("b", None), put("c", Some(500)), Command::Delete { key: "d".into() }, put("d", None), missed];
     for (index, command) in (1..).zip(first.into_iter().chain(then)) {
-        store.apply(&mut at(index, 0), command);
+        store.apply(&mut context_at(index, 0), command);
     }
     for (index, time_ms) in [(10, 110), (11, 111), (12, 510), (13, 511), (14, 9_999)] {
-        store.apply(&mut at(index, time_ms), Command::Expire);
+        store.apply(&mut context_at(index, time_ms), Command::Expire);
     }
     assert_eq!(changes(&store, 6).unwrap(), ["7 d=deleted", "8 d=v", "11 a=expired", "13 c=expired"]);
     assert_eq!(store.alarm(&QueryContext::default()), None);
@@ -43,7 +43,7 @@ fn next_write_replaces_or_ends_a_time_to_live() {
 fn listing_is_sorted_and_continues_after_a_key() {
     let mut store = Store::default();
     for key in ["b/2", "a", "b/1", "b/3", "c"] {
-        store.apply(&mut at(1, 0), put(key, None));
+        store.apply(&mut context_at(1, 0), put(key, None));
     }
     let list = |after, limit| {
         let listing = store.list("b/", after, limit, &QueryContext::default());
@@ -70,7 +70,7 @@ fn feed_of_an_upgraded_store_begins_with_an_alarm() {
         [before, before.with_version(VERSION)].map(|ctx| loaded.alarm(&ctx)),
         [None, Some((Duration::ZERO, Command::Expire))]
     );
-    replayed.apply(&mut at(7, 0), Command::Expire);
+    replayed.apply(&mut context_at(7, 0), Command::Expire);
     assert_eq!([changes(&replayed, 5), changes(&replayed, 6)], [Err(7), Ok(Vec::new())]);
 }
 

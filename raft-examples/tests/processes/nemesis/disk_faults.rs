@@ -18,7 +18,7 @@ const SECTOR_BYTES: usize = 4 << 10;
 impl Nemesis {
     /// Makes all writes of a node fail. The node must say so, stop, and acknowledge nothing more.
     #[cfg(target_os = "linux")]
-    pub(super) fn writes_fail(&mut self, victim: usize) {
+    pub(super) fn make_writes_fail(&mut self, victim: usize) {
         use rustix::process::{Pid, Resource, Rlimit, prlimit};
         let node = &mut self.cluster.nodes[victim];
         let id = i32::try_from(node.id()).ok().and_then(Pid::from_raw).expect("the id of a process");
@@ -27,12 +27,12 @@ impl Nemesis {
         let status = node.exited();
         assert!(!status.success(), "{status}: {}", node.printed());
         eventually("it says why", || node.printed().contains("stopped").then_some(()));
-        self.load.progress();
+        self.load.await_progress();
         self.cluster.nodes[victim].restart();
     }
 
     #[cfg(not(target_os = "linux"))]
-    pub(super) fn writes_fail(&mut self, _victim: usize) {
+    pub(super) fn make_writes_fail(&mut self, _victim: usize) {
         unreachable!("not among the faults of this machine")
     }
 
@@ -44,24 +44,24 @@ impl Nemesis {
         // The later sector contains real records, but not at the position for which they were written.
         let leftover = &segment.bytes[..segment.end.min(SECTOR_BYTES)];
         segment.write(leftover, segment.end.next_multiple_of(SECTOR_BYTES) + SECTOR_BYTES);
-        self.load.progress();
+        self.load.await_progress();
         self.cluster.nodes[victim].restart();
     }
 
     /// Flips a bit in an acknowledged record. The node must name the file. Its peers then repair its log. If the damage
     /// may have destroyed its vote, the node refuses to start.
-    pub(super) fn damage(&mut self, victim: usize) {
+    pub(super) fn corrupt_synced_record(&mut self, victim: usize) {
         eventually("there is something to damage", || {
-            (!self.newest_segment(victim).earlier_records().is_empty()).then_some(())
+            (!self.newest_segment(victim).synced_records().is_empty()).then_some(())
         });
         self.cluster.nodes[victim].kill();
         let segment = self.newest_segment(victim);
-        let records = segment.earlier_records();
+        let records = segment.synced_records();
         let record = records[self.chance.random_range(0..records.len())];
         let place = record.start + self.chance.random_range(0..HEADER_BYTES + record.payload_bytes);
         let right = segment.bytes[place];
         segment.write(&[right ^ (1 << self.chance.random_range(0..8))], place);
-        self.load.progress();
+        self.load.await_progress();
         self.cluster.nodes[victim].restart();
         let node = &mut self.cluster.nodes[victim];
         let name = segment.path.file_name().expect("a name").to_string_lossy();
@@ -85,7 +85,7 @@ impl Nemesis {
     }
 
     /// Replaces the disk with an empty one, and restores it later. Meanwhile the node must say that it has no vote.
-    pub(super) fn wipe(&mut self, victim: usize) {
+    pub(super) fn wipe_disk(&mut self, victim: usize) {
         self.cluster.nodes[victim].kill();
         let dir = self.cluster.data_dir(victim);
         let aside = dir.with_extension("aside");
@@ -94,7 +94,7 @@ impl Nemesis {
         let before = told(&self.cluster.nodes[victim].printed());
         self.cluster.nodes[victim].restart();
         eventually("the wiped node says so", || (told(&self.cluster.nodes[victim].printed()) > before).then_some(()));
-        self.load.progress();
+        self.load.await_progress();
         let role = self.cluster.clients[victim].status().expect("an answer")["role"].clone();
         assert!(role != "leader" && role != "candidate", "a wiped node campaigns: {role}");
         self.cluster.nodes[victim].kill();
@@ -134,11 +134,11 @@ impl Segment {
         let path = names.filter(is_segment).max().expect("a log has a segment");
         let bytes = fs::read(&path).expect("a segment");
         let (mut records, mut end) = (Vec::new(), 0);
-        let epoch = number(&bytes, 12).expect("a segment begins with a record");
-        while let (Some(length), Some(batch)) = (number(&bytes, end + 8), number(&bytes, end + 16))
+        let epoch = header_field(&bytes, 12).expect("a segment begins with a record");
+        while let (Some(length), Some(batch)) = (header_field(&bytes, end + 8), header_field(&bytes, end + 16))
             // The log ends before a record with another epoch. There, the file contains zeros, or records from a former
             // use.
-            && number(&bytes, end + 12) == Some(epoch)
+            && header_field(&bytes, end + 12) == Some(epoch)
         {
             let payload_bytes = usize::try_from(length).expect("32 bits");
             records.push(Record { start: end, payload_bytes, batch });
@@ -148,7 +148,7 @@ impl Segment {
     }
 
     /// Returns the records that were certainly synced, because a later batch exists.
-    fn earlier_records(&self) -> Vec<Record> {
+    fn synced_records(&self) -> Vec<Record> {
         let last = self.records.last().map(|record| record.batch);
         self.records.iter().copied().filter(|record| Some(record.batch) < last).collect()
     }
@@ -161,6 +161,6 @@ impl Segment {
 }
 
 /// Reads a field of a record's header.
-fn number(bytes: &[u8], place: usize) -> Option<u32> {
+fn header_field(bytes: &[u8], place: usize) -> Option<u32> {
     Some(u32::from_le_bytes(bytes.get(place..place + 4)?.try_into().expect("four bytes")))
 }

@@ -68,7 +68,7 @@ impl Nemesis {
         let plan = LoadPlan { clients: 10, keys: 4, reads_percent: 35, pause, timeout_ms: 1_500, retries: false, seed };
         let load = Load::start(&cluster.clients, plan);
         let watch = StatusPoller::start(&cluster.clients);
-        load.progress();
+        load.await_progress();
         Self { cluster, load, watch, chance: StdRng::seed_from_u64(seed), happened: BTreeMap::new() }
     }
 
@@ -84,8 +84,8 @@ impl Nemesis {
         }
         for _ in 0..scaled(DOUBLE_FAULTS) {
             self.load.next_keys();
-            let line = self.pick(&Fault::NETWORK_FAULTS);
-            let process = self.pick(&Fault::COMBINABLE);
+            let line = self.pick_fault(&Fault::NETWORK_FAULTS);
+            let process = self.pick_fault(&Fault::COMBINABLE);
             self.begin_network_fault(line);
             // Do not wait for new writes during both faults, because they may leave no majority.
             self.inject_process_fault(process, false);
@@ -99,7 +99,7 @@ impl Nemesis {
     fn inject_fault(&mut self, fault: Fault) {
         if Fault::NETWORK_FAULTS.contains(&fault) {
             self.begin_network_fault(fault);
-            self.load.progress();
+            self.load.await_progress();
             self.sleep_fault_duration();
             self.end_network_fault(fault);
         } else {
@@ -114,10 +114,10 @@ impl Nemesis {
             Fault::Kill => self.kill(victim, alone),
             Fault::KillAll => self.kill_all(),
             Fault::Terminate => self.terminate(victim),
-            Fault::WriteFails => self.writes_fail(victim),
+            Fault::WriteFails => self.make_writes_fail(victim),
             Fault::TornTail => self.tear_the_tail(victim),
-            Fault::Damage => self.damage(victim),
-            Fault::Wipe => self.wipe(victim),
+            Fault::Damage => self.corrupt_synced_record(victim),
+            Fault::Wipe => self.wipe_disk(victim),
             Fault::Halves | Fault::OneWay | Fault::Bridge | Fault::LostLeader | Fault::Resets | Fault::BadLines => {
                 unreachable!("{fault:?} is one of the lines")
             }
@@ -130,7 +130,7 @@ impl Nemesis {
         let asked = self.cluster.clients[victim].impatient(Duration::from_millis(300));
         eventually("a process that is stopped answers no more", || asked.status().is_err().then_some(()));
         if alone {
-            self.load.progress();
+            self.load.await_progress();
         }
         self.sleep_fault_duration();
         self.cluster.nodes[victim].resume();
@@ -139,7 +139,7 @@ impl Nemesis {
     fn kill(&mut self, victim: usize, alone: bool) {
         self.cluster.nodes[victim].kill();
         if alone {
-            self.load.progress();
+            self.load.await_progress();
         }
         self.cluster.nodes[victim].restart();
     }
@@ -151,7 +151,7 @@ impl Nemesis {
 
     fn terminate(&mut self, victim: usize) {
         self.cluster.terminate(victim);
-        self.load.progress();
+        self.load.await_progress();
         self.cluster.nodes[victim].restart();
     }
 
@@ -161,7 +161,7 @@ impl Nemesis {
         if self.chance.random() { self.cluster.leader().unwrap_or(anybody) } else { anybody }
     }
 
-    fn pick(&mut self, faults: &[Fault]) -> Fault {
+    fn pick_fault(&mut self, faults: &[Fault]) -> Fault {
         faults[self.chance.random_range(0..faults.len())]
     }
 
@@ -184,7 +184,7 @@ impl Nemesis {
             let all = self.cluster.clients.iter().all(|client| client.impatient(DEADLINE).status().is_ok());
             all.then_some(())
         });
-        self.load.progress();
+        self.load.await_progress();
         println!("{after}: {}", self.load.summary());
     }
 

@@ -38,21 +38,21 @@ impl Nemesis {
         match fault {
             Fault::Halves => {
                 let minority = self.chance.random_range(1..=2);
-                self.cut(flow, |from, to| nodes[..minority].contains(&from) != nodes[..minority].contains(&to));
+                self.cut_links(flow, |from, to| nodes[..minority].contains(&from) != nodes[..minority].contains(&to));
             }
             Fault::OneWay => {
                 let silent: bool = self.chance.random();
                 let victim = if self.chance.random() { leader } else { nodes[0] };
-                self.cut(flow, |from, to| if silent { from == victim } else { to == victim });
+                self.cut_links(flow, |from, to| if silent { from == victim } else { to == victim });
             }
             Fault::Bridge => {
                 // Followers do not send messages to each other, so put the leader into one of the pairs.
                 nodes.sort_by_key(|node| *node != leader);
                 let side = |node: usize| nodes.iter().position(|at| *at == node).expect("one of them") / 2;
                 // Sides 0 and 1 are the two pairs of nodes. Side 2 is the fifth node, which can reach both pairs.
-                self.cut(flow, |from, to| matches!((side(from), side(to)), (0, 1) | (1, 0)));
+                self.cut_links(flow, |from, to| matches!((side(from), side(to)), (0, 1) | (1, 0)));
             }
-            Fault::LostLeader => self.cut(flow, |from, to| from == leader || to == leader),
+            Fault::LostLeader => self.cut_links(flow, |from, to| from == leader || to == leader),
             Fault::Resets => self.mesh().set(|from, to| {
                 let place = u64::try_from(from * NODES + to).expect("few nodes");
                 LinkFaults::cut(20 + place, 1 + place * 7)
@@ -89,7 +89,7 @@ impl Nemesis {
     }
 
     /// Loses or delays all messages in the chosen directions, whichever connection they use.
-    fn cut(&self, flow: Flow, lost: impl Fn(usize, usize) -> bool) {
+    fn cut_links(&self, flow: Flow, lost: impl Fn(usize, usize) -> bool) {
         let of = |lost| if lost { flow } else { Flow::Pass };
         self.mesh().set(|from, to| LinkFaults {
             there: of(lost(from, to)),

@@ -15,17 +15,17 @@ impl PendingRequests {
     pub(in crate::client) fn on_timer(&mut self, now: Instant) {
         self.alarm = None;
         if self.retry_at.is_some_and(|at| at <= now) {
-            self.try_again();
+            self.requeue_returned();
         }
-        self.expire(now);
+        self.fail_expired(now);
         self.leave_if_silent(now);
         self.send_keep_alives(now);
-        self.watch_waits(now);
+        self.check_waiting_reads(now);
         self.schedule_next_wake();
     }
 
     /// Queues the requests again that nodes have returned unprocessed.
-    fn try_again(&mut self) {
+    fn requeue_returned(&mut self) {
         self.retry_at = None;
         self.redirects = 0;
         if std::mem::take(&mut self.leaderless) {
@@ -34,7 +34,7 @@ impl PendingRequests {
             self.leave_node();
         }
         for request in std::mem::take(&mut self.parked) {
-            self.queue(request);
+            self.enqueue(request);
         }
     }
 
@@ -46,7 +46,7 @@ impl PendingRequests {
     }
 
     /// Fails all requests whose deadline has passed.
-    fn expire(&mut self, now: Instant) {
+    fn fail_expired(&mut self, now: Instant) {
         let mut late = Vec::new();
         let connected = self.line.is_some();
         for session in self.sessions.values_mut() {
@@ -85,7 +85,7 @@ impl PendingRequests {
             self.destination = Some(Destination::Elsewhere);
             tracing::info!(node = %line.node, "no answer for a while; asking another node");
             // The node has stopped answering, so do not wait for the requests in progress.
-            self.disconnected(now);
+            self.on_disconnected(now);
         }
     }
 
@@ -107,7 +107,7 @@ impl PendingRequests {
         for sign in signs {
             self.count += 1;
             self.bytes += sign.bytes.len();
-            self.queue(sign);
+            self.enqueue(sign);
         }
     }
 

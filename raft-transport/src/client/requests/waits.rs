@@ -26,7 +26,7 @@ pub(super) struct Wait {
 
 impl PendingRequests {
     /// Sends a waiting read to the node that the client is connected to.
-    pub(in crate::client) fn wait(
+    pub(in crate::client) fn send_waiting_read(
         &mut self,
         request: Bytes,
         now: Instant,
@@ -61,7 +61,7 @@ impl PendingRequests {
     }
 
     /// Ends the waiting reads that are lost, and asks a node that has been silent whether it is alive.
-    pub(super) fn watch_waits(&mut self, now: Instant) {
+    pub(super) fn check_waiting_reads(&mut self, now: Instant) {
         while let Some(oldest) = self.waits.first_entry().filter(|oldest| oldest.get().lost_at <= now) {
             self.settled.push((oldest.remove().caller, INTERRUPTED));
         }

@@ -10,7 +10,7 @@ use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName};
 use tokio_rustls::rustls::{ClientConnection, ServerConfig, ServerConnection};
 
 use super::certificates::{Ca, CertificateSpec, DAY};
-use super::{client_config, exchange, start};
+use super::{client_config, exchange_messages, start_tls_node};
 use crate::support::message;
 
 fn spec_valid_for(days: i64) -> CertificateSpec<'static> {
@@ -21,7 +21,7 @@ fn spec_valid_for(days: i64) -> CertificateSpec<'static> {
 fn expired_certificate_is_renewed_without_restart() {
     let ca = Ca::new();
     let certificate = ca.issue(&spec_valid_for(-1));
-    let (good, expired) = (start(1, ca.node(1)), start(2, certificate.clone()));
+    let (good, expired) = (start_tls_node(1, ca.issue_for_node(1)), start_tls_node(2, certificate.clone()));
     expired.set_address(good.id, &good.address);
     expired.eventually("it is refused", |node| node.count(Count::TlsExpired) >= 1);
     assert!(!certificate.reload().unwrap(), "the files are the same");
@@ -78,7 +78,7 @@ fn certificate_expires_with_earliest_in_chain() {
         let certificate = ca.load("chain").unwrap();
         let left = certificate.expires_at().duration_since(SystemTime::now()).unwrap();
         assert!(left > 4 * DAY && left <= 5 * DAY, "{left:?}");
-        exchange(&start(1, ca.node(1)), &start(2, certificate));
+        exchange_messages(&start_tls_node(1, ca.issue_for_node(1)), &start_tls_node(2, certificate));
     }
 }
 

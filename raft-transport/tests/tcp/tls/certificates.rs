@@ -45,7 +45,7 @@ impl Ca {
         Self { issuer: Issuer::new(params, key), pem, directory }
     }
 
-    pub(crate) fn node(&self, id: u64) -> Tls {
+    pub(crate) fn issue_for_node(&self, id: u64) -> Tls {
         self.issue(&CertificateSpec { name: &format!("raft:test/node/{id}"), days: 365 })
     }
 
@@ -66,14 +66,15 @@ impl Ca {
     /// issues the certificate, and is valid for that time.
     pub(crate) fn write(&self, file: &str, wanted: &CertificateSpec<'_>, through: Option<i64>) {
         let key = KeyPair::generate().unwrap();
-        let mut params = valid_for(CertificateParams::default(), wanted.days);
+        let mut params = with_validity_days(CertificateParams::default(), wanted.days);
         let name = SanType::URI(wanted.name.try_into().unwrap());
         params.subject_alt_names = vec![name, SanType::IpAddress(Ipv4Addr::LOCALHOST.into())];
         params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ClientAuth, ExtendedKeyUsagePurpose::ServerAuth];
         let chain = match through {
             None => params.signed_by(&key, &self.issuer).unwrap().pem(),
             Some(days) => {
-                let (middle, middle_key) = (valid_for(ca_params("between"), days), KeyPair::generate().unwrap());
+                let (middle, middle_key) =
+                    (with_validity_days(ca_params("between"), days), KeyPair::generate().unwrap());
                 let middle_pem = middle.signed_by(&middle_key, &self.issuer).unwrap().pem();
                 let leaf: Certificate = params.signed_by(&key, &Issuer::new(middle, middle_key)).unwrap();
                 leaf.pem() + &middle_pem
@@ -99,7 +100,7 @@ impl Ca {
     }
 }
 
-fn valid_for(mut params: CertificateParams, days: i64) -> CertificateParams {
+fn with_validity_days(mut params: CertificateParams, days: i64) -> CertificateParams {
     let begin = SystemTime::now() - 1000 * DAY;
     let end = begin + u32::try_from(1000 + days).unwrap() * DAY;
     (params.not_before, params.not_after) = (begin.into(), end.into());

@@ -11,7 +11,7 @@ use tokio_rustls::rustls::pki_types::ServerName;
 use tokio_rustls::rustls::{ClientConnection, RootCertStore};
 
 use super::certificates::Ca;
-use super::{TlsSocket, client_config, start};
+use super::{TlsSocket, client_config, start_tls_node};
 use crate::support::*;
 
 /// Number of connections in the test. Each sends something else.
@@ -39,8 +39,8 @@ fn random_bytes(rng: &mut StdRng, bytes_max: usize) -> Vec<u8> {
 fn tls_port_survives_arbitrary_input() {
     let ca = Ca::new();
     let limits = TcpOptions { handshakes_max: HANDSHAKES_MAX, handshake_timeout: 100 * WAIT_MAX, ..options() };
-    let target = Node::start_on(Tcp::bind("127.0.0.1:0").unwrap().options(limits).tls(ca.node(1)), hello(1));
-    let friend = start(2, ca.node(2));
+    let target = Node::start_on(Tcp::bind("127.0.0.1:0").unwrap().options(limits).tls(ca.issue_for_node(1)), hello(1));
+    let friend = start_tls_node(2, ca.issue_for_node(2));
     friend.connect(&target);
     let (mut rng, hello) = (StdRng::seed_from_u64(7), client_hello());
     let mut silent = Vec::new();
@@ -83,7 +83,8 @@ fn tls_port_survives_arbitrary_input() {
 
     // A node that is admitted and then sends records that do not belong to its session.
     for _ in 0..20 {
-        let mut admitted = TlsSocket::connect(&target, &ca, "raft:test/node/9").admitted(&greeting(9, target.id));
+        let mut admitted =
+            TlsSocket::connect(&target, &ca, "raft:test/node/9").expect_admission(&greeting(9, target.id));
         let mut record = random_bytes(&mut rng, 5_000);
         record.splice(0..0, [0x17, 0x03, 0x03, 0x01, 0x00]);
         let _ = admitted.0.sock.write_all(&record);

@@ -22,16 +22,16 @@ use crate::support::*;
 use certificates::{Ca, CertificateSpec};
 
 /// Returns a transport on any free port.
-fn tcp() -> Tcp {
+fn bind_any_port() -> Tcp {
     Tcp::bind("127.0.0.1:0").unwrap().options(options())
 }
 
-fn start(id: u64, tls: Tls) -> Node {
-    Node::start_on(tcp().tls(tls), hello(id))
+fn start_tls_node(id: u64, tls: Tls) -> Node {
+    Node::start_on(bind_any_port().tls(tls), hello(id))
 }
 
 /// Sends a message in each direction.
-fn exchange(a: &Node, b: &Node) {
+fn exchange_messages(a: &Node, b: &Node) {
     for (from, to, mark) in [(a, b, 1), (b, a, 2)] {
         from.connect(to);
         from.send(large_message(from.id, to.id, mark, 1_000_000));
@@ -42,8 +42,8 @@ fn exchange(a: &Node, b: &Node) {
 #[test]
 fn nodes_of_one_ca_exchange_messages_over_tls() {
     let ca = Ca::new();
-    let (a, b) = (start(1, ca.node(1)), start(2, ca.node(2)));
-    exchange(&a, &b);
+    let (a, b) = (start_tls_node(1, ca.issue_for_node(1)), start_tls_node(2, ca.issue_for_node(2)));
+    exchange_messages(&a, &b);
     for id in 3..100 {
         a.send(message(a.id, b.id, id));
         assert_eq!(message_id(&b.next_delivered()), id);
@@ -56,8 +56,8 @@ fn nodes_of_one_ca_exchange_messages_over_tls() {
 #[test]
 fn certified_host_finds_members_via_any_address() {
     let ca = Ca::new();
-    let member = start(1, ca.node(1));
-    let newcomer = Node::start_on(tcp().tls(ca.node(4)).seeds([member.address.clone()]), hello(4));
+    let member = start_tls_node(1, ca.issue_for_node(1));
+    let newcomer = Node::start_on(bind_any_port().tls(ca.issue_for_node(4)).seeds([member.address.clone()]), hello(4));
     newcomer.wait_confirmed_by(member.id);
     assert_eq!(member.counters.unencrypted(), 0);
 }
@@ -67,8 +67,8 @@ fn certified_host_finds_members_via_any_address() {
 fn expired_or_foreign_certificate_is_refused() {
     let (ca, other) = (Ca::new(), Ca::new());
     let expired = ca.issue(&CertificateSpec { name: "raft:test/node/2", days: -1 });
-    for (certificate, reason) in [(expired, Count::TlsExpired), (other.node(2), Count::TlsForeignCa)] {
-        let (good, bad) = (start(1, ca.node(1)), start(2, certificate));
+    for (certificate, reason) in [(expired, Count::TlsExpired), (other.issue_for_node(2), Count::TlsForeignCa)] {
+        let (good, bad) = (start_tls_node(1, ca.issue_for_node(1)), start_tls_node(2, certificate));
         bad.set_address(good.id, &good.address);
         bad.eventually("it refuses or is refused", |node| node.count(reason) >= 1);
         good.eventually("it refuses", |node| node.count(reason) >= 1);
@@ -81,7 +81,7 @@ fn expired_or_foreign_certificate_is_refused() {
 
 #[test]
 fn node_without_certificate_is_refused_with_reason() {
-    let (strict, plain) = (start(1, Ca::new().node(1)), Node::start(2));
+    let (strict, plain) = (start_tls_node(1, Ca::new().issue_for_node(1)), Node::start(2));
     plain.set_address(strict.id, &strict.address);
     assert_eq!(plain.wait_refused_by(strict.id), Refusal::Unencrypted);
     assert!(strict.count(Count::TlsMissing) >= 1);
@@ -95,16 +95,17 @@ fn node_without_certificate_is_refused_with_reason() {
 #[test]
 fn preferred_tls_is_used_when_possible() {
     let ca = Ca::new();
-    let prefers = |id, ca: &Ca| start(id, ca.node(id).mode(TlsMode::Prefer));
-    let (a, b, plain, strict) = (prefers(1, &ca), prefers(2, &ca), Node::start(3), start(4, ca.node(4)));
-    exchange(&a, &b);
-    exchange(&a, &strict);
+    let prefers = |id, ca: &Ca| start_tls_node(id, ca.issue_for_node(id).mode(TlsMode::Prefer));
+    let (a, b, plain, strict) =
+        (prefers(1, &ca), prefers(2, &ca), Node::start(3), start_tls_node(4, ca.issue_for_node(4)));
+    exchange_messages(&a, &b);
+    exchange_messages(&a, &strict);
     assert_eq!(a.counters.unencrypted() + b.counters.unencrypted(), 0);
-    exchange(&a, &plain);
+    exchange_messages(&a, &plain);
     assert_eq!(a.counters.unencrypted(), 1);
     // With a certificate of an unknown CA, the nodes fall back to an unencrypted connection, and count the problem.
     let wrong = prefers(5, &Ca::new());
-    exchange(&a, &wrong);
+    exchange_messages(&a, &wrong);
     assert_eq!(a.counters.unencrypted(), 2);
     assert!(a.count(Count::TlsForeignCa) >= 1 && wrong.count(Count::TlsForeignCa) >= 1);
 }
@@ -112,9 +113,11 @@ fn preferred_tls_is_used_when_possible() {
 #[test]
 fn node_refuses_to_start_with_others_certificate() {
     let ca = Ca::new();
-    for (certificate, name) in [(ca.node(2), "raft:test/node/2"), (client(&ca), "raft:test/client/billing")] {
+    for (certificate, name) in
+        [(ca.issue_for_node(2), "raft:test/node/2"), (client_tls(&ca), "raft:test/client/billing")]
+    {
         assert_eq!(certificate.names()[0].to_string(), name);
-        let started = Box::new(tcp().tls(certificate)).start(hello(1), Arc::new(StubHost));
+        let started = Box::new(bind_any_port().tls(certificate)).start(hello(1), Arc::new(StubHost));
         let error = started.map(drop).unwrap_err().to_string();
         assert!(error.contains(name) && error.contains("raft:test/node/1"), "{error}");
     }
@@ -137,7 +140,7 @@ impl Inbound for StubHost {
     fn unreachable(&self, _: NodeId) {}
 }
 
-fn client(ca: &Ca) -> Tls {
+fn client_tls(ca: &Ca) -> Tls {
     ca.issue(&CertificateSpec { name: "raft:test/client/billing", days: 1 })
 }
 
@@ -163,7 +166,7 @@ impl TlsSocket {
     }
 
     /// Sends this greeting, and waits until the node accepts it.
-    fn admitted(mut self, greeting: &Greeting) -> Self {
+    fn expect_admission(mut self, greeting: &Greeting) -> Self {
         self.0.write_all(&handshake_frame(GREETING, greeting)).unwrap();
         let mut length = [0; 4];
         self.0.read_exact(&mut length).unwrap();
@@ -174,7 +177,7 @@ impl TlsSocket {
     }
 
     /// Sends this greeting, and returns the reason of the refusal.
-    fn refused(mut self, greeting: &Greeting) -> Refusal {
+    fn expect_refusal(mut self, greeting: &Greeting) -> Refusal {
         self.0.write_all(&handshake_frame(GREETING, greeting)).unwrap();
         let mut answer = Vec::new();
         match self.0.read_to_end(&mut answer) {
@@ -191,10 +194,10 @@ impl TlsSocket {
 #[test]
 fn certificate_cannot_impersonate_another_node() {
     let ca = Ca::new();
-    let target = start(1, ca.node(1));
+    let target = start_tls_node(1, ca.issue_for_node(1));
     let names = ["raft:test/node/9", "raft:test/client/billing", "raft:other/node/2", "https://node/2"];
     for (refused, name) in (1..).zip(names) {
-        let refusal = TlsSocket::connect(&target, &ca, name).refused(&greeting(2, target.id));
+        let refusal = TlsSocket::connect(&target, &ca, name).expect_refusal(&greeting(2, target.id));
         let is_refused = matches!(&refusal, Refusal::Certificate { claimed, .. } if claimed == "raft:test/node/2");
         assert!(is_refused, "{refusal:?}");
         assert_eq!(target.count(Count::TlsWrongName), refused, "{name}");

@@ -5,7 +5,7 @@ use super::super::super::result_row::Row;
 use super::BenchError;
 
 /// Returns the error that this build does not support etcd.
-pub(super) fn is_here(_: &RaftBench) -> Result<(), BenchError> {
+pub(super) fn require_available(_: &RaftBench) -> Result<(), BenchError> {
     Err(BenchError::PeerNotBuilt { peer: Peer::Etcd.name() })
 }
 

@@ -30,7 +30,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(5);
 const QUOTA_BYTES: u64 = 8 << 30;
 
 /// Checks that the program of etcd can be run.
-pub(super) fn is_here(options: &RaftBench) -> Result<(), BenchError> {
+pub(super) fn require_available(options: &RaftBench) -> Result<(), BenchError> {
     let ran = Command::new(&options.etcd).arg("--version").stdout(Stdio::null()).stderr(Stdio::null()).status();
     match ran {
         Ok(status) if status.success() => Ok(()),
@@ -43,12 +43,12 @@ pub(super) fn is_here(options: &RaftBench) -> Result<(), BenchError> {
 pub(super) async fn measure(options: &RaftBench, clients: usize, connections: usize) -> Result<Row, BenchError> {
     let memory = MemoryUsage::watch();
     let mut members = EtcdCluster::start(options)?;
-    let leader = members.leader().await?;
+    let leader = members.await_leader_address().await?;
     let client = GrpcClient::connect(&leader, connections).await?;
     let meter = ResourceMeter::with_nodes(members.running.iter().map(|member| member.0.id()));
     let result = load::run(&[client], options, clients, &meter).await?;
     let memory = memory.read_peak();
-    if members.leader().await? != leader {
+    if members.await_leader_address().await? != leader {
         eprintln!("raft-bench: leadership changed during this run of etcd; it measured the election, too");
     }
     let EtcdCluster { running, directory, .. } = members;
@@ -104,10 +104,10 @@ impl EtcdCluster {
     }
 
     /// Waits for a leader, and returns its address for clients.
-    async fn leader(&mut self) -> Result<String, BenchError> {
+    async fn await_leader_address(&mut self) -> Result<String, BenchError> {
         let give_up = Instant::now() + ELECTION;
         loop {
-            if let Some(leader) = self.addresses.iter().find(|address| leads(address)) {
+            if let Some(leader) = self.addresses.iter().find(|address| reports_leadership(address)) {
                 return Ok(leader.clone());
             }
             for member in &mut self.running {
@@ -124,7 +124,7 @@ impl EtcdCluster {
 }
 
 /// Returns whether a member reports that it is the leader.
-fn leads(address: &str) -> bool {
+fn reports_leadership(address: &str) -> bool {
     let asked = ureq::post(format!("http://{address}/v3/maintenance/status")).send("{}");
     let body = asked.ok().and_then(|answer| answer.into_body().read_to_vec().ok());
     body.and_then(|body| serde_json::from_slice(&body).ok()).is_some_and(|status| is_leader(&status))

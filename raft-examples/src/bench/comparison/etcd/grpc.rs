@@ -36,7 +36,7 @@ impl GrpcClient {
     pub(super) async fn connect(address: &str, connections: usize) -> io::Result<Self> {
         let uri = |method| format!("http://{address}/etcdserverpb.KV/{method}").parse().map_err(io::Error::other);
         let (put, range) = (uri("Put")?, uri("Range")?);
-        let connections = try_join_all((0..connections).map(|_| open(address))).await?;
+        let connections = try_join_all((0..connections).map(|_| open_connection(address))).await?;
         Ok(Self { connections: connections.into(), turn: Rc::default(), put, range, keys: KeySequence::default() })
     }
 
@@ -50,7 +50,7 @@ impl GrpcClient {
 
 impl Target for GrpcClient {
     async fn write(&self, data: Payload) -> Result<(), String> {
-        self.call(&self.put, message::put(&self.keys.next(), &data.0)).await
+        self.call(&self.put, message::put_request(&self.keys.next(), &data.0)).await
     }
 
     /// Sends each write as a request of its own, all at the same time. A single etcd transaction would be different
@@ -65,11 +65,11 @@ impl Target for GrpcClient {
             ReadKind::Linearizable | ReadKind::Lease => false,
             ReadKind::Stale => true,
         };
-        self.call(&self.range, message::range(KeySequence::READ, is_stale)).await
+        self.call(&self.range, message::range_request(KeySequence::READ, is_stale)).await
     }
 }
 
-async fn open(address: &str) -> io::Result<SendRequest<Bytes>> {
+async fn open_connection(address: &str) -> io::Result<SendRequest<Bytes>> {
     let stream = TcpStream::connect(address).await?;
     stream.set_nodelay(true)?;
     // Each response is a small data frame. The HTTP/2 library limits such frames, and closes a connection that exceeds
@@ -101,7 +101,7 @@ async fn call(connection: SendRequest<Bytes>, method: &Uri, message: Bytes) -> R
     }
     // A response without a body has its status in the headers.
     let trailers = body.trailers().await?.unwrap_or(head.headers);
-    Ok(match status(&trailers) {
+    Ok(match grpc_status(&trailers) {
         Some("0") if bytes > 0 => Ok(()),
         Some("0") => Err("an answer without a message".to_owned()),
         status => {
@@ -110,7 +110,7 @@ async fn call(connection: SendRequest<Bytes>, method: &Uri, message: Bytes) -> R
     })
 }
 
-fn status(headers: &HeaderMap) -> Option<&str> {
+fn grpc_status(headers: &HeaderMap) -> Option<&str> {
     headers.get("grpc-status")?.to_str().ok()
 }
 
@@ -127,7 +127,7 @@ mod tests {
     use super::*;
 
     /// Answers one call like etcd, with this status after the response. Returns the path and the body of the call.
-    async fn serve(listener: TcpListener, status: &'static str) -> (String, Vec<u8>) {
+    async fn serve_one_call(listener: TcpListener, status: &'static str) -> (String, Vec<u8>) {
         let (stream, _) = listener.accept().await.expect("one connection");
         let mut connection = h2::server::handshake(stream).await.expect("a client of HTTP/2");
         let (request, mut respond) = connection.accept().await.expect("a call").expect("a whole one");
@@ -154,7 +154,7 @@ mod tests {
             let client = GrpcClient::connect(&address, 1).await.expect("somebody listens");
             client.write(Payload(Bytes::from_static(b"value"))).await
         };
-        let both = async { tokio::join!(client, serve(listener, status)) };
+        let both = async { tokio::join!(client, serve_one_call(listener, status)) };
         let (written, (path, sent)) = LocalSet::new().run_until(both).await;
         (written, path, sent)
     }
@@ -164,7 +164,7 @@ mod tests {
         let (written, path, sent) = write("0").await;
         assert_eq!(written, Ok(()));
         assert_eq!(path, "/etcdserverpb.KV/Put");
-        assert_eq!(sent, message::put("key-00000", b"value"));
+        assert_eq!(sent, message::put_request("key-00000", b"value"));
     }
 
     #[tokio::test]

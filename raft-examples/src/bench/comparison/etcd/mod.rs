@@ -28,7 +28,7 @@ const CONNECTIONS: [usize; 3] = [1, 4, 16];
 /// # Errors
 /// If etcd cannot be run, or one of the two systems fails.
 pub(super) async fn compare(options: &RaftBench, report: &mut Report) -> Result<(), BenchError> {
-    cluster::is_here(options)?;
+    cluster::require_available(options)?;
     for clients in &options.clients {
         // More connections than clients would be useless.
         let connections = CONNECTIONS.into_iter().filter(|connections| connections <= clients).collect::<Vec<_>>();
@@ -53,7 +53,7 @@ pub(super) async fn compare(options: &RaftBench, report: &mut Report) -> Result<
         row.tried = tried;
         report.print_row(&row);
         for ours in &ours {
-            report.print_ratio(&RatioRow::of("raft-actor/etcd", ours, &theirs));
+            report.print_ratio(&RatioRow::from_run_pairs("raft-actor/etcd", ours, &theirs));
         }
     }
     Ok(())
