@@ -116,7 +116,7 @@ impl Load {
     }
 
     /// Waits until some more writes have been acknowledged.
-    pub fn progress(&self) {
+    pub fn await_progress(&self) {
         let before = self.writes();
         eventually("writes are acknowledged", || (self.writes() >= before + 20).then_some(()));
     }

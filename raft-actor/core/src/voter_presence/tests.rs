@@ -30,7 +30,7 @@ fn healthy_voter_stays_while_another_is_absent() {
 
 #[test]
 fn presence_check_waits_for_late_replies_only_to_refuse() {
-    let presence = Presence { is_over: false, ..absent(&[(3, Silent)]) };
+    let presence = Presence { is_over: false, ..presence_with_absent(&[(3, Silent)]) };
     assert_eq!(check_change(&presence, &[1, 2, 3], &[1, 3], Operator), None);
     assert_eq!(check_change(&presence, &[1, 2, 3], &[1, 2], Operator), Some(true));
 }

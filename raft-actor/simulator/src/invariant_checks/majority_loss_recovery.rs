@@ -43,6 +43,7 @@ impl ClusterChecks {
             (None, _) => Ok(()),
         });
         case.oracle.begins_anew(|position| case.checker.is_committed(position));
+        case.oracle.stamps.forget_lost(|position| case.checker.is_committed(position));
         let end = case.oracle.end();
         case.seen.clear();
         case.last_alarm = Default::default();

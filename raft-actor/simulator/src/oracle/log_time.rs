@@ -37,6 +37,11 @@ impl LogTimeRecords {
         }
     }
 
+    /// A recovery has begun a new history. A command that it has lost sets no limit for those of the new one.
+    pub(crate) fn forget_lost(&mut self, has_survived: impl Fn(LogPosition) -> bool) {
+        self.slowest = self.slowest.filter(|slowest| has_survived(slowest.position));
+    }
+
     /// Checks the time that a state machine has got with the command at `position`.
     pub(super) fn check(&mut self, node: NodeId, position: LogPosition, time: Duration) -> Verdict {
         let Some(appended) = self.appended.remove(&position) else { return Ok(()) };
