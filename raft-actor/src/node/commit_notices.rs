@@ -5,7 +5,9 @@
 //! request that does not exist, so builds that know no notices ignore it.
 //!
 //! For a client that writes one command after another, notices would add half as many messages again, just before its
-//! next command says the same. So they wait a moment in a busy group, unless a follower has waiting reads.
+//! next command says the same. So they wait a moment in a busy group. If a follower has waiting reads, the first few commits
+//! of a burst are exempt, and so are the next few whenever a waiter arrives. Waiters whose answers stay the same thus cost
+//! a long burst almost nothing.
 
 use std::time::Duration;
 
@@ -24,6 +26,8 @@ pub(super) const HAS_WAITERS_ID: u64 = u64::MAX - 2;
 
 /// A group counts as busy for this long after a commit.
 const BUSY_FOR: Duration = Duration::from_millis(2);
+/// How many commits in a row get their notices without a delay, if a follower has waiting reads.
+const URGENT_COMMITS: u64 = 16;
 /// How often a follower with waiting reads asks for notices without a delay. The leader remembers that three times as long.
 const ASK_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -34,7 +38,11 @@ pub(super) struct CommitNotices {
     send_at: Time,
     /// Until when a follower is known to have waiting reads.
     urgent_until: Time,
+    /// Number of commits since the group was idle, or since a follower has asked.
+    burst: u64,
     ask_at: Time,
+    /// The commit index and the number of waiters that had arrived when this follower last asked.
+    asked: (LogIndex, u64),
     /// Whether a notice was sent in this leadership. The first one also goes to peers that have not answered yet.
     has_sent: bool,
 }
@@ -45,7 +53,9 @@ impl Part for CommitNotices {
             commit: (LogIndex::ZERO, Time::ZERO),
             send_at: Time::NEVER,
             urgent_until: Time::ZERO,
+            burst: 0,
             ask_at: Time::ZERO,
+            asked: (LogIndex::ZERO, 0),
             has_sent: false,
         }
     }
@@ -57,12 +67,8 @@ impl Part for CommitNotices {
     fn poll(node: &mut RaftNode, now: Time, _: &mut Context<RaftNode>) {
         if node.raft.role() == Role::Leader {
             send_if_due(node, now);
-        } else if node.parts.waiting_reads.has_waiters()
-            && now >= node.parts.commit_notices.ask_at
-            && let Some(leader) = node.raft.leader().filter(|_| !node.raft.is_quiescent())
-        {
-            node.parts.commit_notices.ask_at = now.after(ASK_INTERVAL);
-            node.send(leader, Body::ForwardReply(ForwardReply { id: HAS_WAITERS_ID, first: 0, outcomes: Vec::new() }));
+        } else if node.parts.waiting_reads.has_waiters() {
+            ask_if_due(node, now);
         }
     }
 
@@ -71,11 +77,25 @@ impl Part for CommitNotices {
     }
 }
 
+fn ask_if_due(node: &mut RaftNode, now: Time) {
+    let (notices, commit, arrived) =
+        (&mut node.parts.commit_notices, node.raft.commit(), node.parts.waiting_reads.arrived);
+    let needs_more =
+        arrived > notices.asked.1 && commit.get().saturating_sub(notices.asked.0.get()) >= URGENT_COMMITS / 2;
+    if (now >= notices.ask_at || needs_more)
+        && let Some(leader) = node.raft.leader().filter(|_| !node.raft.is_quiescent())
+    {
+        (notices.ask_at, notices.asked) = (now.after(ASK_INTERVAL), (commit, arrived));
+        node.send(leader, Body::ForwardReply(ForwardReply { id: HAS_WAITERS_ID, first: 0, outcomes: Vec::new() }));
+    }
+}
+
 fn send_if_due(node: &mut RaftNode, now: Time) {
     let (notices, commit) = (&mut node.parts.commit_notices, node.raft.commit());
     if commit > notices.commit.0 {
-        let is_busy = now.since(notices.commit.1) < BUSY_FOR && now >= notices.urgent_until;
-        notices.send_at = if is_busy { now.after(BUSY_FOR) } else { now };
+        notices.burst = if now.since(notices.commit.1) < BUSY_FOR { notices.burst + 1 } else { 0 };
+        let exempt = if now < notices.urgent_until { URGENT_COMMITS } else { 0 };
+        notices.send_at = if notices.burst > exempt { now.after(BUSY_FOR) } else { now };
         notices.commit = (commit, now);
     }
     if commit < node.raft.log().last().index {
@@ -106,5 +126,6 @@ pub(super) fn receive_notice(node: &mut RaftNode, from: NodeId, reply: &ForwardR
 }
 
 pub(super) fn record_follower_waiters(node: &mut RaftNode) {
-    node.parts.commit_notices.urgent_until = node.clock.now().after(3 * ASK_INTERVAL);
+    let notices = &mut node.parts.commit_notices;
+    (notices.urgent_until, notices.burst) = (node.clock.now().after(3 * ASK_INTERVAL), 0);
 }

@@ -19,6 +19,8 @@ pub(crate) struct WaitingReads {
     limit: WaiterLimit,
     /// Whether the actor has got a waiter since the last interruption.
     has_passed_any: bool,
+    /// How often waiters have arrived.
+    pub(crate) arrived: u64,
 }
 
 impl WaitingReads {
@@ -29,7 +31,7 @@ impl WaitingReads {
 
 impl Part for WaitingReads {
     fn from_setup(setup: &NodeSetup) -> Self {
-        Self { limit: setup.waiter_limit.clone(), has_passed_any: false }
+        Self { limit: setup.waiter_limit.clone(), has_passed_any: false, arrived: 0 }
     }
 
     /// Needs no deadline, because the core has one for its election timeout.
@@ -49,6 +51,7 @@ fn is_kept_current(node: &RaftNode, now: Time) -> bool {
 
 pub(super) fn add(node: &mut RaftNode, waiters: Vec<Waiter>) {
     node.parts.waiting_reads.has_passed_any = true;
+    node.parts.waiting_reads.arrived += 1;
     node.machine.waiters.do_send(WaiterNotice::Add(waiters));
 }
 
