@@ -429,7 +429,7 @@ impl CommonState {
     }
 
     /// Records a received snapshot of this term's leader that covers entries which the log lacks. It will be installed.
-    pub(crate) fn request_install(&mut self, snapshot: SnapshotMeta, leader: NodeId, round: Round) {
+    pub(crate) fn record_snapshot_to_install(&mut self, snapshot: SnapshotMeta, leader: NodeId, round: Round) {
         let term = self.term();
         match &mut self.installation {
             Some(under_way) if under_way.snapshot.position == snapshot.position => {

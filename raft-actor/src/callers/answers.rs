@@ -10,7 +10,7 @@ use super::barrier::ReadBarrier;
 use super::lent_capacity::LentCapacity;
 use super::observation::{self, Observations};
 use super::request::RequestKind;
-use super::slot_range::{AnySlotPage, SlotOwner, SlotRange};
+use super::slot_range::{AnySlotPage, CallersOfSlots, SlotRange};
 use super::slots::{ReturnedQueries, SlotPage};
 use crate::encoding::{decode, encode_answer};
 use crate::envelope::ForwardError;
@@ -63,8 +63,8 @@ impl AnswerSink {
     pub(crate) fn input<R: RequestKind>(&mut self) -> Option<R::Input> {
         let segment = self.segments.front()?;
         match &segment.callers {
-            SlotOwner::Local(page) => try_downcast_page::<R>(page)?.take_input(segment.start),
-            SlotOwner::Remote(page) => match decode(&page.request(segment.start)?) {
+            CallersOfSlots::Local(page) => try_downcast_page::<R>(page)?.take_input(segment.start),
+            CallersOfSlots::Remote(page) => match decode(&page.request(segment.start)?) {
                 Ok(input) => Some(input),
                 Err(error) => {
                     tracing::debug!(%error, "a forwarded query cannot be decoded");
@@ -72,7 +72,7 @@ impl AnswerSink {
                     None
                 }
             },
-            SlotOwner::Gone => None,
+            CallersOfSlots::Gone => None,
         }
     }
 
@@ -80,16 +80,16 @@ impl AnswerSink {
     pub(crate) fn observed_query(&mut self) -> Option<Bytes> {
         let segment = self.segments.front()?;
         match &segment.callers {
-            SlotOwner::Local(page) => try_downcast_page::<Observations>(page)?.take_input(segment.start),
-            SlotOwner::Remote(page) => observation::decode_read(&page.request(segment.start)?),
-            SlotOwner::Gone => None,
+            CallersOfSlots::Local(page) => try_downcast_page::<Observations>(page)?.take_input(segment.start),
+            CallersOfSlots::Remote(page) => observation::decode_read(&page.request(segment.start)?),
+            CallersOfSlots::Gone => None,
         }
     }
 
     /// Gives the next caller its query back, so that it runs the query on its own thread. That works only for a task of
     /// this process that is waiting right now. Returns whether the query was given back.
     pub(crate) fn return_query<R: RequestKind>(&mut self, returned: &mut ReturnedQueries) -> bool {
-        let Some(SlotRange { callers: SlotOwner::Local(page), start, .. }) = self.segments.front() else {
+        let Some(SlotRange { callers: CallersOfSlots::Local(page), start, .. }) = self.segments.front() else {
             return false;
         };
         let is_given = try_downcast_page::<R>(page).is_some_and(|page| page.return_query(*start));
@@ -111,12 +111,12 @@ impl AnswerSink {
             return;
         };
         match &segment.callers {
-            SlotOwner::Local(page) => match downcast::<R>(page) {
+            CallersOfSlots::Local(page) => match downcast::<R>(page) {
                 Some(page) => page.settle(segment.start, || Ok(output)),
                 None => segment.fail_one(segment.start, &Failure::Unknown),
             },
-            SlotOwner::Remote(_) => return self.answer_encoded(encode_answer(&mut output)),
-            SlotOwner::Gone => {}
+            CallersOfSlots::Remote(_) => return self.answer_encoded(encode_answer(&mut output)),
+            CallersOfSlots::Gone => {}
         }
         self.advance();
     }
@@ -128,8 +128,8 @@ impl AnswerSink {
             return;
         };
         match &segment.callers {
-            SlotOwner::Local(_) => segment.fail_one(segment.start, &Failure::Unknown),
-            SlotOwner::Remote(_) => {
+            CallersOfSlots::Local(_) => segment.fail_one(segment.start, &Failure::Unknown),
+            CallersOfSlots::Remote(_) => {
                 let answer = answer.map_err(|error| {
                     tracing::warn!(%error, "an answer cannot be encoded");
                     ForwardError::Unknown
@@ -137,7 +137,7 @@ impl AnswerSink {
                 self.remote_bytes += answer.as_ref().map_or(0, Bytes::len);
                 self.remote.push(answer);
             }
-            SlotOwner::Gone => {}
+            CallersOfSlots::Gone => {}
         }
         self.advance();
     }
@@ -148,9 +148,9 @@ impl AnswerSink {
             return;
         };
         match &segment.callers {
-            SlotOwner::Local(_) => segment.fail_one(segment.start, failure),
-            SlotOwner::Remote(_) => self.remote.push(Err(failure.to_wire())),
-            SlotOwner::Gone => {}
+            CallersOfSlots::Local(_) => segment.fail_one(segment.start, failure),
+            CallersOfSlots::Remote(_) => self.remote.push(Err(failure.to_wire())),
+            CallersOfSlots::Gone => {}
         }
         self.advance();
     }
@@ -158,7 +158,7 @@ impl AnswerSink {
     /// Skips the next caller, which needs no answer from the state machine. If it waits at a [`ReadBarrier`], this answers
     /// it.
     pub(crate) fn skip(&mut self) {
-        if let Some(SlotRange { callers: SlotOwner::Local(page), .. }) = self.segments.front()
+        if let Some(SlotRange { callers: CallersOfSlots::Local(page), .. }) = self.segments.front()
             && try_downcast_page::<ReadBarrier>(page).is_some()
         {
             return self.answer::<ReadBarrier>(());
@@ -206,7 +206,7 @@ impl AnswerSink {
         let outcomes = std::mem::take(&mut self.remote);
         self.remote_bytes = 0;
         if let Some(segment) = self.segments.front()
-            && let SlotOwner::Remote(page) = &segment.callers
+            && let CallersOfSlots::Remote(page) = &segment.callers
             && !outcomes.is_empty()
         {
             page.settle(segment.start - outcomes.len(), outcomes);

@@ -7,7 +7,7 @@ use raft_actor_core::Time;
 
 use super::permits::{AdmissionControl, RequestLoad};
 use super::request::RequestKind;
-use super::slot_range::{SlotOwner, SlotRange};
+use super::slot_range::{CallersOfSlots, SlotRange};
 use super::slots::{PAGE_SLOTS_MAX, PAGE_SLOTS_MIN, ResumeQuery, SlotPage, Waiter};
 use super::waiting::WaitingCallers;
 
@@ -69,7 +69,7 @@ impl<R: RequestKind> IncomingCallers<R> {
                 last.latest = last.latest.max(deadline);
             }
             Some(_) | None => {
-                let callers = SlotOwner::Local(Arc::clone(&self.page) as _);
+                let callers = CallersOfSlots::Local(Arc::clone(&self.page) as _);
                 let (start, end) = (index, self.next);
                 self.segments.push_back(SlotRange { callers, start, end, earliest: deadline, latest: deadline });
                 self.open = true;

@@ -137,7 +137,7 @@ impl RemoteCallers {
 
 /// The callers to which a range of slots belongs.
 #[derive(Clone)]
-pub(crate) enum SlotOwner {
+pub(crate) enum CallersOfSlots {
     Local(Arc<dyn AnySlotPage>),
     Remote(Arc<RemoteCallers>),
     /// These callers were removed by [`WaitingCallers::remove_at`](super::waiting::WaitingCallers::remove_at). The gap remains, so that
@@ -148,7 +148,7 @@ pub(crate) enum SlotOwner {
 /// A range of consecutive callers that wait in the same page of slots.
 #[derive(Clone)]
 pub(crate) struct SlotRange {
-    pub(crate) callers: SlotOwner,
+    pub(crate) callers: CallersOfSlots,
     pub(crate) start: usize,
     pub(crate) end: usize,
     /// A lower bound for the deadlines of these callers. It need not be exact, because the caller with the earliest
@@ -165,40 +165,40 @@ impl SlotRange {
 
     pub(crate) fn bytes(&self) -> u64 {
         match &self.callers {
-            SlotOwner::Local(page) => page.bytes(self.start, self.end),
-            SlotOwner::Remote(page) => page.bytes(self.start, self.end),
-            SlotOwner::Gone => 0,
+            CallersOfSlots::Local(page) => page.bytes(self.start, self.end),
+            CallersOfSlots::Remote(page) => page.bytes(self.start, self.end),
+            CallersOfSlots::Gone => 0,
         }
     }
 
     pub(crate) fn is_gone(&self) -> bool {
         match self.callers {
-            SlotOwner::Gone => true,
-            SlotOwner::Local(_) | SlotOwner::Remote(_) => false,
+            CallersOfSlots::Gone => true,
+            CallersOfSlots::Local(_) | CallersOfSlots::Remote(_) => false,
         }
     }
 
     pub(crate) fn is_remote(&self) -> bool {
         match self.callers {
-            SlotOwner::Remote(_) => true,
-            SlotOwner::Local(_) | SlotOwner::Gone => false,
+            CallersOfSlots::Remote(_) => true,
+            CallersOfSlots::Local(_) | CallersOfSlots::Gone => false,
         }
     }
 
     pub(crate) fn fail(&self, failure: &Failure) {
         match &self.callers {
-            SlotOwner::Local(page) => page.fail(self.start, self.end, failure),
-            SlotOwner::Remote(page) => page.fail(self.start, self.end, failure.to_wire()),
-            SlotOwner::Gone => {}
+            CallersOfSlots::Local(page) => page.fail(self.start, self.end, failure),
+            CallersOfSlots::Remote(page) => page.fail(self.start, self.end, failure.to_wire()),
+            CallersOfSlots::Gone => {}
         }
     }
 
     /// Fails one caller.
     pub(crate) fn fail_one(&self, index: usize, failure: &Failure) {
         match &self.callers {
-            SlotOwner::Local(page) => page.fail(index, index + 1, failure),
-            SlotOwner::Remote(page) => page.fail(index, index + 1, failure.to_wire()),
-            SlotOwner::Gone => {}
+            CallersOfSlots::Local(page) => page.fail(index, index + 1, failure),
+            CallersOfSlots::Remote(page) => page.fail(index, index + 1, failure.to_wire()),
+            CallersOfSlots::Gone => {}
         }
     }
 
@@ -209,14 +209,14 @@ impl SlotRange {
             return expired;
         }
         self.earliest = match &self.callers {
-            SlotOwner::Local(page) => page.expire(self.start, self.end, now, failure, &mut expired),
+            CallersOfSlots::Local(page) => page.expire(self.start, self.end, now, failure, &mut expired),
             // All callers of a Forward have the same deadline.
-            SlotOwner::Remote(page) => {
+            CallersOfSlots::Remote(page) => {
                 page.fail(self.start, self.end, failure.to_wire());
                 expired.extend(self.start..self.end);
                 Time::NEVER
             }
-            SlotOwner::Gone => Time::NEVER,
+            CallersOfSlots::Gone => Time::NEVER,
         };
         expired.iter_mut().for_each(|index| *index -= self.start);
         expired
@@ -225,9 +225,9 @@ impl SlotRange {
     /// Settles one caller with an encoded answer from another node.
     pub(crate) fn settle_encoded(&self, index: usize, answer: Bytes) {
         match &self.callers {
-            SlotOwner::Local(page) => page.settle_encoded(index, &answer),
-            SlotOwner::Remote(page) => page.settle(index, vec![Ok(answer)]),
-            SlotOwner::Gone => {}
+            CallersOfSlots::Local(page) => page.settle_encoded(index, &answer),
+            CallersOfSlots::Remote(page) => page.settle(index, vec![Ok(answer)]),
+            CallersOfSlots::Gone => {}
         }
     }
 

@@ -13,7 +13,7 @@ use super::answers::AnswerSink;
 use super::lent_capacity::LentCapacity;
 use super::permits::{Permit, RequestLoad};
 use super::request::RequestKind;
-use super::slot_range::{RemoteCallers, ReplySink, SlotOwner, SlotRange};
+use super::slot_range::{CallersOfSlots, RemoteCallers, ReplySink, SlotRange};
 use super::slots::{Outcome, SlotPage, Waiter};
 use crate::envelope::ForwardError;
 
@@ -61,7 +61,7 @@ impl WaitingCallers {
         let page = SlotPage::<R>::new(1, None);
         page.fill(0, deadline, input, Waiter::Sender(answer), bytes);
         let segment =
-            SlotRange { callers: SlotOwner::Local(page), start: 0, end: 1, earliest: deadline, latest: deadline };
+            SlotRange { callers: CallersOfSlots::Local(page), start: 0, end: 1, earliest: deadline, latest: deadline };
         Self::new(VecDeque::from([segment]), permit)
     }
 
@@ -85,7 +85,7 @@ impl WaitingCallers {
     ) -> Self {
         let end = requests.len();
         let page = Arc::new(RemoteCallers::new(forward_id, first, requests, sizes.into_iter(), outlet));
-        let callers = SlotOwner::Remote(page);
+        let callers = CallersOfSlots::Remote(page);
         let segment = SlotRange { callers, start: 0, end, earliest: deadline, latest: deadline };
         Self { segments: VecDeque::from([segment]), permit: HeldCapacity::None }
     }
@@ -138,7 +138,7 @@ impl WaitingCallers {
         let before = self.split_to(range.start);
         let taken = self.split_to(range.len());
         let gap = SlotRange {
-            callers: SlotOwner::Gone,
+            callers: CallersOfSlots::Gone,
             start: 0,
             end: range.len(),
             earliest: Time::NEVER,

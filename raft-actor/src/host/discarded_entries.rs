@@ -9,7 +9,7 @@
 use raft_actor_core::{DamageId, GroupId, HardState, LogIndex, LogPosition, SnapshotMeta};
 
 use super::StartError;
-use super::restore_group::{OpenedGroup, stored_state};
+use super::reconcile_group::{OpenedGroup, stored_state};
 use crate::log_storage::{GroupWrite, LogStorage};
 use crate::state_machine::{StateMachine, freeze, on_disk, save};
 

@@ -15,7 +15,7 @@ use super::cluster_conflicts::ClusterConflicts;
 use super::member_options::MemberConfig;
 use super::open_storage::StorageLocation;
 use super::outbound::GroupOutbound;
-use super::restore_group::{LoadedMachine, OpenedGroup};
+use super::reconcile_group::{LoadedMachine, OpenedGroup};
 use super::start_group::GroupLifetime;
 use super::threads::run_on_new_thread;
 use crate::events::EventFeed;

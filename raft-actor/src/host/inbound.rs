@@ -351,7 +351,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn flood_of_unknown_senders_is_logged_rarely() {
+    fn log_throttle_allows_one_line_per_interval() {
         let limit = LogThrottle::every(LOG_INTERVAL);
         let start = Time::from_millis(1);
         let lines = (0..10_000).filter(|ms| limit.may_log(start.after(Duration::from_millis(*ms)))).count();

@@ -8,7 +8,7 @@
 //! | `builder`, `member_options`, `group_options`, `thread_placement` | the options of a host and its groups |
 //! | `start`, `open_storage`, `assemble`, `connect` | starts a host: its disk, then its parts, then the transport |
 //! | `raft_host`, `group_table` | [`RaftHost`], and which groups a host has |
-//! | `start_group`, `restore_group`, `group_lifecycle` | starts a group: restores its state, runs its node |
+//! | `start_group`, `reconcile_group`, `group_lifecycle` | starts a group: restores its state, runs its node |
 //! | `discarded_entries` | starts a group whose damaged log was given up |
 //! | `actor`, `threads` | owns the parts of a host, and takes them down |
 //! | `admission` | which other hosts may connect, and whether this one may vote |
@@ -38,7 +38,7 @@ mod member_options;
 mod open_storage;
 mod outbound;
 mod raft_host;
-mod restore_group;
+mod reconcile_group;
 mod start;
 mod start_error;
 mod start_group;

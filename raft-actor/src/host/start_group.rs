@@ -12,7 +12,7 @@ use super::group_lifecycle::GroupToStart;
 use super::group_table::GroupClaim;
 use super::member_options::MemberConfig;
 use super::raft_host::RaftHost;
-use super::restore_group::{OpenedGroup, recover};
+use super::reconcile_group::{OpenedGroup, recover};
 use super::threads::run_on_new_thread;
 use super::{GroupError, StartError};
 use crate::handle::RaftHandle;

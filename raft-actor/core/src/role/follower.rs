@@ -234,7 +234,7 @@ impl Handle<InstallSnapshot> for Follower {
             }
             SnapshotNeed::Needed => {
                 self.accept_leader(from, common);
-                common.request_install(snapshot, from, round);
+                common.record_snapshot_to_install(snapshot, from, round);
             }
             SnapshotNeed::Covered | SnapshotNeed::Contained => {
                 self.accept_leader(from, common);

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use super::*;
 use crate::host::RaftHost;
-use crate::host::restore_group::recover;
+use crate::host::reconcile_group::recover;
 
 fn builder(path: &Path) -> HostBuilder {
     RaftHost::builder().node(1).data_dir(path).log_segment_bytes(64 << 10).peers((1..=3).map(|id| (id, "somewhere")))
