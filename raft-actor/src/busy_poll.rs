@@ -118,7 +118,7 @@ pub(crate) fn waker_inbox() -> Option<Arc<WakerInbox>> {
 
 /// Returns whether the task of `waker` can be woken by leaving its waker in the list `post`. The list has to belong to
 /// this thread, and the task to the runtime of the busy-polling task.
-pub(crate) fn accepts_waker(post: &Arc<WakerInbox>, waker: &Waker) -> bool {
+pub(crate) fn can_wake_through_inbox(post: &Arc<WakerInbox>, waker: &Waker) -> bool {
     WATCH.with_borrow(|watch| {
         let is_task = watch.wakes_by.is_some_and(|vtable| std::ptr::eq(vtable, waker.vtable()));
         is_task && Arc::ptr_eq(&watch.post, post) && watch.is_on_current_runtime()
@@ -137,13 +137,13 @@ pub(crate) fn wake_through_inbox(post: &Arc<WakerInbox>, waker: Waker) {
 }
 
 /// The task that busy-polls on this thread. There is only one.
-struct PollGuard {
+struct PollLoopGuard {
     post: Arc<WakerInbox>,
     /// Makes the type `!Send`, because it belongs to its thread.
     _stays: PhantomData<Rc<()>>,
 }
 
-impl Drop for PollGuard {
+impl Drop for PollLoopGuard {
     fn drop(&mut self) {
         WATCH.take().gathering.into_iter().for_each(Waker::wake);
         self.post.close();
@@ -185,7 +185,7 @@ async fn run_poll_loop(limit: Duration, mut give_way: impl FnMut() -> bool) {
         return std::future::pending().await;
     }
     let post = WATCH.with_borrow(|watch| Arc::clone(&watch.post));
-    let _awake = PollGuard { post: Arc::clone(&post), _stays: PhantomData };
+    let _awake = PollLoopGuard { post: Arc::clone(&post), _stays: PhantomData };
     let mut spare = Vec::new();
     loop {
         poll_fn(|cx| {
@@ -380,11 +380,15 @@ mod tests {
             poll_once(&turns, polling.as_mut());
             note_activity();
             poll_once(&turns, polling.as_mut());
-            assert!(polling_thread_id().is_some() && accepts_waker(&waker_inbox().expect("it looks for work"), &task));
+            assert!(
+                polling_thread_id().is_some()
+                    && can_wake_through_inbox(&waker_inbox().expect("it looks for work"), &task)
+            );
         });
         second.block_on(async {
             assert!(
-                polling_thread_id().is_none() && !accepts_waker(&waker_inbox().expect("it looked for work"), &task)
+                polling_thread_id().is_none()
+                    && !can_wake_through_inbox(&waker_inbox().expect("it looked for work"), &task)
             );
             wake_node(Waker::from(Arc::clone(&node)), 3);
             assert_eq!(node.0.load(Ordering::Relaxed), 1, "woken at once");
@@ -398,8 +402,8 @@ mod tests {
         let mut polling = pin!(busy_poll(Duration::from_secs(3600)));
         assert!(polling.as_mut().poll(&mut Context::from_waker(&waker)).is_pending());
         let post = waker_inbox().expect("it looks for work");
-        assert!(accepts_waker(&post, &waker));
-        assert!(!accepts_waker(&post, Waker::noop()), "of something else");
-        assert!(!accepts_waker(&Arc::default(), &waker), "of another thread");
+        assert!(can_wake_through_inbox(&post, &waker));
+        assert!(!can_wake_through_inbox(&post, Waker::noop()), "of something else");
+        assert!(!can_wake_through_inbox(&Arc::default(), &waker), "of another thread");
     }
 }

@@ -71,7 +71,7 @@ pub(crate) fn with_scratch<T>(work: impl FnOnce(&mut Vec<u8>) -> T) -> T {
 }
 
 /// Returns what `write` writes, in a buffer of exactly that size.
-pub(crate) fn to_exact_buffer<E>(write: impl FnOnce(&mut Vec<u8>) -> Result<(), E>) -> Result<Bytes, E> {
+pub(crate) fn write_to_exact_buffer<E>(write: impl FnOnce(&mut Vec<u8>) -> Result<(), E>) -> Result<Bytes, E> {
     with_scratch(|scratch| {
         write(scratch)?;
         Ok(Bytes::copy_from_slice(scratch))
@@ -99,7 +99,7 @@ pub(crate) fn encode_into<T: Serialize>(value: &T, out: &mut Vec<u8>) -> Result<
 
 /// Like [`encode_into`], in a buffer of its own.
 pub(crate) fn encode_to_bytes<T: Serialize>(value: &T) -> Result<Bytes, encode::Error> {
-    to_exact_buffer(|out| encode_into(value, out))
+    write_to_exact_buffer(|out| encode_into(value, out))
 }
 
 /// Reads one of the framework's own values. This build or an earlier one wrote it with [`encode_into`].

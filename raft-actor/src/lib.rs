@@ -173,12 +173,12 @@ struct ReadsDoctests;
 
 #[cfg(doctest)]
 #[doc = include_str!("../../docs/guide/STATE_MACHINES.md")]
-struct PageOnStateMachines;
+struct StateMachinesDoctests;
 
 #[cfg(doctest)]
 #[doc = include_str!("../../docs/guide/GROUPS.md")]
-struct PageOnGroups;
+struct GroupsDoctests;
 
 #[cfg(doctest)]
 #[doc = include_str!("../../docs/guide/ACTORS.md")]
-struct PageOnActors;
+struct ActorsDoctests;

@@ -38,7 +38,7 @@ pub struct Malformed;
 /// # Errors
 /// If the value cannot be encoded, or cannot be decoded again.
 pub fn encode_request<T: Serialize + DeserializeOwned + Send>(request: T) -> Result<Bytes, Malformed> {
-    encoding::to_exact_buffer(|out| encoding::encode_request(request, out)).map_err(|_| Malformed)
+    encoding::write_to_exact_buffer(|out| encoding::encode_request(request, out)).map_err(|_| Malformed)
 }
 
 /// Encodes an answer as a node does. The value is unchanged afterwards. The function takes it by mutable reference
@@ -82,7 +82,7 @@ pub fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, Malformed> {
 /// # Errors
 /// If the client's name is empty or too long, or if `acknowledged` is not less than the sequence.
 pub fn frame(sequence: Option<Sequence<'_>>, command: &[u8]) -> Result<Bytes, Malformed> {
-    encoding::to_exact_buffer(|framed| {
+    encoding::write_to_exact_buffer(|framed| {
         match sequence {
             None => command::write_plain_header(framed),
             Some(Sequence { client, sequence, acknowledged, may_open }) => {

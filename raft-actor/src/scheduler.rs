@@ -42,7 +42,7 @@ pub(crate) struct WakeScheduler {
 struct WakeQueue {
     /// Nodes to be told that their writes are durable. They go first, so that requests in progress are completed before
     /// new ones begin.
-    confirmations: VecDeque<SyncConfirmation>,
+    confirmations: VecDeque<WritesDurableNotice>,
     /// Nodes with new requests.
     waiting: VecDeque<Arc<NodeWaker>>,
     /// The log that has to be told about new writes, and the number of rounds until it is told. It is told earlier if
@@ -57,7 +57,7 @@ struct WakeQueue {
 }
 
 /// Tells a node that its writes are durable.
-pub(crate) type SyncConfirmation = (Arc<Recipient<Persisted>>, Persisted);
+pub(crate) type WritesDurableNotice = (Arc<Recipient<Persisted>>, Persisted);
 
 /// The waker of one node. It queues the node instead of waking it if other nodes wait, or if enough were woken in this
 /// round.
@@ -83,7 +83,7 @@ impl WakeScheduler {
 
     /// Tells the nodes that one sync has made their writes durable. The thread of the log calls this. It only has to
     /// wake the node thread once, instead of sending a message to each node.
-    pub(crate) fn confirm(&self, confirmations: Vec<SyncConfirmation>) {
+    pub(crate) fn confirm(&self, confirmations: Vec<WritesDurableNotice>) {
         let mut queue = lock(&self.queue);
         if queue.is_closed || (queue.confirmations.is_empty() && confirmations.len() <= WOKEN_PER_ROUND) {
             // Send under the lock, as `wake_next_round` does, so that a node learns of its writes in their order.
@@ -148,7 +148,7 @@ impl WakeQueue {
     }
 }
 
-fn send_confirmation((node, persisted): SyncConfirmation) {
+fn send_confirmation((node, persisted): WritesDurableNotice) {
     node.do_send(persisted);
 }
 

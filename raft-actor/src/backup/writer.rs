@@ -59,7 +59,7 @@ impl BackupWriter {
     /// # Errors
     /// The errors of `create` and `replace`.
     pub fn create_on(disk: Arc<dyn Disk>, path: &Path, replaces: bool) -> Result<Self, BackupError> {
-        refuse_existing(disk.as_ref(), path, replaces)?;
+        check_may_create_file(disk.as_ref(), path, replaces)?;
         let mut partial = path.as_os_str().to_owned();
         partial.push(".partial");
         let partial = PathBuf::from(partial);
@@ -125,7 +125,7 @@ impl BackupWriter {
         self.sync.end(self.file.file.as_ref()).map_err(io_error("sync", &self.path))?;
         let checked = std::mem::take(&mut self.checked);
         checked.finish(&self.file, &self.path, header.group, header.snapshot).map_err(from_snapshot_error(start))?;
-        refuse_existing(self.disk.as_ref(), &self.path, self.replaces)?;
+        check_may_create_file(self.disk.as_ref(), &self.path, self.replaces)?;
         self.disk.rename(&self.partial, &self.path).map_err(io_error("rename", &self.partial))?;
         self.is_complete = true;
         let directory = self.path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."));
@@ -135,7 +135,7 @@ impl BackupWriter {
 }
 
 /// Fails if there is a file with this name, unless it may be replaced.
-fn refuse_existing(disk: &dyn Disk, path: &Path, replaces: bool) -> Result<(), BackupError> {
+fn check_may_create_file(disk: &dyn Disk, path: &Path, replaces: bool) -> Result<(), BackupError> {
     if replaces {
         return Ok(());
     }

@@ -7,11 +7,11 @@ use bytes::Bytes;
 
 use super::Failure;
 use super::barrier::ReadBarrier;
-use super::lent_capacity::LentCapacity;
-use super::observation::{self, Observations};
+use super::lent_capacity::SharedQueuePermit;
+use super::observation::{self, ObservedReads};
 use super::request::RequestKind;
-use super::slot_range::{AnySlotPage, CallersOfSlots, SlotRange};
-use super::slots::{ReturnedQueries, SlotPage};
+use super::slot_range::{CallersOfSlots, SlotRange, TypeErasedSlotPage};
+use super::slots::{PagesWithReturnedQueries, SlotPage};
 use crate::encoding::{decode, encode_answer};
 use crate::envelope::ForwardError;
 
@@ -34,11 +34,11 @@ pub(crate) struct AnswerSink {
     remote: Vec<Result<Bytes, ForwardError>>,
     /// The total size in bytes of the collected outcomes for callers at another node.
     remote_bytes: usize,
-    shared: Arc<LentCapacity>,
+    shared: Arc<SharedQueuePermit>,
 }
 
 impl AnswerSink {
-    pub(crate) fn new(segments: VecDeque<SlotRange>, shared: Arc<LentCapacity>) -> Self {
+    pub(crate) fn new(segments: VecDeque<SlotRange>, shared: Arc<SharedQueuePermit>) -> Self {
         let mut answers = Self { segments, remote: Vec::new(), remote_bytes: 0, shared };
         answers.segments.retain(|segment| segment.len() > 0);
         if answers.is_empty() {
@@ -77,10 +77,10 @@ impl AnswerSink {
     }
 
     /// Returns the encoded query of the next caller, if that asks for an [`Observed`](observation::Observed) answer.
-    pub(crate) fn observed_query(&mut self) -> Option<Bytes> {
+    pub(crate) fn next_observed_query(&mut self) -> Option<Bytes> {
         let segment = self.segments.front()?;
         match &segment.callers {
-            CallersOfSlots::Local(page) => try_downcast_page::<Observations>(page)?.take_input(segment.start),
+            CallersOfSlots::Local(page) => try_downcast_page::<ObservedReads>(page)?.take_input(segment.start),
             CallersOfSlots::Remote(page) => observation::decode_read(&page.request(segment.start)?),
             CallersOfSlots::Gone => None,
         }
@@ -88,7 +88,7 @@ impl AnswerSink {
 
     /// Gives the next caller its query back, so that it runs the query on its own thread. That works only for a task of
     /// this process that is waiting right now. Returns whether the query was given back.
-    pub(crate) fn return_query<R: RequestKind>(&mut self, returned: &mut ReturnedQueries) -> bool {
+    pub(crate) fn return_query<R: RequestKind>(&mut self, returned: &mut PagesWithReturnedQueries) -> bool {
         let Some(SlotRange { callers: CallersOfSlots::Local(page), start, .. }) = self.segments.front() else {
             return false;
         };
@@ -224,14 +224,14 @@ impl Drop for AnswerSink {
 
 /// Downcasts a page of callers' slots to the type of its requests. The type always fits, because the queue and the
 /// state machine's actor are created together.
-fn downcast<R: RequestKind>(page: &Arc<dyn AnySlotPage>) -> Option<&SlotPage<R>> {
+fn downcast<R: RequestKind>(page: &Arc<dyn TypeErasedSlotPage>) -> Option<&SlotPage<R>> {
     let page = try_downcast_page(page);
     debug_assert!(page.is_some(), "answers of one state machine's actor belong to its own queue");
     page
 }
 
 /// Returns the page of slots if its requests are of type `R`.
-fn try_downcast_page<R: RequestKind>(page: &Arc<dyn AnySlotPage>) -> Option<&SlotPage<R>> {
+fn try_downcast_page<R: RequestKind>(page: &Arc<dyn TypeErasedSlotPage>) -> Option<&SlotPage<R>> {
     let page: &dyn std::any::Any = &**page;
     page.downcast_ref()
 }

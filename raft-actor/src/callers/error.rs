@@ -166,7 +166,7 @@ impl WriteError {
     }
 
     /// Adjusts this error for a command that was a retry, because an earlier attempt may have been applied.
-    pub(crate) fn after_retry(self) -> Self {
+    pub(crate) fn adjusted_for_retry(self) -> Self {
         match self {
             Self::TimedOut { maybe_applied: _ } => Self::TimedOut { maybe_applied: true },
             Self::NodeStopped { reason, maybe_applied: _ } => Self::NodeStopped { reason, maybe_applied: true },

@@ -5,10 +5,10 @@ use std::sync::Arc;
 
 use raft_actor_core::Time;
 
-use super::permits::{AdmissionControl, RequestLoad};
+use super::permits::{AdmissionControl, RequestCountAndBytes};
 use super::request::RequestKind;
 use super::slot_range::{CallersOfSlots, SlotRange};
-use super::slots::{PAGE_SLOTS_MAX, PAGE_SLOTS_MIN, ResumeQuery, SlotPage, Waiter};
+use super::slots::{PAGE_SLOTS_MAX, PAGE_SLOTS_MIN, ReturnedQueryRunner, SlotPage, Waiter};
 use super::waiting::WaitingCallers;
 
 /// The queued callers of one kind of request, in the order in which they came, and the page of slots in which the next
@@ -21,17 +21,17 @@ pub(crate) struct IncomingCallers<R: RequestKind> {
     /// every new caller.
     segments: VecDeque<SlotRange>,
     open: bool,
-    amount: RequestLoad,
+    amount: RequestCountAndBytes,
     /// The number of callers that arrived between the last two calls of `take`. The next page of slots is made for
     /// about as many callers.
     came_lately: usize,
 }
 
 impl<R: RequestKind> IncomingCallers<R> {
-    pub(crate) fn new(resume: Option<ResumeQuery<R>>) -> Self {
+    pub(crate) fn new(resume: Option<ReturnedQueryRunner<R>>) -> Self {
         // Allocate nothing until there is a request of this kind.
         let (page, segments) = (SlotPage::new(0, resume), VecDeque::new());
-        Self { page, next: 0, segments, open: false, amount: RequestLoad::default(), came_lately: 0 }
+        Self { page, next: 0, segments, open: false, amount: RequestCountAndBytes::default(), came_lately: 0 }
     }
 
     pub(crate) fn is_empty(&self) -> bool {

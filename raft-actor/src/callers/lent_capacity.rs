@@ -8,12 +8,12 @@ use super::permits::Permit;
 /// Shared by a [`WaitingCallers`](super::WaitingCallers) and its [`AnswerSink`](super::AnswerSink), so that either of them can release the
 /// capacity.
 #[derive(Default)]
-pub(crate) struct LentCapacity {
+pub(crate) struct SharedQueuePermit {
     permit: Mutex<Option<Permit>>,
     answered: AtomicBool,
 }
 
-impl LentCapacity {
+impl SharedQueuePermit {
     pub(crate) fn with_permit(permit: Permit) -> Self {
         Self { permit: Mutex::new(Some(permit)), ..Self::default() }
     }

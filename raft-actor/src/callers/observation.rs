@@ -98,9 +98,9 @@ pub(crate) fn fingerprint(answer: &[u8]) -> u64 {
 }
 
 /// Linearizable reads whose query is encoded, and whose answer names its state.
-pub(crate) enum Observations {}
+pub(crate) enum ObservedReads {}
 
-impl RequestKind for Observations {
+impl RequestKind for ObservedReads {
     type Input = Bytes;
     type Output = Observed;
     type Error = ReadError;

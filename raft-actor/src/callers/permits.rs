@@ -36,31 +36,31 @@ impl Default for QueueLimits {
 pub(crate) struct AdmissionControl {
     limits: QueueLimits,
     /// The total queue capacity that was ever taken. It never decreases.
-    taken: RequestLoad,
-    returned: Arc<ReleasedCapacity>,
+    taken: RequestCountAndBytes,
+    returned: Arc<ReleasedCapacityTotals>,
 }
 
 /// The total queue capacity that was ever released, by any thread. It never decreases.
 #[derive(Debug, Default)]
-struct ReleasedCapacity {
+struct ReleasedCapacityTotals {
     requests: AtomicU64,
     bytes: AtomicU64,
 }
 
 /// A number of requests and their total size.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub(crate) struct RequestLoad {
+pub(crate) struct RequestCountAndBytes {
     pub(crate) requests: u64,
     pub(crate) bytes: u64,
 }
 
 impl AdmissionControl {
     pub(crate) fn new(limits: QueueLimits) -> Self {
-        Self { limits, taken: RequestLoad::default(), returned: Arc::default() }
+        Self { limits, taken: RequestCountAndBytes::default(), returned: Arc::default() }
     }
 
     /// Takes capacity for `amount`. If there is not enough, takes nothing and returns `false`.
-    pub(crate) fn try_take(&mut self, amount: RequestLoad) -> bool {
+    pub(crate) fn try_take(&mut self, amount: RequestCountAndBytes) -> bool {
         let in_use = self.in_use();
         let fits = in_use.requests + amount.requests <= self.limits.requests_max
             && in_use.bytes.saturating_add(amount.bytes) <= self.limits.bytes_max;
@@ -72,15 +72,15 @@ impl AdmissionControl {
     }
 
     /// Returns the capacity that is in use.
-    pub(crate) fn in_use(&self) -> RequestLoad {
-        RequestLoad {
+    pub(crate) fn in_use(&self) -> RequestCountAndBytes {
+        RequestCountAndBytes {
             requests: self.taken.requests - self.returned.requests.load(Ordering::Acquire),
             bytes: self.taken.bytes - self.returned.bytes.load(Ordering::Acquire),
         }
     }
 
     /// Returns a permit for capacity that was taken with `try_take`. Dropping the permit releases the capacity.
-    pub(crate) fn permit(&self, amount: RequestLoad) -> Permit {
+    pub(crate) fn permit(&self, amount: RequestCountAndBytes) -> Permit {
         Permit { amount, returned: Arc::clone(&self.returned) }
     }
 }
@@ -88,13 +88,13 @@ impl AdmissionControl {
 /// Capacity that is in use. Dropping this releases it.
 #[derive(Debug)]
 pub(crate) struct Permit {
-    amount: RequestLoad,
-    returned: Arc<ReleasedCapacity>,
+    amount: RequestCountAndBytes,
+    returned: Arc<ReleasedCapacityTotals>,
 }
 
 impl Permit {
     /// Splits off a part of this permit's capacity, which is then released separately.
-    pub(crate) fn split(&mut self, part: RequestLoad) -> Self {
+    pub(crate) fn split(&mut self, part: RequestCountAndBytes) -> Self {
         self.amount.requests -= part.requests;
         self.amount.bytes -= part.bytes;
         Self { amount: part, returned: Arc::clone(&self.returned) }

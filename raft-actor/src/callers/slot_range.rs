@@ -13,7 +13,7 @@ use crate::encoding::decode;
 use crate::envelope::{ForwardError, ForwardReply};
 
 /// A page of slots in which callers wait, as the node uses it. The node does not know the type of the requests.
-pub(crate) trait AnySlotPage: Any + Send + Sync {
+pub(crate) trait TypeErasedSlotPage: Any + Send + Sync {
     /// Fails the callers that wait in the slots `start..end`.
     fn fail(&self, start: usize, end: usize, failure: &Failure);
     /// Fails the callers in the slots `start..end` whose deadline has passed, and adds the indexes of their slots to
@@ -25,7 +25,7 @@ pub(crate) trait AnySlotPage: Any + Send + Sync {
     fn settle_encoded(&self, index: usize, answer: &[u8]);
 }
 
-impl<R: RequestKind> AnySlotPage for SlotPage<R> {
+impl<R: RequestKind> TypeErasedSlotPage for SlotPage<R> {
     fn fail(&self, start: usize, end: usize, failure: &Failure) {
         for index in start..end {
             self.settle(index, || Err(failure.clone().into()));
@@ -138,7 +138,7 @@ impl RemoteCallers {
 /// The callers to which a range of slots belongs.
 #[derive(Clone)]
 pub(crate) enum CallersOfSlots {
-    Local(Arc<dyn AnySlotPage>),
+    Local(Arc<dyn TypeErasedSlotPage>),
     Remote(Arc<RemoteCallers>),
     /// These callers were removed by [`WaitingCallers::remove_at`](super::waiting::WaitingCallers::remove_at). The gap remains, so that
     /// the positions of the other callers do not change.

@@ -16,7 +16,7 @@ use raft_actor_core::Time;
 use tokio::task::coop::poll_proceed;
 
 use super::request::RequestKind;
-use super::slot_range::AnySlotPage;
+use super::slot_range::TypeErasedSlotPage;
 use crate::busy_poll::{self, WakerInbox};
 
 /// Maximum number of slots in a page. It is large enough that the allocation of the page costs little for each request,
@@ -32,7 +32,8 @@ pub(crate) type Outcome<R> = Result<<R as RequestKind>::Output, <R as RequestKin
 
 /// A function that runs a query on its caller's thread, after [`SlotPage::return_query`]. Its argument takes the query out of
 /// the slot, and must be called once. Until then the slot is locked, so [`SlotPage::run_returned_queries`] waits.
-pub(crate) type ResumeQuery<R> = Arc<dyn Fn(&mut dyn FnMut() -> <R as RequestKind>::Input) -> Outcome<R> + Send + Sync>;
+pub(crate) type ReturnedQueryRunner<R> =
+    Arc<dyn Fn(&mut dyn FnMut() -> <R as RequestKind>::Input) -> Outcome<R> + Send + Sync>;
 
 /// A fixed number of slots, in each of which one caller waits for its outcome. The client queue fills them in order,
 /// under its mutex.
@@ -44,7 +45,7 @@ pub(crate) struct SlotPage<R: RequestKind> {
     /// tasks here, and the thread wakes its tasks itself.
     post: Option<Arc<WakerInbox>>,
     /// The function with which callers run their own queries, if they can. It catches panics of the user's code.
-    resume: AssertUnwindSafe<Option<ResumeQuery<R>>>,
+    resume: AssertUnwindSafe<Option<ReturnedQueryRunner<R>>>,
 }
 
 struct Slot<R: RequestKind> {
@@ -99,7 +100,7 @@ enum Wakeup<R: RequestKind> {
 impl<R: RequestKind> SlotPage<R> {
     /// Returns a page with this number of slots. Called on the thread that uses the first slot, because the page
     /// remembers where to leave wakers for that thread.
-    pub(crate) fn new(slots: usize, resume: Option<ResumeQuery<R>>) -> Arc<Self> {
+    pub(crate) fn new(slots: usize, resume: Option<ReturnedQueryRunner<R>>) -> Arc<Self> {
         let vacant = || Mutex::new(Slot { deadline: Time::NEVER, state: SlotState::Vacant });
         Arc::new(Self {
             slots: (0..slots).map(|_| vacant()).collect(),
@@ -218,7 +219,7 @@ impl<R: RequestKind> SlotPage<R> {
     /// Returns the outcome if the caller has one. Otherwise, remembers to wake the caller's task. Must not be called
     /// again after it has returned the outcome.
     fn poll(&self, index: usize, cx: &mut Context<'_>) -> Poll<Outcome<R>> {
-        let is_posted = self.post.as_ref().is_some_and(|post| busy_poll::accepts_waker(post, cx.waker()));
+        let is_posted = self.post.as_ref().is_some_and(|post| busy_poll::can_wake_through_inbox(post, cx.waker()));
         if !is_posted {
             // The caller may block this thread until it has its answer. If this thread has postponed waking any nodes,
             // wake them now.
@@ -314,10 +315,10 @@ fn settle_open<R: RequestKind>(slot: &mut Slot<R>, outcome: Outcome<R>) -> Pendi
 
 /// The pages that may hold queries which were given back to their callers.
 #[derive(Default)]
-pub(crate) struct ReturnedQueries(Vec<Weak<dyn AnySlotPage>>);
+pub(crate) struct PagesWithReturnedQueries(Vec<Weak<dyn TypeErasedSlotPage>>);
 
-impl ReturnedQueries {
-    pub(super) fn add_page(&mut self, page: &Arc<dyn AnySlotPage>) {
+impl PagesWithReturnedQueries {
+    pub(super) fn add_page(&mut self, page: &Arc<dyn TypeErasedSlotPage>) {
         if self.0.last().is_some_and(|last| std::ptr::addr_eq(last.as_ptr(), Arc::as_ptr(page))) {
             return;
         }

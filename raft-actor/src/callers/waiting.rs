@@ -10,8 +10,8 @@ use raft_actor_core::{NodeId, Time};
 
 use super::Failure;
 use super::answers::AnswerSink;
-use super::lent_capacity::LentCapacity;
-use super::permits::{Permit, RequestLoad};
+use super::lent_capacity::SharedQueuePermit;
+use super::permits::{Permit, RequestCountAndBytes};
 use super::request::RequestKind;
 use super::slot_range::{CallersOfSlots, RemoteCallers, ReplySink, SlotRange};
 use super::slots::{Outcome, SlotPage, Waiter};
@@ -24,21 +24,21 @@ use crate::envelope::ForwardError;
 /// their queue capacity is released.
 pub(crate) struct WaitingCallers {
     segments: VecDeque<SlotRange>,
-    permit: HeldCapacity,
+    permit: HeldQueueCapacity,
 }
 
 /// The queue capacity that these callers hold. If the state machine's actor may also answer them, whichever finishes
 /// first releases it.
-enum HeldCapacity {
+enum HeldQueueCapacity {
     None,
     Own(Permit),
-    Shared(Arc<LentCapacity>),
+    Shared(Arc<SharedQueuePermit>),
 }
 
 /// What is left to do after another node has replied to forwarded requests: which requests to retry, and at which
 /// leader.
 #[derive(Default)]
-pub(crate) struct ForwardProgress {
+pub(crate) struct ForwardReplyOutcome {
     /// The callers whose requests the other node certainly did not append. Consecutive callers are kept together, with
     /// the position of the first one. Send these requests again.
     pub(crate) retry: Vec<(usize, WaitingCallers)>,
@@ -48,7 +48,7 @@ pub(crate) struct ForwardProgress {
 
 impl WaitingCallers {
     pub(crate) fn new(segments: VecDeque<SlotRange>, permit: Permit) -> Self {
-        Self { segments, permit: HeldCapacity::Own(permit) }
+        Self { segments, permit: HeldQueueCapacity::Own(permit) }
     }
 
     /// Returns a single caller whose request does not go through the client queue. `bytes`: the size in its `permit`.
@@ -87,12 +87,12 @@ impl WaitingCallers {
         let page = Arc::new(RemoteCallers::new(forward_id, first, requests, sizes.into_iter(), outlet));
         let callers = CallersOfSlots::Remote(page);
         let segment = SlotRange { callers, start: 0, end, earliest: deadline, latest: deadline };
-        Self { segments: VecDeque::from([segment]), permit: HeldCapacity::None }
+        Self { segments: VecDeque::from([segment]), permit: HeldQueueCapacity::None }
     }
 
     /// Lets these callers hold this queue capacity until they are answered.
     pub(crate) fn with_capacity_held(mut self, permit: Permit) -> Self {
-        self.permit = HeldCapacity::Own(permit);
+        self.permit = HeldQueueCapacity::Own(permit);
         self
     }
 
@@ -206,12 +206,12 @@ impl WaitingCallers {
     /// Returns the handle through which the state machine's actor answers these callers. After this call, the callers
     /// must not be split.
     pub(crate) fn answers(&mut self) -> AnswerSink {
-        let shared = match std::mem::replace(&mut self.permit, HeldCapacity::None) {
-            HeldCapacity::None => Arc::new(LentCapacity::default()),
-            HeldCapacity::Own(permit) => Arc::new(LentCapacity::with_permit(permit)),
-            HeldCapacity::Shared(shared) => shared,
+        let shared = match std::mem::replace(&mut self.permit, HeldQueueCapacity::None) {
+            HeldQueueCapacity::None => Arc::new(SharedQueuePermit::default()),
+            HeldQueueCapacity::Own(permit) => Arc::new(SharedQueuePermit::with_permit(permit)),
+            HeldQueueCapacity::Shared(shared) => shared,
         };
-        self.permit = HeldCapacity::Shared(Arc::clone(&shared));
+        self.permit = HeldQueueCapacity::Shared(Arc::clone(&shared));
         AnswerSink::new(self.segments.clone(), shared)
     }
 
@@ -219,8 +219,8 @@ impl WaitingCallers {
     /// [`complete`](WaitingCallers::complete) is left to do.
     pub(crate) fn is_answered(&self) -> bool {
         match &self.permit {
-            HeldCapacity::None | HeldCapacity::Own(_) => false,
-            HeldCapacity::Shared(shared) => shared.is_finished(),
+            HeldQueueCapacity::None | HeldQueueCapacity::Own(_) => false,
+            HeldQueueCapacity::Shared(shared) => shared.is_finished(),
         }
     }
 
@@ -236,8 +236,8 @@ impl WaitingCallers {
         &mut self,
         first: usize,
         outcomes: Vec<Result<Bytes, ForwardError>>,
-    ) -> ForwardProgress {
-        let mut forwarded = ForwardProgress::default();
+    ) -> ForwardReplyOutcome {
+        let mut forwarded = ForwardReplyOutcome::default();
         let end = first.saturating_add(outcomes.len()).min(self.len());
         if first >= end {
             return forwarded;
@@ -281,27 +281,27 @@ impl WaitingCallers {
     /// Adds the callers of `more` after these.
     pub(crate) fn append(&mut self, mut more: Self) {
         self.segments.append(&mut more.segments);
-        self.permit.merge(std::mem::replace(&mut more.permit, HeldCapacity::None));
+        self.permit.merge(std::mem::replace(&mut more.permit, HeldQueueCapacity::None));
     }
 }
 
 impl Drop for WaitingCallers {
     fn drop(&mut self) {
         self.fail_all(&Failure::lost("node", true));
-        if let HeldCapacity::Shared(shared) = &self.permit {
+        if let HeldQueueCapacity::Shared(shared) = &self.permit {
             shared.release();
         }
     }
 }
 
-impl HeldCapacity {
+impl HeldQueueCapacity {
     /// Splits off the capacity of the callers in `segments`.
     fn split(&mut self, segments: &VecDeque<SlotRange>) -> Self {
         match self {
             Self::None => Self::None,
             Self::Own(permit) => {
                 let taken = segments.iter().filter(|segment| !segment.is_gone());
-                let amount = taken.fold(RequestLoad::default(), |sum, segment| RequestLoad {
+                let amount = taken.fold(RequestCountAndBytes::default(), |sum, segment| RequestCountAndBytes {
                     requests: sum.requests + segment.len() as u64,
                     bytes: sum.bytes + segment.bytes(),
                 });

@@ -5,19 +5,19 @@ use raft_actor_core::LogIndex;
 
 use super::{RaftClient, RequestError};
 use crate::callers::observation::{Observed, Seen};
-use crate::encoding::{decode, encode_request, to_exact_buffer};
+use crate::encoding::{decode, encode_request, write_to_exact_buffer};
 use crate::state_machine::{Stamped, StateMachine};
 
 /// Takes the result of a message out of an answer.
-type Unwrap<S, T> = fn(<S as StateMachine>::Answer) -> Option<T>;
+type ExtractResult<S, T> = fn(<S as StateMachine>::Answer) -> Option<T>;
 
 pub(super) fn encode_query<S: StateMachine, E: RequestError>(query: S::Query) -> Result<Bytes, E> {
-    to_exact_buffer(|out| encode_request(query, out)).map_err(|_| E::malformed(false))
+    write_to_exact_buffer(|out| encode_request(query, out)).map_err(|_| E::malformed(false))
 }
 
 pub(super) fn decode_answer<S: StateMachine, T, E: RequestError>(
     observed: &Observed,
-    unwrap: Unwrap<S, T>,
+    unwrap: ExtractResult<S, T>,
 ) -> Result<T, E> {
     decode(observed.answer()).ok().and_then(unwrap).ok_or_else(|| E::malformed(false))
 }
@@ -39,7 +39,7 @@ pub(super) async fn next_answer<S: StateMachine, C: RaftClient<S>>(
 pub(super) async fn wait_for<S: StateMachine, C: RaftClient<S>, T>(
     client: C,
     query: S::Query,
-    unwrap: Unwrap<S, T>,
+    unwrap: ExtractResult<S, T>,
     mut is_done: impl FnMut(&T) -> bool,
 ) -> Result<T, C::ReadError> {
     let (query, mut seen) = (encode_query::<S, C::ReadError>(query)?, None);
@@ -56,7 +56,7 @@ pub(super) async fn wait_for<S: StateMachine, C: RaftClient<S>, T>(
 pub(super) async fn read_stamped<S: StateMachine, C: RaftClient<S>, T>(
     client: C,
     query: S::Query,
-    unwrap: Unwrap<S, T>,
+    unwrap: ExtractResult<S, T>,
 ) -> Result<Stamped<T>, C::ReadError> {
     let observed = client.observe(encode_query::<S, C::ReadError>(query)?, None).await?;
     if observed.index() == LogIndex::ZERO {

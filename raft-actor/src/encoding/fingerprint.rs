@@ -11,14 +11,14 @@ use super::head::{ContentKind, ValueHeader};
 #[derive(Debug)]
 pub(super) struct Fingerprint {
     /// The lists and maps that have begun and not ended, the outermost first.
-    open: Vec<OpenContainer>,
+    open: Vec<UnfinishedListOrMap>,
     /// The hash of all complete values outside of lists and maps.
     sum: u64,
     state: ParseState,
 }
 
 #[derive(Debug)]
-struct OpenContainer {
+struct UnfinishedListOrMap {
     /// The number of values of this list or map that are still to come.
     left: u64,
     content: ContentKind,
@@ -54,7 +54,7 @@ impl Fingerprint {
 
     /// Hashes the bytes of the current text at the start of `bytes`, in whole words of eight bytes. Returns the
     /// remaining bytes. Most bytes of a state are texts, so this decides how long a check takes.
-    fn add_words<'a>(&mut self, bytes: &'a [u8]) -> &'a [u8] {
+    fn hash_whole_words<'a>(&mut self, bytes: &'a [u8]) -> &'a [u8] {
         let ParseState::Bytes { left, mut hash, word } = self.state else { return bytes };
         let count = usize::try_from(left).unwrap_or(usize::MAX).min(bytes.len()) & !7;
         if left % 8 != 0 || count == 0 {
@@ -91,7 +91,7 @@ impl Fingerprint {
         if left == 0 {
             return self.complete_value(mix_hash(u64::from(first), 0));
         }
-        self.open.push(OpenContainer { left, content, sum: mix_hash(u64::from(first), count), key: None });
+        self.open.push(UnfinishedListOrMap { left, content, sum: mix_hash(u64::from(first), count), key: None });
     }
 
     /// Adds a complete value to the list or map that contains it. If that one is now complete as well, adds it to the
@@ -119,7 +119,7 @@ impl Write for Fingerprint {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         let mut left = bytes;
         loop {
-            left = self.add_words(left);
+            left = self.hash_whole_words(left);
             let Some((&byte, rest)) = left.split_first() else { return Ok(bytes.len()) };
             left = rest;
             match self.state {

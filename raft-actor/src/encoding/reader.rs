@@ -268,14 +268,14 @@ impl<'a, const OF_USER: bool> Reader<'a, OF_USER> {
 
     fn read_elements<'de, V: Visitor<'de>>(&mut self, count: u32, visitor: V) -> Result<V::Value, Error> {
         self.enter_nested()?;
-        let mut items = ItemAccess { reader: self, left: count };
+        let mut items = ListOrMapAccess { reader: self, left: count };
         let value = visitor.visit_seq(&mut items);
         items.end(count, value)
     }
 
     fn entries<'de, V: Visitor<'de>>(&mut self, count: u32, visitor: V) -> Result<V::Value, Error> {
         self.enter_nested()?;
-        let mut items = ItemAccess { reader: self, left: count };
+        let mut items = ListOrMapAccess { reader: self, left: count };
         let value = visitor.visit_map(&mut items);
         items.end(count, value)
     }
@@ -442,12 +442,12 @@ impl<'de, const OF_USER: bool> Deserializer<'de> for &mut Reader<'_, OF_USER> {
 }
 
 /// The elements of a list, or the entries of a map.
-struct ItemAccess<'r, 'a, const OF_USER: bool> {
+struct ListOrMapAccess<'r, 'a, const OF_USER: bool> {
     reader: &'r mut Reader<'a, OF_USER>,
     left: u32,
 }
 
-impl<const OF_USER: bool> ItemAccess<'_, '_, OF_USER> {
+impl<const OF_USER: bool> ListOrMapAccess<'_, '_, OF_USER> {
     /// Ends a list or map that had `count` items. Fails if the visitor has not read all of them.
     fn end<T>(self, count: u32, value: Result<T, Error>) -> Result<T, Error> {
         let value = self.reader.leave_nested(value)?;
@@ -455,7 +455,7 @@ impl<const OF_USER: bool> ItemAccess<'_, '_, OF_USER> {
     }
 }
 
-impl<'de, const OF_USER: bool> SeqAccess<'de> for &mut ItemAccess<'_, '_, OF_USER> {
+impl<'de, const OF_USER: bool> SeqAccess<'de> for &mut ListOrMapAccess<'_, '_, OF_USER> {
     type Error = Error;
 
     fn next_element_seed<T: DeserializeSeed<'de>>(&mut self, seed: T) -> Result<Option<T::Value>, Error> {
@@ -469,7 +469,7 @@ impl<'de, const OF_USER: bool> SeqAccess<'de> for &mut ItemAccess<'_, '_, OF_USE
     }
 }
 
-impl<'de, const OF_USER: bool> MapAccess<'de> for &mut ItemAccess<'_, '_, OF_USER> {
+impl<'de, const OF_USER: bool> MapAccess<'de> for &mut ListOrMapAccess<'_, '_, OF_USER> {
     type Error = Error;
 
     fn next_key_seed<K: DeserializeSeed<'de>>(&mut self, seed: K) -> Result<Option<K::Value>, Error> {

@@ -157,7 +157,7 @@ impl<T: Serialize + ?Sized> Serialize for WatchedElement<'_, '_, T> {
 }
 
 /// A list, map or structure of rmp-serde whose elements are wrapped.
-struct WatchedCompound<'a, C> {
+struct LossCheckedCompound<'a, C> {
     inner: C,
     notes: &'a LossyConstructs,
     depth: u16,
@@ -177,7 +177,7 @@ macro_rules! pass_on_with_parts {
         #[inline]
         fn $method(self, $($argument: $type),*) -> Result<Self::$parts, S::Error> {
             let (depth, notes) = (self.child_depth()?, self.notes);
-            Ok(WatchedCompound { inner: self.inner.$method($($argument),*)?, notes, depth })
+            Ok(LossCheckedCompound { inner: self.inner.$method($($argument),*)?, notes, depth })
         }
     )*};
 }
@@ -185,13 +185,13 @@ macro_rules! pass_on_with_parts {
 impl<'a, S: Serializer> Serializer for LossDetector<'a, S> {
     type Ok = S::Ok;
     type Error = S::Error;
-    type SerializeSeq = WatchedCompound<'a, S::SerializeSeq>;
-    type SerializeTuple = WatchedCompound<'a, S::SerializeTuple>;
-    type SerializeTupleStruct = WatchedCompound<'a, S::SerializeTupleStruct>;
-    type SerializeTupleVariant = WatchedCompound<'a, S::SerializeTupleVariant>;
-    type SerializeMap = WatchedCompound<'a, S::SerializeMap>;
-    type SerializeStruct = WatchedCompound<'a, S::SerializeStruct>;
-    type SerializeStructVariant = WatchedCompound<'a, S::SerializeStructVariant>;
+    type SerializeSeq = LossCheckedCompound<'a, S::SerializeSeq>;
+    type SerializeTuple = LossCheckedCompound<'a, S::SerializeTuple>;
+    type SerializeTupleStruct = LossCheckedCompound<'a, S::SerializeTupleStruct>;
+    type SerializeTupleVariant = LossCheckedCompound<'a, S::SerializeTupleVariant>;
+    type SerializeMap = LossCheckedCompound<'a, S::SerializeMap>;
+    type SerializeStruct = LossCheckedCompound<'a, S::SerializeStruct>;
+    type SerializeStructVariant = LossCheckedCompound<'a, S::SerializeStructVariant>;
 
     /// Notes that the value asks whether the format is human-readable, so it may be written in two ways. Values inside
     /// of `flatten` and tagged enums are read in the human-readable form.
@@ -297,7 +297,7 @@ impl<'a, S: Serializer> Serializer for LossDetector<'a, S> {
 
 macro_rules! watch_parts {
     ($($kind:ident: $($method:ident($($key:ident)?),)+;)*) => {$(
-        impl<C: $kind> $kind for WatchedCompound<'_, C> {
+        impl<C: $kind> $kind for LossCheckedCompound<'_, C> {
             type Ok = C::Ok;
             type Error = C::Error;
 

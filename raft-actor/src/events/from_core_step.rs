@@ -2,7 +2,7 @@
 
 use raft_actor_core::{Configuration, Effect, HardState, Input, LogIndex, LogPosition, LogWrite, Raft, Role, Time};
 
-use super::publisher::EventFeed;
+use super::publisher::EventPublisher;
 use super::{ConfigurationSummary, EventKind};
 
 /// The state of a member before a step, kept while there are listeners.
@@ -11,14 +11,14 @@ pub(crate) struct StateBeforeStep {
     durable: LogIndex,
     commit: LogIndex,
     applied: LogIndex,
-    configured: ConfigurationMark,
+    configured: ConfigurationCommitState,
     input: Option<EventKind>,
 }
 
 /// The position of the latest configuration, and whether it is committed.
-type ConfigurationMark = (LogPosition, bool);
+type ConfigurationCommitState = (LogPosition, bool);
 
-impl EventFeed {
+impl EventPublisher {
     /// Records the state before a step. Must be called before each step. Returns `None` without listeners.
     pub(crate) fn before(&self, raft: &Raft, input: &Input) -> Option<StateBeforeStep> {
         self.has_listeners().then(|| StateBeforeStep {
@@ -61,7 +61,7 @@ impl EventFeed {
     }
 }
 
-fn configuration_mark(raft: &Raft) -> ConfigurationMark {
+fn configuration_mark(raft: &Raft) -> ConfigurationCommitState {
     let at = raft.log().configured_at();
     (at, raft.commit() >= at.index)
 }

@@ -24,7 +24,7 @@ mod tests;
 pub use listener::Events;
 pub use raft_actor_core::MessageSummary;
 
-pub(crate) use publisher::EventFeed;
+pub(crate) use publisher::EventPublisher;
 
 /// An event in a node.
 #[derive(Debug, Clone, PartialEq, Eq)]

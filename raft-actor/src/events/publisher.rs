@@ -13,7 +13,7 @@ const BEHIND_MAX: usize = 4096;
 
 /// Sends the events of a node. The node and its handles share it.
 #[derive(Clone)]
-pub(crate) struct EventFeed {
+pub(crate) struct EventPublisher {
     pub(super) shared: Arc<FeedState>,
 }
 
@@ -33,7 +33,7 @@ enum ChannelState {
     Closed,
 }
 
-impl EventFeed {
+impl EventPublisher {
     pub(crate) fn new(node: NodeId, group: GroupId) -> Self {
         let channel = Mutex::new(ChannelState::Idle);
         Self { shared: Arc::new(FeedState { node, group, is_heard: AtomicBool::new(false), channel }) }

@@ -5,11 +5,11 @@ use serde_json::{Value, json};
 
 use super::*;
 
-fn feed() -> EventFeed {
-    EventFeed::new(NodeId::from(1), GroupId::from(0))
+fn feed() -> EventPublisher {
+    EventPublisher::new(NodeId::from(1), GroupId::from(0))
 }
 
-fn publish_all(feed: &EventFeed, kinds: impl IntoIterator<Item = EventKind>) {
+fn publish_all(feed: &EventPublisher, kinds: impl IntoIterator<Item = EventKind>) {
     feed.publish(Term::new(3), Time::from_micros(1_500), kinds.into_iter().collect());
 }
 

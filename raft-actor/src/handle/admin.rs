@@ -11,7 +11,7 @@ use actix::prelude::Recipient;
 use raft_actor_core::{ChangeOrigin, LogIndex, LogPosition, Membership, NodeId};
 use tokio::sync::{Semaphore, oneshot, watch};
 
-use super::conflict::ConflictReport;
+use super::conflict::ConflictSource;
 use super::disk_check::{DiskCheck, DiskCheckError};
 use super::events::{RaftEvent, Subscriptions};
 use super::membership::{ChangeMembership, ChangePurpose, check_addresses};
@@ -22,7 +22,7 @@ use super::{
     StopReason, TakeSnapshotError, TransferError,
 };
 use crate::callers::DEFAULT_TIMEOUT;
-use crate::events::{EventFeed, Events};
+use crate::events::{EventPublisher, Events};
 use crate::latency::{GroupLatencies, Latencies};
 use crate::log_storage::{LogCounters, LogCounts};
 use crate::state_machine::waiters::WaiterLimit;
@@ -30,7 +30,7 @@ use crate::transport::AddressRule;
 
 /// Lets the handles shut down their host. When the last handle is dropped, the host stops at once, without a clean
 /// shutdown.
-pub(crate) trait HostControl: Send + Sync + 'static {
+pub(crate) trait HostShutdownHandle: Send + Sync + 'static {
     /// Starts the clean shutdown, unless it has started already. Resolves when the threads have ended and the data
     /// directory is free.
     fn shutdown(&self) -> Pin<Box<dyn Future<Output = ()> + Send>>;
@@ -58,7 +58,7 @@ pub(crate) struct NodeChannels {
     /// The labels of all hosts that this one has met, and its own.
     pub(crate) labels: Box<dyn Fn() -> BTreeMap<NodeId, BTreeMap<String, String>> + Send + Sync>,
     /// The host's conflicts with hosts of other clusters.
-    pub(crate) conflicts: Arc<dyn ConflictReport>,
+    pub(crate) conflicts: Arc<dyn ConflictSource>,
     /// The node's actor, for requests that do not go through the queue.
     pub(crate) change_membership: WeakRecipient<ChangeMembership>,
     pub(crate) take_snapshot: WeakRecipient<RequestSnapshot>,
@@ -69,7 +69,7 @@ pub(crate) struct NodeChannels {
     /// The actors that have subscribed to events. The node publishes the events to them.
     pub(crate) subscriptions: Subscriptions,
     /// The node's event streams. The node publishes the events to them.
-    pub(crate) events: EventFeed,
+    pub(crate) events: EventPublisher,
     /// How the host's transport parses addresses.
     pub(crate) address_rule: Option<AddressRule>,
     /// The disk of the host, or `None` if its log is in memory.
@@ -79,7 +79,7 @@ pub(crate) struct NodeChannels {
     pub(crate) backups: Arc<Semaphore>,
     /// Keeps the host running and can shut it down. The host's own actors must not hold this, or the host would never
     /// stop.
-    pub(crate) host: Arc<dyn HostControl>,
+    pub(crate) host: Arc<dyn HostShutdownHandle>,
 }
 
 /// The handle of a node for operators: status, membership, leadership, snapshots and shutdown. It does not depend on
@@ -117,7 +117,7 @@ pub(crate) struct SubscribeWithStatus {
 pub(crate) struct EventStreamFactory {
     node: WeakRecipient<SubscribeWithStatus>,
     status: watch::Receiver<Arc<Status>>,
-    events: EventFeed,
+    events: EventPublisher,
 }
 
 impl EventStreamFactory {

@@ -9,10 +9,10 @@ use raft_actor_core::{Commands, Term};
 use tokio::sync::oneshot;
 
 use super::admin::wait_for_answer;
-use super::queue::AnyQueue;
+use super::queue::TypeErasedQueue;
 use super::{DirectRequest, RaftHandle, ReadError, WriteBatch, WriteError};
-use crate::callers::observation::{Observations, Observed, Seen};
-use crate::callers::permits::RequestLoad;
+use crate::callers::observation::{Observed, ObservedReads, Seen};
+use crate::callers::permits::RequestCountAndBytes;
 use crate::callers::{Failure, RequestKind, WaitingCallers};
 use crate::client::RaftClient;
 use crate::messages::HandlesCommand;
@@ -46,7 +46,7 @@ impl<S: StateMachine> RaftClient<S> for RaftHandle<S> {
                     return Ok(observed);
                 }
             }
-            raft.request::<Observations>(query, 0, DirectRequest::Read).await
+            raft.request::<ObservedReads>(query, 0, DirectRequest::Read).await
         })
     }
 
@@ -85,7 +85,7 @@ impl<S: StateMachine> RaftHandle<S> {
         term: Term,
         command: S::Command,
     ) -> BoxFuture<'static, Result<S::Response, WriteError>> {
-        match self.queue().frame_plain(command) {
+        match self.queue().encode_unqueued_command(command) {
             Ok(framed) => self.request::<WriteRequests<S>>((), framed.len() as u64, |waiting| {
                 DirectRequest::WriteAsLeader(term, WriteBatch { commands: Commands::from(vec![framed]), waiting })
             }),
@@ -116,7 +116,7 @@ impl<S: StateMachine> RaftHandle<S> {
         bytes: u64,
         wrap: impl FnOnce(WaitingCallers) -> DirectRequest,
     ) -> BoxFuture<'static, Result<R::Output, R::Error>> {
-        let permit = match self.queue().admit(RequestLoad { requests: 1, bytes }) {
+        let permit = match self.queue().admit(RequestCountAndBytes { requests: 1, bytes }) {
             Ok(permit) => permit,
             Err(failure) => return Box::pin(async { Err(failure.into()) }),
         };

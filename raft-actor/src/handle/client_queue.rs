@@ -9,8 +9,8 @@ use actix::dev::OneshotSender;
 use bytes::Bytes;
 use raft_actor_core::{CommandPacker, Commands, Time};
 
-use super::queue::{AnyQueue, DrainedRequests};
-use crate::callers::permits::RequestLoad;
+use super::queue::{DrainedRequests, TypeErasedQueue};
+use crate::callers::permits::RequestCountAndBytes;
 use crate::callers::{Failure, ReadBarrier, ReadError, ReplySink, WaitingCallers};
 use crate::envelope::{Forward, ForwardKind};
 use crate::state_machine::views::SharedLease;
@@ -25,7 +25,7 @@ const BATCH_BYTES_MAX: usize = 8 << 20;
 ///
 /// Dropping it closes the queue, so that no caller waits for a node that has stopped.
 pub(crate) struct ClientQueue {
-    queue: Arc<dyn AnyQueue>,
+    queue: Arc<dyn TypeErasedQueue>,
     /// Requests that were moved out of the shared client queue, and that the node has not processed yet. Only the node
     /// locks this mutex.
     staged: Mutex<ClientBatch>,
@@ -53,7 +53,7 @@ pub(crate) struct WriteBatch {
 }
 
 impl ClientQueue {
-    pub(crate) fn new(queue: Arc<dyn AnyQueue>) -> Self {
+    pub(crate) fn new(queue: Arc<dyn TypeErasedQueue>) -> Self {
         Self { queue, staged: Mutex::default() }
     }
 
@@ -140,7 +140,7 @@ impl ClientQueue {
             return ClientBatch::default();
         }
         let deadline = now.after(Duration::from_millis(u64::from(forward.timeout_ms)));
-        let amount = RequestLoad {
+        let amount = RequestCountAndBytes {
             requests: forward.requests.len() as u64,
             bytes: forward.requests.iter().map(|request| request.len() as u64).sum(),
         };
@@ -185,10 +185,15 @@ impl ClientQueue {
 
     /// Accepts a request of another node for the read index. If the queue is full, sends that node an error and returns
     /// `None`.
-    pub(crate) fn accept_index_read(&self, forward: &Forward, now: Time, outlet: ReplySink) -> Option<WaitingCallers> {
+    pub(crate) fn accept_read_index_request(
+        &self,
+        forward: &Forward,
+        now: Time,
+        outlet: ReplySink,
+    ) -> Option<WaitingCallers> {
         let deadline = now.after(Duration::from_millis(u64::from(forward.timeout_ms)));
         let waiting = WaitingCallers::remote(forward.id, 0, deadline, vec![Bytes::new()], outlet);
-        match self.queue.admit(RequestLoad { requests: 1, bytes: 0 }) {
+        match self.queue.admit(RequestCountAndBytes { requests: 1, bytes: 0 }) {
             Ok(permit) => Some(waiting.with_capacity_held(permit)),
             Err(failure) => {
                 waiting.fail(failure);
@@ -204,7 +209,7 @@ impl ClientQueue {
         timeout: Duration,
         answer: OneshotSender<Result<(), ReadError>>,
     ) -> Option<WaitingCallers> {
-        match self.queue.admit(RequestLoad { requests: 1, bytes: 0 }) {
+        match self.queue.admit(RequestCountAndBytes { requests: 1, bytes: 0 }) {
             Ok(permit) => {
                 Some(WaitingCallers::single::<ReadBarrier>((), answer, self.queue.deadline(timeout), (permit, 0)))
             }

@@ -58,7 +58,7 @@ impl fmt::Display for Conflict {
 }
 
 /// A host's record of its conflicts. The methods of [`RaftAdmin`] describe the results.
-pub(crate) trait ConflictReport: Send + Sync {
+pub(crate) trait ConflictSource: Send + Sync {
     fn list(&self) -> Vec<Conflict>;
     fn is_in_wrong_cluster(&self, members: &[NodeId], has_leader: bool) -> bool;
     fn members_met(&self) -> Vec<NodeId>;

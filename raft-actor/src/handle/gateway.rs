@@ -7,7 +7,7 @@ use std::time::Duration;
 use actix::dev::{MessageResponse, OneshotSender, channel};
 use actix::prelude::{Actor, Addr, Context, Handler, Message, ResponseFuture};
 
-use super::admin::HostControl;
+use super::admin::HostShutdownHandle;
 use super::queue::RequestQueue;
 use super::session::SessionState;
 use super::{ReadError, WriteError};
@@ -141,7 +141,7 @@ impl<S: StateMachine> Gateway<S> {
     /// Starts the gateway on the thread of the node. Only [`RaftHandle::addr`](super::RaftHandle::addr)
     /// does that: the compiler generates the actor again for each type of state machine, and most programs never ask
     /// for it.
-    pub(super) fn start_on_node_thread(self, host: &dyn HostControl) -> Addr<Self> {
+    pub(super) fn start_on_node_thread(self, host: &dyn HostShutdownHandle) -> Addr<Self> {
         let (sender, receiver) = channel::channel(MAILBOX_CAPACITY);
         host.run(Box::new(move || {
             actix_rt::spawn(Context::with_receiver(receiver).into_future(self));

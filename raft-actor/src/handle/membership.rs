@@ -9,7 +9,7 @@ use litemap::LiteMap;
 use raft_actor_core::{ChangeOrigin, InvalidMembership, LeaseChange, LogPosition, Membership, NodeId, Shortfall};
 use serde::{Deserialize, Serialize};
 
-use super::responder::{Responder, WireOutcome};
+use super::responder::{ForwardableOutcome, Responder};
 use crate::callers::MembershipError;
 use crate::encoding::{decode_record, encode_to_bytes};
 use crate::envelope::ForwardError;
@@ -82,7 +82,7 @@ enum ChangeReply {
     MajorityAtRisk(Shortfall),
 }
 
-impl WireOutcome for Result<LogPosition, MembershipError> {
+impl ForwardableOutcome for Result<LogPosition, MembershipError> {
     fn to_wire(self) -> Result<Bytes, ForwardError> {
         let verdict = match self {
             Ok(position) => ChangeReply::Done(position),

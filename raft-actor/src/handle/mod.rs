@@ -49,9 +49,9 @@ pub use transfer::Leadership;
 
 #[cfg(feature = "actix-web")]
 pub(crate) use admin::EventStreamFactory;
-pub(crate) use admin::{HostControl, NodeChannels, SubscribeWithStatus};
+pub(crate) use admin::{HostShutdownHandle, NodeChannels, SubscribeWithStatus};
 pub(crate) use client_queue::{ClientBatch, ClientQueue, WriteBatch};
-pub(crate) use conflict::ConflictReport;
+pub(crate) use conflict::ConflictSource;
 pub(crate) use direct_request::DirectRequest;
 pub(crate) use events::Subscriptions;
 pub(crate) use membership::{

@@ -18,11 +18,11 @@ use raft_actor_core::{CommandPacker, Commands, Time};
 use super::ClientQueue;
 use crate::busy_poll;
 use crate::callers::incoming_callers::IncomingCallers;
-use crate::callers::permits::{AdmissionControl, Permit, QueueLimits, RequestLoad};
-use crate::callers::slots::{CallerFuture, ResumeQuery, SlotPage, Waiter};
+use crate::callers::permits::{AdmissionControl, Permit, QueueLimits, RequestCountAndBytes};
+use crate::callers::slots::{CallerFuture, ReturnedQueryRunner, SlotPage, Waiter};
 use crate::callers::{Failure, RequestKind, WaitingCallers};
 use crate::clock::Clock;
-use crate::encoding::{decode, encode_request, to_exact_buffer, with_scratch};
+use crate::encoding::{decode, encode_request, with_scratch, write_to_exact_buffer};
 use crate::state_machine::command::{self, FramedCommand, SessionHeader};
 use crate::state_machine::views::{Consistency, SharedLease, Views};
 use crate::state_machine::{ReadRequests, StateMachine, WriteRequests};
@@ -99,7 +99,7 @@ impl<S: StateMachine> RequestQueue<S> {
     /// Returns an empty queue: the callers' side and the node's side.
     pub(crate) fn new(limits: QueueLimits, clock: Clock) -> (Arc<Self>, ClientQueue) {
         let queue = Arc::new(Self::empty(limits, clock));
-        let face = ClientQueue::new(Arc::clone(&queue) as Arc<dyn AnyQueue>);
+        let face = ClientQueue::new(Arc::clone(&queue) as Arc<dyn TypeErasedQueue>);
         (queue, face)
     }
 
@@ -124,8 +124,8 @@ impl<S: StateMachine> RequestQueue<S> {
 
     /// Returns the function with which a caller runs a query that the state machine's actor has given back. It answers
     /// the query from the published view of the state.
-    fn returned_query_runner(views: Arc<Views<S>>) -> ResumeQuery<ReadRequests<S>> {
-        Arc::new(move |take| views.answer_confirmed(take))
+    fn returned_query_runner(views: Arc<Views<S>>) -> ReturnedQueryRunner<ReadRequests<S>> {
+        Arc::new(move |take| views.answer_returned_query(take))
     }
 
     /// Enqueues a command, and returns a future for its outcome.
@@ -176,23 +176,27 @@ impl<S: StateMachine> RequestQueue<S> {
     }
 
     /// Encodes a command of a session. The session may have to send it several times.
-    pub(crate) fn frame_in_session(&self, once: &SessionHeader<'_>, command: S::Command) -> Result<Bytes, Failure> {
-        to_exact_buffer(|framed| {
+    pub(crate) fn encode_session_command(
+        &self,
+        once: &SessionHeader<'_>,
+        command: S::Command,
+    ) -> Result<Bytes, Failure> {
+        write_to_exact_buffer(|framed| {
             command::begin_in_session(once, framed).ok_or(Failure::BadRequest)?;
             self.encode(command, framed, 0)
         })
     }
 
     /// Encodes a command that does not go through the queue.
-    pub(crate) fn frame_plain(&self, command: S::Command) -> Result<Bytes, Failure> {
-        to_exact_buffer(|framed| {
+    pub(crate) fn encode_unqueued_command(&self, command: S::Command) -> Result<Bytes, Failure> {
+        write_to_exact_buffer(|framed| {
             command::write_plain_header(framed);
             self.encode(command, framed, 0)
         })
     }
 
-    /// Enqueues a command that [`frame_in_session`](Self::frame_in_session) has encoded.
-    pub(crate) fn write_framed(&self, framed: Bytes, deadline: Time) -> CallerFuture<WriteRequests<S>> {
+    /// Enqueues a command that [`encode_session_command`](Self::encode_session_command) has encoded.
+    pub(crate) fn enqueue_encoded_command(&self, framed: Bytes, deadline: Time) -> CallerFuture<WriteRequests<S>> {
         let mut inner = self.lock();
         let place = inner.push_write(EncodedCommand::Own(framed), &[], deadline, Waiter::Future);
         inner.wake_node();
@@ -277,7 +281,7 @@ impl<S: StateMachine> RequestQueue<S> {
         let deadline = self.deadline(timeout);
         let mut inner = self.lock();
         // A query is not encoded here, so its size is unknown. The limits only count reads, not their bytes.
-        if let Err(failure) = inner.admit(RequestLoad { requests: 1, bytes: 0 }) {
+        if let Err(failure) = inner.admit(RequestCountAndBytes { requests: 1, bytes: 0 }) {
             drop(inner);
             return Err(refused(failure, waiter));
         }
@@ -310,7 +314,7 @@ impl<S: StateMachine> RequestQueue<S> {
 
     /// Returns the number and size of the requests in progress, both in the queue and at the node.
     #[cfg(test)]
-    pub(crate) fn in_use(&self) -> RequestLoad {
+    pub(crate) fn in_use(&self) -> RequestCountAndBytes {
         self.lock().admission.in_use()
     }
 
@@ -332,7 +336,7 @@ fn pending<R: RequestKind>(place: Result<SlotRef<R>, RefusedCaller<R>>) -> Calle
 }
 
 impl<S: StateMachine> QueueState<S> {
-    fn admit(&mut self, amount: RequestLoad) -> Result<(), Failure> {
+    fn admit(&mut self, amount: RequestCountAndBytes) -> Result<(), Failure> {
         if let Some(failure) = &self.closed {
             return Err(failure.clone());
         }
@@ -348,7 +352,7 @@ impl<S: StateMachine> QueueState<S> {
         waiter: Waiter<WriteRequests<S>>,
     ) -> Result<SlotRef<WriteRequests<S>>, RefusedCaller<WriteRequests<S>>> {
         let bytes = command.len() as u64;
-        if let Err(failure) = self.admit(RequestLoad { requests: 1, bytes }) {
+        if let Err(failure) = self.admit(RequestCountAndBytes { requests: 1, bytes }) {
             return Err(refused(failure, waiter));
         }
         match command {
@@ -362,11 +366,11 @@ impl<S: StateMachine> QueueState<S> {
 
 /// Wakes the node if the push made the queue non-empty. It first releases the mutex, because a waker may run arbitrary
 /// code.
-trait WakeNode {
+trait PendingNodeWakeup {
     fn wake_node(self);
 }
 
-impl<S: StateMachine> WakeNode for MutexGuard<'_, QueueState<S>> {
+impl<S: StateMachine> PendingNodeWakeup for MutexGuard<'_, QueueState<S>> {
     fn wake_node(mut self) {
         let gathers = if self.closed.is_some() { 0 } else { self.admission.in_use().requests / GATHERED_SHARE };
         let here = busy_poll::polling_thread_id().filter(|_| gathers > 0);
@@ -400,7 +404,7 @@ pub(crate) struct DrainedRequests {
 }
 
 /// The queue as the node uses it, without the types of the requests.
-pub(crate) trait AnyQueue: Send + Sync {
+pub(crate) trait TypeErasedQueue: Send + Sync {
     /// Takes all requests out of the queue. If there are none, the next push wakes the task of `cx`, if that is given.
     fn drain(&self, cx: Option<&mut Context<'_>>) -> DrainedRequests;
     /// Returns whether the node found the queue empty and will be woken by the next push.
@@ -414,7 +418,7 @@ pub(crate) trait AnyQueue: Send + Sync {
     /// Returns the shared value through which the node publishes its leader lease to the callers' threads.
     fn lease(&self) -> &SharedLease;
     /// Reserves queue capacity for requests that another node has forwarded.
-    fn admit(&self, amount: RequestLoad) -> Result<Permit, Failure>;
+    fn admit(&self, amount: RequestCountAndBytes) -> Result<Permit, Failure>;
     /// Returns whether these bytes are a command that [frees space](StateMachine::frees_space).
     fn frees_space(&self, bytes: &[u8]) -> bool;
     /// Returns for each request whether it is a command of this state machine that is not too large. A command of a
@@ -422,7 +426,7 @@ pub(crate) trait AnyQueue: Send + Sync {
     fn validate_commands(&self, requests: &[Bytes]) -> Vec<bool>;
 }
 
-impl<S: StateMachine> AnyQueue for RequestQueue<S> {
+impl<S: StateMachine> TypeErasedQueue for RequestQueue<S> {
     fn deadline(&self, timeout: Duration) -> Time {
         RequestQueue::deadline(self, timeout)
     }
@@ -482,7 +486,7 @@ impl<S: StateMachine> AnyQueue for RequestQueue<S> {
         reads.into_iter().fold(inner.writes.earliest_deadline(), Time::min)
     }
 
-    fn admit(&self, amount: RequestLoad) -> Result<Permit, Failure> {
+    fn admit(&self, amount: RequestCountAndBytes) -> Result<Permit, Failure> {
         let mut inner = self.lock();
         inner.admit(amount)?;
         Ok(inner.admission.permit(amount))

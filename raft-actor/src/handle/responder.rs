@@ -8,14 +8,14 @@ use crate::callers::ReplySink;
 use crate::envelope::{ForwardError, ForwardReply};
 
 /// The outcome of a membership change or a leadership transfer, which can be sent to another node.
-pub(crate) trait WireOutcome: Send + Sized + 'static {
+pub(crate) trait ForwardableOutcome: Send + Sized + 'static {
     /// Encodes the outcome for the node that forwarded the request.
     fn to_wire(self) -> Result<Bytes, ForwardError>;
 }
 
 /// The caller that waits for an outcome. If this is dropped without an answer, the caller learns that the outcome is
 /// unknown.
-pub(crate) struct Responder<O: WireOutcome>(Option<ReplyTarget<O>>);
+pub(crate) struct Responder<O: ForwardableOutcome>(Option<ReplyTarget<O>>);
 
 enum ReplyTarget<O> {
     /// A caller at this node, whose future waits for the outcome.
@@ -24,7 +24,7 @@ enum ReplyTarget<O> {
     Remote { id: u64, outlet: ReplySink },
 }
 
-impl<O: WireOutcome> Responder<O> {
+impl<O: ForwardableOutcome> Responder<O> {
     /// Returns a caller at this node, and the receiver on which it waits.
     pub(crate) fn local() -> (Self, oneshot::Receiver<O>) {
         let (sender, receiver) = oneshot::channel();
@@ -52,7 +52,7 @@ impl<O: WireOutcome> Responder<O> {
     }
 }
 
-impl<O: WireOutcome> Drop for Responder<O> {
+impl<O: ForwardableOutcome> Drop for Responder<O> {
     fn drop(&mut self) {
         // A caller at this node needs no message: it notices that its channel is closed, and looks up why the node
         // stopped.

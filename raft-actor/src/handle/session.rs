@@ -106,7 +106,7 @@ impl SessionState {
         timeout: Duration,
         command: S::Command,
     ) -> SessionWrite<S> {
-        let (name, sequence, acknowledged, may_open) = self.begin_command(queue.now());
+        let (name, sequence, acknowledged, may_open) = self.number_next_command(queue.now());
         let once = SessionHeader { client: &name, sequence, acknowledged, may_open };
         let outstanding = OutstandingCommand { client: Arc::clone(self), name: Arc::clone(&name), sequence };
         SessionWrite::new(queue, (timeout, self.names.lifetime), &once, command, Some(outstanding))
@@ -119,7 +119,7 @@ impl SessionState {
 
     /// Numbers the next command. Returns the client's name, the command's sequence, the sequence through which all
     /// answers have arrived, and whether the cluster may not know the client yet.
-    fn begin_command(&self, now: Time) -> (Arc<str>, u64, u64, bool) {
+    fn number_next_command(&self, now: Time) -> (Arc<str>, u64, u64, bool) {
         let mut all = self.numbers();
         let place = all.iter().position(SequenceNumbers::has_capacity).unwrap_or(all.len());
         let is_stale = |numbers: &SequenceNumbers| now.since(numbers.used_at) > self.names.lifetime / 2;
@@ -300,8 +300,8 @@ impl<S: StateMachine> SessionWrite<S> {
         // If a copy of the command waited longer, perhaps for a leader, it could open the session a second time after
         // the cluster had forgotten the first one.
         let first_deadline = if once.may_open { deadline.min(may_begin_until) } else { deadline };
-        let (pending, framed) = match queue.frame_in_session(once, command) {
-            Ok(framed) => (queue.write_framed(framed.clone(), first_deadline), framed),
+        let (pending, framed) = match queue.encode_session_command(once, command) {
+            Ok(framed) => (queue.enqueue_encoded_command(framed.clone(), first_deadline), framed),
             Err(failure) => (CallerFuture::ready(Err(failure.into())), Bytes::new()),
         };
         Self { queue, pending, framed, deadline, may_begin_until, tries: 1, outstanding }
@@ -310,7 +310,7 @@ impl<S: StateMachine> SessionWrite<S> {
     fn retry(&mut self) {
         self.tries += 1;
         let mut deadline = self.deadline;
-        if self.has_to_begin_soon() {
+        if self.has_earlier_session_open_deadline() {
             if self.queue.now() >= self.may_begin_until {
                 let mut framed = self.framed.to_vec();
                 command::forbid_new_session(&mut framed);
@@ -319,13 +319,13 @@ impl<S: StateMachine> SessionWrite<S> {
                 deadline = self.may_begin_until;
             }
         }
-        self.pending = self.queue.write_framed(self.framed.clone(), deadline);
+        self.pending = self.queue.enqueue_encoded_command(self.framed.clone(), deadline);
     }
 
     /// Returns whether the command may open a session, and the time limit for opening it ends before the caller's
     /// deadline.
-    fn has_to_begin_soon(&self) -> bool {
-        self.may_begin_until < self.deadline && command::opening_client(&self.framed).is_some()
+    fn has_earlier_session_open_deadline(&self) -> bool {
+        self.may_begin_until < self.deadline && command::client_opening_session(&self.framed).is_some()
     }
 
     /// Returns whether the command failed only because the time for opening a session is over. The caller's deadline
@@ -333,7 +333,9 @@ impl<S: StateMachine> SessionWrite<S> {
     fn may_continue(&self, error: &WriteError) -> bool {
         let is_late =
             matches!(error, WriteError::TimedOut { .. } | WriteError::NoLeader { .. } | WriteError::Unknown {});
-        is_late && self.has_to_begin_soon() && (self.may_begin_until..self.deadline).contains(&self.queue.now())
+        is_late
+            && self.has_earlier_session_open_deadline()
+            && (self.may_begin_until..self.deadline).contains(&self.queue.now())
     }
 }
 
@@ -361,7 +363,9 @@ impl<S: StateMachine> Future for SessionWrite<S> {
                     }
                     // The error only describes the last attempt. An earlier one may have been applied.
                     let is_first = this.tries == 1;
-                    return Poll::Ready(outcome.map_err(|error| if is_first { error } else { error.after_retry() }));
+                    return Poll::Ready(
+                        outcome.map_err(|error| if is_first { error } else { error.adjusted_for_retry() }),
+                    );
                 }
             }
         }
@@ -407,7 +411,7 @@ mod tests {
     fn shared_session_is_renamed_before_it_could_expire() {
         let client = SessionState::shared(7, Duration::from_secs(10));
         let write = |at_ms| {
-            let (name, sequence, ..) = client.begin_command(Time::from_millis(at_ms));
+            let (name, sequence, ..) = client.number_next_command(Time::from_millis(at_ms));
             OutstandingCommand { client: Arc::clone(&client), name: Arc::clone(&name), sequence }.record_answer(true);
             (name.to_string(), sequence)
         };
@@ -420,7 +424,7 @@ mod tests {
     #[test]
     fn in_flight_commands_fit_remembered_responses() {
         let client = Arc::new(client());
-        let begin = |at_ms| client.begin_command(Time::from_millis(at_ms));
+        let begin = |at_ms| client.number_next_command(Time::from_millis(at_ms));
         let window = ANSWERS_MAX as u64;
         let (first, ..) = begin(0);
         assert!((2..=window).all(|number| begin(0) == (Arc::clone(&first), number, 0, true)));

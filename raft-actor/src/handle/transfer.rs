@@ -7,7 +7,7 @@ use bytes::Bytes;
 use raft_actor_core::{NodeId, Term};
 use serde::{Deserialize, Serialize};
 
-use super::responder::{Responder, WireOutcome};
+use super::responder::{ForwardableOutcome, Responder};
 use crate::callers::TransferError;
 use crate::encoding::{decode_record, encode_to_bytes};
 use crate::envelope::ForwardError;
@@ -43,7 +43,7 @@ enum TransferReply {
     CannotApply { to: NodeId },
 }
 
-impl WireOutcome for Result<Leadership, TransferError> {
+impl ForwardableOutcome for Result<Leadership, TransferError> {
     fn to_wire(self) -> Result<Bytes, ForwardError> {
         let verdict = match self {
             Ok(leadership) => TransferReply::Done(leadership),

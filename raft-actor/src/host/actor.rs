@@ -17,7 +17,7 @@ use super::liveness::Liveness;
 use super::threads::{JOIN_MAX, OwnedThreads};
 use crate::clock::Clock;
 use crate::handle::disk_check::DiskCheck;
-use crate::handle::{HostControl, StopReason};
+use crate::handle::{HostShutdownHandle, StopReason};
 use crate::log_storage::{CloseLog, ForgetLogClient, LogCounters, LogReader, LogStorageActor, LogWriter};
 use crate::node::{Alarm, GroupStopped, MembersChanged, RaftNode, StopNode, Timer};
 use crate::observer::Observer;
@@ -52,7 +52,7 @@ pub(super) struct RunOnHost(pub(super) HostTask);
 type HostTask = Box<dyn FnOnce(&mut HostActor, &mut Context<HostActor>) + Send>;
 
 /// What all groups of a host share.
-pub(super) struct HostResources {
+pub(super) struct SharedHostResources {
     pub(super) node: NodeId,
     pub(super) cluster: Arc<str>,
     pub(super) clock: Clock,
@@ -96,7 +96,7 @@ pub(super) struct RunningGroup {
 
 /// Owns the parts of a host.
 pub(super) struct HostActor {
-    pub(super) resources: HostResources,
+    pub(super) resources: SharedHostResources,
     pub(super) inbound: Arc<HostInbound>,
     /// The transport, until it is started. `None` after that.
     pub(super) transport: Option<UnstartedTransport>,
@@ -308,12 +308,12 @@ impl Drop for HostActor {
 }
 
 /// Keeps the host running. All handles share it, and dropping the last one stops the host.
-pub(super) struct HostGuard {
+pub(super) struct HostKeepAlive {
     pub(super) host: Addr<HostActor>,
     pub(super) stopped: watch::Receiver<Option<StopReason>>,
 }
 
-impl HostControl for HostGuard {
+impl HostShutdownHandle for HostKeepAlive {
     fn shutdown(&self) -> Pin<Box<dyn Future<Output = ()> + Send>> {
         self.host.do_send(Shutdown { reason: StopReason::ShutDown });
         let mut stopped = self.stopped.clone();
@@ -329,7 +329,7 @@ impl HostControl for HostGuard {
     }
 }
 
-impl Drop for HostGuard {
+impl Drop for HostKeepAlive {
     fn drop(&mut self) {
         self.host.do_send(Shutdown { reason: StopReason::Dropped });
     }

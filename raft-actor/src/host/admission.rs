@@ -18,10 +18,10 @@ use raft_actor_core::{GroupId, LeaseReads, LogIndex, NodeId};
 use crate::handle::JoiningNode;
 use crate::log_storage::directory::DiskOrigin;
 use crate::log_storage::{DataDirectory, Identity, LogError};
-use crate::node::{MembersChanged, PeerMet};
+use crate::node::{MembersChanged, PeerIntroduced};
 use crate::transport::{Ancestry, Credentials, DirectoryId, Founding, Hello, Incarnation, Refusal};
 use disk_bindings::{DiskBindings, GroupMembers};
-use founding::{FoundingEvidence, LogHistory, UNKNOWN};
+use founding::{ClaimedLogHistory, FoundingEvidence, UNKNOWN};
 
 pub(super) use founding_progress::SenderRole;
 
@@ -51,7 +51,7 @@ pub(crate) struct GateActions {
 /// A host that was admitted in this run, as it introduced itself.
 struct AdmittedHost {
     address: String,
-    history: LogHistory,
+    history: ClaimedLogHistory,
     configured: BTreeMap<GroupId, LogIndex>,
     joining: BTreeSet<GroupId>,
 }
@@ -85,7 +85,7 @@ impl AdmissionState {
     }
 
     /// Returns whether a host is a member of another group than this one.
-    fn is_member_besides(&self, group: GroupId, node: NodeId) -> bool {
+    fn is_member_of_other_group(&self, group: GroupId, node: NodeId) -> bool {
         self.groups.iter().any(|(other, members)| *other != group && members.all.contains(&node))
     }
 
@@ -104,13 +104,14 @@ impl AdmissionState {
     }
 
     /// Returns whether another host may belong to the same founding as this one.
-    fn may_share_founding(&self, node: NodeId, theirs: &LogHistory) -> bool {
+    fn may_share_founding(&self, node: NodeId, theirs: &ClaimedLogHistory) -> bool {
         let mut peers = self.identity.peers.clone();
         if self.groups.values().any(|members| members.directories.get(&node) == Some(&theirs.directory)) {
             peers.insert(node, theirs.directory);
         }
         let evidence = FoundingEvidence::Full(Ancestry { founding: self.origin.founding.clone(), peers });
-        let ours = LogHistory { directory: self.identity.directory, incarnation: self.identity.incarnation, evidence };
+        let ours =
+            ClaimedLogHistory { directory: self.identity.directory, incarnation: self.identity.incarnation, evidence };
         founding::may_be_same_founding(&self.identity.cluster, &ours, node, theirs)
     }
 
@@ -192,16 +193,18 @@ impl AdmissionGate {
         answers: Option<DirectoryId>,
     ) -> (Result<(), Refusal>, GateActions) {
         let (mut state, mut orders) = (self.state(), GateActions::default());
-        let history = LogHistory::of(other, credentials);
+        let history = ClaimedLogHistory::of(other, credentials);
         let verdict = if other.cluster != self.hello.cluster {
             Err(Refusal::Cluster { ours: self.hello.cluster.clone() })
         } else if !state.may_share_founding(other.node, &history) {
-            orders =
-                state.on_membership_claim(other.node, founding::size_of_claiming_cluster(self.hello.node, &history));
+            orders = state.on_membership_claim(
+                other.node,
+                founding::size_of_foreign_cluster_with_member(self.hello.node, &history),
+            );
             Err(Refusal::Incarnation)
         } else if other.node == self.hello.node {
             Err(Refusal::Identity { node: other.node })
-        } else if credentials.is_some_and(|theirs| state.is_older_copy(theirs)) {
+        } else if credentials.is_some_and(|theirs| state.is_outdated_directory_copy(theirs)) {
             orders = state.stop_permanently(other.node);
             Err(Refusal::Incarnation)
         } else {
@@ -210,7 +213,7 @@ impl AdmissionGate {
             self.admit_disk(&mut state, other.node, admitted, answers)
         };
         if verdict.is_ok() {
-            orders = self.begin_if_all_have_met(&mut state);
+            orders = self.allow_voting_if_founders_met(&mut state);
         }
         self.must_check_senders.store(state.must_check_senders(), Ordering::Release);
         (verdict, orders)
@@ -235,7 +238,8 @@ impl AdmissionGate {
         }
         // Only the directories of members are remembered, because no other votes count. So a node with a wiped disk is
         // admitted once it was removed.
-        let is_recorded = (is_known || state.is_member(node)) && self.may_record(state, node, &admitted.history);
+        let is_recorded =
+            (is_known || state.is_member(node)) && self.may_record_directory(state, node, &admitted.history);
         let record = |state: &mut AdmissionState| {
             if is_recorded {
                 state.set_peer_directory(node, directory);
@@ -288,7 +292,7 @@ impl AdmissionGate {
         );
         let before = state.identity.peers.clone();
         let gone: BTreeSet<NodeId> =
-            left.iter().copied().filter(|node| !state.is_member_besides(*group, *node)).collect();
+            left.iter().copied().filter(|node| !state.is_member_of_other_group(*group, *node)).collect();
         for node in &gone {
             state.identity.peers.remove(node);
             state.refused.remove(node);
@@ -308,7 +312,7 @@ impl AdmissionGate {
             let is_wrong = admitted.is_some_and(|peer| is_refused(peer.history.directory, &peer.configured));
             let unproven = BTreeMap::new();
             let is_right_now = state.refused.get(&member).is_some_and(|disk| !is_refused(*disk, &unproven));
-            let met = admitted.filter(|peer| !is_wrong && self.may_record(&state, member, &peer.history));
+            let met = admitted.filter(|peer| !is_wrong && self.may_record_directory(&state, member, &peer.history));
             if let Some(directory) = met.map(|peer| peer.history.directory).or(directories.get(&member).copied()) {
                 state.identity.peers.entry(member).or_insert(directory);
             }
@@ -367,8 +371,12 @@ impl AdmissionGate {
     }
 
     /// Returns what a group has to know of a host that has connected with this directory.
-    pub(crate) fn peer_info(&self, group: GroupId, peer: NodeId, directory: DirectoryId) -> PeerMet {
-        PeerMet { peer, directory, bound: self.state().bindings().initial_disk(group, peer).unwrap_or(directory) }
+    pub(crate) fn peer_info(&self, group: GroupId, peer: NodeId, directory: DirectoryId) -> PeerIntroduced {
+        PeerIntroduced {
+            peer,
+            directory,
+            bound: self.state().bindings().initial_disk(group, peer).unwrap_or(directory),
+        }
     }
 
     /// Returns the directories of all hosts that this one has met.
@@ -405,8 +413,8 @@ impl AdmissionGate {
     }
 
     /// Returns whether a host is a member of another group than this one.
-    pub(crate) fn is_member_besides(&self, group: GroupId, node: NodeId) -> bool {
-        self.state().is_member_besides(group, node)
+    pub(crate) fn is_member_of_other_group(&self, group: GroupId, node: NodeId) -> bool {
+        self.state().is_member_of_other_group(group, node)
     }
 
     /// Releases the data directory, so that another host can open it.

@@ -9,7 +9,7 @@ use litemap::LiteMap;
 use raft_actor_core::{GroupId, LogIndex, NodeId};
 use tokio::sync::watch;
 
-use super::actor::{HostActor, HostResources, LogAccess};
+use super::actor::{HostActor, LogAccess, SharedHostResources};
 use super::admission::AdmissionGate;
 use super::builder::HostBuilder;
 use super::connect::UnstartedTransport;
@@ -50,7 +50,7 @@ pub(super) fn assemble(
     // Half as much again leaves time for the connection itself.
     let listens_for =
         if opened.must_listen { transport.reconnect_delay_max().min(LISTEN_MAX) * 3 / 2 } else { Duration::ZERO };
-    gate.set_listening(!listens_for.is_zero());
+    gate.set_listening_for_cluster(!listens_for.is_zero());
     let StoredGroups { states, addresses } = find_groups(&mut opened, only_group, &gate)?;
     let inbound = Arc::new(HostInbound::new(gate, clock.clone(), std::mem::take(&mut builder.labels)));
     let machine_thread = match placement.is_apply_inline() {
@@ -64,7 +64,7 @@ pub(super) fn assemble(
     let tasks = [actix_rt::spawn(timer.clone().run()), actix_rt::spawn(scheduler.clone().run())];
     let message_bytes_max = transport.message_bytes_max();
     let defaults = GroupDefaults { member: builder.member, founders, message_bytes_max, seed };
-    let resources = HostResources {
+    let resources = SharedHostResources {
         node,
         cluster: builder.cluster.into(),
         clock,

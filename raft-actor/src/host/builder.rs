@@ -231,7 +231,7 @@ impl HostBuilder {
     }
 
     /// Returns the settings for lease reads with which the cluster is founded. `None` if it has no lease reads.
-    pub(super) fn founding_lease(&self) -> Option<LeaseReads> {
+    pub(super) fn founding_lease_settings(&self) -> Option<LeaseReads> {
         self.member.for_only_group().lease_reads
     }
 

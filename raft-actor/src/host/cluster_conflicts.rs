@@ -48,7 +48,7 @@ struct ConflictRecord {
     reason: ConflictReason,
     first: Time,
     last: Time,
-    /// Whether the other host [is from before](is_from_before) a restore or a recovery of this one.
+    /// Whether the other host [is from before](predates_restore_or_recovery) a restore or a recovery of this one.
     is_older: bool,
 }
 
@@ -68,7 +68,7 @@ fn add(list: &mut BTreeMap<NodeId, ConflictRecord>, node: NodeId, reason: Confli
 
 /// Returns whether the first host is probably a member from before a restore or a recovery of the second one. Either begins
 /// an incarnation that is no founding, and appends a configuration.
-fn is_from_before(theirs: (&Hello, &Credentials), ours: (&Hello, &Credentials)) -> bool {
+fn predates_restore_or_recovery(theirs: (&Hello, &Credentials), ours: (&Hello, &Credentials)) -> bool {
     let age = |(hello, credentials): (&Hello, &Credentials)| {
         let is_begun_anew =
             |incarnation| incarnation != Incarnation::default() && !is_founding(incarnation, &hello.cluster);
@@ -125,7 +125,7 @@ impl ClusterConflicts {
             Err(None | Some(ConflictReason::OtherDisk)) => {}
             Err(Some(reason)) => {
                 let (own, ours) = ours();
-                let is_older = is_from_before((hello, theirs), (own, &ours));
+                let is_older = predates_restore_or_recovery((hello, theirs), (own, &ours));
                 add(&mut self.state().refused, node, reason, is_older, self.clock.now());
             }
         }

@@ -43,7 +43,7 @@ impl HostActor {
             actix_rt::spawn(async move {
                 clock.sleep(listens_for).await;
                 if let Some(inbound) = inbound.upgrade() {
-                    inbound.gate.set_listening(false);
+                    inbound.gate.set_listening_for_cluster(false);
                     inbound.update_groups();
                 }
             });

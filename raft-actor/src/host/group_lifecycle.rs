@@ -10,37 +10,39 @@ use actix::prelude::*;
 use raft_actor_core::{GroupId, LogPosition, NodeId, Raft, Start};
 use tokio::sync::{Semaphore, oneshot, watch};
 
-use super::actor::{HostActor, HostGuard, RunningGroup};
+use super::actor::{HostActor, HostKeepAlive, RunningGroup};
 use super::cluster_conflicts::ClusterConflicts;
 use super::member_options::MemberConfig;
 use super::open_storage::StorageLocation;
 use super::outbound::GroupOutbound;
-use super::reconcile_group::{LoadedMachine, OpenedGroup};
+use super::reconcile_group::{LoadedMachineProgress, OpenedGroup};
 use super::start_group::GroupLifetime;
 use super::threads::run_on_new_thread;
-use crate::events::EventFeed;
+use crate::events::EventPublisher;
 use crate::handle::{
-    ClientQueue, Conflict, ConflictReport, HandleParts, HostControl, NodeChannels, RaftHandle, RequestQueue,
+    ClientQueue, Conflict, ConflictSource, HandleParts, HostShutdownHandle, NodeChannels, RaftHandle, RequestQueue,
     SessionState, Status, StopReason, Subscriptions,
 };
 use crate::latency::GroupLatencies;
 use crate::log_storage::{LogCache, LogClient};
-use crate::node::{ClientSide, MachineAddresses, NodeSetup, RaftNode, StopNode};
-use crate::replication::{SnapshotLimits, StreamContext};
+use crate::node::{HandleChannels, MachineAddresses, NodeSetup, RaftNode, StopNode};
+use crate::replication::{SnapshotSendLimits, StreamContext};
 use crate::state_machine::snapshots::SnapshotStore;
 use crate::state_machine::waiters::WaiterLimit;
-use crate::state_machine::{MachineParts, MachineReports, SharedSessions, StateMachine, StateMachineActor};
+use crate::state_machine::{
+    MachineActorSetup, MachineReportRecipients, SharedSessions, StateMachine, StateMachineActor,
+};
 
 /// A group that is about to run.
 pub(super) struct GroupToStart<S> {
     pub(super) group: GroupId,
     pub(super) opened: OpenedGroup<S>,
-    pub(super) loaded: LoadedMachine,
+    pub(super) loaded: LoadedMachineProgress,
     pub(super) config: MemberConfig,
     /// Seeds the group's random numbers, and distinguishes this run of the group from all others.
     pub(super) seed: u64,
     pub(super) lifetime: GroupLifetime,
-    pub(super) hold: Arc<HostGuard>,
+    pub(super) hold: Arc<HostKeepAlive>,
 }
 
 /// A state machine without its type, so that the compiler generates the code that starts a node only once.
@@ -48,7 +50,7 @@ struct MachineToStart {
     /// The version of commands that the state machine understands.
     version: u32,
     queue: ClientQueue,
-    into_actor: Box<dyn FnOnce(MachineParts) -> StateMachineActor + Send>,
+    into_actor: Box<dyn FnOnce(MachineActorSetup) -> StateMachineActor + Send>,
 }
 
 /// A node that was just started, and what its handles need.
@@ -56,7 +58,7 @@ struct StartedNode {
     node: Addr<RaftNode>,
     status: watch::Receiver<Arc<Status>>,
     subscriptions: Subscriptions,
-    events: EventFeed,
+    events: EventPublisher,
     latencies: GroupLatencies,
     waiter_limit: WaiterLimit,
     /// This channel closes when the state machine has been dropped, because the state machine's actor owns the sender.
@@ -89,12 +91,16 @@ impl HostActor {
         // This host may have become allowed to vote while the node was being created, so tell it that as well.
         self.inbound.update_group(group, &node);
         self.resources.groups.mark_started(group);
-        let (control, has_stopped, stopped): (Arc<dyn HostControl>, _, _) = match lifetime {
+        let (control, has_stopped, stopped): (Arc<dyn HostShutdownHandle>, _, _) = match lifetime {
             GroupLifetime::WithHost => (Arc::clone(&hold) as _, hold.stopped.clone(), None),
             GroupLifetime::OfItsOwn => {
                 let (stopped, has_stopped) = watch::channel(None);
                 let node = node.downgrade().recipient();
-                (Arc::new(GroupGuard { node, stopped: has_stopped.clone(), host: hold }), has_stopped, Some(stopped))
+                (
+                    Arc::new(GroupKeepAlive { node, stopped: has_stopped.clone(), host: hold }),
+                    has_stopped,
+                    Some(stopped),
+                )
             }
         };
         // Use a weak reference. A strong one would keep the groups running for as long as there is a handle.
@@ -103,7 +109,7 @@ impl HostActor {
         let joining = move || of_joining.upgrade().map(|inbound| inbound.joining(group)).unwrap_or_default();
         let labels = move || of_labels.upgrade().map(|inbound| inbound.labels()).unwrap_or_default();
         let face = NodeChannels {
-            waiting_for: Box::new(move || inbound.upgrade()?.gate.try_waiting_for()),
+            waiting_for: Box::new(move || inbound.upgrade()?.gate.try_missing_founders()),
             joining: Box::new(joining),
             labels: Box::new(labels),
             conflicts: Arc::clone(&self.inbound.conflicts) as _,
@@ -159,8 +165,8 @@ impl HostActor {
         let cluster = Arc::clone(&resources.cluster);
         let status = Status::new(Arc::clone(&cluster), &raft.status(), versions, clock.now());
         let (publisher, status) = watch::channel(Arc::new(status));
-        let (subscriptions, events) = (Subscriptions::default(), EventFeed::new(resources.node, group));
-        let client_side = ClientSide {
+        let (subscriptions, events) = (Subscriptions::default(), EventPublisher::new(resources.node, group));
+        let client_side = HandleChannels {
             queue: Arc::new(machine.queue),
             status: publisher,
             subscriptions: subscriptions.clone(),
@@ -177,12 +183,12 @@ impl HostActor {
             let node = ctx.address();
             let context = self.stream_context(group, &node, &raft, snapshots.clone(), config.log_cache_bytes);
             let (applied, stopped) = (node.clone().recipient(), node.clone().recipient());
-            let parts = MachineParts {
+            let parts = MachineActorSetup {
                 owner,
                 covered: loaded.covered,
                 sessions: sessions.clone(),
                 stored: loaded.stored,
-                feedback: MachineReports { applied, stopped, snapshots: node.clone().recipient() },
+                feedback: MachineReportRecipients { applied, stopped, snapshots: node.clone().recipient() },
                 snapshots,
                 saves_here: resources.is_on_one_thread,
                 clock,
@@ -242,7 +248,7 @@ impl HostActor {
             unreadable: node.downgrade().recipient(),
             unreachable: node.downgrade().recipient(),
             snapshots,
-            snapshot_limits: SnapshotLimits::of(raft.settings(), resources.snapshot_message_bytes_max),
+            snapshot_limits: SnapshotSendLimits::of(raft.settings(), resources.snapshot_message_bytes_max),
             clock: resources.clock.clone(),
         }
     }
@@ -305,7 +311,7 @@ fn start_machine(
     }
 }
 
-impl ConflictReport for ClusterConflicts {
+impl ConflictSource for ClusterConflicts {
     fn list(&self) -> Vec<Conflict> {
         Self::list(self)
     }
@@ -321,14 +327,14 @@ impl ConflictReport for ClusterConflicts {
 
 /// Keeps one of several groups running. All handles of the group share it, and dropping the last one stops the group at
 /// once.
-struct GroupGuard {
+struct GroupKeepAlive {
     node: WeakRecipient<StopNode>,
     stopped: watch::Receiver<Option<StopReason>>,
     /// Keeps the host running for at least as long as this group.
-    host: Arc<HostGuard>,
+    host: Arc<HostKeepAlive>,
 }
 
-impl GroupGuard {
+impl GroupKeepAlive {
     fn stop(&self, reason: StopReason) {
         if let Some(node) = self.node.upgrade() {
             node.do_send(StopNode { reason });
@@ -336,7 +342,7 @@ impl GroupGuard {
     }
 }
 
-impl HostControl for GroupGuard {
+impl HostShutdownHandle for GroupKeepAlive {
     fn shutdown(&self) -> Pin<Box<dyn Future<Output = ()> + Send>> {
         self.stop(StopReason::ShutDown);
         let mut stopped = self.stopped.clone();
@@ -351,7 +357,7 @@ impl HostControl for GroupGuard {
     }
 }
 
-impl Drop for GroupGuard {
+impl Drop for GroupKeepAlive {
     fn drop(&mut self) {
         self.stop(StopReason::Dropped);
     }

@@ -58,7 +58,7 @@ impl GroupTable {
     }
 
     /// Claims a group that does not exist, so that only the caller can create it.
-    pub(super) fn claim_new(self: &Arc<Self>, group: GroupId) -> Result<GroupClaim, GroupError> {
+    pub(super) fn claim_to_create(self: &Arc<Self>, group: GroupId) -> Result<GroupClaim, GroupError> {
         let mut states = self.lock();
         match states.get(&group) {
             None => {}
@@ -73,7 +73,7 @@ impl GroupTable {
     }
 
     /// Claims a group that exists and does not run, so that only the caller can open it.
-    pub(super) fn claim_closed(self: &Arc<Self>, group: GroupId) -> Result<GroupClaim, GroupError> {
+    pub(super) fn claim_to_open(self: &Arc<Self>, group: GroupId) -> Result<GroupClaim, GroupError> {
         let mut states = self.lock();
         match states.get(&group) {
             Some(GroupState::Closed) => {}
@@ -176,14 +176,14 @@ mod tests {
         let groups = Arc::new(GroupTable::new(LiteMap::from_iter([(group, GroupState::Closed)])));
         groups.mark_started(group);
         drop(groups.claim_to_destroy(group).expect("it runs"));
-        assert!(matches!(groups.claim_closed(group), Err(GroupError::Busy { .. })) && groups.is_stopping(group));
+        assert!(matches!(groups.claim_to_open(group), Err(GroupError::Busy { .. })) && groups.is_stopping(group));
         groups.mark_stopped(group);
-        drop(groups.claim_closed(group).expect("it has stopped"));
+        drop(groups.claim_to_open(group).expect("it has stopped"));
         // The group's node stops after the caller has claimed the group, and before the caller gives up.
         groups.mark_started(group);
         let claimed = groups.claim_to_destroy(group).expect("it runs");
         groups.mark_stopped(group);
         drop(claimed);
-        drop(groups.claim_closed(group).expect("it has stopped"));
+        drop(groups.claim_to_open(group).expect("it has stopped"));
     }
 }

@@ -30,12 +30,12 @@ const OLD_HOSTS_LOG_INTERVAL: Duration = Duration::from_secs(60);
 
 /// Limits how often a message is logged, so that a flood of connections causes no flood of log messages.
 #[derive(Debug)]
-struct LogThrottle {
+struct LogMessageThrottle {
     interval: Duration,
     last: Mutex<Option<Time>>,
 }
 
-impl LogThrottle {
+impl LogMessageThrottle {
     fn every(interval: Duration) -> Self {
         Self { interval, last: Mutex::default() }
     }
@@ -54,18 +54,21 @@ impl LogThrottle {
 
 /// Limits how often refusals are logged.
 #[derive(Debug)]
-struct RefusalThrottles {
+struct RefusalLogThrottles {
     /// Limits log messages about hosts that belong to another incarnation of the cluster.
-    old_hosts: LogThrottle,
-    others: LogThrottle,
+    old_hosts: LogMessageThrottle,
+    others: LogMessageThrottle,
 }
 
-impl RefusalThrottles {
+impl RefusalLogThrottles {
     fn new() -> Self {
-        Self { old_hosts: LogThrottle::every(OLD_HOSTS_LOG_INTERVAL), others: LogThrottle::every(LOG_INTERVAL) }
+        Self {
+            old_hosts: LogMessageThrottle::every(OLD_HOSTS_LOG_INTERVAL),
+            others: LogMessageThrottle::every(LOG_INTERVAL),
+        }
     }
 
-    fn of(&self, refusal: &Refusal) -> &LogThrottle {
+    fn of(&self, refusal: &Refusal) -> &LogMessageThrottle {
         if *refusal == Refusal::Incarnation { &self.old_hosts } else { &self.others }
     }
 }
@@ -85,10 +88,10 @@ pub(crate) struct HostInbound {
     pub(super) conflicts: Arc<ClusterConflicts>,
     labels: KnownLabels,
     /// Limits log messages about other hosts that this one refuses.
-    refusing: RefusalThrottles,
+    refusing: RefusalLogThrottles,
     /// Limits log messages about other hosts that refuse this one.
-    refused: RefusalThrottles,
-    losses: Mutex<LossThrottle>,
+    refused: RefusalLogThrottles,
+    losses: Mutex<LossReportThrottle>,
     /// The host's actor. `None` until it has started.
     host: Mutex<Option<Addr<HostActor>>>,
     clock: Clock,
@@ -100,7 +103,7 @@ const REPORT_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Limits how often the groups learn that messages to a host are lost.
 #[derive(Debug, Default)]
-struct LossThrottle {
+struct LossReportThrottle {
     /// For each host that could not be reached: when the groups were last told so, and whether messages to it were lost
     /// since then.
     reported: LiteMap<NodeId, (Time, bool)>,
@@ -108,7 +111,7 @@ struct LossThrottle {
 
 /// When to tell the groups that messages to a host were lost.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum ReportTiming {
+enum LossReportTiming {
     Now,
     /// Tell the groups at this later time, because they were told about an earlier loss of messages a moment ago. They
     /// need another report, because messages that they have sent since that one are lost, too.
@@ -117,20 +120,20 @@ enum ReportTiming {
     WithEarlier,
 }
 
-impl LossThrottle {
+impl LossReportThrottle {
     /// Records that messages to `peer` were lost.
-    fn record_loss(&mut self, peer: NodeId, now: Time) -> ReportTiming {
+    fn record_loss(&mut self, peer: NodeId, now: Time) -> LossReportTiming {
         match self.reported.get_mut(&peer) {
             Some((at, is_owed)) if now.since(*at) < REPORT_INTERVAL => {
                 if std::mem::replace(is_owed, true) {
-                    ReportTiming::WithEarlier
+                    LossReportTiming::WithEarlier
                 } else {
-                    ReportTiming::At(at.after(REPORT_INTERVAL))
+                    LossReportTiming::At(at.after(REPORT_INTERVAL))
                 }
             }
             Some(_) | None => {
                 self.reported.insert(peer, (now, false));
-                ReportTiming::Now
+                LossReportTiming::Now
             }
         }
     }
@@ -146,7 +149,7 @@ impl LossThrottle {
 
 impl HostInbound {
     pub(super) fn new(gate: AdmissionGate, clock: Clock, labels: Labels) -> Self {
-        let (refusing, refused) = (RefusalThrottles::new(), RefusalThrottles::new());
+        let (refusing, refused) = (RefusalLogThrottles::new(), RefusalLogThrottles::new());
         let (groups, joining_hosts, labels) = (Registry::default(), JoiningHosts::default(), KnownLabels::new(labels));
         let (losses, host) = (Mutex::default(), Mutex::default());
         let conflicts = Arc::new(ClusterConflicts::new(clock.clone()));
@@ -187,7 +190,7 @@ impl HostInbound {
             Body::Raft(Message::PreVote(_) | Message::RequestVote(_)) => SenderRole::Candidate,
             _ => SenderRole::Any,
         };
-        let (takes, orders) = self.gate.accepts_from(envelope.from, sender);
+        let (takes, orders) = self.gate.accepts_message_from(envelope.from, sender);
         self.execute_gate_actions(orders);
         takes
     }
@@ -243,7 +246,8 @@ impl HostInbound {
 
     /// Decides whether another host may connect. `presented` is `None` if the transport carries no credentials.
     fn check_admission(&self, hello: &Hello, presented: Option<&Credentials>) -> Result<(), Refusal> {
-        let (verdict, orders) = self.gate.admit(hello, presented, self.joining_hosts.answering_directory(hello.node));
+        let (verdict, orders) =
+            self.gate.admit(hello, presented, self.joining_hosts.connected_directory_of(hello.node));
         let none = Credentials::default();
         let credentials = presented.unwrap_or(&none);
         self.conflicts.record_verdict(hello, credentials, &verdict, || (self.gate.hello(), self.gate.credentials()));
@@ -319,9 +323,9 @@ impl Inbound for HostInbound {
         }
         let tell = self.losses.lock().unwrap_or_else(PoisonError::into_inner).record_loss(peer, self.clock.now());
         match tell {
-            ReportTiming::Now => self.report_loss(peer),
-            ReportTiming::At(at) => self.send_to_host(ReportLossAt { peer, at }),
-            ReportTiming::WithEarlier => {}
+            LossReportTiming::Now => self.report_loss(peer),
+            LossReportTiming::At(at) => self.send_to_host(ReportLossAt { peer, at }),
+            LossReportTiming::WithEarlier => {}
         }
     }
 
@@ -352,7 +356,7 @@ mod tests {
 
     #[test]
     fn log_throttle_allows_one_line_per_interval() {
-        let limit = LogThrottle::every(LOG_INTERVAL);
+        let limit = LogMessageThrottle::every(LOG_INTERVAL);
         let start = Time::from_millis(1);
         let lines = (0..10_000).filter(|ms| limit.may_log(start.after(Duration::from_millis(*ms)))).count();
         assert_eq!(lines, 2);
@@ -362,14 +366,14 @@ mod tests {
     /// for replies.
     #[test]
     fn second_message_loss_is_reported_after_a_delay() {
-        let (mut losses, peer, at) = (LossThrottle::default(), NodeId::new(2), Time::from_millis);
-        assert_eq!(losses.record_loss(peer, at(1000)), ReportTiming::Now);
-        assert_eq!(losses.record_loss(peer, at(1030)), ReportTiming::At(at(1050)));
-        assert_eq!(losses.record_loss(peer, at(1040)), ReportTiming::WithEarlier);
-        assert_eq!(losses.record_loss(NodeId::new(3), at(1040)), ReportTiming::Now, "another peer");
+        let (mut losses, peer, at) = (LossReportThrottle::default(), NodeId::new(2), Time::from_millis);
+        assert_eq!(losses.record_loss(peer, at(1000)), LossReportTiming::Now);
+        assert_eq!(losses.record_loss(peer, at(1030)), LossReportTiming::At(at(1050)));
+        assert_eq!(losses.record_loss(peer, at(1040)), LossReportTiming::WithEarlier);
+        assert_eq!(losses.record_loss(NodeId::new(3), at(1040)), LossReportTiming::Now, "another peer");
         assert!(losses.is_report_due(peer, at(1050)) && !losses.is_report_due(peer, at(1050)), "once");
-        assert_eq!(losses.record_loss(peer, at(1060)), ReportTiming::At(at(1100)));
-        assert_eq!(losses.record_loss(peer, at(1101)), ReportTiming::Now);
+        assert_eq!(losses.record_loss(peer, at(1060)), LossReportTiming::At(at(1100)));
+        assert_eq!(losses.record_loss(peer, at(1101)), LossReportTiming::Now);
         assert!(!losses.is_report_due(peer, at(1102)), "the groups learned that together with the last loss");
     }
 }

@@ -31,10 +31,10 @@ const REFUSED_FOR_MAX: Duration = Duration::from_secs(10);
 
 /// All known hosts that wait to be added to a group. Any thread may use this.
 #[derive(Debug, Default)]
-pub(super) struct JoiningHosts(Mutex<JoinState>);
+pub(super) struct JoiningHosts(Mutex<JoiningHostsState>);
 
 #[derive(Debug, Default)]
-struct JoinState {
+struct JoiningHostsState {
     waiting: LiteMap<NodeId, PendingJoin>,
     /// The hosts that this one is connected to, each with the id of its data directory.
     reached: BTreeMap<NodeId, DirectoryId>,
@@ -42,7 +42,7 @@ struct JoinState {
     members: LiteMap<GroupId, BTreeMap<NodeId, bool>>,
 }
 
-impl JoinState {
+impl JoiningHostsState {
     /// Returns whether a host has got its place in a group, or `None` if it is no member.
     fn has_joined(&self, group: GroupId, node: NodeId) -> Option<bool> {
         self.members.get(&group)?.get(&node).copied()
@@ -61,7 +61,7 @@ struct PendingJoin {
 }
 
 impl JoiningHosts {
-    fn state(&self) -> MutexGuard<'_, JoinState> {
+    fn state(&self) -> MutexGuard<'_, JoiningHostsState> {
         // Every change is a single insertion, removal or assignment, so continue with a poisoned mutex.
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -99,7 +99,7 @@ impl JoiningHosts {
     }
 
     /// Returns the directory with which another host answers this one at present.
-    pub(super) fn answering_directory(&self, peer: NodeId) -> Option<DirectoryId> {
+    pub(super) fn connected_directory_of(&self, peer: NodeId) -> Option<DirectoryId> {
         self.state().reached.get(&peer).copied()
     }
 

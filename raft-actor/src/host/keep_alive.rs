@@ -6,7 +6,7 @@ use actix::prelude::*;
 use raft_actor_core::{GroupId, NodeId, Time};
 
 use super::actor::HostActor;
-use super::liveness::LostGroups;
+use super::liveness::PossiblyStoppedGroups;
 use crate::envelope::{Body, Envelope, Pulse};
 use crate::node::{HostSilent, Wake};
 
@@ -83,13 +83,13 @@ impl Handler<PulseReceived> for HostActor {
 
     fn handle(&mut self, PulseReceived { from, pulse }: PulseReceived, _: &mut Context<Self>) {
         match self.liveness.on_pulse(from, &pulse, self.resources.clock.now()) {
-            LostGroups::Nothing => {}
-            LostGroups::These(groups) => {
+            PossiblyStoppedGroups::Nothing => {}
+            PossiblyStoppedGroups::These(groups) => {
                 for member in groups.iter().filter_map(|group| self.groups.get(group)) {
                     member.node.do_send(HostSilent(from));
                 }
             }
-            LostGroups::All => self.send_to_groups(HostSilent(from)),
+            PossiblyStoppedGroups::All => self.send_to_groups(HostSilent(from)),
         }
     }
 }

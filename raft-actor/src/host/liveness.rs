@@ -24,7 +24,7 @@ const STOPPED_MAX: usize = 64;
 /// The groups that may have stopped on another host, so that their members here can no longer assume that a leader
 /// there is alive.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum LostGroups {
+pub(super) enum PossiblyStoppedGroups {
     Nothing,
     These(Vec<GroupId>),
     All,
@@ -123,8 +123,8 @@ impl Liveness {
     }
 
     /// Processes a sign of life from another host. Returns the groups that may have stopped there.
-    pub(super) fn on_pulse(&mut self, from: NodeId, pulse: &Pulse, now: Time) -> LostGroups {
-        let Some(peer) = self.peers.get_mut(&from) else { return LostGroups::Nothing };
+    pub(super) fn on_pulse(&mut self, from: NodeId, pulse: &Pulse, now: Time) -> PossiblyStoppedGroups {
+        let Some(peer) = self.peers.get_mut(&from) else { return PossiblyStoppedGroups::Nothing };
         peer.heard_at = now;
         match peer.said.replace((pulse.run, pulse.stops)) {
             Some((run, stops)) if run == pulse.run => {
@@ -133,14 +133,14 @@ impl Liveness {
                     peer.said = Some((run, stops));
                 }
                 match usize::try_from(pulse.stops.saturating_sub(stops)) {
-                    Ok(0) => LostGroups::Nothing,
+                    Ok(0) => PossiblyStoppedGroups::Nothing,
                     Ok(news) if news <= pulse.stopped.len() => {
-                        LostGroups::These(pulse.stopped[pulse.stopped.len() - news..].to_vec())
+                        PossiblyStoppedGroups::These(pulse.stopped[pulse.stopped.len() - news..].to_vec())
                     }
-                    Ok(_) | Err(_) => LostGroups::All,
+                    Ok(_) | Err(_) => PossiblyStoppedGroups::All,
                 }
             }
-            Some(_) | None => LostGroups::All,
+            Some(_) | None => PossiblyStoppedGroups::All,
         }
     }
 }
@@ -218,13 +218,13 @@ mod tests {
     fn keep_alive_reports_stopped_groups() {
         let mut host = host();
         let mut hear = |run, stops, stopped: &[u64]| host.on_pulse(B, &pulse(run, stops, stopped), Time::ZERO);
-        assert_eq!(hear(9, 0, &[]), LostGroups::All, "it may have led groups in an earlier run");
-        assert_eq!(hear(9, 0, &[]), LostGroups::Nothing);
-        assert_eq!(hear(9, 2, &[4, 5]), LostGroups::These(vec![GroupId::new(4), GroupId::new(5)]));
-        assert_eq!(hear(9, 3, &[4, 5, 6]), LostGroups::These(vec![GroupId::new(6)]));
-        assert_eq!(hear(9, 2, &[4, 5]), LostGroups::Nothing, "overtaken");
-        assert_eq!(hear(9, 3, &[4, 5, 6]), LostGroups::Nothing);
-        assert_eq!(hear(9, 90, &[4; STOPPED_MAX]), LostGroups::All, "more than it could name");
-        assert_eq!(hear(10, 90, &[4; STOPPED_MAX]), LostGroups::All, "it has restarted");
+        assert_eq!(hear(9, 0, &[]), PossiblyStoppedGroups::All, "it may have led groups in an earlier run");
+        assert_eq!(hear(9, 0, &[]), PossiblyStoppedGroups::Nothing);
+        assert_eq!(hear(9, 2, &[4, 5]), PossiblyStoppedGroups::These(vec![GroupId::new(4), GroupId::new(5)]));
+        assert_eq!(hear(9, 3, &[4, 5, 6]), PossiblyStoppedGroups::These(vec![GroupId::new(6)]));
+        assert_eq!(hear(9, 2, &[4, 5]), PossiblyStoppedGroups::Nothing, "overtaken");
+        assert_eq!(hear(9, 3, &[4, 5, 6]), PossiblyStoppedGroups::Nothing);
+        assert_eq!(hear(9, 90, &[4; STOPPED_MAX]), PossiblyStoppedGroups::All, "more than it could name");
+        assert_eq!(hear(10, 90, &[4; STOPPED_MAX]), PossiblyStoppedGroups::All, "it has restarted");
     }
 }

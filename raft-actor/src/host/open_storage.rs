@@ -63,25 +63,27 @@ pub(super) fn open(builder: &mut HostBuilder, only_group: Option<GroupId>) -> Re
     let stored = (identity.clone(), origin.clone());
     // An earlier build has created this directory. If it still waits, it belongs to no founding.
     let may_wait = !identity.confirmed || identity.incarnation == Incarnation::default();
-    if origin.founding == Founding::Unrecorded && may_wait && has_heard_no_leader(storage.as_mut())? {
+    if origin.founding == Founding::Unrecorded && may_wait && has_only_initial_configurations(storage.as_mut())? {
         origin.founding = Founding::Pending;
     }
     // Until all founders have met, all of them must be started with the same cluster name, first members and lease
     // reads. Otherwise they would create different clusters.
     let is_founding = !founders.is_empty() && identity.incarnation != Incarnation::default() && !identity.confirmed;
-    if is_founding && identity.incarnation != incarnation(&builder.cluster, &founder_ids, builder.founding_lease()) {
+    if is_founding
+        && identity.incarnation != incarnation(&builder.cluster, &founder_ids, builder.founding_lease_settings())
+    {
         return Err(StartError::OtherFounders { node, peers: founders.keys().map(|peer| peer.get()).collect() });
     }
     let founded = only_group.filter(|_| !founders.is_empty());
     let has_waited = builder.founds_alone && identity.confirmed && origin.founding == Founding::Pending;
     if has_waited {
         // Keep the id of the directory, because other hosts that wait may have recorded it.
-        let incarnation = incarnation(&builder.cluster, &founder_ids, builder.founding_lease());
+        let incarnation = incarnation(&builder.cluster, &founder_ids, builder.founding_lease_settings());
         identity = Identity { incarnation, peers: BTreeMap::new(), ..identity };
         origin = founded_alone(identity.directory);
     }
     if let Some(group) = founded.filter(|_| has_waited || !identity.has_log) {
-        found_group(storage.as_mut(), group, &founders, builder.founding_lease())?;
+        found_group(storage.as_mut(), group, &founders, builder.founding_lease_settings())?;
     }
     identity.has_log = true;
     if let Some(directory) = directory.as_mut().filter(|_| (&identity, &origin) != (&stored.0, &stored.1)) {
@@ -94,12 +96,12 @@ pub(super) fn open(builder: &mut HostBuilder, only_group: Option<GroupId>) -> Re
     }
     let home =
         StorageLocation { node, cluster: builder.cluster.as_str().into(), disk: Arc::clone(&builder.disk), path };
-    let must_listen = origin.founded_alone && has_heard_no_leader(storage.as_mut())?;
+    let must_listen = origin.founded_alone && has_only_initial_configurations(storage.as_mut())?;
     Ok(HostStorage { identity, origin, must_listen, directory, storage, home })
 }
 
 /// Returns whether the log has nothing but the first configurations of groups, which belong to term 1.
-fn has_heard_no_leader(storage: &mut dyn LogStorage) -> Result<bool, StartError> {
+fn has_only_initial_configurations(storage: &mut dyn LogStorage) -> Result<bool, StartError> {
     for group in storage.groups() {
         let RecoveredGroup { log, hard_state, .. } = storage.recover(group)?;
         if log.last().term > Term::new(1) || hard_state.damage.is_some() {
@@ -211,7 +213,7 @@ fn open_directory(
 fn new_identity(builder: &mut HostBuilder, node: NodeId, founders: &BTreeSet<NodeId>) -> (Identity, DiskOrigin) {
     // Rotate the seed, so that the directory's id does not depend on the same random numbers as election timeouts.
     let directory = DirectoryId(ChaCha8Rng::seed_from_u64(builder.draw_seed().rotate_left(32)).random());
-    let (cluster, lease_reads) = (&builder.cluster, builder.founding_lease());
+    let (cluster, lease_reads) = (&builder.cluster, builder.founding_lease_settings());
     let is_alone = founders.len() == 1;
     let joins = founders.is_empty();
     let incarnation = if joins { Incarnation::default() } else { incarnation(cluster, founders, lease_reads) };

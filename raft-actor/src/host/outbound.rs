@@ -33,7 +33,7 @@ impl Outbound for GroupOutbound {
 
     /// Forgets a host, unless it is a member of another group.
     fn forget(&self, peer: NodeId) {
-        if !self.inbound.gate.is_member_besides(self.group, peer) {
+        if !self.inbound.gate.is_member_of_other_group(self.group, peer) {
             self.outbound.forget(peer);
         }
     }

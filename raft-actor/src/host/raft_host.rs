@@ -9,7 +9,7 @@ use actix::prelude::*;
 use raft_actor_core::{GroupId, NodeId};
 use tokio::sync::oneshot;
 
-use super::actor::{HostActor, HostGuard, RunOnHost};
+use super::actor::{HostActor, HostKeepAlive, RunOnHost};
 use super::builder::HostBuilder;
 use super::group_options::GroupOptions;
 use super::group_table::{GroupClaim, GroupTable};
@@ -17,7 +17,7 @@ use super::member_options::{MemberConfig, MemberOptions};
 use super::open_storage::{StorageLocation, destroy_group, found_group, join_group};
 use super::start_group::GroupLifetime;
 use super::{GroupError, StartError};
-use crate::handle::{HostControl, RaftHandle, StopReason};
+use crate::handle::{HostShutdownHandle, RaftHandle, StopReason};
 use crate::log_storage::{LogStorage, RunOnLog};
 use crate::state_machine::StateMachine;
 
@@ -72,7 +72,7 @@ pub(super) struct HostState {
     pub(super) defaults: GroupDefaults,
     /// Counts the groups that were started, so that each gets another seed.
     pub(super) starts: AtomicU64,
-    pub(super) hold: Arc<HostGuard>,
+    pub(super) hold: Arc<HostKeepAlive>,
 }
 
 /// Options for groups that set none of their own, and the transport's limit on the size of messages.
@@ -96,7 +96,7 @@ impl RaftHost {
         home: StorageLocation,
         defaults: GroupDefaults,
     ) -> Self {
-        let hold = HostGuard { host: address.clone(), stopped: host.stopped.subscribe() };
+        let hold = HostKeepAlive { host: address.clone(), stopped: host.stopped.subscribe() };
         let shared = HostState {
             node: host.resources.node,
             home,
@@ -141,7 +141,7 @@ impl RaftHost {
         options: GroupOptions,
     ) -> Result<RaftHandle<S>, GroupError> {
         let group = group.into();
-        let claim = self.claim(group, GroupTable::claim_new).await?;
+        let claim = self.claim(group, GroupTable::claim_to_create).await?;
         let (founders, config) = (self.founders(&options)?, self.resolve_config(&options)?);
         config.check_lease_reads()?;
         let lease_reads = config.lease_reads;
@@ -153,7 +153,7 @@ impl RaftHost {
             claim.mark_created();
             Ok(())
         };
-        let claim = self.write_to_log(claim, create).await?;
+        let claim = self.create_or_destroy_in_log(claim, create).await?;
         self.start_group(group, machine, config, claim, GroupLifetime::OfItsOwn).await
     }
 
@@ -170,7 +170,7 @@ impl RaftHost {
         options: GroupOptions,
     ) -> Result<RaftHandle<S>, GroupError> {
         let group = group.into();
-        let claim = self.claim(group, GroupTable::claim_closed).await?;
+        let claim = self.claim(group, GroupTable::claim_to_open).await?;
         let config = self.resolve_config(&options)?;
         self.start_group(group, machine, config, claim, GroupLifetime::OfItsOwn).await
     }
@@ -182,7 +182,7 @@ impl RaftHost {
         machine: S,
         config: MemberConfig,
     ) -> Result<RaftHandle<S>, GroupError> {
-        let claim = self.shared.groups.claim_closed(group)?;
+        let claim = self.shared.groups.claim_to_open(group)?;
         self.start_group(group, machine, config, claim, GroupLifetime::WithHost).await
     }
 
@@ -216,7 +216,7 @@ impl RaftHost {
             host.do_send(RunOnHost(Box::new(move |host, ctx| host.forget_group(group, home, done, ctx))));
             Ok(())
         };
-        self.write_to_log(claim, destroy).await?;
+        self.create_or_destroy_in_log(claim, destroy).await?;
         is_forgotten.await.map_err(|_| GroupError::HostStopped)
     }
 
@@ -289,7 +289,7 @@ impl RaftHost {
     /// Creates or destroys a group in the log. The log's thread owns the claim meanwhile and records the outcome in it,
     /// even if the caller no longer waits. If the caller gives up before that thread begins with this work, nothing is
     /// written.
-    async fn write_to_log(
+    async fn create_or_destroy_in_log(
         &self,
         mut claim: GroupClaim,
         write: impl FnOnce(&mut dyn LogStorage, &mut GroupClaim) -> Result<(), StartError> + Send + 'static,

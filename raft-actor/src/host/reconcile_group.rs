@@ -12,7 +12,7 @@ use raft_actor_core::{DamageId, GroupId, Log, LogAtStart, LogIndex, LogPosition,
 use super::StartError;
 use super::open_storage::StorageLocation;
 use crate::log_storage::{GroupWrite, LogStorage, RecoveredGroup, is_configured_in_snapshot};
-use crate::state_machine::on_disk::{self, StoredRecords, StoredState};
+use crate::state_machine::on_disk::{self, StoredRecordTracker, StoredState};
 use crate::state_machine::snapshots::{SnapshotFile, SnapshotStore};
 use crate::state_machine::{MachineError, Owner, Sessions, StateMachine, check_version, freeze, load, save};
 
@@ -86,13 +86,13 @@ pub(super) struct OpenedGroup<S> {
 }
 
 /// How far a loaded state machine has applied the log, and what else belongs to its state.
-pub(super) struct LoadedMachine {
+pub(super) struct LoadedMachineProgress {
     /// The last entry that the state machine has applied, and the configuration at that entry.
     pub(super) covered: SnapshotMeta,
     /// The sessions of clients at that entry, with the answers that are remembered for them.
     pub(super) sessions: Sessions,
     /// Which position and configuration a state machine on disk has already stored. `None` if it has stored none.
-    pub(super) stored: Option<StoredRecords>,
+    pub(super) stored: Option<StoredRecordTracker>,
 }
 
 impl<S: StateMachine> OpenedGroup<S> {
@@ -123,14 +123,14 @@ impl<S: StateMachine> OpenedGroup<S> {
 
     /// Loads the newest snapshot into the state machine, unless the state machine has stored at least as much itself.
     /// Fails if the log does not contain the entries that the state machine needs next.
-    pub(super) fn load(&mut self) -> Result<LoadedMachine, StartError> {
+    pub(super) fn load(&mut self) -> Result<LoadedMachineProgress, StartError> {
         let has_given_up = self.has_discarded_entries();
         let Self { machine, owner, recovered, snapshots } = self;
         let newest = snapshots.newest();
         let snapshot = newest.as_ref().map(SnapshotFile::meta);
         let snapshot_index = snapshot.map_or(LogIndex::ZERO, |snapshot| snapshot.position.index);
         let held = stored_state(machine, owner)?;
-        let stored = held.as_ref().map(|held| StoredRecords::of(&held.covered));
+        let stored = held.as_ref().map(|held| StoredRecordTracker::of(&held.covered));
         let applied = match &held {
             Some(held) => held.covered.position.index,
             None => machine.durable_through().unwrap_or(LogIndex::ZERO),
@@ -146,13 +146,13 @@ impl<S: StateMachine> OpenedGroup<S> {
             }
             let known = machine.version();
             sessions.replace(load(machine, known, &mut file.body())?);
-            let mut loaded = LoadedMachine { covered: file.meta().clone(), sessions, stored };
-            loaded.persist_to_machine(machine, owner)?;
+            let mut loaded = LoadedMachineProgress { covered: file.meta().clone(), sessions, stored };
+            loaded.persist_loaded_snapshot(machine, owner)?;
             return Ok(loaded);
         }
         if let Some(file) = newest.as_ref().filter(|_| has_given_up && applied == snapshot_index) {
-            let mut loaded = LoadedMachine { covered: file.meta().clone(), sessions, stored };
-            loaded.persist_to_machine(machine, owner)?;
+            let mut loaded = LoadedMachineProgress { covered: file.meta().clone(), sessions, stored };
+            loaded.persist_loaded_snapshot(machine, owner)?;
             return Ok(loaded);
         }
         let covered = match held {
@@ -167,13 +167,13 @@ impl<S: StateMachine> OpenedGroup<S> {
             }
             None => applied_meta(&recovered.log, snapshot, applied)?,
         };
-        Ok(LoadedMachine { covered, sessions, stored })
+        Ok(LoadedMachineProgress { covered, sessions, stored })
     }
 }
 
-impl LoadedMachine {
+impl LoadedMachineProgress {
     /// Makes a loaded snapshot durable in a state machine on disk. Does nothing for a state machine in memory.
-    fn persist_to_machine<S: StateMachine>(&mut self, machine: &mut S, owner: &Owner) -> Result<(), MachineError> {
+    fn persist_loaded_snapshot<S: StateMachine>(&mut self, machine: &mut S, owner: &Owner) -> Result<(), MachineError> {
         let Some(disk) = machine.on_disk() else { return Ok(()) };
         on_disk::commit(disk, owner, &self.covered, &mut self.sessions, &mut self.stored)?;
         on_disk::sync(disk)

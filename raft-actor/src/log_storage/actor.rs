@@ -16,8 +16,8 @@ use crate::scheduler::{Flush, Persisted, WakeScheduler};
 
 mod disk_space;
 
-use disk_space::SpaceMonitor;
-pub(crate) use disk_space::{SpaceNotice, SpaceUsage};
+use disk_space::DiskSpaceMonitor;
+pub(crate) use disk_space::{DiskSpaceNotice, GroupSpaceUsage};
 
 /// How long the log must receive no writes before it does work that can wait, such as preparing a file for later
 /// entries.
@@ -53,7 +53,7 @@ pub(crate) struct LogClient {
     pub(crate) group: GroupId,
     pub(crate) persisted: Arc<Recipient<Persisted>>,
     pub(crate) failed: Recipient<StorageFailed>,
-    pub(crate) space_notices: Recipient<SpaceNotice>,
+    pub(crate) space_notices: Recipient<DiskSpaceNotice>,
 }
 
 /// Tells the log's actor that a group's node has stopped. The actor drops the group's writes that are not in the log
@@ -206,7 +206,7 @@ pub(crate) struct LogStorageActor {
     idle_timer: Option<SpawnHandle>,
     /// Whether there were writes since the idle timer started.
     wrote_lately: bool,
-    watch: SpaceMonitor,
+    watch: DiskSpaceMonitor,
 }
 
 /// Data that was written and not synced yet.
@@ -233,7 +233,7 @@ impl LogStorageActor {
             share,
             idle_timer: None,
             wrote_lately: false,
-            watch: SpaceMonitor::default(),
+            watch: DiskSpaceMonitor::default(),
         }
     }
 
@@ -420,7 +420,7 @@ impl Handler<LogClient> for LogStorageActor {
     type Result = ();
 
     fn handle(&mut self, client: LogClient, ctx: &mut Context<Self>) {
-        self.watch_group(&client);
+        self.watch_group_space(&client);
         self.clients.insert(client.group, client);
         if !self.early.is_empty() {
             ctx.notify(Flush);

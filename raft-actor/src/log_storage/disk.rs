@@ -21,14 +21,14 @@ mod unsupported;
 #[cfg(unix)]
 pub(crate) use descriptor_reserve::HostDisk;
 #[cfg(unix)]
-pub(super) use descriptor_reserve::lacks_descriptors;
+pub(super) use descriptor_reserve::is_open_file_limit_error;
 pub(crate) use gradual_sync::GradualSync;
 #[cfg(unix)]
 pub(crate) use read_only::ReadOnlyDisk;
 #[cfg(unix)]
 pub use real::RealDisk;
 #[cfg(not(unix))]
-pub(super) use unsupported::lacks_descriptors;
+pub(super) use unsupported::is_open_file_limit_error;
 #[cfg(not(unix))]
 pub(crate) use unsupported::{HostDisk, HostDisk as ReadOnlyDisk};
 

@@ -107,10 +107,10 @@ pub enum LogError {
 }
 
 impl LogError {
-    /// Returns whether a write failed only because there was no space for it; see [`lacks_space`].
+    /// Returns whether a write failed only because there was no space for it; see [`is_out_of_space_error`].
     pub(super) fn is_out_of_space(&self) -> bool {
         match self {
-            Self::Io { source, .. } => lacks_space(source),
+            Self::Io { source, .. } => is_out_of_space_error(source),
             Self::Damaged { .. }
             | Self::Locked { .. }
             | Self::Foreign { .. }
@@ -126,7 +126,7 @@ impl LogError {
 
 /// Returns whether a working disk refused more bytes, because it is full, or because a quota or the maximum file size
 /// is reached.
-pub(crate) fn lacks_space(error: &io::Error) -> bool {
+pub(crate) fn is_out_of_space_error(error: &io::Error) -> bool {
     matches!(error.kind(), ErrorKind::StorageFull | ErrorKind::QuotaExceeded | ErrorKind::FileTooLarge)
 }
 

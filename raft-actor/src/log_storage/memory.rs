@@ -83,12 +83,12 @@ impl LogReader for MemoryLogState {
     fn read(&self, group: GroupId, from: LogIndex, through: LogIndex, bytes_max: u64) -> Result<Entries, LogError> {
         let found = self.lock().get(&group).map(|group| group.range(from, through)).unwrap_or_default();
         // Measure the entries only if there is a size limit, and after unlocking, because it takes a while.
-        Ok(if bytes_max == u64::MAX { found } else { cut_to_bytes(found, bytes_max) })
+        Ok(if bytes_max == u64::MAX { found } else { prefix_within_bytes(found, bytes_max) })
     }
 }
 
 /// Returns the first entries that fit into `bytes_max`, but at least one.
-fn cut_to_bytes(mut entries: Entries, bytes_max: u64) -> Entries {
+fn prefix_within_bytes(mut entries: Entries, bytes_max: u64) -> Entries {
     let mut bytes = 0_u64;
     let mut last_that_fits: Option<LogIndex> = None;
     for entry in entries.iter() {

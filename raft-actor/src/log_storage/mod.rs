@@ -31,15 +31,15 @@ pub mod sim_disk;
 mod wal;
 
 pub(crate) use actor::{
-    CloseLog, ForgetLogClient, LogClient, LogStorageActor, LogWriter, Persist, ReleaseSpace, RunOnLog, SharedLogState,
-    SpaceNotice, SpaceUsage, StorageFailed,
+    CloseLog, DiskSpaceNotice, ForgetLogClient, GroupSpaceUsage, LogClient, LogStorageActor, LogWriter, Persist,
+    ReleaseSpace, RunOnLog, SharedLogState, StorageFailed,
 };
 pub(crate) use cache::LogCache;
 pub(crate) use counters::LogCounters;
 pub use counters::LogCounts;
 pub use directory::DataDirectory;
 pub use error::LogError;
-pub(crate) use error::lacks_space;
+pub(crate) use error::is_out_of_space_error;
 pub use identity::Identity;
 pub use memory::MemoryLog;
 pub(crate) use wal::{KeptGroup, SalvagedGroup, SalvagedLog, is_configured_in_snapshot, rewrite};

@@ -50,12 +50,12 @@ pub(super) struct GroupSpace {
     /// Size of the newest snapshot.
     pub(super) snapshot_bytes: u64,
     /// What has become of the last order to free the log.
-    pub(super) attempt: ReclaimAttempt,
+    pub(super) attempt: LogReclaimState,
 }
 
 /// The state of a group's attempt to free its log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum ReclaimAttempt {
+pub(super) enum LogReclaimState {
     UnderWay,
     Succeeded,
     Failed,
@@ -77,12 +77,12 @@ pub(super) struct ReclaimPlan {
 pub(super) struct SpaceReclaimer {
     /// The groups that are taking a snapshot, and whether the reserve was lent for it.
     under_way: BTreeMap<GroupId, bool>,
-    failures: BTreeMap<GroupId, FailedAttempt>,
+    failures: BTreeMap<GroupId, FailedReclaimAttempt>,
 }
 
 /// A group's last attempt, which has failed.
 #[derive(Debug, Clone, Copy)]
-struct FailedAttempt {
+struct FailedReclaimAttempt {
     /// Number of failures in a row before this one.
     earlier: u32,
     at: Time,
@@ -114,7 +114,7 @@ impl MeasuredSpace {
     }
 
     /// Returns whether a snapshot of this group is worth its work (rule 2), and may fit (rule 3).
-    fn is_worthwhile(&self, group: &GroupSpace) -> bool {
+    fn is_snapshot_worthwhile(&self, group: &GroupSpace) -> bool {
         let pays = group.log_bytes > group.snapshot_bytes / SNAPSHOT_PER_LOG_MAX;
         if self.refuses_commands() {
             pays || group.log_bytes >= self.gain_bytes_min()
@@ -124,7 +124,7 @@ impl MeasuredSpace {
     }
 }
 
-impl FailedAttempt {
+impl FailedReclaimAttempt {
     /// Returns whether it is time for another attempt (rule 4).
     fn is_retry_due(&self, now: Time, disk: &MeasuredSpace, group: &GroupSpace) -> bool {
         let has_changed = disk.refuses_commands() && group.log_bytes != self.log_bytes;
@@ -163,12 +163,13 @@ impl SpaceReclaimer {
         self.under_way.retain(|id, had_reserve| {
             let Some(&GroupSpace { attempt, log_bytes, .. }) = find(id) else { return false };
             match attempt {
-                ReclaimAttempt::UnderWay => return true,
-                ReclaimAttempt::Succeeded => self.failures.remove(id),
-                ReclaimAttempt::Failed => {
+                LogReclaimState::UnderWay => return true,
+                LogReclaimState::Succeeded => self.failures.remove(id),
+                LogReclaimState::Failed => {
                     let earlier = self.failures.get(id).map_or(0, |failure| failure.earlier.saturating_add(1));
                     let (had_reserve, free_bytes) = (*had_reserve, disk.free_bytes);
-                    self.failures.insert(*id, FailedAttempt { earlier, at: now, had_reserve, free_bytes, log_bytes })
+                    self.failures
+                        .insert(*id, FailedReclaimAttempt { earlier, at: now, had_reserve, free_bytes, log_bytes })
                 }
             };
             false
@@ -180,7 +181,7 @@ impl SpaceReclaimer {
             groups.iter().partition(|group| self.under_way.contains_key(&group.group));
         idle.retain(|group| {
             let failure = self.failures.get(&group.group);
-            disk.is_worthwhile(group) && failure.is_none_or(|failure| failure.is_retry_due(now, disk, group))
+            disk.is_snapshot_worthwhile(group) && failure.is_none_or(|failure| failure.is_retry_due(now, disk, group))
         });
         idle.sort_by_key(|group| Reverse(group.log_bytes));
         let mut gain_bytes: u64 = idle.iter().map(|group| group.log_bytes).sum();

@@ -4,14 +4,14 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use crate::log_storage::disk::Disk;
-use crate::log_storage::lacks_space;
+use crate::log_storage::is_out_of_space_error;
 
 /// Why a snapshot cannot be written, received, opened or read. The message says what to do.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum SnapshotError {
     /// The operating system returned an error.
-    #[error("cannot {action} {path}: {source}{}", if lacks_space(source) { NO_SPACE } else { "" })]
+    #[error("cannot {action} {path}: {source}{}", if is_out_of_space_error(source) { NO_SPACE } else { "" })]
     Io {
         /// What was attempted, as a verb: `open`, `write to`, `sync`.
         action: &'static str,
@@ -87,7 +87,7 @@ fn advice(action: &str) -> &'static str {
 impl SnapshotError {
     /// Returns whether the disk works but has no space for the snapshot.
     pub(crate) fn is_out_of_space(&self) -> bool {
-        matches!(self, Self::Io { source, .. } if lacks_space(source))
+        matches!(self, Self::Io { source, .. } if is_out_of_space_error(source))
     }
 }
 

@@ -25,7 +25,7 @@ const APPLY_INFLIGHT_BYTES_MAX: u64 = 8 << 20;
 
 /// Tracks which entries the state machine has been given, and which ones it may be given next.
 #[derive(Debug)]
-pub(super) struct ApplyFeed {
+pub(super) struct ApplyProgress {
     /// The last entry that may be applied: committed, and durable on this member.
     target: LogIndex,
     /// The last entry that the state machine has been given.
@@ -48,7 +48,7 @@ struct NextBatch {
     through: LogIndex,
 }
 
-impl ApplyFeed {
+impl ApplyProgress {
     /// Starts feeding the state machine after `applied`, the last entry that it has applied.
     fn new(applied: LogIndex) -> Self {
         Self {
@@ -152,7 +152,7 @@ impl ApplyFeed {
     }
 }
 
-impl Part for ApplyFeed {
+impl Part for ApplyProgress {
     fn from_setup(setup: &NodeSetup) -> Self {
         Self::new(setup.raft.status().applied)
     }
@@ -167,7 +167,7 @@ impl Part for ApplyFeed {
 }
 
 /// Gives the state machine the entries that it may apply, up to the limit for entries that it has not applied yet.
-pub(super) fn feed_machine(node: &mut RaftNode, ctx: &mut Context<RaftNode>) {
+pub(super) fn send_entries_to_machine(node: &mut RaftNode, ctx: &mut Context<RaftNode>) {
     while let Some(next) = node.parts.feed.next() {
         let cached = node.context.cache.borrow().read(next.from, next.through, APPLY_BATCH_BYTES_MAX);
         match cached {
@@ -181,7 +181,7 @@ pub(super) fn feed_machine(node: &mut RaftNode, ctx: &mut Context<RaftNode>) {
             None => read_from_disk(node, next, ctx),
         }
     }
-    reads::serve_confirmed(node);
+    reads::serve_confirmed_reads(node);
 }
 
 fn read_from_disk(node: &mut RaftNode, next: NextBatch, ctx: &mut Context<RaftNode>) {
@@ -195,7 +195,7 @@ fn read_from_disk(node: &mut RaftNode, next: NextBatch, ctx: &mut Context<RaftNo
         if !node.parts.feed.is_next_to_apply(next)
             || on_entries_read(node, next, result.unwrap_or(Err(LogError::Stopped)), ctx)
         {
-            feed_machine(node, ctx);
+            send_entries_to_machine(node, ctx);
         }
         node.run_timers(ctx);
     });
@@ -257,7 +257,7 @@ fn halt(node: &mut RaftNode, index: LogIndex, reason: Arc<str>, ctx: &mut Contex
     node.client_side.events.publish(node.raft.term(), node.clock.now(), vec![kind]);
     node.parts.feed.halt(CannotApply::new(index, reason));
     node.parts.pending.applied(node.parts.feed.sent());
-    feed_machine(node, ctx);
+    send_entries_to_machine(node, ctx);
     node.raft.cannot_apply();
     node.step(Input::Stirred, ctx);
     // If no other member can lead, requests that wait for a leader must fail.
@@ -294,7 +294,7 @@ mod tests {
 
     #[test]
     fn slow_machine_gets_bounded_backlog() {
-        let mut feed = ApplyFeed::new(LogIndex::ZERO);
+        let mut feed = ApplyProgress::new(LogIndex::ZERO);
         feed.allow(LogIndex::new(100));
         let mut handed = 0;
         while let Some(next) = feed.next() {
@@ -309,7 +309,7 @@ mod tests {
     /// Only the last batch that may be applied is applied with a call, and only if it overtakes no other batch.
     #[test]
     fn only_final_batch_is_applied_inline() {
-        let mut feed = ApplyFeed::new(LogIndex::ZERO);
+        let mut feed = ApplyProgress::new(LogIndex::ZERO);
         feed.allow(LogIndex::new(2));
         assert!(!feed.is_final_batch(LogIndex::new(1)), "there is more");
         assert!(feed.is_final_batch(LogIndex::new(2)));
@@ -323,7 +323,7 @@ mod tests {
 
     #[test]
     fn halted_machine_delays_no_caller() {
-        let mut feed = ApplyFeed::new(LogIndex::ZERO);
+        let mut feed = ApplyProgress::new(LogIndex::ZERO);
         feed.allow(LogIndex::new(100));
         while let Some(next) = feed.next() {
             feed.record_sent(&entries(next.from.get(), 1 << 20));
@@ -338,7 +338,7 @@ mod tests {
     /// No entries are applied while a snapshot is installed. Then applying continues after the snapshot.
     #[test]
     fn applying_pauses_during_snapshot_install() {
-        let mut feed = ApplyFeed::new(LogIndex::new(4));
+        let mut feed = ApplyProgress::new(LogIndex::new(4));
         feed.allow(LogIndex::new(6));
         let read = feed.next().expect("5 and 6");
         feed.reading();
@@ -355,7 +355,7 @@ mod tests {
 
     #[test]
     fn cached_entries_do_not_overtake_disk_read() {
-        let mut feed = ApplyFeed::new(LogIndex::new(4));
+        let mut feed = ApplyProgress::new(LogIndex::new(4));
         feed.allow(LogIndex::new(6));
         feed.reading();
         assert_eq!(feed.next(), None);

@@ -9,20 +9,20 @@ use raft_actor_core::{Term, Time};
 use tokio::sync::watch;
 
 use crate::callers::Failure;
-use crate::events::EventFeed;
+use crate::events::EventPublisher;
 use crate::handle::{ClientBatch, ClientQueue, NodeStopped, Status, StopReason, Subscriptions};
 use crate::scheduler::WakeHandle;
 
 /// The node's side of the request queue, the status and the events that it shares with its handles.
-pub(crate) struct ClientSide {
+pub(crate) struct HandleChannels {
     pub(crate) queue: Arc<ClientQueue>,
     pub(crate) status: watch::Sender<Arc<Status>>,
     pub(crate) subscriptions: Subscriptions,
-    pub(crate) events: EventFeed,
+    pub(crate) events: EventPublisher,
     pub(crate) cluster: Arc<str>,
 }
 
-impl ClientSide {
+impl HandleChannels {
     /// Closes the queue for good, and tells waiting callers and subscribers why.
     pub(super) fn close(&self, reason: &StopReason, term: Term, now: Time) {
         let failure = match reason {
@@ -41,7 +41,7 @@ impl ClientSide {
     }
 }
 
-/// The stream of the clients' requests that [`ClientSide::client_batches`] returns.
+/// The stream of the clients' requests that [`HandleChannels::client_batches`] returns.
 pub(super) struct ClientBatches {
     queue: Arc<ClientQueue>,
     wake_handle: WakeHandle,

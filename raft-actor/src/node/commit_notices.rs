@@ -32,7 +32,7 @@ const URGENT_COMMITS: u64 = 16;
 const ASK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// When the leader sends the next notice, and when a follower asks for them again.
-pub(super) struct CommitNotices {
+pub(super) struct CommitNoticeSchedule {
     /// The leader's commit index when it last looked, and when that has moved.
     commit: (LogIndex, Time),
     send_at: Time,
@@ -47,7 +47,7 @@ pub(super) struct CommitNotices {
     has_sent: bool,
 }
 
-impl Part for CommitNotices {
+impl Part for CommitNoticeSchedule {
     fn from_setup(_: &NodeSetup) -> Self {
         Self {
             commit: (LogIndex::ZERO, Time::ZERO),

@@ -5,7 +5,7 @@ use raft_actor_core::{Input, NodeId};
 
 use super::parts::Part;
 use super::requests::forwarding;
-use super::{HostSilent, PeerExited, PeerMet, PeerMoved, RaftNode, Suffrage};
+use super::{HostSilent, PeerExited, PeerIntroduced, PeerMoved, RaftNode, VotingPermission};
 use crate::replication::PeerUnreachable;
 
 fn handle_peer_lost(node: &mut RaftNode, peer: NodeId, input: Input, ctx: &mut Context<RaftNode>) {
@@ -44,10 +44,10 @@ impl Handler<HostSilent> for RaftNode {
     }
 }
 
-impl Handler<PeerMet> for RaftNode {
+impl Handler<PeerIntroduced> for RaftNode {
     type Result = ();
 
-    fn handle(&mut self, PeerMet { peer, directory, bound }: PeerMet, ctx: &mut Context<Self>) {
+    fn handle(&mut self, PeerIntroduced { peer, directory, bound }: PeerIntroduced, ctx: &mut Context<Self>) {
         self.raft.bind(peer, bound);
         self.parts.on_peer_connected(peer);
         self.step(Input::Met { peer, directory }, ctx);
@@ -64,10 +64,10 @@ impl Handler<PeerMoved> for RaftNode {
     }
 }
 
-impl Handler<Suffrage> for RaftNode {
+impl Handler<VotingPermission> for RaftNode {
     type Result = ();
 
-    fn handle(&mut self, Suffrage { is_granted, has_joined }: Suffrage, ctx: &mut Context<Self>) {
+    fn handle(&mut self, VotingPermission { is_granted, has_joined }: VotingPermission, ctx: &mut Context<Self>) {
         self.raft.set_joined(has_joined);
         if is_granted {
             self.step(Input::SuffrageGranted, ctx);

@@ -41,7 +41,7 @@ pub(crate) struct HostSilent(pub(crate) NodeId);
 /// Whether this host may vote and campaign in the group.
 #[derive(Debug, Clone, Copy, Message)]
 #[rtype(result = "()")]
-pub(crate) struct Suffrage {
+pub(crate) struct VotingPermission {
     /// Whether this host's part in the founding of its cluster is complete.
     pub(crate) is_granted: bool,
     /// Whether this host's data directory has joined the group, and may have replaced that of an initial member.
@@ -52,7 +52,7 @@ pub(crate) struct Suffrage {
 /// other host sends.
 #[derive(Debug, Clone, Copy, Message)]
 #[rtype(result = "()")]
-pub(crate) struct PeerMet {
+pub(crate) struct PeerIntroduced {
     pub(crate) peer: NodeId,
     pub(crate) directory: DirectoryId,
     /// The directory with which the peer counts in this group as long as no configuration records one.

@@ -63,10 +63,10 @@ use requests::{RequestIds, forwarding, incoming, proposals, reads};
 use snapshots::transfers;
 use time::{lease, log_time};
 
-pub(crate) use client_side::ClientSide;
+pub(crate) use client_side::HandleChannels;
 pub(crate) use messages::{
-    GroupStopped, HostSilent, MembersChanged, PeerExited, PeerMet, PeerMoved, Received, RemoteClientRequest, StopNode,
-    Suffrage,
+    GroupStopped, HostSilent, MembersChanged, PeerExited, PeerIntroduced, PeerMoved, Received, RemoteClientRequest,
+    StopNode, VotingPermission,
 };
 pub(crate) use setup::{MachineAddresses, NodeSetup};
 pub(crate) use time::timer::{Alarm, Timer, Wake};
@@ -77,7 +77,7 @@ pub(crate) struct RaftNode {
     clock: Clock,
     raft: Raft,
     effects: Effects,
-    completions: Completions,
+    completions: ImmediateEffectResults,
     /// When the last step of the core began.
     stepped_at: Time,
     ids: RequestIds,
@@ -86,7 +86,7 @@ pub(crate) struct RaftNode {
     storage: LogWriter,
     machine: MachineAddresses,
     streams: LiteMap<NodeId, PeerStream>,
-    client_side: ClientSide,
+    client_side: HandleChannels,
     parts: Parts,
     /// Set when the actor has started, like `address`.
     alarm: Option<Alarm>,
@@ -100,7 +100,7 @@ pub(crate) struct RaftNode {
 
 /// Results of the core's effects that were ready at once. They become inputs of the core after the remaining effects.
 #[derive(Default)]
-struct Completions {
+struct ImmediateEffectResults {
     persisted: Option<Persisted>,
     applied: Option<Applied>,
     /// Whether the node is already passing results of effects to the core. Steps that this causes only add their
@@ -116,7 +116,7 @@ impl RaftNode {
             clock: setup.context.clock.clone(),
             raft: setup.raft,
             effects: Effects::new(),
-            completions: Completions::default(),
+            completions: ImmediateEffectResults::default(),
             stepped_at: Time::ZERO,
             ids: RequestIds::new(setup.run),
             observer: setup.observer,
@@ -138,9 +138,9 @@ impl RaftNode {
     /// Passes a message from another member to the core.
     fn receive(&mut self, from: NodeId, message: RaftMessage, ctx: &mut Context<Self>) {
         let now = self.clock.now();
-        self.parts.log_time.count_quiescence(&self.raft, now);
+        self.parts.log_time.count_time_if_quiescent(&self.raft, now);
         // Send the reading first, so that a candidate has it before the vote.
-        log_time::send_reading(self, from, &message, now);
+        log_time::send_log_time_reading(self, from, &message, now);
         self.step(Input::Received { from, message }, ctx);
         self.parts.log_time.on_message_from(from, &self.raft, now);
         versions::ask(self, from);
@@ -158,7 +158,7 @@ impl RaftNode {
         let before = self.client_side.events.before(&self.raft, &input);
         let now = self.clock.now();
         self.stepped_at = now;
-        self.parts.log_time.count_quiescence(&self.raft, now);
+        self.parts.log_time.count_time_if_quiescent(&self.raft, now);
         self.raft.step(now, input, &mut effects);
         lease::publish(self);
         if let Some(observer) = &self.observer {
@@ -196,7 +196,7 @@ impl RaftNode {
             Effect::Apply { through } => {
                 self.parts.proposals.committed(through, self.stepped_at);
                 self.parts.feed.allow(through);
-                apply::feed_machine(self, ctx);
+                apply::send_entries_to_machine(self, ctx);
             }
             Effect::TakeSnapshot => snapshots::take(self),
             Effect::SendSnapshot(order) => transfers::send(self, order),
@@ -207,7 +207,7 @@ impl RaftNode {
             Effect::Transfer { id, outcome } => leadership::on_core_decision(self, id, outcome),
             Effect::ReadReady { id, index } => {
                 self.parts.pending.confirm(id, self.raft.term(), index);
-                reads::serve_confirmed(self);
+                reads::serve_confirmed_reads(self);
             }
             Effect::ReadRefused { id, leader: _ } => reads::refused(self, id),
             Effect::RoleChanged { role, term, leader, noop } => {
@@ -249,9 +249,9 @@ impl RaftNode {
 
     /// Continues the work that has waited for the state machine to reach `applied`, by entries or by a snapshot.
     fn resume_after_apply(&mut self, applied: LogIndex, ctx: &mut Context<Self>) {
-        snapshots::request_for_callers(self, ctx);
+        snapshots::request_snapshot_for_callers(self, ctx);
         proposals::announce_leadership(self, applied);
-        apply::feed_machine(self, ctx);
+        apply::send_entries_to_machine(self, ctx);
         self.parts.status.mark_stale();
     }
 
@@ -288,7 +288,7 @@ impl RaftNode {
     }
 
     /// Returns the failure for requests that were in progress when the node stopped.
-    fn stop_failure(&self) -> Failure {
+    fn failure_after_stop(&self) -> Failure {
         let reason = self.stopped.clone().unwrap_or(StopReason::Lost { part: "RaftNode" });
         Failure::NodeStopped { reason, maybe_applied: true }
     }
@@ -355,10 +355,10 @@ impl Handler<Received> for RaftNode {
         match body {
             Body::Raft(message) => self.receive(from, message, ctx),
             Body::Forward(forward) => incoming::receive(self, from, forward, ctx),
-            Body::ForwardReply(reply) => match Question::answered_by(self, from, reply.id) {
+            Body::ForwardReply(reply) => match Question::open_question_for_reply(self, from, reply.id) {
                 Some(Question::Version) => self.parts.versions.receive_answer(from, &reply),
                 Some(Question::Membership) => removal::receive_answer(self, from, &reply),
-                None if reply.id == log_time::READING_ID => log_time::receive_reading(self, from, &reply),
+                None if reply.id == log_time::READING_ID => log_time::receive_log_time_reading(self, from, &reply),
                 None if reply.id == commit_notices::NOTICE_ID => {
                     commit_notices::receive_notice(self, from, &reply, ctx)
                 }

@@ -52,7 +52,7 @@ impl Question {
     }
 
     /// Returns the open question of this node that a reply with this `id` answers, if any.
-    pub(super) fn answered_by(node: &RaftNode, from: NodeId, id: u64) -> Option<Self> {
+    pub(super) fn open_question_for_reply(node: &RaftNode, from: NodeId, id: u64) -> Option<Self> {
         if node.parts.versions.has_asked(from, id) {
             Some(Self::Version)
         } else {

@@ -8,14 +8,14 @@ use std::time::Duration;
 use actix::prelude::*;
 use raft_actor_core::{AutopilotRules, LogIndex, NodeId, Raft};
 
-use super::{ClientSide, GroupStopped, MembersChanged, Timer};
+use super::{GroupStopped, HandleChannels, MembersChanged, Timer};
 use crate::handle::JoiningNode;
 use crate::latency::Histogram;
 use crate::log_storage::LogWriter;
 use crate::observer::Observer;
 use crate::replication::StreamContext;
 use crate::scheduler::WakeScheduler;
-use crate::state_machine::waiters::{WaiterLimit, WaiterNotice};
+use crate::state_machine::waiters::{WaiterLimit, WaitingReadsNotice};
 use crate::state_machine::{Apply, GetDueAlarm, InlineMachine, Query, RestoreSnapshot, SharedSessions, TakeSnapshot};
 
 /// The state machine's actor, without the types that the application defines.
@@ -25,7 +25,7 @@ pub(crate) struct MachineAddresses {
     pub(crate) inline: Option<Rc<dyn InlineMachine>>,
     pub(crate) apply: Recipient<Apply>,
     pub(crate) query: Recipient<Query>,
-    pub(crate) waiters: Recipient<WaiterNotice>,
+    pub(crate) waiters: Recipient<WaitingReadsNotice>,
     pub(crate) alarm: Recipient<GetDueAlarm>,
     pub(crate) take_snapshot: Recipient<TakeSnapshot>,
     pub(crate) restore: Recipient<RestoreSnapshot>,
@@ -38,7 +38,7 @@ pub(crate) struct NodeSetup {
     pub(crate) context: StreamContext,
     pub(crate) storage: LogWriter,
     pub(crate) machine: MachineAddresses,
-    pub(crate) client_side: ClientSide,
+    pub(crate) client_side: HandleChannels,
     pub(crate) timer: Timer,
     pub(crate) scheduler: WakeScheduler,
     pub(crate) host: Recipient<GroupStopped>,

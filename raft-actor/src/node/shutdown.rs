@@ -86,7 +86,7 @@ fn begin(node: &mut RaftNode, ctx: &mut Context<RaftNode>) {
     let transfer = has_led.then_some(id);
     node.parts.shutdown.0 = Some(ShutdownProgress { until, transfer, has_led, done_at: None, check_at: Time::NEVER });
     if has_led {
-        log_time::record_if_idle(node, node.clock.now(), ctx);
+        log_time::append_time_entry_if_idle(node, node.clock.now(), ctx);
         node.step(Input::TransferLeadership { id, to: None }, ctx);
     }
     node.run_timers(ctx);

@@ -169,9 +169,9 @@ impl Part for Versions {
     }
 
     fn poll(node: &mut RaftNode, now: Time, ctx: &mut Context<RaftNode>) {
-        raise_if_possible(node, ctx);
+        raise_version_if_possible(node, ctx);
         if node.parts.versions.delays_first_command() {
-            end_wait_of_first_command(node, now);
+            unblock_commands_if_due(node, now);
         }
     }
 
@@ -207,7 +207,7 @@ impl Part for Versions {
 }
 
 /// Appends an entry with a later version, if this node leads and all members understand that version.
-fn raise_if_possible(node: &mut RaftNode, ctx: &mut Context<RaftNode>) {
+fn raise_version_if_possible(node: &mut RaftNode, ctx: &mut Context<RaftNode>) {
     if !node.parts.versions.must_check || node.raft.role() != Role::Leader {
         return;
     }
@@ -231,7 +231,7 @@ fn raise_if_possible(node: &mut RaftNode, ctx: &mut Context<RaftNode>) {
 }
 
 /// Lets commands pass once the version is decided or the time for that is over, or if they are not the first ones.
-fn end_wait_of_first_command(node: &mut RaftNode, now: Time) {
+fn unblock_commands_if_due(node: &mut RaftNode, now: Time) {
     let versions = &node.parts.versions;
     let has_answered =
         |id| id == node.context.node || matches!(versions.others.get(&id), Some(PeerVersion::Understands(_)));

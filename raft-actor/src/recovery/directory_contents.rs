@@ -9,7 +9,7 @@ use raft_actor_core::{GroupId, SnapshotMeta};
 
 use super::RecoveryError;
 use super::inspection::{DamageFound, GroupFound, IdentityFound, Inspection, SegmentFound, SnapshotFound};
-use super::kept_range::GroupOutcome;
+use super::kept_range::GroupRecoveryOutcome;
 use super::plan::awaits_repair;
 use crate::log_storage::directory::{LOCK_FILE, SNAPSHOTS_DIRECTORY, WAL_DIRECTORY, read_identity};
 use crate::log_storage::disk::{Disk, Lock, ReadOnlyDisk};
@@ -89,7 +89,8 @@ impl DirectoryContents {
         let wal = path.join(WAL_DIRECTORY);
         let mut log = SalvagedLog::read(disk, &wal)?;
         let is_marked = log.groups.values().any(|remains| awaits_repair(remains.hard_state));
-        let before_repair = if is_marked { SalvagedLog::read_set_aside(disk, &wal)? } else { SalvagedLog::default() };
+        let before_repair =
+            if is_marked { SalvagedLog::read_set_aside_segments(disk, &wal)? } else { SalvagedLog::default() };
         let mut snapshots = LiteMap::new_vec();
         for group in groups_with_snapshots(disk, path)?.into_iter().chain(log.groups.keys().copied()) {
             if let Entry::Vacant(place) = snapshots.entry(group) {
@@ -99,7 +100,7 @@ impl DirectoryContents {
         // If all records of a group are lost, only its snapshot shows that it exists.
         for (group, _) in snapshots.iter().filter(|(_, all)| !all.is_empty() && !log.damage.is_empty()) {
             let holes = log.holes.max(1);
-            log.groups.entry(*group).or_insert_with(|| SalvagedGroup::after_holes(holes));
+            log.groups.entry(*group).or_insert_with(|| SalvagedGroup::new_after_holes(holes));
         }
         Ok(Self { path: path.to_owned(), identity, log, before_repair, snapshots })
     }
@@ -147,8 +148,8 @@ impl DirectoryContents {
     }
 
     fn group(&self, group: GroupId, remains: &SalvagedGroup) -> GroupFound {
-        let GroupOutcome { choice, lost: not_kept, may_have_lost_more, configuration, .. } =
-            GroupOutcome::of(self, group, remains);
+        let GroupRecoveryOutcome { choice, lost: not_kept, may_have_lost_more, configuration, .. } =
+            GroupRecoveryOutcome::of(self, group, remains);
         let last = choice.map_or(remains.base, |choice| choice.last());
         let mut lost = choice.map_or(remains, |choice| choice.source.1).lost();
         if let Some((first, last)) = not_kept

@@ -55,7 +55,7 @@ impl<'a> KeptRange<'a> {
 }
 
 /// What is left of a group, and what is lost. Both `inspect` and `recover` report this.
-pub(super) struct GroupOutcome<'a> {
+pub(super) struct GroupRecoveryOutcome<'a> {
     /// The entries that can be kept. `None` if the snapshot on which the log relies is lost.
     pub(super) choice: Option<KeptRange<'a>>,
     /// The first and the last of the entries that the node is known to have had, and that are not kept.
@@ -68,7 +68,7 @@ pub(super) struct GroupOutcome<'a> {
     pub(super) term: Term,
 }
 
-impl<'a> GroupOutcome<'a> {
+impl<'a> GroupRecoveryOutcome<'a> {
     pub(super) fn of(survey: &'a DirectoryContents, id: GroupId, present: &'a SalvagedGroup) -> Self {
         let snapshot = survey.newest_intact_snapshot(id);
         let covered = snapshot.map_or(LogPosition::ZERO, |meta| meta.position);

@@ -9,7 +9,7 @@ use raft_actor_core::{Configuration, DamageId, GroupId, HardState, LogIndex, Log
 use serde::Serialize;
 
 use super::directory_contents::DirectoryContents;
-use super::kept_range::{GroupOutcome, KeptRange};
+use super::kept_range::{GroupRecoveryOutcome, KeptRange};
 use super::new_term_and_index::term_above;
 use super::{DamageFound, RecoveryError};
 use crate::log_storage::directory::DiskOrigin;
@@ -135,7 +135,10 @@ impl<'a> RecoveryPlan<'a> {
 
     /// Returns the groups that need another configuration, before this node can serve them alone with the given
     /// directory id.
-    pub(super) fn unfinished_groups(&self, directory: DirectoryId) -> impl Iterator<Item = (GroupId, &GroupPlan<'a>)> {
+    pub(super) fn groups_needing_configuration(
+        &self,
+        directory: DirectoryId,
+    ) -> impl Iterator<Item = (GroupId, &GroupPlan<'a>)> {
         let is_finished = move |group: &GroupPlan<'_>| {
             let recorded = group.before.directories.get(&self.identity.node);
             group.is_alone && recorded.is_none_or(|recorded| *recorded == directory)
@@ -198,8 +201,8 @@ impl<'a> GroupPlan<'a> {
         node: NodeId,
         now: Option<SystemTime>,
     ) -> Result<Option<Self>, RecoveryError> {
-        let GroupOutcome { choice, lost, may_have_lost_more, configuration: before, term } =
-            GroupOutcome::of(survey, id, remains);
+        let GroupRecoveryOutcome { choice, lost, may_have_lost_more, configuration: before, term } =
+            GroupRecoveryOutcome::of(survey, id, remains);
         let choice = choice.ok_or(RecoveryError::StateLost { group: id, log_base: remains.base.index })?;
         if choice.last() == LogPosition::ZERO && lost.is_none() && !may_have_lost_more {
             return Ok(None);

@@ -128,7 +128,7 @@ fn append(
     let options = WalOptions { create: false, repair: false, ..WalOptions::default() };
     let mut wal = Wal::open_on(Arc::clone(disk), directory.wal_path(), options)?;
     let mut writes = Vec::new();
-    for (group, next) in plan.unfinished_groups(id) {
+    for (group, next) in plan.groups_needing_configuration(id) {
         let last = next.choice.last();
         if wal.recover(group)?.log.last() != last {
             // The last run ended after it stored a snapshot of the leader, and before it reset the log.

@@ -33,8 +33,8 @@ mod snapshot_receiver;
 mod snapshot_sender;
 
 pub(crate) use blocking_io::run_blocking;
-pub(crate) use send_window::SnapshotLimits;
-pub(crate) use snapshot_receiver::{SnapshotReceived, SnapshotReception};
+pub(crate) use send_window::SnapshotSendLimits;
+pub(crate) use snapshot_receiver::{SnapshotReceived, SnapshotReceiverHandle};
 pub(crate) use snapshot_sender::OutgoingTransfer;
 
 /// Asks a stream to send the log entries that the core has ordered.
@@ -80,7 +80,7 @@ pub(crate) struct StreamContext {
     /// The snapshots of the group.
     pub(crate) snapshots: SnapshotStore,
     /// Chunk size, window and timeouts for sending snapshots.
-    pub(crate) snapshot_limits: SnapshotLimits,
+    pub(crate) snapshot_limits: SnapshotSendLimits,
     pub(crate) clock: Clock,
 }
 

@@ -16,7 +16,7 @@ const GIVE_UP_TIMEOUTS: u32 = 20;
 
 /// Sizes and timeouts for sending snapshots.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct SnapshotLimits {
+pub(crate) struct SnapshotSendLimits {
     /// Snapshot bytes in one message.
     pub(crate) chunk_bytes: u64,
     /// Maximum number of bytes that were sent but not acknowledged. It bounds the memory of a transfer.
@@ -27,7 +27,7 @@ pub(crate) struct SnapshotLimits {
     pub(crate) give_up_after: Duration,
 }
 
-impl SnapshotLimits {
+impl SnapshotSendLimits {
     /// Derives the values from a member's `settings` and the maximum message size of the transport, in bytes.
     pub(crate) fn of(settings: &Settings, message_bytes_max: u64) -> Self {
         let chunk_bytes = CHUNK_BYTES.min(message_bytes_max.saturating_sub(MESSAGE_OVERHEAD_BYTES)).max(1);
@@ -40,7 +40,7 @@ impl SnapshotLimits {
 /// Which parts of a snapshot file were sent and acknowledged.
 #[derive(Debug)]
 pub(super) struct SendWindow {
-    limits: SnapshotLimits,
+    limits: SnapshotSendLimits,
     size_bytes: u64,
     /// The peer has all bytes before this offset. `None` until it has replied for the first time.
     acknowledged: Option<u64>,
@@ -51,7 +51,7 @@ pub(super) struct SendWindow {
 }
 
 impl SendWindow {
-    pub(super) fn new(size_bytes: u64, limits: SnapshotLimits) -> Self {
+    pub(super) fn new(size_bytes: u64, limits: SnapshotSendLimits) -> Self {
         Self { limits, size_bytes, acknowledged: None, next: 0, gap: None }
     }
 
@@ -84,7 +84,7 @@ impl SendWindow {
 
     /// Lets the sender fill the last gap again when the peer next reports it, because the chunks that filled it may be
     /// lost as well.
-    pub(super) fn record_probe(&mut self) {
+    pub(super) fn allow_gap_resend(&mut self) {
         self.gap = None;
     }
 
@@ -109,7 +109,8 @@ mod tests {
 
     fn window(size_bytes: u64) -> SendWindow {
         let second = Duration::from_secs(1);
-        let limits = SnapshotLimits { chunk_bytes: 10, window_bytes: 40, ask_after: second, give_up_after: 2 * second };
+        let limits =
+            SnapshotSendLimits { chunk_bytes: 10, window_bytes: 40, ask_after: second, give_up_after: 2 * second };
         SendWindow::new(size_bytes, limits)
     }
 
@@ -149,7 +150,7 @@ mod tests {
         window.record_sent(40);
         window.record_gap(10);
         assert!(window.sendable_range().is_empty());
-        window.record_probe();
+        window.allow_gap_resend();
         window.record_gap(10);
         assert_eq!(window.sendable_range(), 10..40, "what filled it was lost too");
     }
@@ -166,8 +167,8 @@ mod tests {
     #[test]
     fn chunks_fit_into_the_messages_of_the_transport() {
         let settings = Settings::default();
-        assert_eq!(SnapshotLimits::of(&settings, u64::MAX).chunk_bytes, CHUNK_BYTES);
-        assert_eq!(SnapshotLimits::of(&settings, 10_000).chunk_bytes, 10_000 - MESSAGE_OVERHEAD_BYTES);
-        assert_eq!(SnapshotLimits::of(&settings, 0).chunk_bytes, 1);
+        assert_eq!(SnapshotSendLimits::of(&settings, u64::MAX).chunk_bytes, CHUNK_BYTES);
+        assert_eq!(SnapshotSendLimits::of(&settings, 10_000).chunk_bytes, 10_000 - MESSAGE_OVERHEAD_BYTES);
+        assert_eq!(SnapshotSendLimits::of(&settings, 0).chunk_bytes, 1);
     }
 }

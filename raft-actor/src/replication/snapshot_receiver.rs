@@ -37,9 +37,9 @@ pub(crate) struct SnapshotReceived {
 
 /// Receives the snapshots of a group. Dropping it stops the receiver.
 #[derive(Debug)]
-pub(crate) struct SnapshotReception(Addr<SnapshotReceiver>);
+pub(crate) struct SnapshotReceiverHandle(Addr<SnapshotReceiver>);
 
-impl SnapshotReception {
+impl SnapshotReceiverHandle {
     /// Starts to wait for chunks. Reports every complete snapshot to `node`.
     pub(crate) fn start(context: StreamContext, node: Recipient<SnapshotReceived>) -> Self {
         Self(SnapshotReceiver { context, node, current: None, serial: 0, last_failed: None }.start())
@@ -51,7 +51,7 @@ impl SnapshotReception {
     }
 }
 
-impl Drop for SnapshotReception {
+impl Drop for SnapshotReceiverHandle {
     fn drop(&mut self) {
         self.0.do_send(StopSender);
     }
@@ -102,23 +102,23 @@ enum ReceiveStage {
 }
 
 /// How much of an offered snapshot this member already has.
-enum LocalCopy {
+enum LocalSnapshotProgress {
     /// No chunks are needed: this snapshot, or a newer one, is already complete.
     Complete,
     /// The member has only the beginning of the snapshot file, possibly zero bytes.
     Partial(PartialSnapshot),
 }
 
-fn find_local_copy(store: &SnapshotStore, id: SnapshotId) -> Result<LocalCopy, SnapshotError> {
+fn find_local_copy(store: &SnapshotStore, id: SnapshotId) -> Result<LocalSnapshotProgress, SnapshotError> {
     // This snapshot or a newer one is installed, or is about to be. Once the state machine has loaded it, the node
     // tells the sender that the snapshot is not needed any more.
     if store.newest().is_some_and(|newest| newest.id().position.index >= id.position.index) {
-        return Ok(LocalCopy::Complete);
+        return Ok(LocalSnapshotProgress::Complete);
     }
     match store.receive(id) {
-        Ok(partial) => Ok(LocalCopy::Partial(partial)),
+        Ok(partial) => Ok(LocalSnapshotProgress::Partial(partial)),
         // The file is already complete. The core has not decided yet whether to install it, or it is being installed.
-        Err(SnapshotError::Over { .. }) => Ok(LocalCopy::Complete),
+        Err(SnapshotError::Over { .. }) => Ok(LocalSnapshotProgress::Complete),
         Err(error) => Err(error),
     }
 }
@@ -184,16 +184,16 @@ impl SnapshotReceiver {
         }));
     }
 
-    fn on_file_opened(&mut self, found: Result<LocalCopy, SnapshotError>, ctx: &mut Context<Self>) {
+    fn on_file_opened(&mut self, found: Result<LocalSnapshotProgress, SnapshotError>, ctx: &mut Context<Self>) {
         let Some(current) = &mut self.current else { return };
         match found {
-            Ok(LocalCopy::Partial(partial)) => {
+            Ok(LocalSnapshotProgress::Partial(partial)) => {
                 (current.written, current.accepted) = (partial.received(), partial.received());
                 current.stage = ReceiveStage::Ready(partial);
                 self.report_progress(SnapshotOutcome::Continue);
                 self.write_or_verify(ctx);
             }
-            Ok(LocalCopy::Complete) => {
+            Ok(LocalSnapshotProgress::Complete) => {
                 current.stage = ReceiveStage::Delivered;
                 self.report_progress(SnapshotOutcome::Whole);
             }

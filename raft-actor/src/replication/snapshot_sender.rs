@@ -91,7 +91,7 @@ impl SnapshotSender {
     /// Asks how much of the file the peer has. The question carries the offset after the last byte sent, so that the
     /// reply reveals whether chunks were lost.
     fn probe(&mut self) {
-        self.window.record_probe();
+        self.window.allow_gap_resend();
         self.send(self.window.next(), Bytes::new());
     }
 

@@ -115,7 +115,7 @@ fn fixture() -> StreamFixture {
         unreadable: owner.downgrade().recipient(),
         unreachable: owner.downgrade().recipient(),
         snapshots: SnapshotStore::in_memory(GroupId::new(1)),
-        snapshot_limits: SnapshotLimits::of(&Settings::default(), u64::MAX),
+        snapshot_limits: SnapshotSendLimits::of(&Settings::default(), u64::MAX),
         clock: Clock::start(),
     };
     let stream = ReplicationStream::new(context.clone()).start();

@@ -9,7 +9,7 @@ use actix::prelude::{Actor, AsyncContext, Context, Handler, Message, Recipient, 
 use raft_actor_core::{Entries, LogIndex, LogPosition, SnapshotMeta, Time};
 use tokio::sync::{oneshot, watch};
 
-use super::on_disk::{Owner, StoredRecords};
+use super::on_disk::{Owner, StoredRecordTracker};
 use super::runner::MachineRunner;
 use super::saving::SnapshotFuture;
 use super::sessions::SharedSessions;
@@ -105,14 +105,14 @@ pub(crate) enum SnapshotDone {
 
 /// Where the actor sends its reports. After the actor has ended, at most one last `StateMachineStopped` is sent.
 #[derive(Clone)]
-pub(crate) struct MachineReports {
+pub(crate) struct MachineReportRecipients {
     pub(crate) applied: Recipient<Applied>,
     pub(crate) stopped: Recipient<StateMachineStopped>,
     pub(crate) snapshots: Recipient<SnapshotDone>,
 }
 
 /// Everything that the actor needs besides the state machine.
-pub(crate) struct MachineParts {
+pub(crate) struct MachineActorSetup {
     pub(crate) owner: Owner,
     /// The last entry that the state machine has applied, and the configuration at that entry. A snapshot taken now
     /// covers the log up to there.
@@ -120,12 +120,12 @@ pub(crate) struct MachineParts {
     /// The answers to the commands of clients up to that entry, in case a client repeats a command.
     pub(crate) sessions: SharedSessions,
     /// The applied entry and the configuration that a state machine on disk has last stored.
-    pub(crate) stored: Option<StoredRecords>,
+    pub(crate) stored: Option<StoredRecordTracker>,
     /// The group's snapshots.
     pub(crate) snapshots: SnapshotStore,
     /// Whether snapshots are written on this actor's thread, because no other thread may be started.
     pub(crate) saves_here: bool,
-    pub(crate) feedback: MachineReports,
+    pub(crate) feedback: MachineReportRecipients,
     pub(crate) clock: Clock,
     /// Where the actor records how long the entries of each [`Apply`] take.
     pub(crate) apply_times: Arc<Histogram>,
@@ -138,7 +138,7 @@ pub(crate) struct MachineParts {
 /// machines, or on the node's thread if the user has declared that `apply` is cheap.
 pub(crate) struct StateMachineActor {
     pub(super) owned: Rc<RefCell<MachineSlot>>,
-    pub(super) feedback: MachineReports,
+    pub(super) feedback: MachineReportRecipients,
     pub(super) clock: Clock,
     /// Whether snapshots are written and loaded on this thread, because no other thread may be started.
     pub(super) saves_here: bool,
@@ -148,11 +148,11 @@ pub(crate) struct StateMachineActor {
 
 /// The state machine. `None` while it loads a snapshot on another thread: messages to the actor then wait, and the node
 /// sends no entries.
-pub(super) type MachineSlot = Option<Box<dyn AnyMachine>>;
+pub(super) type MachineSlot = Option<Box<dyn TypeErasedMachine>>;
 
 /// A state machine of any type, with its sessions, snapshots and views. The compiler generates the code behind this
 /// trait again for each type of state machine, and the actor only once.
-pub(super) trait AnyMachine: Send {
+pub(super) trait TypeErasedMachine: Send {
     /// Applies the entries and answers their callers. Returns how far the state machine has applied the log. Returns
     /// `None` if the state machine has to stop; the node learns that from a message.
     fn apply_and_answer(&mut self, apply: Apply) -> Option<Applied>;
@@ -204,7 +204,7 @@ pub(crate) trait InlineMachine {
 
 impl StateMachineActor {
     /// Creates the actor. `views`: where it publishes views of the state for callers on other threads.
-    pub(crate) fn new<S: StateMachine>(machine: S, views: Arc<Views<S>>, parts: MachineParts) -> Self {
+    pub(crate) fn new<S: StateMachine>(machine: S, views: Arc<Views<S>>, parts: MachineActorSetup) -> Self {
         let (feedback, clock, saves_here) = (parts.feedback.clone(), parts.clock.clone(), parts.saves_here);
         let mut owned = Box::new(MachineRunner::new(machine, views, parts));
         owned.publish_view();
@@ -219,7 +219,7 @@ impl StateMachineActor {
 
     /// Returns whether the node still runs. Once it has stopped, messages that still wait here must be ignored: the
     /// group may have been destroyed, or may run again with another state machine on the same data.
-    pub(super) fn has_node(&self) -> bool {
+    pub(super) fn is_node_running(&self) -> bool {
         self.feedback.applied.connected()
     }
 
@@ -241,7 +241,7 @@ impl Handler<Apply> for StateMachineActor {
     type Result = ();
 
     fn handle(&mut self, apply: Apply, ctx: &mut Self::Context) {
-        if !self.has_node() {
+        if !self.is_node_running() {
             return;
         }
         self.simulate_delay(Work::Apply { entries: apply.entries.len() }, ctx);

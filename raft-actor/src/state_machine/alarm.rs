@@ -10,7 +10,7 @@ use tokio::sync::oneshot;
 use super::actor::StateMachineActor;
 use super::{QueryContext, StateMachine, command, panic_message};
 use crate::clock::deadline_millis;
-use crate::encoding::{encode_request, to_exact_buffer};
+use crate::encoding::{encode_request, write_to_exact_buffer};
 
 /// Maximum number of times that the leader writes the command of an alarm at once.
 const COPIES_MAX: usize = 1024;
@@ -48,7 +48,7 @@ pub(super) fn deadline_ms<S: StateMachine>(machine: &S, ctx: &QueryContext) -> O
 pub(super) fn due_alarm<S: StateMachine>(machine: &S, ctx: &QueryContext, time: Duration) -> Option<DueAlarm> {
     catch_alarm_panic(|| {
         let (deadline, command) = machine.alarm(ctx)?;
-        let framed = to_exact_buffer(|out| {
+        let framed = write_to_exact_buffer(|out| {
             command::write_plain_header(out);
             encode_request(command, out)
         });

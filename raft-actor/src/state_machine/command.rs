@@ -97,7 +97,7 @@ pub(crate) fn version_entry(version: u32) -> Vec<u8> {
 }
 
 /// Returns the version that the group uses from this entry on, if the entry contains one.
-pub(crate) fn version_in(framed: &[u8]) -> Option<u32> {
+pub(crate) fn version_in_entry(framed: &[u8]) -> Option<u32> {
     let Some((&VERSION, version)) = framed.split_first() else { return None };
     <[u8; 4]>::try_from(version).ok().map(u32::from_le_bytes)
 }
@@ -174,7 +174,7 @@ pub(crate) fn stamp(framed: &mut [u8], stamp: LeaderStamp) {
 }
 
 /// Returns the client that wants to open a session with this command, if there is one.
-pub(crate) fn opening_client(framed: &[u8]) -> Option<&str> {
+pub(crate) fn client_opening_session(framed: &[u8]) -> Option<&str> {
     if !needs_time_stamp(framed) || framed.get(FLAGS_AT)? & MAY_OPEN == 0 {
         return None;
     }
@@ -267,11 +267,11 @@ mod tests {
     #[test]
     fn version_entry_is_not_a_command() {
         let framed = version_entry(3);
-        assert_eq!(version_in(&framed), Some(3));
+        assert_eq!(version_in_entry(&framed), Some(3));
         assert_eq!(parse(&framed), None);
         assert!(!needs_time_stamp(&framed));
-        assert_eq!(version_in(&framed[..4]), None, "it is cut");
-        assert_eq!(version_in(&self::framed()), None, "it is a command");
+        assert_eq!(version_in_entry(&framed[..4]), None, "it is cut");
+        assert_eq!(version_in_entry(&self::framed()), None, "it is a command");
     }
 
     #[test]

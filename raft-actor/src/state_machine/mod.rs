@@ -34,7 +34,7 @@ pub(crate) mod waiters;
 mod tests;
 
 pub(crate) use actor::{
-    Applied, Apply, InlineMachine, MachineParts, MachineReports, Query, RestoreSnapshot, SnapshotDone,
+    Applied, Apply, InlineMachine, MachineActorSetup, MachineReportRecipients, Query, RestoreSnapshot, SnapshotDone,
     StateMachineActor, StateMachineStopped, TakeSnapshot,
 };
 pub(crate) use alarm::{DueAlarm, GetDueAlarm};

@@ -51,7 +51,7 @@ impl<S: StateMachine> BatchReplies<S> {
     }
 
     /// Sends the answers that had to wait for the end of the batch.
-    pub(super) fn send_held(&mut self) {
+    pub(super) fn send_deferred_replies(&mut self) {
         self.held.take().into_iter().flatten().for_each(|(index, outcome)| self.send(index, outcome));
     }
 

@@ -8,16 +8,18 @@ use std::time::Duration;
 use bytes::Bytes;
 use raft_actor_core::{Entries, LogIndex, LogPosition, Run, SnapshotMeta, Time};
 
-use super::actor::{AnyMachine, Applied, Apply, MachineParts, MachineReports, StateMachineStopped};
+use super::actor::{
+    Applied, Apply, MachineActorSetup, MachineReportRecipients, StateMachineStopped, TypeErasedMachine,
+};
 use super::command::{self, LeaderStamp, SessionHeader};
-use super::on_disk::{self, MachineError, Owner, StoredRecords};
+use super::on_disk::{self, MachineError, Owner, StoredRecordTracker};
 use super::replies::{BatchReplies, CommandOutcome};
 use super::saving::SnapshotFuture;
 use super::sessions::{DuplicateCheck, SharedSessions};
 use super::snapshots::{ReceivedSnapshot, SnapshotError, SnapshotStore};
 use super::waiters::Waiters;
 use super::{ApplyContext, DueAlarm, QueryContext, ReadRequests, StateMachine, alarm};
-use crate::callers::observation::{Observations, Observed, fingerprint};
+use crate::callers::observation::{Observed, ObservedReads, fingerprint};
 use crate::callers::{AnswerSink, Failure, StopReason};
 use crate::clock::Clock;
 use crate::encoding::{decode, encode_answer, to_remember, with_encoded_answer};
@@ -42,12 +44,12 @@ pub(super) struct MachineRunner<S: StateMachine> {
     /// `time_ms`.
     version: u32,
     /// The applied entry and the configuration that a state machine on disk has last stored.
-    pub(super) stored: Option<StoredRecords>,
+    pub(super) stored: Option<StoredRecordTracker>,
     pub(super) snapshots: SnapshotStore,
     pub(super) saves_here: bool,
     /// Set when the state machine must not be used any more. Every later caller gets this error.
     pub(super) halted: Option<Failure>,
-    pub(super) feedback: MachineReports,
+    pub(super) feedback: MachineReportRecipients,
     pub(super) clock: Clock,
     apply_times: Arc<Histogram>,
     waiters: Waiters,
@@ -57,8 +59,8 @@ pub(super) struct MachineRunner<S: StateMachine> {
 }
 
 impl<S: StateMachine> MachineRunner<S> {
-    pub(super) fn new(machine: S, views: Arc<Views<S>>, parts: MachineParts) -> Self {
-        let MachineParts { owner, covered, sessions, stored, snapshots, saves_here, feedback, clock, .. } = parts;
+    pub(super) fn new(machine: S, views: Arc<Views<S>>, parts: MachineActorSetup) -> Self {
+        let MachineActorSetup { owner, covered, sessions, stored, snapshots, saves_here, feedback, clock, .. } = parts;
         let (time_ms, version) = sessions.time_and_version();
         Self {
             owner,
@@ -126,7 +128,7 @@ impl<S: StateMachine> MachineRunner<S> {
         replies: &mut BatchReplies<S>,
     ) -> Result<(), HaltReason> {
         let poison = |error: String| HaltReason::Poison { index: position.index, error };
-        if let Some(version) = command::version_in(command) {
+        if let Some(version) = command::version_in_entry(command) {
             check_version(version, self.machine.version()).map_err(poison)?;
             self.version = self.sessions.raise_version(version);
             return Ok(());
@@ -143,7 +145,7 @@ impl<S: StateMachine> MachineRunner<S> {
         let outcome = match (framed.once, command) {
             (None, Some(command)) => CommandOutcome::Response(self.apply_to_machine(position, command)?, None),
             (Some((once, stamp)), Some(command)) => {
-                self.apply_once(&once, stamp, position, command, replies.has_callers())?
+                self.apply_deduplicated(&once, stamp, position, command, replies.has_callers())?
             }
             (Some((once, stamp)), None) if self.sessions.keep_alive(&once, stamp) => CommandOutcome::KeptAlive(stamp),
             (Some(_), None) => CommandOutcome::Failed(Failure::SessionExpired),
@@ -163,7 +165,7 @@ impl<S: StateMachine> MachineRunner<S> {
     }
 
     /// Applies a command of a session, unless it was applied before. `is_awaited`: whether a caller may wait for it.
-    fn apply_once(
+    fn apply_deduplicated(
         &mut self,
         once: &SessionHeader<'_>,
         stamp: LeaderStamp,
@@ -224,7 +226,7 @@ impl<S: StateMachine> MachineRunner<S> {
     }
 }
 
-impl<S: StateMachine> AnyMachine for MachineRunner<S> {
+impl<S: StateMachine> TypeErasedMachine for MachineRunner<S> {
     fn publish_view(&mut self) {
         let ctx = self.query_context();
         self.publisher.publish(&self.machine, ctx);
@@ -266,7 +268,7 @@ impl<S: StateMachine> AnyMachine for MachineRunner<S> {
                 (Ok(Ok(())), Ok(())) => self.publish_view(),
                 _ => self.publisher.withdraw(),
             }
-            replies.send_held();
+            replies.send_deferred_replies();
             match (applied, committed) {
                 (_, Err(error)) | (Ok(Err(HaltReason::Failed(error))), Ok(())) => self.fail(error),
                 // Every caller waits for one of these entries, so all callers have been answered. If any were left,
@@ -305,11 +307,11 @@ impl<S: StateMachine> AnyMachine for MachineRunner<S> {
             if self.publisher.return_query(callers) {
                 continue;
             }
-            if let Some(query) = callers.observed_query() {
+            if let Some(query) = callers.next_observed_query() {
                 match run_encoded_query(&self.machine, &ctx, &query, 0)
                     .and_then(|observed| observed.ok_or(Failure::Unknown))
                 {
-                    Ok(observed) => callers.answer::<Observations>(observed),
+                    Ok(observed) => callers.answer::<ObservedReads>(observed),
                     Err(failure) => callers.fail_next(&failure),
                 }
                 continue;

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use actix::prelude::*;
 use raft_actor_core::{LogPosition, SnapshotMeta};
 
-use super::actor::{MachineReports, RestoreSnapshot, SnapshotDone, StateMachineActor, TakeSnapshot};
+use super::actor::{MachineReportRecipients, RestoreSnapshot, SnapshotDone, StateMachineActor, TakeSnapshot};
 use super::background::run_at_low_priority;
 use super::on_disk::{self, MachineError};
 use super::runner::{MachineRunner, check_version, panic_message};
@@ -56,12 +56,12 @@ impl<S: StateMachine> MachineRunner<S> {
         let sessions = load(&mut self.machine, known, &mut self.snapshots.body(&file)).map_err(unusable)?;
         self.sessions.replace(sessions);
         self.covered = file.meta().clone();
-        self.commit_loaded().map_err(|error| StopReason::Machine(Arc::new(error)))?;
+        self.commit_loaded_state().map_err(|error| StopReason::Machine(Arc::new(error)))?;
         Ok(self.covered.position)
     }
 
     /// If the state machine is on disk, commits the state that it has loaded, and makes it durable.
-    fn commit_loaded(&mut self) -> Result<(), MachineError> {
+    fn commit_loaded_state(&mut self) -> Result<(), MachineError> {
         self.commit()?;
         // Without this sync, a crash could bring back an older state, while the entries after it may already be purged
         // from the log.
@@ -146,7 +146,7 @@ fn panicked(action: &'static str, panic: &(dyn Any + Send)) -> SnapshotError {
     SnapshotError::Machine { action, source }
 }
 
-impl MachineReports {
+impl MachineReportRecipients {
     pub(super) fn restored(&self, position: LogPosition) {
         tracing::info!(%position, "a snapshot was loaded");
         self.snapshots.do_send(SnapshotDone::Restored(position));
@@ -171,7 +171,7 @@ impl Handler<TakeSnapshot> for StateMachineActor {
     type Result = ();
 
     fn handle(&mut self, order: TakeSnapshot, ctx: &mut Self::Context) {
-        if !self.has_node() {
+        if !self.is_node_running() {
             return;
         }
         let mut place = self.owned.borrow_mut();
@@ -201,7 +201,7 @@ impl Handler<RestoreSnapshot> for StateMachineActor {
     type Result = ();
 
     fn handle(&mut self, RestoreSnapshot { snapshot }: RestoreSnapshot, ctx: &mut Self::Context) {
-        if !self.has_node() {
+        if !self.is_node_running() {
             return;
         }
         self.simulate_delay(Work::Load, ctx);

@@ -183,15 +183,18 @@ fn start(machine: FailingList) -> Fixture {
     Fixture { queue, clients, machine, node, snapshots }
 }
 
-fn parts(node: &Addr<FakeNode>, applied: LogIndex, snapshots: SnapshotStore) -> MachineParts {
-    let feedback =
-        MachineReports { applied: node.clone().into(), stopped: node.clone().into(), snapshots: node.clone().into() };
+fn parts(node: &Addr<FakeNode>, applied: LogIndex, snapshots: SnapshotStore) -> MachineActorSetup {
+    let feedback = MachineReportRecipients {
+        applied: node.clone().into(),
+        stopped: node.clone().into(),
+        snapshots: node.clone().into(),
+    };
     let covered = SnapshotMeta {
         position: LogPosition::new(Term::new(3), applied),
         configuration: Configuration::default(),
         configured_at: LogPosition::ZERO,
     };
-    MachineParts {
+    MachineActorSetup {
         apply_times: Arc::default(),
         owner: Owner { cluster: "tests".into(), group: GroupId::new(1) },
         covered,

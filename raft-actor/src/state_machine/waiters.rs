@@ -277,19 +277,19 @@ async fn check_in_background(slot: Weak<RefCell<MachineSlot>>, wake: Arc<Notify>
 /// What the node tells the state machine's actor about waiting reads.
 #[derive(Message)]
 #[rtype(result = "()")]
-pub(crate) enum WaiterNotice {
+pub(crate) enum WaitingReadsNotice {
     Add(Vec<Waiter>),
     /// The node has lost its leader or shuts down, so its state may not change any more.
     Interrupt,
 }
 
-impl Handler<WaiterNotice> for StateMachineActor {
+impl Handler<WaitingReadsNotice> for StateMachineActor {
     type Result = ();
 
-    fn handle(&mut self, order: WaiterNotice, _: &mut Self::Context) {
+    fn handle(&mut self, order: WaitingReadsNotice, _: &mut Self::Context) {
         let mut slot = self.owned.borrow_mut();
         let Some(machine) = slot.as_mut().filter(|machine| machine.halt_reason().is_none()) else { return };
-        let WaiterNotice::Add(added) = order else { return machine.waiters().interrupt() };
+        let WaitingReadsNotice::Add(added) = order else { return machine.waiters().interrupt() };
         added.into_iter().for_each(|waiter| machine.waiters().add(waiter));
         if !std::mem::replace(&mut self.has_waiter_task, true) {
             let wake = Arc::clone(&machine.waiters().wake_task);

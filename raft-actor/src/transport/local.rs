@@ -50,14 +50,14 @@ struct LinkTable {
     /// Links that are cut, as (sender, receiver).
     cut: BTreeSet<(NodeId, NodeId)>,
     /// Pairs of hosts, each with its data directory at that time. The second host has admitted the first.
-    admitted: BTreeSet<(NodeWithDisk, NodeWithDisk)>,
+    admitted: BTreeSet<(NodeAndDirectory, NodeAndDirectory)>,
     /// Pairs of hosts, each with its data directory at that time. The second host has refused the first, which
     /// presented these credentials.
-    refused: LiteMap<(NodeWithDisk, NodeWithDisk), (Credentials, Refusal)>,
+    refused: LiteMap<(NodeAndDirectory, NodeAndDirectory), (Credentials, Refusal)>,
 }
 
 /// A node and its data directory.
-type NodeWithDisk = (NodeId, DirectoryId);
+type NodeAndDirectory = (NodeId, DirectoryId);
 
 impl LocalNetwork {
     /// Returns the transport of `node` on this network, for the host's builder.
@@ -119,7 +119,7 @@ impl LocalNetwork {
     /// receive all confirmations and refusals again.
     fn forget(&self, node: NodeId) {
         let mut links = self.links();
-        let is_of = |(a, b): &(NodeWithDisk, NodeWithDisk)| a.0 == node || b.0 == node;
+        let is_of = |(a, b): &(NodeAndDirectory, NodeAndDirectory)| a.0 == node || b.0 == node;
         links.admitted.retain(|seats| !is_of(seats));
         links.refused.retain(|seats, _| !is_of(seats));
         self.mark_links_changed();
@@ -130,7 +130,7 @@ impl LocalNetwork {
     fn forget_admissions(&self, node: NodeId, peer: NodeId) {
         let mut links = self.links();
         let is_between =
-            |(a, b): &(NodeWithDisk, NodeWithDisk)| (a.0, b.0) == (node, peer) || (a.0, b.0) == (peer, node);
+            |(a, b): &(NodeAndDirectory, NodeAndDirectory)| (a.0, b.0) == (node, peer) || (a.0, b.0) == (peer, node);
         links.admitted.retain(|seats| !is_between(seats));
         links.refused.retain(|seats, _| !is_between(seats));
         self.mark_links_changed();

@@ -11,11 +11,11 @@ use raft_actor_core::{Configuration, GroupId, LogIndex, LogPosition, Membership,
 use tokio::sync::{Semaphore, watch};
 
 use super::support::*;
-use crate::events::EventFeed;
+use crate::events::EventPublisher;
 use crate::handle::gateway::{QueuedRead, QueuedWrite};
 use crate::handle::{
-    ClientQueue, Gateway, HandleParts, HostControl, NodeChannels, PendingRead, PendingWrite, PendingWrites, RaftAdmin,
-    RaftHandle, SessionState, Status, StatusWatch, StopReason, Subscriptions,
+    ClientQueue, Gateway, HandleParts, HostShutdownHandle, NodeChannels, PendingRead, PendingWrite, PendingWrites,
+    RaftAdmin, RaftHandle, SessionState, Status, StatusWatch, StopReason, Subscriptions,
 };
 use crate::latency::GroupLatencies;
 
@@ -26,7 +26,7 @@ struct FakeHost {
     drops: Arc<AtomicUsize>,
 }
 
-impl HostControl for FakeHost {
+impl HostShutdownHandle for FakeHost {
     fn shutdown(&self) -> Pin<Box<dyn Future<Output = ()> + Send>> {
         self.shutdowns.fetch_add(1, Ordering::SeqCst);
         Box::pin(std::future::ready(()))
@@ -129,7 +129,7 @@ fn parts() -> HandleFixture {
         address_rule: None,
         disk: None,
         subscriptions: Subscriptions::default(),
-        events: EventFeed::new(NodeId::from(1), GroupId::from(1)),
+        events: EventPublisher::new(NodeId::from(1), GroupId::from(1)),
         host: Arc::new(host),
     };
     let raft = RaftHandle::new(HandleParts {

@@ -11,9 +11,9 @@ use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 
 use super::support::*;
-use crate::callers::permits::RequestLoad;
+use crate::callers::permits::RequestCountAndBytes;
 use crate::callers::{AnswerSink, Failure, WaitingCallers};
-use crate::handle::queue::AnyQueue;
+use crate::handle::queue::TypeErasedQueue;
 use crate::handle::{ClientQueue, QueueLimits};
 use crate::state_machine::views::Consistency;
 
@@ -134,7 +134,7 @@ fn every_caller_gets_exactly_one_outcome() {
             node.join().expect("the node");
         });
         assert_eq!(outcomes.into_inner(), CLIENTS * ROUNDS * BURST);
-        assert_eq!(queue.in_use(), RequestLoad::default(), "with seed {seed}");
+        assert_eq!(queue.in_use(), RequestCountAndBytes::default(), "with seed {seed}");
     }
 }
 
@@ -204,7 +204,7 @@ fn closing_under_load_answers_every_caller() {
             drop(node);
             drop(taken);
         });
-        assert_eq!(queue.in_use(), RequestLoad::default());
+        assert_eq!(queue.in_use(), RequestCountAndBytes::default());
         assert!(!queue.close(Failure::ShuttingDown), "closed once and for all");
     }
 }

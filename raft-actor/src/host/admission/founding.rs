@@ -22,10 +22,10 @@
 //!
 //! A single founder cannot tell a new cluster from a lost disk. It learns the truth when a member of the existing
 //! cluster connects to it, and then has to stop: see [`is_second_founding`]. Several founders wait for each other, so one
-//! that has lost its disk sees that the cluster has [begun without it](LogHistory::has_begun_without). If all of them have
+//! that has lost its disk sees that the cluster has [begun without it](ClaimedLogHistory::has_begun_without). If all of them have
 //! lost their disks, they found a second cluster, and stop for a majority of members that were added later.
 //!
-//! A copy of a directory from when its node was the only member also serves alone: see [`is_older_copy`].
+//! A copy of a directory from when its node was the only member also serves alone: see [`is_outdated_directory_copy`].
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -39,7 +39,7 @@ pub(super) const UNKNOWN: Incarnation = Incarnation(0);
 
 /// What a host says about the history of its log.
 #[derive(Debug, Clone)]
-pub(super) struct LogHistory {
+pub(super) struct ClaimedLogHistory {
     pub(super) directory: DirectoryId,
     pub(super) incarnation: Incarnation,
     pub(super) evidence: FoundingEvidence,
@@ -57,7 +57,7 @@ pub(super) enum FoundingEvidence {
     Missing,
 }
 
-impl LogHistory {
+impl ClaimedLogHistory {
     /// Returns the history of a host that introduces itself.
     pub(super) fn of(hello: &Hello, credentials: Option<&Credentials>) -> Self {
         // An incarnation that the host has learned since its start is in the credentials.
@@ -123,7 +123,12 @@ impl LogHistory {
 }
 
 /// Returns whether host `node` may belong to the same founding as this host.
-pub(super) fn may_be_same_founding(cluster: &str, ours: &LogHistory, node: NodeId, theirs: &LogHistory) -> bool {
+pub(super) fn may_be_same_founding(
+    cluster: &str,
+    ours: &ClaimedLogHistory,
+    node: NodeId,
+    theirs: &ClaimedLogHistory,
+) -> bool {
     let are_both_known = ours.incarnation != UNKNOWN && theirs.incarnation != UNKNOWN;
     if are_both_known && ours.incarnation != theirs.incarnation {
         return false;
@@ -154,14 +159,14 @@ pub(super) fn may_be_same_founding(cluster: &str, ours: &LogHistory, node: NodeI
 
 /// Returns the history that a founder takes over when all other `founders` have met it. `None` if all of them are new,
 /// so that they found the cluster now, on their directories.
-pub(super) fn history_from_founders(own: DirectoryId, founders: &[LogHistory]) -> Option<&LogHistory> {
+pub(super) fn history_from_founders(own: DirectoryId, founders: &[ClaimedLogHistory]) -> Option<&ClaimedLogHistory> {
     let begun = founders.iter().filter(|founder| *founder.founding() != Founding::Pending);
     begun.max_by_key(|founder| (founder.has_begun_without(own), *founder.founding() != Founding::Unrecorded))
 }
 
 /// Returns the number of members in the cluster of a host of another founding, if `own` is one of them. Returns
 /// [`usize::MAX`] if the host does not say how many there are.
-pub(super) fn size_of_claiming_cluster(own: NodeId, theirs: &LogHistory) -> Option<usize> {
+pub(super) fn size_of_foreign_cluster_with_member(own: NodeId, theirs: &ClaimedLogHistory) -> Option<usize> {
     match &theirs.evidence {
         FoundingEvidence::Full(Ancestry { founding, peers }) => {
             (*founding != Founding::Pending && peers.contains_key(&own)).then_some(peers.len() + 1)
@@ -173,7 +178,7 @@ pub(super) fn size_of_claiming_cluster(own: NodeId, theirs: &LogHistory) -> Opti
 }
 
 /// Returns whether a founder has to stop, because an existing cluster has it as a member.
-/// `claims` has the result of [`size_of_claiming_cluster`] for each host of another founding that has connected.
+/// `claims` has the result of [`size_of_foreign_cluster_with_member`] for each host of another founding that has connected.
 ///
 /// While the node is alone, a single claim is enough. Once it has other members, a single old volume that returns must
 /// not stop it. It then stops only for a majority, which can serve its own clients.
@@ -191,6 +196,6 @@ pub(super) fn is_second_founding(is_alone: bool, to_outnumber: usize, claims: &B
 /// A server becomes a voter only after a configuration that names it as a learner was committed, and the only voter
 /// commits nothing before it is on its own disk. So that disk has lost a committed entry. The host has elected itself
 /// since, in terms that the others may have used too, so its log cannot be repaired by matching terms (§5.3).
-pub(super) fn is_older_copy(has_always_been_alone: bool, ours: LogIndex, theirs: LogIndex) -> bool {
+pub(super) fn is_outdated_directory_copy(has_always_been_alone: bool, ours: LogIndex, theirs: LogIndex) -> bool {
     has_always_been_alone && theirs > ours
 }

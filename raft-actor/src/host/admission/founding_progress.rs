@@ -10,9 +10,9 @@ use std::sync::atomic::Ordering;
 
 use raft_actor_core::{DirectoryId, GroupId, LogIndex, NodeId};
 
-use super::founding::{self, FoundingEvidence, LogHistory, UNKNOWN};
+use super::founding::{self, ClaimedLogHistory, FoundingEvidence, UNKNOWN};
 use super::{AdmissionGate, AdmissionState, GateActions, PEERS_MAX};
-use crate::node::Suffrage;
+use crate::node::VotingPermission;
 use crate::transport::{Credentials, Founding, Hello};
 
 /// What this host has learned about its own founding in this run.
@@ -71,7 +71,7 @@ impl AdmissionState {
     }
 
     /// Takes over the founding of another host, in memory.
-    fn adopt_founding(&mut self, theirs: &LogHistory) {
+    fn adopt_founding(&mut self, theirs: &ClaimedLogHistory) {
         if self.identity.incarnation == UNKNOWN {
             self.identity.incarnation = theirs.incarnation;
         }
@@ -120,7 +120,7 @@ impl AdmissionState {
     }
 
     /// Returns whether the credentials of a host of the same founding show that this directory is an older copy.
-    pub(super) fn is_older_copy(&self, theirs: &Credentials) -> bool {
+    pub(super) fn is_outdated_directory_copy(&self, theirs: &Credentials) -> bool {
         // A future voter may be named by a configuration that was never committed. It still says that it is joining.
         let mut as_voter = theirs.configured.iter().filter(|(group, _)| !theirs.joining.contains(group));
         as_voter.any(|(group, index)| {
@@ -128,7 +128,7 @@ impl AdmissionState {
                 return false;
             };
             let has_had_others = self.identity.configured.contains_key(group) || self.has_joined(*group);
-            founding::is_older_copy(!has_had_others && self.is_alone(), members.latest, *index)
+            founding::is_outdated_directory_copy(!has_had_others && self.is_alone(), members.latest, *index)
         })
     }
 
@@ -144,7 +144,12 @@ impl AdmissionState {
 impl AdmissionGate {
     /// Returns whether the directory of an admitted host may be recorded. A recorded directory is evidence of a common
     /// founding, so a host without a founding records only those that may still found the cluster with it.
-    pub(super) fn may_record(&self, state: &AdmissionState, node: NodeId, theirs: &LogHistory) -> bool {
+    pub(super) fn may_record_directory(
+        &self,
+        state: &AdmissionState,
+        node: NodeId,
+        theirs: &ClaimedLogHistory,
+    ) -> bool {
         !state.is_pending()
             || match theirs.evidence {
                 FoundingEvidence::Full(_) => !theirs.has_begun_without(self.hello.directory),
@@ -165,7 +170,7 @@ impl AdmissionGate {
             return GateActions::default();
         }
         let is_news = state.entry.confirmed_by.insert(by.node, by.directory).is_none();
-        let orders = self.begin_if_all_have_met(&mut state);
+        let orders = self.allow_voting_if_founders_met(&mut state);
         if is_news && !state.identity.confirmed {
             tracing::info!(node = %self.hello.node, waiting_for = ?self.missing_founders(&state), "a new cluster begins when all its first members have met; waiting for these");
         }
@@ -174,12 +179,13 @@ impl AdmissionGate {
     }
 
     /// Gives this founder its vote if it has admitted all other founders, and all of them have recorded its directory.
-    pub(super) fn begin_if_all_have_met(&self, state: &mut AdmissionState) -> GateActions {
+    pub(super) fn allow_voting_if_founders_met(&self, state: &mut AdmissionState) -> GateActions {
         if state.identity.confirmed || self.founders.is_empty() || !self.missing_founders(state).is_empty() {
             return GateActions::default();
         }
         let (own, others) = (self.hello.directory, state.entry.confirmed_by.clone());
-        let histories: Vec<LogHistory> = others.keys().map(|founder| state.admitted[founder].history.clone()).collect();
+        let histories: Vec<ClaimedLogHistory> =
+            others.keys().map(|founder| state.admitted[founder].history.clone()).collect();
         let begin = |state: &mut AdmissionState| {
             match founding::history_from_founders(own, &histories) {
                 Some(begun) => state.adopt_founding(begun),
@@ -217,12 +223,12 @@ impl AdmissionGate {
     }
 
     /// Like [`waiting_for`](Self::waiting_for), but never blocks. Returns `None` while the disk is being written.
-    pub(crate) fn try_waiting_for(&self) -> Option<Vec<u64>> {
+    pub(crate) fn try_missing_founders(&self) -> Option<Vec<u64>> {
         self.state.try_lock().ok().map(|state| self.missing_founders(&state))
     }
 
     /// Sets whether this host, a single founder, listens for members of an existing cluster. Meanwhile it has no vote.
-    pub(crate) fn set_listening(&self, is_listening: bool) {
+    pub(crate) fn set_listening_for_cluster(&self, is_listening: bool) {
         self.state().entry.is_listening = is_listening;
     }
 
@@ -243,13 +249,13 @@ impl AdmissionGate {
     }
 
     /// Returns whether this host may vote in a group.
-    pub(crate) fn suffrage(&self, group: GroupId) -> Suffrage {
+    pub(crate) fn suffrage(&self, group: GroupId) -> VotingPermission {
         let state = self.state();
         let is_granted = state.identity.confirmed && !state.entry.is_listening && state.origin.stopped_by.is_none();
-        Suffrage { is_granted, has_joined: state.has_joined(group) }
+        VotingPermission { is_granted, has_joined: state.has_joined(group) }
     }
 
-    /// Returns whether each incoming message must be checked with [`accepts_from`](Self::accepts_from). Nearly always
+    /// Returns whether each incoming message must be checked with [`accepts_message_from`](Self::accepts_message_from). Nearly always
     /// `false`.
     pub(crate) fn must_check_senders(&self) -> bool {
         self.must_check_senders.load(Ordering::Acquire)
@@ -257,7 +263,7 @@ impl AdmissionGate {
 
     /// Returns whether a message may be processed, although its sender may have been admitted before this host knew its
     /// own founding.
-    pub(crate) fn accepts_from(&self, peer: NodeId, sender: SenderRole) -> (bool, GateActions) {
+    pub(crate) fn accepts_message_from(&self, peer: NodeId, sender: SenderRole) -> (bool, GateActions) {
         let mut state = self.state();
         let verdict = match state.admitted.get(&peer) {
             Some(_) if state.is_pending() || state.identity.incarnation == UNKNOWN => {

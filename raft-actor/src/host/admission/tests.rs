@@ -32,7 +32,7 @@ impl AdmissionGate {
     }
 
     fn accepts(&self, peer: NodeId, sender: SenderRole) -> (bool, BTreeSet<NodeId>) {
-        let (takes, orders) = self.accepts_from(peer, sender);
+        let (takes, orders) = self.accepts_message_from(peer, sender);
         (takes, orders.disconnect.into_keys().collect())
     }
 

@@ -11,7 +11,7 @@ use raft_actor_core::{DiskSpace, GroupId};
 
 use super::{LogClient, LogStorageActor};
 use crate::log_storage::LogError;
-use crate::log_storage::reclaim_space::{GroupSpace, MeasuredSpace, ReclaimAttempt, SpaceReclaimer, allowance_bytes};
+use crate::log_storage::reclaim_space::{GroupSpace, LogReclaimState, MeasuredSpace, SpaceReclaimer, allowance_bytes};
 
 /// Time between two measurements of the free space.
 const MEASURE_EVERY: Duration = Duration::from_secs(1);
@@ -27,21 +27,21 @@ const SHRINK_STEPS_MAX: u32 = 4;
 /// What the log tells a node about the space of its disk.
 #[derive(Debug, Clone, Message)]
 #[rtype(result = "()")]
-pub(crate) enum SpaceNotice {
+pub(crate) enum DiskSpaceNotice {
     /// The node is to report here how much space its group takes up.
-    Watched(Arc<SpaceUsage>),
+    Watched(Arc<GroupSpaceUsage>),
     /// How much space the log has for more entries.
     Changed(DiskSpace),
     /// Number of bytes of commands that the group may store from now on, although the disk is full.
     Allowance(u64),
     /// The node is to take a snapshot, purge its log except for this tail, and then call
-    /// [`SpaceUsage::report_reclaim_outcome`].
+    /// [`GroupSpaceUsage::report_reclaim_outcome`].
     FreeLog { tail_bytes_max: u64 },
 }
 
 /// The space that a group takes up. Its node writes it, and the log's actor reads it.
 #[derive(Debug, Default)]
-pub(crate) struct SpaceUsage {
+pub(crate) struct GroupSpaceUsage {
     /// Size of the applied entries in the log.
     pub(crate) log_bytes: AtomicU64,
     /// Size of the newest snapshot.
@@ -50,8 +50,8 @@ pub(crate) struct SpaceUsage {
     has_failed: AtomicBool,
 }
 
-impl SpaceUsage {
-    /// Reports the outcome of [`SpaceNotice::FreeLog`]. The sizes must be up to date.
+impl GroupSpaceUsage {
+    /// Reports the outcome of [`DiskSpaceNotice::FreeLog`]. The sizes must be up to date.
     pub(crate) fn report_reclaim_outcome(&self, has_failed: bool) {
         self.has_failed.store(has_failed, Ordering::Relaxed);
         self.is_freeing.store(false, Ordering::Release);
@@ -59,9 +59,9 @@ impl SpaceUsage {
 
     fn read(&self, group: GroupId) -> GroupSpace {
         let attempt = match (self.is_freeing.load(Ordering::Acquire), self.has_failed.load(Ordering::Relaxed)) {
-            (true, _) => ReclaimAttempt::UnderWay,
-            (false, true) => ReclaimAttempt::Failed,
-            (false, false) => ReclaimAttempt::Succeeded,
+            (true, _) => LogReclaimState::UnderWay,
+            (false, true) => LogReclaimState::Failed,
+            (false, false) => LogReclaimState::Succeeded,
         };
         let [log_bytes, snapshot_bytes] = [&self.log_bytes, &self.snapshot_bytes].map(|n| n.load(Ordering::Relaxed));
         GroupSpace { group, log_bytes, snapshot_bytes, attempt }
@@ -70,12 +70,12 @@ impl SpaceUsage {
 
 /// What the log's actor knows about the space of its disk.
 #[derive(Default)]
-pub(super) struct SpaceMonitor {
+pub(super) struct DiskSpaceMonitor {
     /// How much space there is for more entries, as the nodes were last told.
     level: DiskSpace,
     /// The allowance that the nodes were last told since the room changed.
     allowance_bytes: Option<u64>,
-    usages: BTreeMap<GroupId, Arc<SpaceUsage>>,
+    usages: BTreeMap<GroupId, Arc<GroupSpaceUsage>>,
     reclaimer: SpaceReclaimer,
     /// Size of the entries that were written since the last measurement.
     pub(super) unmeasured_bytes: u64,
@@ -85,15 +85,15 @@ pub(super) struct SpaceMonitor {
 
 impl LogStorageActor {
     /// Begins to watch the space of a group that has started.
-    pub(super) fn watch_group(&mut self, client: &LogClient) {
-        let usage = Arc::<SpaceUsage>::default();
+    pub(super) fn watch_group_space(&mut self, client: &LogClient) {
+        let usage = Arc::<GroupSpaceUsage>::default();
         self.watch.usages.insert(client.group, Arc::clone(&usage));
-        client.space_notices.do_send(SpaceNotice::Watched(usage));
+        client.space_notices.do_send(DiskSpaceNotice::Watched(usage));
         if self.watch.level != DiskSpace::Enough {
-            client.space_notices.do_send(SpaceNotice::Changed(self.watch.level));
+            client.space_notices.do_send(DiskSpaceNotice::Changed(self.watch.level));
         }
         if let Some(bytes) = self.watch.allowance_bytes {
-            client.space_notices.do_send(SpaceNotice::Allowance(bytes));
+            client.space_notices.do_send(DiskSpaceNotice::Allowance(bytes));
         }
     }
 
@@ -158,9 +158,11 @@ impl LogStorageActor {
         for group in plan.groups {
             tracing::info!(%group, free_bytes = disk.free_bytes, "the disk is short of space; a snapshot frees the log");
             self.watch.usages[&group].is_freeing.store(true, Ordering::Release);
-            self.clients[&group].space_notices.do_send(SpaceNotice::FreeLog { tail_bytes_max: plan.tail_bytes_max });
+            self.clients[&group]
+                .space_notices
+                .do_send(DiskSpaceNotice::FreeLog { tail_bytes_max: plan.tail_bytes_max });
         }
-        self.report_allowance(disk.free_bytes);
+        self.report_full_disk_allowance(disk.free_bytes);
         Ok(steps > 0 || was_under_way || self.watch.reclaimer.is_in_progress())
     }
 
@@ -184,13 +186,13 @@ impl LogStorageActor {
                  reserved. If no snapshot ends that, free some space or enlarge the disk; it notices that by itself"
             ),
         }
-        self.notify_all(&SpaceNotice::Changed(level));
+        self.notify_all(&DiskSpaceNotice::Changed(level));
         self.watch.allowance_bytes = None;
-        self.report_allowance(0);
+        self.report_full_disk_allowance(0);
     }
 
     /// Tells the nodes how many commands they may store on a full disk, if that has changed.
-    fn report_allowance(&mut self, free_bytes: u64) {
+    fn report_full_disk_allowance(&mut self, free_bytes: u64) {
         if self.watch.level != DiskSpace::Full {
             return;
         }
@@ -200,11 +202,11 @@ impl LogStorageActor {
         let left_bytes = storage.reserve_left_bytes().saturating_add(free_bytes);
         let bytes = allowance_bytes(left_bytes, storage.reserve_bytes(), self.clients.len());
         if self.watch.allowance_bytes.replace(bytes) != Some(bytes) {
-            self.notify_all(&SpaceNotice::Allowance(bytes));
+            self.notify_all(&DiskSpaceNotice::Allowance(bytes));
         }
     }
 
-    fn notify_all(&self, news: &SpaceNotice) {
+    fn notify_all(&self, news: &DiskSpaceNotice) {
         self.clients.values().for_each(|client| client.space_notices.do_send(news.clone()));
     }
 }

@@ -37,7 +37,7 @@ struct DescriptorReserve {
 }
 
 /// Returns whether the process or the machine has reached its limit of open files.
-pub(in crate::log_storage) fn lacks_descriptors(error: &io::Error) -> bool {
+pub(in crate::log_storage) fn is_open_file_limit_error(error: &io::Error) -> bool {
     const ENFILE: i32 = 23;
     const EMFILE: i32 = 24;
     matches!(error.raw_os_error(), Some(ENFILE | EMFILE))
@@ -65,7 +65,7 @@ impl DescriptorReserve {
 
     /// Closes a file, and keeps its descriptor if the reserve is not full. No other part of the process can take the
     /// descriptor in between, because `dup2` closes the file and reuses its number in one step.
-    fn close_and_keep(&self, file: File) {
+    fn close_into_reserve(&self, file: File) {
         let mut kept = self.descriptors();
         let mut descriptor = OwnedFd::from(file);
         if kept.len() < RESERVED
@@ -91,7 +91,7 @@ impl DescriptorReserve {
         let mut has_warned = false;
         loop {
             match open() {
-                Err(error) if lacks_descriptors(&error) => {
+                Err(error) if is_open_file_limit_error(&error) => {
                     if !std::mem::replace(&mut has_warned, true) {
                         tracing::warn!(%error, "the log needs a file descriptor, and this process has none left: raise \
                             its limit of open files (ulimit -n), or let it accept fewer connections");
@@ -161,7 +161,7 @@ impl Disk for HostDisk {
     fn sync_directory(&self, directory: &Path) -> io::Result<()> {
         let directory = self.open_fd(|| File::open(directory))?;
         let synced = directory.sync_all();
-        self.reserve.close_and_keep(directory);
+        self.reserve.close_into_reserve(directory);
         synced
     }
 
@@ -199,7 +199,7 @@ impl HostFile {
 impl Drop for HostFile {
     fn drop(&mut self) {
         if let Some(RealFile(file)) = self.file.take() {
-            self.reserve.close_and_keep(file);
+            self.reserve.close_into_reserve(file);
         }
     }
 }
@@ -263,7 +263,7 @@ mod tests {
         drop(reserve.take_one());
         let file = tempfile::tempfile().expect("a file");
         let number = file.as_raw_fd();
-        reserve.close_and_keep(file);
+        reserve.close_into_reserve(file);
         let kept = reserve.descriptors();
         assert_eq!((kept.len(), kept.last().map(AsRawFd::as_raw_fd)), (RESERVED, Some(number)));
     }
@@ -285,7 +285,7 @@ mod tests {
                 pauses < 5
             },
         );
-        assert!(lacks_descriptors(&error.expect_err("there never is one")));
+        assert!(is_open_file_limit_error(&error.expect_err("there never is one")));
         assert_eq!(pauses, 5);
     }
 

@@ -90,7 +90,7 @@ impl Disk for RealDisk {
 
     fn lock(&self, path: &Path) -> io::Result<Option<Box<dyn Lock>>> {
         let file = OpenOptions::new().read(true).write(true).create(true).truncate(false).open(path)?;
-        lock_file(file, File::try_lock, lock_retry_delay())
+        lock_file(file, File::try_lock, lock_retry_waiter())
     }
 
     /// Gives the file a second name. Copies it where the file system cannot do that.
@@ -170,7 +170,7 @@ const LOCK_PAUSE: Duration = Duration::from_millis(10);
 const LOCK_PAUSES: u32 = 25;
 
 /// Returns a function that waits before the next attempt to take a lock. It returns `false` after the last one.
-fn lock_retry_delay() -> impl FnMut() -> bool {
+fn lock_retry_waiter() -> impl FnMut() -> bool {
     let mut pauses_left = LOCK_PAUSES;
     move || {
         std::thread::sleep(LOCK_PAUSE);
@@ -181,7 +181,7 @@ fn lock_retry_delay() -> impl FnMut() -> bool {
 
 /// Locks a file together with others that only read. Returns `None` if another process holds it exclusively.
 pub(super) fn lock_shared(file: File) -> io::Result<Option<Box<dyn Lock>>> {
-    lock_file(file, File::try_lock_shared, lock_retry_delay())
+    lock_file(file, File::try_lock_shared, lock_retry_waiter())
 }
 
 /// Locks a file with `attempt`. If another process holds the lock, calls `pause` and tries again. Returns `None` once

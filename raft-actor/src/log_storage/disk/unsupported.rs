@@ -11,7 +11,7 @@ use super::{Disk, DiskFile, Lock};
 pub(crate) struct HostDisk;
 
 /// Returns whether the process has reached its limit of open files.
-pub(in crate::log_storage) fn lacks_descriptors(_: &io::Error) -> bool {
+pub(in crate::log_storage) fn is_open_file_limit_error(_: &io::Error) -> bool {
     false
 }
 

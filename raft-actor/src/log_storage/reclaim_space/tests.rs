@@ -7,7 +7,7 @@ fn disk(level: DiskSpace, free_bytes: u64) -> MeasuredSpace {
 }
 
 fn group(id: u64, log_bytes: u64, snapshot_bytes: u64) -> GroupSpace {
-    GroupSpace { group: id.into(), log_bytes, snapshot_bytes, attempt: ReclaimAttempt::Succeeded }
+    GroupSpace { group: id.into(), log_bytes, snapshot_bytes, attempt: LogReclaimState::Succeeded }
 }
 
 fn at(seconds: u64) -> Time {
@@ -46,7 +46,7 @@ fn groups_snapshot_by_log_size_as_space_allows() {
 #[test]
 fn oversized_snapshot_gets_reserve_once() {
     let (mut relief, low) = (SpaceReclaimer::default(), disk(DiskSpace::Low, 10));
-    let failed = [GroupSpace { attempt: ReclaimAttempt::Failed, ..group(1, 300, 0) }];
+    let failed = [GroupSpace { attempt: LogReclaimState::Failed, ..group(1, 300, 0) }];
     let mut attempts = Vec::new();
     for second in 0..2_000 {
         let plan = relief.plan(at(second), &low, &failed);
@@ -60,9 +60,9 @@ fn oversized_snapshot_gets_reserve_once() {
 fn reserve_is_lent_until_snapshot_or_group_ends() {
     let (mut relief, low) = (SpaceReclaimer::default(), disk(DiskSpace::Low, 10));
     let with = |attempt| [GroupSpace { attempt, ..group(1, 300, 0) }];
-    relief.plan(at(0), &low, &with(ReclaimAttempt::Succeeded));
-    relief.plan(at(1), &low, &with(ReclaimAttempt::Failed));
-    let plan = relief.plan(at(2), &low, &with(ReclaimAttempt::UnderWay));
+    relief.plan(at(0), &low, &with(LogReclaimState::Succeeded));
+    relief.plan(at(1), &low, &with(LogReclaimState::Failed));
+    let plan = relief.plan(at(2), &low, &with(LogReclaimState::UnderWay));
     assert!(plan.lends_reserve && plan.groups.is_empty());
     assert!(!relief.plan(at(3), &low, &[]).lends_reserve);
 }

@@ -48,7 +48,7 @@ use rand::RngExt;
 
 use self::namespace::{FileId, Namespace};
 use self::page_cache::FileContent;
-use self::process::ProcessDisk;
+use self::process::ProcessDiskView;
 use super::disk::Disk;
 
 mod namespace;
@@ -217,7 +217,7 @@ impl SimDisk {
         let mut state = self.state();
         state.end_process();
         state.died_of_order = false;
-        Arc::new(ProcessDisk { disk: self.clone(), number: state.process })
+        Arc::new(ProcessDiskView { disk: self.clone(), number: state.process })
     }
 
     /// Kills the process. The page cache stays, and the locks are released.

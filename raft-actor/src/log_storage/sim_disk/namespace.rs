@@ -18,17 +18,17 @@ pub(super) struct Namespace {
     /// File names on the disk, without the changes that are not synced yet.
     durable: BTreeMap<PathBuf, FileId>,
     /// Changes that are not on the disk yet, in order.
-    changes: Vec<NameChange>,
+    changes: Vec<NamespaceChange>,
 }
 
 #[derive(Debug, Clone)]
-pub(super) enum NameChange {
+pub(super) enum NamespaceChange {
     Create(PathBuf, FileId),
     Rename(PathBuf, PathBuf),
     Remove(PathBuf),
 }
 
-impl NameChange {
+impl NamespaceChange {
     /// Returns the directory that has to be synced to make this change durable.
     fn directory(&self) -> Option<&Path> {
         match self {
@@ -99,7 +99,7 @@ impl Namespace {
         &self.cached
     }
 
-    pub(super) fn apply_change(&mut self, change: NameChange) {
+    pub(super) fn apply_change(&mut self, change: NamespaceChange) {
         change.apply(&mut self.cached);
         self.changes.push(change);
     }
@@ -131,7 +131,8 @@ impl Namespace {
 
     /// Returns whether a file has a name, or could get one in a crash.
     pub(super) fn may_refer_to(&self, file: FileId) -> bool {
-        let is_created = |change: &NameChange| matches!(change, NameChange::Create(_, created) if *created == file);
+        let is_created =
+            |change: &NamespaceChange| matches!(change, NamespaceChange::Create(_, created) if *created == file);
         self.cached.values().chain(self.durable.values()).any(|named| *named == file)
             || self.changes.iter().any(is_created)
     }

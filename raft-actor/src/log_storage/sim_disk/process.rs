@@ -5,24 +5,24 @@ use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 use std::sync::MutexGuard;
 
-use super::namespace::{FileId, NameChange};
+use super::namespace::{FileId, NamespaceChange};
 use super::{DiskState, SimDisk};
 use crate::log_storage::disk::{Disk, DiskFile, Lock};
 
 /// A process. It is dead once it was killed or another process has started.
 #[derive(Clone)]
-pub(super) struct ProcessDisk {
+pub(super) struct ProcessDiskView {
     pub(super) disk: SimDisk,
     pub(super) number: u64,
 }
 
-impl fmt::Debug for ProcessDisk {
+impl fmt::Debug for ProcessDiskView {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(formatter, "process {} on {:?}", self.number, self.disk)
     }
 }
 
-impl ProcessDisk {
+impl ProcessDiskView {
     /// Returns the state of the disk. Fails if the process is dead.
     fn state(&self) -> io::Result<MutexGuard<'_, DiskState>> {
         let state = self.disk.state();
@@ -48,7 +48,7 @@ impl ProcessDisk {
         Ok((state, dies))
     }
 
-    fn change_name(&self, change: impl FnOnce(&mut DiskState) -> io::Result<NameChange>) -> io::Result<()> {
+    fn change_name(&self, change: impl FnOnce(&mut DiskState) -> io::Result<NamespaceChange>) -> io::Result<()> {
         let (mut state, dies) = self.begin_change()?;
         if dies {
             return Err(dead_process_error());
@@ -68,7 +68,7 @@ fn dead_process_error() -> io::Error {
     io::Error::other("the process is dead")
 }
 
-impl Disk for ProcessDisk {
+impl Disk for ProcessDiskView {
     fn takes_no_time(&self) -> bool {
         self.disk.state().takes_no_time
     }
@@ -91,7 +91,7 @@ impl Disk for ProcessDisk {
         self.change_name(|state| {
             state.names.check_creatable(path)?;
             let id = *created.insert(state.new_file());
-            Ok(NameChange::Create(path.to_owned(), id))
+            Ok(NamespaceChange::Create(path.to_owned(), id))
         })?;
         Ok(self.file(&mut *self.state()?, created.expect("it was created")))
     }
@@ -106,14 +106,14 @@ impl Disk for ProcessDisk {
         self.change_name(|state| {
             state.names.find(from)?;
             state.names.check_creatable(to)?;
-            Ok(NameChange::Rename(from.to_owned(), to.to_owned()))
+            Ok(NamespaceChange::Rename(from.to_owned(), to.to_owned()))
         })
     }
 
     fn remove(&self, path: &Path) -> io::Result<()> {
         self.change_name(|state| {
             state.names.find(path)?;
-            Ok(NameChange::Remove(path.to_owned()))
+            Ok(NamespaceChange::Remove(path.to_owned()))
         })
     }
 
@@ -140,7 +140,7 @@ impl Disk for ProcessDisk {
 
 #[derive(Debug)]
 struct SimLock {
-    process: ProcessDisk,
+    process: ProcessDiskView,
     path: PathBuf,
 }
 
@@ -158,7 +158,7 @@ impl Drop for SimLock {
 
 #[derive(Debug)]
 struct SimFile {
-    process: ProcessDisk,
+    process: ProcessDiskView,
     id: FileId,
 }
 

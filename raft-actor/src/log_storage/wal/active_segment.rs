@@ -4,14 +4,14 @@ use std::io::ErrorKind;
 use std::path::Path;
 use std::sync::Arc;
 
-use super::batch::{RecordBatch, RecordLabel};
+use super::batch::{RecordBatch, RecordContentFields};
 use super::files::{SpareFile, WalDirectory};
 use super::index::WalIndex;
 use super::record::{HEADER_BYTES, LAST, RecordHeader, RecordKind};
 use super::segment::{FORMAT_VERSION, Segment, SegmentHeader};
 use crate::log_storage::LogError;
 use crate::log_storage::disk::DiskFile;
-use crate::log_storage::error::{io_error, lacks_space};
+use crate::log_storage::error::{io_error, is_out_of_space_error};
 
 /// How far zeros are written ahead of small batches. A sync into blocks that were written before takes much less time
 /// than a sync that makes the file grow. The next sync also waits for the zeros, so more of them would be a longer pause.
@@ -65,7 +65,7 @@ impl MissingResource {
 
 /// How a new segment continues the log.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct SegmentLink {
+pub(super) struct SegmentContinuation {
     /// The number of the new segment.
     pub(super) number: u32,
     /// The offset at which the previous segment ends, if there is one.
@@ -75,7 +75,7 @@ pub(super) struct SegmentLink {
 }
 
 /// A record to copy from an old segment: the fields of its header that describe the content, and its payload.
-pub(super) type CopiedRecord = (RecordLabel, Vec<u8>);
+pub(super) type RecordToCopy = (RecordContentFields, Vec<u8>);
 
 impl ActiveSegment {
     /// Creates a segment with two batches: the encoded `beginning`, and one with the records `carried`. Returns the
@@ -83,9 +83,9 @@ impl ActiveSegment {
     pub(super) fn begin(
         files: &WalDirectory,
         spare: Option<SpareFile>,
-        link: SegmentLink,
+        link: SegmentContinuation,
         beginning: &[u8],
-        carried: &[CopiedRecord],
+        carried: &[RecordToCopy],
     ) -> Result<(Self, Vec<u8>), LogError> {
         let prepared = Self::prepare(files, spare, link, beginning, carried)?;
         files.publish_next_segment(link.number)?;
@@ -96,9 +96,9 @@ impl ActiveSegment {
     pub(super) fn prepare(
         files: &WalDirectory,
         spare: Option<SpareFile>,
-        link: SegmentLink,
+        link: SegmentContinuation,
         beginning: &[u8],
-        carried: &[CopiedRecord],
+        carried: &[RecordToCopy],
     ) -> Result<(Self, Vec<u8>), LogError> {
         let path = files.segment_path(link.number);
         let too_large = |_| too_large(&path);
@@ -208,8 +208,8 @@ impl ActiveSegment {
     }
 
     /// Returns how the next segment continues the log.
-    pub(super) fn next_segment_link(&self) -> SegmentLink {
-        SegmentLink {
+    pub(super) fn next_segment_link(&self) -> SegmentContinuation {
+        SegmentContinuation {
             number: self.segment.number.checked_add(1).expect("four thousand million segments outlast any disk"),
             previous_end: Some(u32::try_from(self.end).expect("a batch beyond 4 GiB is refused")),
             first_batch: self.first_batch + u64::from(self.next_batch),
@@ -221,7 +221,7 @@ impl ActiveSegment {
 /// systems.
 fn truncate(file: &dyn DiskFile, path: &Path, length: u64) -> Result<(), LogError> {
     match file.truncate(length) {
-        Err(error) if !lacks_space(&error) => Err(io_error("truncate", path)(error)),
+        Err(error) if !is_out_of_space_error(&error) => Err(io_error("truncate", path)(error)),
         Ok(()) | Err(_) => Ok(()),
     }
 }
@@ -262,13 +262,13 @@ pub(super) fn write_seal(segment: &Segment, end: u32, batch: u32) -> Result<(), 
         Ok(()) => segment.file.sync_data().map_err(io_error("sync", &segment.path)),
         // Ignore the lack of space. The log does not depend on the seal, the record that ends a segment, and the next
         // opening writes it again.
-        Err(error) if lacks_space(&error) => Ok(()),
+        Err(error) if is_out_of_space_error(&error) => Ok(()),
         Err(error) => Err(io_error("write to", &segment.path)(error)),
     }
 }
 
 /// Encodes the first batch of a segment: how the segment continues the log, and the state of all groups.
-pub(super) fn encode_beginning(link: SegmentLink, index: &WalIndex) -> Vec<u8> {
+pub(super) fn encode_first_batch(link: SegmentContinuation, index: &WalIndex) -> Vec<u8> {
     let beginning = SegmentHeader {
         version: FORMAT_VERSION,
         first_batch: link.first_batch,
@@ -278,10 +278,11 @@ pub(super) fn encode_beginning(link: SegmentLink, index: &WalIndex) -> Vec<u8> {
     let encoded = rmp_serde::to_vec_named(&beginning).expect("numbers can be encoded");
     let mut buffer = Vec::new();
     let mut batch = RecordBatch::begin(&mut buffer, 0, link.number, 0);
-    batch.record(RecordLabel::for_segment(RecordKind::Segment, u64::from(link.number)), &encoded);
+    batch.record(RecordContentFields::for_segment(RecordKind::Segment, u64::from(link.number)), &encoded);
     for (id, group) in &index.groups {
         let encoded = rmp_serde::to_vec_named(&group.shape).expect("a shape is plain data");
-        let label = RecordLabel { group: id.get(), ..RecordLabel::for_segment(RecordKind::GroupState, 0) };
+        let label =
+            RecordContentFields { group: id.get(), ..RecordContentFields::for_segment(RecordKind::GroupState, 0) };
         batch.record(label, &encoded);
     }
     batch.finish();

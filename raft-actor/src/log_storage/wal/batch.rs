@@ -22,7 +22,7 @@ pub(super) struct RecordBatch<'a> {
 
 /// The fields of a record's header that describe its content.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct RecordLabel {
+pub(super) struct RecordContentFields {
     pub(super) kind: RecordKind,
     pub(super) flags: u8,
     pub(super) group: u64,
@@ -30,7 +30,7 @@ pub(super) struct RecordLabel {
     pub(super) index: u64,
 }
 
-impl RecordLabel {
+impl RecordContentFields {
     /// Returns the header fields for a record that concerns the segment and no group.
     pub(super) const fn for_segment(kind: RecordKind, index: u64) -> Self {
         Self { kind, flags: 0, group: 0, term: 0, index }
@@ -67,7 +67,7 @@ impl<'a> RecordBatch<'a> {
 
     /// Adds a list of all groups with their hard states. These are then known even if earlier records are damaged.
     pub(super) fn add_hard_states(&mut self, hard_states: &[(GroupId, HardState)]) {
-        self.record(RecordLabel::for_segment(RecordKind::Barrier, hard_states.len() as u64), &[]);
+        self.record(RecordContentFields::for_segment(RecordKind::Barrier, hard_states.len() as u64), &[]);
         hard_states.iter().for_each(|(group, hard_state)| self.hard_state(*group, *hard_state));
     }
 
@@ -76,7 +76,7 @@ impl<'a> RecordBatch<'a> {
         let (voted, index) = vote.map_or((0, 0), |vote| (VOTED, vote.get()));
         let damaged = if damage.is_some() { DAMAGED } else { 0 };
         let damage = damage.map(|damage| damage.0.to_le_bytes());
-        let label = RecordLabel {
+        let label = RecordContentFields {
             kind: RecordKind::HardState,
             flags: voted | damaged,
             group: group.get(),
@@ -87,7 +87,7 @@ impl<'a> RecordBatch<'a> {
     }
 
     fn add_marker_record(&mut self, group: GroupId, kind: RecordKind, term: u64, index: LogIndex) {
-        self.record(RecordLabel { kind, flags: 0, group: group.get(), term, index: index.get() }, &[]);
+        self.record(RecordContentFields { kind, flags: 0, group: group.get(), term, index: index.get() }, &[]);
     }
 
     fn entries(&mut self, group: GroupId, entries: &Entries) {
@@ -96,7 +96,7 @@ impl<'a> RecordBatch<'a> {
             let LogPosition { term, index } = run.first();
             assert_eq!(Some(index), expected, "entries must follow on");
             expected = Some(run.last().index.next());
-            let mut label = RecordLabel {
+            let mut label = RecordContentFields {
                 kind: RecordKind::Noop,
                 flags: 0,
                 group: group.get(),
@@ -114,20 +114,20 @@ impl<'a> RecordBatch<'a> {
                 Run::Noop(_) => self.record(label, &[]),
                 Run::Configuration(_, configuration) => {
                     let encoded = rmp_serde::to_vec_named(configuration).expect("a configuration is plain data");
-                    self.record(RecordLabel { kind: RecordKind::Configuration, ..label }, &encoded);
+                    self.record(RecordContentFields { kind: RecordKind::Configuration, ..label }, &encoded);
                 }
             }
         }
     }
 
     /// Adds a copy of an entry that an older segment contains.
-    pub(super) fn add_moved_entry(&mut self, mut label: RecordLabel, payload: &[u8]) {
+    pub(super) fn add_moved_entry(&mut self, mut label: RecordContentFields, payload: &[u8]) {
         label.flags |= MOVED;
         self.record(label, payload);
     }
 
     /// Adds a record.
-    pub(super) fn record(&mut self, label: RecordLabel, payload: &[u8]) {
+    pub(super) fn record(&mut self, label: RecordContentFields, payload: &[u8]) {
         let header = RecordHeader {
             payload_crc: crc32fast::hash(payload),
             length: u32::try_from(payload.len()).expect("commands are limited to far less than 4 GiB"),

@@ -122,7 +122,7 @@ impl WalDirectory {
 
     /// Turns the file that reserves space for a full disk into a spare file, which the next segment can reuse. Returns
     /// whether there was such a file.
-    pub(super) fn release_reserve(&self) -> Result<bool, LogError> {
+    pub(super) fn turn_reserve_into_spare(&self) -> Result<bool, LogError> {
         let path = self.directory.join(RESERVE_NAME);
         match self.disk.rename(&path, &self.directory.join(spare_name(0))) {
             Err(error) if error.kind() == ErrorKind::NotFound => return Ok(false),

@@ -68,7 +68,7 @@ pub(crate) use salvage::SalvagedLog;
 pub(crate) use salvaged_group::SalvagedGroup;
 
 use self::active_segment::{ActiveSegment, MissingResource};
-use self::batch::{RecordBatch, RecordLabel};
+use self::batch::{RecordBatch, RecordContentFields};
 use self::files::{SpareFile, WalDirectory};
 use self::index::WalIndex;
 use self::open::OpenedWal;
@@ -92,7 +92,7 @@ const RESTATEMENTS_APART: u64 = 16;
 const BUFFER_KEPT_BYTES: usize = 8 << 20;
 
 /// An entry to copy to the end of the log, so that its old segment can be removed.
-type EntryToMove = (RecordLabel, Bytes);
+type EntryToMove = (RecordContentFields, Bytes);
 
 /// A durable [`LogStorage`] that consists of segment files in a directory.
 #[derive(Debug)]
@@ -167,7 +167,7 @@ impl Wal {
         let opened = match open::open(&files, &options) {
             // After a crash, the log continues in a new file. If the disk is full, use the file that reserves space for
             // this case.
-            Err(error) if error.is_out_of_space() && files.release_reserve()? => open::open(&files, &options),
+            Err(error) if error.is_out_of_space() && files.turn_reserve_into_spare()? => open::open(&files, &options),
             opened => opened,
         };
         let OpenedWal { index, older, active, spare, is_settled } = opened?;
@@ -196,9 +196,12 @@ impl Wal {
     }
 
     /// Runs an operation. If it fails or panics, the log stops for good.
-    fn run_or_stop<T>(&mut self, step: impl FnOnce(&mut Self) -> Result<T, LogError>) -> Result<T, LogError> {
+    fn run_and_stop_on_failure<T>(
+        &mut self,
+        step: impl FnOnce(&mut Self) -> Result<T, LogError>,
+    ) -> Result<T, LogError> {
         self.shared.check_running()?;
-        let mut sentinel = FailureGuard { shared: Arc::clone(&self.shared), is_armed: true };
+        let mut sentinel = StopOnFailureGuard { shared: Arc::clone(&self.shared), is_armed: true };
         let result = step(self);
         sentinel.is_armed = result.is_err();
         result
@@ -229,7 +232,7 @@ impl Wal {
         self.unrestated_bytes += self.buffer.len() as u64;
         self.is_unsynced = true;
         self.is_settled = false;
-        index_batch(&mut self.shared.index(), &self.active.segment, start, &self.buffer)
+        add_batch_to_index(&mut self.shared.index(), &self.active.segment, start, &self.buffer)
             .expect("a batch was checked before it was encoded");
         if self.buffer.capacity() > BUFFER_KEPT_BYTES {
             self.buffer = Vec::new();
@@ -310,20 +313,20 @@ impl Wal {
     /// Writes a barrier: a record that shows that the batch before it was durable. Damage to that batch then no longer
     /// looks like an interrupted write. Returns whether there was space for the barrier.
     fn write_barrier(&mut self) -> Result<bool, LogError> {
-        self.is_settled =
-            self.append_if_it_fits(&|batch| batch.record(RecordLabel::for_segment(RecordKind::Barrier, 0), &[]))?;
+        self.is_settled = self
+            .append_if_it_fits(&|batch| batch.record(RecordContentFields::for_segment(RecordKind::Barrier, 0), &[]))?;
         self.sync_batch()?;
         Ok(self.is_settled)
     }
 }
 
 /// Stops the log if an operation fails or panics.
-struct FailureGuard {
+struct StopOnFailureGuard {
     shared: Arc<ReaderState>,
     is_armed: bool,
 }
 
-impl Drop for FailureGuard {
+impl Drop for StopOnFailureGuard {
     fn drop(&mut self) {
         if self.is_armed {
             self.shared.stop();
@@ -351,7 +354,7 @@ impl LogStorage for Wal {
 
     /// Writes everything as one batch. Syncs the previous batch first, if that has not happened.
     fn write(&mut self, writes: &[GroupWrite]) -> Result<(), LogError> {
-        self.run_or_stop(|wal| {
+        self.run_and_stop_on_failure(|wal| {
             wal.sync_batch()?;
             check(&wal.shared.index(), writes);
             let moves = wal.next_entries_to_move(writes)?;
@@ -381,7 +384,7 @@ impl LogStorage for Wal {
     }
 
     fn sync(&mut self) -> Result<(), LogError> {
-        self.run_or_stop(Self::sync_batch)
+        self.run_and_stop_on_failure(Self::sync_batch)
     }
 
     fn reader(&self) -> Arc<dyn LogReader> {
@@ -395,7 +398,7 @@ impl LogStorage for Wal {
     /// Does one piece of work that can wait: copies entries out of an old segment, writes all hard states again, writes
     /// a barrier after the last batch, or prepares zeros.
     fn idle(&mut self) -> Result<bool, LogError> {
-        self.run_or_stop(Self::idle_step)
+        self.run_and_stop_on_failure(Self::idle_step)
     }
 
     fn room(&self) -> DiskSpace {
@@ -408,7 +411,7 @@ impl LogStorage for Wal {
     }
 
     fn make_room(&mut self) -> Result<(), LogError> {
-        self.run_or_stop(|wal| {
+        self.run_and_stop_on_failure(|wal| {
             if wal.active.shortage == MissingResource::None {
                 wal.active.shortage = MissingResource::Disk;
             }
@@ -430,15 +433,15 @@ impl LogStorage for Wal {
 
     fn lend_reserve(&mut self, is_lent: bool) -> Result<(), LogError> {
         let was_lent = std::mem::replace(&mut self.is_lending, is_lent);
-        if is_lent && !was_lent { self.run_or_stop(Self::release_most_of_reserve) } else { Ok(()) }
+        if is_lent && !was_lent { self.run_and_stop_on_failure(Self::release_most_of_reserve) } else { Ok(()) }
     }
 
     fn shrink(&mut self) -> Result<bool, LogError> {
-        self.run_or_stop(Self::release_space_step)
+        self.run_and_stop_on_failure(Self::release_space_step)
     }
 
     fn close(&mut self) -> Result<(), LogError> {
-        self.run_or_stop(|wal| {
+        self.run_and_stop_on_failure(|wal| {
             wal.sync_batch()?;
             // Write the hard states again, unless nothing but a barrier record, which has no data, was written since
             // the last time.
@@ -455,7 +458,12 @@ impl LogStorage for Wal {
 }
 
 /// Adds the records of an encoded batch, which is written at `start` of `segment`, to the index.
-fn index_batch(index: &mut WalIndex, segment: &Arc<Segment>, start: u64, batch: &[u8]) -> Result<(), &'static str> {
+fn add_batch_to_index(
+    index: &mut WalIndex,
+    segment: &Arc<Segment>,
+    start: u64,
+    batch: &[u8],
+) -> Result<(), &'static str> {
     let mut rest = batch;
     while let Some(header) = RecordHeader::decode_trusted(rest) {
         let offset = start + (batch.len() - rest.len()) as u64;

@@ -16,8 +16,10 @@ use raft_actor_core::GroupId;
 use serde::Deserialize;
 
 use super::WalOptions;
-use super::active_segment::{ActiveSegment, CopiedRecord, MissingResource, SegmentLink, encode_beginning, write_seal};
-use super::batch::RecordLabel;
+use super::active_segment::{
+    ActiveSegment, MissingResource, RecordToCopy, SegmentContinuation, encode_first_batch, write_seal,
+};
+use super::batch::RecordContentFields;
 use super::files::{FileListing, SpareFile, WalDirectory};
 use super::index::WalIndex;
 use super::log_metadata::LogMetadata;
@@ -63,7 +65,7 @@ pub(super) fn open(files: &WalDirectory, options: &WalOptions) -> Result<OpenedW
 fn open_intact(files: &WalDirectory, options: &WalOptions) -> Result<OpenedWal, LogError> {
     let mut survey = files.list_files()?;
     repair::finish_interrupted_repair(files, &mut survey)?;
-    let spare = take_spare(files, &survey)?;
+    let spare = keep_one_spare(files, &survey)?;
     if survey.segments.is_empty() {
         return create_log(files, options, &survey, spare);
     }
@@ -104,13 +106,13 @@ fn create_log(
     }
     let number = survey.spares.last().map_or(1, |spare| spare.saturating_add(1));
     let index = WalIndex::default();
-    let link = SegmentLink { number, previous_end: None, first_batch: 1 };
-    let (active, _) = ActiveSegment::begin(files, spare, link, &encode_beginning(link, &index), &[])?;
+    let link = SegmentContinuation { number, previous_end: None, first_batch: 1 };
+    let (active, _) = ActiveSegment::begin(files, spare, link, &encode_first_batch(link, &index), &[])?;
     Ok(OpenedWal { index, older: VecDeque::new(), active, spare: None, is_settled: true })
 }
 
 /// Keeps one spare file, if there are any, and removes the others.
-fn take_spare(files: &WalDirectory, survey: &FileListing) -> Result<Option<SpareFile>, LogError> {
+fn keep_one_spare(files: &WalDirectory, survey: &FileListing) -> Result<Option<SpareFile>, LogError> {
     let Some((kept, others)) = survey.spares.split_last() else { return Ok(None) };
     others.iter().try_for_each(|number| files.remove_spare(*number))?;
     files.open_spare(*kept).map(Some)
@@ -283,7 +285,7 @@ fn continue_in_new_segment(
     start: u64,
     tail: &SegmentTail,
 ) -> Result<ActiveSegment, LogError> {
-    let mut carried: Vec<CopiedRecord> = Vec::new();
+    let mut carried: Vec<RecordToCopy> = Vec::new();
     let mut offset = start;
     while offset < tail.end {
         let place = u32::try_from(offset).expect("the walk came by here");
@@ -291,19 +293,19 @@ fn continue_in_new_segment(
         let (header, payload) =
             record.ok_or_else(|| damage_error(&last.segment.path, offset, "a record changed while it was read"))?;
         let RecordHeader { kind, flags, group, term, index, .. } = header;
-        carried.push((RecordLabel { kind, flags: flags & !LAST, group, term, index }, payload.to_vec()));
+        carried.push((RecordContentFields { kind, flags: flags & !LAST, group, term, index }, payload.to_vec()));
         offset += header.record_bytes();
     }
     let batches = if start == tail.end { tail.next_batch() } else { tail.batch };
     let previous_end = u32::try_from(start).expect("the walk came by here");
-    let link = SegmentLink {
+    let link = SegmentContinuation {
         number: last.segment.number.checked_add(1).expect("four thousand million segments outlast any disk"),
         previous_end: Some(previous_end),
         first_batch: last.beginning.first_batch + u64::from(batches),
     };
-    let (active, buffer) = ActiveSegment::begin(files, spare, link, &encode_beginning(link, index), &carried)?;
+    let (active, buffer) = ActiveSegment::begin(files, spare, link, &encode_first_batch(link, index), &carried)?;
     let first = active.end - buffer.len() as u64;
-    super::index_batch(index, &active.segment, first, &buffer)
+    super::add_batch_to_index(index, &active.segment, first, &buffer)
         .map_err(|what| damage_error(&active.segment.path, first, what))?;
     // The seal, which ends the old segment, overwrites the first of the copied records. They are not needed there any
     // more.

@@ -7,10 +7,10 @@
 
 use std::sync::Arc;
 
-use super::active_segment::{ActiveSegment, MissingResource, encode_beginning, write_seal, write_zeros};
-use super::batch::RecordLabel;
+use super::active_segment::{ActiveSegment, MissingResource, encode_first_batch, write_seal, write_zeros};
+use super::batch::RecordContentFields;
 use super::{EntryToMove, Wal};
-use crate::log_storage::disk::lacks_descriptors;
+use crate::log_storage::disk::is_open_file_limit_error;
 use crate::log_storage::error::io_error;
 use crate::log_storage::{GroupWrite, LogError};
 
@@ -33,7 +33,7 @@ impl Wal {
         // recycled when later segments start, unless the log becomes idle or too large.
         self.recycle_segments(1)?;
         let link = self.active.next_segment_link();
-        let beginning = encode_beginning(link, &self.shared.index());
+        let beginning = encode_first_batch(link, &self.shared.index());
         let next = match ActiveSegment::prepare(&self.files, self.spare.take(), link, &beginning, &[]) {
             Err(error) if error.is_out_of_space() => return Ok(Some(error)),
             prepared => prepared?.0,
@@ -118,7 +118,7 @@ impl Wal {
             .into_iter()
             .map(|location| {
                 let (header, payload) = self.shared.read_record(oldest, location)?;
-                let label = RecordLabel {
+                let label = RecordContentFields {
                     kind: header.kind,
                     flags: 0,
                     group: header.group,
@@ -162,7 +162,7 @@ impl Wal {
                 self.remove_spare_files()?;
                 Ok(false)
             }
-            Err(LogError::Io { source, .. }) if lacks_descriptors(&source) => Ok(false),
+            Err(LogError::Io { source, .. }) if is_open_file_limit_error(&source) => Ok(false),
             other => other,
         }
     }

@@ -5,7 +5,7 @@
 //! segment if the active one is the only one left.
 
 use super::Wal;
-use super::active_segment::encode_beginning;
+use super::active_segment::encode_first_batch;
 use super::space_reserve::SpaceReserve;
 use crate::log_storage::LogError;
 
@@ -43,7 +43,7 @@ impl Wal {
             return Ok(false);
         }
         // Each segment begins with the state of all groups, so a new one frees less than it seems.
-        let beginning_bytes = encode_beginning(self.active.next_segment_link(), &self.shared.index()).len() as u64;
+        let beginning_bytes = encode_first_batch(self.active.next_segment_link(), &self.shared.index()).len() as u64;
         if obsolete_bytes < piece_bytes + beginning_bytes {
             return Ok(false);
         }

@@ -19,8 +19,8 @@ use std::sync::Arc;
 use litemap::LiteMap;
 use raft_actor_core::{DamageId, GroupId, HardState};
 
-use super::active_segment::{ActiveSegment, CopiedRecord, SegmentLink, encode_beginning};
-use super::batch::RecordLabel;
+use super::active_segment::{ActiveSegment, RecordToCopy, SegmentContinuation, encode_first_batch};
+use super::batch::RecordContentFields;
 use super::files::{FileListing, WalDirectory};
 use super::index::{self, WalIndex};
 use super::log_metadata::LogMetadata;
@@ -50,7 +50,7 @@ const ONE_VOTER: &str = "Start the node again. If it is the only voter, there is
 
 /// Returns the advice for damage that is found while the log is in use. `index` shows whether every group has other
 /// voters that can repair it.
-pub(super) fn advice_while_running(index: &WalIndex, repair: bool) -> &'static str {
+pub(super) fn advice_for_damage_in_use(index: &WalIndex, repair: bool) -> &'static str {
     // A log that is being repaired may still lack the configurations that added the other members.
     let is_known = |shape: &&LogMetadata| shape.hard_state.term != TOMBSTONE.term && shape.hard_state.damage.is_none();
     let shapes = index.groups.values().map(|group| &group.shape);
@@ -88,7 +88,7 @@ pub(super) fn repair(files: &WalDirectory, options: &WalOptions, damage: LogErro
     let Some(last) = survey.segments.last() else { return Err(damage) };
     let words = LatestHardStates::read(files, *last)?;
     let mut index = read_intact_prefix(files, &survey.segments)?;
-    let repairers = repair_sources::sources_of_groups(files)?;
+    let repairers = repair_sources::repair_sources_of_groups(files)?;
     if repairers.values().any(|repairers| *repairers == RepairSources::None) {
         return Err(with_advice(damage, NO_PEER_ADVICE));
     }
@@ -103,8 +103,8 @@ pub(super) fn repair(files: &WalDirectory, options: &WalOptions, damage: LogErro
     tracing::warn!(segments = ?survey.segments, "{damage}");
     // Segments that were set aside for an earlier damage are no longer needed. Remove them to limit the disk usage.
     survey.aside.iter().try_for_each(|number| files.remove_set_aside_segment(*number))?;
-    let link = SegmentLink { number, previous_end: None, first_batch: 1 };
-    ActiveSegment::begin(files, None, link, &encode_beginning(link, &index), &carried)?;
+    let link = SegmentContinuation { number, previous_end: None, first_batch: 1 };
+    ActiveSegment::begin(files, None, link, &encode_first_batch(link, &index), &carried)?;
     files.set_aside(&survey.segments)
 }
 
@@ -268,7 +268,7 @@ fn mark_damaged(
 
 /// Reads the entries to keep, as many as fit into `bytes_max` for all groups together. Cuts off the others. The leader
 /// sends them again, like those that were lost.
-fn read_kept_entries(index: &mut WalIndex, bytes_max: u64) -> Result<Vec<CopiedRecord>, LogError> {
+fn read_kept_entries(index: &mut WalIndex, bytes_max: u64) -> Result<Vec<RecordToCopy>, LogError> {
     let mut carried = Vec::new();
     let mut bytes = 0;
     for group in index.groups.values_mut() {
@@ -286,8 +286,10 @@ fn read_kept_entries(index: &mut WalIndex, bytes_max: u64) -> Result<Vec<CopiedR
                     return Err(damage_error(&segment.path, place, "a record changed while it was read"));
                 };
                 let RecordHeader { kind, flags, group, term, index, .. } = header;
-                carried
-                    .push((RecordLabel { kind, flags: (flags & !LAST) | MOVED, group, term, index }, payload.to_vec()));
+                carried.push((
+                    RecordContentFields { kind, flags: (flags & !LAST) | MOVED, group, term, index },
+                    payload.to_vec(),
+                ));
                 kept = kept.next();
             }
         }

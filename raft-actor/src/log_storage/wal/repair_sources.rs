@@ -30,7 +30,7 @@ pub(super) enum RepairSources {
 }
 
 /// Reads a damaged log, and returns who could repair each of its groups.
-pub(super) fn sources_of_groups(files: &WalDirectory) -> Result<LiteMap<GroupId, RepairSources>, LogError> {
+pub(super) fn repair_sources_of_groups(files: &WalDirectory) -> Result<LiteMap<GroupId, RepairSources>, LogError> {
     let log = SalvagedLog::read(files.disk(), files.directory())?;
     // A log that is opened outside of a data directory has no owner.
     let owner = files.directory().parent().and_then(|path| read_identity(files.disk(), path).ok().flatten());

@@ -9,8 +9,8 @@ use std::sync::Arc;
 use litemap::LiteMap;
 use raft_actor_core::{Configuration, GroupId, HardState, LogIndex, LogPosition};
 
-use super::active_segment::{ActiveSegment, SegmentLink, encode_beginning, too_large};
-use super::batch::RecordLabel;
+use super::active_segment::{ActiveSegment, SegmentContinuation, encode_first_batch, too_large};
+use super::batch::RecordContentFields;
 use super::damage_error;
 use super::files::WalDirectory;
 use super::index::WalIndex;
@@ -40,7 +40,7 @@ pub(crate) struct KeptGroup<'a> {
 }
 
 /// The header fields and the payload of a record for the rewritten log.
-type RecordToWrite = (RecordLabel, Vec<u8>);
+type RecordToWrite = (RecordContentFields, Vec<u8>);
 
 /// Writes a new log in `directory`, and removes the old one. All entries that are kept must be readable.
 ///
@@ -61,15 +61,15 @@ pub(crate) fn rewrite(
         let restored = kept.shape().and_then(|shape| index.restore(*id, shape));
         restored.expect("the kept entries follow on, and every group comes once");
     }
-    let link = SegmentLink { number, previous_end: None, first_batch: 1 };
-    let (active, _) = ActiveSegment::prepare(&files, None, link, &encode_beginning(link, &index), &[])?;
+    let link = SegmentContinuation { number, previous_end: None, first_batch: 1 };
+    let (active, _) = ActiveSegment::prepare(&files, None, link, &encode_first_batch(link, &index), &[])?;
     let mut next = SegmentWriter { active, records: Vec::new(), bytes: 0 };
     for (id, kept) in groups {
         kept.copy_entries(*id, &mut next)?;
     }
     next.write()?;
     // End with a barrier: a record that shows that everything before it was durable.
-    next.add((RecordLabel::for_segment(RecordKind::Barrier, 0), Vec::new()))?;
+    next.add((RecordContentFields::for_segment(RecordKind::Barrier, 0), Vec::new()))?;
     next.write()?;
     files.publish_next_segment(number)?;
     files.set_aside(&survey.segments)?;
@@ -154,14 +154,20 @@ impl KeptGroup<'_> {
             let changed = || damage_error(&segment.path, u64::from(offset), "a record changed while it was read");
             let (header, payload) = scanner.record(offset)?.ok_or_else(changed)?;
             let RecordHeader { kind, flags, group, term, index, .. } = header;
-            next.add((RecordLabel { kind, flags: (flags & !LAST) | MOVED, group, term, index }, payload.to_vec()))?;
+            next.add((
+                RecordContentFields { kind, flags: (flags & !LAST) | MOVED, group, term, index },
+                payload.to_vec(),
+            ))?;
             open = Some((place.segment, scanner));
         }
         if let Some(configuration) = &self.configuration {
             let LogPosition { term, index } = self.added_configuration_position();
             let (group, term, index) = (id.get(), term.get(), index.get());
             let encoded = rmp_serde::to_vec_named(configuration).expect("a configuration is plain data");
-            next.add((RecordLabel { kind: RecordKind::Configuration, flags: MOVED, group, term, index }, encoded))?;
+            next.add((
+                RecordContentFields { kind: RecordKind::Configuration, flags: MOVED, group, term, index },
+                encoded,
+            ))?;
         }
         Ok(())
     }

@@ -91,7 +91,7 @@ impl SalvagedLog {
     ///
     /// # Errors
     /// Fails for the same reasons as [`read`](Self::read).
-    pub(crate) fn read_set_aside(disk: &dyn Disk, directory: &Path) -> Result<Self, LogError> {
+    pub(crate) fn read_set_aside_segments(disk: &dyn Disk, directory: &Path) -> Result<Self, LogError> {
         Self::read_segments(disk, directory, |name| match WalFileName::parse(name) {
             WalFileName::Aside(number) => Some((number, set_aside_name(number))),
             _ => None,
@@ -141,21 +141,21 @@ impl SalvagedLog {
             }
             let is_end_lost = next.is_some() && end.is_none() && !is_sealed;
             if is_end_lost || (!is_next_there && (next.is_some() || is_sealed)) {
-                self.pass_hole();
+                self.record_hole();
                 is_doubtful = true;
             }
         }
         Ok(())
     }
 
-    fn pass_hole(&mut self) {
+    fn record_hole(&mut self) {
         self.holes = self.holes.saturating_add(1);
-        self.groups.iter_mut().for_each(|(_, remains)| remains.pass_hole());
+        self.groups.iter_mut().for_each(|(_, remains)| remains.record_hole());
     }
 
     fn group(&mut self, id: GroupId) -> &mut SalvagedGroup {
         let holes = self.holes;
-        self.groups.entry(id).or_insert_with(|| SalvagedGroup::after_holes(holes))
+        self.groups.entry(id).or_insert_with(|| SalvagedGroup::new_after_holes(holes))
     }
 
     fn is_damaged(&mut self, path: &Path, offset: u64, what: &'static str) {
@@ -214,7 +214,7 @@ impl SalvagedLog {
                 // Only the record's payload is damaged, so its header shows which entry is lost.
                 self.apply_record(segment.number, place, &header, None, false);
                 if header.kind == RecordKind::GroupState && restates {
-                    self.group(header.group.into()).pass_hole();
+                    self.group(header.group.into()).record_hole();
                 }
                 offset += header.record_bytes();
                 (batch, is_after_damage) = (next_batch(&header), false);
@@ -224,7 +224,7 @@ impl SalvagedLog {
             // The first batch only repeats what the segments before say. If the rest of it follows, no change is lost.
             let is_repetition = batch == 0 && found.is_some() && found != scanner.find_batch(offset + 8, 1)?;
             if !is_repetition || restates {
-                self.pass_hole();
+                self.record_hole();
             }
             let Some(found) = found else { break };
             (offset, is_after_damage) = (found, true);

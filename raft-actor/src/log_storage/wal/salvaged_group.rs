@@ -85,12 +85,12 @@ pub(super) struct SalvagedLocation {
 
 impl SalvagedGroup {
     /// Creates a group that is first mentioned after this many holes.
-    pub(crate) fn after_holes(holes: u32) -> Self {
+    pub(crate) fn new_after_holes(holes: u32) -> Self {
         Self { stretch: holes, ..Self::default() }
     }
 
     /// Notes a hole at the place that is being read.
-    pub(super) fn pass_hole(&mut self) {
+    pub(super) fn record_hole(&mut self) {
         self.stretch = self.stretch.saturating_add(1);
     }
 

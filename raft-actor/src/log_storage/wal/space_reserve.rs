@@ -19,7 +19,7 @@ use super::Wal;
 use super::active_segment::MissingResource;
 use super::files::SpareFile;
 use crate::log_storage::LogError;
-use crate::log_storage::error::{io_error, lacks_space};
+use crate::log_storage::error::{io_error, is_out_of_space_error};
 
 /// Maximum size of the reserve in bytes. A leader may have this many bytes of entries that are not committed yet
 /// (`Settings::uncommitted_bytes_max`). If segments are smaller, the reserve has the size of a segment.
@@ -117,7 +117,9 @@ impl Wal {
         match self.files.open_reserve(bytes) {
             Ok(file) => SpaceReserve::Ready(file),
             // Hitting the limit on the size of a file (`ulimit -f`) does not mean that the disk is full.
-            Err(error) if lacks_space(&error) && error.kind() != ErrorKind::FileTooLarge => SpaceReserve::Missing,
+            Err(error) if is_out_of_space_error(&error) && error.kind() != ErrorKind::FileTooLarge => {
+                SpaceReserve::Missing
+            }
             Err(error) => {
                 let is_usual = matches!(error.kind(), ErrorKind::Unsupported | ErrorKind::FileTooLarge);
                 if !is_usual {

@@ -58,7 +58,7 @@ impl Part for AutopilotDriver {
 
     fn poll(node: &mut RaftNode, now: Time, ctx: &mut Context<RaftNode>) {
         if let Some(wanted) = node.parts.autopilot.next_change(&node.raft, now)
-            && !node.parts.changes.is_checking_own_change()
+            && !node.parts.changes.is_checking_automatic_change()
         {
             begin(node, wanted, now, ctx);
         }

@@ -76,7 +76,7 @@ impl Changes {
     }
 
     /// Returns whether an automatic change waits for the answers of the members.
-    pub(super) fn is_checking_own_change(&self) -> bool {
+    pub(super) fn is_checking_automatic_change(&self) -> bool {
         self.checking.iter().any(|(_, change)| change.purpose == ChangePurpose::Change(ChangeOrigin::Automatic))
     }
 }
@@ -193,7 +193,7 @@ fn propose(node: &mut RaftNode, change: Box<Change>, origin: ChangeOrigin, ctx: 
     node.step(Input::ChangeMembership { id: ProposalId(0), membership }, ctx);
     // The core accepts or refuses a change within the same step. If it has done neither, it has stopped.
     if let Some(change) = node.parts.changes.proposing.take() {
-        change.answer(Err(node.stop_failure().into()));
+        change.answer(Err(node.failure_after_stop().into()));
     }
 }
 
@@ -288,7 +288,7 @@ fn resolve_in_doubt(node: &mut RaftNode) {
 /// The leader has not answered this change in time, perhaps because the answer was lost. Watches the change if it
 /// is in this node's log. Otherwise returns it: it is not sent again, because that could undo another change that
 /// was made since.
-pub(crate) fn watch_if_begun(node: &mut RaftNode, change: Box<Change>) -> Option<Box<Change>> {
+pub(crate) fn watch_change_if_in_log(node: &mut RaftNode, change: Box<Change>) -> Option<Box<Change>> {
     if matches!(change.purpose, ChangePurpose::AskToStop(_)) {
         forwarding::park_for_retry(node, LeaderRequest::Change(change));
         return None;

@@ -79,7 +79,7 @@ pub(crate) fn begin(node: &mut RaftNode, transfer: Transfer, ctx: &mut Context<R
 }
 
 /// Transfers the leadership to any other voter. No caller waits for the outcome.
-pub(crate) fn transfer_to_any(node: &mut RaftNode, ctx: &mut Context<RaftNode>) {
+pub(crate) fn transfer_to_any_voter(node: &mut RaftNode, ctx: &mut Context<RaftNode>) {
     let id = ProposalId(node.ids.next_id());
     node.step(Input::TransferLeadership { id, to: None }, ctx);
 }
@@ -93,7 +93,7 @@ pub(crate) fn transfer_if_being_removed(node: &mut RaftNode, ctx: &mut Context<R
     }
     let at = node.raft.log().configured_at();
     if std::mem::replace(&mut node.parts.leadership.transferred_for, at) != at {
-        transfer_to_any(node, ctx);
+        transfer_to_any_voter(node, ctx);
     }
 }
 

@@ -50,7 +50,7 @@ impl PeerAddresses {
         self.followed = followed;
         // A configuration that is not committed may be overwritten, so the members of the one before it remain members.
         let members = log.members_from(commit);
-        let mut left = self.removed_since(raft);
+        let mut left = self.take_removed_members(raft);
         left.extend(self.members.keys().filter(|peer| !members.contains(peer)));
         for peer in &left {
             if self.members.remove(peer).is_some() {
@@ -64,7 +64,7 @@ impl PeerAddresses {
 
     /// Returns the members that were removed by configurations committed since the last call. They may have been added
     /// again: this node may learn of both at once.
-    fn removed_since(&mut self, raft: &Raft) -> BTreeSet<NodeId> {
+    fn take_removed_members(&mut self, raft: &Raft) -> BTreeSet<NodeId> {
         let log = raft.log();
         let mut left = BTreeSet::new();
         let before = log.configurations(LogIndex::ZERO, self.committed).last();

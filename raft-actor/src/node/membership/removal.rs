@@ -24,7 +24,7 @@ const ASK_EVERY: Duration = Duration::from_secs(5);
 
 /// What this node knows about its own removal, and when it asks the other members about it.
 #[derive(Debug, Default)]
-pub(crate) struct Removal {
+pub(crate) struct OwnRemovalState {
     /// The id of the last request that asked whether this node was removed. `None` if this node has had a leader since.
     asked: Option<u64>,
     /// When to ask next whether this node was removed. `None` as long as there is a leader.
@@ -37,7 +37,7 @@ pub(crate) struct Removal {
     is_reported: bool,
 }
 
-impl Removal {
+impl OwnRemovalState {
     pub(crate) fn is_reported(&self) -> bool {
         self.is_reported
     }
@@ -63,7 +63,7 @@ impl Removal {
     }
 }
 
-impl Part for Removal {
+impl Part for OwnRemovalState {
     fn from_setup(_: &NodeSetup) -> Self {
         Self::default()
     }
@@ -116,7 +116,7 @@ pub(super) fn update_from_members(node: &mut RaftNode, change: &MembersChanged) 
     node.parts.removal.has_left |= change.left.contains(&node.context.node);
     let is_removed = node.parts.removal.has_left && is_removed(node);
     if is_removed {
-        reads::fail_unreadable(node);
+        reads::fail_reads_after_removal(node);
     }
     let was_removed = has_started_removed(node) || is_removed;
     set_removed(node, was_removed);
@@ -176,7 +176,7 @@ mod tests {
 
     #[test]
     fn leaderless_member_checks_removal_periodically() {
-        let mut removal = Removal::default();
+        let mut removal = OwnRemovalState::default();
         let mut asked = |served: fn(u64) -> bool| -> Vec<u64> {
             (0..20).filter(|second| removal.must_ask(served(*second), Time::from_millis(second * 1_000))).collect()
         };

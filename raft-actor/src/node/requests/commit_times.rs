@@ -10,13 +10,13 @@ use crate::latency::Histogram;
 /// Commands that this leader has appended, until they are committed. There is one item for each batch, so the limits for
 /// commands in progress also bound their number.
 #[derive(Debug)]
-pub(super) struct CommitTimes {
+pub(super) struct CommitLatencyTracker {
     /// The index of the last command of each batch, the number of its commands, and when they were appended.
     appended: VecDeque<(LogIndex, u64, Time)>,
     times: Arc<Histogram>,
 }
 
-impl CommitTimes {
+impl CommitLatencyTracker {
     /// Creates a tracker of commit times that records them in the histogram `times`.
     pub(super) fn new(times: Arc<Histogram>) -> Self {
         Self { appended: VecDeque::new(), times }
@@ -47,7 +47,7 @@ mod tests {
 
     #[test]
     fn commit_latency_counts_each_command_once() {
-        let mut times = CommitTimes::new(Arc::default());
+        let mut times = CommitLatencyTracker::new(Arc::default());
         times.appended(LogIndex::new(3), 3, Time::from_millis(10));
         times.appended(LogIndex::new(5), 2, Time::from_millis(20));
         for (through, counted, sum_ms) in [(2, 0, 0), (4, 3, 60), (5, 5, 80), (9, 5, 80)] {
@@ -59,7 +59,7 @@ mod tests {
 
     #[test]
     fn commands_of_a_former_leader_do_not_count() {
-        let mut times = CommitTimes::new(Arc::default());
+        let mut times = CommitLatencyTracker::new(Arc::default());
         times.appended(LogIndex::new(3), 3, Time::from_millis(10));
         times.clear();
         times.committed(LogIndex::new(9), Time::from_millis(30));

@@ -280,7 +280,7 @@ pub(super) fn forward(node: &mut RaftNode, leader: NodeId, mut request: LeaderRe
     let mut encoded = request.encode();
     if let LeaderRequest::Write(batch) = &mut request {
         loop {
-            let later = encoded.split_off(count_fitting(&encoded));
+            let later = encoded.split_off(count_fitting_in_forward(&encoded));
             if later.is_empty() {
                 break;
             }
@@ -373,7 +373,7 @@ fn on_commands_reply(
     outcomes: Vec<Result<Bytes, ForwardError>>,
 ) {
     let first = usize::try_from(first).unwrap_or(usize::MAX);
-    if let Some(failure) = disk_space::disk_full_at_leader(node, &outcomes) {
+    if let Some(failure) = disk_space::overload_as_disk_full(node, &outcomes) {
         let end = first.saturating_add(outcomes.len()).min(batch.waiting.len());
         return batch.waiting.remove_at(first.min(end)..end).fail(failure);
     }
@@ -408,7 +408,7 @@ fn on_read_index_reply(
             // The leader has committed this index. Tell the core now, so that the reads need not wait for the next
             // heartbeat.
             node.step(Input::Committed { term, through: index }, ctx);
-            reads::serve_confirmed(node);
+            reads::serve_confirmed_reads(node);
         }
         Err(Some(failure)) => waiting.fail(failure),
         Err(None) => park_for_retry(node, LeaderRequest::Read { waiting, by_lease }),
@@ -429,7 +429,7 @@ fn expire_requests(node: &mut RaftNode, now: Time) {
             LeaderRequest::Write(batch) if is_abandoned => batch.waiting.fail(Failure::Unknown),
             LeaderRequest::Write(ref mut batch) => {
                 has_writes = true;
-                for run in session_ranges(&batch.commands) {
+                for run in session_command_ranges(&batch.commands) {
                     batch.waiting.remove_at(run).fail(Failure::Unknown);
                 }
                 if !batch.waiting.is_empty() {
@@ -438,7 +438,7 @@ fn expire_requests(node: &mut RaftNode, now: Time) {
             }
             LeaderRequest::Change(change) if is_abandoned => changes::mark_in_doubt(node, forwarded.term, change),
             LeaderRequest::Change(change) => {
-                if let Some(change) = changes::watch_if_begun(node, change) {
+                if let Some(change) = changes::watch_change_if_in_log(node, change) {
                     let request = LeaderRequest::Change(change);
                     let overdue_at = now.after(reply_timeout(node, &request));
                     node.parts.forwarding.keep_forwarded(id, ForwardedRequest { request, overdue_at, ..forwarded });
@@ -488,7 +488,7 @@ fn only_outcome(mut outcomes: Vec<Result<Bytes, ForwardError>>) -> Result<Bytes,
 }
 
 /// Returns how many of these requests fit into one [`Forward`], at least one.
-fn count_fitting(encoded: &[Bytes]) -> usize {
+fn count_fitting_in_forward(encoded: &[Bytes]) -> usize {
     let mut bytes = 0;
     let fit = encoded.iter().take(FORWARD_REQUESTS_MAX).take_while(|request| {
         bytes += request.len();
@@ -498,7 +498,7 @@ fn count_fitting(encoded: &[Bytes]) -> usize {
 }
 
 /// Returns the positions of the commands that belong to sessions, as ranges within the request.
-fn session_ranges(commands: &Commands) -> Vec<Range<usize>> {
+fn session_command_ranges(commands: &Commands) -> Vec<Range<usize>> {
     let mut runs: Vec<Range<usize>> = Vec::new();
     for (place, _) in commands.iter().enumerate().filter(|(_, framed)| command::needs_time_stamp(framed)) {
         match runs.last_mut() {

@@ -14,15 +14,15 @@ use crate::node::{NodeSetup, RaftNode};
 
 /// The commands that wait until this leader can take commands, in the order of their arrival.
 #[derive(Default)]
-pub(crate) struct LeaderOnlyWrites(Vec<(Term, WriteBatch)>);
+pub(crate) struct WritesHeldAtLeader(Vec<(Term, WriteBatch)>);
 
-impl LeaderOnlyWrites {
+impl WritesHeldAtLeader {
     pub(super) fn push(&mut self, term: Term, batch: WriteBatch) {
         self.0.push((term, batch));
     }
 }
 
-impl Part for LeaderOnlyWrites {
+impl Part for WritesHeldAtLeader {
     fn from_setup(_: &NodeSetup) -> Self {
         Self::default()
     }

@@ -18,7 +18,7 @@ use crate::state_machine::{SharedSessions, command};
 
 /// Tracks the client sessions that begin in entries which this leader has proposed and not applied yet.
 #[derive(Debug)]
-pub(super) struct NewSessions {
+pub(super) struct UnappliedSessionStarts {
     /// The sessions that the state machine has applied.
     sessions: SharedSessions,
     /// The clients that begin a session in the proposal that the core is deciding on.
@@ -37,7 +37,7 @@ pub(super) struct NewSessions {
     applied: LogIndex,
 }
 
-impl NewSessions {
+impl UnappliedSessionStarts {
     pub(super) fn new(sessions: SharedSessions) -> Self {
         Self {
             sessions,
@@ -63,7 +63,7 @@ impl NewSessions {
     pub(super) fn check(&mut self, framed: &mut [u8], time_ms: u64, is_applying: bool) {
         let is_first = !std::mem::replace(&mut self.has_session_commands, true);
         let is_current = is_first && self.last <= self.applied;
-        let Some(client) = command::opening_client(framed) else { return };
+        let Some(client) = command::client_opening_session(framed) else { return };
         let may_begin =
             is_applying && !self.names.contains(client) && self.sessions.lock().may_begin(client, time_ms, is_current);
         if may_begin {
@@ -111,14 +111,14 @@ mod tests {
     use crate::state_machine::{Sessions, command};
 
     struct Leader {
-        new_sessions: NewSessions,
+        new_sessions: UnappliedSessionStarts,
         sessions: SharedSessions,
     }
 
     impl Leader {
         fn new() -> Self {
             let sessions = SharedSessions::from(Sessions::default());
-            Self { new_sessions: NewSessions::new(sessions.clone()), sessions }
+            Self { new_sessions: UnappliedSessionStarts::new(sessions.clone()), sessions }
         }
 
         /// Returns whether the first command of a client may begin a session if it is proposed now.
@@ -128,7 +128,7 @@ mod tests {
                 .unwrap();
             command::stamp(&mut framed, LeaderStamp { time_ms, lifetime_ms: 10 });
             self.new_sessions.check(&mut framed, time_ms, true);
-            command::opening_client(&framed).is_some()
+            command::client_opening_session(&framed).is_some()
         }
 
         fn apply_command(&mut self, client: &str, time_ms: u64, index: u64) {

@@ -130,12 +130,12 @@ impl PendingRequests {
     }
 
     /// Removes the reads whose read index is after `last`.
-    pub(super) fn take_unreadable(&mut self, last: LogIndex) -> Vec<WaitingCallers> {
+    pub(super) fn take_reads_beyond(&mut self, last: LogIndex) -> Vec<WaitingCallers> {
         self.confirmed.extract_if(.., |(index, _)| *index > last).map(|(_, waiting)| waiting).collect()
     }
 
     /// Removes the reads that may be answered once all entries through `sent` are applied.
-    pub(super) fn take_readable(&mut self, sent: LogIndex) -> Vec<WaitingCallers> {
+    pub(super) fn take_answerable_reads(&mut self, sent: LogIndex) -> Vec<WaitingCallers> {
         self.confirmed.extract_if(.., |(index, _)| *index <= sent).map(|(_, waiting)| waiting).collect()
     }
 

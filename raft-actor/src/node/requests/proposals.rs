@@ -5,9 +5,9 @@ use std::sync::Arc;
 use actix::Context;
 use raft_actor_core::{Commands, Input, LogIndex, LogPosition, ProposalId, ProposalOutcome, Role, Term, Time};
 
-use super::commit_times::CommitTimes;
+use super::commit_times::CommitLatencyTracker;
 use super::leader_request::LeaderRequest;
-use super::new_sessions::NewSessions;
+use super::new_sessions::UnappliedSessionStarts;
 use crate::callers::{Failure, WaitingCallers};
 use crate::handle::{BecameLeader, WriteBatch};
 use crate::node::parts::{Part, RoleChange};
@@ -21,8 +21,8 @@ pub(crate) struct Proposals {
     proposing: Option<ProposalInFlight>,
     /// The term that this node leads and the index of its no-op, until the no-op is applied here.
     unapplied_noop: Option<(Term, LogIndex)>,
-    new_sessions: NewSessions,
-    commit_times: CommitTimes,
+    new_sessions: UnappliedSessionStarts,
+    commit_times: CommitLatencyTracker,
 }
 
 /// Commands that were passed to the core, which has yet to append or refuse them.
@@ -49,8 +49,8 @@ impl Proposals {
 
 impl Part for Proposals {
     fn from_setup(setup: &NodeSetup) -> Self {
-        let new_sessions = NewSessions::new(setup.sessions.clone());
-        let commit_times = CommitTimes::new(Arc::clone(&setup.commit_times));
+        let new_sessions = UnappliedSessionStarts::new(setup.sessions.clone());
+        let commit_times = CommitLatencyTracker::new(Arc::clone(&setup.commit_times));
         Self { proposing: None, unapplied_noop: None, new_sessions, commit_times }
     }
 
@@ -84,7 +84,7 @@ pub(super) fn propose(node: &mut RaftNode, batch: WriteBatch, ctx: &mut Context<
     // The core appends or refuses commands within the same step. If it has done neither, it has stopped.
     if let Some(ProposalInFlight { waiting, .. }) = node.parts.proposals.proposing.take() {
         node.parts.proposals.new_sessions.proposed(None);
-        waiting.fail(node.stop_failure());
+        waiting.fail(node.failure_after_stop());
     }
 }
 

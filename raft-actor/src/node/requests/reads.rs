@@ -27,7 +27,9 @@ pub(super) fn request_read_index(node: &mut RaftNode, id: ReadId, by_lease: bool
 /// Tells a follower the read index for its reads.
 pub(super) fn reply_read_index(node: &mut RaftNode, origin: NodeId, forward: &Forward, ctx: &mut Context<RaftNode>) {
     let outlet = incoming::reply_sender(node, origin);
-    let Some(waiting) = node.client_side.queue.accept_index_read(forward, node.clock.now(), outlet) else { return };
+    let Some(waiting) = node.client_side.queue.accept_read_index_request(forward, node.clock.now(), outlet) else {
+        return;
+    };
     let id = ReadId(node.ids.next_id());
     node.parts.pending.add_read_index_request(id, waiting);
     request_read_index(node, id, forward.kind == ForwardKind::LeaseReadIndex, ctx);
@@ -48,18 +50,18 @@ pub(crate) fn refused(node: &mut RaftNode, id: ReadId) {
 
 /// Sends reads to the state machine once it has been given all entries that the reads must see. It handles its
 /// messages in order, so it applies those entries first.
-pub(crate) fn serve_confirmed(node: &mut RaftNode) {
+pub(crate) fn serve_confirmed_reads(node: &mut RaftNode) {
     let sent: LogIndex = node.parts.feed.sent();
-    let readable = node.parts.pending.take_readable(sent);
+    let readable = node.parts.pending.take_answerable_reads(sent);
     if !readable.is_empty() {
         query(node, readable);
     }
 }
 
 /// Fails the reads that need entries which this node will not get, because it was removed.
-pub(crate) fn fail_unreadable(node: &mut RaftNode) {
+pub(crate) fn fail_reads_after_removal(node: &mut RaftNode) {
     let last = node.raft.log().last().index;
-    node.parts.pending.take_unreadable(last).into_iter().for_each(|waiting| waiting.fail(Failure::NotMember));
+    node.parts.pending.take_reads_beyond(last).into_iter().for_each(|waiting| waiting.fail(Failure::NotMember));
 }
 
 /// Gives reads to the state machine, which answers their callers.

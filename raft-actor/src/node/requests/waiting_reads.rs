@@ -11,7 +11,7 @@ use crate::callers::observation;
 use crate::envelope::ForwardError;
 use crate::node::parts::Part;
 use crate::node::{NodeSetup, RaftNode};
-use crate::state_machine::waiters::{HOLD_MAX, RemoteWaiter, Waiter, WaiterLimit, WaiterNotice, WaitingCaller};
+use crate::state_machine::waiters::{HOLD_MAX, RemoteWaiter, Waiter, WaiterLimit, WaitingCaller, WaitingReadsNotice};
 use crate::transport::ClientRequest;
 
 /// What a node knows of its waiting reads. The state machine's actor keeps them.
@@ -36,15 +36,15 @@ impl Part for WaitingReads {
 
     /// Needs no deadline, because the core has one for its election timeout.
     fn poll(node: &mut RaftNode, now: Time, _: &mut Context<RaftNode>) {
-        if node.parts.waiting_reads.has_passed_any && !is_kept_current(node, now) {
+        if node.parts.waiting_reads.has_passed_any && !will_learn_of_commits(node, now) {
             node.parts.waiting_reads.has_passed_any = false;
-            node.machine.waiters.do_send(WaiterNotice::Interrupt);
+            node.machine.waiters.do_send(WaitingReadsNotice::Interrupt);
         }
     }
 }
 
 /// Returns whether this node will learn of new commits. A leader that is cut off steps down by itself.
-fn is_kept_current(node: &RaftNode, now: Time) -> bool {
+fn will_learn_of_commits(node: &RaftNode, now: Time) -> bool {
     let is_in_contact = node.raft.role() == Role::Leader || node.raft.is_quiescent() || node.raft.hears_leader(now);
     is_in_contact && !node.parts.shutdown.has_begun()
 }
@@ -52,7 +52,7 @@ fn is_kept_current(node: &RaftNode, now: Time) -> bool {
 pub(super) fn add(node: &mut RaftNode, waiters: Vec<Waiter>) {
     node.parts.waiting_reads.has_passed_any = true;
     node.parts.waiting_reads.arrived += 1;
-    node.machine.waiters.do_send(WaiterNotice::Add(waiters));
+    node.machine.waiters.do_send(WaitingReadsNotice::Add(waiters));
 }
 
 /// Accepts a remote client's message with waiting reads. Those that are malformed or too many are refused.

@@ -11,7 +11,7 @@ use raft_actor_core::{CommandPacker, DiskSpace, Input, Role, Time};
 use crate::callers::Failure;
 use crate::envelope::ForwardError;
 use crate::handle::WriteBatch;
-use crate::log_storage::{SpaceNotice, SpaceUsage};
+use crate::log_storage::{DiskSpaceNotice, GroupSpaceUsage};
 use crate::node::membership::leadership;
 use crate::node::parts::{Part, RoleChange};
 use crate::node::{NodeSetup, RaftNode, snapshots, status};
@@ -23,22 +23,22 @@ const ASK_AGAIN_AFTER: u32 = 10;
 const FREEING_BYTES_MAX: usize = 4 << 10;
 
 /// What a node does for the space of its host's disk.
-pub(crate) struct DiskUsage {
+pub(crate) struct NodeDiskSpaceState {
     /// Where the log's actor reads how much space this group takes up.
-    usage: Arc<SpaceUsage>,
+    usage: Arc<GroupSpaceUsage>,
     /// Whether the log's actor waits for the snapshot that is being taken.
     is_freeing: bool,
     /// When a leader whose disk is nearly full next tries to transfer its leadership.
     transfer_at: Time,
 }
 
-impl DiskUsage {
+impl NodeDiskSpaceState {
     pub(super) fn set_snapshot_bytes(&self, bytes: u64) {
         self.usage.snapshot_bytes.store(bytes, Ordering::Relaxed);
     }
 }
 
-impl Part for DiskUsage {
+impl Part for NodeDiskSpaceState {
     fn from_setup(_: &NodeSetup) -> Self {
         Self { usage: Arc::default(), is_freeing: false, transfer_at: Time::ZERO }
     }
@@ -54,7 +54,7 @@ impl Part for DiskUsage {
         if now >= node.parts.disk_space.next_deadline(node) {
             node.parts.disk_space.transfer_at =
                 now.after(node.raft.settings().election_timeout_min() * ASK_AGAIN_AFTER);
-            leadership::transfer_to_any(node, ctx);
+            leadership::transfer_to_any_voter(node, ctx);
         }
     }
 
@@ -71,17 +71,17 @@ pub(super) fn report_log_size(node: &RaftNode) {
 }
 
 /// Takes a snapshot, unless one is being taken anyway, and purges the log except for a tail of this size.
-fn free_log(node: &mut RaftNode, tail_bytes_max: u64, ctx: &mut Context<RaftNode>) {
+fn snapshot_and_purge_log(node: &mut RaftNode, tail_bytes_max: u64, ctx: &mut Context<RaftNode>) {
     node.parts.disk_space.is_freeing = true;
     node.raft.limit_log_tail(Some(tail_bytes_max));
     node.step(Input::TakeSnapshot, ctx);
     if !node.raft.is_taking_snapshot() {
-        end_freeing_log(node, node.raft.installing().is_some());
+        report_log_reclaim_outcome(node, node.raft.installing().is_some());
     }
 }
 
 /// Tells the log's actor how the snapshot that it waits for has ended, if there is one.
-pub(super) fn end_freeing_log(node: &mut RaftNode, has_failed: bool) {
+pub(super) fn report_log_reclaim_outcome(node: &mut RaftNode, has_failed: bool) {
     if std::mem::take(&mut node.parts.disk_space.is_freeing) {
         node.raft.limit_log_tail(None);
         report_log_size(node);
@@ -124,29 +124,29 @@ pub(crate) fn refuse_if_full(node: &RaftNode, batch: WriteBatch) -> Option<Write
 
 /// Returns a "disk full" failure for commands that the leader has refused as overloaded, if this node's disk is
 /// nearly full. A leader that refuses commands for lack of space only answers that it is overloaded.
-pub(crate) fn disk_full_at_leader<T>(node: &RaftNode, outcomes: &[Result<T, ForwardError>]) -> Option<Failure> {
+pub(crate) fn overload_as_disk_full<T>(node: &RaftNode, outcomes: &[Result<T, ForwardError>]) -> Option<Failure> {
     let is_overloaded = |outcome: &Result<T, ForwardError>| matches!(outcome, Err(ForwardError::Overloaded));
     disk_full_failure(node).filter(|_| outcomes.iter().all(is_overloaded))
 }
 
-impl Handler<SpaceNotice> for RaftNode {
+impl Handler<DiskSpaceNotice> for RaftNode {
     type Result = ();
 
-    fn handle(&mut self, news: SpaceNotice, ctx: &mut Context<Self>) {
+    fn handle(&mut self, news: DiskSpaceNotice, ctx: &mut Context<Self>) {
         match news {
-            SpaceNotice::Watched(usage) => {
+            DiskSpaceNotice::Watched(usage) => {
                 self.parts.disk_space.usage = usage;
                 snapshots::report_snapshot_size(self);
                 return report_log_size(self);
             }
-            SpaceNotice::Allowance(bytes) => return self.raft.set_allowance(bytes),
-            SpaceNotice::Changed(room) => {
+            DiskSpaceNotice::Allowance(bytes) => return self.raft.set_allowance(bytes),
+            DiskSpaceNotice::Changed(room) => {
                 self.raft.set_disk_space(room);
                 self.parts.disk_space.transfer_at = Time::ZERO;
                 status::publish(self);
             }
-            SpaceNotice::FreeLog { tail_bytes_max } => {
-                free_log(self, tail_bytes_max, ctx);
+            DiskSpaceNotice::FreeLog { tail_bytes_max } => {
+                snapshot_and_purge_log(self, tail_bytes_max, ctx);
                 self.parts.status.mark_stale();
             }
         }

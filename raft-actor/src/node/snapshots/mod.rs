@@ -18,7 +18,7 @@ use crate::tasks::start_blocking;
 pub(super) mod disk_space;
 pub(super) mod transfers;
 
-type FileAnswer = oneshot::Sender<Result<SnapshotFile, Arc<SnapshotError>>>;
+type SnapshotFileReplySender = oneshot::Sender<Result<SnapshotFile, Arc<SnapshotError>>>;
 
 /// A caller that has requested a snapshot.
 struct SnapshotCaller {
@@ -88,7 +88,7 @@ pub(crate) fn take(node: &mut RaftNode) {
 
 /// Asks the state machine for a snapshot in memory, which purges no log. There is one at a time, even if its caller
 /// has given up.
-fn copy_into_memory(node: &mut RaftNode, answer: FileAnswer, ctx: &mut Context<RaftNode>) {
+fn request_in_memory_snapshot(node: &mut RaftNode, answer: SnapshotFileReplySender, ctx: &mut Context<RaftNode>) {
     if std::mem::replace(&mut node.parts.snapshots.is_copying, true) {
         let busy = SnapshotError::Over { reason: "an earlier copy is still being written" };
         return drop(answer.send(Err(Arc::new(busy))));
@@ -158,7 +158,7 @@ fn on_installed(node: &mut RaftNode, position: LogPosition, ctx: &mut Context<Ra
 /// Answers the callers when a snapshot was taken or has failed. Requests another snapshot for callers whose entries
 /// this one does not cover.
 fn ended(node: &mut RaftNode, outcome: Result<LogIndex, TakeSnapshotError>, ctx: &mut Context<RaftNode>) {
-    disk_space::end_freeing_log(node, outcome.is_err());
+    disk_space::report_log_reclaim_outcome(node, outcome.is_err());
     let callers = std::mem::take(&mut node.parts.snapshots.callers);
     if !callers.is_empty() {
         // Publish the status before answering, so that the caller finds the snapshot in it.
@@ -170,12 +170,12 @@ fn ended(node: &mut RaftNode, outcome: Result<LogIndex, TakeSnapshotError>, ctx:
             outcome => caller.answer(outcome.clone()),
         }
     }
-    request_for_callers(node, ctx);
+    request_snapshot_for_callers(node, ctx);
 }
 
 /// Requests a snapshot for the waiting callers, as soon as the entries that it must cover are applied. Call this
 /// whenever entries were applied.
-pub(crate) fn request_for_callers(node: &mut RaftNode, ctx: &mut Context<RaftNode>) {
+pub(crate) fn request_snapshot_for_callers(node: &mut RaftNode, ctx: &mut Context<RaftNode>) {
     disk_space::report_log_size(node);
     let applied = node.raft.applied();
     let is_ready = |caller: &SnapshotCaller| caller.through <= applied;
@@ -229,7 +229,7 @@ impl Handler<RequestSnapshot> for RaftNode {
         let through = if self.parts.feed.is_halted() { self.raft.applied() } else { self.parts.feed.sent() };
         let deadline = self.clock.now().after(timeout);
         self.parts.snapshots.callers.push(SnapshotCaller { through, deadline, answer });
-        request_for_callers(self, ctx);
+        request_snapshot_for_callers(self, ctx);
         self.parts.status.mark_stale();
         self.run_timers(ctx);
     }
@@ -240,7 +240,7 @@ impl Handler<RequestSnapshotFile> for RaftNode {
 
     fn handle(&mut self, RequestSnapshotFile { in_memory, answer }: RequestSnapshotFile, ctx: &mut Context<Self>) {
         if in_memory {
-            return copy_into_memory(self, answer, ctx);
+            return request_in_memory_snapshot(self, answer, ctx);
         }
         let Some(file) = self.context.snapshots.newest() else {
             let missing = SnapshotError::Over { reason: "this node has no snapshot" };

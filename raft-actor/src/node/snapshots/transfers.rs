@@ -11,7 +11,7 @@ use crate::envelope::{Body, SnapshotChunk, SnapshotOutcome, SnapshotReply};
 use crate::handle::StopReason;
 use crate::node::parts::{Part, RoleChange};
 use crate::node::{MembersChanged, NodeSetup, RaftNode};
-use crate::replication::{OutgoingTransfer, SnapshotReception};
+use crate::replication::{OutgoingTransfer, SnapshotReceiverHandle};
 use crate::transport::Credit;
 
 /// The transfers in progress. Dropping this ends all of them.
@@ -19,7 +19,7 @@ use crate::transport::Credit;
 pub(crate) struct SnapshotTransfers {
     sendings: LiteMap<NodeId, OutgoingTransfer>,
     /// Receives snapshots. Started when the first chunk arrives.
-    reception: Option<SnapshotReception>,
+    reception: Option<SnapshotReceiverHandle>,
 }
 
 impl Part for SnapshotTransfers {
@@ -74,7 +74,7 @@ pub(crate) fn receive_chunk(
         node.send(from, Body::SnapshotReply(reply));
         return;
     }
-    let start = || SnapshotReception::start(node.context.clone(), ctx.address().recipient());
+    let start = || SnapshotReceiverHandle::start(node.context.clone(), ctx.address().recipient());
     node.parts.snapshot_transfers.reception.get_or_insert_with(start).accept_chunk(from, chunk, credit);
 }
 

@@ -60,7 +60,7 @@ impl LogTime {
 
     /// Counts the time until now if this member is quiescent. Its leader sends no heartbeats, but the keep-alive
     /// messages of the leader's host have shown that it is alive.
-    pub(crate) fn count_quiescence(&mut self, raft: &Raft, now: Time) {
+    pub(crate) fn count_time_if_quiescent(&mut self, raft: &Raft, now: Time) {
         if raft.is_quiescent() {
             self.clock.leader_is_alive(now);
         }
@@ -78,7 +78,7 @@ impl LogTime {
         for run in entries.runs() {
             let first = run.first().index;
             if let Run::Commands(_, commands) = run
-                && commands.iter().any(|framed| command::version_in(framed).is_none())
+                && commands.iter().any(|framed| command::version_in_entry(framed).is_none())
             {
                 self.last_command = self.last_command.max(first.plus(commands.len() as u64).prev());
             }
@@ -152,7 +152,7 @@ impl Part for LogTime {
     }
 
     fn poll(node: &mut RaftNode, now: Time, ctx: &mut Context<RaftNode>) {
-        record_if_idle(node, now, ctx);
+        append_time_entry_if_idle(node, now, ctx);
     }
 
     fn on_role_change(&mut self, change: &RoleChange) {
@@ -173,7 +173,7 @@ impl Part for LogTime {
 }
 
 /// Sends a reading to the member that has sent `message`, if that member needs one.
-pub(crate) fn send_reading(node: &mut RaftNode, to: NodeId, message: &RaftMessage, now: Time) {
+pub(crate) fn send_log_time_reading(node: &mut RaftNode, to: NodeId, message: &RaftMessage, now: Time) {
     let sent_at = node.parts.log_time.readings_sent.get(&to).copied();
     let Some(reading) = node.parts.log_time.clock.reading_for(message, sent_at, now) else { return };
     let bytes = [millis(reading.time), reading.valid_through.get()].map(u64::to_le_bytes).concat();
@@ -184,7 +184,7 @@ pub(crate) fn send_reading(node: &mut RaftNode, to: NodeId, message: &RaftMessag
 }
 
 /// Handles another member's reading of the log time.
-pub(crate) fn receive_reading(node: &mut RaftNode, from: NodeId, reply: &ForwardReply) {
+pub(crate) fn receive_log_time_reading(node: &mut RaftNode, from: NodeId, reply: &ForwardReply) {
     let is_member = node.raft.leader() == Some(from) || node.raft.log().configuration().is_member(from);
     if let Some(Ok(bytes)) = reply.outcomes.first()
         && let Some(mut bytes) = bytes.get(..16).filter(|_| is_member)
@@ -196,7 +196,7 @@ pub(crate) fn receive_reading(node: &mut RaftNode, from: NodeId, reply: &Forward
 }
 
 /// Appends an entry that only holds the time, if this leader has been idle for long.
-pub(crate) fn record_if_idle(node: &mut RaftNode, now: Time, ctx: &mut Context<RaftNode>) {
+pub(crate) fn append_time_entry_if_idle(node: &mut RaftNode, now: Time, ctx: &mut Context<RaftNode>) {
     if !node.parts.log_time.clock.must_record(node.parts.shutdown.has_begun(), now)
         || !proposals::may_propose_internal(node)
     {

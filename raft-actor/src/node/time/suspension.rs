@@ -28,14 +28,14 @@ const JITTER: Duration = Duration::from_millis(1);
 
 /// Whether the computer was suspended, and how long leases are void because of that.
 #[derive(Debug)]
-pub(crate) struct Suspension {
+pub(crate) struct SuspendDetector {
     /// How long the computer had been suspended in total when this was last checked.
     known: Duration,
     /// The time from which leases are valid again.
     void_until: Time,
 }
 
-impl Suspension {
+impl SuspendDetector {
     /// `suspended`: how long the computer has been suspended in total, when the node starts.
     fn new(suspended: Duration) -> Self {
         Self { known: suspended, void_until: Time::ZERO }
@@ -58,7 +58,7 @@ impl Suspension {
     }
 }
 
-impl Part for Suspension {
+impl Part for SuspendDetector {
     fn from_setup(setup: &NodeSetup) -> Self {
         Self::new(setup.context.clock.suspended())
     }
@@ -72,7 +72,7 @@ mod tests {
     fn no_lease_after_suspension_until_rounds_expire() {
         let at_ms = |ms: u64| Time::from_micros(ms * 1_000);
         let (lease, hour) = (Duration::from_millis(800), Duration::from_secs(3_600));
-        let mut suspension = Suspension::new(hour);
+        let mut suspension = SuspendDetector::new(hour);
         assert!(suspension.allows_leases(hour + JITTER / 2, at_ms(10), lease), "it was long before");
         assert!(!suspension.allows_leases(2 * hour, at_ms(20), lease));
         assert!(!suspension.allows_leases(2 * hour, at_ms(819), lease));
@@ -86,7 +86,7 @@ mod tests {
         for suspended_at in 0..60_u32 {
             for lasts in [Duration::from_micros(500), Duration::from_millis(30), Duration::from_secs(60)] {
                 let (mut now, mut suspended, mut published) = (Time::from_millis(1), Duration::ZERO, 0);
-                let mut suspension = Suspension::new(suspended);
+                let mut suspension = SuspendDetector::new(suspended);
                 // The last round of messages that the followers have answered: when it was sent, and how long the
                 // computer had been suspended by then.
                 let mut round = (now, suspended);

@@ -22,9 +22,9 @@ const LEADER: NodeId = NodeId::new(1);
 const FOLLOWER: NodeId = NodeId::new(2);
 const STATE_BYTES: usize = 300_000;
 
-fn snapshot_limits() -> SnapshotLimits {
+fn snapshot_limits() -> SnapshotSendLimits {
     let ask_after = Duration::from_millis(100);
-    SnapshotLimits { chunk_bytes: 10_000, window_bytes: 40_000, ask_after, give_up_after: 20 * ask_after }
+    SnapshotSendLimits { chunk_bytes: 10_000, window_bytes: 40_000, ask_after, give_up_after: 20 * ask_after }
 }
 
 fn open(disk: &SimDisk) -> SnapshotStore {
@@ -107,7 +107,7 @@ struct TransferFixture {
     follower_disk: SimDisk,
     follower: SnapshotStore,
     sending: Option<OutgoingTransfer>,
-    reception: SnapshotReception,
+    reception: SnapshotReceiverHandle,
     clock: Clock,
     /// Messages that were sent and not delivered yet.
     in_flight: Vec<Envelope>,
@@ -124,7 +124,7 @@ impl TransferFixture {
         let clock = Clock::start();
         let owner = FakeNode(happens.clone()).start();
         let context = context(FOLLOWER, &happens, &follower, &clock, &owner);
-        let reception = SnapshotReception::start(context, owner.clone().recipient());
+        let reception = SnapshotReceiverHandle::start(context, owner.clone().recipient());
         Self {
             happens,
             events,
@@ -163,7 +163,7 @@ impl TransferFixture {
         self.in_flight.clear();
         self.follower = open(&self.follower_disk);
         let context = context(FOLLOWER, &self.happens, &self.follower, &self.clock, &self.owner);
-        self.reception = SnapshotReception::start(context, self.owner.clone().recipient());
+        self.reception = SnapshotReceiverHandle::start(context, self.owner.clone().recipient());
     }
 
     fn deliver(&mut self, envelope: Envelope) {
@@ -346,7 +346,7 @@ fn silent_peer_is_probed_and_given_up() {
         let end = world.run(|_| Some(Vec::new())).await;
         assert!(matches!(end, Some(Event::Unreachable)));
         let silence = world.clock.now().since(begun);
-        let SnapshotLimits { ask_after, give_up_after, .. } = snapshot_limits();
+        let SnapshotSendLimits { ask_after, give_up_after, .. } = snapshot_limits();
         assert!((give_up_after..=give_up_after + 2 * ask_after).contains(&silence), "{silence:?}");
         assert!((15..=20).contains(&world.questions), "{} questions", world.questions);
         assert_eq!(world.sent_bytes, 0);

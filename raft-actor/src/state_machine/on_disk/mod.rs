@@ -18,7 +18,7 @@ mod records;
 mod tests;
 
 pub use crate::machine_errors::on_disk::{MachineError, Owner};
-pub(crate) use records::StoredRecords;
+pub(crate) use records::StoredRecordTracker;
 
 /// Storage of a state machine that keeps its state in a database or in files of its own.
 ///
@@ -216,9 +216,9 @@ pub(crate) fn commit(
     owner: &Owner,
     covered: &SnapshotMeta,
     mut sessions: impl DerefMut<Target = Sessions>,
-    stored: &mut Option<StoredRecords>,
+    stored: &mut Option<StoredRecordTracker>,
 ) -> Result<(), MachineError> {
-    let now = StoredRecords::of(covered);
+    let now = StoredRecordTracker::of(covered);
     if *stored == Some(now) || covered.position == LogPosition::ZERO {
         return Ok(());
     }

@@ -41,12 +41,12 @@ const HEAD_BYTES: usize = 1 + 6 * 8;
 
 /// Which records are already stored, to skip those that have not changed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct StoredRecords {
+pub(crate) struct StoredRecordTracker {
     position: LogPosition,
     configured_at: LogPosition,
 }
 
-impl StoredRecords {
+impl StoredRecordTracker {
     pub(crate) fn of(covered: &SnapshotMeta) -> Self {
         Self { position: covered.position, configured_at: covered.configured_at }
     }
@@ -81,7 +81,7 @@ pub(super) fn changed_records(
     owner: &Owner,
     covered: &SnapshotMeta,
     sessions: &mut Sessions,
-    stored: Option<StoredRecords>,
+    stored: Option<StoredRecordTracker>,
 ) -> Result<RecordChanges, MachineError> {
     let SnapshotMeta { position, configuration, configured_at } = covered;
     let (owner, position) = (owner.clone(), *position);

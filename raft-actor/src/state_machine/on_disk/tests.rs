@@ -78,7 +78,7 @@ struct MachineWithState {
     keeper: MemoryRecords,
     covered: SnapshotMeta,
     sessions: Sessions,
-    stored: Option<StoredRecords>,
+    stored: Option<StoredRecordTracker>,
 }
 
 fn at(index: u64) -> LogPosition {

@@ -46,7 +46,7 @@ impl SnapshotId {
     }
 
     /// Returns the file's name while it is being received.
-    pub(super) fn receiving_name(&self) -> String {
+    pub(super) fn name_while_receiving(&self) -> String {
         format!("received-{}.tmp", self.stem())
     }
 }
@@ -65,6 +65,6 @@ impl SnapshotFileName {
 }
 
 /// Returns the temporary name of the `n`th file that this process writes.
-pub(super) fn writing_name(n: u64) -> String {
+pub(super) fn name_while_writing(n: u64) -> String {
     format!("written-{n}.tmp")
 }

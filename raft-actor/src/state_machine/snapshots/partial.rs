@@ -56,11 +56,11 @@ pub(super) fn receive(shared: &Arc<StoreState>, id: SnapshotId) -> Result<Partia
     if receptions.complete.contains(&id) {
         return Err(COMPLETE);
     }
-    let path = shared.directory.join(id.receiving_name());
+    let path = shared.directory.join(id.name_while_receiving());
     let disk = shared.disk.as_ref();
     let others = [receptions.current.take_if(|current| current.id != id).map(|current| current.id)];
     for other in others.into_iter().chain([receptions.leftover.take_if(|left| *left != id)]).flatten() {
-        remove_obsolete_file(disk, &shared.directory.join(other.receiving_name()));
+        remove_obsolete_file(disk, &shared.directory.join(other.name_while_receiving()));
     }
     let open = || disk.open(&path).map_err(io_error("open", &path));
     let leftover = receptions.leftover.take();

@@ -11,7 +11,7 @@ const MARGIN_BYTES_MAX: u64 = 8 << 20;
 
 /// A file that counts its disk as full while some space is left.
 #[derive(Debug)]
-pub(super) struct FileWithMargin<'a> {
+pub(super) struct FileWithFreeSpaceMargin<'a> {
     file: &'a dyn DiskFile,
     disk: &'a dyn Disk,
     directory: &'a Path,
@@ -19,7 +19,7 @@ pub(super) struct FileWithMargin<'a> {
     margin_bytes: Option<u64>,
 }
 
-impl<'a> FileWithMargin<'a> {
+impl<'a> FileWithFreeSpaceMargin<'a> {
     /// Leaves a quarter of the space that is free now, up to [`MARGIN_BYTES_MAX`].
     pub(super) fn new(file: &'a dyn DiskFile, disk: &'a dyn Disk, directory: &'a Path) -> Self {
         let margin_bytes = disk.free_bytes(directory).ok().flatten().map(|free| MARGIN_BYTES_MAX.min(free / 4));
@@ -27,7 +27,7 @@ impl<'a> FileWithMargin<'a> {
     }
 }
 
-impl DiskFile for FileWithMargin<'_> {
+impl DiskFile for FileWithFreeSpaceMargin<'_> {
     fn length(&self) -> io::Result<u64> {
         self.file.length()
     }

@@ -13,10 +13,10 @@ use super::file::SnapshotFile;
 use super::format::SnapshotWriter;
 #[cfg(test)]
 use super::format::format_version_for;
-use super::id::{SnapshotFileName, SnapshotId, writing_name};
+use super::id::{SnapshotFileName, SnapshotId, name_while_writing};
 use super::memory_disk::MemoryDisk;
 use super::partial::{IncomingSnapshots, PartialSnapshot, ReceivedSnapshot, receive};
-use super::space_margin::FileWithMargin;
+use super::space_margin::FileWithFreeSpaceMargin;
 use crate::log_storage::ReleaseSpace;
 use crate::log_storage::disk::{Disk, DiskFile};
 use crate::machine_errors::snapshot::{io_error, remove_obsolete_file};
@@ -146,7 +146,7 @@ impl SnapshotStore {
             None => None,
         };
         useless.extend(whole.iter().map(SnapshotId::final_name));
-        useless.extend(received.iter().map(SnapshotId::receiving_name));
+        useless.extend(received.iter().map(SnapshotId::name_while_receiving));
         for name in useless {
             let path = directory.join(name);
             disk.remove(&path).map_err(io_error("remove", &path))?;
@@ -230,12 +230,12 @@ impl SnapshotStore {
             let mut written = lock(&shared.publishing);
             shared.check_open()?;
             *written += 1;
-            let path = shared.directory.join(writing_name(*written));
+            let path = shared.directory.join(name_while_writing(*written));
             let file = shared.disk.create(&path).map_err(io_error("create", &path))?;
             (TemporaryFile { shared, path: Some(path.clone()) }, path, file)
         };
         let path = &path;
-        let with_margin = FileWithMargin::new(file.as_ref(), shared.disk.as_ref(), &shared.directory);
+        let with_margin = FileWithFreeSpaceMargin::new(file.as_ref(), shared.disk.as_ref(), &shared.directory);
         let writer = SnapshotWriter::begin(&with_margin, shared.group, meta, format);
         let mut writer = writer.map_err(io_error("write to", path))?;
         if let Err(source) = fill(&mut CancellableIo { shared, inner: &mut writer }) {

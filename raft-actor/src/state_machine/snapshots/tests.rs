@@ -156,5 +156,5 @@ fn closed_store_renames_and_removes_no_file() {
     assert!(matches!(store.adopt(received), Err(SnapshotError::Over { .. })));
     assert!(matches!(receive(), Err(SnapshotError::Over { .. })));
     drop(before);
-    assert_eq!(names(process.as_ref()), [newer.id().final_name(), sent.id().receiving_name()]);
+    assert_eq!(names(process.as_ref()), [newer.id().final_name(), sent.id().name_while_receiving()]);
 }

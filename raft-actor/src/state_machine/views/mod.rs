@@ -108,7 +108,7 @@ impl<S: StateMachine> Views<S> {
     }
 
     /// Answers a query that the state machine's actor has given back to its caller. `take` takes it out of its slot.
-    pub(crate) fn answer_confirmed(&self, take: impl FnOnce() -> S::Query) -> Outcome<ReadRequests<S>> {
+    pub(crate) fn answer_returned_query(&self, take: impl FnOnce() -> S::Query) -> Outcome<ReadRequests<S>> {
         // Take the view first, because it is not withdrawn while the query is in its slot.
         let latest = self.latest.load();
         let query = take();

@@ -7,7 +7,7 @@ use tokio::sync::watch;
 
 use super::{PublishedView, Views};
 use crate::callers::AnswerSink;
-use crate::callers::slots::ReturnedQueries;
+use crate::callers::slots::PagesWithReturnedQueries;
 use crate::state_machine::{QueryContext, ReadRequests, StateMachine, panic_message};
 
 /// Number of consecutive unread views after which the state machine's actor stops publishing views.
@@ -24,12 +24,18 @@ pub(crate) struct ViewPublisher<S: StateMachine> {
     /// Number of consecutive views that no caller has read.
     unread: u32,
     /// The queries that were given back to their callers since the last withdrawal.
-    returned: ReturnedQueries,
+    returned: PagesWithReturnedQueries,
 }
 
 impl<S: StateMachine> ViewPublisher<S> {
     pub(crate) fn new(views: Arc<Views<S>>, exists: watch::Sender<()>) -> Self {
-        Self { views, exists: Arc::new(exists), has_view: false, unread: 0, returned: ReturnedQueries::default() }
+        Self {
+            views,
+            exists: Arc::new(exists),
+            has_view: false,
+            unread: 0,
+            returned: PagesWithReturnedQueries::default(),
+        }
     }
 
     /// Returns whether callers can read from a view now. If so, the answers to later commands must wait until a view
@@ -66,7 +72,7 @@ impl<S: StateMachine> ViewPublisher<S> {
     /// Removes the published view, so that the state machine's actor answers all reads.
     pub(crate) fn withdraw(&mut self) {
         if std::mem::take(&mut self.has_view) {
-            self.returned.answer::<ReadRequests<S>>(&|query| self.views.answer_confirmed(|| query));
+            self.returned.answer::<ReadRequests<S>>(&|query| self.views.answer_returned_query(|| query));
             self.views.latest.store(None);
         }
     }

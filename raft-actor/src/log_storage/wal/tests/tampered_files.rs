@@ -112,7 +112,10 @@ fn log_of_a_newer_build_is_refused() {
     let beginning = segment::SegmentHeader { version: 2, first_batch: 1, previous_end: None, groups: 0 };
     let mut buffer = Vec::new();
     let mut batch = RecordBatch::begin(&mut buffer, 0, 1, 0);
-    batch.record(RecordLabel::for_segment(RecordKind::Segment, 1), &rmp_serde::to_vec_named(&beginning).unwrap());
+    batch.record(
+        RecordContentFields::for_segment(RecordKind::Segment, 1),
+        &rmp_serde::to_vec_named(&beginning).unwrap(),
+    );
     batch.finish();
     fs::write(&path, &buffer).unwrap();
     let error = refusal(directory.path());

@@ -128,7 +128,7 @@ fn one_snapshot_is_received_at_a_time() {
     let mut first = store.receive(file.id()).unwrap();
     first.append(0, &bytes[..1000]).unwrap();
     let mut second = store.receive(other.id()).unwrap();
-    assert_eq!(names(process.as_ref()), [other.id().receiving_name()], "the first is gone");
+    assert_eq!(names(process.as_ref()), [other.id().name_while_receiving()], "the first is gone");
     let over = first.append(1000, &bytes[1000..2000]);
     assert!(matches!(over, Err(SnapshotError::Over { .. })), "{over:?}");
     second.append(0, &other.read_at(0, usize::MAX).unwrap()).unwrap();
