@@ -95,7 +95,7 @@ impl Candidate {
     }
 
     /// Returns whether the caller wrote an IP address, not a name.
-    pub(crate) fn is_resolved(&self) -> bool {
+    pub(crate) fn is_ip_literal(&self) -> bool {
         self.given.parse::<SocketAddr>().is_ok()
     }
 
@@ -151,7 +151,7 @@ impl DialAttempts<'_> {
     pub(crate) async fn next(&mut self) -> Option<(Candidate, Result<TcpStream, DialError>)> {
         loop {
             if self.running.is_empty() {
-                self.begin_next();
+                self.try_next_address();
             }
             let step = if self.waiting.is_empty() {
                 self.running.next().await?
@@ -160,7 +160,7 @@ impl DialAttempts<'_> {
                     biased;
                     Some(step) = self.running.next() => step,
                     () = sleep_until(self.next_at) => {
-                        self.begin_next();
+                        self.try_next_address();
                         continue;
                     }
                 }
@@ -170,11 +170,11 @@ impl DialAttempts<'_> {
                     for address in interleave_ip_versions(addresses).into_iter().rev() {
                         self.waiting.push_front(Candidate { given: given.clone(), address: Some(address) });
                     }
-                    self.begin_next();
+                    self.try_next_address();
                 }
                 DialEvent::Found(place, Err(error)) | DialEvent::Opened(place, Err(error)) => {
                     // This attempt has failed, so begin the next one at once instead of after the head start.
-                    self.begin_next();
+                    self.try_next_address();
                     return Some((place, Err(error)));
                 }
                 DialEvent::Opened(place, Ok(stream)) => return Some((place, Ok(stream))),
@@ -183,7 +183,7 @@ impl DialAttempts<'_> {
     }
 
     /// Starts a look-up or a connection attempt for the next address that has not been tried.
-    fn begin_next(&mut self) {
+    fn try_next_address(&mut self) {
         let names = &self.dialer.names;
         let limit = self.connect_timeout;
         while let Some(place) = self.waiting.pop_front() {

@@ -9,7 +9,7 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 
-use crate::tls::{Decryptor, Session, TlsStream};
+use crate::tls::{Session, TlsReadHalf, TlsStream};
 
 /// A TCP connection, with or without TLS. The `match` in each method costs nothing compared with the system call that
 /// follows.
@@ -72,15 +72,15 @@ impl AsyncWrite for Stream {
 
 /// Lets two futures of one task use a connection at the same time: one reads, the other one writes.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct StreamHalf<'a>(pub(crate) &'a RefCell<Stream>);
+pub(crate) struct SharedStreamHandle<'a>(pub(crate) &'a RefCell<Stream>);
 
-impl AsyncRead for StreamHalf<'_> {
+impl AsyncRead for SharedStreamHandle<'_> {
     fn poll_read(self: Pin<&mut Self>, cx: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         Pin::new(&mut *self.0.borrow_mut()).poll_read(cx, buffer)
     }
 }
 
-impl AsyncWrite for StreamHalf<'_> {
+impl AsyncWrite for SharedStreamHandle<'_> {
     fn poll_write(self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
         Pin::new(&mut *self.0.borrow_mut()).poll_write(cx, bytes)
     }
@@ -98,7 +98,7 @@ impl AsyncWrite for StreamHalf<'_> {
 #[derive(Debug)]
 pub(crate) enum ReadHalf {
     Plain(OwnedReadHalf),
-    Tls(Decryptor),
+    Tls(TlsReadHalf),
 }
 
 impl AsyncRead for ReadHalf {

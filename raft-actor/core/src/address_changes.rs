@@ -26,12 +26,12 @@ pub struct MovedServer {
 
 /// The members that have a new address, and to which this server is connected.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct AddressChanges {
+pub(crate) struct MovedMembers {
     moved: BTreeMap<NodeId, MovedServer>,
     recorded_at: Option<Time>,
 }
 
-impl AddressChanges {
+impl MovedMembers {
     pub(crate) fn insert(&mut self, server: MovedServer) {
         self.moved.insert(server.id, server);
     }
@@ -46,7 +46,7 @@ impl AddressChanges {
 
     /// Returns the current membership with the members' new addresses, if it is time to write any to the log. A change
     /// that waits for future voters goes on. `configuration` must be the latest one, and not joint.
-    pub(crate) fn next_record(&mut self, configuration: &Configuration, now: Time) -> Option<Membership> {
+    pub(crate) fn next_membership_to_record(&mut self, configuration: &Configuration, now: Time) -> Option<Membership> {
         let Configuration { learners, addresses, wish, .. } = configuration;
         let (voters, learners) = (configuration.next_voters(), wish.as_ref().map_or(learners, |wish| &wish.learners));
         self.moved.retain(|id, server| addresses.get(id).is_some_and(|recorded| server.left.contains(recorded)));
@@ -72,12 +72,8 @@ mod tests {
         }
     }
 
-    fn recorded_addresses(
-        moves: &mut AddressChanges,
-        configuration: &Configuration,
-        seconds: u64,
-    ) -> Vec<(u64, String)> {
-        let membership = moves.next_record(configuration, Time::from_millis(seconds * 1_000));
+    fn recorded_addresses(moves: &mut MovedMembers, configuration: &Configuration, seconds: u64) -> Vec<(u64, String)> {
+        let membership = moves.next_membership_to_record(configuration, Time::from_millis(seconds * 1_000));
         assert!(
             membership
                 .as_ref()
@@ -88,7 +84,7 @@ mod tests {
 
     #[test]
     fn new_address_is_recorded_only_if_old_one_fails() {
-        let (mut moves, members) = (AddressChanges::default(), configuration(1..=3));
+        let (mut moves, members) = (MovedMembers::default(), configuration(1..=3));
         moves.insert(moved_server(2, "new", &["n2", "older"]));
         moves.insert(moved_server(3, "proxy", &["another"]));
         moves.insert(moved_server(4, "stranger", &["n4"]));
@@ -105,7 +101,7 @@ mod tests {
 
     #[test]
     fn address_is_recorded_at_most_once_a_minute() {
-        let (mut moves, mut members, mut entries) = (AddressChanges::default(), configuration(1..=3), 0);
+        let (mut moves, mut members, mut entries) = (MovedMembers::default(), configuration(1..=3), 0);
         for second in 0..600 {
             let (before, now) = (members.addresses[&id(2)].clone(), format!("place {second}"));
             moves.insert(moved_server(2, &now, &[&before]));
@@ -119,7 +115,7 @@ mod tests {
 
     #[test]
     fn member_unreachable_at_new_address_keeps_recorded_one() {
-        let mut moves = AddressChanges::default();
+        let mut moves = MovedMembers::default();
         moves.insert(moved_server(2, "new", &["n2"]));
         moves.remove(id(2));
         assert_eq!(recorded_addresses(&mut moves, &configuration(1..=3), 1), []);

@@ -14,7 +14,7 @@ pub(crate) enum LogMatch {
     /// Once `change` is made, the receiver's log equals the leader's up to and including the index `verified`.
     Accepted {
         /// The change to make to the receiver's log.
-        change: LogChange,
+        change: ReceiverLogChange,
         /// The index of the message's last entry, or of `prev` if it has no entries.
         verified: LogIndex,
     },
@@ -26,8 +26,8 @@ impl LogMatch {
     /// Returns the index of the first entry in the receiver's log that the AppendEntries would replace, if any.
     pub(crate) fn first_replaced(&self) -> Option<LogIndex> {
         match self {
-            Self::Accepted { change: LogChange::Replace(entries), .. } => entries.first_index(),
-            Self::Accepted { change: LogChange::Nothing | LogChange::Append(_), .. }
+            Self::Accepted { change: ReceiverLogChange::Replace(entries), .. } => entries.first_index(),
+            Self::Accepted { change: ReceiverLogChange::Nothing | ReceiverLogChange::Append(_), .. }
             | Self::Refused { .. }
             | Self::ConflictsWithCommitted => None,
         }
@@ -36,7 +36,7 @@ impl LogMatch {
 
 /// The change that an AppendEntries makes to the receiver's log.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum LogChange {
+pub(crate) enum ReceiverLogChange {
     /// The receiver's log already holds all entries of the message.
     Nothing,
     /// Append these entries (at least one) to the end of the log.
@@ -75,7 +75,7 @@ pub(crate) fn match_log(log: &Log, commit: LogIndex, prev: LogPosition, entries:
     }
     let verified = entries.last_position().map_or(prev.index, |last| last.index);
     let Some(first_new) = first_missing_entry(log, &entries) else {
-        return LogMatch::Accepted { change: LogChange::Nothing, verified };
+        return LogMatch::Accepted { change: ReceiverLogChange::Nothing, verified };
     };
     if first_new.index <= commit {
         return LogMatch::ConflictsWithCommitted;
@@ -84,7 +84,11 @@ pub(crate) fn match_log(log: &Log, commit: LogIndex, prev: LogPosition, entries:
     let new = if all_new { entries } else { entries.range(first_new.index, verified) };
     // Truncate only on a real conflict (§5.3). A late or repeated message may cover fewer entries than the log holds,
     // and must not remove the entries after them.
-    let change = if first_new.index <= log.last().index { LogChange::Replace(new) } else { LogChange::Append(new) };
+    let change = if first_new.index <= log.last().index {
+        ReceiverLogChange::Replace(new)
+    } else {
+        ReceiverLogChange::Append(new)
+    };
     LogMatch::Accepted { change, verified }
 }
 

@@ -29,7 +29,7 @@ mod promotion_attempts;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use crate::address_changes::AddressChanges;
+use crate::address_changes::MovedMembers;
 use crate::{
     ChangeOrigin, Configuration, LogIndex, Membership, MovedServer, NodeId, Presence, PresenceCheck, Raft, Role,
     Settings, TargetMembership, Term, Time,
@@ -86,7 +86,7 @@ pub struct Autopilot {
     former_voters: BTreeSet<NodeId>,
     /// The index through which `former_voters` reflects the committed configurations.
     followed: LogIndex,
-    moves: AddressChanges,
+    moves: MovedMembers,
 }
 
 impl Autopilot {
@@ -102,7 +102,7 @@ impl Autopilot {
             attempts: PromotionAttempts::default(),
             former_voters: BTreeSet::new(),
             followed: LogIndex::ZERO,
-            moves: AddressChanges::default(),
+            moves: MovedMembers::default(),
         }
     }
 
@@ -170,7 +170,7 @@ impl Autopilot {
         if index > raft.commit() || configuration.is_joint() {
             return None;
         }
-        if let Some(with_addresses) = self.moves.next_record(configuration, now) {
+        if let Some(with_addresses) = self.moves.next_membership_to_record(configuration, now) {
             return Some(with_addresses);
         }
         match &configuration.wish {
@@ -203,7 +203,7 @@ impl Autopilot {
         let (last, configuration) = (raft.log().last().index, raft.log().configuration());
         let future = raft.peers().filter(|(id, _)| configuration.future_voters().any(|future| future == *id));
         self.attempts.record_progress(future.map(|(id, peer)| (id, last.since(peer.matched))), passed);
-        self.attempts.forget_promoted(&configuration.voters);
+        self.attempts.forget_failures_of_promoted(&configuration.voters);
         true
     }
 
@@ -222,12 +222,12 @@ impl Autopilot {
         let returned =
             returning.and_then(|server| self.change_if_safe(configuration, with_voter(configuration, server)));
         returned
-            .or_else(|| self.change_for_failed_voter(configuration, waiting, spares.first().copied()))
+            .or_else(|| self.change_replacing_failed_voter(configuration, waiting, spares.first().copied()))
             .or_else(|| self.change_adding_server(configuration, spares.first()?))
     }
 
     /// Returns the change that removes a voter with a new disk, or else the one in which `spare` replaces a voter.
-    fn change_for_failed_voter(
+    fn change_replacing_failed_voter(
         &self,
         configuration: &Configuration,
         waiting: &[WaitingServer],
@@ -293,7 +293,7 @@ impl Autopilot {
         // A server that has failed before is no reason to hurry, or two slow ones would displace each other for ever.
         let is_untried = |id| !configuration.is_member(id) && self.attempts.failure_count(id) == 0;
         let is_urgent = self
-            .change_for_failed_voter(configuration, waiting, waiting.iter().find(|server| is_untried(server.id)))
+            .change_replacing_failed_voter(configuration, waiting, waiting.iter().find(|server| is_untried(server.id)))
             .is_some();
         let patience = |id| match (is_urgent, is_automatic) {
             (true, _) => STALL_TIMEOUT_MIN,

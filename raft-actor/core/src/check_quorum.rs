@@ -13,7 +13,7 @@ use crate::{Round, Settings, Time};
 
 /// Numbers the AppendEntries that a leader sends in one term, and remembers when it sent them.
 #[derive(Debug, Clone)]
-pub(crate) struct RoundTracker {
+pub(crate) struct AppendRoundTracker {
     elected_at: Time,
     last: Round,
     /// The numbers (rounds) of some of the sent messages with their sending times, oldest first. A round that is not
@@ -27,10 +27,11 @@ pub(crate) struct RoundTracker {
     memory: Duration,
 }
 
-/// Maximum number of messages per minimum election timeout whose sending time is recorded in `RoundTracker::moments`.
+/// Maximum number of messages per minimum election timeout whose sending time is recorded in
+/// `AppendRoundTracker::moments`.
 const MOMENTS_PER_TIMEOUT: u32 = 64;
 
-impl RoundTracker {
+impl AppendRoundTracker {
     pub(crate) fn new(settings: &Settings, elected_at: Time) -> Self {
         let timeout = settings.election_timeout_min();
         Self {
@@ -71,8 +72,11 @@ impl RoundTracker {
 mod tests {
     use super::*;
 
-    fn rounds() -> RoundTracker {
-        RoundTracker::new(&Settings { election_timeout_ms_min: 64, ..Settings::default() }, Time::from_millis(1000))
+    fn rounds() -> AppendRoundTracker {
+        AppendRoundTracker::new(
+            &Settings { election_timeout_ms_min: 64, ..Settings::default() },
+            Time::from_millis(1000),
+        )
     }
 
     #[test]

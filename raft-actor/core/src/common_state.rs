@@ -126,12 +126,12 @@ impl CommonState {
             // This member may have heard a leader just before it restarted, and that leader may rely on it for a lease.
             promised_at: start.now,
         };
-        common.expire_timer_if_alone();
+        common.expire_timer_if_only_voter();
         common
     }
 
     /// Makes the election timer expire at once if this member is the only voter.
-    pub(crate) fn expire_timer_if_alone(&mut self) {
+    pub(crate) fn expire_timer_if_only_voter(&mut self) {
         if self.has_suffrage() && self.quorum.is_only_voter(self.id) {
             self.election_timer.expire(self.now);
         }
@@ -382,7 +382,7 @@ impl CommonState {
 
     /// Records a candidate whose log ends at `last`, if this member cannot apply the log and the candidate's log is
     /// outdated.
-    pub(crate) fn note_candidate(&mut self, candidate: NodeId, last: LogPosition) {
+    pub(crate) fn note_outdated_candidate(&mut self, candidate: NodeId, last: LogPosition) {
         if !self.can_apply && !election::is_up_to_date(last, self.log.last()) {
             self.outdated_candidate = Some((candidate, self.now));
         }

@@ -98,9 +98,9 @@ pub(crate) fn check(before: &InvariantState, raft: &Raft, effects: &[Effect]) ->
     check_state(&after)?;
     check_step(before, &after, raft)?;
     check_effects(&after, effects)?;
-    check_handover(&after, raft, effects)?;
+    check_timeout_now_target(&after, raft, effects)?;
     if cfg!(debug_assertions) {
-        recheck_from_scratch(before, &after, raft)?;
+        check_expensive_invariants(before, &after, raft)?;
     }
     Ok(after)
 }
@@ -294,7 +294,7 @@ fn check_message(now: &InvariantState, to: NodeId, message: &Message) -> Result<
 }
 
 /// Checks that a leader sends TimeoutNow only to a voter whose durable log equals the leader's (dissertation 3.10).
-fn check_handover(now: &InvariantState, raft: &Raft, effects: &[Effect]) -> Result<(), String> {
+fn check_timeout_now_target(now: &InvariantState, raft: &Raft, effects: &[Effect]) -> Result<(), String> {
     for effect in effects {
         let Effect::Send { to, message: Message::TimeoutNow(_) } = effect else { continue };
         let RoleState::Leader(leader) = &raft.role else { return Err(format!("{effect:?} by {now:?}")) };
@@ -306,7 +306,7 @@ fn check_handover(now: &InvariantState, raft: &Raft, effects: &[Effect]) -> Resu
 }
 
 /// Checks that are too expensive to run after every step in production.
-fn recheck_from_scratch(before: &InvariantState, now: &InvariantState, raft: &Raft) -> Result<(), String> {
+fn check_expensive_invariants(before: &InvariantState, now: &InvariantState, raft: &Raft) -> Result<(), String> {
     let configuration = raft.log().configuration();
     // A server always uses the latest configuration in its log (§6).
     let Configuration { voters, voters_outgoing, learners, .. } = configuration;

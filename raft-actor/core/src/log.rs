@@ -105,7 +105,7 @@ impl Log {
     /// Appends an entry like [`Log::push`]. A storage can use this if it knows the term, index and size of an entry
     /// without reading it.
     pub fn push_shape(&mut self, position: LogPosition, size_bytes: u32, configuration: Option<&Configuration>) {
-        let sum_bytes = self.begin_entry(position);
+        let sum_bytes = self.check_and_record_next_term(position);
         self.sums_bytes.push_back(sum_bytes.saturating_add(u64::from(size_bytes)));
         if let Some(configuration) = configuration {
             self.configurations.insert(position.index, configuration.clone());
@@ -114,7 +114,7 @@ impl Log {
 
     /// Checks that the next entry may have this term and index, and records its term if that is a new one. Returns the
     /// total size of all entries in the log so far, in bytes.
-    fn begin_entry(&mut self, position: LogPosition) -> u64 {
+    fn check_and_record_next_term(&mut self, position: LogPosition) -> u64 {
         let last = self.last();
         assert_eq!(position.index, last.index.next(), "a log has no gaps");
         assert!(position.term >= last.term, "terms in a log never decrease: {position} after {last}");
@@ -130,7 +130,7 @@ impl Log {
             match run {
                 // A run may hold thousands of commands. The only work for each of them is to record its size.
                 Run::Commands(first, commands) => {
-                    let before_bytes = self.begin_entry(first);
+                    let before_bytes = self.check_and_record_next_term(first);
                     self.sums_bytes.extend(commands.cumulative_bytes().map(|sum_bytes| before_bytes + sum_bytes));
                 }
                 Run::Noop(position) => self.push_shape(position, Entry::size_bytes_of(0), None),

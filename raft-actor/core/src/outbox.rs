@@ -64,7 +64,7 @@ const HELD_MAX: usize = 1024;
 
 /// The error that the storage confirmed a write that was never ordered.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct UnknownWrite {
+pub(crate) struct UnorderedWriteError {
     pub(crate) ordered: WriteSeq,
 }
 
@@ -146,7 +146,7 @@ impl Outbox {
                 self.held.retain(|held| !matches!(held.message, Message::AppendEntriesReply(_)));
                 to.index
             }
-            LogWrite::Purge { .. } => self.durable_after_pending(),
+            LogWrite::Purge { .. } => self.durable_index_after_pending(),
         };
         self.submit_write(now, through, Some(write), effects);
     }
@@ -154,7 +154,7 @@ impl Outbox {
     /// Orders the write of a changed term or vote, if no change of the log has included it.
     pub(crate) fn flush(&mut self, now: Time, effects: &mut Effects) {
         if self.hard_state_changed {
-            self.submit_write(now, self.durable_after_pending(), None, effects);
+            self.submit_write(now, self.durable_index_after_pending(), None, effects);
         }
     }
 
@@ -167,7 +167,7 @@ impl Outbox {
     }
 
     /// Returns the index up to which the log is durable once all ordered writes are confirmed.
-    fn durable_after_pending(&self) -> LogIndex {
+    fn durable_index_after_pending(&self) -> LogIndex {
         self.writes.back().map_or(self.durable, |write| write.through)
     }
 
@@ -179,9 +179,9 @@ impl Outbox {
     }
 
     /// Records that the storage has confirmed all writes through `seq`, and sends the messages that waited for them.
-    pub(crate) fn confirm(&mut self, seq: WriteSeq, effects: &mut Effects) -> Result<(), UnknownWrite> {
+    pub(crate) fn confirm(&mut self, seq: WriteSeq, effects: &mut Effects) -> Result<(), UnorderedWriteError> {
         if seq > self.ordered {
-            return Err(UnknownWrite { ordered: self.ordered });
+            return Err(UnorderedWriteError { ordered: self.ordered });
         }
         self.persisted = self.persisted.max(seq);
         while self.writes.front().is_some_and(|write| write.seq <= seq) {

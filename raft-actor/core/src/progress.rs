@@ -35,7 +35,7 @@ pub(crate) struct Progress {
     next: LogIndex,
     state: PeerState,
     /// The snapshot that is being sent to the peer.
-    snapshot: Option<SentSnapshot>,
+    snapshot: Option<InflightSnapshot>,
     /// Set while the peer cannot be reached. Until it answers, it is sent neither entries nor snapshots, only
     /// heartbeats.
     unreachable: bool,
@@ -72,7 +72,7 @@ struct InflightAppend {
 
 /// A snapshot that is being sent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-struct SentSnapshot {
+struct InflightSnapshot {
     round: Round,
     /// The snapshot covers at least this index, so the peer needs the entries after it next.
     covered: LogIndex,
@@ -88,7 +88,7 @@ pub(crate) struct AppendBatch {
 
 /// What the leader does when a peer refuses an AppendEntries.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum RejectionOutcome {
+pub(crate) enum RejectionAction {
     /// The leader accepts the refusal, and continues to send from another index.
     Used,
     /// The refusal is outdated and changes nothing.
@@ -254,7 +254,7 @@ impl Progress {
 
     /// Records that a snapshot of the log through `covered` was sent as message number `round`.
     pub(crate) fn record_snapshot_sent(&mut self, covered: LogIndex, round: Round) {
-        self.snapshot = Some(SentSnapshot { round, covered });
+        self.snapshot = Some(InflightSnapshot { round, covered });
     }
 
     /// Returns the index after which the peer needs entries: the last one that the snapshot on its way covers, or the
@@ -359,17 +359,17 @@ impl Progress {
         round: Round,
         last_round: Round,
         log: &Log,
-    ) -> RejectionOutcome {
+    ) -> RejectionAction {
         // Acknowledged entries keep matching while this leader leads, so a refusal at or below `matched` is outdated.
         // So is every refusal while a snapshot is being sent, because no entries are sent meanwhile.
         if round <= self.state_since || refused <= self.matched || self.state == PeerState::Snapshot {
-            return RejectionOutcome::Late;
+            return RejectionAction::Late;
         }
         let candidate = log.last_index_at_most(hint.term, hint.index);
         self.next = candidate.index.max(self.matched).next();
         let is_compacted = hint.index < log.base().index && self.matched < log.base().index;
         self.enter_state(if is_compacted { PeerState::Snapshot } else { PeerState::Probe }, last_round);
-        RejectionOutcome::Used
+        RejectionAction::Used
     }
 
     /// Records that the messages in flight are lost.

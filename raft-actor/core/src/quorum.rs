@@ -71,7 +71,7 @@ impl Quorum {
 
     /// Returns the highest value that a majority of every set has reached, or `None` without voters.
     pub(crate) fn quorum_value<T: Copy + Ord>(&self, value_of: impl Fn(NodeId) -> T) -> Option<T> {
-        self.voter_sets().map(|set| majority_reached(set, &value_of)).min()
+        self.voter_sets().map(|set| highest_reached_by_majority(set, &value_of)).min()
     }
 
     /// Returns the state of a vote. `vote_of` returns whether a voter granted its vote, or `None` if it has not
@@ -94,7 +94,7 @@ impl Quorum {
 }
 
 /// Returns the highest value that a majority of this non-empty set has reached.
-fn majority_reached<T: Copy + Ord>(set: &[NodeId], value_of: &impl Fn(NodeId) -> T) -> T {
+fn highest_reached_by_majority<T: Copy + Ord>(set: &[NodeId], value_of: &impl Fn(NodeId) -> T) -> T {
     let values = set.iter().map(|id| value_of(*id));
     let smallest_majority = set.len() / 2;
     if set.len() <= VOTERS_ON_STACK {

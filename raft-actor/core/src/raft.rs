@@ -30,7 +30,7 @@ pub struct Raft {
     pub(crate) common: CommonState,
     pub(crate) role: RoleState,
     /// The role, term and leader as [`Effect::RoleChanged`] last reported them, or as they were at the start.
-    last_report: RoleReport,
+    last_report: ReportedRoleState,
     /// The first term that this member led since it was started.
     first_led: Option<Term>,
     /// Set once this member has found its own state broken. It then ignores all inputs.
@@ -69,7 +69,7 @@ pub struct Start {
 
 /// The part of the state whose changes are reported with [`Effect::RoleChanged`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-struct RoleReport {
+struct ReportedRoleState {
     role: Role,
     term: Term,
     leader: Option<NodeId>,
@@ -80,7 +80,7 @@ impl Raft {
     /// Creates a member that starts or restarts. It always begins as a follower (§5.2).
     pub fn new(start: Start) -> Self {
         let common = CommonState::new(start);
-        let report = RoleReport { role: Role::Follower, term: common.term(), leader: None, noop: None };
+        let report = ReportedRoleState { role: Role::Follower, term: common.term(), leader: None, noop: None };
         let role = RoleState::Follower(Follower::default());
         let mut raft = Self { common, role, last_report: report, first_led: None, is_halted: false, facts: None };
         raft.last_report = raft.role_report();
@@ -294,7 +294,7 @@ impl Raft {
                 if !common.suffrage {
                     common.suffrage = true;
                     common.election_timer.restart(common.now);
-                    common.expire_timer_if_alone();
+                    common.expire_timer_if_only_voter();
                 }
             }
         }
@@ -481,17 +481,17 @@ impl Raft {
         let report = self.role_report();
         if report != self.last_report {
             self.last_report = report;
-            let RoleReport { role, term, leader, noop } = report;
+            let ReportedRoleState { role, term, leader, noop } = report;
             effects.push(Effect::RoleChanged { role, term, leader, noop });
         }
     }
 
-    fn role_report(&self) -> RoleReport {
+    fn role_report(&self) -> ReportedRoleState {
         let noop = match &self.role {
             RoleState::Leader(leader) => Some(leader.noop_index()),
             RoleState::Follower(_) | RoleState::Candidate(_) => None,
         };
-        RoleReport { role: self.role(), term: self.term(), leader: self.leader(), noop }
+        ReportedRoleState { role: self.role(), term: self.term(), leader: self.leader(), noop }
     }
 
     /// Returns this member's id.

@@ -55,7 +55,7 @@ impl ReadIndex {
     }
 
     /// Records that the last heartbeat was sent because of reads.
-    pub(crate) fn mark_read_round(&mut self) {
+    pub(crate) fn mark_heartbeat_as_for_reads(&mut self) {
         self.asked_for_reads = self.asked;
     }
 
@@ -97,7 +97,7 @@ mod tests {
         add_read_after_round(&mut reads, 1, 4);
         assert!(reads.wants_round(Round::new(4)), "no heartbeat is in flight");
         reads.on_round_started(Round::new(5));
-        reads.mark_read_round();
+        reads.mark_heartbeat_as_for_reads();
         assert!(!reads.wants_round(Round::new(4)), "round 5 will confirm the read");
         add_read_after_round(&mut reads, 2, 6);
         add_read_after_round(&mut reads, 3, 6);

@@ -7,7 +7,7 @@ fn package_directory() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR"))
 }
 
-fn protocol_page() -> String {
+fn read_protocol_doc() -> String {
     let path = package_directory().join("../../docs/internals/PROTOCOL.md");
     std::fs::read_to_string(&path).unwrap_or_else(|error| panic!("{}: {error}", path.display()))
 }
@@ -46,7 +46,7 @@ fn defines_item(text: &str, item: &str) -> bool {
 
 #[test]
 fn protocol_page_names_only_existing_code() {
-    let places = code_references(&protocol_page());
+    let places = code_references(&read_protocol_doc());
     assert!(places.len() > 80, "the document names only {} places", places.len());
     for (file, item) in places {
         let path = package_directory().join(&file);

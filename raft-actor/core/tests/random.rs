@@ -50,17 +50,17 @@ fn one_and_two_members_survive_random_faults() {
 
 #[test]
 fn three_members_survive_random_faults() {
-    run_seed(3, 0..200).assert_complete();
+    run_seed(3, 0..200).assert_all_faults_occurred();
 }
 
 #[test]
 fn four_members_survive_random_faults() {
-    run_seed(4, 0..60).assert_complete();
+    run_seed(4, 0..60).assert_all_faults_occurred();
 }
 
 #[test]
 fn five_members_survive_random_faults() {
-    run_seed(5, 0..100).assert_complete();
+    run_seed(5, 0..100).assert_all_faults_occurred();
 }
 
 #[test]

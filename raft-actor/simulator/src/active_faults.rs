@@ -11,7 +11,7 @@ use raft_actor::log_storage::sim_disk::DiskFaultCounts;
 
 use super::event_loop::{Node, SYNC, Sim, node_index};
 use super::faults::NetworkFaultRates;
-use super::virtual_time::WorkDuration;
+use super::virtual_time::WorkDurationRange;
 
 /// The effects of faults in force, by the numbers of the faults.
 #[derive(Debug, Clone)]
@@ -44,8 +44,8 @@ impl<T> ActiveFaults<T> {
 /// The effects of faults in force on one server.
 #[derive(Debug, Default)]
 pub(super) struct ServerFaults {
-    pub(super) sync: ActiveFaults<WorkDuration>,
-    pub(super) apply: ActiveFaults<WorkDuration>,
+    pub(super) sync: ActiveFaults<WorkDurationRange>,
+    pub(super) apply: ActiveFaults<WorkDurationRange>,
     /// The clock rates that faults impose, in parts per million of the correct rate.
     pub(super) rate: ActiveFaults<u64>,
     pub(super) full_disk: ActiveFaults<()>,
@@ -57,10 +57,11 @@ impl<S: StateMachine> Node<S> {
     /// Sets how long syncing and applying take on this server. If several faults slow the server down, the slowest
     /// counts.
     pub(super) fn apply_slowdowns(&self) {
-        let worst =
-            |paces: &ActiveFaults<WorkDuration>| paces.all().copied().max_by_key(|pace| (pace.max_us, pace.min_us));
+        let worst = |paces: &ActiveFaults<WorkDurationRange>| {
+            paces.all().copied().max_by_key(|pace| (pace.max_us, pace.min_us))
+        };
         self.clock.set_sync_duration(worst(&self.broken.sync).unwrap_or(SYNC));
-        self.clock.set_apply_duration(worst(&self.broken.apply).unwrap_or(WorkDuration::INSTANT));
+        self.clock.set_apply_duration(worst(&self.broken.apply).unwrap_or(WorkDurationRange::INSTANT));
     }
 
     /// Returns how often the server's disk has reported a failure to a process so far.
@@ -103,10 +104,10 @@ mod tests {
     #[test]
     fn faults_of_one_kind_do_not_end_each_other() {
         let mut sync = ActiveFaults::default();
-        sync.activate(1, WorkDuration::constant(Duration::from_millis(9)));
-        sync.activate(2, WorkDuration::constant(Duration::from_millis(5)));
+        sync.activate(1, WorkDurationRange::constant(Duration::from_millis(9)));
+        sync.activate(2, WorkDurationRange::constant(Duration::from_millis(5)));
         sync.deactivate(1);
-        assert_eq!(sync.all().copied().collect::<Vec<_>>(), [WorkDuration::constant(Duration::from_millis(5))]);
+        assert_eq!(sync.all().copied().collect::<Vec<_>>(), [WorkDurationRange::constant(Duration::from_millis(5))]);
         sync.deactivate(2);
         assert!(sync.is_empty(), "{:?}", FaultKind::SlowDisk);
     }

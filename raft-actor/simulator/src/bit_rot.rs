@@ -16,7 +16,7 @@ use super::event_loop::{Node, Sim, node_index};
 
 /// The bits that were flipped on a server's disk.
 #[derive(Debug, Default)]
-pub(super) struct BitRot {
+pub(super) struct FlippedBits {
     /// Log records with a bit that was flipped since the process was started. The process may stop because of them.
     records: Vec<(PathBuf, Range<u64>)>,
     /// The path of the snapshot with a flipped bit, and the disk's change counter when that file was last seen on the
@@ -24,7 +24,7 @@ pub(super) struct BitRot {
     snapshot: Option<(PathBuf, u64)>,
 }
 
-impl BitRot {
+impl FlippedBits {
     /// Forgets the damaged records, because a new process finds them when it opens the log.
     pub(super) fn on_process_start(&mut self) {
         self.records.clear();
@@ -125,7 +125,7 @@ impl<S: StateMachine> Sim<S> {
     }
 
     /// Forgets the damage to a snapshot after another snapshot has replaced it.
-    pub(super) fn check_snapshot_rot(&mut self, id: NodeId) {
+    pub(super) fn forget_rot_of_replaced_snapshot(&mut self, id: NodeId) {
         let node = &self.nodes[node_index(id)];
         let version = node.disk.version();
         if node.rot.snapshot.as_ref().is_none_or(|(_, seen)| *seen == version) {
@@ -139,7 +139,7 @@ impl<S: StateMachine> Sim<S> {
 
     /// Checks that damaged disks hold up no other member: each gets the entries that it lacks from this leader or the
     /// next. Then restarts the servers with damaged disks, so that they find the damage.
-    pub(super) fn check_rot_is_detected(&mut self, limit: Duration) -> Result<(), Violation> {
+    pub(super) fn check_rot_blocks_no_member(&mut self, limit: Duration) -> Result<(), Violation> {
         let has_rotted =
             |node: &Node<S>| node.is_up() && (node.rot.has_damaged_log() || node.rot.has_damaged_snapshot());
         if !self.nodes.iter().any(has_rotted) {

@@ -50,7 +50,7 @@ impl<S: StateMachine> Sim<S> {
     pub fn add_clients(&mut self, count: usize) {
         for _ in 0..count {
             let client = self.clients.add(self.selected);
-            self.maybe_open_session(client);
+            self.maybe_enable_sessions(client);
             let delay = self.chance.between(THINK_TIME_US);
             self.schedule_in(delay, Event::Ask { client });
         }
@@ -288,15 +288,15 @@ impl<S: StateMachine> Sim<S> {
                 scripted.answers.insert(request, outcome);
             }
             Some(_) | None => {
-                self.maybe_retry(client, again);
-                self.maybe_idle_group();
+                self.maybe_retry_in_storm(client, again);
+                self.maybe_pause_group_clients();
                 self.schedule_next_request(client);
             }
         }
     }
 
     /// In a storm of retries, lets a client repeat a request that was not answered.
-    fn maybe_retry(&mut self, client: usize, what: Option<Request<S::Command, S::Query>>) {
+    fn maybe_retry_in_storm(&mut self, client: usize, what: Option<Request<S::Command, S::Query>>) {
         let Some(what) = what else {
             self.repeats.in_vain.remove(&client);
             return;

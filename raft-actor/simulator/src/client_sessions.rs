@@ -118,7 +118,7 @@ impl Sessions {
             since_us: now_us,
             may_have_happened: false,
         };
-        Some(self.refresh_sequence(number))
+        Some(self.refresh_session_header(number))
     }
 
     /// Returns the session to which this sequence number belongs, unless a new session has replaced it.
@@ -128,7 +128,7 @@ impl Sessions {
 
     /// Updates what a repeated command tells the servers: whether it may open the session (`may_open`), and which
     /// answers the client has received (`acknowledged`).
-    fn refresh_sequence(&mut self, mut number: SequenceNumber) -> SequenceNumber {
+    fn refresh_session_header(&mut self, mut number: SequenceNumber) -> SequenceNumber {
         if number.session.is_some() {
             let known = self.session_of(&number);
             let first = |session: &Session| session.outstanding.first().copied().unwrap_or(session.next);
@@ -148,7 +148,7 @@ impl Sessions {
             return None;
         }
         let (request, number) = self.again.remove(&client)?;
-        Some((request, self.refresh_sequence(number)))
+        Some((request, self.refresh_session_header(number)))
     }
 
     /// Returns whether a client still has a request to repeat.
@@ -205,7 +205,7 @@ impl Session {
 
 impl<S: StateMachine> Sim<S> {
     /// Lets some of the clients write in sessions, as the seed decides.
-    pub(super) fn maybe_open_session(&mut self, client: usize) {
+    pub(super) fn maybe_enable_sessions(&mut self, client: usize) {
         if self.chance.happens(self.setup.session_parts) {
             self.sessions.join(client, self.clients.group_of(client), &mut self.chance);
         }
@@ -250,7 +250,7 @@ impl<S: StateMachine> Sim<S> {
         number.may_have_happened |= matches!(outcome, Outcome::Unknown);
         if is_forgotten {
             self.checks.check_expired(self.group().id, &number.client, number.sequence);
-            self.check_outage(&number);
+            self.check_session_survives_outage(&number);
             self.sessions.on_write_ended(&number);
             self.sessions.replace_session(&number);
             return Some(Outcome::Unknown);
@@ -275,7 +275,7 @@ impl<S: StateMachine> Sim<S> {
     }
 
     /// Checks that a session was not forgotten because of a time without a leader.
-    fn check_outage(&mut self, number: &SequenceNumber) {
+    fn check_session_survives_outage(&mut self, number: &SequenceNumber) {
         let (now_us, Some(lifetime_us), Some(outage)) = (self.now_us(), self.setup.session_silence_us, self.outage)
         else {
             return;

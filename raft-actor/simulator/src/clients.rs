@@ -84,17 +84,17 @@ pub(super) struct Clients<S: StateMachine> {
     /// The index of the Raft group that each client uses.
     groups: Vec<usize>,
     wakers: Vec<Waker>,
-    ready: ReadyClients,
+    ready: WokenClients,
     last_request: u64,
     last_attempt: u64,
 }
 
 /// The clients whose futures can make progress.
-type ReadyClients = Arc<Mutex<Vec<usize>>>;
+type WokenClients = Arc<Mutex<Vec<usize>>>;
 
 struct ClientWaker {
     client: usize,
-    ready: ReadyClients,
+    ready: WokenClients,
 }
 
 impl Wake for ClientWaker {
@@ -122,7 +122,7 @@ impl<S: StateMachine> Clients<S> {
             waiting: Vec::new(),
             groups: Vec::new(),
             wakers: Vec::new(),
-            ready: ReadyClients::default(),
+            ready: WokenClients::default(),
             last_request: 0,
             last_attempt: 0,
         }

@@ -420,7 +420,7 @@ impl<S: StateMachine> SimCluster<S> {
                 sim.await_first_leader(RECOVERY_MAX)?;
             }
             sim.run_with_operator(servers, lasting)?;
-            (0..sim.groups.len()).try_for_each(|group| sim.with_group(group, Sim::end_fault_free))?;
+            (0..sim.groups.len()).try_for_each(|group| sim.with_group(group, Sim::end_fault_free_period))?;
             small_disks.iter().try_for_each(|small| sim.check_space_is_freed(small, RECOVERY_MAX))?;
             if loses_its_majority {
                 sim.lose_majority()?;

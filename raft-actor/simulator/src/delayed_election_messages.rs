@@ -22,19 +22,19 @@ pub(super) struct HeldMessages {
 struct HeldMessage {
     envelope: Box<Envelope>,
     number: u64,
-    until: ReleaseTrigger,
+    until: HeldMessageTrigger,
 }
 
 /// The kind of message that a server must send before a held-back message is delivered to it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum ReleaseTrigger {
+enum HeldMessageTrigger {
     /// The receiver must send a RequestVote for a later term than this one.
     Campaigns(Term),
     /// The receiver must send a reply to an AppendEntries.
     Follows,
 }
 
-impl ReleaseTrigger {
+impl HeldMessageTrigger {
     fn is_triggered_by(self, message: &Message) -> bool {
         match (self, message) {
             (Self::Campaigns(term), Message::RequestVote(_)) => message.term() > term,
@@ -57,9 +57,9 @@ impl<S: StateMachine> Sim<S> {
     pub(super) fn maybe_hold_message(&mut self, envelope: Box<Envelope>, number: u64) -> Option<Box<Envelope>> {
         let until = match &envelope.body {
             Body::Raft(message @ (Message::RequestVoteReply(_) | Message::TimeoutNow(_))) => {
-                ReleaseTrigger::Campaigns(message.term())
+                HeldMessageTrigger::Campaigns(message.term())
             }
-            Body::Raft(Message::PreVoteReply(_)) => ReleaseTrigger::Follows,
+            Body::Raft(Message::PreVoteReply(_)) => HeldMessageTrigger::Follows,
             _ => return Some(envelope),
         };
         if !self.chance.happens(self.noise.holding) || self.held.messages.len() == HELD_MAX {

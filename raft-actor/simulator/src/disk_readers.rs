@@ -22,13 +22,13 @@ fn snapshot_reader(group: GroupId, disk: &SimDisk) -> SnapshotReader {
 }
 
 /// Reads the durable data of one Raft group on one disk.
-pub(super) struct DiskReader {
+pub(super) struct GroupDiskReader {
     group: GroupId,
     log: DurableReader,
     snapshots: SnapshotReader,
 }
 
-impl DiskReader {
+impl GroupDiskReader {
     fn new(group: GroupId, disk: &SimDisk) -> Self {
         let log = DurableReader::new(disk.clone(), WAL_DIRECTORY);
         Self { group, log, snapshots: snapshot_reader(group, disk) }
@@ -57,7 +57,7 @@ impl DiskReader {
     }
 }
 
-impl Durable for DiskReader {
+impl Durable for GroupDiskReader {
     fn hard_state(&self) -> HardState {
         self.group().hard_state()
     }
@@ -94,22 +94,22 @@ impl Durable for DiskReader {
 }
 
 /// Reads the durable data of one Raft group on the disks of all servers.
-pub(super) struct DiskReaders {
+pub(super) struct GroupDiskReaders {
     group: GroupId,
-    readers: BTreeMap<NodeId, DiskReader>,
+    readers: BTreeMap<NodeId, GroupDiskReader>,
     /// Disks that were damaged, and on which no process has started since.
     damaged: BTreeSet<NodeId>,
     /// Disks on which a bit was flipped while a process was running.
     rotten: BTreeSet<NodeId>,
 }
 
-impl Default for DiskReaders {
+impl Default for GroupDiskReaders {
     fn default() -> Self {
         Self { group: GROUP, readers: BTreeMap::new(), damaged: BTreeSet::new(), rotten: BTreeSet::new() }
     }
 }
 
-impl DiskReaders {
+impl GroupDiskReaders {
     /// Creates readers for a new Raft group whose entries are in the existing logs. They continue where these readers
     /// are, and do not read older parts of a log, which may have been damaged since.
     pub(super) fn for_group(&self, group: GroupId) -> Self {
@@ -118,7 +118,7 @@ impl DiskReaders {
     }
 
     pub(super) fn add(&mut self, node: NodeId, disk: &SimDisk) {
-        self.readers.insert(node, DiskReader::new(self.group, disk));
+        self.readers.insert(node, GroupDiskReader::new(self.group, disk));
     }
 
     /// Records that a bit of this disk was flipped. From now on it may be unreadable.
@@ -152,13 +152,13 @@ impl DiskReaders {
         reader.log.reread()
     }
 
-    pub(super) fn reader(&self, node: NodeId) -> Option<&DiskReader> {
+    pub(super) fn reader(&self, node: NodeId) -> Option<&GroupDiskReader> {
         self.readers.get(&node)
     }
 
     /// Reads what has become durable on a server's disk since the last call. Returns the disk if there was anything
     /// new.
-    pub(super) fn follow(&mut self, node: NodeId) -> Result<Option<&DiskReader>, Damage> {
+    pub(super) fn follow(&mut self, node: NodeId) -> Result<Option<&GroupDiskReader>, Damage> {
         if self.damaged.contains(&node) {
             return Ok(None);
         }
@@ -192,7 +192,7 @@ impl DiskReaders {
     }
 }
 
-impl Disks for DiskReaders {
+impl Disks for GroupDiskReaders {
     fn disk(&self, node: NodeId) -> Option<&dyn Durable> {
         self.readers.get(&node).map(|reader| reader as &dyn Durable)
     }

@@ -13,7 +13,7 @@ use raft_actor::{Settings, StateMachine};
 
 use super::active_faults::{ActiveFaults, ServerFaults};
 use super::applications::ApplicationFactory;
-use super::bit_rot::BitRot;
+use super::bit_rot::FlippedBits;
 use super::checker::{Situations, Violation};
 use super::client_behaviour::RetryStorm;
 use super::client_sessions::Sessions;
@@ -25,22 +25,22 @@ use super::event_queue::EventQueue;
 use super::fault_injection::FaultUndo;
 use super::faults::{Fault, FaultKind, NetworkFaultRates, Tally};
 use super::group_lifecycle::Group;
-use super::idle_recovery::Outage;
+use super::idle_recovery::LeaderlessPeriod;
 use super::invariant_checks::ClusterChecks;
-use super::lifecycle::{LifeEvent, Lifecycle};
+use super::lifecycle::{ClusterLifecycleState, LifeEvent};
 use super::lost_majority::RecoveredCluster;
 use super::membership_changes::PendingChanges;
-use super::message_interception::Interception;
+use super::message_interception::ActiveInterceptRule;
 use super::network::{Link, Network, OutgoingPacket};
 use super::observed_machine::MachineFactory;
 use super::script_requests::ScriptClient;
 use super::seeded_rng::Chance;
 use super::server_process::Process;
-use super::virtual_time::{NodeClock, VirtualTime, WorkDuration};
+use super::virtual_time::{NodeClock, VirtualTime, WorkDurationRange};
 use super::workload::Workload;
 
 /// Duration of a sync on a healthy disk, in microseconds.
-pub(super) const SYNC: WorkDuration = WorkDuration { min_us: 80, max_us: 400 };
+pub(super) const SYNC: WorkDurationRange = WorkDurationRange { min_us: 80, max_us: 400 };
 
 /// A simulated cluster of servers with their clients, determined by one seed.
 ///
@@ -86,17 +86,17 @@ pub struct Sim<S: StateMachine> {
     /// The client that scripts use, and the answers it got.
     pub(super) scripted: Option<ScriptClient<S>>,
     pub(super) changes: PendingChanges,
-    pub(super) interception: Interception,
+    pub(super) interception: ActiveInterceptRule,
     outgoing: Vec<OutgoingPacket>,
     /// Number of messages sent.
     sent: u64,
     /// Number of snapshots that hosts have started to send.
     pub(super) snapshots_sent: u64,
     /// The last time without any leader that the simulation has caused, if there was one.
-    pub(super) outage: Option<Outage>,
+    pub(super) outage: Option<LeaderlessPeriod>,
     /// The state of the recovery, once the cluster has lost its majority and was recovered from one server.
     pub(super) recovered: Option<RecoveredCluster>,
-    pub(super) life: Lifecycle,
+    pub(super) life: ClusterLifecycleState,
     /// Whether the workload has made its last checks. Its clients may still send requests.
     pub(super) workload_is_over: bool,
 }
@@ -181,7 +181,7 @@ pub(super) struct Node<S: StateMachine> {
     /// Whether a bit on its disk was flipped and its peers have not yet restored what it lost. Such a server may refuse
     /// to start.
     pub(super) disk_is_damaged: bool,
-    pub(super) rot: BitRot,
+    pub(super) rot: FlippedBits,
     /// Why this server's process last ended by itself.
     pub(super) exit_reason: Option<String>,
     /// The earliest time for the next jump of this server's clock, if clock errors are limited.
@@ -250,13 +250,13 @@ impl<S: StateMachine> Sim<S> {
             unanswered: 0,
             scripted: None,
             changes: PendingChanges::new(),
-            interception: Interception::default(),
+            interception: ActiveInterceptRule::default(),
             outgoing: Vec::new(),
             sent: 0,
             snapshots_sent: 0,
             outage: None,
             recovered: None,
-            life: Lifecycle::new(setup.seed),
+            life: ClusterLifecycleState::new(setup.seed),
             workload_is_over: false,
             setup,
         };
@@ -267,7 +267,7 @@ impl<S: StateMachine> Sim<S> {
         for _ in 0..sim.setup.founders + sim.setup.joiners {
             sim.add_node();
         }
-        sim.place_groups();
+        sim.choose_group_hosts();
         sim
     }
 
@@ -298,7 +298,7 @@ impl<S: StateMachine> Sim<S> {
             broken: ServerFaults::default(),
             is_leaving: false,
             disk_is_damaged: false,
-            rot: BitRot::default(),
+            rot: FlippedBits::default(),
             exit_reason: None,
             leaps_again_us: 0,
             armed_at: None,
@@ -367,7 +367,7 @@ impl<S: StateMachine> Sim<S> {
         self.time.set(at);
         self.checks.at(at);
         self.handle_event(event);
-        self.upgrade_former_members();
+        self.upgrade_non_members();
         self.run_until_idle()
     }
 

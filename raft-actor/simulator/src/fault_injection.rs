@@ -10,15 +10,15 @@ use super::group_lifecycle::Group;
 use super::network::Link;
 use super::seeded_rng::Chance;
 use super::server_process::Process;
-use super::virtual_time::WorkDuration;
+use super::virtual_time::WorkDurationRange;
 
 /// What to do when a fault ends.
 pub(super) enum FaultUndo {
-    Links(CutLinks),
+    Links(LinkCutFault),
     Noise,
     Resume(NodeId, u64),
-    Sync(SlowServer),
-    Apply(SlowServer),
+    Sync(SlowServerFault),
+    Apply(SlowServerFault),
     Room(NodeId),
     Rate(NodeId),
     Hurry,
@@ -31,7 +31,7 @@ pub(super) enum FaultUndo {
 }
 
 /// Links that are cut.
-pub(super) struct CutLinks {
+pub(super) struct LinkCutFault {
     links: Vec<Link>,
     /// The kind of fault to add to the statistics as soon as a message is dropped on these links. `None` once it was
     /// added.
@@ -39,7 +39,7 @@ pub(super) struct CutLinks {
 }
 
 /// A server with a slow disk or state machine.
-pub(super) struct SlowServer {
+pub(super) struct SlowServerFault {
     node: NodeId,
     /// Number of syncs (for a slow disk) or of applied batches (for a slow state machine) that the server had started
     /// before the fault.
@@ -119,17 +119,17 @@ impl<S: StateMachine> Sim<S> {
         }
     }
 
-    fn disturb_network(&mut self, fault: &Fault, noise: NetworkFaultRates) -> Option<FaultUndo> {
+    fn activate_network_noise(&mut self, fault: &Fault, noise: NetworkFaultRates) -> Option<FaultUndo> {
         self.noises.activate(fault.number, noise);
         self.apply_network_faults();
         Some(FaultUndo::Noise)
     }
 
-    fn slow_syncs(&mut self, fault: &Fault, id: NodeId, pace: WorkDuration, kind: Option<FaultKind>) -> FaultUndo {
+    fn slow_syncs(&mut self, fault: &Fault, id: NodeId, pace: WorkDurationRange, kind: Option<FaultKind>) -> FaultUndo {
         let node = self.node_mut(id);
         node.broken.sync.activate(fault.number, pace);
         node.apply_slowdowns();
-        FaultUndo::Sync(SlowServer { node: id, begun: node.clock.sync_count(), kind })
+        FaultUndo::Sync(SlowServerFault { node: id, begun: node.clock.sync_count(), kind })
     }
 
     /// Returns the server that a fault hits, chosen by a random number. Half of the time it is the leader, because that
@@ -143,15 +143,15 @@ impl<S: StateMachine> Sim<S> {
         let [who, how, more] = fault.rng;
         let victim = self.pick_victim(who);
         match fault.kind {
-            FaultKind::Loss => self.disturb_network(
+            FaultKind::Loss => self.activate_network_noise(
                 fault,
                 NetworkFaultRates { loss: 10_000 + (how % 290_000) as u32, ..NetworkFaultRates::default() },
             ),
-            FaultKind::Repetition => self.disturb_network(
+            FaultKind::Repetition => self.activate_network_noise(
                 fault,
                 NetworkFaultRates { repetition: 10_000 + (how % 190_000) as u32, ..NetworkFaultRates::default() },
             ),
-            FaultKind::Delay => self.disturb_network(
+            FaultKind::Delay => self.activate_network_noise(
                 fault,
                 NetworkFaultRates {
                     lateness: 1_000 + (how % 50_000) as u32,
@@ -163,7 +163,7 @@ impl<S: StateMachine> Sim<S> {
             ),
             FaultKind::Reordering => {
                 let delay_us = *DELAY_US.start()..=1_000 + how % 50_000;
-                self.disturb_network(fault, NetworkFaultRates { delay_us, ..NetworkFaultRates::default() })
+                self.activate_network_noise(fault, NetworkFaultRates { delay_us, ..NetworkFaultRates::default() })
             }
             FaultKind::Partition | FaultKind::OneWayPartition | FaultKind::Bridge | FaultKind::LeaderIsolation => {
                 self.partition_network(fault, victim)
@@ -202,7 +202,7 @@ impl<S: StateMachine> Sim<S> {
                 // leadership.
                 let (from, to) = (self.leader()?, to.filter(|_| more & 4 == 4)?);
                 self.network.cut((from, to));
-                Some(FaultUndo::Links(CutLinks { links: vec![(from, to)], kind: None }))
+                Some(FaultUndo::Links(LinkCutFault { links: vec![(from, to)], kind: None }))
             }
             FaultKind::CleanShutdown if self.setup.groups > 1 && more & 2 == 2 => {
                 self.reopen_group(victim);
@@ -251,7 +251,7 @@ impl<S: StateMachine> Sim<S> {
             // Close the connections, like network equipment that does so instead of dropping packets.
             links.iter().for_each(|link| self.network.reset(*link));
         }
-        let repair = FaultUndo::Links(CutLinks { links, kind: Some(fault.kind) });
+        let repair = FaultUndo::Links(LinkCutFault { links, kind: Some(fault.kind) });
         if fault.kind != FaultKind::LeaderIsolation {
             return Some(repair);
         }
@@ -273,7 +273,7 @@ impl<S: StateMachine> Sim<S> {
             return repair;
         }
         let max_us = 200_000 + more % 1_500_000;
-        let slow = self.slow_syncs(fault, leader, WorkDuration { min_us: max_us / 2, max_us }, None);
+        let slow = self.slow_syncs(fault, leader, WorkDurationRange { min_us: max_us / 2, max_us }, None);
         FaultUndo::Both(Box::new((repair, slow)))
     }
 
@@ -295,7 +295,7 @@ impl<S: StateMachine> Sim<S> {
             }
             FaultKind::PowerLoss => {
                 // Slow the disk down, so that the power probably fails in the middle of a sync.
-                let pace = WorkDuration { min_us: POWER_LOSS_DELAY_US / 2, max_us: POWER_LOSS_DELAY_US };
+                let pace = WorkDurationRange { min_us: POWER_LOSS_DELAY_US / 2, max_us: POWER_LOSS_DELAY_US };
                 self.slow_syncs(fault, victim, pace, None);
                 Some(FaultUndo::Power(victim))
             }
@@ -316,10 +316,10 @@ impl<S: StateMachine> Sim<S> {
             FaultKind::SlowMachine => {
                 let max_us = 500 + how % 20_000;
                 let node = self.node_mut(victim);
-                node.broken.apply.activate(fault.number, WorkDuration { min_us: max_us / 4, max_us });
+                node.broken.apply.activate(fault.number, WorkDurationRange { min_us: max_us / 4, max_us });
                 node.apply_slowdowns();
                 let (begun, kind) = (node.clock.apply_count(), Some(fault.kind));
-                Some(FaultUndo::Apply(SlowServer { node: victim, begun, kind }))
+                Some(FaultUndo::Apply(SlowServerFault { node: victim, begun, kind }))
             }
             FaultKind::RetryStorm => {
                 self.hurries += 1;
@@ -342,11 +342,16 @@ impl<S: StateMachine> Sim<S> {
             }
             FaultKind::StalledSync => {
                 let min_us = 1_000_000 + how % 4_000_000;
-                Some(self.slow_syncs(fault, victim, WorkDuration { min_us, max_us: min_us }, Some(fault.kind)))
+                Some(self.slow_syncs(fault, victim, WorkDurationRange { min_us, max_us: min_us }, Some(fault.kind)))
             }
             FaultKind::SlowDisk => {
                 let max_us = 2_000 + how % 100_000;
-                Some(self.slow_syncs(fault, victim, WorkDuration { min_us: max_us / 10, max_us }, Some(fault.kind)))
+                Some(self.slow_syncs(
+                    fault,
+                    victim,
+                    WorkDurationRange { min_us: max_us / 10, max_us },
+                    Some(fault.kind),
+                ))
             }
             FaultKind::FullDisk => {
                 let node = self.node_mut(victim);
@@ -408,14 +413,14 @@ impl<S: StateMachine> Sim<S> {
                 node.broken.sync.deactivate(fault);
                 node.apply_slowdowns();
                 let begun = node.clock.sync_count();
-                self.count_slowdown(&slow, begun);
+                self.count_slowdown_if_used(&slow, begun);
             }
             FaultUndo::Apply(slow) => {
                 let node = self.node_mut(slow.node);
                 node.broken.apply.deactivate(fault);
                 node.apply_slowdowns();
                 let begun = node.clock.apply_count();
-                self.count_slowdown(&slow, begun);
+                self.count_slowdown_if_used(&slow, begun);
             }
             FaultUndo::Room(id) => {
                 let node = self.node_mut(id);
@@ -452,7 +457,7 @@ impl<S: StateMachine> Sim<S> {
     }
 
     /// Counts a slow disk or state machine as a fault only if it was used meanwhile.
-    fn count_slowdown(&mut self, slow: &SlowServer, begun: u64) {
+    fn count_slowdown_if_used(&mut self, slow: &SlowServerFault, begun: u64) {
         if let Some(kind) = slow.kind.filter(|_| begun > slow.begun) {
             self.tally.count(kind);
         }

@@ -138,7 +138,7 @@ impl<S: StateMachine> Sim<S> {
         let id = self.register_group(founders.into_iter().collect());
         self.with_group(self.groups.len() - 1, |sim| {
             for node in sim.ids() {
-                sim.start_serving(node);
+                sim.start_hosting_group(node);
             }
         });
         id
@@ -153,7 +153,7 @@ impl<S: StateMachine> Sim<S> {
         self.group_mut().ends.insert(node, DestroyProgress::Wanted);
         let id = self.group().id;
         self.checks.on_order_to_destroy_group(id, node);
-        self.send_to_host(node, |_, id, _| HostCommand::Destroy(id));
+        self.send_group_command_to_host(node, |_, id, _| HostCommand::Destroy(id));
     }
 
     /// Stops the group on this server at once, until it is [opened](Self::open_group) again. The process continues. The
@@ -178,7 +178,7 @@ impl<S: StateMachine> Sim<S> {
     pub fn open_group(&mut self, node: impl Into<NodeId>) {
         let node = node.into();
         if self.group_mut().stopped_on.take_if(|stopped| *stopped == node).is_some() {
-            self.start_serving(node);
+            self.start_hosting_group(node);
         }
     }
 
@@ -188,7 +188,11 @@ impl<S: StateMachine> Sim<S> {
     }
 
     /// Sends an order about the current Raft group to a host. A host that does not run gets its orders when it starts.
-    fn send_to_host(&self, node: NodeId, order: impl FnOnce(&Self, GroupId, &Process<S>) -> HostCommand<S>) {
+    fn send_group_command_to_host(
+        &self,
+        node: NodeId,
+        order: impl FnOnce(&Self, GroupId, &Process<S>) -> HostCommand<S>,
+    ) {
         if let Some(process) = &self.node(node).process {
             process.send_command(order(self, self.group().id, process));
         }
@@ -199,16 +203,16 @@ impl<S: StateMachine> Sim<S> {
         for group in 0..self.groups.len() {
             self.with_group(group, |sim| {
                 let hosts = std::mem::take(&mut sim.group_mut().elsewhere);
-                hosts.into_iter().filter(|id| sim.group().runs_on(*id)).for_each(|id| sim.start_serving(id));
+                hosts.into_iter().filter(|id| sim.group().runs_on(*id)).for_each(|id| sim.start_hosting_group(id));
             });
         }
     }
 
-    fn start_serving(&self, node: NodeId) {
+    fn start_hosting_group(&self, node: NodeId) {
         if self.group().elsewhere.contains(&node) {
             return;
         }
-        self.send_to_host(node, |sim, id, process| {
+        self.send_group_command_to_host(node, |sim, id, process| {
             HostCommand::Serve(id, sim.open_machine(node, process), sim.group_options(node))
         });
     }
@@ -243,9 +247,11 @@ impl<S: StateMachine> Sim<S> {
         }
         for group in 0..self.groups.len() {
             self.with_group(group, |sim| match sim.group().ends.get(&node) {
-                None => sim.start_serving(node),
-                Some(DestroyProgress::Wanted) => sim.send_to_host(node, |_, id, _| HostCommand::Destroy(id)),
-                Some(DestroyProgress::Done) => sim.send_to_host(node, |sim, id, process| {
+                None => sim.start_hosting_group(node),
+                Some(DestroyProgress::Wanted) => {
+                    sim.send_group_command_to_host(node, |_, id, _| HostCommand::Destroy(id))
+                }
+                Some(DestroyProgress::Done) => sim.send_group_command_to_host(node, |sim, id, process| {
                     HostCommand::Revive(id, sim.open_machine(node, process), sim.group_options(node))
                 }),
                 Some(DestroyProgress::Forgotten) => {}
@@ -286,7 +292,7 @@ impl<S: StateMachine> Sim<S> {
             self.groups[place].stopped_on.take_if(|stopped| *stopped == node);
         }
         if !self.node(node).is_leaving && !is_held && !self.groups[place].ends.contains_key(&node) {
-            self.with_group(place, |sim| sim.start_serving(node));
+            self.with_group(place, |sim| sim.start_hosting_group(node));
         }
     }
 
@@ -339,7 +345,7 @@ impl<S: StateMachine> Sim<S> {
     }
 
     /// Checks the attempt to create a destroyed group again, which must fail.
-    pub(super) fn check_revival_refused(&self, node: NodeId, group: GroupId, result: Result<(), GroupError>) {
+    pub(super) fn check_recreation_refused(&self, node: NodeId, group: GroupId, result: Result<(), GroupError>) {
         let what = match result {
             Err(GroupError::Destroyed { .. } | GroupError::HostStopped) => return,
             Err(error) => error.to_string(),
@@ -382,7 +388,7 @@ impl<S: StateMachine> Sim<S> {
     }
 
     /// Lets all clients of a group pause at random. The first group never pauses.
-    pub(super) fn maybe_idle_group(&mut self) {
+    pub(super) fn maybe_pause_group_clients(&mut self) {
         if self.selected > 0 && self.chance.happens(SLEEP_PARTS) {
             let until_us = self.now_us() + self.chance.between(SLEEP_US);
             self.group_mut().sleeps_until_us = until_us;

@@ -25,7 +25,7 @@ const PURPOSE: u64 = 8;
 
 /// A time without any leader, in microseconds since the beginning.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Outage {
+pub(super) struct LeaderlessPeriod {
     pub(super) from_us: u64,
     pub(super) to_us: u64,
 }
@@ -56,7 +56,7 @@ impl<S: StateMachine> Sim<S> {
         let from_us = self.now_us();
         self.run_for(duration)?;
         links.into_iter().for_each(|link| self.network.heal(link));
-        self.outage = Some(Outage { from_us, to_us: self.now_us() });
+        self.outage = Some(LeaderlessPeriod { from_us, to_us: self.now_us() });
         (0..self.groups.len()).for_each(|group| self.with_group(group, Self::resume_clients));
         Ok(())
     }

@@ -19,14 +19,14 @@ use raft_actor::log_storage::sim_disk::SimDisk;
 use serde::Serialize;
 
 use super::checker::{Checker, Situations, Verdict, Violation};
-use super::disk_readers::DiskReaders;
+use super::disk_readers::GroupDiskReaders;
 use super::durable::{Damage, RecordPlace};
 use super::oracle::{Fate, Kind, Oracle};
 use super::replay::RecordedAnswer;
 use super::responses::{ADVICE, RecentResponses};
 use super::stable_hash::hash_of;
 use super::trace::{Trace, Travel};
-use super::voter_replacement_check::ReplacementCheck;
+use super::voter_replacement_check::VoterReplacementCheck;
 
 /// Hashes of the state machines' states, by the index of the last entry, with the node that reached each state first.
 pub(super) type StateHashes = BTreeMap<LogIndex, (NodeId, u64)>;
@@ -40,10 +40,10 @@ const HOST: GroupId = GroupId::new(0);
 /// Runs all checks of a simulated cluster. Clones share their state.
 #[derive(Clone, Default)]
 pub(super) struct ClusterChecks {
-    state: Arc<Mutex<ChecksState>>,
+    state: Arc<Mutex<ClusterChecksState>>,
 }
 
-struct ChecksState {
+struct ClusterChecksState {
     /// Whether violations are ignored, because this checker only observes a server that belongs to no cluster any more.
     is_muted: bool,
     now: Time,
@@ -52,7 +52,7 @@ struct ChecksState {
     before: Option<Moment>,
     trace: Trace,
     steps: u64,
-    replacing: ReplacementCheck,
+    replacing: VoterReplacementCheck,
     /// The checks of each group. The first group has the id 1.
     cases: Vec<GroupChecks>,
 }
@@ -62,7 +62,7 @@ struct ChecksState {
 struct GroupChecks {
     /// The state of each running member after its last step.
     seen: BTreeMap<NodeId, ObservedState>,
-    disks: DiskReaders,
+    disks: GroupDiskReaders,
     checker: Checker,
     oracle: Oracle,
     responses: RecentResponses,
@@ -77,14 +77,14 @@ struct GroupChecks {
     waited_answers: Vec<(LogIndex, RecordedAnswer)>,
 }
 
-impl Default for ChecksState {
+impl Default for ClusterChecksState {
     fn default() -> Self {
-        let (now, trace, replacing) = (Time::ZERO, Trace::keeping(0), ReplacementCheck::default());
+        let (now, trace, replacing) = (Time::ZERO, Trace::keeping(0), VoterReplacementCheck::default());
         Self { is_muted: false, now, violation: None, before: None, trace, steps: 0, replacing, cases: Vec::new() }
     }
 }
 
-impl ChecksState {
+impl ClusterChecksState {
     /// Records a violation. Only the first one counts, because later ones may be its consequences.
     fn record_result(&mut self, verdict: Verdict) {
         if let Err(violation) = verdict
@@ -169,7 +169,7 @@ impl fmt::Display for ObservedState {
 }
 
 impl ClusterChecks {
-    fn lock_state(&self) -> MutexGuard<'_, ChecksState> {
+    fn lock_state(&self) -> MutexGuard<'_, ClusterChecksState> {
         // The panic of a node must not stop the checks of other nodes.
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -242,7 +242,7 @@ impl ClusterChecks {
     /// Begins to check another Raft group, which was just created.
     pub(super) fn add_group(&self, group: GroupId) {
         let state = &mut *self.lock_state();
-        let disks = state.cases.first().map_or_else(DiskReaders::default, |first| first.disks.for_group(group));
+        let disks = state.cases.first().map_or_else(GroupDiskReaders::default, |first| first.disks.for_group(group));
         let mut case = GroupChecks { disks, ..GroupChecks::default() };
         case.checker.at(state.now);
         state.cases.push(case);
@@ -445,7 +445,7 @@ impl ClusterChecks {
     }
 
     /// Checks that these servers have applied the whole log. No requests may be in progress.
-    pub(super) fn check_nothing_lost(&self, group: GroupId, nodes: &[NodeId]) -> Verdict {
+    pub(super) fn check_whole_log_applied(&self, group: GroupId, nodes: &[NodeId]) -> Verdict {
         let state = &mut *self.lock_state();
         let case = state.group_checks(group);
         let last = |node: &NodeId| (*node, case.machines.get(node).copied().unwrap_or_default());
@@ -484,7 +484,7 @@ impl ClusterChecks {
     }
 
     /// Records that a state machine has opened its state on disk. `index` is that of the last command in this state.
-    pub(super) fn on_state_opened(&self, (group, node): GroupMemberKey, index: LogIndex) {
+    pub(super) fn on_durable_state_opened(&self, (group, node): GroupMemberKey, index: LogIndex) {
         self.trace_event(Some(node), "holds a state", index.get());
         let state = &mut *self.lock_state();
         let case = state.group_checks(group);
@@ -503,7 +503,7 @@ impl ClusterChecks {
     }
 
     /// Compares the states of the members after each command from now on.
-    pub(super) fn compare_every_state(&self, group: GroupId) {
+    pub(super) fn enable_comparing_every_state(&self, group: GroupId) {
         self.lock_state().group_checks(group).looks_at_every_state = true;
     }
 

@@ -27,13 +27,13 @@ impl<S: StateMachine> Sim<S> {
     }
 
     /// Records that nothing is broken in the group from now on.
-    pub(super) fn begin_fault_free(&mut self) {
+    pub(super) fn begin_fault_free_period(&mut self) {
         let calm = FaultFreePeriod { since_us: self.now_us(), snapshots: self.snapshots_sent };
         self.group_mut().calm = Some(calm);
     }
 
     /// Called before the next fault. Checks that no request has been waiting for too long.
-    pub(super) fn end_fault_free(&mut self) -> Result<(), Violation> {
+    pub(super) fn end_fault_free_period(&mut self) -> Result<(), Violation> {
         let Some(calm) = self.group_mut().calm.take() else { return Ok(()) };
         let (now_us, within_us) = (self.now_us(), self.latency_limit_us());
         let sound = self.intact_servers();

@@ -28,7 +28,7 @@ impl<S: StateMachine> Sim<S> {
             })?;
         }
         self.run_for(self.election_timeout_max())?;
-        (0..self.groups.len()).for_each(|group| self.with_group(group, Self::begin_fault_free));
+        (0..self.groups.len()).for_each(|group| self.with_group(group, Self::begin_fault_free_period));
         Ok(())
     }
 
@@ -43,7 +43,7 @@ impl<S: StateMachine> Sim<S> {
         self.await_machines_caught_up(limit)?;
         follow(self)?;
         let leadership = self.agreed_leader();
-        self.begin_fault_free();
+        self.begin_fault_free_period();
         let peace = timeout * STABLE_TIMEOUTS;
         if self.run_until(peace, |sim| sim.agreed_leader() != leadership)? {
             let state: Vec<String> = self.running().iter().map(ToString::to_string).collect();
@@ -51,7 +51,7 @@ impl<S: StateMachine> Sim<S> {
                 format!("the leadership {leadership:?} was disturbed although nothing is broken: {}", state.join("; "));
             return Err(Violation { invariant: "leads_in_peace", node: None, what });
         }
-        self.end_fault_free()?;
+        self.end_fault_free_period()?;
         self.check_harmless_rejoin(limit)
     }
 

@@ -12,12 +12,12 @@ use raft_actor::consensus::{LogPosition, NodeId, Role};
 use raft_actor::recovery::{RecoveryError, recover_on};
 use raft_actor::transport::Refusal;
 
-use super::bit_rot::BitRot;
+use super::bit_rot::FlippedBits;
 use super::checker::Violation;
 use super::disk_readers::GROUP;
 use super::durable::applied_on_disk;
 use super::event_loop::{Event, Sim};
-use super::lifecycle::DiskOrigin;
+use super::lifecycle::ForeignDiskOrigin;
 use super::seeded_rng::Chance;
 use super::server_lifecycle::DATA_DIRECTORY;
 
@@ -142,7 +142,7 @@ impl<S: StateMachine> Sim<S> {
             }
             let node = self.node_mut(id);
             (node.is_lost, node.is_wiped, node.has_lost_its_vote, node.disk_is_damaged) = (false, false, false, false);
-            node.rot = BitRot::default();
+            node.rot = FlippedBits::default();
         }
         self.schedule
             .retain(|event| !matches!(event, Event::Deliver { .. } | Event::Hello { .. } | Event::Admitted { .. }));
@@ -158,7 +158,7 @@ impl<S: StateMachine> Sim<S> {
         self.setup.majority_may_be_lost = false;
         self.recovered = Some(RecoveredCluster { old_member: None });
         for (id, disk) in old_disks {
-            self.insert_foreign_disk(id, DiskOrigin::BeforeRebirth, disk);
+            self.insert_foreign_disk(id, ForeignDiskOrigin::BeforeRebirth, disk);
         }
     }
 

@@ -25,7 +25,7 @@ type InterceptRule = Box<dyn FnMut(&Envelope) -> Transit>;
 
 /// A script's rule for messages, and the messages that it holds back.
 #[derive(Default)]
-pub(super) struct Interception {
+pub(super) struct ActiveInterceptRule {
     rule: Option<InterceptRule>,
     /// The messages that are held back, in the order in which they were sent.
     held: Vec<Envelope>,

@@ -136,7 +136,7 @@ impl<S: StateMachine> ObservedMachine<S> {
         let has_views = (whose.1.get() + run).is_multiple_of(2);
         let held = machine.durable_through();
         if let Some(held) = held {
-            checks.on_state_opened(whose, held);
+            checks.on_durable_state_opened(whose, held);
         }
         let applied = held.unwrap_or(LogIndex::ZERO);
         Self { machine, whose, applied, checks, saves_alike, has_views, version: None }

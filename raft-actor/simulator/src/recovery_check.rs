@@ -25,7 +25,7 @@ impl<S: StateMachine> Sim<S> {
     pub fn recover(&mut self, limit: Duration) -> Result<(), Violation> {
         self.heal_all();
         if self.setup.majority_may_be_lost {
-            return self.record_availability();
+            return self.record_write_availability();
         }
         self.maybe_stop_clients()?;
         for group in 0..self.groups.len() {
@@ -43,7 +43,7 @@ impl<S: StateMachine> Sim<S> {
             return Ok(());
         }
         self.await_pending_syncs()?;
-        self.check_rot_is_detected(limit)?;
+        self.check_rot_blocks_no_member(limit)?;
         self.check(limit, "a server leads after the faults", |sim| {
             sim.leader().is_some_and(|leader| sim.may_lead(leader))
         })?;
@@ -64,7 +64,7 @@ impl<S: StateMachine> Sim<S> {
         self.check_stable_leader(limit)?;
         self.check_failover(Self::crash)?;
         // Compare the whole state of all members after each of the following commands.
-        self.checks.compare_every_state(self.group().id);
+        self.checks.enable_comparing_every_state(self.group().id);
         self.group_mut().acked_at.clear();
         self.check(limit, "a last write is applied after the faults", |sim| {
             sim.stop_clients() || !sim.group().acked_at.is_empty()
@@ -83,7 +83,7 @@ impl<S: StateMachine> Sim<S> {
                 && seen.iter().all(|seen| (seen.last, seen.commit) == (seen.applied, seen.applied))
                 && seen.windows(2).all(|pair| pair[0].applied == pair[1].applied)
         })?;
-        self.checks.check_nothing_lost(self.group().id, &sound)
+        self.checks.check_whole_log_applied(self.group().id, &sound)
     }
 
     fn stop_clients(&self) -> bool {
@@ -99,7 +99,7 @@ impl<S: StateMachine> Sim<S> {
 
     /// Records in the statistics whether the cluster still accepts writes after so many disks were lost that no
     /// majority is left. The cluster may stop accepting them, but its answers must stay correct.
-    fn record_availability(&mut self) -> Result<(), Violation> {
+    fn record_write_availability(&mut self) -> Result<(), Violation> {
         self.run_for(SETTLES_AFTER)?;
         let before = self.acked_writes;
         self.run_for(SETTLES_AFTER)?;

@@ -87,14 +87,14 @@ struct FormattedValue(String);
 
 impl<'de> Deserialize<'de> for FormattedValue {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        deserializer.deserialize_any(ValueVisitor)
+        deserializer.deserialize_any(FormattingVisitor)
     }
 }
 
 /// A serde visitor that formats a value of any type as readable text.
-struct ValueVisitor;
+struct FormattingVisitor;
 
-impl<'de> Visitor<'de> for ValueVisitor {
+impl<'de> Visitor<'de> for FormattingVisitor {
     type Value = FormattedValue;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

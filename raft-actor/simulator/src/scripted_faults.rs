@@ -8,13 +8,13 @@ use raft_actor::log_storage::sim_disk::{DiskFaultCounts, Keep};
 
 use super::event_loop::{SYNC, Sim, node_index};
 use super::faults::FaultKind;
-use super::virtual_time::WorkDuration;
+use super::virtual_time::WorkDurationRange;
 
 impl<S: StateMachine> Sim<S> {
     /// Sets how long each sync of this server's disk takes from now on. It does not affect the current one.
     pub fn slow_disk(&mut self, node: impl Into<NodeId>, sync: Duration) {
         self.tally.count(FaultKind::SlowDisk);
-        self.node(node.into()).clock.set_sync_duration(WorkDuration::constant(sync));
+        self.node(node.into()).clock.set_sync_duration(WorkDurationRange::constant(sync));
     }
 
     /// Kills the process after this many more changes to its disk, in the middle of its work.
@@ -95,6 +95,6 @@ impl<S: StateMachine> Sim<S> {
     /// Sets how long this server's state machine takes for each command from now on.
     pub fn slow_machine(&mut self, node: impl Into<NodeId>, apply: Duration) {
         self.tally.count(FaultKind::SlowMachine);
-        self.node(node.into()).clock.set_apply_duration(WorkDuration::constant(apply));
+        self.node(node.into()).clock.set_apply_duration(WorkDurationRange::constant(apply));
     }
 }

@@ -151,7 +151,7 @@ impl<S: StateMachine> Sim<S> {
 
     /// Upgrades the servers that were no members when the group began a later version, as an operator would before adding
     /// them again. Their old build could not apply the log.
-    pub(super) fn upgrade_former_members(&mut self) {
+    pub(super) fn upgrade_non_members(&mut self) {
         for at in 0..self.nodes.len() {
             let Node { id, old_build, .. } = self.nodes[at];
             if old_build.is_some_and(|version| self.is_up(id) && version < self.checks.version_in_use(GROUP)) {
@@ -279,7 +279,7 @@ impl<S: StateMachine> Sim<S> {
         }
         // After its peers have restored what it had lost, the disk counts as healthy.
         node.disk_is_damaged = node.disk_is_damaged && (node.rot.has_damaged_log() || !self.checks.is_intact(id));
-        self.check_snapshot_rot(id);
+        self.forget_rot_of_replaced_snapshot(id);
         while let Some(report) = self.nodes[at].process.as_mut().and_then(Process::take_report) {
             if self.is_foreign(id) { self.on_foreign_report(id, report) } else { self.on_report(id, report) }
         }
@@ -325,7 +325,7 @@ impl<S: StateMachine> Sim<S> {
                     self.restart_failed_process(id);
                 }
             }
-            ProcessReport::Revived(group, result) => self.check_revival_refused(id, group, result),
+            ProcessReport::Revived(group, result) => self.check_recreation_refused(id, group, result),
         }
     }
 

@@ -96,7 +96,7 @@ impl Wake for WakeFlag {
 }
 
 /// The error of a process whose tasks never finish their work.
-pub(super) struct Livelock;
+pub(super) struct LivelockError;
 
 impl<S: StateMachine> Process<S> {
     /// Creates a process that will start a host with one group.
@@ -172,7 +172,7 @@ impl<S: StateMachine> Process<S> {
     }
 
     /// Runs the tasks until none can continue.
-    pub(super) fn run(&mut self) -> Result<(), Livelock> {
+    pub(super) fn run(&mut self) -> Result<(), LivelockError> {
         let mut cx = Context::from_waker(&self.waker);
         for _ in 0..TURNS_MAX {
             if !self.flag.0.swap(false, Ordering::Relaxed) {
@@ -181,7 +181,7 @@ impl<S: StateMachine> Process<S> {
             // Ignore the result. The set of tasks never completes, because some actors wait for ever.
             let _ = Pin::new(&mut self.tasks).poll(&mut cx);
         }
-        Err(Livelock)
+        Err(LivelockError)
     }
 
     /// Returns whether a group is running, so that the process can be asked to shut down.

@@ -66,8 +66,8 @@ struct ClockState {
     rate: u64,
     sleepers: BTreeMap<(Time, u64), Waker>,
     sleepers_ever: u64,
-    sync: WorkDuration,
-    apply: WorkDuration,
+    sync: WorkDurationRange,
+    apply: WorkDurationRange,
     /// Number of syncs that were started, including those of snapshots.
     syncs: u64,
     /// Number of times that commands were applied or a snapshot was loaded.
@@ -79,12 +79,12 @@ struct ClockState {
 
 /// The duration of one piece of work, drawn between these two values in microseconds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct WorkDuration {
+pub(super) struct WorkDurationRange {
     pub(super) min_us: u64,
     pub(super) max_us: u64,
 }
 
-impl WorkDuration {
+impl WorkDurationRange {
     /// Work that takes no time.
     pub(super) const INSTANT: Self = Self { min_us: 0, max_us: 0 };
 
@@ -105,7 +105,7 @@ impl WorkDuration {
 
 impl NodeClock {
     /// Creates a correct clock for a server. `sync` is the range of durations of the server's disk syncs.
-    pub(super) fn new(world: VirtualTime, seed: u64, sync: WorkDuration) -> Self {
+    pub(super) fn new(world: VirtualTime, seed: u64, sync: WorkDurationRange) -> Self {
         let state = ClockState {
             // Clocks of different machines show unrelated times.
             local_base: 1 + seed % 1_000_000,
@@ -114,7 +114,7 @@ impl NodeClock {
             sleepers: BTreeMap::new(),
             sleepers_ever: 0,
             sync,
-            apply: WorkDuration::INSTANT,
+            apply: WorkDurationRange::INSTANT,
             syncs: 0,
             applies: 0,
             synced_at: Time::ZERO,
@@ -165,12 +165,12 @@ impl NodeClock {
     }
 
     /// Sets the duration of syncs from now on.
-    pub(super) fn set_sync_duration(&self, pace: WorkDuration) {
+    pub(super) fn set_sync_duration(&self, pace: WorkDurationRange) {
         self.state().sync = pace;
     }
 
     /// Sets the duration of applying one entry from now on.
-    pub(super) fn set_apply_duration(&self, pace: WorkDuration) {
+    pub(super) fn set_apply_duration(&self, pace: WorkDurationRange) {
         self.state().apply = pace;
     }
 
@@ -271,7 +271,7 @@ mod tests {
 
     fn clock() -> (VirtualTime, NodeClock) {
         let world = VirtualTime::default();
-        (world.clone(), NodeClock::new(world, 7, WorkDuration::INSTANT))
+        (world.clone(), NodeClock::new(world, 7, WorkDurationRange::INSTANT))
     }
 
     #[test]

@@ -14,14 +14,14 @@ const ANSWERS_WITHIN: Duration = Duration::from_secs(1);
 
 /// Checks membership changes, as long as leaders make all of them automatically.
 #[derive(Debug, Default)]
-pub(super) struct ReplacementCheck {
+pub(super) struct VoterReplacementCheck {
     is_watched: bool,
     /// The term and the arrival time of the last AppendEntries reply, for each pair of sender and receiver.
     answers: BTreeMap<(NodeId, NodeId), (Term, Time)>,
     replaced: u64,
 }
 
-impl ReplacementCheck {
+impl VoterReplacementCheck {
     /// Switches the check on or off. It may be on only while leaders make all membership changes automatically.
     pub(super) fn set_enabled(&mut self, is_watched: bool) {
         self.is_watched = is_watched;

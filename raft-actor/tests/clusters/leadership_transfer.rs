@@ -19,12 +19,12 @@ async fn keep_writing(raft: RaftHandle<Counter>, stop: Arc<AtomicBool>) -> u64 {
     written
 }
 
-struct WriteLoad {
+struct BackgroundWriters {
     stop: Arc<AtomicBool>,
     writers: Vec<actix_rt::task::JoinHandle<u64>>,
 }
 
-impl WriteLoad {
+impl BackgroundWriters {
     fn start(nodes: impl IntoIterator<Item = RaftHandle<Counter>>) -> Self {
         let stop = Arc::new(AtomicBool::new(false));
         let writer = |raft| actix_rt::spawn(keep_writing(raft, Arc::clone(&stop)));
@@ -46,7 +46,7 @@ impl WriteLoad {
 async fn leadership_rotates_under_load_without_failures() {
     let cluster = LocalCluster::<Counter>::start(3).await.unwrap();
     cluster.leader().await;
-    let load = WriteLoad::start((1..=3).map(|id| cluster.node(id).clone()));
+    let load = BackgroundWriters::start((1..=3).map(|id| cluster.node(id).clone()));
     for round in 0..9_u64 {
         // The node that receives the request changes, and each node becomes the leader in turn.
         let (asked, to) = (round % 2 + 1, NodeId::from(round % 3 + 1));
@@ -65,7 +65,7 @@ async fn leader_shutdown_hands_over_without_failures() {
     let leader = cluster.leader().await.status().node_id;
     let term = cluster.node(leader.get()).status().term;
     let others: Vec<u64> = (1..=3).filter(|id| *id != leader.get()).collect();
-    let load = WriteLoad::start(others.iter().map(|id| cluster.node(*id).clone()));
+    let load = BackgroundWriters::start(others.iter().map(|id| cluster.node(*id).clone()));
     cluster.node(leader.get()).shutdown().await;
     let mut watch = cluster.node(others[0]).watch();
     let new = watch.wait_for(|status| status.leader_id.is_some_and(|id| id != leader)).await.unwrap();
@@ -102,7 +102,7 @@ async fn transfer_to_dead_target_keeps_leader_and_writes() {
         _ => (1, 2),
     };
     cluster.node(down).shutdown().await;
-    let load = WriteLoad::start([cluster.node(leader.get()).clone(), cluster.node(up).clone()]);
+    let load = BackgroundWriters::start([cluster.node(leader.get()).clone(), cluster.node(up).clone()]);
     let outcome = cluster.node(up).transfer_leadership(NodeId::from(down)).await;
     assert!(matches!(outcome, Err(TransferError::TimedOut { .. })), "{outcome:?}");
     assert_eq!(cluster.node(up).status().leader_id, Some(leader));

@@ -29,7 +29,7 @@ fn ids(ids: &[u64]) -> Vec<NodeId> {
     ids.iter().map(|id| NodeId::from(*id)).collect()
 }
 
-fn patient_admin(raft: &RaftHandle<Counter>) -> RaftAdmin {
+fn admin_with_long_timeout(raft: &RaftHandle<Counter>) -> RaftAdmin {
     raft.admin().with_timeout(LONG_TIMEOUT)
 }
 
@@ -48,7 +48,7 @@ async fn joiner_catches_up_as_learner_then_votes() {
     cluster.join(4).await.expect("starts");
     assert_eq!(cluster.node(4).status().role, Role::Learner, "it belongs to nothing yet");
 
-    let leader = patient_admin(cluster.leader().await);
+    let leader = admin_with_long_timeout(cluster.leader().await);
     leader.change_membership(membership(&[1, 2, 3], &[4])).await.expect("a learner needs nobody's consent");
     let learner = cluster.node(4);
     let all_applied = |status: &Status| status.last_applied.get() > 200;
@@ -77,13 +77,14 @@ async fn membership_change_is_idempotent_at_any_node() {
     let leader = cluster.leader().await.status().node_id;
     let follower = cluster.ids().into_iter().find(|id| *id != leader && id.get() < 4).expect("there are three");
     let wanted = membership(&[1, 2, 3, 4], &[]);
-    let (follower, leader) = (patient_admin(cluster.node(follower)), patient_admin(cluster.node(leader)));
+    let (follower, leader) =
+        (admin_with_long_timeout(cluster.node(follower)), admin_with_long_timeout(cluster.node(leader)));
     let at_once = [&follower, &leader, &follower].map(|node| node.change_membership(wanted.clone()));
     let [first, second, third] = at_once;
     let first = first.await.expect("the follower passes it on");
     assert_eq!(second.await.expect("it is the same one"), first);
     assert_eq!(third.await.expect("it is the same one"), first);
-    let joined = patient_admin(cluster.node(4));
+    let joined = admin_with_long_timeout(cluster.node(4));
     assert_eq!(joined.change_membership(wanted).await.expect("it is so already"), first);
     cluster.shutdown().await;
 }
@@ -96,11 +97,11 @@ async fn change_based_on_stale_membership_is_refused() {
         cluster.join(id).await.expect("starts");
     }
     let seen = Membership::of_voters([1, 2, 3]);
-    let node = patient_admin(cluster.node(1));
+    let node = admin_with_long_timeout(cluster.node(1));
     let first = membership(&[1, 2, 3], &[4]);
     let at = node.replace_membership(seen.clone(), first.clone()).await.expect("it is as it was seen");
     for id in 1..=3 {
-        let node = patient_admin(cluster.node(id));
+        let node = admin_with_long_timeout(cluster.node(id));
         let late = node.replace_membership(seen.clone(), membership(&[1, 2, 3], &[5])).await;
         assert!(matches!(late, Err(MembershipError::Outdated { .. })), "{late:?}");
         let again = node.replace_membership(seen.clone(), first.clone()).await;
@@ -162,7 +163,10 @@ async fn replacing_all_members_under_load_loses_nothing() {
         })
         .collect();
     wait_for_writes(&written, 20).await;
-    patient_admin(cluster.node(1)).change_membership(membership(&[4, 5, 6], &[])).await.expect("they are there");
+    admin_with_long_timeout(cluster.node(1))
+        .change_membership(membership(&[4, 5, 6], &[]))
+        .await
+        .expect("they are there");
     for id in 4..=6 {
         wait_for_membership(cluster.node(id), &[4, 5, 6], &[]).await;
     }
@@ -188,7 +192,7 @@ async fn leader_removes_itself_and_another_one_leads() {
     let old = cluster.leader().await.status().node_id;
     cluster.node(old).write(1).await.expect("a majority runs");
     let others: Vec<u64> = (1..=3).filter(|id| *id != old.get()).collect();
-    patient_admin(cluster.node(old))
+    admin_with_long_timeout(cluster.node(old))
         .change_membership(membership(&others, &[]))
         .await
         .expect("it finishes it before it goes");
@@ -210,7 +214,10 @@ async fn removed_node_keeps_running_and_reports_removal() {
     let removed = cluster.ids().into_iter().find(|id| *id != leader).expect("there are three");
     let others: Vec<u64> = (1..=3).filter(|id| *id != removed.get()).collect();
     // A node can also be asked to remove itself.
-    patient_admin(cluster.node(removed)).change_membership(membership(&others, &[])).await.expect("a majority runs");
+    admin_with_long_timeout(cluster.node(removed))
+        .change_membership(membership(&others, &[]))
+        .await
+        .expect("a majority runs");
     let status = wait_for_membership(cluster.node(removed), &others, &[]).await;
     assert_eq!(status.role, Role::Learner);
     assert_eq!(cluster.node(removed).read_local(()).await.expect("needs nobody"), 0);
@@ -227,11 +234,11 @@ async fn wiped_node_rejoins_after_remove_and_add() {
     let mut cluster = cluster.await.expect("starts");
     cluster.join(4).await.expect("starts");
     let all = membership(&[1, 2, 3, 4], &[]);
-    patient_admin(cluster.node(1)).change_membership(all.clone()).await.expect("it is there");
+    admin_with_long_timeout(cluster.node(1)).change_membership(all.clone()).await.expect("it is there");
     cluster.stop(4).await;
     std::fs::remove_dir_all(place.path().join("4")).expect("it was there");
     cluster.join(4).await.expect("starts with nothing");
-    let admin = patient_admin(cluster.node(1));
+    let admin = admin_with_long_timeout(cluster.node(1));
     let hasty = admin.with_timeout(Duration::from_millis(200)).change_membership(all.clone()).await;
     hasty.expect("nothing changes by that");
     assert_eq!(cluster.node(4).status().last_log_index.get(), 0, "nobody talks to it");
@@ -258,18 +265,27 @@ async fn successive_disk_replacements_both_catch_up() {
     let mut cluster = cluster.start(Counter::default).await.expect("starts");
     cluster.join(4).await.expect("starts");
     let all = membership(&[1, 2, 3, 4], &[]);
-    patient_admin(cluster.node(1)).change_membership(all.clone()).await.expect("from here on all disks are recorded");
+    admin_with_long_timeout(cluster.node(1))
+        .change_membership(all.clone())
+        .await
+        .expect("from here on all disks are recorded");
     let written = cluster.node(1).with_timeout(LONG_TIMEOUT).write_many((0..200).map(|_| 1)).await;
     assert!(written.iter().all(Result::is_ok), "a majority runs");
     for wiped in [2, 3] {
         cluster.stop(wiped).await;
         std::fs::remove_dir_all(place.path().join(wiped.to_string())).expect("it was there");
         let others: Vec<u64> = (1..=4).filter(|id| *id != wiped).collect();
-        patient_admin(cluster.node(1)).change_membership(membership(&others, &[])).await.expect("three of four run");
+        admin_with_long_timeout(cluster.node(1))
+            .change_membership(membership(&others, &[]))
+            .await
+            .expect("three of four run");
         cluster.join(wiped).await.expect("starts with nothing");
-        patient_admin(cluster.node(1)).change_membership(all.clone()).await.expect("it catches up with its new disk");
+        admin_with_long_timeout(cluster.node(1))
+            .change_membership(all.clone())
+            .await
+            .expect("it catches up with its new disk");
         // On a busy machine, the transfer may need more than one attempt.
-        let node = patient_admin(cluster.node(1));
+        let node = admin_with_long_timeout(cluster.node(1));
         let leads = async { while node.transfer_leadership(NodeId::from(wiped)).await.is_err() {} };
         #[expect(clippy::disallowed_methods, reason = "this test runs in real time")]
         let led = tokio::time::timeout(LONG_TIMEOUT, leads);
@@ -283,7 +299,7 @@ async fn invalid_change_is_refused_at_any_node() {
     let cluster = cluster(3).await;
     cluster.node(1).write(1).await.expect("a majority runs");
     for id in 1..=3 {
-        let refused = |wanted| patient_admin(cluster.node(id)).change_membership(wanted);
+        let refused = |wanted| admin_with_long_timeout(cluster.node(id)).change_membership(wanted);
         let nobody = refused(Membership::default()).await;
         assert!(matches!(nobody, Err(MembershipError::Invalid(InvalidMembership::NoVoters))), "{nobody:?}");
         let nowhere = refused(Membership::of_voters([1, 2, 9])).await;
@@ -307,7 +323,7 @@ async fn stalled_promotion_keeps_voters_and_can_cancel() {
         assert!(waits_for_4, "{told:?}");
         assert_eq!(cluster.node(id).status().voters, ids(&[1, 2, 3]));
     }
-    let node = patient_admin(cluster.node(1));
+    let node = admin_with_long_timeout(cluster.node(1));
     let waiting = node.change_membership(wanted);
     node.change_membership(membership(&[1, 2, 3], &[])).await.expect("it can be withdrawn");
     let told = waiting.await;
@@ -324,7 +340,7 @@ async fn uncommitted_change_of_deposed_leader_fails() {
     cluster.node(old).write(1).await.expect("a majority runs");
     cluster.network().isolate(old);
     let others: Vec<u64> = (1..=3).filter(|id| *id != old.get()).collect();
-    let asked = patient_admin(cluster.node(old)).change_membership(membership(&[old.get()], &others));
+    let asked = admin_with_long_timeout(cluster.node(old)).change_membership(membership(&[old.get()], &others));
     let written = cluster.node(others[0]).with_timeout(LONG_TIMEOUT).write(1).await;
     assert!(written.is_ok(), "two of three elect a leader: {written:?}");
     cluster.network().rejoin(old);
@@ -344,7 +360,7 @@ async fn change_waits_for_leader_or_reports_none() {
     let hasty = cluster.node(1).with_timeout(Duration::from_millis(100));
     let told = hasty.change_membership(membership(&[1, 2], &[])).await;
     assert!(matches!(told, Err(MembershipError::NoLeader { .. })), "{told:?}");
-    let patient = patient_admin(cluster.node(1)).change_membership(membership(&[1, 2], &[]));
+    let patient = admin_with_long_timeout(cluster.node(1)).change_membership(membership(&[1, 2], &[]));
     cluster.restart(2).await.expect("its directory is free and whole");
     patient.await.expect("as soon as somebody leads");
     cluster.shutdown().await;
@@ -356,7 +372,10 @@ async fn restart_takes_members_from_log() {
     for id in [4, 5] {
         cluster.join(id).await.expect("starts");
     }
-    patient_admin(cluster.node(1)).change_membership(membership(&[3, 4, 5], &[1])).await.expect("they are there");
+    admin_with_long_timeout(cluster.node(1))
+        .change_membership(membership(&[3, 4, 5], &[1]))
+        .await
+        .expect("they are there");
     let expected = cluster.node(3).with_timeout(LONG_TIMEOUT).write(7).await.expect("a majority runs");
     for id in [3, 4, 5, 1] {
         wait_for_membership(cluster.node(id), &[3, 4, 5], &[1]).await;
@@ -381,7 +400,8 @@ async fn restart_takes_members_from_log() {
 async fn pending_change_fails_when_node_stops() {
     let cluster = cluster(3).await;
     cluster.node(1).write(1).await.expect("a majority runs");
-    let asked = cluster.running().map(|node| patient_admin(node).change_membership(membership(&[1, 2, 3, 4], &[])));
+    let asked =
+        cluster.running().map(|node| admin_with_long_timeout(node).change_membership(membership(&[1, 2, 3, 4], &[])));
     let asked: Vec<_> = asked.collect();
     for id in 1..=3 {
         cluster.node(id).shutdown().await;

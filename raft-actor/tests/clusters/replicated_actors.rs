@@ -81,7 +81,7 @@ async fn durable_cluster() -> LocalCluster<Bells> {
     LocalCluster::<Bells>::builder(3).durable().start(Bells::new).await.expect("starts")
 }
 
-fn patient_handle(cluster: &LocalCluster<Bells>, node: u64) -> RaftHandle<Bells> {
+fn handle_with_long_timeout(cluster: &LocalCluster<Bells>, node: u64) -> RaftHandle<Bells> {
     cluster.node(node).with_timeout(LONG_TIMEOUT)
 }
 
@@ -94,7 +94,7 @@ fn stored_command_has_its_listed_name() {
 #[tokio::test]
 async fn first_command_sees_version_of_founders() {
     let cluster = durable_cluster().await;
-    assert_eq!(patient_handle(&cluster, 2).call(Set(1, 0)).await.expect("served"), 3);
+    assert_eq!(handle_with_long_timeout(&cluster, 2).call(Set(1, 0)).await.expect("served"), 3);
     cluster.shutdown().await;
 }
 
@@ -102,10 +102,10 @@ async fn first_command_sees_version_of_founders() {
 #[tokio::test]
 async fn timer_survives_snapshot_and_restart() {
     let mut cluster = durable_cluster().await;
-    let set = patient_handle(&cluster, 1).call_stamped(Set(7, 1_500)).await.expect("served");
+    let set = handle_with_long_timeout(&cluster, 1).call_stamped(Set(7, 1_500)).await.expect("served");
     for node in 1..=3 {
-        patient_handle(&cluster, node).ask(Pending).await.expect("served");
-        patient_handle(&cluster, node).snapshot().await.expect("saved");
+        handle_with_long_timeout(&cluster, node).ask(Pending).await.expect("served");
+        handle_with_long_timeout(&cluster, node).snapshot().await.expect("saved");
     }
     for node in 1..=3 {
         cluster.stop(node).await;
@@ -113,7 +113,8 @@ async fn timer_survives_snapshot_and_restart() {
     for node in 1..=3 {
         cluster.restart(node).await.expect("starts");
     }
-    let ring = patient_handle(&cluster, 3).follow(set.index, Rings).next().await.expect("an event").expect("served");
+    let ring =
+        handle_with_long_timeout(&cluster, 3).follow(set.index, Rings).next().await.expect("an event").expect("served");
     assert_eq!(ring.event.0, 7);
     assert!(ring.event.1 >= set.time + Duration::from_millis(1_500), "{ring:?} after {set:?}");
     cluster.shutdown().await;
@@ -133,7 +134,7 @@ async fn timer_wakes_only_its_own_quiescent_group() {
 #[tokio::test]
 async fn slow_consumer_is_told_of_compaction() {
     let cluster = durable_cluster().await;
-    let (raft, mut indexes) = (patient_handle(&cluster, 1), Vec::new());
+    let (raft, mut indexes) = (handle_with_long_timeout(&cluster, 1), Vec::new());
     let mut slow = raft.follow(LogIndex::ZERO, Rings);
     for bell in 0..6 {
         indexes.push(raft.call_stamped(Ring(bell)).await.expect("served").index);
@@ -165,7 +166,7 @@ impl Handler<Delivery<u64>> for FlakyDeliverer {
 #[actix_rt::test]
 async fn failed_delivery_returns_after_doubling_delays() {
     let cluster = durable_cluster().await;
-    let (raft, (seen, mut deliveries)) = (patient_handle(&cluster, 2), mpsc::unbounded_channel());
+    let (raft, (seen, mut deliveries)) = (handle_with_long_timeout(&cluster, 2), mpsc::unbounded_channel());
     let delivering = actix::spawn(raft.deliver(FlakyDeliverer(seen).start().recipient()));
     let pushed = raft.addr().send(Call(Ring(1))).await.expect("the gateway runs");
     pushed.expect("served");
@@ -187,7 +188,7 @@ async fn former_leader_does_not_forward_its_own_work() {
     raft.call_as_leader(term, Ring(1)).await.expect("it leads");
     cluster.network().isolate(id);
     let cut_off = raft.call_as_leader(term, Ring(2));
-    let other = patient_handle(&cluster, id.get() % 3 + 1);
+    let other = handle_with_long_timeout(&cluster, id.get() % 3 + 1);
     other.call(Ring(3)).await.expect("two of three elect a leader");
     cluster.network().rejoin(id);
     assert!(!cut_off.await.expect_err("nobody else has it").maybe_applied());

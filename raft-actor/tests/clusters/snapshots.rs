@@ -249,7 +249,7 @@ async fn damaged_or_missing_snapshot_is_refused_by_name() {
 
 /// Writes so much that a member that was stopped, or a new one, needs a snapshot: it lacks more entries than the log
 /// keeps.
-async fn catches_up_by_snapshot(durable: bool) {
+async fn assert_catch_up_by_snapshot(durable: bool) {
     let applied = Arc::new(AtomicU64::new(0));
     let counter = Arc::clone(&applied);
     let machine = move || Ledger { applied_here: Arc::clone(&counter), ..Ledger::default() };
@@ -305,12 +305,12 @@ async fn catches_up_by_snapshot(durable: bool) {
 
 #[tokio::test]
 async fn long_absent_member_gets_and_keeps_snapshot() {
-    catches_up_by_snapshot(true).await;
+    assert_catch_up_by_snapshot(true).await;
 }
 
 #[tokio::test]
 async fn joiner_gets_snapshot_in_memory_only_cluster() {
-    catches_up_by_snapshot(false).await;
+    assert_catch_up_by_snapshot(false).await;
 }
 
 /// The log has been purged, and nothing was applied since the snapshot. So a new snapshot can only come from the
@@ -355,11 +355,11 @@ struct SlowLoader {
     lines: u64,
     /// Counts the existing instances of this type.
     _exists: Arc<()>,
-    loads: Arc<LoadControl>,
+    loads: Arc<SnapshotLoadGate>,
 }
 
 #[derive(Default)]
-struct LoadControl {
+struct SnapshotLoadGate {
     begun: Notify,
     may_end: AtomicBool,
 }
@@ -404,7 +404,10 @@ impl Snapshot for SlowLoader {
 
 /// Returns a cluster whose second node is about to load a snapshot from the leader, and the last index that the
 /// snapshot covers.
-async fn cluster_with_loading_node(loads: &Arc<LoadControl>, exists: &Arc<()>) -> (LocalCluster<SlowLoader>, LogIndex) {
+async fn cluster_with_loading_node(
+    loads: &Arc<SnapshotLoadGate>,
+    exists: &Arc<()>,
+) -> (LocalCluster<SlowLoader>, LogIndex) {
     let (loads_too, exists) = (Arc::clone(loads), Arc::clone(exists));
     let machine = move || SlowLoader { lines: 0, _exists: Arc::clone(&exists), loads: Arc::clone(&loads_too) };
     let builder = LocalCluster::<SlowLoader>::builder(1).apply_inline().log_tail(0);
@@ -418,7 +421,7 @@ async fn cluster_with_loading_node(loads: &Arc<LoadControl>, exists: &Arc<()>) -
     (cluster, covered)
 }
 
-fn finish_load_after(time: Duration, loads: Arc<LoadControl>) {
+fn finish_load_after(time: Duration, loads: Arc<SnapshotLoadGate>) {
     std::thread::spawn(move || {
         std::thread::sleep(time);
         loads.may_end.store(true, Ordering::Relaxed);
@@ -428,7 +431,7 @@ fn finish_load_after(time: Duration, loads: Arc<LoadControl>) {
 /// A host that is restarted at once must not find the old state machine still using its files.
 #[tokio::test]
 async fn shutdown_waits_for_snapshot_load() {
-    let (loads, exists) = <(Arc<LoadControl>, Arc<()>)>::default();
+    let (loads, exists) = <(Arc<SnapshotLoadGate>, Arc<()>)>::default();
     let (mut cluster, _) = cluster_with_loading_node(&loads, &exists).await;
     let before = Arc::strong_count(&exists);
     // The state machine ends its loading long after the rest of the node has ended.
@@ -440,7 +443,7 @@ async fn shutdown_waits_for_snapshot_load() {
 
 #[tokio::test]
 async fn snapshot_requested_during_load_is_not_older() {
-    let (loads, exists) = <(Arc<LoadControl>, Arc<()>)>::default();
+    let (loads, exists) = <(Arc<SnapshotLoadGate>, Arc<()>)>::default();
     let (cluster, covered) = cluster_with_loading_node(&loads, &exists).await;
     finish_load_after(Duration::from_millis(100), loads);
     assert!(cluster.node(2).snapshot().await.expect("it is in memory") >= covered);

@@ -18,7 +18,7 @@ use crate::backoff::Backoff;
 const DRAIN_TIMEOUT: Duration = Duration::from_millis(200);
 
 /// The state that the task and all handles of a client share. Each group has its own.
-pub(super) struct ClientState {
+pub(super) struct SharedClientState {
     requests: Mutex<PendingRequests>,
     /// Notified when there is something to send, or a reason to connect to another node.
     news: Notify,
@@ -30,7 +30,7 @@ pub(super) struct ClientState {
     pub(super) pool: Arc<ConnectionPool>,
 }
 
-impl ClientState {
+impl SharedClientState {
     pub(super) fn new(pool: Arc<ConnectionPool>, options: ClientOptions, book: AddressBook) -> Self {
         let (news, alarm, attempts) = (Notify::new(), Notify::new(), watch::Sender::new(false));
         let options = Arc::new(options);
@@ -82,17 +82,17 @@ impl ClientState {
 }
 
 /// Answers all callers when the task ends, for whatever reason.
-struct ExitGuard(Arc<ClientState>);
+struct AnswerCallersOnExit(Arc<SharedClientState>);
 
-impl Drop for ExitGuard {
+impl Drop for AnswerCallersOnExit {
     fn drop(&mut self) {
         self.0.close();
     }
 }
 
 /// Processes the requests until the task is aborted.
-pub(super) async fn run(shared: Arc<ClientState>) {
-    let sentinel = ExitGuard(shared);
+pub(super) async fn run(shared: Arc<SharedClientState>) {
+    let sentinel = AnswerCallersOnExit(shared);
     tokio::select! {
         biased;
         () = connect_loop(&sentinel.0) => {}
@@ -100,7 +100,7 @@ pub(super) async fn run(shared: Arc<ClientState>) {
     }
 }
 
-async fn run_timers(shared: &ClientState) -> Infallible {
+async fn run_timers(shared: &SharedClientState) -> Infallible {
     loop {
         let alarm = shared.lock().next_deadline();
         match alarm {
@@ -119,7 +119,7 @@ async fn run_timers(shared: &ClientState) -> Infallible {
 }
 
 /// Connects to one node after another. Ends only if there is no address.
-async fn connect_loop(shared: &Arc<ClientState>) {
+async fn connect_loop(shared: &Arc<SharedClientState>) {
     let ClientOptions { retry_delay_min, retry_delay_max, .. } = *shared.options;
     let mut wait = Backoff::new(retry_delay_min, retry_delay_max);
     while let Some(address) = shared.with_requests(PendingRequests::next_address) {
@@ -151,7 +151,7 @@ async fn connect_loop(shared: &Arc<ClientState>) {
 }
 
 /// Sends requests to this node until there is a better one to use. Returns an error if the connection breaks first.
-async fn serve_connection(shared: &Arc<ClientState>, connection: Arc<Connection>) -> Option<Arc<io::Error>> {
+async fn serve_connection(shared: &Arc<SharedClientState>, connection: Arc<Connection>) -> Option<Arc<io::Error>> {
     let _route = connection.route_replies_to(shared);
     shared.with_requests(|requests| {
         requests.on_connected(connection.welcome.hello.node, Arc::clone(&connection.pipe), Instant::now())
@@ -160,7 +160,7 @@ async fn serve_connection(shared: &Arc<ClientState>, connection: Arc<Connection>
     let why = tokio::select! {
         biased;
         error = connection.wait_until_broken() => Some(error),
-        () = send_until_leaving(shared) => None,
+        () = send_until_node_switch(shared) => None,
     };
     shared.with_requests(|requests| requests.on_disconnected(Instant::now()));
     why
@@ -168,7 +168,7 @@ async fn serve_connection(shared: &Arc<ClientState>, connection: Arc<Connection>
 
 /// Sends requests that arrive while others are in progress. All that are waiting are sent together. Ends when the
 /// client should change to another node.
-async fn send_until_leaving(shared: &ClientState) {
+async fn send_until_node_switch(shared: &SharedClientState) {
     loop {
         shared.news.notified().await;
         shared.with_requests(|requests| requests.flush(Instant::now()));

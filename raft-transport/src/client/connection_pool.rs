@@ -17,7 +17,7 @@ use tokio::time::{Instant, timeout};
 use tokio_util::codec::FramedRead;
 
 use super::GroupClient;
-use super::background_task::ClientState;
+use super::background_task::SharedClientState;
 use super::error::AttemptError;
 use super::options::ClientOptions;
 use crate::dial::{DialError, Dialer};
@@ -42,14 +42,14 @@ pub(super) struct ConnectionPool {
     tls: Option<Tls>,
     /// Keeps the certificate up to date.
     _renewal: Option<AbortOnDrop>,
-    by_address: Mutex<BTreeMap<String, Arc<AsyncMutex<LastAttempt>>>>,
+    by_address: Mutex<BTreeMap<String, Arc<AsyncMutex<LastConnectAttempt>>>>,
     /// The clients of the groups that are in use.
     pub(super) groups: Mutex<BTreeMap<GroupId, Weak<GroupClient>>>,
 }
 
 /// The outcome of the last attempt to connect to an address. Its lock is held during an attempt.
 #[derive(Default)]
-struct LastAttempt {
+struct LastConnectAttempt {
     connection: Weak<Connection>,
     failure: Option<(Instant, AttemptError)>,
 }
@@ -64,10 +64,10 @@ pub(super) struct Connection {
 }
 
 /// The clients that get the replies of their groups.
-type Routes = Mutex<BTreeMap<GroupId, Weak<ClientState>>>;
+type Routes = Mutex<BTreeMap<GroupId, Weak<SharedClientState>>>;
 
 /// Passes the replies of a group to its client until it is dropped.
-pub(super) struct ReplyRouteGuard<'a>(&'a Routes, &'a Arc<ClientState>);
+pub(super) struct ReplyRouteGuard<'a>(&'a Routes, &'a Arc<SharedClientState>);
 
 /// A task that ends with this value.
 pub(super) struct AbortOnDrop(pub(super) AbortHandle);
@@ -85,7 +85,8 @@ pub(super) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 
 impl ConnectionPool {
     pub(super) fn new(cluster: String, options: ClientOptions, tls: Option<Tls>) -> Arc<Self> {
-        let _renewal = tls.clone().map(|tls| AbortOnDrop(tokio::spawn(tls.keep_renewed()).abort_handle()));
+        let _renewal =
+            tls.clone().map(|tls| AbortOnDrop(tokio::spawn(tls.reload_certificates_forever()).abort_handle()));
         let (runtime, dialer, by_address, groups) =
             (Handle::current(), Dialer::of_system(), Mutex::default(), Mutex::default());
         Arc::new(Self { runtime, cluster, options, dialer, tls, _renewal, by_address, groups })
@@ -112,10 +113,11 @@ impl ConnectionPool {
         opened
     }
 
-    fn last_attempt(&self, address: &str) -> Arc<AsyncMutex<LastAttempt>> {
+    fn last_attempt(&self, address: &str) -> Arc<AsyncMutex<LastConnectAttempt>> {
         let mut by_address = lock(&self.by_address);
-        let is_connected =
-            |last: &AsyncMutex<LastAttempt>| last.try_lock().is_ok_and(|last| last.connection.strong_count() > 0);
+        let is_connected = |last: &AsyncMutex<LastConnectAttempt>| {
+            last.try_lock().is_ok_and(|last| last.connection.strong_count() > 0)
+        };
         by_address.retain(|_, last| Arc::strong_count(last) > 1 || is_connected(last));
         Arc::clone(by_address.entry(address.to_owned()).or_default())
     }
@@ -141,7 +143,7 @@ impl Connection {
         Ok(Arc::new(Self { welcome, pipe, routes, error, _task: AbortOnDrop(task.abort_handle()) }))
     }
 
-    pub(super) fn route_replies_to<'a>(&'a self, client: &'a Arc<ClientState>) -> ReplyRouteGuard<'a> {
+    pub(super) fn route_replies_to<'a>(&'a self, client: &'a Arc<SharedClientState>) -> ReplyRouteGuard<'a> {
         lock(&self.routes).insert(client.options.group, Arc::downgrade(client));
         ReplyRouteGuard(&self.routes, client)
     }

@@ -246,7 +246,7 @@ impl From<HandshakeError> for AttemptError {
         match error {
             // A node checks the client's certificate only after the client has finished its TLS handshake, so a refused
             // certificate appears as an I/O error.
-            HandshakeError::Io(error) => match TlsProblem::in_error(&error) {
+            HandshakeError::Io(error) => match TlsProblem::find_in_error(&error) {
                 Some(problem) => problem.into(),
                 None => Self::Io(Arc::new(error)),
             },

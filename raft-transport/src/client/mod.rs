@@ -48,9 +48,9 @@ pub use error::{AttemptError, ConnectError, RemoteError, WaitingFor};
 pub use options::ClientOptions;
 
 use address_book::AddressBook;
-use background_task::ClientState;
+use background_task::SharedClientState;
 use connection_pool::{AbortOnDrop, ConnectionPool};
-use requests::{Outcome, PendingRequest, PendingRequests, ResponseWaiter};
+use requests::{Outcome, OutcomeRecipient, PendingRequest, PendingRequests};
 
 /// Maximum duration until a deadline. It is so long that it makes no difference, and cannot overflow the clock.
 const LONGEST: Duration = Duration::from_secs(30 * 365 * 24 * 3_600);
@@ -107,7 +107,7 @@ pub struct RemoteClient<S: StateMachine> {
 
 /// The client of one group. It ends when the last handle and the last future are dropped.
 struct GroupClient {
-    shared: Arc<ClientState>,
+    shared: Arc<SharedClientState>,
     _task: AbortOnDrop,
 }
 
@@ -116,7 +116,7 @@ impl GroupClient {
     fn get_or_start(pool: &Arc<ConnectionPool>, options: ClientOptions, book: AddressBook) -> Arc<Self> {
         let (mut groups, group) = (connection_pool::lock(&pool.groups), options.group);
         groups.get(&group).and_then(Weak::upgrade).unwrap_or_else(|| {
-            let shared = Arc::new(ClientState::new(Arc::clone(pool), options, book));
+            let shared = Arc::new(SharedClientState::new(Arc::clone(pool), options, book));
             let task = pool.runtime.spawn(background_task::run(Arc::clone(&shared)));
             let client = Arc::new(Self { shared, _task: AbortOnDrop(task.abort_handle()) });
             groups.retain(|_, client| client.strong_count() > 0);
@@ -128,12 +128,12 @@ impl GroupClient {
 
 /// Keeps a session open while a handle or a future uses it.
 struct SessionGuard {
-    shared: Arc<ClientState>,
+    shared: Arc<SharedClientState>,
     id: u64,
 }
 
 impl SessionGuard {
-    fn new(shared: &Arc<ClientState>) -> Arc<Self> {
+    fn new(shared: &Arc<SharedClientState>) -> Arc<Self> {
         let id = shared.with_requests(PendingRequests::open_session);
         Arc::new(Self { shared: Arc::clone(shared), id })
     }
@@ -327,8 +327,12 @@ impl<S: StateMachine> RemoteClient<S> {
             let is_idle = requests.is_idle();
             let mut push = |bytes| {
                 let (sender, receiver): (oneshot::Sender<Outcome>, _) = oneshot::channel();
-                let request =
-                    PendingRequest::new(kind, bytes, deadline_after(self.timeout, now), ResponseWaiter::Caller(sender));
+                let request = PendingRequest::new(
+                    kind,
+                    bytes,
+                    deadline_after(self.timeout, now),
+                    OutcomeRecipient::Caller(sender),
+                );
                 requests.push(request, session).map(|()| receiver)
             };
             let pushed: Vec<_> = encoded.into_iter().map(|bytes| bytes.and_then(&mut push)).collect();

@@ -53,7 +53,7 @@ pub(super) struct PendingRequest {
     /// The session and the sequence number of the command.
     pub(super) number: Option<SequenceNumber>,
     pub(super) deadline: Instant,
-    pub(super) waiter: ResponseWaiter,
+    pub(super) waiter: OutcomeRecipient,
     /// Number of attempts whose outcome is unknown.
     doubts: u32,
     first_sent_at: Option<Instant>,
@@ -62,7 +62,7 @@ pub(super) struct PendingRequest {
 }
 
 /// The receiver of a request's outcome.
-pub(super) enum ResponseWaiter {
+pub(super) enum OutcomeRecipient {
     Caller(oneshot::Sender<Outcome>),
     /// No caller: this request only tells the cluster that the session is still in use.
     KeepAlive {
@@ -72,7 +72,7 @@ pub(super) enum ResponseWaiter {
 }
 
 impl PendingRequest {
-    pub(super) fn new(kind: ForwardKind, bytes: Bytes, deadline: Instant, waiter: ResponseWaiter) -> Self {
+    pub(super) fn new(kind: ForwardKind, bytes: Bytes, deadline: Instant, waiter: OutcomeRecipient) -> Self {
         Self { kind, bytes, number: None, deadline, waiter, doubts: 0, first_sent_at: None, trouble: None }
     }
 
@@ -83,7 +83,7 @@ impl PendingRequest {
 
     /// Returns whether the request can safely be repeated although an earlier attempt may have been applied.
     fn may_be_repeated(&self) -> bool {
-        let is_keep_alive = matches!(self.waiter, ResponseWaiter::KeepAlive { .. });
+        let is_keep_alive = matches!(self.waiter, OutcomeRecipient::KeepAlive { .. });
         (self.kind != ForwardKind::Write || self.number.is_some() || is_keep_alive)
             && self.doubts < UNKNOWN_OUTCOMES_MAX
     }
@@ -109,7 +109,7 @@ struct ActiveConnection {
 
 /// Where the client's background task should connect next.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum Destination {
+pub(super) enum NextConnectTarget {
     /// The address of the leader, as far as the client knows.
     Address(String),
     /// No particular node: the client tries the next of its known addresses.
@@ -136,7 +136,7 @@ pub(super) struct PendingRequests {
     line: Option<ActiveConnection>,
     patience: Duration,
     /// The node to which the client should change.
-    destination: Option<Destination>,
+    destination: Option<NextConnectTarget>,
     /// Number of consecutive redirects to another node.
     redirects: u32,
     count: usize,
@@ -288,12 +288,12 @@ impl PendingRequests {
     /// Returns the encoded request with its header, or `None` if its session has ended.
     fn encode_request(&self, request: &PendingRequest, now: Instant) -> Option<Bytes> {
         match (request.kind, &request.number, &request.waiter) {
-            (ForwardKind::Write, Some(number), ResponseWaiter::Caller(_)) => {
+            (ForwardKind::Write, Some(number), OutcomeRecipient::Caller(_)) => {
                 let mut sequence = self.sessions.get(&number.session)?.sequence(number)?;
                 sequence.may_open &= request.first_sent_at.is_none_or(|at| now - at < BEGINS_WITHIN);
                 remote::frame(Some(sequence), &request.bytes).ok()
             }
-            (ForwardKind::Write, None, ResponseWaiter::Caller(_)) => remote::frame(None, &request.bytes).ok(),
+            (ForwardKind::Write, None, OutcomeRecipient::Caller(_)) => remote::frame(None, &request.bytes).ok(),
             _ => Some(request.bytes.clone()),
         }
     }
@@ -364,7 +364,7 @@ impl PendingRequests {
         let leader = leader.filter(|leader| Some(*leader) != here && self.redirects < REDIRECTS_MAX);
         match leader.and_then(|leader| self.book.address_of(leader, since)).cloned() {
             Some(address) => {
-                if self.destination.replace(Destination::Address(address)).is_none() {
+                if self.destination.replace(NextConnectTarget::Address(address)).is_none() {
                     self.redirects += 1;
                 }
                 self.leave_node();
@@ -406,8 +406,8 @@ impl PendingRequests {
             self.on_command_done(number, &outcome, now);
         }
         match request.waiter {
-            ResponseWaiter::Caller(caller) => self.settled.push((caller, outcome)),
-            ResponseWaiter::KeepAlive { session, client } => self.on_keep_alive_done(session, &client, &outcome, now),
+            OutcomeRecipient::Caller(caller) => self.settled.push((caller, outcome)),
+            OutcomeRecipient::KeepAlive { session, client } => self.on_keep_alive_done(session, &client, &outcome, now),
         }
     }
 
@@ -418,7 +418,7 @@ impl PendingRequests {
         if matches!(outcome, Err(RemoteError::SessionExpired { .. })) {
             session.replace_expired(number.client());
         }
-        let due = session.keep_alive_due();
+        let due = session.next_keep_alive_time();
         let released = session.release_held(number.session);
         released.into_iter().for_each(|request| self.enqueue(request));
         if let Some(due) = due {
@@ -433,7 +433,7 @@ impl PendingRequests {
         if matches!(outcome, Err(RemoteError::SessionExpired { .. })) {
             session.replace_expired(client);
         }
-        if let Some(due) = session.keep_alive_due() {
+        if let Some(due) = session.next_keep_alive_time() {
             self.wake_at(due);
         }
     }
@@ -448,7 +448,7 @@ impl PendingRequests {
     /// Handles the loss of the connection. The answers to all requests in progress are lost with it.
     pub(super) fn on_disconnected(&mut self, now: Instant) {
         self.line = None;
-        self.interrupt_waits();
+        self.interrupt_waiting_reads();
         for flight in std::mem::take(&mut self.flights).into_values() {
             for request in flight.requests.into_iter().flatten() {
                 if request.may_be_repeated() {
@@ -474,8 +474,8 @@ impl PendingRequests {
     /// Returns the address that the client should connect to next, or `None` if there is no address.
     pub(super) fn next_address(&mut self) -> Option<String> {
         match self.destination.take() {
-            Some(Destination::Address(address)) => Some(address),
-            Some(Destination::Elsewhere) | None => self.book.next(),
+            Some(NextConnectTarget::Address(address)) => Some(address),
+            Some(NextConnectTarget::Elsewhere) | None => self.book.next(),
         }
     }
 
@@ -490,7 +490,7 @@ impl PendingRequests {
     /// Fails all requests, because the client or its runtime has ended.
     pub(super) fn close(&mut self, now: Instant) {
         self.closed = true;
-        self.interrupt_waits();
+        self.interrupt_waiting_reads();
         self.line = None;
         let held = self.sessions.values_mut().flat_map(|session| std::mem::take(session.held_mut()));
         let mut all: Vec<PendingRequest> = held.collect();

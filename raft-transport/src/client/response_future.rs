@@ -16,7 +16,7 @@ use super::{GroupClient, SessionGuard};
 /// The answer to a request in progress. Dropping it does not cancel the request. It works on any runtime.
 #[must_use = "the request was sent, but only the future returns its outcome"]
 pub struct RemoteAnswer<T> {
-    state: AnswerState,
+    state: AnswerFutureState,
     is_write: bool,
     /// Keeps the client and the session alive while a caller waits.
     _core: Arc<GroupClient>,
@@ -24,7 +24,7 @@ pub struct RemoteAnswer<T> {
     decode: fn(&[u8]) -> Result<T, Malformed>,
 }
 
-enum AnswerState {
+enum AnswerFutureState {
     Waiting(oneshot::Receiver<Outcome>),
     /// The request was not accepted. `None` once the error has been returned.
     Refused(Option<RemoteError>),
@@ -38,8 +38,8 @@ impl<T: DeserializeOwned + Send> RemoteAnswer<T> {
         pushed: Result<oneshot::Receiver<Outcome>, RemoteError>,
     ) -> Self {
         let state = match pushed {
-            Ok(receiver) => AnswerState::Waiting(receiver),
-            Err(error) => AnswerState::Refused(Some(error)),
+            Ok(receiver) => AnswerFutureState::Waiting(receiver),
+            Err(error) => AnswerFutureState::Refused(Some(error)),
         };
         Self { state, is_write, _core: core, _session: session, decode: remote::decode_answer }
     }
@@ -61,10 +61,10 @@ impl<T: DeserializeOwned> Future for RemoteAnswer<T> {
         let this = self.get_mut();
         let maybe_applied = this.is_write;
         let outcome = match &mut this.state {
-            AnswerState::Waiting(receiver) => {
+            AnswerFutureState::Waiting(receiver) => {
                 ready!(Pin::new(receiver).poll(cx)).unwrap_or(Err(RemoteError::Closed { maybe_applied }))
             }
-            AnswerState::Refused(error) => Err(error.take().expect("a future is not polled after it was ready")),
+            AnswerFutureState::Refused(error) => Err(error.take().expect("a future is not polled after it was ready")),
         };
         let decode =
             |answer: bytes::Bytes| (this.decode)(&answer).map_err(|_| RemoteError::BadAnswer { maybe_applied });

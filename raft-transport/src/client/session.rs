@@ -57,7 +57,7 @@ impl SequenceNumber {
 impl Session {
     pub(super) fn new() -> Self {
         Self {
-            name: random_name(),
+            name: random_session_name(),
             next: 1,
             outstanding: BTreeSet::new(),
             held: VecDeque::new(),
@@ -136,7 +136,7 @@ impl Session {
     /// Begins a sign of life, the message that keeps an idle session from expiring, if one is due. Returns the
     /// session's name and the sequence number up to which all answers have arrived.
     pub(super) fn begin_keep_alive(&mut self, now: Instant) -> Option<(Arc<str>, u64)> {
-        (self.keep_alive_due()? <= now).then(|| {
+        (self.next_keep_alive_time()? <= now).then(|| {
             self.keep_alive = KeepAlive::UnderWay;
             (Arc::clone(&self.name), self.first_outstanding() - 1)
         })
@@ -144,7 +144,7 @@ impl Session {
 
     /// Returns when to send the next message that keeps the idle session from expiring. Returns `None` if the cluster
     /// does not know the session, or if commands keep it alive.
-    pub(super) fn keep_alive_due(&self) -> Option<Instant> {
+    pub(super) fn next_keep_alive_time(&self) -> Option<Instant> {
         let known_at = self.known_at.filter(|_| self.outstanding.is_empty())?;
         match self.keep_alive {
             KeepAlive::None => Some(known_at + self.keep_alive_interval),
@@ -172,7 +172,7 @@ impl Session {
 }
 
 /// Returns a random name, so that no two sessions have the same one.
-fn random_name() -> Arc<str> {
+fn random_session_name() -> Arc<str> {
     format!("{:032x}", rand::random::<u128>()).into()
 }
 
@@ -235,16 +235,16 @@ mod tests {
     fn idle_session_sends_keep_alives_by_lifetime() {
         let mut session = Session::new();
         let start = Instant::now();
-        assert_eq!(session.keep_alive_due(), None, "the cluster does not know it");
+        assert_eq!(session.next_keep_alive_time(), None, "the cluster does not know it");
         let first = session.next_sequence_number(0).unwrap();
         session.mark_done(&first, Some(start));
-        let due = session.keep_alive_due().unwrap();
+        let due = session.next_keep_alive_time().unwrap();
         assert_eq!(session.begin_keep_alive(start), None, "not yet");
         let (name, acknowledged) = session.begin_keep_alive(due).unwrap();
         assert_eq!((acknowledged, session.begin_keep_alive(due)), (1, None), "one at a time");
         session.keep_alive_answered(&name, due, None);
-        assert!(session.keep_alive_due().unwrap() > due, "lost: again in a moment");
+        assert!(session.next_keep_alive_time().unwrap() > due, "lost: again in a moment");
         session.keep_alive_answered(&name, due, Some(Duration::from_secs(30)));
-        assert_eq!(session.keep_alive_due(), Some(due + Duration::from_secs(10)));
+        assert_eq!(session.next_keep_alive_time(), Some(due + Duration::from_secs(10)));
     }
 }

@@ -16,7 +16,7 @@ use tokio::io::{AsyncRead, AsyncReadExt};
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep_until};
 
-use super::frames::{FrameDecoder, FrameSplit};
+use super::frames::{FrameDecoder, FrameSplitResult};
 use super::receive::{CloseReason, READ_BUFFER_BYTES};
 
 /// How long a large frame may take while others wait for memory.
@@ -27,16 +27,16 @@ const SMALL_BYTES: usize = 2 * READ_BUFFER_BYTES;
 
 /// The memory that all large frames of clients share.
 #[derive(Debug)]
-pub(super) struct MemoryBudget {
+pub(super) struct ClientFrameBudget {
     bytes_max: usize,
     patience: Duration,
-    state: RefCell<BudgetState>,
+    state: RefCell<FrameBudgetState>,
     /// Notified when memory becomes free, when another frame becomes the oldest, or when one begins to wait.
     changed: Notify,
 }
 
 #[derive(Debug, Default)]
-struct BudgetState {
+struct FrameBudgetState {
     /// The memory of each frame, oldest first.
     frames: LiteMap<u64, usize>,
     next: u64,
@@ -44,18 +44,18 @@ struct BudgetState {
     waiting: usize,
 }
 
-impl MemoryBudget {
+impl ClientFrameBudget {
     /// Creates a budget. The oldest frame may exceed `bytes_max`.
     pub(super) fn new(bytes_max: usize, patience: Duration) -> Rc<Self> {
         Rc::new(Self { bytes_max, patience, state: RefCell::default(), changed: Notify::new() })
     }
 
-    fn new_claim(self: &Rc<Self>) -> MemoryClaim {
+    fn new_claim(self: &Rc<Self>) -> FrameMemoryClaim {
         let mut state = self.state.borrow_mut();
         let id = state.next;
         state.next += 1;
         state.frames.insert(id, 0);
-        MemoryClaim { budget: Rc::clone(self), id, late_at: Cell::new(Instant::now() + self.patience) }
+        FrameMemoryClaim { budget: Rc::clone(self), id, late_at: Cell::new(Instant::now() + self.patience) }
     }
 
     /// Lets a frame use this many bytes of the shared memory budget in total, if possible. Returns whether it may.
@@ -73,37 +73,37 @@ impl MemoryBudget {
 
 /// The memory of one frame. Dropping it returns the memory to the budget.
 #[derive(Debug)]
-pub(super) struct MemoryClaim {
-    budget: Rc<MemoryBudget>,
+pub(super) struct FrameMemoryClaim {
+    budget: Rc<ClientFrameBudget>,
     id: u64,
     /// When the frame begins to count as slow.
     late_at: Cell<Instant>,
 }
 
 /// Counts a frame as waiting for memory while this value exists.
-struct WaitGuard<'a>(&'a MemoryBudget);
+struct MemoryWaitGuard<'a>(&'a ClientFrameBudget);
 
-impl<'a> WaitGuard<'a> {
-    fn new(budget: &'a MemoryBudget) -> Self {
+impl<'a> MemoryWaitGuard<'a> {
+    fn new(budget: &'a ClientFrameBudget) -> Self {
         budget.state.borrow_mut().waiting += 1;
         budget.changed.notify_waiters();
         Self(budget)
     }
 }
 
-impl Drop for WaitGuard<'_> {
+impl Drop for MemoryWaitGuard<'_> {
     fn drop(&mut self) {
         self.0.state.borrow_mut().waiting -= 1;
     }
 }
 
-impl MemoryClaim {
+impl FrameMemoryClaim {
     /// Waits until the frame may use `bytes` in total.
     async fn grow(&self, bytes: usize) {
         if self.budget.grant(self.id, bytes) {
             return;
         }
-        let _waiting = WaitGuard::new(&self.budget);
+        let _waiting = MemoryWaitGuard::new(&self.budget);
         loop {
             let changed = self.budget.changed.notified();
             if self.budget.grant(self.id, bytes) {
@@ -128,7 +128,7 @@ impl MemoryClaim {
     }
 }
 
-impl Drop for MemoryClaim {
+impl Drop for FrameMemoryClaim {
     fn drop(&mut self) {
         self.budget.state.borrow_mut().frames.remove(&self.id);
         self.budget.changed.notify_waiters();
@@ -140,21 +140,21 @@ pub(super) struct ClientFrameReader<R> {
     reader: R,
     frames: FrameDecoder,
     buffer: BytesMut,
-    budget: Rc<MemoryBudget>,
+    budget: Rc<ClientFrameBudget>,
     /// The part of the shared memory that the current frame uses, if the frame is large.
-    claim: Option<MemoryClaim>,
+    claim: Option<FrameMemoryClaim>,
 }
 
 impl<R: AsyncRead + Unpin> ClientFrameReader<R> {
-    pub(super) fn new(reader: R, frames: FrameDecoder, budget: Rc<MemoryBudget>) -> Self {
+    pub(super) fn new(reader: R, frames: FrameDecoder, budget: Rc<ClientFrameBudget>) -> Self {
         Self { reader, frames, buffer: BytesMut::new(), budget, claim: None }
     }
 
     /// Returns the next frame and its memory. The caller keeps the memory until the host has accepted the frame.
-    pub(super) async fn next(&mut self) -> Result<(BytesMut, Option<MemoryClaim>), CloseReason> {
+    pub(super) async fn next(&mut self) -> Result<(BytesMut, Option<FrameMemoryClaim>), CloseReason> {
         loop {
             let room = match self.frames.split_frame(&mut self.buffer).map_err(|_| CloseReason::FrameTooLarge)? {
-                FrameSplit::Whole(frame) => {
+                FrameSplitResult::Whole(frame) => {
                     let claim = self.claim.take();
                     if claim.is_some() {
                         // Copy the data that follows the frame. Otherwise it would keep the frame's whole memory in
@@ -163,7 +163,7 @@ impl<R: AsyncRead + Unpin> ClientFrameReader<R> {
                     }
                     return Ok((frame, claim));
                 }
-                FrameSplit::Part(room) => room,
+                FrameSplitResult::Part(room) => room,
             };
             let bytes = self.buffer.len() + room;
             if bytes > SMALL_BYTES {
@@ -202,7 +202,7 @@ mod tests {
     const FRAME: usize = 1 << 20;
 
     fn connected_reader(
-        budget: &Rc<MemoryBudget>,
+        budget: &Rc<ClientFrameBudget>,
     ) -> (tokio::io::DuplexStream, ClientFrameReader<tokio::io::DuplexStream>) {
         let (client, host) = tokio::io::duplex(2 * FRAME);
         let limit = u32::try_from(FRAME).unwrap();
@@ -217,7 +217,7 @@ mod tests {
     /// Every client that keeps sending gets its frame through.
     #[tokio::test]
     async fn partial_client_frames_share_one_budget() {
-        let budget = MemoryBudget::new(FRAME, Duration::from_secs(600));
+        let budget = ClientFrameBudget::new(FRAME, Duration::from_secs(600));
         let mut clients: Vec<_> = (0..50).map(|_| connected_reader(&budget)).collect();
         for (client, frames) in &mut clients {
             send(client, FRAME / 2).await;
@@ -235,7 +235,7 @@ mod tests {
 
     #[tokio::test]
     async fn slow_client_is_disconnected_when_others_wait() {
-        let budget = MemoryBudget::new(FRAME, Duration::ZERO);
+        let budget = ClientFrameBudget::new(FRAME, Duration::ZERO);
         let ((mut slow, mut from_slow), (mut quick, mut from_quick)) =
             (connected_reader(&budget), connected_reader(&budget));
         send(&mut slow, FRAME - 1).await;

@@ -74,7 +74,7 @@ async fn read_requests(shared: &TransportState, reader: ReadHalf, pipe: &Arc<Sha
         drop(frame);
         match decoded {
             Ok(envelope) => {
-                let cost = receive::credit_cost(shared, bytes, &envelope);
+                let cost = receive::flow_control_bytes(shared, bytes, &envelope);
                 let Envelope { group, body: Body::Forward(forward), .. } = envelope else {
                     return CloseReason::Presumptuous;
                 };

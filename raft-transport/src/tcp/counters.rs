@@ -207,9 +207,9 @@ pub struct TcpCounters {
 
 /// Counts a connection that is not encrypted, as long as this value exists.
 #[derive(Debug)]
-pub(super) struct UnencryptedGuard(Arc<TcpCounters>);
+pub(super) struct UnencryptedCountGuard(Arc<TcpCounters>);
 
-impl Drop for UnencryptedGuard {
+impl Drop for UnencryptedCountGuard {
     fn drop(&mut self) {
         self.0.unencrypted.fetch_sub(1, Ordering::Relaxed);
     }
@@ -232,9 +232,9 @@ impl TcpCounters {
         self.unencrypted.load(Ordering::Relaxed)
     }
 
-    pub(super) fn count_unencrypted(self: &Arc<Self>) -> UnencryptedGuard {
+    pub(super) fn count_unencrypted(self: &Arc<Self>) -> UnencryptedCountGuard {
         self.unencrypted.fetch_add(1, Ordering::Relaxed);
-        UnencryptedGuard(Arc::clone(self))
+        UnencryptedCountGuard(Arc::clone(self))
     }
 
     /// Returns the highest number of encoded bytes that waited for one peer at a time, including those being written.

@@ -9,7 +9,7 @@ use raft_actor::transport::Refusal;
 use tokio::net::TcpStream;
 use tokio::time::{Instant, timeout};
 
-use super::handshake::{self, AnyGreeting};
+use super::handshake::{self, HostOrClientGreeting};
 use super::peer_link::ConnectError;
 use super::{Count, TcpOptions, TransportState, socket};
 use crate::dial::DialError;
@@ -95,15 +95,17 @@ impl TransportState {
 
     /// Checks that a new connection is encrypted, if this host requires that, and that the certificate of the other side is
     /// that of the node or client that it claims to be.
-    pub(super) fn check_encryption(&self, newcomer: &AnyGreeting, stream: &Stream) -> Result<(), Refusal> {
+    pub(super) fn check_encryption(&self, newcomer: &HostOrClientGreeting, stream: &Stream) -> Result<(), Refusal> {
         let stream = match stream {
             Stream::Plain(_) if self.tls.as_ref().is_some_and(Tls::is_required) => return Err(Refusal::Unencrypted),
             Stream::Plain(_) => return Ok(()),
             Stream::Tls(stream) => stream,
         };
         match newcomer {
-            AnyGreeting::Peer(greeting) => stream.check_is_node(greeting.hello.node, &greeting.hello.cluster)?,
-            AnyGreeting::Client(greeting) => stream.check_is_client(&greeting.cluster)?,
+            HostOrClientGreeting::Peer(greeting) => {
+                stream.check_is_node(greeting.hello.node, &greeting.hello.cluster)?
+            }
+            HostOrClientGreeting::Client(greeting) => stream.check_is_client(&greeting.cluster)?,
         }
         Ok(())
     }

@@ -16,7 +16,7 @@ pub(crate) struct FrameDecoder {
 
 /// The result of looking for the next frame in a buffer of received bytes.
 #[derive(Debug)]
-pub(super) enum FrameSplit {
+pub(super) enum FrameSplitResult {
     /// A complete frame, removed from the buffer.
     Whole(BytesMut),
     /// An incomplete frame, and the number of further bytes to reserve in the buffer. The length field could be wrong,
@@ -37,18 +37,20 @@ impl FrameDecoder {
         Self { bytes_max: usize::try_from(frame_bytes_max).unwrap_or(usize::MAX) }
     }
 
-    pub(super) fn split_frame(self, buffer: &mut BytesMut) -> Result<FrameSplit, FrameTooLarge> {
-        let Some(length) = buffer.first_chunk::<LENGTH_BYTES>() else { return Ok(FrameSplit::Part(READ_BUFFER_BYTES)) };
+    pub(super) fn split_frame(self, buffer: &mut BytesMut) -> Result<FrameSplitResult, FrameTooLarge> {
+        let Some(length) = buffer.first_chunk::<LENGTH_BYTES>() else {
+            return Ok(FrameSplitResult::Part(READ_BUFFER_BYTES));
+        };
         let bytes = usize::try_from(u32::from_be_bytes(*length)).unwrap_or(usize::MAX);
         if bytes > self.bytes_max {
             return Err(FrameTooLarge { bytes, bytes_max: self.bytes_max });
         }
         let missing = bytes.saturating_add(LENGTH_BYTES).saturating_sub(buffer.len());
         if missing > 0 {
-            return Ok(FrameSplit::Part(missing.min(buffer.len().max(READ_BUFFER_BYTES))));
+            return Ok(FrameSplitResult::Part(missing.min(buffer.len().max(READ_BUFFER_BYTES))));
         }
         buffer.advance(LENGTH_BYTES);
-        Ok(FrameSplit::Whole(buffer.split_to(bytes)))
+        Ok(FrameSplitResult::Whole(buffer.split_to(bytes)))
     }
 }
 
@@ -58,8 +60,8 @@ impl Decoder for FrameDecoder {
 
     fn decode(&mut self, buffer: &mut BytesMut) -> io::Result<Option<BytesMut>> {
         match self.split_frame(buffer).map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))? {
-            FrameSplit::Whole(frame) => Ok(Some(frame)),
-            FrameSplit::Part(room) => {
+            FrameSplitResult::Whole(frame) => Ok(Some(frame)),
+            FrameSplitResult::Part(room) => {
                 buffer.reserve(room);
                 Ok(None)
             }

@@ -77,7 +77,7 @@ pub(crate) struct ClientGreeting {
 }
 
 /// Whether a host or a client has opened a new connection, as its first message shows.
-pub(super) enum AnyGreeting {
+pub(super) enum HostOrClientGreeting {
     /// Another host has opened the connection, and has sent this greeting.
     Peer(Box<Greeting>),
     /// A client has opened the connection, and has sent this greeting.
@@ -172,7 +172,7 @@ impl ClientGreeting {
     }
 }
 
-impl AnyGreeting {
+impl HostOrClientGreeting {
     /// Reads the first message of a new connection.
     pub(super) async fn read(stream: &mut Stream) -> Result<Self, HandshakeError> {
         let bytes = read_frame(stream).await?;

@@ -16,9 +16,9 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Semaphore;
 use tokio::time::timeout;
 
-use super::counters::UnencryptedGuard;
-use super::handshake::{self, AnyGreeting, ConnectionKind, Greeting, HandshakeError};
-use super::{Count, TaskGuard, TcpOptions, TransportState, clients, complain, peer_addresses, receive, socket};
+use super::counters::UnencryptedCountGuard;
+use super::handshake::{self, ConnectionKind, Greeting, HandshakeError, HostOrClientGreeting};
+use super::{AbortTaskOnDrop, Count, TcpOptions, TransportState, clients, complain, peer_addresses, receive, socket};
 use crate::descriptors::{self, Supply};
 use crate::stream::Stream;
 
@@ -34,17 +34,17 @@ pub(super) struct IncomingConnections {
     listener: Option<TcpListener>,
     next_connection: u64,
     /// Connections whose handshake is not complete, oldest first.
-    unidentified: LiteMap<u64, TaskGuard>,
+    unidentified: LiteMap<u64, AbortTaskOnDrop>,
     admitted: LiteMap<(NodeId, ConnectionKind), AdmittedPeer>,
     /// Connections of clients, by connection number.
-    clients: LiteMap<u64, TaskGuard>,
+    clients: LiteMap<u64, AbortTaskOnDrop>,
 }
 
 /// What the transport remembers about an accepted peer.
 struct AdmittedPeer {
     /// The number and the task of the peer's connection. `None` if the connection is closed, but the host still
     /// processes messages from it.
-    connection: Option<(u64, TaskGuard)>,
+    connection: Option<(u64, AbortTaskOnDrop)>,
     /// How many more bytes the peer may send before this host has to process earlier ones. This allowance outlives the
     /// connection, so that a peer cannot get more by reconnecting.
     credit: Arc<Semaphore>,
@@ -72,7 +72,7 @@ impl IncomingConnections {
     }
 
     /// Records the connection of a client.
-    fn add_client(&mut self, connection: u64, task: TaskGuard) {
+    fn add_client(&mut self, connection: u64, task: AbortTaskOnDrop) {
         self.clients.insert(connection, task);
     }
 
@@ -96,7 +96,7 @@ impl IncomingConnections {
     }
 
     /// Records that a handshake is complete. Returns the task of the connection, unless it was closed meanwhile.
-    fn finish_handshake(&mut self, connection: u64) -> Option<TaskGuard> {
+    fn finish_handshake(&mut self, connection: u64) -> Option<AbortTaskOnDrop> {
         self.unidentified.remove(&connection)
     }
 
@@ -105,7 +105,7 @@ impl IncomingConnections {
     fn admit(
         &mut self,
         key: (NodeId, ConnectionKind),
-        connection: (u64, TaskGuard),
+        connection: (u64, AbortTaskOnDrop),
         shared: &TransportState,
     ) -> Option<Arc<Semaphore>> {
         let TcpOptions { credit_bytes, connections_max, .. } = shared.options;
@@ -169,7 +169,7 @@ fn accept_connection(shared: &Rc<TransportState>, stream: TcpStream, address: So
     }
     let connection = incoming.next_connection;
     incoming.next_connection += 1;
-    let task = TaskGuard::spawn(serve_connection(Rc::clone(shared), stream, address, connection));
+    let task = AbortTaskOnDrop::spawn(serve_connection(Rc::clone(shared), stream, address, connection));
     incoming.unidentified.insert(connection, task);
 }
 
@@ -184,8 +184,8 @@ async fn serve_connection(shared: Rc<TransportState>, stream: TcpStream, address
     });
     let Some(task) = shared.incoming.borrow_mut().finish_handshake(connection) else { return };
     let (greeting, mut stream) = match newcomer {
-        Some((AnyGreeting::Peer(greeting), stream)) => (greeting, stream),
-        Some((AnyGreeting::Client(_), stream)) => {
+        Some((HostOrClientGreeting::Peer(greeting), stream)) => (greeting, stream),
+        Some((HostOrClientGreeting::Client(_), stream)) => {
             shared.incoming.borrow_mut().add_client(connection, task);
             let _counted = count_unencrypted(&shared, &stream);
             clients::serve(&shared, stream, address).await;
@@ -215,7 +215,7 @@ async fn serve_connection(shared: Rc<TransportState>, stream: TcpStream, address
     shared.incoming.borrow_mut().remove_connection(key, connection);
 }
 
-fn count_unencrypted(shared: &TransportState, stream: &Stream) -> Option<UnencryptedGuard> {
+fn count_unencrypted(shared: &TransportState, stream: &Stream) -> Option<UnencryptedCountGuard> {
     match stream {
         Stream::Plain(_) => Some(shared.counters.count_unencrypted()),
         Stream::Tls(_) => None,
@@ -223,13 +223,17 @@ fn count_unencrypted(shared: &TransportState, stream: &Stream) -> Option<Unencry
 }
 
 /// Performs the handshake. Returns `None` if the connection is refused.
-async fn handshake(shared: &TransportState, stream: TcpStream, address: SocketAddr) -> Option<(AnyGreeting, Stream)> {
+async fn handshake(
+    shared: &TransportState,
+    stream: TcpStream,
+    address: SocketAddr,
+) -> Option<(HostOrClientGreeting, Stream)> {
     if let Err(error) = socket::configure_stream(&stream, shared.options.stall_timeout) {
         tracing::debug!(%error, "cannot set the options of a connection");
     }
     let supply = descriptors::supply(&stream);
     let mut stream = shared.accept_tls(stream, address).await?;
-    let refusal = match AnyGreeting::read(&mut stream).await {
+    let refusal = match HostOrClientGreeting::read(&mut stream).await {
         Ok(newcomer) => match check_connection(shared, &newcomer, &stream, address, supply) {
             Ok(()) => return Some((newcomer, stream)),
             Err(refusal) => {
@@ -276,22 +280,24 @@ async fn handshake(shared: &TransportState, stream: TcpStream, address: SocketAd
 /// Decides whether to accept a new connection. The last file descriptors are reserved for peers.
 fn check_connection(
     shared: &TransportState,
-    newcomer: &AnyGreeting,
+    newcomer: &HostOrClientGreeting,
     stream: &Stream,
     from: SocketAddr,
     supply: Supply,
 ) -> Result<(), Refusal> {
     shared.check_encryption(newcomer, stream)?;
     match newcomer {
-        AnyGreeting::Peer(greeting) => check_peer(shared, greeting, from),
-        AnyGreeting::Client(greeting) if greeting.cluster != shared.hello.cluster => {
+        HostOrClientGreeting::Peer(greeting) => check_peer(shared, greeting, from),
+        HostOrClientGreeting::Client(greeting) if greeting.cluster != shared.hello.cluster => {
             Err(Refusal::Cluster { ours: shared.hello.cluster.clone() })
         }
-        AnyGreeting::Client(_) if shared.incoming.borrow().clients.len() >= shared.options.client_connections_max => {
+        HostOrClientGreeting::Client(_)
+            if shared.incoming.borrow().clients.len() >= shared.options.client_connections_max =>
+        {
             Err(Refusal::Crowded)
         }
-        AnyGreeting::Client(_) if supply != Supply::Ample => Err(Refusal::Crowded),
-        AnyGreeting::Client(_) => Ok(()),
+        HostOrClientGreeting::Client(_) if supply != Supply::Ample => Err(Refusal::Crowded),
+        HostOrClientGreeting::Client(_) => Ok(()),
     }
 }
 

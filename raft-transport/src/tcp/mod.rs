@@ -68,7 +68,7 @@ pub use address::{AddressError, NodeAddress};
 pub use counters::{Count, TcpCounters};
 pub use options::TcpOptions;
 
-use client_frames::MemoryBudget;
+use client_frames::ClientFrameBudget;
 pub(crate) use clients::CLIENT_NODE_ID;
 use encryption::WarningThrottle;
 use incoming::IncomingConnections;
@@ -187,7 +187,7 @@ impl Tcp {
 impl Tcp {
     /// Warns if the announced port differs from the listening port. If that is a typing error, other nodes cannot reach
     /// this one, and nothing else would report it.
-    fn warn_of_another_port(&self, announced: &str) {
+    fn warn_of_port_mismatch(&self, announced: &str) {
         let listens = self.local.port();
         if announced.parse::<NodeAddress>().is_ok_and(|address| address.port() != listens) {
             tracing::warn!(
@@ -198,7 +198,7 @@ impl Tcp {
     }
 
     /// Warns if other machines can reach this port without a certificate.
-    fn warn_of_open_port(&self) {
+    fn warn_of_unauthenticated_port(&self) {
         if !self.local.ip().is_loopback() && !self.tls.as_ref().is_some_and(Tls::is_required) {
             tracing::warn!(
                 "every program that can connect to {} can read and change all data and the members of the cluster, because \
@@ -220,8 +220,8 @@ impl Transport for Tcp {
             let limit = "the cluster's name and the address must be shorter: they do not fit into a handshake";
             return Err(io::Error::new(io::ErrorKind::InvalidInput, limit));
         }
-        self.warn_of_another_port(&hello.address);
-        self.warn_of_open_port();
+        self.warn_of_port_mismatch(&hello.address);
+        self.warn_of_unauthenticated_port();
         let credit_bytes = usize::try_from(self.options.credit_bytes).unwrap_or(usize::MAX);
         let clients_credit = Arc::new(Semaphore::new(credit_bytes.min(Semaphore::MAX_PERMITS)));
         let frame_bytes_max = usize::try_from(self.options.frame_bytes_max).unwrap_or(usize::MAX / 2);
@@ -237,16 +237,19 @@ impl Transport for Tcp {
             inbound,
             last_warning: Cell::new(None),
             clients_credit,
-            clients_frames: MemoryBudget::new(2 * frame_bytes_max, client_frames::FRAME_TIMEOUT),
+            clients_frames: ClientFrameBudget::new(2 * frame_bytes_max, client_frames::FRAME_TIMEOUT),
             dialer: self.dialer,
             port,
             tls: self.tls,
             tls_warnings: RefCell::default(),
             search: Notify::new(),
         });
-        let accept = TaskGuard::spawn(incoming::accept_loop(Rc::clone(&shared)));
-        let find = TaskGuard::spawn(seed_discovery::find_members(Rc::clone(&shared), self.seeds));
-        let renew = shared.tls.clone().map(|tls| TaskGuard::spawn(async move { match tls.keep_renewed().await {} }));
+        let accept = AbortTaskOnDrop::spawn(incoming::accept_loop(Rc::clone(&shared)));
+        let find = AbortTaskOnDrop::spawn(seed_discovery::find_members(Rc::clone(&shared), self.seeds));
+        let renew = shared
+            .tls
+            .clone()
+            .map(|tls| AbortTaskOnDrop::spawn(async move { match tls.reload_certificates_forever().await {} }));
         Ok(Rc::new(TcpOutbound { shared, _tasks: [Some(accept), Some(find), renew] }))
     }
 
@@ -287,7 +290,7 @@ struct TransportState {
     /// The limit for unprocessed bytes from clients. All clients share it, because they come and go and none has
     /// priority.
     clients_credit: Arc<Semaphore>,
-    clients_frames: Rc<MemoryBudget>,
+    clients_frames: Rc<ClientFrameBudget>,
     dialer: Dialer,
     /// The listening port that this host sends to peers if it does not know its own address; see
     /// [`Greeting`](handshake::Greeting).
@@ -313,7 +316,7 @@ impl TransportState {
 /// A started transport. Dropping it frees the port at once and ends all its tasks.
 struct TcpOutbound {
     shared: Rc<TransportState>,
-    _tasks: [Option<TaskGuard>; 3],
+    _tasks: [Option<AbortTaskOnDrop>; 3],
 }
 
 impl Outbound for TcpOutbound {
@@ -347,9 +350,9 @@ impl fmt::Debug for TcpOutbound {
 
 /// A task that ends when this value is dropped.
 #[derive(Debug)]
-struct TaskGuard(Option<AbortHandle>);
+struct AbortTaskOnDrop(Option<AbortHandle>);
 
-impl TaskGuard {
+impl AbortTaskOnDrop {
     fn spawn(future: impl Future<Output = ()> + 'static) -> Self {
         // Box the future, because the compiler generates tokio's code for a task again for each type.
         let future: Pin<Box<dyn Future<Output = ()>>> = Box::pin(future);
@@ -362,7 +365,7 @@ impl TaskGuard {
     }
 }
 
-impl Drop for TaskGuard {
+impl Drop for AbortTaskOnDrop {
     fn drop(&mut self) {
         if let Some(handle) = &self.0 {
             handle.abort();

@@ -31,7 +31,7 @@ pub(super) async fn report_move(
         let Some((address, others)) = moved else { continue };
         let mut left = Vec::new();
         for other in others {
-            if has_left(peer, &other, shared).await {
+            if is_address_stale(peer, &other, shared).await {
                 left.push(other);
             }
         }
@@ -43,7 +43,7 @@ pub(super) async fn report_move(
 
 /// Returns whether an address certainly does not lead to the peer any more. A silent name server or proxy is no proof,
 /// because the address may work again later.
-async fn has_left(peer: NodeId, address: &str, shared: &TransportState) -> bool {
+async fn is_address_stale(peer: NodeId, address: &str, shared: &TransportState) -> bool {
     match seed_discovery::query_seeds(shared, &[address.to_owned()]).await {
         Ok((_, welcome)) => welcome.hello.node != peer,
         Err(failures) => failures.are_all_resolved() && failures.indicate_peer_moved(),

@@ -8,10 +8,10 @@ use raft_actor::NodeId;
 use raft_actor::envelope::{Body, Envelope};
 
 use super::handshake::ConnectionKind;
-use super::peer_addresses::{AddressChange, PeerAddresses};
+use super::peer_addresses::{AnnouncedAddressChange, PeerAddresses};
 use super::peer_link::{self, PeerLink};
 use super::send_queue::DropReason;
-use super::{Count, TaskGuard, TransportState, complain, snapshot_connection};
+use super::{AbortTaskOnDrop, Count, TransportState, complain, snapshot_connection};
 
 /// All peers that this host may send to.
 #[derive(Default)]
@@ -28,7 +28,7 @@ pub(super) struct Peer {
 
 struct OpenLink {
     link: Rc<PeerLink>,
-    task: TaskGuard,
+    task: AbortTaskOnDrop,
 }
 
 impl Peer {
@@ -65,11 +65,11 @@ impl OutgoingConnections {
     }
 
     /// Records where another host believes `peer` to be. Returns `false` if this host has no address for that peer.
-    pub(super) fn add_hint(&self, peer: NodeId, address: &str) -> bool {
+    pub(super) fn add_address_hint(&self, peer: NodeId, address: &str) -> bool {
         let Some(peer) = self.peers.get(&peer).filter(|peer| peer.peer_addresses.borrow().is_configured()) else {
             return false;
         };
-        peer.peer_addresses.borrow_mut().add_hint(address);
+        peer.peer_addresses.borrow_mut().add_address_hint(address);
         true
     }
 
@@ -150,15 +150,15 @@ impl TransportState {
         let known = outgoing.peers.entry(peer).or_default();
         let is_told = known.peer_addresses.borrow().is_configured();
         let is_connected = known.links.get(&ConnectionKind::Raft).is_some_and(|open| open.link.is_connected());
-        let announced = address.map_or(AddressChange::Same, |(address, is_certain)| {
+        let announced = address.map_or(AnnouncedAddressChange::Same, |(address, is_certain)| {
             known.peer_addresses.borrow_mut().record_announced(address, is_certain)
         });
         let begins_anew = match announced {
-            AddressChange::Same => false,
-            AddressChange::First => !is_connected,
+            AnnouncedAddressChange::Same => false,
+            AnnouncedAddressChange::First => !is_connected,
             // The peer has restarted at another address. If its old machine is gone, nothing else reports that the old
             // connection is broken.
-            AddressChange::Moved => true,
+            AnnouncedAddressChange::Moved => true,
         };
         if !begins_anew {
             return known.links.values().for_each(|open| open.link.retry_now());
@@ -199,8 +199,10 @@ impl TransportState {
             let link = Rc::new(PeerLink::new(peer, Rc::clone(peer_addresses), lane, &self.options));
             link.queue.borrow_mut().set_open(for_message);
             let task = match lane {
-                ConnectionKind::Raft => TaskGuard::spawn(peer_link::run(Rc::clone(&link), Rc::clone(self))),
-                ConnectionKind::Bulk => TaskGuard::spawn(snapshot_connection::run(Rc::clone(&link), Rc::clone(self))),
+                ConnectionKind::Raft => AbortTaskOnDrop::spawn(peer_link::run(Rc::clone(&link), Rc::clone(self))),
+                ConnectionKind::Bulk => {
+                    AbortTaskOnDrop::spawn(snapshot_connection::run(Rc::clone(&link), Rc::clone(self)))
+                }
             };
             OpenLink { link, task }
         });

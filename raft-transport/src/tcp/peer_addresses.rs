@@ -31,7 +31,7 @@ const WARN_INTERVAL_MAX: Duration = Duration::from_secs(3600);
 
 /// When to use the address that a peer has sent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum AddressPolicy {
+enum AnnouncedAddressPolicy {
     /// Never use the address that the peer has sent, because the peer answers at one that the `RaftHost` has given.
     Nothing,
     /// Use the address that the peer has sent only if the peer is not found at those that the `RaftHost` has given.
@@ -46,7 +46,7 @@ pub(super) struct PeerAddresses {
     /// The addresses that the `RaftHost` has given for this peer, latest first.
     configured: Vec<String>,
     /// The address that the peer sent when it last connected, and when to use it.
-    announced: Option<(String, AddressPolicy)>,
+    announced: Option<(String, AnnouncedAddressPolicy)>,
     /// The addresses that other members have named for this peer, latest first.
     heard: Vec<String>,
     /// The address at which the peer last answered, in the form in which it was first given.
@@ -79,17 +79,17 @@ impl PeerAddresses {
     }
 
     /// Records the address that the peer has sent. `is_certain` is false if it has sent only a port.
-    pub(super) fn record_announced(&mut self, address: String, is_certain: bool) -> AddressChange {
+    pub(super) fn record_announced(&mut self, address: String, is_certain: bool) -> AnnouncedAddressChange {
         match &self.announced {
-            Some((before, _)) if *before == address => AddressChange::Same,
+            Some((before, _)) if *before == address => AnnouncedAddressChange::Same,
             Some(_) if is_certain => {
-                self.announced = Some((address, AddressPolicy::News));
+                self.announced = Some((address, AnnouncedAddressPolicy::News));
                 self.reached = None;
-                AddressChange::Moved
+                AnnouncedAddressChange::Moved
             }
             Some(_) | None => {
-                self.announced = Some((address, AddressPolicy::LastResort));
-                AddressChange::First
+                self.announced = Some((address, AnnouncedAddressPolicy::LastResort));
+                AnnouncedAddressChange::First
             }
         }
     }
@@ -101,19 +101,19 @@ impl PeerAddresses {
     /// Records that the connection to this address works.
     pub(super) fn record_reached(&mut self, place: &Candidate) {
         // If a name led to this IP address before, keep the name, because it stays valid when the IP address changes.
-        let is_known = place.is_resolved() && self.was_at(place);
+        let is_known = place.is_ip_literal() && self.last_answered_at(place);
         let reached = if is_known { self.reached.take() } else { None }.unwrap_or_else(|| place.clone());
         (self.unreachable_since, self.warn_interval) = (None, Duration::ZERO);
         if let Some((address, worth)) = &mut self.announced
             && !reached.was_given_as(address)
         {
-            *worth = AddressPolicy::Nothing;
+            *worth = AnnouncedAddressPolicy::Nothing;
         }
         self.reached = Some(reached);
     }
 
     /// Returns whether the peer last answered at this address.
-    pub(super) fn was_at(&self, place: &Candidate) -> bool {
+    pub(super) fn last_answered_at(&self, place: &Candidate) -> bool {
         self.reached_at().is_some() && self.reached_at() == place.address
     }
 
@@ -124,17 +124,21 @@ impl PeerAddresses {
     /// Returns the addresses to try first, the most promising one at the beginning.
     pub(super) fn preferred(&self) -> Vec<String> {
         let reached = self.reached_at().map(|address| address.to_string());
-        reached.into_iter().chain(self.announced(AddressPolicy::News)).chain(self.configured.iter().cloned()).collect()
+        reached
+            .into_iter()
+            .chain(self.announced(AnnouncedAddressPolicy::News))
+            .chain(self.configured.iter().cloned())
+            .collect()
     }
 
     /// Returns the address that the peer itself has sent, to try if the peer is not found at those that the `RaftHost`
     /// has given.
     fn last_resort(&self) -> Option<String> {
-        self.announced(AddressPolicy::LastResort).filter(|address| !self.configured.contains(address))
+        self.announced(AnnouncedAddressPolicy::LastResort).filter(|address| !self.configured.contains(address))
     }
 
     /// Records an address that another member has named for this peer.
-    pub(super) fn add_hint(&mut self, address: &str) {
+    pub(super) fn add_address_hint(&mut self, address: &str) {
         if is_usable(address) {
             self.heard.retain(|heard| heard != address);
             self.heard.insert(0, address.to_owned());
@@ -149,7 +153,7 @@ impl PeerAddresses {
         own.iter().chain(heard).cloned().collect()
     }
 
-    fn announced(&self, of_worth: AddressPolicy) -> Option<String> {
+    fn announced(&self, of_worth: AnnouncedAddressPolicy) -> Option<String> {
         self.announced.as_ref().filter(|(_, worth)| *worth == of_worth).map(|(address, _)| address.clone())
     }
 
@@ -174,7 +178,7 @@ impl PeerAddresses {
         let latest = self.configured.first()?;
         let is_reached = |address: &&String| self.is_reached(address);
         let announced = self.announced.as_ref().map(|(address, _)| address).filter(is_reached).cloned();
-        let announced = announced.or_else(|| self.announced(AddressPolicy::News));
+        let announced = announced.or_else(|| self.announced(AnnouncedAddressPolicy::News));
         Some(announced.unwrap_or_else(|| self.configured.iter().find(is_reached).unwrap_or(latest).clone()))
     }
 
@@ -193,7 +197,7 @@ impl PeerAddresses {
 
 /// How an address that a peer has sent relates to the one that it sent before.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum AddressChange {
+pub(super) enum AnnouncedAddressChange {
     Same,
     First,
     Moved,
@@ -262,14 +266,14 @@ mod tests {
     fn announced_address_counts_only_after_a_move() {
         let (mut peer, proxy) = (PeerAddresses::default(), "127.0.0.1:1");
         peer.add_configured(proxy);
-        assert_eq!(peer.record_announced("itself:1".to_owned(), true), AddressChange::First);
+        assert_eq!(peer.record_announced("itself:1".to_owned(), true), AnnouncedAddressChange::First);
         assert_eq!((peer.preferred(), peer.last_resort()), (vec![proxy.to_owned()], Some("itself:1".to_owned())));
         peer.record_reached(&Candidate::new(proxy.to_owned()));
-        assert_eq!(peer.record_announced("itself:1".to_owned(), true), AddressChange::Same);
+        assert_eq!(peer.record_announced("itself:1".to_owned(), true), AnnouncedAddressChange::Same);
         assert_eq!(peer.last_resort(), None, "the proxy leads to it");
-        assert_eq!(peer.record_announced("elsewhere:1".to_owned(), true), AddressChange::Moved);
+        assert_eq!(peer.record_announced("elsewhere:1".to_owned(), true), AnnouncedAddressChange::Moved);
         assert_eq!((peer.preferred(), peer.last_resort()), (vec!["elsewhere:1".to_owned(), proxy.to_owned()], None));
-        assert_eq!(peer.record_announced("a-guess:1".to_owned(), false), AddressChange::First);
+        assert_eq!(peer.record_announced("a-guess:1".to_owned(), false), AnnouncedAddressChange::First);
         assert_eq!(peer.last_resort().as_deref(), Some("a-guess:1"));
     }
 
@@ -278,9 +282,9 @@ mod tests {
     fn addresses_learned_from_others_are_tried_last() {
         let mut peer = PeerAddresses::default();
         peer.add_configured("old:1");
-        ["old:1", "0.0.0.0:1", "new:1", "new:1"].into_iter().for_each(|address| peer.add_hint(address));
+        ["old:1", "0.0.0.0:1", "new:1", "new:1"].into_iter().for_each(|address| peer.add_address_hint(address));
         assert_eq!(peer.fallbacks(), ["new:1"]);
-        (1..100).for_each(|port| peer.add_hint(&format!("other:{port}")));
+        (1..100).for_each(|port| peer.add_address_hint(&format!("other:{port}")));
         assert_eq!((peer.preferred(), peer.fallbacks().len()), (vec!["old:1".to_owned()], CONFIGURED_MAX));
     }
 
@@ -300,7 +304,7 @@ mod tests {
     fn moved_peer_is_found_by_announced_name() {
         let mut peer = PeerAddresses::default();
         peer.add_configured("old:1");
-        assert_eq!(peer.record_announced("new:1".to_owned(), true), AddressChange::First);
+        assert_eq!(peer.record_announced("new:1".to_owned(), true), AnnouncedAddressChange::First);
         let at = |given: &str| {
             let mut place = Candidate::new(given.to_owned());
             place.address = Some(SocketAddr::from(([10, 0, 0, 9], 1)));

@@ -15,11 +15,11 @@ use tokio::time::{Instant, timeout};
 
 use super::handshake::{self, ConnectionKind, Greeting, HandshakeError};
 use super::peer_addresses::{self, ConnectFailures, PeerAddresses};
-use super::send_queue::{DropReason, SendLimits, SendQueue};
+use super::send_queue::{DropReason, SendQueue, SendQueueLimits};
 use super::{Count, TcpOptions, TransportState, moved_peers};
 use crate::backoff::Backoff;
 use crate::dial::{Candidate, DialError};
-use crate::stream::{Stream, StreamHalf};
+use crate::stream::{SharedStreamHandle, Stream};
 use crate::tls::TlsProblem;
 
 /// The outgoing connection to one peer.
@@ -28,7 +28,7 @@ pub(super) struct PeerLink {
     /// The possible addresses of the peer. The connections for Raft messages and for snapshots share them.
     peer_addresses: Rc<RefCell<PeerAddresses>>,
     lane: ConnectionKind,
-    limits: SendLimits,
+    limits: SendQueueLimits,
     pub(super) queue: RefCell<SendQueue>,
     is_connected: Cell<bool>,
     /// Notified when there is something to write.
@@ -44,7 +44,7 @@ impl PeerLink {
         lane: ConnectionKind,
         options: &TcpOptions,
     ) -> Self {
-        let (queue, limits) = (RefCell::new(SendQueue::default()), SendLimits::from_options(options, lane));
+        let (queue, limits) = (RefCell::new(SendQueue::default()), SendQueueLimits::from_options(options, lane));
         let (is_connected, filled, retry) = (Cell::new(false), Notify::new(), Notify::new());
         Self { peer, peer_addresses, lane, limits, queue, is_connected, filled, retry }
     }
@@ -90,7 +90,7 @@ impl From<HandshakeError> for ConnectError {
     fn from(error: HandshakeError) -> Self {
         // The peer checks this host's certificate only after this host has finished its TLS handshake. So a rejected
         // certificate appears as an I/O error of the protocol's handshake.
-        let problem = if let HandshakeError::Io(error) = &error { TlsProblem::in_error(error) } else { None };
+        let problem = if let HandshakeError::Io(error) = &error { TlsProblem::find_in_error(error) } else { None };
         problem.map_or(Self::Handshake(error), Self::Tls)
     }
 }
@@ -251,7 +251,7 @@ async fn try_all_addresses(
                 return Some((stream, hello, place));
             }
             Err(error) => {
-                let is_gone = error.is_connection_refused() && link.peer_addresses.borrow().was_at(&place);
+                let is_gone = error.is_connection_refused() && link.peer_addresses.borrow().last_answered_at(&place);
                 if is_gone && std::mem::take(was_there) {
                     // The process of the peer has ended, not only the connection.
                     shared.inbound.hung_up(link.peer);
@@ -285,8 +285,8 @@ async fn serve_connection(link: &PeerLink, shared: &TransportState, stream: Stre
     let stream = RefCell::new(stream);
     let error = tokio::select! {
         biased;
-        Err(error) = wait_for_close(StreamHalf(&stream)) => error,
-        Err(error) = write_queue(link, shared, StreamHalf(&stream)) => error,
+        Err(error) = wait_for_close(SharedStreamHandle(&stream)) => error,
+        Err(error) = write_queue(link, shared, SharedStreamHandle(&stream)) => error,
         never = moved_peers::report_move(link.peer, &link.peer_addresses, shared) => match never {},
     };
     link.is_connected.set(false);
@@ -298,13 +298,17 @@ async fn serve_connection(link: &PeerLink, shared: &TransportState, stream: Stre
 
 /// Waits until the peer closes the connection. The peer never sends anything after the handshake, so reading is the
 /// only way to notice that.
-pub(super) async fn wait_for_close(mut reader: StreamHalf<'_>) -> io::Result<Infallible> {
+pub(super) async fn wait_for_close(mut reader: SharedStreamHandle<'_>) -> io::Result<Infallible> {
     let said = reader.read(&mut [0; 1]).await?;
     let what = if said == 0 { "closed by the peer" } else { "the peer has sent unexpected data" };
     Err(io::Error::other(what))
 }
 
-async fn write_queue(link: &PeerLink, shared: &TransportState, mut writer: StreamHalf<'_>) -> io::Result<Infallible> {
+async fn write_queue(
+    link: &PeerLink,
+    shared: &TransportState,
+    mut writer: SharedStreamHandle<'_>,
+) -> io::Result<Infallible> {
     let mut buffer = Vec::new();
     loop {
         buffer = link.queue.borrow_mut().take(buffer);
@@ -319,7 +323,7 @@ async fn write_queue(link: &PeerLink, shared: &TransportState, mut writer: Strea
 pub(super) async fn write_all(
     link: &PeerLink,
     shared: &TransportState,
-    writer: &mut StreamHalf<'_>,
+    writer: &mut SharedStreamHandle<'_>,
     mut left: &[u8],
 ) -> io::Result<()> {
     while !left.is_empty() {

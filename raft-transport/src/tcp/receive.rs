@@ -95,7 +95,7 @@ pub(super) async fn run(
             Ok(envelope) => {
                 // This waits while the host has too many unprocessed messages of this peer. Meanwhile the socket is not
                 // read, so TCP slows the sender down.
-                let cost = credit_cost(shared, frame.len(), &envelope);
+                let cost = flow_control_bytes(shared, frame.len(), &envelope);
                 let permit = Arc::clone(&credit).acquire_many_owned(cost).await.expect("a credit is never closed");
                 shared.counters.increment(Count::MessagesIn);
                 shared.inbound.deliver(envelope, Credit::new(permit));
@@ -117,7 +117,7 @@ pub(super) async fn run(
 }
 
 /// Returns how many bytes a message counts towards the limit for unprocessed bytes from its sender.
-pub(super) fn credit_cost(shared: &TransportState, frame_bytes: usize, envelope: &Envelope) -> u32 {
+pub(super) fn flow_control_bytes(shared: &TransportState, frame_bytes: usize, envelope: &Envelope) -> u32 {
     let cost = frame_bytes.saturating_add(MESSAGE_OVERHEAD_BYTES).saturating_add(envelope.items_bytes());
     u32::try_from(cost).unwrap_or(u32::MAX).min(shared.options.credit_bytes)
 }

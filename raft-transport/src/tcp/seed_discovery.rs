@@ -75,7 +75,7 @@ fn record_member_addresses(shared: &Rc<TransportState>, seed: Option<&str>, welc
         shared.set_address(welcome.hello.node, seed);
     }
     for (node, address) in &welcome.members {
-        let is_known = shared.outgoing.borrow().add_hint(*node, address);
+        let is_known = shared.outgoing.borrow().add_address_hint(*node, address);
         if takes_all && !is_known {
             shared.set_address(*node, address);
         }

@@ -22,13 +22,13 @@ pub(super) struct SendQueue {
 
 /// The limits of a queue.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct SendLimits {
+pub(super) struct SendQueueLimits {
     bytes_max: usize,
     messages_max: usize,
     frame_bytes_max: u32,
 }
 
-impl SendLimits {
+impl SendQueueLimits {
     pub(super) fn from_options(options: &TcpOptions, lane: ConnectionKind) -> Self {
         let bytes_max = match lane {
             ConnectionKind::Raft => options.queue_bytes_max,
@@ -70,7 +70,7 @@ impl SendQueue {
     }
 
     /// Encodes `envelope` into the queue. Returns whether the queue was empty, so that the writer has to be woken.
-    pub(super) fn push(&mut self, envelope: &Envelope, limits: &SendLimits) -> Result<bool, DropReason> {
+    pub(super) fn push(&mut self, envelope: &Envelope, limits: &SendQueueLimits) -> Result<bool, DropReason> {
         if !self.open {
             return Err(DropReason::Unconnected);
         }
@@ -121,12 +121,12 @@ mod tests {
         Envelope { from: NodeId::from(1), to: NodeId::from(2), group: GroupId::from(1), body: Body::Forward(forward) }
     }
 
-    fn limits(bytes_max: usize, messages_max: usize) -> SendLimits {
-        SendLimits { bytes_max, messages_max, frame_bytes_max: 1 << 20 }
+    fn limits(bytes_max: usize, messages_max: usize) -> SendQueueLimits {
+        SendQueueLimits { bytes_max, messages_max, frame_bytes_max: 1 << 20 }
     }
 
-    fn default_limits() -> SendLimits {
-        SendLimits::from_options(&TcpOptions::default(), ConnectionKind::Raft)
+    fn default_limits() -> SendQueueLimits {
+        SendQueueLimits::from_options(&TcpOptions::default(), ConnectionKind::Raft)
     }
 
     fn open_queue() -> SendQueue {

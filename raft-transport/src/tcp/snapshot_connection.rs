@@ -13,7 +13,7 @@ use tokio::time::timeout;
 
 use super::peer_link::{self, PeerLink};
 use super::{Count, TransportState};
-use crate::stream::{Stream, StreamHalf};
+use crate::stream::{SharedStreamHandle, Stream};
 
 /// Runs one connection, from the first message in the queue to the last.
 pub(super) async fn run(link: Rc<PeerLink>, shared: Rc<TransportState>) {
@@ -50,12 +50,16 @@ async fn serve_connection(link: &PeerLink, shared: &TransportState, stream: Stre
     let stream = RefCell::new(stream);
     tokio::select! {
         biased;
-        Err(error) = peer_link::wait_for_close(StreamHalf(&stream)) => Err(error),
-        written = write_until_idle(link, shared, StreamHalf(&stream)) => written,
+        Err(error) = peer_link::wait_for_close(SharedStreamHandle(&stream)) => Err(error),
+        written = write_until_idle(link, shared, SharedStreamHandle(&stream)) => written,
     }
 }
 
-async fn write_until_idle(link: &PeerLink, shared: &TransportState, mut writer: StreamHalf<'_>) -> io::Result<()> {
+async fn write_until_idle(
+    link: &PeerLink,
+    shared: &TransportState,
+    mut writer: SharedStreamHandle<'_>,
+) -> io::Result<()> {
     let mut buffer = Vec::new();
     loop {
         buffer = link.queue.borrow_mut().take(buffer);

@@ -22,7 +22,7 @@ pub(crate) enum Tls {}
 pub(crate) enum TlsStream {}
 
 #[derive(Debug)]
-pub(crate) enum Decryptor {}
+pub(crate) enum TlsReadHalf {}
 
 #[derive(Debug)]
 pub(crate) enum Session {}
@@ -50,7 +50,7 @@ impl Tls {
         match *self {}
     }
 
-    pub(crate) async fn keep_renewed(self) -> Infallible {
+    pub(crate) async fn reload_certificates_forever(self) -> Infallible {
         match self {}
     }
 }
@@ -64,7 +64,7 @@ impl TlsStream {
         match *self {}
     }
 
-    pub(crate) fn into_split(self) -> io::Result<(Decryptor, OwnedWriteHalf, Session)> {
+    pub(crate) fn into_split(self) -> io::Result<(TlsReadHalf, OwnedWriteHalf, Session)> {
         match self {}
     }
 }
@@ -89,7 +89,7 @@ impl AsyncWrite for TlsStream {
     }
 }
 
-impl AsyncRead for Decryptor {
+impl AsyncRead for TlsReadHalf {
     fn poll_read(self: Pin<&mut Self>, _: &mut Context<'_>, _: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         match *self {}
     }
@@ -102,7 +102,7 @@ impl Session {
 }
 
 impl TlsProblem {
-    pub(crate) fn in_error(_: &io::Error) -> Option<Self> {
+    pub(crate) fn find_in_error(_: &io::Error) -> Option<Self> {
         None
     }
 

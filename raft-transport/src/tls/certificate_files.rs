@@ -107,7 +107,7 @@ impl TlsFiles {
     }
 
     /// Loads the files again. Returns `None` if they are still the same.
-    pub(super) fn load_changes(&self, before: &LoadedTls) -> Result<Option<LoadedTls>, TlsError> {
+    pub(super) fn reload_if_changed(&self, before: &LoadedTls) -> Result<Option<LoadedTls>, TlsError> {
         let contents = self.read()?;
         if contents == before.contents {
             return Ok(None);

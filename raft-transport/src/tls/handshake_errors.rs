@@ -82,7 +82,7 @@ impl From<IdentityMismatch> for Refusal {
 impl TlsProblem {
     /// Returns the problem that an error of an encrypted connection stands for.
     pub(super) fn from_io_error(error: &io::Error) -> Self {
-        Self::in_error(error).unwrap_or_else(|| match error.kind() {
+        Self::find_in_error(error).unwrap_or_else(|| match error.kind() {
             io::ErrorKind::UnexpectedEof
             | io::ErrorKind::ConnectionReset
             | io::ErrorKind::ConnectionAborted
@@ -92,7 +92,7 @@ impl TlsProblem {
     }
 
     /// Returns the problem in an error, if it comes from the TLS library.
-    pub(crate) fn in_error(error: &io::Error) -> Option<Self> {
+    pub(crate) fn find_in_error(error: &io::Error) -> Option<Self> {
         error.get_ref()?.downcast_ref::<Error>().map(Self::from_rustls)
     }
 

@@ -41,7 +41,7 @@ pub use certificate_files::TlsError;
 pub use certificate_names::{CertificateName, NameError};
 pub use handshake_errors::TlsProblem;
 pub use server::names_of;
-pub(crate) use stream::{Decryptor, Session, TlsStream};
+pub(crate) use stream::{Session, TlsReadHalf, TlsStream};
 /// The TLS library.
 pub use tokio_rustls::rustls;
 
@@ -123,7 +123,7 @@ impl Tls {
     /// If the changed files cannot be used. The old certificate stays in use.
     pub fn reload(&self) -> Result<bool, TlsError> {
         let before = self.loaded();
-        let Some(loaded) = self.shared.files.load_changes(&before)? else { return Ok(false) };
+        let Some(loaded) = self.shared.files.reload_if_changed(&before)? else { return Ok(false) };
         *self.shared.loaded.lock().unwrap_or_else(PoisonError::into_inner) = Arc::new(loaded);
         Ok(true)
     }

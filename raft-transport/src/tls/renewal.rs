@@ -17,14 +17,14 @@ const WARN_BEFORE: Duration = Duration::from_secs(14 * 24 * 3600);
 
 /// Decides when to warn about unusable certificate files and about a certificate that expires.
 #[derive(Debug, Default)]
-struct RenewalWarnings {
+struct CertificateWarningThrottle {
     /// The problem with the new files, and the number of checks in a row that have found it.
     trouble: Option<(String, u32)>,
     /// Number of checks since the last warning that the certificate expires.
     quiet: Option<u32>,
 }
 
-impl RenewalWarnings {
+impl CertificateWarningThrottle {
     /// Returns whether to warn that the new files cannot be used. Only the second failed check warns, because the first
     /// one may have run while the files were being replaced.
     fn is_warning_due(&mut self, checked: &Result<bool, TlsError>) -> bool {
@@ -40,7 +40,7 @@ impl RenewalWarnings {
     }
 
     /// Returns whether to warn that the certificate expires.
-    fn is_expiring(&mut self, expires_at: SystemTime, now: SystemTime) -> bool {
+    fn should_warn_of_expiry(&mut self, expires_at: SystemTime, now: SystemTime) -> bool {
         if expires_at > now + WARN_BEFORE {
             self.quiet = None;
             return false;
@@ -53,11 +53,11 @@ impl RenewalWarnings {
 
 impl Tls {
     /// Keeps the certificate up to date, as long as the returned future is polled.
-    pub(crate) async fn keep_renewed(self) -> Infallible {
-        let mut watch = RenewalWarnings::default();
+    pub(crate) async fn reload_certificates_forever(self) -> Infallible {
+        let mut watch = CertificateWarningThrottle::default();
         loop {
             let (expires_at, now) = (self.expires_at(), SystemTime::now());
-            if watch.is_expiring(expires_at, now) {
+            if watch.should_warn_of_expiry(expires_at, now) {
                 self.warn_of_expiry(expires_at.duration_since(now).ok());
             }
             sleep(CHECK_EVERY).await;
@@ -94,11 +94,11 @@ mod tests {
 
     #[test]
     fn expiry_warning_is_daily_for_last_two_weeks() {
-        let (mut watch, end) = (RenewalWarnings::default(), SystemTime::UNIX_EPOCH + 100 * WARN_BEFORE);
+        let (mut watch, end) = (CertificateWarningThrottle::default(), SystemTime::UNIX_EPOCH + 100 * WARN_BEFORE);
         let mut warnings = |from: u32, to: u32| {
             (from..to)
                 .filter(|check| {
-                    watch.is_expiring(end, SystemTime::UNIX_EPOCH + 98 * WARN_BEFORE + *check * CHECK_EVERY)
+                    watch.should_warn_of_expiry(end, SystemTime::UNIX_EPOCH + 98 * WARN_BEFORE + *check * CHECK_EVERY)
                 })
                 .count()
         };
@@ -110,7 +110,7 @@ mod tests {
 
     #[test]
     fn persistently_unusable_files_cause_warning() {
-        let mut watch = RenewalWarnings::default();
+        let mut watch = CertificateWarningThrottle::default();
         let mut warns = |error: Option<&'static str>| {
             watch.is_warning_due(
                 &error.map_or(Ok(false), |wanted| Err(TlsError::Malformed { path: "f".into(), wanted })),

@@ -22,7 +22,7 @@ impl Tls {
     /// # Panics
     /// Never in practice: this would panic only if the TLS library lacked TLS 1.3.
     pub fn server_config(&self) -> ServerConfig {
-        let current = Arc::new(CurrentCertificate(self.clone()));
+        let current = Arc::new(CurrentTlsCredentials(self.clone()));
         let mut config = ServerConfig::builder_with_provider(Arc::new(crypto_provider()))
             .with_protocol_versions(&[&version::TLS13])
             .expect("the library has TLS 1.3")
@@ -41,21 +41,21 @@ pub fn names_of(certificate: &CertificateDer<'_>) -> Vec<CertificateName> {
 
 /// The certificate and the CAs that are in use at the time of a connection.
 #[derive(Debug)]
-struct CurrentCertificate(Tls);
+struct CurrentTlsCredentials(Tls);
 
-impl CurrentCertificate {
+impl CurrentTlsCredentials {
     fn client_verifier(&self) -> Arc<dyn ClientCertVerifier> {
         Arc::clone(&self.0.loaded().clients)
     }
 }
 
-impl ResolvesServerCert for CurrentCertificate {
+impl ResolvesServerCert for CurrentTlsCredentials {
     fn resolve(&self, _: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
         Some(Arc::clone(&self.0.loaded().certified))
     }
 }
 
-impl ClientCertVerifier for CurrentCertificate {
+impl ClientCertVerifier for CurrentTlsCredentials {
     fn client_auth_mandatory(&self) -> bool {
         false
     }

@@ -60,7 +60,7 @@ impl TlsStream {
 
     /// Splits the connection into a half for the task that reads it, and one that any thread can write to after it has
     /// encrypted the data in the session.
-    pub(crate) fn into_split(self) -> io::Result<(Decryptor, OwnedWriteHalf, Session)> {
+    pub(crate) fn into_split(self) -> io::Result<(TlsReadHalf, OwnedWriteHalf, Session)> {
         let (buffered, mut session) = match *self.stream {
             tokio_rustls::TlsStream::Client(stream) => {
                 let (buffered, session) = stream.into_inner();
@@ -79,7 +79,7 @@ impl TlsStream {
         let (reader, half) = buffered.into_inner().into_split();
         let session = Session(Arc::new(Mutex::new(session)));
         let reader = BufReader::with_capacity(READ_BUFFER_BYTES, reader);
-        Ok((Decryptor { reader, session: session.clone() }, half, session))
+        Ok((TlsReadHalf { reader, session: session.clone() }, half, session))
     }
 }
 
@@ -160,12 +160,12 @@ impl Session {
 
 /// The reading half of a TLS connection. It decrypts the data from the socket.
 #[derive(Debug)]
-pub(crate) struct Decryptor {
+pub(crate) struct TlsReadHalf {
     reader: BufReader<OwnedReadHalf>,
     session: Session,
 }
 
-impl AsyncRead for Decryptor {
+impl AsyncRead for TlsReadHalf {
     fn poll_read(self: Pin<&mut Self>, cx: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         let Self { reader, session } = self.get_mut();
         let mut session = session.lock();
@@ -192,7 +192,7 @@ fn read_tls(
     reader: &mut BufReader<OwnedReadHalf>,
     cx: &mut Context<'_>,
 ) -> Poll<io::Result<()>> {
-    match session.read_tls(&mut SyncSocket { reader, cx }) {
+    match session.read_tls(&mut SyncReadAdapter { reader, cx }) {
         Ok(_) => Poll::Ready(Ok(())),
         Err(error) if error.kind() == ErrorKind::WouldBlock => Poll::Pending,
         Err(error) => Poll::Ready(Err(error)),
@@ -201,12 +201,12 @@ fn read_tls(
 
 /// Adapts an async socket to the synchronous reads of the TLS library. If there is no data, the task is woken when some
 /// arrives.
-struct SyncSocket<'a, 'b> {
+struct SyncReadAdapter<'a, 'b> {
     reader: &'a mut BufReader<OwnedReadHalf>,
     cx: &'a mut Context<'b>,
 }
 
-impl Read for SyncSocket<'_, '_> {
+impl Read for SyncReadAdapter<'_, '_> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         let mut buffer = ReadBuf::new(buffer);
         match Pin::new(&mut *self.reader).poll_read(self.cx, &mut buffer) {

@@ -22,7 +22,7 @@ const FAILED_MAX: usize = 64;
 #[derive(Debug, Clone, Default)]
 pub(super) struct PromotionAttempts {
     running: BTreeMap<NodeId, PromotionAttempt>,
-    failed: BTreeMap<NodeId, PromotionFailures>,
+    failed: BTreeMap<NodeId, PromotionFailureRecord>,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -36,7 +36,7 @@ struct PromotionAttempt {
 }
 
 #[derive(Debug, Clone, Copy, Default)]
-struct PromotionFailures {
+struct PromotionFailureRecord {
     count: u32,
     /// The time until the server is tried again.
     pause: Duration,
@@ -88,7 +88,7 @@ impl PromotionAttempts {
         }
         self.failed.insert(
             id,
-            PromotionFailures { count: self.failure_count(id).saturating_add(1), pause: self.stall_timeout(id) },
+            PromotionFailureRecord { count: self.failure_count(id).saturating_add(1), pause: self.stall_timeout(id) },
         );
     }
 
@@ -103,7 +103,7 @@ impl PromotionAttempts {
     }
 
     /// Forgets the failures of servers that have got their votes.
-    pub(super) fn forget_promoted(&mut self, voters: &BTreeSet<NodeId>) {
+    pub(super) fn forget_failures_of_promoted(&mut self, voters: &BTreeSet<NodeId>) {
         self.failed.retain(|id, _| !voters.contains(id));
     }
 }

@@ -57,7 +57,7 @@ impl Peer {
         has_moved
     }
 
-    fn refuse(&mut self, refused: u64, hint: LogPosition, round: u64) -> RejectionOutcome {
+    fn refuse(&mut self, refused: u64, hint: LogPosition, round: u64) -> RejectionAction {
         self.progress.record_reply(Round::new(round), self.now, self.now);
         let (refused, round) = (LogIndex::new(refused), Round::new(round));
         let refusal = self.progress.record_refusal(refused, hint, round, self.last_round, &self.log);
@@ -86,7 +86,7 @@ fn refusal_backs_up_to_end_of_hinted_term() {
     let mut peer = Peer::of(&[1, 1, 1, 4, 4, 5, 5, 6, 6, 6]);
     peer.append(1);
     assert_eq!(peer.send(), Some((10, 11)));
-    assert_eq!(peer.refuse(10, at(3, 9), 1), RejectionOutcome::Used);
+    assert_eq!(peer.refuse(10, at(3, 9), 1), RejectionAction::Used);
     assert_eq!(peer.send(), Some((3, 11)), "up to index 9 the leader has no entry of term 2 or 3");
 }
 
@@ -99,11 +99,11 @@ fn refusals_of_one_window_count_once() {
     }
     assert_eq!(
         peer.refuse(3, at(1, 2), 3),
-        RejectionOutcome::Used,
+        RejectionAction::Used,
         "the second message was lost, so the third one is refused"
     );
     assert_eq!(peer.send(), Some((2, 4)));
-    assert_eq!(peer.refuse(3, at(1, 2), 3), RejectionOutcome::Late);
+    assert_eq!(peer.refuse(3, at(1, 2), 3), RejectionAction::Late);
     assert_eq!(peer.send(), None, "the probe is in flight");
 }
 
@@ -112,7 +112,7 @@ fn stale_replies_never_lower_match_index() {
     let mut peer = Peer::streaming(&[1, 1, 1]);
     assert!(!peer.acknowledge(4, 1), "a repeated reply");
     assert!(!peer.acknowledge(1, 1), "an older reply");
-    assert_eq!(peer.refuse(3, at(1, 1), 1), RejectionOutcome::Late, "the refusal was sent before the match was known");
+    assert_eq!(peer.refuse(3, at(1, 1), 1), RejectionAction::Late, "the refusal was sent before the match was known");
     assert_eq!(peer.progress.matched(), LogIndex::new(4));
 }
 
@@ -205,7 +205,7 @@ fn peer_behind_purge_waits_for_snapshot() {
     peer.log.append(&entries(51, &[3, 3]));
     peer.progress = Progress::new(LogIndex::new(51), Round::ZERO, Time::ZERO);
     assert_eq!(peer.send(), Some((51, 52)));
-    assert_eq!(peer.refuse(51, at(2, 20), 1), RejectionOutcome::Used);
+    assert_eq!(peer.refuse(51, at(2, 20), 1), RejectionAction::Used);
     assert_eq!((peer.progress.status().state, peer.send()), (PeerState::Snapshot, None));
 }
 
@@ -254,7 +254,7 @@ fn peer_behind_purge_is_sent_one_snapshot() {
     assert_eq!(peer.progress.state, PeerState::Snapshot);
     assert_eq!(
         peer.refuse(6, at(1, 3), round),
-        RejectionOutcome::Late,
+        RejectionAction::Late,
         "no entries were sent that the peer could refuse"
     );
     assert!(peer.acknowledge(5, round));

@@ -148,7 +148,7 @@ impl Candidate {
 
 /// Asks for a pre-vote although this voter may not campaign, so that other members know that it needs a leader. The
 /// request claims an empty log, so no voter grants it, and the answers do not matter.
-pub(super) fn ask_for_a_leader(common: &mut CommonState, effects: &mut Effects) {
+pub(super) fn signal_need_for_leader(common: &mut CommonState, effects: &mut Effects) {
     let request = PreVote { term: common.term().next(), last: LogPosition::ZERO };
     request_votes(common, &Message::PreVote(request), effects);
 }

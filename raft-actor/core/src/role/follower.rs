@@ -1,8 +1,8 @@
 //! Followers respond to candidates and to the leader (§5.2). A learner is a follower that may not campaign.
 
-use super::candidate::ask_for_a_leader;
+use super::candidate::signal_need_for_leader;
 use super::{Handle, Transition, answer_pre_vote, answer_request_vote};
-use crate::append::{self, LogChange, LogMatch};
+use crate::append::{self, LogMatch, ReceiverLogChange};
 use crate::common_state::CommonState;
 use crate::snapshot_install::{self, SnapshotNeed};
 use crate::{
@@ -94,7 +94,7 @@ impl Follower {
         // rely on it for a lease.
         common.election_timer.restart(common.now);
         if common.waits_for_repair() && !common.withholds_vote() {
-            ask_for_a_leader(common, effects);
+            signal_need_for_leader(common, effects);
         }
         NextRole::Stay
     }
@@ -166,13 +166,13 @@ impl Handle<AppendEntries> for Follower {
             LogMatch::Accepted { change, verified } => {
                 self.accept_leader(from, common);
                 repair.into_iter().for_each(|target| common.set_repair_target(target));
-                if let LogChange::Append(entries) | LogChange::Replace(entries) = &change {
+                if let ReceiverLogChange::Append(entries) | ReceiverLogChange::Replace(entries) = &change {
                     common.space.record_stored(entries);
                 }
                 match change {
-                    LogChange::Nothing => {}
-                    LogChange::Append(entries) => common.append(entries, effects),
-                    LogChange::Replace(entries) => common.replace(entries, effects),
+                    ReceiverLogChange::Nothing => {}
+                    ReceiverLogChange::Append(entries) => common.append(entries, effects),
+                    ReceiverLogChange::Replace(entries) => common.replace(entries, effects),
                 }
                 common.record_verified_through(verified);
                 common.commit_through(commit::follower_commit_index(common.commit(), leader_commit, verified));

@@ -3,9 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Handle, Transition, answer_pre_vote, answer_request_vote};
-use crate::check_quorum::RoundTracker;
+use crate::check_quorum::AppendRoundTracker;
 use crate::common_state::CommonState;
-use crate::progress::{AppendBatch, Progress, RejectionOutcome};
+use crate::progress::{AppendBatch, Progress, RejectionAction};
 use crate::read_index::ReadIndex;
 use crate::{
     AppendEntries, AppendEntriesReply, AppendOutcome, Commands, Effect, Effects, Entries, Entry, Ignored,
@@ -34,13 +34,13 @@ pub(crate) struct Leader {
     /// entries are committed (§8).
     noop: LogIndex,
     /// All other members of the latest configuration, by ascending id.
-    peers: Vec<PeerReplication>,
+    peers: Vec<ReplicatedPeer>,
     /// Removed members that may not know about their removal yet.
     removed: Vec<RemovedMember>,
     /// Whether the latest configuration waits for future voters to catch up.
     has_target_membership: bool,
     change: membership::PendingChange,
-    rounds: RoundTracker,
+    rounds: AppendRoundTracker,
     heartbeat_at: Time,
     /// When to check next whether a quorum is still in contact.
     quorum_check_at: Time,
@@ -65,7 +65,7 @@ pub(crate) struct Leader {
 
 /// Another member of the cluster.
 #[derive(Debug, Clone)]
-struct PeerReplication {
+struct ReplicatedPeer {
     id: NodeId,
     progress: Progress,
 }
@@ -103,7 +103,7 @@ impl Leader {
             removed,
             has_target_membership: common.log().configuration().wish.is_some(),
             change: membership::PendingChange::default(),
-            rounds: RoundTracker::new(&common.settings, common.now),
+            rounds: AppendRoundTracker::new(&common.settings, common.now),
             heartbeat_at: common.now.after(common.settings.heartbeat()),
             quorum_check_at: common.now.after(common.settings.election_timeout_min()),
             reads: ReadIndex::default(),
@@ -257,7 +257,7 @@ impl Leader {
         let is_of_no_use = !common.can_apply && !self.transfer_if_cannot_apply(common);
         self.advance_commit(common);
         self.answer_reads(common, effects);
-        self.report_committed_removals(common, effects);
+        self.notify_removed_members(common, effects);
         let next = self.continue_change(common, effects);
         self.replicate(common, effects);
         if matches!(next, NextRole::BecomeFollower) || is_of_no_use {
@@ -303,14 +303,14 @@ impl Leader {
         }
         if self.reads.wants_round(confirmed) {
             self.send_heartbeats(common, effects);
-            self.reads.mark_read_round();
+            self.reads.mark_heartbeat_as_for_reads();
         }
     }
 
     /// Orders the entries that fit into each peer's window, or a snapshot for a peer that needs purged entries.
     fn replicate(&mut self, common: &mut CommonState, effects: &mut Effects) {
         let mut peers = std::mem::take(&mut self.peers);
-        for PeerReplication { id, progress } in &mut peers {
+        for ReplicatedPeer { id, progress } in &mut peers {
             // With entries, a new disk could win an election with a vote that it was never given (`disk_bindings`).
             if progress.acked_index() == LogIndex::ZERO && common.has_replaced_disk(*id) {
                 continue;
@@ -342,7 +342,7 @@ impl Leader {
         self.heartbeat_at = common.now.after(common.settings.heartbeat());
         self.reads.on_round_started(self.rounds.last().next());
         let rest = self.requests_quiescence(common);
-        for PeerReplication { id, progress } in &mut self.peers {
+        for ReplicatedPeer { id, progress } in &mut self.peers {
             // The heartbeat refers to an entry that the peer is known to hold. So it never fails the log check, even if
             // it overtakes entries that are in flight.
             let matched = progress.acked_index();
@@ -379,7 +379,7 @@ struct HeartbeatFields {
 
 /// Sends an AppendEntries without entries. Its commit index is at most `commit_max`.
 fn send_empty(
-    rounds: &mut RoundTracker,
+    rounds: &mut AppendRoundTracker,
     common: &mut CommonState,
     to: NodeId,
     (prev, commit_max): (LogPosition, LogIndex),
@@ -456,7 +456,7 @@ impl Handle<AppendEntriesReply> for Leader {
             }
             AppendOutcome::Conflict { refused, hint } => {
                 progress.record_reply(round, sent_at, now);
-                if progress.record_refusal(refused, hint, round, last_round, common.log()) == RejectionOutcome::Late {
+                if progress.record_refusal(refused, hint, round, last_round, common.log()) == RejectionAction::Late {
                     common.count_ignored(Ignored::UnexpectedReply);
                 }
             }

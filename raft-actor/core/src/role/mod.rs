@@ -144,7 +144,7 @@ fn answer_pre_vote(
 ) {
     let granted = election::grants_pre_vote(&common.voter_state(leader_alive), request);
     if !leader_alive {
-        common.note_candidate(from, request.last);
+        common.note_outdated_candidate(from, request.last);
     }
     // A refusal carries this member's own term. A sender with a lower term adopts it, and can win the next time.
     let term = if granted { request.term } else { common.term() };

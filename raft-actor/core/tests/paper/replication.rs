@@ -13,7 +13,7 @@ fn propose(lone: &mut SingleNode, commands: &[&'static str]) {
 }
 
 /// Returns a leader whose no-op all voters have acknowledged.
-fn settled_leader(setup: &ClusterSetup, count: u64) -> SingleNode {
+fn leader_with_acked_noop(setup: &ClusterSetup, count: u64) -> SingleNode {
     let mut leader = SingleNode::with(setup);
     leader.become_candidate();
     for voter in 2..=count {
@@ -35,7 +35,7 @@ fn settled_leader(setup: &ClusterSetup, count: u64) -> SingleNode {
 /// immediately precedes the new entries".
 #[test]
 fn proposal_is_appended_persisted_and_replicated() {
-    let mut leader = settled_leader(&ClusterSetup::of(3), 3);
+    let mut leader = leader_with_acked_noop(&ClusterSetup::of(3), 3);
     propose(&mut leader, &["x", "y"]);
     let effects = leader.effects();
     let outcome = ProposalOutcome::Appended { first: at(2, 1) };
@@ -62,7 +62,7 @@ fn proposal_is_appended_persisted_and_replicated() {
 /// and "it includes that index in future AppendEntries RPCs so that the other servers eventually find out".
 #[test]
 fn replicated_entry_is_applied_and_commit_spreads() {
-    let mut leader = settled_leader(&ClusterSetup::of(3), 3);
+    let mut leader = leader_with_acked_noop(&ClusterSetup::of(3), 3);
     propose(&mut leader, &["x"]);
     let (_, sent) = leader.take_sent_appends().remove(0);
     assert_eq!(leader.applied(), [at(1, 1)], "the entry is applied only after it is replicated");
@@ -81,7 +81,7 @@ fn entry_is_committed_exactly_when_a_majority_has_it() {
     for size in [1, 3, 5, 7] {
         for acknowledged in 0..size {
             for own_disk in [true, false] {
-                let mut leader = settled_leader(&ClusterSetup::of(size), size);
+                let mut leader = leader_with_acked_noop(&ClusterSetup::of(size), size);
                 leader.member.disk.held = !own_disk;
                 propose(&mut leader, &["x"]);
                 let sent = leader.take_sent_appends();
@@ -103,7 +103,7 @@ fn entry_is_committed_exactly_when_a_majority_has_it() {
 /// not count at all.
 #[test]
 fn duplicate_and_non_voter_acks_do_not_count() {
-    let mut leader = settled_leader(&ClusterSetup::of(5), 5);
+    let mut leader = leader_with_acked_noop(&ClusterSetup::of(5), 5);
     propose(&mut leader, &["x"]);
     let (_, append) = leader.take_sent_appends().remove(0);
     for from in [2, 2, 2, 77] {

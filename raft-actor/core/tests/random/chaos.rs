@@ -141,7 +141,7 @@ impl FaultyCluster {
             settings.inflight_appends_max = [1, 2, 8][rng.random_range(0..3)];
             settings.inflight_bytes_max = [100, 1000, 1 << 20][rng.random_range(0..3)];
             settings.storage_stall_ms_max = [None, Some(150)][rng.random_range(0..2)];
-            snapshots::draw_settings(settings, &mut rng);
+            snapshots::draw_snapshot_settings(settings, &mut rng);
         });
         let setup = (count + 1..=count + spares).fold(setup, |setup, n| setup.joining(n));
         let mut cluster = setup.start();
@@ -163,14 +163,14 @@ impl FaultyCluster {
         self.rng.random_range(0..1000) < per_mille
     }
 
-    fn any_member(&mut self) -> u64 {
+    fn random_member(&mut self) -> u64 {
         self.rng.random_range(1..=self.count)
     }
 
     /// Returns a random member, in half of the cases the leader, because most events of interest happen there.
     fn leader_or_any(&mut self) -> u64 {
         let leader = self.cluster.leader().filter(|_| self.rng.random_bool(0.5));
-        leader.unwrap_or_else(|| self.any_member())
+        leader.unwrap_or_else(|| self.random_member())
     }
 
     fn is_up(&self, n: u64) -> bool {
@@ -178,7 +178,7 @@ impl FaultyCluster {
     }
 
     /// Returns whether this member is running and not paused.
-    fn is_awake(&self, n: u64) -> bool {
+    fn is_up_and_unpaused(&self, n: u64) -> bool {
         self.is_up(n) && self.paused.get(&n).is_none_or(|until| *until <= self.cluster.now)
     }
 
@@ -203,7 +203,7 @@ impl FaultyCluster {
     /// replaced.
     fn resume_paused(&mut self) {
         for n in 1..=self.count {
-            if self.paused.contains_key(&n) && self.is_awake(n) {
+            if self.paused.contains_key(&n) && self.is_up_and_unpaused(n) {
                 self.paused.remove(&n);
                 if self.rng.random_bool(0.7) {
                     self.read(n);
@@ -215,7 +215,7 @@ impl FaultyCluster {
     /// Handles the deadlines that have passed. Some are handled late.
     fn handle_deadlines(&mut self) {
         for n in 1..=self.count {
-            if self.is_awake(n) && self.cluster.member(n).next_deadline() <= self.cluster.now {
+            if self.is_up_and_unpaused(n) && self.cluster.member(n).next_deadline() <= self.cluster.now {
                 if self.rng.random_range(0..100) < 80 {
                     self.cluster.step(node(n), Input::Deadline);
                 } else {
@@ -228,7 +228,7 @@ impl FaultyCluster {
     /// Runs a member's simulated disk, its state machine and its orders to send entries, each with the probability of
     /// this run.
     fn run_pending_work(&mut self, n: u64) {
-        if !self.is_awake(n) {
+        if !self.is_up_and_unpaused(n) {
             return;
         }
         if self.rng.random_range(0..100) < self.mix.streams && !self.cluster.member(n).orders.is_empty() {
@@ -260,7 +260,7 @@ impl FaultyCluster {
             let place = if reorder { self.rng.random_range(0..waiting) } else { 0 };
             self.tally.count("reordered", usize::from(place > 0));
             let Packet { from, to, message } = self.cluster.network.in_flight[place].clone();
-            if self.is_up(to.get()) && !self.is_awake(to.get()) {
+            if self.is_up(to.get()) && !self.is_up_and_unpaused(to.get()) {
                 continue;
             }
             if self.random_chance(self.mix.duplicate) {
@@ -284,19 +284,19 @@ impl FaultyCluster {
         }
         if self.random_chance(self.mix.read) {
             let n = self.leader_or_any();
-            if self.is_awake(n) {
+            if self.is_up_and_unpaused(n) {
                 self.read(n);
             }
         }
         if self.random_chance(self.mix.transfer) {
             let n = self.leader_or_any();
-            if self.is_awake(n) {
+            if self.is_up_and_unpaused(n) {
                 self.transfer(n);
             }
         }
         if self.random_chance(self.mix.change) {
             let n = self.leader_or_any();
-            if self.is_awake(n) {
+            if self.is_up_and_unpaused(n) {
                 self.change_membership(n);
             }
         }
@@ -304,7 +304,7 @@ impl FaultyCluster {
 
     /// Asks a member to hand over its leadership to any other one, including one that cannot lead.
     fn transfer(&mut self, n: u64) {
-        let to = if self.rng.random_bool(0.3) { None } else { Some(self.any_member()) };
+        let to = if self.rng.random_bool(0.3) { None } else { Some(self.random_member()) };
         let id = self.cluster.new_transfer_id(n);
         self.handing_over.insert(id, node(n));
         self.cluster.step(node(n), Input::TransferLeadership { id, to: to.map(node) });
@@ -339,7 +339,7 @@ impl FaultyCluster {
     }
 
     fn propose(&mut self, n: u64) {
-        if !self.is_awake(n) {
+        if !self.is_up_and_unpaused(n) {
             return;
         }
         let batch = self.rng.random_range(1..=4_u64);
@@ -357,7 +357,7 @@ impl FaultyCluster {
             let n = self.leader_or_any();
             match self.rng.random_range(0..3) {
                 0 => {
-                    let to = self.any_member();
+                    let to = self.random_member();
                     self.cluster.network.cut(node(n), node(to));
                 }
                 1 => self.cluster.partition(&[n]),
@@ -370,7 +370,7 @@ impl FaultyCluster {
         if self.random_chance(self.mix.heal) {
             self.cluster.heal();
         }
-        let (n, peer) = (self.leader_or_any(), self.any_member());
+        let (n, peer) = (self.leader_or_any(), self.random_member());
         if self.random_chance(self.mix.unreachable) && self.is_up(n) && n != peer {
             let is_closed = self.random_chance(500);
             self.cluster
@@ -383,7 +383,7 @@ impl FaultyCluster {
                 self.cluster.step(node(peer), told);
             }
         }
-        if self.random_chance(self.mix.pause) && self.is_awake(n) {
+        if self.random_chance(self.mix.pause) && self.is_up_and_unpaused(n) {
             self.tally.count("pauses", 1);
             let pause = Duration::from_millis(self.rng.random_range(20..800));
             self.paused.insert(n, self.cluster.now.after(pause));

@@ -36,7 +36,7 @@ impl EventCounts {
     }
 
     /// Checks that every fault has occurred, and that the clusters still served requests.
-    pub(crate) fn assert_complete(&self) {
+    pub(crate) fn assert_all_faults_occurred(&self) {
         self.require(50, USUAL);
         self.require(150, RARE);
     }

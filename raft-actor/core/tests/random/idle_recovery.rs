@@ -19,7 +19,7 @@ impl FaultyCluster {
         for _ in 0..8 {
             self.run_faults();
             let is_damaged = (1..=self.count).any(|n| self.cluster.is_damaged(n));
-            let n = self.any_member();
+            let n = self.random_member();
             // Do not damage a member whose state machine is on disk. That state machine may have applied entries that
             // the log loses. A real host repairs that or refuses to start, but this model can do neither.
             if is_damaged || self.cluster.member(n).machine.on_disk {
@@ -50,7 +50,7 @@ impl FaultyCluster {
     /// committed command, because their build does not understand it.
     pub(crate) fn idle_with_old_builds(&mut self) {
         self.end_faults();
-        let able = self.any_member();
+        let able = self.random_member();
         let is_alone = self.rng.random_bool(0.5);
         for n in (1..=self.count).filter(|n| *n != able) {
             if is_alone || self.rng.random_bool(0.5) {

@@ -26,7 +26,7 @@ impl SnapshotProbabilities {
 
 /// Sets how often snapshots are taken: every few entries or never. Sometimes the log keeps no entries that a snapshot
 /// covers.
-pub(super) fn draw_settings(settings: &mut Settings, rng: &mut ChaCha8Rng) {
+pub(super) fn draw_snapshot_settings(settings: &mut Settings, rng: &mut ChaCha8Rng) {
     settings.snapshot_entries = [0, 3, 10, 30][rng.random_range(0..4)];
     settings.snapshot_bytes = [0, 0, 500][rng.random_range(0..3)];
     settings.log_tail_entries = [0, 2, 20][rng.random_range(0..3)];

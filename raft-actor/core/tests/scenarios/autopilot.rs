@@ -16,7 +16,7 @@ fn poll(cluster: &Cluster, autopilot: &mut Autopilot, now: Time) -> Option<Membe
 }
 
 /// Runs the cluster, and asks its leader once a second whether the membership should change.
-fn poll_for(cluster: &mut Cluster, autopilot: &mut Autopilot, seconds: u64) -> Option<Membership> {
+fn run_polling_autopilot(cluster: &mut Cluster, autopilot: &mut Autopilot, seconds: u64) -> Option<Membership> {
     (0..seconds).find_map(|_| {
         cluster.run(1000);
         poll(cluster, autopilot, cluster.now)
@@ -30,19 +30,19 @@ fn voter_absence_is_timed_only_while_leader_runs() {
     cluster.elect(1);
     assert_eq!(autopilot.next_deadline(cluster.raft(2)), Time::NEVER, "it does not lead");
     assert_eq!(autopilot.next_deadline(cluster.raft(1)), Time::ZERO);
-    assert_eq!(poll_for(&mut cluster, &mut autopilot, 16), None);
+    assert_eq!(run_polling_autopilot(&mut cluster, &mut autopilot, 16), None);
     cluster.partition(&[3]);
-    assert_eq!(poll_for(&mut cluster, &mut autopilot, 4), None);
+    assert_eq!(run_polling_autopilot(&mut cluster, &mut autopilot, 4), None);
     cluster.heal();
-    assert_eq!(poll_for(&mut cluster, &mut autopilot, 16), None, "server 3 is back");
+    assert_eq!(run_polling_autopilot(&mut cluster, &mut autopilot, 16), None, "server 3 is back");
     cluster.partition(&[3]);
-    let change = poll_for(&mut cluster, &mut autopilot, 16).expect("server 3 is gone");
+    let change = run_polling_autopilot(&mut cluster, &mut autopilot, 16).expect("server 3 is gone");
     assert_eq!((change.voters, &*change.addresses[&node(9)]), ([1, 2, 9].map(node).into(), "n9"));
 
     // If the leader is paused for an hour between two checks, that counts as an absence of two seconds.
     for (limit_ms, is_replaced) in [(2000, true), (2001, false)] {
         let mut autopilot = autopilot_replacing_after(limit_ms);
-        assert_eq!(poll_for(&mut cluster, &mut autopilot, 1), None);
+        assert_eq!(run_polling_autopilot(&mut cluster, &mut autopilot, 1), None);
         cluster.run(1000);
         let later = cluster.now.after(Duration::from_secs(3600));
         assert_eq!(poll(&cluster, &mut autopilot, later).is_some(), is_replaced, "{limit_ms} ms");
@@ -55,8 +55,8 @@ fn new_leader_waits_to_learn_which_voters_answer() {
     let mut cluster = ClusterSetup::of(3).with_short_timeouts().start();
     cluster.partition(&[3]);
     cluster.elect(1);
-    assert_eq!(poll_for(&mut cluster, &mut adding(), 60), None, "voters 1 and 2 are no majority of four");
+    assert_eq!(run_polling_autopilot(&mut cluster, &mut adding(), 60), None, "voters 1 and 2 are no majority of four");
     cluster.heal();
-    let change = poll_for(&mut cluster, &mut adding(), 60).expect("all are there");
+    let change = run_polling_autopilot(&mut cluster, &mut adding(), 60).expect("all are there");
     assert_eq!(change.voters, [1, 2, 3, 9].map(node).into());
 }

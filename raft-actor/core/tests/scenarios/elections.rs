@@ -84,7 +84,7 @@ fn request_vote_is_ignored_while_leader_is_live() {
 #[test]
 fn partial_partition_keeps_the_leader() {
     let mut cluster = Cluster::led_by_1(3);
-    cluster.cut_both(1, 3);
+    cluster.cut_both_directions(1, 3);
     for _ in 0..30 {
         cluster.propose(1, "x");
         cluster.run(1000);

@@ -7,7 +7,7 @@ use crate::led_by_node_1;
 use crate::support::{Cluster, ClusterSetup, node};
 
 /// Returns how often n1 has sent entries to `to`.
-fn appends_sent_to(cluster: &Cluster, to: u64) -> usize {
+fn count_appends_sent_to(cluster: &Cluster, to: u64) -> usize {
     let receiver = format!("-> n{to} AppendEntries");
     let has_entries = |line: &&String| line.starts_with("n1@") && line.contains(&receiver) && !line.contains(" [] ");
     cluster.trace.iter().filter(has_entries).count()
@@ -44,7 +44,7 @@ fn follower_catches_up_when_disk_space_returns() {
     assert_eq!(cluster.status(1).commit, cluster.status(1).last.index, "n1 and n2 commit");
     assert_eq!((cluster.log(3).len(), cluster.role(3)), (stored, Role::Follower));
     assert_eq!(cluster.term(3), cluster.term(1), "there was no election");
-    assert!(appends_sent_to(&cluster, 3) < 8, "the command is not sent again and again");
+    assert!(count_appends_sent_to(&cluster, 3) < 8, "the command is not sent again and again");
 
     cluster.set_disk_space(3, DiskSpace::Enough);
     cluster.run(500);
@@ -139,9 +139,9 @@ fn full_disk_follower_stays_within_its_allowance() {
         cluster.run(1_000);
     }
     assert_eq!(cluster.log(3).len(), stored + 4, "each takes 124 of the 500 bytes");
-    let sent = appends_sent_to(&cluster, 3);
+    let sent = count_appends_sent_to(&cluster, 3);
     cluster.run(20_000);
-    assert_eq!(appends_sent_to(&cluster, 3), sent, "the rest is not sent again and again");
+    assert_eq!(count_appends_sent_to(&cluster, 3), sent, "the rest is not sent again and again");
 
     cluster.set_disk_space(3, DiskSpace::Enough);
     cluster.run(500);

@@ -53,7 +53,7 @@ fn new_leader_does_not_count_replaced_disk() {
     let first_term = cluster.term(2);
 
     // n1 is elected with n3's vote, and n2 does not learn of it.
-    cluster.cut_both(1, 2);
+    cluster.cut_both_directions(1, 2);
     cluster.network.cut(node(2), node(3));
     let settings = cluster.member(3).settings.clone();
     cluster.now = cluster.now.after(settings.election_timeout_min() * 3);
@@ -66,7 +66,7 @@ fn new_leader_does_not_count_replaced_disk() {
 
     cluster.wipe(3);
     cluster.restart(3);
-    cluster.cut_both(1, 3);
+    cluster.cut_both_directions(1, 3);
     cluster.network.heal_link(node(2), node(3));
     cluster.network.heal_link(node(3), node(2));
     let before = cluster.status(2).commit;

@@ -57,8 +57,8 @@ pub struct Checker {
     snapshots: BTreeMap<LogPosition, Snapshot>,
     /// The last snapshot that was sent, by sender and receiver.
     sent_snapshots: BTreeMap<(NodeId, NodeId), LogPosition>,
-    transfers: transfer::TransferChecks,
-    leases: leases::LeaseChecks,
+    transfers: transfer::TransferRecords,
+    leases: leases::LeaseReadRecords,
 }
 
 impl Checker {
@@ -116,7 +116,7 @@ impl Checker {
     pub fn check_step(&mut self, members: &Members, after: &Status, effects: &[Effect]) -> Verdict {
         let before = self.running.insert(after.id, after.clone()).ok_or("a crashed member took a step")?;
         let by_lease = self.leases.take();
-        self.check_progress(&members[&after.id], &before, after)?;
+        self.check_monotonic_indexes(&members[&after.id], &before, after)?;
         if after.role == Role::Leader {
             self.check_leader(members, &before, after)?;
         }
@@ -130,7 +130,7 @@ impl Checker {
     }
 
     /// Checks that a member's term and indexes never decrease, and that applied <= commit <= last index.
-    fn check_progress(&self, member: &Member, before: &Status, after: &Status) -> Verdict {
+    fn check_monotonic_indexes(&self, member: &Member, before: &Status, after: &Status) -> Verdict {
         let id = after.id;
         ensure!(after.term >= before.term, "the term of n{id} decreases from {} to {}", before.term, after.term);
         ensure!(after.commit >= before.commit, "the commit index of n{id} decreases below {}", before.commit);
@@ -199,7 +199,7 @@ impl Checker {
         let entries = match write {
             LogWrite::Append(entries) => {
                 if leads_on {
-                    self.check_appends_nothing(after.id, after.term)?;
+                    self.check_no_appends_during_transfer(after.id, after.term)?;
                 }
                 entries
             }
@@ -263,7 +263,7 @@ impl Checker {
             Message::RequestVote(request) => {
                 self.claims.insert((term, from), request.last);
                 self.check_campaign(from, request)?;
-                self.check_term_is_needed(from, request)?;
+                self.check_term_increase_is_justified(from, request)?;
                 self.vote(sender, term, from)
             }
             Message::TimeoutNow(_) => self.check_timeout_now(members, from, to, term),
@@ -275,7 +275,7 @@ impl Checker {
             Message::PreVote(request) if is_marked && request.last == LogPosition::ZERO => Ok(()),
             Message::PreVote(_) if is_marked => Err(format!("n{from} has lost entries, but campaigns")),
             Message::AppendEntriesReply(reply) => match reply.outcome {
-                AppendOutcome::Matched { durable: claimed } => self.check_match(members, from, term, claimed),
+                AppendOutcome::Matched { durable: claimed } => self.check_acked_index(members, from, term, claimed),
                 AppendOutcome::Conflict { .. } | AppendOutcome::Stale => Ok(()),
             },
             Message::AppendEntries(_) => {
@@ -293,7 +293,7 @@ impl Checker {
 
     /// Checks that a candidate increases the terms of other members only if it could win (dissertation 9.6), or if its
     /// leader told it to campaign.
-    fn check_term_is_needed(&self, candidate: NodeId, request: &RequestVote) -> Verdict {
+    fn check_term_increase_is_justified(&self, candidate: NodeId, request: &RequestVote) -> Verdict {
         let granted = self.pre_votes.get(&(request.term, candidate));
         let would = |voter: &NodeId| *voter == candidate || granted.is_some_and(|granted| granted.contains(voter));
         let configuration = &self.running[&candidate].configuration;
@@ -320,7 +320,7 @@ impl Checker {
     }
 
     /// Checks a follower's acknowledgement: its durable log equals the leader's up to the acknowledged index.
-    fn check_match(&self, members: &Members, from: NodeId, term: Term, claimed: LogIndex) -> Verdict {
+    fn check_acked_index(&self, members: &Members, from: NodeId, term: Term, claimed: LogIndex) -> Verdict {
         let here = members[&from].durable().position_at(claimed);
         ensure!(here.is_some(), "n{from} acknowledges {claimed}, but its disk does not hold it");
         let leader = self.leaders.get(&term).and_then(|id| members.get(id));

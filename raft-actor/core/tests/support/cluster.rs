@@ -15,7 +15,7 @@ use super::checker::{Checker, Members, Verdict};
 use super::disk::Disk;
 use super::member::Member;
 use super::network::{Network, Packet};
-use super::state_machine::TaskResult;
+use super::state_machine::MachineTaskResult;
 use super::{membership, node};
 
 mod snapshots;
@@ -305,19 +305,19 @@ impl Cluster {
         let member = self.members.get_mut(&id).expect("a member of this cluster");
         match member.run_machine() {
             None => {}
-            Some(TaskResult::Applied(entries)) => {
+            Some(MachineTaskResult::Applied(entries)) => {
                 let last = entries.last().expect("an order applies something").position.index;
                 self.trace.push(notation::applied(id, &entries));
                 let verdict = self.checker.check_applied(id, &entries);
                 self.assert_ok(verdict);
                 self.step(id, Input::Applied(last));
             }
-            Some(TaskResult::Frozen(snapshot)) => {
+            Some(MachineTaskResult::Frozen(snapshot)) => {
                 member.snapshots.saving = Some(snapshot.clone());
                 let verdict = self.checker.check_new_snapshot(id, &snapshot);
                 self.assert_ok(verdict);
             }
-            Some(TaskResult::Loaded(snapshot)) => {
+            Some(MachineTaskResult::Loaded(snapshot)) => {
                 let position = snapshot.meta.position;
                 self.trace.push(format!("n{id} loads the snapshot through {position}"));
                 let verdict = self.checker.check_loaded_snapshot(id, &snapshot);
@@ -526,7 +526,7 @@ impl Cluster {
     }
 
     /// Cuts both directions of a link.
-    pub fn cut_both(&mut self, a: u64, b: u64) {
+    pub fn cut_both_directions(&mut self, a: u64, b: u64) {
         self.network.cut(node(a), node(b));
         self.network.cut(node(b), node(a));
     }

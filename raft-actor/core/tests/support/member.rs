@@ -9,8 +9,8 @@ use raft_actor_core::{
 };
 
 use super::disk::{Disk, DiskImage};
-use super::snapshots::{FullLog, Snapshot, SnapshotStore};
-use super::state_machine::{Machine, TaskResult};
+use super::snapshots::{LogWithPurgedEntries, Snapshot, SnapshotStore};
+use super::state_machine::{Machine, MachineTaskResult};
 
 /// A member of a test cluster.
 pub struct Member {
@@ -262,21 +262,21 @@ impl Member {
     }
 
     /// Lets the state machine carry out its oldest order.
-    pub fn run_machine(&mut self) -> Option<TaskResult> {
+    pub fn run_machine(&mut self) -> Option<MachineTaskResult> {
         self.machine.run(&self.disk, &self.first_configuration)
     }
 
     /// Returns the member's complete log from the first entry on, durable or not.
-    pub fn history(&self) -> FullLog<'_> {
+    pub fn history(&self) -> LogWithPurgedEntries<'_> {
         let written = self.disk.written();
         // Keep the written entries even if a stored snapshot covers more: they are replaced only when it is loaded.
         let snapshot = self.snapshots.newest.as_ref();
         let prefix = |snapshot: &&Snapshot| snapshot.meta.position.index >= written.base.index;
-        FullLog::from_image(written, snapshot.filter(prefix))
+        LogWithPurgedEntries::from_image(written, snapshot.filter(prefix))
     }
 
     /// Returns the complete log that would survive a restart.
-    pub fn durable(&self) -> FullLog<'_> {
-        FullLog::of(self.disk.durable(), self.snapshots.newest.as_ref())
+    pub fn durable(&self) -> LogWithPurgedEntries<'_> {
+        LogWithPurgedEntries::of(self.disk.durable(), self.snapshots.newest.as_ref())
     }
 }

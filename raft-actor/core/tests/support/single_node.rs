@@ -6,7 +6,7 @@ use raft_actor_core::{
 };
 
 use super::member::Member;
-use super::state_machine::TaskResult;
+use super::state_machine::MachineTaskResult;
 use super::{ClusterSetup, index, node, term};
 
 /// A single Raft member under test. The messages and effects that it emits are collected for the test.
@@ -80,13 +80,13 @@ impl SingleNode {
         }
         if !self.member.machine.held && self.member.machine.has_work() {
             match self.member.run_machine().expect("the machine has an order") {
-                TaskResult::Applied(entries) => {
+                MachineTaskResult::Applied(entries) => {
                     let last = entries.last().expect("an order applies something").position.index;
                     self.input(Input::Applied(last));
                 }
                 // The test decides when the snapshot becomes durable.
-                TaskResult::Frozen(snapshot) => self.member.snapshots.saving = Some(snapshot),
-                TaskResult::Loaded(snapshot) => self.input(Input::SnapshotInstalled(snapshot.meta.position)),
+                MachineTaskResult::Frozen(snapshot) => self.member.snapshots.saving = Some(snapshot),
+                MachineTaskResult::Loaded(snapshot) => self.input(Input::SnapshotInstalled(snapshot.meta.position)),
             }
         }
     }

@@ -32,13 +32,13 @@ impl Snapshot {
 
 /// The complete log of a member from the first entry on, even if its beginning was purged.
 #[derive(Debug, Clone, Copy)]
-pub struct FullLog<'a> {
+pub struct LogWithPurgedEntries<'a> {
     /// The purged entries, taken from the snapshot that covers them.
     covered: &'a [Entry],
     entries: &'a [Entry],
 }
 
-impl<'a> FullLog<'a> {
+impl<'a> LogWithPurgedEntries<'a> {
     /// Returns the entries that a member would have if it started from this disk and snapshot.
     pub fn of(image: &'a DiskImage, snapshot: Option<&'a Snapshot>) -> Self {
         let all = snapshot.map_or(&[][..], |snapshot| &snapshot.entries[..]);

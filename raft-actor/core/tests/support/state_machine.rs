@@ -27,7 +27,7 @@ enum MachineTask {
 
 /// The result of an order to the state machine.
 #[derive(Debug)]
-pub enum TaskResult {
+pub enum MachineTaskResult {
     /// The state machine applied these entries.
     Applied(Vec<Entry>),
     /// The state machine made a snapshot of itself, which can be stored while it continues.
@@ -79,13 +79,13 @@ impl Machine {
     }
 
     /// Carries out the oldest order. Only durable entries may be applied.
-    pub fn run(&mut self, disk: &Disk, first: &Configuration) -> Option<TaskResult> {
+    pub fn run(&mut self, disk: &Disk, first: &Configuration) -> Option<MachineTaskResult> {
         Some(match self.ordered.pop_front()? {
-            MachineTask::Apply(through) => TaskResult::Applied(self.apply(through, disk)),
-            MachineTask::Freeze => TaskResult::Frozen(Snapshot::of(&self.applied, first)),
+            MachineTask::Apply(through) => MachineTaskResult::Applied(self.apply(through, disk)),
+            MachineTask::Freeze => MachineTaskResult::Frozen(Snapshot::of(&self.applied, first)),
             MachineTask::Load(snapshot) => {
                 self.restore_from(&snapshot);
-                TaskResult::Loaded(*snapshot)
+                MachineTaskResult::Loaded(*snapshot)
             }
         })
     }

@@ -25,12 +25,12 @@ pub struct SimClient<S: StateMachine> {
     pub(super) handle: Handle<S>,
     pub(super) member: (GroupId, NodeId),
     pub(super) checks: ClusterChecks,
-    pub(super) audit: Arc<WaiterAudit>,
+    pub(super) audit: Arc<LostWakeUpAudit>,
 }
 
 /// Finds reads that wait although their answers have changed.
 #[derive(Default)]
-pub(super) struct WaiterAudit {
+pub(super) struct LostWakeUpAudit {
     /// Makes every waiting read compare what it has seen with the present answer.
     pub(super) begin: Notify,
     /// Each read that has found a difference holds a clone until it ends.

@@ -15,7 +15,7 @@ use raft_actor::messages::HandlesQuery;
 use raft_actor::{QueryContext, RaftClient};
 use serde::Serialize;
 
-use super::{Application, SimClient};
+use super::{ApplicationTasks, SimClient};
 use crate::checker::{Situations, Verdict, Violation};
 use crate::oracle::Oracle;
 use crate::replay::Replay;
@@ -58,7 +58,7 @@ impl<Q> FeedConsumers<Q> {
     }
 }
 
-impl<S, Q, E> Application<S> for FeedConsumers<Q>
+impl<S, Q, E> ApplicationTasks<S> for FeedConsumers<Q>
 where
     S: HandlesQuery<Q>,
     Q: Message<Result = FeedPage<E>> + 'static,

@@ -25,8 +25,8 @@ mod client;
 mod feed_consumers;
 mod outbox_workers;
 
+use client::LostWakeUpAudit;
 pub use client::SimClient;
-use client::WaiterAudit;
 
 /// How long after its deadline the leader may write an alarm, according to the manual.
 const ALARM_LATENESS_MAX: Duration = Duration::from_millis(20);
@@ -34,7 +34,7 @@ const ALARM_LATENESS_MAX: Duration = Duration::from_millis(20);
 const AWAITED_ALARMS: (Duration, usize) = (Duration::from_secs(10), 120);
 
 /// The tasks of one kind in one group, and what they have seen.
-pub(super) trait Application<S> {
+pub(super) trait ApplicationTasks<S> {
     /// Returns the task for a server on which the group has started.
     fn start(&self, client: SimClient<S>, chance: Chance) -> LocalBoxFuture<'static, Verdict>
     where
@@ -59,12 +59,12 @@ pub(super) trait Application<S> {
     fn count(&self, _situations: &mut Situations) {}
 }
 
-pub(super) type ApplicationFactory<S> = Arc<dyn Fn() -> Box<dyn Application<S>> + Send + Sync>;
+pub(super) type ApplicationFactory<S> = Arc<dyn Fn() -> Box<dyn ApplicationTasks<S>> + Send + Sync>;
 
 /// The applications of a group.
 pub(super) struct Applications<S: StateMachine> {
-    pub(super) all: Vec<Box<dyn Application<S>>>,
-    audit: Arc<WaiterAudit>,
+    pub(super) all: Vec<Box<dyn ApplicationTasks<S>>>,
+    audit: Arc<LostWakeUpAudit>,
 }
 
 impl<S: StateMachine> Applications<S> {
@@ -75,7 +75,7 @@ impl<S: StateMachine> Applications<S> {
 
 struct UserTask<F>(F);
 
-impl<S: StateMachine, F: Fn(SimClient<S>) -> T, T: Future<Output = Result<(), String>> + 'static> Application<S>
+impl<S: StateMachine, F: Fn(SimClient<S>) -> T, T: Future<Output = Result<(), String>> + 'static> ApplicationTasks<S>
     for UserTask<F>
 {
     fn start(&self, client: SimClient<S>, _: Chance) -> LocalBoxFuture<'static, Verdict> {

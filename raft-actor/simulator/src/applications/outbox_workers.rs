@@ -15,7 +15,7 @@ use raft_actor::messages::{HandlesCommand, HandlesQuery};
 use raft_actor::{QueryContext, RaftClient};
 use serde::Serialize;
 
-use super::{Application, SimClient};
+use super::{ApplicationTasks, SimClient};
 use crate::checker::{Situations, Verdict, Violation};
 use crate::oracle::Oracle;
 use crate::replay::Replay;
@@ -53,7 +53,7 @@ fn status<S: HandlesQuery<AskOutbox<M>>, M>(state: &S, ctx: &QueryContext) -> Op
     S::unwrap_answer(state.query_at(ctx, S::wrap_query(AskOutbox::default())))
 }
 
-impl<S, M> Application<S> for OutboxWorkers<M>
+impl<S, M> ApplicationTasks<S> for OutboxWorkers<M>
 where
     S: HandlesCommand<OutboxStep<M>> + HandlesQuery<AskOutbox<M>>,
     M: Serialize + Send + 'static,

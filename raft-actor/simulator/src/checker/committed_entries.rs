@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 
 use raft_actor::consensus::{LogIndex, LogPosition, NodeId, Term};
 
-use super::ClusterHistory;
+use super::ClusterRecords;
 use super::disk_interface::Disks;
-use super::member_record::{CoreState, RunRecord, Step};
+use super::member_record::{CoreState, ProcessRunRecord, Step};
 use super::violation::{Verdict, ensure};
 
 /// A committed entry.
@@ -67,10 +67,10 @@ impl CommittedLog {
     }
 }
 
-impl ClusterHistory {
+impl ClusterRecords {
     /// Checks that committed entries are the same on all members, never change, and are durable on a majority when they
     /// are committed.
-    pub(super) fn check_commit(&mut self, step: Step<'_>, run: &RunRecord, disks: &dyn Disks) -> Verdict {
+    pub(super) fn check_commit(&mut self, step: Step<'_>, run: &ProcessRunRecord, disks: &dyn Disks) -> Verdict {
         let Step { id, before, after } = step;
         if after.commit == before.commit {
             return Ok(());
@@ -115,7 +115,7 @@ impl ClusterHistory {
     fn check_quorum(
         &self,
         id: NodeId,
-        run: &RunRecord,
+        run: &ProcessRunRecord,
         before: &CoreState,
         led: bool,
         newest: LogPosition,

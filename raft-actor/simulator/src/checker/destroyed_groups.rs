@@ -5,14 +5,14 @@ use raft_actor::consensus::{LogIndex, LogPosition, NodeId, Term};
 use super::disk_interface::Durable;
 use super::member_record::MemberRecord;
 use super::violation::{Verdict, ensure};
-use super::{ClusterHistory, Violation};
+use super::{ClusterRecords, Violation};
 
 /// The base of a log whose Raft group was destroyed. It has the maximum term and index, which no other log reaches.
 const TOMBSTONE: LogPosition = LogPosition::new(Term::new(u64::MAX), LogIndex::new(u64::MAX));
 
 /// Progress of a server in destroying its part of a group.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Tombstone {
+pub(super) enum TombstoneProgress {
     /// The server was not ordered to destroy the group.
     #[default]
     None,
@@ -24,7 +24,7 @@ pub(super) enum Tombstone {
     Forgotten,
 }
 
-impl Tombstone {
+impl TombstoneProgress {
     /// Returns whether the server has left the group for ever.
     pub(super) fn is_destroyed(self) -> bool {
         match self {
@@ -37,13 +37,13 @@ impl Tombstone {
 impl MemberRecord {
     /// Records the order to destroy this member's part of the group.
     pub(super) fn record_destroy_request(&mut self) {
-        if self.tombstone == Tombstone::None {
-            self.tombstone = Tombstone::Ordered;
+        if self.tombstone == TombstoneProgress::None {
+            self.tombstone = TombstoneProgress::Ordered;
         }
     }
 }
 
-impl ClusterHistory {
+impl ClusterRecords {
     /// Returns whether the group is destroyed on this disk. Checks that this was ordered, and that it is never undone.
     pub(super) fn check_tombstone(
         &mut self,
@@ -53,12 +53,12 @@ impl ClusterHistory {
     ) -> Result<bool, Violation> {
         let is_there = disk.base() == TOMBSTONE;
         match member.tombstone {
-            Tombstone::None => {
+            TombstoneProgress::None => {
                 ensure!("destroyed_on_order", id, !is_there, "n{id} has destroyed the group without an order");
                 Ok(false)
             }
-            Tombstone::Ordered if !is_there => Ok(false),
-            Tombstone::Ordered => {
+            TombstoneProgress::Ordered if !is_there => Ok(false),
+            TombstoneProgress::Ordered => {
                 // Remember the destroyed entries, because they may have counted for commits. The recorded votes can
                 // stay, because this member will not vote again.
                 let gone = std::mem::take(&mut member.durable);
@@ -66,10 +66,10 @@ impl ClusterHistory {
                 self.wiped.insert(id, gone);
                 member.writes.clear();
                 member.run = None;
-                member.tombstone = Tombstone::Closed;
+                member.tombstone = TombstoneProgress::Closed;
                 Ok(true)
             }
-            Tombstone::Closed => {
+            TombstoneProgress::Closed => {
                 let (base, last) = (disk.base(), disk.last());
                 ensure!(
                     "destroyed_for_good",
@@ -79,12 +79,12 @@ impl ClusterHistory {
                 );
                 Ok(true)
             }
-            Tombstone::Forgotten => Ok(true),
+            TombstoneProgress::Forgotten => Ok(true),
         }
     }
 
     /// Checks that a server does nothing in a Raft group after it has destroyed its part of that group.
-    pub(super) fn check_not_destroyed(&self, id: NodeId, tombstone: Tombstone, does: &str) -> Verdict {
+    pub(super) fn check_not_destroyed(&self, id: NodeId, tombstone: TombstoneProgress, does: &str) -> Verdict {
         ensure!("destroyed_for_good", id, !tombstone.is_destroyed(), "n{id} has destroyed the group, but {does}");
         Ok(())
     }

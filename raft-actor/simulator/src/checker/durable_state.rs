@@ -2,13 +2,13 @@
 
 use raft_actor::consensus::{HardState, LogIndex, LogPosition, NodeId, Raft};
 
-use super::ClusterHistory;
+use super::ClusterRecords;
 use super::disk_interface::Durable;
-use super::member_record::{CoreState, DurableSummary, MemberRecord, RunRecord};
+use super::member_record::{CoreState, DurableSummary, MemberRecord, ProcessRunRecord};
 use super::step_invariants::next_full_check_step;
 use super::violation::{Verdict, ensure};
 
-impl ClusterHistory {
+impl ClusterRecords {
     /// Checks a disk after a sync or a crash. Term and vote must not go back, entries may be removed only as ordered,
     /// and every entry must have been written by a member.
     pub(super) fn check_disk(&mut self, id: NodeId, member: &mut MemberRecord, disk: &dyn Durable) -> Verdict {
@@ -59,7 +59,7 @@ impl ClusterHistory {
             log.push(position, is_configuration);
         }
         if before.damage.is_some() && after.damage.is_none() {
-            self.check_repaired(id, member, disk)?;
+            self.check_damage_mark_until_repaired(id, member, disk)?;
         }
         Ok(())
     }
@@ -147,7 +147,7 @@ impl ClusterHistory {
         ensure!("committed_is_immutable", id, is_committed, "n{id} starts with {} committed", state.commit);
         self.limits = raft.settings().clone();
         self.record_lease_promise(id);
-        let mut run = RunRecord::new(raft, log.clone());
+        let mut run = ProcessRunRecord::new(raft, log.clone());
         run.recheck_at = next_full_check_step(0, state.last.index);
         member.run = Some(run);
         member.runs += 1;
@@ -195,7 +195,7 @@ impl ClusterHistory {
     }
 
     /// Checks the whole log of a running member again, not only its latest changes.
-    pub(super) fn recheck_running_log(&self, id: NodeId, run: &RunRecord, raft: &Raft) -> Verdict {
+    pub(super) fn recheck_running_log(&self, id: NodeId, run: &ProcessRunRecord, raft: &Raft) -> Verdict {
         let mut at = run.log.last();
         while at.index > run.log.base().index {
             let is_there = raft.log().contains(at) && run.log.contains(at);

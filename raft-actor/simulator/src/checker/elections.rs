@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use raft_actor::consensus::{Effect, LogPosition, Message, NodeId, Raft, Role, Term};
 
-use super::ClusterHistory;
+use super::ClusterRecords;
 use super::disk_interface::Disks;
-use super::member_record::{CoreState, InputSummary, RunRecord, Step};
+use super::member_record::{CoreState, InputSummary, ProcessRunRecord, Step};
 use super::violation::{Verdict, ensure};
 
 /// The leaders, votes and vote requests that the checker has seen so far.
@@ -58,10 +58,10 @@ impl ElectionRecords {
     }
 }
 
-impl ClusterHistory {
+impl ClusterRecords {
     /// Checks that a vote goes only to a candidate that has requested it and whose log is at least as up-to-date
     /// (§5.4.1).
-    pub(super) fn check_vote(&mut self, step: Step<'_>, run: &mut RunRecord) -> Verdict {
+    pub(super) fn check_vote(&mut self, step: Step<'_>, run: &mut ProcessRunRecord) -> Verdict {
         let Step { id, before, after } = step;
         if after.role == Role::Candidate && after.vote == Some(id) && after.term > before.term {
             run.campaign = Some((after.term, after.last));
@@ -89,7 +89,7 @@ impl ClusterHistory {
     ///
     /// `owes` says whether the disk had unconfirmed writes before this step. No vote is demanded then, because a server
     /// with a stuck disk must not vote.
-    pub(super) fn check_vote_is_given(
+    pub(super) fn check_no_vote_is_withheld(
         step: Step<'_>,
         cause: InputSummary,
         owes: bool,
@@ -161,7 +161,7 @@ impl ClusterHistory {
     pub(super) fn check_leader(
         &mut self,
         step: Step<'_>,
-        run: &mut RunRecord,
+        run: &mut ProcessRunRecord,
         raft: &Raft,
         disks: &dyn Disks,
     ) -> Verdict {
@@ -190,7 +190,7 @@ impl ClusterHistory {
     }
 
     /// Checks that a majority of durable votes has elected this leader.
-    fn check_elected(&self, id: NodeId, run: &RunRecord, after: &CoreState, disks: &dyn Disks) -> Verdict {
+    fn check_elected(&self, id: NodeId, run: &ProcessRunRecord, after: &CoreState, disks: &dyn Disks) -> Verdict {
         let term = after.term;
         let own = disks.disk(id).is_some_and(|disk| {
             let held = disk.hard_state();

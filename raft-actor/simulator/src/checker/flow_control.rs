@@ -2,11 +2,11 @@
 
 use raft_actor::consensus::{LogIndex, NodeId, ReplicationOrder};
 
-use super::ClusterHistory;
-use super::member_record::{RunRecord, SentBatch, Step};
+use super::ClusterRecords;
+use super::member_record::{ProcessRunRecord, SentBatch, Step};
 use super::violation::{Verdict, ensure};
 
-impl RunRecord {
+impl ProcessRunRecord {
     /// Records that a peer has acknowledged all entries through `durable`.
     pub(super) fn record_ack(&mut self, peer: NodeId, durable: LogIndex) {
         if let Some(window) = self.windows.get_mut(&peer) {
@@ -17,10 +17,10 @@ impl RunRecord {
     }
 }
 
-impl ClusterHistory {
+impl ClusterRecords {
     /// Checks that a leader stops accepting commands while nothing is committed. Otherwise its log would grow without
     /// limit.
-    pub(super) fn check_proposal(&self, step: Step<'_>, run: &RunRecord, commands: usize) -> Verdict {
+    pub(super) fn check_uncommitted_limit(&self, step: Step<'_>, run: &ProcessRunRecord, commands: usize) -> Verdict {
         let Step { id, before, after } = step;
         if after.last == before.last || !before.leads() || commands == 0 {
             return Ok(());
@@ -38,7 +38,12 @@ impl ClusterHistory {
     }
 
     /// Checks that the unacknowledged entries for a peer do not exceed the limits.
-    pub(super) fn check_inflight_limits(&self, id: NodeId, run: &mut RunRecord, order: &ReplicationOrder) -> Verdict {
+    pub(super) fn check_inflight_limits(
+        &self,
+        id: NodeId,
+        run: &mut ProcessRunRecord,
+        order: &ReplicationOrder,
+    ) -> Verdict {
         let bytes_before = self.written.bytes_through(order.prev);
         let bytes = self.written.bytes_through(order.through).saturating_sub(bytes_before);
         let is_single = order.through.index == order.prev.index.next();

@@ -8,8 +8,8 @@ use std::collections::BTreeMap;
 
 use raft_actor::consensus::{Effect, Input, Message, NodeId, Raft, Role, Term, Time};
 
-use super::ClusterHistory;
-use super::member_record::{CoreState, InputSummary, RunRecord, Step};
+use super::ClusterRecords;
+use super::member_record::{CoreState, InputSummary, ProcessRunRecord, Step};
 use super::violation::{Verdict, ensure};
 
 /// The data of one server for the checks of its leadership. Times are by its own clock, unless stated otherwise.
@@ -46,7 +46,7 @@ impl LeaderContactTimes {
 /// it may become quiescent in its old term after the others have become quiescent in a later one.
 pub(super) type QuiescenceTimes = BTreeMap<(NodeId, Term), Time>;
 
-impl ClusterHistory {
+impl ClusterRecords {
     /// Records that a server with a wiped disk has forgotten its votes and entries. That matters only if it was once a
     /// voter (`had_suffrage`), because a learner's votes and entries never counted.
     pub(super) fn record_wipe(&mut self, id: NodeId, had_suffrage: bool) {
@@ -61,7 +61,7 @@ impl ClusterHistory {
     pub(super) fn check_leadership(
         &mut self,
         step: Step<'_>,
-        run: &mut RunRecord,
+        run: &mut ProcessRunRecord,
         waits_since: Option<Time>,
         raft: &Raft,
         effects: &[Effect],
@@ -79,7 +79,7 @@ impl ClusterHistory {
             after.role,
             run.cause
         );
-        self.check_non_member(step, run)?;
+        self.check_non_member_reply_ignored(step, run)?;
         self.check_quiescence(step, run, raft)?;
         self.check_quorum_contact(step, run, raft)
     }
@@ -88,7 +88,7 @@ impl ClusterHistory {
     fn check_stuck_disk(
         &self,
         id: NodeId,
-        run: &RunRecord,
+        run: &ProcessRunRecord,
         after: &CoreState,
         waits_since: Option<Time>,
         elects: bool,
@@ -126,14 +126,14 @@ impl ClusterHistory {
     /// Returns whether a server's log ends before the configuration that made it a voter. A new disk with such a log looks
     /// like a learner that has missed its promotion, which has to vote. `only_granted_disks_count` checks that no
     /// candidate counts this vote.
-    fn is_before_its_promotion(&self, id: NodeId, run: &RunRecord, state: &CoreState) -> bool {
+    fn is_before_its_promotion(&self, id: NodeId, run: &ProcessRunRecord, state: &CoreState) -> bool {
         let latest = run.log.configurations().iter().rev().find(|at| at.index == state.configured_at);
         latest.is_some_and(|at| !self.written.configuration(Some(*at)).is_voter(id))
     }
 
     /// Checks that replies from servers outside the latest configuration have no effect, and above all do not raise the
     /// term (dissertation 4.2.3).
-    fn check_non_member(&self, step: Step<'_>, run: &RunRecord) -> Verdict {
+    fn check_non_member_reply_ignored(&self, step: Step<'_>, run: &ProcessRunRecord) -> Verdict {
         let Step { id, before, after } = step;
         let Some((from, term)) = run.leadership.answer.filter(|_| after.term != before.term) else { return Ok(()) };
         let all = run.log.configurations().iter().rev();
@@ -152,7 +152,7 @@ impl ClusterHistory {
 
     /// Checks that a leader becomes quiescent only when all other members do. A member that is awake expects
     /// heartbeats.
-    fn check_quiescence(&mut self, step: Step<'_>, run: &mut RunRecord, raft: &Raft) -> Verdict {
+    fn check_quiescence(&mut self, step: Step<'_>, run: &mut ProcessRunRecord, raft: &Raft) -> Verdict {
         let Step { id, before, after } = step;
         if !still_leads(before, after) || before.last != after.last {
             run.leadership.grew_at = self.now;
@@ -182,7 +182,7 @@ impl ClusterHistory {
 
     /// Checks that a leader steps down when it has not heard from a quorum for a minimum election timeout, because it
     /// may have been replaced (dissertation 6.2).
-    fn check_quorum_contact(&self, step: Step<'_>, run: &mut RunRecord, raft: &Raft) -> Verdict {
+    fn check_quorum_contact(&self, step: Step<'_>, run: &mut ProcessRunRecord, raft: &Raft) -> Verdict {
         let Step { id, before, after } = step;
         let now = run.leadership.now;
         let did_without = std::mem::replace(&mut run.leadership.was_quiescent, raft.is_quiescent());

@@ -6,9 +6,9 @@ use raft_actor::consensus::{
     DirectoryId, Input, LogPosition, Message, NodeId, ProposalId, RequestVote, Term, TransferOutcome,
 };
 
-use super::ClusterHistory;
+use super::ClusterRecords;
 use super::disk_interface::Disks;
-use super::member_record::{MemberRecord, RunRecord, Step};
+use super::member_record::{MemberRecord, ProcessRunRecord, Step};
 use super::violation::{Verdict, ensure};
 
 /// The members that were told to campaign, with the term of the leader.
@@ -28,7 +28,7 @@ impl TransferTargets {
 /// What leaders still believe about servers whose disks were wiped or damaged. An item stays here until the leader
 /// hears of the wipe or the damage.
 #[derive(Debug, Default)]
-pub(super) struct StaleFollowerProgress {
+pub(super) struct StaleLeaderBeliefs {
     /// The term and the last log entry that each server had before its disk was wiped or damaged, as far as a leader
     /// may know.
     were: BTreeMap<NodeId, (Term, LogPosition)>,
@@ -36,7 +36,7 @@ pub(super) struct StaleFollowerProgress {
     met: BTreeMap<NodeId, DirectoryId>,
 }
 
-impl StaleFollowerProgress {
+impl StaleLeaderBeliefs {
     /// Records damage to a disk that had this term and this last entry. If the leader has not heard of earlier damage
     /// to the disk either, it still believes the highest values that it was told.
     pub(super) fn record_damage(&mut self, node: NodeId, held: (Term, LogPosition)) {
@@ -83,12 +83,12 @@ impl StaleFollowerProgress {
     }
 }
 
-impl ClusterHistory {
+impl ClusterRecords {
     /// Checks a member's answer to a transfer request.
     pub(super) fn check_transfer_answer(
         &mut self,
         id: NodeId,
-        run: &mut RunRecord,
+        run: &mut ProcessRunRecord,
         transfer: ProposalId,
         outcome: &TransferOutcome,
     ) -> Verdict {
@@ -108,7 +108,7 @@ impl ClusterHistory {
     }
 
     /// Checks that a leader appends nothing while it transfers the leadership.
-    pub(super) fn check_no_commands_during_transfer(&self, step: Step<'_>, run: &RunRecord) -> Verdict {
+    pub(super) fn check_no_commands_during_transfer(&self, step: Step<'_>, run: &ProcessRunRecord) -> Verdict {
         let Step { id, before, after } = step;
         let leads_on = before.leads() && after.leads() && before.term == after.term;
         let is_quiet = run.handing_over.is_empty() || !leads_on || before.last == after.last;

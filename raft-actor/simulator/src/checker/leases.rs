@@ -8,10 +8,10 @@ use std::time::Duration;
 
 use raft_actor::consensus::{Effect, LeaseReads, LogPosition, NodeId, Time};
 
-use super::ClusterHistory;
+use super::ClusterRecords;
 use super::disk_interface::{Disks, holds};
 use super::leadership::helps_to_elect;
-use super::member_record::{CoreState, InputSummary, RunRecord, Step};
+use super::member_record::{CoreState, InputSummary, ProcessRunRecord, Step};
 use super::violation::{Verdict, ensure};
 
 /// When each member last promised to help no other leader to be elected. It renews this promise whenever it hears from
@@ -25,8 +25,8 @@ fn promise_duration(lease_reads: LeaseReads) -> Duration {
     lease_reads.promise().saturating_sub(off)
 }
 
-impl ClusterHistory {
-    fn lease_reads(&self, run: &RunRecord) -> Option<(LogPosition, LeaseReads)> {
+impl ClusterRecords {
+    fn lease_reads(&self, run: &ProcessRunRecord) -> Option<(LogPosition, LeaseReads)> {
         let configured_at = run.log.configurations().last().copied()?;
         Some((configured_at, self.written.configuration(Some(configured_at)).lease_reads?))
     }
@@ -41,7 +41,7 @@ impl ClusterHistory {
     pub(super) fn check_lease_promise(
         &self,
         step: Step<'_>,
-        run: &RunRecord,
+        run: &ProcessRunRecord,
         cause: InputSummary,
         effects: &[Effect],
     ) -> Verdict {
@@ -71,7 +71,7 @@ impl ClusterHistory {
     pub(super) fn check_served_by_lease(
         &mut self,
         id: NodeId,
-        run: &RunRecord,
+        run: &ProcessRunRecord,
         after: &CoreState,
         disks: &dyn Disks,
     ) -> Verdict {

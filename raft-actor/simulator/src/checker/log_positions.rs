@@ -6,7 +6,7 @@ use raft_actor::consensus::{LogIndex, LogPosition};
 /// index of the last entry determine the whole log. This type finds the term at an index without walking back from the
 /// last entry.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(super) struct LogShape {
+pub(super) struct LogPositions {
     base: LogPosition,
     last: LogPosition,
     /// The first entry of each sequence of entries with the same term.
@@ -15,7 +15,7 @@ pub(super) struct LogShape {
     configurations: Vec<LogPosition>,
 }
 
-impl LogShape {
+impl LogPositions {
     pub(super) fn base(&self) -> LogPosition {
         self.base
     }
@@ -91,8 +91,8 @@ mod tests {
     use super::*;
     use crate::checker::tests::at;
 
-    fn shape_of_terms(terms: &[u64]) -> LogShape {
-        let mut shape = LogShape::default();
+    fn shape_of_terms(terms: &[u64]) -> LogPositions {
+        let mut shape = LogPositions::default();
         for (index, term) in (1..).zip(terms) {
             shape.push(at(index, *term), false);
         }
@@ -116,7 +116,7 @@ mod tests {
         assert_eq!(longer.truncate_after(LogIndex::new(3)), 2);
         assert_eq!(longer, shape_of_terms(&[1, 1, 3]));
         longer.truncate_after(LogIndex::ZERO);
-        assert_eq!(longer, LogShape::default());
+        assert_eq!(longer, LogPositions::default());
     }
 
     #[test]

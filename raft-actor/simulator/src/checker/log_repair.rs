@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 
 use raft_actor::consensus::{LogPosition, NodeId};
 
-use super::ClusterHistory;
+use super::ClusterRecords;
 use super::disk_interface::{Disks, Durable, holds};
 use super::member_record::{DurableSummary, MemberRecord, PendingWrite};
 use super::violation::{Verdict, ensure};
 
-impl ClusterHistory {
+impl ClusterRecords {
     /// Checks that a log is marked as damaged only after its disk was damaged, and only while its server does not run.
     /// The entries that remain are then checked as if they were newly written.
     pub(super) fn check_damage_mark(&mut self, id: NodeId, member: &mut MemberRecord, disk: &dyn Durable) -> Verdict {
@@ -28,7 +28,12 @@ impl ClusterHistory {
 
     /// Checks that a log stays marked as damaged until it again contains all committed entries that the server may have
     /// acknowledged.
-    pub(super) fn check_repaired(&mut self, id: NodeId, member: &MemberRecord, disk: &dyn Durable) -> Verdict {
+    pub(super) fn check_damage_mark_until_repaired(
+        &mut self,
+        id: NodeId,
+        member: &MemberRecord,
+        disk: &dyn Durable,
+    ) -> Verdict {
         let lost = self.lost.remove(&id);
         let held = |position: &LogPosition| lost.as_ref().is_some_and(|lost| lost.holds(*position));
         let last = self.commits.list().iter().rev().map(|commit| commit.position).find(held);

@@ -4,12 +4,12 @@ use raft_actor::consensus::{
     Effect, Entries, HardState, LogIndex, LogPosition, LogWrite, NodeId, Term, Time, WriteSeq,
 };
 
-use super::ClusterHistory;
+use super::ClusterRecords;
 use super::disk_interface::{Disks, Durable};
 use super::member_record::{MemberRecord, PendingWrite, Step};
 use super::violation::{Verdict, ensure};
 
-impl ClusterHistory {
+impl ClusterRecords {
     /// Applies the writes of a step to the recorded shape of the log.
     pub(super) fn record_writes(
         &mut self,
@@ -99,7 +99,7 @@ impl ClusterHistory {
     fn check_truncation(
         &self,
         id: NodeId,
-        log: &super::log_positions::LogShape,
+        log: &super::log_positions::LogPositions,
         term: Term,
         first: LogIndex,
         entries: &Entries,

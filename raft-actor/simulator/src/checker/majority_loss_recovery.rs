@@ -15,7 +15,7 @@ use super::committed_entries::CommitRecord;
 use super::disk_interface::{Durable, Stored};
 use super::member_record::MemberRecord;
 use super::violation::{Verdict, ensure};
-use super::{Checker, ClusterHistory};
+use super::{Checker, ClusterRecords};
 
 /// The state of a recovered server's state machine, which is kept although the log has lost some of the applied
 /// entries.
@@ -140,7 +140,7 @@ impl Checker {
     /// Forgets all servers, and everything that depends on their votes and terms.
     fn forget_members(&mut self) {
         self.members.values_mut().for_each(|member| *member = MemberRecord::default());
-        let ClusterHistory { elections, wiped, lost, sendings, told, promises, forgetful, quiescent_at, .. } =
+        let ClusterRecords { elections, wiped, lost, sendings, told, promises, forgetful, quiescent_at, .. } =
             &mut self.known;
         *elections = Default::default();
         wiped.clear();
@@ -154,7 +154,7 @@ impl Checker {
     }
 }
 
-impl ClusterHistory {
+impl ClusterRecords {
     /// Begins a new history from the state machine's state after entry `applied`, because the log has lost some of the
     /// applied entries. The recovered log ends with the entry `before`, followed by the new configuration at `end`.
     fn adopt_state(&mut self, node: NodeId, applied: LogIndex, (before, end): (LogPosition, LogPosition)) -> Verdict {

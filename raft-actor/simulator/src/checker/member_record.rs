@@ -7,10 +7,10 @@ use raft_actor::consensus::{
     RequestVote, Role, Term, Time, WriteSeq,
 };
 
-use super::destroyed_groups::Tombstone;
+use super::destroyed_groups::TombstoneProgress;
 use super::leadership::LeaderContactTimes;
-use super::leadership_transfer::StaleFollowerProgress;
-use super::log_positions::LogShape;
+use super::leadership_transfer::StaleLeaderBeliefs;
+use super::log_positions::LogPositions;
 
 /// The checker's record of one server, whether it is running or not.
 #[derive(Debug, Default)]
@@ -20,7 +20,7 @@ pub(super) struct MemberRecord {
     /// Writes of the server's latest run that may not be durable yet, oldest first.
     pub(super) writes: VecDeque<PendingWrite>,
     /// The server's current run. `None` if its process does not run.
-    pub(super) run: Option<RunRecord>,
+    pub(super) run: Option<ProcessRunRecord>,
     /// How often the server was started.
     pub(super) runs: u64,
     /// Whether the server's disk was damaged since the last start.
@@ -35,14 +35,14 @@ pub(super) struct MemberRecord {
     /// The last entry that the server's newest snapshot covered when its last run ended. The log may have been purged
     /// up to that entry.
     pub(super) covered: LogIndex,
-    pub(super) tombstone: Tombstone,
+    pub(super) tombstone: TombstoneProgress,
 }
 
 /// The checker's copy of a disk's content: term and vote, the shape of the log, and the end of the snapshot.
 #[derive(Debug, Default, Clone)]
 pub(super) struct DurableSummary {
     pub(super) hard_state: HardState,
-    pub(super) log: LogShape,
+    pub(super) log: LogPositions,
     /// The last entry that the newest snapshot on the disk covers.
     pub(super) snapshot: LogPosition,
 }
@@ -69,13 +69,13 @@ pub(super) struct PendingWrite {
 
 /// One run of a server, from its start to its end.
 #[derive(Debug)]
-pub(super) struct RunRecord {
+pub(super) struct ProcessRunRecord {
     /// The state of the server's core after its latest step.
     pub(super) state: CoreState,
     /// The input of the core's current step.
     pub(super) cause: InputSummary,
     /// The server's log, including writes that are not durable yet.
-    pub(super) log: LogShape,
+    pub(super) log: LogPositions,
     /// The last entry that the server read from its disk at the start.
     pub(super) read_back: LogIndex,
     /// The term in which the server is known to lead.
@@ -91,7 +91,7 @@ pub(super) struct RunRecord {
     pub(super) reads: BTreeMap<ReadId, LogIndex>,
     /// Unanswered transfers of the leadership.
     pub(super) handing_over: BTreeSet<ProposalId>,
-    pub(super) unheard: StaleFollowerProgress,
+    pub(super) unheard: StaleLeaderBeliefs,
     pub(super) leadership: LeaderContactTimes,
     /// The indexes through which the server's state machine was told to apply entries (`apply_ordered`), has applied
     /// them (`machine_applied`), and has reported them as applied (`machine_told`).
@@ -246,8 +246,8 @@ impl InputSummary {
     }
 }
 
-impl RunRecord {
-    pub(super) fn new(raft: &Raft, log: LogShape) -> Self {
+impl ProcessRunRecord {
+    pub(super) fn new(raft: &Raft, log: LogPositions) -> Self {
         let state = CoreState::capture(raft);
         Self {
             state,
@@ -260,7 +260,7 @@ impl RunRecord {
             windows: BTreeMap::new(),
             reads: BTreeMap::new(),
             handing_over: BTreeSet::new(),
-            unheard: StaleFollowerProgress::default(),
+            unheard: StaleLeaderBeliefs::default(),
             leadership: LeaderContactTimes::default(),
             apply_ordered: state.applied,
             machine_applied: state.applied,

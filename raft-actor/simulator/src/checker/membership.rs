@@ -2,11 +2,11 @@
 
 use raft_actor::consensus::{Configuration, LogIndex, LogPosition, NodeId, Raft};
 
-use super::ClusterHistory;
-use super::member_record::{CoreState, RunRecord, Step};
+use super::ClusterRecords;
+use super::member_record::{CoreState, ProcessRunRecord, Step};
 use super::violation::{Verdict, ensure};
 
-impl ClusterHistory {
+impl ClusterRecords {
     /// Returns whether this server is a voter in the last committed configuration.
     pub(super) fn is_voter(&self, node: NodeId) -> bool {
         let committed = self.written.configurations().rev().find(|at| self.commits.contains(*at));
@@ -16,7 +16,7 @@ impl ClusterHistory {
     /// Returns the configuration in force at `commit`, and the later ones, which may still be rolled back.
     pub(super) fn active_configurations<'a>(
         &'a self,
-        run: &'a RunRecord,
+        run: &'a ProcessRunRecord,
         commit: LogIndex,
     ) -> impl Iterator<Item = &'a Configuration> {
         let all = run.log.configurations();
@@ -28,7 +28,7 @@ impl ClusterHistory {
 
     /// Checks that a server uses the latest configuration in its log (§6). A leader that is not a voter in it must step
     /// down once it is committed.
-    pub(super) fn check_configuration(&mut self, step: Step<'_>, run: &mut RunRecord, raft: &Raft) -> Verdict {
+    pub(super) fn check_configuration(&mut self, step: Step<'_>, run: &mut ProcessRunRecord, raft: &Raft) -> Verdict {
         let Step { id, before, after } = step;
         let latest = run.log.configurations().last().copied();
         let index = latest.map_or(LogIndex::ZERO, |at| at.index);
@@ -67,7 +67,7 @@ impl ClusterHistory {
 
     /// Forgets the entries that the leader has sent to servers that it has just added. Such a server may have been a
     /// member before, and those entries were sent to it then. Must be called before the step's messages are checked.
-    pub(super) fn reset_new_peers(&self, run: &mut RunRecord, before: &CoreState, after: &CoreState) {
+    pub(super) fn forget_sent_to_new_peers(&self, run: &mut ProcessRunRecord, before: &CoreState, after: &CoreState) {
         if after.configured_at == before.configured_at {
             return;
         }
@@ -78,7 +78,7 @@ impl ClusterHistory {
 
     /// Checks that a leader replicates to all other members of its latest configuration, and to no other server.
     /// Removed members only get a notice.
-    pub(super) fn check_replication_peers(&self, id: NodeId, run: &RunRecord, raft: &Raft) -> Verdict {
+    pub(super) fn check_replication_peers(&self, id: NodeId, run: &ProcessRunRecord, raft: &Raft) -> Verdict {
         let configuration = self.written.configuration(run.log.configurations().last().copied());
         let peers = raft.status().peers;
         let are_all = configuration.members().into_iter().filter(|member| *member != id).eq(peers.keys().copied());
@@ -94,7 +94,7 @@ impl ClusterHistory {
 
     /// Checks that a leader appends a configuration only after it has committed the previous one and an entry of its
     /// own term, and that their majorities overlap.
-    pub(super) fn check_membership_change(&self, step: Step<'_>, run: &RunRecord) -> Verdict {
+    pub(super) fn check_membership_change(&self, step: Step<'_>, run: &ProcessRunRecord) -> Verdict {
         let Step { id, before, after } = step;
         let all = run.log.configurations();
         let new_from = all.partition_point(|at| at.index <= before.last.index);
@@ -117,14 +117,19 @@ impl ClusterHistory {
                 is_own,
                 "n{id} appends the configuration {at}, but has committed only {newest}"
             );
-            check_transition(id, at, self.written.configuration(old_at), self.written.configuration(Some(at)))?;
+            check_configuration_transition(
+                id,
+                at,
+                self.written.configuration(old_at),
+                self.written.configuration(Some(at)),
+            )?;
         }
         Ok(())
     }
 }
 
 /// Checks that one configuration may follow another.
-fn check_transition(id: NodeId, at: LogPosition, old: &Configuration, new: &Configuration) -> Verdict {
+fn check_configuration_transition(id: NodeId, at: LogPosition, old: &Configuration, new: &Configuration) -> Verdict {
     let overlaps = old.voter_sets().any(|set| new.voter_sets().any(|other| set == other));
     ensure!("majorities_overlap", id, overlaps, "majorities of {old:?} and {new:?} at {at} need not overlap");
     let are_known = new.voters.iter().all(|voter| old.is_member(*voter));

@@ -62,12 +62,12 @@ pub use rare_situations::Situations;
 pub use violation::{Verdict, Violation};
 
 use committed_entries::CommittedLog;
-use destroyed_groups::Tombstone;
+use destroyed_groups::TombstoneProgress;
 use elections::ElectionRecords;
 use log_matching::WrittenEntries;
 use member_record::{DurableSummary, InputSummary, MemberRecord};
 use rare_situations::RareSituationCounter;
-use sessions::SessionTable;
+use sessions::ExpectedSessions;
 use state_machine_safety::AppliedResult;
 use step_invariants::next_full_check_step;
 use violation::ensure;
@@ -78,12 +78,12 @@ use violation::ensure;
 #[derive(Debug, Default)]
 pub struct Checker {
     members: BTreeMap<NodeId, MemberRecord>,
-    known: ClusterHistory,
+    known: ClusterRecords,
 }
 
 /// The checker's records about the cluster as a whole, as opposed to those about single servers.
 #[derive(Debug, Default)]
-struct ClusterHistory {
+struct ClusterRecords {
     now: Time,
     written: WrittenEntries,
     commits: CommittedLog,
@@ -107,7 +107,7 @@ struct ClusterHistory {
     forgetful: BTreeMap<NodeId, LogPosition>,
     lost_grants: replaced_disk_votes::LostVotingRights,
     quiescent_at: leadership::QuiescenceTimes,
-    sessions: SessionTable,
+    sessions: ExpectedSessions,
     /// The state with which the state machine of a recovered server must start, if its log has lost applied entries.
     kept_state: Option<majority_loss_recovery::RecoveredMachineState>,
 }
@@ -159,7 +159,7 @@ impl Checker {
             member.writes.clear();
             member.covered = LogIndex::ZERO;
             if member.tombstone.is_destroyed() {
-                member.tombstone = Tombstone::Forgotten;
+                member.tombstone = TombstoneProgress::Forgotten;
                 return;
             }
             self.known.elections.forget_votes(node);
@@ -193,7 +193,7 @@ impl Checker {
 
     /// Returns whether this server has taken part in the group, and was not ordered to destroy it.
     pub fn has_part(&self, node: NodeId) -> bool {
-        self.members.get(&node).is_some_and(|member| member.runs > 0 && member.tombstone == Tombstone::None)
+        self.members.get(&node).is_some_and(|member| member.runs > 0 && member.tombstone == TombstoneProgress::None)
     }
 
     /// Records that a server's disk was damaged. The server may then start with less data, provided that it reports the
@@ -278,13 +278,15 @@ impl Checker {
     /// # Errors
     /// If the message relies on state that is not durable, or makes a false claim.
     pub fn leaves(&mut self, envelope: &Envelope, disks: &dyn Disks) -> Verdict {
-        let tombstone = self.members.get(&envelope.from).map_or(Tombstone::None, |member| member.tombstone);
+        let tombstone = self.members.get(&envelope.from).map_or(TombstoneProgress::None, |member| member.tombstone);
         self.known.check_not_destroyed(envelope.from, tombstone, "sends messages")?;
         match &envelope.body {
-            Body::Raft(message) => self.known.check_outgoing(&self.members, envelope.from, envelope.to, message, disks),
+            Body::Raft(message) => {
+                self.known.check_outgoing_message(&self.members, envelope.from, envelope.to, message, disks)
+            }
             // Nothing to check: servers forward these requests, and the log shows their effects.
             Body::Forward(_) | Body::ForwardReply(_) => Ok(()),
-            Body::SnapshotChunk(chunk) => self.known.check_chunk(envelope.from, envelope.to, chunk, disks),
+            Body::SnapshotChunk(chunk) => self.known.check_snapshot_chunk(envelope.from, envelope.to, chunk, disks),
             // Nothing to check: this message reports the progress of a snapshot, which is checked when it is installed.
             Body::SnapshotReply(_) => Ok(()),
             // Nothing to check: these messages only show that a host is alive, and contain no state of a Raft group.
@@ -336,7 +338,7 @@ impl Checker {
     /// If the loaded state is older than the state machine's previous state.
     pub fn loaded(&mut self, node: NodeId, index: LogIndex) -> Verdict {
         self.known.watches_machines = true;
-        self.known.check_loaded(node, self.members.entry(node).or_default(), index)
+        self.known.check_load_is_not_older(node, self.members.entry(node).or_default(), index)
     }
 
     /// Checks a disk after its durable content has changed, by a sync or a crash.

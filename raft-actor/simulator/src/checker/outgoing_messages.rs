@@ -6,15 +6,15 @@ use raft_actor::consensus::{
     AppendEntries, AppendOutcome, HardState, LogIndex, LogPosition, Message, NodeId, RequestVote, Term,
 };
 
-use super::ClusterHistory;
+use super::ClusterRecords;
 use super::disk_interface::Disks;
 use super::member_record::MemberRecord;
 use super::violation::{Verdict, ensure};
 
-impl ClusterHistory {
+impl ClusterRecords {
     /// Checks that the content of a message is durable, that a server votes once in a term, and that a claimed match is
     /// true.
-    pub(super) fn check_outgoing(
+    pub(super) fn check_outgoing_message(
         &mut self,
         members: &BTreeMap<NodeId, MemberRecord>,
         from: NodeId,

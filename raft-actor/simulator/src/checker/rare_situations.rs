@@ -9,8 +9,8 @@ use raft_actor::state_machine::SnapshotId;
 
 use super::disk_interface::{Disks, holds};
 use super::log_matching::WrittenEntries;
-use super::log_positions::LogShape;
-use super::member_record::{CoreState, InputSummary, MemberRecord, PendingWrite, RunRecord};
+use super::log_positions::LogPositions;
+use super::member_record::{CoreState, InputSummary, MemberRecord, PendingWrite, ProcessRunRecord};
 
 macro_rules! situations {
     ($($(#[doc = $doc:literal])* $name:ident,)*) => {
@@ -177,7 +177,7 @@ impl std::ops::DerefMut for RareSituationCounter {
 
 impl RareSituationCounter {
     /// Records that a member has ordered the removal of the entries from `first` on.
-    pub(super) fn on_entries_removed(&mut self, log: &LogShape, first: LogIndex, before: &CoreState) {
+    pub(super) fn on_entries_removed(&mut self, log: &LogPositions, first: LogIndex, before: &CoreState) {
         self.seen.suffix_truncated += u64::from(before.role != Role::Leader);
         let is_removed = |at: &LogPosition| at.index >= first && log.contains(*at);
         if let Some(at) = self.figure_8.iter().copied().find(is_removed) {
@@ -187,7 +187,7 @@ impl RareSituationCounter {
     }
 
     /// Checks whether the entries that a new leader has inherited are on a majority before it commits one of its own.
-    pub(super) fn look_for_figure_8(&mut self, run: &RunRecord, written: &WrittenEntries, disks: &dyn Disks) {
+    pub(super) fn look_for_figure_8(&mut self, run: &ProcessRunRecord, written: &WrittenEntries, disks: &dyn Disks) {
         let Some(inherited) = run.inherited.filter(|at| !self.figure_8.contains(at)) else { return };
         let own = run.log.position_at(inherited.index.next()).unwrap_or(inherited);
         let configuration = written.configuration(run.log.configurations().last().copied());
@@ -204,7 +204,7 @@ impl RareSituationCounter {
     /// `newest`.
     pub(super) fn on_commit(
         &mut self,
-        run: &RunRecord,
+        run: &ProcessRunRecord,
         written: &WrittenEntries,
         known: LogPosition,
         newest: LogPosition,
@@ -249,7 +249,7 @@ impl RareSituationCounter {
     /// Records a step of a member.
     pub(super) fn on_step(
         &mut self,
-        run: &RunRecord,
+        run: &ProcessRunRecord,
         writes: &VecDeque<PendingWrite>,
         before: &CoreState,
         after: &CoreState,

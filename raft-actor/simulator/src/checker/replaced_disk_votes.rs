@@ -8,9 +8,9 @@ use std::collections::BTreeSet;
 
 use raft_actor::consensus::{Configuration, LogPosition, NodeId};
 
-use super::member_record::RunRecord;
+use super::member_record::ProcessRunRecord;
 use super::violation::{Verdict, ensure};
-use super::{Checker, ClusterHistory};
+use super::{Checker, ClusterRecords};
 
 /// For each server, the configurations in which an earlier disk of it was a voter.
 pub(super) type LostVotingRights = BTreeSet<(NodeId, LogPosition)>;
@@ -24,14 +24,14 @@ impl Checker {
 
     /// Returns the last committed configuration, and the later ones that may still be committed.
     pub(crate) fn configurations(&self) -> impl Iterator<Item = &Configuration> {
-        let ClusterHistory { written, commits, .. } = &self.known;
+        let ClusterRecords { written, commits, .. } = &self.known;
         let committed = written.configurations().rev().find(|at| commits.contains(*at));
         let later = written.configurations().rev().take_while(|at| *at > commits.last());
         std::iter::once(committed).chain(later.map(Some)).map(|at| written.configuration(at))
     }
 }
 
-impl ClusterHistory {
+impl ClusterRecords {
     /// Records that the disk of a server is gone, with the votes that it was given.
     pub(super) fn record_lost_voting_rights(&mut self, id: NodeId) {
         let as_voter = self.written.configurations().filter(|at| self.written.configuration(Some(*at)).is_voter(id));
@@ -39,7 +39,7 @@ impl ClusterHistory {
     }
 
     /// Returns whether the configuration at `at` in this log has given its vote to the present disk of `voter`.
-    fn has_voting_right(&self, voter: NodeId, run: &RunRecord, at: LogPosition) -> bool {
+    fn has_voting_right(&self, voter: NodeId, run: &ProcessRunRecord, at: LogPosition) -> bool {
         let is_purged = |at: &LogPosition| at.index <= run.log.base().index && self.commits.contains(*at);
         let of_log = self.written.configurations().rev().filter(|other| run.log.contains(*other) || is_purged(other));
         let as_voter = |at: &LogPosition| self.written.configuration(Some(*at)).is_voter(voter);
@@ -51,7 +51,7 @@ impl ClusterHistory {
     /// were given no vote. `agrees` says whether the present disk of a voter agrees, and whether a lost one did.
     pub(super) fn check_voting_rights(
         &self,
-        (id, run): (NodeId, &RunRecord),
+        (id, run): (NodeId, &ProcessRunRecord),
         at: Option<LogPosition>,
         decision: &str,
         agrees: impl Fn(NodeId) -> (bool, bool),

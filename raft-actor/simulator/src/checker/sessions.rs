@@ -13,7 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use raft_actor::consensus::{Entry, LogIndex, LogPosition, NodeId, Payload, Term};
 
-use super::ClusterHistory;
+use super::ClusterRecords;
 use super::committed_entries::CommittedLog;
 use super::rare_situations::Situations;
 use super::violation::{Verdict, ensure};
@@ -72,7 +72,7 @@ struct SessionModel {
 
 /// The state of all clients according to the committed log.
 #[derive(Debug, Clone, Default)]
-pub(super) struct SessionTable {
+pub(super) struct ExpectedSessions {
     /// Commands of sessions that are in some log and not known to be committed.
     written: BTreeMap<(LogIndex, Term), SessionHeader>,
     /// Entries in some log that contain a version of commands.
@@ -134,7 +134,7 @@ impl SessionModel {
     }
 }
 
-impl SessionTable {
+impl ExpectedSessions {
     /// Records an entry in a member's log.
     pub(super) fn record_entry(&mut self, entry: &Entry) {
         let Payload::Command(command) = &entry.payload else { return };
@@ -284,7 +284,7 @@ impl SessionTable {
     }
 }
 
-impl ClusterHistory {
+impl ClusterRecords {
     /// Checks that a state machine may apply the command at `position`.
     pub(super) fn check_applied_once(&self, id: NodeId, position: LogPosition) -> Verdict {
         let due = self.sessions.due.get(&position.index);

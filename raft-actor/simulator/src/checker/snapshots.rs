@@ -3,10 +3,10 @@
 use raft_actor::consensus::{LogIndex, LogPosition, NodeId, SnapshotMeta, SnapshotOrder};
 use raft_actor::envelope::SnapshotChunk;
 
-use super::ClusterHistory;
+use super::ClusterRecords;
 use super::disk_interface::{Disks, Durable};
-use super::log_positions::LogShape;
-use super::member_record::{CoreState, MemberRecord, RunRecord, Step};
+use super::log_positions::LogPositions;
+use super::member_record::{CoreState, MemberRecord, ProcessRunRecord, Step};
 use super::violation::{Verdict, ensure};
 
 /// Returns the last entry that the newest durable snapshot of a server covers.
@@ -14,7 +14,7 @@ fn snapshot_position(disks: &dyn Disks, node: NodeId) -> LogPosition {
     disks.disk(node).map_or(LogPosition::ZERO, |disk| disk.snapshot())
 }
 
-impl ClusterHistory {
+impl ClusterRecords {
     /// Returns the committed configurations through `index`, which a snapshot contains.
     pub(super) fn configurations_through(&self, index: LogIndex) -> Vec<LogPosition> {
         let all = self.written.configurations();
@@ -67,7 +67,13 @@ impl ClusterHistory {
     }
 
     /// Checks that a log is replaced only by a durable snapshot, and only if they conflict (Figure 13, rules 6 and 7).
-    pub(super) fn check_log_reset(&self, id: NodeId, log: &LogShape, to: LogPosition, disks: &dyn Disks) -> Verdict {
+    pub(super) fn check_log_reset(
+        &self,
+        id: NodeId,
+        log: &LogPositions,
+        to: LogPosition,
+        disks: &dyn Disks,
+    ) -> Verdict {
         let stored = snapshot_position(disks, id);
         ensure!(
             "purged_is_covered",
@@ -81,7 +87,7 @@ impl ClusterHistory {
     }
 
     /// Checks that no committed entry is lost when a snapshot through `to` replaces the log.
-    pub(super) fn check_discarded_entries(&self, id: NodeId, log: &LogShape, to: LogPosition) -> Verdict {
+    pub(super) fn check_discarded_entries(&self, id: NodeId, log: &LogPositions, to: LogPosition) -> Verdict {
         let is_committed = self.commits.contains(to);
         ensure!("state_machine_safety", id, is_committed, "n{id} begins its log after {to}, which was never committed");
         let end = log.last().index.min(self.commits.last().index);
@@ -131,7 +137,7 @@ impl ClusterHistory {
     pub(super) fn check_installation(
         &self,
         id: NodeId,
-        run: &RunRecord,
+        run: &ProcessRunRecord,
         after: &CoreState,
         snapshot: &SnapshotMeta,
         disks: &dyn Disks,
@@ -171,7 +177,7 @@ impl ClusterHistory {
     }
 
     /// Checks that a state machine does not load a state older than its own.
-    pub(super) fn check_loaded(&self, id: NodeId, member: &mut MemberRecord, index: LogIndex) -> Verdict {
+    pub(super) fn check_load_is_not_older(&self, id: NodeId, member: &mut MemberRecord, index: LogIndex) -> Verdict {
         let Some(run) = &mut member.run else {
             member.loaded = Some(index);
             return Ok(());
@@ -219,7 +225,12 @@ impl ClusterHistory {
     }
 
     /// Checks that the state machine lacks no command when the core is told that a snapshot is loaded.
-    pub(super) fn check_installed(&mut self, id: NodeId, run: &mut RunRecord, position: LogPosition) -> Verdict {
+    pub(super) fn check_state_after_install(
+        &mut self,
+        id: NodeId,
+        run: &mut ProcessRunRecord,
+        position: LogPosition,
+    ) -> Verdict {
         self.situations.snapshot_installed += 1;
         // If the log already continues after the end of the snapshot, the snapshot does not replace it.
         self.situations.appends_overtook_snapshot += u64::from(run.log.last().index > position.index);
@@ -233,7 +244,7 @@ impl ClusterHistory {
     }
 
     /// Checks that a part of a snapshot is sent by a leader from its disk, and was committed.
-    pub(super) fn check_chunk(
+    pub(super) fn check_snapshot_chunk(
         &mut self,
         from: NodeId,
         to: NodeId,

@@ -2,8 +2,8 @@
 
 use raft_actor::consensus::{LogIndex, LogPosition, NodeId};
 
-use super::ClusterHistory;
-use super::member_record::RunRecord;
+use super::ClusterRecords;
+use super::member_record::ProcessRunRecord;
 use super::violation::{Verdict, ensure};
 use crate::durable::PayloadKind;
 
@@ -15,12 +15,12 @@ pub(super) struct AppliedResult {
     response: u64,
 }
 
-impl ClusterHistory {
+impl ClusterRecords {
     /// Checks State Machine Safety: all members apply the same commands in the same order, with the same results.
     pub(super) fn check_applied(
         &mut self,
         id: NodeId,
-        run: &mut RunRecord,
+        run: &mut ProcessRunRecord,
         position: LogPosition,
         command: u64,
         response: u64,
@@ -61,7 +61,7 @@ impl ClusterHistory {
     }
 
     /// Checks a state machine's report to its node that it has applied all commands through `index`.
-    pub(super) fn check_applied_report(&mut self, id: NodeId, run: &mut RunRecord, index: LogIndex) -> Verdict {
+    pub(super) fn check_applied_report(&mut self, id: NodeId, run: &mut ProcessRunRecord, index: LogIndex) -> Verdict {
         if !self.watches_machines {
             return Ok(());
         }

@@ -2,13 +2,13 @@
 
 use raft_actor::consensus::{Effect, LogIndex, LogPosition, NodeId, Raft, ReplicationOrder, Role};
 
-use super::ClusterHistory;
+use super::ClusterRecords;
 use super::disk_interface::Disks;
-use super::member_record::{CoreState, InputSummary, MemberRecord, RunRecord, Step};
+use super::member_record::{CoreState, InputSummary, MemberRecord, ProcessRunRecord, Step};
 use super::snapshots::check_snapshot_order;
 use super::violation::{Verdict, ensure};
 
-impl ClusterHistory {
+impl ClusterRecords {
     /// Checks one step of a member, from `before` to the current state of `raft`.
     pub(super) fn check_step(
         &mut self,
@@ -36,11 +36,11 @@ impl ClusterHistory {
         check_durable_index(step, run, disks)?;
         self.check_vote(step, run)?;
         self.check_lease_promise(step, run, cause, effects)?;
-        Self::check_vote_is_given(step, cause, owes, raft, effects)?;
+        Self::check_no_vote_is_withheld(step, cause, owes, raft, effects)?;
         self.check_input(step, run, cause)?;
         if after.leads() {
             self.check_leader(step, run, raft, disks)?;
-            self.reset_new_peers(run, &before, &after);
+            self.forget_sent_to_new_peers(run, &before, &after);
         }
         let waits_since = member.writes.front().map(|write| write.ordered_at);
         self.check_leadership(step, run, waits_since, raft, effects)?;
@@ -60,7 +60,13 @@ impl ClusterHistory {
         Ok(())
     }
 
-    fn check_effect(&mut self, step: Step<'_>, run: &mut RunRecord, effect: &Effect, disks: &dyn Disks) -> Verdict {
+    fn check_effect(
+        &mut self,
+        step: Step<'_>,
+        run: &mut ProcessRunRecord,
+        effect: &Effect,
+        disks: &dyn Disks,
+    ) -> Verdict {
         let Step { id, before, after } = step;
         match effect {
             Effect::Halt { violation } => {
@@ -143,7 +149,7 @@ impl ClusterHistory {
     }
 
     /// Checks the consequences of the input that caused this step.
-    fn check_input(&mut self, step: Step<'_>, run: &mut RunRecord, cause: InputSummary) -> Verdict {
+    fn check_input(&mut self, step: Step<'_>, run: &mut ProcessRunRecord, cause: InputSummary) -> Verdict {
         let Step { id, after, .. } = step;
         match cause {
             InputSummary::Read(read) | InputSummary::ReadByLease(read) => {
@@ -155,7 +161,7 @@ impl ClusterHistory {
                 Ok(())
             }
             InputSummary::Applied(index) => self.check_applied_report(id, run, index),
-            InputSummary::Proposal { commands } => self.check_proposal(step, run, commands),
+            InputSummary::Proposal { commands } => self.check_uncommitted_limit(step, run, commands),
             InputSummary::Matched { peer, durable } => {
                 run.record_ack(peer, durable);
                 Ok(())
@@ -164,7 +170,7 @@ impl ClusterHistory {
                 run.windows.remove(&peer);
                 Ok(())
             }
-            InputSummary::Installed(position) => self.check_installed(id, run, position),
+            InputSummary::Installed(position) => self.check_state_after_install(id, run, position),
             InputSummary::Heard { term } => {
                 if after.term == term {
                     self.record_lease_promise(id);
@@ -182,7 +188,7 @@ impl ClusterHistory {
 
 /// Checks that a member's term, commit index and applied index never decrease, and that its indexes are in the right
 /// order.
-fn check_monotonic_state(step: Step<'_>, run: &RunRecord) -> Verdict {
+fn check_monotonic_state(step: Step<'_>, run: &ProcessRunRecord) -> Verdict {
     let Step { id, before, after } = step;
     ensure!("term_never_falls", id, after.term >= before.term, "the term of n{id} decreases: {before:?} to {after:?}");
     let is_same_term = after.term == before.term;
@@ -219,7 +225,7 @@ fn check_monotonic_state(step: Step<'_>, run: &RunRecord) -> Verdict {
 }
 
 /// Checks that the entries that a member considers durable are on its disk.
-fn check_durable_index(step: Step<'_>, run: &RunRecord, disks: &dyn Disks) -> Verdict {
+fn check_durable_index(step: Step<'_>, run: &ProcessRunRecord, disks: &dyn Disks) -> Verdict {
     let Step { id, before, after } = step;
     // When a snapshot has just replaced the log, no entry of the new log is durable yet.
     if after.durable == before.durable || after.durable < after.base.index {
@@ -239,7 +245,7 @@ fn check_durable_index(step: Step<'_>, run: &RunRecord, disks: &dyn Disks) -> Ve
 }
 
 /// Checks that an order to replicate entries to a peer names only entries that are in the log.
-fn check_replication_order(step: Step<'_>, run: &RunRecord, order: &ReplicationOrder) -> Verdict {
+fn check_replication_order(step: Step<'_>, run: &ProcessRunRecord, order: &ReplicationOrder) -> Verdict {
     let Step { id, before, after } = step;
     let is_there = run.log.contains(order.prev) && run.log.contains(order.through);
     let is_some = order.prev.index < order.through.index;

@@ -26,9 +26,9 @@ fn write(wal: &mut Wal, index: u64) {
 /// Returns a log with three durable entries and an unsynced fourth, and a reader that has read them. A bit of the first
 /// entry is flipped on the disk. All entries are in one sector, so the page cache has the original content and will
 /// write it again.
-fn flipped_under_a_dirty_page() -> (SimDisk, DiskReaders) {
+fn flipped_under_a_dirty_page() -> (SimDisk, GroupDiskReaders) {
     let disk = SimDisk::new(7);
-    let mut readers = DiskReaders::default();
+    let mut readers = GroupDiskReaders::default();
     readers.add(NODE, &disk);
     let mut wal = open(&disk);
     for index in 1..=3 {
@@ -58,7 +58,7 @@ fn bit_flip_healed_by_dirty_page_is_gone_at_start() {
 
     readers.reread(NODE).expect("it is intact again");
     assert!(!readers.is_damaged(NODE));
-    let last = |readers: &DiskReaders| readers.reader(NODE).expect("it exists").last();
+    let last = |readers: &GroupDiskReaders| readers.reader(NODE).expect("it exists").last();
     assert_eq!(last(&readers), at(4));
     write(&mut wal, 5);
     wal.sync().expect("the disk works");

@@ -33,7 +33,7 @@ pub use self::group_state::{DurableState, PayloadKind, Record, payload_hash};
 pub use self::segment_reader::{RecordPlace, RecordSubject};
 pub use self::snapshots::{DurableSnapshot, SnapshotReader};
 
-use self::segment_reader::{FormatError, GroupStates, SegmentCursor, segment_number};
+use self::segment_reader::{GroupStates, SegmentCursor, SegmentFormatError, segment_number};
 
 /// The error for durable bytes that contradict `docs/internals/DISK_FORMAT.md`.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -47,7 +47,7 @@ pub struct Damage {
     pub what: &'static str,
 }
 
-fn damage_at(path: &Path, (offset, what): FormatError) -> Damage {
+fn damage_at(path: &Path, (offset, what): SegmentFormatError) -> Damage {
     Damage { path: path.to_owned(), offset: offset as u64, what }
 }
 
@@ -113,7 +113,7 @@ impl DurableReader {
         self.groups.values_mut().for_each(DurableState::forget_changes);
         if synced.names {
             let found = self.list_segments();
-            if !self.follow_segments(&found)? {
+            if !self.sync_segment_list(&found)? {
                 self.reread()?;
             }
             return Ok(true);
@@ -136,7 +136,7 @@ impl DurableReader {
         self.groups.clear();
         self.segments.clear();
         let mut found = self.list_segments();
-        self.skip_damaged_segments(&mut found);
+        self.skip_superseded_segments(&mut found);
         if !found.is_empty() && !self.add_segments(&mut found)? {
             return Err(self.segment_gap_error(found.front().expect("the segment that does not follow is still there")));
         }
@@ -199,7 +199,7 @@ impl DurableReader {
     }
 
     /// Removes the segments before one that begins a new log, because they no longer count.
-    fn skip_damaged_segments(&self, found: &mut VecDeque<PathBuf>) {
+    fn skip_superseded_segments(&self, found: &mut VecDeque<PathBuf>) {
         let begins = |path: &PathBuf| {
             let link = self.disk.with_durable(path, |bytes| segment_reader::link_to_previous(path, bytes));
             matches!(link, Some(Ok(link)) if link.previous_end.is_none())
@@ -212,7 +212,7 @@ impl DurableReader {
     /// Updates the reader after segment files were added or deleted. Returns `false` if the log does not continue where
     /// the reader has stopped. That happens after the log was opened again and its last batch was written to a new
     /// segment.
-    fn follow_segments(&mut self, found: &VecDeque<PathBuf>) -> Result<bool, Damage> {
+    fn sync_segment_list(&mut self, found: &VecDeque<PathBuf>) -> Result<bool, Damage> {
         let oldest = found.front();
         let retired =
             self.segments.iter().take_while(|segment| oldest.is_none_or(|oldest| **oldest != *segment.path)).count();

@@ -12,7 +12,7 @@ use super::log_format::{self, GroupCheckpoint, RawRecord, RecordKind, SegmentHea
 pub(super) type GroupStates = BTreeMap<GroupId, DurableState>;
 
 /// The offset of an error in the segment, and its description.
-pub(super) type FormatError = (usize, &'static str);
+pub(super) type SegmentFormatError = (usize, &'static str);
 
 /// Returns the number in the name of a segment, or `None` for other files.
 pub(super) fn segment_number(path: &Path) -> Option<u32> {
@@ -45,7 +45,7 @@ pub struct RecordPlace {
 }
 
 /// Returns the first record of a segment, and the segment's number.
-fn first_record<'a>(path: &Path, bytes: &'a [u8]) -> Result<(RawRecord<'a>, u32), FormatError> {
+fn first_record<'a>(path: &Path, bytes: &'a [u8]) -> Result<(RawRecord<'a>, u32), SegmentFormatError> {
     let number = segment_number(path).ok_or((0, "the file is not a segment"))?;
     let first = record_at(bytes, 0, number).filter(|record| record.kind == RecordKind::Segment && record.batch == 0);
     let first = first.ok_or((0, "the first record is not that of a segment"))?;
@@ -56,7 +56,7 @@ fn first_record<'a>(path: &Path, bytes: &'a [u8]) -> Result<(RawRecord<'a>, u32)
 }
 
 /// Returns how a segment is linked to the previous one.
-pub(super) fn link_to_previous(path: &Path, bytes: &[u8]) -> Result<SegmentHeader, FormatError> {
+pub(super) fn link_to_previous(path: &Path, bytes: &[u8]) -> Result<SegmentHeader, SegmentFormatError> {
     let (first, _) = first_record(path, bytes)?;
     SegmentHeader::decode(first.payload).map_err(|what| (0, what))
 }
@@ -83,7 +83,7 @@ impl SegmentCursor {
         bytes: &[u8],
         groups: &mut GroupStates,
         is_oldest: bool,
-    ) -> Result<Self, FormatError> {
+    ) -> Result<Self, SegmentFormatError> {
         let (first, number) = first_record(path, bytes)?;
         let beginning = SegmentHeader::decode(first.payload).map_err(|what| (0, what))?;
         let mut segment =
@@ -125,7 +125,12 @@ impl SegmentCursor {
     }
 
     /// Reads the records up to `limit`. Stops at a seal: a record that says that there is a next segment.
-    pub(super) fn read(&mut self, bytes: &[u8], limit: usize, groups: &mut GroupStates) -> Result<(), FormatError> {
+    pub(super) fn read(
+        &mut self,
+        bytes: &[u8],
+        limit: usize,
+        groups: &mut GroupStates,
+    ) -> Result<(), SegmentFormatError> {
         while self.end < limit {
             let Some(record) = self.peek_record(bytes).filter(|record| record.kind != RecordKind::Seal) else { break };
             if record.kind != RecordKind::Barrier {
@@ -145,7 +150,7 @@ impl SegmentCursor {
     }
 
     /// Checks that this can be the last segment of an intact log.
-    pub(super) fn check_can_be_last(&self, bytes: &[u8]) -> Result<(), FormatError> {
+    pub(super) fn check_can_be_last(&self, bytes: &[u8]) -> Result<(), SegmentFormatError> {
         if self.peek_record(bytes).is_some_and(|record| record.kind == RecordKind::Seal) {
             return Err((self.end, "a seal announces another segment, but there is none"));
         }

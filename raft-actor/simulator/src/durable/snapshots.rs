@@ -8,7 +8,7 @@ use raft_actor::consensus::{Configuration, GroupId, LogIndex, LogPosition, Term}
 use raft_actor::log_storage::sim_disk::SimDisk;
 use serde::Deserialize;
 
-use super::segment_reader::FormatError;
+use super::segment_reader::SegmentFormatError;
 use super::{Damage, damage_at};
 
 const MAGIC: &[u8; 8] = b"raft-sn\n";
@@ -149,13 +149,13 @@ fn parse_snapshot_name(path: &Path) -> Option<SnapshotName> {
     })
 }
 
-fn u32_at(bytes: &[u8], at: usize) -> Result<u32, FormatError> {
+fn u32_at(bytes: &[u8], at: usize) -> Result<u32, SegmentFormatError> {
     let four = bytes.get(at..at + 4).ok_or((at, "the snapshot ends too early"))?;
     Ok(u32::from_le_bytes(four.try_into().expect("four bytes are four bytes")))
 }
 
 /// Decodes a snapshot, and checks all of its bytes.
-fn decode_snapshot(path: &Path, bytes: &[u8], group: GroupId) -> Result<DurableSnapshot, FormatError> {
+fn decode_snapshot(path: &Path, bytes: &[u8], group: GroupId) -> Result<DurableSnapshot, SegmentFormatError> {
     let name = parse_snapshot_name(path).ok_or((0, "the name of the file is invalid"))?;
     if bytes.len() as u64 != name.size_bytes {
         return Err((bytes.len(), "the snapshot has another length than its name says"));
@@ -171,7 +171,7 @@ fn decode_snapshot(path: &Path, bytes: &[u8], group: GroupId) -> Result<DurableS
             FRAMEWORK => {}
             STATE => state.extend_from_slice(content),
             END => {
-                check_end(bytes, at, content, name)?;
+                check_final_block(bytes, at, content, name)?;
                 if end != bytes.len() {
                     return Err((end, "there is data after the end"));
                 }
@@ -186,7 +186,7 @@ fn decode_snapshot(path: &Path, bytes: &[u8], group: GroupId) -> Result<DurableS
 }
 
 /// Returns the content of the header, and the offset of the first block.
-fn read_header(bytes: &[u8], group: GroupId) -> Result<(HeaderMeta, usize), FormatError> {
+fn read_header(bytes: &[u8], group: GroupId) -> Result<(HeaderMeta, usize), SegmentFormatError> {
     if bytes.get(..8) != Some(MAGIC) {
         return Err((0, "the file is not a snapshot"));
     }
@@ -219,7 +219,7 @@ fn split_state(mut state: Vec<u8>) -> Option<(Vec<u8>, Vec<u8>)> {
 }
 
 /// Returns the kind and the content of the block at `at`, and its end.
-fn read_block(bytes: &[u8], at: usize) -> Result<(u32, &[u8], usize), FormatError> {
+fn read_block(bytes: &[u8], at: usize) -> Result<(u32, &[u8], usize), SegmentFormatError> {
     let length = u32_at(bytes, at + 4)? as usize;
     let kind = u32_at(bytes, at + 8)?;
     let begin = at + BEFORE_BLOCK_BYTES;
@@ -235,7 +235,7 @@ fn read_block(bytes: &[u8], at: usize) -> Result<(u32, &[u8], usize), FormatErro
 }
 
 /// Checks the last block at `at` against the name and the content of the file.
-fn check_end(bytes: &[u8], at: usize, content: &[u8], name: SnapshotName) -> Result<(), FormatError> {
+fn check_final_block(bytes: &[u8], at: usize, content: &[u8], name: SnapshotName) -> Result<(), SegmentFormatError> {
     let told = content.split_first_chunk::<8>().filter(|(_, rest)| rest.len() == 4);
     let (size, _) = told.ok_or((at, "the last block has the wrong length"))?;
     let checksum = crc32fast::hash(&bytes[..at]);

@@ -3,7 +3,7 @@
 use raft_actor::consensus::{GroupId, LogIndex, LogPosition, NodeId};
 use raft_actor::log_storage::sim_disk::SimDisk;
 
-use super::{ClusterChecks, DiskReaders, unreadable_log_violation};
+use super::{ClusterChecks, GroupDiskReaders, unreadable_log_violation};
 use crate::checker::Durable as _;
 use crate::group_lifecycle::GROUPS_MAX;
 use crate::lost_majority::RecoverySource;
@@ -30,7 +30,7 @@ impl ClusterChecks {
         self.trace_event(Some(node), "was recovered", 0);
         let state = &mut *self.lock_state();
         let case = state.group_checks(GroupId::new(1));
-        case.disks = DiskReaders::default();
+        case.disks = GroupDiskReaders::default();
         disks.for_each(|(id, disk)| case.disks.add(id, disk));
         let read = case.disks.follow(node).map(|_| ()).map_err(|damage| unreadable_log_violation(node, &damage));
         let verdict = read.and_then(|()| match (case.disks.reader(node), source) {

@@ -27,7 +27,7 @@ impl<S: StateMachine> Sim<S> {
         let mut earlier = Self::new(setup, std::mem::replace(&mut self.workload, Box::new(no_requests)));
         // The workload only generates the requests, so that its checks concern one cluster.
         earlier.workload_is_over = true;
-        let served = earlier.await_all_serving(limit);
+        let served = earlier.start_all_as_voters(limit);
         std::mem::swap(&mut self.workload, &mut earlier.workload);
         served.map_err(|violation| Violation {
             what: format!("in the earlier cluster, {}", violation.what),
@@ -42,7 +42,7 @@ impl<S: StateMachine> Sim<S> {
     }
 
     /// Starts the servers, and makes all of them voters while clients write.
-    fn await_all_serving(&mut self, limit: Duration) -> Result<(), Violation> {
+    fn start_all_as_voters(&mut self, limit: Duration) -> Result<(), Violation> {
         self.ids().into_iter().for_each(|id| self.start(id));
         for group in 0..self.groups.len() {
             self.with_group(group, |sim| {

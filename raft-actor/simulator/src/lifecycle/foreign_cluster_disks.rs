@@ -25,7 +25,7 @@ const STOPS_WITHIN_US: u64 = 2_500_000;
 
 /// Where the disk of an outsider comes from.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum DiskOrigin {
+pub(crate) enum ForeignDiskOrigin {
     /// From the cluster as it was before a restore or a recovery.
     BeforeRebirth,
     /// From an earlier cluster with the same name and options.
@@ -41,7 +41,7 @@ pub(super) struct ForeignServers {
 }
 
 struct ForeignServer {
-    origin: DiskOrigin,
+    origin: ForeignDiskOrigin,
     /// Observes this server, and ignores its violations.
     checks: ClusterChecks,
     /// The empty disk that the server gets back.
@@ -59,7 +59,7 @@ impl ForeignServers {
         !self.servers.is_empty()
     }
 
-    fn origin(&self, id: NodeId) -> Option<DiskOrigin> {
+    fn origin(&self, id: NodeId) -> Option<ForeignDiskOrigin> {
         self.servers.get(&id).map(|outsider| outsider.origin)
     }
 }
@@ -75,14 +75,14 @@ impl ForeignMessages {
 }
 
 /// Checks that the cores of a server take no message of another history, and passes their steps on.
-struct IsolationCheck {
+struct ForeignMessageCheck {
     node: NodeId,
     crossings: ForeignMessages,
     checks: ClusterChecks,
     next: Arc<dyn Observer>,
 }
 
-impl Observer for IsolationCheck {
+impl Observer for ForeignMessageCheck {
     fn before(&self, group: GroupId, raft: &Raft, input: &Input) {
         if let Input::Received { from, message } = input {
             let is_it = |crossing: &Envelope| {
@@ -111,7 +111,7 @@ impl<S: StateMachine> Sim<S> {
 
     /// Returns whether this server has founded a second cluster alone. It knows no address to connect to.
     pub(crate) fn is_second_founder(&self, id: NodeId) -> bool {
-        self.life.foreign.origin(id) == Some(DiskOrigin::SecondFounder)
+        self.life.foreign.origin(id) == Some(ForeignDiskOrigin::SecondFounder)
     }
 
     /// Records that the operator asks to add a server. Returns whether it is an outsider for which that is new.
@@ -128,7 +128,7 @@ impl<S: StateMachine> Sim<S> {
     /// Returns the observer for the cores of a server.
     pub(crate) fn observer_of(&self, node: NodeId) -> Arc<dyn Observer> {
         let next = self.checks_of(node).observer(node, Arc::clone(&self.node(node).clock));
-        Arc::new(IsolationCheck {
+        Arc::new(ForeignMessageCheck {
             node,
             crossings: self.life.foreign.crossings.clone(),
             checks: self.checks.clone(),
@@ -137,7 +137,7 @@ impl<S: StateMachine> Sim<S> {
     }
 
     /// Puts a disk of another history into a server that was wiped and does not run.
-    pub(crate) fn insert_foreign_disk(&mut self, id: NodeId, origin: DiskOrigin, disk: SimDisk) {
+    pub(crate) fn insert_foreign_disk(&mut self, id: NodeId, origin: ForeignDiskOrigin, disk: SimDisk) {
         self.close_connections_of(id);
         let own_disk = std::mem::replace(&mut self.node_mut(id).disk, disk);
         let outsider = ForeignServer {
@@ -149,7 +149,7 @@ impl<S: StateMachine> Sim<S> {
             was_added: false,
         };
         self.life.foreign.servers.insert(id, outsider);
-        self.situations.first_node_founded_again += u64::from(origin == DiskOrigin::SecondFounder);
+        self.situations.first_node_founded_again += u64::from(origin == ForeignDiskOrigin::SecondFounder);
     }
 
     /// Stops an outsider, and gives it back its empty disk. Returns whether the server was an outsider.
@@ -185,7 +185,7 @@ impl<S: StateMachine> Sim<S> {
 
     /// Records that the introduction of a host has arrived at another one.
     pub(crate) fn on_hello_arrived(&mut self, (from, to): Link) {
-        let is_old = self.life.foreign.origin(from) == Some(DiskOrigin::BeforeRebirth);
+        let is_old = self.life.foreign.origin(from) == Some(ForeignDiskOrigin::BeforeRebirth);
         self.situations.old_member_reached_new_cluster += u64::from(is_old && !self.is_foreign(to));
         if !self.is_second_founder(to) || self.is_foreign(from) {
             return;
@@ -199,7 +199,7 @@ impl<S: StateMachine> Sim<S> {
     }
 
     /// Checks that a second founder stops after a member has reached it.
-    pub(super) fn check_second_founders(&mut self) {
+    pub(super) fn check_second_founders_stop(&mut self) {
         let now_us = self.now_us();
         for (id, founder) in &mut self.life.foreign.servers {
             let node = &self.nodes[node_index(*id)];
@@ -236,7 +236,8 @@ impl<S: StateMachine> Sim<S> {
             | ProcessReport::GroupStopped(_, StopReason::SecondFounding { .. })
             | ProcessReport::Fails(StartError::SecondFounding { .. }) => {
                 // A disk that has failed may not have recorded the stop.
-                let is_news = outsider.origin == DiskOrigin::SecondFounder && !outsider.has_stopped && !has_disk_failed;
+                let is_news =
+                    outsider.origin == ForeignDiskOrigin::SecondFounder && !outsider.has_stopped && !has_disk_failed;
                 outsider.has_stopped |= is_news;
                 self.situations.second_founder_stopped += u64::from(is_news);
             }

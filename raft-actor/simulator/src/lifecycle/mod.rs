@@ -29,9 +29,9 @@ use crate::event_loop::{Sim, SimSetup};
 use crate::faults::{Fault, FaultKind};
 use crate::seeded_rng::Chance;
 
-pub(crate) use foreign_cluster_disks::DiskOrigin;
+pub(crate) use foreign_cluster_disks::ForeignDiskOrigin;
 use foreign_cluster_disks::ForeignServers;
-use restore_and_recovery::ClusterRebuild;
+use restore_and_recovery::RestoreOrRecovery;
 use simulated_operator::Operator;
 
 /// The streams of random numbers for the operator and for the plan of lost disks: see [`Chance::for_purpose`].
@@ -86,11 +86,11 @@ impl LifeEvent {
 }
 
 /// The state of a cluster's life.
-pub(crate) struct Lifecycle {
+pub(crate) struct ClusterLifecycleState {
     chance: Chance,
     operator: Operator,
     foreign: ForeignServers,
-    rebuild: Option<ClusterRebuild>,
+    rebuild: Option<RestoreOrRecovery>,
     /// The disks of the earlier cluster of the same name.
     volumes: BTreeMap<NodeId, SimDisk>,
     /// The servers whose options say that they join, although they are among the founders.
@@ -99,7 +99,7 @@ pub(crate) struct Lifecycle {
     reborn: Option<NodeId>,
 }
 
-impl Lifecycle {
+impl ClusterLifecycleState {
     pub(crate) fn new(seed: u64) -> Self {
         Self {
             chance: Chance::for_purpose(seed, OPERATOR),
@@ -174,7 +174,7 @@ impl<S: StateMachine> Sim<S> {
     }
 
     /// Chooses the hosts and the founders of all groups but the first. No server may have been started yet.
-    pub(crate) fn place_groups(&mut self) {
+    pub(crate) fn choose_group_hosts(&mut self) {
         if !self.setup.life.contains(&LifeEvent::DifferentHosts) {
             return;
         }

@@ -30,14 +30,14 @@ const BACKUPS: &str = "/backups";
 const BACKUP: &str = "/backups/latest";
 
 /// A restore or recovery that is planned or in progress.
-pub(super) struct ClusterRebuild {
-    next: RebuildStep,
+pub(super) struct RestoreOrRecovery {
+    next: RestoreOrRecoveryStep,
     from_us: u64,
     /// Number of voters to which the new cluster grows.
     servers: u64,
 }
 
-enum RebuildStep {
+enum RestoreOrRecoveryStep {
     /// Make a backup. A request for it may be in progress, with the last index that was committed before it.
     BackUp(Option<(LogIndex, OperatorRequest<Backup>)>),
     Restore(Box<BackupFile>),
@@ -46,9 +46,9 @@ enum RebuildStep {
     EndOldCluster(Option<NodeId>),
 }
 
-impl ClusterRebuild {
+impl RestoreOrRecovery {
     pub(super) fn has_happened(&self) -> bool {
-        matches!(self.next, RebuildStep::EndOldCluster(_))
+        matches!(self.next, RestoreOrRecoveryStep::EndOldCluster(_))
     }
 }
 
@@ -56,11 +56,11 @@ impl<S: StateMachine> Sim<S> {
     pub(super) fn plan_rebuild(&mut self, servers: u64) {
         let next = match () {
             () if self.setup.groups > 1 => return,
-            () if self.setup.life.contains(&LifeEvent::Restore) => RebuildStep::BackUp(None),
-            () if self.setup.life.contains(&LifeEvent::Recovery) => RebuildStep::Recover,
+            () if self.setup.life.contains(&LifeEvent::Restore) => RestoreOrRecoveryStep::BackUp(None),
+            () if self.setup.life.contains(&LifeEvent::Recovery) => RestoreOrRecoveryStep::Recover,
             () => return,
         };
-        self.life.rebuild = Some(ClusterRebuild { next, from_us: self.life.chance.between(BEGINS_US), servers });
+        self.life.rebuild = Some(RestoreOrRecovery { next, from_us: self.life.chance.between(BEGINS_US), servers });
     }
 
     /// Takes the next step of the restore or recovery, if it is due.
@@ -71,17 +71,19 @@ impl<S: StateMachine> Sim<S> {
         }
         let Some(rebuild) = self.life.rebuild.take_if(|rebuild| rebuild.from_us <= now_us) else { return Ok(()) };
         let (next, waits) = match rebuild.next {
-            RebuildStep::BackUp(pending) => {
+            RestoreOrRecoveryStep::BackUp(pending) => {
                 let next = self.advance_backup(pending)?;
-                let is_done = matches!(next, RebuildStep::Restore(_));
+                let is_done = matches!(next, RestoreOrRecoveryStep::Restore(_));
                 (next, is_done)
             }
-            RebuildStep::Restore(backup) => (self.rebuild_cluster(Some(&backup))?, true),
-            RebuildStep::Recover if self.checks.voters_min(GROUP) >= VOTERS_MIN => (self.rebuild_cluster(None)?, true),
-            next @ (RebuildStep::Recover | RebuildStep::EndOldCluster(_)) => (next, false),
+            RestoreOrRecoveryStep::Restore(backup) => (self.rebuild_cluster(Some(&backup))?, true),
+            RestoreOrRecoveryStep::Recover if self.checks.voters_min(GROUP) >= VOTERS_MIN => {
+                (self.rebuild_cluster(None)?, true)
+            }
+            next @ (RestoreOrRecoveryStep::Recover | RestoreOrRecoveryStep::EndOldCluster(_)) => (next, false),
         };
         let from_us = if waits { now_us + self.life.chance.between(WAITS_US) } else { now_us };
-        self.life.rebuild = Some(ClusterRebuild { next, from_us, servers: rebuild.servers });
+        self.life.rebuild = Some(RestoreOrRecovery { next, from_us, servers: rebuild.servers });
         Ok(())
     }
 
@@ -89,34 +91,34 @@ impl<S: StateMachine> Sim<S> {
     fn advance_backup(
         &mut self,
         pending: Option<(LogIndex, OperatorRequest<Backup>)>,
-    ) -> Result<RebuildStep, Violation> {
+    ) -> Result<RestoreOrRecoveryStep, Violation> {
         let now_us = self.now_us();
         let Some((committed, mut pending)) = pending else {
             let ids = self.ids();
             let id = *self.life.chance.pick(&ids);
             let Some(backup) = self.handle(id).map(|handle| handle.admin().backup()) else {
-                return Ok(RebuildStep::BackUp(None));
+                return Ok(RestoreOrRecoveryStep::BackUp(None));
             };
             let committed = self.running().iter().map(|seen| seen.applied).max().unwrap_or_default();
-            return Ok(RebuildStep::BackUp(Some((
+            return Ok(RestoreOrRecoveryStep::BackUp(Some((
                 committed,
                 OperatorRequest::new(now_us, async move { backup.await.ok() }),
             ))));
         };
         let Poll::Ready(answer) = pending.poll(now_us) else {
-            return Ok(RebuildStep::BackUp(Some((committed, pending))));
+            return Ok(RestoreOrRecoveryStep::BackUp(Some((committed, pending))));
         };
-        let Some(file) = answer.and_then(store_backup) else { return Ok(RebuildStep::BackUp(None)) };
+        let Some(file) = answer.and_then(store_backup) else { return Ok(RestoreOrRecoveryStep::BackUp(None)) };
         let end = file.info().position;
         if end.index < committed {
             let what = format!("a backup ends at {end}, but {committed} was applied before it was requested");
             return Err(Violation { invariant: "backup_is_complete", node: None, what });
         }
-        Ok(RebuildStep::Restore(Box::new(file)))
+        Ok(RestoreOrRecoveryStep::Restore(Box::new(file)))
     }
 
     /// Stops all servers, and begins a new cluster from a backup or from the disk of a server.
-    fn rebuild_cluster(&mut self, backup: Option<&BackupFile>) -> Result<RebuildStep, Violation> {
+    fn rebuild_cluster(&mut self, backup: Option<&BackupFile>) -> Result<RestoreOrRecoveryStep, Violation> {
         let mut chance = Chance::new(self.life.chance.number());
         // An old member that needs others to be elected cannot send its log to the empty disks that join.
         let needs_others = self.checks.voters_min(GROUP) >= VOTERS_MIN;
@@ -128,7 +130,7 @@ impl<S: StateMachine> Sim<S> {
         };
         let Some(first) = first else {
             ids.into_iter().for_each(|id| self.schedule_restart(id));
-            return Ok(RebuildStep::Recover);
+            return Ok(RestoreOrRecoveryStep::Recover);
         };
         let others = ids.iter().copied().filter(|id| *id != first);
         let (old, empty): (Vec<_>, Vec<_>) =
@@ -145,7 +147,7 @@ impl<S: StateMachine> Sim<S> {
         self.life.reborn = Some(first);
         self.life.joiners.remove(&first);
         ids.into_iter().for_each(|id| self.schedule_restart(id));
-        Ok(RebuildStep::EndOldCluster(stays))
+        Ok(RestoreOrRecoveryStep::EndOldCluster(stays))
     }
 
     /// Restores a backup on an empty disk. The machine loses its power right afterwards.
@@ -169,7 +171,8 @@ impl<S: StateMachine> Sim<S> {
 
     /// Empties the disks of the old members, so that they join the new cluster.
     pub(super) fn end_old_cluster(&mut self) {
-        let Some(ClusterRebuild { next: RebuildStep::EndOldCluster(stays), servers, .. }) = self.life.rebuild.take()
+        let Some(RestoreOrRecovery { next: RestoreOrRecoveryStep::EndOldCluster(stays), servers, .. }) =
+            self.life.rebuild.take()
         else {
             return;
         };

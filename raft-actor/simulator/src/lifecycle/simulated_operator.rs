@@ -8,7 +8,7 @@ use std::time::Duration;
 use raft_actor::StateMachine;
 use raft_actor::consensus::NodeId;
 
-use super::{DiskOrigin, LifeEvent, OperatorRequest};
+use super::{ForeignDiskOrigin, LifeEvent, OperatorRequest};
 use crate::event_loop::Sim;
 
 /// How long a change of the members may take before the operator gets a timeout.
@@ -25,7 +25,7 @@ pub(super) struct Operator {
     grows: BTreeMap<usize, usize>,
     replacement: Option<DiskReplacement>,
     /// The change that each group was asked for.
-    asked: BTreeMap<usize, (OperatorChange, OperatorRequest<()>)>,
+    asked: BTreeMap<usize, (OperatorMemberChange, OperatorRequest<()>)>,
 }
 
 /// A server whose disk is being replaced.
@@ -36,11 +36,11 @@ struct DiskReplacement {
     /// Whether the server creates the groups that it has founded, instead of joining them.
     creates_groups: bool,
     /// The next change in each group that has not given the new disk its vote, and the earliest time for it.
-    due: BTreeMap<usize, (OperatorChange, u64)>,
+    due: BTreeMap<usize, (OperatorMemberChange, u64)>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum OperatorChange {
+enum OperatorMemberChange {
     Grow(NodeId),
     Remove(NodeId),
     Add(NodeId),
@@ -93,11 +93,11 @@ impl<S: StateMachine> Sim<S> {
         let is_mistake = founds || volume.is_some();
         let mistake_until_us = is_mistake.then(|| self.now_us() + self.life.chance.between(MISTAKE_US));
         if let Some(volume) = volume {
-            self.insert_foreign_disk(id, DiskOrigin::EarlierFounding, volume);
+            self.insert_foreign_disk(id, ForeignDiskOrigin::EarlierFounding, volume);
         } else if !founds {
             self.configure_to_join(id);
         } else if is_alone {
-            self.insert_foreign_disk(id, DiskOrigin::SecondFounder, self.node(id).disk.fork());
+            self.insert_foreign_disk(id, ForeignDiskOrigin::SecondFounder, self.node(id).disk.fork());
         }
         let creates_again = !is_mistake && self.setup.groups > 1 && self.life.chance.happens(300_000);
         if creates_again && self.groups.iter().any(|group| group.founders.len() > 1 && group.founders.contains(&id)) {
@@ -120,7 +120,7 @@ impl<S: StateMachine> Sim<S> {
         for group in groups {
             // A learner has forgotten nothing that counted, so it need not be removed.
             let may_count = self.checks.may_be_voter(self.groups[group].id, node);
-            let change = if may_count { OperatorChange::Remove(node) } else { OperatorChange::Add(node) };
+            let change = if may_count { OperatorMemberChange::Remove(node) } else { OperatorMemberChange::Add(node) };
             let is_forgotten = group != first && self.life.chance.happens(700_000);
             let waits_us = if is_forgotten { self.life.chance.between(FORGOTTEN_US) } else { 0 };
             due.insert(group, (change, from_us.max(now_us) + waits_us));
@@ -131,7 +131,7 @@ impl<S: StateMachine> Sim<S> {
 
     /// Looks at the answers, and asks for the next changes.
     pub(super) fn poll_operator(&mut self) {
-        self.check_second_founders();
+        self.check_second_founders_stop();
         self.wipe_misstarted_server();
         for group in 0..self.groups.len() {
             self.with_group(group, Self::advance_group_change);
@@ -176,7 +176,7 @@ impl<S: StateMachine> Sim<S> {
         }
     }
 
-    fn next_change(&mut self) -> Option<OperatorChange> {
+    fn next_change(&mut self) -> Option<OperatorMemberChange> {
         let (place, now_us) = (self.selected, self.now_us());
         if let Some(DiskReplacement { node, due, .. }) = &mut self.life.operator.replacement {
             if !self.groups[place].runs_on(*node) {
@@ -193,30 +193,31 @@ impl<S: StateMachine> Sim<S> {
             self.life.operator.grows.remove(&place);
             self.situations.grown_from_one_node += 1;
         }
-        next.filter(|_| !voters.is_empty() && !self.group().is_over).map(OperatorChange::Grow)
+        next.filter(|_| !voters.is_empty() && !self.group().is_over).map(OperatorMemberChange::Grow)
     }
 
     /// Asks the leader to apply a change to the last committed membership.
-    fn request_change(&mut self, change: OperatorChange) {
+    fn request_change(&mut self, change: OperatorMemberChange) {
         let Some(leader) = self.leader().and_then(|leader| self.handle(leader)) else { return };
         let committed = self.checks.configuration(self.group().id);
         let (mut voters, mut learners): (BTreeSet<_>, BTreeSet<_>) = (committed.voters, committed.learners);
-        let (OperatorChange::Grow(id) | OperatorChange::Remove(id) | OperatorChange::Add(id)) = change;
+        let (OperatorMemberChange::Grow(id) | OperatorMemberChange::Remove(id) | OperatorMemberChange::Add(id)) =
+            change;
         learners.remove(&id);
         match change {
-            OperatorChange::Grow(_) | OperatorChange::Add(_) => voters.insert(id),
-            OperatorChange::Remove(_) => voters.remove(&id),
+            OperatorMemberChange::Grow(_) | OperatorMemberChange::Add(_) => voters.insert(id),
+            OperatorMemberChange::Remove(_) => voters.remove(&id),
         };
         let answer = leader.admin().with_timeout(CHANGE_TIMEOUT).change_membership(self.membership(voters, learners));
-        if change == OperatorChange::Add(id) && self.is_added_for_the_first_time(id) {
+        if change == OperatorMemberChange::Add(id) && self.is_added_for_the_first_time(id) {
             self.situations.old_volume_added += 1;
         }
         let pending = OperatorRequest::new(self.now_us(), async move { answer.await.ok().map(drop) });
         self.life.operator.asked.insert(self.selected, (change, pending));
     }
 
-    fn on_change_done(&mut self, change: OperatorChange) {
-        if let OperatorChange::Add(id) = change
+    fn on_change_done(&mut self, change: OperatorMemberChange) {
+        if let OperatorMemberChange::Add(id) = change
             && self.is_foreign(id)
         {
             let what = format!("n{id} has the disk of another cluster, but was added{}", self.group().group_label());
@@ -224,11 +225,11 @@ impl<S: StateMachine> Sim<S> {
         }
         let Some(DiskReplacement { due, .. }) = &mut self.life.operator.replacement else { return };
         match change {
-            OperatorChange::Grow(_) => {}
-            OperatorChange::Remove(id) => drop(due.insert(self.selected, (OperatorChange::Add(id), 0))),
-            OperatorChange::Add(_) => {
+            OperatorMemberChange::Grow(_) => {}
+            OperatorMemberChange::Remove(id) => drop(due.insert(self.selected, (OperatorMemberChange::Add(id), 0))),
+            OperatorMemberChange::Add(_) => {
                 due.remove(&self.selected);
-                let is_partial = due.values().any(|(change, _)| matches!(change, OperatorChange::Remove(_)));
+                let is_partial = due.values().any(|(change, _)| matches!(change, OperatorMemberChange::Remove(_)));
                 self.situations.new_disk_in_only_some_groups += u64::from(is_partial);
             }
         }

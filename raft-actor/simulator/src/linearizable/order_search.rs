@@ -102,7 +102,10 @@ struct UnansweredOps {
 ///
 /// All other unknown operations can be left out of an explanation, and so can compare-and-swaps that changed nothing.
 /// The operation after them does not depend on them, because its answer would otherwise reveal it.
-fn needed_values(steps: &[AnsweredOp], unknown: &BTreeMap<UnansweredOpEffect, Vec<u64>>) -> BTreeSet<Option<Value>> {
+fn values_needed_from_unanswered(
+    steps: &[AnsweredOp],
+    unknown: &BTreeMap<UnansweredOpEffect, Vec<u64>>,
+) -> BTreeSet<Option<Value>> {
     let mut wanted: BTreeSet<Option<Value>> = steps.iter().map(|step| step.requires).collect();
     loop {
         let before = wanted.len();
@@ -131,7 +134,7 @@ fn has_phantom_value(steps: &[AnsweredOp], unknown: &BTreeMap<UnansweredOpEffect
 /// operation may need.
 pub(super) fn relevant_operations(operations: &[Operation]) -> Vec<Operation> {
     let (steps, unknown) = answered_ops(operations);
-    let wanted = needed_values(&steps.unwrap_or_default(), &unknown);
+    let wanted = values_needed_from_unanswered(&steps.unwrap_or_default(), &unknown);
     let matters = |operation: &&Operation| match operation.outcome {
         Outcome::Done(_) => true,
         Outcome::Failed => false,
@@ -218,7 +221,7 @@ impl LinearizationSearch {
         if by_index.windows(2).any(|pair| steps[pair[0]].index == steps[pair[1]].index) {
             return None; // Two commands have the same position in the log.
         }
-        let wanted = needed_values(&steps, &unknown);
+        let wanted = values_needed_from_unanswered(&steps, &unknown);
         unknown.retain(|effect, _| wanted.contains(&effect.value_after()));
         if has_phantom_value(&steps, &unknown) {
             return None;

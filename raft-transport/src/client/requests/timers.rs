@@ -6,7 +6,7 @@ use raft_actor::envelope::ForwardKind;
 use raft_actor::remote;
 use tokio::time::Instant;
 
-use super::{Destination, PendingRequest, PendingRequests, ResponseWaiter};
+use super::{NextConnectTarget, OutcomeRecipient, PendingRequest, PendingRequests};
 use crate::client::deadline_after;
 use crate::client::error::{RemoteError, WaitingFor};
 
@@ -15,22 +15,22 @@ impl PendingRequests {
     pub(in crate::client) fn on_timer(&mut self, now: Instant) {
         self.alarm = None;
         if self.retry_at.is_some_and(|at| at <= now) {
-            self.requeue_returned();
+            self.requeue_unprocessed();
         }
         self.fail_expired(now);
-        self.leave_if_silent(now);
+        self.switch_node_if_silent(now);
         self.send_keep_alives(now);
         self.check_waiting_reads(now);
         self.schedule_next_wake();
     }
 
     /// Queues the requests again that nodes have returned unprocessed.
-    fn requeue_returned(&mut self) {
+    fn requeue_unprocessed(&mut self) {
         self.retry_at = None;
         self.redirects = 0;
         if std::mem::take(&mut self.leaderless) {
             // The current node knows no leader, but another node may know one.
-            self.destination.get_or_insert(Destination::Elsewhere);
+            self.destination.get_or_insert(NextConnectTarget::Elsewhere);
             self.leave_node();
         }
         for request in std::mem::take(&mut self.parked) {
@@ -77,12 +77,12 @@ impl PendingRequests {
 
     /// Changes the node if it has not answered for a while. A node that is stopped or cut off from the others keeps its
     /// connections open and says nothing.
-    fn leave_if_silent(&mut self, now: Instant) {
+    fn switch_node_if_silent(&mut self, now: Instant) {
         let Some(line) = &self.line else { return };
         let Some(flight) = self.flights.values().next() else { return };
         if deadline_after(self.patience, flight.sent_at.max(line.heard_at)) <= now && self.destination.is_none() {
             self.patience = self.patience.saturating_mul(2);
-            self.destination = Some(Destination::Elsewhere);
+            self.destination = Some(NextConnectTarget::Elsewhere);
             tracing::info!(node = %line.node, "no answer for a while; asking another node");
             // The node has stopped answering, so do not wait for the requests in progress.
             self.on_disconnected(now);
@@ -95,7 +95,7 @@ impl PendingRequests {
             if let Some((client, acknowledged)) = session.begin_keep_alive(now)
                 && let Ok(bytes) = remote::keep_alive(&client, acknowledged)
             {
-                let waiter = ResponseWaiter::KeepAlive { session: *id, client };
+                let waiter = OutcomeRecipient::KeepAlive { session: *id, client };
                 signs.push(PendingRequest::new(
                     ForwardKind::Write,
                     bytes,
@@ -115,7 +115,7 @@ impl PendingRequests {
     fn schedule_next_wake(&mut self) {
         let held = self.sessions.values_mut().filter_map(|session| session.held_mut().iter().map(|r| r.deadline).min());
         let mut earliest: Vec<Instant> = held.collect();
-        earliest.extend(self.sessions.values().filter_map(|session| session.keep_alive_due()));
+        earliest.extend(self.sessions.values().filter_map(|session| session.next_keep_alive_time()));
         earliest.extend(self.queues.iter().flatten().map(|request| request.deadline).min());
         earliest.extend(self.parked.iter().map(|request| request.deadline).min());
         let flying = self.flights.values().flat_map(|flight| flight.requests.iter().flatten());

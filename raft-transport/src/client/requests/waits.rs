@@ -10,7 +10,7 @@ use raft_actor::remote;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
-use super::{Outcome, PendingRequest, PendingRequests, ResponseWaiter};
+use super::{Outcome, OutcomeRecipient, PendingRequest, PendingRequests};
 use crate::client::deadline_after;
 use crate::client::error::RemoteError;
 
@@ -56,7 +56,7 @@ impl PendingRequests {
         self.settled.push((caller, outcome));
     }
 
-    pub(super) fn interrupt_waits(&mut self) {
+    pub(super) fn interrupt_waiting_reads(&mut self) {
         self.settled.extend(std::mem::take(&mut self.waits).into_values().map(|wait| (wait.caller, INTERRUPTED)));
     }
 
@@ -65,30 +65,30 @@ impl PendingRequests {
         while let Some(oldest) = self.waits.first_entry().filter(|oldest| oldest.get().lost_at <= now) {
             self.settled.push((oldest.remove().caller, INTERRUPTED));
         }
-        if self.count == 0 && self.ping_due().is_some_and(|due| due <= now) {
+        if self.count == 0 && self.next_ping_time().is_some_and(|due| due <= now) {
             let (deadline, nobody) = (deadline_after(self.patience.saturating_mul(2), now), oneshot::channel().0);
             let ping = PendingRequest::new(
                 ForwardKind::ReadLocal,
                 remote::encode_ping(),
                 deadline,
-                ResponseWaiter::Caller(nobody),
+                OutcomeRecipient::Caller(nobody),
             );
             // Only a closed client refuses it.
             let _ = self.push(ping, None);
         }
         if !self.waits.is_empty() {
             let later = deadline_after(self.options.patience, now);
-            self.wake_at(self.ping_due().filter(|due| *due > now).unwrap_or(later));
+            self.wake_at(self.next_ping_time().filter(|due| *due > now).unwrap_or(later));
         }
     }
 
-    fn ping_due(&self) -> Option<Instant> {
+    fn next_ping_time(&self) -> Option<Instant> {
         let line = self.line.as_ref().filter(|_| !self.waits.is_empty())?;
         Some(deadline_after(self.options.patience, line.heard_at))
     }
 
     fn schedule_ping(&mut self) {
-        if let Some(due) = self.ping_due() {
+        if let Some(due) = self.next_ping_time() {
             self.wake_at(due);
         }
     }

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 
-use super::leadership::{lone_leader, matched, reply};
+use super::leadership::{matched, reply, unacknowledged_leader};
 use crate::testing::*;
 use crate::*;
 
@@ -34,7 +34,7 @@ fn assert_dropped(mut raft: Raft, from: u64, message: Message, reason: Ignored) 
 
 /// Returns member 1 as the leader of term 1. Both followers have acknowledged its first entry.
 fn leader() -> Raft {
-    let (mut raft, now) = lone_leader();
+    let (mut raft, now) = unacknowledged_leader();
     step(&mut raft, now, Input::Persisted(WriteSeq::new(2)));
     step(&mut raft, now, received(2, matched(1, 1)));
     step(&mut raft, now, received(3, matched(2, 1)));

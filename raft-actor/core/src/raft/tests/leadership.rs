@@ -16,7 +16,7 @@ fn heartbeat(term: u64) -> Message {
 }
 
 /// Returns a leader of term 1 in a cluster of three, and the time of its election. No member has replied to it since.
-pub(super) fn lone_leader() -> (Raft, Time) {
+pub(super) fn unacknowledged_leader() -> (Raft, Time) {
     let mut raft = Raft::new(start(1, [1, 2, 3], &[]));
     let now = raft.next_deadline();
     step(&mut raft, now, Input::Deadline);
@@ -41,7 +41,7 @@ pub(super) fn matched(round: u64, durable: u64) -> Message {
 
 #[test]
 fn candidate_leads_only_after_own_vote_is_durable() {
-    lone_leader();
+    unacknowledged_leader();
 }
 
 /// A follower that hears a leader ignores other candidates and their terms.
@@ -66,7 +66,7 @@ fn transfer_candidate_gets_vote_at_once() {
 
 #[test]
 fn leader_ignores_candidates_only_with_quorum() {
-    let (mut raft, now) = lone_leader();
+    let (mut raft, now) = unacknowledged_leader();
     let later = now.after(Duration::from_millis(99));
     step(&mut raft, later, received(3, request_vote(5, at(1, 1), false)));
     assert_eq!((raft.role(), raft.term()), (Role::Leader, Term::new(1)));
@@ -77,7 +77,7 @@ fn leader_ignores_candidates_only_with_quorum() {
 
 #[test]
 fn quorum_contact_dates_from_send_of_acked_round() {
-    let (mut raft, now) = lone_leader();
+    let (mut raft, now) = unacknowledged_leader();
     let at = |ms| now.after(Duration::from_millis(ms));
     let effects = step(&mut raft, at(10), Input::Deadline);
     let (_, Message::AppendEntries(heartbeat)) = sent(&effects)[0] else { panic!("{effects:?}") };
@@ -94,7 +94,7 @@ fn quorum_contact_dates_from_send_of_acked_round() {
 /// heartbeats.
 #[test]
 fn follower_that_just_acked_needs_no_heartbeat() {
-    let (mut raft, now) = lone_leader();
+    let (mut raft, now) = unacknowledged_leader();
     let at = |ms| now.after(Duration::from_millis(ms));
     let heartbeat = u64::try_from(raft.settings().heartbeat().as_millis()).expect("a short time");
     step(&mut raft, now, Input::Persisted(WriteSeq::new(2)));

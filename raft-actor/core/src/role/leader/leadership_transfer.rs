@@ -50,7 +50,7 @@ impl Leader {
         match self.choose_transfer_target(common, to) {
             Err(refusal) => {
                 if to.is_none() {
-                    self.forget_refusals(common);
+                    self.forget_transfer_refusals(common);
                 }
                 answer(TransferOutcome::Refused(refusal), effects);
             }
@@ -104,7 +104,7 @@ impl Leader {
                 common.transfer = Some(refused);
             }
             Err(refusal) if refused.is_free => {
-                self.forget_refusals(common);
+                self.forget_transfer_refusals(common);
                 refused.end(TransferOutcome::Refused(refusal), effects);
             }
             Ok(_) | Err(_) => {
@@ -117,7 +117,7 @@ impl Leader {
     /// Forgets which voters have refused to take over the leadership, because no other voter is left to ask. The next
     /// transfer asks them again, because their disks may have space by then. A leader that cannot apply the log steps
     /// down instead (`transfer_if_cannot_apply`).
-    fn forget_refusals(&mut self, common: &CommonState) {
+    fn forget_transfer_refusals(&mut self, common: &CommonState) {
         if common.can_apply {
             self.unwilling.clear();
         }

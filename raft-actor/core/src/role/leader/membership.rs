@@ -13,7 +13,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{Leader, NextRole, PeerReplication};
+use super::{Leader, NextRole, ReplicatedPeer};
 use crate::catch_up::CatchUp;
 use crate::common_state::CommonState;
 use crate::progress::Progress;
@@ -90,7 +90,7 @@ impl Leader {
         let is_ready = |id| (!common.checks_presence || (!is_waiting && answers(id))) && self.has_caught_up(common, id);
         let mut next = membership::begin_change(current, wanted, &common.directories, is_ready)?;
         if next.wish.is_some() && !is_waiting {
-            mark_origin(&mut next, origin, common);
+            mark_if_automatic(&mut next, origin, common);
         }
         Ok(next)
     }
@@ -126,7 +126,11 @@ impl Leader {
     }
 
     /// Returns the joint configuration, if all future voters have caught up and enough voters are present.
-    fn joint_if_caught_up(&mut self, common: &mut CommonState, effects: &mut Effects) -> Option<Configuration> {
+    fn joint_configuration_if_ready(
+        &mut self,
+        common: &mut CommonState,
+        effects: &mut Effects,
+    ) -> Option<Configuration> {
         self.measure_catch_up(common);
         // Take the check out, so that its answers are not used later if a future voter has fallen behind.
         let check = self.change.check.take();
@@ -178,7 +182,7 @@ impl Leader {
             // End the joint configuration even if an earlier leader wrote it, because that leader may be gone.
             membership::leave_joint(configuration)
         } else if is_voter {
-            self.joint_if_caught_up(common, effects)
+            self.joint_configuration_if_ready(common, effects)
         } else {
             None
         };
@@ -223,7 +227,7 @@ impl Leader {
 
 /// Records in a configuration that waits for future voters whether a leader has chosen them by itself; see
 /// [`Configuration::awaits_automatic_voters`].
-fn mark_origin(waiting: &mut Configuration, origin: ChangeOrigin, common: &CommonState) {
+fn mark_if_automatic(waiting: &mut Configuration, origin: ChangeOrigin, common: &CommonState) {
     let mut future = Configuration { voters_outgoing: waiting.voters.clone(), ..Configuration::default() };
     future.voters.extend(waiting.future_voters());
     waiting.directories.retain(|id, _| !future.voters.contains(id));
@@ -238,14 +242,14 @@ fn mark_origin(waiting: &mut Configuration, origin: ChangeOrigin, common: &Commo
 /// `last_round` are ignored as outdated.
 pub(super) fn peers(
     common: &CommonState,
-    mut known: Vec<PeerReplication>,
+    mut known: Vec<ReplicatedPeer>,
     last: LogIndex,
     last_round: Round,
-) -> Vec<PeerReplication> {
+) -> Vec<ReplicatedPeer> {
     let others = common.log().configuration().members().into_iter().filter(|id| *id != common.id);
     let peer = |id| match known.iter().position(|peer| peer.id == id) {
         Some(at) => known.swap_remove(at),
-        None => PeerReplication { id, progress: Progress::new(last, last_round, common.now) },
+        None => ReplicatedPeer { id, progress: Progress::new(last, last_round, common.now) },
     };
     others.map(peer).collect()
 }

@@ -20,7 +20,7 @@
 //! know whether its predecessor has done so. If the removal was known to be committed when the new leader was elected,
 //! notifying was the predecessor's task.
 
-use super::{HeartbeatFields, Leader, PeerReplication, send_empty};
+use super::{HeartbeatFields, Leader, ReplicatedPeer, send_empty};
 use crate::common_state::CommonState;
 use crate::progress::Progress;
 use crate::{Effect, Effects, LogIndex, LogPosition, NodeId, Round, Time};
@@ -28,7 +28,7 @@ use crate::{Effect, Effects, LogIndex, LogPosition, NodeId, Round, Time};
 /// A member that was removed.
 #[derive(Debug, Clone)]
 pub(super) struct RemovedMember {
-    pub(super) peer: PeerReplication,
+    pub(super) peer: ReplicatedPeer,
     /// The position of the configuration that removed the member.
     removed_by: LogPosition,
     /// Set once the removal is committed: the number of the first message that told the member so, and when to stop
@@ -37,7 +37,7 @@ pub(super) struct RemovedMember {
 }
 
 impl RemovedMember {
-    fn new(peer: PeerReplication, removed_by: LogPosition) -> Self {
+    fn new(peer: ReplicatedPeer, removed_by: LogPosition) -> Self {
         Self { peer, removed_by, notified: None }
     }
 
@@ -68,7 +68,7 @@ pub(super) fn removed_by_predecessors(common: &CommonState, last: LogIndex) -> V
     let members = log.members_from(common.commit()).into_iter();
     let removed =
         members.filter(|id| *id != common.id && !configuration.is_member(*id) && !has_other_disk(common, *id));
-    let peer = |id| PeerReplication { id, progress: Progress::new(last, Round::ZERO, common.now) };
+    let peer = |id| ReplicatedPeer { id, progress: Progress::new(last, Round::ZERO, common.now) };
     removed.map(|id| RemovedMember::new(peer(id), removed_by)).collect()
 }
 
@@ -94,7 +94,7 @@ impl Leader {
     }
 
     /// Moves the peers that are not in the latest configuration from `known` to the removed members.
-    pub(super) fn track_removed_peers(&mut self, common: &CommonState, known: &mut Vec<PeerReplication>) {
+    pub(super) fn track_removed_peers(&mut self, common: &CommonState, known: &mut Vec<ReplicatedPeer>) {
         let (removed_by, configuration) = (common.log().configured_at(), common.log().configuration());
         // A member that was added again starts with a new replication state. Its replies to messages from before belong
         // to its earlier membership.
@@ -106,7 +106,7 @@ impl Leader {
 
     /// Tells the removed members as soon as their removal is committed. From then on they do not campaign (dissertation
     /// 4.2.2).
-    pub(super) fn report_committed_removals(&mut self, common: &mut CommonState, effects: &mut Effects) {
+    pub(super) fn notify_removed_members(&mut self, common: &mut CommonState, effects: &mut Effects) {
         let until = common.now.after(common.settings.election_timeout_min() * 2);
         let mut all = std::mem::take(&mut self.removed);
         for member in &mut all {
@@ -131,7 +131,7 @@ impl Leader {
     /// Sends the removed members the entries that they lack, up to the configuration that removed them.
     pub(super) fn replicate_to_removed(&mut self, common: &CommonState, effects: &mut Effects) {
         let mut all = std::mem::take(&mut self.removed);
-        for RemovedMember { peer: PeerReplication { id, progress }, removed_by, .. } in &mut all {
+        for RemovedMember { peer: ReplicatedPeer { id, progress }, removed_by, .. } in &mut all {
             while progress.next() <= removed_by.index
                 && let Some(batch) = progress.next_batch(common.log(), &common.settings, common.now)
             {

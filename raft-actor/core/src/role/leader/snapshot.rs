@@ -1,7 +1,7 @@
 //! The sender's side of InstallSnapshot (§7): to which peers a leader sends a snapshot, and which entries it keeps for
 //! them.
 
-use super::{Leader, PeerReplication};
+use super::{Leader, ReplicatedPeer};
 use crate::common_state::CommonState;
 use crate::progress::Progress;
 use crate::{Effect, Effects, LogIndex, NodeId, SnapshotOrder};
@@ -30,7 +30,7 @@ impl Leader {
     /// is being sent a snapshot needs the entries after it, or it would need another snapshot next.
     pub(crate) fn needed_after(&self, common: &CommonState) -> Option<LogIndex> {
         let patience = common.settings.election_timeout_min();
-        let follows = |peer: &&PeerReplication| common.now.since(peer.progress.last_contact()) < patience;
+        let follows = |peer: &&ReplicatedPeer| common.now.since(peer.progress.last_contact()) < patience;
         self.peers.iter().filter(follows).map(|peer| peer.progress.needed_after()).min()
     }
 }

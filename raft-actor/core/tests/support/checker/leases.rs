@@ -6,14 +6,14 @@ use super::{Checker, Verdict};
 
 /// The reads that may use the lease.
 #[derive(Debug, Default)]
-pub(super) struct LeaseChecks {
+pub(super) struct LeaseReadRecords {
     /// A read that may use the lease, and that a member receives in the next step.
     beginning: Option<ReadId>,
     /// The number of reads that were answered by the lease, that is, in the same step that received them.
     served: usize,
 }
 
-impl LeaseChecks {
+impl LeaseReadRecords {
     /// Removes and returns the read by lease that a member receives in the current step, if there is one.
     pub(super) fn take(&mut self) -> Option<ReadId> {
         self.beginning.take()

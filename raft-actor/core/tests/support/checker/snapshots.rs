@@ -18,7 +18,7 @@ impl Checker {
     /// Machine Safety, §5.4.3).
     pub fn check_new_snapshot(&mut self, id: raft_actor_core::NodeId, snapshot: &Snapshot) -> Verdict {
         let position = snapshot.meta.position;
-        self.check_content(id, &snapshot.entries)?;
+        self.check_snapshot_content(id, &snapshot.entries)?;
         ensure!(snapshot.entries.last().is_some(), "n{id} makes an empty snapshot");
         let known = self.snapshots.entry(position).or_insert_with(|| snapshot.clone());
         ensure!(known == snapshot, "n{id} makes another snapshot through {position} than others: {:?}", snapshot.meta);
@@ -27,10 +27,10 @@ impl Checker {
 
     /// Checks that a state machine loads the same state that all others have after the snapshot's last entry.
     pub fn check_loaded_snapshot(&self, id: raft_actor_core::NodeId, snapshot: &Snapshot) -> Verdict {
-        self.check_content(id, &snapshot.entries)
+        self.check_snapshot_content(id, &snapshot.entries)
     }
 
-    fn check_content(&self, id: raft_actor_core::NodeId, entries: &[Entry]) -> Verdict {
+    fn check_snapshot_content(&self, id: raft_actor_core::NodeId, entries: &[Entry]) -> Verdict {
         let applied = self.applied.get(..entries.len());
         ensure!(applied == Some(entries), "n{id} has a snapshot of entries that were never applied");
         Ok(())

@@ -8,7 +8,7 @@ use super::{Checker, Members, Verdict};
 
 /// The requested transfers, and the voters that were told to campaign.
 #[derive(Debug, Default)]
-pub(super) struct TransferChecks {
+pub(super) struct TransferRecords {
     /// The unanswered transfers, each with the member that was asked and its term at that time.
     open: BTreeMap<ProposalId, (NodeId, Term)>,
     /// The voters that were told to campaign, with the term of the message.
@@ -42,7 +42,7 @@ impl Checker {
     }
 
     /// Checks that a leader appends nothing while it hands over its leadership.
-    pub(super) fn check_appends_nothing(&self, leader: NodeId, term: Term) -> Verdict {
+    pub(super) fn check_no_appends_during_transfer(&self, leader: NodeId, term: Term) -> Verdict {
         let open = self.transfers.open.iter().find(|(_, asked)| **asked == (leader, term));
         ensure!(open.is_none(), "n{leader}@{term} appends while it hands over its leadership: {open:?}");
         Ok(())

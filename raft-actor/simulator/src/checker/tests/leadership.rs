@@ -73,7 +73,7 @@ impl ModelCluster {
         self.fake_step(n, &Input::Deadline, &[], |after| after.role = Role::Candidate)
     }
 
-    fn fake_all_election_acts(&mut self, n: u64) -> [Verdict; 3] {
+    fn fake_vote_pre_vote_and_campaign(&mut self, n: u64) -> [Verdict; 3] {
         [self.fake_vote(n), self.fake_pre_vote(n), self.fake_campaign(n)]
     }
 }
@@ -91,12 +91,12 @@ fn leader_staying_with_stuck_disk_is_caught() {
 fn vote_with_stuck_disk_is_caught() {
     let mut world = cluster_with_stuck_disk(2);
     world.advance_time(STALL_MS_MAX * 1_000 - 1);
-    world.fake_all_election_acts(2).into_iter().for_each(Result::unwrap);
+    world.fake_vote_pre_vote_and_campaign(2).into_iter().for_each(Result::unwrap);
     world.advance_time(1);
-    for verdict in world.fake_all_election_acts(2) {
+    for verdict in world.fake_vote_pre_vote_and_campaign(2) {
         assert_violation(verdict, "who_waits_for_its_disk_elects_nobody");
     }
-    world.fake_all_election_acts(3).into_iter().for_each(Result::unwrap);
+    world.fake_vote_pre_vote_and_campaign(3).into_iter().for_each(Result::unwrap);
 }
 
 #[test]
@@ -122,13 +122,13 @@ fn vote_of_wiped_server_is_caught_until_removal() {
     world.crash(3, 0, 0).unwrap();
     world.wipe(3);
     world.start(3).unwrap();
-    for verdict in world.fake_all_election_acts(3) {
+    for verdict in world.fake_vote_pre_vote_and_campaign(3) {
         assert_violation(verdict, "the_wiped_do_not_vote");
     }
     world.cut.push(node(3));
     world.change_members(1, &[1, 2], &[]).unwrap();
     world.deliver_all().unwrap();
-    world.fake_all_election_acts(3).into_iter().for_each(Result::unwrap);
+    world.fake_vote_pre_vote_and_campaign(3).into_iter().for_each(Result::unwrap);
 }
 
 /// A wiped learner has forgotten votes and entries that never counted, so it may become a voter.
@@ -140,7 +140,7 @@ fn wiped_learner_may_be_promoted() {
     world.crash(3, 0, 0).unwrap();
     world.wipe(3);
     world.start(3).unwrap();
-    world.fake_all_election_acts(3).into_iter().for_each(Result::unwrap);
+    world.fake_vote_pre_vote_and_campaign(3).into_iter().for_each(Result::unwrap);
 }
 
 #[test]

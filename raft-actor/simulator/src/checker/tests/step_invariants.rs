@@ -9,7 +9,7 @@ use raft_actor::consensus::{
 
 use super::model_cluster::ModelCluster;
 use super::{assert_violation, at, node};
-use crate::checker::member_record::{CoreState, InputSummary, RunRecord, Step};
+use crate::checker::member_record::{CoreState, InputSummary, ProcessRunRecord, Step};
 use crate::checker::{Checker, Verdict};
 
 fn index(n: u64) -> LogIndex {
@@ -17,7 +17,7 @@ fn index(n: u64) -> LogIndex {
 }
 
 impl ModelCluster {
-    pub(super) fn run(&mut self, n: u64) -> &mut RunRecord {
+    pub(super) fn run(&mut self, n: u64) -> &mut ProcessRunRecord {
         self.checker.members.get_mut(&node(n)).unwrap().run.as_mut().unwrap()
     }
 
