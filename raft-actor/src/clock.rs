@@ -41,7 +41,7 @@ pub trait TimeSource: Send + Sync + 'static {
     fn wake_at(&self, time: Time, waker: &Waker);
 
     /// Returns how long this work takes in the simulation, in addition to the real time that it needs.
-    fn duration_of(&self, work: Work) -> Duration;
+    fn duration_of(&self, work: SimulatedWork) -> Duration;
 
     /// Returns how long the simulated computer has been suspended in total, which [`now`](Self::now) does not show.
     fn suspended(&self) -> Duration {
@@ -57,7 +57,7 @@ pub trait TimeSource: Send + Sync + 'static {
 
 /// Work that takes time on real hardware.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Work {
+pub enum SimulatedWork {
     /// Making the writes to the log durable.
     Sync,
     /// Applying entries to the state machine.
@@ -152,7 +152,7 @@ impl Clock {
     }
 
     /// Returns how long `work` takes in addition to the real time that it needs. Zero except in a simulation.
-    pub(crate) fn duration_of(&self, work: Work) -> Duration {
+    pub(crate) fn duration_of(&self, work: SimulatedWork) -> Duration {
         match &self.source {
             ClockSource::Machine { .. } => Duration::ZERO,
             ClockSource::Given(source) => source.duration_of(work),
@@ -214,3 +214,7 @@ impl Future for Sleep {
         Poll::Pending
     }
 }
+
+/// The former name of [`SimulatedWork`].
+#[doc(hidden)]
+pub use SimulatedWork as Work;

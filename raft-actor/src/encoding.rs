@@ -274,7 +274,7 @@ fn reencodes_equally<T: Serialize>(plain: &[u8], value: &T, read: &T, notes: &Lo
 /// Returns the bytes that members remember of an answer, given its encoding. Members forget clients when the remembered
 /// answers take too many bytes. All members must count the same, and earlier builds store every answer in the plain
 /// form. So an answer in another form is followed by the length of its plain form.
-pub(crate) fn to_remember<T: Encodable>(answer: &mut T, encoded: Result<Bytes, encode::Error>) -> Bytes {
+pub(crate) fn bytes_to_remember<T: Encodable>(answer: &mut T, encoded: Result<Bytes, encode::Error>) -> Bytes {
     let encoded = match encoded {
         Ok(encoded) if encoded.first() != Some(&NOT_PLAIN) => return encoded,
         Ok(encoded) => encoded,
@@ -295,7 +295,7 @@ pub(crate) fn to_remember<T: Encodable>(answer: &mut T, encoded: Result<Bytes, e
     [&encoded[..], &length.to_le_bytes()].concat().into()
 }
 
-/// Returns the size of a remembered answer as all members count it, given the bytes from [`to_remember`].
+/// Returns the size of a remembered answer as all members count it, given the bytes from [`bytes_to_remember`].
 pub(crate) fn accounted_answer_size(remembered: &[u8]) -> u64 {
     match (remembered.first(), remembered.last_chunk()) {
         (Some(&NOT_PLAIN), Some(length)) => u64::from_le_bytes(*length),

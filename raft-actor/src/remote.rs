@@ -9,7 +9,7 @@ use raft_actor_core::GroupId;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-pub use crate::callers::observation::{Observed, Seen, encode_observation, encode_ping};
+pub use crate::callers::observation::{LastSeenAnswer, ObservedAnswer, encode_observation, encode_ping};
 use crate::encoding;
 pub use crate::state_machine::command::Sequence;
 use crate::state_machine::command::{self, SessionHeader};
@@ -105,3 +105,11 @@ pub fn keep_alive(client: &str, acknowledged: u64) -> Result<Bytes, Malformed> {
     command::keep_alive(client, acknowledged, &mut framed).ok_or(Malformed)?;
     Ok(Bytes::from(framed))
 }
+
+#[doc(hidden)]
+#[deprecated(note = "use `ObservedAnswer`")]
+pub type Observed = ObservedAnswer;
+
+#[doc(hidden)]
+#[deprecated(note = "use `LastSeenAnswer`")]
+pub type Seen = LastSeenAnswer;

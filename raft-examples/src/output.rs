@@ -33,12 +33,12 @@ const TRY_AGAIN_AFTER: Duration = Duration::from_millis(10);
 /// for at most two seconds.
 #[derive(Debug)]
 pub struct Output {
-    lines: Lines,
+    lines: LineSender,
 }
 
 /// Puts lines into the queue of an [`Output`]. It never waits and never fails.
 #[derive(Debug, Clone)]
-pub struct Lines {
+pub struct LineSender {
     shared: Arc<OutputState>,
 }
 
@@ -82,7 +82,7 @@ pub fn log_to_stderr(default_filter: &str) -> Output {
         .log_internal_errors(false);
     let lines = output.lines();
     if let (Some(asked), Some(Err(error))) = (&asked, &filter) {
-        lines.say(format_args!(
+        lines.push_line(format_args!(
             "RUST_LOG={asked} cannot be read ({error}); expected something like info or warn,raft_actor=debug. Logging \
              {default_filter}"
         ));
@@ -91,7 +91,7 @@ pub fn log_to_stderr(default_filter: &str) -> Output {
     let (filter, selects) = LogFilter::new(level, targets);
     tracing_subscriber::registry().with(selects).with(layer).init();
     lines.shared.lock_queue().filter = Some(filter);
-    std::panic::set_hook(Box::new(move |panic| lines.say(panic_message(panic))));
+    std::panic::set_hook(Box::new(move |panic| lines.push_line(panic_message(panic))));
     output
 }
 
@@ -117,7 +117,7 @@ impl Output {
     /// missing.
     fn start(name: &str, out: impl Write + Send + 'static, tells_gaps: bool) -> Self {
         let shared = Arc::new(OutputState::default());
-        let lines = Lines { shared: Arc::clone(&shared) };
+        let lines = LineSender { shared: Arc::clone(&shared) };
         let thread = thread::Builder::new().name(name.to_owned());
         if thread.spawn(move || shared.write_to(out, tells_gaps)).is_err() {
             // The thread could not be started, so nothing can be written, and all lines count as dropped.
@@ -127,7 +127,7 @@ impl Output {
     }
 
     /// Returns the queue into which threads put their lines.
-    pub fn lines(&self) -> Lines {
+    pub fn lines(&self) -> LineSender {
         self.lines.clone()
     }
 }
@@ -149,9 +149,9 @@ impl Drop for Output {
     }
 }
 
-impl Lines {
+impl LineSender {
     /// Adds a message to the queue, followed by a new line.
-    pub fn say(&self, message: impl Display) {
+    pub fn push_line(&self, message: impl Display) {
         self.push(format!("{message}\n").into_bytes());
     }
 
@@ -185,7 +185,7 @@ impl Lines {
     }
 }
 
-impl Write for Lines {
+impl Write for LineSender {
     fn write(&mut self, text: &[u8]) -> io::Result<usize> {
         self.push(text.to_vec());
         Ok(text.len())
@@ -196,7 +196,7 @@ impl Write for Lines {
     }
 }
 
-impl MakeWriter<'_> for Lines {
+impl MakeWriter<'_> for LineSender {
     type Writer = Self;
 
     fn make_writer(&self) -> Self {
@@ -266,6 +266,18 @@ fn count_lines(message: &[u8]) -> u64 {
     message.iter().filter(|byte| **byte == b'\n').count() as u64
 }
 
+#[doc(hidden)]
+#[deprecated(note = "use `LineSender`")]
+pub type Lines = LineSender;
+
+#[doc(hidden)]
+impl LineSender {
+    #[deprecated(note = "use `push_line`")]
+    pub fn say(&self, message: impl Display) {
+        self.push_line(message);
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use std::sync::mpsc::{Receiver, Sender, channel};
@@ -301,7 +313,7 @@ mod tests {
         let (output, allow, heard) = output_with_slow_reader();
         let lines = output.lines();
         let long = "x".repeat(WAITING_BYTES_MAX / 4);
-        (0..10).for_each(|number| lines.say(format_args!("{number} {long}")));
+        (0..10).for_each(|number| lines.push_line(format_args!("{number} {long}")));
         let dropped = lines.dropped();
         assert!((5..=7).contains(&dropped), "{dropped}");
         (0..20).for_each(|_| allow.send(()).expect("it listens"));
@@ -319,17 +331,17 @@ mod tests {
         let (output, allow, _) = output_with_slow_reader();
         drop(allow);
         let lines = output.lines();
-        lines.say("one");
-        lines.say("two\nand three");
+        lines.push_line("one");
+        lines.push_line("two\nand three");
         drop(output);
-        lines.say("four");
+        lines.push_line("four");
         assert_eq!(lines.dropped(), 4);
     }
 
     #[test]
     fn exit_flushes_last_lines() {
         let (output, allow, heard) = output_with_slow_reader();
-        (0..100).for_each(|number| output.lines().say(number));
+        (0..100).for_each(|number| output.lines().push_line(number));
         (0..100).for_each(|_| allow.send(()).expect("it listens"));
         drop(output);
         assert_eq!(heard.lock().expect("no panic").lines().count(), 100);

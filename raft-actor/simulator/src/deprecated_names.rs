@@ -5,7 +5,9 @@ use raft_actor::{GroupId, NodeId, StateMachine};
 use crate::checker::Checker;
 use crate::{DiskFaultCounts, ObservedState, Sim, Ticket};
 
-// The former name. A type alias would break `use Heard::*`.
+// Former names. A type alias would break `use Heard::*`.
+#[doc(hidden)]
+pub use crate::KeepUnsynced as Keep;
 #[doc(hidden)]
 pub use crate::Notification as Heard;
 #[doc(hidden)]

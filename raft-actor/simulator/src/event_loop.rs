@@ -8,7 +8,7 @@ use std::time::Duration;
 use raft_actor::consensus::{Message, NodeId};
 use raft_actor::envelope::{Body, Envelope};
 use raft_actor::log_storage::sim_disk::SimDisk;
-use raft_actor::transport::{Credit, Hello, Refusal};
+use raft_actor::transport::{FlowControlCredit, Hello, Refusal};
 use raft_actor::{Settings, StateMachine};
 
 use super::active_faults::{ActiveFaults, ServerFaults};
@@ -277,7 +277,7 @@ impl<S: StateMachine> Sim<S> {
         let seed = self.chance.number();
         let (mut clock, mut disk) = (NodeClock::new(self.time.clone(), seed, SYNC), SimDisk::new(seed));
         if self.setup.work_takes_no_time {
-            (clock, disk) = (clock.with_instant_work(), disk.in_no_time());
+            (clock, disk) = (clock.with_instant_work(), disk.with_instant_syncs());
         }
         let clock = Arc::new(clock);
         self.checks.on_join(id, &disk);
@@ -536,7 +536,7 @@ impl<S: StateMachine> Sim<S> {
         if self.network.arrives_out_of_order(number, link) {
             self.tally.count(FaultKind::Reordering);
         }
-        station.inbound.deliver(envelope, Credit::none());
+        station.inbound.deliver(envelope, FlowControlCredit::none());
     }
 }
 

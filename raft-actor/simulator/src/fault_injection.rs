@@ -480,7 +480,7 @@ impl<S: StateMachine> Sim<S> {
         for id in self.ids() {
             let node = self.node_mut(id);
             node.pauses = 0;
-            node.disk.clear_orders();
+            node.disk.cancel_pending_faults();
             node.disk.set_room(None);
             node.broken = ServerFaults::default();
             node.apply_slowdowns();

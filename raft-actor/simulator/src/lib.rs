@@ -81,7 +81,7 @@ pub use faults::{Fault, FaultFamily, FaultKind, Faults, Tally, UnknownFault};
 pub use invariant_checks::ObservedState;
 pub use lifecycle::LifeEvent;
 pub use message_interception::Transit;
-pub use raft_actor::log_storage::sim_disk::{DiskFaultCounts, Keep};
+pub use raft_actor::log_storage::sim_disk::{DiskFaultCounts, KeepUnsynced};
 pub use script_requests::Ticket;
 pub use seeded_rng::Chance;
 pub use workload::{Call, Return, Workload};

@@ -104,7 +104,7 @@ impl<S: StateMachine> Sim<S> {
     fn recover_server(&mut self, id: NodeId, chance: &mut Chance) -> Result<bool, Violation> {
         let node = self.node(id);
         let (disk, is_sound) = (node.disk.clone(), node.is_intact());
-        disk.clear_orders();
+        disk.cancel_pending_faults();
         disk.set_room(None);
         for _ in 0..chance.between(0..=CRASHES_MAX) {
             disk.kill_process_after(u32::try_from(chance.between(0..=CHANGES_MAX)).expect("it is small"));
@@ -114,7 +114,7 @@ impl<S: StateMachine> Sim<S> {
             if chance.happens(POWER_LOSS_PARTS) {
                 disk.crash_machine();
             }
-            disk.clear_orders();
+            disk.cancel_pending_faults();
         }
         let has_data = self.checks.has_log(id);
         match recover_on(&disk.process(), DATA_DIRECTORY, chance.number()) {

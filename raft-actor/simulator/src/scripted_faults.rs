@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use raft_actor::StateMachine;
 use raft_actor::consensus::NodeId;
-use raft_actor::log_storage::sim_disk::{DiskFaultCounts, Keep};
+use raft_actor::log_storage::sim_disk::{DiskFaultCounts, KeepUnsynced};
 
 use super::event_loop::{SYNC, Sim, node_index};
 use super::faults::FaultKind;
@@ -42,7 +42,7 @@ impl<S: StateMachine> Sim<S> {
     pub fn heal_disk(&mut self, node: impl Into<NodeId>) {
         let node = self.node(node.into());
         node.disk.set_room(None);
-        node.disk.clear_orders();
+        node.disk.cancel_pending_faults();
         node.clock.set_sync_duration(SYNC);
     }
 
@@ -72,7 +72,7 @@ impl<S: StateMachine> Sim<S> {
 
     /// Crashes the machine like [`crash_machine`](Self::crash_machine), but `keep` decides what remains of the unsynced
     /// data.
-    pub fn crash_machine_keeping(&mut self, node: impl Into<NodeId>, keep: Keep) {
+    pub fn crash_machine_keeping(&mut self, node: impl Into<NodeId>, keep: KeepUnsynced) {
         let id = node.into();
         self.node(id).disk.crash_machine_keeping(keep);
         self.checks.trace_event(Some(id), "loses its power", 0);

@@ -272,7 +272,7 @@ impl<S: StateMachine> Sim<S> {
     pub(super) fn handle_reports(&mut self, at: usize) {
         let node = &mut self.nodes[at];
         let id = node.id;
-        if node.process.is_some() && node.disk.has_died_of_order() {
+        if node.process.is_some() && node.disk.was_killed_as_scheduled() {
             node.exit_reason = Some("it died in the middle of a change to its disk".to_owned());
             self.tally.count(FaultKind::Crash);
             return self.restart_failed_process(id);

@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::Waker;
 use std::time::Duration;
 
-use raft_actor::clock::{TimeSource, Work};
+use raft_actor::clock::{SimulatedWork, TimeSource};
 use raft_actor::consensus::Time;
 use rand::rngs::ChaCha8Rng;
 use rand::{RngExt, SeedableRng};
@@ -240,27 +240,27 @@ impl TimeSource for NodeClock {
         self.takes_no_time
     }
 
-    fn duration_of(&self, work: Work) -> Duration {
+    fn duration_of(&self, work: SimulatedWork) -> Duration {
         if self.takes_no_time {
             return Duration::ZERO;
         }
         let state = &mut *self.state();
         match work {
-            Work::Sync | Work::Save => state.syncs += 1,
-            Work::Apply { .. } | Work::Load => state.applies += 1,
+            SimulatedWork::Sync | SimulatedWork::Save => state.syncs += 1,
+            SimulatedWork::Apply { .. } | SimulatedWork::Load => state.applies += 1,
         }
         match work {
-            Work::Sync => {
+            SimulatedWork::Sync => {
                 let duration = state.sync.draw(&mut state.chance);
                 state.synced_at = Time::from_micros(state.at(self.world.now())).after(duration);
                 duration
             }
-            Work::Apply { entries } => {
+            SimulatedWork::Apply { entries } => {
                 state.apply.draw(&mut state.chance) * u32::try_from(entries.min(1000)).expect("a thousand at most")
             }
             // A snapshot syncs a file and its directory. The disk is as slow for them as it is for the log.
-            Work::Save => state.sync.draw(&mut state.chance) * 2,
-            Work::Load => state.apply.draw(&mut state.chance) * 100,
+            SimulatedWork::Save => state.sync.draw(&mut state.chance) * 2,
+            SimulatedWork::Load => state.apply.draw(&mut state.chance) * 100,
         }
     }
 }

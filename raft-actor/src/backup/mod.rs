@@ -53,6 +53,10 @@ mod writer;
 
 pub use error::{BackupError, TakeBackupError};
 pub use file::{BackupFile, BackupInfo};
-pub use restore::{NewCluster, Restored, restore, restore_on};
+pub use restore::{NewCluster, RestoreReport, restore, restore_on};
 pub use stream::Backup;
 pub use writer::BackupWriter;
+
+#[doc(hidden)]
+#[deprecated(note = "use `RestoreReport`")]
+pub type Restored = RestoreReport;

@@ -87,7 +87,7 @@ impl NewCluster {
 /// What [`restore`] has created.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
-pub struct Restored {
+pub struct RestoreReport {
     /// The name of the new cluster.
     pub cluster: String,
     /// The only node of the new cluster.
@@ -113,7 +113,7 @@ pub fn restore(
     backups: &[BackupFile],
     data_dir: impl AsRef<Path>,
     cluster: &NewCluster,
-) -> Result<Restored, BackupError> {
+) -> Result<RestoreReport, BackupError> {
     restore_on(&(Arc::new(HostDisk::default()) as Arc<dyn Disk>), backups, data_dir.as_ref(), cluster)
 }
 
@@ -126,7 +126,7 @@ pub fn restore_on(
     backups: &[BackupFile],
     data_dir: &Path,
     cluster: &NewCluster,
-) -> Result<Restored, BackupError> {
+) -> Result<RestoreReport, BackupError> {
     let plan = plan_new_cluster(backups, cluster)?;
     let mut directory = DataDirectory::begin_restore(Arc::clone(disk), data_dir)?;
     let filled = write_logs_and_snapshots(disk, backups, &directory, &plan, cluster.now).and_then(|()| {
@@ -143,7 +143,7 @@ pub fn restore_on(
 }
 
 /// Determines the new cluster, before anything is written.
-fn plan_new_cluster(backups: &[BackupFile], cluster: &NewCluster) -> Result<Restored, BackupError> {
+fn plan_new_cluster(backups: &[BackupFile], cluster: &NewCluster) -> Result<RestoreReport, BackupError> {
     let together = |what| BackupError::Together { what };
     let first = backups.first().ok_or_else(|| together("there is no backup to restore"))?.info();
     for (at, backup) in backups.iter().enumerate() {
@@ -171,7 +171,7 @@ fn plan_new_cluster(backups: &[BackupFile], cluster: &NewCluster) -> Result<Rest
     if continues_above.get() > ABOVE_MAX {
         return Err(together("the index to continue above must not be higher than 2^59"));
     }
-    Ok(Restored { cluster: name, node: cluster.node, address, continues_above })
+    Ok(RestoreReport { cluster: name, node: cluster.node, address, continues_above })
 }
 
 /// Writes the logs and the snapshots.
@@ -179,7 +179,7 @@ fn write_logs_and_snapshots(
     disk: &Arc<dyn Disk>,
     backups: &[BackupFile],
     directory: &DataDirectory,
-    plan: &Restored,
+    plan: &RestoreReport,
     now: Option<SystemTime>,
 ) -> Result<(), BackupError> {
     let covered: Vec<SnapshotMeta> = backups.iter().map(|backup| restored_snapshot_meta(backup, plan, now)).collect();
@@ -214,7 +214,7 @@ fn write_logs_and_snapshots(
 
 /// Returns what the restored snapshot covers: the last entry of the backup and the indexes that are left out after it,
 /// in a term of the new cluster and with the new node as the only member.
-fn restored_snapshot_meta(backup: &BackupFile, plan: &Restored, now: Option<SystemTime>) -> SnapshotMeta {
+fn restored_snapshot_meta(backup: &BackupFile, plan: &RestoreReport, now: Option<SystemTime>) -> SnapshotMeta {
     let info = backup.info();
     let term = term_above(info.position.term, now);
     let position = LogPosition::new(term, info.position.index.max(plan.continues_above));

@@ -76,7 +76,7 @@ impl AnswerSink {
         }
     }
 
-    /// Returns the encoded query of the next caller, if that asks for an [`Observed`](observation::Observed) answer.
+    /// Returns the encoded query of the next caller, if that asks for an [`ObservedAnswer`](observation::ObservedAnswer) answer.
     pub(crate) fn next_observed_query(&mut self) -> Option<Bytes> {
         let segment = self.segments.front()?;
         match &segment.callers {

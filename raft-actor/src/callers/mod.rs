@@ -27,7 +27,7 @@ pub use membership_error::MembershipError;
 pub use permits::QueueLimits;
 pub use snapshot_error::TakeSnapshotError;
 pub use stop_reason::StopReason;
-pub(crate) use stop_reason::second_founding;
+pub(crate) use stop_reason::second_founding_message;
 pub use transfer_error::TransferError;
 
 pub(crate) use answers::AnswerSink;

@@ -15,12 +15,12 @@ use crate::clock::millis;
 
 /// A query follows. It is answered at once.
 const READ: [u8; 2] = [0xc1, 0x80];
-/// A [`Seen`] and a query follow. It is answered when the answer has changed.
+/// A [`LastSeenAnswer`] and a query follow. It is answered when the answer has changed.
 const WAIT: [u8; 2] = [0xc1, 0x81];
 
 /// An encoded answer to a query, and the state that gave it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Observed {
+pub struct ObservedAnswer {
     answer: Bytes,
     index: LogIndex,
     time_ms: u64,
@@ -29,14 +29,14 @@ pub struct Observed {
 
 /// What the caller of a waiting read has seen. It waits for another answer, from a state that is not older.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Seen {
+pub struct LastSeenAnswer {
     pub(crate) index: LogIndex,
     /// A hash of the encoded answer, or 0 if the caller has seen no answer to this query. If builds hash differently, a
     /// caller gets the same answer once more.
     pub(crate) fingerprint: u64,
 }
 
-impl Observed {
+impl ObservedAnswer {
     /// Returns the answer of the state at this index and log time.
     pub fn new(answer: Bytes, index: LogIndex, time: Duration) -> Self {
         Self { fingerprint: fingerprint(&answer), answer, index, time_ms: millis(time) }
@@ -63,8 +63,8 @@ impl Observed {
     }
 
     /// Returns what a caller passes to wait for the next answer.
-    pub fn seen(&self) -> Seen {
-        Seen { index: self.index, fingerprint: self.fingerprint }
+    pub fn seen(&self) -> LastSeenAnswer {
+        LastSeenAnswer { index: self.index, fingerprint: self.fingerprint }
     }
 
     /// Replaces the encoded answer, for a client that wraps the answers of another one.
@@ -74,7 +74,7 @@ impl Observed {
     }
 }
 
-impl Seen {
+impl LastSeenAnswer {
     /// Returns the index of the state that the caller has seen.
     pub fn index(&self) -> LogIndex {
         self.index
@@ -102,19 +102,19 @@ pub(crate) enum ObservedReads {}
 
 impl RequestKind for ObservedReads {
     type Input = Bytes;
-    type Output = Observed;
+    type Output = ObservedAnswer;
     type Error = ReadError;
 }
 
-/// Encodes the request for an [`Observed`] answer to an encoded query.
+/// Encodes the request for an [`ObservedAnswer`] answer to an encoded query.
 ///
 /// Without `seen`, send it as a read. With `seen`, send it as a local read, in a message that has only such requests. The
 /// node then holds it until the answer has changed. It answers `None` after [`HOLD_MAX`](crate::remote::HOLD_MAX), and an
 /// error as soon as it has lost its leader or stops.
-pub fn encode_observation(query: &[u8], seen: Option<Seen>) -> Bytes {
+pub fn encode_observation(query: &[u8], seen: Option<LastSeenAnswer>) -> Bytes {
     match seen {
         None => [&READ[..], query].concat().into(),
-        Some(Seen { index, fingerprint }) => {
+        Some(LastSeenAnswer { index, fingerprint }) => {
             [&WAIT[..], &index.get().to_le_bytes(), &fingerprint.to_le_bytes(), query].concat().into()
         }
     }
@@ -135,9 +135,9 @@ pub(crate) fn is_wait(request: &[u8]) -> bool {
 }
 
 /// Returns what the caller of a waiting request has seen, and its query.
-pub(crate) fn decode_wait(request: &[u8]) -> Option<(Seen, &[u8])> {
+pub(crate) fn decode_wait(request: &[u8]) -> Option<(LastSeenAnswer, &[u8])> {
     let (mut seen, query) = request.strip_prefix(&WAIT)?.split_at_checked(16)?;
-    Some((Seen { index: LogIndex::new(seen.get_u64_le()), fingerprint: seen.get_u64_le() }, query))
+    Some((LastSeenAnswer { index: LogIndex::new(seen.get_u64_le()), fingerprint: seen.get_u64_le() }, query))
 }
 
 #[cfg(test)]
@@ -147,7 +147,7 @@ mod tests {
 
     #[test]
     fn requests_and_answers_have_their_documented_bytes() {
-        let seen = Seen { index: LogIndex::new(7), fingerprint: 9 };
+        let seen = LastSeenAnswer { index: LogIndex::new(7), fingerprint: 9 };
         let wait = encode_observation(b"q", Some(seen));
         assert_eq!(wait, b"\xc1\x81\x07\0\0\0\0\0\0\0\x09\0\0\0\0\0\0\0q"[..]);
         assert_eq!(decode_wait(&wait), Some((seen, &b"q"[..])));
@@ -155,7 +155,7 @@ mod tests {
         let read = encode_observation(b"\xc0", None);
         assert_eq!((&read[..], decode_read(&read)), (&b"\xc1\x80\xc0"[..], Some(Bytes::from_static(b"\xc0"))));
         assert!(decode::<()>(&read).is_err(), "a build without waiting reads refuses it");
-        let observed = Observed { answer: "a".into(), index: seen.index, time_ms: 8, fingerprint: 9 };
+        let observed = ObservedAnswer { answer: "a".into(), index: seen.index, time_ms: 8, fingerprint: 9 };
         let bytes = b"\x84\xa6answer\xc4\x01a\xa5index\x07\xa7time_ms\x08\xabfingerprint\x09";
         assert_eq!(encode_to_bytes(&observed).unwrap(), bytes[..]);
     }

@@ -49,7 +49,7 @@ pub enum StopReason {
     },
     /// The node has begun a cluster of its own, on an empty directory or on an older copy of its directory, although it
     /// is a member of an existing one. It does not start on this directory again.
-    #[error("{}", second_founding(*member))]
+    #[error("{}", second_founding_message(*member))]
     SecondFounding {
         /// A member of the existing cluster.
         member: NodeId,
@@ -63,7 +63,7 @@ pub enum StopReason {
 }
 
 /// Returns the explanation for a node that has founded a second cluster. `member` belongs to the existing one.
-pub(crate) fn second_founding(member: NodeId) -> String {
+pub(crate) fn second_founding_message(member: NodeId) -> String {
     format!(
         "it has founded a new cluster on an empty directory or on an older copy, but it is a member of an existing one, as \
          node {member} is. The existing cluster has nothing that was written here. If the right volume is only missing, \

@@ -178,7 +178,7 @@ impl WaitingCallers {
         }
         kept.push(from..len);
         kept.retain(|run| !run.is_empty());
-        self.only(kept).collect()
+        self.keep_positions(kept).collect()
     }
 
     /// Fails the callers whose deadline has passed, and returns their positions in ascending order.
@@ -260,13 +260,13 @@ impl WaitingCallers {
                 },
             }
         }
-        forwarded.retry = part.only(again).map(|(place, waiting)| (first + place, waiting)).collect();
+        forwarded.retry = part.keep_positions(again).map(|(place, waiting)| (first + place, waiting)).collect();
         forwarded
     }
 
     /// Returns the callers at these positions, with consecutive ones together in one `WaitingCallers`. All others have been
     /// answered.
-    fn only(mut self, places: Vec<Range<usize>>) -> impl Iterator<Item = (usize, Self)> {
+    fn keep_positions(mut self, places: Vec<Range<usize>>) -> impl Iterator<Item = (usize, Self)> {
         let mut at = 0;
         let mut kept = Vec::with_capacity(places.len());
         for run in places {

@@ -73,7 +73,7 @@ where
 {
     let (idle_turn, mut loops) = (Mutex::new(()), Vec::new());
     for _ in 0..options.concurrency {
-        loops.push(one_at_a_time(&client, worker.clone(), &options, &idle_turn));
+        loops.push(run_delivery_loop(&client, worker.clone(), &options, &idle_turn));
     }
     try_join_all(loops).await?;
     tracing::warn!(outbox = std::any::type_name::<M>(), "the worker has stopped, so this delivery ends");
@@ -82,7 +82,7 @@ where
 
 /// Of the loops without a message, only the one with the `idle_turn` waits and claims. Otherwise each would write a
 /// command for every new message.
-async fn one_at_a_time<S, C, M>(
+async fn run_delivery_loop<S, C, M>(
     client: &C,
     worker: Recipient<Delivery<M>>,
     options: &DeliveryOptions,

@@ -11,7 +11,7 @@ use raft_actor_core::LogIndex;
 
 use super::RaftClient;
 use super::waiting_read::{decode_answer, encode_query, next_answer};
-use crate::callers::observation::Seen;
+use crate::callers::observation::LastSeenAnswer;
 use crate::collections::{Compacted, FeedEvent, FeedPage};
 use crate::messages::HandlesQuery;
 
@@ -37,7 +37,7 @@ where
     Q: Message<Result = FeedPage<E>> + 'static,
     E: Send + 'static,
 {
-    let pages = try_unfold((after, None), move |(after, mut seen): (LogIndex, Option<Seen>)| {
+    let pages = try_unfold((after, None), move |(after, mut seen): (LogIndex, Option<LastSeenAnswer>)| {
         let (client, query) = (client.clone(), encode_query::<S, C::ReadError>(S::wrap_query(query(after))));
         async move {
             let query = query.map_err(FollowError::Read)?;

@@ -9,7 +9,7 @@ use futures_core::future::BoxFuture;
 use futures_core::stream::BoxStream;
 use raft_actor_core::LogIndex;
 
-use crate::callers::observation::{Observed, Seen};
+use crate::callers::observation::{LastSeenAnswer, ObservedAnswer};
 use crate::callers::{ReadError, WriteError};
 use crate::collections::{AskOutbox, Delivery, FeedEvent, FeedPage, OutboxStep};
 use crate::messages::{HandlesCommand, HandlesQuery};
@@ -43,7 +43,11 @@ pub trait RaftClient<S: StateMachine>: Clone + Send + Sync + 'static {
     /// The step from which all waiting reads are made; applications use [`wait_for`](Self::wait_for). Without `seen`, it
     /// answers an encoded query linearizably. With `seen`, it waits until the answer is another one, and never gives
     /// that of an older state. It may also return the same answer again, for example after a failover.
-    fn observe(&self, query: Bytes, seen: Option<Seen>) -> BoxFuture<'static, Result<Observed, Self::ReadError>>;
+    fn observe(
+        &self,
+        query: Bytes,
+        seen: Option<LastSeenAnswer>,
+    ) -> BoxFuture<'static, Result<ObservedAnswer, Self::ReadError>>;
 
     /// Waits on this client's clock, which is virtual in a simulation. Otherwise it needs a tokio runtime with timers.
     fn sleep(&self, duration: Duration) -> BoxFuture<'static, ()>;

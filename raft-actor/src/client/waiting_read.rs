@@ -4,7 +4,7 @@ use bytes::Bytes;
 use raft_actor_core::LogIndex;
 
 use super::{RaftClient, RequestError};
-use crate::callers::observation::{Observed, Seen};
+use crate::callers::observation::{LastSeenAnswer, ObservedAnswer};
 use crate::encoding::{decode, encode_request, write_to_exact_buffer};
 use crate::state_machine::{Stamped, StateMachine};
 
@@ -16,7 +16,7 @@ pub(super) fn encode_query<S: StateMachine, E: RequestError>(query: S::Query) ->
 }
 
 pub(super) fn decode_answer<S: StateMachine, T, E: RequestError>(
-    observed: &Observed,
+    observed: &ObservedAnswer,
     unwrap: ExtractResult<S, T>,
 ) -> Result<T, E> {
     decode(observed.answer()).ok().and_then(unwrap).ok_or_else(|| E::malformed(false))
@@ -26,8 +26,8 @@ pub(super) fn decode_answer<S: StateMachine, T, E: RequestError>(
 pub(super) async fn next_answer<S: StateMachine, C: RaftClient<S>>(
     client: &C,
     query: &Bytes,
-    mut seen: Option<Seen>,
-) -> Result<Observed, C::ReadError> {
+    mut seen: Option<LastSeenAnswer>,
+) -> Result<ObservedAnswer, C::ReadError> {
     loop {
         let observed = client.observe(query.clone(), seen).await?;
         if seen.replace(observed.seen()).is_none_or(|before| before.fingerprint != observed.seen().fingerprint) {

@@ -200,7 +200,7 @@ fn bytes_of_extended_encodings_are_stable() {
     // A remembered answer, followed by its length in plain MessagePack.
     let mut answer = Some(None::<u8>);
     let encoded = encode_answer(&mut answer);
-    let remembered = to_remember(&mut answer, encoded);
+    let remembered = bytes_to_remember(&mut answer, encoded);
     assert_eq!(remembered, [&marked[..], &[1, 0, 0, 0, 0, 0, 0, 0]].concat());
     assert_eq!((accounted_answer_size(&remembered), decode(&remembered).unwrap()), (1, answer));
 }
@@ -209,7 +209,7 @@ fn bytes_of_extended_encodings_are_stable() {
 fn unreadable_answer_keeps_its_released_size() {
     let mut answer = Internal::Struct { value: 1_u128 };
     let encoded = encode_answer(&mut answer);
-    let remembered = to_remember(&mut answer, encoded);
+    let remembered = bytes_to_remember(&mut answer, encoded);
     assert_eq!(accounted_answer_size(&remembered), rmp_serde::to_vec_named(&answer).unwrap().len() as u64);
     assert!(decode::<Internal<u128>>(&remembered).is_err());
 }

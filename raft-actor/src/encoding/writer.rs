@@ -114,8 +114,8 @@ impl<'a, S: Serializer> LossDetector<'a, S> {
     }
 
     #[inline]
-    fn watch_element<'v, T: ?Sized>(&self, value: &'v T) -> Result<WatchedElement<'v, 'a, T>, S::Error> {
-        Ok(WatchedElement { value, notes: self.notes, depth: self.child_depth()? })
+    fn watch_element<'v, T: ?Sized>(&self, value: &'v T) -> Result<LossCheckedElement<'v, 'a, T>, S::Error> {
+        Ok(LossCheckedElement { value, notes: self.notes, depth: self.child_depth()? })
     }
 
     fn write_nil(self) -> Result<S::Ok, S::Error> {
@@ -143,13 +143,13 @@ impl Serialize for TwoByteBinary {
 }
 
 /// An element or field. rmp-serde calls its `serialize` with a serializer, which is then wrapped as well.
-struct WatchedElement<'v, 'a, T: ?Sized> {
+struct LossCheckedElement<'v, 'a, T: ?Sized> {
     value: &'v T,
     notes: &'a LossyConstructs,
     depth: u16,
 }
 
-impl<T: Serialize + ?Sized> Serialize for WatchedElement<'_, '_, T> {
+impl<T: Serialize + ?Sized> Serialize for LossCheckedElement<'_, '_, T> {
     #[inline]
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         self.value.serialize(LossDetector { inner: serializer, notes: self.notes, depth: self.depth, somes: 0 })
@@ -303,7 +303,7 @@ macro_rules! watch_parts {
 
             $(#[inline]
             fn $method<T: Serialize + ?Sized>(&mut self, $($key: &'static str,)? value: &T) -> Result<(), C::Error> {
-                self.inner.$method($($key,)? &WatchedElement { value, notes: self.notes, depth: self.depth })
+                self.inner.$method($($key,)? &LossCheckedElement { value, notes: self.notes, depth: self.depth })
             })+
 
             #[inline]

@@ -250,7 +250,7 @@ impl Serialize for Event {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         /// The JSON object of an event. The event's name comes first, to help people who read the lines.
         #[derive(Serialize)]
-        struct Line<'a> {
+        struct EventJson<'a> {
             event: &'static str,
             node: NodeId,
             group: GroupId,
@@ -260,7 +260,8 @@ impl Serialize for Event {
             kind: &'a EventKind,
         }
         let Self { node, group, term, at, kind } = self;
-        let line = Line { event: self.name(), node: *node, group: *group, term: *term, at_us: at.as_micros(), kind };
+        let line =
+            EventJson { event: self.name(), node: *node, group: *group, term: *term, at_us: at.as_micros(), kind };
         line.serialize(serializer)
     }
 }

@@ -11,7 +11,7 @@ use tokio::sync::oneshot;
 use super::admin::wait_for_answer;
 use super::queue::TypeErasedQueue;
 use super::{DirectRequest, RaftHandle, ReadError, WriteBatch, WriteError};
-use crate::callers::observation::{Observed, ObservedReads, Seen};
+use crate::callers::observation::{LastSeenAnswer, ObservedAnswer, ObservedReads};
 use crate::callers::permits::RequestCountAndBytes;
 use crate::callers::{Failure, RequestKind, WaitingCallers};
 use crate::client::RaftClient;
@@ -31,7 +31,11 @@ impl<S: StateMachine> RaftClient<S> for RaftHandle<S> {
         Box::pin(Self::read(self, query))
     }
 
-    fn observe(&self, query: Bytes, seen: Option<Seen>) -> BoxFuture<'static, Result<Observed, ReadError>> {
+    fn observe(
+        &self,
+        query: Bytes,
+        seen: Option<LastSeenAnswer>,
+    ) -> BoxFuture<'static, Result<ObservedAnswer, ReadError>> {
         let raft = self.clone();
         Box::pin(async move {
             if let Some(seen) = seen {

@@ -43,7 +43,7 @@ pub use gateway::{Ask, Call, Gateway, Read, Write};
 pub use majority::CanStopError;
 pub use raft_handle::{PendingRead, PendingWrite, PendingWrites, RaftHandle};
 pub use session::{Session, SessionWrite};
-pub use status::{CannotApply, JoiningNode, MembershipStatus, PeerStatus, Status};
+pub use status::{JoiningNode, MembershipStatus, PeerStatus, Status, UndecodableEntry};
 pub use status_watch::StatusWatch;
 pub use transfer::Leadership;
 
@@ -65,3 +65,7 @@ pub(crate) use snapshot::{RequestSnapshot, RequestSnapshotFile};
 pub(crate) use transfer::{
     TransferLeadership, decode_request as decode_transfer, encode as encode_transfer, from_wire as transfer_from_wire,
 };
+
+#[doc(hidden)]
+#[deprecated(note = "use `UndecodableEntry`")]
+pub type CannotApply = UndecodableEntry;

@@ -39,7 +39,7 @@ pub struct Status {
     pub damaged: bool,
     /// The committed entry that this node's build cannot decode, if there is one. The node's state machine then applies
     /// nothing any more. Such a node still votes and stores the log, but it does not lead. See docs/operate/UPGRADING.md.
-    pub cannot_apply: Option<CannotApply>,
+    pub cannot_apply: Option<UndecodableEntry>,
     /// Whether this node was removed from the group, as far as it knows. A node that was away learns this from other members
     /// within a few seconds.
     pub was_removed: bool,
@@ -120,14 +120,14 @@ impl JoiningNode {
 /// A committed entry that this node's build cannot decode.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[non_exhaustive]
-pub struct CannotApply {
+pub struct UndecodableEntry {
     /// The index of the entry.
     pub index: LogIndex,
     /// The error of the decoder.
     pub reason: Arc<str>,
 }
 
-impl CannotApply {
+impl UndecodableEntry {
     pub(crate) fn new(index: LogIndex, reason: Arc<str>) -> Self {
         Self { index, reason }
     }
@@ -205,7 +205,7 @@ impl Status {
     pub(crate) fn refresh(
         &mut self,
         raft: &Raft,
-        cannot_apply: Option<&CannotApply>,
+        cannot_apply: Option<&UndecodableEntry>,
         commands_version: u32,
         now: Time,
     ) {

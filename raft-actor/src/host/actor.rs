@@ -18,7 +18,7 @@ use super::threads::{JOIN_MAX, OwnedThreads};
 use crate::clock::Clock;
 use crate::handle::disk_check::DiskCheck;
 use crate::handle::{HostShutdownHandle, StopReason};
-use crate::log_storage::{CloseLog, ForgetLogClient, LogCounters, LogReader, LogStorageActor, LogWriter};
+use crate::log_storage::{CloseLog, ForgetLogReplyRecipients, LogCounters, LogReader, LogStorageActor, LogWriter};
 use crate::node::{Alarm, GroupStopped, MembersChanged, RaftNode, StopNode, Timer};
 use crate::observer::Observer;
 use crate::scheduler::WakeScheduler;
@@ -164,7 +164,7 @@ impl Handler<GroupStopped> for HostActor {
     fn handle(&mut self, GroupStopped { group, reason }: GroupStopped, ctx: &mut Context<Self>) {
         let Some(running) = self.groups.get(&group) else { return };
         self.inbound.groups.remove(&group);
-        self.storage.do_send(ForgetLogClient(group));
+        self.storage.do_send(ForgetLogReplyRecipients(group));
         running.snapshots.close();
         let (mut machine, clock) = (running.machine.clone(), self.resources.clock.clone());
         let dropped = async move {
@@ -308,12 +308,12 @@ impl Drop for HostActor {
 }
 
 /// Keeps the host running. All handles share it, and dropping the last one stops the host.
-pub(super) struct HostKeepAlive {
+pub(super) struct HostLifetimeGuard {
     pub(super) host: Addr<HostActor>,
     pub(super) stopped: watch::Receiver<Option<StopReason>>,
 }
 
-impl HostShutdownHandle for HostKeepAlive {
+impl HostShutdownHandle for HostLifetimeGuard {
     fn shutdown(&self) -> Pin<Box<dyn Future<Output = ()> + Send>> {
         self.host.do_send(Shutdown { reason: StopReason::ShutDown });
         let mut stopped = self.stopped.clone();
@@ -329,7 +329,7 @@ impl HostShutdownHandle for HostKeepAlive {
     }
 }
 
-impl Drop for HostKeepAlive {
+impl Drop for HostLifetimeGuard {
     fn drop(&mut self) {
         self.host.do_send(Shutdown { reason: StopReason::Dropped });
     }

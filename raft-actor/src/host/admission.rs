@@ -19,7 +19,9 @@ use crate::handle::JoiningNode;
 use crate::log_storage::directory::DiskOrigin;
 use crate::log_storage::{DataDirectory, Identity, LogError};
 use crate::node::{MembersChanged, PeerIntroduced};
-use crate::transport::{Ancestry, Credentials, DirectoryId, Founding, Hello, Incarnation, Refusal};
+use crate::transport::{
+    ClusterIncarnationId, DirectoryId, Founding, FoundingWithPeers, Hello, MembershipClaims, Refusal,
+};
 use disk_bindings::{DiskBindings, GroupMembers};
 use founding::{ClaimedLogHistory, FoundingEvidence, UNKNOWN};
 
@@ -109,7 +111,7 @@ impl AdmissionState {
         if self.groups.values().any(|members| members.directories.get(&node) == Some(&theirs.directory)) {
             peers.insert(node, theirs.directory);
         }
-        let evidence = FoundingEvidence::Full(Ancestry { founding: self.origin.founding.clone(), peers });
+        let evidence = FoundingEvidence::Full(FoundingWithPeers { founding: self.origin.founding.clone(), peers });
         let ours =
             ClaimedLogHistory { directory: self.identity.directory, incarnation: self.identity.incarnation, evidence };
         founding::may_be_same_founding(&self.identity.cluster, &ours, node, theirs)
@@ -189,7 +191,7 @@ impl AdmissionGate {
     pub(crate) fn admit(
         &self,
         other: &Hello,
-        credentials: Option<&Credentials>,
+        credentials: Option<&MembershipClaims>,
         answers: Option<DirectoryId>,
     ) -> (Result<(), Refusal>, GateActions) {
         let (mut state, mut orders) = (self.state(), GateActions::default());
@@ -208,7 +210,7 @@ impl AdmissionGate {
             orders = state.stop_permanently(other.node);
             Err(Refusal::Incarnation)
         } else {
-            let Credentials { configured, joining, .. } = credentials.cloned().unwrap_or_default();
+            let MembershipClaims { configured, joining, .. } = credentials.cloned().unwrap_or_default();
             let admitted = AdmittedHost { address: other.address.clone(), history, configured, joining };
             self.admit_disk(&mut state, other.node, admitted, answers)
         };
@@ -340,7 +342,7 @@ impl AdmissionGate {
     }
 
     /// Returns what this host says about its founding and its groups when it connects, without its labels.
-    pub(crate) fn credentials(&self) -> Credentials {
+    pub(crate) fn credentials(&self) -> MembershipClaims {
         let (Hello { node, directory, .. }, state) = (&self.hello, self.state());
         let names_us = |members: &GroupMembers| members.directories.get(node) == Some(directory);
         // This host waits for a group if it has no entries, or only those in which the vote belongs to its former disk.
@@ -351,23 +353,29 @@ impl AdmissionGate {
         let waiting = state.groups.iter().filter(|(group, members)| {
             members.all.is_empty() || state.origin.waiting.contains(group) || has_former_vote(group, members)
         });
-        let joining = waiting.map(|(group, _)| *group).take(Credentials::GROUPS_MAX).collect();
+        let joining = waiting.map(|(group, _)| *group).take(MembershipClaims::GROUPS_MAX).collect();
         let named = state.groups.iter().filter(|(_, members)| names_us(members));
-        let configured = named.map(|(group, members)| (*group, members.latest)).take(Credentials::GROUPS_MAX).collect();
+        let configured =
+            named.map(|(group, members)| (*group, members.latest)).take(MembershipClaims::GROUPS_MAX).collect();
         // This host's `Hello` message only has the incarnation that it knew at its start. So send one that it has
         // learned since.
         let has_learned = self.hello.incarnation != state.identity.incarnation;
         let incarnation = if has_learned { state.identity.incarnation } else { UNKNOWN };
         let founding = match &state.origin.founding {
             Founding::Directories(all) => {
-                Founding::Directories(all.iter().copied().take(Ancestry::DIRECTORIES_MAX).collect())
+                Founding::Directories(all.iter().copied().take(FoundingWithPeers::DIRECTORIES_MAX).collect())
             }
             other @ (Founding::Pending | Founding::Unrecorded) => other.clone(),
         };
-        let peers =
-            state.identity.peers.iter().map(|(peer, disk)| (*peer, *disk)).take(Ancestry::DIRECTORIES_MAX).collect();
-        let ancestry = Some(Ancestry { founding, peers });
-        Credentials { configured, incarnation, joining, ancestry, labels: BTreeMap::new() }
+        let peers = state
+            .identity
+            .peers
+            .iter()
+            .map(|(peer, disk)| (*peer, *disk))
+            .take(FoundingWithPeers::DIRECTORIES_MAX)
+            .collect();
+        let ancestry = Some(FoundingWithPeers { founding, peers });
+        MembershipClaims { configured, incarnation, joining, ancestry, labels: BTreeMap::new() }
     }
 
     /// Returns what a group has to know of a host that has connected with this directory.
@@ -426,7 +434,11 @@ impl AdmissionGate {
 }
 
 /// Returns the incarnation of a cluster that is founded with this name and this first configuration.
-pub(super) fn incarnation(cluster: &str, founders: &BTreeSet<NodeId>, lease_reads: Option<LeaseReads>) -> Incarnation {
+pub(super) fn incarnation(
+    cluster: &str,
+    founders: &BTreeSet<NodeId>,
+    lease_reads: Option<LeaseReads>,
+) -> ClusterIncarnationId {
     let mut members: Vec<u8> = founders.iter().flat_map(|founder| founder.get().to_le_bytes()).collect();
     if let Some(LeaseReads { election_timeout_ms_min, drift_percent_max }) = lease_reads {
         members.extend(election_timeout_ms_min.to_le_bytes());

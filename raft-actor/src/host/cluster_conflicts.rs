@@ -17,7 +17,7 @@ use raft_actor_core::{NodeId, Time};
 use crate::clock::Clock;
 use crate::handle::{Conflict, ConflictReason};
 use crate::recovery::identity::is_founding;
-use crate::transport::{Credentials, Hello, Incarnation, Refusal};
+use crate::transport::{ClusterIncarnationId, Hello, MembershipClaims, Refusal};
 
 /// Maximum number of hosts in each list.
 const HOSTS_MAX: usize = 64;
@@ -68,10 +68,10 @@ fn add(list: &mut BTreeMap<NodeId, ConflictRecord>, node: NodeId, reason: Confli
 
 /// Returns whether the first host is probably a member from before a restore or a recovery of the second one. Either begins
 /// an incarnation that is no founding, and appends a configuration.
-fn predates_restore_or_recovery(theirs: (&Hello, &Credentials), ours: (&Hello, &Credentials)) -> bool {
-    let age = |(hello, credentials): (&Hello, &Credentials)| {
+fn predates_restore_or_recovery(theirs: (&Hello, &MembershipClaims), ours: (&Hello, &MembershipClaims)) -> bool {
+    let age = |(hello, credentials): (&Hello, &MembershipClaims)| {
         let is_begun_anew =
-            |incarnation| incarnation != Incarnation::default() && !is_founding(incarnation, &hello.cluster);
+            |incarnation| incarnation != ClusterIncarnationId::default() && !is_founding(incarnation, &hello.cluster);
         let is_begun_anew = is_begun_anew(hello.incarnation) || is_begun_anew(credentials.incarnation);
         (is_begun_anew, credentials.configured.values().max().copied())
     };
@@ -108,9 +108,9 @@ impl ClusterConflicts {
     pub(super) fn record_verdict<'a>(
         &self,
         hello: &Hello,
-        theirs: &Credentials,
+        theirs: &MembershipClaims,
         verdict: &Result<(), Refusal>,
-        ours: impl FnOnce() -> (&'a Hello, Credentials),
+        ours: impl FnOnce() -> (&'a Hello, MembershipClaims),
     ) {
         let node = hello.node;
         match verdict.as_ref().map_err(conflict_reason) {

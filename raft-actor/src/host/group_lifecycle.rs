@@ -10,7 +10,7 @@ use actix::prelude::*;
 use raft_actor_core::{GroupId, LogPosition, NodeId, Raft, Start};
 use tokio::sync::{Semaphore, oneshot, watch};
 
-use super::actor::{HostActor, HostKeepAlive, RunningGroup};
+use super::actor::{HostActor, HostLifetimeGuard, RunningGroup};
 use super::cluster_conflicts::ClusterConflicts;
 use super::member_options::MemberConfig;
 use super::open_storage::StorageLocation;
@@ -24,7 +24,7 @@ use crate::handle::{
     SessionState, Status, StopReason, Subscriptions,
 };
 use crate::latency::GroupLatencies;
-use crate::log_storage::{LogCache, LogClient};
+use crate::log_storage::{LogCache, LogReplyRecipients};
 use crate::node::{HandleChannels, MachineAddresses, NodeSetup, RaftNode, StopNode};
 use crate::replication::{SnapshotSendLimits, StreamContext};
 use crate::state_machine::snapshots::SnapshotStore;
@@ -42,7 +42,7 @@ pub(super) struct GroupToStart<S> {
     /// Seeds the group's random numbers, and distinguishes this run of the group from all others.
     pub(super) seed: u64,
     pub(super) lifetime: GroupLifetime,
-    pub(super) hold: Arc<HostKeepAlive>,
+    pub(super) hold: Arc<HostLifetimeGuard>,
 }
 
 /// A state machine without its type, so that the compiler generates the code that starts a node only once.
@@ -97,7 +97,7 @@ impl HostActor {
                 let (stopped, has_stopped) = watch::channel(None);
                 let node = node.downgrade().recipient();
                 (
-                    Arc::new(GroupKeepAlive { node, stopped: has_stopped.clone(), host: hold }),
+                    Arc::new(GroupLifetimeGuard { node, stopped: has_stopped.clone(), host: hold }),
                     has_stopped,
                     Some(stopped),
                 )
@@ -146,7 +146,7 @@ impl HostActor {
         if recovered.log.last() == LogPosition::ZERO && recovered.hard_state.damage.is_none() {
             gate.record_group_join(group);
         }
-        let suffrage = gate.suffrage(group);
+        let suffrage = gate.voting_permission(group);
         let mut raft = Raft::new(Start {
             id: resources.node,
             settings: config.settings,
@@ -199,7 +199,7 @@ impl HostActor {
             let machine = start_machine(machine, resources.machine_arbiter.as_ref());
             let persisted = Arc::new(node.clone().recipient());
             let (failed, space_notices) = (node.clone().recipient(), node.recipient());
-            self.storage.do_send(LogClient { group, persisted, failed, space_notices });
+            self.storage.do_send(LogReplyRecipients { group, persisted, failed, space_notices });
             RaftNode::new(NodeSetup {
                 raft,
                 observer: resources.observer.clone(),
@@ -327,14 +327,14 @@ impl ConflictSource for ClusterConflicts {
 
 /// Keeps one of several groups running. All handles of the group share it, and dropping the last one stops the group at
 /// once.
-struct GroupKeepAlive {
+struct GroupLifetimeGuard {
     node: WeakRecipient<StopNode>,
     stopped: watch::Receiver<Option<StopReason>>,
     /// Keeps the host running for at least as long as this group.
-    host: Arc<HostKeepAlive>,
+    host: Arc<HostLifetimeGuard>,
 }
 
-impl GroupKeepAlive {
+impl GroupLifetimeGuard {
     fn stop(&self, reason: StopReason) {
         if let Some(node) = self.node.upgrade() {
             node.do_send(StopNode { reason });
@@ -342,7 +342,7 @@ impl GroupKeepAlive {
     }
 }
 
-impl HostShutdownHandle for GroupKeepAlive {
+impl HostShutdownHandle for GroupLifetimeGuard {
     fn shutdown(&self) -> Pin<Box<dyn Future<Output = ()> + Send>> {
         self.stop(StopReason::ShutDown);
         let mut stopped = self.stopped.clone();
@@ -357,7 +357,7 @@ impl HostShutdownHandle for GroupKeepAlive {
     }
 }
 
-impl Drop for GroupKeepAlive {
+impl Drop for GroupLifetimeGuard {
     fn drop(&mut self) {
         self.stop(StopReason::Dropped);
     }

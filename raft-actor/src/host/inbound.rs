@@ -17,10 +17,10 @@ use super::labels::{KnownLabels, Labels};
 use crate::clock::Clock;
 use crate::envelope::{Body, Envelope, ForwardError};
 use crate::handle::{JoiningNode, StopReason};
-use crate::node::{PeerExited, PeerMoved, RaftNode, Received, RemoteClientRequest};
+use crate::node::{EnvelopeReceived, PeerExited, PeerMoved, RaftNode, RemoteClientRequest};
 use crate::registry::Registry;
 use crate::replication::PeerUnreachable;
-use crate::transport::{ClientRequest, Credentials, Credit, Hello, Inbound, Refusal};
+use crate::transport::{ClientRequest, FlowControlCredit, Hello, Inbound, MembershipClaims, Refusal};
 
 /// Minimum time between two log messages of the same kind that unidentified connections can cause.
 const LOG_INTERVAL: Duration = Duration::from_secs(5);
@@ -241,14 +241,14 @@ impl HostInbound {
         for (peer, directory) in self.gate.known_directories() {
             node.do_send(self.gate.peer_info(group, peer, directory));
         }
-        node.do_send(self.gate.suffrage(group));
+        node.do_send(self.gate.voting_permission(group));
     }
 
     /// Decides whether another host may connect. `presented` is `None` if the transport carries no credentials.
-    fn check_admission(&self, hello: &Hello, presented: Option<&Credentials>) -> Result<(), Refusal> {
+    fn check_admission(&self, hello: &Hello, presented: Option<&MembershipClaims>) -> Result<(), Refusal> {
         let (verdict, orders) =
             self.gate.admit(hello, presented, self.joining_hosts.connected_directory_of(hello.node));
-        let none = Credentials::default();
+        let none = MembershipClaims::default();
         let credentials = presented.unwrap_or(&none);
         self.conflicts.record_verdict(hello, credentials, &verdict, || (self.gate.hello(), self.gate.credentials()));
         if verdict.is_ok() {
@@ -276,18 +276,18 @@ impl Inbound for HostInbound {
         self.check_admission(hello, None)
     }
 
-    fn credentials(&self) -> Credentials {
-        Credentials { labels: self.labels.own().clone(), ..self.gate.credentials() }
+    fn credentials(&self) -> MembershipClaims {
+        MembershipClaims { labels: self.labels.own().clone(), ..self.gate.credentials() }
     }
 
-    fn admit_with(&self, hello: &Hello, credentials: &Credentials) -> Result<(), Refusal> {
+    fn admit_with(&self, hello: &Hello, credentials: &MembershipClaims) -> Result<(), Refusal> {
         self.check_admission(hello, Some(credentials))
     }
 
     fn confirmed(&self, by: &Hello) {
         self.joining_hosts.record_connected(by);
         self.conflicts.record_admitted_by(by.node);
-        self.execute_gate_actions(self.gate.confirmed(by));
+        self.execute_gate_actions(self.gate.on_admitted_by(by));
     }
 
     fn still_refused(&self, by: NodeId, refusal: &Refusal) {
@@ -302,7 +302,7 @@ impl Inbound for HostInbound {
         log_limited!(error, self, self.refused.of(&refusal), node = %self.gate.hello().node, %by, "another node refuses this one: {refusal}");
     }
 
-    fn deliver(&self, envelope: Envelope, credit: Credit) {
+    fn deliver(&self, envelope: Envelope, credit: FlowControlCredit) {
         if !self.accepts(&envelope) {
             tracing::debug!(from = %envelope.from, "dropped a message of another incarnation of the cluster");
             return;
@@ -311,7 +311,7 @@ impl Inbound for HostInbound {
             return self.send_to_host(PulseReceived { from: envelope.from, pulse });
         }
         let (group, from) = (envelope.group, envelope.from);
-        if self.groups.with(&group, |node| node.do_send(Received { envelope, credit })).is_none() {
+        if self.groups.with(&group, |node| node.do_send(EnvelopeReceived { envelope, credit })).is_none() {
             tracing::debug!(%group, %from, "message for an unknown group");
         }
     }
@@ -341,7 +341,7 @@ impl Inbound for HostInbound {
         self.groups.values().iter().for_each(|group| group.do_send(PeerExited(peer)));
     }
 
-    fn asked(&self, request: ClientRequest, credit: Credit) {
+    fn asked(&self, request: ClientRequest, credit: FlowControlCredit) {
         match self.groups.get(&request.group) {
             Some(node) => node.do_send(RemoteClientRequest { request, credit }),
             // The group may be starting or stopping here, so the client should try another host.

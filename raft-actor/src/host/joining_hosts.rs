@@ -1,6 +1,6 @@
 //! The hosts that wait to be added to a group.
 //!
-//! A host that joins a group says so when it connects ([`Credentials::joining`](crate::transport::Credentials)). This host
+//! A host that joins a group says so when it connects ([`MembershipClaims::joining`](crate::transport::MembershipClaims)). This host
 //! then connects to it in return. So it knows whether the newcomer can be reached at its address, as the group's leader
 //! will have to, and it notices when the newcomer's process ends.
 //!
@@ -185,7 +185,7 @@ impl Handler<ForgetJoiner> for HostActor {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::transport::Incarnation;
+    use crate::transport::ClusterIncarnationId;
 
     const GROUP: GroupId = GroupId::new(1);
 
@@ -193,7 +193,7 @@ mod tests {
         Hello {
             node: node.into(),
             cluster: "c".to_owned(),
-            incarnation: Incarnation::default(),
+            incarnation: ClusterIncarnationId::default(),
             directory: DirectoryId(directory),
             address: format!("local:{node}"),
         }

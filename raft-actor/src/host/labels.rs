@@ -1,6 +1,6 @@
 //! Labels: a few short texts that an operator gives to a host, such as `zone=b`.
 //!
-//! A host sends its labels when it connects ([`Credentials::labels`](crate::transport::Credentials::labels)). They are in no
+//! A host sends its labels when it connects ([`MembershipClaims::labels`](crate::transport::MembershipClaims::labels)). They are in no
 //! log, so a host knows those of the hosts that have connected to it since it was started.
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -19,8 +19,8 @@ use crate::log_storage::directory::DiskOrigin;
 use crate::log_storage::disk::Disk;
 use crate::log_storage::{DataDirectory, GroupWrite, Identity, LogStorage, MemoryLog, RecoveredGroup, Wal, WalOptions};
 use crate::state_machine::snapshots::SnapshotStore;
-use crate::state_machine::{Owner, SnapshotError};
-use crate::transport::{DirectoryId, Founding, Incarnation};
+use crate::state_machine::{SnapshotError, StateOwner};
+use crate::transport::{ClusterIncarnationId, DirectoryId, Founding};
 
 /// The only group of a host that is started with a state machine.
 pub(crate) const GROUP: GroupId = GroupId::new(1);
@@ -62,13 +62,14 @@ pub(super) fn open(builder: &mut HostBuilder, only_group: Option<GroupId>) -> Re
     }
     let stored = (identity.clone(), origin.clone());
     // An earlier build has created this directory. If it still waits, it belongs to no founding.
-    let may_wait = !identity.confirmed || identity.incarnation == Incarnation::default();
+    let may_wait = !identity.confirmed || identity.incarnation == ClusterIncarnationId::default();
     if origin.founding == Founding::Unrecorded && may_wait && has_only_initial_configurations(storage.as_mut())? {
         origin.founding = Founding::Pending;
     }
     // Until all founders have met, all of them must be started with the same cluster name, first members and lease
     // reads. Otherwise they would create different clusters.
-    let is_founding = !founders.is_empty() && identity.incarnation != Incarnation::default() && !identity.confirmed;
+    let is_founding =
+        !founders.is_empty() && identity.incarnation != ClusterIncarnationId::default() && !identity.confirmed;
     if is_founding
         && identity.incarnation != incarnation(&builder.cluster, &founder_ids, builder.founding_lease_settings())
     {
@@ -80,7 +81,7 @@ pub(super) fn open(builder: &mut HostBuilder, only_group: Option<GroupId>) -> Re
         // Keep the id of the directory, because other hosts that wait may have recorded it.
         let incarnation = incarnation(&builder.cluster, &founder_ids, builder.founding_lease_settings());
         identity = Identity { incarnation, peers: BTreeMap::new(), ..identity };
-        origin = founded_alone(identity.directory);
+        origin = sole_founder_origin(identity.directory);
     }
     if let Some(group) = founded.filter(|_| has_waited || !identity.has_log) {
         found_group(storage.as_mut(), group, &founders, builder.founding_lease_settings())?;
@@ -129,8 +130,8 @@ impl StorageLocation {
     }
 
     /// Returns the names of the cluster and the group, which a state machine on disk stores together with its state.
-    pub(super) fn owner(&self, group: GroupId) -> Owner {
-        Owner { cluster: Arc::clone(&self.cluster), group }
+    pub(super) fn owner(&self, group: GroupId) -> StateOwner {
+        StateOwner { cluster: Arc::clone(&self.cluster), group }
     }
 
     /// Opens the snapshots of a group.
@@ -216,9 +217,9 @@ fn new_identity(builder: &mut HostBuilder, node: NodeId, founders: &BTreeSet<Nod
     let (cluster, lease_reads) = (&builder.cluster, builder.founding_lease_settings());
     let is_alone = founders.len() == 1;
     let joins = founders.is_empty();
-    let incarnation = if joins { Incarnation::default() } else { incarnation(cluster, founders, lease_reads) };
+    let incarnation = if joins { ClusterIncarnationId::default() } else { incarnation(cluster, founders, lease_reads) };
     let origin = if is_alone {
-        founded_alone(directory)
+        sole_founder_origin(directory)
     } else {
         DiskOrigin { founding: Founding::Pending, ..DiskOrigin::default() }
     };
@@ -232,7 +233,7 @@ fn new_identity(builder: &mut HostBuilder, node: NodeId, founders: &BTreeSet<Nod
 }
 
 /// Returns the origin of a directory on which its node founds a cluster alone.
-fn founded_alone(directory: DirectoryId) -> DiskOrigin {
+fn sole_founder_origin(directory: DirectoryId) -> DiskOrigin {
     DiskOrigin { founding: Founding::Directories([directory].into()), founded_alone: true, ..DiskOrigin::default() }
 }
 

@@ -9,7 +9,7 @@ use actix::prelude::*;
 use raft_actor_core::{GroupId, NodeId};
 use tokio::sync::oneshot;
 
-use super::actor::{HostActor, HostKeepAlive, RunOnHost};
+use super::actor::{HostActor, HostLifetimeGuard, RunOnHost};
 use super::builder::HostBuilder;
 use super::group_options::GroupOptions;
 use super::group_table::{GroupClaim, GroupTable};
@@ -72,7 +72,7 @@ pub(super) struct HostState {
     pub(super) defaults: GroupDefaults,
     /// Counts the groups that were started, so that each gets another seed.
     pub(super) starts: AtomicU64,
-    pub(super) hold: Arc<HostKeepAlive>,
+    pub(super) hold: Arc<HostLifetimeGuard>,
 }
 
 /// Options for groups that set none of their own, and the transport's limit on the size of messages.
@@ -96,7 +96,7 @@ impl RaftHost {
         home: StorageLocation,
         defaults: GroupDefaults,
     ) -> Self {
-        let hold = HostKeepAlive { host: address.clone(), stopped: host.stopped.subscribe() };
+        let hold = HostLifetimeGuard { host: address.clone(), stopped: host.stopped.subscribe() };
         let shared = HostState {
             node: host.resources.node,
             home,

@@ -14,7 +14,7 @@ use super::open_storage::StorageLocation;
 use crate::log_storage::{GroupWrite, LogStorage, RecoveredGroup, is_configured_in_snapshot};
 use crate::state_machine::on_disk::{self, StoredRecordTracker, StoredState};
 use crate::state_machine::snapshots::{SnapshotFile, SnapshotStore};
-use crate::state_machine::{MachineError, Owner, Sessions, StateMachine, check_version, freeze, load, save};
+use crate::state_machine::{MachineError, Sessions, StateMachine, StateOwner, check_version, freeze, load, save};
 
 /// Reads a group's log. If a crash prevented the log from being reset to the newest snapshot, resets it first.
 pub(super) fn recover(
@@ -80,7 +80,7 @@ fn reset_log_to_snapshot(
 /// A group whose log was recovered, with the state machine that will continue it.
 pub(super) struct OpenedGroup<S> {
     pub(super) machine: S,
-    pub(super) owner: Owner,
+    pub(super) owner: StateOwner,
     pub(super) recovered: RecoveredGroup,
     pub(super) snapshots: SnapshotStore,
 }
@@ -173,7 +173,11 @@ impl<S: StateMachine> OpenedGroup<S> {
 
 impl LoadedMachineProgress {
     /// Makes a loaded snapshot durable in a state machine on disk. Does nothing for a state machine in memory.
-    fn persist_loaded_snapshot<S: StateMachine>(&mut self, machine: &mut S, owner: &Owner) -> Result<(), MachineError> {
+    fn persist_loaded_snapshot<S: StateMachine>(
+        &mut self,
+        machine: &mut S,
+        owner: &StateOwner,
+    ) -> Result<(), MachineError> {
         let Some(disk) = machine.on_disk() else { return Ok(()) };
         on_disk::commit(disk, owner, &self.covered, &mut self.sessions, &mut self.stored)?;
         on_disk::sync(disk)
@@ -184,7 +188,7 @@ impl LoadedMachineProgress {
 /// memory, is new, or stores no such records.
 pub(super) fn stored_state<S: StateMachine>(
     machine: &mut S,
-    owner: &Owner,
+    owner: &StateOwner,
 ) -> Result<Option<StoredState>, MachineError> {
     let Some(disk) = machine.on_disk() else { return Ok(None) };
     let Some(held) = on_disk::read_stored(disk, owner)? else { return Ok(None) };

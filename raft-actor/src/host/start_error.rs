@@ -89,7 +89,7 @@ pub enum StartError {
         peers: Vec<u64>,
     },
     /// The node has stopped for good on this directory; see [`StopReason::SecondFounding`](crate::StopReason).
-    #[error("{path} is not served any more: {}", crate::callers::second_founding(*member))]
+    #[error("{path} is not served any more: {}", crate::callers::second_founding_message(*member))]
     SecondFounding {
         /// Path of the data directory.
         path: std::path::PathBuf,

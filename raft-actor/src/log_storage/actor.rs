@@ -11,7 +11,7 @@ use raft_actor_core::{GroupId, HardState, LogWrite, Time, WriteSeq};
 
 use super::{GroupWrite, LogCounters, LogCounts, LogError, LogStorage};
 use crate::busy_poll::CpuYielder;
-use crate::clock::{Clock, Work};
+use crate::clock::{Clock, SimulatedWork};
 use crate::scheduler::{Flush, Persisted, WakeScheduler};
 
 mod disk_space;
@@ -28,7 +28,7 @@ const GROUP_COMMIT_DELAY: Duration = Duration::from_micros(100);
 /// Maximum number of times that a waiting log looks for more writes, in case the clock stands still.
 const POLLS_MAX: usize = 10_000;
 
-/// A write that a node orders from the log. The log confirms it with [`Persisted`], sent to the group's [`LogClient`].
+/// A write that a node orders from the log. The log confirms it with [`Persisted`], sent to the group's [`LogReplyRecipients`].
 #[derive(Debug)]
 pub(crate) struct Persist {
     pub(crate) group: GroupId,
@@ -49,7 +49,7 @@ pub(crate) struct StorageFailed {
 /// Tells the log's actor where to send its answers to the node of a group.
 #[derive(Message)]
 #[rtype(result = "()")]
-pub(crate) struct LogClient {
+pub(crate) struct LogReplyRecipients {
     pub(crate) group: GroupId,
     pub(crate) persisted: Arc<Recipient<Persisted>>,
     pub(crate) failed: Recipient<StorageFailed>,
@@ -60,7 +60,7 @@ pub(crate) struct LogClient {
 /// yet.
 #[derive(Debug, Message)]
 #[rtype(result = "()")]
-pub(crate) struct ForgetLogClient(pub(crate) GroupId);
+pub(crate) struct ForgetLogReplyRecipients(pub(crate) GroupId);
 
 /// Gives the log to a function, which runs on the log's thread after all writes that were ordered before.
 #[derive(Message)]
@@ -187,9 +187,9 @@ impl LogWriter {
 /// or sync, and is never restarted.
 pub(crate) struct LogStorageActor {
     storage: Rc<RefCell<Box<dyn LogStorage>>>,
-    clients: BTreeMap<GroupId, LogClient>,
+    clients: BTreeMap<GroupId, LogReplyRecipients>,
     clock: Clock,
-    /// Writes of groups whose [`LogClient`] has not arrived yet. Writes do not go through the actor's mailbox, so they
+    /// Writes of groups whose [`LogReplyRecipients`] has not arrived yet. Writes do not go through the actor's mailbox, so they
     /// may overtake that message. They wait here for it.
     early: Vec<Persist>,
     queue: Vec<GroupWrite>,
@@ -320,7 +320,7 @@ impl LogStorageActor {
         self.entries_before = counts.entries;
         self.queue.clear();
         self.syncing = Some(UnsyncedWrites { began, newest: std::mem::take(&mut self.newest), counts });
-        let duration = self.clock.duration_of(Work::Sync);
+        let duration = self.clock.duration_of(SimulatedWork::Sync);
         if duration.is_zero() {
             return self.sync();
         }
@@ -416,10 +416,10 @@ impl Drop for LogStorageActor {
     }
 }
 
-impl Handler<LogClient> for LogStorageActor {
+impl Handler<LogReplyRecipients> for LogStorageActor {
     type Result = ();
 
-    fn handle(&mut self, client: LogClient, ctx: &mut Context<Self>) {
+    fn handle(&mut self, client: LogReplyRecipients, ctx: &mut Context<Self>) {
         self.watch_group_space(&client);
         self.clients.insert(client.group, client);
         if !self.early.is_empty() {
@@ -428,10 +428,10 @@ impl Handler<LogClient> for LogStorageActor {
     }
 }
 
-impl Handler<ForgetLogClient> for LogStorageActor {
+impl Handler<ForgetLogReplyRecipients> for LogStorageActor {
     type Result = ();
 
-    fn handle(&mut self, ForgetLogClient(group): ForgetLogClient, _: &mut Context<Self>) {
+    fn handle(&mut self, ForgetLogReplyRecipients(group): ForgetLogReplyRecipients, _: &mut Context<Self>) {
         self.take_writes();
         self.early.retain(|order| order.group != group);
         self.clients.remove(&group);

@@ -6,7 +6,7 @@
 //! contract::check(|_place| MemoryLog::new());
 //! ```
 //!
-//! Every test case makes the same changes to the log and to a [`Model`] made of plain vectors, and compares their
+//! Every test case makes the same changes to the log and to a [`ExpectedLog`] made of plain vectors, and compares their
 //! contents. A durable log is also closed and opened again in between. A failing case panics with a message that says
 //! what was expected.
 
@@ -23,7 +23,7 @@ use super::{GroupWrite, LogStorage};
 
 mod model;
 
-pub use model::Model;
+pub use model::ExpectedLog;
 
 /// Runs all test cases.
 ///
@@ -84,7 +84,7 @@ struct LogUnderTest<'a, L> {
     place: usize,
     open: &'a mut dyn FnMut(usize) -> L,
     log: Option<L>,
-    model: Model,
+    model: ExpectedLog,
 }
 
 const GROUP: u64 = 7;
@@ -92,7 +92,7 @@ const GROUP: u64 = 7;
 impl<'a, L: LogStorage> LogUnderTest<'a, L> {
     fn new(place: usize, open: &'a mut dyn FnMut(usize) -> L) -> Self {
         let log = Some(open(place));
-        Self { place, open, log, model: Model::default() }
+        Self { place, open, log, model: ExpectedLog::default() }
     }
 
     fn log(&mut self) -> &mut L {
@@ -338,7 +338,7 @@ fn random_writes_agree_with_the_model<L: LogStorage>(subject: &mut LogUnderTest<
 }
 
 /// Creates a write that is allowed in the state of `model`. `below(n)` returns a number in `0..n`.
-pub(crate) fn random_write(model: &Model, below: &mut dyn FnMut(u64) -> u64) -> GroupWrite {
+pub(crate) fn random_write(model: &ExpectedLog, below: &mut dyn FnMut(u64) -> u64) -> GroupWrite {
     let group = below(3).into();
     let (base, last) = model.bounds(group);
     let (base_index, last_index) = (base.index.get(), last.index.get());
@@ -382,3 +382,7 @@ impl SplitMix {
         (mixed ^ (mixed >> 31)) % n.max(1)
     }
 }
+
+#[doc(hidden)]
+#[deprecated(note = "use `ExpectedLog`")]
+pub type Model = ExpectedLog;

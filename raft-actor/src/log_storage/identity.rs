@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use super::LogError;
 use crate::encoding::decode_record;
-use crate::transport::{DirectoryId, Founding, Incarnation};
+use crate::transport::{ClusterIncarnationId, DirectoryId, Founding};
 
 /// Identifies a host and the peers that it has met. Stored in the host's data directory, or only in memory if the log
 /// is.
@@ -20,7 +20,7 @@ pub struct Identity {
     pub cluster: String,
     /// Distinguishes this cluster from others that were founded under the same name. Zero for a joining node that does
     /// not know the value yet.
-    pub incarnation: Incarnation,
+    pub incarnation: ClusterIncarnationId,
     /// The random id of this data directory. It never changes, so peers can distinguish a restart from a wiped disk,
     /// which gets a new id.
     pub directory: DirectoryId,
@@ -43,7 +43,7 @@ pub struct Identity {
 
 impl Identity {
     /// Creates the identity of a new directory.
-    pub fn new(node: NodeId, cluster: &str, incarnation: Incarnation, directory: DirectoryId) -> Self {
+    pub fn new(node: NodeId, cluster: &str, incarnation: ClusterIncarnationId, directory: DirectoryId) -> Self {
         Self {
             node,
             cluster: cluster.to_owned(),

@@ -31,8 +31,8 @@ pub mod sim_disk;
 mod wal;
 
 pub(crate) use actor::{
-    CloseLog, DiskSpaceNotice, ForgetLogClient, GroupSpaceUsage, LogClient, LogStorageActor, LogWriter, Persist,
-    ReleaseSpace, RunOnLog, SharedLogState, StorageFailed,
+    CloseLog, DiskSpaceNotice, ForgetLogReplyRecipients, GroupSpaceUsage, LogReplyRecipients, LogStorageActor,
+    LogWriter, Persist, ReleaseSpace, RunOnLog, SharedLogState, StorageFailed,
 };
 pub(crate) use cache::LogCache;
 pub(crate) use counters::LogCounters;

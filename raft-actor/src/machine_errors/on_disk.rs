@@ -7,14 +7,14 @@ use raft_actor_core::{GroupId, LogIndex};
 
 /// The cluster and the group whose state a state machine holds.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Owner {
+pub struct StateOwner {
     /// The name of the cluster.
     pub cluster: Arc<str>,
     /// The group in that cluster.
     pub group: GroupId,
 }
 
-impl fmt::Display for Owner {
+impl fmt::Display for StateOwner {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "group {} of the cluster {:?}", self.group, self.cluster)
     }
@@ -67,9 +67,9 @@ pub enum MachineError {
     #[error("the state machine holds the state of {found}, not of {expected}; start each with its own")]
     OtherGroup {
         /// The group whose state the state machine holds.
-        found: Owner,
+        found: StateOwner,
         /// The group that was to be started with this state machine.
-        expected: Owner,
+        expected: StateOwner,
     },
     /// The data of the state machine contains later entries than the records that are stored with it.
     #[error(

@@ -11,7 +11,7 @@ use super::requests::{forwarding, reads};
 use super::{NodeSetup, RaftNode, status};
 use crate::callers::CANNOT_APPLY_ADVICE;
 use crate::events::EventKind;
-use crate::handle::{CannotApply, StopReason};
+use crate::handle::{StopReason, UndecodableEntry};
 use crate::log_storage::LogError;
 use crate::state_machine::{Applied, Apply, StateMachineStopped};
 use crate::tasks::start_blocking;
@@ -38,7 +38,7 @@ pub(super) struct ApplyProgress {
     /// Whether a snapshot is being installed.
     held: bool,
     /// The committed command that this build does not understand. The state machine has stopped applying there.
-    halted: Option<CannotApply>,
+    halted: Option<UndecodableEntry>,
 }
 
 /// The next entries to give to the state machine.
@@ -73,7 +73,7 @@ impl ApplyProgress {
     }
 
     /// Allows all entries through `target` to be applied.
-    pub(super) fn allow(&mut self, target: LogIndex) {
+    pub(super) fn allow_through(&mut self, target: LogIndex) {
         self.target = self.target.max(target);
     }
 
@@ -84,7 +84,7 @@ impl ApplyProgress {
     }
 
     /// The next batch is being read from disk. The state machine gets nothing until the read has ended.
-    fn reading(&mut self) {
+    fn record_read_started(&mut self) {
         self.reading = true;
     }
 
@@ -114,7 +114,7 @@ impl ApplyProgress {
 
     /// Records that the state machine has stopped applying. It still gets entries, so that it can fail their callers.
     /// These do not count towards the limit on unapplied bytes, because it does not apply them.
-    fn halt(&mut self, at: CannotApply) {
+    fn halt(&mut self, at: UndecodableEntry) {
         self.halted = Some(at);
         self.inflight.clear();
         self.inflight_bytes = 0;
@@ -124,7 +124,7 @@ impl ApplyProgress {
         self.halted.is_some()
     }
 
-    pub(super) fn cannot_apply(&self) -> Option<&CannotApply> {
+    pub(super) fn cannot_apply(&self) -> Option<&UndecodableEntry> {
         self.halted.as_ref()
     }
 
@@ -185,7 +185,7 @@ pub(super) fn send_entries_to_machine(node: &mut RaftNode, ctx: &mut Context<Raf
 }
 
 fn read_from_disk(node: &mut RaftNode, next: NextBatch, ctx: &mut Context<RaftNode>) {
-    node.parts.feed.reading();
+    node.parts.feed.record_read_started();
     let reader = Arc::clone(&node.context.reader);
     let group = node.group;
     let read = start_blocking(move || reader.read(group, next.from, next.through, APPLY_BATCH_BYTES_MAX));
@@ -255,7 +255,7 @@ fn halt(node: &mut RaftNode, index: LogIndex, reason: Arc<str>, ctx: &mut Contex
          {CANNOT_APPLY_ADVICE}");
     let kind = EventKind::CannotApply { index, reason: reason.to_string() };
     node.client_side.events.publish(node.raft.term(), node.clock.now(), vec![kind]);
-    node.parts.feed.halt(CannotApply::new(index, reason));
+    node.parts.feed.halt(UndecodableEntry::new(index, reason));
     node.parts.pending.applied(node.parts.feed.sent());
     send_entries_to_machine(node, ctx);
     node.raft.cannot_apply();
@@ -295,7 +295,7 @@ mod tests {
     #[test]
     fn slow_machine_gets_bounded_backlog() {
         let mut feed = ApplyProgress::new(LogIndex::ZERO);
-        feed.allow(LogIndex::new(100));
+        feed.allow_through(LogIndex::new(100));
         let mut handed = 0;
         while let Some(next) = feed.next() {
             feed.record_sent(&entries(next.from.get(), 1 << 20));
@@ -310,25 +310,25 @@ mod tests {
     #[test]
     fn only_final_batch_is_applied_inline() {
         let mut feed = ApplyProgress::new(LogIndex::ZERO);
-        feed.allow(LogIndex::new(2));
+        feed.allow_through(LogIndex::new(2));
         assert!(!feed.is_final_batch(LogIndex::new(1)), "there is more");
         assert!(feed.is_final_batch(LogIndex::new(2)));
         feed.record_sent(&entries(1, 1));
         assert!(!feed.is_final_batch(LogIndex::new(2)), "it would overtake the first");
         feed.applied(LogIndex::new(1));
         assert!(feed.is_final_batch(LogIndex::new(2)));
-        feed.halt(CannotApply::new(LogIndex::new(1), "unknown".into()));
+        feed.halt(UndecodableEntry::new(LogIndex::new(1), "unknown".into()));
         assert!(!feed.is_final_batch(LogIndex::new(2)));
     }
 
     #[test]
     fn halted_machine_delays_no_caller() {
         let mut feed = ApplyProgress::new(LogIndex::ZERO);
-        feed.allow(LogIndex::new(100));
+        feed.allow_through(LogIndex::new(100));
         while let Some(next) = feed.next() {
             feed.record_sent(&entries(next.from.get(), 1 << 20));
         }
-        feed.halt(CannotApply::new(LogIndex::new(1), "unknown".into()));
+        feed.halt(UndecodableEntry::new(LogIndex::new(1), "unknown".into()));
         while let Some(next) = feed.next() {
             feed.record_sent(&entries(next.from.get(), 1 << 20));
         }
@@ -339,9 +339,9 @@ mod tests {
     #[test]
     fn applying_pauses_during_snapshot_install() {
         let mut feed = ApplyProgress::new(LogIndex::new(4));
-        feed.allow(LogIndex::new(6));
+        feed.allow_through(LogIndex::new(6));
         let read = feed.next().expect("5 and 6");
-        feed.reading();
+        feed.record_read_started();
         feed.pause_for_snapshot();
         feed.record_read_done();
         assert!(!feed.is_next_to_apply(read), "what was read meanwhile is below the snapshot");
@@ -349,15 +349,15 @@ mod tests {
         feed.record_snapshot_installed(LogIndex::new(9));
         assert!(!feed.is_next_to_apply(read));
         assert_eq!((feed.sent(), feed.next()), (LogIndex::new(9), None));
-        feed.allow(LogIndex::new(10));
+        feed.allow_through(LogIndex::new(10));
         assert_eq!(feed.next(), Some(NextBatch { from: LogIndex::new(10), through: LogIndex::new(10) }));
     }
 
     #[test]
     fn cached_entries_do_not_overtake_disk_read() {
         let mut feed = ApplyProgress::new(LogIndex::new(4));
-        feed.allow(LogIndex::new(6));
-        feed.reading();
+        feed.allow_through(LogIndex::new(6));
+        feed.record_read_started();
         assert_eq!(feed.next(), None);
         feed.record_read_done();
         assert_eq!(feed.next(), Some(NextBatch { from: LogIndex::new(5), through: LogIndex::new(6) }));

@@ -8,15 +8,15 @@ use raft_actor_core::{GroupId, Log, LogIndex, MovedServer, NodeId};
 
 use crate::envelope::Envelope;
 use crate::handle::StopReason;
-use crate::transport::{ClientRequest, Credit, DirectoryId};
+use crate::transport::{ClientRequest, DirectoryId, FlowControlCredit};
 
 /// A message for this group has arrived from another host.
 #[derive(Debug, Message)]
 #[rtype(result = "()")]
-pub(crate) struct Received {
+pub(crate) struct EnvelopeReceived {
     pub(crate) envelope: Envelope,
     /// Flow control credit. It is released when this message has been processed, which lets the sender send more.
-    pub(crate) credit: Credit,
+    pub(crate) credit: FlowControlCredit,
 }
 
 /// A remote client has sent a request to this group.
@@ -25,7 +25,7 @@ pub(crate) struct Received {
 pub(crate) struct RemoteClientRequest {
     pub(crate) request: ClientRequest,
     /// Flow control credit. It is released when the request has been accepted, which lets the client send more.
-    pub(crate) credit: Credit,
+    pub(crate) credit: FlowControlCredit,
 }
 
 /// The process of the host with this id has probably ended.

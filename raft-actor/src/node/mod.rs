@@ -36,7 +36,7 @@ use crate::envelope::{Body, Envelope};
 use crate::handle::StopReason;
 use crate::log_storage::{LogWriter, Persist, StorageFailed};
 use crate::observer::Observer;
-use crate::replication::{PeerStream, SnapshotReceived, StreamContext, Unreadable};
+use crate::replication::{DataForPeerUnreadable, PeerStream, SnapshotReceived, StreamContext};
 use crate::scheduler::{Persisted, WakeScheduler};
 use crate::state_machine::Applied;
 
@@ -58,15 +58,15 @@ mod versions;
 
 use membership::{changes, leadership, peer_addresses, removal};
 use parts::{Part, Parts, RoleChange};
-use questions::Question;
+use questions::PeerQuestion;
 use requests::{RequestIds, forwarding, incoming, proposals, reads};
 use snapshots::transfers;
 use time::{lease, log_time};
 
 pub(crate) use client_side::HandleChannels;
 pub(crate) use messages::{
-    GroupStopped, HostSilent, MembersChanged, PeerExited, PeerIntroduced, PeerMoved, Received, RemoteClientRequest,
-    StopNode, VotingPermission,
+    EnvelopeReceived, GroupStopped, HostSilent, MembersChanged, PeerExited, PeerIntroduced, PeerMoved,
+    RemoteClientRequest, StopNode, VotingPermission,
 };
 pub(crate) use setup::{MachineAddresses, NodeSetup};
 pub(crate) use time::timer::{Alarm, Timer, Wake};
@@ -143,7 +143,7 @@ impl RaftNode {
         log_time::send_log_time_reading(self, from, &message, now);
         self.step(Input::Received { from, message }, ctx);
         self.parts.log_time.on_message_from(from, &self.raft, now);
-        versions::ask(self, from);
+        versions::ask_for_version(self, from);
     }
 
     /// Passes one input to the core and carries out the effects.
@@ -195,7 +195,7 @@ impl RaftNode {
             Effect::Replicate(order) => self.streams.entry(order.peer).or_default().execute_order(&self.context, order),
             Effect::Apply { through } => {
                 self.parts.proposals.committed(through, self.stepped_at);
-                self.parts.feed.allow(through);
+                self.parts.feed.allow_through(through);
                 apply::send_entries_to_machine(self, ctx);
             }
             Effect::TakeSnapshot => snapshots::take(self),
@@ -209,7 +209,7 @@ impl RaftNode {
                 self.parts.pending.confirm(id, self.raft.term(), index);
                 reads::serve_confirmed_reads(self);
             }
-            Effect::ReadRefused { id, leader: _ } => reads::refused(self, id),
+            Effect::ReadRefused { id, leader: _ } => reads::retry_refused_reads(self, id),
             Effect::RoleChanged { role, term, leader, noop } => {
                 let change = RoleChange { role, term, leader, noop, now: self.clock.now() };
                 status::announce_role(self, &change);
@@ -347,25 +347,25 @@ impl Drop for RaftNode {
     }
 }
 
-impl Handler<Received> for RaftNode {
+impl Handler<EnvelopeReceived> for RaftNode {
     type Result = ();
 
-    fn handle(&mut self, Received { envelope, credit }: Received, ctx: &mut Context<Self>) {
+    fn handle(&mut self, EnvelopeReceived { envelope, credit }: EnvelopeReceived, ctx: &mut Context<Self>) {
         let Envelope { from, body, .. } = envelope;
         match body {
             Body::Raft(message) => self.receive(from, message, ctx),
             Body::Forward(forward) => incoming::receive(self, from, forward, ctx),
-            Body::ForwardReply(reply) => match Question::open_question_for_reply(self, from, reply.id) {
-                Some(Question::Version) => self.parts.versions.receive_answer(from, &reply),
-                Some(Question::Membership) => removal::receive_answer(self, from, &reply),
+            Body::ForwardReply(reply) => match PeerQuestion::open_question_for_reply(self, from, reply.id) {
+                Some(PeerQuestion::Version) => self.parts.versions.receive_answer(from, &reply),
+                Some(PeerQuestion::Membership) => removal::receive_answer(self, from, &reply),
                 None if reply.id == log_time::READING_ID => log_time::receive_log_time_reading(self, from, &reply),
                 None if reply.id == commit_notices::NOTICE_ID => {
                     commit_notices::receive_notice(self, from, &reply, ctx)
                 }
                 None if reply.id == commit_notices::HAS_WAITERS_ID => commit_notices::record_follower_waiters(self),
-                None => forwarding::receive_reply(self, from, reply, ctx),
+                None => forwarding::on_forward_reply(self, from, reply, ctx),
             },
-            Body::SnapshotReply(reply) => transfers::receive_reply(self, from, reply),
+            Body::SnapshotReply(reply) => transfers::on_snapshot_reply(self, from, reply),
             // The host handles the keep-alive messages between hosts itself.
             Body::Pulse(_) => {}
             Body::SnapshotChunk(chunk) => {
@@ -387,7 +387,7 @@ impl Handler<SnapshotReceived> for RaftNode {
 
     fn handle(&mut self, SnapshotReceived { from, term, round, snapshot }: SnapshotReceived, ctx: &mut Context<Self>) {
         let message = RaftMessage::InstallSnapshot(InstallSnapshot { term, round, snapshot: snapshot.meta().clone() });
-        snapshots::keep_received(self, snapshot);
+        snapshots::hold_received_snapshot(self, snapshot);
         self.step(Input::Received { from, message }, ctx);
         self.parts.status.mark_stale();
         self.run_timers(ctx);
@@ -432,14 +432,14 @@ impl Handler<StorageFailed> for RaftNode {
 
 /// Reading the damaged data again would fail again, and the peer that needs it would wait for ever. So this member acts
 /// on the damage at once.
-impl Handler<Unreadable> for RaftNode {
+impl Handler<DataForPeerUnreadable> for RaftNode {
     type Result = ();
 
-    fn handle(&mut self, unreadable: Unreadable, ctx: &mut Context<Self>) {
+    fn handle(&mut self, unreadable: DataForPeerUnreadable, ctx: &mut Context<Self>) {
         match unreadable {
             // Stop, so that another member leads. When the node restarts, it repairs its log.
-            Unreadable::Log(error) => self.stop(StopReason::Log(Arc::new(error)), ctx),
-            Unreadable::Snapshot { id, error } => snapshots::replace_damaged(self, id, &error, ctx),
+            DataForPeerUnreadable::Log(error) => self.stop(StopReason::Log(Arc::new(error)), ctx),
+            DataForPeerUnreadable::Snapshot { id, error } => snapshots::replace_damaged(self, id, &error, ctx),
         }
     }
 }

@@ -126,7 +126,7 @@ parts! {
     leadership: membership::leadership::LeadershipTransfers,
     peer_addresses: membership::peer_addresses::PeerAddresses,
     autopilot: membership::autopilot::AutopilotDriver,
-    versions: versions::Versions,
+    versions: versions::CommandVersions,
     log_time: time::log_time::LogTime,
     suspension: time::suspension::SuspendDetector,
     removal: membership::removal::OwnRemovalState,

@@ -14,14 +14,14 @@ use crate::envelope::{Body, Forward, ForwardKind, ForwardReply};
 
 /// A question of one member to another.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Question {
+pub(super) enum PeerQuestion {
     /// Which [version of commands](super::versions) does your state machine understand?
     Version,
     /// Am I still a member, or was I [removed](super::membership::removal)?
     Membership,
 }
 
-impl Question {
+impl PeerQuestion {
     fn bytes(self) -> &'static [u8] {
         match self {
             Self::Version => b"version",
@@ -67,12 +67,12 @@ mod tests {
 
     #[test]
     fn questions_have_their_released_bytes() {
-        for (question, bytes) in [(Question::Version, "version"), (Question::Membership, "member")] {
+        for (question, bytes) in [(PeerQuestion::Version, "version"), (PeerQuestion::Membership, "member")] {
             let requests = vec![Bytes::from(bytes)];
             let forward = Forward { id: 7, timeout_ms: 1_000, kind: ForwardKind::ReadIndex, term: None, requests };
             assert_eq!(question.encode(7, Duration::from_secs(1)), forward);
-            assert_eq!(Question::decode(&forward), Some(question));
-            assert_eq!(Question::decode(&Forward { kind: ForwardKind::Write, ..forward }), None);
+            assert_eq!(PeerQuestion::decode(&forward), Some(question));
+            assert_eq!(PeerQuestion::decode(&Forward { kind: ForwardKind::Write, ..forward }), None);
         }
     }
 }

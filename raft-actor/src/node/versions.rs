@@ -4,7 +4,7 @@
 //! and if the newer ones applied an existing command in another way, the states would differ. So the group uses a
 //! version only once all members understand it:
 //!
-//! 1. The leader [asks](Question::Version) each other member which version its state machine understands.
+//! 1. The leader [asks](PeerQuestion::Version) each other member which version its state machine understands.
 //! 2. When it knows that of all members, and the lowest one is later than the version in use, it appends an entry with
 //!    that version. All members use the version from that entry on.
 //!
@@ -25,7 +25,7 @@ use litemap::LiteMap;
 use raft_actor_core::{Commands, GroupId, NodeId, Role, Time};
 
 use super::parts::{Part, RoleChange};
-use super::questions::Question;
+use super::questions::PeerQuestion;
 use super::requests::proposals;
 use super::{MembersChanged, NodeSetup, RaftNode};
 use crate::envelope::{Body, ForwardReply};
@@ -36,7 +36,7 @@ const ASK_AGAIN_AFTER: Duration = Duration::from_secs(1);
 
 /// The versions of commands, as this node knows them.
 #[derive(Debug)]
-pub(super) struct Versions {
+pub(super) struct CommandVersions {
     /// This node and its group, for log messages.
     member: (NodeId, GroupId),
     /// The version that this node's state machine understands.
@@ -63,7 +63,7 @@ enum PeerVersion {
     Understands(u32),
 }
 
-impl Versions {
+impl CommandVersions {
     /// `own`: the version of commands that this node's state machine understands. `in_use`: the version that the group
     /// used before this node started.
     fn new(member: (NodeId, GroupId), own: u32, in_use: u32) -> Self {
@@ -106,7 +106,7 @@ impl Versions {
         }
     }
 
-    /// Returns this node's answer to [`Question::Version`].
+    /// Returns this node's answer to [`PeerQuestion::Version`].
     pub(super) fn answer(&self) -> Vec<u8> {
         self.own.to_le_bytes().to_vec()
     }
@@ -154,7 +154,7 @@ impl Versions {
     }
 }
 
-impl Part for Versions {
+impl Part for CommandVersions {
     fn from_setup(setup: &NodeSetup) -> Self {
         let (_, in_use) = setup.sessions.time_and_version();
         let first_wait_max = setup.raft.settings().election_timeout_min() / 2;
@@ -247,7 +247,7 @@ fn unblock_commands_if_due(node: &mut RaftNode, now: Time) {
 
 /// Asks a member which version of commands it understands, if this leader needs to know that. Called when the
 /// member has just sent a message.
-pub(super) fn ask(node: &mut RaftNode, member: NodeId) {
+pub(super) fn ask_for_version(node: &mut RaftNode, member: NodeId) {
     if !node.parts.versions.can_upgrade() || node.raft.role() != Role::Leader {
         return;
     }
@@ -256,7 +256,7 @@ pub(super) fn ask(node: &mut RaftNode, member: NodeId) {
         return;
     }
     let id = node.ids.next_id();
-    if node.send(member, Body::Forward(Question::Version.encode(id, ASK_AGAIN_AFTER))) {
+    if node.send(member, Body::Forward(PeerQuestion::Version.encode(id, ASK_AGAIN_AFTER))) {
         node.parts.versions.others.insert(member, PeerVersion::Asked { id, at: now });
     }
 }
@@ -275,7 +275,7 @@ mod tests {
         MEMBERS.into_iter().map(NodeId::new)
     }
 
-    fn report_version(versions: &mut Versions, member: u64, answer: Result<Vec<u8>, ForwardError>) {
+    fn report_version(versions: &mut CommandVersions, member: u64, answer: Result<Vec<u8>, ForwardError>) {
         let member = NodeId::new(member);
         versions.others.insert(member, PeerVersion::Asked { id: 7, at: Time::ZERO });
         assert!(!versions.has_asked(member, 8), "it answers another question");
@@ -283,13 +283,13 @@ mod tests {
         versions.receive_answer(member, &ForwardReply { id: 7, first: 0, outcomes: vec![answer.map(Bytes::from)] });
     }
 
-    fn report_understood_version(versions: &mut Versions, member: u64, version: u32) {
+    fn report_understood_version(versions: &mut CommandVersions, member: u64, version: u32) {
         report_version(versions, member, Ok(version.to_le_bytes().to_vec()));
     }
 
     #[test]
     fn group_uses_version_that_all_members_support() {
-        let mut versions = Versions::new(OWN, 5, 1);
+        let mut versions = CommandVersions::new(OWN, 5, 1);
         assert_eq!(versions.next(others()), None, "no member has answered");
         report_understood_version(&mut versions, 2, 4);
         assert_eq!(versions.next(others()), None, "one has not");
@@ -308,7 +308,7 @@ mod tests {
 
     #[test]
     fn absent_or_returned_member_holds_version_back() {
-        let mut versions = Versions::new(OWN, 2, 1);
+        let mut versions = CommandVersions::new(OWN, 2, 1);
         report_understood_version(&mut versions, 2, 2);
         report_understood_version(&mut versions, 3, 2);
         versions.on_peer_lost(NodeId::new(3));
@@ -322,7 +322,7 @@ mod tests {
     #[test]
     fn build_without_versions_understands_version_0() {
         for answer in [Err(ForwardError::NotLeader { leader: None }), Ok(vec![0; 16]), Ok(Vec::new())] {
-            let mut versions = Versions::new(OWN, 1, 0);
+            let mut versions = CommandVersions::new(OWN, 1, 0);
             report_understood_version(&mut versions, 2, 1);
             report_version(&mut versions, 3, answer);
             assert_eq!(versions.next(others()), None);
@@ -332,7 +332,7 @@ mod tests {
 
     #[test]
     fn version_request_is_repeated_after_a_second() {
-        let mut versions = Versions::new(OWN, 1, 0);
+        let mut versions = CommandVersions::new(OWN, 1, 0);
         let member = NodeId::new(2);
         assert!(versions.must_ask(member, Time::ZERO));
         versions.others.insert(member, PeerVersion::Asked { id: 7, at: Time::ZERO });

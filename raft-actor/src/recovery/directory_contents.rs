@@ -8,7 +8,9 @@ use litemap::{Entry, LiteMap};
 use raft_actor_core::{GroupId, SnapshotMeta};
 
 use super::RecoveryError;
-use super::inspection::{DamageFound, GroupFound, IdentityFound, Inspection, SegmentFound, SnapshotFound};
+use super::inspection::{
+    InspectedDamage, InspectedGroup, InspectedIdentity, InspectedSegment, InspectedSnapshot, Inspection,
+};
 use super::kept_range::GroupRecoveryOutcome;
 use super::plan::awaits_repair;
 use crate::log_storage::directory::{LOCK_FILE, SNAPSHOTS_DIRECTORY, WAL_DIRECTORY, read_identity};
@@ -112,7 +114,7 @@ impl DirectoryContents {
 
     fn inspection(&self) -> Inspection {
         let identity = self.identity.as_ref().ok().and_then(Option::as_ref);
-        let segments = self.log.segments.iter().map(|left| SegmentFound {
+        let segments = self.log.segments.iter().map(|left| InspectedSegment {
             file: left.path().to_owned(),
             bytes: left.length,
             used_bytes: left.end,
@@ -128,8 +130,8 @@ impl DirectoryContents {
     }
 
     /// Returns everything that cannot be read although it was durable.
-    pub(super) fn damage(&self) -> Vec<DamageFound> {
-        let in_log = self.log.damage.iter().map(|place| DamageFound {
+    pub(super) fn damage(&self) -> Vec<InspectedDamage> {
+        let in_log = self.log.damage.iter().map(|place| InspectedDamage {
             file: place.path.clone(),
             byte: place.offset,
             what: place.what.to_owned(),
@@ -140,14 +142,14 @@ impl DirectoryContents {
         });
         let in_identity = self.identity.as_ref().err().and_then(|error| match error {
             LogError::Damaged { path, offset, what, .. } => {
-                Some(DamageFound { file: path.clone(), byte: *offset, what: (*what).to_owned() })
+                Some(InspectedDamage { file: path.clone(), byte: *offset, what: (*what).to_owned() })
             }
             _ => None,
         });
         in_identity.into_iter().chain(in_log).chain(in_snapshots).collect()
     }
 
-    fn group(&self, group: GroupId, remains: &SalvagedGroup) -> GroupFound {
+    fn group(&self, group: GroupId, remains: &SalvagedGroup) -> InspectedGroup {
         let GroupRecoveryOutcome { choice, lost: not_kept, may_have_lost_more, configuration, .. } =
             GroupRecoveryOutcome::of(self, group, remains);
         let last = choice.map_or(remains.base, |choice| choice.last());
@@ -158,14 +160,14 @@ impl DirectoryContents {
             lost.retain(|(from, _)| *from < first);
             lost.push((first, last));
         }
-        let snapshots = self.snapshots.get(&group).into_iter().flatten().map(|snapshot| SnapshotFound {
+        let snapshots = self.snapshots.get(&group).into_iter().flatten().map(|snapshot| InspectedSnapshot {
             file: snapshot.path.clone(),
             bytes: snapshot.id.size_bytes,
             last_index: snapshot.id.position.index,
             last_term: snapshot.id.position.term,
             is_intact: snapshot.meta.is_ok(),
         });
-        GroupFound {
+        InspectedGroup {
             group,
             is_destroyed: remains.is_destroyed(),
             term: remains.hard_state.term,
@@ -189,7 +191,7 @@ impl Inspection {
         Self {
             path: path.to_owned(),
             in_use: false,
-            identity: identity.map(|identity| IdentityFound {
+            identity: identity.map(|identity| InspectedIdentity {
                 node_id: identity.node,
                 cluster: identity.cluster.clone(),
                 incarnation: identity.incarnation,
@@ -203,12 +205,12 @@ impl Inspection {
     }
 }
 
-fn snapshot_damage(path: &Path, error: &SnapshotError) -> DamageFound {
+fn snapshot_damage(path: &Path, error: &SnapshotError) -> InspectedDamage {
     let (byte, what) = match error {
         SnapshotError::Damaged { offset, what, .. } => (*offset, (*what).to_owned()),
         error => (0, error.to_string()),
     };
-    DamageFound { file: path.to_owned(), byte, what }
+    InspectedDamage { file: path.to_owned(), byte, what }
 }
 
 /// Returns the groups that have a directory for snapshots.

@@ -5,7 +5,7 @@ use rand::rngs::ChaCha8Rng;
 use rand::{RngExt, SeedableRng};
 
 use crate::log_storage::Identity;
-use crate::transport::{DirectoryId, Incarnation};
+use crate::transport::{ClusterIncarnationId, DirectoryId};
 
 /// Distance between the terms of the old cluster and those of the new one. The old cluster never reaches the new terms.
 /// So if one of its members were added to the new cluster by mistake, with its old log, no entry of that log could be
@@ -18,7 +18,7 @@ pub(crate) const TERMS_APART: u64 = 1_000_000;
 /// `seed` must be a new random number each time.
 pub(crate) fn new_cluster_identity(node: NodeId, cluster: &str, seed: u64) -> Identity {
     let mut random = ChaCha8Rng::seed_from_u64(seed);
-    let (directory, mut incarnation) = (DirectoryId(random.random()), Incarnation(random.random()));
+    let (directory, mut incarnation) = (DirectoryId(random.random()), ClusterIncarnationId(random.random()));
     if is_founding(incarnation, cluster) {
         incarnation.0 ^= 1 << 63;
     }
@@ -26,15 +26,15 @@ pub(crate) fn new_cluster_identity(node: NodeId, cluster: &str, seed: u64) -> Id
 }
 
 /// Returns the incarnation of a cluster that is founded with these first members. `members` is their encoding.
-pub(crate) fn founding(cluster: &str, members: &[u8]) -> Incarnation {
+pub(crate) fn founding(cluster: &str, members: &[u8]) -> ClusterIncarnationId {
     let hash = u64::from(name_hash(cluster)) << 32 | u64::from(crc32fast::hash(members));
     // Never return zero. It stands for a host that does not know yet how the cluster was founded.
-    Incarnation(hash.max(1))
+    ClusterIncarnationId(hash.max(1))
 }
 
 /// Returns whether a cluster with this name got its incarnation when it was founded, and not when it was restored or
 /// recovered.
-pub(crate) fn is_founding(incarnation: Incarnation, cluster: &str) -> bool {
+pub(crate) fn is_founding(incarnation: ClusterIncarnationId, cluster: &str) -> bool {
     incarnation.0 >> 32 == u64::from(name_hash(cluster))
 }
 
@@ -52,7 +52,7 @@ mod tests {
         for seed in 0..100 {
             let identity = new_cluster_identity(NodeId::new(1), "demo", seed);
             assert!(identity.confirmed && !is_founding(identity.incarnation, "demo"));
-            assert_ne!(identity.incarnation, Incarnation::default());
+            assert_ne!(identity.incarnation, ClusterIncarnationId::default());
             let other = new_cluster_identity(NodeId::new(1), "demo", seed + 1);
             assert!(other.incarnation != identity.incarnation && other.directory != identity.directory);
         }

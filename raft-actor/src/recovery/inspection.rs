@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use raft_actor_core::{GroupId, LogIndex, NodeId, Term};
 use serde::{Serialize, Serializer};
 
-use crate::transport::{DirectoryId, Incarnation};
+use crate::transport::{ClusterIncarnationId, DirectoryId};
 
 /// What the data directory of a node holds; see [`inspect`](super::inspect).
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
@@ -18,13 +18,13 @@ pub struct Inspection {
     /// is read.
     pub in_use: bool,
     /// The node and cluster that the directory belongs to. `None` if the identity file is missing or damaged.
-    pub identity: Option<IdentityFound>,
+    pub identity: Option<InspectedIdentity>,
     /// The groups in the log.
-    pub groups: Vec<GroupFound>,
+    pub groups: Vec<InspectedGroup>,
     /// The files of the log, oldest first.
-    pub segments: Vec<SegmentFound>,
+    pub segments: Vec<InspectedSegment>,
     /// Everything that cannot be read although it was durable. At most a thousand damaged places of the log are listed.
-    pub damage: Vec<DamageFound>,
+    pub damage: Vec<InspectedDamage>,
     /// Whether the log ends in the middle of its work. A crash under load leaves it so, and nothing that was
     /// acknowledged is missing then. But the loss of its last sectors looks the same.
     pub ends_abruptly: bool,
@@ -33,14 +33,14 @@ pub struct Inspection {
 /// The node and cluster that a data directory belongs to.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[non_exhaustive]
-pub struct IdentityFound {
+pub struct InspectedIdentity {
     /// The id of the node.
     pub node_id: NodeId,
     /// The name of the node's cluster.
     pub cluster: String,
     /// Distinguishes clusters with the same name. Zero if the node has not heard a leader yet.
     #[serde(serialize_with = "incarnation")]
-    pub incarnation: Incarnation,
+    pub incarnation: ClusterIncarnationId,
     /// The random id of the data directory.
     #[serde(serialize_with = "directory")]
     pub directory_id: DirectoryId,
@@ -49,7 +49,7 @@ pub struct IdentityFound {
 /// A group in the log of a node.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[non_exhaustive]
-pub struct GroupFound {
+pub struct InspectedGroup {
     /// The id of the group. The only group of a host has the id 1.
     pub group: GroupId,
     /// Whether the group was destroyed on this host.
@@ -72,7 +72,7 @@ pub struct GroupFound {
     /// The term of the entry at `last_log_index`.
     pub last_log_term: Term,
     /// The snapshots, newest first. Only the newest is needed.
-    pub snapshots: Vec<SnapshotFound>,
+    pub snapshots: Vec<InspectedSnapshot>,
     /// The entries that the node had and that cannot be read, or are not known to follow those before them, in ranges
     /// from the first to the last index.
     pub lost: Vec<(LogIndex, LogIndex)>,
@@ -86,7 +86,7 @@ pub struct GroupFound {
 /// A snapshot in a data directory.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[non_exhaustive]
-pub struct SnapshotFound {
+pub struct InspectedSnapshot {
     /// Path of the snapshot file.
     pub file: PathBuf,
     /// Size of the file in bytes.
@@ -102,7 +102,7 @@ pub struct SnapshotFound {
 /// A file of the log.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[non_exhaustive]
-pub struct SegmentFound {
+pub struct InspectedSegment {
     /// Path of the log file.
     pub file: PathBuf,
     /// Size of the file in bytes.
@@ -116,7 +116,7 @@ pub struct SegmentFound {
 /// A damaged part of a file: it cannot be read although it was durable.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[non_exhaustive]
-pub struct DamageFound {
+pub struct InspectedDamage {
     /// Path of the damaged file.
     pub file: PathBuf,
     /// Position of the damage, in bytes from the start of the file.
@@ -126,7 +126,7 @@ pub struct DamageFound {
 }
 
 /// Writes the number in hexadecimal, because many readers of JSON cannot represent large numbers.
-fn incarnation<S: Serializer>(incarnation: &Incarnation, serializer: S) -> Result<S::Ok, S::Error> {
+fn incarnation<S: Serializer>(incarnation: &ClusterIncarnationId, serializer: S) -> Result<S::Ok, S::Error> {
     serializer.collect_str(&format_args!("{:016x}", incarnation.0))
 }
 

@@ -28,6 +28,32 @@ mod tests;
 
 pub use directory_contents::{inspect, inspect_on};
 pub use error::RecoveryError;
-pub use inspection::{DamageFound, GroupFound, IdentityFound, Inspection, SegmentFound, SnapshotFound};
-pub use plan::{GroupRecovery, Recovery};
+pub use inspection::{
+    InspectedDamage, InspectedGroup, InspectedIdentity, InspectedSegment, InspectedSnapshot, Inspection,
+};
+pub use plan::{GroupRecovery, RecoveryReport};
 pub use recover::{plan, recover, recover_on};
+
+#[doc(hidden)]
+#[deprecated(note = "use `RecoveryReport`")]
+pub type Recovery = RecoveryReport;
+
+#[doc(hidden)]
+#[deprecated(note = "use `InspectedIdentity`")]
+pub type IdentityFound = InspectedIdentity;
+
+#[doc(hidden)]
+#[deprecated(note = "use `InspectedGroup`")]
+pub type GroupFound = InspectedGroup;
+
+#[doc(hidden)]
+#[deprecated(note = "use `InspectedSnapshot`")]
+pub type SnapshotFound = InspectedSnapshot;
+
+#[doc(hidden)]
+#[deprecated(note = "use `InspectedSegment`")]
+pub type SegmentFound = InspectedSegment;
+
+#[doc(hidden)]
+#[deprecated(note = "use `InspectedDamage`")]
+pub type DamageFound = InspectedDamage;

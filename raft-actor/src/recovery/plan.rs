@@ -11,7 +11,7 @@ use serde::Serialize;
 use super::directory_contents::DirectoryContents;
 use super::kept_range::{GroupRecoveryOutcome, KeptRange};
 use super::new_term_and_index::term_above;
-use super::{DamageFound, RecoveryError};
+use super::{InspectedDamage, RecoveryError};
 use crate::log_storage::directory::DiskOrigin;
 use crate::log_storage::{Identity, KeptGroup, SalvagedGroup, TOMBSTONE};
 use crate::transport::DirectoryId;
@@ -20,7 +20,7 @@ use crate::transport::DirectoryId;
 /// [`recover`](super::recover).
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[non_exhaustive]
-pub struct Recovery {
+pub struct RecoveryReport {
     /// The id of the node that is recovered.
     pub node_id: NodeId,
     /// The name of the node's cluster.
@@ -32,7 +32,7 @@ pub struct Recovery {
     /// The copy of the data directory as it was before. `None` if none was made.
     pub copy: Option<PathBuf>,
     /// Everything that cannot be read although it was durable.
-    pub damage: Vec<DamageFound>,
+    pub damage: Vec<InspectedDamage>,
     /// Whether the log ends in the middle of its work. A crash under load leaves it so, and nothing that was
     /// acknowledged is missing then. But the loss of its last sectors looks the same.
     pub ends_abruptly: bool,
@@ -166,7 +166,7 @@ impl<'a> RecoveryPlan<'a> {
         kept
     }
 
-    pub(super) fn report(&self) -> Recovery {
+    pub(super) fn report(&self) -> RecoveryReport {
         let groups = self.groups.iter().map(|(id, group)| {
             let last = group.choice.last();
             GroupRecovery {
@@ -180,7 +180,7 @@ impl<'a> RecoveryPlan<'a> {
                 may_have_lost_more: group.may_have_lost_more,
             }
         });
-        Recovery {
+        RecoveryReport {
             node_id: self.identity.node,
             cluster: self.identity.cluster.clone(),
             is_needed: self.is_needed(),

@@ -20,7 +20,7 @@ use raft_actor_core::{Entries, Entry, LogPosition, LogWrite, Payload};
 
 use super::directory_contents::DirectoryContents;
 use super::identity::new_cluster_identity;
-use super::plan::{Recovery, RecoveryPlan};
+use super::plan::{RecoveryPlan, RecoveryReport};
 use super::{RecoveryError, directory_copy};
 use crate::log_storage::disk::{Disk, HostDisk, ReadOnlyDisk};
 use crate::log_storage::{
@@ -33,7 +33,7 @@ use crate::transport::DirectoryId;
 ///
 /// # Errors
 /// As for [`recover`].
-pub fn plan(path: impl AsRef<Path>) -> Result<Recovery, RecoveryError> {
+pub fn plan(path: impl AsRef<Path>) -> Result<RecoveryReport, RecoveryError> {
     let (path, disk) = (path.as_ref(), ReadOnlyDisk);
     if !DirectoryContents::has_node_data(&disk, path)? {
         return Err(RecoveryError::NoData { path: path.to_owned() });
@@ -63,7 +63,7 @@ pub fn plan(path: impl AsRef<Path>) -> Result<Recovery, RecoveryError> {
 /// # Errors
 /// If the directory is in use, if it has lost too much, or if it cannot be written to.
 #[expect(clippy::disallowed_methods, reason = "the new incarnation and terms must differ from all others")]
-pub fn recover(path: impl AsRef<Path>) -> Result<Recovery, RecoveryError> {
+pub fn recover(path: impl AsRef<Path>) -> Result<RecoveryReport, RecoveryError> {
     let disk: Arc<dyn Disk> = Arc::new(HostDisk::default());
     recover_at(&disk, path.as_ref(), rand::random(), Some(SystemTime::now()))
 }
@@ -73,7 +73,7 @@ pub fn recover(path: impl AsRef<Path>) -> Result<Recovery, RecoveryError> {
 ///
 /// # Errors
 /// As for [`recover`].
-pub fn recover_on(disk: &Arc<dyn Disk>, path: impl AsRef<Path>, seed: u64) -> Result<Recovery, RecoveryError> {
+pub fn recover_on(disk: &Arc<dyn Disk>, path: impl AsRef<Path>, seed: u64) -> Result<RecoveryReport, RecoveryError> {
     recover_at(disk, path.as_ref(), seed, None)
 }
 
@@ -82,7 +82,7 @@ fn recover_at(
     path: &Path,
     seed: u64,
     now: Option<SystemTime>,
-) -> Result<Recovery, RecoveryError> {
+) -> Result<RecoveryReport, RecoveryError> {
     let no_data = || RecoveryError::NoData { path: path.to_owned() };
     if !DirectoryContents::has_node_data(disk.as_ref(), path)? {
         return Err(no_data());

@@ -14,7 +14,7 @@ use crate::log_storage::contract::commands;
 use crate::log_storage::sim_disk::SimDisk;
 use crate::log_storage::{DataDirectory, GroupWrite, Identity, LogStorage, RecoveredGroup, Wal, WalOptions};
 use crate::state_machine::snapshots::SnapshotStore;
-use crate::transport::{DirectoryId, Incarnation};
+use crate::transport::{ClusterIncarnationId, DirectoryId};
 
 mod lost_sectors;
 mod truncated_log;
@@ -42,7 +42,7 @@ fn disk_with_groups(groups: &[(u64, Configuration)]) -> SimDisk {
     let disk = SimDisk::new(5);
     let process = disk.process();
     let mut directory = DataDirectory::open_on(Arc::clone(&process), DATA).expect("a new directory");
-    let identity = Identity::new(NODE, CLUSTER, Incarnation(7), DirectoryId(11));
+    let identity = Identity::new(NODE, CLUSTER, ClusterIncarnationId(7), DirectoryId(11));
     let peers = [(NodeId::new(2), DirectoryId(22)), (NodeId::new(3), DirectoryId(33))].into();
     directory.store(&Identity { confirmed: true, has_log: true, peers, ..identity }).expect("it is stored");
     let mut wal = Wal::open_on(process, directory.wal_path(), options()).expect("a new log");
@@ -74,7 +74,7 @@ fn snapshot(disk: &SimDisk, through: u64) {
     store.expect("a store").write(&meta, |out| out.write_all(b"the state")).expect("a snapshot");
 }
 
-fn recover_now(disk: &SimDisk) -> Result<Recovery, RecoveryError> {
+fn recover_now(disk: &SimDisk) -> Result<RecoveryReport, RecoveryError> {
     recover_on(&disk.process(), DATA, 9)
 }
 
@@ -94,7 +94,7 @@ fn assert_serves(disk: &SimDisk, last: &[(u64, u64)]) {
     let (identity, groups) = open_directory(disk, DATA);
     assert_eq!((identity.node, identity.cluster.as_str()), (NODE, CLUSTER));
     assert!(identity.confirmed && identity.has_log && identity.peers.is_empty());
-    assert!(identity.incarnation != Incarnation(7) && identity.directory != DirectoryId(11));
+    assert!(identity.incarnation != ClusterIncarnationId(7) && identity.directory != DirectoryId(11));
     assert_eq!(groups.len(), last.len());
     for ((group, RecoveredGroup { hard_state, log }), (expected, last)) in groups.iter().zip(last) {
         assert_eq!(group.get(), *expected);
@@ -176,7 +176,7 @@ fn interrupted_recovery_blocks_start_until_rerun() {
             let process = disk.process();
             disk.kill_process_after(crashes);
             let outcome = recover_on(&process, DATA, 9);
-            if !disk.has_died_of_order() {
+            if !disk.was_killed_as_scheduled() {
                 outcome.expect("nothing stopped it");
                 break;
             }
@@ -197,7 +197,7 @@ fn assert_does_not_serve(disk: &SimDisk) {
     let found = inspect_on(&disk.fork().process(), DATA).expect("it can be read");
     let identity = found.identity.expect("the identity is never lost");
     let is_alone = found.groups.iter().any(|group| group.voters.len() == 1);
-    if is_alone && identity.incarnation == Incarnation(7) {
+    if is_alone && identity.incarnation == ClusterIncarnationId(7) {
         let (identity, groups) = open_directory(&disk.fork(), DATA);
         let alone = groups.iter().filter(|(_, group)| group.log.configuration().voters.len() == 1);
         for (_, group) in alone {
@@ -209,7 +209,7 @@ fn assert_does_not_serve(disk: &SimDisk) {
 /// Flips a bit in the entry at this index of group 2, and returns the file.
 fn damage(disk: &SimDisk, at: u64) -> PathBuf {
     let found = inspect_on(&disk.fork().process(), DATA).expect("it can be read");
-    let holds = |segment: &&SegmentFound| {
+    let holds = |segment: &&InspectedSegment| {
         segment.entries.get(&GroupId::new(2)).is_some_and(|(first, last)| *first <= index(at) && index(at) <= *last)
     };
     let file = found.segments.iter().find(holds).expect("the entry is there").file.clone();
@@ -298,7 +298,7 @@ fn directory_in_use_is_refused_naming_its_owner() {
     let directory = tempfile::tempdir().expect("a directory");
     let path = directory.path();
     let mut held = DataDirectory::open(path).expect("a new one");
-    held.store(&Identity::new(NODE, CLUSTER, Incarnation(7), DirectoryId(11))).expect("it is stored");
+    held.store(&Identity::new(NODE, CLUSTER, ClusterIncarnationId(7), DirectoryId(11))).expect("it is stored");
     let found = inspect(path).expect("it can be read");
     assert!(found.in_use && found.identity.is_some_and(|identity| identity.node_id == NODE));
     let refused = plan(path).expect_err("it is in use").to_string();

@@ -50,7 +50,7 @@ pub(crate) struct PeerUnreachable(pub(crate) NodeId);
 /// This member can no longer read data on its disk that a peer needs.
 #[derive(Debug, Message)]
 #[rtype(result = "()")]
-pub(crate) enum Unreadable {
+pub(crate) enum DataForPeerUnreadable {
     /// Entries of the log cannot be read.
     Log(LogError),
     /// A snapshot cannot be read.
@@ -73,7 +73,7 @@ pub(crate) struct StreamContext {
     pub(crate) reader_is_fast: bool,
     pub(crate) outbound: Rc<dyn Outbound>,
     /// Tells the node that its log or snapshot cannot be read.
-    pub(crate) unreadable: WeakRecipient<Unreadable>,
+    pub(crate) unreadable: WeakRecipient<DataForPeerUnreadable>,
     /// Tells the node that entries could not be sent to a peer. Only this group is told, because other groups may still
     /// reach the peer.
     pub(crate) unreachable: WeakRecipient<PeerUnreachable>,
@@ -167,11 +167,11 @@ impl StreamContext {
             Err(LogError::Stopped) => self.cannot_send_to(order.peer),
             // Retrying would fail again, and the peer would wait for ever for entries that this leader cannot send. So
             // report the error to the node.
-            Err(error) => self.cannot_read(Unreadable::Log(error)),
+            Err(error) => self.cannot_read(DataForPeerUnreadable::Log(error)),
         }
     }
 
-    fn cannot_read(&self, what: Unreadable) {
+    fn cannot_read(&self, what: DataForPeerUnreadable) {
         if let Some(node) = self.unreadable.upgrade() {
             node.do_send(what);
         }

@@ -11,7 +11,7 @@ use super::blocking_io::run_blocking;
 use super::snapshot_sender::StopSender;
 use crate::envelope::{Body, Envelope, SnapshotChunk, SnapshotOutcome, SnapshotReply};
 use crate::state_machine::snapshots::{PartialSnapshot, ReceivedSnapshot, SnapshotError, SnapshotId, SnapshotStore};
-use crate::transport::Credit;
+use crate::transport::FlowControlCredit;
 
 /// A chunk has arrived from the leader that the node follows.
 #[derive(Debug, Message)]
@@ -21,7 +21,7 @@ pub(super) struct ChunkArrived {
     chunk: SnapshotChunk,
     /// The chunk's share of the transport's flow control. Dropped once the chunk is written, which lets the sender
     /// continue.
-    credit: Credit,
+    credit: FlowControlCredit,
 }
 
 /// A snapshot from a leader has arrived completely. It is checked and durable. `term` and `round` are those of the
@@ -46,7 +46,7 @@ impl SnapshotReceiverHandle {
     }
 
     /// Accepts a chunk from the leader that the node follows.
-    pub(crate) fn accept_chunk(&self, from: NodeId, chunk: SnapshotChunk, credit: Credit) {
+    pub(crate) fn accept_chunk(&self, from: NodeId, chunk: SnapshotChunk, credit: FlowControlCredit) {
         self.0.do_send(ChunkArrived { from, chunk, credit });
     }
 }
@@ -84,7 +84,7 @@ struct IncomingSnapshot {
     written: u64,
     /// Number of snapshot bytes accepted so far: those on disk plus those that wait to be written.
     accepted: u64,
-    waiting: VecDeque<(u64, Bytes, Credit)>,
+    waiting: VecDeque<(u64, Bytes, FlowControlCredit)>,
 }
 
 /// The stage that an [`IncomingSnapshot`] has reached.

@@ -6,7 +6,7 @@ use raft_actor_core::{NodeId, SnapshotOrder, Time};
 
 use super::blocking_io::run_blocking;
 use super::send_window::SendWindow;
-use super::{StreamContext, Unreadable};
+use super::{DataForPeerUnreadable, StreamContext};
 use crate::envelope::{Body, Envelope, SnapshotChunk, SnapshotOutcome, SnapshotReply};
 use crate::state_machine::snapshots::{SnapshotError, SnapshotFile};
 
@@ -118,7 +118,7 @@ impl SnapshotSender {
     /// up only when its timer next expires.
     fn cannot_read(&mut self, error: SnapshotError) {
         self.has_failed = true;
-        self.context.cannot_read(Unreadable::Snapshot { id: self.file.id(), error });
+        self.context.cannot_read(DataForPeerUnreadable::Snapshot { id: self.file.id(), error });
     }
 
     /// Reads and sends as many bytes as the window allows, once the file is verified.

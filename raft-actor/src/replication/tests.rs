@@ -71,11 +71,13 @@ impl Actor for FakeNode {
     type Context = Context<Self>;
 }
 
-impl Handler<Unreadable> for FakeNode {
+impl Handler<DataForPeerUnreadable> for FakeNode {
     type Result = ();
 
-    fn handle(&mut self, unreadable: Unreadable, _: &mut Context<Self>) {
-        let Unreadable::Log(error) = unreadable else { panic!("a stream reads the log only: {unreadable:?}") };
+    fn handle(&mut self, unreadable: DataForPeerUnreadable, _: &mut Context<Self>) {
+        let DataForPeerUnreadable::Log(error) = unreadable else {
+            panic!("a stream reads the log only: {unreadable:?}")
+        };
         self.0.send(StreamOutcome::Told(error.to_string())).expect("the test looks on");
     }
 }

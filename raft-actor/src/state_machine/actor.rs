@@ -9,7 +9,7 @@ use actix::prelude::{Actor, AsyncContext, Context, Handler, Message, Recipient, 
 use raft_actor_core::{Entries, LogIndex, LogPosition, SnapshotMeta, Time};
 use tokio::sync::{oneshot, watch};
 
-use super::on_disk::{Owner, StoredRecordTracker};
+use super::on_disk::{StateOwner, StoredRecordTracker};
 use super::runner::MachineRunner;
 use super::saving::SnapshotFuture;
 use super::sessions::SharedSessions;
@@ -17,7 +17,7 @@ use super::snapshots::{ReceivedSnapshot, SnapshotError, SnapshotStore};
 use super::waiters::Waiters;
 use super::{DueAlarm, StateMachine};
 use crate::callers::{AnswerSink, Failure, StopReason};
-use crate::clock::{Clock, Work};
+use crate::clock::{Clock, SimulatedWork};
 use crate::latency::Histogram;
 use crate::state_machine::views::Views;
 
@@ -113,7 +113,7 @@ pub(crate) struct MachineReportRecipients {
 
 /// Everything that the actor needs besides the state machine.
 pub(crate) struct MachineActorSetup {
-    pub(crate) owner: Owner,
+    pub(crate) owner: StateOwner,
     /// The last entry that the state machine has applied, and the configuration at that entry. A snapshot taken now
     /// covers the log up to there.
     pub(crate) covered: SnapshotMeta,
@@ -224,7 +224,7 @@ impl StateMachineActor {
     }
 
     /// In a simulation, delays the next message by the virtual time that this work takes.
-    pub(super) fn simulate_delay(&self, work: Work, ctx: &mut Context<Self>) {
+    pub(super) fn simulate_delay(&self, work: SimulatedWork, ctx: &mut Context<Self>) {
         let duration = self.clock.duration_of(work);
         if !duration.is_zero() {
             let clock = self.clock.clone();
@@ -244,7 +244,7 @@ impl Handler<Apply> for StateMachineActor {
         if !self.is_node_running() {
             return;
         }
-        self.simulate_delay(Work::Apply { entries: apply.entries.len() }, ctx);
+        self.simulate_delay(SimulatedWork::Apply { entries: apply.entries.len() }, ctx);
         let applied = self.owned.apply_now(apply);
         if let Some(applied) = applied {
             self.feedback.applied.do_send(applied);

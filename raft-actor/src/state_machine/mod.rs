@@ -39,7 +39,7 @@ pub(crate) use actor::{
 };
 pub(crate) use alarm::{DueAlarm, GetDueAlarm};
 pub use context::{QueryContext, Stamped};
-pub use on_disk::{MachineError, OnDisk, Owner, Records};
+pub use on_disk::{MachineError, OnDisk, Records, StateOwner};
 pub(crate) use requests::{ReadRequests, WriteRequests};
 pub(crate) use runner::{check_version, panic_message, run_query};
 pub(crate) use saving::{freeze, load, save};
@@ -342,3 +342,7 @@ impl ApplyContext<'_> {
         self.failed.get_or_insert_with(|| error.into());
     }
 }
+
+#[doc(hidden)]
+#[deprecated(note = "use `StateOwner`")]
+pub type Owner = StateOwner;

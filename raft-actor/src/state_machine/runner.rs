@@ -12,17 +12,17 @@ use super::actor::{
     Applied, Apply, MachineActorSetup, MachineReportRecipients, StateMachineStopped, TypeErasedMachine,
 };
 use super::command::{self, LeaderStamp, SessionHeader};
-use super::on_disk::{self, MachineError, Owner, StoredRecordTracker};
+use super::on_disk::{self, MachineError, StateOwner, StoredRecordTracker};
 use super::replies::{BatchReplies, CommandOutcome};
 use super::saving::SnapshotFuture;
 use super::sessions::{DuplicateCheck, SharedSessions};
 use super::snapshots::{ReceivedSnapshot, SnapshotError, SnapshotStore};
 use super::waiters::Waiters;
 use super::{ApplyContext, DueAlarm, QueryContext, ReadRequests, StateMachine, alarm};
-use crate::callers::observation::{Observed, ObservedReads, fingerprint};
+use crate::callers::observation::{ObservedAnswer, ObservedReads, fingerprint};
 use crate::callers::{AnswerSink, Failure, StopReason};
 use crate::clock::Clock;
-use crate::encoding::{decode, encode_answer, to_remember, with_encoded_answer};
+use crate::encoding::{bytes_to_remember, decode, encode_answer, with_encoded_answer};
 use crate::latency::Histogram;
 use crate::state_machine::views::{ViewPublisher, Views};
 
@@ -31,7 +31,7 @@ const SLOW: Duration = Duration::from_secs(1);
 
 /// The user's state machine, with its sessions, snapshots and views.
 pub(super) struct MachineRunner<S: StateMachine> {
-    pub(super) owner: Owner,
+    pub(super) owner: StateOwner,
     pub(super) machine: S,
     /// What a snapshot taken now would cover. Its position is that of the last entry applied or currently being
     /// applied.
@@ -180,7 +180,7 @@ impl<S: StateMachine> MachineRunner<S> {
                 let for_caller = answer.as_ref().ok().filter(|_| is_awaited).cloned();
                 // An answer that cannot be encoded cannot be repeated. A client that retries is told that the outcome
                 // is unknown.
-                self.sessions.remember(once.client, once.sequence, to_remember(&mut response, answer));
+                self.sessions.remember(once.client, once.sequence, bytes_to_remember(&mut response, answer));
                 CommandOutcome::Response(response, for_caller)
             }
             DuplicateCheck::Answered(answer) => decode(&answer)
@@ -359,9 +359,10 @@ fn run_encoded_query<S: StateMachine>(
     ctx: &QueryContext,
     query: &[u8],
     seen: u64,
-) -> Result<Option<Observed>, Failure> {
+) -> Result<Option<ObservedAnswer>, Failure> {
     let if_changed = |answer: &[u8]| {
-        (fingerprint(answer) != seen).then(|| Observed::new(Bytes::copy_from_slice(answer), ctx.index(), ctx.time()))
+        (fingerprint(answer) != seen)
+            .then(|| ObservedAnswer::new(Bytes::copy_from_slice(answer), ctx.index(), ctx.time()))
     };
     run_query(|| with_encoded_answer(&mut machine.query_at(ctx, decode(query).ok()?), if_changed).ok())?
         .ok_or(Failure::BadRequest)

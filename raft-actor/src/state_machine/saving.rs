@@ -17,7 +17,7 @@ use super::sessions::Sessions;
 use super::snapshots::{ReceivedSnapshot, SnapshotError, SnapshotStore, format_version_for};
 use super::{Snapshot, StateMachine};
 use crate::callers::{Failure, StopReason};
-use crate::clock::{Clock, Work};
+use crate::clock::{Clock, SimulatedWork};
 use crate::tasks::start_blocking;
 
 /// A future that writes a snapshot. Resolves to what the snapshot covers, or to the error.
@@ -72,7 +72,7 @@ impl<S: StateMachine> MachineRunner<S> {
 type SaveJob = Box<dyn FnOnce() -> Result<SnapshotMeta, SnapshotError> + Send>;
 
 fn save_inline(save: SaveJob, clock: Clock) -> SnapshotFuture {
-    let duration = clock.duration_of(Work::Save);
+    let duration = clock.duration_of(SimulatedWork::Save);
     Box::pin(async move {
         if !duration.is_zero() {
             clock.sleep(duration).await;
@@ -204,7 +204,7 @@ impl Handler<RestoreSnapshot> for StateMachineActor {
         if !self.is_node_running() {
             return;
         }
-        self.simulate_delay(Work::Load, ctx);
+        self.simulate_delay(SimulatedWork::Load, ctx);
         let Some(mut owned) = self.owned.take() else { return };
         match owned.halt_reason() {
             // If the state machine stopped at an entry that this build cannot decode, it can continue now, because the

@@ -196,7 +196,7 @@ fn parts(node: &Addr<FakeNode>, applied: LogIndex, snapshots: SnapshotStore) -> 
     };
     MachineActorSetup {
         apply_times: Arc::default(),
-        owner: Owner { cluster: "tests".into(), group: GroupId::new(1) },
+        owner: StateOwner { cluster: "tests".into(), group: GroupId::new(1) },
         covered,
         sessions: Sessions::default().into(),
         stored: None,

@@ -23,7 +23,7 @@ use raft_actor_core::{LogIndex, Time};
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, oneshot};
 
 use super::actor::{MachineSlot, StateMachineActor};
-use crate::callers::observation::{Observed, Seen};
+use crate::callers::observation::{LastSeenAnswer, ObservedAnswer};
 use crate::callers::{Failure, ReadError, ReplySink};
 use crate::clock::Clock;
 use crate::encoding::encode_to_bytes;
@@ -77,12 +77,12 @@ impl WaiterLimit {
 /// A caller that waits for another answer to its query.
 pub(crate) struct Waiter {
     pub(crate) query: Bytes,
-    pub(crate) seen: Seen,
+    pub(crate) seen: LastSeenAnswer,
     pub(crate) caller: WaitingCaller,
 }
 
 pub(crate) enum WaitingCaller {
-    Local(oneshot::Sender<Observed>),
+    Local(oneshot::Sender<ObservedAnswer>),
     Remote(RemoteWaiter),
 }
 
@@ -98,7 +98,7 @@ pub(crate) struct RemoteWaiter {
 
 impl RemoteWaiter {
     /// `None` tells the client that nothing has changed while the node held the request.
-    fn set_answer(&mut self, observed: Option<&Observed>) {
+    fn set_answer(&mut self, observed: Option<&ObservedAnswer>) {
         self.outcome = encode_to_bytes(&observed).map_err(|_| ForwardError::Unknown);
     }
 }
@@ -141,7 +141,7 @@ impl Waiter {
 }
 
 /// Runs an encoded query. Returns `None` if the answer has the given fingerprint.
-type ObserveFn<'a> = dyn Fn(&[u8], u64) -> Result<Option<Observed>, Failure> + 'a;
+type ObserveFn<'a> = dyn Fn(&[u8], u64) -> Result<Option<ObservedAnswer>, Failure> + 'a;
 
 /// The waiting reads of one state machine.
 pub(super) struct Waiters {

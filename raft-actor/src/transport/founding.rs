@@ -21,13 +21,13 @@ pub(crate) enum Founding {
 
 /// The founding of a host's cluster, and the directories that the host knows in that cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Ancestry {
+pub(crate) struct FoundingWithPeers {
     pub(crate) founding: Founding,
     /// The directories of other members.
     pub(crate) peers: BTreeMap<NodeId, DirectoryId>,
 }
 
-impl Ancestry {
+impl FoundingWithPeers {
     /// Maximum number of founders and of peers that a host names, so that a handshake stays small.
     pub(crate) const DIRECTORIES_MAX: usize = 32;
 }

@@ -11,7 +11,7 @@ use std::sync::{Arc, Mutex, PoisonError, Weak};
 use litemap::LiteMap;
 use raft_actor_core::NodeId;
 
-use super::{Credentials, Credit, DirectoryId, Hello, Inbound, Outbound, Refusal, Transport};
+use super::{DirectoryId, FlowControlCredit, Hello, Inbound, MembershipClaims, Outbound, Refusal, Transport};
 use crate::envelope::Envelope;
 use crate::registry::Registry;
 
@@ -53,7 +53,7 @@ struct LinkTable {
     admitted: BTreeSet<(NodeAndDirectory, NodeAndDirectory)>,
     /// Pairs of hosts, each with its data directory at that time. The second host has refused the first, which
     /// presented these credentials.
-    refused: LiteMap<(NodeAndDirectory, NodeAndDirectory), (Credentials, Refusal)>,
+    refused: LiteMap<(NodeAndDirectory, NodeAndDirectory), (MembershipClaims, Refusal)>,
 }
 
 /// A node and its data directory.
@@ -245,13 +245,13 @@ impl Outbound for LocalOutbound {
     fn send(&self, envelope: Envelope) -> bool {
         let to = envelope.to;
         if let Some(receiver) = self.cached_host(to) {
-            receiver.inbound.deliver(envelope, Credit::none());
+            receiver.inbound.deliver(envelope, FlowControlCredit::none());
             return true;
         }
         match self.network.shared.stations.get(&to) {
             Some(receiver) if self.network.handshake(&self.station, &receiver) => {
                 self.reached.borrow_mut().insert(to, Arc::downgrade(&receiver));
-                receiver.inbound.deliver(envelope, Credit::none());
+                receiver.inbound.deliver(envelope, FlowControlCredit::none());
                 true
             }
             Some(_) | None => {

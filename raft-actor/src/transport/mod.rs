@@ -21,7 +21,7 @@ use tokio::sync::OwnedSemaphorePermit;
 
 use crate::envelope::{Envelope, Forward, ForwardError, ForwardReply};
 
-pub(crate) use founding::{Ancestry, Founding};
+pub(crate) use founding::{Founding, FoundingWithPeers};
 pub use local::{LocalNetwork, LocalTransport};
 pub use raft_actor_core::DirectoryId;
 
@@ -107,20 +107,20 @@ pub trait Inbound: Send + Sync {
     /// Why the other host may not connect.
     fn admit(&self, hello: &Hello) -> Result<(), Refusal>;
 
-    /// Like [`admit`](Inbound::admit), for a host that also presents [`Credentials`]. The default ignores the
+    /// Like [`admit`](Inbound::admit), for a host that also presents [`MembershipClaims`]. The default ignores the
     /// credentials and calls `admit`. A transport that cannot carry credentials calls `admit` directly.
     ///
     /// # Errors
     /// Why the other host may not connect.
-    fn admit_with(&self, hello: &Hello, credentials: &Credentials) -> Result<(), Refusal> {
+    fn admit_with(&self, hello: &Hello, credentials: &MembershipClaims) -> Result<(), Refusal> {
         let _ = credentials;
         self.admit(hello)
     }
 
     /// Returns the credentials that this host currently presents to others, together with its [`Hello`]. The default is
     /// none.
-    fn credentials(&self) -> Credentials {
-        Credentials::default()
+    fn credentials(&self) -> MembershipClaims {
+        MembershipClaims::default()
     }
 
     /// A peer has admitted this host, and has durably recorded its directory id.
@@ -138,7 +138,7 @@ pub trait Inbound: Send + Sync {
 
     /// A message arrived from an admitted host. The receiver drops `credit` once it has processed the message, and the
     /// transport continues to read as credit is returned.
-    fn deliver(&self, envelope: Envelope, credit: Credit);
+    fn deliver(&self, envelope: Envelope, credit: FlowControlCredit);
 
     /// Reports that messages to `peer` are being lost, because there is no connection or its queue is full.
     fn unreachable(&self, peer: NodeId);
@@ -160,7 +160,7 @@ pub trait Inbound: Send + Sync {
 
     /// A client that is not a host of the cluster sends a request. `credit` works as in [`deliver`](Inbound::deliver).
     /// The default refuses every request, so that the client tries another host.
-    fn asked(&self, request: ClientRequest, credit: Credit) {
+    fn asked(&self, request: ClientRequest, credit: FlowControlCredit) {
         request.refuse(ForwardError::ShuttingDown);
         drop(credit);
     }
@@ -196,9 +196,9 @@ impl fmt::Debug for ClientRequest {
 /// A received message's share of the transport's flow control. It limits how much a sender may send before the receiver
 /// has processed it.
 #[derive(Debug, Default)]
-pub struct Credit(#[allow(dead_code, reason = "held for its Drop")] Option<OwnedSemaphorePermit>);
+pub struct FlowControlCredit(#[allow(dead_code, reason = "held for its Drop")] Option<OwnedSemaphorePermit>);
 
-impl Credit {
+impl FlowControlCredit {
     /// Creates a credit that limits nothing, for a message whose sender needs no limit.
     pub const fn none() -> Self {
         Self(None)
@@ -219,7 +219,7 @@ pub struct Hello {
     pub cluster: String,
     /// Identifies the founding of that cluster. It changes when a cluster is founded again under the same name, for
     /// example after a restore.
-    pub incarnation: Incarnation,
+    pub incarnation: ClusterIncarnationId,
     /// The random id of the sender's data directory.
     pub directory: DirectoryId,
     /// The address at which others reach the sender; empty if it does not know.
@@ -234,17 +234,17 @@ pub struct Hello {
 /// and this configuration names the new directory.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[non_exhaustive]
-pub struct Credentials {
+pub struct MembershipClaims {
     /// For each group, the index of the latest configuration in the host's log, if that configuration names the host's
-    /// directory. At most [`GROUPS_MAX`](Credentials::GROUPS_MAX) groups.
+    /// directory. At most [`GROUPS_MAX`](MembershipClaims::GROUPS_MAX) groups.
     #[serde(default)]
     pub configured: BTreeMap<GroupId, LogIndex>,
     /// The incarnation of the host's cluster, if the host has learned it since it was started. Otherwise its [`Hello`]
     /// contains it.
-    #[serde(default, skip_serializing_if = "Incarnation::is_unknown")]
-    pub incarnation: Incarnation,
+    #[serde(default, skip_serializing_if = "ClusterIncarnationId::is_unknown")]
+    pub incarnation: ClusterIncarnationId,
     /// The groups that the host waits to be added to: it has joined them, and has nothing of their logs yet. At most
-    /// [`GROUPS_MAX`](Credentials::GROUPS_MAX) groups.
+    /// [`GROUPS_MAX`](MembershipClaims::GROUPS_MAX) groups.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub joining: BTreeSet<GroupId>,
     /// The [labels](crate::HostBuilder::label) of the host. They do not prove that it is a member.
@@ -252,10 +252,10 @@ pub struct Credentials {
     pub labels: BTreeMap<String, String>,
     /// The founding of the host's cluster. Builds of version 0.1.1 and earlier send none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) ancestry: Option<Ancestry>,
+    pub(crate) ancestry: Option<FoundingWithPeers>,
 }
 
-impl Credentials {
+impl MembershipClaims {
     /// Maximum number of groups in the credentials, so that a handshake stays small.
     pub const GROUPS_MAX: usize = 32;
 
@@ -270,9 +270,9 @@ impl Credentials {
 /// host admits it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
 #[serde(transparent)]
-pub struct Incarnation(pub u64);
+pub struct ClusterIncarnationId(pub u64);
 
-impl Incarnation {
+impl ClusterIncarnationId {
     fn is_unknown(&self) -> bool {
         self.0 == 0
     }
@@ -355,3 +355,15 @@ pub enum Refusal {
         ours: u8,
     },
 }
+
+/// The former name of [`ClusterIncarnationId`].
+#[doc(hidden)]
+pub use ClusterIncarnationId as Incarnation;
+
+#[doc(hidden)]
+#[deprecated(note = "use `MembershipClaims`")]
+pub type Credentials = MembershipClaims;
+
+/// The former name of [`FlowControlCredit`].
+#[doc(hidden)]
+pub use FlowControlCredit as Credit;

@@ -14,10 +14,10 @@ const CLIENT: &str = "bench";
 /// Creates the certificates in a directory.
 #[cfg(feature = "tls")]
 pub(super) fn create(dir: &Path, cluster: &str, nodes: u64) -> io::Result<()> {
-    use crate::ctl::cert::{Kind, Place, Terms, create_files};
+    use crate::ctl::cert::{CaDirectory, IssueOptions, Kind, create_files};
 
-    let place = || Place { dir: dir.to_owned() };
-    let terms = || Terms { cluster: cluster.to_owned(), days: 30, place: place(), out: None };
+    let place = || CaDirectory { dir: dir.to_owned() };
+    let terms = || IssueOptions { cluster: cluster.to_owned(), days: 30, place: place(), out: None };
     let nodes = Kind::Node { ids: (1..=nodes).collect(), host: Vec::new(), terms: terms() };
     let client = Kind::Client { name: CLIENT.to_owned(), terms: terms() };
     [Kind::Ca(place()), nodes, client].iter().try_for_each(|kind| create_files(kind).map_err(io::Error::other))

@@ -12,7 +12,7 @@ use tempfile::TempDir;
 
 use super::BenchError;
 use super::heartbeat_gaps::LeaderContact;
-use super::options::{RaftBench, ReadKind, Store, Threads, Timing, Transport};
+use super::options::{LogStorageKind, RaftBench, ReadKind, ThreadLayout, Timing, Transport};
 use super::slow_transport::SlowTransport;
 use super::write_counter::WriteCounter;
 
@@ -49,8 +49,8 @@ impl Cluster {
             settings: options.settings(timing),
             network: LocalNetwork::default(),
             thread: match options.threads() {
-                Threads::Separate | Threads::Processes => None,
-                Threads::Nodes | Threads::One => Some(NodeThread::spawn("raft-nodes")?),
+                ThreadLayout::Separate | ThreadLayout::Processes => None,
+                ThreadLayout::Nodes | ThreadLayout::One => Some(NodeThread::spawn("raft-nodes")?),
             },
             addresses: BTreeMap::new(),
             nodes: BTreeMap::new(),
@@ -71,7 +71,7 @@ impl Cluster {
 
     /// Returns the nodes' thread if the clients have to run on it as well.
     pub(super) fn clients_thread(&self) -> Option<&NodeThread> {
-        self.thread.as_ref().filter(|_| self.options.threads() == Threads::One)
+        self.thread.as_ref().filter(|_| self.options.threads() == ThreadLayout::One)
     }
 
     pub(super) fn handle(&self, id: u64) -> &RaftHandle<WriteCounter> {
@@ -197,8 +197,8 @@ impl Cluster {
             .snapshot_every(self.options.snapshot_every.unwrap_or(0))
             .placement(placement.apply_inline().busy_poll(self.options.busy_poll()));
         let builder = match self.options.store {
-            Store::Memory => builder.in_memory(),
-            Store::Wal => builder.data_dir(self.node_dir(id)),
+            LogStorageKind::Memory => builder.in_memory(),
+            LogStorageKind::Wal => builder.data_dir(self.node_dir(id)),
         };
         let raft =
             builder.start(WriteCounter::default()).await.map_err(|source| BenchError::Start { node: id, source })?;

@@ -6,7 +6,7 @@ use bytes::Bytes;
 
 use super::BenchError;
 use super::cluster::Cluster;
-use super::options::{RaftBench, Store, Threads, Timing};
+use super::options::{LogStorageKind, RaftBench, ThreadLayout, Timing};
 use super::process_cluster::ProcessCluster;
 use super::report::Report;
 use super::result_row::{FailoverRow, rounded};
@@ -35,7 +35,7 @@ pub(super) async fn measure(options: &RaftBench, times: u32, report: &Report) ->
         return Err(BenchError::TooFewNodes { nodes: options.nodes() });
     }
     let settings = options.settings(FAST_TIMING);
-    let mut outages = if options.threads() == Threads::Processes {
+    let mut outages = if options.threads() == ThreadLayout::Processes {
         measure_processes(options, times, report).await?
     } else {
         measure_local_nodes(options, times, report).await?
@@ -67,8 +67,8 @@ async fn measure_local_nodes(options: &RaftBench, times: u32, report: &Report) -
         cluster.wait_until_applied().await;
         outages.push(measure_one_failover(&mut cluster, leader).await?);
         match options.store {
-            Store::Wal => cluster.restart(leader).await?,
-            Store::Memory => {
+            LogStorageKind::Wal => cluster.restart(leader).await?,
+            LogStorageKind::Memory => {
                 drop(cluster.shutdown().await);
                 cluster = Cluster::start(options, FAST_TIMING).await?;
             }

@@ -11,7 +11,7 @@ use tempfile::TempDir;
 
 use super::cluster::SLOW_TIMING;
 use super::heartbeat_gaps::{HeartbeatGaps, LeaderContact};
-use super::options::{RaftBench, Store, Threads, Transport};
+use super::options::{LogStorageKind, RaftBench, ThreadLayout, Transport};
 use super::report::Report;
 use super::resource_usage::ResourceMeter;
 use super::result_row::{MeasuredSystem, Row, rounded};
@@ -28,7 +28,7 @@ const QUIESCE_TIMEOUT: Duration = Duration::from_secs(5);
 #[derive(Debug, Clone, Serialize)]
 pub(super) struct IdleRow {
     pub(super) system: &'static str,
-    pub(super) store: Store,
+    pub(super) store: LogStorageKind,
     pub(super) transport: Transport,
     pub(super) nodes: u64,
     pub(super) groups: u64,
@@ -85,7 +85,7 @@ pub(super) async fn run(options: &RaftBench, groups: u64, report: &mut Report) -
             let log = leaders[0].log_counts();
             let log_of = leaders[0].clone();
             let before = hosts.leader_contacts();
-            let result = match hosts.thread.as_ref().filter(|_| options.threads() == Threads::One) {
+            let result = match hosts.thread.as_ref().filter(|_| options.threads() == ThreadLayout::One) {
                 Some(thread) => load::run_on_node_thread(thread, leaders, options.clone(), *clients).await?,
                 None => load::run(&leaders, options, *clients, &ResourceMeter::default()).await?,
             };
@@ -110,8 +110,8 @@ impl Hosts {
         let parent = options.data_dir.clone().unwrap_or_else(std::env::temp_dir);
         let directory = tempfile::Builder::new().prefix("raft-bench-").tempdir_in(parent)?;
         let thread = match options.threads() {
-            Threads::Separate | Threads::Processes => None,
-            Threads::Nodes | Threads::One => Some(NodeThread::spawn("raft-nodes")?),
+            ThreadLayout::Separate | ThreadLayout::Processes => None,
+            ThreadLayout::Nodes | ThreadLayout::One => Some(NodeThread::spawn("raft-nodes")?),
         };
         let network = LocalNetwork::default();
         // Open all ports first, because every host has to know all addresses.
@@ -133,8 +133,8 @@ impl Hosts {
             let builder = builder.peers(peers.clone()).settings(options.settings(SLOW_TIMING));
             let builder = builder.placement(placement.apply_inline());
             let builder = match options.store {
-                Store::Memory => builder.in_memory(),
-                Store::Wal => builder.data_dir(directory.path().join(id.to_string())),
+                LogStorageKind::Memory => builder.in_memory(),
+                LogStorageKind::Wal => builder.data_dir(directory.path().join(id.to_string())),
             };
             hosts.push(builder.start_host().await.map_err(|source| BenchError::Start { node: id, source })?);
         }

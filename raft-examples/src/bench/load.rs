@@ -22,7 +22,7 @@ mod intervals;
 mod open_loop;
 mod precise_timer;
 
-pub(super) use intervals::{Interval, IntervalResults};
+pub(super) use intervals::{IntervalEnd, IntervalResults};
 pub(super) use open_loop::OpenLoopStats;
 
 use intervals::IntervalRecorder;

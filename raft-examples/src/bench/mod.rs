@@ -36,7 +36,9 @@ mod write_counter;
 use cluster::{Cluster, SLOW_TIMING};
 use disk_latency::DiskLatencies;
 use heartbeat_gaps::HeartbeatGaps;
-use options::{Command, Peer, RaftBench, Rate, ReadKind, Store, Threads, Through, Transport};
+use options::{
+    ClientProtocol, Command, ComparedSystem, LogStorageKind, RaftBench, Rate, ReadKind, ThreadLayout, Transport,
+};
 use process_cluster::ProcessCluster;
 use report::Report;
 use resource_usage::{MemoryUsage, ResourceMeter};
@@ -205,26 +207,26 @@ pub async fn run(mut options: RaftBench) -> Result<(), BenchError> {
         }
         Some(Command::Storage(storage)) => return log_throughput::run(storage, &mut Report::new(storage.json)),
     }
-    if options.threads() == Threads::Processes {
-        if options.groups.is_some() || options.peer == Some(Peer::Openraft) {
+    if options.threads() == ThreadLayout::Processes {
+        if options.groups.is_some() || options.peer == Some(ComparedSystem::Openraft) {
             return Err(BenchError::NotWithProcesses);
         }
         // Nodes that are processes always have their logs on disk and are connected with TCP.
-        (options.store, options.transport) = (Store::Wal, Transport::Tcp);
-    } else if options.peer == Some(Peer::Etcd) || !options.through.is_empty() {
+        (options.store, options.transport) = (LogStorageKind::Wal, Transport::Tcp);
+    } else if options.peer == Some(ComparedSystem::Etcd) || !options.through.is_empty() {
         return Err(BenchError::OnlyWithProcesses);
     }
-    if options.tls && options.threads() != Threads::Processes {
+    if options.tls && options.threads() != ThreadLayout::Processes {
         return Err(BenchError::TlsOnlyWithProcesses);
     }
-    if options.slow_follower.is_some() && options.threads() == Threads::Processes {
+    if options.slow_follower.is_some() && options.threads() == ThreadLayout::Processes {
         return Err(BenchError::SlowProcess);
     }
     let ways = options.through();
     let knows_leases = match options.peer {
-        Some(Peer::Etcd) => false,
-        Some(Peer::Openraft) => true,
-        None => options.threads() != Threads::Processes || !ways.contains(&Through::Client),
+        Some(ComparedSystem::Etcd) => false,
+        Some(ComparedSystem::Openraft) => true,
+        None => options.threads() != ThreadLayout::Processes || !ways.contains(&ClientProtocol::Client),
     };
     if options.read_kind == ReadKind::Lease && !knows_leases {
         return Err(BenchError::NoLeases);
@@ -270,7 +272,7 @@ async fn measure_all(options: RaftBench, report: &mut Report) -> Result<(), Benc
 async fn measure_row(
     options: &RaftBench,
     clients: usize,
-    through: Through,
+    through: ClientProtocol,
     report: &mut Report,
 ) -> Result<f64, BenchError> {
     let mut runs = Vec::new();
@@ -284,8 +286,8 @@ async fn measure_row(
 }
 
 /// Measures the throughput once, on a new cluster.
-async fn measure(options: &RaftBench, clients: usize, through: Through) -> Result<Row, BenchError> {
-    if options.threads() == Threads::Processes {
+async fn measure(options: &RaftBench, clients: usize, through: ClientProtocol) -> Result<Row, BenchError> {
+    if options.threads() == ThreadLayout::Processes {
         return measure_processes(options, clients, through).await;
     }
     let memory = MemoryUsage::watch();
@@ -310,8 +312,8 @@ async fn measure(options: &RaftBench, clients: usize, through: Through) -> Resul
     let directory = cluster.shutdown().await;
     // Measure the disk before the directory is removed, because removing large files keeps the disk busy.
     let disk = match options.store {
-        Store::Wal => Some(DiskLatencies::measure(directory.path(), options.nodes())?),
-        Store::Memory => None,
+        LogStorageKind::Wal => Some(DiskLatencies::measure(directory.path(), options.nodes())?),
+        LogStorageKind::Memory => None,
     };
     let row = Row::new(options, MeasuredSystem::raft_actor(options), clients, &result, memory, disk);
     Ok(row.with_heartbeats(heartbeats).with_log(log_before, log))
@@ -319,13 +321,13 @@ async fn measure(options: &RaftBench, clients: usize, through: Through) -> Resul
 
 /// Measures the throughput once, on a new cluster whose nodes are processes of their own. The clients run in this
 /// process.
-async fn measure_processes(options: &RaftBench, clients: usize, through: Through) -> Result<Row, BenchError> {
+async fn measure_processes(options: &RaftBench, clients: usize, through: ClientProtocol) -> Result<Row, BenchError> {
     let memory = MemoryUsage::watch();
     let processes = ProcessCluster::start(options, SLOW_TIMING).await?;
     let (meter, before) = (processes.resource_meter(), processes.leader_contacts());
     let result = match through {
-        Through::Http => load::run(&[processes.http_client().await?], options, clients, &meter).await?,
-        Through::Client => load::run(&[processes.client().await?], options, clients, &meter).await?,
+        ClientProtocol::Http => load::run(&[processes.http_client().await?], options, clients, &meter).await?,
+        ClientProtocol::Client => load::run(&[processes.client().await?], options, clients, &meter).await?,
     };
     let memory = memory.read_peak();
     let heartbeats =

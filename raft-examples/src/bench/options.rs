@@ -33,15 +33,15 @@ pub struct RaftBench {
     #[arg(long, default_value = "16", value_delimiter = ',', value_name = "BYTES,..")]
     pub payload: Vec<usize>,
     /// Where the nodes store their logs
-    #[arg(long, value_enum, default_value_t = Store::Memory)]
-    pub store: Store,
+    #[arg(long, value_enum, default_value_t = LogStorageKind::Memory)]
+    pub store: LogStorageKind,
     /// How the nodes are connected
     #[arg(long, value_enum, default_value_t = Transport::Local)]
     pub transport: Transport,
     /// How nodes and clients share threads; the log of a durable node always has its own thread
     /// [default: one; with --peer openraft nodes; with --peer etcd processes]
     #[arg(long, value_enum)]
-    pub threads: Option<Threads>,
+    pub threads: Option<ThreadLayout>,
     /// How long the threads of raft-actor's nodes and clients look for more work before they sleep, in microseconds; 0:
     /// they sleep at once
     #[arg(long, default_value_t = 20, value_name = "US", value_parser = clap::value_parser!(u64).range(0..=100_000))]
@@ -76,13 +76,13 @@ pub struct RaftBench {
     pub repeat: u32,
     /// Do the same work on another system in alternating runs, and compare the results
     #[arg(long, value_enum, conflicts_with_all = ["groups", "failover"])]
-    pub peer: Option<Peer>,
+    pub peer: Option<ComparedSystem>,
     /// Path of the program for --peer etcd, or its name if it is in PATH
     #[arg(long, default_value = "etcd", value_name = "PROGRAM")]
     pub etcd: PathBuf,
     /// How clients reach nodes that are processes; rows for each way [default: client; with --peer etcd both]
     #[arg(long, value_enum, value_delimiter = ',')]
-    pub through: Vec<Through>,
+    pub through: Vec<ClientProtocol>,
     /// Encrypt the connections between nodes that are processes, and that of their client
     #[arg(long)]
     pub tls: bool,
@@ -188,7 +188,7 @@ Examples:
 /// Where the nodes store their logs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum, Serialize)]
 #[serde(rename_all = "lowercase")]
-pub enum Store {
+pub enum LogStorageKind {
     /// In memory
     Memory,
     /// In a write-ahead log on disk; an acknowledged write is synced on a majority
@@ -208,7 +208,7 @@ pub enum Transport {
 /// How nodes and clients share threads.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum, Serialize)]
 #[serde(rename_all = "lowercase")]
-pub enum Threads {
+pub enum ThreadLayout {
     /// All nodes share a thread, and the clients share another one
     Nodes,
     /// Nodes and clients share one thread, so that no request wakes another thread
@@ -222,7 +222,7 @@ pub enum Threads {
 /// Other systems that can be compared with this one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum, Serialize)]
 #[serde(rename_all = "lowercase")]
-pub enum Peer {
+pub enum ComparedSystem {
     /// The openraft crate, in memory and in one process. Its runtime has 1, 2 and 16 workers, and the best result
     /// counts
     Openraft,
@@ -230,7 +230,7 @@ pub enum Peer {
     Etcd,
 }
 
-impl Peer {
+impl ComparedSystem {
     /// Returns the name of the system, which is also the name of its cargo feature.
     pub(super) fn name(self) -> &'static str {
         match self {
@@ -293,14 +293,14 @@ impl FromStr for Rate {
 
 /// How clients reach nodes that are processes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-pub enum Through {
+pub enum ClientProtocol {
     /// The client of the framework, with one connection for all clients
     Client,
     /// The HTTP interface of raft-kv, with a persistent connection for each client
     Http,
 }
 
-impl Through {
+impl ClientProtocol {
     /// Returns the name that is used in rows.
     pub(super) fn name(self) -> &'static str {
         match self {
@@ -319,21 +319,21 @@ pub(super) struct Timing {
 
 impl RaftBench {
     /// Returns how nodes and clients share threads.
-    pub(super) fn threads(&self) -> Threads {
+    pub(super) fn threads(&self) -> ThreadLayout {
         self.threads.unwrap_or(match self.peer {
-            None => Threads::One,
-            Some(Peer::Openraft) => Threads::Nodes,
-            Some(Peer::Etcd) => Threads::Processes,
+            None => ThreadLayout::One,
+            Some(ComparedSystem::Openraft) => ThreadLayout::Nodes,
+            Some(ComparedSystem::Etcd) => ThreadLayout::Processes,
         })
     }
 
     /// Returns the ways in which clients reach nodes that are processes, each of them once.
-    pub(super) fn through(&self) -> Vec<Through> {
+    pub(super) fn through(&self) -> Vec<ClientProtocol> {
         let default = match self.peer {
-            None | Some(Peer::Openraft) => vec![Through::Client],
-            Some(Peer::Etcd) => vec![Through::Client, Through::Http],
+            None | Some(ComparedSystem::Openraft) => vec![ClientProtocol::Client],
+            Some(ComparedSystem::Etcd) => vec![ClientProtocol::Client, ClientProtocol::Http],
         };
-        let asked = [Through::Client, Through::Http].into_iter().filter(|way| self.through.contains(way));
+        let asked = [ClientProtocol::Client, ClientProtocol::Http].into_iter().filter(|way| self.through.contains(way));
         if self.through.is_empty() { default } else { asked.collect() }
     }
 
@@ -415,6 +415,22 @@ fn parse_batch_size(text: &str) -> Result<usize, String> {
     }
 }
 
+/// The former name of [`ClientProtocol`].
+#[doc(hidden)]
+pub use ClientProtocol as Through;
+
+/// The former name of [`ThreadLayout`].
+#[doc(hidden)]
+pub use ThreadLayout as Threads;
+
+/// The former name of [`ComparedSystem`].
+#[doc(hidden)]
+pub use ComparedSystem as Peer;
+
+/// The former name of [`LogStorageKind`].
+#[doc(hidden)]
+pub use LogStorageKind as Store;
+
 #[cfg(test)]
 mod tests {
     use clap::CommandFactory;
@@ -467,19 +483,22 @@ mod tests {
     #[test]
     fn comparison_gives_clients_own_thread_by_default() {
         let threads = |arguments: &[&str]| RaftBench::try_parse_from(arguments).expect("valid").threads();
-        assert_eq!(threads(&["raft-bench"]), Threads::One);
-        assert_eq!(threads(&["raft-bench", "--peer", "openraft"]), Threads::Nodes);
-        assert_eq!(threads(&["raft-bench", "--peer", "openraft", "--threads", "one"]), Threads::One);
-        assert_eq!(threads(&["raft-bench", "--peer", "etcd"]), Threads::Processes);
+        assert_eq!(threads(&["raft-bench"]), ThreadLayout::One);
+        assert_eq!(threads(&["raft-bench", "--peer", "openraft"]), ThreadLayout::Nodes);
+        assert_eq!(threads(&["raft-bench", "--peer", "openraft", "--threads", "one"]), ThreadLayout::One);
+        assert_eq!(threads(&["raft-bench", "--peer", "etcd"]), ThreadLayout::Processes);
     }
 
     #[test]
     fn process_comparison_uses_remote_client_and_http() {
         let through = |arguments: &[&str]| RaftBench::try_parse_from(arguments).expect("valid").through();
-        assert_eq!(through(&["raft-bench", "--threads", "processes"]), [Through::Client]);
-        assert_eq!(through(&["raft-bench", "--peer", "etcd"]), [Through::Client, Through::Http]);
-        assert_eq!(through(&["raft-bench", "--peer", "etcd", "--through", "http"]), [Through::Http]);
-        assert_eq!(through(&["raft-bench", "--through", "http,client,http"]), [Through::Client, Through::Http]);
+        assert_eq!(through(&["raft-bench", "--threads", "processes"]), [ClientProtocol::Client]);
+        assert_eq!(through(&["raft-bench", "--peer", "etcd"]), [ClientProtocol::Client, ClientProtocol::Http]);
+        assert_eq!(through(&["raft-bench", "--peer", "etcd", "--through", "http"]), [ClientProtocol::Http]);
+        assert_eq!(
+            through(&["raft-bench", "--through", "http,client,http"]),
+            [ClientProtocol::Client, ClientProtocol::Http]
+        );
     }
 
     #[test]

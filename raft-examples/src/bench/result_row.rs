@@ -6,15 +6,15 @@ use serde::Serialize;
 
 use super::disk_latency::DiskLatencies;
 use super::heartbeat_gaps::HeartbeatGaps;
-use super::load::{Interval, IntervalResults, LoadResult, OpenLoopStats};
-use super::options::{RaftBench, ReadKind, Store, Threads, Transport};
+use super::load::{IntervalEnd, IntervalResults, LoadResult, OpenLoopStats};
+use super::options::{LogStorageKind, RaftBench, ReadKind, ThreadLayout, Transport};
 use super::resource_usage::MemoryUsage;
 
 /// The measured system, with its threads and its connections to clients.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct MeasuredSystem {
     pub(super) name: &'static str,
-    pub(super) threads: Threads,
+    pub(super) threads: ThreadLayout,
     /// The number of worker threads of its async runtime, if it has one.
     pub(super) workers: Option<usize>,
     /// How clients reach nodes that are processes.
@@ -33,7 +33,7 @@ impl MeasuredSystem {
 /// One of the choices of threads and connections with which a system was measured, and the results of its median run.
 #[derive(Debug, Clone, Copy, Serialize)]
 pub(super) struct TriedPlacement {
-    pub(super) threads: Threads,
+    pub(super) threads: ThreadLayout,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) workers: Option<usize>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -46,14 +46,14 @@ pub(super) struct TriedPlacement {
 #[derive(Debug, Clone, Serialize)]
 pub(super) struct Row {
     pub(super) system: &'static str,
-    pub(super) store: Store,
+    pub(super) store: LogStorageKind,
     pub(super) transport: Transport,
     /// Whether the connections were encrypted.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     tls: bool,
     pub(super) nodes: u64,
     groups: u64,
-    pub(super) threads: Threads,
+    pub(super) threads: ThreadLayout,
     /// The number of worker threads of the system's runtime.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) workers: Option<usize>,
@@ -102,7 +102,7 @@ pub(super) struct Row {
     pub(super) pace: Option<OpenLoopStats>,
     /// The part of a run that this row describes, if it is not the whole run.
     #[serde(flatten)]
-    pub(super) part: Option<Interval>,
+    pub(super) part: Option<IntervalEnd>,
     /// The results of the parts of this run. Each part gets a row of its own.
     #[serde(skip)]
     pub(super) parts: Vec<IntervalResults>,
@@ -183,7 +183,7 @@ impl Row {
             quorum_append_us: disk.map(|disk| rounded(disk.quorum_append_us, 10.0)),
             quorum_append_us_max: disk.map(|disk| rounded(disk.quorum_append_us_max, 10.0)),
             floor_us: disk
-                .filter(|_| system.threads == Threads::Processes)
+                .filter(|_| system.threads == ThreadLayout::Processes)
                 .map(|disk| rounded(disk.min_write_latency_us(), 10.0)),
             p50_in_synced_appends: disk.map(|disk| rounded(p50_us / disk.synced_append_us, 100.0)),
         }
@@ -238,7 +238,7 @@ impl Row {
 #[derive(Debug, Clone, Serialize)]
 pub(super) struct FailoverRow {
     pub(super) system: &'static str,
-    pub(super) store: Store,
+    pub(super) store: LogStorageKind,
     pub(super) transport: Transport,
     pub(super) nodes: u64,
     pub(super) failovers: usize,

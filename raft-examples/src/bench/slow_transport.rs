@@ -8,7 +8,7 @@ use std::time::Instant;
 
 use raft_actor::NodeId;
 use raft_actor::envelope::Envelope;
-use raft_actor::transport::{ClientRequest, Credit, Hello, Inbound, Outbound, Refusal, Transport};
+use raft_actor::transport::{ClientRequest, FlowControlCredit, Hello, Inbound, Outbound, Refusal, Transport};
 use tokio::sync::{Semaphore, mpsc};
 use tokio::task::spawn_local;
 use tokio::time::sleep;
@@ -45,7 +45,7 @@ impl<T: Transport> Transport for SlowTransport<T> {
 
 /// Delivers one message after another to the slow node, until the transport has ended.
 async fn deliver_slowly(
-    mut waiting: mpsc::UnboundedReceiver<(Envelope, Credit)>,
+    mut waiting: mpsc::UnboundedReceiver<(Envelope, FlowControlCredit)>,
     inbound: Arc<dyn Inbound>,
     factor: u32,
 ) {
@@ -53,7 +53,7 @@ async fn deliver_slowly(
     while let Some((envelope, credit)) = waiting.recv().await {
         let begun = Instant::now();
         let Ok(own) = Arc::clone(&handled).acquire_owned().await else { return };
-        inbound.deliver(envelope, Credit::new(own));
+        inbound.deliver(envelope, FlowControlCredit::new(own));
         // Wait until the node has handled the message, which it signals by releasing the semaphore's permit.
         let Ok(_back) = handled.acquire().await else { return };
         sleep(begun.elapsed() * factor.saturating_sub(1)).await;
@@ -64,7 +64,7 @@ async fn deliver_slowly(
 /// Queues the messages from other nodes, for [`deliver_slowly`]. Client requests and everything else reach the node at once.
 struct QueueingInbound {
     inbound: Arc<dyn Inbound>,
-    queue: mpsc::UnboundedSender<(Envelope, Credit)>,
+    queue: mpsc::UnboundedSender<(Envelope, FlowControlCredit)>,
 }
 
 impl Inbound for QueueingInbound {
@@ -80,7 +80,7 @@ impl Inbound for QueueingInbound {
         self.inbound.refused(by, refusal);
     }
 
-    fn deliver(&self, envelope: Envelope, credit: Credit) {
+    fn deliver(&self, envelope: Envelope, credit: FlowControlCredit) {
         // If the node has stopped, the message is dropped.
         let _ = self.queue.send((envelope, credit));
     }
@@ -93,7 +93,7 @@ impl Inbound for QueueingInbound {
         self.inbound.hung_up(peer);
     }
 
-    fn asked(&self, request: ClientRequest, credit: Credit) {
+    fn asked(&self, request: ClientRequest, credit: FlowControlCredit) {
         self.inbound.asked(request, credit);
     }
 }

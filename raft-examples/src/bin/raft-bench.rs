@@ -60,7 +60,7 @@ mod measure {
         match LocalSet::new().run_until(run_command()).await {
             Ok(()) => ExitCode::SUCCESS,
             Err(error) => {
-                log.lines().say(format_args!("raft-bench: {error}"));
+                log.lines().push_line(format_args!("raft-bench: {error}"));
                 ExitCode::FAILURE
             }
         }

@@ -3,7 +3,7 @@
 use std::io::{Write, stderr, stdout};
 use std::process::ExitCode;
 
-use raft_examples::kv::config::Start;
+use raft_examples::kv::config::ValidatedConfig;
 use raft_examples::kv::options::Command;
 use raft_examples::output::log_to_stderr;
 
@@ -13,7 +13,7 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 #[actix_rt::main]
 async fn main() -> ExitCode {
-    let start = match Start::of_process() {
+    let start = match ValidatedConfig::from_args_and_env() {
         Ok(start) => start,
         Err(error) => return ExitCode::from(error.print()),
     };
@@ -42,7 +42,7 @@ async fn main() -> ExitCode {
     match start.run(Some(log.lines())).await {
         Ok(()) => ExitCode::SUCCESS,
         Err(failure) => {
-            log.lines().say(format_args!("raft-kv: {failure}"));
+            log.lines().push_line(format_args!("raft-kv: {failure}"));
             ExitCode::FAILURE
         }
     }

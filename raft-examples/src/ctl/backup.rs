@@ -26,7 +26,7 @@ to save its state before the first byte arrives.";
 /// Options of `raftctl backup`.
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLE)]
-pub struct Backup {
+pub struct BackupOptions {
     /// The new file. It gets this name when it is complete and checked. With -, the backup goes to standard output
     pub file: PathBuf,
     /// Replace the file if it exists
@@ -39,7 +39,7 @@ const PIECE_BYTES: usize = 256 << 10;
 /// How long to wait for the next bytes.
 const SILENCE_MAX: Duration = Duration::from_secs(60);
 
-pub(super) fn backup(node: &NodeClient, out: Printer, options: &Backup) -> Result<(), Failure> {
+pub(super) fn backup(node: &NodeClient, out: Printer, options: &BackupOptions) -> Result<(), Failure> {
     if is_stdio_name(&options.file) {
         return stream_to_stdout(node);
     }

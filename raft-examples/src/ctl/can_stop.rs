@@ -15,13 +15,13 @@ Example, before each restart of a node:
 
 /// What the command line says about the majority.
 #[derive(Debug, Clone, Copy, Default)]
-pub(super) struct MajorityOptions {
+pub(super) struct MajorityCheckOptions {
     /// The node of `raftctl can-stop`.
     pub(super) can_stop: Option<u64>,
     pub(super) is_forced: bool,
 }
 
-impl MajorityOptions {
+impl MajorityCheckOptions {
     /// Adds the subcommand and the option to a command line.
     pub(super) fn add_to_command(command: clap::Command) -> clap::Command {
         let id =

@@ -4,8 +4,8 @@
 
 use clap::{Args, CommandFactory, FromArgMatches, Parser};
 
-use super::can_stop::MajorityOptions;
-use super::restore::IndexOptions;
+use super::can_stop::MajorityCheckOptions;
+use super::restore::StartIndexOptions;
 use super::{Failure, RaftCtl, init};
 
 /// The command line of `raftctl`, with the options that [`RaftCtl`] has no fields for.
@@ -13,9 +13,9 @@ use super::{Failure, RaftCtl, init};
 pub struct CommandLine {
     /// The command, and the options of all commands.
     pub options: RaftCtl,
-    indexes: IndexOptions,
+    indexes: StartIndexOptions,
     is_init: bool,
-    majority: MajorityOptions,
+    majority: MajorityCheckOptions,
 }
 
 impl CommandLine {
@@ -23,11 +23,11 @@ impl CommandLine {
     pub fn parse() -> Self {
         let command = RaftCtl::command().mut_subcommand("restore", |restore| {
             let about = restore.get_about().cloned().unwrap_or_default();
-            IndexOptions::augment_args(restore).about(about)
+            StartIndexOptions::augment_args(restore).about(about)
         });
-        let mut matches = MajorityOptions::add_to_command(command).subcommand(init::command()).get_matches();
+        let mut matches = MajorityCheckOptions::add_to_command(command).subcommand(init::command()).get_matches();
         let is_init = matches.subcommand_name() == Some("init");
-        let majority = MajorityOptions::from_matches(&matches);
+        let majority = MajorityCheckOptions::from_matches(&matches);
         let options = if is_init || majority.can_stop.is_some() {
             // `RaftCtl` has no such command, so it carries only the options of all commands.
             matches.remove_subcommand();
@@ -37,7 +37,7 @@ impl CommandLine {
             RaftCtl::from_arg_matches(&matches)
         };
         let options = options.unwrap_or_else(|error| error.exit());
-        let indexes = matches.subcommand_matches("restore").map(IndexOptions::from_arg_matches).transpose();
+        let indexes = matches.subcommand_matches("restore").map(StartIndexOptions::from_arg_matches).transpose();
         Self { options, is_init, majority, indexes: indexes.unwrap_or_else(|error| error.exit()).unwrap_or_default() }
     }
 

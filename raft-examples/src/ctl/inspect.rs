@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use raft_actor::backup::BackupInfo;
-use raft_actor::recovery::{GroupFound, IdentityFound, Inspection, SegmentFound, inspect};
+use raft_actor::recovery::{InspectedGroup, InspectedIdentity, InspectedSegment, Inspection, inspect};
 use serde_json::json;
 
 use super::progress::format_size;
@@ -15,7 +15,7 @@ use super::{Failure, Printer, backup_file, tables};
 #[command(
     after_help = "Example:\n  raftctl inspect --data-dir d1\n  raftctl inspect monday.backup\nIt changes nothing, and needs no running cluster."
 )]
-pub struct Inspecting {
+pub struct InspectOptions {
     /// The data directory, or a backup to check; - reads a backup from standard input
     #[arg(value_name = "PATH", required_unless_present = "data_dir", conflicts_with = "data_dir")]
     dir: Option<PathBuf>,
@@ -24,7 +24,7 @@ pub struct Inspecting {
     data_dir: Option<PathBuf>,
 }
 
-pub(super) fn run(options: &Inspecting, out: Printer) -> Result<(), Failure> {
+pub(super) fn run(options: &InspectOptions, out: Printer) -> Result<(), Failure> {
     let path = options.data_dir.as_deref().or(options.dir.as_deref()).unwrap_or(Path::new("."));
     let is_file = backup_file::is_stdio_name(path) || path.metadata().is_ok_and(|found| !found.is_dir());
     if is_file {
@@ -62,7 +62,7 @@ pub(super) const ENDS_ABRUPTLY: &str = "The log ends abruptly, as after a crash 
 fn format_inspection(found: &Inspection) -> String {
     let path = found.path.display();
     let owner = match &found.identity {
-        Some(IdentityFound { node_id, cluster, directory_id, incarnation, .. }) => format!(
+        Some(InspectedIdentity { node_id, cluster, directory_id, incarnation, .. }) => format!(
             "{path} belongs to node {node_id} of cluster {cluster} (incarnation {:016x}, directory {directory_id})",
             incarnation.0
         ),
@@ -72,7 +72,7 @@ fn format_inspection(found: &Inspection) -> String {
         return format!("{owner}\nA process uses it. Ask that node with `raftctl status`, or stop it first.");
     }
     let mut parts = vec![owner, format_groups(&found.groups), format_segments(found)];
-    let has_lost = |group: &GroupFound| group.awaits_repair || group.may_have_lost_more || !group.lost.is_empty();
+    let has_lost = |group: &InspectedGroup| group.awaits_repair || group.may_have_lost_more || !group.lost.is_empty();
     let is_intact = found.damage.is_empty() && !found.groups.iter().any(has_lost);
     parts.push(if is_intact { "Nothing is damaged.".to_owned() } else { format_damage(found) });
     parts.extend(found.ends_abruptly.then(|| ENDS_ABRUPTLY.to_owned()));
@@ -80,7 +80,7 @@ fn format_inspection(found: &Inspection) -> String {
     parts.join("\n\n")
 }
 
-fn format_groups(groups: &[GroupFound]) -> String {
+fn format_groups(groups: &[InspectedGroup]) -> String {
     let mut table =
         tables::new_table(["GROUP", "TERM", "VOTE", "VOTERS", "LEARNERS", "LAST ENTRY", "IN LOG", "SNAPSHOT"]);
     for group in groups {
@@ -109,7 +109,7 @@ fn format_groups(groups: &[GroupFound]) -> String {
 
 fn format_segments(found: &Inspection) -> String {
     let mut table = tables::new_table(["FILE", "BYTES", "USED", "ENTRIES"]);
-    for SegmentFound { file, bytes, used_bytes, entries, .. } in &found.segments {
+    for InspectedSegment { file, bytes, used_bytes, entries, .. } in &found.segments {
         let name = file.strip_prefix(&found.path).unwrap_or(file).display().to_string();
         let mut ranges: Vec<String> = entries
             .iter()
@@ -153,3 +153,7 @@ fn format_damage(found: &Inspection) -> String {
         lines.join("\n")
     )
 }
+
+#[doc(hidden)]
+#[deprecated(note = "use `InspectOptions`")]
+pub type Inspecting = InspectOptions;

@@ -10,7 +10,7 @@ use super::{Failure, Printer};
 
 /// Options of `raftctl log-level`.
 #[derive(Debug, Args)]
-pub struct LogLevel {
+pub struct LogLevelOptions {
     /// What to log from now on, for example debug, or info,raft_actor=debug, as in RUST_LOG. Without it, the present level
     /// is shown
     pub level: Option<String>,
@@ -20,7 +20,7 @@ pub struct LogLevel {
 }
 
 /// Shows or changes the log level of a node.
-pub(super) fn log_level(node: &NodeClient, out: Printer, options: &LogLevel) -> Result<(), Failure> {
+pub(super) fn log_level(node: &NodeClient, out: Printer, options: &LogLevelOptions) -> Result<(), Failure> {
     let answer = match &options.level {
         None => node.get("/raft/log-level")?,
         Some(level) => {
@@ -41,3 +41,7 @@ fn format_level(answer: &Value) -> String {
         }
     }
 }
+
+#[doc(hidden)]
+#[deprecated(note = "use `LogLevelOptions`")]
+pub type LogLevel = LogLevelOptions;

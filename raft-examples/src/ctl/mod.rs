@@ -44,7 +44,7 @@ pub mod token;
 mod unfinished_file;
 mod watch_events;
 
-use can_stop::MajorityOptions;
+use can_stop::MajorityCheckOptions;
 pub use command_line::CommandLine;
 use credentials::Credentials;
 pub use errors::Failure;
@@ -65,10 +65,14 @@ const CONTACT_TIMEOUT: Duration = Duration::from_secs(3);
 /// # Errors
 /// The reason why the command failed, and what to do about it.
 pub fn run(options: &RaftCtl) -> Result<(), Failure> {
-    run_with(options, &restore::IndexOptions::default(), MajorityOptions::default())
+    run_with(options, &restore::StartIndexOptions::default(), MajorityCheckOptions::default())
 }
 
-fn run_with(options: &RaftCtl, indexes: &restore::IndexOptions, majority: MajorityOptions) -> Result<(), Failure> {
+fn run_with(
+    options: &RaftCtl,
+    indexes: &restore::StartIndexOptions,
+    majority: MajorityCheckOptions,
+) -> Result<(), Failure> {
     match run_command(options, indexes, majority) {
         // The reader has exited, as in `raftctl status | head -1`. The command itself has succeeded.
         Err(Failure::Output(error)) if error.kind() == ErrorKind::BrokenPipe => Ok(()),
@@ -76,7 +80,11 @@ fn run_with(options: &RaftCtl, indexes: &restore::IndexOptions, majority: Majori
     }
 }
 
-fn run_command(options: &RaftCtl, indexes: &restore::IndexOptions, majority: MajorityOptions) -> Result<(), Failure> {
+fn run_command(
+    options: &RaftCtl,
+    indexes: &restore::StartIndexOptions,
+    majority: MajorityCheckOptions,
+) -> Result<(), Failure> {
     let out = Printer { json: options.json };
     if let Command::Token(options) = &options.command {
         return token::create(out, options);

@@ -5,13 +5,13 @@ use std::time::Duration;
 
 use clap::{Args, Parser, Subcommand};
 
-pub use super::backup::Backup;
-use super::cert::Cert;
-use super::inspect::Inspecting;
-use super::log_level::LogLevel;
-use super::recover::Recovering;
-pub use super::restore::Restore;
-use super::token::Token;
+pub use super::backup::BackupOptions;
+use super::cert::CertOptions;
+use super::inspect::InspectOptions;
+use super::log_level::LogLevelOptions;
+use super::recover::RecoverOptions;
+pub use super::restore::RestoreOptions;
+use super::token::TokenOptions;
 use crate::kv::options::Peer;
 
 /// Operates a cluster of raft-kv nodes.
@@ -108,28 +108,28 @@ pub enum Command {
         only: Vec<String>,
     },
     /// Saves the events of all nodes to a file, until you press Ctrl-C. The page at / of each node opens it
-    Record(Recording),
+    Record(RecordOptions),
     /// Creates certificates for TLS between the nodes. It asks no node
-    Cert(Cert),
+    Cert(CertOptions),
     /// Saves the state of the cluster to a file, while the cluster serves
-    Backup(Backup),
+    Backup(BackupOptions),
     /// Begins a new cluster with a backup: fills the data directory of its first node
-    Restore(Restore),
+    Restore(RestoreOptions),
     /// Shows or changes what the node given by --node logs, without a restart
     #[command(after_help = LOG_LEVEL_EXAMPLE)]
-    LogLevel(LogLevel),
+    LogLevel(LogLevelOptions),
     /// Makes a token for HTTP, and prints it. The nodes get its SHA-256 only
     #[command(after_help = TOKEN_EXAMPLE)]
-    Token(Token),
+    Token(TokenOptions),
     /// Shows what the data directory of a stopped node holds, and what in it is damaged. Changes nothing
-    Inspect(Inspecting),
+    Inspect(InspectOptions),
     /// Lets a node serve alone after a majority of the cluster was lost for good
-    Recover(Recovering),
+    Recover(RecoverOptions),
 }
 
 /// Options of `raftctl record`.
 #[derive(Debug, Args)]
-pub struct Recording {
+pub struct RecordOptions {
     /// The new file, with one JSON object per line (docs/reference/EVENTS.md describes them)
     pub file: PathBuf,
     /// End when the file has this size, for example 500k, 100M or 2G
@@ -164,6 +164,18 @@ fn parse_timeout(text: &str) -> Result<Duration, String> {
     let allowed = Duration::from_millis(1)..=Duration::from_secs(600);
     if allowed.contains(&timeout) { Ok(timeout) } else { Err("from 1ms to 10m are possible".into()) }
 }
+
+#[doc(hidden)]
+#[deprecated(note = "use `RecordOptions`")]
+pub type Recording = RecordOptions;
+
+#[doc(hidden)]
+#[deprecated(note = "use `BackupOptions`")]
+pub type Backup = BackupOptions;
+
+#[doc(hidden)]
+#[deprecated(note = "use `RestoreOptions`")]
+pub type Restore = RestoreOptions;
 
 #[cfg(test)]
 mod tests {

@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 
 use super::credentials::Credentials;
 use super::node_client::NodeClient;
-use super::options::Recording;
+use super::options::RecordOptions;
 use super::{Failure, Printer, tables};
 use crate::kv::serve::shutdown_signal;
 
@@ -35,7 +35,7 @@ enum RecorderMessage {
 }
 
 /// Records until the user presses Ctrl-C, or until the file is full. Then prints what the file contains.
-pub(super) fn record(node: NodeClient, out: Printer, options: &Recording) -> Result<(), Failure> {
+pub(super) fn record(node: NodeClient, out: Printer, options: &RecordOptions) -> Result<(), Failure> {
     let (sender, heard) = sync_channel(WAITING_MAX);
     let mut nodes = RecordedNodes { known: BTreeSet::new(), sender, options, reach: node.credentials().clone() };
     let status = node.status()?;
@@ -84,7 +84,7 @@ pub(super) fn record(node: NodeClient, out: Printer, options: &Recording) -> Res
 struct RecordedNodes<'a> {
     known: BTreeSet<u64>,
     sender: SyncSender<RecorderMessage>,
-    options: &'a Recording,
+    options: &'a RecordOptions,
     reach: Credentials,
 }
 

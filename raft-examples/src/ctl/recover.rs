@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use raft_actor::recovery::{self, GroupRecovery, Recovery};
+use raft_actor::recovery::{self, GroupRecovery, RecoveryReport};
 use serde_json::json;
 
 use super::file_owner::run_preserving_owner;
@@ -18,7 +18,7 @@ Example, after two of three nodes were lost for good:
   raftctl inspect --data-dir d1          # on each node that is left
   raftctl recover --data-dir d1          # says what would happen
   raftctl recover --data-dir d1 --yes")]
-pub struct Recovering {
+pub struct RecoverOptions {
     /// The data directory of the node, which must not run
     #[arg(long, value_name = "DIR")]
     data_dir: PathBuf,
@@ -27,7 +27,7 @@ pub struct Recovering {
     yes: bool,
 }
 
-pub(super) fn run(options: &Recovering, out: Printer) -> Result<(), Failure> {
+pub(super) fn run(options: &RecoverOptions, out: Printer) -> Result<(), Failure> {
     let path = &options.data_dir;
     let (recovery, note) = if options.yes {
         run_preserving_owner(path, || Ok(recovery::recover(path)?))?
@@ -49,8 +49,8 @@ pub(super) fn run(options: &Recovering, out: Printer) -> Result<(), Failure> {
 }
 
 /// Returns a description of what `raftctl recover` would do.
-fn describe_plan(recovery: &Recovery, path: &Path) -> String {
-    let Recovery { node_id, cluster, groups, .. } = recovery;
+fn describe_plan(recovery: &RecoveryReport, path: &Path) -> String {
+    let RecoveryReport { node_id, cluster, groups, .. } = recovery;
     let path = shell_quote(&path.to_string_lossy());
     let mut text =
         format!("Node {node_id} can become the only member of cluster {cluster:?}. Nothing was changed yet.\n\n");
@@ -70,7 +70,7 @@ To go on: raftctl recover --data-dir {path} --yes"
 }
 
 /// Returns a description of the data that this node has for one Raft group.
-fn describe_group_data(recovery: &Recovery, group: &GroupRecovery) -> String {
+fn describe_group_data(recovery: &RecoveryReport, group: &GroupRecovery) -> String {
     let of_group = if recovery.groups.len() == 1 { String::new() } else { format!("Group {}: ", group.group) };
     let voters = tables::format_id_set(&group.voters);
     let GroupRecovery { last_log_index, last_log_term, .. } = group;
@@ -103,7 +103,7 @@ fn describe_losses(group: &GroupRecovery) -> String {
 }
 
 /// Returns the lines that name the damaged places.
-fn describe_damage(recovery: &Recovery) -> String {
+fn describe_damage(recovery: &RecoveryReport) -> String {
     let places = recovery.damage.iter().take(PLACES_MAX);
     let places =
         places.map(|place| format!("Damaged: {}, byte {}: {}\n", place.file.display(), place.byte, place.what));
@@ -116,8 +116,8 @@ fn describe_damage(recovery: &Recovery) -> String {
 const PLACES_MAX: usize = 10;
 
 /// Returns a description of the completed recovery, and the operator's next steps.
-fn describe_result(recovery: &Recovery, path: &Path, note: &str) -> String {
-    let Recovery { node_id, cluster, groups, copy, .. } = recovery;
+fn describe_result(recovery: &RecoveryReport, path: &Path, note: &str) -> String {
+    let RecoveryReport { node_id, cluster, groups, copy, .. } = recovery;
     let mut text = format!("Node {node_id} is the only member of cluster {cluster:?} now.\n");
     for group in groups {
         let of_group = if groups.len() == 1 { String::new() } else { format!(" of group {}", group.group) };
@@ -138,3 +138,7 @@ fn describe_result(recovery: &Recovery, path: &Path, note: &str) -> String {
     let beginning = NewClusterPlan { cluster, node: node_id.get(), address: own, data_dir, others: &others };
     text + &beginning.commands()
 }
+
+#[doc(hidden)]
+#[deprecated(note = "use `RecoverOptions`")]
+pub type Recovering = RecoverOptions;

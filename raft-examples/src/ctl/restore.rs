@@ -5,7 +5,7 @@ use std::time::SystemTime;
 
 use clap::Args;
 use raft_actor::LogIndex;
-use raft_actor::backup::{self, BackupInfo, NewCluster, Restored};
+use raft_actor::backup::{self, BackupInfo, NewCluster, RestoreReport};
 use raft_transport::tcp::{AddressError, NodeAddress};
 use serde_json::json;
 
@@ -22,7 +22,7 @@ others join it with empty directories. Indexes and terms continue above all that
 /// Options of `raftctl restore`.
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLE)]
-pub struct Restore {
+pub struct RestoreOptions {
     /// The file that raftctl backup has made; - reads it from standard input
     pub file: PathBuf,
     /// Directory for the data of the new cluster's first node; empty or absent
@@ -42,7 +42,7 @@ pub struct Restore {
 
 /// The options of `raftctl restore` that choose the indexes of the new cluster.
 #[derive(Debug, Default, Args)]
-pub(super) struct IndexOptions {
+pub(super) struct StartIndexOptions {
     /// Continue with the index after the backup's last entry. Those of later writes are then used again. By default, the
     /// clock chooses an index above all earlier ones
     #[arg(long, conflicts_with = "above")]
@@ -57,7 +57,7 @@ fn parse_address(text: &str) -> Result<String, String> {
     Ok(text.trim().to_owned())
 }
 
-pub(super) fn restore(out: Printer, options: &Restore, indexes: &IndexOptions) -> Result<(), Failure> {
+pub(super) fn restore(out: Printer, options: &RestoreOptions, indexes: &StartIndexOptions) -> Result<(), Failure> {
     let mut cluster = NewCluster::of(options.id);
     if let Some(above) = indexes.above {
         cluster = cluster.above(LogIndex::new(above));
@@ -81,14 +81,20 @@ pub(super) fn restore(out: Printer, options: &Restore, indexes: &IndexOptions) -
 }
 
 /// Returns the members of the old cluster that the new one does not have yet.
-fn missing_members<'a>(info: &'a BackupInfo, restored: &Restored) -> Vec<(u64, &'a str)> {
+fn missing_members<'a>(info: &'a BackupInfo, restored: &RestoreReport) -> Vec<(u64, &'a str)> {
     let others = info.configuration.addresses.iter().filter(|(id, _)| **id != restored.node);
     others.map(|(id, address)| (id.get(), address.as_str())).collect()
 }
 
 /// Returns what was done, and the commands that come next.
-fn next_steps(options: &Restore, info: &BackupInfo, restored: &Restored, others: &[(u64, &str)], note: &str) -> String {
-    let Restored { cluster, node, address, continues_above, .. } = restored;
+fn next_steps(
+    options: &RestoreOptions,
+    info: &BackupInfo,
+    restored: &RestoreReport,
+    others: &[(u64, &str)],
+    note: &str,
+) -> String {
+    let RestoreReport { cluster, node, address, continues_above, .. } = restored;
     let (index, data_dir) = (info.position.index, &options.data_dir.to_string_lossy());
     let beginning = NewClusterPlan { cluster, node: node.get(), address, data_dir, others };
     format!(

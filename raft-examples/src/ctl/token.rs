@@ -12,7 +12,7 @@ use crate::kv::access::{AccessList, Role};
 
 /// Options of `raftctl token`.
 #[derive(Debug, Args)]
-pub struct Token {
+pub struct TokenOptions {
     /// What the holder may do: read, write or administer. Each includes the ones before it
     pub role: Role,
     /// Name of the holder, for the log of the nodes
@@ -23,15 +23,15 @@ pub struct Token {
 }
 
 /// Makes a token, adds its hash to the file, and prints the token.
-pub(super) fn create(out: Printer, options: &Token) -> Result<(), Failure> {
+pub(super) fn create(out: Printer, options: &TokenOptions) -> Result<(), Failure> {
     let token = add_new_token(options)?;
-    let Token { role, name, tokens } = options;
+    let TokenOptions { role, name, tokens } = options;
     let object = json!({ "token": token, "role": role.to_string(), "name": name, "file": tokens });
     out.print(|| token.clone(), [object])
 }
 
 /// Makes a token, and adds its hash to the file.
-fn add_new_token(Token { role, name, tokens: path }: &Token) -> Result<String, Failure> {
+fn add_new_token(TokenOptions { role, name, tokens: path }: &TokenOptions) -> Result<String, Failure> {
     let token: String = rand::random::<[u8; 32]>().iter().map(|byte| format!("{byte:02x}")).collect();
     let failed = |reason: String| Failure::TokenNotAdded { path: path.clone(), reason };
     let present = match fs::read_to_string(path) {
@@ -58,6 +58,10 @@ fn append_line(path: &Path, line: &str) -> io::Result<()> {
     file.sync_all()
 }
 
+#[doc(hidden)]
+#[deprecated(note = "use `TokenOptions`")]
+pub type Token = TokenOptions;
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -66,8 +70,9 @@ mod tests {
     fn new_token_is_appended_to_existing_ones() {
         let dir = tempfile::tempdir().expect("a temporary directory");
         let path = dir.path().join("tokens");
-        let make =
-            |name: &str| add_new_token(&Token { role: Role::Write, name: name.to_owned(), tokens: path.clone() });
+        let make = |name: &str| {
+            add_new_token(&TokenOptions { role: Role::Write, name: name.to_owned(), tokens: path.clone() })
+        };
         make("shop").expect("a new file");
         let text = fs::read_to_string(&path).expect("a file");
         fs::write(&path, format!("# ours\n{}", text.trim_end())).expect("a file");

@@ -12,7 +12,7 @@ const ACTIONS: &str = "raft/chaos";
 
 /// Which other pages may read a node.
 #[derive(Debug, Clone, Default, Args)]
-pub struct Readers {
+pub struct CorsOptions {
     /// Let pages from this origin, such as https://HOST, read the status, the metrics and the events; can be repeated. The
     /// pages of the cluster's own nodes always may
     #[arg(long = "allow-origin", value_name = "URL", value_parser = parse_origin)]
@@ -54,7 +54,7 @@ fn validate_url(url: &str) -> Result<String, String> {
     if is_good { Ok(url.to_owned()) } else { Err(format!("{url:?} is not a URL; expected http://HOST:PORT")) }
 }
 
-impl Readers {
+impl CorsOptions {
     /// Returns the options of a page that shows these nodes. `has_actions` says whether people can stop, pause and cut
     /// off nodes on that page.
     pub(super) fn page(&self, nodes: impl IntoIterator<Item = HttpPeer>, has_actions: bool) -> PageOptions {
@@ -63,3 +63,7 @@ impl Readers {
         if has_actions { page.actions(ACTIONS) } else { page }
     }
 }
+
+#[doc(hidden)]
+#[deprecated(note = "use `CorsOptions`")]
+pub type Readers = CorsOptions;

@@ -16,11 +16,11 @@ use super::options::Dev;
 use super::raft_transport_setup::TransportStatus;
 use super::serve::{ServedNode, listen, prepare_process, serve};
 use super::snapshot_policy::SnapshotPolicy;
-use super::status_output::Reporter;
-use crate::output::{Lines, Output};
+use super::status_output::StatusPrinter;
+use crate::output::{LineSender, Output};
 
 /// Runs the nodes until the process is asked to stop. Only `snapshot_every` decides when snapshots are taken;
-/// [`Start::run`](super::config::Start::run) also knows whether that is the default.
+/// [`ValidatedConfig::run`](super::config::ValidatedConfig::run) also knows whether that is the default.
 ///
 /// # Errors
 /// The reason why a node cannot start or continue.
@@ -32,16 +32,16 @@ pub async fn run(options: Dev) -> Result<(), Failure> {
 ///
 /// # Errors
 /// The same errors as [`run`].
-pub async fn run_with_log(options: Dev, log: Option<Lines>) -> Result<(), Failure> {
+pub async fn run_with_log(options: Dev, log: Option<LineSender>) -> Result<(), Failure> {
     run_with(options, SnapshotPolicy::AsOrdered, log).await
 }
 
-pub(super) async fn run_with(options: Dev, snapshots: SnapshotPolicy, log: Option<Lines>) -> Result<(), Failure> {
+pub(super) async fn run_with(options: Dev, snapshots: SnapshotPolicy, log: Option<LineSender>) -> Result<(), Failure> {
     options.check()?;
-    let guard = options.access.guard()?;
+    let guard = options.access.load_access_list()?;
     prepare_process();
     let out = Output::stdout();
-    let report = Reporter::new(&out, options.json);
+    let report = StatusPrinter::new(&out, options.json);
     check_node_count(&options.data_dir, options.nodes)?;
     report.print(
         &format!(

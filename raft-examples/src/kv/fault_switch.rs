@@ -9,7 +9,7 @@ use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use raft_actor::NodeId;
 use raft_actor::envelope::Envelope;
 use raft_actor::transport::{
-    AddressRule, ClientRequest, Credentials, Credit, Hello, Inbound, Outbound, Refusal, Transport,
+    AddressRule, ClientRequest, FlowControlCredit, Hello, Inbound, MembershipClaims, Outbound, Refusal, Transport,
 };
 use raft_transport::Tcp;
 use tokio::sync::Notify;
@@ -159,11 +159,11 @@ impl Inbound for SwitchedInbound {
         self.inbound.admit(hello)
     }
 
-    fn admit_with(&self, hello: &Hello, credentials: &Credentials) -> Result<(), Refusal> {
+    fn admit_with(&self, hello: &Hello, credentials: &MembershipClaims) -> Result<(), Refusal> {
         self.inbound.admit_with(hello, credentials)
     }
 
-    fn credentials(&self) -> Credentials {
+    fn credentials(&self) -> MembershipClaims {
         self.inbound.credentials()
     }
 
@@ -183,7 +183,7 @@ impl Inbound for SwitchedInbound {
         self.inbound.has_moved(peer, address, left);
     }
 
-    fn deliver(&self, envelope: Envelope, credit: Credit) {
+    fn deliver(&self, envelope: Envelope, credit: FlowControlCredit) {
         if !self.switch.is_disconnected() {
             self.inbound.deliver(envelope, credit);
         }
@@ -197,7 +197,7 @@ impl Inbound for SwitchedInbound {
         self.inbound.hung_up(peer);
     }
 
-    fn asked(&self, request: ClientRequest, credit: Credit) {
+    fn asked(&self, request: ClientRequest, credit: FlowControlCredit) {
         self.inbound.asked(request, credit);
     }
 }

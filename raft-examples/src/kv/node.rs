@@ -12,11 +12,11 @@ use super::options::{Node, Timing};
 use super::raft_transport_setup::TransportStatus;
 use super::serve::{ServedNode, listen, prepare_process, serve};
 use super::snapshot_policy::SnapshotPolicy;
-use super::status_output::Reporter;
-use crate::output::{Lines, Output};
+use super::status_output::StatusPrinter;
+use crate::output::{LineSender, Output};
 
 /// Runs one node until the process is asked to stop. Only `snapshot_every` decides when snapshots are taken;
-/// [`Start::run`](super::config::Start::run) also knows whether that is the default.
+/// [`ValidatedConfig::run`](super::config::ValidatedConfig::run) also knows whether that is the default.
 ///
 /// # Errors
 /// The reason why the node cannot start or continue.
@@ -28,7 +28,7 @@ pub async fn run(options: Node) -> Result<(), Failure> {
 ///
 /// # Errors
 /// The same errors as [`run`].
-pub async fn run_with_log(options: Node, log: Option<Lines>) -> Result<(), Failure> {
+pub async fn run_with_log(options: Node, log: Option<LineSender>) -> Result<(), Failure> {
     run_with(options, SnapshotPolicy::AsOrdered, u32::MAX, log).await
 }
 
@@ -36,13 +36,13 @@ pub(super) async fn run_with(
     options: Node,
     snapshots: SnapshotPolicy,
     version_max: u32,
-    log: Option<Lines>,
+    log: Option<LineSender>,
 ) -> Result<(), Failure> {
     options.check()?;
-    let guard = options.access.guard()?;
+    let guard = options.access.load_access_list()?;
     prepare_process();
     let out = Output::stdout();
-    let report = Reporter::new(&out, options.json);
+    let report = StatusPrinter::new(&out, options.json);
     let listener = listen(options.http, "--http")?;
     let page = options.readers.page(options.http_peers.iter().cloned(), options.allow_chaos);
     let Node { id, http, listen: raft, ref cluster, .. } = options;

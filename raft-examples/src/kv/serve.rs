@@ -9,7 +9,7 @@ use futures_util::future::{join_all, select_all};
 use raft_actor::web::PageOptions;
 use raft_transport::descriptors;
 
-use super::access::Guard;
+use super::access::ReloadableAccessList;
 use super::connection_limit::ConnectionLimiter;
 use super::failure::Failure;
 use super::http::current_node::CurrentNode;
@@ -17,7 +17,7 @@ use super::http::{self, chaos};
 use super::https;
 use super::node_slot::NodeSlot;
 use super::raft_transport_setup::TransportStatus;
-use crate::output::Lines;
+use crate::output::LineSender;
 
 /// A node, and the socket for its HTTP requests.
 pub(super) struct ServedNode {
@@ -54,14 +54,14 @@ pub(super) fn listen(address: SocketAddr, option: &'static str) -> Result<TcpLis
 /// or certificate from its access list.
 pub(super) async fn serve(
     nodes: Vec<ServedNode>,
-    log: Option<Lines>,
-    guard: Option<Arc<Guard>>,
+    log: Option<LineSender>,
+    guard: Option<Arc<ReloadableAccessList>>,
 ) -> Result<(), Failure> {
     if let Some(guard) = guard.clone() {
-        actix_web::rt::spawn(guard.keep_current());
+        actix_web::rt::spawn(guard.reload_on_change());
     }
-    if let Some(filter) = log.as_ref().and_then(Lines::filter) {
-        actix_web::rt::spawn(async move { filter.keep_times().await });
+    if let Some(filter) = log.as_ref().and_then(LineSender::filter) {
+        actix_web::rt::spawn(async move { filter.expire_temporary_levels().await });
     }
     let slots: Vec<Arc<NodeSlot>> = nodes.iter().map(|node| Arc::clone(&node.slot)).collect();
     let mut servers = Vec::new();

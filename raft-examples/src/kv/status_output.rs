@@ -7,31 +7,31 @@ use serde_json::{Value, json};
 use tokio::sync::watch;
 
 use super::store::Store;
-use crate::output::{Lines, Output};
+use crate::output::{LineSender, Output};
 
 /// The output for the reports. If the reader exits, as in `raft-kv dev | head`, the program continues.
 #[derive(Debug, Clone)]
-pub(super) struct Reporter {
-    out: Lines,
+pub(super) struct StatusPrinter {
+    out: LineSender,
     json: bool,
     /// The last leader that was reported. The nodes of this process share it.
     leader: Arc<Mutex<Option<(Term, NodeId)>>>,
 }
 
-impl Reporter {
+impl StatusPrinter {
     pub(super) fn new(out: &Output, json: bool) -> Self {
         Self { out: out.lines(), json, leader: Arc::default() }
     }
 
     /// Prints `object` if JSON output was selected, and `sentence` otherwise.
     pub(super) fn print(&self, sentence: &str, object: &Value) {
-        if self.json { self.out.say(object) } else { self.out.say(sentence) }
+        if self.json { self.out.push_line(object) } else { self.out.push_line(sentence) }
     }
 
     /// Prints a text for people. Programs that read JSON do not get it.
     pub(super) fn print_hint(&self, text: &str) {
         if !self.json {
-            self.out.say(text);
+            self.out.push_line(text);
         }
     }
 

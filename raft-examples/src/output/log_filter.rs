@@ -65,18 +65,18 @@ impl LogFilter {
         }
         self.apply(targets);
         self.changed.notify_one();
-        Ok(levels.present())
+        Ok(levels.current_level())
     }
 
     /// Returns what is logged at present.
-    pub fn present(&self) -> LogLevel {
-        self.lock_levels().present()
+    pub fn current_level(&self) -> LogLevel {
+        self.lock_levels().current_level()
     }
 
     /// Restores the usual log level whenever a temporary level ends. Run this once, as long as the program runs.
-    pub async fn keep_times(&self) -> Infallible {
+    pub async fn expire_temporary_levels(&self) -> Infallible {
         loop {
-            match self.present().left {
+            match self.current_level().left {
                 Some(left) => {
                     // A timeout means that the temporary log level has ended. Otherwise, the level was changed
                     // meanwhile.
@@ -109,7 +109,7 @@ impl LogFilter {
 }
 
 impl LevelState {
-    fn present(&self) -> LogLevel {
+    fn current_level(&self) -> LogLevel {
         let usual = self.usual.clone();
         match &self.passing {
             Some((level, end)) => {
@@ -132,6 +132,19 @@ fn parse_level(level: &str) -> Result<Targets, LogLevelError> {
     level.parse().map_err(|error| LogLevelError { reason: format!("{level:?} cannot be read ({error})") })
 }
 
+#[doc(hidden)]
+impl LogFilter {
+    #[deprecated(note = "use `current_level`")]
+    pub fn present(&self) -> LogLevel {
+        self.current_level()
+    }
+
+    #[deprecated(note = "use `expire_temporary_levels`")]
+    pub async fn keep_times(&self) -> Infallible {
+        self.expire_temporary_levels().await
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -148,7 +161,7 @@ mod tests {
         assert_eq!(changed.usual, changed.level);
         for bad in ["", "debgu", "info,", "raft_actor", "raft_actor=loud", "[span]=info"] {
             assert!(filter.set(bad, None).is_err(), "{bad}");
-            assert_eq!(filter.present(), changed);
+            assert_eq!(filter.current_level(), changed);
         }
     }
 
@@ -159,14 +172,14 @@ mod tests {
         let shorter = filter.set("debug", Some(Duration::from_millis(1))).expect("a level");
         assert_eq!((shorter.level.as_str(), shorter.usual.as_str()), ("debug", "warn"));
         let is_over = async {
-            while filter.present().left.is_some() {
+            while filter.current_level().left.is_some() {
                 tokio::task::yield_now().await;
             }
         };
         tokio::select! {
             () = is_over => {}
-            never = filter.keep_times() => match never {},
+            never = filter.expire_temporary_levels() => match never {},
         }
-        assert_eq!(filter.present().level, "warn");
+        assert_eq!(filter.current_level().level, "warn");
     }
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use raft_actor::envelope::ForwardKind;
-use raft_actor::remote::{self, Observed, Seen};
+use raft_actor::remote::{self, LastSeenAnswer, ObservedAnswer};
 use raft_actor::{RaftClient, StateMachine};
 use serde::de::DeserializeOwned;
 use tokio::time::Instant;
@@ -28,7 +28,11 @@ impl<S: StateMachine> RaftClient<S> for RemoteClient<S> {
         Box::pin(Self::read(self, query))
     }
 
-    fn observe(&self, query: Bytes, seen: Option<Seen>) -> BoxFuture<'static, Result<Observed, RemoteError>> {
+    fn observe(
+        &self,
+        query: Bytes,
+        seen: Option<LastSeenAnswer>,
+    ) -> BoxFuture<'static, Result<ObservedAnswer, RemoteError>> {
         let client = self.clone();
         Box::pin(async move {
             if let Some(seen) = seen
@@ -40,7 +44,7 @@ impl<S: StateMachine> RaftClient<S> for RemoteClient<S> {
                 // The node's build only knows plain reads. They are linearizable, so they never go back either.
                 Err(RemoteError::BadRequest {}) => {
                     let answer = client.read_encoded::<Bytes>(query).undecoded().await?;
-                    Ok(Observed::unstamped(answer))
+                    Ok(ObservedAnswer::unstamped(answer))
                 }
                 outcome => outcome,
             }
@@ -55,11 +59,11 @@ impl<S: StateMachine> RaftClient<S> for RemoteClient<S> {
 
 impl<S: StateMachine> RemoteClient<S> {
     /// Lets the node hold a request until its answer changes. Returns `None` if the wait was interrupted.
-    async fn wait_for_change(&self, request: Bytes) -> Result<Option<Observed>, RemoteError> {
+    async fn wait_for_change(&self, request: Bytes) -> Result<Option<ObservedAnswer>, RemoteError> {
         loop {
             let request = self.check_size(request.clone())?;
             let sent = self.core.shared.with_requests(|requests| requests.send_waiting_read(request, Instant::now()));
-            match RemoteAnswer::<Option<Observed>>::new(self.core.clone(), None, false, sent).await {
+            match RemoteAnswer::<Option<ObservedAnswer>>::new(self.core.clone(), None, false, sent).await {
                 Ok(Some(changed)) => return Ok(Some(changed)),
                 // The node has held the request for as long as it does.
                 Ok(None) => {}

@@ -12,7 +12,7 @@ use std::thread::{self, ThreadId};
 
 use raft_actor::envelope::codec::{self, frame::LENGTH_BYTES};
 use raft_actor::envelope::{Body, Envelope, Forward, ForwardError, ForwardReply};
-use raft_actor::transport::{ClientRequest, Credit};
+use raft_actor::transport::{ClientRequest, FlowControlCredit};
 use raft_actor::{GroupId, NodeId};
 use tokio::time::timeout;
 
@@ -81,7 +81,7 @@ async fn read_requests(shared: &TransportState, reader: ReadHalf, pipe: &Arc<Sha
                 let credit = Arc::clone(&shared.clients_credit).acquire_many_owned(cost).await;
                 shared.counters.increment(Count::MessagesIn);
                 let request = pass_to_host(shared, group, forward, pipe);
-                shared.inbound.asked(request, Credit::new(credit.expect("a credit is never closed")));
+                shared.inbound.asked(request, FlowControlCredit::new(credit.expect("a credit is never closed")));
             }
             Err(error) => {
                 if let Some(reason) = receive::check_frame(shared, error) {

@@ -11,7 +11,7 @@ use std::io;
 use raft_actor::NodeId;
 use raft_actor::envelope::codec::frame::{Frame, FrameError, FrameWriter, LENGTH_BYTES};
 use raft_actor::envelope::codec::{VERSION, VERSION_MIN};
-use raft_actor::transport::{Credentials, Hello, Refusal};
+use raft_actor::transport::{Hello, MembershipClaims, Refusal};
 use serde::{Deserialize, Serialize};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
@@ -62,8 +62,8 @@ pub(super) struct Greeting {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) port: Option<u16>,
     /// Proof of the sender's membership, in case the receiver's log is older than the sender's.
-    #[serde(default, skip_serializing_if = "Credentials::is_empty")]
-    pub(super) credentials: Credentials,
+    #[serde(default, skip_serializing_if = "MembershipClaims::is_empty")]
+    pub(super) credentials: MembershipClaims,
 }
 
 /// Sent by a client that opened the connection.
@@ -160,7 +160,7 @@ pub(super) fn is_tls(first: u8) -> bool {
 
 impl Greeting {
     pub(super) fn new(hello: Hello, to: NodeId, lane: ConnectionKind) -> Self {
-        let (magic, port, credentials) = (MAGIC.to_owned(), None, Credentials::default());
+        let (magic, port, credentials) = (MAGIC.to_owned(), None, MembershipClaims::default());
         Self { magic, version_min: VERSION_MIN, version_max: VERSION, lane, to, hello, port, credentials }
     }
 }

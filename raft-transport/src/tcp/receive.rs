@@ -9,7 +9,7 @@ use futures_util::StreamExt;
 use raft_actor::NodeId;
 use raft_actor::envelope::Envelope;
 use raft_actor::envelope::codec::{self, DecodeError};
-use raft_actor::transport::Credit;
+use raft_actor::transport::FlowControlCredit;
 use tokio::sync::Semaphore;
 use tokio_util::codec::FramedRead;
 
@@ -98,7 +98,7 @@ pub(super) async fn run(
                 let cost = flow_control_bytes(shared, frame.len(), &envelope);
                 let permit = Arc::clone(&credit).acquire_many_owned(cost).await.expect("a credit is never closed");
                 shared.counters.increment(Count::MessagesIn);
-                shared.inbound.deliver(envelope, Credit::new(permit));
+                shared.inbound.deliver(envelope, FlowControlCredit::new(permit));
             }
             Err(error) => {
                 if let Some(reason) = check_frame(shared, error) {

@@ -10,7 +10,7 @@ use raft_actor::NodeId;
 use raft_actor::consensus::GroupId;
 use raft_actor::envelope::codec::frame::{Frame, FrameWriter};
 use raft_actor::envelope::{Body, Envelope, Forward, ForwardError, ForwardReply, codec};
-use raft_actor::transport::{DirectoryId, Hello, Incarnation};
+use raft_actor::transport::{ClusterIncarnationId, DirectoryId, Hello};
 use serde::{Deserialize, Serialize};
 
 /// How long a test waits for an expected event. Only a failing test waits that long.
@@ -68,7 +68,7 @@ impl FakeNode {
         let hello = Hello {
             node: NodeId::from(self.id),
             cluster: "sum".to_owned(),
-            incarnation: Incarnation(7),
+            incarnation: ClusterIncarnationId(7),
             directory: DirectoryId(self.id),
             address: self.address(),
         };

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use raft_actor::transport::{Incarnation, Refusal};
+use raft_actor::transport::{ClusterIncarnationId, Refusal};
 use raft_transport::{Count, TcpOptions};
 use serde::Serialize;
 
@@ -21,7 +21,7 @@ fn other_cluster_or_old_incarnation_is_refused() {
     other.wait_for_loss(a.id);
 
     let mut old = hello(3);
-    old.incarnation = Incarnation(6);
+    old.incarnation = ClusterIncarnationId(6);
     let old = Node::start_with(old, options());
     old.set_address(a.id, &a.address);
     assert_eq!(old.wait_refused_by(a.id), Refusal::Incarnation);

@@ -11,7 +11,9 @@ use raft_actor::NodeId;
 use raft_actor::consensus::{GroupId, Message, PreVoteReply, Term};
 use raft_actor::envelope::codec::frame::{Frame, FrameWriter};
 use raft_actor::envelope::{Body, Envelope, Forward, ForwardKind, ForwardReply, codec};
-use raft_actor::transport::{ClientRequest, Credit, DirectoryId, Hello, Inbound, Incarnation, Refusal, Transport};
+use raft_actor::transport::{
+    ClientRequest, ClusterIncarnationId, DirectoryId, FlowControlCredit, Hello, Inbound, Refusal, Transport,
+};
 use raft_transport::{Count, Tcp, TcpCounters, TcpOptions};
 use serde::{Deserialize, Serialize};
 
@@ -27,7 +29,7 @@ pub(crate) fn hello(id: u64) -> Hello {
     Hello {
         node: node(id),
         cluster: "test".to_owned(),
-        incarnation: Incarnation(7),
+        incarnation: ClusterIncarnationId(7),
         directory: DirectoryId(100 + id),
         address: "127.0.0.1:1".to_owned(),
     }
@@ -61,7 +63,7 @@ struct RecordingHost {
 /// Flow-control credits that the test withholds from the transport, so that their messages count as unprocessed.
 /// `is_held` selects these messages.
 struct HeldCredits {
-    credits: Vec<Credit>,
+    credits: Vec<FlowControlCredit>,
     is_held: fn(&Envelope) -> bool,
 }
 
@@ -91,7 +93,7 @@ impl Inbound for RecordingHost {
         self.record(Event::Refused(by, refusal));
     }
 
-    fn deliver(&self, envelope: Envelope, credit: Credit) {
+    fn deliver(&self, envelope: Envelope, credit: FlowControlCredit) {
         if let Some(held) = &mut *self.held.lock().unwrap()
             && (held.is_held)(&envelope)
         {
@@ -113,7 +115,7 @@ impl Inbound for RecordingHost {
     }
 
     /// Answers a client with as many bytes as it requests.
-    fn asked(&self, request: ClientRequest, credit: Credit) {
+    fn asked(&self, request: ClientRequest, credit: FlowControlCredit) {
         let wanted = |bytes: &bytes::Bytes| std::str::from_utf8(bytes).unwrap().parse().unwrap();
         let outcomes = request.forward.requests.iter().map(|bytes| Ok(vec![0; wanted(bytes)].into())).collect();
         (request.replies)(ForwardReply { id: request.forward.id, first: 0, outcomes });

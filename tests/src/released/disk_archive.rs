@@ -7,7 +7,7 @@
 
 use std::path::Path;
 
-use raft_actor::log_storage::sim_disk::{Keep, SimDisk};
+use raft_actor::log_storage::sim_disk::{KeepUnsynced, SimDisk};
 
 use super::Disks;
 
@@ -18,7 +18,7 @@ const EQUAL_BYTES_MIN: usize = 10;
 pub fn pack(disks: &Disks) -> Vec<u8> {
     let mut out = Vec::new();
     for (node, disk) in disks {
-        disk.crash_machine_keeping(Keep::Everything);
+        disk.crash_machine_keeping(KeepUnsynced::Everything);
         for path in disk.files() {
             let name = format!("{node}{}", path.display());
             out.extend_from_slice(&u16::try_from(name.len()).expect("a short name").to_le_bytes());

@@ -8,9 +8,9 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
-use raft_actor::backup::{BackupError, BackupFile, NewCluster, Restored, TakeBackupError, restore_on};
+use raft_actor::backup::{BackupError, BackupFile, NewCluster, RestoreReport, TakeBackupError, restore_on};
 use raft_actor::log_storage::disk::Disk;
-use raft_actor::log_storage::sim_disk::{Keep, SimDisk};
+use raft_actor::log_storage::sim_disk::{KeepUnsynced, SimDisk};
 use raft_actor::log_storage::{DataDirectory, LogError};
 use raft_actor::transport::LocalNetwork;
 use raft_actor::{ApplyContext, LocalCluster, RaftAdmin, RaftHandle, RaftHost, StartError, StateMachine};
@@ -71,7 +71,7 @@ async fn back_up(node: &RaftAdmin, disk: &dyn Disk) {
 }
 
 /// Restores the backup for node 1.
-fn restore(disk: &Arc<dyn Disk>, data_dir: &str) -> Result<Restored, BackupError> {
+fn restore(disk: &Arc<dyn Disk>, data_dir: &str) -> Result<RestoreReport, BackupError> {
     let file = BackupFile::open_on(disk.as_ref(), Path::new(FILE), |_| ())?;
     restore_on(disk, &[file], Path::new(data_dir), &NewCluster::of(1).address("local:1").seed(5).at(in_2030(0)))
 }
@@ -168,14 +168,19 @@ async fn interrupted_restore_leaves_no_startable_data() {
     let original = SimDisk::new(1);
     back_up(&cluster.node(1).admin(), original.process().as_ref()).await;
     cluster.shutdown().await;
-    for keep in [None, Some(Keep::Nothing), Some(Keep::Everything), Some(Keep::Bits(0x5555_3333_0f0f_00ff))] {
+    for keep in [
+        None,
+        Some(KeepUnsynced::Nothing),
+        Some(KeepUnsynced::Everything),
+        Some(KeepUnsynced::Bits(0x5555_3333_0f0f_00ff)),
+    ] {
         let mut steps = 0;
         loop {
             let disk = original.fork();
             disk.kill_process_after(steps);
             let is_told = restore(&disk.process(), "/data").is_ok();
-            let is_through = !disk.has_died_of_order();
-            disk.clear_orders();
+            let is_through = !disk.was_killed_as_scheduled();
+            disk.cancel_pending_faults();
             if let Some(keep) = keep {
                 disk.crash_machine_keeping(keep);
             }

@@ -1,13 +1,17 @@
 //! Crashes of processes and machines, and failures of disks, at any point. Each command of the client is applied once.
 
-use raft_actor::log_storage::sim_disk::{Keep, SimDisk};
+use raft_actor::log_storage::sim_disk::{KeepUnsynced, SimDisk};
 
 use crate::register_host::{SessionClient, kill, start};
 
 const WRITES: usize = 16;
 /// Which unsynced data survives each simulated power loss. With `None`, only the process dies.
-const CRASH_MODES: [Option<Keep>; 4] =
-    [None, Some(Keep::Nothing), Some(Keep::Bits(0b1010_1010_0110_1001)), Some(Keep::Bits(0x5555_3333_0f0f_00ff))];
+const CRASH_MODES: [Option<KeepUnsynced>; 4] = [
+    None,
+    Some(KeepUnsynced::Nothing),
+    Some(KeepUnsynced::Bits(0b1010_1010_0110_1001)),
+    Some(KeepUnsynced::Bits(0x5555_3333_0f0f_00ff)),
+];
 
 /// Runs a process that writes until something fails or it has written enough. Returns whether nothing has failed.
 async fn run_host(disk: &SimDisk, client: &mut SessionClient) -> bool {
@@ -24,12 +28,12 @@ async fn run_host(disk: &SimDisk, client: &mut SessionClient) -> bool {
 
 /// Runs three processes on one disk, one after the other. The first one meets no fault. `strikes` causes a fault in the
 /// second one. The third one checks that nothing is lost. Returns whether the second one ended without a fault.
-async fn assert_survives(seed: u64, keep: Option<Keep>, strikes: impl Fn(&SimDisk)) -> bool {
+async fn assert_survives(seed: u64, keep: Option<KeepUnsynced>, strikes: impl Fn(&SimDisk)) -> bool {
     let (disk, mut client) = (SimDisk::new(seed), SessionClient::default());
     assert!(run_host(&disk, &mut client).await, "there is no fault yet");
     strikes(&disk);
     let is_unhurt = run_host(&disk, &mut client).await;
-    disk.clear_orders();
+    disk.cancel_pending_faults();
     disk.set_room(None);
     if let Some(keep) = keep {
         disk.crash_machine_keeping(keep);

@@ -51,7 +51,7 @@ async fn disk_machine_keeps_entries_lost_from_log() {
         if let Ok(raft) = start(&disk).await {
             kill(&disk, raft).await;
         }
-        disk.clear_orders();
+        disk.cancel_pending_faults();
     }
     for _ in 0..2 {
         let raft = start(&disk).await.expect("the state machine has everything");

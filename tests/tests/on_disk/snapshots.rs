@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use raft_actor::log_storage::sim_disk::{Keep, SimDisk};
+use raft_actor::log_storage::sim_disk::{KeepUnsynced, SimDisk};
 use raft_actor::transport::LocalNetwork;
 use raft_actor::{LogIndex, Settings, StartError, StateMachine};
 use raft_tests::register::{Command, DiskRegister};
@@ -18,7 +18,7 @@ async fn log_is_purged_only_up_to_durable_state() {
     let covered = raft.snapshot().await.expect("it works");
     assert!(raft.status().first_log_index > LogIndex::new(40), "it was purged: {:?}", raft.status());
     kill(&disk, raft).await;
-    disk.crash_machine_keeping(Keep::Nothing);
+    disk.crash_machine_keeping(KeepUnsynced::Nothing);
     let held = DiskRegister::open(disk.process());
     let held = held.durable_through().expect("it is on disk");
     assert!(held >= covered.prev(), "it holds {held}, but the log may begin after {covered}");
@@ -73,13 +73,13 @@ async fn returning_member_stores_snapshot_in_machine() {
         deaths += 1;
         disks[2].crash_machine();
     };
-    disks[2].clear_orders();
+    disks[2].cancel_pending_faults();
     assert!(back.status().snapshot_index > before, "it has installed one: {:?}", back.status());
     assert!(deaths > 0, "it never died");
     client.write(&back).await.expect("all run");
     for (raft, disk) in nodes.into_iter().chain([back]).zip(&disks) {
         kill(disk, raft).await;
-        disk.crash_machine_keeping(Keep::Nothing);
+        disk.crash_machine_keeping(KeepUnsynced::Nothing);
     }
     let mut nodes = Vec::new();
     for (node, disk) in (1..).zip(&disks) {

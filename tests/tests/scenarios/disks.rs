@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use raft_actor::consensus::{NodeId, Role};
-use raft_simulator::{Keep, Outcome};
+use raft_simulator::{KeepUnsynced, Outcome};
 
 use crate::support::*;
 
@@ -146,7 +146,7 @@ fn torn_tail_is_cut_and_server_continues() {
             sim.slow_disk(1, ms(100));
             begin_write(sim, 1, &"torn ".repeat(500));
             sim.run_for(ms(50))?;
-            sim.crash_machine_keeping(1, Keep::Bits(bits));
+            sim.crash_machine_keeping(1, KeepUnsynced::Bits(bits));
             sim.heal_disk(1);
             sim.start(1);
             sim.expect("it runs again", |sim| sim.leader().is_some())?;

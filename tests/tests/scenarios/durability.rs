@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use raft_actor::consensus::{AppendOutcome, LogIndex};
-use raft_simulator::{Keep, Outcome, Transit};
+use raft_simulator::{KeepUnsynced, Outcome, Transit};
 
 use crate::support::*;
 
@@ -19,7 +19,7 @@ fn single_server_acks_survive_power_loss() {
         sim.await_leader()?;
         await_converged(sim)?;
         write(sim, 1, "acknowledged")?;
-        sim.crash_machine_keeping(1, Keep::Nothing);
+        sim.crash_machine_keeping(1, KeepUnsynced::Nothing);
         sim.start(1);
         sim.await_leader()?;
         require_lines(sim, 1, &["acknowledged"], "the line that was just acknowledged is there")?;
@@ -28,7 +28,7 @@ fn single_server_acks_survive_power_loss() {
         let ticket = begin_write(sim, 1, "on its way to the disk");
         sim.run_for(ms(499))?;
         sim.require(!sim.is_done(ticket), "nothing is acknowledged during the sync")?;
-        sim.crash_machine_keeping(1, Keep::Nothing);
+        sim.crash_machine_keeping(1, KeepUnsynced::Nothing);
         sim.heal_disk(1);
         sim.start(1);
         sim.await_leader()?;
@@ -52,7 +52,7 @@ fn follower_acks_survive_power_loss() {
         sim.require(last_durable_index(sim, 2) > before, "by then it is on 2's disk")?;
 
         // The leader crashes and does not return, so only the copy on server 2 remains.
-        sim.crash_machine_keeping(2, Keep::Nothing);
+        sim.crash_machine_keeping(2, KeepUnsynced::Nothing);
         sim.crash(1);
         sim.heal_disk(2);
         sim.heal_network();
@@ -98,7 +98,7 @@ fn sync_of_overwritten_entries_confirms_no_others() {
         };
         sim.expect("1 acknowledges what 2 has sent", |sim| acknowledges(sim))?;
         sim.require(durable_terms(sim, 1).last() == Some(&term.get()), "by then it is on its disk")?;
-        sim.crash_machine_keeping(1, Keep::Nothing);
+        sim.crash_machine_keeping(1, KeepUnsynced::Nothing);
         sim.require(durable_terms(sim, 1).last() == Some(&term.get()), "a power loss does not erase it")
     });
 }
@@ -118,7 +118,7 @@ fn restarted_server_syncs_page_cache_before_acking() {
         sim.heal_disk(2);
         sim.start(2);
         sim.expect("it is acknowledged", |sim| is_applied(sim, ticket))?;
-        sim.crash_machine_keeping(2, Keep::Nothing);
+        sim.crash_machine_keeping(2, KeepUnsynced::Nothing);
         sim.require(last_durable_index(sim, 2) > before, "2 had it on its disk")
     });
 }
@@ -140,7 +140,7 @@ fn failed_sync_stops_server_without_ack() {
         sim.expect("it runs again", |sim| sim.leader().is_some())?;
         let shown = read(sim, 1)?;
         sim.require(shown.first().is_some_and(|line| line == "before"), "all acknowledged lines are there")?;
-        sim.crash_machine_keeping(1, Keep::Nothing);
+        sim.crash_machine_keeping(1, KeepUnsynced::Nothing);
         sim.start(1);
         sim.expect("it runs again", |sim| sim.leader().is_some())?;
         let shown_again = read(sim, 1)?;

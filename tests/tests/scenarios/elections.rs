@@ -1,7 +1,7 @@
 //! Votes and candidates.
 
 use raft_actor::consensus::{NodeId, Role};
-use raft_simulator::{Keep, Transit};
+use raft_simulator::{KeepUnsynced, Transit};
 
 use crate::support::*;
 
@@ -32,7 +32,7 @@ fn vote_survives_power_loss_and_is_given_once() {
         let hard_state = sim.durable(4).expect("the log is intact").state(1.into()).hard_state();
         sim.require((hard_state.term, hard_state.vote) == (term, Some(2.into())), "by then that is on its disk")?;
 
-        sim.crash_machine_keeping(4, Keep::Nothing);
+        sim.crash_machine_keeping(4, KeepUnsynced::Nothing);
         sim.heal_disk(4);
         sim.start(4);
         sim.expect("4 is back", |sim| sim.seen(4).is_some())?;

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use raft_actor::client::RequestError;
 use raft_actor::consensus::{GroupId, NodeId};
-use raft_actor::remote::{self, Observed, Seen};
+use raft_actor::remote::{self, LastSeenAnswer, ObservedAnswer};
 use raft_actor::{QueryContext, RaftClient, ReadError, StateMachine, WriteError};
 use tokio::sync::Notify;
 
@@ -49,14 +49,18 @@ impl<S: StateMachine> SimClient<S> {
     }
 
     /// Takes part in audits for as long as the read waits. Never returns.
-    async fn join_waiter_audits(&self, query: &[u8], seen: Option<Seen>) -> Result<Observed, ReadError> {
+    async fn join_waiter_audits(
+        &self,
+        query: &[u8],
+        seen: Option<LastSeenAnswer>,
+    ) -> Result<ObservedAnswer, ReadError> {
         let mut _outdated = None;
         loop {
             self.audit.begin.notified().await;
             let (Some(seen), Ok(query)) = (seen, remote::decode_answer(query)) else { continue };
             let present = self.handle.read_local(query).await.ok();
             if let Some(answer) = present.and_then(|mut answer| remote::encode_answer(&mut answer).ok())
-                && Observed::new(answer, seen.index(), Duration::ZERO).seen() != seen
+                && ObservedAnswer::new(answer, seen.index(), Duration::ZERO).seen() != seen
             {
                 _outdated = Some(Arc::clone(&self.audit.outdated));
             }
@@ -89,7 +93,11 @@ impl<S: StateMachine> RaftClient<S> for SimClient<S> {
         Box::pin(async { Ok(answer.await?.value) })
     }
 
-    fn observe(&self, query: Bytes, seen: Option<Seen>) -> BoxFuture<'static, Result<Observed, ReadError>> {
+    fn observe(
+        &self,
+        query: Bytes,
+        seen: Option<LastSeenAnswer>,
+    ) -> BoxFuture<'static, Result<ObservedAnswer, ReadError>> {
         let client = self.clone();
         let floor = seen.map_or_else(|| self.checks.min_linearizable_index(self.member.0), |seen| seen.index());
         let malformed = |_| ReadError::malformed(false);

@@ -8,8 +8,8 @@ use raft_actor::consensus::{
     Configuration, DamageId, DirectoryId, Entries, Entry, HardState, LogIndex, LogPosition, LogWrite, NodeId, Payload,
     Term,
 };
-use raft_actor::log_storage::contract::Model;
-use raft_actor::log_storage::sim_disk::Keep;
+use raft_actor::log_storage::contract::ExpectedLog;
+use raft_actor::log_storage::sim_disk::KeepUnsynced;
 use raft_actor::log_storage::{GroupWrite, LogError, LogStorage, Wal, WalOptions};
 
 use super::log_format::record_at;
@@ -28,7 +28,7 @@ fn open(disk: &SimDisk) -> Result<Wal, LogError> {
 /// Opens the log as it is after a crash that keeps no unsynced data.
 fn open_after_crash(disk: &SimDisk) -> Result<Wal, LogError> {
     let fork = disk.fork();
-    fork.crash_machine_keeping(Keep::Nothing);
+    fork.crash_machine_keeping(KeepUnsynced::Nothing);
     open(&fork)
 }
 
@@ -86,7 +86,7 @@ fn entries(rng: &mut StdRng, term: Term, first: LogIndex) -> Entries {
 }
 
 /// Returns a valid write. Group 3 writes rarely, so its entries keep old segments in use until they are copied.
-fn group_write(rng: &mut StdRng, model: &Model) -> GroupWrite {
+fn group_write(rng: &mut StdRng, model: &ExpectedLog) -> GroupWrite {
     let group = if rng.random_bool(0.01) { 3 } else { rng.random_range(1..3) }.into();
     let (base, last) = model.bounds(group);
     let term = Term::new(last.term.get() + rng.random_range(0..2));
@@ -112,7 +112,7 @@ fn group_write(rng: &mut StdRng, model: &Model) -> GroupWrite {
     GroupWrite { group, hard_state, log }
 }
 
-fn batch(rng: &mut StdRng, model: &Model) -> Vec<GroupWrite> {
+fn batch(rng: &mut StdRng, model: &ExpectedLog) -> Vec<GroupWrite> {
     let mut model = model.clone();
     (0..rng.random_range(1..6))
         .map(|_| {
@@ -163,7 +163,7 @@ impl RandomLogTest {
             1 => self.disk.kill_process_after(self.rng.random_range(0..20)),
             2 => self.wal = None,
             3..6 => {
-                let writes = batch(&mut self.rng, &Model::of(wal));
+                let writes = batch(&mut self.rng, &ExpectedLog::of(wal));
                 wal.write(&writes)?;
                 return Err(LogError::Stopped);
             }
@@ -173,7 +173,7 @@ impl RandomLogTest {
                 self.disk.wipe();
             }
             _ => {
-                let writes = batch(&mut self.rng, &Model::of(wal));
+                let writes = batch(&mut self.rng, &ExpectedLog::of(wal));
                 wal.write(&writes)?;
                 wal.sync()?;
             }
@@ -187,7 +187,7 @@ impl RandomLogTest {
         } else {
             self.disk.crash_machine();
         }
-        self.disk.clear_orders();
+        self.disk.cancel_pending_faults();
         self.wal = None;
     }
 
@@ -273,7 +273,7 @@ fn written_log(seed: u64) -> (SimDisk, Wal) {
     let disk = SimDisk::new(seed);
     let mut wal = open(&disk).unwrap();
     for _ in 0..60 {
-        let writes = batch(&mut rng, &Model::of(&mut wal));
+        let writes = batch(&mut rng, &ExpectedLog::of(&mut wal));
         wal.write(&writes).unwrap();
         wal.sync().unwrap();
     }

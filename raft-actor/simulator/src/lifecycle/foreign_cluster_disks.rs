@@ -158,7 +158,7 @@ impl<S: StateMachine> Sim<S> {
         self.crash(id);
         self.close_connections_of(id);
         self.life.foreign.crossings.list().retain(|crossing| crossing.from != id && crossing.to != id);
-        own_disk.clear_orders();
+        own_disk.cancel_pending_faults();
         own_disk.set_room(None);
         self.node_mut(id).disk = own_disk;
         true

@@ -154,7 +154,7 @@ impl<S: StateMachine> Sim<S> {
     fn restore(&mut self, id: NodeId, backup: &BackupFile) -> Result<(), Violation> {
         self.wipe(id);
         let disk = self.node(id).disk.clone();
-        disk.clear_orders();
+        disk.cancel_pending_faults();
         disk.set_room(None);
         let cluster = NewCluster::of(id).address(format!("sim:{id}")).seed(self.life.chance.number());
         let above = LogIndex::new(backup.info().position.index.get() + self.life.chance.between(1..=SKIPS_MAX));

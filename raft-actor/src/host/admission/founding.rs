@@ -7,7 +7,7 @@
 //!
 //! - A founding is identified by the random ids of its founders' directories. Each founder stores them when all founders
 //!   have met, and before it votes. Every other host stores those of its first leader before it takes an entry.
-//! - A restore or recovery is identified by a random [`Incarnation`], which joining hosts store in the same way. The
+//! - A restore or recovery is identified by a random [`ClusterIncarnationId`], which joining hosts store in the same way. The
 //!   incarnation of a founded cluster is only a hash of its options.
 //! - A cluster that an earlier build has founded has neither. Its hosts recognize each other by the directories that
 //!   both know.
@@ -32,23 +32,23 @@ use std::collections::{BTreeMap, BTreeSet};
 use raft_actor_core::{DirectoryId, LogIndex, NodeId};
 
 use crate::recovery::identity::is_founding;
-use crate::transport::{Ancestry, Credentials, Founding, Hello, Incarnation};
+use crate::transport::{ClusterIncarnationId, Founding, FoundingWithPeers, Hello, MembershipClaims};
 
 /// The incarnation of a host that has joined, until it hears a leader that knows its own.
-pub(super) const UNKNOWN: Incarnation = Incarnation(0);
+pub(super) const UNKNOWN: ClusterIncarnationId = ClusterIncarnationId(0);
 
 /// What a host says about the history of its log.
 #[derive(Debug, Clone)]
 pub(super) struct ClaimedLogHistory {
     pub(super) directory: DirectoryId,
-    pub(super) incarnation: Incarnation,
+    pub(super) incarnation: ClusterIncarnationId,
     pub(super) evidence: FoundingEvidence,
 }
 
 /// What a host can say about its founding.
 #[derive(Debug, Clone)]
 pub(super) enum FoundingEvidence {
-    Full(Ancestry),
+    Full(FoundingWithPeers),
     /// The host runs a build that knows no foundings. `is_named`: a configuration in its log names its directory.
     EarlierBuild {
         is_named: bool,
@@ -59,19 +59,19 @@ pub(super) enum FoundingEvidence {
 
 impl ClaimedLogHistory {
     /// Returns the history of a host that introduces itself.
-    pub(super) fn of(hello: &Hello, credentials: Option<&Credentials>) -> Self {
+    pub(super) fn of(hello: &Hello, credentials: Option<&MembershipClaims>) -> Self {
         // An incarnation that the host has learned since its start is in the credentials.
         let learned = credentials.map_or(UNKNOWN, |credentials| credentials.incarnation);
         let incarnation = if hello.incarnation == UNKNOWN { learned } else { hello.incarnation };
         let evidence = match credentials {
-            Some(Credentials { ancestry: Some(ancestry), .. }) => FoundingEvidence::Full(ancestry.clone()),
+            Some(MembershipClaims { ancestry: Some(ancestry), .. }) => FoundingEvidence::Full(ancestry.clone()),
             Some(credentials) => FoundingEvidence::EarlierBuild { is_named: !credentials.configured.is_empty() },
             None => FoundingEvidence::Missing,
         };
         Self { directory: hello.directory, incarnation, evidence }
     }
 
-    fn ancestry(&self) -> Option<&Ancestry> {
+    fn ancestry(&self) -> Option<&FoundingWithPeers> {
         match &self.evidence {
             FoundingEvidence::Full(ancestry) => Some(ancestry),
             FoundingEvidence::EarlierBuild { .. } | FoundingEvidence::Missing => None,
@@ -113,8 +113,8 @@ impl ClaimedLogHistory {
     /// Returns whether the host's cluster has certainly begun without this directory among its founders.
     pub(super) fn has_begun_without(&self, directory: DirectoryId) -> bool {
         // A full list may have been cut.
-        let is_whole = |length| length < Ancestry::DIRECTORIES_MAX;
-        self.ancestry().is_some_and(|Ancestry { founding, peers }| match founding {
+        let is_whole = |length| length < FoundingWithPeers::DIRECTORIES_MAX;
+        self.ancestry().is_some_and(|FoundingWithPeers { founding, peers }| match founding {
             Founding::Pending => false,
             Founding::Directories(founders) => is_whole(founders.len()) && !founders.contains(&directory),
             Founding::Unrecorded => is_whole(peers.len()) && !peers.values().any(|known| *known == directory),
@@ -168,7 +168,7 @@ pub(super) fn history_from_founders(own: DirectoryId, founders: &[ClaimedLogHist
 /// [`usize::MAX`] if the host does not say how many there are.
 pub(super) fn size_of_foreign_cluster_with_member(own: NodeId, theirs: &ClaimedLogHistory) -> Option<usize> {
     match &theirs.evidence {
-        FoundingEvidence::Full(Ancestry { founding, peers }) => {
+        FoundingEvidence::Full(FoundingWithPeers { founding, peers }) => {
             (*founding != Founding::Pending && peers.contains_key(&own)).then_some(peers.len() + 1)
         }
         // An earlier build does not name its members, but a member connects only to nodes that it knows.

@@ -13,7 +13,7 @@ use raft_actor_core::{DirectoryId, GroupId, LogIndex, NodeId};
 use super::founding::{self, ClaimedLogHistory, FoundingEvidence, UNKNOWN};
 use super::{AdmissionGate, AdmissionState, GateActions, PEERS_MAX};
 use crate::node::VotingPermission;
-use crate::transport::{Credentials, Founding, Hello};
+use crate::transport::{Founding, Hello, MembershipClaims};
 
 /// What this host has learned about its own founding in this run.
 #[derive(Default)]
@@ -120,7 +120,7 @@ impl AdmissionState {
     }
 
     /// Returns whether the credentials of a host of the same founding show that this directory is an older copy.
-    pub(super) fn is_outdated_directory_copy(&self, theirs: &Credentials) -> bool {
+    pub(super) fn is_outdated_directory_copy(&self, theirs: &MembershipClaims) -> bool {
         // A future voter may be named by a configuration that was never committed. It still says that it is joining.
         let mut as_voter = theirs.configured.iter().filter(|(group, _)| !theirs.joining.contains(group));
         as_voter.any(|(group, index)| {
@@ -158,7 +158,7 @@ impl AdmissionGate {
     }
 
     /// Processes the message that another host has recorded our directory.
-    pub(crate) fn confirmed(&self, by: &Hello) -> GateActions {
+    pub(crate) fn on_admitted_by(&self, by: &Hello) -> GateActions {
         let mut state = self.state();
         if state.identity.confirmed || !self.founders.contains(&by.node) {
             return GateActions::default();
@@ -249,7 +249,7 @@ impl AdmissionGate {
     }
 
     /// Returns whether this host may vote in a group.
-    pub(crate) fn suffrage(&self, group: GroupId) -> VotingPermission {
+    pub(crate) fn voting_permission(&self, group: GroupId) -> VotingPermission {
         let state = self.state();
         let is_granted = state.identity.confirmed && !state.entry.is_listening && state.origin.stopped_by.is_none();
         VotingPermission { is_granted, has_joined: state.has_joined(group) }

@@ -8,27 +8,27 @@ mod groups;
 const CLUSTER: &str = "c";
 const GROUP: GroupId = GroupId::new(1);
 /// What a host presents when it connects if no configuration records its data directory.
-const NOTHING: Credentials = Credentials {
+const NOTHING: MembershipClaims = MembershipClaims {
     configured: BTreeMap::new(),
-    incarnation: Incarnation(0),
+    incarnation: ClusterIncarnationId(0),
     joining: BTreeSet::new(),
     labels: BTreeMap::new(),
     ancestry: None,
 };
 
 impl AdmissionGate {
-    fn verdict(&self, other: &Hello, credentials: &Credentials) -> Result<(), Refusal> {
+    fn verdict(&self, other: &Hello, credentials: &MembershipClaims) -> Result<(), Refusal> {
         self.admit(other, Some(credentials), None).0
     }
 
     /// Meets another host in both directions. Returns whether this has completed the founding.
     fn is_confirmed_by(&self, by: &Hello) -> bool {
         let admitted = self.admit(by, Some(&NOTHING), None).1;
-        self.confirmed(by).update_groups || admitted.update_groups
+        self.on_admitted_by(by).update_groups || admitted.update_groups
     }
 
     fn may_vote(&self) -> bool {
-        self.suffrage(GROUP).is_granted
+        self.voting_permission(GROUP).is_granted
     }
 
     fn accepts(&self, peer: NodeId, sender: SenderRole) -> (bool, BTreeSet<NodeId>) {
@@ -37,8 +37,8 @@ impl AdmissionGate {
     }
 
     /// Returns what the credentials say about the groups.
-    fn claims(&self) -> Credentials {
-        Credentials { ancestry: None, ..self.credentials() }
+    fn claims(&self) -> MembershipClaims {
+        MembershipClaims { ancestry: None, ..self.credentials() }
     }
 }
 
@@ -118,14 +118,14 @@ fn foreign_hosts_are_refused_with_reason() {
         gate.verdict(&hello, &NOTHING)
     };
     assert!(matches!(other(|hello| hello.cluster = "d".to_owned()), Err(Refusal::Cluster { ours }) if ours == CLUSTER));
-    assert_eq!(other(|hello| hello.incarnation = Incarnation(7)), Err(Refusal::Incarnation));
+    assert_eq!(other(|hello| hello.incarnation = ClusterIncarnationId(7)), Err(Refusal::Incarnation));
     assert!(matches!(other(|hello| hello.node = NodeId::from(1)), Err(Refusal::Identity { .. })));
     assert_eq!(other(|_| ()), Ok(()), "none of them was recorded");
 }
 
 #[test]
 fn joiner_without_founding_is_admitted() {
-    let joining = Hello { incarnation: Incarnation::default(), ..hello(4, 44) };
+    let joining = Hello { incarnation: ClusterIncarnationId::default(), ..hello(4, 44) };
     assert_eq!(new_gate().verdict(&joining, &NOTHING), Ok(()));
 }
 
@@ -133,7 +133,7 @@ fn joiner_without_founding_is_admitted() {
 fn host_without_log_reports_its_wait_reason() {
     let gate = new_gate();
     gate.on_members_changed(&members_with_disks(0, &[], &[]));
-    assert_eq!(gate.claims(), Credentials { joining: [GROUP].into(), ..NOTHING });
+    assert_eq!(gate.claims(), MembershipClaims { joining: [GROUP].into(), ..NOTHING });
     gate.on_members_changed(&members_with_disks(5, &[2, 3], &[]));
     assert_eq!(gate.claims(), NOTHING, "it may have been removed again, which must last");
 }
@@ -145,7 +145,7 @@ fn different_initial_members_give_other_founding() {
     let lease_reads = |drift_percent_max| Some(LeaseReads { election_timeout_ms_min: 1000, drift_percent_max });
     assert_ne!(incarnation(CLUSTER, &founders(3), None), incarnation(CLUSTER, &founders(3), lease_reads(10)));
     assert_ne!(incarnation(CLUSTER, &founders(3), lease_reads(5)), incarnation(CLUSTER, &founders(3), lease_reads(10)));
-    assert_ne!(incarnation("", &BTreeSet::new(), None), Incarnation::default());
+    assert_ne!(incarnation("", &BTreeSet::new(), None), ClusterIncarnationId::default());
 }
 
 #[test]
@@ -335,8 +335,8 @@ fn founder_that_confirms_this_host_counts_as_known() {
 }
 
 /// Returns the credentials of a host whose log names its directory in the configuration at `index`.
-fn credentials_with_disk(index: u64) -> Credentials {
-    Credentials { configured: [(GROUP, LogIndex::new(index))].into(), ..NOTHING }
+fn credentials_with_disk(index: u64) -> MembershipClaims {
+    MembershipClaims { configured: [(GROUP, LogIndex::new(index))].into(), ..NOTHING }
 }
 
 /// While this host was away, or before it joined, another member's disk was replaced, and that member was removed and
@@ -370,7 +370,7 @@ fn joiner_keeps_leader_while_replaying_old_members() {
     let claims = gate.claims();
     assert_eq!(
         claims,
-        Credentials { joining: [GROUP].into(), ..NOTHING },
+        MembershipClaims { joining: [GROUP].into(), ..NOTHING },
         "it has another directory than the last one names"
     );
     gate.on_members_changed(&members_with_disks(10, &[1, 2, 3], &[(1, 11), (2, 23)]));
@@ -378,12 +378,12 @@ fn joiner_keeps_leader_while_replaying_old_members() {
 }
 
 /// Identifies a cluster that was recovered from the original cluster, which the hosts of [`hello`] belong to.
-const RECOVERED: Incarnation = Incarnation(5);
+const RECOVERED: ClusterIncarnationId = ClusterIncarnationId(5);
 
 /// Returns the `AdmissionGate`, which admits other hosts, of a host that has joined. Its identity is in this directory.
 fn joined_gate(path: &std::path::Path) -> AdmissionGate {
     let mut directory = DataDirectory::open(path).expect("opens");
-    let hello = Hello { incarnation: Incarnation::default(), ..hello(4, 44) };
+    let hello = Hello { incarnation: ClusterIncarnationId::default(), ..hello(4, 44) };
     let new = Identity { confirmed: true, ..Identity::new(hello.node, CLUSTER, hello.incarnation, hello.directory) };
     let identity = directory.identity().cloned().unwrap_or(new);
     let origin = if directory.identity().is_some() { directory.origin().clone() } else { pending_origin() };
@@ -423,11 +423,11 @@ fn recovered_cluster_refuses_unknown_history() {
     let identity = Identity::new(recovered.node, CLUSTER, RECOVERED, recovered.directory);
     let gate = AdmissionGate::new(recovered, BTreeSet::new(), (identity, DiskOrigin::default()), None);
     gate.on_members_changed(&members_with_disks(5, &[1, 5], &[(5, 55)]));
-    let joined = |node, directory| Hello { incarnation: Incarnation::default(), ..hello(node, directory) };
+    let joined = |node, directory| Hello { incarnation: ClusterIncarnationId::default(), ..hello(node, directory) };
     gate.verdict(&joined(4, 44), &NOTHING).expect("it has no entries, so it may join");
     assert_eq!(gate.verdict(&joined(4, 44), &credentials_with_disk(9)), Err(Refusal::Incarnation));
     gate.verdict(&joined(5, 55), &credentials_with_disk(9)).expect("the log of this cluster names its disk");
-    let learned = Credentials { incarnation: RECOVERED, ..credentials_with_disk(9) };
+    let learned = MembershipClaims { incarnation: RECOVERED, ..credentials_with_disk(9) };
     gate.verdict(&joined(4, 44), &learned).expect("it belongs to this cluster");
     // In a cluster that was never recovered, there is no other history.
     let founded = AdmissionGate::new(hello(1, 11), founders(3), (self::identity(), DiskOrigin::default()), None);

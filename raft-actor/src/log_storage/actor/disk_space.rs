@@ -9,7 +9,7 @@ use std::time::Duration;
 use actix::prelude::*;
 use raft_actor_core::{DiskSpace, GroupId};
 
-use super::{LogClient, LogStorageActor};
+use super::{LogReplyRecipients, LogStorageActor};
 use crate::log_storage::LogError;
 use crate::log_storage::reclaim_space::{GroupSpace, LogReclaimState, MeasuredSpace, SpaceReclaimer, allowance_bytes};
 
@@ -85,7 +85,7 @@ pub(super) struct DiskSpaceMonitor {
 
 impl LogStorageActor {
     /// Begins to watch the space of a group that has started.
-    pub(super) fn watch_group_space(&mut self, client: &LogClient) {
+    pub(super) fn watch_group_space(&mut self, client: &LogReplyRecipients) {
         let usage = Arc::<GroupSpaceUsage>::default();
         self.watch.usages.insert(client.group, Arc::clone(&usage));
         client.space_notices.do_send(DiskSpaceNotice::Watched(usage));

@@ -57,10 +57,10 @@ impl<M: actix::Message<Result = ()>> Handler<M> for FakeNode {
 }
 
 /// Returns where the log sends its answers to the node of group 1.
-fn log_client_for(member: &Addr<FakeNode>) -> LogClient {
+fn reply_recipients_for(member: &Addr<FakeNode>) -> LogReplyRecipients {
     let (persisted, failed, space_notices) =
         (member.clone().recipient(), member.clone().recipient(), member.clone().recipient());
-    LogClient { group: 1.into(), persisted: Arc::new(persisted), failed, space_notices }
+    LogReplyRecipients { group: 1.into(), persisted: Arc::new(persisted), failed, space_notices }
 }
 
 /// Returns a write of group 1 that stores this term. Its sequence number is the term.
@@ -104,7 +104,7 @@ async fn write_before_group_registration_is_executed() {
     addr.send(Flush).await.expect("it runs");
     assert_eq!(share.counters.read().writes, 0);
     let client = FakeNode.start();
-    addr.send(log_client_for(&client)).await.expect("it runs");
+    addr.send(reply_recipients_for(&client)).await.expect("it runs");
     addr.send(Flush).await.expect("it runs");
     assert_eq!(share.counters.read().writes, 1);
 }
@@ -119,7 +119,7 @@ fn background_work_does_not_delay_writes() {
         let addr = LogStorageActor::new(Box::new(log), clock.clone(), share.clone()).start();
         let client = FakeNode.start();
         let orders = share.new_writer(addr.clone().recipient());
-        addr.do_send(log_client_for(&client));
+        addr.do_send(reply_recipients_for(&client));
         for seq in 1..=200 {
             orders.submit(persist_term(seq));
             clock.sleep(Duration::from_millis(5)).await;
@@ -145,7 +145,7 @@ impl TimeSource for HookedClock {
         Time::ZERO
     }
     fn wake_at(&self, _: Time, _: &Waker) {}
-    fn duration_of(&self, _: Work) -> Duration {
+    fn duration_of(&self, _: SimulatedWork) -> Duration {
         Duration::ZERO
     }
 }
@@ -156,7 +156,7 @@ async fn log_thread_waits_briefly_to_batch_writes() {
     let clock = Clock::of(watched.clone());
     let log = LogStorageActor::start_on_own_thread(&arbiter.handle(), Box::new(MemoryLog::new()), clock, share.clone());
     let client = FakeNode.start();
-    log.send(log_client_for(&client)).await.expect("it runs");
+    log.send(reply_recipients_for(&client)).await.expect("it runs");
     let orders = share.new_writer(log.clone().recipient());
     let append = |indices: std::ops::RangeInclusive<u64>| {
         let seq = WriteSeq::new(*indices.end());

@@ -10,7 +10,7 @@ use crate::log_storage::{GroupWrite, LogReader, LogStorage, RecoveredGroup};
 
 /// The expected content of a log, stored in the simplest possible way.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Model {
+pub struct ExpectedLog {
     groups: BTreeMap<GroupId, ModelGroup>,
 }
 
@@ -22,7 +22,7 @@ struct ModelGroup {
     entries: Vec<Entry>,
 }
 
-impl Model {
+impl ExpectedLog {
     /// Applies a batch of writes.
     ///
     /// # Panics

@@ -3,11 +3,11 @@ use std::fs;
 use raft_actor_core::NodeId;
 
 use super::*;
-use crate::log_storage::sim_disk::{Keep, SimDisk};
-use crate::transport::{DirectoryId, Incarnation};
+use crate::log_storage::sim_disk::{KeepUnsynced, SimDisk};
+use crate::transport::{ClusterIncarnationId, DirectoryId};
 
 fn identity(node: u64) -> Identity {
-    Identity::new(node.into(), "chat", Incarnation(7), DirectoryId(0x1234_5678_9abc_def0))
+    Identity::new(node.into(), "chat", ClusterIncarnationId(7), DirectoryId(0x1234_5678_9abc_def0))
 }
 
 fn temp_dir() -> tempfile::TempDir {
@@ -154,7 +154,7 @@ fn identity_update_is_atomic_across_crashes() {
             let crash = || match kept {
                 None => disk.kill_process(),
                 Some(kept) => {
-                    disk.crash_machine_keeping(Keep::Bits(kept));
+                    disk.crash_machine_keeping(KeepUnsynced::Bits(kept));
                 }
             };
             let mut data = open(&disk);
@@ -165,7 +165,7 @@ fn identity_update_is_atomic_across_crashes() {
             crash();
             let found = open(&disk).identity().cloned().unwrap();
             assert!(found == new || (!is_stored && found == identity(1)), "{found:?}");
-            disk.crash_machine_keeping(Keep::Nothing);
+            disk.crash_machine_keeping(KeepUnsynced::Nothing);
             assert_eq!(open(&disk).identity(), Some(&found), "what others may have been told of stays");
         }
     }

@@ -107,7 +107,7 @@ struct PendingFaults {
 
 /// Which unsynced data a crash of the machine keeps.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Keep {
+pub enum KeepUnsynced {
     /// The crash loses all unsynced data.
     Nothing,
     /// The crash keeps all unsynced data.
@@ -119,7 +119,7 @@ pub enum Keep {
 
 /// The effects of a crash of the machine.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub struct Loss {
+pub struct CrashOutcome {
     /// Number of sectors whose written content was lost.
     pub sectors_lost: u64,
     /// Number of sectors that were not synced but reached the disk.
@@ -149,7 +149,7 @@ pub struct DiskFaultCounts {
 
 /// The data that became durable between two versions of the disk.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct Synced {
+pub struct NewlyDurableData {
     /// The current version of the disk's content. Pass it to the next call of `synced_since`.
     pub version: u64,
     /// Whether the disk was wiped, so that everything durable before is gone.
@@ -191,7 +191,7 @@ impl SimDisk {
 
     /// Makes the disk claim that syncs take no time.
     #[must_use]
-    pub fn in_no_time(self) -> Self {
+    pub fn with_instant_syncs(self) -> Self {
         self.state().takes_no_time = true;
         self
     }
@@ -234,12 +234,12 @@ impl SimDisk {
 
     /// Returns whether the latest process has died as [ordered](Self::kill_process_after). A simulation has to stop all
     /// other work of that process as well, because some processes continue despite errors of their disk.
-    pub fn has_died_of_order(&self) -> bool {
+    pub fn was_killed_as_scheduled(&self) -> bool {
         self.state().died_of_order
     }
 
     /// Crashes the machine. Any part of the unsynced data is lost, sometimes all or nothing of it.
-    pub fn crash_machine(&self) -> Loss {
+    pub fn crash_machine(&self) -> CrashOutcome {
         let mut state = self.state();
         let names_kept = state.names.unsynced_count();
         let names_kept = state.rng.random_range(0..=names_kept);
@@ -256,19 +256,21 @@ impl SimDisk {
     }
 
     /// Like [`crash_machine`](Self::crash_machine), but keeps exactly the data that `keep` describes.
-    pub fn crash_machine_keeping(&self, keep: Keep) -> Loss {
+    pub fn crash_machine_keeping(&self, keep: KeepUnsynced) -> CrashOutcome {
         let mut state = self.state();
         let names = state.names.unsynced_count();
         let names_kept = match keep {
-            Keep::Nothing => 0,
-            Keep::Everything => names,
-            Keep::Bits(bits) => usize::try_from(bits % (names as u64 + 1)).expect("it is at most the number of names"),
+            KeepUnsynced::Nothing => 0,
+            KeepUnsynced::Everything => names,
+            KeepUnsynced::Bits(bits) => {
+                usize::try_from(bits % (names as u64 + 1)).expect("it is at most the number of names")
+            }
         };
         let mut bit = 0;
         state.crash(names_kept, || match keep {
-            Keep::Nothing => false,
-            Keep::Everything => true,
-            Keep::Bits(bits) => {
+            KeepUnsynced::Nothing => false,
+            KeepUnsynced::Everything => true,
+            KeepUnsynced::Bits(bits) => {
                 bit += 1;
                 bits >> (bit % 64) & 1 == 1
             }
@@ -304,7 +306,7 @@ impl SimDisk {
 
     /// Cancels all faults that were ordered and have not happened, including the death of the process. Without this,
     /// they persist across processes and crashes. Limits of the space stay.
-    pub fn clear_orders(&self) {
+    pub fn cancel_pending_faults(&self) {
         self.state().orders = PendingFaults::default();
     }
 
@@ -356,13 +358,13 @@ impl SimDisk {
     }
 
     /// Returns the data that became durable since `version`. Version 0 returns everything.
-    pub fn synced_since(&self, version: u64) -> Synced {
+    pub fn synced_since(&self, version: u64) -> NewlyDurableData {
         let state = self.state();
         if state.version == version {
-            return Synced { version, ..Synced::default() };
+            return NewlyDurableData { version, ..NewlyDurableData::default() };
         }
         let changed = state.names.durable().iter().filter(|(_, id)| state.files[id].version > version);
-        Synced {
+        NewlyDurableData {
             version: state.version,
             emptied: state.emptied_version > version,
             names: state.names_version > version,
@@ -446,9 +448,9 @@ impl DiskState {
         self.orders.changes_before_death = None;
     }
 
-    fn crash(&mut self, names_kept: usize, mut keeps: impl FnMut() -> bool) -> Loss {
+    fn crash(&mut self, names_kept: usize, mut keeps: impl FnMut() -> bool) -> CrashOutcome {
         let names_lost = (self.names.unsynced_count() - names_kept) as u64;
-        let mut loss = Loss { names_lost, names_kept: names_kept as u64, ..Loss::default() };
+        let mut loss = CrashOutcome { names_lost, names_kept: names_kept as u64, ..CrashOutcome::default() };
         self.version += 1;
         for file in self.files.values_mut() {
             let (lost, kept) = file.pages.crash(&mut keeps);
@@ -475,3 +477,33 @@ impl DiskState {
 #[doc(hidden)]
 #[deprecated = "use `DiskFaultCounts`"]
 pub type Happened = DiskFaultCounts;
+
+/// The former name of [`KeepUnsynced`].
+#[doc(hidden)]
+pub use KeepUnsynced as Keep;
+
+#[doc(hidden)]
+#[deprecated(note = "use `CrashOutcome`")]
+pub type Loss = CrashOutcome;
+
+#[doc(hidden)]
+#[deprecated(note = "use `NewlyDurableData`")]
+pub type Synced = NewlyDurableData;
+
+#[doc(hidden)]
+impl SimDisk {
+    #[deprecated(note = "use `with_instant_syncs`")]
+    pub fn in_no_time(self) -> Self {
+        self.with_instant_syncs()
+    }
+
+    #[deprecated(note = "use `was_killed_as_scheduled`")]
+    pub fn has_died_of_order(&self) -> bool {
+        self.was_killed_as_scheduled()
+    }
+
+    #[deprecated(note = "use `cancel_pending_faults`")]
+    pub fn clear_orders(&self) {
+        self.cancel_pending_faults();
+    }
+}

@@ -62,7 +62,7 @@ fn lost_sector_before_kept_one_reads_as_zeros() {
     let file = durable_file(&*process(&disk));
     file.write_at(&[b'b'; 2 * SECTOR], 3 * SECTOR as u64).unwrap();
     // Keeps only the second of the two sectors that were written.
-    disk.crash_machine_keeping(Keep::Bits(0b100));
+    disk.crash_machine_keeping(KeepUnsynced::Bits(0b100));
     assert_eq!(sector_letters(&content(&disk)), "aaa\0b");
 }
 
@@ -143,7 +143,7 @@ fn failed_sync_drops_dirty_pages_until_rewritten() {
     assert_eq!(disk.with_durable(&path("file"), sector_letters).unwrap(), "aaa");
     file.write_at(b"c", 0).unwrap();
     file.sync_data().unwrap();
-    disk.crash_machine_keeping(Keep::Everything);
+    disk.crash_machine_keeping(KeepUnsynced::Everything);
     assert_eq!(sector_letters(&content(&disk)), "caa");
 }
 
@@ -196,7 +196,7 @@ fn crash_keeps_a_prefix_of_directory_changes() {
             drop(process.create(&path("new")).unwrap());
             process.rename(&path("new"), &path("newer")).unwrap();
             process.remove(&path("file")).unwrap();
-            let loss = disk.crash_machine_keeping(Keep::Bits(kept));
+            let loss = disk.crash_machine_keeping(KeepUnsynced::Bits(kept));
             assert_eq!((loss.names_kept, loss.names_lost), (kept, 3 - kept));
             disk.files()
         })
@@ -246,7 +246,10 @@ fn reader_sees_only_durable_changes() {
     assert_eq!((all.names, all.files), (true, vec![path("file")]));
     file.write_at(b"b", 0).unwrap();
     process.rename(&path("file"), &path("other")).unwrap();
-    assert_eq!(disk.synced_since(all.version), Synced { version: all.version, ..Synced::default() });
+    assert_eq!(
+        disk.synced_since(all.version),
+        NewlyDurableData { version: all.version, ..NewlyDurableData::default() }
+    );
     file.sync_data().unwrap();
     let data = disk.synced_since(all.version);
     assert_eq!((data.names, &data.files), (false, &vec![path("file")]), "the new name is not durable");
@@ -254,7 +257,7 @@ fn reader_sees_only_durable_changes() {
     let names = disk.synced_since(data.version);
     assert_eq!((names.names, &names.files), (true, &Vec::new()));
     file.write_at(b"c", 0).unwrap();
-    disk.crash_machine_keeping(Keep::Everything);
+    disk.crash_machine_keeping(KeepUnsynced::Everything);
     assert_eq!(disk.synced_since(names.version).files, [path("other")], "a crash can make durable");
     disk.wipe();
     assert_eq!(disk.files(), Vec::<PathBuf>::new());

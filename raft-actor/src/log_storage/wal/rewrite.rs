@@ -58,7 +58,7 @@ pub(crate) fn rewrite(
     let number = number.checked_add(1).expect("four thousand million segments outlast any disk");
     let mut index = WalIndex::default();
     for (id, kept) in groups {
-        let restored = kept.shape().and_then(|shape| index.restore(*id, shape));
+        let restored = kept.log_metadata().and_then(|shape| index.restore(*id, shape));
         restored.expect("the kept entries follow on, and every group comes once");
     }
     let link = SegmentContinuation { number, previous_end: None, first_batch: 1 };
@@ -119,7 +119,7 @@ impl KeptGroup<'_> {
     }
 
     /// Returns the state of the group at the end of the new log.
-    fn shape(&self) -> Result<LogMetadata, &'static str> {
+    fn log_metadata(&self) -> Result<LogMetadata, &'static str> {
         let remains = self.source.1;
         let mut shape = LogMetadata::default();
         shape.reset(self.base);

@@ -7,7 +7,7 @@ use raft_actor_core::{HardState, Term};
 use tempfile::TempDir;
 
 use super::*;
-use crate::log_storage::contract::{self, Model, commands};
+use crate::log_storage::contract::{self, ExpectedLog, commands};
 
 mod corruption;
 mod disk_faults;
@@ -49,7 +49,7 @@ pub(super) fn write_and_sync(wal: &mut Wal, writes: &[GroupWrite]) {
 }
 
 /// Writes a batch to the log and to the model, and syncs.
-pub(super) fn write(wal: &mut Wal, model: &mut Model, writes: &[GroupWrite]) {
+pub(super) fn write(wal: &mut Wal, model: &mut ExpectedLog, writes: &[GroupWrite]) {
     write_and_sync(wal, writes);
     model.write(writes);
 }

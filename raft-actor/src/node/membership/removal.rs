@@ -12,7 +12,7 @@ use raft_actor_core::{LogIndex, NodeId, Raft, Role, Time};
 
 use crate::envelope::{Body, ForwardReply};
 use crate::node::parts::Part;
-use crate::node::questions::Question;
+use crate::node::questions::PeerQuestion;
 use crate::node::requests::reads;
 use crate::node::{MembersChanged, NodeSetup, RaftNode};
 
@@ -88,7 +88,7 @@ impl Part for OwnRemovalState {
         let id = node.ids.next_id();
         removal.asked = Some(id);
         for member in raft.log().configuration().members().into_iter().filter(|member| *member != own) {
-            node.send(member, Body::Forward(Question::Membership.encode(id, ASK_EVERY)));
+            node.send(member, Body::Forward(PeerQuestion::Membership.encode(id, ASK_EVERY)));
         }
     }
 }
@@ -140,7 +140,7 @@ fn has_started_removed(node: &mut RaftNode) -> bool {
         && node.raft.damage().is_none()
 }
 
-/// Returns this node's answer to the [`Question::Membership`] of another one.
+/// Returns this node's answer to the [`PeerQuestion::Membership`] of another one.
 pub(crate) fn answer_whether_removed(raft: &Raft, from: NodeId) -> Vec<u8> {
     let (log, commit) = (raft.log(), raft.commit());
     // A configuration above the commit index may add the node again, or may be lost.

@@ -32,7 +32,7 @@ use super::reads;
 use super::reply_timeouts::ReplyTimeouts;
 use crate::callers::{Failure, WaitingCallers};
 use crate::envelope::{Body, Forward, ForwardError, ForwardReply};
-use crate::handle::{CannotApply, Leadership, StopReason, WriteBatch, change_from_wire, transfer_from_wire};
+use crate::handle::{Leadership, StopReason, UndecodableEntry, WriteBatch, change_from_wire, transfer_from_wire};
 use crate::node::membership::leadership::Transfer;
 use crate::node::membership::{changes, removal};
 use crate::node::parts::{Part, RoleChange};
@@ -229,7 +229,7 @@ pub(super) fn known_leader(node: &RaftNode) -> Option<NodeId> {
 
 /// Keeps a request until this node leads or hears of a leader. Refuses it if neither can happen.
 pub(super) fn park(node: &mut RaftNode, request: LeaderRequest) {
-    if let Some(&CannotApply { index, .. }) = node.parts.feed.cannot_apply()
+    if let Some(&UndecodableEntry { index, .. }) = node.parts.feed.cannot_apply()
         && node.raft.log().members_from(node.raft.commit()).iter().eq([&node.context.node])
     {
         // This node is the only member, and it cannot lead until it runs a build that understands the entry at
@@ -327,7 +327,7 @@ fn reply_timeout(node: &RaftNode, request: &LeaderRequest) -> Duration {
 }
 
 /// Handles the leader's answer to a request that this node forwarded.
-pub(crate) fn receive_reply(node: &mut RaftNode, from: NodeId, reply: ForwardReply, ctx: &mut Context<RaftNode>) {
+pub(crate) fn on_forward_reply(node: &mut RaftNode, from: NodeId, reply: ForwardReply, ctx: &mut Context<RaftNode>) {
     let ForwardReply { id, first, outcomes } = reply;
     let Some(mut forwarded) = node.parts.forwarding.forwarded.remove(&id) else { return };
     if forwarded.to != from {
@@ -447,10 +447,10 @@ fn expire_requests(node: &mut RaftNode, now: Time) {
         }
     }
     if has_reads {
-        node.parts.forwarding.reply_timeouts.missed(true);
+        node.parts.forwarding.reply_timeouts.record_missed_reply(true);
     }
     if has_writes {
-        node.parts.forwarding.reply_timeouts.missed(false);
+        node.parts.forwarding.reply_timeouts.record_missed_reply(false);
     }
 }
 

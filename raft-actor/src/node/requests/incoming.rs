@@ -11,7 +11,7 @@ use crate::callers::{ReplySink, observation};
 use crate::envelope::{Body, Envelope, Forward, ForwardError, ForwardKind, ForwardReply};
 use crate::node::membership::{changes, leadership};
 use crate::node::messages::SendEnvelope;
-use crate::node::questions::Question;
+use crate::node::questions::PeerQuestion;
 use crate::node::{RaftNode, RemoteClientRequest};
 use crate::transport::ClientRequest;
 
@@ -23,7 +23,7 @@ pub(crate) fn receive(node: &mut RaftNode, origin: NodeId, forward: Forward, ctx
         tracing::debug!(%origin, id = forward.id, "a Forward came again");
         return;
     }
-    if let Some(question) = Question::decode(&forward) {
+    if let Some(question) = PeerQuestion::decode(&forward) {
         return question.answer(node, origin, forward.id);
     }
     let may_repeat = match forward.kind {

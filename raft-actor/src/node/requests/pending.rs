@@ -19,13 +19,13 @@ use crate::node::{NodeSetup, RaftNode};
 use crate::state_machine::Applied;
 
 /// The callers of consecutive commands in this node's log.
-struct Proposed {
+struct ProposalCallers {
     /// The term and index of the first command.
     first: LogPosition,
     waiting: WaitingCallers,
 }
 
-impl Proposed {
+impl ProposalCallers {
     fn last_index(&self) -> LogIndex {
         self.first.index.plus(count(&self.waiting)).prev()
     }
@@ -44,7 +44,7 @@ impl Proposed {
 
 /// The requests that this node serves and has not answered yet.
 pub(crate) struct PendingRequests {
-    proposed: VecDeque<Proposed>,
+    proposed: VecDeque<ProposalCallers>,
     /// Reads whose read index the core has yet to confirm.
     asked: BTreeMap<ReadId, WaitingCallers>,
     /// The reads in `asked` that other nodes have forwarded. Those nodes answer the reads themselves, and only need the
@@ -90,7 +90,7 @@ impl PendingRequests {
             return;
         }
         self.note_deadline(&waiting);
-        self.proposed.push_back(Proposed { first, waiting });
+        self.proposed.push_back(ProposalCallers { first, waiting });
     }
 
     /// Adds reads whose read index the core has to confirm.

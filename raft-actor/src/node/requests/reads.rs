@@ -36,7 +36,7 @@ pub(super) fn reply_read_index(node: &mut RaftNode, origin: NodeId, forward: &Fo
 }
 
 /// Tries reads again that the core cannot confirm, because this node has lost its leadership.
-pub(crate) fn refused(node: &mut RaftNode, id: ReadId) {
+pub(crate) fn retry_refused_reads(node: &mut RaftNode, id: ReadId) {
     if let Some(waiting) = node.parts.pending.refuse(id) {
         // Another node forwarded these reads, and no request is forwarded twice. So send them back, and that node
         // tries again.

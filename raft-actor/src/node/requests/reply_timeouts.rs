@@ -33,7 +33,7 @@ impl ReplyTimeouts {
     }
 
     /// No answer has come in time. Doubles the timeout.
-    pub(super) fn missed(&mut self, is_read: bool) {
+    pub(super) fn record_missed_reply(&mut self, is_read: bool) {
         let longest = self.shortest.saturating_mul(BACKOFF_FACTOR_MAX);
         let timeout = self.timeout_mut(is_read);
         // A slow answer may have set a longer timeout than this limit. Keep it.
@@ -53,10 +53,10 @@ mod tests {
     fn reply_timeout_adapts_to_leader_speed() {
         let ms = Duration::from_millis;
         let mut timeout = ReplyTimeouts::new(ms(500));
-        timeout.missed(false);
-        timeout.missed(false);
+        timeout.record_missed_reply(false);
+        timeout.record_missed_reply(false);
         assert_eq!((timeout.of(false), timeout.of(true)), (ms(2_000), ms(500)));
-        (0..100).for_each(|_| timeout.missed(false));
+        (0..100).for_each(|_| timeout.record_missed_reply(false));
         assert_eq!(timeout.of(false), ms(4_000));
         timeout.record_reply_time(false, ms(900));
         assert_eq!(timeout.of(false), ms(3_600));

@@ -116,7 +116,7 @@ pub(crate) fn replace_damaged(node: &mut RaftNode, id: SnapshotId, error: &Snaps
 }
 
 /// Keeps a complete snapshot from the leader, until the core orders to install or to drop it.
-pub(crate) fn keep_received(node: &mut RaftNode, snapshot: ReceivedSnapshot) {
+pub(crate) fn hold_received_snapshot(node: &mut RaftNode, snapshot: ReceivedSnapshot) {
     let replaced = node.parts.snapshots.received.insert(snapshot.meta().position, snapshot);
     discard(node, replaced);
 }
@@ -157,7 +157,7 @@ fn on_installed(node: &mut RaftNode, position: LogPosition, ctx: &mut Context<Ra
 
 /// Answers the callers when a snapshot was taken or has failed. Requests another snapshot for callers whose entries
 /// this one does not cover.
-fn ended(node: &mut RaftNode, outcome: Result<LogIndex, TakeSnapshotError>, ctx: &mut Context<RaftNode>) {
+fn on_snapshot_ended(node: &mut RaftNode, outcome: Result<LogIndex, TakeSnapshotError>, ctx: &mut Context<RaftNode>) {
     disk_space::report_log_reclaim_outcome(node, outcome.is_err());
     let callers = std::mem::take(&mut node.parts.snapshots.callers);
     if !callers.is_empty() {
@@ -205,12 +205,12 @@ impl Handler<SnapshotDone> for RaftNode {
                 let through = meta.position.index;
                 self.parts.snapshots.is_taking = false;
                 self.step(Input::SnapshotTaken(*meta), ctx);
-                ended(self, Ok(through), ctx);
+                on_snapshot_ended(self, Ok(through), ctx);
             }
             SnapshotDone::Failed(error) => {
                 self.parts.snapshots.is_taking = false;
                 self.step(Input::SnapshotFailed, ctx);
-                ended(self, Err(TakeSnapshotError::Failed(Arc::clone(&error))), ctx);
+                on_snapshot_ended(self, Err(TakeSnapshotError::Failed(Arc::clone(&error))), ctx);
             }
             SnapshotDone::Restored(position) => on_installed(self, position, ctx),
         }

@@ -12,7 +12,7 @@ use crate::handle::StopReason;
 use crate::node::parts::{Part, RoleChange};
 use crate::node::{MembersChanged, NodeSetup, RaftNode};
 use crate::replication::{OutgoingTransfer, SnapshotReceiverHandle};
-use crate::transport::Credit;
+use crate::transport::FlowControlCredit;
 
 /// The transfers in progress. Dropping this ends all of them.
 #[derive(Default)]
@@ -59,7 +59,7 @@ pub(crate) fn receive_chunk(
     node: &mut RaftNode,
     from: NodeId,
     chunk: SnapshotChunk,
-    credit: Credit,
+    credit: FlowControlCredit,
     ctx: &mut Context<RaftNode>,
 ) {
     let SnapshotChunk { term, round, id, .. } = chunk;
@@ -78,7 +78,7 @@ pub(crate) fn receive_chunk(
     node.parts.snapshot_transfers.reception.get_or_insert_with(start).accept_chunk(from, chunk, credit);
 }
 
-pub(crate) fn receive_reply(node: &mut RaftNode, from: NodeId, reply: SnapshotReply) {
+pub(crate) fn on_snapshot_reply(node: &mut RaftNode, from: NodeId, reply: SnapshotReply) {
     // Replies to a transfer that has ended are ignored.
     if let Some(sending) = node.parts.snapshot_transfers.sendings.get(&from) {
         node.parts.autopilot.record_snapshot_progress(from, reply.received);

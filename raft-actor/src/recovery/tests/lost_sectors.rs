@@ -187,7 +187,7 @@ fn recovery_after_sector_loss_invents_no_entries() {
         let mut random = ChaCha8Rng::seed_from_u64(seed);
         let (whole, pasts) = write_random_history(&mut random);
         let found = inspect_on(&whole.process(), DATA).expect("it can be read");
-        let is_complete = |group: &GroupFound| group.lost.is_empty() && !group.may_have_lost_more;
+        let is_complete = |group: &InspectedGroup| group.lost.is_empty() && !group.may_have_lost_more;
         assert!(found.groups.iter().all(is_complete) && !found.ends_abruptly, "seed {seed}: {found:?}");
         let sectors = found.segments.iter().flat_map(|segment| {
             (0..segment.used_bytes.div_ceil(SECTOR_BYTES)).map(move |sector| (segment.file.as_path(), sector))

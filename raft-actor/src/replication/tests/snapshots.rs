@@ -13,7 +13,7 @@ use super::*;
 use crate::envelope::{SnapshotChunk, SnapshotOutcome, SnapshotReply};
 use crate::log_storage::sim_disk::SimDisk;
 use crate::state_machine::snapshots::SnapshotFile;
-use crate::transport::Credit;
+use crate::transport::FlowControlCredit;
 
 mod corruption;
 
@@ -88,11 +88,13 @@ impl Actor for FakeNode {
     type Context = Context<Self>;
 }
 
-impl Handler<Unreadable> for FakeNode {
+impl Handler<DataForPeerUnreadable> for FakeNode {
     type Result = ();
 
-    fn handle(&mut self, unreadable: Unreadable, _: &mut Context<Self>) {
-        let Unreadable::Snapshot { id, error } = unreadable else { panic!("there is no log here: {unreadable:?}") };
+    fn handle(&mut self, unreadable: DataForPeerUnreadable, _: &mut Context<Self>) {
+        let DataForPeerUnreadable::Snapshot { id, error } = unreadable else {
+            panic!("there is no log here: {unreadable:?}")
+        };
         drop(self.0.send(Event::Unreadable(id, error)));
     }
 }
@@ -168,7 +170,7 @@ impl TransferFixture {
 
     fn deliver(&mut self, envelope: Envelope) {
         match envelope.body {
-            Body::SnapshotChunk(chunk) => self.reception.accept_chunk(envelope.from, chunk, Credit::none()),
+            Body::SnapshotChunk(chunk) => self.reception.accept_chunk(envelope.from, chunk, FlowControlCredit::none()),
             Body::SnapshotReply(reply) => self.sending.as_ref().expect("one is under way").accept_reply(reply),
             Body::Raft(_) | Body::Forward(_) | Body::ForwardReply(_) | Body::Pulse(_) => {
                 panic!("nobody here says that")
@@ -529,7 +531,7 @@ fn invalid_replies_and_chunks_are_ignored() {
         }
         let (term, round) = (Term::new(9), Round::new(9));
         let beyond = SnapshotChunk { term, round, id, offset: u64::MAX, bytes: Bytes::from_static(b"x") };
-        world.reception.accept_chunk(LEADER, beyond, Credit::none());
+        world.reception.accept_chunk(LEADER, beyond, FlowControlCredit::none());
         world.assert_arrives(&file).await;
     });
 }

@@ -17,7 +17,7 @@ mod records;
 #[cfg(test)]
 mod tests;
 
-pub use crate::machine_errors::on_disk::{MachineError, Owner};
+pub use crate::machine_errors::on_disk::{MachineError, StateOwner};
 pub(crate) use records::StoredRecordTracker;
 
 /// Storage of a state machine that keeps its state in a database or in files of its own.
@@ -204,7 +204,7 @@ pub(crate) struct StoredState {
 }
 
 /// Reads what the state machine has stored. Returns `None` if it is new.
-pub(crate) fn read_stored(disk: &dyn OnDisk, owner: &Owner) -> Result<Option<StoredState>, MachineError> {
+pub(crate) fn read_stored(disk: &dyn OnDisk, owner: &StateOwner) -> Result<Option<StoredState>, MachineError> {
     let records = catch_panic("give back the records that were stored with it", || disk.records())?;
     records::read(records, owner)
 }
@@ -213,7 +213,7 @@ pub(crate) fn read_stored(disk: &dyn OnDisk, owner: &Owner) -> Result<Option<Sto
 /// sessions before the state machine's own code runs.
 pub(crate) fn commit(
     disk: &mut dyn OnDisk,
-    owner: &Owner,
+    owner: &StateOwner,
     covered: &SnapshotMeta,
     mut sessions: impl DerefMut<Target = Sessions>,
     stored: &mut Option<StoredRecordTracker>,

@@ -20,7 +20,7 @@ use raft_actor_core::{Configuration, GroupId, LogIndex, LogPosition, SnapshotMet
 use serde::{Deserialize, Serialize};
 
 use super::super::sessions::{SessionKey, SessionValue, Sessions};
-use super::{MachineError, Owner, RecordChanges, StoredState};
+use super::{MachineError, RecordChanges, StateOwner, StoredState};
 use crate::encoding::decode_record;
 
 /// The newest format version of the records that this build writes and reads. It is written for groups that use a
@@ -54,7 +54,7 @@ impl StoredRecordTracker {
 
 /// The content of record 0, which is written with every batch of commands.
 struct HeadRecord {
-    owner: Owner,
+    owner: StateOwner,
     position: LogPosition,
     time_ms: u64,
     /// Number of clients, and total size of their answers in bytes.
@@ -78,7 +78,7 @@ struct StoredMembers {
 
 /// Returns the records that have to be written with the entries applied since `stored`.
 pub(super) fn changed_records(
-    owner: &Owner,
+    owner: &StateOwner,
     covered: &SnapshotMeta,
     sessions: &mut Sessions,
     stored: Option<StoredRecordTracker>,
@@ -107,7 +107,7 @@ pub(super) fn changed_records(
 }
 
 /// Decodes the complete set of records. Returns `None` if there are none.
-pub(super) fn read(records: Vec<(Vec<u8>, Vec<u8>)>, owner: &Owner) -> Result<Option<StoredState>, MachineError> {
+pub(super) fn read(records: Vec<(Vec<u8>, Vec<u8>)>, owner: &StateOwner) -> Result<Option<StoredState>, MachineError> {
     if records.is_empty() {
         return Ok(None);
     }
@@ -179,7 +179,7 @@ impl HeadRecord {
         bytes = numbers;
         let mut number = || bytes.get_u64_le();
         Ok(Self {
-            owner: Owner { group: GroupId::new(number()), cluster: cluster.into() },
+            owner: StateOwner { group: GroupId::new(number()), cluster: cluster.into() },
             position: LogPosition::new(Term::new(number()), LogIndex::new(number())),
             time_ms: number(),
             extent: (number(), number()),

@@ -9,8 +9,8 @@ use super::super::sessions::DuplicateCheck;
 use super::records::VERSION;
 use super::*;
 
-fn owner() -> Owner {
-    Owner { cluster: "bank".into(), group: GroupId::new(3) }
+fn owner() -> StateOwner {
+    StateOwner { cluster: "bank".into(), group: GroupId::new(3) }
 }
 
 /// Keys and values of the records of version 2, in hexadecimal.
@@ -308,7 +308,7 @@ fn records_of_later_version_or_other_group_fail() {
         records.get_mut(&vec![0]).expect("it is there")[0] = VERSION + 1;
     });
     assert!(matches!(later, Some(MachineError::Version { found: 4, supported: 3 })), "{later:?}");
-    for other in [Owner { group: GroupId::new(4), ..owner() }, Owner { cluster: "shop".into(), ..owner() }] {
+    for other in [StateOwner { group: GroupId::new(4), ..owner() }, StateOwner { cluster: "shop".into(), ..owner() }] {
         let error = read_stored(&whole.keeper, &other).expect_err("it is another's");
         let said = format!("holds the state of group 3 of the cluster \"bank\", not of {other}; start each");
         assert!(error.to_string().contains(&said), "{error}");

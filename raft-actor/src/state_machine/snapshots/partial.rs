@@ -51,7 +51,7 @@ const COMPLETE: SnapshotError =
 
 /// Starts to receive a snapshot, or continues an earlier reception.
 pub(super) fn receive(shared: &Arc<StoreState>, id: SnapshotId) -> Result<PartialSnapshot, SnapshotError> {
-    let mut receptions = shared.receptions();
+    let mut receptions = shared.lock_incoming();
     shared.check_open()?;
     if receptions.complete.contains(&id) {
         return Err(COMPLETE);
@@ -150,7 +150,7 @@ impl PartialSnapshot {
         if offset > self.received || end > self.id.size_bytes {
             return Err(SnapshotError::Gap { offset, received: self.received, size_bytes: self.id.size_bytes });
         }
-        if !self.shared.receptions().is_owned_by(self.owner) {
+        if !self.shared.lock_incoming().is_owned_by(self.owner) {
             return Err(REPLACED);
         }
         let known = usize::try_from(self.received - offset).unwrap_or(usize::MAX);
@@ -164,7 +164,9 @@ impl PartialSnapshot {
             return Err(io_error("sync", &self.path)(error));
         }
         self.received = end;
-        if let Some(current) = self.shared.receptions().current.as_mut().filter(|current| current.owner == self.owner) {
+        if let Some(current) =
+            self.shared.lock_incoming().current.as_mut().filter(|current| current.owner == self.owner)
+        {
             current.received = end;
         }
         Ok(())
@@ -172,7 +174,7 @@ impl PartialSnapshot {
 
     /// Removes the file after a failed sync, because any part of it may be lost. The next reception begins at its start.
     fn restart(&self) {
-        let mut receptions = self.shared.receptions();
+        let mut receptions = self.shared.lock_incoming();
         if receptions.is_owned_by(self.owner) && !self.shared.is_closed() {
             receptions.current = None;
             remove_obsolete_file(self.shared.disk.as_ref(), &self.path);
@@ -190,7 +192,7 @@ impl PartialSnapshot {
         }
         let outcome = verify(self.file.as_ref(), &self.path, self.shared.group, self.id)
             .and_then(|meta| self.sync.end(self.file.as_ref()).map_err(io_error("sync", &self.path)).map(|()| meta));
-        let mut receptions = self.shared.receptions();
+        let mut receptions = self.shared.lock_incoming();
         if !receptions.is_owned_by(self.owner) {
             return Err(REPLACED);
         }
@@ -253,7 +255,7 @@ impl Drop for ReceivedSnapshot {
     fn drop(&mut self) {
         // Remove the file while holding the lock. Otherwise a new reception of the same snapshot could create the file
         // again just before it is removed.
-        let mut receptions = self.shared.receptions();
+        let mut receptions = self.shared.lock_incoming();
         if !self.is_adopted && !self.shared.is_closed() {
             remove_obsolete_file(self.shared.disk.as_ref(), &self.path);
         }

@@ -54,7 +54,7 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 }
 
 impl StoreState {
-    pub(super) fn receptions(&self) -> MutexGuard<'_, IncomingSnapshots> {
+    pub(super) fn lock_incoming(&self) -> MutexGuard<'_, IncomingSnapshots> {
         lock(&self.receptions)
     }
 
@@ -267,7 +267,7 @@ impl SnapshotStore {
     /// store, even if a snapshot is still being written or received. Another host may then open the directory.
     pub(crate) fn close(&self) {
         let _publishing = lock(&self.shared.publishing);
-        let _receptions = self.shared.receptions();
+        let _receptions = self.shared.lock_incoming();
         self.shared.is_closed.store(true, Ordering::Release);
     }
 

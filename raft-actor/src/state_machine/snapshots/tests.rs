@@ -9,7 +9,7 @@ use raft_actor_core::{Configuration, GroupId, LogIndex, LogPosition, NodeId, Sna
 
 use super::*;
 use crate::log_storage::disk::Disk;
-use crate::log_storage::sim_disk::{Keep, SimDisk};
+use crate::log_storage::sim_disk::{KeepUnsynced, SimDisk};
 
 mod crashes;
 mod damage;

@@ -8,7 +8,7 @@ use std::time::Duration;
 use raft_actor_core::{LogIndex, Time};
 
 use super::SharedLease;
-use crate::clock::{Clock, TimeSource, Work};
+use crate::clock::{Clock, SimulatedWork, TimeSource};
 
 /// A clock that the test sets, in milliseconds.
 #[derive(Default)]
@@ -24,7 +24,7 @@ impl TimeSource for ManualClock {
 
     fn wake_at(&self, _: Time, _: &Waker) {}
 
-    fn duration_of(&self, _: Work) -> Duration {
+    fn duration_of(&self, _: SimulatedWork) -> Duration {
         Duration::ZERO
     }
 

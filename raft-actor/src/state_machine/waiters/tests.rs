@@ -7,7 +7,7 @@ use std::task::Waker;
 
 use super::*;
 use crate::callers::observation::fingerprint;
-use crate::clock::{TimeSource, Work};
+use crate::clock::{SimulatedWork, TimeSource};
 
 #[derive(Default)]
 struct Micros(AtomicU64);
@@ -19,7 +19,7 @@ impl TimeSource for Micros {
 
     fn wake_at(&self, _: Time, _: &Waker) {}
 
-    fn duration_of(&self, _: Work) -> Duration {
+    fn duration_of(&self, _: SimulatedWork) -> Duration {
         Duration::ZERO
     }
 }
@@ -37,12 +37,12 @@ impl Fixture {
     }
 
     fn add(&mut self, index: u64, caller: WaitingCaller) {
-        let seen = Seen { index: LogIndex::new(index), fingerprint: fingerprint(b"old") };
+        let seen = LastSeenAnswer { index: LogIndex::new(index), fingerprint: fingerprint(b"old") };
         self.waiters.add(Waiter { query: Bytes::new(), seen, caller });
     }
 
     /// Adds a caller that has seen the answer "old" at this index.
-    fn add_local(&mut self, index: u64) -> oneshot::Receiver<Observed> {
+    fn add_local(&mut self, index: u64) -> oneshot::Receiver<ObservedAnswer> {
         let (sender, receiver) = oneshot::channel();
         self.add(index, WaitingCaller::Local(sender));
         receiver
@@ -55,7 +55,8 @@ impl Fixture {
         self.waiters.check(index, &clock, &|_, seen| {
             self.micros.0.fetch_add(10, Ordering::Relaxed);
             self.queries.update(|count| count + 1);
-            Ok((fingerprint(answer.as_bytes()) != seen).then(|| Observed::new(answer.into(), index, Duration::ZERO)))
+            Ok((fingerprint(answer.as_bytes()) != seen)
+                .then(|| ObservedAnswer::new(answer.into(), index, Duration::ZERO)))
         })
     }
 }
@@ -69,12 +70,12 @@ fn waiter_wakes_only_for_another_answer_of_a_later_state() {
         assert_eq!(caller.try_recv(), Err(oneshot::error::TryRecvError::Empty));
     }
     fixture.check(7, "new");
-    assert_eq!(caller.try_recv(), Ok(Observed::new("new".into(), LogIndex::new(7), Duration::ZERO)));
+    assert_eq!(caller.try_recv(), Ok(ObservedAnswer::new("new".into(), LogIndex::new(7), Duration::ZERO)));
 }
 
 /// The state changes every 100 us for ten seconds.
 #[test]
-fn unchanged_waiters_get_their_share_of_the_thread_and_all_wake_in_the_end() {
+fn waiter_checks_share_the_thread_and_miss_no_waiter() {
     let mut fixture = Fixture::new();
     let mut callers: Vec<_> = (0..10_000).map(|_| fixture.add_local(0)).collect();
     while fixture.micros.now() < Time::from_millis(10_000) {
@@ -92,7 +93,7 @@ fn unchanged_waiters_get_their_share_of_the_thread_and_all_wake_in_the_end() {
 }
 
 #[test]
-fn callers_that_left_cost_bounded_memory_in_an_idle_group() {
+fn abandoned_waiters_use_bounded_memory_in_idle_group() {
     let mut fixture = Fixture::new();
     let clock = Clock::of(Arc::clone(&fixture.micros) as _);
     for _ in 0..10_000 {
@@ -103,7 +104,7 @@ fn callers_that_left_cost_bounded_memory_in_an_idle_group() {
 }
 
 #[test]
-fn remote_waiter_gets_one_outcome_when_its_time_is_over_or_it_is_interrupted() {
+fn remote_waiter_gets_one_outcome_on_timeout_or_interrupt() {
     let (mut fixture, replies) = (Fixture::new(), Arc::<Mutex<Vec<ForwardReply>>>::default());
     for (position, until) in [(0, Time::from_millis(1_000)), (1, Time::from_millis(9_000))] {
         let replies = Arc::clone(&replies);

@@ -17,7 +17,7 @@ use tokio::sync::oneshot;
 use tokio::task::LocalSet;
 
 use super::super::load::{self, LoadResult};
-use super::super::options::{Peer, RaftBench, ReadKind};
+use super::super::options::{ComparedSystem, RaftBench, ReadKind};
 use super::super::resource_usage::ResourceMeter;
 use super::super::target_system::Target;
 use super::super::write_counter::Payload;
@@ -174,7 +174,7 @@ fn openraft_config() -> Config {
 }
 
 fn openraft_error(error: impl std::fmt::Display) -> BenchError {
-    BenchError::Peer { peer: Peer::Openraft.name(), reason: error.to_string() }
+    BenchError::Peer { peer: ComparedSystem::Openraft.name(), reason: error.to_string() }
 }
 
 #[cfg(test)]

@@ -5,7 +5,7 @@
 
 use serde::Serialize;
 
-use super::options::{Peer, RaftBench, Store, Threads, Through, Transport};
+use super::options::{ClientProtocol, ComparedSystem, LogStorageKind, RaftBench, ThreadLayout, Transport};
 use super::report::Report;
 use super::resource_usage::MemoryUsage;
 use super::result_row::{MeasuredSystem, Row, TriedPlacement, median, rounded};
@@ -34,22 +34,22 @@ pub(super) enum Placement {
 impl Placement {
     /// Returns the ways to place the other system's tasks on threads. If raft-actor shares a thread with its clients,
     /// the other system may do so as well.
-    fn all(threads: Threads) -> Vec<Self> {
+    fn all(threads: ThreadLayout) -> Vec<Self> {
         let workers = [1, 2, 16].map(Self::Workers);
         match threads {
-            Threads::Nodes | Threads::Separate | Threads::Processes => workers.to_vec(),
-            Threads::One => [[Self::WithClients].as_slice(), &workers].concat(),
+            ThreadLayout::Nodes | ThreadLayout::Separate | ThreadLayout::Processes => workers.to_vec(),
+            ThreadLayout::One => [[Self::WithClients].as_slice(), &workers].concat(),
         }
     }
 
     fn system(self) -> MeasuredSystem {
         match self {
-            Self::Workers(workers) => Self::openraft_system(Threads::Nodes, workers),
-            Self::WithClients => Self::openraft_system(Threads::One, 1),
+            Self::Workers(workers) => Self::openraft_system(ThreadLayout::Nodes, workers),
+            Self::WithClients => Self::openraft_system(ThreadLayout::One, 1),
         }
     }
 
-    fn openraft_system(threads: Threads, workers: usize) -> MeasuredSystem {
+    fn openraft_system(threads: ThreadLayout, workers: usize) -> MeasuredSystem {
         MeasuredSystem { name: "openraft", threads, workers: Some(workers), through: None, connections: None }
     }
 }
@@ -59,16 +59,16 @@ impl Placement {
 /// # Errors
 /// If this build does not contain the other system, if that system does not support the options, or if one of the two
 /// fails.
-pub(super) async fn compare(options: &RaftBench, peer: Peer, report: &mut Report) -> Result<(), BenchError> {
+pub(super) async fn compare(options: &RaftBench, peer: ComparedSystem, report: &mut Report) -> Result<(), BenchError> {
     match peer {
-        Peer::Openraft => compare_with_openraft(options, report).await,
-        Peer::Etcd => etcd::compare(options, report).await,
+        ComparedSystem::Openraft => compare_with_openraft(options, report).await,
+        ComparedSystem::Etcd => etcd::compare(options, report).await,
     }
 }
 
 async fn compare_with_openraft(options: &RaftBench, report: &mut Report) -> Result<(), BenchError> {
     cluster::require_built_in()?;
-    if options.store != Store::Memory || options.transport != Transport::Local {
+    if options.store != LogStorageKind::Memory || options.transport != Transport::Local {
         return Err(BenchError::PeerInMemoryOnly);
     }
     let placements = Placement::all(options.threads());
@@ -78,7 +78,7 @@ async fn compare_with_openraft(options: &RaftBench, report: &mut Report) -> Resu
         for run in 1..=options.repeat {
             let turn = format!("{clients} clients, run {run} of {}", options.repeat);
             report.show_progress(&format!("{turn}: raft-actor"));
-            ours.push(measure(options, *clients, Through::Client).await?);
+            ours.push(measure(options, *clients, ClientProtocol::Client).await?);
             for (placement, rows) in placements.iter().zip(&mut theirs) {
                 report.show_progress(&format!("{turn}: openraft, {placement:?}"));
                 let memory = MemoryUsage::watch();
@@ -124,10 +124,10 @@ pub(super) struct RatioRow {
     /// How the clients reach the nodes of this system, if these are processes.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) through: Option<&'static str>,
-    store: Store,
+    store: LogStorageKind,
     transport: Transport,
     nodes: u64,
-    threads: Threads,
+    threads: ThreadLayout,
     pub(super) clients: usize,
     payload_bytes: usize,
     reads: u32,

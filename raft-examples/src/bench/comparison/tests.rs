@@ -8,7 +8,7 @@ fn rows(ops_per_s: &[f64]) -> Vec<Row> {
 }
 
 #[test]
-fn each_run_is_compared_with_the_run_of_the_same_turn() {
+fn runs_are_compared_pairwise() {
     let ratio =
         RatioRow::from_run_pairs("raft-actor/openraft", &rows(&[100.0, 400.0, 900.0]), &rows(&[50.0, 400.0, 300.0]));
     assert_eq!((ratio.min, ratio.median, ratio.max), (1.0, 2.0, 3.0));
@@ -35,10 +35,10 @@ fn best_peer_placement_is_chosen_by_median() {
 }
 
 #[test]
-fn peer_shares_client_thread_only_if_we_do() {
-    assert!(Placement::all(Threads::One).contains(&Placement::WithClients));
-    assert!(!Placement::all(Threads::Nodes).contains(&Placement::WithClients));
-    for threads in [Threads::One, Threads::Nodes, Threads::Separate] {
+fn both_compared_systems_share_client_thread_or_neither() {
+    assert!(Placement::all(ThreadLayout::One).contains(&Placement::WithClients));
+    assert!(!Placement::all(ThreadLayout::Nodes).contains(&Placement::WithClients));
+    for threads in [ThreadLayout::One, ThreadLayout::Nodes, ThreadLayout::Separate] {
         for workers in [1, 2, 16] {
             assert!(Placement::all(threads).contains(&Placement::Workers(workers)), "{threads:?}, {workers}");
         }
@@ -52,7 +52,7 @@ fn options(arguments: &[&str]) -> RaftBench {
 #[cfg(not(feature = "openraft"))]
 #[tokio::test]
 async fn build_without_peer_support_gives_advice() {
-    let compared = compare(&options(&[]), Peer::Openraft, &mut Report::new(true)).await;
+    let compared = compare(&options(&[]), ComparedSystem::Openraft, &mut Report::new(true)).await;
     let refused = compared.expect_err("it is not built in").to_string();
     assert!(refused.contains("cargo build --profile full -p raft-examples --features openraft"), "{refused}");
 }
@@ -61,8 +61,9 @@ async fn build_without_peer_support_gives_advice() {
 #[tokio::test]
 async fn unsupported_comparisons_are_refused() {
     for arguments in [["--store", "wal"], ["--transport", "tcp"]] {
-        let refused =
-            compare(&options(&arguments), Peer::Openraft, &mut Report::new(true)).await.expect_err("openraft has none");
+        let refused = compare(&options(&arguments), ComparedSystem::Openraft, &mut Report::new(true))
+            .await
+            .expect_err("openraft has none");
         assert!(matches!(refused, BenchError::PeerInMemoryOnly), "{refused}");
     }
 }

@@ -13,7 +13,7 @@ use super::Measurements;
 
 /// The end of one part of a run, and the memory at that time. The part's row of results contains these fields.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize)]
-pub(in super::super) struct Interval {
+pub(in super::super) struct IntervalEnd {
     /// The time from the beginning of the run to the end of this part.
     pub(in super::super) until_s: f64,
     /// The resident memory at that time, of this process and the nodes.
@@ -23,7 +23,7 @@ pub(in super::super) struct Interval {
 /// The results of one part of a run. The part's row of results contains them instead of those of the whole run.
 #[derive(Debug, Clone, Copy)]
 pub(in super::super) struct IntervalResults {
-    pub(in super::super) part: Interval,
+    pub(in super::super) part: IntervalEnd,
     pub(in super::super) seconds: f64,
     pub(in super::super) ops_per_s: f64,
     pub(in super::super) p50_us: f64,
@@ -67,7 +67,7 @@ impl IntervalRecorder {
         let per_op = |value: f64| if done > 0.0 { value / done } else { 0.0 };
         let quantile = |at| quantile_us(&notes.since_cut, at);
         let figures = IntervalResults {
-            part: Interval {
+            part: IntervalEnd {
                 until_s: rounded((now - self.begin).as_secs_f64(), 1000.0),
                 rss_bytes: self.meter.resident_bytes(),
             },

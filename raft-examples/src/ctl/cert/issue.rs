@@ -14,7 +14,7 @@ use rcgen::{
 use serde_json::{Value, json};
 
 use super::super::Failure;
-use super::{Kind, Place, Terms};
+use super::{CaDirectory, IssueOptions, Kind};
 
 const DAY: Duration = Duration::from_secs(24 * 3600);
 /// How long a CA is valid.
@@ -77,7 +77,7 @@ pub(super) fn create(kind: &Kind) -> Result<Vec<IssuedCert>, Failure> {
     }
 }
 
-fn create_ca(place: &Place) -> Result<IssuedCert, Failure> {
+fn create_ca(place: &CaDirectory) -> Result<IssuedCert, Failure> {
     let key = new_key()?;
     let certificate = with_validity_days(ca_params(&key), CA_DAYS).self_signed(&key).map_err(issue_error)?;
     write_cert_and_key(&place.dir, "ca", &certificate.pem(), &key, None)
@@ -123,7 +123,7 @@ fn with_validity_days(mut params: CertificateParams, days: u32) -> CertificatePa
 }
 
 /// Issues a certificate with a new key.
-fn issue(terms: &Terms, file: &str, params: CertificateParams) -> Result<IssuedCert, Failure> {
+fn issue(terms: &IssueOptions, file: &str, params: CertificateParams) -> Result<IssuedCert, Failure> {
     let dir = &terms.place.dir;
     let (ca_file, ca_key) = (dir.join("ca.pem"), dir.join("ca.key"));
     let ca_pem = fs::read_to_string(&ca_key).map_err(|source| Failure::NoCa { path: ca_key, source })?;

@@ -20,7 +20,7 @@ changes to TLS.";
 /// Options of `raftctl cert`.
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLE)]
-pub struct Cert {
+pub struct CertOptions {
     /// What to create.
     #[command(subcommand)]
     pub kind: Kind,
@@ -30,7 +30,7 @@ pub struct Cert {
 #[derive(Debug, Subcommand)]
 pub enum Kind {
     /// Creates a CA, which issues the certificates of the nodes and clients
-    Ca(Place),
+    Ca(CaDirectory),
     /// Creates a certificate for each of these nodes
     Node {
         /// Numbers of the nodes (--id of raft-kv node)
@@ -41,7 +41,7 @@ pub enum Kind {
         host: Vec<String>,
         /// The cluster that the certificate is for, and how long it is valid.
         #[command(flatten)]
-        terms: Terms,
+        terms: IssueOptions,
     },
     /// Creates a certificate for a service that uses the cluster without a node
     Client {
@@ -50,13 +50,13 @@ pub enum Kind {
         name: String,
         /// The cluster that the certificate is for, and how long it is valid.
         #[command(flatten)]
-        terms: Terms,
+        terms: IssueOptions,
     },
 }
 
 /// The directory of the CA's files.
 #[derive(Debug, Args)]
-pub struct Place {
+pub struct CaDirectory {
     /// Directory of the CA, with ca.pem and ca.key
     #[arg(long, default_value = "certs", value_name = "DIR")]
     pub dir: PathBuf,
@@ -64,7 +64,7 @@ pub struct Place {
 
 /// The cluster that a new certificate is for, how long it is valid, and where its files go.
 #[derive(Debug, Args)]
-pub struct Terms {
+pub struct IssueOptions {
     /// Name of the cluster (--cluster of raft-kv node)
     #[arg(long, value_name = "NAME")]
     pub cluster: String,
@@ -73,7 +73,7 @@ pub struct Terms {
     pub days: u32,
     /// Where the CA is.
     #[command(flatten)]
-    pub place: Place,
+    pub place: CaDirectory,
     /// Directory for the new files, if it is not that of the CA. Existing files are never overwritten
     #[arg(long, value_name = "DIR")]
     pub out: Option<PathBuf>,
@@ -96,13 +96,25 @@ pub(crate) fn create_files(kind: &Kind) -> Result<(), Failure> {
 }
 
 #[cfg(feature = "tls")]
-pub(super) fn create(cert: &Cert, out: Printer) -> Result<(), Failure> {
+pub(super) fn create(cert: &CertOptions, out: Printer) -> Result<(), Failure> {
     let created = issue::create(&cert.kind)?;
     let text = || created.iter().map(ToString::to_string).collect::<Vec<_>>().join("\n");
     out.print(text, created.iter().map(issue::IssuedCert::json))
 }
 
 #[cfg(not(feature = "tls"))]
-pub(super) fn create(_: &Cert, _: Printer) -> Result<(), Failure> {
+pub(super) fn create(_: &CertOptions, _: Printer) -> Result<(), Failure> {
     Err(Failure::NoTls)
 }
+
+#[doc(hidden)]
+#[deprecated(note = "use `IssueOptions`")]
+pub type Terms = IssueOptions;
+
+#[doc(hidden)]
+#[deprecated(note = "use `CaDirectory`")]
+pub type Place = CaDirectory;
+
+#[doc(hidden)]
+#[deprecated(note = "use `CertOptions`")]
+pub type Cert = CertOptions;

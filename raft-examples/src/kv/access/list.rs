@@ -43,7 +43,7 @@ impl FromStr for Role {
 
 /// A person or program that holds a token or certificate for the HTTP interface.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Holder {
+pub struct CredentialHolder {
     /// The holder's name, which appears in the node's log messages.
     pub name: String,
     /// The permissions of this token or certificate holder.
@@ -57,7 +57,7 @@ pub struct Holder {
 /// such as those of `raftctl token`.
 #[derive(Debug, Clone)]
 pub struct AccessList {
-    entries: Vec<(Credential, Holder)>,
+    entries: Vec<(Credential, CredentialHolder)>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -91,7 +91,7 @@ impl AccessList {
     }
 
     /// Returns the holder of this token. The duration of the look-up reveals nothing about the tokens in the list.
-    pub fn holder_of_token(&self, token: &str) -> Option<&Holder> {
+    pub fn holder_of_token(&self, token: &str) -> Option<&CredentialHolder> {
         let hash = Sha256::digest(token);
         let is_hash = |expected: &[u8]| hash.iter().zip(expected).fold(0, |differs, (a, b)| differs | (a ^ b)) == 0;
         self.entries.iter().fold(None, |found, (proof, holder)| match proof {
@@ -102,7 +102,7 @@ impl AccessList {
 
     /// Returns the holder of the certificate with these names. If several holders match, returns the one with the
     /// highest role.
-    pub fn holder_of_certificate(&self, names: &[String]) -> Option<&Holder> {
+    pub fn holder_of_certificate(&self, names: &[String]) -> Option<&CredentialHolder> {
         let is_named = |proof: &Credential| matches!(proof, Credential::Certificate(name) if names.contains(name));
         let holders = self.entries.iter().filter(|(proof, _)| is_named(proof)).map(|(_, holder)| holder);
         holders.max_by_key(|holder| holder.role)
@@ -113,7 +113,7 @@ impl FromStr for AccessList {
     type Err = AccessListError;
 
     fn from_str(text: &str) -> Result<Self, AccessListError> {
-        let mut entries: Vec<(Credential, Holder)> = Vec::new();
+        let mut entries: Vec<(Credential, CredentialHolder)> = Vec::new();
         for (at, line) in text.lines().enumerate() {
             let line = line.trim();
             if line.is_empty() || line.starts_with('#') {
@@ -130,7 +130,7 @@ impl FromStr for AccessList {
     }
 }
 
-fn parse_entry(line: &str) -> Result<(Credential, Holder), String> {
+fn parse_entry(line: &str) -> Result<(Credential, CredentialHolder), String> {
     let mut words = line.split_whitespace();
     let role = words.next().unwrap_or_default().parse()?;
     let proof = parse_credential(words.next().unwrap_or_default())?;
@@ -138,7 +138,7 @@ fn parse_entry(line: &str) -> Result<(Credential, Holder), String> {
     if name.is_empty() {
         return Err("the name is missing; expected ROLE sha256:HASH NAME".into());
     }
-    Ok((proof, Holder { name, role }))
+    Ok((proof, CredentialHolder { name, role }))
 }
 
 /// Parses the second word of a line of the access list: a token's hash or a certificate's name. The error message must

@@ -9,11 +9,11 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use std::{fs, io};
 
-use super::options::Access;
+use super::options::AccessOptions;
 
 mod list;
 
-pub use list::{AccessList, AccessListError, Holder, Role};
+pub use list::{AccessList, AccessListError, CredentialHolder, Role};
 
 /// How often the token file is read. A token that was removed from it works for at most this time.
 const CHECK_EVERY: Duration = Duration::from_secs(5);
@@ -51,7 +51,7 @@ pub enum AccessError {
 
 /// A node's current access list, and the token file that it is read from.
 #[derive(Debug)]
-pub struct Guard {
+pub struct ReloadableAccessList {
     path: PathBuf,
     present: Mutex<CurrentList>,
 }
@@ -65,7 +65,7 @@ struct CurrentList {
     warning: Option<String>,
 }
 
-impl Guard {
+impl ReloadableAccessList {
     /// Reads the access list from the token file at `path`.
     ///
     /// # Errors
@@ -82,7 +82,7 @@ impl Guard {
     }
 
     /// Reads the token file again whenever it changes. Run this as long as the node runs.
-    pub async fn keep_current(self: Arc<Self>) -> Infallible {
+    pub async fn reload_on_change(self: Arc<Self>) -> Infallible {
         loop {
             tokio::time::sleep(CHECK_EVERY).await;
             let guard = Arc::clone(&self);
@@ -119,13 +119,13 @@ impl Guard {
     }
 }
 
-impl Access {
+impl AccessOptions {
     /// Reads the file with the tokens, if there is one.
     ///
     /// # Errors
     /// If the token file cannot be read, has an invalid line, or has no entry.
-    pub fn guard(&self) -> Result<Option<Arc<Guard>>, AccessError> {
-        self.tokens.as_deref().map(|path| Guard::open(path).map(Arc::new)).transpose()
+    pub fn load_access_list(&self) -> Result<Option<Arc<ReloadableAccessList>>, AccessError> {
+        self.tokens.as_deref().map(|path| ReloadableAccessList::open(path).map(Arc::new)).transpose()
     }
 }
 
@@ -138,6 +138,30 @@ fn parse_access_list(path: &Path, text: &str) -> Result<AccessList, AccessError>
     if list.is_empty() { Err(AccessError::Empty { path: path.to_owned() }) } else { Ok(list) }
 }
 
+#[doc(hidden)]
+#[deprecated(note = "use `ReloadableAccessList`")]
+pub type Guard = ReloadableAccessList;
+
+#[doc(hidden)]
+#[deprecated(note = "use `CredentialHolder`")]
+pub type Holder = CredentialHolder;
+
+#[doc(hidden)]
+impl ReloadableAccessList {
+    #[deprecated(note = "use `reload_on_change`")]
+    pub async fn keep_current(self: Arc<Self>) -> Infallible {
+        self.reload_on_change().await
+    }
+}
+
+#[doc(hidden)]
+impl AccessOptions {
+    #[deprecated(note = "use `load_access_list`")]
+    pub fn guard(&self) -> Result<Option<Arc<ReloadableAccessList>>, AccessError> {
+        self.load_access_list()
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -148,9 +172,9 @@ mod tests {
         let path = dir.path().join("tokens");
         let write = |text: &str| fs::write(&path, text).expect("a temporary directory");
         write("# nobody yet");
-        assert!(matches!(Guard::open(&path), Err(AccessError::Empty { .. })));
+        assert!(matches!(ReloadableAccessList::open(&path), Err(AccessError::Empty { .. })));
         write(&AccessList::line(Role::Read, "old", "ada"));
-        let guard = Guard::open(&path).expect("a list");
+        let guard = ReloadableAccessList::open(&path).expect("a list");
         let works = |token: &str| guard.list().holder_of_token(token).is_some();
         assert!(works("old"));
 

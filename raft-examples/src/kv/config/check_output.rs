@@ -2,10 +2,10 @@
 
 use serde_json::json;
 
-use super::{Setting, Start};
+use super::{Setting, ValidatedConfig};
 use crate::kv::options::Command;
 
-impl Start {
+impl ValidatedConfig {
     /// Describes the configuration: a table for people, or with `--json` one object per line.
     pub fn overview(&self) -> String {
         let json = match &self.command {

@@ -21,7 +21,7 @@ use super::failure::Failure;
 use super::options::{COMMANDS_VERSION, Command, RaftKv};
 use super::snapshot_policy::SnapshotPolicy;
 use super::{dev, node};
-use crate::output::Lines;
+use crate::output::LineSender;
 
 mod check_output;
 mod environment;
@@ -39,7 +39,7 @@ pub use value_origins::{Origin, Setting};
 
 /// A valid configuration.
 #[derive(Debug)]
-pub struct Start {
+pub struct ValidatedConfig {
     /// The subcommand to run, with all its options.
     pub command: Command,
     /// The options with their values, in the order of `--help`.
@@ -48,19 +48,19 @@ pub struct Start {
     pub unknown_variables: Vec<String>,
 }
 
-impl Start {
+impl ValidatedConfig {
     /// Reads the configuration of this process.
     ///
     /// # Errors
     /// The error names the option, where its value comes from, and what is allowed.
-    pub fn of_process() -> Result<Self, ConfigError> {
+    pub fn from_args_and_env() -> Result<Self, ConfigError> {
         Self::read(std::env::args_os(), std::env::vars_os())
     }
 
     /// Reads a configuration. `args` begin with the name of the program, as in [`std::env::args_os`].
     ///
     /// # Errors
-    /// See [`of_process`](Self::of_process).
+    /// See [`from_args_and_env`](Self::from_args_and_env).
     pub fn read(
         args: impl IntoIterator<Item = OsString>,
         variables: impl IntoIterator<Item = (OsString, OsString)>,
@@ -125,7 +125,7 @@ impl Start {
     ///
     /// # Errors
     /// The reason why a node cannot start or continue.
-    pub async fn run(self, log: Option<Lines>) -> Result<(), Failure> {
+    pub async fn run(self, log: Option<LineSender>) -> Result<(), Failure> {
         let snapshots = self.snapshot_policy();
         let version = self.settings.iter().find(|setting| setting.name == COMMANDS_VERSION);
         let version_max = version.and_then(|setting| setting.values.first()?.parse().ok()).unwrap_or(u32::MAX);
@@ -149,7 +149,7 @@ impl Start {
             Command::Dev(dev) => &dev.access,
             Command::Node(node) => &node.access,
         };
-        access.guard()?;
+        access.load_access_list()?;
         Ok(())
     }
 
@@ -159,5 +159,17 @@ impl Start {
             Command::Dev(dev) => dev.source.check,
             Command::Node(node) => node.source.check,
         }
+    }
+}
+
+#[doc(hidden)]
+#[deprecated(note = "use `ValidatedConfig`")]
+pub type Start = ValidatedConfig;
+
+#[doc(hidden)]
+impl ValidatedConfig {
+    #[deprecated(note = "use `from_args_and_env`")]
+    pub fn of_process() -> Result<Self, ConfigError> {
+        Self::from_args_and_env()
     }
 }

@@ -17,7 +17,7 @@ heartbeat-ms = 50
 "#;
 
 /// Reads a configuration with this file, these variables and these arguments.
-fn read_config(file: &str, variables: &[(&str, &str)], args: &str) -> Result<Start, String> {
+fn read_config(file: &str, variables: &[(&str, &str)], args: &str) -> Result<ValidatedConfig, String> {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let path = dir.path().join("raft.toml");
     std::fs::write(&path, file).expect("a temporary directory");
@@ -25,23 +25,23 @@ fn read_config(file: &str, variables: &[(&str, &str)], args: &str) -> Result<Sta
     words.extend(["--config".into(), path.into()]);
     let variables = variables.iter().map(|(name, value)| (OsString::from(name), OsString::from(value)));
     let shown = |error: ConfigError| error.to_string().replace(&format!("{}/", dir.path().display()), "");
-    Start::read(words, variables).map_err(shown)
+    ValidatedConfig::read(words, variables).map_err(shown)
 }
 
-fn node_options(start: Start) -> Node {
+fn node_options(start: ValidatedConfig) -> Node {
     match start.command {
         Command::Node(node) => node,
         Command::Dev(_) => panic!("it says node"),
     }
 }
 
-fn origin(start: &Start, name: &str) -> String {
+fn origin(start: &ValidatedConfig, name: &str) -> String {
     let setting = start.settings.iter().find(|setting| setting.name == name).expect("an option");
     setting.origin.to_string().rsplit('/').next().unwrap_or_default().to_owned()
 }
 
 #[test]
-fn flags_override_environment_and_that_the_file() {
+fn flags_override_environment_which_overrides_file() {
     let variables = [("RAFT_KV_ID", "2"), ("RAFT_KV_CLUSTER", "true"), ("HOME", "/")];
     let start = read_config(FILE, &variables, "node --cluster typed").expect("it is valid");
     assert_eq!(origin(&start, "cluster"), "command line");
@@ -91,7 +91,8 @@ fn error_names_source_and_allowed_values() {
         let error = read_config(file, variables, "node").expect_err(says);
         assert!(error.contains(says), "{file} {variables:?}: {error}");
     }
-    let error = Start::read(["raft-kv", "--config", "absent.toml"].map(OsString::from), []).expect_err("no such file");
+    let error = ValidatedConfig::read(["raft-kv", "--config", "absent.toml"].map(OsString::from), [])
+        .expect_err("no such file");
     assert!(error.to_string().contains("absent.toml (given by: command line)"), "{error}");
 }
 
@@ -116,7 +117,7 @@ fn unknown_variables_are_only_reported() {
 
 #[test]
 fn config_file_is_optional() {
-    let start = |line: &str| Start::read(line.split(' ').map(OsString::from), []);
+    let start = |line: &str| ValidatedConfig::read(line.split(' ').map(OsString::from), []);
     assert!(matches!(start("raft-kv --nodes 5").expect("dev").command, Command::Dev(dev) if dev.nodes == 5));
     for line in ["raft-kv node --help", "raft-kv --version", "raft-kv node --id x", "raft-kv node --id 1"] {
         let strict = RaftKv::try_parse_from(line.split(' ')).expect_err(line).to_string();
@@ -143,7 +144,7 @@ fn check_shows_each_option_with_value_and_source() {
 fn explicit_snapshot_interval_is_exact() {
     let snapshots = |args: &str, variable: Option<&str>| {
         let variables = variable.map(|value| ("RAFT_KV_SNAPSHOT_EVERY".into(), value.into()));
-        Start::read(args.split(' ').map(Into::into), variables).expect("it is valid").snapshot_policy()
+        ValidatedConfig::read(args.split(' ').map(Into::into), variables).expect("it is valid").snapshot_policy()
     };
     assert_eq!(snapshots("raft-kv", None), SnapshotPolicy::BySize);
     assert_eq!(snapshots("raft-kv dev --snapshot-every 100000", None), SnapshotPolicy::AsOrdered);

@@ -11,8 +11,8 @@ use actix_web::http::header::{
 use actix_web::{HttpResponse, ResponseError};
 use raft_actor::web::PageOptions;
 
-use super::Problem;
-use crate::kv::access::{Guard, Role};
+use super::InvalidRequest;
+use crate::kv::access::{ReloadableAccessList, Role};
 
 /// Paths below `/raft/` that the role `read` may fetch. All other requests below `/raft/` need the role `administer`,
 /// including those to paths that are added later.
@@ -40,7 +40,7 @@ fn required_role(method: &Method, path: &str) -> Option<Role> {
 /// Returns an error response if the node has an access list and the sender lacks the role that the request needs. Also
 /// answers CORS preflight requests, in which a browser asks whether a page may send a token.
 pub(super) fn denial_response(request: &ServiceRequest) -> Option<HttpResponse> {
-    let guard = request.app_data::<Option<Arc<Guard>>>()?.as_ref()?;
+    let guard = request.app_data::<Option<Arc<ReloadableAccessList>>>()?.as_ref()?;
     let mut answer = match cors_preflight_response(request) {
         Some(answer) => answer,
         None => refusal_response(&authorize(guard, request).err()?),
@@ -53,21 +53,21 @@ pub(super) fn denial_response(request: &ServiceRequest) -> Option<HttpResponse> 
     Some(answer)
 }
 
-fn authorize(guard: &Guard, request: &ServiceRequest) -> Result<(), Problem> {
+fn authorize(guard: &ReloadableAccessList, request: &ServiceRequest) -> Result<(), InvalidRequest> {
     // The router decodes the path before it looks for a route. Other ways to write a path must not need another role.
     let path = request.match_info().as_str();
     let Some(needed) = required_role(request.method(), path) else { return Ok(()) };
     let list = guard.list();
     let certificate = request.conn_data::<CertificateNames>();
     let holder = match (bearer_token(request), certificate) {
-        (Some(token), _) => list.holder_of_token(token).ok_or(Problem::UnknownToken)?,
-        (None, Some(CertificateNames(names))) => {
-            list.holder_of_certificate(names).ok_or_else(|| Problem::UnknownCertificate { names: names.join(", ") })?
-        }
-        (None, None) => return Err(Problem::NoToken),
+        (Some(token), _) => list.holder_of_token(token).ok_or(InvalidRequest::UnknownToken)?,
+        (None, Some(CertificateNames(names))) => list
+            .holder_of_certificate(names)
+            .ok_or_else(|| InvalidRequest::UnknownCertificate { names: names.join(", ") })?,
+        (None, None) => return Err(InvalidRequest::NoToken),
     };
     if holder.role < needed {
-        return Err(Problem::RoleTooLow { name: holder.name.clone(), has: holder.role, needed });
+        return Err(InvalidRequest::RoleTooLow { name: holder.name.clone(), has: holder.role, needed });
     }
     if needed == Role::Administer {
         tracing::info!("{} sends {} {path}", holder.name, request.method());
@@ -83,7 +83,7 @@ fn bearer_token(request: &ServiceRequest) -> Option<&str> {
     Some(if scheme.eq_ignore_ascii_case("bearer") { token.trim() } else { "" })
 }
 
-fn refusal_response(problem: &Problem) -> HttpResponse {
+fn refusal_response(problem: &InvalidRequest) -> HttpResponse {
     let mut answer = problem.error_response();
     if answer.status() == actix_web::http::StatusCode::UNAUTHORIZED {
         answer.headers_mut().insert(WWW_AUTHENTICATE, HeaderValue::from_static("Bearer realm=\"raft-kv\""));
@@ -149,7 +149,7 @@ mod tests {
         let path = dir.path().join("tokens");
         let lines = [AccessList::line(Role::Read, "r", "grafana"), AccessList::line(Role::Administer, "a", "ada")];
         std::fs::write(&path, lines.join("\n")).expect("a temporary directory");
-        let guard = Some(Arc::new(Guard::open(&path).expect("a list")));
+        let guard = Some(Arc::new(ReloadableAccessList::open(&path).expect("a list")));
         let page = PageOptions::default().node(2, "http://b:8101");
         let app = App::new().app_data(guard).app_data(page).wrap(from_fn(middleware::check_request));
         let app = init_service(app.default_service(web::to(HttpResponse::Ok))).await;

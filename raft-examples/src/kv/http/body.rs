@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use actix_web::web;
 
-use super::Problem;
+use super::InvalidRequest;
 
 /// Maximum size of a short request body, in bytes.
 const BODY_BYTES_MAX: usize = 1024;
@@ -14,9 +14,9 @@ const BODY_TIMEOUT: Duration = Duration::from_secs(5);
 /// Reads a request body that is about one line long. `bad` makes the error for a body that is invalid.
 pub(super) async fn read_short_body(
     body: web::Payload,
-    bad: impl Fn(String) -> Problem,
-) -> Result<web::Bytes, Problem> {
-    let too_slow = |_elapsed| Problem::BodyTooSlow { timeout_ms: 5_000 };
+    bad: impl Fn(String) -> InvalidRequest,
+) -> Result<web::Bytes, InvalidRequest> {
+    let too_slow = |_elapsed| InvalidRequest::BodyTooSlow { timeout_ms: 5_000 };
     let body = tokio::time::timeout(BODY_TIMEOUT, body.to_bytes_limited(BODY_BYTES_MAX)).await.map_err(too_slow)?;
     body.map_err(|_| bad("the body is too long".into()))?.map_err(|error| bad(error.to_string()))
 }

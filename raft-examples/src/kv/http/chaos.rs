@@ -11,7 +11,7 @@ use serde::Deserialize;
 use serde_json::json;
 
 use super::current_node::CurrentNode;
-use super::{Problem, body};
+use super::{InvalidRequest, body};
 use crate::kv::node_slot::{ChaosAction, NodeSlot};
 
 /// Paths that are served even while the node is stopped.
@@ -42,9 +42,9 @@ pub(super) async fn get_conditions(http: HttpRequest) -> HttpResponse {
 /// `POST /raft/chaos` `{"act":"stop","node":2}`: 200 with the condition of the node when it is done.
 pub(super) async fn post_action(http: HttpRequest, body: web::Payload) -> actix_web::Result<HttpResponse> {
     let slots =
-        http.app_data::<NodeSlots>().filter(|slots| slots.own.allows_chaos()).ok_or(Problem::ChaosNotAllowed)?;
+        http.app_data::<NodeSlots>().filter(|slots| slots.own.allows_chaos()).ok_or(InvalidRequest::ChaosNotAllowed)?;
     refuse_cross_site_request(&http)?;
-    let bad = |detail: String| Problem::BadAct { detail };
+    let bad = |detail: String| InvalidRequest::BadAct { detail };
     let body = body::read_short_body(body, bad).await?;
     let ChaosRequest { act, node } = serde_json::from_slice(&body).map_err(|error| bad(error.to_string()))?;
     let id = node.unwrap_or(slots.own.id());
@@ -59,19 +59,19 @@ pub(super) async fn post_action(http: HttpRequest, body: web::Payload) -> actix_
 }
 
 /// Refuses requests that the page of another site has made the operator's browser send.
-fn refuse_cross_site_request(http: &HttpRequest) -> Result<(), Problem> {
+fn refuse_cross_site_request(http: &HttpRequest) -> Result<(), InvalidRequest> {
     let header = |name: HeaderName| http.headers().get(name).and_then(|value| value.to_str().ok());
     let host = header(HOST).unwrap_or_default();
     let is_own_page = header(ORIGIN).is_none_or(|origin| origin.split_once("://").is_some_and(|(_, own)| own == host));
     if !is_own_page || !is_same_origin(host, http.app_data::<PageOptions>()) {
-        return Err(Problem::ForeignPage);
+        return Err(InvalidRequest::ForeignPage);
     }
     // Accept only JSON. A browser does not send it to another origin without asking that server for permission first.
     let is_json = header(CONTENT_TYPE).is_some_and(|kind| kind.to_lowercase().starts_with("application/json"));
     if is_json {
         Ok(())
     } else {
-        Err(Problem::BadAct { detail: "the header Content-Type: application/json is missing".into() })
+        Err(InvalidRequest::BadAct { detail: "the header Content-Type: application/json is missing".into() })
     }
 }
 
@@ -139,9 +139,13 @@ mod tests {
             // The page of a foreign site whose domain name points to this machine.
             ("evil.example:8101", "http://evil.example:8101"),
         ] {
-            assert_eq!(check(&[("host", host), ("origin", origin), json]), Err(Problem::ForeignPage), "{origin}");
+            assert_eq!(
+                check(&[("host", host), ("origin", origin), json]),
+                Err(InvalidRequest::ForeignPage),
+                "{origin}"
+            );
         }
         let text = check(&[("host", "127.0.0.1:8101"), ("content-type", "text/plain")]);
-        assert!(matches!(text, Err(Problem::BadAct { .. })), "{text:?}");
+        assert!(matches!(text, Err(InvalidRequest::BadAct { .. })), "{text:?}");
     }
 }

@@ -11,7 +11,7 @@ use raft_actor::RaftAdmin;
 use raft_actor::handle::ConflictReason;
 use serde_json::{Value, json};
 
-use super::Problem;
+use super::InvalidRequest;
 use super::chaos::NodeSlots;
 use crate::kv::node_slot::NodeSlot;
 
@@ -25,11 +25,11 @@ const ELECTED_WITHIN: Duration = Duration::from_secs(30);
 /// Answers 200 when the node leads its new cluster, with the nodes that wait to be added.
 pub(super) async fn init(http: HttpRequest) -> actix_web::Result<HttpResponse> {
     let slot = http.app_data::<NodeSlots>().map(|slots| slots.own.clone());
-    let slot = slot.ok_or_else(|| Problem::NoSuchRoute { path: http.path().to_owned() })?;
+    let slot = slot.ok_or_else(|| InvalidRequest::NoSuchRoute { path: http.path().to_owned() })?;
     // Use a separate task, so that the node starts again even if the client closes the connection.
     let founded = actix_web::rt::spawn(async move { found_cluster(&slot).await });
     let founded = founded.await.map_err(actix_web::error::ErrorInternalServerError)?;
-    Ok(HttpResponse::Ok().json(founded.map_err(|detail| Problem::CannotFound { detail })?))
+    Ok(HttpResponse::Ok().json(founded.map_err(|detail| InvalidRequest::CannotFound { detail })?))
 }
 
 async fn found_cluster(slot: &NodeSlot) -> Result<Value, String> {

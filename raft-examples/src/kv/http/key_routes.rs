@@ -9,7 +9,7 @@ use actix_web::http::Method;
 use actix_web::{HttpRequest, HttpResponse, web};
 use raft_actor::RaftHandle;
 
-use super::key_value::KeyValue;
+use super::key_value::KvStateMachine;
 use super::{no_such_route, read, write, wrong_method};
 
 /// The routes below `/kv/`.
@@ -29,7 +29,7 @@ pub(super) fn is_key_route(request: &GuardContext<'_>) -> bool {
 }
 
 /// Answers a request about a key.
-pub(super) async fn dispatch<S: KeyValue>(
+pub(super) async fn dispatch<S: KvStateMachine>(
     http: HttpRequest,
     raft: RaftHandle<S>,
     body: web::Payload,

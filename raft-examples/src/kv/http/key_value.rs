@@ -8,7 +8,7 @@ use crate::kv::state_machine::{self as plain, Kv, Outcome};
 use crate::kv::store::{self, Store};
 
 /// A state machine that has the commands and queries of [`Kv`].
-pub(super) trait KeyValue: StateMachine<Response = Outcome> {
+pub(super) trait KvStateMachine: StateMachine<Response = Outcome> {
     /// Whether keys can have a time to live.
     const HAS_TTL: bool;
 
@@ -19,7 +19,7 @@ pub(super) trait KeyValue: StateMachine<Response = Outcome> {
     fn value(answer: Self::Answer) -> Option<Arc<str>>;
 }
 
-impl KeyValue for Kv {
+impl KvStateMachine for Kv {
     const HAS_TTL: bool = false;
 
     fn command(command: plain::Command, _: Option<u64>) -> plain::Command {
@@ -35,7 +35,7 @@ impl KeyValue for Kv {
     }
 }
 
-impl KeyValue for Store {
+impl KvStateMachine for Store {
     const HAS_TTL: bool = true;
 
     fn command(command: plain::Command, ttl_ms: Option<u64>) -> store::Command {

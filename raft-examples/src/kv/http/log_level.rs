@@ -6,8 +6,8 @@ use actix_web::{HttpRequest, HttpResponse, web};
 use serde::Deserialize;
 use serde_json::json;
 
-use super::{Problem, body};
-use crate::output::{Lines, LogFilter, LogLevel};
+use super::{InvalidRequest, body};
+use crate::output::{LineSender, LogFilter, LogLevel};
 
 /// Maximum duration of a temporary log level.
 const TIME_MAX: Duration = Duration::from_secs(7 * 24 * 3600);
@@ -20,15 +20,15 @@ struct LogLevelQuery {
 }
 
 /// `GET /raft/log-level`: the present level, and how long it remains.
-pub(super) async fn get_log_level(http: HttpRequest) -> Result<HttpResponse, Problem> {
-    Ok(level_response(&log_filter(&http)?.present()))
+pub(super) async fn get_log_level(http: HttpRequest) -> Result<HttpResponse, InvalidRequest> {
+    Ok(level_response(&log_filter(&http)?.current_level()))
 }
 
 /// `POST /raft/log-level?for=10m` with a body like `info,raft_actor=debug`: changes the level.
-pub(super) async fn set_log_level(http: HttpRequest, body: web::Payload) -> Result<HttpResponse, Problem> {
+pub(super) async fn set_log_level(http: HttpRequest, body: web::Payload) -> Result<HttpResponse, InvalidRequest> {
     let filter = log_filter(&http)?;
     let time = requested_duration(&http)?;
-    let bad = |detail| Problem::BadLogLevel { detail };
+    let bad = |detail| InvalidRequest::BadLogLevel { detail };
     let level = body::read_short_body(body, bad).await?;
     let level = std::str::from_utf8(&level).map_err(|_| bad("the body is not UTF-8".into()))?;
     let level = filter.set(level, time).map_err(|error| bad(error.to_string()))?;
@@ -36,15 +36,15 @@ pub(super) async fn set_log_level(http: HttpRequest, body: web::Payload) -> Resu
     Ok(level_response(&level))
 }
 
-fn log_filter(http: &HttpRequest) -> Result<LogFilter, Problem> {
-    let lines = http.app_data::<Option<Lines>>().and_then(Option::as_ref);
+fn log_filter(http: &HttpRequest) -> Result<LogFilter, InvalidRequest> {
+    let lines = http.app_data::<Option<LineSender>>().and_then(Option::as_ref);
     // A program that sets up its logging in another way has no filter to change, so answer that the route does not
     // exist.
-    lines.and_then(Lines::filter).ok_or_else(|| Problem::NoSuchRoute { path: http.path().to_owned() })
+    lines.and_then(LineSender::filter).ok_or_else(|| InvalidRequest::NoSuchRoute { path: http.path().to_owned() })
 }
 
-fn requested_duration(http: &HttpRequest) -> Result<Option<Duration>, Problem> {
-    let bad = |detail: String| Problem::BadParameter { detail };
+fn requested_duration(http: &HttpRequest) -> Result<Option<Duration>, InvalidRequest> {
+    let bad = |detail: String| InvalidRequest::BadParameter { detail };
     let parameters = web::Query::<LogLevelQuery>::from_query(http.query_string());
     let parameters = parameters.map_err(|error| bad(format!("{error}; known here: for=TIME, such as for=10m")))?;
     let Some(text) = &parameters.time else { return Ok(None) };

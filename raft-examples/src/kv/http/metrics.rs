@@ -6,12 +6,12 @@ use raft_actor::web::Metrics;
 use raft_actor::{RaftHandle, StateMachine};
 
 use crate::kv::raft_transport_setup::TransportStatus;
-use crate::output::Lines;
+use crate::output::LineSender;
 
 /// Answers `GET /raft/metrics` with the node's status as numbers. It never waits for other nodes.
 pub(super) async fn metrics<S: StateMachine>(http: HttpRequest, raft: RaftHandle<S>) -> Metrics {
     let mut metrics = Metrics::of(&raft.admin());
-    if let Some(log) = http.app_data::<Option<Lines>>().and_then(Option::as_ref) {
+    if let Some(log) = http.app_data::<Option<LineSender>>().and_then(Option::as_ref) {
         metrics.counter(
             "raft_stderr_lines_dropped_total",
             "Lines for standard error that were dropped, because its reader was too slow or had exited.",

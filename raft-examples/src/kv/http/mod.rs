@@ -48,9 +48,9 @@ mod request_errors;
 mod watch;
 mod write;
 
-use key_value::KeyValue;
+use key_value::KvStateMachine;
 pub use request::{KEY_BYTES_MAX, VALUE_BYTES_MAX};
-pub use request_errors::Problem;
+pub use request_errors::InvalidRequest;
 
 /// Registers all routes. The application's data must contain the node's `RaftHandle<Store>`.
 pub fn store_routes(config: &mut web::ServiceConfig) {
@@ -69,7 +69,7 @@ pub fn routes(config: &mut web::ServiceConfig) {
     add_common_routes::<Kv>(config);
 }
 
-fn add_common_routes<S: KeyValue>(config: &mut web::ServiceConfig) {
+fn add_common_routes<S: KvStateMachine>(config: &mut web::ServiceConfig) {
     config
         .service(
             web::scope("/kv")
@@ -108,11 +108,15 @@ fn add_common_routes<S: KeyValue>(config: &mut web::ServiceConfig) {
 }
 
 async fn wrong_method(allowed: &'static str) -> HttpResponse {
-    let mut response = Problem::WrongMethod { allowed }.error_response();
+    let mut response = InvalidRequest::WrongMethod { allowed }.error_response();
     response.headers_mut().insert(ALLOW, HeaderValue::from_static(allowed));
     response
 }
 
 async fn no_such_route(request: HttpRequest) -> HttpResponse {
-    Problem::NoSuchRoute { path: request.path().to_owned() }.error_response()
+    InvalidRequest::NoSuchRoute { path: request.path().to_owned() }.error_response()
 }
+
+/// The former name of [`InvalidRequest`].
+#[doc(hidden)]
+pub use InvalidRequest as Problem;

@@ -6,8 +6,8 @@ use raft_actor::RaftHandle;
 use raft_actor::web::explained;
 use serde::Deserialize;
 
-use super::Problem;
-use super::key_value::KeyValue;
+use super::InvalidRequest;
+use super::key_value::KvStateMachine;
 use super::request::{KeyRequest, check_key_length, parse_consistency, parse_query, parse_timeout};
 use crate::kv::store::{Query, Store};
 
@@ -16,11 +16,11 @@ const LIMIT_DEFAULT: usize = 1_000;
 const LIMIT_MAX: usize = 10_000;
 
 /// `GET /kv/{key}?consistency=linearizable|lease|stale`.
-pub(super) async fn get<S: KeyValue>(http: HttpRequest, raft: RaftHandle<S>) -> actix_web::Result<HttpResponse> {
+pub(super) async fn get<S: KvStateMachine>(http: HttpRequest, raft: RaftHandle<S>) -> actix_web::Result<HttpResponse> {
     let request = KeyRequest::parse(&http)?;
     let raft = raft.with_timeout(request.time_left());
     let answer = request.consistency.read(&raft, S::get(request.key)).await;
-    let value = S::value(answer.map_err(explained(&raft.admin()))?).ok_or(Problem::NoSuchKey)?;
+    let value = S::value(answer.map_err(explained(&raft.admin()))?).ok_or(InvalidRequest::NoSuchKey)?;
     Ok(HttpResponse::Ok()
         .content_type("text/plain; charset=utf-8")
         // Prevents a browser from showing a value as a web page.
@@ -45,7 +45,7 @@ pub(super) async fn list(http: HttpRequest, raft: RaftHandle<Store>) -> actix_we
     let ListParameters { prefix, after, limit, consistency, timeout_ms } = parse_query(&http, known)?;
     check_key_length(&prefix)?;
     let limit = match limit.unwrap_or(LIMIT_DEFAULT) {
-        0 => return Err(Problem::BadParameter { detail: "limit is at least 1".to_owned() }.into()),
+        0 => return Err(InvalidRequest::BadParameter { detail: "limit is at least 1".to_owned() }.into()),
         limit => limit.min(LIMIT_MAX),
     };
     let raft = raft.with_timeout(parse_timeout(timeout_ms)?);

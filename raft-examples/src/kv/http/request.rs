@@ -12,8 +12,8 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
-use super::Problem;
-use super::key_value::KeyValue;
+use super::InvalidRequest;
+use super::key_value::KvStateMachine;
 use crate::kv::state_machine::{Command, Outcome};
 
 /// Maximum length of a key, in bytes of UTF-8.
@@ -80,7 +80,7 @@ struct KeyQuery {
 
 impl KeyRequest {
     /// Parses the key and the other parts of an HTTP request, except for its body.
-    pub(super) fn parse(request: &HttpRequest) -> Result<Self, Problem> {
+    pub(super) fn parse(request: &HttpRequest) -> Result<Self, InvalidRequest> {
         let key = key_from_path(request.uri().path())?;
         let parameters: KeyQuery =
             parse_query(request, "timeout_ms=MILLISECONDS, consistency=linearizable|lease|stale and ttl=30s")?;
@@ -93,7 +93,7 @@ impl KeyRequest {
     }
 
     /// Like [`KeyRequest::parse`], for a write.
-    pub(super) fn parse_write(request: &HttpRequest) -> Result<Self, Problem> {
+    pub(super) fn parse_write(request: &HttpRequest) -> Result<Self, InvalidRequest> {
         let once = parse_session_headers(request)?;
         Ok(Self { once, ..Self::parse(request)? })
     }
@@ -104,7 +104,7 @@ impl KeyRequest {
     }
 
     /// Writes a command. If the client numbers its writes, the command is applied only once.
-    pub(super) async fn write<S: KeyValue>(
+    pub(super) async fn write<S: KvStateMachine>(
         &self,
         raft: &RaftHandle<S>,
         command: Command,
@@ -123,47 +123,51 @@ impl KeyRequest {
     }
 
     /// Reads the body as the new value.
-    pub(super) async fn read_value(&self, body: web::Payload) -> Result<String, Problem> {
-        String::from_utf8(self.read_body(body, VALUE_BYTES_MAX).await?).map_err(|_| Problem::BadValue)
+    pub(super) async fn read_value(&self, body: web::Payload) -> Result<String, InvalidRequest> {
+        String::from_utf8(self.read_body(body, VALUE_BYTES_MAX).await?).map_err(|_| InvalidRequest::BadValue)
     }
 
     /// Reads the body as the expected value and the new value.
-    pub(super) async fn read_compare_and_swap(&self, body: web::Payload) -> Result<(Option<String>, String), Problem> {
+    pub(super) async fn read_compare_and_swap(
+        &self,
+        body: web::Payload,
+    ) -> Result<(Option<String>, String), InvalidRequest> {
         let bytes = self.read_body(body, JSON_BYTES_MAX).await?;
         let swap: CompareAndSwap =
-            serde_json::from_slice(&bytes).map_err(|error| Problem::BadJson { detail: error.to_string() })?;
+            serde_json::from_slice(&bytes).map_err(|error| InvalidRequest::BadJson { detail: error.to_string() })?;
         let expect = match swap.expect {
             Value::Null => None,
             Value::String(text) => Some(text),
             Value::Bool(_) | Value::Number(_) | Value::Array(_) | Value::Object(_) => {
-                return Err(Problem::BadJson { detail: "\"expect\" is neither a string nor null".into() });
+                return Err(InvalidRequest::BadJson { detail: "\"expect\" is neither a string nor null".into() });
             }
         };
         if swap.value.len() > VALUE_BYTES_MAX {
-            return Err(Problem::ValueTooLong);
+            return Err(InvalidRequest::ValueTooLong);
         }
         Ok((expect, swap.value))
     }
 
     /// Reads a body of at most `limit` bytes, within the timeout of the request.
-    async fn read_body(&self, body: web::Payload, limit: usize) -> Result<Vec<u8>, Problem> {
+    async fn read_body(&self, body: web::Payload, limit: usize) -> Result<Vec<u8>, InvalidRequest> {
         // Refuse a body that is too large before the client sends it.
         if self.announced.is_some_and(|bytes| bytes > limit as u64) {
-            return Err(Problem::ValueTooLong);
+            return Err(InvalidRequest::ValueTooLong);
         }
-        let too_slow = Problem::BodyTooSlow { timeout_ms: self.timeout.as_millis().try_into().unwrap_or(u64::MAX) };
+        let too_slow =
+            InvalidRequest::BodyTooSlow { timeout_ms: self.timeout.as_millis().try_into().unwrap_or(u64::MAX) };
         tokio::time::timeout(self.time_left(), join_chunks(body, limit)).await.unwrap_or(Err(too_slow))
     }
 }
 
 /// Joins the chunks of a body. Most bodies arrive in one chunk, so the first one determines how much memory is
 /// allocated. `Payload::to_bytes_limited` would begin with 32 KiB.
-async fn join_chunks(mut body: web::Payload, limit: usize) -> Result<Vec<u8>, Problem> {
+async fn join_chunks(mut body: web::Payload, limit: usize) -> Result<Vec<u8>, InvalidRequest> {
     let mut bytes = Vec::new();
     while let Some(chunk) = body.next().await {
-        let chunk = chunk.map_err(|error| Problem::BadBody { detail: error.to_string() })?;
+        let chunk = chunk.map_err(|error| InvalidRequest::BadBody { detail: error.to_string() })?;
         if chunk.len() > limit - bytes.len() {
-            return Err(Problem::ValueTooLong);
+            return Err(InvalidRequest::ValueTooLong);
         }
         bytes.extend_from_slice(&chunk);
     }
@@ -180,16 +184,16 @@ struct CompareAndSwap {
 }
 
 /// Parses the query parameters. `known` lists the valid ones.
-pub(super) fn parse_query<T: DeserializeOwned>(request: &HttpRequest, known: &str) -> Result<T, Problem> {
+pub(super) fn parse_query<T: DeserializeOwned>(request: &HttpRequest, known: &str) -> Result<T, InvalidRequest> {
     let parsed = web::Query::<T>::from_query(request.query_string());
     parsed
         .map(web::Query::into_inner)
-        .map_err(|error| Problem::BadParameter { detail: format!("{error}; known here: {known}") })
+        .map_err(|error| InvalidRequest::BadParameter { detail: format!("{error}; known here: {known}") })
 }
 
 /// Parses a time to live. It is rounded up to whole milliseconds.
-fn parse_ttl_ms(ttl: &str, method: &Method) -> Result<u64, Problem> {
-    let bad = |detail| Err(Problem::BadParameter { detail });
+fn parse_ttl_ms(ttl: &str, method: &Method) -> Result<u64, InvalidRequest> {
+    let bad = |detail| Err(InvalidRequest::BadParameter { detail });
     match humantime::parse_duration(ttl).map(|ttl| u64::try_from(ttl.as_nanos().div_ceil(1_000_000))) {
         _ if ![Method::PUT, Method::POST].contains(method) => {
             bad("ttl is for PUT and cas, which write a value".to_owned())
@@ -201,23 +205,23 @@ fn parse_ttl_ms(ttl: &str, method: &Method) -> Result<u64, Problem> {
     }
 }
 
-pub(super) fn check_key_length(key: impl AsRef<[u8]>) -> Result<(), Problem> {
+pub(super) fn check_key_length(key: impl AsRef<[u8]>) -> Result<(), InvalidRequest> {
     let bytes = key.as_ref().len();
-    if bytes > KEY_BYTES_MAX { Err(Problem::KeyTooLong { bytes }) } else { Ok(()) }
+    if bytes > KEY_BYTES_MAX { Err(InvalidRequest::KeyTooLong { bytes }) } else { Ok(()) }
 }
 
 /// Returns the timeout of a request.
-pub(super) fn parse_timeout(asked_ms: Option<u64>) -> Result<Duration, Problem> {
+pub(super) fn parse_timeout(asked_ms: Option<u64>) -> Result<Duration, InvalidRequest> {
     match asked_ms {
         None => Ok(Duration::from_millis(TIMEOUT_MS_DEFAULT)),
         Some(ms) if (1..=TIMEOUT_MS_MAX).contains(&ms) => Ok(Duration::from_millis(ms)),
-        Some(_) => Err(Problem::BadParameter { detail: format!("timeout_ms goes from 1 to {TIMEOUT_MS_MAX}") }),
+        Some(_) => Err(InvalidRequest::BadParameter { detail: format!("timeout_ms goes from 1 to {TIMEOUT_MS_MAX}") }),
     }
 }
 
 /// Reads the headers that name the client and number its write. A request must have both or neither.
-fn parse_session_headers(request: &HttpRequest) -> Result<Option<(String, u64)>, Problem> {
-    let bad = |detail| Err(Problem::BadSession { detail });
+fn parse_session_headers(request: &HttpRequest) -> Result<Option<(String, u64)>, InvalidRequest> {
+    let bad = |detail| Err(InvalidRequest::BadSession { detail });
     let header = |name: HeaderName| request.headers().get(name).map(|value| value.to_str().unwrap_or_default());
     match (header(CLIENT_ID), header(SEQUENCE)) {
         (None, None) => Ok(None),
@@ -233,22 +237,22 @@ fn parse_session_headers(request: &HttpRequest) -> Result<Option<(String, u64)>,
     }
 }
 
-pub(super) fn parse_consistency(name: Option<&str>) -> Result<Consistency, Problem> {
+pub(super) fn parse_consistency(name: Option<&str>) -> Result<Consistency, InvalidRequest> {
     match name.map(str::to_lowercase).as_deref() {
         None | Some("linearizable") => Ok(Consistency::Linearizable),
         Some("lease") => Ok(Consistency::Lease),
         Some("stale") => Ok(Consistency::Stale),
         Some(other) => {
             let detail = format!("consistency={other} is unknown; use linearizable, lease or stale");
-            Err(Problem::BadParameter { detail })
+            Err(InvalidRequest::BadParameter { detail })
         }
     }
 }
 
 /// Returns the key in `/kv/{key}` or `/kv/{key}/cas`. It is decoded here, because the router replaces bytes that are
 /// not UTF-8, and two different keys could then become the same.
-fn key_from_path(path: &str) -> Result<String, Problem> {
-    let encoded = path.strip_prefix("/kv/").and_then(|rest| rest.split('/').next()).ok_or(Problem::BadKey)?;
+fn key_from_path(path: &str) -> Result<String, InvalidRequest> {
+    let encoded = path.strip_prefix("/kv/").and_then(|rest| rest.split('/').next()).ok_or(InvalidRequest::BadKey)?;
     let mut decoded = Vec::with_capacity(encoded.len());
     let mut bytes = encoded.bytes();
     while let Some(byte) = bytes.next() {
@@ -259,15 +263,15 @@ fn key_from_path(path: &str) -> Result<String, Problem> {
         decoded.push(byte);
     }
     check_key_length(&decoded)?;
-    String::from_utf8(decoded).map_err(|_| Problem::BadKey)
+    String::from_utf8(decoded).map_err(|_| InvalidRequest::BadKey)
 }
 
-fn parse_hex_digit(digit: Option<u8>) -> Result<u8, Problem> {
+fn parse_hex_digit(digit: Option<u8>) -> Result<u8, InvalidRequest> {
     match digit {
         Some(digit @ b'0'..=b'9') => Ok(digit - b'0'),
         Some(digit @ b'a'..=b'f') => Ok(digit - b'a' + 10),
         Some(digit @ b'A'..=b'F') => Ok(digit - b'A' + 10),
-        Some(_) | None => Err(Problem::BadKey),
+        Some(_) | None => Err(InvalidRequest::BadKey),
     }
 }
 
@@ -282,7 +286,7 @@ mod tests {
         assert_eq!(key_from_path("/kv/%C3%A4"), Ok("ä".into()));
         assert_eq!(key_from_path("/kv/100%2525"), Ok("100%25".into()));
         for bad in ["/kv/%", "/kv/%4", "/kv/%zz", "/kv/%ff"] {
-            assert_eq!(key_from_path(bad), Err(Problem::BadKey), "{bad}");
+            assert_eq!(key_from_path(bad), Err(InvalidRequest::BadKey), "{bad}");
         }
     }
 
@@ -290,7 +294,10 @@ mod tests {
     fn key_length_is_limited() {
         let path = |bytes: usize| format!("/kv/{}", "k".repeat(bytes));
         assert!(key_from_path(&path(KEY_BYTES_MAX)).is_ok());
-        assert_eq!(key_from_path(&path(KEY_BYTES_MAX + 1)), Err(Problem::KeyTooLong { bytes: KEY_BYTES_MAX + 1 }));
+        assert_eq!(
+            key_from_path(&path(KEY_BYTES_MAX + 1)),
+            Err(InvalidRequest::KeyTooLong { bytes: KEY_BYTES_MAX + 1 })
+        );
     }
 
     /// An unknown consistency is refused.
@@ -299,6 +306,6 @@ mod tests {
         assert_eq!(parse_consistency(None), Ok(Consistency::Linearizable));
         assert_eq!(parse_consistency(Some("Stale")), Ok(Consistency::Stale));
         assert_eq!(parse_consistency(Some("lease")), Ok(Consistency::Lease));
-        assert!(matches!(parse_consistency(Some("eventual")), Err(Problem::BadParameter { .. })));
+        assert!(matches!(parse_consistency(Some("eventual")), Err(InvalidRequest::BadParameter { .. })));
     }
 }

@@ -10,7 +10,7 @@ use crate::kv::access::Role;
 /// A request that is not valid. The text says what to change.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
-pub enum Problem {
+pub enum InvalidRequest {
     /// The key is not text.
     #[error("the key is not percent-encoded UTF-8; encode it byte by byte as %XX")]
     BadKey,
@@ -145,7 +145,7 @@ pub enum Problem {
 }
 
 #[allow(deprecated)]
-impl Problem {
+impl InvalidRequest {
     /// Returns a short error code for programs. The `Display` text is for people.
     pub fn code(&self) -> &'static str {
         match self {
@@ -176,7 +176,7 @@ impl Problem {
 }
 
 #[allow(deprecated)]
-impl ResponseError for Problem {
+impl ResponseError for InvalidRequest {
     fn status_code(&self) -> StatusCode {
         match self {
             Self::BadKey

@@ -15,7 +15,7 @@ use raft_actor::{ReadError, StateMachine};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-use super::Problem;
+use super::InvalidRequest;
 use super::request::{check_key_length, parse_query, parse_timeout};
 use crate::kv::store::{self, Answer, Change, Query, Store, Watch};
 
@@ -74,12 +74,12 @@ pub(super) async fn watch(http: HttpRequest, raft: RaftHandle<Store>) -> actix_w
     Ok(response.streaming(once(async { Bytes::from_static(b":\n\n") }).chain(lines).map(Ok::<_, Infallible>)))
 }
 
-fn last_event_id(http: &HttpRequest) -> Result<Option<u64>, Problem> {
+fn last_event_id(http: &HttpRequest) -> Result<Option<u64>, InvalidRequest> {
     let Some(id) = http.headers().get("last-event-id").filter(|id| !id.is_empty()) else { return Ok(None) };
     let index = id.to_str().ok().and_then(|id| id.parse().ok());
     index
         .map(Some)
-        .ok_or_else(|| Problem::BadParameter { detail: "Last-Event-ID is not the index of a change".to_owned() })
+        .ok_or_else(|| InvalidRequest::BadParameter { detail: "Last-Event-ID is not the index of a change".to_owned() })
 }
 
 /// Returns the present index, once the feed records the changes after it.

@@ -7,14 +7,14 @@ use raft_actor::RaftHandle;
 use raft_actor::web::explained;
 use serde::Serialize;
 
-use super::Problem;
-use super::key_value::KeyValue;
+use super::InvalidRequest;
+use super::key_value::KvStateMachine;
 use super::request::KeyRequest;
 use super::watch::await_feed_version;
 use crate::kv::state_machine::{Command, Outcome};
 
 /// `PUT /kv/{key}` with the value as the body.
-pub(super) async fn put<S: KeyValue>(
+pub(super) async fn put<S: KvStateMachine>(
     http: HttpRequest,
     raft: RaftHandle<S>,
     body: web::Payload,
@@ -26,14 +26,17 @@ pub(super) async fn put<S: KeyValue>(
 }
 
 /// `DELETE /kv/{key}`. Deleting an absent key succeeds as well.
-pub(super) async fn delete<S: KeyValue>(http: HttpRequest, raft: RaftHandle<S>) -> actix_web::Result<HttpResponse> {
+pub(super) async fn delete<S: KvStateMachine>(
+    http: HttpRequest,
+    raft: RaftHandle<S>,
+) -> actix_web::Result<HttpResponse> {
     let mut request = KeyRequest::parse_write(&http)?;
     let command = Command::Delete { key: request.take_key() };
     Ok(write_response(&execute_write(&request, &raft, command).await?))
 }
 
 /// `POST /kv/{key}/cas`.
-pub(super) async fn compare_and_swap<S: KeyValue>(
+pub(super) async fn compare_and_swap<S: KvStateMachine>(
     http: HttpRequest,
     raft: RaftHandle<S>,
     body: web::Payload,
@@ -47,14 +50,16 @@ pub(super) async fn compare_and_swap<S: KeyValue>(
     })
 }
 
-async fn execute_write<S: KeyValue>(
+async fn execute_write<S: KvStateMachine>(
     request: &KeyRequest,
     raft: &RaftHandle<S>,
     command: Command,
 ) -> actix_web::Result<Outcome> {
     if request.ttl_ms.is_some() {
         if !S::HAS_TTL {
-            return Err(Problem::BadParameter { detail: "the keys of this service have no ttl".to_owned() }.into());
+            return Err(
+                InvalidRequest::BadParameter { detail: "the keys of this service have no ttl".to_owned() }.into()
+            );
         }
         // On the heap, so that the future of a plain write stays small.
         Box::pin(await_feed_version(raft, request.time_left())).await?;

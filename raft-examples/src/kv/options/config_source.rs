@@ -6,7 +6,7 @@ use clap::Args;
 
 /// Where options come from. [`config`](crate::kv::config) has read the file before a node starts.
 #[derive(Debug, Clone, Default, Args)]
-pub struct Source {
+pub struct ConfigSourceOptions {
     /// Take options that are neither here nor in the environment from this TOML file. Its names are those of the options,
     /// as in data-dir = "d1"; the variables are like RAFT_KV_DATA_DIR
     #[arg(long, value_name = "FILE")]

@@ -6,8 +6,8 @@ use std::path::PathBuf;
 use clap::Args;
 
 use super::timing::SNAPSHOT_EVERY;
-use super::{Access, OptionsError, Source, Timing};
-use crate::kv::browsers::Readers;
+use super::{AccessOptions, ConfigSourceOptions, OptionsError, Timing};
+use crate::kv::browsers::CorsOptions;
 
 /// Options of `raft-kv dev`.
 #[derive(Debug, Clone, Args)]
@@ -33,13 +33,13 @@ pub struct Dev {
     pub snapshot_every: u64,
     /// Who may use the HTTP interface.
     #[command(flatten)]
-    pub access: Access,
+    pub access: AccessOptions,
     /// Which other pages may read the nodes.
     #[command(flatten)]
-    pub readers: Readers,
+    pub readers: CorsOptions,
     /// Where the other options come from.
     #[command(flatten)]
-    pub source: Source,
+    pub source: ConfigSourceOptions,
     /// Print one JSON object per line
     #[arg(long)]
     pub json: bool,

@@ -8,7 +8,7 @@ use raft_transport::tcp::{AddressError, NodeAddress};
 
 /// How a node joins a cluster that runs.
 #[derive(Debug, Clone, Default, Args)]
-pub struct Joining {
+pub struct JoinOptions {
     /// Where the members listen for other nodes; this one may be among them. Keep it for the life of the node: with an
     /// empty --data-dir, the node waits for raftctl add, or for raftctl init if the cluster is new. With data, it just starts
     #[arg(long, value_name = "HOST:PORT", value_delimiter = ',', num_args = 0.., value_parser = parse_node_address)]

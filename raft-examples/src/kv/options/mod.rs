@@ -14,12 +14,12 @@ mod node;
 mod timing;
 mod tls;
 
-pub use access::Access;
-pub use config_source::Source;
+pub use access::AccessOptions;
+pub use config_source::ConfigSourceOptions;
 pub use dev::Dev;
 pub use error::OptionsError;
 pub use https::{Https, HttpsFiles};
-pub use joining::{Joining, Peer};
+pub use joining::{JoinOptions, Peer};
 pub use label::Label;
 pub use node::Node;
 pub use timing::Timing;
@@ -84,3 +84,15 @@ pub enum Command {
 
 #[cfg(test)]
 mod tests;
+
+#[doc(hidden)]
+#[deprecated(note = "use `ConfigSourceOptions`")]
+pub type Source = ConfigSourceOptions;
+
+#[doc(hidden)]
+#[deprecated(note = "use `JoinOptions`")]
+pub type Joining = JoinOptions;
+
+#[doc(hidden)]
+#[deprecated(note = "use `AccessOptions`")]
+pub type Access = AccessOptions;

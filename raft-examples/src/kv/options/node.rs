@@ -9,8 +9,8 @@ use raft_transport::tcp::NodeAddress;
 
 use super::address::parse_listen_address;
 use super::timing::SNAPSHOT_EVERY;
-use super::{Access, Https, Joining, Label, OptionsError, Peer, Source, Timing, Tls};
-use crate::kv::browsers::{HttpPeer, Readers};
+use super::{AccessOptions, ConfigSourceOptions, Https, JoinOptions, Label, OptionsError, Peer, Timing, Tls};
+use crate::kv::browsers::{CorsOptions, HttpPeer};
 
 /// Options of `raft-kv node`.
 #[derive(Debug, Clone, Args)]
@@ -36,7 +36,7 @@ pub struct Node {
     pub peers: Vec<Peer>,
     /// How a node joins a cluster that runs.
     #[command(flatten)]
-    pub joining: Joining,
+    pub joining: JoinOptions,
     /// A label that raftctl members and GET /raft/status show for this node, such as zone=b; up to eight, with commas or with
     /// one --label for each
     #[arg(long = "label", value_name = "NAME=VALUE", value_delimiter = ',', num_args = 1..)]
@@ -67,13 +67,13 @@ pub struct Node {
     pub https: Https,
     /// Who may use the HTTP interface.
     #[command(flatten)]
-    pub access: Access,
+    pub access: AccessOptions,
     /// Which other pages may read the nodes.
     #[command(flatten)]
-    pub readers: Readers,
+    pub readers: CorsOptions,
     /// Where the other options come from.
     #[command(flatten)]
-    pub source: Source,
+    pub source: ConfigSourceOptions,
     /// Print one JSON object per line
     #[arg(long)]
     pub json: bool,

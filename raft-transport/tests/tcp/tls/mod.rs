@@ -11,7 +11,7 @@ use std::sync::Arc;
 use raft_actor::NodeId;
 use raft_actor::envelope::Envelope;
 use raft_actor::envelope::codec::frame::Frame;
-use raft_actor::transport::{Credit, Hello, Inbound, Refusal, Transport};
+use raft_actor::transport::{FlowControlCredit, Hello, Inbound, Refusal, Transport};
 use raft_transport::tls::{Tls, TlsMode};
 use raft_transport::{Count, Tcp};
 use tokio_rustls::rustls::pki_types::pem::PemObject;
@@ -135,7 +135,7 @@ impl Inbound for StubHost {
 
     fn refused(&self, _: NodeId, _: Refusal) {}
 
-    fn deliver(&self, _: Envelope, _: Credit) {}
+    fn deliver(&self, _: Envelope, _: FlowControlCredit) {}
 
     fn unreachable(&self, _: NodeId) {}
 }

@@ -14,7 +14,7 @@ fn host(node: u64, directory: u64, founders: BTreeSet<NodeId>, origin: DiskOrigi
 fn connect(from: &AdmissionGate, to: &AdmissionGate) -> (Result<(), Refusal>, GateActions) {
     let (verdict, orders) = to.admit(from.hello(), Some(&from.credentials()), None);
     if verdict.is_ok() {
-        from.confirmed(to.hello());
+        from.on_admitted_by(to.hello());
     }
     (verdict, orders)
 }
@@ -93,7 +93,11 @@ fn removed_founders_returning_empty_get_no_vote() {
     let [two, three] = [2, 3].map(|node| host(node, 200 + node, founders(3), pending_origin()));
     [&two, &three].iter().for_each(|gate| assert!(gate.on_members_changed(&members(1, &[], &[1, 2, 3])).is_empty()));
     connect_all(&[&left, &two, &three]);
-    assert!(two.suffrage(GROUP).has_joined && three.suffrage(GROUP).has_joined && !left.suffrage(GROUP).has_joined);
+    assert!(
+        two.voting_permission(GROUP).has_joined
+            && three.voting_permission(GROUP).has_joined
+            && !left.voting_permission(GROUP).has_joined
+    );
 }
 
 fn sole_founder(directory: u64) -> AdmissionGate {

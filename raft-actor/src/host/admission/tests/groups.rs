@@ -22,7 +22,7 @@ fn disk_admitted_by_one_group_is_no_voter_of_other() {
     let place = tempfile::tempdir().expect("a directory");
     let gate = gate_in_two_groups(place.path());
     gate.verdict(&hello(3, 33), &NOTHING).expect("a member");
-    let waits = Credentials { joining: [GROUP, OTHER].into(), ..NOTHING };
+    let waits = MembershipClaims { joining: [GROUP, OTHER].into(), ..NOTHING };
     assert!(matches!(gate.verdict(&hello(3, 34), &waits), Err(Refusal::Wiped { .. })));
     gate.on_members_changed(&members(5, &[3], &[1, 2]));
     assert_eq!(gate.on_members_changed(&with_learner(6, 3)), [3.into()].into(), "it was refused, and has to ask again");

@@ -8,7 +8,7 @@ use super::*;
 /// the entries.
 fn write_sample_log(directory: &Path) -> raft_actor_core::Entries {
     let mut wal = open(directory);
-    let mut model = Model::default();
+    let mut model = ExpectedLog::default();
     let mut all = raft_actor_core::Entries::new();
     for index in 0..20 {
         let first = 20 * index + 1;

@@ -114,7 +114,7 @@ fn disk_without_space_for_spare_takes_writes() {
 fn failed_sync_anywhere_loses_no_acked_write() {
     for syncs in 0..60 {
         let (directory, disk, mut wal) = log_on_faulty_disk();
-        let mut model = Model::default();
+        let mut model = ExpectedLog::default();
         disk.plan().syncs_left = Some(syncs);
         let mut next = 1;
         loop {

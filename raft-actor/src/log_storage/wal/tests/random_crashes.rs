@@ -4,7 +4,7 @@ use proptest::prelude::*;
 
 use super::*;
 use crate::log_storage::contract::random_write;
-use crate::log_storage::sim_disk::{Keep, SimDisk};
+use crate::log_storage::sim_disk::{KeepUnsynced, SimDisk};
 
 #[derive(Debug, Clone)]
 enum Step {
@@ -53,7 +53,7 @@ fn step() -> impl Strategy<Value = Step> {
 }
 
 /// Creates a batch of writes that are valid for `model`. The numbers in `choices` determine its content.
-fn batch(model: &Model, choices: &[u64]) -> Vec<GroupWrite> {
+fn batch(model: &ExpectedLog, choices: &[u64]) -> Vec<GroupWrite> {
     let mut after = model.clone();
     let mut choices = choices.iter().copied().cycle();
     let mut below = |n: u64| choices.next().unwrap_or(0) % n.max(1);
@@ -68,7 +68,7 @@ fn batch(model: &Model, choices: &[u64]) -> Vec<GroupWrite> {
 }
 
 /// Returns the states that a crash during this batch may leave: the model after each of its records.
-fn states_after_crash(model: &Model, writes: &[GroupWrite]) -> Vec<Model> {
+fn states_after_crash(model: &ExpectedLog, writes: &[GroupWrite]) -> Vec<ExpectedLog> {
     let mut all = vec![model.clone()];
     for write in writes {
         let group = write.group;
@@ -107,7 +107,7 @@ fn states_after_crash(model: &Model, writes: &[GroupWrite]) -> Vec<Model> {
 struct RandomRun {
     disk: SimDisk,
     wal: Option<Wal>,
-    model: Model,
+    model: ExpectedLog,
     /// Writes that were started and not acknowledged.
     pending: Vec<GroupWrite>,
     ending: CrashKind,
@@ -174,10 +174,10 @@ impl RandomRun {
             match self.ending {
                 CrashKind::Process => self.disk.kill_process(),
                 CrashKind::Machine { kept } => {
-                    self.disk.crash_machine_keeping(Keep::Bits(kept));
+                    self.disk.crash_machine_keeping(KeepUnsynced::Bits(kept));
                 }
             }
-            self.disk.clear_orders();
+            self.disk.cancel_pending_faults();
             if let Some(changes) = death {
                 self.disk.kill_process_after(changes);
             }
@@ -190,8 +190,8 @@ impl RandomRun {
                 Err(error) => panic!("the log does not open after a crash: {error}"),
             }
         }
-        self.disk.clear_orders();
-        let found = Model::of(self.wal());
+        self.disk.cancel_pending_faults();
+        let found = ExpectedLog::of(self.wal());
         let allowed = states_after_crash(&self.model, &self.pending);
         // This also compares which groups exist. If only the first record of a new group reached the disk, which
         // truncates its log, the group exists without entries.
@@ -210,7 +210,7 @@ impl RandomRun {
     /// data.
     fn assert_durable(&mut self) {
         let fork = self.disk.fork();
-        fork.crash_machine_keeping(Keep::Nothing);
+        fork.crash_machine_keeping(KeepUnsynced::Nothing);
         let mut wal = Self::open(&fork).unwrap_or_else(|error| panic!("what was read was not durable: {error}"));
         self.model.assert_same(&mut wal);
     }
@@ -219,7 +219,8 @@ impl RandomRun {
 fn run(steps: &[Step]) {
     let disk = SimDisk::new(0);
     let wal = Some(RandomRun::open(&disk).expect("an empty disk takes a log"));
-    let mut run = RandomRun { disk, wal, model: Model::default(), pending: Vec::new(), ending: CrashKind::Process };
+    let mut run =
+        RandomRun { disk, wal, model: ExpectedLog::default(), pending: Vec::new(), ending: CrashKind::Process };
     for (number, step) in steps.iter().enumerate() {
         match run.step(step) {
             Ok(()) => {

@@ -12,9 +12,9 @@ fn disk_bytes(directory: &Path) -> u64 {
 }
 
 /// Creates a log with two groups: a busy one that is purged again and again, and an idle one with two old entries.
-fn log_with_busy_and_idle_group(directory: &Path) -> (Wal, Model, u64) {
+fn log_with_busy_and_idle_group(directory: &Path) -> (Wal, ExpectedLog, u64) {
     let mut wal = open(directory);
-    let mut model = Model::default();
+    let mut model = ExpectedLog::default();
     write(&mut wal, &mut model, &[append(9, commands(1, 1..=2)), vote(9, 4)]);
     let mut next = 1;
     for _ in 0..200 {
@@ -41,7 +41,7 @@ fn idle_group_does_not_pin_oldest_segment() {
 #[test]
 fn busy_log_reuses_all_purged_segments() {
     let directory = temp_dir();
-    let (mut wal, mut model, mut next) = (open(directory.path()), Model::default(), 1);
+    let (mut wal, mut model, mut next) = (open(directory.path()), ExpectedLog::default(), 1);
     for segment in 4..=7 {
         while wal.active.segment.number < segment {
             write(&mut wal, &mut model, &[append(1, commands(1, next..=next + 19))]);
@@ -71,7 +71,7 @@ fn recycled_segment_leaks_no_old_records() {
 fn segment_is_not_recycled_while_it_is_read() {
     let directory = temp_dir();
     let mut wal = open(directory.path());
-    let mut model = Model::default();
+    let mut model = ExpectedLog::default();
     write(&mut wal, &mut model, &[append(1, commands(1, 1..=5))]);
     let held = Arc::clone(&wal.active.segment);
     let mut next = 6;
@@ -92,7 +92,7 @@ fn segment_is_not_recycled_while_it_is_read() {
 #[test]
 fn many_restarts_do_not_pile_up_segments() {
     let directory = temp_dir();
-    let mut model = Model::default();
+    let mut model = ExpectedLog::default();
     for index in 1..=100 {
         let mut wal = open(directory.path());
         model.assert_same(&mut wal);
@@ -105,7 +105,7 @@ fn many_restarts_do_not_pile_up_segments() {
 fn batch_larger_than_segment_gets_segment_of_its_own() {
     let directory = temp_dir();
     let mut wal = open(directory.path());
-    let mut model = Model::default();
+    let mut model = ExpectedLog::default();
     write(&mut wal, &mut model, &[append(1, commands(1, 1..=10))]);
     write(&mut wal, &mut model, &[append(1, commands(1, 11..=2000))]);
     write(&mut wal, &mut model, &[append(1, commands(1, 2001..=2001))]);
@@ -168,7 +168,7 @@ fn many_free_segments_are_recycled_one_by_one() {
     let directory = temp_dir();
     let disk = faulty_disk::FaultyDisk::without_syncs();
     let mut wal = disk.open(directory.path());
-    let mut model = Model::default();
+    let mut model = ExpectedLog::default();
     let mut next = 1;
     while wal.older.len() < 40 {
         write(&mut wal, &mut model, &[append(1, commands(1, next..=next + 99))]);

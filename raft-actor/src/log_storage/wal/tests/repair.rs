@@ -3,7 +3,7 @@
 use raft_actor_core::{Configuration, DamageId, Entries, Entry, LogPosition, Payload};
 
 use super::*;
-use crate::log_storage::sim_disk::{Keep, SimDisk};
+use crate::log_storage::sim_disk::{KeepUnsynced, SimDisk};
 
 const WAL: &str = "/wal";
 
@@ -186,14 +186,19 @@ fn repair_is_atomic_across_crashes() {
     let mut steps = 0;
     loop {
         let mut has_died = false;
-        for crash in [None, Some(Keep::Bits(0)), Some(Keep::Bits(0b0110_1001)), Some(Keep::Bits(u64::MAX))] {
+        for crash in [
+            None,
+            Some(KeepUnsynced::Bits(0)),
+            Some(KeepUnsynced::Bits(0b0110_1001)),
+            Some(KeepUnsynced::Bits(u64::MAX)),
+        ] {
             let disk = disk.fork();
             disk.kill_process_after(steps);
             let first = Wal::open_on(disk.process(), WAL, repair_options());
-            has_died |= disk.has_died_of_order();
+            has_died |= disk.was_killed_as_scheduled();
             drop(first);
             disk.kill_process();
-            disk.clear_orders();
+            disk.cancel_pending_faults();
             if let Some(keep) = crash {
                 disk.crash_machine_keeping(keep);
             }
@@ -276,7 +281,7 @@ fn tombstone_and_torn_tail_get_no_damage_mark() {
     let next = stored_state(&mut wal, 1).1.len() as u64 + 1;
     wal.write(&[append(1, commands(9, next..=next + 9))]).expect("a write succeeds");
     drop(wal);
-    disk.crash_machine_keeping(Keep::Bits(0b10));
+    disk.crash_machine_keeping(KeepUnsynced::Bits(0b10));
     let mut wal = Wal::open_on(disk.process(), WAL, repair_options()).expect("it opens");
     assert_eq!(stored_state(&mut wal, 1).0.damage, None, "a torn tail");
     let mut next = stored_state(&mut wal, 1).1.len() as u64 + 1;

@@ -16,7 +16,7 @@ use crate::clock::Clock;
 use crate::encoding::encode_to_bytes;
 use crate::envelope::{Envelope, ForwardKind};
 use crate::handle::{MembershipError, RaftHandle, ReadError, TransferError, WriteError};
-use crate::transport::{Credit, DirectoryId, Hello, Inbound, Outbound, Transport};
+use crate::transport::{DirectoryId, FlowControlCredit, Hello, Inbound, Outbound, Transport};
 use crate::{ApplyContext, Placement, RaftHost, StateMachine};
 
 const KINDS: [ForwardKind; 4] =
@@ -143,7 +143,7 @@ impl Follower {
     async fn deliver(&self, from: u64, body: Body) {
         let envelope = Envelope { from: from.into(), to: NODE.into(), group: 1.into(), body };
         let inbound = self.wire.peers().inbound.clone().expect("it was started");
-        inbound.deliver(envelope, Credit::none());
+        inbound.deliver(envelope, FlowControlCredit::none());
         self.wait(Duration::from_millis(1)).await;
     }
 

@@ -4,14 +4,14 @@
 use super::*;
 use crate::log_storage::sim_disk::SimDisk;
 
-const CRASH_MODES: [Option<Keep>; 6] = [
+const CRASH_MODES: [Option<KeepUnsynced>; 6] = [
     // Only the process dies. The machine keeps running.
     None,
-    Some(Keep::Nothing),
-    Some(Keep::Everything),
-    Some(Keep::Bits(0b1010_1010_0110_1001)),
-    Some(Keep::Bits(0x5555_3333_0f0f_00ff)),
-    Some(Keep::Bits(1)),
+    Some(KeepUnsynced::Nothing),
+    Some(KeepUnsynced::Everything),
+    Some(KeepUnsynced::Bits(0b1010_1010_0110_1001)),
+    Some(KeepUnsynced::Bits(0x5555_3333_0f0f_00ff)),
+    Some(KeepUnsynced::Bits(1)),
 ];
 
 /// Checks the store after a crash. The snapshot at index 5 was durable; the one at index 6 may be missing unless the
@@ -43,7 +43,7 @@ fn crash_at_every_step(length: usize, work: impl Fn(&SnapshotStore) -> bool) {
             write(&store, 5, length).unwrap();
             disk.kill_process_after(changes);
             let was_told = work(&store);
-            disk.clear_orders();
+            disk.cancel_pending_faults();
             if let Some(keep) = keep {
                 disk.crash_machine_keeping(keep);
             }
@@ -110,7 +110,7 @@ fn resumed_receive_is_atomic_across_crashes() {
                 store.adopt(partial.finish()?).map(drop)
             };
             let was_told = go_on().is_ok();
-            disk.clear_orders();
+            disk.cancel_pending_faults();
             if let Some(keep) = keep {
                 disk.crash_machine_keeping(keep);
             }
@@ -131,7 +131,7 @@ fn crash_while_opening_store_loses_nothing() {
             assert!(write(&store, 6, 100_000).is_err());
             disk.kill_process_after(changes);
             let _ = open(&disk);
-            disk.clear_orders();
+            disk.cancel_pending_faults();
             if let Some(keep) = keep {
                 disk.crash_machine_keeping(keep);
             }
@@ -161,14 +161,14 @@ fn failed_sync_is_never_taken_for_success() {
             disk.kill_process_after(1);
         }
         partial.finish().unwrap_err();
-        disk.clear_orders();
+        disk.cancel_pending_faults();
         let store = open(&disk).unwrap();
         let mut partial = store.receive(file.id()).unwrap();
         let from = partial.received() as usize;
         assert_eq!(from, if is_killed { bytes.len() } else { 0 });
         partial.append(from as u64, &bytes[from..]).unwrap();
         store.adopt(partial.finish().unwrap()).unwrap();
-        disk.crash_machine_keeping(Keep::Nothing);
+        disk.crash_machine_keeping(KeepUnsynced::Nothing);
         check(&disk, true, 150_000);
     }
 }

@@ -30,7 +30,7 @@ fn received_chunks_form_a_durable_snapshot() {
     assert_eq!((received.id(), received.meta()), (file.id(), &meta(9)));
     assert_eq!(store.newest().unwrap().meta(), &meta(3), "not before it is adopted");
     store.adopt(received).unwrap();
-    disk.crash_machine_keeping(Keep::Nothing);
+    disk.crash_machine_keeping(KeepUnsynced::Nothing);
     let process = disk.process();
     let found = SnapshotStore::open(Arc::clone(&process), &directory(), GROUP).unwrap().newest().unwrap();
     assert_eq!((found.id(), found.meta()), (file.id(), &meta(9)));
@@ -83,7 +83,7 @@ fn receive_resumes_even_after_restart() {
 #[test]
 fn chunks_torn_by_crash_are_received_again() {
     let (file, bytes) = sent();
-    for keep in (0..40).map(|n| Keep::Bits(0x9e37_79b9_7f4a_7c15_u64.wrapping_mul(n))) {
+    for keep in (0..40).map(|n| KeepUnsynced::Bits(0x9e37_79b9_7f4a_7c15_u64.wrapping_mul(n))) {
         let disk = SimDisk::new(1);
         let process = disk.process();
         let store = SnapshotStore::open(Arc::clone(&process), &directory(), GROUP).unwrap();
@@ -114,7 +114,7 @@ fn failed_sync_restarts_the_receive() {
     let again = store.receive(file.id()).unwrap();
     assert_eq!(again.received(), 0);
     store.adopt(receive_rest(again, &bytes)).unwrap();
-    disk.crash_machine_keeping(Keep::Nothing);
+    disk.crash_machine_keeping(KeepUnsynced::Nothing);
     assert!(body(&open(&disk).unwrap().newest().unwrap()).unwrap() == state(9, 3 << 20));
 }
 

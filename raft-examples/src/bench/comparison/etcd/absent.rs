@@ -1,14 +1,14 @@
 //! Replaces the cluster of etcd in a build without a client for it.
 
-use super::super::super::options::{Peer, RaftBench};
+use super::super::super::options::{ComparedSystem, RaftBench};
 use super::super::super::result_row::Row;
 use super::BenchError;
 
 /// Returns the error that this build does not support etcd.
 pub(super) fn require_available(_: &RaftBench) -> Result<(), BenchError> {
-    Err(BenchError::PeerNotBuilt { peer: Peer::Etcd.name() })
+    Err(BenchError::PeerNotBuilt { peer: ComparedSystem::Etcd.name() })
 }
 
 pub(super) async fn measure(_: &RaftBench, _: usize, _: usize) -> Result<Row, BenchError> {
-    Err(BenchError::PeerNotBuilt { peer: Peer::Etcd.name() })
+    Err(BenchError::PeerNotBuilt { peer: ComparedSystem::Etcd.name() })
 }

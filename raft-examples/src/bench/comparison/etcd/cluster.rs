@@ -12,7 +12,7 @@ use tokio::time::sleep;
 use super::super::super::cluster::SLOW_TIMING;
 use super::super::super::disk_latency::DiskLatencies;
 use super::super::super::load;
-use super::super::super::options::{Peer, RaftBench, Threads};
+use super::super::super::options::{ComparedSystem, RaftBench, ThreadLayout};
 use super::super::super::process_cluster::ChildGuard;
 use super::super::super::resource_usage::{MemoryUsage, ResourceMeter};
 use super::super::super::result_row::{MeasuredSystem, Row};
@@ -54,9 +54,9 @@ pub(super) async fn measure(options: &RaftBench, clients: usize, connections: us
     let EtcdCluster { running, directory, .. } = members;
     drop(running);
     let disk = DiskLatencies::measure(directory.path(), options.nodes())?;
-    let (name, connections) = (Peer::Etcd.name(), Some(connections));
+    let (name, connections) = (ComparedSystem::Etcd.name(), Some(connections));
     let system =
-        MeasuredSystem { name, threads: Threads::Processes, workers: None, through: Some("grpc"), connections };
+        MeasuredSystem { name, threads: ThreadLayout::Processes, workers: None, through: Some("grpc"), connections };
     Ok(Row::new(options, system, clients, &result, memory, Some(disk)))
 }
 
@@ -137,7 +137,7 @@ fn is_leader(status: &Value) -> bool {
 }
 
 fn etcd_error(reason: String) -> BenchError {
-    BenchError::Peer { peer: Peer::Etcd.name(), reason }
+    BenchError::Peer { peer: ComparedSystem::Etcd.name(), reason }
 }
 
 #[cfg(test)]
