@@ -12,7 +12,7 @@ use std::process::{Command, ExitCode};
 use bytes::Bytes;
 use raft_actor::consensus::{
     AppendEntries, Commands, Configuration, Effect, Effects, Entries, Entry, GroupId, HardState, Input, Log, LogIndex,
-    LogPosition, LogWrite, Message, NodeId, Payload, ProposalId, Raft, Role, Round, Settings, Start, Term, Time,
+    LogPosition, LogWrite, Message, NodeId, Payload, ProposalId, Raft, Role, Round, Settings, StartState, Term, Time,
 };
 use raft_actor::envelope::{Body, Envelope, codec};
 use raft_actor::log_storage::{GroupWrite, LogStorage, Wal, WalOptions};
@@ -41,7 +41,7 @@ impl Cluster {
         let ids = [1, 2, 3].map(NodeId::from);
         let members = ids.map(|id| {
             let voters = ids.map(|voter| (voter, String::new()));
-            let raft = Raft::new(Start {
+            let raft = Raft::new(StartState {
                 id,
                 settings: Settings::default(),
                 hard_state: HardState::default(),

@@ -153,9 +153,12 @@ pub use host::{DiskCheckError, GroupError, GroupOptions, HostBuilder, NodeThread
 pub use latency::{Latencies, Latency};
 pub use local_cluster::{LocalCluster, LocalClusterBuilder};
 pub use raft_actor_core as consensus;
+#[doc(hidden)]
+#[allow(deprecated, reason = "the former names stay available at this path")]
+pub use raft_actor_core::{Absence, LeaseChange, LeaseReads, Membership, Shortfall};
 pub use raft_actor_core::{
-    Absence, ELECTION_PRIORITY_MAX, GroupId, InvalidMembership, LEASE_DRIFT_PERCENT_MAX, LeaseChange, LeaseReads,
-    LogIndex, LogPosition, Membership, NodeId, Role, Settings, Shortfall, Term,
+    AbsenceReason, DesiredMembership, ELECTION_PRIORITY_MAX, GroupId, InvalidMembership, LEASE_DRIFT_PERCENT_MAX,
+    LeaseReadSettings, LeaseReadsChange, LogIndex, LogPosition, NodeId, QuorumShortfall, Role, Settings, Term,
 };
 pub use state_machine::{
     ApplyContext, MachineError, OnDisk, QueryContext, Records, Snapshot, SnapshotError, Stamped, StateMachine, View,

@@ -200,13 +200,13 @@ impl<S: StateMachine> LocalCluster<S> {
     /// Fails for the same reasons as [`HostBuilder::start`](crate::HostBuilder::start).
     ///
     /// ```
-    /// use raft_actor::Membership;
+    /// use raft_actor::DesiredMembership;
     /// # include!(concat!(env!("CARGO_MANIFEST_DIR"), "/src/handle/doc_counter.rs"));
     /// # #[actix_rt::main]
     /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
     /// let mut cluster = LocalCluster::<Counter>::start(3).await?;
     /// cluster.join(4).await?;
-    /// cluster.node(1).change_membership(Membership::of_voters([1, 2, 3, 4]).address(4, "local:4")).await?;
+    /// cluster.node(1).change_membership(DesiredMembership::of_voters([1, 2, 3, 4]).address(4, "local:4")).await?;
     /// assert_eq!(cluster.node(4).write(5).await?, 5);
     /// # Ok(())
     /// # }

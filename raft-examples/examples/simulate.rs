@@ -6,7 +6,7 @@ use std::collections::HashSet;
 use std::time::Duration;
 
 use raft_actor::{ApplyContext, StateMachine};
-use raft_simulator::{Chance, Failure, Faults, Report, Request, SimCluster};
+use raft_simulator::{Failure, Faults, Report, Request, SimCluster, SimRng};
 use serde::{Deserialize, Serialize};
 
 /// The state machine: a set of waiting jobs. The command `Take` removes one of them. With `BY_ORDER`, every server
@@ -51,12 +51,12 @@ impl<const BY_ORDER: bool> StateMachine for Jobs<BY_ORDER> {
 
 /// Simulates three servers and six clients for five seconds, with every kind of fault.
 fn simulate<const BY_ORDER: bool>(seed: u64) -> Result<Report, Box<Failure>> {
-    let ask = |_client: usize, chance: &mut Chance| match chance.between(0..=5) {
+    let ask = |_client: usize, chance: &mut SimRng| match chance.between(0..=5) {
         0 => Request::Read(()),
         1 | 2 => Request::Write(Command::Take),
         _ => Request::Write(Command::Add { job: chance.between(0..=9_999) as u32 }),
     };
-    let cluster = SimCluster::<Jobs<BY_ORDER>>::of(3).faults(Faults::all()).lasting(Duration::from_secs(5));
+    let cluster = SimCluster::<Jobs<BY_ORDER>>::of(3).faults(Faults::all()).fault_duration(Duration::from_secs(5));
     // Do not compare the servers' saved states: a HashSet is saved in any order, so equal sets may have different
     // bytes.
     cluster.compare_states(false).run(seed, ask)

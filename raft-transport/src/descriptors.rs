@@ -1,12 +1,12 @@
 //! Manages file descriptors. All parts of a process share one limit, and a node needs some descriptors whatever its
 //! clients do.
 //!
-//! A server in the same process as a node checks the [`Supply`] after accepting each connection:
+//! A server in the same process as a node checks the [`DescriptorAvailability`] after accepting each connection:
 //!
 //! ```
 //! use std::net::{TcpListener, TcpStream};
 //!
-//! use raft_transport::descriptors::{self, Supply};
+//! use raft_transport::descriptors::{self, DescriptorAvailability};
 //!
 //! # fn main() -> std::io::Result<()> {
 //! descriptors::raise_limit()?;
@@ -14,9 +14,9 @@
 //! let _client = TcpStream::connect(listener.local_addr()?)?;
 //! let (connection, _) = listener.accept()?;
 //! match descriptors::supply(&connection) {
-//!     Supply::Ample => {}                 // serve it
-//!     Supply::Scarce => {}                // answer that the server is overloaded, and close it
-//!     Supply::Exhausted => return Ok(()), // close it at once
+//!     DescriptorAvailability::Ample => {}                 // serve it
+//!     DescriptorAvailability::Scarce => {}                // answer that the server is overloaded, and close it
+//!     DescriptorAvailability::Exhausted => return Ok(()), // close it at once
 //! }
 //! # Ok(())
 //! # }
@@ -34,7 +34,7 @@ pub use unlimited::{raise_limit, supply};
 
 /// How many file descriptors a process has left.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Supply {
+pub enum DescriptorAvailability {
     /// More file descriptors are left than the number that is reserved for the node.
     Ample,
     /// Clients have begun to use the file descriptors that are reserved for the node. Answer that the server is
@@ -43,3 +43,7 @@ pub enum Supply {
     /// Half of the file descriptors that are reserved for the node are in use. Close the connection at once.
     Exhausted,
 }
+
+// Former names, so that programs written against earlier releases still compile.
+#[doc(hidden)]
+pub use self::DescriptorAvailability as Supply;

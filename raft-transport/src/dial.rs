@@ -58,7 +58,7 @@ impl Dialer {
         DialAttempts {
             dialer: self,
             connect_timeout,
-            waiting: addresses.into_iter().map(Candidate::new).collect(),
+            waiting: addresses.into_iter().map(CandidateAddress::new).collect(),
             tried: Vec::new(),
             running: FuturesUnordered::new(),
             next_at: Instant::now(),
@@ -82,14 +82,14 @@ impl fmt::Debug for Dialer {
 
 /// An address to try.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Candidate {
+pub(crate) struct CandidateAddress {
     /// The address as the caller wrote it.
     given: String,
     /// The IP address and port. `None` until the name was looked up.
     pub(crate) address: Option<SocketAddr>,
 }
 
-impl Candidate {
+impl CandidateAddress {
     pub(crate) fn new(given: String) -> Self {
         Self { address: given.parse().ok(), given }
     }
@@ -109,7 +109,7 @@ impl Candidate {
     }
 }
 
-impl fmt::Display for Candidate {
+impl fmt::Display for CandidateAddress {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.address {
             Some(address) if address.to_string() != self.given => write!(f, "{} ({address})", self.given),
@@ -131,15 +131,15 @@ pub(crate) enum DialError {
 
 /// The result of a look-up or of an attempt to connect.
 enum DialEvent {
-    Found(Candidate, Result<Vec<SocketAddr>, DialError>),
-    Opened(Candidate, Result<TcpStream, DialError>),
+    Found(CandidateAddress, Result<Vec<SocketAddr>, DialError>),
+    Opened(CandidateAddress, Result<TcpStream, DialError>),
 }
 
 /// The attempts to connect to one node. Dropping it cancels those in progress.
 pub(crate) struct DialAttempts<'a> {
     dialer: &'a Dialer,
     connect_timeout: Duration,
-    waiting: VecDeque<Candidate>,
+    waiting: VecDeque<CandidateAddress>,
     tried: Vec<SocketAddr>,
     running: FuturesUnordered<BoxFuture<'a, DialEvent>>,
     /// When to try the next address in parallel.
@@ -148,7 +148,7 @@ pub(crate) struct DialAttempts<'a> {
 
 impl DialAttempts<'_> {
     /// Returns the next address that has answered or failed, or `None` if all have.
-    pub(crate) async fn next(&mut self) -> Option<(Candidate, Result<TcpStream, DialError>)> {
+    pub(crate) async fn next(&mut self) -> Option<(CandidateAddress, Result<TcpStream, DialError>)> {
         loop {
             if self.running.is_empty() {
                 self.try_next_address();
@@ -166,9 +166,9 @@ impl DialAttempts<'_> {
                 }
             };
             match step {
-                DialEvent::Found(Candidate { given, .. }, Ok(addresses)) => {
+                DialEvent::Found(CandidateAddress { given, .. }, Ok(addresses)) => {
                     for address in interleave_ip_versions(addresses).into_iter().rev() {
-                        self.waiting.push_front(Candidate { given: given.clone(), address: Some(address) });
+                        self.waiting.push_front(CandidateAddress { given: given.clone(), address: Some(address) });
                     }
                     self.try_next_address();
                 }

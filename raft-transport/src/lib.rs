@@ -29,4 +29,8 @@ pub use client::RemoteClient;
 pub use raft_actor::transport::{LocalNetwork, LocalTransport};
 #[cfg(feature = "sim")]
 pub use raft_simulator as sim;
-pub use tcp::{Count, Tcp, TcpCounters, TcpOptions};
+pub use tcp::{Tcp, TcpCounterKind, TcpCounters, TcpOptions};
+
+// The former name.
+#[doc(hidden)]
+pub use tcp::Count;

@@ -3,22 +3,22 @@
 use std::collections::BTreeMap;
 
 use raft_actor::transport::Transport;
-use raft_actor::{Membership, RaftHandle, Status};
-use raft_transport::{Count, Tcp, TcpCounters};
+use raft_actor::{DesiredMembership, RaftHandle, Status};
+use raft_transport::{Tcp, TcpCounterKind, TcpCounters};
 
 #[path = "remote_client/sum_hosts.rs"]
 mod sum_hosts;
 
-use sum_hosts::{Sum, bind_three, host_builder};
+use sum_hosts::{SumMachine, bind_three, host_builder};
 
-type TestCluster = BTreeMap<u64, (RaftHandle<Sum>, std::sync::Arc<TcpCounters>)>;
+type TestCluster = BTreeMap<u64, (RaftHandle<SumMachine>, std::sync::Arc<TcpCounters>)>;
 
 async fn start_three() -> TestCluster {
     let (transports, peers) = bind_three();
     let mut hosts = TestCluster::new();
     for (id, tcp) in transports {
         let counters = tcp.counters();
-        let host = host_builder(id, tcp).in_memory().peers(peers.clone()).start(Sum::default()).await.unwrap();
+        let host = host_builder(id, tcp).in_memory().peers(peers.clone()).start(SumMachine::default()).await.unwrap();
         hosts.insert(id, (host, counters));
     }
     hosts
@@ -40,7 +40,7 @@ async fn three_hosts_each_take_writes_and_reads() {
     assert_eq!(answers.len(), 1000);
     for (raft, counters) in hosts.values() {
         assert_eq!(raft.read(()).await.unwrap(), 1003);
-        assert_eq!(counters.get(Count::IgnoredMalformed) + counters.get(Count::DroppedUnsendable), 0);
+        assert_eq!(counters.get(TcpCounterKind::IgnoredMalformed) + counters.get(TcpCounterKind::DroppedUnsendable), 0);
     }
     shut_down(&hosts).await;
 }
@@ -75,18 +75,18 @@ async fn joiner_is_reached_by_address_in_configuration() {
     let tcp = Tcp::bind("127.0.0.1:0").unwrap();
     let (address, counters) = (tcp.address(), tcp.counters());
     let builder = host_builder(4, tcp).in_memory().join();
-    hosts.insert(4, (builder.start(Sum::default()).await.unwrap(), counters));
+    hosts.insert(4, (builder.start(SumMachine::default()).await.unwrap(), counters));
 
     let patience = std::time::Duration::from_secs(60);
     hosts[&1].0.write(1).await.unwrap();
     let admin = hosts[&2].0.admin().with_timeout(patience);
-    admin.change_membership(Membership::of_voters([1, 2, 3, 4]).address(4, address)).await.unwrap();
+    admin.change_membership(DesiredMembership::of_voters([1, 2, 3, 4]).address(4, address)).await.unwrap();
     let joined = hosts[&4].0.with_timeout(patience);
     assert_eq!(joined.write(1).await.unwrap(), 2);
 
     // The new host can also form a cluster with only one other host. Then each of them must know the address of the
     // other.
-    admin.change_membership(Membership::of_voters([3, 4])).await.unwrap();
+    admin.change_membership(DesiredMembership::of_voters([3, 4])).await.unwrap();
     for gone in [1, 2] {
         hosts.remove(&gone).unwrap().0.shutdown().await;
     }

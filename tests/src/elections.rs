@@ -13,7 +13,7 @@ mod summary;
 mod tests;
 
 pub use command::{main, measure};
-pub use experiment::{Experiment, Graph, Variant};
+pub use experiment::{ElectionRules, Experiment, Figure16Graph};
 pub use failover_trial::{CAP, NetworkDelays, trial};
 pub use options::Options;
 pub use summary::Summary;

@@ -21,7 +21,7 @@ mod workspace_copy;
 pub use command::main;
 pub use mutation_list::{ListError, Mutation, Replacement, StaleMutation, disabled_self_checks, mutations, parse};
 pub use options::Options;
-pub use report::Row;
+pub use report::MutationResult;
 pub use seed_search::{Outcome, SearchLimits};
 pub use workspace_copy::{WorkspaceCopy, WorkspaceCopyError};
 

@@ -13,11 +13,11 @@ mod statistics;
 mod stopwatch;
 
 pub use command::{main, main_with};
-pub use event_recording::Recording;
+pub use event_recording::EventLogFile;
 pub use options::{Options, SeedRange};
 pub use run_config::{Machine, RunConfig};
 pub use seed_range::run_all;
 pub use shrink::{ShrinkLimits, SmallestRun, shrink};
 pub use single_run::{RunFailure, RunResult, attempt, attempt_recorded};
-pub use statistics::Totals;
+pub use statistics::RunStatistics;
 pub use stopwatch::RunTime;

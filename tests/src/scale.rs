@@ -15,8 +15,8 @@ mod round_trips;
 mod tests;
 
 pub use command::main;
-pub use group_cost_model::{Fleet, MeasuredRates, measure};
+pub use group_cost_model::{FleetWorkload, MeasuredRates, measure};
 pub use latency_model::{Deployment, Operation};
 pub use latency_simulation::simulate;
-pub use options::{GroupsOptions, Options, RegionsOptions, Topic};
-pub use round_trips::RoundTrips;
+pub use options::{GroupsOptions, Options, RegionsOptions, ScaleSubcommand};
+pub use round_trips::RoundTripTimes;

@@ -14,7 +14,7 @@ use raft_actor::transport::Transport;
 use raft_actor::{ApplyContext, RaftHandle, RaftHost, Settings, Snapshot, StateMachine};
 use raft_tests::length::scaled;
 use raft_tests::proxy::ProxyMesh;
-use raft_transport::{Count, Tcp, TcpCounters, TcpOptions};
+use raft_transport::{Tcp, TcpCounterKind, TcpCounters, TcpOptions};
 use tempfile::TempDir;
 
 /// Default size of the state.
@@ -183,8 +183,8 @@ async fn large_snapshot_transfers_in_bounded_memory() {
     let before = take_peak_memory_mib();
     let tcp = Tcp::bind(cluster.addresses[behind]).expect("its port");
     hosts[behind] = cluster.start_host(behind, tcp).await;
-    let received = || hosts[behind].counters.get(Count::BulkBytesIn);
-    let heartbeats = || hosts[behind].counters.get(Count::MessagesIn);
+    let received = || hosts[behind].counters.get(TcpCounterKind::BulkBytesIn);
+    let heartbeats = || hosts[behind].counters.get(TcpCounterKind::MessagesIn);
     // Break the links twice during the transfer: within the first third and within the second.
     for third in 1..=2 {
         let (bytes, beats) = (received(), heartbeats());
@@ -202,7 +202,7 @@ async fn large_snapshot_transfers_in_bounded_memory() {
     let peak = take_peak_memory_mib();
 
     assert!(received() < (mib << 20) / 4 * 5, "{} bytes were sent for {mib} MiB", received());
-    assert_eq!(hosts[leader].counters.get(Count::BulkDisconnected), 2, "it was resumed twice");
+    assert_eq!(hosts[leader].counters.get(TcpCounterKind::BulkDisconnected), 2, "it was resumed twice");
     let queued = hosts[leader].counters.bulk_queue_bytes_peak();
     assert!(queued <= 2 << 20, "{queued} bytes of it waited for the network");
     for host in &hosts {

@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use crate::{Configuration, Membership, NodeId, Time};
+use crate::{Configuration, DesiredMembership, NodeId, Time};
 
 /// Minimum time between two configurations that record new addresses, so that a member whose address changes all the
 /// time does not fill the log.
@@ -46,7 +46,11 @@ impl MovedMembers {
 
     /// Returns the current membership with the members' new addresses, if it is time to write any to the log. A change
     /// that waits for future voters goes on. `configuration` must be the latest one, and not joint.
-    pub(crate) fn next_membership_to_record(&mut self, configuration: &Configuration, now: Time) -> Option<Membership> {
+    pub(crate) fn next_membership_to_record(
+        &mut self,
+        configuration: &Configuration,
+        now: Time,
+    ) -> Option<DesiredMembership> {
         let Configuration { learners, addresses, wish, .. } = configuration;
         let (voters, learners) = (configuration.next_voters(), wish.as_ref().map_or(learners, |wish| &wish.learners));
         self.moved.retain(|id, server| addresses.get(id).is_some_and(|recorded| server.left.contains(recorded)));
@@ -54,7 +58,7 @@ impl MovedMembers {
             return None;
         }
         self.recorded_at = Some(now);
-        let same = Membership::of_voters(voters.iter().copied()).learners(learners.iter().copied());
+        let same = DesiredMembership::of_voters(voters.iter().copied()).learners(learners.iter().copied());
         Some(self.moved.values().fold(same, |membership, server| membership.address(server.id, &server.address)))
     }
 }
@@ -74,11 +78,9 @@ mod tests {
 
     fn recorded_addresses(moves: &mut MovedMembers, configuration: &Configuration, seconds: u64) -> Vec<(u64, String)> {
         let membership = moves.next_membership_to_record(configuration, Time::from_millis(seconds * 1_000));
-        assert!(
-            membership
-                .as_ref()
-                .is_none_or(|same| configuration.leads_to(&Membership { addresses: BTreeMap::new(), ..same.clone() }))
-        );
+        assert!(membership.as_ref().is_none_or(|same| {
+            configuration.leads_to(&DesiredMembership { addresses: BTreeMap::new(), ..same.clone() })
+        }));
         membership.into_iter().flat_map(|same| same.addresses).map(|(id, address)| (id.get(), address)).collect()
     }
 

@@ -31,8 +31,8 @@ use std::time::Duration;
 
 use crate::address_changes::MovedMembers;
 use crate::{
-    ChangeOrigin, Configuration, LogIndex, Membership, MovedServer, NodeId, Presence, PresenceCheck, Raft, Role,
-    Settings, TargetMembership, Term, Time,
+    ChangeOrigin, Configuration, DesiredMembership, LogIndex, MovedServer, NodeId, PresenceCheck, PresenceFindings,
+    Raft, Role, Settings, TargetMembership, Term, Time,
 };
 use promotion_attempts::{PromotionAttempts, STALL_TIMEOUT_MAX, STALL_TIMEOUT_MIN};
 
@@ -48,7 +48,7 @@ const VOTERS_MAX: usize = 7;
 const FORMER_VOTERS_MAX: usize = 64;
 
 /// What a leader may change without an operator. By default, only the addresses of members that have
-/// [moved](Autopilot::moved).
+/// [moved](Autopilot::record_moved_server).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct AutopilotRules {
     /// Whether servers that wait to be added become voters, or learners if there are seven voters already. If so, a
@@ -80,7 +80,7 @@ pub struct Autopilot {
     absences: BTreeMap<NodeId, Duration>,
     /// The check of the members that began at the last look, and what the one before it has found.
     check: Option<PresenceCheck>,
-    presence: Presence,
+    presence: PresenceFindings,
     attempts: PromotionAttempts,
     /// The voters that were removed without a replacement. If such a server waits again, it has a new disk.
     former_voters: BTreeSet<NodeId>,
@@ -98,7 +98,7 @@ impl Autopilot {
             looked_at: Time::ZERO,
             absences: BTreeMap::new(),
             check: None,
-            presence: Presence::default(),
+            presence: PresenceFindings::default(),
             attempts: PromotionAttempts::default(),
             former_voters: BTreeSet::new(),
             followed: LogIndex::ZERO,
@@ -108,7 +108,7 @@ impl Autopilot {
 
     /// Records that this server is connected to a member at a new address. A leader writes that address to the log
     /// whatever its rules are, at most once a minute.
-    pub fn moved(&mut self, server: MovedServer) {
+    pub fn record_moved_server(&mut self, server: MovedServer) {
         self.moves.insert(server);
     }
 
@@ -161,7 +161,7 @@ impl Autopilot {
 
     /// Returns the membership that this leader should change to now, if any. `waiting` are the servers that wait to be
     /// added. Request it with the origin [`ChangeOrigin::Automatic`].
-    pub fn poll(&mut self, raft: &Raft, waiting: &[WaitingServer], now: Time) -> Option<Membership> {
+    pub fn poll(&mut self, raft: &Raft, waiting: &[WaitingServer], now: Time) -> Option<DesiredMembership> {
         self.follow(raft);
         if !self.update_timers(raft, now) {
             return None;
@@ -192,7 +192,7 @@ impl Autopilot {
             return false;
         };
         // While the group is quiescent, the hosts of its members show that they are alive.
-        self.presence = if raft.is_quiescent() { Presence::default() } else { presence };
+        self.presence = if raft.is_quiescent() { PresenceFindings::default() } else { presence };
         let passed = now.since(since).min(check_interval(raft.settings()) * 2);
         let before = std::mem::take(&mut self.absences);
         for (id, peer) in raft.peers() {
@@ -213,7 +213,7 @@ impl Autopilot {
     }
 
     /// Returns the membership to change to next, if any. No other change may be in progress.
-    fn next_change(&self, configuration: &Configuration, waiting: &[WaitingServer]) -> Option<Membership> {
+    fn next_change(&self, configuration: &Configuration, waiting: &[WaitingServer]) -> Option<DesiredMembership> {
         let mut spares: Vec<&WaitingServer> =
             waiting.iter().filter(|server| !configuration.is_member(server.id)).collect();
         spares.retain(|server| self.attempts.is_due(server.id));
@@ -232,7 +232,7 @@ impl Autopilot {
         configuration: &Configuration,
         waiting: &[WaitingServer],
         spare: Option<&WaitingServer>,
-    ) -> Option<Membership> {
+    ) -> Option<DesiredMembership> {
         let is_lost = |id: &&NodeId| self.can_restore_vote(**id, waiting) && self.silent_for(**id) >= DISK_LOST_AFTER;
         let (mut next, leaving) = match configuration.voters.iter().find(is_lost) {
             // The server with the new disk keeps waiting, and is added by the first check after the removal.
@@ -243,7 +243,7 @@ impl Autopilot {
         self.change_if_safe(configuration, next)
     }
 
-    fn change_adding_server(&self, configuration: &Configuration, server: &WaitingServer) -> Option<Membership> {
+    fn change_adding_server(&self, configuration: &Configuration, server: &WaitingServer) -> Option<DesiredMembership> {
         let is_silent = |id: &NodeId| !self.silent_for(*id).is_zero();
         if !self.rules.adds_servers
             || (self.rules.replaces_after.is_some() && configuration.voters.iter().any(is_silent))
@@ -260,7 +260,7 @@ impl Autopilot {
         (answering > configuration.voters.len() / 2).then_some(next)
     }
 
-    fn change_if_safe(&self, configuration: &Configuration, next: Membership) -> Option<Membership> {
+    fn change_if_safe(&self, configuration: &Configuration, next: DesiredMembership) -> Option<DesiredMembership> {
         let outcome = self.presence.allows_change(configuration, &next.voters, ChangeOrigin::Automatic);
         (outcome == Some(Ok(()))).then_some(next)
     }
@@ -284,7 +284,7 @@ impl Autopilot {
         configuration: &Configuration,
         wish: &TargetMembership,
         waiting: &[WaitingServer],
-    ) -> Option<Membership> {
+    ) -> Option<DesiredMembership> {
         let is_automatic = configuration.awaits_automatic_voters();
         let future: Vec<NodeId> = configuration.future_voters().collect();
         if is_automatic && configuration.voters.difference(&wish.voters).any(|id| self.silent_for(*id).is_zero()) {
@@ -310,27 +310,31 @@ impl Autopilot {
             wish.voters.is_superset(&configuration.voters) && self.former_voters.is_disjoint(&wish.voters);
         let gone = self.voter_to_replace(configuration, waiting).filter(|_| is_automatic && is_addition)?;
         let voters = wish.voters.iter().copied().filter(|id| *id != gone);
-        self.change_if_safe(configuration, Membership::of_voters(voters).learners(wish.learners.iter().copied()))
+        self.change_if_safe(configuration, DesiredMembership::of_voters(voters).learners(wish.learners.iter().copied()))
     }
 }
 
-fn members_of(configuration: &Configuration) -> Membership {
-    Membership::of_voters(configuration.voters.iter().copied()).learners(configuration.learners.iter().copied())
+fn members_of(configuration: &Configuration) -> DesiredMembership {
+    DesiredMembership::of_voters(configuration.voters.iter().copied()).learners(configuration.learners.iter().copied())
 }
 
-fn with_voter(configuration: &Configuration, server: &WaitingServer) -> Membership {
+fn with_voter(configuration: &Configuration, server: &WaitingServer) -> DesiredMembership {
     let mut next = members_of(configuration).address(server.id, &server.address);
     next.voters.insert(server.id);
     next
 }
 
 /// Returns the membership without some future voters. Current voters that they were to replace keep their votes.
-fn without_future_voters(configuration: &Configuration, wish: &TargetMembership, dropped: &[NodeId]) -> Membership {
+fn without_future_voters(
+    configuration: &Configuration,
+    wish: &TargetMembership,
+    dropped: &[NodeId],
+) -> DesiredMembership {
     let Configuration { voters, learners, .. } = configuration;
     let (voters, learners) =
         if wish.voters.is_superset(voters) { (&wish.voters, &wish.learners) } else { (voters, learners) };
     let rest = |ids: &BTreeSet<NodeId>| ids.iter().copied().filter(|id| !dropped.contains(id)).collect::<Vec<_>>();
-    Membership::of_voters(rest(voters)).learners(rest(learners))
+    DesiredMembership::of_voters(rest(voters)).learners(rest(learners))
 }
 
 /// Returns the time between two checks of the membership. In that time, the leader hears from every member that

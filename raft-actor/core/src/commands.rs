@@ -236,7 +236,7 @@ impl CommandPacker {
     const PIECE_BYTES_MAX: usize = 16 * 1024;
 
     /// Returns a packer that can take `commands` commands with a total of `bytes` bytes without another allocation.
-    pub fn with_room(commands: usize, bytes: usize) -> Self {
+    pub fn with_capacity(commands: usize, bytes: usize) -> Self {
         Self { bytes: BytesMut::with_capacity(bytes), ends: Vec::with_capacity(commands), ..Self::default() }
     }
 

@@ -12,9 +12,9 @@ use crate::quorum::Quorum;
 use crate::role::FollowerEntryLosses;
 use crate::snapshot_install::SnapshotInstall;
 use crate::{
-    AppendEntriesReply, AppendOutcome, Configuration, DamageId, Effects, Entries, HardState, Ignored, IgnoredCounts,
-    Log, LogIndex, LogPosition, LogWrite, Message, NodeId, RepairTarget, Round, Settings, SnapshotMeta, Start, Term,
-    Time, TransferOutcome, commit, election, leader_eligibility, log_repair,
+    AppendEntriesReply, AppendOutcome, Configuration, DamageId, Effects, Entries, HardState, IgnoreReason,
+    IgnoredCounts, Log, LogIndex, LogPosition, LogWrite, Message, NodeId, RepairTarget, Round, Settings, SnapshotMeta,
+    StartState, Term, Time, TransferOutcome, commit, election, leader_eligibility, log_repair,
 };
 
 /// The state of a member that outlives its roles.
@@ -84,7 +84,7 @@ pub(crate) struct CommonState {
 }
 
 impl CommonState {
-    pub(crate) fn new(mut start: Start) -> Self {
+    pub(crate) fn new(mut start: StartState) -> Self {
         if let Some(snapshot) = &start.snapshot {
             start.log.adopt_snapshot_configuration(snapshot);
         }
@@ -330,7 +330,7 @@ impl CommonState {
 
     /// Returns whether no lease can rely on this member any more, because it has not heard a leader for long. This
     /// holds even if the member has lost the entry that allows leases.
-    fn is_unbound(&self) -> bool {
+    fn is_free_of_lease_promises(&self) -> bool {
         self.now.since(self.promised_at) >= self.settings.election_timeout_min()
     }
 
@@ -355,7 +355,7 @@ impl CommonState {
             may_vote: self.has_suffrage()
                 && !self.quorum.is_empty()
                 && !self.is_storage_stuck()
-                && log_repair::may_vote(self.damage(), self.acked_upper_bound(), self.is_unbound()),
+                && log_repair::may_vote(self.damage(), self.acked_upper_bound(), self.is_free_of_lease_promises()),
             leader_alive,
         }
     }
@@ -516,7 +516,7 @@ impl CommonState {
         self.send(to, Message::AppendEntriesReply(reply), effects);
     }
 
-    pub(crate) fn count_ignored(&mut self, reason: Ignored) {
+    pub(crate) fn count_ignored(&mut self, reason: IgnoreReason) {
         self.ignored.add(reason);
     }
 }

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-use crate::{DirectoryId, LeaseChange, LeaseReads, Membership, NodeId};
+use crate::{DesiredMembership, DirectoryId, LeaseReadSettings, LeaseReadsChange, NodeId};
 
 /// The members of a cluster (§6, dissertation chapter 4).
 ///
@@ -35,7 +35,7 @@ pub struct Configuration {
     pub wish: Option<TargetMembership>,
     /// Set if leaders may answer reads by a lease, with the values that the lease relies on (dissertation 6.4.1).
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub lease_reads: Option<LeaseReads>,
+    pub lease_reads: Option<LeaseReadSettings>,
 }
 
 /// The membership that a configuration is waiting to change to (dissertation 4.2.1). It is part of the configuration,
@@ -62,7 +62,7 @@ impl Configuration {
 
     /// Returns this configuration with lease reads switched on, or off.
     #[must_use]
-    pub fn with_lease_reads(self, lease_reads: impl Into<Option<LeaseReads>>) -> Self {
+    pub fn with_lease_reads(self, lease_reads: impl Into<Option<LeaseReadSettings>>) -> Self {
         Self { lease_reads: lease_reads.into(), ..self }
     }
 
@@ -88,7 +88,7 @@ impl Configuration {
     }
 
     /// Returns the members that have got their places: all but the future voters, whose addition may be called off.
-    pub fn placed_members(&self) -> BTreeSet<NodeId> {
+    pub fn members_except_future_voters(&self) -> BTreeSet<NodeId> {
         let mut placed = self.members();
         placed.retain(|member| self.future_voters().all(|future| future != *member));
         placed
@@ -103,16 +103,16 @@ impl Configuration {
 
     /// Returns whether the membership change in progress leads to `wanted`. If no change is in progress, returns
     /// whether `wanted` is the current membership.
-    pub fn leads_to(&self, wanted: &Membership) -> bool {
+    pub fn leads_to(&self, wanted: &DesiredMembership) -> bool {
         let (voters, learners) = match &self.wish {
             Some(wish) => (&wish.voters, &wish.learners),
             None => (&self.voters, &self.learners),
         };
         let is_member = |id: &NodeId| voters.contains(id) || learners.contains(id);
         let is_lease_as_wanted = match wanted.lease_reads {
-            LeaseChange::Keep => true,
-            LeaseChange::Off => self.lease_reads.is_none(),
-            LeaseChange::On(lease_reads) => self.lease_reads == Some(lease_reads),
+            LeaseReadsChange::Keep => true,
+            LeaseReadsChange::Off => self.lease_reads.is_none(),
+            LeaseReadsChange::On(lease_reads) => self.lease_reads == Some(lease_reads),
         };
         let mut addresses = wanted.addresses.iter().filter(|(id, _)| is_member(id));
         (voters, learners) == (&wanted.voters, &wanted.learners)

@@ -27,7 +27,7 @@
 //! `relief` of `raft-actor` decides how a member gets space back.
 
 use crate::common_state::CommonState;
-use crate::{Effects, Entries, LogIndex, Message, NodeId, PreVoteReply, Run, Term};
+use crate::{Effects, Entries, LogIndex, Message, NodeId, PreVoteReply, SameTermRun, Term};
 
 /// How much space the storage of a member has for more entries; see [`Raft::set_disk_space`](crate::Raft::set_disk_space).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
@@ -99,7 +99,7 @@ impl CommonState {
         }
         // If the entries are stored already, they need no space.
         let is_new = entries.last_position().is_some_and(|last| !self.log().contains(last));
-        if !is_new || !entries.runs().any(|run| matches!(run, Run::Commands(..))) {
+        if !is_new || !entries.runs().any(|run| matches!(run, SameTermRun::Commands(..))) {
             return false;
         }
         if entries.first_index().is_some_and(|first| self.space.is_needed(self.term(), first)) {

@@ -30,7 +30,7 @@ pub enum Effect {
         message: Message,
     },
     /// Read these entries from the log and send them to a peer.
-    Replicate(ReplicationOrder),
+    Replicate(SendEntriesOrder),
     /// Pass the committed entries up to and including `through` to the state machine, then report that with
     /// [`Input::Applied`](crate::Input::Applied). These entries are durable on this member.
     Apply {
@@ -42,7 +42,7 @@ pub enum Effect {
     /// [`Input::SnapshotFailed`](crate::Input::SnapshotFailed). The state machine goes on applying entries meanwhile.
     TakeSnapshot,
     /// Send a peer the newest snapshot.
-    SendSnapshot(SnapshotOrder),
+    SendSnapshot(SendSnapshotOrder),
     /// Install this snapshot, which was received from the leader:
     ///
     /// 1. Rename its file to its final name, durably.
@@ -169,7 +169,7 @@ pub enum ProposalOutcome {
 /// If the last entry that was read does not have the term and index of `through`, the entries were overwritten since.
 /// Then drop the order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct ReplicationOrder {
+pub struct SendEntriesOrder {
     /// The peer to send the entries to.
     pub peer: NodeId,
     /// The leader's term.
@@ -194,7 +194,7 @@ pub struct ReplicationOrder {
 ///
 /// The receiver's node passes `term` and `round` to its core in [`InstallSnapshot`](crate::InstallSnapshot).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct SnapshotOrder {
+pub struct SendSnapshotOrder {
     /// The peer to send the snapshot to.
     pub peer: NodeId,
     /// The leader's term.

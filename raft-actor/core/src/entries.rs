@@ -37,7 +37,7 @@ enum ChunkContent {
 /// Consecutive entries of one term as they are stored in memory, with the position of the first one. Use this to go
 /// through many entries quickly; otherwise [`Entries::iter`] is simpler.
 #[derive(Clone, Copy)]
-pub enum Run<'a> {
+pub enum SameTermRun<'a> {
     /// Consecutive commands.
     Commands(LogPosition, &'a CommandRun),
     /// A single [`Payload::Noop`].
@@ -46,7 +46,7 @@ pub enum Run<'a> {
     Configuration(LogPosition, &'a Configuration),
 }
 
-impl Run<'_> {
+impl SameTermRun<'_> {
     /// Returns the position of the first entry.
     pub fn first(&self) -> LogPosition {
         match self {
@@ -79,11 +79,11 @@ impl Run<'_> {
 }
 
 impl EntryChunk {
-    fn run(&self) -> Run<'_> {
+    fn run(&self) -> SameTermRun<'_> {
         match &self.content {
-            ChunkContent::Commands(commands) => Run::Commands(self.first, commands),
-            ChunkContent::Noop => Run::Noop(self.first),
-            ChunkContent::Configuration(configuration) => Run::Configuration(self.first, configuration),
+            ChunkContent::Commands(commands) => SameTermRun::Commands(self.first, commands),
+            ChunkContent::Noop => SameTermRun::Noop(self.first),
+            ChunkContent::Configuration(configuration) => SameTermRun::Configuration(self.first, configuration),
         }
     }
 
@@ -172,7 +172,7 @@ impl Entries {
     }
 
     /// Returns the entries in order, grouped as they are stored in memory.
-    pub fn runs(&self) -> impl Iterator<Item = Run<'_>> {
+    pub fn runs(&self) -> impl Iterator<Item = SameTermRun<'_>> {
         self.pieces.iter().map(EntryChunk::run)
     }
 
@@ -210,8 +210,8 @@ impl Entries {
     /// Returns the total length of all commands among the entries.
     pub fn command_bytes(&self) -> usize {
         let bytes = |run| match run {
-            Run::Commands(_, commands) => commands.bytes(),
-            Run::Noop(_) | Run::Configuration(..) => 0,
+            SameTermRun::Commands(_, commands) => commands.bytes(),
+            SameTermRun::Noop(_) | SameTermRun::Configuration(..) => 0,
         };
         self.runs().map(bytes).sum()
     }
@@ -219,8 +219,8 @@ impl Entries {
     /// Returns the memory that the entries take in addition to their commands and configurations, in bytes.
     pub fn overhead_bytes(&self) -> usize {
         let bytes = |run| match run {
-            Run::Commands(_, commands) => commands.overhead_bytes(),
-            Run::Noop(_) | Run::Configuration(..) => 0,
+            SameTermRun::Commands(_, commands) => commands.overhead_bytes(),
+            SameTermRun::Noop(_) | SameTermRun::Configuration(..) => 0,
         };
         self.runs().map(|run| size_of::<EntryChunk>() + bytes(run)).sum()
     }
@@ -266,8 +266,8 @@ pub struct EntryPacker {
 
 impl EntryPacker {
     /// Returns a packer that can take `commands` commands with a total of `bytes` bytes without another allocation.
-    pub fn with_room(commands: usize, bytes: usize) -> Self {
-        Self { packer: CommandPacker::with_room(commands, bytes), ..Self::default() }
+    pub fn with_capacity(commands: usize, bytes: usize) -> Self {
+        Self { packer: CommandPacker::with_capacity(commands, bytes), ..Self::default() }
     }
 
     /// Returns the packer for commands. The caller must add exactly one command to it: that of the entry at `position`.

@@ -5,7 +5,7 @@
 /// The first seven reasons do not occur between healthy members. The others do, rarely.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[non_exhaustive]
-pub enum Ignored {
+pub enum IgnoreReason {
     /// The message claims to come from its receiver.
     FromSelf,
     /// The message contradicts itself: its entries have gaps or decreasing terms, the sender's log ends in a later term
@@ -40,7 +40,7 @@ pub enum Ignored {
     UntimelyTimeoutNow,
 }
 
-impl Ignored {
+impl IgnoreReason {
     /// All reasons for which a message can be dropped.
     pub const ALL: [Self; 13] = [
         Self::FromSelf,
@@ -81,12 +81,12 @@ impl Ignored {
 /// The number of messages that were dropped since this member started, by reason.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct IgnoredCounts {
-    counts: [u64; Ignored::ALL.len()],
+    counts: [u64; IgnoreReason::ALL.len()],
 }
 
 impl IgnoredCounts {
     /// Returns the number of messages dropped for this reason.
-    pub fn count(&self, reason: Ignored) -> u64 {
+    pub fn count(&self, reason: IgnoreReason) -> u64 {
         self.iter().find(|(counted, _)| *counted == reason).map_or(0, |(_, count)| count)
     }
 
@@ -96,12 +96,12 @@ impl IgnoredCounts {
     }
 
     /// Returns every reason with its count.
-    pub fn iter(&self) -> impl Iterator<Item = (Ignored, u64)> {
-        Ignored::ALL.into_iter().zip(self.counts)
+    pub fn iter(&self) -> impl Iterator<Item = (IgnoreReason, u64)> {
+        IgnoreReason::ALL.into_iter().zip(self.counts)
     }
 
-    pub(crate) fn add(&mut self, reason: Ignored) {
-        let counted = Ignored::ALL.iter().position(|each| *each == reason).expect("ALL lists every reason");
+    pub(crate) fn add(&mut self, reason: IgnoreReason) {
+        let counted = IgnoreReason::ALL.iter().position(|each| *each == reason).expect("ALL lists every reason");
         self.counts[counted] += 1;
     }
 }
@@ -113,7 +113,7 @@ mod tests {
     #[test]
     fn ignored_messages_are_counted_per_reason() {
         let mut counts = IgnoredCounts::default();
-        for reason in Ignored::ALL {
+        for reason in IgnoreReason::ALL {
             counts.add(reason);
             assert_eq!(counts.count(reason), 1, "{}", reason.name());
         }

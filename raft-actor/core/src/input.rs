@@ -1,8 +1,8 @@
 //! Inputs: the events that a member reacts to.
 
 use crate::{
-    Commands, DirectoryId, LogIndex, LogPosition, Membership, Message, NodeId, ProposalId, ReadId, SnapshotMeta, Term,
-    WriteSeq,
+    Commands, DesiredMembership, DirectoryId, LogIndex, LogPosition, Message, NodeId, ProposalId, ReadId, SnapshotMeta,
+    Term, WriteSeq,
 };
 
 /// An event for a member; the argument of `Raft::step`.
@@ -42,7 +42,7 @@ pub enum Input {
         /// The id of this request. The answer carries the same id.
         id: ProposalId,
         /// The wanted membership.
-        membership: Membership,
+        membership: DesiredMembership,
     },
     /// A request to hand the leadership to another voter (dissertation 3.10); see
     /// [`Effect::Transfer`](crate::Effect::Transfer).
@@ -80,14 +80,14 @@ pub enum Input {
     /// The snapshot of [`Effect::InstallSnapshot`](crate::Effect::InstallSnapshot) that covers the log through this
     /// position is on stable storage under its final name, *and* the state machine has loaded it.
     SnapshotInstalled(LogPosition),
-    /// A [`ReplicationOrder`](crate::ReplicationOrder) or a [`SnapshotOrder`](crate::SnapshotOrder) for this peer could
-    /// not be carried out, or the connection to the peer broke.
+    /// A [`SendEntriesOrder`](crate::SendEntriesOrder) or a [`SendSnapshotOrder`](crate::SendSnapshotOrder) for this
+    /// peer could not be carried out, or the connection to the peer broke.
     Unreachable(NodeId),
     /// The process that runs this peer has ended, as far as the node can tell. So the peer is also
     /// [`Unreachable`](Self::Unreachable). If it was the leader, its followers campaign without waiting for their
     /// election timeouts, one after another in the order of their ids, and may vote for each other at once. Where the
-    /// configuration allows [`LeaseReads`](crate::LeaseReads), members still wait a whole election timeout after they
-    /// last heard the leader.
+    /// configuration allows [`LeaseReadSettings`](crate::LeaseReadSettings), members still wait a whole election
+    /// timeout after they last heard the leader.
     HungUp(NodeId),
     /// The process that runs this peer has been silent for a minimum election timeout, or has reported that it no
     /// longer runs this group. The node repeats this input while that is so. It only matters while the receiving member

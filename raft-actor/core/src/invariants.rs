@@ -75,7 +75,7 @@ impl InvariantState {
             last: log.last(),
             configuration: log.configured_at(),
             is_voter: log.configuration().is_voter(common.id),
-            hands_over_to: raft.hands_over_to(),
+            hands_over_to: raft.transfer_target(),
             is_quiescent: raft.is_quiescent(),
         }
     }

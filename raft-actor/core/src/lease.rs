@@ -28,17 +28,18 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-/// Maximum of [`LeaseReads::election_timeout_ms_min`]: ten minutes.
+/// Maximum of [`LeaseReadSettings::election_timeout_ms_min`]: ten minutes.
 pub const LEASE_TIMEOUT_MS_MAX: u64 = 600_000;
 
-/// Maximum of [`LeaseReads::drift_percent_max`]. At 50 %, the possible errors of two clocks would use up the whole
-/// lease.
+/// Maximum of [`LeaseReadSettings::drift_percent_max`]. At 50 %, the possible errors of two clocks would use up the
+/// whole lease.
 pub const LEASE_DRIFT_PERCENT_MAX: u8 = 49;
 
 /// Allows leaders to answer reads by a lease, and holds the values that the lease relies on. It is part of the
 /// configuration, so that all members use the same values, whatever their own settings are.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub struct LeaseReads {
+#[serde(rename = "LeaseReads")]
+pub struct LeaseReadSettings {
     /// How long a member helps to elect no other leader after it has heard from a leader, and after its start, in
     /// milliseconds. From 1 to [`LEASE_TIMEOUT_MS_MAX`]. It should not exceed the members' shortest election timeout,
     /// or their first attempts to campaign fail.
@@ -50,7 +51,7 @@ pub struct LeaseReads {
     pub drift_percent_max: u8,
 }
 
-impl LeaseReads {
+impl LeaseReadSettings {
     /// Returns whether these values are in range.
     pub fn is_sound(&self) -> bool {
         (1..=LEASE_TIMEOUT_MS_MAX).contains(&self.election_timeout_ms_min)
@@ -73,23 +74,24 @@ impl LeaseReads {
 
 /// The effect of a membership change on lease reads.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
-pub enum LeaseChange {
+#[serde(rename = "LeaseChange")]
+pub enum LeaseReadsChange {
     /// Lease reads stay as they are.
     #[default]
     Keep,
     /// Lease reads are switched off: a quorum confirms every read.
     Off,
     /// Lease reads are switched on with these values.
-    On(LeaseReads),
+    On(LeaseReadSettings),
 }
 
-impl LeaseChange {
+impl LeaseReadsChange {
     /// Returns whether lease reads stay as they are.
     pub fn is_keep(&self) -> bool {
         *self == Self::Keep
     }
 
-    pub(crate) fn apply(self, current: Option<LeaseReads>) -> Option<LeaseReads> {
+    pub(crate) fn apply(self, current: Option<LeaseReadSettings>) -> Option<LeaseReadSettings> {
         match self {
             Self::Keep => current,
             Self::Off => None,
@@ -102,8 +104,8 @@ impl LeaseChange {
 mod tests {
     use super::*;
 
-    fn lease_settings(election_timeout_ms_min: u64, drift_percent_max: u8) -> LeaseReads {
-        LeaseReads { election_timeout_ms_min, drift_percent_max }
+    fn lease_settings(election_timeout_ms_min: u64, drift_percent_max: u8) -> LeaseReadSettings {
+        LeaseReadSettings { election_timeout_ms_min, drift_percent_max }
     }
 
     /// A lease expires before the promise that it relies on, for all clocks whose drift is within the bound.

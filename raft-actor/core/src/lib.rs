@@ -81,9 +81,9 @@
 //! # What can go wrong
 //!
 //! The core does not trust remote input. It drops a message that contradicts itself, the committed log or the history
-//! of terms, and counts it by reason ([`Ignored`]). It does trust its own state, and checks that trust after every step
-//! with independent invariants. A member that finds its state broken reports the values ([`Effect::Halt`]) and does
-//! nothing any more. Raft survives members that stop, not members that lie.
+//! of terms, and counts it by reason ([`IgnoreReason`]). It does trust its own state, and checks that trust after every
+//! step with independent invariants. A member that finds its state broken reports the values ([`Effect::Halt`]) and
+//! does nothing any more. Raft survives members that stop, not members that lie.
 #![forbid(unsafe_code)]
 #![warn(missing_docs)]
 
@@ -140,28 +140,28 @@ pub use commands::{CommandPacker, CommandRun, Commands};
 pub use configuration::{Configuration, TargetMembership};
 pub use deprecated::*;
 pub use disk_space::DiskSpace;
-pub use effect::{Effect, Effects, LogWrite, ProposalOutcome, ReplicationOrder, SnapshotOrder};
-pub use entries::{Entries, EntryPacker, Run};
+pub use effect::{Effect, Effects, LogWrite, ProposalOutcome, SendEntriesOrder, SendSnapshotOrder};
+pub use entries::{Entries, EntryPacker, SameTermRun};
 pub use entry::{Entry, HardState, Payload};
 pub use ids::{
     DamageId, DirectoryId, GroupId, LogIndex, LogPosition, NodeId, ProposalId, ReadId, Round, Term, Time, WriteSeq,
 };
-pub use ignored_messages::{Ignored, IgnoredCounts};
+pub use ignored_messages::{IgnoreReason, IgnoredCounts};
 pub use input::Input;
 pub use leadership_transfer::{TransferOutcome, TransferRefusal};
-pub use lease::{LEASE_DRIFT_PERCENT_MAX, LEASE_TIMEOUT_MS_MAX, LeaseChange, LeaseReads};
+pub use lease::{LEASE_DRIFT_PERCENT_MAX, LEASE_TIMEOUT_MS_MAX, LeaseReadSettings, LeaseReadsChange};
 pub use log::Log;
 pub use log_clock::{ClockReading, LogClock};
-pub use membership::{ChangeState, InvalidMembership, Membership, MembershipRefusal};
+pub use membership::{DesiredMembership, InvalidMembership, MembershipChangeState, MembershipRefusal};
 pub use message::{
     AppendEntries, AppendEntriesReply, AppendOutcome, InstallSnapshot, Message, PreVote, PreVoteReply, RepairTarget,
     RequestVote, RequestVoteReply, TimeoutNow,
 };
 pub use message_summary::MessageSummary;
-pub use raft::{Raft, Start, TERM_JUMP_MAX};
+pub use raft::{Raft, StartState, TERM_JUMP_MAX};
 pub use rng::SeededRng;
 pub use settings::{ELECTION_PRIORITY_MAX, Settings};
-pub use snapshot::{LogAtStart, SnapshotMeta};
-pub use status::{Loss, PeerState, PeerStatus, Role, Status};
+pub use snapshot::{LogSnapshotRelation, SnapshotMeta};
+pub use status::{LostEntriesReport, PeerState, PeerStatus, Role, Status};
 pub use vote_refusal::VoteRefusal;
-pub use voter_presence::{Absence, ChangeOrigin, Presence, PresenceCheck, Shortfall};
+pub use voter_presence::{AbsenceReason, ChangeOrigin, PresenceCheck, PresenceFindings, QuorumShortfall};

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use crate::{Configuration, Entries, Entry, LogIndex, LogPosition, NodeId, Payload, Run, SnapshotMeta, Term};
+use crate::{Configuration, Entries, Entry, LogIndex, LogPosition, NodeId, Payload, SameTermRun, SnapshotMeta, Term};
 
 /// The term and size of every entry above the log's base, and every configuration.
 ///
@@ -99,12 +99,12 @@ impl Log {
             Payload::Configuration(configuration) => Some(&**configuration),
             Payload::Noop | Payload::Command(_) => None,
         };
-        self.push_shape(entry.position, entry.size_bytes(), configuration);
+        self.push_metadata(entry.position, entry.size_bytes(), configuration);
     }
 
     /// Appends an entry like [`Log::push`]. A storage can use this if it knows the term, index and size of an entry
     /// without reading it.
-    pub fn push_shape(&mut self, position: LogPosition, size_bytes: u32, configuration: Option<&Configuration>) {
+    pub fn push_metadata(&mut self, position: LogPosition, size_bytes: u32, configuration: Option<&Configuration>) {
         let sum_bytes = self.check_and_record_next_term(position);
         self.sums_bytes.push_back(sum_bytes.saturating_add(u64::from(size_bytes)));
         if let Some(configuration) = configuration {
@@ -129,14 +129,14 @@ impl Log {
         for run in entries.runs() {
             match run {
                 // A run may hold thousands of commands. The only work for each of them is to record its size.
-                Run::Commands(first, commands) => {
+                SameTermRun::Commands(first, commands) => {
                     let before_bytes = self.check_and_record_next_term(first);
                     self.sums_bytes.extend(commands.cumulative_bytes().map(|sum_bytes| before_bytes + sum_bytes));
                 }
-                Run::Noop(position) => self.push_shape(position, Entry::size_bytes_of(0), None),
-                Run::Configuration(position, configuration) => {
+                SameTermRun::Noop(position) => self.push_metadata(position, Entry::size_bytes_of(0), None),
+                SameTermRun::Configuration(position, configuration) => {
                     let size_bytes = Entry::size_bytes_of(configuration.size_bytes());
-                    self.push_shape(position, size_bytes, Some(configuration));
+                    self.push_metadata(position, size_bytes, Some(configuration));
                 }
             }
         }

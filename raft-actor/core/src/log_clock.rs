@@ -125,7 +125,7 @@ impl LogClock {
     }
 
     /// Adopts another member's reading, if it is valid here and this member has counted less.
-    pub fn told(&mut self, reading: ClockReading, now: Time) {
+    pub fn adopt_reading(&mut self, reading: ClockReading, now: Time) {
         if !self.may_stamp() && reading.valid_through >= self.last_command && reading.time > self.at(now) {
             (self.count, self.counted_at) = (reading.time, now);
             self.valid_through = reading.valid_through.max(self.applied);
@@ -215,11 +215,11 @@ mod tests {
     fn clock_reading_counts_only_if_it_covers_the_log() {
         for (valid_through, stamp) in [(4, 101), (5, 101), (6, 500)] {
             let mut clock = follower();
-            clock.told(ClockReading { time: secs(500), valid_through: index(valid_through) }, at(60));
+            clock.adopt_reading(ClockReading { time: secs(500), valid_through: index(valid_through) }, at(60));
             assert_eq!(first_stamp(&mut clock, 6, 101), Some(secs(stamp)), "valid through {valid_through}");
         }
         let mut clock = follower();
-        clock.told(ClockReading { time: secs(500), valid_through: index(4) }, at(60));
+        clock.adopt_reading(ClockReading { time: secs(500), valid_through: index(4) }, at(60));
         assert_eq!(first_stamp(&mut clock, 5, 100), Some(secs(160)), "it misses an applied command");
     }
 
@@ -228,7 +228,7 @@ mod tests {
         let mut clock = follower();
         first_stamp(&mut clock, 5, 100);
         clock.applied(index(8), index(8), secs(160), at(65));
-        clock.told(ClockReading { time: secs(500), valid_through: index(8) }, at(65));
+        clock.adopt_reading(ClockReading { time: secs(500), valid_through: index(8) }, at(65));
         assert_eq!(clock.stamp(at(66)), Some(secs(163)));
     }
 

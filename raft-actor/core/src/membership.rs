@@ -16,11 +16,12 @@ use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
 use crate::disk_bindings::DiskBindings;
-use crate::{Configuration, LeaseChange, Log, LogIndex, LogPosition, NodeId, TargetMembership};
+use crate::{Configuration, LeaseReadsChange, Log, LogIndex, LogPosition, NodeId, TargetMembership};
 
 /// The wanted members of a cluster; see [`Input::ChangeMembership`](crate::Input::ChangeMembership).
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
-pub struct Membership {
+#[serde(rename = "Membership")]
+pub struct DesiredMembership {
     /// All servers whose votes and logs should count towards majorities. At least one.
     pub voters: BTreeSet<NodeId>,
     /// All servers that should receive the log without counting towards majorities. A learner cannot also be a voter.
@@ -31,12 +32,12 @@ pub struct Membership {
     pub addresses: BTreeMap<NodeId, String>,
     /// Whether this change switches lease reads on or off, or neither. The leader answers a lease read without asking a
     /// quorum (dissertation 6.4.1).
-    #[serde(default, skip_serializing_if = "LeaseChange::is_keep")]
-    pub lease_reads: LeaseChange,
+    #[serde(default, skip_serializing_if = "LeaseReadsChange::is_keep")]
+    pub lease_reads: LeaseReadsChange,
 }
 
-impl Membership {
-    /// Returns a membership with these voters. New ones need an [address](Membership::address).
+impl DesiredMembership {
+    /// Returns a membership with these voters. New ones need an [address](DesiredMembership::address).
     pub fn of_voters<N: Into<NodeId>>(voters: impl IntoIterator<Item = N>) -> Self {
         Self { voters: voters.into_iter().map(Into::into).collect(), ..Self::default() }
     }
@@ -50,7 +51,7 @@ impl Membership {
 
     /// Switches lease reads on or off.
     #[must_use]
-    pub fn lease_reads(mut self, change: LeaseChange) -> Self {
+    pub fn lease_reads(mut self, change: LeaseReadsChange) -> Self {
         self.lease_reads = change;
         self
     }
@@ -64,9 +65,9 @@ impl Membership {
 }
 
 /// The state of a membership change that began at some position of the log; see
-/// [`Raft::change_state`](crate::Raft::change_state).
+/// [`Raft::membership_change_state`](crate::Raft::membership_change_state).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum ChangeState {
+pub enum MembershipChangeState {
     /// The change is in progress and may still succeed or fail.
     UnderWay,
     /// The change is complete. Its last configuration is committed at this position.
@@ -137,12 +138,12 @@ pub enum MembershipRefusal {
 /// `is_ready` tells whether a future voter has caught up.
 pub(crate) fn begin_change(
     current: &Configuration,
-    wanted: Membership,
+    wanted: DesiredMembership,
     directories: &DiskBindings,
     is_ready: impl Fn(NodeId) -> bool,
 ) -> Result<Configuration, MembershipRefusal> {
     debug_assert!(!current.is_joint(), "a change begins only when the last one has ended");
-    let Membership { voters, learners, addresses: new_addresses, lease_reads } = wanted;
+    let DesiredMembership { voters, learners, addresses: new_addresses, lease_reads } = wanted;
     if voters.is_empty() {
         return Err(InvalidMembership::NoVoters.into());
     }
@@ -213,33 +214,38 @@ pub(crate) fn leave_joint(joint: &Configuration) -> Option<Configuration> {
 }
 
 /// Returns the state of the change to `wanted` whose first configuration was appended at `first`.
-pub(crate) fn state(log: &Log, commit: LogIndex, first: LogPosition, wanted: &Membership) -> ChangeState {
+pub(crate) fn state(
+    log: &Log,
+    commit: LogIndex,
+    first: LogPosition,
+    wanted: &DesiredMembership,
+) -> MembershipChangeState {
     let committed = log.term_at(commit).map(|term| LogPosition::new(term, commit));
     if committed.is_some_and(|committed| committed.rules_out(first)) {
-        return ChangeState::Lost;
+        return MembershipChangeState::Lost;
     }
     if commit < first.index {
-        return ChangeState::UnderWay;
+        return MembershipChangeState::UnderWay;
     }
     match log.term_at(first.index) {
         Some(term) if term == first.term => {}
-        Some(_) => return ChangeState::Lost,
+        Some(_) => return MembershipChangeState::Lost,
         // The entry was purged, but the log still knows the position of the configuration that was in force at the last
         // purged entry.
         None if log.base_configured_at() == first => {}
-        None => return ChangeState::Forgotten,
+        None => return MembershipChangeState::Forgotten,
     }
     // All configurations of one change lead to the same wanted membership. A configuration that leads to another one
     // begins another change.
     for (index, configuration) in log.configurations(first.index, commit) {
         if !configuration.leads_to(wanted) {
-            return ChangeState::Superseded;
+            return MembershipChangeState::Superseded;
         }
         if configuration.is_settled() {
-            return ChangeState::Done(log.position_of_configuration(index));
+            return MembershipChangeState::Done(log.position_of_configuration(index));
         }
     }
-    ChangeState::UnderWay
+    MembershipChangeState::UnderWay
 }
 
 /// Returns `next` if it is valid. It can be invalid if a broken leader wrote an invalid configuration to the log and

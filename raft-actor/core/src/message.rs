@@ -106,8 +106,8 @@ pub struct RepairTarget {
 ///
 /// In the paper this message carries a chunk of the snapshot. Here the nodes transfer the chunks, and no core sends
 /// this message. When the whole snapshot is on the receiver's disk and its checksum is right, the receiver's node
-/// passes this message to its own core. Term and round are those of the [`SnapshotOrder`](crate::SnapshotOrder) with
-/// which the leader sent the snapshot. The reply is an [`AppendEntriesReply`].
+/// passes this message to its own core. Term and round are those of the [`SendSnapshotOrder`](crate::SendSnapshotOrder)
+/// with which the leader sent the snapshot. The reply is an [`AppendEntriesReply`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct InstallSnapshot {
     /// The leader's term.

@@ -2,7 +2,7 @@
 
 use serde::Serialize;
 
-use crate::{AppendOutcome, LogIndex, LogPosition, Message, ReplicationOrder, Round, Term};
+use crate::{AppendOutcome, LogIndex, LogPosition, Message, Round, SendEntriesOrder, Term};
 
 /// The fields of a message, except for its entries.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
@@ -125,9 +125,9 @@ impl From<&Message> for MessageSummary {
 }
 
 /// Summarizes the AppendEntries that the core has ordered. A replication stream reads its entries from the log later.
-impl From<&ReplicationOrder> for MessageSummary {
-    fn from(order: &ReplicationOrder) -> Self {
-        let ReplicationOrder { peer: _, term, prev, through, commit, round } = *order;
+impl From<&SendEntriesOrder> for MessageSummary {
+    fn from(order: &SendEntriesOrder) -> Self {
+        let SendEntriesOrder { peer: _, term, prev, through, commit, round } = *order;
         let entries = through.index.get().saturating_sub(prev.index.get());
         Self::AppendEntries { term, prev, last: through, entries, commit_index: commit, round }
     }

@@ -9,13 +9,13 @@ use std::collections::BTreeSet;
 
 use crate::{
     AppendOutcome, Configuration, Effect, Entries, Entry, HardState, LogIndex, LogWrite, MembershipRefusal, Message,
-    NodeId, Payload, ProposalOutcome, Raft, ReplicationOrder, Role, SnapshotMeta, Status, Term, TransferOutcome,
+    NodeId, Payload, ProposalOutcome, Raft, Role, SendEntriesOrder, SnapshotMeta, Status, Term, TransferOutcome,
     TransferRefusal,
 };
 
 /// The values of a member that event lines show, before or after a step. Unlike a [`Status`] they are cheap to copy.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Moment {
+pub struct TracedMemberState {
     /// The id of the member that the trace line is about.
     pub id: NodeId,
     /// The member's role at this moment.
@@ -26,13 +26,13 @@ pub struct Moment {
     pub commit: LogIndex,
 }
 
-impl From<&Raft> for Moment {
+impl From<&Raft> for TracedMemberState {
     fn from(raft: &Raft) -> Self {
         Self { id: raft.id(), role: raft.role(), term: raft.term(), commit: raft.commit() }
     }
 }
 
-impl From<&Status> for Moment {
+impl From<&Status> for TracedMemberState {
     fn from(status: &Status) -> Self {
         Self { id: status.id, role: status.role, term: status.term, commit: status.commit }
     }
@@ -115,7 +115,7 @@ fn write(hard_state: Option<HardState>, log: Option<&LogWrite>) -> String {
 
 /// Formats an effect of a step, or returns `None` if traces do not show it. `before` and `after` are the member's
 /// states around that step.
-pub fn effect(before: &Moment, after: &Moment, effect: &Effect) -> Option<String> {
+pub fn effect(before: &TracedMemberState, after: &TracedMemberState, effect: &Effect) -> Option<String> {
     let who = format!("n{}@{}", after.id, after.term);
     match effect {
         Effect::Persist { seq, hard_state, log } => {
@@ -184,7 +184,7 @@ fn format_members(snapshot: &SnapshotMeta) -> String {
 }
 
 /// Formats a change of the commit index.
-pub fn commit(after: &Moment, from: LogIndex) -> String {
+pub fn commit(after: &TracedMemberState, from: LogIndex) -> String {
     format!("n{}@{} commits {from} => {}", after.id, after.term, after.commit)
 }
 
@@ -196,7 +196,7 @@ pub fn applied(id: NodeId, entries: &[Entry]) -> String {
 }
 
 /// Formats an order to send entries to a peer, which was dropped because these entries were overwritten.
-pub fn void_order(id: NodeId, order: &ReplicationOrder) -> String {
+pub fn dropped_order(id: NodeId, order: &SendEntriesOrder) -> String {
     format!("n{id} drops its order {}..{} for n{}: overwritten", order.prev, order.through, order.peer)
 }
 
@@ -228,3 +228,10 @@ pub fn members_of(configuration: &Configuration, separator: &str) -> String {
     }
     members
 }
+
+// Former names, so that programs written against earlier releases still compile.
+#[doc(hidden)]
+#[deprecated = "use `TracedMemberState`"]
+pub type Moment = TracedMemberState;
+#[doc(hidden)]
+pub use self::dropped_order as void_order;

@@ -64,7 +64,7 @@ const HELD_MAX: usize = 1024;
 
 /// The error that the storage confirmed a write that was never ordered.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct UnorderedWriteError {
+pub(crate) struct UnrequestedWriteError {
     pub(crate) ordered: WriteSeq,
 }
 
@@ -179,9 +179,9 @@ impl Outbox {
     }
 
     /// Records that the storage has confirmed all writes through `seq`, and sends the messages that waited for them.
-    pub(crate) fn confirm(&mut self, seq: WriteSeq, effects: &mut Effects) -> Result<(), UnorderedWriteError> {
+    pub(crate) fn confirm(&mut self, seq: WriteSeq, effects: &mut Effects) -> Result<(), UnrequestedWriteError> {
         if seq > self.ordered {
-            return Err(UnorderedWriteError { ordered: self.ordered });
+            return Err(UnrequestedWriteError { ordered: self.ordered });
         }
         self.persisted = self.persisted.max(seq);
         while self.writes.front().is_some_and(|write| write.seq <= seq) {

@@ -5,9 +5,10 @@ use crate::common_state::CommonState;
 use crate::invariants::{self, InvariantState};
 use crate::role::{Candidate, Follower, Leader, RoleState, Transition};
 use crate::{
-    AppendOutcome, ChangeState, DirectoryId, Effect, Effects, HardState, Ignored, IgnoredCounts, Input, Log, LogIndex,
-    LogPosition, Membership, MembershipRefusal, Message, NodeId, PreVote, PreVoteReply, ProposalOutcome, RequestVote,
-    RequestVoteReply, Role, Settings, SnapshotMeta, Term, Time, TransferOutcome, TransferRefusal, election, membership,
+    AppendOutcome, DesiredMembership, DirectoryId, Effect, Effects, HardState, IgnoreReason, IgnoredCounts, Input, Log,
+    LogIndex, LogPosition, MembershipChangeState, MembershipRefusal, Message, NodeId, PreVote, PreVoteReply,
+    ProposalOutcome, RequestVote, RequestVoteReply, Role, Settings, SnapshotMeta, Term, Time, TransferOutcome,
+    TransferRefusal, election, membership,
 };
 
 mod accessors;
@@ -42,7 +43,7 @@ pub struct Raft {
 
 /// The state that a member starts from. All of it is durable, because it was read from the disk.
 #[derive(Debug, Clone)]
-pub struct Start {
+pub struct StartState {
     /// This member's id.
     pub id: NodeId,
     /// This member's time spans and limits.
@@ -51,7 +52,7 @@ pub struct Start {
     pub hard_state: HardState,
     /// The terms, sizes and configurations of the log that was read.
     pub log: Log,
-    /// The newest durable snapshot. The log must continue it; see [`LogAtStart`](crate::LogAtStart).
+    /// The newest durable snapshot. The log must continue it; see [`LogSnapshotRelation`](crate::LogSnapshotRelation).
     pub snapshot: Option<SnapshotMeta>,
     /// The last index that the snapshot or the state machine itself durably covers, whichever is larger. The commit
     /// index starts here.
@@ -78,7 +79,7 @@ struct ReportedRoleState {
 
 impl Raft {
     /// Creates a member that starts or restarts. It always begins as a follower (§5.2).
-    pub fn new(start: Start) -> Self {
+    pub fn new(start: StartState) -> Self {
         let common = CommonState::new(start);
         let report = ReportedRoleState { role: Role::Follower, term: common.term(), leader: None, noop: None };
         let role = RoleState::Follower(Follower::default());
@@ -360,10 +361,10 @@ impl Raft {
                     return self.common.reply_append(from, install.round, AppendOutcome::Stale, effects);
                 }
                 Message::RequestVoteReply(_) | Message::AppendEntriesReply(_) => {
-                    return self.common.count_ignored(Ignored::StaleReply);
+                    return self.common.count_ignored(IgnoreReason::StaleReply);
                 }
                 // A later term has begun, perhaps because an earlier copy of this message made this member campaign.
-                Message::TimeoutNow(_) => return self.common.count_ignored(Ignored::UntimelyTimeoutNow),
+                Message::TimeoutNow(_) => return self.common.count_ignored(IgnoreReason::UntimelyTimeoutNow),
             }
         }
         let transition = self.role.dispatch(&mut self.common, from, message, effects);
@@ -371,13 +372,13 @@ impl Raft {
     }
 
     /// Checks whether a message may have any effect. The term of a rejected message is ignored, too.
-    fn validate_message(&self, from: NodeId, message: &Message) -> Result<(), Ignored> {
+    fn validate_message(&self, from: NodeId, message: &Message) -> Result<(), IgnoreReason> {
         let common = &self.common;
         if from == common.id {
-            return Err(Ignored::FromSelf);
+            return Err(IgnoreReason::FromSelf);
         }
         if message.term().get() > common.term().get().saturating_add(TERM_JUMP_MAX) {
-            return Err(Ignored::ImplausibleTerm);
+            return Err(IgnoreReason::ImplausibleTerm);
         }
         let (is_sound, is_reply) = match message {
             // A candidate has no entries of the term that it wants to lead.
@@ -389,7 +390,7 @@ impl Raft {
             Message::PreVoteReply(_) | Message::RequestVoteReply(_) | Message::AppendEntriesReply(_) => (true, true),
         };
         if !is_sound {
-            return Err(Ignored::Malformed);
+            return Err(IgnoreReason::Malformed);
         }
         // Any server may send requests, because our own configuration may be outdated (dissertation 4.1). Replies count
         // only from servers that were asked: members, and removed members that the leader still notifies. The term of
@@ -397,24 +398,24 @@ impl Raft {
         let was_asked = common.log().configuration().is_member(from)
             || (message.term() == common.term() && self.role.still_notifies(from));
         if is_reply && !was_asked {
-            return Err(Ignored::UnknownSender);
+            return Err(IgnoreReason::UnknownSender);
         }
         if is_reply && common.has_other_directory(from) {
-            return Err(Ignored::OtherDirectory);
+            return Err(IgnoreReason::OtherDirectory);
         }
         match message {
             // The candidate counts its own vote, and its log cannot hold a configuration that gives its new disk one.
             Message::PreVote(PreVote { last, .. }) | Message::RequestVote(RequestVote { last, .. })
                 if *last <= common.log().last() && common.has_replaced_disk(from) =>
             {
-                Err(Ignored::OtherDirectory)
+                Err(IgnoreReason::OtherDirectory)
             }
             // While a leader is alive, a server may not disturb it, unless that leader told it to campaign
             // (dissertation 4.2.3). So this request is ignored, its term included.
             Message::RequestVote(m)
                 if m.term >= common.term() && !m.leadership_transfer && self.role.leader_alive(common) =>
             {
-                Err(Ignored::LeaderAlive)
+                Err(IgnoreReason::LeaderAlive)
             }
             Message::PreVote(_)
             | Message::PreVoteReply(_)
@@ -531,7 +532,7 @@ impl Raft {
 
     /// Returns the voter to which this leader is handing over its leadership (dissertation 3.10). The leader appends
     /// nothing meanwhile.
-    pub fn hands_over_to(&self) -> Option<NodeId> {
+    pub fn transfer_target(&self) -> Option<NodeId> {
         let transfer = self.common.transfer.as_ref();
         transfer.filter(|_| matches!(self.role, RoleState::Leader(_))).map(|transfer| transfer.target)
     }
@@ -576,7 +577,7 @@ impl Raft {
 
     /// Returns the state of the change to `wanted` that began at position `first`. [`Effect::MembershipChange`]
     /// reported that position, on this member or on another one.
-    pub fn change_state(&self, first: LogPosition, wanted: &Membership) -> ChangeState {
+    pub fn membership_change_state(&self, first: LogPosition, wanted: &DesiredMembership) -> MembershipChangeState {
         membership::state(self.log(), self.commit(), first, wanted)
     }
 

@@ -37,7 +37,7 @@ impl SnapshotMeta {
 
 /// The result of comparing a stored log with the newest durable snapshot, before a member starts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum LogAtStart {
+pub enum LogSnapshotRelation {
     /// The log continues the snapshot or overlaps with it.
     Continues,
     /// The log lacks entries that the snapshot covers. The last run ended after it stored the snapshot and before it
@@ -51,7 +51,7 @@ pub enum LogAtStart {
     BeginsAboveSnapshot,
 }
 
-impl LogAtStart {
+impl LogSnapshotRelation {
     /// Compares a log with the newest snapshot.
     pub fn of(log: &Log, snapshot: Option<&SnapshotMeta>) -> Self {
         let covered = snapshot.map_or(LogPosition::ZERO, |snapshot| snapshot.position);
@@ -83,17 +83,17 @@ mod tests {
         let compare = |base, terms: &[u64], covered: Option<LogPosition>| {
             let mut log = Log::new(base, configuration([1, 2, 3]));
             log.append(&entries(log.first_index().get(), terms));
-            LogAtStart::of(&log, covered.map(meta).as_ref())
+            LogSnapshotRelation::of(&log, covered.map(meta).as_ref())
         };
-        let lacks = |reset_to| LogAtStart::LacksSnapshot { reset_to };
-        assert_eq!(compare(LogPosition::ZERO, &[], None), LogAtStart::Continues);
-        assert_eq!(compare(LogPosition::ZERO, &[1, 2, 2], Some(at(2, 2))), LogAtStart::Continues);
-        assert_eq!(compare(at(2, 2), &[], Some(at(2, 2))), LogAtStart::Continues);
+        let lacks = |reset_to| LogSnapshotRelation::LacksSnapshot { reset_to };
+        assert_eq!(compare(LogPosition::ZERO, &[], None), LogSnapshotRelation::Continues);
+        assert_eq!(compare(LogPosition::ZERO, &[1, 2, 2], Some(at(2, 2))), LogSnapshotRelation::Continues);
+        assert_eq!(compare(at(2, 2), &[], Some(at(2, 2))), LogSnapshotRelation::Continues);
         let at_start = compare(LogPosition::ZERO, &[1, 1, 1], Some(at(2, 2)));
         assert_eq!(at_start, lacks(at(2, 2)), "the log belongs to another history");
         assert_eq!(compare(at(1, 2), &[1], Some(at(2, 9))), lacks(at(2, 9)), "a gap");
-        assert_eq!(compare(at(1, 5), &[1], Some(at(1, 4))), LogAtStart::BeginsAboveSnapshot);
-        assert_eq!(compare(at(1, 5), &[1], Some(at(2, 5))), LogAtStart::BeginsAboveSnapshot);
-        assert_eq!(compare(at(1, 5), &[1], None), LogAtStart::BeginsAboveSnapshot);
+        assert_eq!(compare(at(1, 5), &[1], Some(at(1, 4))), LogSnapshotRelation::BeginsAboveSnapshot);
+        assert_eq!(compare(at(1, 5), &[1], Some(at(2, 5))), LogSnapshotRelation::BeginsAboveSnapshot);
+        assert_eq!(compare(at(1, 5), &[1], None), LogSnapshotRelation::BeginsAboveSnapshot);
     }
 }

@@ -5,7 +5,7 @@ use crate::{Log, LogIndex, LogPosition, NodeId, Round, SnapshotMeta, Term};
 
 /// The result of comparing a leader's snapshot with the receiver's log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum SnapshotNeed {
+pub(crate) enum SnapshotComparison {
     /// The receiver has committed all entries that the snapshot covers. Nothing is installed.
     Covered,
     /// The log holds the snapshot's last entry, and so all entries before it. Nothing is installed, and the entries
@@ -19,25 +19,25 @@ pub(crate) enum SnapshotNeed {
 
 /// Compares a leader's snapshot, whose last entry is `covered`, with the receiver's `log`, whose entries are committed
 /// up to the index `commit`.
-pub(crate) fn compare_snapshot(log: &Log, commit: LogIndex, covered: LogPosition) -> SnapshotNeed {
+pub(crate) fn compare_snapshot(log: &Log, commit: LogIndex, covered: LogPosition) -> SnapshotComparison {
     let committed = LogPosition::new(log.term_at(commit).unwrap_or(Term::ZERO), commit);
     let is_other = |term| term != covered.term;
     if committed.rules_out(covered) {
-        SnapshotNeed::ConflictsWithCommitted
+        SnapshotComparison::ConflictsWithCommitted
     } else if covered.index <= commit {
         // Entries below the log's base (the last purged entry) cannot be compared. They are committed, so every correct
         // leader has the same ones.
         if log.term_at(covered.index).is_some_and(is_other) {
-            SnapshotNeed::ConflictsWithCommitted
+            SnapshotComparison::ConflictsWithCommitted
         } else {
-            SnapshotNeed::Covered
+            SnapshotComparison::Covered
         }
     } else if log.contains(covered) {
         // "If existing log entry has same index and term as snapshot's last included entry, retain
         // log entries following it and reply" (Figure 13, InstallSnapshot rule 6).
-        SnapshotNeed::Contained
+        SnapshotComparison::Contained
     } else {
-        SnapshotNeed::Needed
+        SnapshotComparison::Needed
     }
 }
 
@@ -65,21 +65,21 @@ mod tests {
         let mut log = Log::new(at(1, 3), configuration([1, 2, 3]));
         log.append(&entries(4, &[1, 2, 2, 3]));
         let need = |term, index| compare_snapshot(&log, LogIndex::new(5), at(term, index));
-        assert_eq!(need(1, 2), SnapshotNeed::Covered, "the entry is purged");
-        assert_eq!(need(1, 3), SnapshotNeed::Covered, "the snapshot ends at the base");
-        assert_eq!(need(2, 5), SnapshotNeed::Covered, "the snapshot ends at the last committed entry");
-        assert_eq!(need(2, 6), SnapshotNeed::Contained);
-        assert_eq!(need(3, 7), SnapshotNeed::Contained);
+        assert_eq!(need(1, 2), SnapshotComparison::Covered, "the entry is purged");
+        assert_eq!(need(1, 3), SnapshotComparison::Covered, "the snapshot ends at the base");
+        assert_eq!(need(2, 5), SnapshotComparison::Covered, "the snapshot ends at the last committed entry");
+        assert_eq!(need(2, 6), SnapshotComparison::Contained);
+        assert_eq!(need(3, 7), SnapshotComparison::Contained);
         assert_eq!(
             need(4, 7),
-            SnapshotNeed::Needed,
+            SnapshotComparison::Needed,
             "the log has an entry of another term at index 7 (Figure 13, rule 7)"
         );
-        assert_eq!(need(3, 6), SnapshotNeed::Needed);
-        assert_eq!(need(3, 9), SnapshotNeed::Needed, "the log ends before the snapshot");
-        assert_eq!(need(2, 4), SnapshotNeed::ConflictsWithCommitted);
-        assert_eq!(need(1, 5), SnapshotNeed::ConflictsWithCommitted);
-        assert_eq!(need(1, 9), SnapshotNeed::ConflictsWithCommitted, "terms never decrease after 5@2");
-        assert_eq!(need(3, 2), SnapshotNeed::ConflictsWithCommitted);
+        assert_eq!(need(3, 6), SnapshotComparison::Needed);
+        assert_eq!(need(3, 9), SnapshotComparison::Needed, "the log ends before the snapshot");
+        assert_eq!(need(2, 4), SnapshotComparison::ConflictsWithCommitted);
+        assert_eq!(need(1, 5), SnapshotComparison::ConflictsWithCommitted);
+        assert_eq!(need(1, 9), SnapshotComparison::ConflictsWithCommitted, "terms never decrease after 5@2");
+        assert_eq!(need(3, 2), SnapshotComparison::ConflictsWithCommitted);
     }
 }

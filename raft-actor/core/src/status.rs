@@ -68,7 +68,7 @@ pub struct PeerStatus {
 /// A leader's report that a member has lost entries which it had acknowledged to that leader.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
-pub struct Loss {
+pub struct LostEntriesReport {
     /// Counts the losses of entries that the leader has noticed since its start. The first one has number 1.
     pub number: u64,
     /// The member that lost the entries.

@@ -31,11 +31,11 @@ pub(crate) fn configuration(voters: impl IntoIterator<Item = u64>) -> Configurat
 }
 
 /// Returns the start state of member `n` of a cluster of `voters`, with a log of entries with these terms.
-pub(crate) fn start(n: u64, voters: impl IntoIterator<Item = u64>, terms: &[u64]) -> Start {
+pub(crate) fn start(n: u64, voters: impl IntoIterator<Item = u64>, terms: &[u64]) -> StartState {
     let mut log = Log::new(LogPosition::ZERO, configuration(voters));
     log.append(&entries(1, terms));
     let term = Term::new(terms.last().copied().unwrap_or(0));
-    Start {
+    StartState {
         id: id(n),
         settings: Settings { election_timeout_ms_min: 100, heartbeat_ms: 10, ..Settings::default() },
         hard_state: HardState { term, vote: None, damage: None },

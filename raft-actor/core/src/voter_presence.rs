@@ -68,7 +68,8 @@ impl ChangeOrigin {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
-pub enum Absence {
+#[serde(rename = "Absence")]
+pub enum AbsenceReason {
     /// It has not answered the leader.
     Silent,
     /// It has lost entries, and is being repaired.
@@ -86,25 +87,26 @@ pub enum Absence {
 /// A set of voters of which too few are present for a majority.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
-pub struct Shortfall {
+#[serde(rename = "Shortfall")]
+pub struct QuorumShortfall {
     /// The voters of which a majority is needed.
     pub voters: BTreeSet<NodeId>,
     /// Those of them that do not count, with the reasons.
-    pub absent: BTreeMap<NodeId, Absence>,
+    pub absent: BTreeMap<NodeId, AbsenceReason>,
 }
 
-impl fmt::Display for Shortfall {
+impl fmt::Display for QuorumShortfall {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let voters: Vec<String> = self.voters.iter().map(ToString::to_string).collect();
         let (left, needed) = (voters.len().saturating_sub(self.absent.len()), majority(voters.len()));
         write!(f, "{left} of the voters {} would be left, and a majority is {needed}", voters.join(", "))?;
         self.absent.iter().try_for_each(|(id, absence)| match absence {
-            Absence::Silent => write!(f, "; node {id} does not answer"),
-            Absence::Damaged => write!(f, "; node {id} is being repaired"),
-            Absence::Full => write!(f, "; the disk of node {id} is full"),
-            Absence::Behind => write!(f, "; node {id} has not caught up"),
-            Absence::New => write!(f, "; node {id} has no vote yet"),
-            Absence::Stopped => Ok(()),
+            AbsenceReason::Silent => write!(f, "; node {id} does not answer"),
+            AbsenceReason::Damaged => write!(f, "; node {id} is being repaired"),
+            AbsenceReason::Full => write!(f, "; the disk of node {id} is full"),
+            AbsenceReason::Behind => write!(f, "; node {id} has not caught up"),
+            AbsenceReason::New => write!(f, "; node {id} has no vote yet"),
+            AbsenceReason::Stopped => Ok(()),
         })
     }
 }
@@ -130,16 +132,16 @@ impl PresenceCheck {
 
 /// What a [`PresenceCheck`] has found so far.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct Presence {
+pub struct PresenceFindings {
     /// The members that are not present.
-    pub(crate) absent: BTreeMap<NodeId, Absence>,
+    pub(crate) absent: BTreeMap<NodeId, AbsenceReason>,
     /// The learners that would get a vote without a second check, if they answer.
     pub(crate) caught_up: BTreeSet<NodeId>,
     /// Whether the deadline of the check has passed.
     pub(crate) is_over: bool,
 }
 
-impl Presence {
+impl PresenceFindings {
     /// Returns whether the voters of `current` may change to `voters`, or `None` while that depends on answers that may
     /// still arrive.
     pub fn allows_change(
@@ -147,18 +149,18 @@ impl Presence {
         current: &Configuration,
         voters: &BTreeSet<NodeId>,
         origin: ChangeOrigin,
-    ) -> Option<Result<(), Shortfall>> {
+    ) -> Option<Result<(), QuorumShortfall>> {
         if *voters == current.voters {
             return Some(Ok(()));
         }
-        let may_answer = |id: &NodeId| !self.is_over && self.absence(*id) == Some(Absence::Silent);
+        let may_answer = |id: &NodeId| !self.is_over && self.absence(*id) == Some(AbsenceReason::Silent);
         if voters.difference(&current.voters).any(|id| self.caught_up.contains(id) && may_answer(id)) {
             return None;
         }
         let absence = |id: NodeId| match origin {
             ChangeOrigin::Forced => None,
             _ if current.is_voter(id) => self.absence(id),
-            ChangeOrigin::Automatic if current.voters.len() > 1 => Some(Absence::New),
+            ChangeOrigin::Automatic if current.voters.len() > 1 => Some(AbsenceReason::New),
             ChangeOrigin::Automatic | ChangeOrigin::Operator => {
                 self.absence(id).filter(|_| self.caught_up.contains(&id))
             }
@@ -177,35 +179,37 @@ impl Presence {
         &self,
         in_force: impl IntoIterator<Item = &'a Configuration>,
         stopped: NodeId,
-    ) -> Option<Result<(), Shortfall>> {
+    ) -> Option<Result<(), QuorumShortfall>> {
         let keeps_majority = |voters: &BTreeSet<NodeId>| match voters.contains(&stopped) {
-            true => has_majority(voters, |id| if id == stopped { Some(Absence::Stopped) } else { self.absence(id) }),
+            true => {
+                has_majority(voters, |id| if id == stopped { Some(AbsenceReason::Stopped) } else { self.absence(id) })
+            }
             // These voters do not need the member. Their answers show that this leader still knows the members.
-            false => has_majority(voters, |id| self.absence(id).filter(|absence| *absence == Absence::Silent)),
+            false => has_majority(voters, |id| self.absence(id).filter(|absence| *absence == AbsenceReason::Silent)),
         };
         self.outcome_if_final(in_force.into_iter().flat_map(Configuration::voter_sets).try_for_each(keeps_majority))
     }
 
     /// Returns whether a member has had all the time to answer, and has not.
     pub(crate) fn is_silent(&self, id: NodeId) -> bool {
-        self.is_over && self.absence(id) == Some(Absence::Silent)
+        self.is_over && self.absence(id) == Some(AbsenceReason::Silent)
     }
 
-    pub(crate) fn absence(&self, id: NodeId) -> Option<Absence> {
+    pub(crate) fn absence(&self, id: NodeId) -> Option<AbsenceReason> {
         self.absent.get(&id).copied()
     }
 
     /// Returns whether waiting longer would change nothing.
     fn is_complete(&self) -> bool {
-        self.is_over || self.absent.values().all(|absence| *absence == Absence::Full)
+        self.is_over || self.absent.values().all(|absence| *absence == AbsenceReason::Full)
     }
 
-    fn outcome_if_final(&self, outcome: Result<(), Shortfall>) -> Option<Result<(), Shortfall>> {
+    fn outcome_if_final(&self, outcome: Result<(), QuorumShortfall>) -> Option<Result<(), QuorumShortfall>> {
         (outcome.is_ok() || self.is_complete()).then_some(outcome)
     }
 }
 
-impl Absence {
+impl AbsenceReason {
     /// Returns whether such a voter cannot even help to commit a configuration.
     fn prevents_changes(self) -> bool {
         !matches!(self, Self::Full | Self::Behind)
@@ -213,11 +217,14 @@ impl Absence {
 }
 
 /// The rule itself: the voters that are not absent must be a majority.
-fn has_majority(voters: &BTreeSet<NodeId>, absence: impl Fn(NodeId) -> Option<Absence>) -> Result<(), Shortfall> {
+fn has_majority(
+    voters: &BTreeSet<NodeId>,
+    absence: impl Fn(NodeId) -> Option<AbsenceReason>,
+) -> Result<(), QuorumShortfall> {
     let mut absent = BTreeMap::new();
     absent.extend(voters.iter().filter_map(|id| Some((*id, absence(*id)?))));
     let is_majority = voters.len() - absent.len() >= majority(voters.len());
-    if is_majority { Ok(()) } else { Err(Shortfall { voters: voters.clone(), absent }) }
+    if is_majority { Ok(()) } else { Err(QuorumShortfall { voters: voters.clone(), absent }) }
 }
 
 /// Returns the size of the smallest majority of this many voters.

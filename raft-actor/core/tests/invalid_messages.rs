@@ -9,9 +9,9 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use raft_actor_core::{
-    AppendEntries, AppendEntriesReply, AppendOutcome, Configuration, Entries, Entry, Ignored, Input, InstallSnapshot,
-    LogIndex, LogPosition, Membership, Message, Payload, PreVote, PreVoteReply, ProposalId, ReadId, RequestVote,
-    RequestVoteReply, Role, Round, SnapshotMeta, TargetMembership, Term,
+    AppendEntries, AppendEntriesReply, AppendOutcome, Configuration, DesiredMembership, Entries, Entry, IgnoreReason,
+    Input, InstallSnapshot, LogIndex, LogPosition, Message, Payload, PreVote, PreVoteReply, ProposalId, ReadId,
+    RequestVote, RequestVoteReply, Role, Round, SnapshotMeta, TargetMembership, Term,
 };
 use rand::rngs::ChaCha8Rng;
 use rand::{RngExt, SeedableRng};
@@ -119,7 +119,7 @@ impl MessageForger {
             5 => {
                 let Configuration { voters, learners, .. } = self.configuration();
                 let addresses = (1..=4).map(|n| (support::node(n), "somewhere".to_owned())).collect();
-                let membership = Membership { voters, learners, addresses, ..Membership::default() };
+                let membership = DesiredMembership { voters, learners, addresses, ..DesiredMembership::default() };
                 lone.input(Input::ChangeMembership { id: ProposalId(number), membership });
             }
             0 => lone.deadline(),
@@ -265,7 +265,7 @@ fn maximum_term_from_peer_disables_no_member() {
         }
     }
     cluster.settle();
-    assert_eq!(cluster.raft(2).ignored().count(Ignored::ImplausibleTerm), 5);
+    assert_eq!(cluster.raft(2).ignored().count(IgnoreReason::ImplausibleTerm), 5);
     assert_eq!((cluster.leaders(), cluster.raft(1).term()), (vec![1], term(1)));
     cluster.propose(1, "x");
     cluster.settle();

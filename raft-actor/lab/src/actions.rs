@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use raft_actor_core::{Configuration, Input, Membership, NodeId, Role, Time};
+use raft_actor_core::{Configuration, DesiredMembership, Input, NodeId, Role, Time};
 use serde::Serialize;
 
 use crate::clients::CLIENTS_MAX;
@@ -87,7 +87,7 @@ actions! {
     /// Sets the rate of the clock of a server. 1000 is the correct rate.
     ClockRate = "clock_rate" { server: u64, permille: u64 },
     /// Asks the leader to change the members. Starts new servers that do not exist yet.
-    Membership = "membership" { voters: BTreeSet<u64>, learners: BTreeSet<u64> },
+    DesiredMembership = "membership" { voters: BTreeSet<u64>, learners: BTreeSet<u64> },
     /// Starts a new server and asks the leader to make it a voter.
     AddServer = "add_server" {},
     /// Asks the leader to transfer its leadership. It chooses the target if none is given.
@@ -344,7 +344,7 @@ impl Simulation {
                 self.start(id);
             }
         }
-        let mut membership = Membership::default();
+        let mut membership = DesiredMembership::default();
         for (members, wanted) in [(voters, &mut membership.voters), (learners, &mut membership.learners)] {
             for id in members.iter().copied().map(NodeId::new) {
                 wanted.insert(id);

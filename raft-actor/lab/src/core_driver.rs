@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use raft_actor_core::{
     AppendEntries, Effect, Effects, Input, InstallSnapshot, LogIndex, LogWrite, Message, NodeId, ProposalOutcome, Raft,
-    ReadId, ReplicationOrder, Role, SnapshotOrder, TransferOutcome, TransferRefusal,
+    ReadId, Role, SendEntriesOrder, SendSnapshotOrder, TransferOutcome, TransferRefusal,
 };
 
 use crate::checker::SafetyChecker;
@@ -100,7 +100,7 @@ impl Server {
                 self.disk.write(seq, hard_state, log);
             }
             Effect::Send { to, message } => self.send(core, to, message, env),
-            Effect::Replicate(ReplicationOrder { peer, term, prev, through, commit, round }) => {
+            Effect::Replicate(SendEntriesOrder { peer, term, prev, through, commit, round }) => {
                 let entries = self.disk.read(prev.index, through.index);
                 let message = AppendEntries { term, prev, entries, commit, round, rest: false, repair: None };
                 self.send(core, peer, Message::AppendEntries(message), env);
@@ -186,8 +186,8 @@ impl Server {
         }
     }
 
-    fn send_snapshot(&mut self, core: &Raft, order: SnapshotOrder, env: &mut ServerEnvironment<'_>) {
-        let SnapshotOrder { peer, term, round, position: _ } = order;
+    fn send_snapshot(&mut self, core: &Raft, order: SendSnapshotOrder, env: &mut ServerEnvironment<'_>) {
+        let SendSnapshotOrder { peer, term, round, position: _ } = order;
         let Some(newest) = self.disk.snapshot.clone() else { return };
         let through = newest.meta.position;
         let message = Message::InstallSnapshot(InstallSnapshot { term, round, snapshot: newest.meta.clone() });

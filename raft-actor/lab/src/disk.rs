@@ -3,7 +3,8 @@
 use std::sync::Arc;
 
 use raft_actor_core::{
-    Configuration, DirectoryId, Entries, Entry, HardState, Log, LogAtStart, LogIndex, LogPosition, LogWrite, WriteSeq,
+    Configuration, DirectoryId, Entries, Entry, HardState, Log, LogIndex, LogPosition, LogSnapshotRelation, LogWrite,
+    WriteSeq,
 };
 
 use crate::kv_machine::Snapshot;
@@ -135,9 +136,9 @@ impl Disk {
     /// crashed between storing a snapshot and resetting its log, resets the log now.
     pub(crate) fn open(&mut self, first: &Configuration) -> Log {
         let log = log_metadata(&self.durable, first);
-        match LogAtStart::of(&log, self.snapshot.as_ref().map(|snapshot| &snapshot.meta)) {
-            LogAtStart::Continues | LogAtStart::BeginsAboveSnapshot => log,
-            LogAtStart::LacksSnapshot { reset_to } => {
+        match LogSnapshotRelation::of(&log, self.snapshot.as_ref().map(|snapshot| &snapshot.meta)) {
+            LogSnapshotRelation::Continues | LogSnapshotRelation::BeginsAboveSnapshot => log,
+            LogSnapshotRelation::LacksSnapshot { reset_to } => {
                 (self.durable.base, self.durable.entries) = (reset_to, Vec::new());
                 self.written = self.durable.clone();
                 log_metadata(&self.durable, first)

@@ -43,8 +43,8 @@ impl FromJson for Command {
 
     fn from_json(value: Value) -> Result<Self, String> {
         let mut fields = ObjectFields::from_json(value)?;
-        let command = match (fields.take::<Option<Setting>>("set")?, fields.take("get")?) {
-            (Some(Setting(key, value)), None) => Self::Set(key, value),
+        let command = match (fields.take::<Option<KeyValue>>("set")?, fields.take("get")?) {
+            (Some(KeyValue(key, value)), None) => Self::Set(key, value),
             (None, Some(key)) => Self::Get(key),
             _ => return Err("A command is {\"set\":[KEY,VALUE]} or {\"get\":KEY}.".to_owned()),
         };
@@ -52,9 +52,9 @@ impl FromJson for Command {
     }
 }
 
-struct Setting(String, String);
+struct KeyValue(String, String);
 
-impl FromJson for Setting {
+impl FromJson for KeyValue {
     const WHAT: &'static str = "a key and a value: two texts";
 
     fn from_json(value: Value) -> Result<Self, String> {

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use raft_actor_core::{
-    Configuration, DirectoryId, Input, LogIndex, LogPosition, NodeId, PeerState, Raft, Start, Term, VoteRefusal,
+    Configuration, DirectoryId, Input, LogIndex, LogPosition, NodeId, PeerState, Raft, StartState, Term, VoteRefusal,
 };
 
 use crate::clients::RequestId;
@@ -93,7 +93,7 @@ impl Server {
             Some(snapshot) => snapshot.machine.clone(),
             None => KvMachine::new(self.first.clone()),
         };
-        self.core = Some(Box::new(Raft::new(Start {
+        self.core = Some(Box::new(Raft::new(StartState {
             id: self.id,
             settings: settings.core_settings(),
             hard_state: self.disk.durable().hard_state,

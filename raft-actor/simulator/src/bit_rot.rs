@@ -11,7 +11,7 @@ use raft_actor::log_storage::LogError;
 use raft_actor::state_machine::SnapshotError;
 
 use super::checker::Violation;
-use super::durable::{RecordPlace, RecordSubject};
+use super::durable::{RecordContent, RecordLocation};
 use super::event_loop::{Node, Sim, node_index};
 
 /// The bits that were flipped on a server's disk.
@@ -67,9 +67,9 @@ impl<S: StateMachine> Node<S> {
     }
 }
 
-fn choose_record(records: &[RecordPlace], which: u64) -> Option<(PathBuf, Range<u64>)> {
+fn choose_record(records: &[RecordLocation], which: u64) -> Option<(PathBuf, Range<u64>)> {
     let which = usize::try_from(which % (records.len() as u64).max(1)).unwrap_or_default();
-    let RecordPlace { path, offset, length, .. } = records.get(which)?;
+    let RecordLocation { path, offset, length, .. } = records.get(which)?;
     Some((path.clone(), *offset..offset + length))
 }
 
@@ -90,7 +90,7 @@ impl<S: StateMachine> Sim<S> {
     /// the last batch. The process finds it when it reads the entry or at the next start.
     pub(super) fn flip_bit_in_running_log(&mut self, id: NodeId, among: usize, which: u64, bit: u64) -> bool {
         let mut records = self.checks.earlier_records(id);
-        records.retain(|record| matches!(record.subject, RecordSubject::Entry(_)));
+        records.retain(|record| matches!(record.subject, RecordContent::Entry(_)));
         let latest = &records[records.len().saturating_sub(among)..];
         let Some((path, record)) = choose_record(latest, which).filter(|_| self.is_up(id)) else { return false };
         self.checks.on_bit_rot(id);
@@ -150,7 +150,7 @@ impl<S: StateMachine> Sim<S> {
         self.check(limit, "a leader with a damaged disk holds up no other member", |sim| {
             let voters = sim.voters();
             let mut sound = sim.nodes.iter().filter(|node| node.is_intact() && voters.contains(&node.id));
-            sound.all(|node| sim.seen(node.id).is_some_and(|seen| seen.applied >= goal))
+            sound.all(|node| sim.observed_state(node.id).is_some_and(|seen| seen.applied >= goal))
         })?;
         let rotten: Vec<NodeId> = self.nodes.iter().filter(|node| has_rotted(node)).map(|node| node.id).collect();
         for id in &rotten {
@@ -159,7 +159,7 @@ impl<S: StateMachine> Sim<S> {
         }
         // Whether the servers with damaged disks have lost data is known only after they have restarted.
         self.check(limit, "servers with damaged disks notice that when they start", |sim| {
-            rotten.iter().all(|id| sim.node(*id).is_lost || sim.seen(*id).is_some())
+            rotten.iter().all(|id| sim.node(*id).is_lost || sim.observed_state(*id).is_some())
         })
     }
 }

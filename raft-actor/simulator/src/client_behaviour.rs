@@ -12,9 +12,9 @@ use super::clients::{AnswerDeadline, Attempt, ClientOutcome, FinishedRequest, Ou
 use super::event_loop::{Event, Sim};
 use super::faults::FaultKind;
 use super::group_lifecycle::Group;
-use super::oracle::{Fate, Kind};
+use super::oracle::{ReportedOutcome, RequestKind};
 use super::stable_hash::hash_of;
-use super::workload::{Call, Return};
+use super::workload::{EndedRequest, StartedRequest};
 
 /// Time between an answer and the next request of a client, in microseconds.
 const THINK_TIME_US: std::ops::RangeInclusive<u64> = 15_000..=200_000;
@@ -57,7 +57,7 @@ impl<S: StateMachine> Sim<S> {
     }
 
     /// Stops the clients of the group from beginning new requests.
-    pub fn quiet_clients(&mut self) {
+    pub fn stop_new_requests(&mut self) {
         self.group_mut().is_quiet = true;
     }
 
@@ -149,12 +149,12 @@ impl<S: StateMachine> Sim<S> {
         let at_us = self.now_us();
         let group = self.group().id;
         if !self.workload_is_over {
-            self.workload.called(&Call { request, group, client, node, at_us, what: &what });
+            self.workload.called(&StartedRequest { request, group, client, node, at_us, what: &what });
         }
         let kind = match &what {
-            Request::Write(_) => Kind::Write,
-            Request::Read(_) | Request::ReadLease(_) => Kind::Read,
-            Request::ReadLocal(_) => Kind::LocalRead(node),
+            Request::Write(_) => RequestKind::Write,
+            Request::Read(_) | Request::ReadLease(_) => RequestKind::Read,
+            Request::ReadLocal(_) => RequestKind::LocalRead(node),
         };
         self.checks.on_request(group, request, kind);
         self.group_mut().replay.called(request, &what);
@@ -277,7 +277,7 @@ impl<S: StateMachine> Sim<S> {
         let ctx = if let Outcome::Answered(told) = &outcome { told.context() } else { QueryContext::default() };
         self.check_answer(request, (index.unwrap_or_default(), ctx), &shown);
         let group = self.group().id;
-        let back = Return { request, group, client, node, at_us, index, outcome: shown };
+        let back = EndedRequest { request, group, client, node, at_us, index, outcome: shown };
         if !self.workload_is_over
             && let Err(what) = self.workload.returned(&back)
         {
@@ -316,10 +316,10 @@ impl<S: StateMachine> Sim<S> {
         told: &Outcome<&S::Response, &S::Answer>,
     ) {
         let fate = match told {
-            Outcome::Applied(response) => Fate::Done { index: at, answer: hash_of(response) },
-            Outcome::Answered(answer) => Fate::Done { index: at, answer: hash_of(answer) },
-            Outcome::Failed => Fate::Failed,
-            Outcome::Unknown => Fate::Unknown,
+            Outcome::Applied(response) => ReportedOutcome::Done { index: at, answer: hash_of(response) },
+            Outcome::Answered(answer) => ReportedOutcome::Done { index: at, answer: hash_of(answer) },
+            Outcome::Failed => ReportedOutcome::Failed,
+            Outcome::Unknown => ReportedOutcome::Unknown,
         };
         let Group { id, replay, .. } = &mut self.groups[self.selected];
         self.checks.on_outcome(*id, request, fate);

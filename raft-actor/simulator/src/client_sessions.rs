@@ -15,7 +15,7 @@ use raft_actor::remote::Sequence;
 use super::clients::{ClientOutcome, Outcome};
 use super::event_loop::Sim;
 use super::faults::FaultKind;
-use super::seeded_rng::Chance;
+use super::seeded_rng::SimRng;
 
 /// Probability that a client joins the session of the previous client, in parts per million.
 const JOIN_PARTS: u32 = 400_000;
@@ -90,7 +90,7 @@ pub(super) struct Sessions {
 
 impl Sessions {
     /// Lets a client write in a session from now on.
-    fn join(&mut self, client: usize, group: usize, chance: &mut Chance) {
+    fn join(&mut self, client: usize, group: usize, chance: &mut SimRng) {
         let is_shared = chance.happens(JOIN_PARTS);
         let has_room = |last: &&mut Session| is_shared && last.group == group && last.clients < SHARED_MAX;
         if let Some(last) = self.list.last_mut().filter(has_room) {

@@ -6,12 +6,12 @@
 
 use std::time::Duration;
 
-use raft_actor::consensus::{LeaseReads, NodeId};
+use raft_actor::consensus::{LeaseReadSettings, NodeId};
 use raft_actor::{Settings, StateMachine};
 
 use super::event_loop::{Sim, node_index};
 use super::faults::FaultKind;
-use super::seeded_rng::Chance;
+use super::seeded_rng::SimRng;
 use super::virtual_time::CORRECT_RATE;
 
 /// The maximum clock error that lease reads allow within a minimum election timeout: drift and jumps together.
@@ -34,8 +34,9 @@ const JUMP_US_UNBOUNDED: std::ops::Range<u64> = 1_000..10_001_000;
 
 impl ClockErrorBound {
     /// Chooses at random how much of the allowed error is drift, and how much is left for jumps.
-    pub(super) fn draw(drift_percent_max: u8, settings: &Settings, chance: &mut Chance) -> Self {
-        let lease_reads = LeaseReads { election_timeout_ms_min: settings.election_timeout_ms_min, drift_percent_max };
+    pub(super) fn draw(drift_percent_max: u8, settings: &Settings, chance: &mut SimRng) -> Self {
+        let lease_reads =
+            LeaseReadSettings { election_timeout_ms_min: settings.election_timeout_ms_min, drift_percent_max };
         let timeout_us = lease_reads.election_timeout_ms_min * 1_000;
         let leaps_percent = *chance.pick(&[0, 0, 50, 100]);
         let off_us = timeout_us * u64::from(drift_percent_max) / 100;
@@ -44,7 +45,7 @@ impl ClockErrorBound {
     }
 
     /// Returns a random rate for a clock, in parts per million of the correct rate.
-    fn rate(&self, chance: &mut Chance) -> u64 {
+    fn rate(&self, chance: &mut SimRng) -> u64 {
         let (slowest, fastest) = (1_000_000 - self.rate_parts, 1_000_000 + self.rate_parts);
         if chance.happens(EXTREME_PARTS) {
             *chance.pick(&[slowest, fastest])
@@ -58,7 +59,7 @@ impl<S: StateMachine> Sim<S> {
     /// Gives each clock a wrong rate from the beginning, if clock errors are limited.
     pub(super) fn skew_clocks(&mut self) {
         let Some(bound) = self.setup.clock_bound else { return };
-        let mut chance = Chance::for_purpose(self.setup.seed, 5);
+        let mut chance = SimRng::for_purpose(self.setup.seed, 5);
         for node in &mut self.nodes {
             let rate = bound.rate(&mut chance);
             node.broken.own_rate = Some(rate);
@@ -89,7 +90,7 @@ impl<S: StateMachine> Sim<S> {
     pub(super) fn inject_clock_drift(&mut self, fault: usize, victim: NodeId, die: u64) {
         let rate = match self.setup.clock_bound {
             None => RATE_UNBOUNDED.start + die % (RATE_UNBOUNDED.end - RATE_UNBOUNDED.start),
-            Some(bound) => bound.rate(&mut Chance::for_purpose(die, 0)),
+            Some(bound) => bound.rate(&mut SimRng::for_purpose(die, 0)),
         };
         let is_right = rate == self.node(victim).broken.own_rate.unwrap_or(CORRECT_RATE);
         self.tally.add(FaultKind::ClockDrift, u64::from(self.is_up(victim) && !is_right));

@@ -10,15 +10,15 @@ use raft_actor::log_storage::disk::Disk;
 use raft_actor::{Settings, StateMachine};
 
 use super::applications::ApplicationFactory;
-use super::checker::{Situations, Violation};
+use super::checker::{RareSituationCounts, Violation};
 use super::clients::Request;
 use super::clock_faults::ClockErrorBound;
 use super::event_listener::{Listener, Notification};
 use super::event_loop::{AutopilotSetup, Sim, SimSetup};
-use super::faults::{self, Fault, FaultKind, Faults, Tally};
-use super::lifecycle::{self, LifeEvent};
+use super::faults::{self, Fault, FaultKind, FaultTally, Faults};
+use super::lifecycle::{self, LifecycleEvent};
 use super::observed_machine::MachineFactory;
-use super::seeded_rng::Chance;
+use super::seeded_rng::SimRng;
 use super::small_disks;
 use super::workload::Workload;
 
@@ -51,8 +51,8 @@ use super::workload::Workload;
 ///
 /// let report = SimCluster::<Counter>::of(3)
 ///     .faults(Faults::all())
-///     .lasting(std::time::Duration::from_secs(5))
-///     .run(7, |_client: usize, chance: &mut raft_simulator::Chance| match chance.between(0..=3) {
+///     .fault_duration(std::time::Duration::from_secs(5))
+///     .run(7, |_client: usize, chance: &mut raft_simulator::SimRng| match chance.between(0..=3) {
 ///         0 => Request::Read(()),
 ///         add => Request::Write(add),
 ///     })?;
@@ -96,9 +96,9 @@ pub struct Report {
     /// Number of reads that were answered.
     pub answered_reads: u64,
     /// Number of faults of each kind.
-    pub tally: Tally,
+    pub tally: FaultTally,
     /// How often each rare situation occurred.
-    pub situations: Situations,
+    pub situations: RareSituationCounts,
     /// A hash of all events. Two runs have the same hash if and only if all their events are the same.
     pub hash: u64,
 }
@@ -251,7 +251,7 @@ impl<S: StateMachine> SimCluster<S> {
 
     /// Sets how long faults occur, in virtual time. Default: one minute.
     #[must_use]
-    pub fn lasting(mut self, lasting: Duration) -> Self {
+    pub fn fault_duration(mut self, lasting: Duration) -> Self {
         self.lasting = lasting;
         self
     }
@@ -320,16 +320,16 @@ impl<S: StateMachine> SimCluster<S> {
 
     fn setup(&self, seed: u64) -> SimSetup<S> {
         let is_drawn = self.settings.is_none();
-        let settings = self.settings.clone().unwrap_or_else(|| random_settings(&mut Chance::for_purpose(seed, 2)));
+        let settings = self.settings.clone().unwrap_or_else(|| random_settings(&mut SimRng::for_purpose(seed, 2)));
         let settings =
             if self.faults.has_small_disks() { small_disks::small_disk_settings(settings) } else { settings };
-        let mut chance = Chance::for_purpose(seed, 4);
+        let mut chance = SimRng::for_purpose(seed, 4);
         let drawn = self.settings.is_none().then(|| *chance.pick(&LEASE_DRIFTS_PERCENT)).flatten();
         let lease_drift_percent_max = self.lease_drift_percent_max.or(drawn);
         let clock_bound = lease_drift_percent_max.map(|percent| ClockErrorBound::draw(percent, &settings, &mut chance));
         let members_change = self.faults.contains(FaultKind::MembershipChange);
         let clocks_leap = clock_bound.is_none() && self.faults.contains(FaultKind::ClockJump);
-        let mut chance = Chance::for_purpose(seed, 6);
+        let mut chance = SimRng::for_purpose(seed, 6);
         let session_parts = *chance.pick(&SESSION_PARTS);
         let drawn = *chance.pick(if clocks_leap { &LONG_LIFETIMES } else { &LIFETIMES });
         let session_lifetime = self.session_lifetime.unwrap_or(drawn);
@@ -347,12 +347,12 @@ impl<S: StateMachine> SimCluster<S> {
             settings,
             lease_drift_percent_max,
             clock_bound,
-            log_cache_bytes: *Chance::for_purpose(seed, 7).pick(if is_drawn {
+            log_cache_bytes: *SimRng::for_purpose(seed, 7).pick(if is_drawn {
                 &LOG_CACHE_BYTES[..]
             } else {
                 &LOG_CACHE_BYTES[..1]
             }),
-            piece_bytes_max: *Chance::for_purpose(seed, 3).pick(&PIECE_BYTES_MAX),
+            piece_bytes_max: *SimRng::for_purpose(seed, 3).pick(&PIECE_BYTES_MAX),
             machine: self.machine,
             saves_alike: self.saves_alike,
             request_timeout: Duration::from_secs(2),
@@ -367,13 +367,13 @@ impl<S: StateMachine> SimCluster<S> {
     }
 
     /// Returns the events of the cluster's life, if it can have an operator.
-    fn lifecycle_events(&self) -> BTreeSet<LifeEvent> {
+    fn lifecycle_events(&self) -> BTreeSet<LifecycleEvent> {
         let is_automatic = self.autopilot.adds_nodes || self.autopilot.replaces_after.is_some();
         let has_operator = self.nodes >= 3 && !is_automatic && !self.faults.majority_may_be_lost();
-        let concerns_it = |event: &LifeEvent| match event {
-            LifeEvent::DifferentHosts => self.groups > 1,
-            LifeEvent::Restore | LifeEvent::Recovery => self.groups == 1,
-            LifeEvent::Growth | LifeEvent::NewDisks | LifeEvent::SecondFounding => true,
+        let concerns_it = |event: &LifecycleEvent| match event {
+            LifecycleEvent::DifferentHosts => self.groups > 1,
+            LifecycleEvent::Restore | LifecycleEvent::Recovery => self.groups == 1,
+            LifecycleEvent::Growth | LifecycleEvent::NewDisks | LifecycleEvent::SecondFounding => true,
         };
         self.faults.life().filter(|event| has_operator && concerns_it(event)).collect()
     }
@@ -439,7 +439,7 @@ impl<S: StateMachine> SimCluster<S> {
     ///
     /// # Errors
     /// If a check fails, or the script returns an error.
-    pub fn direct(
+    pub fn run_script(
         &self,
         seed: u64,
         script: impl FnOnce(&mut Sim<S>) -> Result<(), Violation> + Send,
@@ -447,12 +447,12 @@ impl<S: StateMachine> SimCluster<S> {
     where
         S::Query: Default,
     {
-        let workload = |_: usize, _: &mut Chance| Request::Read(S::Query::default());
+        let workload = |_: usize, _: &mut SimRng| Request::Read(S::Query::default());
         self.run_on_own_thread(self.setup(seed), seed, workload, script)
     }
 
-    /// Like [`direct`](Self::direct), for a state machine whose queries have no default. The script sends all requests
-    /// itself.
+    /// Like [`run_script`](Self::run_script), for a state machine whose queries have no default. The script sends all
+    /// requests itself.
     ///
     /// # Errors
     /// If a check fails, or the script returns an error.
@@ -464,8 +464,8 @@ impl<S: StateMachine> SimCluster<S> {
         seed: u64,
         script: impl FnOnce(&mut Sim<S>) -> Result<(), Violation> + Send,
     ) -> Result<Report, Box<Failure>> {
-        let workload = |_: usize, _: &mut Chance| -> Request<S::Command, S::Query> {
-            panic!("clients need `run` or `direct`, not `script`")
+        let workload = |_: usize, _: &mut SimRng| -> Request<S::Command, S::Query> {
+            panic!("clients need `run` or `run_script`, not `script`")
         };
         self.run_on_own_thread(self.setup(seed), seed, workload, script)
     }
@@ -502,7 +502,7 @@ impl<S: StateMachine> SimCluster<S> {
 }
 
 /// Chooses random election timeouts that are short enough for many elections within a minute.
-fn random_settings(chance: &mut Chance) -> Settings {
+fn random_settings(chance: &mut SimRng) -> Settings {
     let election_timeout_ms_min = *chance.pick(&[150, 300, 500, 1000]);
     Settings {
         election_timeout_ms_min,
@@ -515,7 +515,7 @@ fn random_settings(chance: &mut Chance) -> Settings {
 
 /// Chooses at random how often snapshots are taken. In about half of the runs, they are so frequent that a member needs
 /// one after a short absence.
-fn random_compaction(chance: &mut Chance) -> Settings {
+fn random_compaction(chance: &mut SimRng) -> Settings {
     Settings {
         snapshot_entries: *chance.pick(&[0, 0, 0, 12, 30, 60]),
         log_tail_entries: *chance.pick(&[0, 4, 20]),
@@ -527,7 +527,7 @@ fn random_compaction(chance: &mut Chance) -> Settings {
 
 /// Chooses at random when Raft groups become quiescent. In half of the runs, they do so after a short time without
 /// requests.
-fn random_quiescence(chance: &mut Chance) -> Settings {
+fn random_quiescence(chance: &mut SimRng) -> Settings {
     Settings { rest_after_ms: *chance.pick(&[0, 0, 20, 100]), rest_ms_max: 20_000, ..Settings::default() }
 }
 

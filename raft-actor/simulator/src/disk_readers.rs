@@ -6,8 +6,8 @@ use std::path::{Path, PathBuf};
 use raft_actor::consensus::{Configuration, GroupId, HardState, LogIndex, LogPosition, NodeId};
 use raft_actor::log_storage::sim_disk::SimDisk;
 
-use super::checker::{Disks, Durable, Stored};
-use super::durable::{Damage, DurableReader, DurableState, PayloadKind, RecordPlace, SnapshotReader};
+use super::checker::{Disks, DurableData, StoredEntry};
+use super::durable::{DiskFormatError, DurableReader, DurableState, PayloadKind, RecordLocation, SnapshotReader};
 
 /// The directory of a server's log on its simulated disk.
 pub(super) const WAL_DIRECTORY: &str = "/data/wal";
@@ -41,7 +41,7 @@ impl GroupDiskReader {
     }
 
     /// Reads what has become durable since the last call. Returns whether there was anything new.
-    fn follow(&mut self) -> Result<bool, Damage> {
+    fn follow(&mut self) -> Result<bool, DiskFormatError> {
         // Read the snapshot first, because the log is purged up to it.
         let has_another = self.snapshots.follow()?;
         Ok(self.log.follow()? || has_another)
@@ -57,7 +57,7 @@ impl GroupDiskReader {
     }
 }
 
-impl Durable for GroupDiskReader {
+impl DurableData for GroupDiskReader {
     fn hard_state(&self) -> HardState {
         self.group().hard_state()
     }
@@ -82,14 +82,14 @@ impl Durable for GroupDiskReader {
         self.group().position_at(index)
     }
 
-    fn entry(&self, index: LogIndex) -> Option<Stored<'_>> {
+    fn entry(&self, index: LogIndex) -> Option<StoredEntry<'_>> {
         let record = self.group().entry(index)?;
         let content = match record.kind {
             PayloadKind::Command => record.payload_hash,
             PayloadKind::Noop | PayloadKind::Configuration => 0,
         };
         let configuration = record.configuration.as_deref();
-        Some(Stored { position: record.position, kind: record.kind, content, configuration })
+        Some(StoredEntry { position: record.position, kind: record.kind, content, configuration })
     }
 }
 
@@ -143,7 +143,7 @@ impl GroupDiskReaders {
 
     /// Reads a damaged disk again after a process has started on it. If the process could read the disk, this reader
     /// must be able to read it too.
-    pub(super) fn reread(&mut self, node: NodeId) -> Result<(), Damage> {
+    pub(super) fn reread(&mut self, node: NodeId) -> Result<(), DiskFormatError> {
         if !self.damaged.remove(&node) {
             return Ok(());
         }
@@ -158,7 +158,7 @@ impl GroupDiskReaders {
 
     /// Reads what has become durable on a server's disk since the last call. Returns the disk if there was anything
     /// new.
-    pub(super) fn follow(&mut self, node: NodeId) -> Result<Option<&GroupDiskReader>, Damage> {
+    pub(super) fn follow(&mut self, node: NodeId) -> Result<Option<&GroupDiskReader>, DiskFormatError> {
         if self.damaged.contains(&node) {
             return Ok(None);
         }
@@ -167,7 +167,7 @@ impl GroupDiskReaders {
     }
 
     /// Returns where the durable records of a log are on the disk, except those in the last batch.
-    pub(super) fn earlier_records(&self, node: NodeId) -> Vec<RecordPlace> {
+    pub(super) fn earlier_records(&self, node: NodeId) -> Vec<RecordLocation> {
         self.readers.get(&node).map(|reader| reader.log.earlier_records()).unwrap_or_default()
     }
 
@@ -182,7 +182,7 @@ impl GroupDiskReaders {
     }
 
     /// Reads all undamaged logs again from the beginning.
-    pub(super) fn check(&mut self) -> Result<(), (NodeId, Damage)> {
+    pub(super) fn check(&mut self) -> Result<(), (NodeId, DiskFormatError)> {
         let is_sound = |node: &NodeId| !self.damaged.contains(node) && !self.rotten.contains(node);
         let sound = self.readers.iter_mut().filter(|(node, _)| is_sound(node));
         for (node, reader) in sound {
@@ -193,8 +193,8 @@ impl GroupDiskReaders {
 }
 
 impl Disks for GroupDiskReaders {
-    fn disk(&self, node: NodeId) -> Option<&dyn Durable> {
-        self.readers.get(&node).map(|reader| reader as &dyn Durable)
+    fn disk(&self, node: NodeId) -> Option<&dyn DurableData> {
+        self.readers.get(&node).map(|reader| reader as &dyn DurableData)
     }
 }
 

@@ -14,7 +14,7 @@ use raft_actor::{Settings, StateMachine};
 use super::active_faults::{ActiveFaults, ServerFaults};
 use super::applications::ApplicationFactory;
 use super::bit_rot::FlippedBits;
-use super::checker::{Situations, Violation};
+use super::checker::{RareSituationCounts, Violation};
 use super::client_behaviour::RetryStorm;
 use super::client_sessions::Sessions;
 use super::clients::Clients;
@@ -23,18 +23,18 @@ use super::delayed_election_messages::HeldMessages;
 use super::event_listener::Listener;
 use super::event_queue::EventQueue;
 use super::fault_injection::FaultUndo;
-use super::faults::{Fault, FaultKind, NetworkFaultRates, Tally};
+use super::faults::{Fault, FaultKind, FaultTally, NetworkFaultRates};
 use super::group_lifecycle::Group;
 use super::idle_recovery::LeaderlessPeriod;
 use super::invariant_checks::ClusterChecks;
-use super::lifecycle::{ClusterLifecycleState, LifeEvent};
+use super::lifecycle::{ClusterLifecycleState, LifecycleEvent};
 use super::lost_majority::RecoveredCluster;
 use super::membership_changes::PendingChanges;
 use super::message_interception::ActiveInterceptRule;
 use super::network::{Link, Network, OutgoingPacket};
 use super::observed_machine::MachineFactory;
 use super::script_requests::ScriptClient;
-use super::seeded_rng::Chance;
+use super::seeded_rng::SimRng;
 use super::server_process::Process;
 use super::virtual_time::{NodeClock, VirtualTime, WorkDurationRange};
 use super::workload::Workload;
@@ -51,7 +51,7 @@ pub struct Sim<S: StateMachine> {
     pub(super) time: VirtualTime,
     pub(super) schedule: EventQueue<Event>,
     /// The random number generator for the network, the order of simultaneous events, and restarts.
-    pub(super) chance: Chance,
+    pub(super) chance: SimRng,
     pub(super) network: Network,
     pub(super) checks: ClusterChecks,
     pub(super) nodes: Vec<Node<S>>,
@@ -69,9 +69,9 @@ pub struct Sim<S: StateMachine> {
     /// How much longer messages take between servers that are far apart, in microseconds.
     pub(super) distances: BTreeMap<Link, u64>,
     pub(super) held: HeldMessages,
-    pub(super) tally: Tally,
+    pub(super) tally: FaultTally,
     /// The rare situations that the simulation counts itself. The checkers count the others.
-    pub(super) situations: Situations,
+    pub(super) situations: RareSituationCounts,
     /// Number of events processed.
     pub(super) events: u64,
     /// How to repair each fault that is in force, by the number of the fault.
@@ -117,7 +117,7 @@ pub(super) struct SimSetup<S> {
     pub(super) work_takes_no_time: bool,
     pub(super) majority_may_be_lost: bool,
     /// What an operator does with the cluster while faults occur.
-    pub(super) life: BTreeSet<LifeEvent>,
+    pub(super) life: BTreeSet<LifecycleEvent>,
     pub(super) settings: Settings,
     /// The maximum clock drift for lease reads, if the cluster is founded with them.
     pub(super) lease_drift_percent_max: Option<u8>,
@@ -223,7 +223,7 @@ impl<S: StateMachine> Sim<S> {
     pub(super) fn new(setup: SimSetup<S>, workload: Box<dyn Workload<S>>) -> Self {
         let checks = ClusterChecks::default();
         let mut sim = Self {
-            chance: Chance::for_purpose(setup.seed, 0),
+            chance: SimRng::for_purpose(setup.seed, 0),
             time: VirtualTime::default(),
             schedule: EventQueue::new(),
             network: Network::new(checks.clone()),
@@ -239,8 +239,8 @@ impl<S: StateMachine> Sim<S> {
             noise: NetworkFaultRates::default(),
             distances: BTreeMap::new(),
             held: HeldMessages::default(),
-            tally: Tally::default(),
-            situations: Situations::default(),
+            tally: FaultTally::default(),
+            situations: RareSituationCounts::default(),
             events: 0,
             repairs: BTreeMap::new(),
             hurries: 0,

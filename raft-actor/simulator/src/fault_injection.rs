@@ -8,7 +8,7 @@ use super::event_loop::{Event, Node, Sim};
 use super::faults::{DELAY_US, Fault, FaultKind, NetworkFaultRates};
 use super::group_lifecycle::Group;
 use super::network::Link;
-use super::seeded_rng::Chance;
+use super::seeded_rng::SimRng;
 use super::server_process::Process;
 use super::virtual_time::WorkDurationRange;
 
@@ -49,7 +49,7 @@ pub(super) struct SlowServerFault {
     kind: Option<FaultKind>,
 }
 
-/// The first id of the faults' streams of random numbers (see [`Chance::for_purpose`]). Each fault has its own stream,
+/// The first id of the faults' streams of random numbers (see [`SimRng::for_purpose`]). Each fault has its own stream,
 /// so that its choices do not depend on other faults.
 const FAULTS_FROM: u64 = 1 << 32;
 /// Maximum time before a power loss, in microseconds. The disk is slow until then, so it is probably in the middle of a
@@ -90,7 +90,7 @@ impl<S: StateMachine> Sim<S> {
         for fault in faults {
             // Draw from the fault's own generator and not from the network's, so that leaving out one fault changes
             // nothing before it.
-            let mut chance = Chance::for_purpose(self.setup.seed, FAULTS_FROM + fault.number as u64);
+            let mut chance = SimRng::for_purpose(self.setup.seed, FAULTS_FROM + fault.number as u64);
             self.schedule.add(fault.at_us, Event::Break(fault.clone()), chance.rng());
         }
     }

@@ -5,8 +5,8 @@ use std::fmt;
 use std::ops::RangeInclusive;
 use std::str::FromStr;
 
-use super::lifecycle::LifeEvent;
-use super::seeded_rng::Chance;
+use super::lifecycle::LifecycleEvent;
+use super::seeded_rng::SimRng;
 
 macro_rules! kinds {
     ($($(#[$doc:meta])* $kind:ident = $name:literal in $family:ident,)+) => {
@@ -127,7 +127,7 @@ pub struct Faults {
     kinds: BTreeSet<FaultKind>,
     majority_may_be_lost: bool,
     ends_with_a_recovery: bool,
-    life: BTreeSet<LifeEvent>,
+    life: BTreeSet<LifecycleEvent>,
     has_small_disks: bool,
 }
 
@@ -199,13 +199,13 @@ impl Faults {
     /// at a time. This has no effect on clusters of fewer than three servers, on those whose leaders change the members by
     /// themselves, and if the [majority may be lost](Self::lost).
     #[must_use]
-    pub fn with(mut self, event: LifeEvent) -> Self {
+    pub fn with(mut self, event: LifecycleEvent) -> Self {
         self.life.insert(event);
         self
     }
 
     /// Returns the events of the cluster's [life](Self::with).
-    pub fn life(&self) -> impl Iterator<Item = LifeEvent> + '_ {
+    pub fn life(&self) -> impl Iterator<Item = LifecycleEvent> + '_ {
         self.life.iter().copied()
     }
 
@@ -252,7 +252,7 @@ impl fmt::Display for Faults {
         if self.ends_with_a_recovery {
             words.push("recovery");
         }
-        words.extend(self.life().map(LifeEvent::name));
+        words.extend(self.life().map(LifecycleEvent::name));
         if self.has_small_disks {
             words.push("small_disks");
         }
@@ -288,7 +288,7 @@ fn fault_names() -> String {
     FaultKind::ALL
         .iter()
         .map(|kind| kind.name())
-        .chain(LifeEvent::ALL.iter().map(|event| event.name()))
+        .chain(LifecycleEvent::ALL.iter().map(|event| event.name()))
         .collect::<Vec<_>>()
         .join(", ")
 }
@@ -299,7 +299,7 @@ impl FromStr for Faults {
     fn from_str(text: &str) -> Result<Self, UnknownFault> {
         let mut faults = Self::none();
         for word in text.split(',').map(str::trim) {
-            if let Some(event) = LifeEvent::ALL.iter().find(|event| event.name() == word) {
+            if let Some(event) = LifecycleEvent::ALL.iter().find(|event| event.name() == word) {
                 faults.life.insert(*event);
                 continue;
             }
@@ -357,7 +357,7 @@ const DURATION_US: RangeInclusive<u64> = 50_000..=2_500_000;
 
 /// Plans all faults for a run of this length.
 pub(super) fn plan(seed: u64, faults: &Faults, length_us: u64) -> Vec<Fault> {
-    let mut chance = Chance::for_purpose(seed, 1);
+    let mut chance = SimRng::for_purpose(seed, 1);
     let mut kinds: Vec<FaultKind> = faults.kinds().collect();
     if faults.majority_may_be_lost {
         kinds.extend(faults.kinds().filter(|kind| kind.loses_server_data()));
@@ -439,7 +439,7 @@ impl NetworkFaultRates {
 
 /// Counts faults that had an effect. A fault that affected nothing does not count.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct Tally {
+pub struct FaultTally {
     faults: BTreeMap<FaultKind, u64>,
     /// Messages dropped by cut links.
     pub messages_cut: u64,
@@ -469,7 +469,7 @@ pub struct Tally {
     pub group_stops: u64,
 }
 
-impl Tally {
+impl FaultTally {
     pub(super) fn count(&mut self, kind: FaultKind) {
         self.add(kind, 1);
     }

@@ -16,7 +16,7 @@ use super::checker::Violation;
 use super::event_loop::Sim;
 use super::latency_check::FaultFreePeriod;
 use super::observed_machine::ObservedMachine;
-use super::replay::Replay;
+use super::replay::ReplayChecker;
 use super::server_process::{HostCommand, Process};
 
 /// Maximum number of groups that are ever created.
@@ -35,7 +35,7 @@ pub(super) struct Group<S: StateMachine> {
     /// The servers that do not host the group until the faults end.
     pub(super) elsewhere: BTreeSet<NodeId>,
     /// A separate state machine that applies the same log. The servers' answers must equal its answers.
-    pub(super) replay: Replay<S>,
+    pub(super) replay: ReplayChecker<S>,
     pub(super) applications: Applications<S>,
     /// The servers that have acknowledged a write.
     pub(super) acked_at: BTreeSet<NodeId>,
@@ -81,8 +81,8 @@ impl<S: StateMachine> Group<S> {
 }
 
 impl<S: StateMachine> Sim<S> {
-    /// Makes all methods that concern a group (`leader`, `write`, `seen` and others) refer to this group from now on.
-    /// At the beginning they refer to the first one.
+    /// Makes all methods that concern a group (`leader`, `write`, `observed_state` and others) refer to this group from
+    /// now on. At the beginning they refer to the first one.
     ///
     /// # Panics
     /// If the simulation has no Raft group with this id.
@@ -116,7 +116,7 @@ impl<S: StateMachine> Sim<S> {
             id,
             founders,
             elsewhere: BTreeSet::new(),
-            replay: Replay::with_factory(self.setup.machine),
+            replay: ReplayChecker::with_factory(self.setup.machine),
             applications: Applications::new(&self.setup.applications),
             acked_at: BTreeSet::new(),
             is_quiet: false,

@@ -12,7 +12,7 @@ use raft_actor::consensus::NodeId;
 
 use super::checker::Violation;
 use super::event_loop::Sim;
-use super::seeded_rng::Chance;
+use super::seeded_rng::SimRng;
 
 /// Fraction of runs without requests after the faults, in parts per million.
 const SILENT_PARTS: u32 = 300_000;
@@ -20,7 +20,7 @@ const SILENT_PARTS: u32 = 300_000;
 /// of a session, in parts per million.
 const OUTAGE_PARTS: u32 = 300_000;
 /// Identifies this module's stream of random numbers, so that its choices do not depend on those of other modules: see
-/// [`Chance::for_purpose`].
+/// [`SimRng::for_purpose`].
 const PURPOSE: u64 = 8;
 
 /// A time without any leader, in microseconds since the beginning.
@@ -33,7 +33,7 @@ pub(super) struct LeaderlessPeriod {
 impl<S: StateMachine> Sim<S> {
     /// In some runs, stops all clients after the faults. In some others, cuts all links for a long time.
     pub(super) fn maybe_stop_clients(&mut self) -> Result<(), Violation> {
-        let mut chance = Chance::for_purpose(self.setup.seed, PURPOSE);
+        let mut chance = SimRng::for_purpose(self.setup.seed, PURPOSE);
         if chance.happens(SILENT_PARTS) {
             self.groups.iter_mut().for_each(|group| group.is_silent = true);
             return Ok(());
@@ -87,12 +87,13 @@ impl<S: StateMachine> Sim<S> {
 
     /// Waits for slow state machines, which may have many entries to apply before they can answer.
     pub(super) fn await_machines_caught_up(&mut self, limit: Duration) -> Result<(), Violation> {
-        let leader = self.leader().and_then(|leader| self.seen(leader));
+        let leader = self.leader().and_then(|leader| self.observed_state(leader));
         let goal = leader.map(|seen| seen.commit).unwrap_or_default();
         self.check(limit, "every state machine applies the log after the faults", |sim| {
             let members = sim.intact_members();
-            members
-                .is_some_and(|members| members.iter().all(|id| sim.seen(*id).is_some_and(|seen| seen.applied >= goal)))
+            members.is_some_and(|members| {
+                members.iter().all(|id| sim.observed_state(*id).is_some_and(|seen| seen.applied >= goal))
+            })
         })
     }
 
@@ -110,7 +111,7 @@ impl<S: StateMachine> Sim<S> {
         };
         let (last, members) = (status.last_log_index, self.intact_members());
         let has_all = |id: &NodeId| {
-            self.seen(*id).is_some_and(|seen| (seen.last, seen.commit, seen.applied) == (last, last, last))
+            self.observed_state(*id).is_some_and(|seen| (seen.last, seen.commit, seen.applied) == (last, last, last))
         };
         members.is_some_and(|members| members.iter().all(has_all))
     }

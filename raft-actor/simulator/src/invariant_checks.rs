@@ -12,20 +12,20 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use raft_actor::consensus::notation::Moment;
+use raft_actor::consensus::notation::TracedMemberState;
 use raft_actor::consensus::{GroupId, LogIndex, LogPosition, NodeId, Role, Term, Time};
 use raft_actor::envelope::{Body, Envelope};
 use raft_actor::log_storage::sim_disk::SimDisk;
 use serde::Serialize;
 
-use super::checker::{Checker, Situations, Verdict, Violation};
+use super::checker::{Checker, RareSituationCounts, Verdict, Violation};
 use super::disk_readers::GroupDiskReaders;
-use super::durable::{Damage, RecordPlace};
-use super::oracle::{Fate, Kind, Oracle};
+use super::durable::{DiskFormatError, RecordLocation};
+use super::oracle::{Oracle, ReportedOutcome, RequestKind};
 use super::replay::RecordedAnswer;
 use super::responses::{ADVICE, RecentResponses};
 use super::stable_hash::hash_of;
-use super::trace::{Trace, Travel};
+use super::trace::{DeliveryStage, Trace};
 use super::voter_replacement_check::VoterReplacementCheck;
 
 /// Hashes of the state machines' states, by the index of the last entry, with the node that reached each state first.
@@ -49,7 +49,7 @@ struct ClusterChecksState {
     now: Time,
     violation: Option<Violation>,
     /// The state of a server before its current step.
-    before: Option<Moment>,
+    before: Option<TracedMemberState>,
     trace: Trace,
     steps: u64,
     replacing: VoterReplacementCheck,
@@ -79,7 +79,7 @@ struct GroupChecks {
 
 impl Default for ClusterChecksState {
     fn default() -> Self {
-        let (now, trace, replacing) = (Time::ZERO, Trace::keeping(0), VoterReplacementCheck::default());
+        let (now, trace, replacing) = (Time::ZERO, Trace::with_capacity(0), VoterReplacementCheck::default());
         Self { is_muted: false, now, violation: None, before: None, trace, steps: 0, replacing, cases: Vec::new() }
     }
 }
@@ -96,7 +96,7 @@ impl ClusterChecksState {
 
     /// Returns the checks of a group.
     fn group_checks(&mut self, group: GroupId) -> &mut GroupChecks {
-        self.trace.about(group);
+        self.trace.set_group(group);
         &mut self.cases[group_index(group)]
     }
 
@@ -139,7 +139,7 @@ pub(super) fn group_index(group: GroupId) -> usize {
     usize::try_from(group.get()).expect("there are few groups") - 1
 }
 
-fn unreadable_log_violation(node: NodeId, damage: &Damage) -> Violation {
+fn unreadable_log_violation(node: NodeId, damage: &DiskFormatError) -> Violation {
     let what = format!("what is durable on the disk of n{node} cannot be read: {damage}");
     Violation { invariant: "durable_log", node: Some(node), what }
 }
@@ -208,8 +208,8 @@ impl ClusterChecks {
     }
 
     /// Returns how often each rare situation has occurred, in all groups together.
-    pub(super) fn situations(&self) -> Situations {
-        let mut all = Situations::default();
+    pub(super) fn situations(&self) -> RareSituationCounts {
+        let mut all = RareSituationCounts::default();
         self.lock_state().cases.iter().for_each(|case| all.add(case.checker.situations()));
         all
     }
@@ -221,7 +221,7 @@ impl ClusterChecks {
 
     /// Keeps the last `kept_max` events, and writes all events to `out`.
     pub(super) fn trace(&self, kept_max: usize, out: Option<Box<dyn io::Write + Send>>) {
-        let mut trace = Trace::keeping(kept_max);
+        let mut trace = Trace::with_capacity(kept_max);
         if let Some(out) = out {
             trace.write_to(out);
         }
@@ -235,7 +235,7 @@ impl ClusterChecks {
     /// Records an event that is not a step of a core.
     pub(super) fn trace_event(&self, node: Option<NodeId>, what: &'static str, number: u64) {
         let state = &mut *self.lock_state();
-        state.trace.about(HOST);
+        state.trace.set_group(HOST);
         state.trace.note(state.now, node, what, number);
     }
 
@@ -282,7 +282,7 @@ impl ClusterChecks {
     /// Records that a server was ordered to destroy a group.
     pub(super) fn on_order_to_destroy_group(&self, group: GroupId, node: NodeId) {
         self.trace_event(Some(node), "is to destroy the group", group.get());
-        self.lock_state().group_checks(group).checker.destroys(node);
+        self.lock_state().group_checks(group).checker.record_destroy_order(node);
     }
 
     /// Records that a server has confirmed the destruction of a group.
@@ -293,7 +293,7 @@ impl ClusterChecks {
         let verdict = case.disks.reread(node).map_err(|damage| unreadable_log_violation(node, &damage));
         let verdict = verdict.and_then(|()| case.follow(node));
         let verdict = verdict.and_then(|()| match case.disks.reader(node) {
-            Some(disk) => case.checker.has_destroyed(node, disk),
+            Some(disk) => case.checker.check_destroyed(node, disk),
             None => Ok(()),
         });
         state.record_result(verdict);
@@ -346,7 +346,7 @@ impl ClusterChecks {
     /// Returns whether this server runs, and its disk has lost no data or was repaired.
     pub(super) fn is_intact(&self, node: NodeId) -> bool {
         let cases = &self.lock_state().cases;
-        let mut begun = cases.iter().filter(|case| case.checker.has_part(node)).peekable();
+        let mut begun = cases.iter().filter(|case| case.checker.participates(node)).peekable();
         begun.peek().is_some() && begun.all(|case| !case.disks.is_damaged(node) && case.checker.is_intact(node))
     }
 
@@ -367,7 +367,7 @@ impl ClusterChecks {
         self.lock_state().group_checks(group).checker.is_quiescent(node)
     }
 
-    pub(super) fn earlier_records(&self, node: NodeId) -> Vec<RecordPlace> {
+    pub(super) fn earlier_records(&self, node: NodeId) -> Vec<RecordLocation> {
         let state = &mut *self.lock_state();
         state.check_each_group(|case| case.follow(node));
         // All Raft groups of a server share one log, so the reader of the first group knows all records.
@@ -379,35 +379,35 @@ impl ClusterChecks {
         if !matches!(envelope.body, Body::Pulse(_)) {
             state.follow(envelope.group, envelope.from);
             let case = state.group_checks(envelope.group);
-            let verdict = case.checker.leaves(envelope, &case.disks);
+            let verdict = case.checker.check_sent_message(envelope, &case.disks);
             state.record_result(verdict);
         }
-        state.trace.about(envelope.group);
-        state.trace.travels(state.now, Travel::Leaves, envelope);
+        state.trace.set_group(envelope.group);
+        state.trace.record_message(state.now, DeliveryStage::Leaves, envelope);
     }
 
     pub(super) fn on_arrival(&self, envelope: &Envelope) {
         let state = &mut *self.lock_state();
         state.replacing.on_arrival(envelope, state.now);
-        state.trace.about(envelope.group);
-        state.trace.travels(state.now, Travel::Arrives, envelope);
+        state.trace.set_group(envelope.group);
+        state.trace.record_message(state.now, DeliveryStage::Arrives, envelope);
     }
 
     pub(super) fn on_drop(&self, envelope: &Envelope) {
         let state = &mut *self.lock_state();
-        state.trace.about(envelope.group);
-        state.trace.travels(state.now, Travel::IsLost, envelope);
+        state.trace.set_group(envelope.group);
+        state.trace.record_message(state.now, DeliveryStage::IsLost, envelope);
     }
 
     /// Records a request of a client.
-    pub(super) fn on_request(&self, group: GroupId, request: u64, kind: Kind) {
+    pub(super) fn on_request(&self, group: GroupId, request: u64, kind: RequestKind) {
         let state = &mut *self.lock_state();
         let at_us = state.now.as_micros();
         state.group_checks(group).oracle.called(request, at_us, kind);
     }
 
     /// Checks the outcome that a client was told.
-    pub(super) fn on_outcome(&self, group: GroupId, request: u64, fate: Fate) {
+    pub(super) fn on_outcome(&self, group: GroupId, request: u64, fate: ReportedOutcome) {
         let state = &mut *self.lock_state();
         let at_us = state.now.as_micros();
         let verdict = state.group_checks(group).oracle.returned(request, at_us, fate);
@@ -417,14 +417,14 @@ impl ClusterChecks {
     /// Checks that a request was not applied, because all its attempts have failed.
     pub(super) fn check_not_applied(&self, group: GroupId, request: u64) {
         let state = &mut *self.lock_state();
-        let verdict = state.group_checks(group).oracle.has_failed_so_far(request);
+        let verdict = state.group_checks(group).oracle.check_not_applied(request);
         state.record_result(verdict);
     }
 
     /// Checks that a session has really expired, because its client was told so.
     pub(super) fn check_expired(&self, group: GroupId, client: &str, sequence: u64) {
         let state = &mut *self.lock_state();
-        let verdict = state.group_checks(group).checker.told_expired(client, sequence);
+        let verdict = state.group_checks(group).checker.check_session_expired(client, sequence);
         state.record_result(verdict);
     }
 
@@ -468,12 +468,12 @@ impl ClusterChecks {
         let verdict = case.checker.applied(node, position, request, response);
         let verdict = verdict.map_err(|violation| case.responses.annotate_violation(violation, position, value));
         let told = case.oracle.applied(node, after, position, request, response);
-        let told = told.and_then(|()| case.oracle.told_time(node, position.index, time));
-        let told = told.and_then(|()| case.oracle.told_version(node, position.index, version));
+        let told = told.and_then(|()| case.oracle.record_apply_time(node, position.index, time));
+        let told = told.and_then(|()| case.oracle.record_apply_version(node, position.index, version));
         case.machines.insert(node, position.index);
         state.record_result(verdict);
         state.record_result(told);
-        state.trace.applies(state.now, node, position, response);
+        state.trace.record_apply(state.now, node, position, response);
     }
 
     /// Records the size of an answer. It is the size as plain MessagePack, by which members limit the answers that they
@@ -488,7 +488,7 @@ impl ClusterChecks {
         self.trace_event(Some(node), "holds a state", index.get());
         let state = &mut *self.lock_state();
         let case = state.group_checks(group);
-        case.checker.holds(node, index);
+        case.checker.record_opened_state(node, index);
         case.machines.insert(node, index);
     }
 

@@ -68,9 +68,9 @@ impl<S: StateMachine> Sim<S> {
         links.iter().for_each(|link| self.network.cut(*link));
         self.run_for(self.election_timeout_max() * TIMEOUTS_ALONE)?;
         links.into_iter().for_each(|link| self.network.heal(link));
-        let goal = self.seen(before.1).map(|seen| seen.commit).unwrap_or_default();
+        let goal = self.observed_state(before.1).map(|seen| seen.commit).unwrap_or_default();
         self.check(limit, CALM, |sim| {
-            sim.agreed_leader().is_some() && sim.seen(lonely).is_some_and(|seen| seen.applied >= goal)
+            sim.agreed_leader().is_some() && sim.observed_state(lonely).is_some_and(|seen| seen.applied >= goal)
         })?;
         let after = self.agreed_leader();
         if after != Some(before) {

@@ -71,20 +71,20 @@ mod voter_replacement_check;
 mod workload;
 
 pub use applications::SimClient;
-pub use checker::{Situations, Violation};
+pub use checker::{RareSituationCounts, Violation};
 pub use clients::{Outcome, Request};
 pub use cluster::{Failure, Report, SimCluster};
 pub use deprecated_names::*;
 pub use event_listener::Notification;
 pub use event_loop::Sim;
-pub use faults::{Fault, FaultFamily, FaultKind, Faults, Tally, UnknownFault};
+pub use faults::{Fault, FaultFamily, FaultKind, FaultTally, Faults, UnknownFault};
 pub use invariant_checks::ObservedState;
-pub use lifecycle::LifeEvent;
-pub use message_interception::Transit;
+pub use lifecycle::LifecycleEvent;
+pub use message_interception::InterceptAction;
 pub use raft_actor::log_storage::sim_disk::{DiskFaultCounts, Keep};
-pub use script_requests::Ticket;
-pub use seeded_rng::Chance;
-pub use workload::{Call, Return, Workload};
+pub use script_requests::ScriptRequestId;
+pub use seeded_rng::SimRng;
+pub use workload::{EndedRequest, StartedRequest, Workload};
 
 /// The examples in `docs/guide/SIMULATION.md`, compiled as doc-tests.
 #[cfg(doctest)]

@@ -23,7 +23,8 @@
 //! or up to 12 ms if one read is stale. For 2 000 operations it takes 1 ms and up to 70 ms, plus two seconds to find
 //! the counterexample.
 //!
-//! The number of steps is limited. If it is not sufficient, the result is [`Refused::Undecided`], never acceptance.
+//! The number of steps is limited. If it is not sufficient, the result is [`LinearizabilityError::Undecided`], never
+//! acceptance.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -48,7 +49,7 @@ const EXPLAIN_STEPS_MAX: u64 = 500_000;
 /// Why a history was not accepted.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[non_exhaustive]
-pub enum Refused {
+pub enum LinearizabilityError {
     /// No order explains the answers.
     #[error("{0}")]
     NotLinearizable(Counterexample),
@@ -119,7 +120,7 @@ impl fmt::Display for Counterexample {
 /// let refused = check(history.operations()).unwrap_err().to_string();
 /// assert!(refused.ends_with("client 2 [400 .. 500] get -> found nothing"), "{refused}");
 /// ```
-pub fn check(history: &[Operation]) -> Result<(), Refused> {
+pub fn check(history: &[Operation]) -> Result<(), LinearizabilityError> {
     check_within(history, STEPS_MAX)
 }
 
@@ -130,7 +131,7 @@ pub fn check(history: &[Operation]) -> Result<(), Refused> {
 ///
 /// # Panics
 /// See [`check`].
-pub fn check_within(history: &[Operation], steps_max: u64) -> Result<(), Refused> {
+pub fn check_within(history: &[Operation], steps_max: u64) -> Result<(), LinearizabilityError> {
     let mut keys: BTreeMap<Key, Vec<Operation>> = BTreeMap::new();
     for operation in history {
         keys.entry(operation.key).or_default().push(*operation);
@@ -140,9 +141,11 @@ pub fn check_within(history: &[Operation], steps_max: u64) -> Result<(), Refused
         match find_linearization(&operations, &mut { steps_max }) {
             SearchResult::Linearizable => {}
             SearchResult::NotLinearizable => {
-                return Err(Refused::NotLinearizable(minimal_counterexample(key, &operations)));
+                return Err(LinearizabilityError::NotLinearizable(minimal_counterexample(key, &operations)));
             }
-            SearchResult::Undecided => return Err(Refused::Undecided { key, operations: operations.len(), steps_max }),
+            SearchResult::Undecided => {
+                return Err(LinearizabilityError::Undecided { key, operations: operations.len(), steps_max });
+            }
         }
     }
     Ok(())
@@ -203,3 +206,7 @@ fn remove_unneeded_answers(operations: &mut Vec<Operation>, refused: &mut impl F
         at_once /= 2;
     }
 }
+
+// Former names, so that programs written against earlier releases still compile.
+#[doc(hidden)]
+pub use self::LinearizabilityError as Refused;

@@ -18,10 +18,10 @@ use super::disk_readers::GROUP;
 use super::durable::applied_on_disk;
 use super::event_loop::{Event, Sim};
 use super::lifecycle::ForeignDiskOrigin;
-use super::seeded_rng::Chance;
+use super::seeded_rng::SimRng;
 use super::server_lifecycle::DATA_DIRECTORY;
 
-/// Gives this module its own sequence of random numbers, independent of other modules: see [`Chance::for_purpose`].
+/// Gives this module its own sequence of random numbers, independent of other modules: see [`SimRng::for_purpose`].
 const PURPOSE: u64 = 9;
 /// Number of members after the recovery, so that one of them can fail.
 const MEMBERS_MIN: usize = 3;
@@ -55,7 +55,7 @@ impl<S: StateMachine> Sim<S> {
         if self.recovered.is_some() || (self.has_operator() && self.checks.voters_min(GROUP) < 2) {
             return Ok(());
         }
-        let mut chance = Chance::for_purpose(self.setup.seed, PURPOSE);
+        let mut chance = SimRng::for_purpose(self.setup.seed, PURPOSE);
         self.crash_all_servers(&mut chance)?;
         let Some(survivor) = self.recover_any_server(&mut chance)? else { return Ok(()) };
         self.tally.recoveries += 1;
@@ -72,7 +72,7 @@ impl<S: StateMachine> Sim<S> {
     }
 
     /// Crashes all servers, and ends all requests.
-    pub(super) fn crash_all_servers(&mut self, chance: &mut Chance) -> Result<(), Violation> {
+    pub(super) fn crash_all_servers(&mut self, chance: &mut SimRng) -> Result<(), Violation> {
         self.stop_operator();
         for id in self.ids() {
             if chance.happens(POWER_LOSS_PARTS) { self.crash_machine(id) } else { self.crash(id) }
@@ -87,7 +87,7 @@ impl<S: StateMachine> Sim<S> {
     }
 
     /// Tries to recover the servers in random order until one recovery succeeds. Returns that server.
-    pub(super) fn recover_any_server(&mut self, chance: &mut Chance) -> Result<Option<NodeId>, Violation> {
+    pub(super) fn recover_any_server(&mut self, chance: &mut SimRng) -> Result<Option<NodeId>, Violation> {
         let mut left = self.ids();
         while !left.is_empty() {
             let at = usize::try_from(chance.between(0..=left.len() as u64 - 1)).expect("there are few servers");
@@ -101,7 +101,7 @@ impl<S: StateMachine> Sim<S> {
 
     /// Recovers a server as an operator would: repeats the recovery whenever it crashes. Returns whether the server has
     /// enough data to be recovered.
-    fn recover_server(&mut self, id: NodeId, chance: &mut Chance) -> Result<bool, Violation> {
+    fn recover_server(&mut self, id: NodeId, chance: &mut SimRng) -> Result<bool, Violation> {
         let node = self.node(id);
         let (disk, is_sound) = (node.disk.clone(), node.is_intact());
         disk.clear_orders();

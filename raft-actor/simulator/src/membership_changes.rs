@@ -8,7 +8,7 @@ use std::task::{Context, Poll, Wake, Waker};
 use std::time::Duration;
 
 use raft_actor::consensus::NodeId;
-use raft_actor::{LeaseChange, LeaseReads, Membership, StateMachine};
+use raft_actor::{DesiredMembership, LeaseReadSettings, LeaseReadsChange, StateMachine};
 
 use super::checker::Violation;
 use super::event_loop::Sim;
@@ -68,17 +68,17 @@ impl PendingChanges {
 impl<S: StateMachine> Sim<S> {
     /// Asks a server to change the members of the cluster. [`voters`](Self::voters) shows the result. Returns whether
     /// that server is running.
-    pub fn change_membership(&mut self, node: impl Into<NodeId>, membership: Membership) -> bool {
+    pub fn change_membership(&mut self, node: impl Into<NodeId>, membership: DesiredMembership) -> bool {
         self.request_membership(node.into(), membership, false)
     }
 
     /// Like [`change_membership`](Self::change_membership), but the leader does not check first that enough voters are
     /// present. So even a leader that is cut off begins the change.
-    pub fn force_membership(&mut self, node: impl Into<NodeId>, membership: Membership) -> bool {
+    pub fn force_membership(&mut self, node: impl Into<NodeId>, membership: DesiredMembership) -> bool {
         self.request_membership(node.into(), membership, true)
     }
 
-    fn request_membership(&mut self, node: NodeId, membership: Membership, is_forced: bool) -> bool {
+    fn request_membership(&mut self, node: NodeId, membership: DesiredMembership, is_forced: bool) -> bool {
         let Some(handle) = self.handle(node) else { return false };
         self.checks.set_replacement_check(false);
         let admin = handle.admin().with_timeout(CHANGE_TIMEOUT);
@@ -86,7 +86,7 @@ impl<S: StateMachine> Sim<S> {
         // Count the change only if the requested membership differs from the present one.
         let is_other = !membership.voters.iter().eq(&status.voters)
             || !membership.learners.iter().eq(&status.learners)
-            || membership.lease_reads != LeaseChange::Keep;
+            || membership.lease_reads != LeaseReadsChange::Keep;
         let change: Pin<Box<dyn Future<Output = _>>> = match is_forced {
             true => Box::pin(admin.force_membership(None, membership)),
             false => Box::pin(admin.change_membership(membership)),
@@ -139,13 +139,13 @@ impl<S: StateMachine> Sim<S> {
     }
 
     /// Chooses at random whether lease reads are switched on or off, if this cluster uses them.
-    fn random_lease_change(&self, die: u64) -> LeaseChange {
-        let Some(drift_percent_max) = self.setup.lease_drift_percent_max else { return LeaseChange::Keep };
+    fn random_lease_change(&self, die: u64) -> LeaseReadsChange {
+        let Some(drift_percent_max) = self.setup.lease_drift_percent_max else { return LeaseReadsChange::Keep };
         let election_timeout_ms_min = self.setup.settings.election_timeout_ms_min;
         match die % 8 {
-            0 => LeaseChange::Off,
-            1..=3 => LeaseChange::On(LeaseReads { election_timeout_ms_min, drift_percent_max }),
-            _ => LeaseChange::Keep,
+            0 => LeaseReadsChange::Off,
+            1..=3 => LeaseReadsChange::On(LeaseReadSettings { election_timeout_ms_min, drift_percent_max }),
+            _ => LeaseReadsChange::Keep,
         }
     }
 
@@ -153,9 +153,9 @@ impl<S: StateMachine> Sim<S> {
         &self,
         voters: impl IntoIterator<Item = NodeId>,
         learners: impl IntoIterator<Item = NodeId>,
-    ) -> Membership {
+    ) -> DesiredMembership {
         let all = self.ids().into_iter();
-        let membership = Membership::of_voters(voters).learners(learners);
+        let membership = DesiredMembership::of_voters(voters).learners(learners);
         all.fold(membership, |membership, id| membership.address(id, format!("sim:{id}")))
     }
 

@@ -9,19 +9,19 @@ use super::faults::FaultKind;
 
 /// What happens to a message that is sent; see [`Sim::intercept`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Transit {
+pub enum InterceptAction {
     /// The message arrives.
     Arrives,
     /// The message is lost, without notice.
     Lost,
-    /// The message is held back until the script [releases](Sim::let_go) it.
+    /// The message is held back until the script [releases](Sim::send_held) it.
     Held,
     /// The message arrives, and a copy is held back. The script can inspect the copy, or let it arrive later as a
     /// duplicate.
     Copied,
 }
 
-type InterceptRule = Box<dyn FnMut(&Envelope) -> Transit>;
+type InterceptRule = Box<dyn FnMut(&Envelope) -> InterceptAction>;
 
 /// A script's rule for messages, and the messages that it holds back.
 #[derive(Default)]
@@ -34,7 +34,7 @@ pub(super) struct ActiveInterceptRule {
 impl<S: StateMachine> Sim<S> {
     /// Sets the rule that decides what happens to each message when it is sent, unless a [cut](Self::cut) link drops
     /// it. It replaces the previous rule.
-    pub fn intercept(&mut self, rule: impl FnMut(&Envelope) -> Transit + 'static) {
+    pub fn intercept(&mut self, rule: impl FnMut(&Envelope) -> InterceptAction + 'static) {
         self.interception.rule = Some(Box::new(rule));
     }
 
@@ -50,12 +50,12 @@ impl<S: StateMachine> Sim<S> {
     }
 
     /// Sends all messages that are held back. From now on, they take as long to arrive as any other message.
-    pub fn let_go(&mut self) {
-        self.let_go_if(|_| true);
+    pub fn send_held(&mut self) {
+        self.send_held_if(|_| true);
     }
 
     /// Sends those of the held messages that are `wanted`.
-    pub fn let_go_if(&mut self, mut wanted: impl FnMut(&Envelope) -> bool) {
+    pub fn send_held_if(&mut self, mut wanted: impl FnMut(&Envelope) -> bool) {
         let released: Vec<Envelope> = self.interception.held.extract_if(.., |envelope| wanted(envelope)).collect();
         for envelope in released {
             self.schedule_delivery(Box::new(envelope));
@@ -63,14 +63,14 @@ impl<S: StateMachine> Sim<S> {
     }
 
     /// Sends the newest of the held messages.
-    pub fn let_newest_go(&mut self) {
+    pub fn send_newest_held(&mut self) {
         if let Some(envelope) = self.interception.held.pop() {
             self.schedule_delivery(Box::new(envelope));
         }
     }
 
     /// Drops the messages that are held back.
-    pub fn forget_held(&mut self) {
+    pub fn discard_held(&mut self) {
         self.interception.held.clear();
     }
 
@@ -78,18 +78,18 @@ impl<S: StateMachine> Sim<S> {
     pub(super) fn apply_intercept_rule(&mut self, envelope: Box<Envelope>) -> Option<Box<Envelope>> {
         let Some(rule) = &mut self.interception.rule else { return Some(envelope) };
         match rule(&envelope) {
-            Transit::Arrives => Some(envelope),
-            Transit::Lost => {
+            InterceptAction::Arrives => Some(envelope),
+            InterceptAction::Lost => {
                 self.tally.count(FaultKind::Loss);
                 self.checks.on_drop(&envelope);
                 None
             }
-            Transit::Held => {
+            InterceptAction::Held => {
                 self.tally.count(FaultKind::Delay);
                 self.interception.held.push(*envelope);
                 None
             }
-            Transit::Copied => {
+            InterceptAction::Copied => {
                 self.interception.held.push((*envelope).clone());
                 Some(envelope)
             }

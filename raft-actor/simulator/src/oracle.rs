@@ -22,7 +22,7 @@ mod tests;
 
 /// The kind of a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Kind {
+pub enum RequestKind {
     /// A write: a command for the state machine.
     Write,
     /// A linearizable read.
@@ -33,7 +33,7 @@ pub enum Kind {
 
 /// The outcome that a client is told. Answers are represented by hashes; equal answers have equal hashes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Fate {
+pub enum ReportedOutcome {
     /// The request was answered.
     Done {
         /// For a write, its index in the log. For a read, the index of the last command in the state that answered it,
@@ -50,7 +50,7 @@ pub enum Fate {
 
 /// A command in the log that a member has applied.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Applied {
+pub struct AppliedCommand {
     /// The unique number of the client's request that contained the command.
     pub request: u64,
     /// The position of the command in the log.
@@ -63,14 +63,14 @@ pub struct Applied {
 
 #[derive(Debug)]
 struct Request {
-    kind: Kind,
+    kind: RequestKind,
     called_us: u64,
     /// The index of the latest command that any client had learned of when the request was sent. The state that answers
     /// the request must contain that command. For a local read, only what clients have learned from the same node
     /// counts.
     floor: LogIndex,
     /// The outcome that the client was told, if it was told one.
-    fate: Option<Fate>,
+    fate: Option<ReportedOutcome>,
     /// The log index of the request's command, once a member has applied it.
     place: Option<LogIndex>,
 }
@@ -82,7 +82,7 @@ pub struct Oracle {
     requests: BTreeMap<u64, Request>,
     /// The encoded commands of alarms and applications, by the numbers that they were given.
     unrequested: BTreeMap<u64, Vec<u8>>,
-    log: BTreeMap<LogIndex, Applied>,
+    log: BTreeMap<LogIndex, AppliedCommand>,
     /// The [time](raft_actor::ApplyContext::time) that state machines were given with each command.
     times: BTreeMap<LogIndex, Duration>,
     pub(crate) stamps: log_time::LogTimeRecords,
@@ -111,10 +111,10 @@ impl Oracle {
     ///
     /// # Panics
     /// If an earlier request had the same number.
-    pub fn called(&mut self, request: u64, at_us: u64, kind: Kind) {
+    pub fn called(&mut self, request: u64, at_us: u64, kind: RequestKind) {
         let floor = match kind {
-            Kind::Write | Kind::Read => self.seen,
-            Kind::LocalRead(node) => self.seen_locally.get(&node).copied().unwrap_or(LogIndex::ZERO),
+            RequestKind::Write | RequestKind::Read => self.seen,
+            RequestKind::LocalRead(node) => self.seen_locally.get(&node).copied().unwrap_or(LogIndex::ZERO),
         };
         let earlier = self.requests.insert(request, Request { kind, called_us: at_us, floor, fate: None, place: None });
         assert!(earlier.is_none(), "request {request} is called twice");
@@ -125,7 +125,7 @@ impl Oracle {
     pub(crate) fn record_internal_command(&mut self, position: LogPosition, at_us: u64, command: Vec<u8>) -> u64 {
         let request = (1 << 63) | ((position.term.get() << 40) ^ position.index.get());
         self.requests.entry(request).or_insert(Request {
-            kind: Kind::Write,
+            kind: RequestKind::Write,
             called_us: at_us,
             floor: LogIndex::ZERO,
             fate: None,
@@ -168,7 +168,7 @@ impl Oracle {
         response: u64,
     ) -> Verdict {
         let (by, index) = (Some(node), position.index);
-        let applied = Applied { request, position, response, after };
+        let applied = AppliedCommand { request, position, response, after };
         if let Some(known) = self.log.get(&index) {
             return known.check_reapplied(node, &applied);
         }
@@ -181,7 +181,7 @@ impl Oracle {
         ensure!(
             "no_phantom_write",
             by,
-            asked.kind == Kind::Write,
+            asked.kind == RequestKind::Write,
             "n{node} applies at {position} a request that is no write: {who}"
         );
         let place = asked.place.unwrap_or_default();
@@ -191,7 +191,7 @@ impl Oracle {
             asked.place.is_none(),
             "n{node} applies at {position} a request that is already at {place}: {who}"
         );
-        let may_happen = asked.fate != Some(Fate::Failed);
+        let may_happen = asked.fate != Some(ReportedOutcome::Failed);
         ensure!(
             "failed_is_not_applied",
             by,
@@ -227,7 +227,7 @@ impl Oracle {
     /// # Errors
     /// If another member got a different time, or the time is less than that of an earlier command, or has advanced
     /// more than real time.
-    pub fn told_time(&mut self, node: NodeId, index: LogIndex, time: Duration) -> Verdict {
+    pub fn record_apply_time(&mut self, node: NodeId, index: LogIndex, time: Duration) -> Verdict {
         let known = *self.times.entry(index).or_insert(time);
         ensure!(
             "one_time",
@@ -255,7 +255,7 @@ impl Oracle {
     ///
     /// # Errors
     /// If another member got a different version, or the version is less than that of an earlier command.
-    pub fn told_version(&mut self, node: NodeId, index: LogIndex, version: u32) -> Verdict {
+    pub fn record_apply_version(&mut self, node: NodeId, index: LogIndex, version: u32) -> Verdict {
         if index > self.versions_through {
             self.versions_through = index;
             if version > self.version_at(index) {
@@ -284,9 +284,9 @@ impl Oracle {
     ///
     /// # Panics
     /// If the request was never sent, or already has an outcome.
-    pub fn returned(&mut self, request: u64, at_us: u64, fate: Fate) -> Verdict {
+    pub fn returned(&mut self, request: u64, at_us: u64, fate: ReportedOutcome) -> Verdict {
         let asked = self.requests.get_mut(&request).expect("a request is sent before it ends");
-        if let (Some(first @ Fate::Done { .. }), Kind::Write) = (asked.fate, asked.kind) {
+        if let (Some(first @ ReportedOutcome::Done { .. }), RequestKind::Write) = (asked.fate, asked.kind) {
             // In a session, a client may send a write again after it was answered. It must get the same answer again.
             ensure!(
                 "first_answer_again",
@@ -302,7 +302,7 @@ impl Oracle {
         let asked = &*asked;
         let who = DisplayRequest(request, asked);
         match (fate, asked.kind) {
-            (Fate::Done { index, answer }, Kind::Write) => {
+            (ReportedOutcome::Done { index, answer }, RequestKind::Write) => {
                 let stands = self.log.get(&index).is_some_and(|entry| entry.request == request);
                 ensure!("acknowledged_is_applied", None, stands, "no member has applied it there: {who}");
                 let response = self.log[&index].response;
@@ -314,24 +314,24 @@ impl Oracle {
                 );
                 self.seen = self.seen.max(index);
             }
-            (Fate::Done { index, .. }, Kind::Read) => {
+            (ReportedOutcome::Done { index, .. }, RequestKind::Read) => {
                 let floor = asked.floor;
                 ensure!("linearizable_read", None, index >= floor, "{floor} had been seen when it was called: {who}");
                 ensure!("reads_see_a_state", None, has_state(&self.log, index), "no state ends with {index}: {who}");
                 self.seen = self.seen.max(index);
             }
-            (Fate::Done { index, .. }, Kind::LocalRead(node)) => {
+            (ReportedOutcome::Done { index, .. }, RequestKind::LocalRead(node)) => {
                 let (at, floor) = (Some(node), asked.floor);
                 ensure!("local_reads_go_forward", at, index >= floor, "{floor} had been seen there before: {who}");
                 ensure!("reads_see_a_state", at, has_state(&self.log, index), "no state ends with {index}: {who}");
                 let seen = self.seen_locally.entry(node).or_insert(index);
                 *seen = index.max(*seen);
             }
-            (Fate::Failed, _) => {
+            (ReportedOutcome::Failed, _) => {
                 let place = asked.place.unwrap_or_default();
                 ensure!("failed_is_not_applied", None, asked.place.is_none(), "it is in the log at {place}: {who}");
             }
-            (Fate::Unknown, _) => {}
+            (ReportedOutcome::Unknown, _) => {}
         }
         Ok(())
     }
@@ -340,7 +340,7 @@ impl Oracle {
     ///
     /// # Errors
     /// If a member has applied the request.
-    pub fn has_failed_so_far(&self, request: u64) -> Verdict {
+    pub fn check_not_applied(&self, request: u64) -> Verdict {
         let Some(asked) = self.requests.get(&request) else { return Ok(()) };
         let (place, who) = (asked.place.unwrap_or_default(), DisplayRequest(request, asked));
         ensure!(
@@ -374,7 +374,7 @@ impl Oracle {
     /// command is in the committed log of that node. All other commands are lost, although they may have been answered.
     /// Requests that have failed may take effect after all, because the node may have stored them. No request may be in
     /// progress.
-    pub fn begins_anew(&mut self, is_kept: impl Fn(LogPosition) -> bool) {
+    pub fn begin_new_history(&mut self, is_kept: impl Fn(LogPosition) -> bool) {
         self.log.retain(|_, applied| is_kept(applied.position));
         let end = self.end();
         self.times.split_off(&end.next());
@@ -385,7 +385,7 @@ impl Oracle {
         for request in self.requests.values_mut() {
             request.place = request.place.filter(|place| *place <= end);
             request.floor = LogIndex::ZERO;
-            request.fate = request.fate.filter(|fate| matches!(fate, Fate::Done { .. }));
+            request.fate = request.fate.filter(|fate| matches!(fate, ReportedOutcome::Done { .. }));
         }
     }
 
@@ -395,17 +395,17 @@ impl Oracle {
     }
 
     /// Returns the commands after `index` in order.
-    pub fn commands_after(&self, index: LogIndex) -> impl Iterator<Item = &Applied> {
+    pub fn commands_after(&self, index: LogIndex) -> impl Iterator<Item = &AppliedCommand> {
         self.log.range(index.next()..).map(|(_, applied)| applied)
     }
 }
 
 /// Returns whether there is a state whose last command is at `index`. Index 0 means the state before all commands.
-fn has_state(log: &BTreeMap<LogIndex, Applied>, index: LogIndex) -> bool {
+fn has_state(log: &BTreeMap<LogIndex, AppliedCommand>, index: LogIndex) -> bool {
     index == LogIndex::ZERO || log.contains_key(&index)
 }
 
-impl Applied {
+impl AppliedCommand {
     /// Checks that another member, or the same one after a restart, has applied the same command with the same result.
     fn check_reapplied(&self, node: NodeId, again: &Self) -> Verdict {
         let (by, place) = (Some(node), again.position);
@@ -443,16 +443,25 @@ impl fmt::Display for DisplayRequest<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self(request, Request { kind, called_us, fate, .. }) = self;
         match kind {
-            Kind::Write => write!(f, "write {request}"),
-            Kind::Read => write!(f, "read {request}"),
-            Kind::LocalRead(node) => write!(f, "local read {request} of n{node}"),
+            RequestKind::Write => write!(f, "write {request}"),
+            RequestKind::Read => write!(f, "read {request}"),
+            RequestKind::LocalRead(node) => write!(f, "local read {request} of n{node}"),
         }?;
         write!(f, ", called at {called_us} us, ")?;
         match fate {
             None => f.write_str("under way"),
-            Some(Fate::Done { index, .. }) => write!(f, "done at {index}"),
-            Some(Fate::Failed) => f.write_str("failed"),
-            Some(Fate::Unknown) => f.write_str("unknown"),
+            Some(ReportedOutcome::Done { index, .. }) => write!(f, "done at {index}"),
+            Some(ReportedOutcome::Failed) => f.write_str("failed"),
+            Some(ReportedOutcome::Unknown) => f.write_str("unknown"),
         }
     }
 }
+
+// Former names, so that programs written against earlier releases still compile.
+#[doc(hidden)]
+pub use self::ReportedOutcome as Fate;
+#[doc(hidden)]
+pub use self::RequestKind as Kind;
+#[doc(hidden)]
+#[deprecated = "use `AppliedCommand`"]
+pub type Applied = AppliedCommand;

@@ -15,7 +15,7 @@ use super::checker::{Verdict, Violation};
 use super::clients::Request;
 use super::invariant_checks::StateHashes;
 use super::observed_machine::{MachineFactory, state_hash};
-use super::oracle::{Applied, Oracle};
+use super::oracle::{AppliedCommand, Oracle};
 use super::responses::{ADVICE, RecentResponses, format_encoded, format_value};
 use super::stable_hash::hash_of;
 
@@ -24,7 +24,7 @@ mod tests;
 
 /// Applies the log that the [`Oracle`] has recorded to a separate state machine.
 #[derive(Debug)]
-pub struct Replay<S: StateMachine> {
+pub struct ReplayChecker<S: StateMachine> {
     fresh: MachineFactory<S>,
     machine: S,
     /// The last command that was applied.
@@ -32,11 +32,11 @@ pub struct Replay<S: StateMachine> {
     /// Whether the log can be applied from its beginning. That requires a new state machine that contains no command
     /// yet.
     is_possible: bool,
-    /// The encoded command or query of each request. Commands are kept, because [`finish`](Replay::finish) applies them
-    /// again.
+    /// The encoded command or query of each request. Commands are kept, because [`finish`](ReplayChecker::finish)
+    /// applies them again.
     asked: BTreeMap<u64, Request<Vec<u8>, Vec<u8>>>,
     /// Answers that arrived after the replay had passed the state that they come from, by the index of that state.
-    /// [`finish`](Replay::finish) checks them.
+    /// [`finish`](ReplayChecker::finish) checks them.
     late: BTreeMap<LogIndex, Vec<RecordedAnswer>>,
 }
 
@@ -49,7 +49,7 @@ pub(super) struct RecordedAnswer {
     pub(super) answer: u64,
 }
 
-impl<S: StateMachine> Replay<S> {
+impl<S: StateMachine> ReplayChecker<S> {
     /// Creates a replay on state machines that `fresh` returns. If a new state machine already has a state, for example
     /// from a disk, the log cannot be applied from the beginning, and nothing is checked.
     pub fn new(fresh: fn() -> S) -> Self {
@@ -108,7 +108,7 @@ impl<S: StateMachine> Replay<S> {
             let Some(response) = apply_next(&mut self.machine, &self.asked, applied, oracle) else { return Ok(()) };
             self.applied = applied.position.index;
             if hash_of(&response) != applied.response {
-                let Applied { request, position, .. } = applied;
+                let AppliedCommand { request, position, .. } = applied;
                 let command =
                     self.asked.get(request).map(|asked| format_encoded(request_bytes(asked))).unwrap_or_default();
                 let (first, second) = (words.describe_first_response(position.index), format_value(&response));
@@ -243,7 +243,7 @@ impl RecordedAnswer {
 fn apply_next<S: StateMachine>(
     machine: &mut S,
     asked: &BTreeMap<u64, Request<Vec<u8>, Vec<u8>>>,
-    next: &Applied,
+    next: &AppliedCommand,
     oracle: &Oracle,
 ) -> Option<S::Response> {
     let command = asked.get(&next.request).map(request_bytes).or_else(|| oracle.internal_command(next.request))?;
@@ -269,3 +269,8 @@ fn encode(value: &impl Serialize) -> Option<Vec<u8>> {
 fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Option<T> {
     rmp_serde::from_slice(bytes).ok()
 }
+
+// Former names, so that programs written against earlier releases still compile.
+#[doc(hidden)]
+#[deprecated = "use `ReplayChecker`"]
+pub type Replay<S> = ReplayChecker<S>;

@@ -9,17 +9,17 @@ use raft_actor::remote::Sequence;
 use raft_actor::transport::Refusal;
 use raft_actor::{StateMachine, Status};
 
-use super::checker::{Situations, Violation};
+use super::checker::{RareSituationCounts, Violation};
 use super::client_sessions::SequenceNumber;
 use super::clients::{ClientOutcome, Outcome, Request};
 use super::disk_readers::WAL_DIRECTORY;
-use super::durable::{Damage, DurableReader};
+use super::durable::{DiskFormatError, DurableReader};
 use super::event_loop::Sim;
 use super::invariant_checks::ObservedState;
 
 /// Identifies a request of a script.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Ticket {
+pub struct ScriptRequestId {
     request: u64,
 }
 
@@ -33,9 +33,9 @@ pub(super) struct ScriptClient<S: StateMachine> {
 
 impl<S: StateMachine> Sim<S> {
     /// Sends a request to a server. Returns `None` if no process runs there.
-    pub fn send(&mut self, node: impl Into<NodeId>, what: Request<S::Command, S::Query>) -> Option<Ticket> {
+    pub fn send(&mut self, node: impl Into<NodeId>, what: Request<S::Command, S::Query>) -> Option<ScriptRequestId> {
         let client = self.add_script_client();
-        self.request(client, node.into(), what).map(|request| Ticket { request })
+        self.request(client, node.into(), what).map(|request| ScriptRequestId { request })
     }
 
     fn add_script_client(&mut self) -> usize {
@@ -51,17 +51,17 @@ impl<S: StateMachine> Sim<S> {
         node: impl Into<NodeId>,
         sequence: Sequence<'_>,
         command: S::Command,
-    ) -> Option<Ticket> {
+    ) -> Option<ScriptRequestId> {
         let client = self.add_script_client();
         let number = SequenceNumber::scripted(sequence, self.now_us());
         let request = self.request_in_session(client, node.into(), Request::Write(command), Some(number.clone()))?;
         self.scripted.as_mut()?.numbers.insert(request, (client, number));
-        Some(Ticket { request })
+        Some(ScriptRequestId { request })
     }
 
     /// Sends a [command of a session](Self::write_sequenced) to this server again, under the same sequence number. The
     /// outcome of the previous attempt is discarded. Returns whether the server is running.
-    pub fn try_again(&mut self, ticket: Ticket, node: impl Into<NodeId>) -> bool {
+    pub fn retry_sequenced(&mut self, ticket: ScriptRequestId, node: impl Into<NodeId>) -> bool {
         let Some(what) = self.group().replay.pending_request(ticket.request) else { return false };
         let Some(scripted) = &mut self.scripted else { return false };
         let Some((client, number)) = scripted.numbers.get(&ticket.request).cloned() else { return false };
@@ -85,22 +85,22 @@ impl<S: StateMachine> Sim<S> {
     }
 
     /// Sends a command to a server. Returns `None` if no process runs there.
-    pub fn write(&mut self, node: impl Into<NodeId>, command: S::Command) -> Option<Ticket> {
+    pub fn write(&mut self, node: impl Into<NodeId>, command: S::Command) -> Option<ScriptRequestId> {
         self.send(node, Request::Write(command))
     }
 
     /// Sends a query to a server, for a linearizable answer. Returns `None` if no process runs there.
-    pub fn read(&mut self, node: impl Into<NodeId>, query: S::Query) -> Option<Ticket> {
+    pub fn read(&mut self, node: impl Into<NodeId>, query: S::Query) -> Option<ScriptRequestId> {
         self.send(node, Request::Read(query))
     }
 
     /// Sends a query to a server. The leader answers by its lease, if it has one.
-    pub fn read_lease(&mut self, node: impl Into<NodeId>, query: S::Query) -> Option<Ticket> {
+    pub fn read_lease(&mut self, node: impl Into<NodeId>, query: S::Query) -> Option<ScriptRequestId> {
         self.send(node, Request::ReadLease(query))
     }
 
     /// Returns the outcome of a request, or `None` while it is in progress.
-    pub fn outcome(&self, ticket: Ticket) -> Option<Outcome<&S::Response, &S::Answer>> {
+    pub fn outcome(&self, ticket: ScriptRequestId) -> Option<Outcome<&S::Response, &S::Answer>> {
         let told = self.scripted.as_ref()?.answers.get(&ticket.request)?;
         Some(match told {
             Outcome::Applied(at) => Outcome::Applied(&at.value),
@@ -111,7 +111,7 @@ impl<S: StateMachine> Sim<S> {
     }
 
     /// Returns whether a request has ended.
-    pub fn is_done(&self, ticket: Ticket) -> bool {
+    pub fn is_done(&self, ticket: ScriptRequestId) -> bool {
         self.outcome(ticket).is_some()
     }
 
@@ -127,7 +127,7 @@ impl<S: StateMachine> Sim<S> {
     }
 
     /// Closes the connections between two servers, which then connect again.
-    pub fn hang_up(&mut self, one: impl Into<NodeId>, other: impl Into<NodeId>) {
+    pub fn close_connections(&mut self, one: impl Into<NodeId>, other: impl Into<NodeId>) {
         let (one, other) = (one.into(), other.into());
         self.network.reset((one, other));
         self.network.reset((other, one));
@@ -153,7 +153,7 @@ impl<S: StateMachine> Sim<S> {
     }
 
     /// Returns the state of the group's member on a server, or `None` if it does not run.
-    pub fn seen(&self, node: impl Into<NodeId>) -> Option<ObservedState> {
+    pub fn observed_state(&self, node: impl Into<NodeId>) -> Option<ObservedState> {
         let node = node.into();
         self.running().into_iter().find(|seen| seen.node == node)
     }
@@ -164,7 +164,7 @@ impl<S: StateMachine> Sim<S> {
     }
 
     /// Returns how often each rare situation has occurred so far.
-    pub fn situations(&self) -> Situations {
+    pub fn situations(&self) -> RareSituationCounts {
         let mut all = self.checks.situations();
         all.add(&self.situations);
         self.groups
@@ -178,7 +178,7 @@ impl<S: StateMachine> Sim<S> {
     ///
     /// # Errors
     /// If the disk holds data that a correct log could not have left there.
-    pub fn durable(&self, node: impl Into<NodeId>) -> Result<DurableReader, Damage> {
+    pub fn durable(&self, node: impl Into<NodeId>) -> Result<DurableReader, DiskFormatError> {
         let mut reader = DurableReader::new(self.node(node.into()).disk.clone(), WAL_DIRECTORY);
         reader.reread()?;
         Ok(reader)

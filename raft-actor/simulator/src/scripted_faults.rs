@@ -34,7 +34,7 @@ impl<S: StateMachine> Sim<S> {
 
     /// Sets the size of this server's disk in bytes, or removes its limit. The server knows how much of it is free, if it
     /// has a size when the server starts.
-    pub fn size_disk(&mut self, node: impl Into<NodeId>, bytes: Option<u64>) {
+    pub fn set_disk_size(&mut self, node: impl Into<NodeId>, bytes: Option<u64>) {
         self.node(node.into()).disk.set_quota(bytes);
     }
 
@@ -60,13 +60,13 @@ impl<S: StateMachine> Sim<S> {
     /// [`damage_disk`](Self::damage_disk). The damaged entry is the oldest of the last `among` entries before that
     /// batch. The process finds the damage when it reads the entry, or at the next start. Returns whether there is such
     /// an entry.
-    pub fn rot_disk(&mut self, node: impl Into<NodeId>, among: usize) -> bool {
+    pub fn corrupt_log_entry(&mut self, node: impl Into<NodeId>, among: usize) -> bool {
         self.flip_bit_in_running_log(node.into(), among, 0, 0)
     }
 
     /// Flips a bit in the newest snapshot of a server, whether or not a process runs. Returns whether it has a
     /// snapshot.
-    pub fn rot_snapshot(&mut self, node: impl Into<NodeId>) -> bool {
+    pub fn corrupt_snapshot(&mut self, node: impl Into<NodeId>) -> bool {
         self.flip_bit_in_snapshot(node.into(), 4_321)
     }
 
@@ -80,7 +80,7 @@ impl<S: StateMachine> Sim<S> {
     }
 
     /// Returns how often each kind of failure of this server's disk has occurred so far.
-    pub fn happened_to_disk(&self, node: impl Into<NodeId>) -> DiskFaultCounts {
+    pub fn disk_fault_counts(&self, node: impl Into<NodeId>) -> DiskFaultCounts {
         self.node(node.into()).disk.happened()
     }
 

@@ -8,15 +8,15 @@ use rand::RngExt;
 /// A pseudorandom generator. The same seed gives the same choices on every machine.
 ///
 /// ```
-/// use raft_simulator::Chance;
+/// use raft_simulator::SimRng;
 ///
-/// let (mut one, mut other) = (Chance::new(7), Chance::new(7));
+/// let (mut one, mut other) = (SimRng::new(7), SimRng::new(7));
 /// assert_eq!(one.between(1..=1000), other.between(1..=1000));
 /// ```
 #[derive(Debug, Clone)]
-pub struct Chance(SeededRng);
+pub struct SimRng(SeededRng);
 
-impl Chance {
+impl SimRng {
     /// Creates a generator from this seed.
     pub fn new(seed: u64) -> Self {
         Self(SeededRng::from_seed(seed))

@@ -10,7 +10,7 @@ use raft_actor::{Placement, RaftHost, StartError, StateMachine, StopReason};
 
 use super::disk_readers::GROUP;
 use super::event_loop::{Event, Node, Sim, node_index};
-use super::faults::{FaultKind, Tally};
+use super::faults::{FaultKind, FaultTally};
 use super::observed_machine::ObservedMachine;
 use super::server_process::{Handle, Process, ProcessReport};
 
@@ -214,7 +214,7 @@ impl<S: StateMachine> Sim<S> {
     }
 
     /// Adds the failures that occurred on the simulated disks to `tally`.
-    pub(super) fn count_disk_faults(&self, tally: &mut Tally) {
+    pub(super) fn count_disk_faults(&self, tally: &mut FaultTally) {
         for node in &self.nodes {
             let happened = node.disk.happened();
             tally.add(FaultKind::FailedSync, happened.failed_syncs);

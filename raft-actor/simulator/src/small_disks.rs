@@ -13,7 +13,7 @@ use super::checker::Violation;
 use super::disk_readers::WAL_DIRECTORY;
 use super::event_loop::Sim;
 use super::observed_machine::MachineFactory;
-use super::seeded_rng::Chance;
+use super::seeded_rng::SimRng;
 use super::server_lifecycle::SEGMENT_BYTES;
 
 /// The size of a disk that no run fills.
@@ -45,12 +45,12 @@ fn durable_bytes(disk: &SimDisk, counts: impl Fn(&PathBuf) -> bool) -> u64 {
 impl<S: StateMachine> Sim<S> {
     /// Gives one server, a majority or all servers a disk of a few segments. They must not have run yet.
     pub(super) fn make_disks_small(&mut self) -> SmallDisks {
-        let (mut chance, count) = (Chance::for_purpose(self.setup.seed, 50), self.nodes.len() as u64);
+        let (mut chance, count) = (SimRng::for_purpose(self.setup.seed, 50), self.nodes.len() as u64);
         let first = chance.between(0..=self.setup.founders - 1);
         let small = *chance.pick(&[1, count / 2 + 1, count]);
-        let size = |chance: &mut Chance| chance.between(3 * SEGMENT_BYTES..=6 * SEGMENT_BYTES);
+        let size = |chance: &mut SimRng| chance.between(3 * SEGMENT_BYTES..=6 * SEGMENT_BYTES);
         let disks: Vec<_> = (0..small).map(|n| (NodeId::from((first + n) % count + 1), size(&mut chance))).collect();
-        disks.iter().for_each(|(id, bytes)| self.size_disk(*id, Some(*bytes)));
+        disks.iter().for_each(|(id, bytes)| self.set_disk_size(*id, Some(*bytes)));
         SmallDisks(disks)
     }
 
@@ -69,13 +69,13 @@ impl<S: StateMachine> Sim<S> {
         let grows = small.0.iter().map(|(id, _)| *id).filter(|id| voters.contains(id) && self.node(*id).is_intact());
         let grows: Vec<NodeId> = grows.collect();
         self.run_until(GROWS_WITHIN, |sim| grows.iter().all(|id| has_grown(sim, *id)))?;
-        let mut chance = Chance::for_purpose(self.setup.seed, 51);
+        let mut chance = SimRng::for_purpose(self.setup.seed, 51);
         let mut filled = Vec::new();
         for id in grows.into_iter().filter(|id| has_grown(self, *id)) {
             let free = *chance.pick(&[0, 0, 2_000, SEGMENT_BYTES / 2]);
             filled.push((id, self.node(id).disk.bytes() + free));
         }
-        filled.iter().for_each(|(id, bytes)| self.size_disk(*id, Some(*bytes)));
+        filled.iter().for_each(|(id, bytes)| self.set_disk_size(*id, Some(*bytes)));
         self.situations.disk_filled_under_load += filled.len() as u64;
         self.situations.full_disk_freed += self.await_free_space(&filled, limit)?;
         self.enlarge_disks(small);
@@ -83,7 +83,7 @@ impl<S: StateMachine> Sim<S> {
     }
 
     fn enlarge_disks(&mut self, small: &SmallDisks) {
-        small.0.iter().for_each(|(id, _)| self.size_disk(*id, Some(LARGE_BYTES)));
+        small.0.iter().for_each(|(id, _)| self.set_disk_size(*id, Some(LARGE_BYTES)));
     }
 
     /// Checks that each of these disks gets a free segment beside its reserve, unless its state is too large for that,

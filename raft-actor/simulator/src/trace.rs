@@ -9,7 +9,7 @@ use std::fmt;
 use std::hash::Hasher;
 use std::io::Write;
 
-use raft_actor::consensus::notation::{self, Moment};
+use raft_actor::consensus::notation::{self, TracedMemberState};
 use raft_actor::consensus::{Effect, GroupId, LogIndex, LogPosition, NodeId, Time};
 use raft_actor::envelope::{Body, Envelope, SnapshotReply};
 
@@ -23,16 +23,16 @@ pub enum Event {
     /// The core of a member has emitted an effect.
     Effect {
         /// The member's state before the step.
-        before: Moment,
+        before: TracedMemberState,
         /// The member's state after the step.
-        after: Moment,
+        after: TracedMemberState,
         /// The effect that the core has emitted.
         effect: Effect,
     },
     /// The commit index of a member has advanced.
     Commits {
         /// The member's state after the step.
-        after: Moment,
+        after: TracedMemberState,
         /// The previous commit index.
         from: LogIndex,
     },
@@ -48,7 +48,7 @@ pub enum Event {
     /// A message was sent, has arrived or was lost.
     Travels {
         /// What happened to the message.
-        how: Travel,
+        how: DeliveryStage,
         /// The message that was sent, has arrived or was lost.
         envelope: Envelope,
     },
@@ -65,7 +65,7 @@ pub enum Event {
 
 /// What happened to a message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Travel {
+pub enum DeliveryStage {
     /// The message was sent.
     Leaves,
     /// The message has arrived.
@@ -96,14 +96,14 @@ impl fmt::Debug for Trace {
 
 impl Trace {
     /// Creates a trace that keeps the last `kept_max` events.
-    pub fn keeping(kept_max: usize) -> Self {
+    pub fn with_capacity(kept_max: usize) -> Self {
         let (hash, group) = (StableHasher::default(), GroupId::new(0));
         Self { hash, events: 0, kept_max, group, kept: VecDeque::new(), out: None }
     }
 
     /// Assigns the next events to this Raft group. Their lines in the trace name the group, unless it is the first
     /// group.
-    pub fn about(&mut self, group: GroupId) {
+    pub fn set_group(&mut self, group: GroupId) {
         self.group = group;
     }
 
@@ -128,7 +128,7 @@ impl Trace {
     }
 
     /// Records a step of a member; see [`Event::Effect`] and [`Event::Commits`].
-    pub fn step(&mut self, at: Time, before: Moment, after: Moment, effects: &[Effect]) {
+    pub fn step(&mut self, at: Time, before: TracedMemberState, after: TracedMemberState, effects: &[Effect]) {
         let mut from = (after.commit != before.commit).then_some(before.commit);
         for effect in effects {
             match effect {
@@ -155,7 +155,7 @@ impl Trace {
         self.record_commits(at, after, from);
     }
 
-    fn record_commits(&mut self, at: Time, after: Moment, from: Option<LogIndex>) {
+    fn record_commits(&mut self, at: Time, after: TracedMemberState, from: Option<LogIndex>) {
         if let Some(from) = from {
             self.count_event(at);
             event_hash::hash_numbers(&mut self.hash, [after.id.get(), from.get(), after.commit.get()]);
@@ -164,12 +164,12 @@ impl Trace {
     }
 
     /// Records that a message was sent, has arrived or was lost.
-    pub fn travels(&mut self, at: Time, how: Travel, envelope: &Envelope) {
+    pub fn record_message(&mut self, at: Time, how: DeliveryStage, envelope: &Envelope) {
         self.count_event(at);
         let how_number = match how {
-            Travel::Leaves => 1,
-            Travel::Arrives => 2,
-            Travel::IsLost => 3,
+            DeliveryStage::Leaves => 1,
+            DeliveryStage::Arrives => 2,
+            DeliveryStage::IsLost => 3,
         };
         event_hash::hash_numbers(&mut self.hash, [how_number, envelope.from.get(), envelope.to.get()]);
         event_hash::hash_body(&mut self.hash, &envelope.body);
@@ -177,7 +177,7 @@ impl Trace {
     }
 
     /// Records that a state machine has applied a command. `response` is a hash of the response.
-    pub fn applies(&mut self, at: Time, node: NodeId, position: LogPosition, response: u64) {
+    pub fn record_apply(&mut self, at: Time, node: NodeId, position: LogPosition, response: u64) {
         self.count_event(at);
         self.hash.write_u64(node.get());
         event_hash::hash_position(&mut self.hash, position);
@@ -231,9 +231,9 @@ pub fn line(at: Time, event: &Event) -> Option<String> {
         Event::Travels { how, envelope } => {
             let Envelope { from, to, group: _, body } = envelope;
             let arrow = match how {
-                Travel::Leaves => "->",
-                Travel::Arrives => "=>",
-                Travel::IsLost => "-x",
+                DeliveryStage::Leaves => "->",
+                DeliveryStage::Arrives => "=>",
+                DeliveryStage::IsLost => "-x",
             };
             format!("n{from}{} {arrow} n{to} {}", term_of(body), format_body(body))
         }
@@ -273,6 +273,10 @@ fn format_body(body: &Body) -> String {
         }
     }
 }
+
+// Former names, so that programs written against earlier releases still compile.
+#[doc(hidden)]
+pub use self::DeliveryStage as Travel;
 
 #[cfg(test)]
 mod tests;

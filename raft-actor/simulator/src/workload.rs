@@ -4,17 +4,17 @@ use raft_actor::StateMachine;
 use raft_actor::consensus::{GroupId, LogIndex, NodeId};
 
 use super::clients::{Outcome, Request};
-use super::seeded_rng::Chance;
+use super::seeded_rng::SimRng;
 
 /// Decides what the clients of a simulated cluster request, and sees the answers.
 ///
-/// A closure `FnMut(client, &mut Chance) -> Request<..>` is a workload that ignores the answers.
+/// A closure `FnMut(client, &mut SimRng) -> Request<..>` is a workload that ignores the answers.
 pub trait Workload<S: StateMachine>: 'static {
     /// Returns the next request of this client.
-    fn next(&mut self, client: usize, chance: &mut Chance) -> Request<S::Command, S::Query>;
+    fn next(&mut self, client: usize, chance: &mut SimRng) -> Request<S::Command, S::Query>;
 
     /// Called when a request is sent. Each request has its own number, and later ones have higher numbers.
-    fn called(&mut self, call: &Call<'_, S>) {
+    fn called(&mut self, call: &StartedRequest<'_, S>) {
         let _ = call;
     }
 
@@ -22,7 +22,7 @@ pub trait Workload<S: StateMachine>: 'static {
     ///
     /// # Errors
     /// A description of what is wrong with the request's outcome. The error ends the simulation.
-    fn returned(&mut self, returned: &Return<'_, S>) -> Result<(), String> {
+    fn returned(&mut self, returned: &EndedRequest<'_, S>) -> Result<(), String> {
         let _ = returned;
         Ok(())
     }
@@ -38,7 +38,7 @@ pub trait Workload<S: StateMachine>: 'static {
 
 /// A request that is being sent.
 #[derive(Debug)]
-pub struct Call<'a, S: StateMachine> {
+pub struct StartedRequest<'a, S: StateMachine> {
     /// The unique number of the request. Later requests have higher numbers.
     pub request: u64,
     /// The group that gets the request. The first one has the id 1.
@@ -55,7 +55,7 @@ pub struct Call<'a, S: StateMachine> {
 
 /// A request that has ended.
 #[derive(Debug)]
-pub struct Return<'a, S: StateMachine> {
+pub struct EndedRequest<'a, S: StateMachine> {
     /// The unique number that the request got when it was sent.
     pub request: u64,
     /// The group that got the request.
@@ -75,9 +75,9 @@ pub struct Return<'a, S: StateMachine> {
 impl<S, F> Workload<S> for F
 where
     S: StateMachine,
-    F: FnMut(usize, &mut Chance) -> Request<S::Command, S::Query> + 'static,
+    F: FnMut(usize, &mut SimRng) -> Request<S::Command, S::Query> + 'static,
 {
-    fn next(&mut self, client: usize, chance: &mut Chance) -> Request<S::Command, S::Query> {
+    fn next(&mut self, client: usize, chance: &mut SimRng) -> Request<S::Command, S::Query> {
         self(client, chance)
     }
 }

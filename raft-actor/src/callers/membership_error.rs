@@ -1,6 +1,6 @@
 //! The errors of membership changes.
 
-use raft_actor_core::{InvalidMembership, NodeId, Shortfall};
+use raft_actor_core::{InvalidMembership, NodeId, QuorumShortfall};
 
 use super::StopReason;
 use super::error::no_leader;
@@ -33,7 +33,7 @@ pub enum MembershipError {
     #[non_exhaustive]
     MajorityAtRisk {
         /// The voters, and why too few of them count.
-        shortfall: Shortfall,
+        shortfall: QuorumShortfall,
     },
     /// Another change is in progress and can no longer be cancelled. Nothing was changed.
     #[error("another change of the membership is under way; wait until it has ended and ask again")]

@@ -106,7 +106,8 @@ pub enum ForwardKind {
     ReadIndex,
     /// Like `ReadIndex`, under the leader's lease if it holds one.
     LeaseReadIndex,
-    /// One [`Membership`](raft_actor_core::Membership) in MessagePack: the members that the cluster should have.
+    /// One [`DesiredMembership`](raft_actor_core::DesiredMembership) in MessagePack: the members that the cluster
+    /// should have.
     Membership,
     /// One optional [`NodeId`] in MessagePack: the node that should become leader.
     Transfer,

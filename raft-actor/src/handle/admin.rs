@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use actix::WeakRecipient;
 use actix::prelude::Recipient;
-use raft_actor_core::{ChangeOrigin, LogIndex, LogPosition, Membership, NodeId};
+use raft_actor_core::{ChangeOrigin, DesiredMembership, LogIndex, LogPosition, NodeId};
 use tokio::sync::{Semaphore, oneshot, watch};
 
 use super::conflict::ConflictSource;
@@ -274,14 +274,14 @@ impl RaftAdmin {
     ///
     /// ```
     /// use std::time::Duration;
-    /// use raft_actor::Membership;
+    /// use raft_actor::DesiredMembership;
     /// # include!(concat!(env!("CARGO_MANIFEST_DIR"), "/src/handle/doc_counter.rs"));
     /// # #[actix_rt::main]
     /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
     /// # let mut cluster = LocalCluster::<Counter>::start(3).await?;
     /// cluster.join(4).await?; // a host that waits until it is added
     /// let admin = cluster.node(1).admin().with_timeout(Duration::from_secs(30));
-    /// let membership = Membership::of_voters([1, 2, 4]).learners([3]).address(4, "local:4");
+    /// let membership = DesiredMembership::of_voters([1, 2, 4]).learners([3]).address(4, "local:4");
     /// admin.change_membership(membership).await?;
     /// cluster.node(4).write(5).await?;
     /// # Ok(())
@@ -289,7 +289,7 @@ impl RaftAdmin {
     /// ```
     pub fn change_membership(
         &self,
-        membership: Membership,
+        membership: DesiredMembership,
     ) -> impl Future<Output = Result<LogPosition, MembershipError>> + Send + use<> {
         self.request_membership(membership, None, ChangePurpose::Change(ChangeOrigin::Operator))
     }
@@ -303,31 +303,31 @@ impl RaftAdmin {
     /// [`MembershipError::Outdated`] if the present membership is not `former`, and the errors of `change_membership`.
     ///
     /// ```
-    /// use raft_actor::{Membership, MembershipError};
+    /// use raft_actor::{DesiredMembership, MembershipError};
     /// # include!(concat!(env!("CARGO_MANIFEST_DIR"), "/src/handle/doc_counter.rs"));
     /// # #[actix_rt::main]
     /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
     /// # let cluster = LocalCluster::<Counter>::start(3).await?;
     /// let admin = cluster.node(1).admin();
-    /// let seen = Membership::of_voters([1, 2, 3]);
-    /// admin.replace_membership(seen.clone(), Membership::of_voters([1, 2])).await?;
-    /// let late = admin.replace_membership(seen, Membership::of_voters([1, 3])).await;
+    /// let seen = DesiredMembership::of_voters([1, 2, 3]);
+    /// admin.replace_membership(seen.clone(), DesiredMembership::of_voters([1, 2])).await?;
+    /// let late = admin.replace_membership(seen, DesiredMembership::of_voters([1, 3])).await;
     /// assert!(matches!(late, Err(MembershipError::Outdated { .. })));
     /// # Ok(())
     /// # }
     /// ```
     pub fn replace_membership(
         &self,
-        former: Membership,
-        membership: Membership,
+        former: DesiredMembership,
+        membership: DesiredMembership,
     ) -> impl Future<Output = Result<LogPosition, MembershipError>> + Send + use<> {
         self.request_membership(membership, Some(former), ChangePurpose::Change(ChangeOrigin::Operator))
     }
 
     pub(super) fn request_membership(
         &self,
-        wanted: Membership,
-        instead_of: Option<Membership>,
+        wanted: DesiredMembership,
+        instead_of: Option<DesiredMembership>,
         purpose: ChangePurpose,
     ) -> impl Future<Output = Result<LogPosition, MembershipError>> + Send + use<> {
         let (responder, answer) = Responder::local();

@@ -227,7 +227,7 @@ impl ClientQueue {
     fn refuse_undecodable(&self, requests: Vec<Bytes>, mut waiting: WaitingCallers) -> Option<WriteBatch> {
         let mut accepted = ClientBatch::default();
         let small = requests.iter().map(Bytes::len).filter(|bytes| *bytes <= CommandPacker::COPIED_BYTES_MAX);
-        let mut commands = CommandPacker::with_room(requests.len(), small.sum());
+        let mut commands = CommandPacker::with_capacity(requests.len(), small.sum());
         let mut accept = |commands: &mut CommandPacker, waiting: &mut WaitingCallers| {
             if !commands.is_empty() {
                 let commands = commands.take();

@@ -1,6 +1,6 @@
 //! Asks whether the group can do without a node, and changes its members although it cannot.
 
-use raft_actor_core::{ChangeOrigin, LogPosition, Membership, NodeId, Shortfall};
+use raft_actor_core::{ChangeOrigin, DesiredMembership, LogPosition, NodeId, QuorumShortfall};
 
 use super::membership::ChangePurpose;
 use super::{MembershipError, RaftAdmin, StopReason};
@@ -16,7 +16,7 @@ pub enum CanStopError {
         /// The node that was to be stopped.
         node: NodeId,
         /// The voters, and why too few of them count.
-        shortfall: Shortfall,
+        shortfall: QuorumShortfall,
     },
     /// The group has no such member. This is an error, so that a wrong number does not pass for a permission.
     #[error("node {node} is no member of the cluster; check the number. A node that was removed can always be stopped")]
@@ -70,7 +70,7 @@ impl RaftAdmin {
     /// # }
     /// ```
     pub fn can_stop(&self, node: NodeId) -> impl Future<Output = Result<(), CanStopError>> + Send + use<> {
-        let answer = self.request_membership(Membership::default(), None, ChangePurpose::AskToStop(node));
+        let answer = self.request_membership(DesiredMembership::default(), None, ChangePurpose::AskToStop(node));
         async move {
             answer.await.map(drop).map_err(|error| match error {
                 MembershipError::MajorityAtRisk { shortfall } => CanStopError::MajorityAtRisk { node, shortfall },
@@ -98,8 +98,8 @@ impl RaftAdmin {
     /// Those of `replace_membership`, except [`MembershipError::MajorityAtRisk`].
     pub fn force_membership(
         &self,
-        former: Option<Membership>,
-        membership: Membership,
+        former: Option<DesiredMembership>,
+        membership: DesiredMembership,
     ) -> impl Future<Output = Result<LogPosition, MembershipError>> + Send + use<> {
         self.request_membership(membership, former, ChangePurpose::Change(ChangeOrigin::Forced))
     }

@@ -6,7 +6,9 @@ use std::time::Duration;
 use actix::prelude::*;
 use bytes::Bytes;
 use litemap::LiteMap;
-use raft_actor_core::{ChangeOrigin, InvalidMembership, LeaseChange, LogPosition, Membership, NodeId, Shortfall};
+use raft_actor_core::{
+    ChangeOrigin, DesiredMembership, InvalidMembership, LeaseReadsChange, LogPosition, NodeId, QuorumShortfall,
+};
 use serde::{Deserialize, Serialize};
 
 use super::responder::{ForwardableOutcome, Responder};
@@ -19,7 +21,7 @@ use crate::transport::AddressRule;
 /// with such an address would take effect, but the new member would never be reached. `known` contains the present
 /// addresses of the members.
 pub(crate) fn check_addresses(
-    wanted: &Membership,
+    wanted: &DesiredMembership,
     known: &BTreeMap<NodeId, String>,
     rule: AddressRule,
 ) -> Result<(), MembershipError> {
@@ -51,10 +53,10 @@ pub(crate) fn check_addresses(
 #[derive(Message)]
 #[rtype(result = "()")]
 pub(crate) struct ChangeMembership {
-    pub(crate) wanted: Membership,
+    pub(crate) wanted: DesiredMembership,
     /// The membership that the caller expects to replace. If set, the request fails unless the voters and learners
     /// equal it or the wanted membership, or are already being changed to one of the two.
-    pub(crate) instead_of: Option<Membership>,
+    pub(crate) instead_of: Option<DesiredMembership>,
     pub(crate) purpose: ChangePurpose,
     pub(crate) timeout: Duration,
     pub(crate) responder: Responder<Result<LogPosition, MembershipError>>,
@@ -79,7 +81,7 @@ enum ChangeReply {
     Outdated,
     Invalid(InvalidMembership),
     NotCaughtUp { waiting_for: Vec<NodeId> },
-    MajorityAtRisk(Shortfall),
+    MajorityAtRisk(QuorumShortfall),
 }
 
 impl ForwardableOutcome for Result<LogPosition, MembershipError> {
@@ -140,13 +142,13 @@ pub(crate) fn from_wire(outcome: Result<Bytes, ForwardError>) -> Option<Result<L
 /// not know the question refuses it.
 const STOP: &[u8] = b"stop";
 
-/// A forwarded [`Membership`] with a field that builds without a check of the majority ignore.
+/// A forwarded [`DesiredMembership`] with a field that builds without a check of the majority ignore.
 #[derive(Serialize)]
 struct ForcedMembership<'a> {
     voters: &'a BTreeSet<NodeId>,
     learners: &'a BTreeSet<NodeId>,
     addresses: &'a BTreeMap<NodeId, String>,
-    lease_reads: LeaseChange,
+    lease_reads: LeaseReadsChange,
     force: bool,
 }
 
@@ -158,8 +160,12 @@ struct ForceFlag {
 }
 
 /// Encodes a request for the leader: the new membership and, if given, the one that it replaces.
-pub(crate) fn encode(wanted: &Membership, instead_of: Option<&Membership>, purpose: ChangePurpose) -> Vec<Bytes> {
-    let Membership { voters, learners, addresses, lease_reads } = wanted;
+pub(crate) fn encode(
+    wanted: &DesiredMembership,
+    instead_of: Option<&DesiredMembership>,
+    purpose: ChangePurpose,
+) -> Vec<Bytes> {
+    let DesiredMembership { voters, learners, addresses, lease_reads } = wanted;
     let first = match purpose {
         ChangePurpose::AskToStop(id) => {
             return vec![Bytes::from_static(STOP), Bytes::from(id.get().to_le_bytes().to_vec())];
@@ -174,11 +180,13 @@ pub(crate) fn encode(wanted: &Membership, instead_of: Option<&Membership>, purpo
 }
 
 /// Decodes a forwarded request. Returns `None` if it is not valid.
-pub(crate) fn decode_request(requests: &[Bytes]) -> Option<(Membership, Option<Membership>, ChangePurpose)> {
+pub(crate) fn decode_request(
+    requests: &[Bytes],
+) -> Option<(DesiredMembership, Option<DesiredMembership>, ChangePurpose)> {
     let (wanted, instead_of) = match requests {
         [question, id] if question == STOP => {
             let id = NodeId::from(u64::from_le_bytes(id.as_ref().try_into().ok()?));
-            return Some((Membership::default(), None, ChangePurpose::AskToStop(id)));
+            return Some((DesiredMembership::default(), None, ChangePurpose::AskToStop(id)));
         }
         [wanted] => (wanted, None),
         [wanted, instead_of] => (wanted, Some(decode_record(instead_of).ok()?)),
@@ -198,7 +206,7 @@ mod tests {
         if address.contains(':') { Ok(address.to_lowercase()) } else { Err("it lacks a port".to_owned()) }
     }
 
-    fn checked(known: &[(u64, &str)], wanted: Membership) -> Result<(), String> {
+    fn checked(known: &[(u64, &str)], wanted: DesiredMembership) -> Result<(), String> {
         let known = known.iter().map(|(id, address)| (NodeId::from(*id), (*address).to_owned())).collect();
         check_addresses(&wanted, &known, rule).map_err(|error| error.to_string())
     }
@@ -207,36 +215,37 @@ mod tests {
     #[test]
     fn older_build_forces_change_and_refuses_stop_check() {
         let (wanted, former) =
-            (Membership::of_voters([1, 2]).learners([3]).address(3, "c:1"), Membership::of_voters([1]));
+            (DesiredMembership::of_voters([1, 2]).learners([3]).address(3, "c:1"), DesiredMembership::of_voters([1]));
         for purpose in [ChangeOrigin::Operator, ChangeOrigin::Forced].map(ChangePurpose::Change) {
             let items = encode(&wanted, Some(&former), purpose);
             assert_eq!(decode_request(&items), Some((wanted.clone(), Some(former.clone()), purpose)));
-            assert_eq!(decode_record::<Membership>(&items[0]).ok(), Some(wanted.clone()));
+            assert_eq!(decode_record::<DesiredMembership>(&items[0]).ok(), Some(wanted.clone()));
         }
         let question = ChangePurpose::AskToStop(NodeId::from(2));
-        let items = encode(&Membership::default(), None, question);
-        assert_eq!(decode_request(&items), Some((Membership::default(), None, question)));
-        assert!(decode_record::<Membership>(&items[0]).is_err());
+        let items = encode(&DesiredMembership::default(), None, question);
+        assert_eq!(decode_request(&items), Some((DesiredMembership::default(), None, question)));
+        assert!(decode_record::<DesiredMembership>(&items[0]).is_err());
     }
 
     #[test]
     fn unusable_address_is_refused() {
         let known = [(1, "a:1"), (2, "b:1")];
-        let with = |address: &str| checked(&known, Membership::of_voters([1, 2, 3]).address(3, address));
+        let with = |address: &str| checked(&known, DesiredMembership::of_voters([1, 2, 3]).address(3, address));
         assert_eq!(with("c:1"), Ok(()));
         assert!(with("c").unwrap_err().contains("the address of node 3 cannot be used: it lacks a port"));
         assert!(with("B:1").unwrap_err().contains("nodes 2 and 3 have the same address"));
-        let of_who_leaves = Membership::of_voters([1, 3]).address(3, "b:1");
+        let of_who_leaves = DesiredMembership::of_voters([1, 3]).address(3, "b:1");
         assert_eq!(checked(&known, of_who_leaves), Ok(()));
-        let swapped = Membership::of_voters([1, 2]).address(1, "b:1").address(2, "a:1");
+        let swapped = DesiredMembership::of_voters([1, 2]).address(1, "b:1").address(2, "a:1");
         assert_eq!(checked(&known, swapped), Ok(()));
     }
 
     #[test]
     fn existing_bad_address_blocks_no_other_change() {
         let known = [(1, "a:1"), (2, "a:1"), (3, "nowhere")];
-        let again =
-            known.iter().fold(Membership::of_voters([1, 2, 3, 4]), |all, (id, address)| all.address(*id, *address));
+        let again = known
+            .iter()
+            .fold(DesiredMembership::of_voters([1, 2, 3, 4]), |all, (id, address)| all.address(*id, *address));
         assert_eq!(checked(&known, again.address(4, "d:1")), Ok(()));
     }
 }

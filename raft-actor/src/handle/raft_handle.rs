@@ -7,7 +7,7 @@ use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use actix::prelude::{Addr, Recipient};
-use raft_actor_core::{LogIndex, LogPosition, Membership, NodeId};
+use raft_actor_core::{DesiredMembership, LogIndex, LogPosition, NodeId};
 
 use super::admin::{NodeChannels, RaftAdmin};
 use super::events::RaftEvent;
@@ -142,8 +142,8 @@ impl<S: StateMachine> RaftHandle<S> {
     /// `read`.
     ///
     /// The cluster must be [founded](crate::HostBuilder::lease_reads) with lease reads, or they must be switched on
-    /// with a [change of the membership](crate::Membership::lease_reads). Both set a bound on how far clocks may be
-    /// off. If a clock is off by more, the answer may be stale.
+    /// with a [change of the membership](crate::DesiredMembership::lease_reads). Both set a bound on how far clocks may
+    /// be off. If a clock is off by more, the answer may be stale.
     ///
     /// # Errors
     /// See [`ReadError`].
@@ -239,19 +239,19 @@ impl<S: StateMachine> RaftHandle<S> {
     /// See [`MembershipError`].
     ///
     /// ```
-    /// use raft_actor::Membership;
+    /// use raft_actor::DesiredMembership;
     /// # include!(concat!(env!("CARGO_MANIFEST_DIR"), "/src/handle/doc_counter.rs"));
     /// # #[actix_rt::main]
     /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
     /// # let cluster = LocalCluster::<Counter>::start(3).await?;
-    /// cluster.node(1).change_membership(Membership::of_voters([1, 2]).learners([3])).await?;
+    /// cluster.node(1).change_membership(DesiredMembership::of_voters([1, 2]).learners([3])).await?;
     /// cluster.node(1).watch().wait_for(|status| status.voters.len() == 2).await?;
     /// # Ok(())
     /// # }
     /// ```
     pub fn change_membership(
         &self,
-        membership: Membership,
+        membership: DesiredMembership,
     ) -> impl Future<Output = Result<LogPosition, MembershipError>> + Send + use<S> {
         self.admin().change_membership(membership)
     }

@@ -13,7 +13,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use litemap::LiteMap;
-use raft_actor_core::{GroupId, LeaseReads, LogIndex, NodeId};
+use raft_actor_core::{GroupId, LeaseReadSettings, LogIndex, NodeId};
 
 use crate::handle::JoiningNode;
 use crate::log_storage::directory::DiskOrigin;
@@ -426,9 +426,13 @@ impl AdmissionGate {
 }
 
 /// Returns the incarnation of a cluster that is founded with this name and this first configuration.
-pub(super) fn incarnation(cluster: &str, founders: &BTreeSet<NodeId>, lease_reads: Option<LeaseReads>) -> Incarnation {
+pub(super) fn incarnation(
+    cluster: &str,
+    founders: &BTreeSet<NodeId>,
+    lease_reads: Option<LeaseReadSettings>,
+) -> Incarnation {
     let mut members: Vec<u8> = founders.iter().flat_map(|founder| founder.get().to_le_bytes()).collect();
-    if let Some(LeaseReads { election_timeout_ms_min, drift_percent_max }) = lease_reads {
+    if let Some(LeaseReadSettings { election_timeout_ms_min, drift_percent_max }) = lease_reads {
         members.extend(election_timeout_ms_min.to_le_bytes());
         members.push(drift_percent_max);
     }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use raft_actor_core::{LeaseReads, NodeId};
+use raft_actor_core::{LeaseReadSettings, NodeId};
 
 use super::labels::{self, Labels};
 use super::member_options::{MemberOptions, member_option_setters};
@@ -231,7 +231,7 @@ impl HostBuilder {
     }
 
     /// Returns the settings for lease reads with which the cluster is founded. `None` if it has no lease reads.
-    pub(super) fn founding_lease_settings(&self) -> Option<LeaseReads> {
+    pub(super) fn founding_lease_settings(&self) -> Option<LeaseReadSettings> {
         self.member.for_only_group().lease_reads
     }
 

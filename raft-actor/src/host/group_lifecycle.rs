@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex};
 
 use actix::WeakRecipient;
 use actix::prelude::*;
-use raft_actor_core::{GroupId, LogPosition, NodeId, Raft, Start};
+use raft_actor_core::{GroupId, LogPosition, NodeId, Raft, StartState};
 use tokio::sync::{Semaphore, oneshot, watch};
 
 use super::actor::{HostActor, HostKeepAlive, RunningGroup};
@@ -147,7 +147,7 @@ impl HostActor {
             gate.record_group_join(group);
         }
         let suffrage = gate.suffrage(group);
-        let mut raft = Raft::new(Start {
+        let mut raft = Raft::new(StartState {
             id: resources.node,
             settings: config.settings,
             hard_state: recovered.hard_state,

@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-use raft_actor_core::{AutopilotRules, LeaseReads, Settings};
+use raft_actor_core::{AutopilotRules, LeaseReadSettings, Settings};
 
 use super::StartError;
 use crate::handle::{DEFAULT_LIFETIME, QueueLimits};
@@ -48,7 +48,7 @@ pub(crate) struct MemberOptions {
 pub(super) struct MemberConfig {
     pub(super) settings: Settings,
     /// The settings for lease reads that the group gets if this host founds it. `None`: no lease reads.
-    pub(super) lease_reads: Option<LeaseReads>,
+    pub(super) lease_reads: Option<LeaseReadSettings>,
     /// How many bytes of the newest log entries are kept in memory, in addition to entries that are not durable yet.
     pub(super) log_cache_bytes: u64,
     /// Before the number of new entries triggers a snapshot, they must be this many times as large as the last
@@ -105,7 +105,7 @@ impl MemberOptions {
         let quiesce_after = self.quiesce_after.unwrap_or(quiesce_after);
         settings.rest_after_ms = u64::try_from(quiesce_after.as_millis()).unwrap_or(u64::MAX);
         let election_timeout_ms_min = settings.election_timeout_ms_min;
-        let lease_reads = |drift_percent_max| LeaseReads { election_timeout_ms_min, drift_percent_max };
+        let lease_reads = |drift_percent_max| LeaseReadSettings { election_timeout_ms_min, drift_percent_max };
         MemberConfig {
             settings,
             lease_reads: self.lease_drift_percent_max.flatten().map(lease_reads),

@@ -5,8 +5,8 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use raft_actor_core::{
-    Configuration, Entries, Entry, GroupId, HardState, LeaseReads, LogIndex, LogPosition, LogWrite, NodeId, Payload,
-    Term,
+    Configuration, Entries, Entry, GroupId, HardState, LeaseReadSettings, LogIndex, LogPosition, LogWrite, NodeId,
+    Payload, Term,
 };
 use rand::rngs::ChaCha8Rng;
 use rand::{RngExt, SeedableRng};
@@ -241,7 +241,7 @@ pub(super) fn found_group(
     storage: &mut dyn LogStorage,
     group: GroupId,
     founders: &BTreeMap<NodeId, String>,
-    lease_reads: Option<LeaseReads>,
+    lease_reads: Option<LeaseReadSettings>,
 ) -> Result<(), StartError> {
     // If a crash interrupted the founding, the entry may already exist. No other entry can follow it yet, because the
     // group has not started.

@@ -7,7 +7,9 @@
 use std::collections::BTreeSet;
 use std::io;
 
-use raft_actor_core::{DamageId, GroupId, Log, LogAtStart, LogIndex, LogPosition, LogWrite, NodeId, SnapshotMeta};
+use raft_actor_core::{
+    DamageId, GroupId, Log, LogIndex, LogPosition, LogSnapshotRelation, LogWrite, NodeId, SnapshotMeta,
+};
 
 use super::StartError;
 use super::open_storage::StorageLocation;
@@ -27,10 +29,10 @@ pub(super) fn recover(
     let newest = snapshots.newest();
     let covered = newest.as_ref().map(SnapshotFile::meta);
     check_repairable(&recovered, covered, home)?;
-    match LogAtStart::of(&recovered.log, covered) {
-        LogAtStart::Continues => Ok(recovered),
-        LogAtStart::LacksSnapshot { reset_to } => reset_log_to_snapshot(storage, group, reset_to),
-        LogAtStart::BeginsAboveSnapshot => Err(StartError::SnapshotMissing {
+    match LogSnapshotRelation::of(&recovered.log, covered) {
+        LogSnapshotRelation::Continues => Ok(recovered),
+        LogSnapshotRelation::LacksSnapshot { reset_to } => reset_log_to_snapshot(storage, group, reset_to),
+        LogSnapshotRelation::BeginsAboveSnapshot => Err(StartError::SnapshotMissing {
             path: home.path.clone().unwrap_or_default(),
             node: home.node,
             log_base: recovered.log.base().index,

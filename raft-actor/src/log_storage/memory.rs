@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use raft_actor_core::{Configuration, Entries, GroupId, HardState, Log, LogIndex, LogPosition, LogWrite, Run};
+use raft_actor_core::{Configuration, Entries, GroupId, HardState, Log, LogIndex, LogPosition, LogWrite, SameTermRun};
 
 use super::{GroupWrite, LogError, LogReader, LogStorage, RecoveredGroup};
 
@@ -165,7 +165,7 @@ impl GroupLog {
             let gone = piece.range(LogIndex::ZERO, through);
             self.base = gone.last_position().expect("its first index is at or below the purged one");
             for run in gone.runs() {
-                if let Run::Configuration(_, configuration) = run {
+                if let SameTermRun::Configuration(_, configuration) = run {
                     self.base_configuration = configuration.clone();
                 }
             }

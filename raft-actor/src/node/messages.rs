@@ -132,7 +132,7 @@ impl MembersChanged {
             latest: log.configured_at().index,
             voters: &latest.voters | &latest.voters_outgoing,
             learners: latest.learners.clone(),
-            placed: latest.placed_members(),
+            placed: latest.members_except_future_voters(),
             directories: latest.directories.clone(),
             addresses: latest.addresses.clone(),
         }

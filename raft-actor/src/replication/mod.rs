@@ -18,7 +18,7 @@ use std::sync::Arc;
 
 use actix::WeakRecipient;
 use actix::prelude::*;
-use raft_actor_core::{AppendEntries, Entries, GroupId, Message as RaftMessage, NodeId, ReplicationOrder};
+use raft_actor_core::{AppendEntries, Entries, GroupId, Message as RaftMessage, NodeId, SendEntriesOrder};
 
 use crate::clock::Clock;
 use crate::envelope::{Body, Envelope};
@@ -40,7 +40,7 @@ pub(crate) use snapshot_sender::OutgoingTransfer;
 /// Asks a stream to send the log entries that the core has ordered.
 #[derive(Debug, Message)]
 #[rtype(result = "()")]
-pub(crate) struct Replicate(pub(crate) ReplicationOrder);
+pub(crate) struct Replicate(pub(crate) SendEntriesOrder);
 
 /// Messages to the host with this id are being lost, or this host could not send one that the core has ordered.
 #[derive(Debug, Clone, Copy, Message)]
@@ -98,7 +98,7 @@ pub(crate) struct PeerStream {
 
 impl PeerStream {
     /// Sends the entries that the core has ordered, or passes the order to the stream's actor.
-    pub(crate) fn execute_order(&mut self, context: &StreamContext, order: ReplicationOrder) {
+    pub(crate) fn execute_order(&mut self, context: &StreamContext, order: SendEntriesOrder) {
         if let Some(actor) = &self.actor {
             if actor.connected() && self.pending_orders.get() > 0 {
                 self.pending_orders.update(|orders| orders + 1);
@@ -125,14 +125,14 @@ impl PeerStream {
 pub(crate) struct ReplicationStream {
     context: StreamContext,
     /// Orders that wait for a read from disk. While a read is in progress, its order is the first one.
-    waiting: VecDeque<ReplicationOrder>,
+    waiting: VecDeque<SendEntriesOrder>,
     /// Number of the core's orders to send entries that are not completed yet.
     pending_orders: Rc<Cell<usize>>,
 }
 
 impl StreamContext {
     /// Sends the entries that the core has ordered, if they need not be read from disk. Returns whether it sent them.
-    fn send_now(&self, order: &ReplicationOrder) -> bool {
+    fn send_now(&self, order: &SendEntriesOrder) -> bool {
         let cached = self.cache.borrow().read_exactly(order.prev, order.through);
         if let Some(entries) = cached {
             self.send(order, entries);
@@ -153,7 +153,7 @@ impl StreamContext {
         }
     }
 
-    fn read_done(&self, order: &ReplicationOrder, read: Result<Entries, LogError>) {
+    fn read_done(&self, order: &SendEntriesOrder, read: Result<Entries, LogError>) {
         match read {
             // The log was overwritten after the core had given this order (§5.3), so it now ends differently. A later
             // order covers the new entries.
@@ -177,8 +177,8 @@ impl StreamContext {
         }
     }
 
-    fn send(&self, order: &ReplicationOrder, entries: Entries) {
-        let ReplicationOrder { peer, term, prev, through: _, commit, round } = *order;
+    fn send(&self, order: &SendEntriesOrder, entries: Entries) {
+        let SendEntriesOrder { peer, term, prev, through: _, commit, round } = *order;
         let message = AppendEntries { term, prev, entries, commit, round, rest: false, repair: None };
         self.outbound.send(Envelope {
             from: self.node,
@@ -194,7 +194,7 @@ impl ReplicationStream {
         Self { context, waiting: VecDeque::new(), pending_orders: Rc::default() }
     }
 
-    fn execute_order(&mut self, order: ReplicationOrder, ctx: &mut Context<Self>) {
+    fn execute_order(&mut self, order: SendEntriesOrder, ctx: &mut Context<Self>) {
         if self.context.send_now(&order) {
             self.order_completed();
         } else {
@@ -206,7 +206,7 @@ impl ReplicationStream {
         self.pending_orders.update(|orders| orders.saturating_sub(1));
     }
 
-    fn read_from_disk(&mut self, order: ReplicationOrder, ctx: &mut Context<Self>) {
+    fn read_from_disk(&mut self, order: SendEntriesOrder, ctx: &mut Context<Self>) {
         self.waiting.push_front(order);
         let reader = Arc::clone(&self.context.reader);
         let group = self.context.group;

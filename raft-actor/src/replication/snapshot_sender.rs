@@ -2,7 +2,7 @@
 
 use actix::prelude::*;
 use bytes::Bytes;
-use raft_actor_core::{NodeId, SnapshotOrder, Time};
+use raft_actor_core::{NodeId, SendSnapshotOrder, Time};
 
 use super::blocking_io::run_blocking;
 use super::send_window::SendWindow;
@@ -26,7 +26,7 @@ pub(crate) struct OutgoingTransfer(Addr<SnapshotSender>);
 
 impl OutgoingTransfer {
     /// Starts to send `file` as the core ordered.
-    pub(crate) fn start(context: StreamContext, order: SnapshotOrder, file: SnapshotFile) -> Self {
+    pub(crate) fn start(context: StreamContext, order: SendSnapshotOrder, file: SnapshotFile) -> Self {
         Self(SnapshotSender::new(context, order, file).start())
     }
 
@@ -49,7 +49,7 @@ impl Drop for OutgoingTransfer {
 /// bounded by one window that is read ahead, plus the chunks that wait in the transport.
 struct SnapshotSender {
     context: StreamContext,
-    order: SnapshotOrder,
+    order: SendSnapshotOrder,
     file: SnapshotFile,
     window: SendWindow,
     /// When the peer last replied.
@@ -65,7 +65,7 @@ struct SnapshotSender {
 }
 
 impl SnapshotSender {
-    fn new(context: StreamContext, order: SnapshotOrder, file: SnapshotFile) -> Self {
+    fn new(context: StreamContext, order: SendSnapshotOrder, file: SnapshotFile) -> Self {
         let window = SendWindow::new(file.id().size_bytes, context.snapshot_limits);
         let heard_at = context.clock.now();
         Self {
@@ -82,7 +82,7 @@ impl SnapshotSender {
     }
 
     fn send(&self, offset: u64, bytes: Bytes) -> bool {
-        let SnapshotOrder { peer, term, round, position: _ } = self.order;
+        let SendSnapshotOrder { peer, term, round, position: _ } = self.order;
         let chunk = SnapshotChunk { term, round, id: self.file.id(), offset, bytes };
         let (from, group) = (self.context.node, self.context.group);
         self.context.outbound.send(Envelope { from, to: peer, group, body: Body::SnapshotChunk(chunk) })

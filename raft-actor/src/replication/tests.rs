@@ -22,7 +22,7 @@ fn entries(term: u64, indexes: std::ops::RangeInclusive<u64>) -> Entries {
 
 fn order(prev: LogPosition, through: LogPosition, round: u64) -> Replicate {
     let (peer, term, commit) = (NodeId::new(2), Term::new(3), LogIndex::ZERO);
-    Replicate(ReplicationOrder { peer, term, prev, through, commit, round: Round::new(round) })
+    Replicate(SendEntriesOrder { peer, term, prev, through, commit, round: Round::new(round) })
 }
 
 /// What a stream can do with an order: send its entries, or give up on it.

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use raft_actor_core::{Entries, LogIndex, LogPosition, Run, SnapshotMeta, Time};
+use raft_actor_core::{Entries, LogIndex, LogPosition, SameTermRun, SnapshotMeta, Time};
 
 use super::actor::{
     Applied, Apply, MachineActorSetup, MachineReportRecipients, StateMachineStopped, TypeErasedMachine,
@@ -97,7 +97,7 @@ impl<S: StateMachine> MachineRunner<S> {
         for run in entries.range(self.applied().next(), LogIndex::new(u64::MAX)).runs() {
             let mut position = run.first();
             match run {
-                Run::Commands(_, commands) => {
+                SameTermRun::Commands(_, commands) => {
                     for command in commands.iter() {
                         let before = std::mem::replace(&mut self.covered.position, position);
                         if let Err(halt) = self.apply_command(position, command, replies) {
@@ -109,9 +109,9 @@ impl<S: StateMachine> MachineRunner<S> {
                     }
                 }
                 // The state machine does not see no-ops. They only matter to the log.
-                Run::Noop(_) => self.covered.position = position,
+                SameTermRun::Noop(_) => self.covered.position = position,
                 // The state machine does not see configurations either, but a snapshot has to contain the members.
-                Run::Configuration(_, configuration) => {
+                SameTermRun::Configuration(_, configuration) => {
                     self.covered.position = position;
                     self.covered.configuration.clone_from(configuration);
                     self.covered.configured_at = position;

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use actix_web::{HttpRequest, HttpResponse, web};
-use raft_actor_core::{Membership, NodeId};
+use raft_actor_core::{DesiredMembership, NodeId};
 use serde::Deserialize;
 use serde::de::{Deserializer, Error, MapAccess, Visitor};
 use serde_json::json;
@@ -78,7 +78,7 @@ pub(super) async fn membership(
     let bad = |detail: String| BadRequest::Membership { detail };
     let body = read_body(body, BODY_BYTES_MAX, timeout, bad).await?;
     let mut wanted: MembershipRequest = serde_json::from_slice(&body).map_err(|error| bad(error.to_string()))?;
-    let former = wanted.instead_of.take().map(|was| Membership::of_voters(was.voters).learners(was.learners));
+    let former = wanted.instead_of.take().map(|was| DesiredMembership::of_voters(was.voters).learners(was.learners));
     let is_forced = wanted.force;
     let wanted = validate(wanted).map_err(bad)?;
     let (voters, learners) = (wanted.voters.clone(), wanted.learners.clone());
@@ -109,7 +109,7 @@ pub(super) async fn can_stop(http: HttpRequest, TargetNode(node): TargetNode) ->
 }
 
 /// Finds mistakes that do not depend on the present membership or leader.
-fn validate(MembershipRequest { voters, learners, peers, .. }: MembershipRequest) -> Result<Membership, String> {
+fn validate(MembershipRequest { voters, learners, peers, .. }: MembershipRequest) -> Result<DesiredMembership, String> {
     let mut members = BTreeSet::new();
     for id in voters.iter().chain(&learners) {
         if id.get() == 0 {
@@ -122,7 +122,7 @@ fn validate(MembershipRequest { voters, learners, peers, .. }: MembershipRequest
     if voters.is_empty() {
         return Err("a cluster needs at least one voter".into());
     }
-    let mut membership = Membership::of_voters(voters).learners(learners);
+    let mut membership = DesiredMembership::of_voters(voters).learners(learners);
     for (id, address) in peers {
         let id = match id.trim().parse::<u64>() {
             Ok(number) if number >= 1 => NodeId::from(number),

@@ -1,7 +1,7 @@
 //! The events that a listener receives from a running cluster.
 
 use raft_actor::events::{Event, EventKind, Events, MessageSummary};
-use raft_actor::{LocalCluster, Membership, Role};
+use raft_actor::{DesiredMembership, LocalCluster, Role};
 
 use crate::counter::Counter;
 
@@ -113,7 +113,7 @@ async fn election_membership_and_stop_emit_events() {
     events_until(events, leads).await;
 
     let rest: Vec<_> = cluster.ids().into_iter().filter(|id| *id != old).collect();
-    cluster.node(other).change_membership(Membership::of_voters(rest.clone())).await.expect("both run");
+    cluster.node(other).change_membership(DesiredMembership::of_voters(rest.clone())).await.expect("both run");
     events_until(events, |event| match &event.kind {
         EventKind::ConfigurationChanged(now) => now.committed && now.voters.iter().eq(&rest),
         _ => false,

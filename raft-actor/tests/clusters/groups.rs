@@ -6,8 +6,8 @@ use std::task::{Context, Waker};
 
 use raft_actor::transport::LocalNetwork;
 use raft_actor::{
-    ApplyContext, GroupError, GroupId, GroupOptions, LeaseChange, LeaseReads, Membership, NodeThread, Placement,
-    RaftHandle, RaftHost, Settings, StateMachine,
+    ApplyContext, DesiredMembership, GroupError, GroupId, GroupOptions, LeaseReadSettings, LeaseReadsChange,
+    NodeThread, Placement, RaftHandle, RaftHost, Settings, StateMachine,
 };
 use serde::{Deserialize, Serialize};
 
@@ -204,7 +204,7 @@ async fn host_leaves_and_joins_groups_independently() {
     counters[0].write(5).await.expect("a majority is there");
     let joined = hosts.host(4).create_group(7, Counter::default(), GroupOptions::default().join()).await;
     let joined = joined.expect("a new group");
-    let membership = Membership::of_voters([1, 2, 4]).address(4, "local:4");
+    let membership = DesiredMembership::of_voters([1, 2, 4]).address(4, "local:4");
     counters[0].change_membership(membership).await.expect("it catches up");
     assert_eq!(joined.read(()).await.expect("a majority is there"), 5);
     hosts.host(3).destroy_group(7).await.expect("it is no member any more");
@@ -216,12 +216,12 @@ async fn host_leaves_and_joins_groups_independently() {
 #[actix_rt::test]
 async fn group_options_enable_lease_reads_from_start() {
     let hosts = MultiGroupCluster::in_memory().await;
-    let lease_reads = LeaseReads { election_timeout_ms_min: 300, drift_percent_max: 10 };
+    let lease_reads = LeaseReadSettings { election_timeout_ms_min: 300, drift_percent_max: 10 };
     for (group, drift_percent) in [(7, Some(10)), (9, None)] {
         let members = hosts.create_with::<Counter>(group, GroupOptions::default().lease_reads(drift_percent)).await;
         assert_eq!(members[0].write(5).await.expect("a majority is there"), 5);
         assert_eq!(members[1].read_lease(()).await.expect("a majority is there"), 5);
-        let wanted = Membership::of_voters([1, 2, 3]).lease_reads(LeaseChange::On(lease_reads));
+        let wanted = DesiredMembership::of_voters([1, 2, 3]).lease_reads(LeaseReadsChange::On(lease_reads));
         let configured = members[2].change_membership(wanted).await.expect("a majority is there");
         assert_eq!(configured.index.get() == 1, drift_percent.is_some(), "{group}: {configured}");
     }

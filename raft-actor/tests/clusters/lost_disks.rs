@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use raft_actor::transport::LocalNetwork;
-use raft_actor::{GroupOptions, HostBuilder, Membership, RaftHandle, RaftHost, Role, StartError, StopReason};
+use raft_actor::{DesiredMembership, GroupOptions, HostBuilder, RaftHandle, RaftHost, Role, StartError, StopReason};
 
 use crate::counter::Counter;
 use crate::support::{LONG_TIMEOUT, host_on_disk, local_peers};
@@ -22,7 +22,7 @@ async fn wiped_single_founder_stops_permanently() {
     let founder = || host_on_disk(&network, place.path(), 1).peers(local_peers([1]));
     let first = start_counter(founder()).await;
     let _second = start_counter(host_on_disk(&network, place.path(), 2).join()).await;
-    first.change_membership(Membership::of_voters([1, 2]).address(2, "local:2")).await.expect("grows");
+    first.change_membership(DesiredMembership::of_voters([1, 2]).address(2, "local:2")).await.expect("grows");
     first.shutdown().await;
     std::fs::remove_dir_all(place.path().join("1")).expect("removes");
 
@@ -74,8 +74,8 @@ async fn new_disk_votes_only_in_group_that_added_it() {
     let new = builder(5).join().start_host().await.expect("starts");
     let join = || GroupOptions::default().join();
     let _groups = (create_counter_group(&new, 1, join()).await, create_counter_group(&new, 2, join()).await);
-    one[0].change_membership(Membership::of_voters([1, 2, 3, 4])).await.expect("removes");
-    one[0].change_membership(Membership::of_voters(1..=5).address(5, "local:5")).await.expect("adds");
+    one[0].change_membership(DesiredMembership::of_voters([1, 2, 3, 4])).await.expect("removes");
+    one[0].change_membership(DesiredMembership::of_voters(1..=5).address(5, "local:5")).await.expect("adds");
 
     let without_3 = two[1].with_timeout(Duration::from_secs(3)).read(()).await;
     assert!(without_3.is_err() && two[1].status().role != Role::Leader, "{without_3:?}");
@@ -111,7 +111,7 @@ async fn stale_single_node_copy_stops_permanently() {
     let (directory, copy) = (place.path().join("1"), place.path().join("copy"));
     assert!(std::process::Command::new("cp").arg("-R").args([&directory, &copy]).status().expect("runs").success());
     let (first, second) = (start_counter(joining(1)).await, start_counter(joining(2)).await);
-    first.change_membership(Membership::of_voters([1, 2]).address(2, "local:2")).await.expect("grows");
+    first.change_membership(DesiredMembership::of_voters([1, 2]).address(2, "local:2")).await.expect("grows");
     second.write(1).await.expect("both run");
     first.shutdown().await;
     std::fs::remove_dir_all(&directory).and_then(|()| std::fs::rename(&copy, &directory)).expect("puts the copy back");
@@ -139,8 +139,8 @@ async fn new_disk_that_founds_a_group_again_gets_no_entries() {
     let new = start_host(host_on_disk(&network, place.path(), 3).join()).await;
     let joined = create_counter_group(&new, 1, GroupOptions::default().join()).await;
     let founded = create_counter_group(&new, 2, GroupOptions::default().members(local_peers(1..=3))).await;
-    one[0].change_membership(Membership::of_voters([1, 2])).await.expect("removes");
-    one[0].change_membership(Membership::of_voters(1..=3).address(3, "local:3")).await.expect("adds");
+    one[0].change_membership(DesiredMembership::of_voters([1, 2])).await.expect("removes");
+    one[0].change_membership(DesiredMembership::of_voters(1..=3).address(3, "local:3")).await.expect("adds");
     assert_eq!((two[0].write(1).await.expect("1 and 2 run"), joined.write(1).await.expect("all run")), (1, 1));
     assert_eq!(founded.status().last_log_index.get(), 1, "with the entries, it could be elected");
 }

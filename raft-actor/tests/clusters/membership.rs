@@ -5,8 +5,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use raft_actor::{
-    InvalidMembership, LocalCluster, Membership, MembershipError, NodeId, RaftAdmin, RaftHandle, ReadError, Role,
-    Settings, Status, TransferError, WriteError,
+    DesiredMembership, InvalidMembership, LocalCluster, MembershipError, NodeId, RaftAdmin, RaftHandle, ReadError,
+    Role, Settings, Status, TransferError, WriteError,
 };
 use tokio::sync::watch;
 
@@ -19,9 +19,9 @@ async fn cluster(nodes: u64) -> LocalCluster<Counter> {
 }
 
 /// Returns a membership with these voters and learners. New members have the address that a local cluster gives them.
-fn membership(voters: &[u64], learners: &[u64]) -> Membership {
+fn membership(voters: &[u64], learners: &[u64]) -> DesiredMembership {
     let members = voters.iter().chain(learners);
-    let all = Membership::of_voters(voters.iter().copied()).learners(learners.iter().copied());
+    let all = DesiredMembership::of_voters(voters.iter().copied()).learners(learners.iter().copied());
     members.fold(all, |membership, id| membership.address(*id, format!("local:{id}")))
 }
 
@@ -96,7 +96,7 @@ async fn change_based_on_stale_membership_is_refused() {
     for id in 4..=5 {
         cluster.join(id).await.expect("starts");
     }
-    let seen = Membership::of_voters([1, 2, 3]);
+    let seen = DesiredMembership::of_voters([1, 2, 3]);
     let node = admin_with_long_timeout(cluster.node(1));
     let first = membership(&[1, 2, 3], &[4]);
     let at = node.replace_membership(seen.clone(), first.clone()).await.expect("it is as it was seen");
@@ -300,9 +300,9 @@ async fn invalid_change_is_refused_at_any_node() {
     cluster.node(1).write(1).await.expect("a majority runs");
     for id in 1..=3 {
         let refused = |wanted| admin_with_long_timeout(cluster.node(id)).change_membership(wanted);
-        let nobody = refused(Membership::default()).await;
+        let nobody = refused(DesiredMembership::default()).await;
         assert!(matches!(nobody, Err(MembershipError::Invalid(InvalidMembership::NoVoters))), "{nobody:?}");
-        let nowhere = refused(Membership::of_voters([1, 2, 9])).await;
+        let nowhere = refused(DesiredMembership::of_voters([1, 2, 9])).await;
         let unknown = NodeId::from(9);
         let lacks_address =
             matches!(nowhere, Err(MembershipError::Invalid(InvalidMembership::NoAddress { id })) if id == unknown);

@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use raft_actor::{
-    ApplyContext, LocalCluster, LogIndex, Membership, RaftHandle, Settings, Snapshot, SnapshotError, StartError,
+    ApplyContext, DesiredMembership, LocalCluster, LogIndex, RaftHandle, Settings, Snapshot, SnapshotError, StartError,
     StateMachine, TakeSnapshotError,
 };
 use tokio::sync::Notify;
@@ -277,7 +277,7 @@ async fn assert_catch_up_by_snapshot(durable: bool) {
         cluster.restart(late).await.expect("its directory is free and whole");
     } else {
         cluster.join(late).await.expect("starts");
-        let membership = Membership::of_voters([1, 2, 3]).learners([4]).address(4, "local:4");
+        let membership = DesiredMembership::of_voters([1, 2, 3]).learners([4]).address(4, "local:4");
         let admin = cluster.node(1).admin().with_timeout(LONG_TIMEOUT);
         admin.change_membership(membership).await.expect("a majority runs");
     }
@@ -415,7 +415,7 @@ async fn cluster_with_loading_node(
     cluster.node(1).write(()).await.expect("it decides alone");
     let covered = cluster.node(1).snapshot().await.expect("it is taken");
     cluster.join(2).await.expect("starts");
-    let membership = Membership::of_voters([1]).learners([2]).address(2, "local:2");
+    let membership = DesiredMembership::of_voters([1]).learners([2]).address(2, "local:2");
     cluster.node(1).admin().change_membership(membership).await.expect("it decides alone");
     loads.begun.notified().await;
     (cluster, covered)

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use actix_web::HttpResponse;
 use actix_web::dev::{Extensions, ServiceRequest};
 use actix_web::rt::net::TcpStream;
-use raft_transport::descriptors::{self, Supply};
+use raft_transport::descriptors::{self, DescriptorAvailability};
 use serde_json::json;
 use socket2::SockRef;
 
@@ -31,12 +31,12 @@ impl ConnectionLimiter {
     /// Marks a connection that uses one of the last file descriptors.
     pub(super) fn check_connection(&self, connection: &TcpStream, data: &mut Extensions) {
         let supply = descriptors::supply(connection);
-        if supply == Supply::Ample {
+        if supply == DescriptorAvailability::Ample {
             return;
         }
         self.warn_throttled();
         data.insert(RefusedConnection);
-        if supply == Supply::Exhausted {
+        if supply == DescriptorAvailability::Exhausted {
             // Close the connection at once. It would keep its file descriptor until the client sends a request that can
             // be refused, which may never happen. An error means that the client has gone.
             let _ = SockRef::from(connection).shutdown(Shutdown::Both);

@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::SystemTime;
 
 use raft_actor::web::Metrics;
-use raft_transport::{Count, Tcp, TcpCounters};
+use raft_transport::{Tcp, TcpCounterKind, TcpCounters};
 
 use super::failure::Failure;
 use super::options::{Node, Tls};
@@ -64,12 +64,12 @@ impl TransportStatus {
                 counters.unencrypted(),
             );
             let reasons = [
-                ("expired", Count::TlsExpired),
-                ("foreign_ca", Count::TlsForeignCa),
-                ("wrong_name", Count::TlsWrongName),
-                ("no_tls", Count::TlsMissing),
-                ("unexpected_tls", Count::TlsUnexpected),
-                ("other", Count::TlsFailed),
+                ("expired", TcpCounterKind::TlsExpired),
+                ("foreign_ca", TcpCounterKind::TlsForeignCa),
+                ("wrong_name", TcpCounterKind::TlsWrongName),
+                ("no_tls", TcpCounterKind::TlsMissing),
+                ("unexpected_tls", TcpCounterKind::TlsUnexpected),
+                ("other", TcpCounterKind::TlsFailed),
             ];
             let help = "Connections that TLS has prevented, by reason.";
             let failures = reasons.map(|(reason, count)| (reason, counters.get(count)));

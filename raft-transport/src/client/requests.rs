@@ -23,7 +23,7 @@ use crate::shared_writer::{PushError, SharedWriter};
 use crate::tcp::CLIENT_NODE_ID;
 
 mod timers;
-mod waits;
+mod waiting_reads;
 
 /// Maximum total size of the requests in one message. A larger request is sent alone.
 const MESSAGE_BYTES_MAX: usize = 1 << 20;
@@ -132,7 +132,7 @@ pub(super) struct PendingRequests {
     leaderless: bool,
     flights: BTreeMap<u64, InflightBatch>,
     /// The waiting reads, by the ids of their messages.
-    waits: BTreeMap<u64, waits::Wait>,
+    waits: BTreeMap<u64, waiting_reads::WaitingRead>,
     line: Option<ActiveConnection>,
     patience: Duration,
     /// The node to which the client should change.

@@ -5,7 +5,7 @@ use std::os::fd::AsRawFd;
 
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
-use super::Supply;
+use super::DescriptorAvailability;
 
 /// One in this many descriptors is reserved for the log, its snapshots, and the connections between nodes.
 const RESERVED_PART: u64 = 4;
@@ -31,19 +31,19 @@ pub fn raise_limit() -> io::Result<Option<u64>> {
 
 /// Returns how many descriptors are left, judged by the newest one. The operating system always assigns the lowest free
 /// number, and the limit applies to these numbers. The limit may have changed since the start.
-pub fn supply(newest: &impl AsRawFd) -> Supply {
+pub fn supply(newest: &impl AsRawFd) -> DescriptorAvailability {
     match getrlimit(Resource::Nofile).current {
         Some(limit) => supply_within(limit, u64::try_from(newest.as_raw_fd()).unwrap_or(0)),
-        None => Supply::Ample,
+        None => DescriptorAvailability::Ample,
     }
 }
 
-fn supply_within(limit: u64, newest: u64) -> Supply {
+fn supply_within(limit: u64, newest: u64) -> DescriptorAvailability {
     let reserved = (limit / RESERVED_PART).min(RESERVED_MAX);
     match limit.saturating_sub(newest + 1) {
-        left if left >= reserved => Supply::Ample,
-        left if left >= reserved / 2 => Supply::Scarce,
-        _ => Supply::Exhausted,
+        left if left >= reserved => DescriptorAvailability::Ample,
+        left if left >= reserved / 2 => DescriptorAvailability::Scarce,
+        _ => DescriptorAvailability::Exhausted,
     }
 }
 
@@ -53,16 +53,16 @@ mod tests {
 
     #[test]
     fn node_reserves_at_most_a_quarter_of_descriptors() {
-        assert_eq!(supply_within(256, 191), Supply::Ample);
-        assert_eq!(supply_within(256, 192), Supply::Scarce);
-        assert_eq!(supply_within(256, 223), Supply::Scarce);
-        assert_eq!(supply_within(256, 224), Supply::Exhausted);
-        assert_eq!(supply_within(1 << 20, (1 << 20) - 1025), Supply::Ample);
-        assert_eq!(supply_within(1 << 20, (1 << 20) - 1024), Supply::Scarce);
+        assert_eq!(supply_within(256, 191), DescriptorAvailability::Ample);
+        assert_eq!(supply_within(256, 192), DescriptorAvailability::Scarce);
+        assert_eq!(supply_within(256, 223), DescriptorAvailability::Scarce);
+        assert_eq!(supply_within(256, 224), DescriptorAvailability::Exhausted);
+        assert_eq!(supply_within(1 << 20, (1 << 20) - 1025), DescriptorAvailability::Ample);
+        assert_eq!(supply_within(1 << 20, (1 << 20) - 1024), DescriptorAvailability::Scarce);
     }
 
     #[test]
     fn descriptor_above_lowered_limit_means_exhausted() {
-        assert_eq!(supply_within(256, 1000), Supply::Exhausted);
+        assert_eq!(supply_within(256, 1000), DescriptorAvailability::Exhausted);
     }
 }

@@ -2,7 +2,7 @@
 
 use std::io;
 
-use super::Supply;
+use super::DescriptorAvailability;
 
 /// Does nothing, because there is no limit. Returns `None`.
 ///
@@ -13,6 +13,6 @@ pub fn raise_limit() -> io::Result<Option<u64>> {
 }
 
 /// Returns how many descriptors are left.
-pub fn supply<T>(_: &T) -> Supply {
-    Supply::Ample
+pub fn supply<T>(_: &T) -> DescriptorAvailability {
+    DescriptorAvailability::Ample
 }

@@ -19,7 +19,7 @@ use tokio::time::timeout;
 use super::client_frames::ClientFrameReader;
 use super::frames::FrameDecoder;
 use super::receive::{self, CloseReason};
-use super::{Count, TcpCounters, TransportState, handshake};
+use super::{TcpCounterKind, TcpCounters, TransportState, handshake};
 use crate::shared_writer::{PushError, SharedWriter};
 use crate::stream::{ReadHalf, Stream};
 
@@ -31,9 +31,9 @@ pub(super) async fn serve(shared: &Rc<TransportState>, mut stream: Stream, addre
     let members = shared.outgoing.borrow().known_addresses().into_iter();
     let welcome = handshake::send_client_welcome(&mut stream, &shared.hello, members);
     if !matches!(timeout(shared.options.handshake_timeout, welcome).await, Ok(Ok(()))) {
-        return shared.counters.increment(Count::HandshakeCutOff);
+        return shared.counters.increment(TcpCounterKind::HandshakeCutOff);
     }
-    shared.counters.increment(Count::ClientsAdmitted);
+    shared.counters.increment(TcpCounterKind::ClientsAdmitted);
     tracing::debug!(%address, "accepted a client");
     let (reader, writer) = match stream.into_split() {
         Ok(halves) => halves,
@@ -68,7 +68,7 @@ async fn read_requests(shared: &TransportState, reader: ReadHalf, pipe: &Arc<Sha
             Err(reason) => return reason,
         };
         let bytes = frame.len();
-        shared.counters.add(Count::BytesIn, LENGTH_BYTES + bytes);
+        shared.counters.add(TcpCounterKind::BytesIn, LENGTH_BYTES + bytes);
         let decoded = codec::decode(&frame);
         // The decoded message has its own copy of the data, so release the frame.
         drop(frame);
@@ -79,7 +79,7 @@ async fn read_requests(shared: &TransportState, reader: ReadHalf, pipe: &Arc<Sha
                     return CloseReason::Presumptuous;
                 };
                 let credit = Arc::clone(&shared.clients_credit).acquire_many_owned(cost).await;
-                shared.counters.increment(Count::MessagesIn);
+                shared.counters.increment(TcpCounterKind::MessagesIn);
                 let request = pass_to_host(shared, group, forward, pipe);
                 shared.inbound.asked(request, Credit::new(credit.expect("a credit is never closed")));
             }
@@ -113,10 +113,10 @@ fn write_reply(
     // unless that would wake another thread.
     let write = if thread::current().id() == home { SharedWriter::push_deferred } else { SharedWriter::push };
     match write(pipe, &envelope(reply)) {
-        Ok(()) => counters.increment(Count::MessagesOut),
+        Ok(()) => counters.increment(TcpCounterKind::MessagesOut),
         Err(PushError::Unsendable(error)) => {
             tracing::warn!(%error, "an answer to a client cannot be sent");
-            counters.increment(Count::DroppedUnsendable);
+            counters.increment(TcpCounterKind::DroppedUnsendable);
             let outcomes = vec![Err(ForwardError::Unknown); count];
             // If the connection does not accept this short answer either, it is closed, and the client notices that.
             let _ = pipe.push(&envelope(ForwardReply { id, first, outcomes }));

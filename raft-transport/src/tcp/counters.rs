@@ -10,7 +10,7 @@ use super::handshake::ConnectionKind;
 /// The values that [`TcpCounters`] counts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[non_exhaustive]
-pub enum Count {
+pub enum TcpCounterKind {
     /// Messages received and passed to the host.
     MessagesIn,
     /// Bytes of frames received.
@@ -114,7 +114,7 @@ pub enum Count {
     TlsFailed,
 }
 
-impl Count {
+impl TcpCounterKind {
     /// The first 44 counters, in the order of declaration. Counters that a later version added are missing here,
     /// because a longer array would have another type. [`TcpCounters::iter`] has all.
     pub const ALL: [Self; 44] = match Self::EVERY.first_chunk() {
@@ -198,7 +198,7 @@ impl Count {
 /// The counters of a transport since it was created. Any thread can read them.
 #[derive(Debug)]
 pub struct TcpCounters {
-    values: [AtomicU64; Count::EVERY.len()],
+    values: [AtomicU64; TcpCounterKind::EVERY.len()],
     queue_bytes_peak: AtomicU64,
     bulk_queue_bytes_peak: AtomicU64,
     /// Number of accepted connections that are open and not encrypted.
@@ -218,7 +218,7 @@ impl Drop for UnencryptedCountGuard {
 impl TcpCounters {
     pub(super) fn new() -> Self {
         Self {
-            values: [const { AtomicU64::new(0) }; Count::EVERY.len()],
+            values: [const { AtomicU64::new(0) }; TcpCounterKind::EVERY.len()],
             queue_bytes_peak: AtomicU64::new(0),
             bulk_queue_bytes_peak: AtomicU64::new(0),
             unencrypted: AtomicU64::new(0),
@@ -260,20 +260,20 @@ impl TcpCounters {
     }
 
     /// Returns the value of a counter.
-    pub fn get(&self, count: Count) -> u64 {
+    pub fn get(&self, count: TcpCounterKind) -> u64 {
         self.values[count as usize].load(Ordering::Relaxed)
     }
 
     /// Returns all counters with their values, for metrics.
-    pub fn iter(&self) -> impl Iterator<Item = (Count, u64)> {
-        Count::EVERY.into_iter().map(|count| (count, self.get(count)))
+    pub fn iter(&self) -> impl Iterator<Item = (TcpCounterKind, u64)> {
+        TcpCounterKind::EVERY.into_iter().map(|count| (count, self.get(count)))
     }
 
-    pub(super) fn add(&self, count: Count, amount: usize) {
+    pub(super) fn add(&self, count: TcpCounterKind, amount: usize) {
         self.values[count as usize].fetch_add(amount as u64, Ordering::Relaxed);
     }
 
-    pub(super) fn increment(&self, count: Count) {
+    pub(super) fn increment(&self, count: TcpCounterKind) {
         self.add(count, 1);
     }
 }
@@ -284,7 +284,7 @@ mod tests {
 
     #[test]
     fn every_counter_has_its_own_index() {
-        for (place, count) in Count::EVERY.into_iter().enumerate() {
+        for (place, count) in TcpCounterKind::EVERY.into_iter().enumerate() {
             assert_eq!(count as usize, place, "{count:?}");
         }
     }

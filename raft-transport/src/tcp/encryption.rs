@@ -11,7 +11,7 @@ use tokio::time::{Instant, timeout};
 
 use super::handshake::{self, HostOrClientGreeting};
 use super::peer_link::ConnectError;
-use super::{Count, TcpOptions, TransportState, socket};
+use super::{TcpCounterKind, TcpOptions, TransportState, socket};
 use crate::dial::DialError;
 use crate::stream::Stream;
 use crate::tls::Tls;
@@ -21,11 +21,11 @@ const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 
 /// When each kind of warning was last logged.
 #[derive(Debug, Default)]
-pub(super) struct WarningThrottle(LiteMap<Count, Instant>);
+pub(super) struct WarningThrottle(LiteMap<TcpCounterKind, Instant>);
 
 impl WarningThrottle {
     /// Returns whether to log a warning of this kind now.
-    fn is_due(&mut self, kind: Count, now: Instant) -> bool {
+    fn is_due(&mut self, kind: TcpCounterKind, now: Instant) -> bool {
         let is_due = self.0.get(&kind).is_none_or(|last| now.duration_since(*last) >= WARNING_INTERVAL);
         if is_due {
             self.0.insert(kind, now);
@@ -47,7 +47,7 @@ impl TransportState {
         match tls.accept(stream).await {
             Ok(stream) => Some(Stream::Tls(stream)),
             Err(problem) if problem.is_closed_by_peer() => {
-                self.counters.increment(Count::HandshakeCutOff);
+                self.counters.increment(TcpCounterKind::HandshakeCutOff);
                 tracing::debug!(%address, "closed before TLS was established");
                 None
             }
@@ -111,7 +111,7 @@ impl TransportState {
     }
 
     /// Logs a warning, unless there was one of the same kind within the last minute.
-    pub(super) fn warn_of_tls(&self, kind: Count, message: fmt::Arguments<'_>) {
+    pub(super) fn warn_of_tls(&self, kind: TcpCounterKind, message: fmt::Arguments<'_>) {
         if self.tls_warnings.borrow_mut().is_due(kind, Instant::now()) {
             tracing::warn!("{message}");
         } else {
@@ -130,8 +130,8 @@ mod tests {
         let mut logged = |kind, from: u64, to: u64| {
             (from..to).filter(|second| warnings.is_due(kind, start + Duration::from_secs(*second))).count()
         };
-        assert_eq!(logged(Count::TlsExpired, 0, 60), 1);
-        assert_eq!(logged(Count::TlsForeignCa, 59, 60), 1);
-        assert_eq!(logged(Count::TlsExpired, 60, 300), 4);
+        assert_eq!(logged(TcpCounterKind::TlsExpired, 0, 60), 1);
+        assert_eq!(logged(TcpCounterKind::TlsForeignCa, 59, 60), 1);
+        assert_eq!(logged(TcpCounterKind::TlsExpired, 60, 300), 4);
     }
 }

@@ -18,8 +18,10 @@ use tokio::time::timeout;
 
 use super::counters::UnencryptedCountGuard;
 use super::handshake::{self, ConnectionKind, Greeting, HandshakeError, HostOrClientGreeting};
-use super::{AbortTaskOnDrop, Count, TcpOptions, TransportState, clients, complain, peer_addresses, receive, socket};
-use crate::descriptors::{self, Supply};
+use super::{
+    AbortTaskOnDrop, TcpCounterKind, TcpOptions, TransportState, clients, complain, peer_addresses, receive, socket,
+};
+use crate::descriptors::{self, DescriptorAvailability};
 use crate::stream::Stream;
 
 /// Delay after a failure of the listener, for example because the process has no file descriptors left.
@@ -122,7 +124,7 @@ impl IncomingConnections {
         let place = self.admitted.entry(key).or_insert_with(new);
         if let Some(_older) = place.connection.replace(connection) {
             // The peer opens a second connection only if the first one no longer works for it.
-            shared.counters.increment(Count::ClosedReplaced);
+            shared.counters.increment(TcpCounterKind::ClosedReplaced);
         }
         Some(Arc::clone(&place.credit))
     }
@@ -143,11 +145,11 @@ pub(super) async fn accept_loop(shared: Rc<TransportState>) {
     loop {
         match poll_fn(|cx| shared.incoming.borrow().poll_accept(cx)).await {
             Some(Ok((stream, address))) => {
-                shared.counters.increment(Count::Accepted);
+                shared.counters.increment(TcpCounterKind::Accepted);
                 accept_connection(&shared, stream, address);
             }
             Some(Err(error)) => {
-                shared.counters.increment(Count::AcceptFailed);
+                shared.counters.increment(TcpCounterKind::AcceptFailed);
                 complain!(shared, %error, "cannot accept a connection");
                 tokio::time::sleep(ACCEPT_RETRY_DELAY).await;
             }
@@ -159,13 +161,15 @@ pub(super) async fn accept_loop(shared: Rc<TransportState>) {
 fn accept_connection(shared: &Rc<TransportState>, stream: TcpStream, address: SocketAddr) {
     let mut incoming = shared.incoming.borrow_mut();
     let handshakes_max = match descriptors::supply(&stream) {
-        Supply::Ample => shared.options.handshakes_max,
-        Supply::Scarce | Supply::Exhausted => shared.options.handshakes_max.min(SCARCE_HANDSHAKES_MAX),
+        DescriptorAvailability::Ample => shared.options.handshakes_max,
+        DescriptorAvailability::Scarce | DescriptorAvailability::Exhausted => {
+            shared.options.handshakes_max.min(SCARCE_HANDSHAKES_MAX)
+        }
     };
     while incoming.unidentified.len() >= handshakes_max.max(1) {
         let oldest = incoming.unidentified.first().map(|(id, _)| *id);
         incoming.unidentified.retain(|id, _| Some(*id) != oldest);
-        shared.counters.increment(Count::HandshakeCrowdedOut);
+        shared.counters.increment(TcpCounterKind::HandshakeCrowdedOut);
     }
     let connection = incoming.next_connection;
     incoming.next_connection += 1;
@@ -177,7 +181,7 @@ fn accept_connection(shared: &Rc<TransportState>, stream: TcpStream, address: So
 async fn serve_connection(shared: Rc<TransportState>, stream: TcpStream, address: SocketAddr, connection: u64) {
     let introduced = handshake(&shared, stream, address);
     let newcomer = timeout(shared.options.handshake_timeout, introduced).await.unwrap_or_else(|_| {
-        shared.counters.increment(Count::HandshakeTimedOut);
+        shared.counters.increment(TcpCounterKind::HandshakeTimedOut);
         complain!(shared, %address, "closed a connection to the port for nodes: the other side has not introduced \
                                      itself in time");
         None
@@ -196,13 +200,13 @@ async fn serve_connection(shared: Rc<TransportState>, stream: TcpStream, address
     let key = (greeting.hello.node, greeting.lane);
     let credit = shared.incoming.borrow_mut().admit(key, (connection, task), &shared);
     let Some(credit) = credit else {
-        shared.counters.increment(Count::ClosedTooMany);
+        shared.counters.increment(TcpCounterKind::ClosedTooMany);
         complain!(shared, peer = %greeting.hello.node, %address, "closed the connection of a node: there are too many");
         return;
     };
     let welcomed = timeout(shared.options.handshake_timeout, handshake::send_welcome(&mut stream, &shared.hello)).await;
     if let Ok(Ok(())) = welcomed {
-        shared.counters.increment(Count::Admitted);
+        shared.counters.increment(TcpCounterKind::Admitted);
         let _counted = count_unencrypted(&shared, &stream);
         let listens_at = peer_addresses::announced(&greeting.hello.address, greeting.port, address.ip());
         shared.on_peer_connected(greeting.hello.node, listens_at);
@@ -210,7 +214,7 @@ async fn serve_connection(shared: Rc<TransportState>, stream: TcpStream, address
         shared.counters.increment(reason.count());
         tracing::debug!(peer = %greeting.hello.node, %address, %reason, "closed");
     } else {
-        shared.counters.increment(Count::HandshakeCutOff);
+        shared.counters.increment(TcpCounterKind::HandshakeCutOff);
     }
     shared.incoming.borrow_mut().remove_connection(key, connection);
 }
@@ -239,7 +243,10 @@ async fn handshake(
             Err(refusal) => {
                 match refusal {
                     Refusal::Unencrypted | Refusal::Certificate { .. } => {
-                        shared.warn_of_tls(Count::of_refusal(&refusal), format_args!("refused {address}: {refusal}"));
+                        shared.warn_of_tls(
+                            TcpCounterKind::of_refusal(&refusal),
+                            format_args!("refused {address}: {refusal}"),
+                        );
                     }
                     _ => tracing::debug!(%address, %refusal, "refused"),
                 }
@@ -251,26 +258,29 @@ async fn handshake(
         },
         Err(HandshakeError::Version) => Refusal::Version { ours: VERSION },
         Err(HandshakeError::Io(error)) => {
-            shared.counters.increment(Count::HandshakeCutOff);
+            shared.counters.increment(TcpCounterKind::HandshakeCutOff);
             tracing::debug!(%address, %error, "closed before the handshake was complete");
             return None;
         }
         Err(HandshakeError::Tls) => {
-            shared.counters.increment(Count::NotAHandshake);
-            shared.counters.increment(Count::TlsUnexpected);
+            shared.counters.increment(TcpCounterKind::NotAHandshake);
+            shared.counters.increment(TcpCounterKind::TlsUnexpected);
             let advice = "it uses TLS, and this node does not. Start this node with a certificate (--tls-ca, --tls-cert, \
                           --tls-key), or the other side without one";
-            shared.warn_of_tls(Count::TlsUnexpected, format_args!("closed a connection from {address}: {advice}"));
+            shared.warn_of_tls(
+                TcpCounterKind::TlsUnexpected,
+                format_args!("closed a connection from {address}: {advice}"),
+            );
             return None;
         }
         Err(error) => {
-            shared.counters.increment(Count::NotAHandshake);
+            shared.counters.increment(TcpCounterKind::NotAHandshake);
             complain!(shared, %address, %error, "closed a connection to the port for nodes: the other side is not a \
                                                  node");
             return None;
         }
     };
-    shared.counters.increment(Count::of_refusal(&refusal));
+    shared.counters.increment(TcpCounterKind::of_refusal(&refusal));
     if let Err(error) = handshake::send_refusal(&mut stream, &refusal).await {
         tracing::debug!(%error, "could not send a refusal");
     }
@@ -283,7 +293,7 @@ fn check_connection(
     newcomer: &HostOrClientGreeting,
     stream: &Stream,
     from: SocketAddr,
-    supply: Supply,
+    supply: DescriptorAvailability,
 ) -> Result<(), Refusal> {
     shared.check_encryption(newcomer, stream)?;
     match newcomer {
@@ -296,7 +306,7 @@ fn check_connection(
         {
             Err(Refusal::Crowded)
         }
-        HostOrClientGreeting::Client(_) if supply != Supply::Ample => Err(Refusal::Crowded),
+        HostOrClientGreeting::Client(_) if supply != DescriptorAvailability::Ample => Err(Refusal::Crowded),
         HostOrClientGreeting::Client(_) => Ok(()),
     }
 }

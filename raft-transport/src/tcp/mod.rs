@@ -65,8 +65,12 @@ mod snapshot_connection;
 pub(crate) mod socket;
 
 pub use address::{AddressError, NodeAddress};
-pub use counters::{Count, TcpCounters};
+pub use counters::{TcpCounterKind, TcpCounters};
 pub use options::TcpOptions;
+
+// The former name. A type alias would break `use Count::*`.
+#[doc(hidden)]
+pub use self::TcpCounterKind as Count;
 
 use client_frames::ClientFrameBudget;
 pub(crate) use clients::CLIENT_NODE_ID;

@@ -11,7 +11,7 @@ use super::handshake::ConnectionKind;
 use super::peer_addresses::{AnnouncedAddressChange, PeerAddresses};
 use super::peer_link::{self, PeerLink};
 use super::send_queue::DropReason;
-use super::{AbortTaskOnDrop, Count, TransportState, complain, snapshot_connection};
+use super::{AbortTaskOnDrop, TcpCounterKind, TransportState, complain, snapshot_connection};
 
 /// All peers that this host may send to.
 #[derive(Default)]
@@ -100,13 +100,13 @@ impl TransportState {
         };
         match pushed {
             Ok(()) => {
-                self.counters.increment(Count::MessagesOut);
+                self.counters.increment(TcpCounterKind::MessagesOut);
                 true
             }
             Err(dropped) => {
                 self.counters.increment(dropped.count());
                 if lane == ConnectionKind::Bulk {
-                    self.counters.increment(Count::BulkDropped);
+                    self.counters.increment(TcpCounterKind::BulkDropped);
                 }
                 if let DropReason::Unsendable(error) = dropped {
                     complain!(self, %peer, group = %envelope.group, %error, "a message cannot be sent");
@@ -153,14 +153,14 @@ impl TransportState {
         let announced = address.map_or(AnnouncedAddressChange::Same, |(address, is_certain)| {
             known.peer_addresses.borrow_mut().record_announced(address, is_certain)
         });
-        let begins_anew = match announced {
+        let must_reconnect = match announced {
             AnnouncedAddressChange::Same => false,
             AnnouncedAddressChange::First => !is_connected,
             // The peer has restarted at another address. If its old machine is gone, nothing else reports that the old
             // connection is broken.
             AnnouncedAddressChange::Moved => true,
         };
-        if !begins_anew {
+        if !must_reconnect {
             return known.links.values().for_each(|open| open.link.retry_now());
         }
         let closed = std::mem::take(&mut known.links);
@@ -175,7 +175,7 @@ impl TransportState {
     fn report_lost_queue(&self, peer: NodeId, closed: &LiteMap<ConnectionKind, OpenLink>) {
         let Some(OpenLink { link, .. }) = closed.get(&ConnectionKind::Raft) else { return };
         if link.is_connected() {
-            self.counters.increment(Count::Disconnected);
+            self.counters.increment(TcpCounterKind::Disconnected);
         }
         if link.queue.borrow_mut().set_open(false) {
             self.inbound.unreachable(peer);

@@ -15,7 +15,7 @@ use raft_actor::NodeId;
 use tokio::time::Instant;
 
 use super::peer_link::ConnectError;
-use crate::dial::Candidate;
+use crate::dial::CandidateAddress;
 
 /// Maximum number of addresses to remember for one peer, of those that the `RaftHost` has given.
 const CONFIGURED_MAX: usize = 4;
@@ -50,7 +50,7 @@ pub(super) struct PeerAddresses {
     /// The addresses that other members have named for this peer, latest first.
     heard: Vec<String>,
     /// The address at which the peer last answered, in the form in which it was first given.
-    reached: Option<Candidate>,
+    reached: Option<CandidateAddress>,
     /// The time of the first failed attempt since the last success.
     unreachable_since: Option<Instant>,
     warned_at: Option<Instant>,
@@ -99,7 +99,7 @@ impl PeerAddresses {
     }
 
     /// Records that the connection to this address works.
-    pub(super) fn record_reached(&mut self, place: &Candidate) {
+    pub(super) fn record_reached(&mut self, place: &CandidateAddress) {
         // If a name led to this IP address before, keep the name, because it stays valid when the IP address changes.
         let is_known = place.is_ip_literal() && self.last_answered_at(place);
         let reached = if is_known { self.reached.take() } else { None }.unwrap_or_else(|| place.clone());
@@ -113,7 +113,7 @@ impl PeerAddresses {
     }
 
     /// Returns whether the peer last answered at this address.
-    pub(super) fn last_answered_at(&self, place: &Candidate) -> bool {
+    pub(super) fn last_answered_at(&self, place: &CandidateAddress) -> bool {
         self.reached_at().is_some() && self.reached_at() == place.address
     }
 
@@ -159,8 +159,9 @@ impl PeerAddresses {
 
     /// Returns whether the peer last answered at this address.
     fn is_reached(&self, address: &str) -> bool {
-        let is_same =
-            |place: &Candidate| place.was_given_as(address) || address.parse().ok().is_some_and(|at| place.is_at(at));
+        let is_same = |place: &CandidateAddress| {
+            place.was_given_as(address) || address.parse().ok().is_some_and(|at| place.is_at(at))
+        };
         self.reached.as_ref().is_some_and(is_same)
     }
 
@@ -223,7 +224,7 @@ pub(super) fn announced(address: &str, port: Option<u16>, from: IpAddr) -> Optio
 
 /// The failed attempts to connect to a peer, one for each address.
 #[derive(Debug, Default)]
-pub(super) struct ConnectFailures(pub(super) Vec<(Candidate, ConnectError)>);
+pub(super) struct ConnectFailures(pub(super) Vec<(CandidateAddress, ConnectError)>);
 
 impl fmt::Display for ConnectFailures {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -268,7 +269,7 @@ mod tests {
         peer.add_configured(proxy);
         assert_eq!(peer.record_announced("itself:1".to_owned(), true), AnnouncedAddressChange::First);
         assert_eq!((peer.preferred(), peer.last_resort()), (vec![proxy.to_owned()], Some("itself:1".to_owned())));
-        peer.record_reached(&Candidate::new(proxy.to_owned()));
+        peer.record_reached(&CandidateAddress::new(proxy.to_owned()));
         assert_eq!(peer.record_announced("itself:1".to_owned(), true), AnnouncedAddressChange::Same);
         assert_eq!(peer.last_resort(), None, "the proxy leads to it");
         assert_eq!(peer.record_announced("elsewhere:1".to_owned(), true), AnnouncedAddressChange::Moved);
@@ -306,7 +307,7 @@ mod tests {
         peer.add_configured("old:1");
         assert_eq!(peer.record_announced("new:1".to_owned(), true), AnnouncedAddressChange::First);
         let at = |given: &str| {
-            let mut place = Candidate::new(given.to_owned());
+            let mut place = CandidateAddress::new(given.to_owned());
             place.address = Some(SocketAddr::from(([10, 0, 0, 9], 1)));
             place
         };
@@ -327,7 +328,7 @@ mod tests {
         let mut peer = PeerAddresses::default();
         peer.add_configured("10.0.0.7:1");
         peer.record_announced("10.0.0.8:1".to_owned(), true);
-        peer.record_reached(&Candidate::new("10.0.0.8:1".to_owned()));
+        peer.record_reached(&CandidateAddress::new("10.0.0.8:1".to_owned()));
         assert!(!peer.add_configured("10.0.0.8:1"), "it was found there");
         assert_eq!(peer.preferred(), ["10.0.0.8:1", "10.0.0.8:1", "10.0.0.7:1"]);
         assert!(peer.add_configured("10.0.0.9:1"));

@@ -16,9 +16,9 @@ use tokio::time::{Instant, timeout};
 use super::handshake::{self, ConnectionKind, Greeting, HandshakeError};
 use super::peer_addresses::{self, ConnectFailures, PeerAddresses};
 use super::send_queue::{DropReason, SendQueue, SendQueueLimits};
-use super::{Count, TcpOptions, TransportState, moved_peers};
+use super::{TcpCounterKind, TcpOptions, TransportState, moved_peers};
 use crate::backoff::Backoff;
-use crate::dial::{Candidate, DialError};
+use crate::dial::{CandidateAddress, DialError};
 use crate::stream::{SharedStreamHandle, Stream};
 use crate::tls::TlsProblem;
 
@@ -168,10 +168,10 @@ pub(super) async fn run(link: Rc<PeerLink>, shared: Rc<TransportState>) {
                 match failures.refusal() {
                     Some(refusal) => {
                         wait.set_to_maximum();
-                        shared.counters.increment(Count::ConnectRefused);
+                        shared.counters.increment(TcpCounterKind::ConnectRefused);
                         report_refusal(&link, &shared, refusal, &mut last_refusal);
                     }
-                    None => shared.counters.increment(Count::ConnectFailed),
+                    None => shared.counters.increment(TcpCounterKind::ConnectFailed),
                 }
             }
         }
@@ -215,7 +215,7 @@ pub(super) async fn connect(
 }
 
 /// A connection that is ready for messages, the peer, and its address.
-pub(super) type Connection = (Stream, Hello, Candidate);
+pub(super) type Connection = (Stream, Hello, CandidateAddress);
 
 async fn try_all_addresses(
     link: &PeerLink,
@@ -276,8 +276,14 @@ async fn greet(link: &PeerLink, shared: &TransportState, mut stream: Stream) -> 
 }
 
 /// Writes the queue until the connection breaks.
-async fn serve_connection(link: &PeerLink, shared: &TransportState, stream: Stream, hello: &Hello, place: &Candidate) {
-    shared.counters.increment(Count::Connected);
+async fn serve_connection(
+    link: &PeerLink,
+    shared: &TransportState,
+    stream: Stream,
+    hello: &Hello,
+    place: &CandidateAddress,
+) {
+    shared.counters.increment(TcpCounterKind::Connected);
     tracing::info!(peer = %link.peer, address = %place, "connected");
     link.is_connected.set(true);
     link.queue.borrow_mut().set_open(true);
@@ -291,7 +297,7 @@ async fn serve_connection(link: &PeerLink, shared: &TransportState, stream: Stre
     };
     link.is_connected.set(false);
     link.queue.borrow_mut().set_open(false);
-    shared.counters.increment(Count::Disconnected);
+    shared.counters.increment(TcpCounterKind::Disconnected);
     tracing::info!(peer = %link.peer, address = %place, %error, "disconnected");
     shared.inbound.unreachable(link.peer);
 }
@@ -337,9 +343,9 @@ pub(super) async fn write_all(
             io::Result::Ok(written)
         };
         let written = timeout(shared.options.stall_timeout, write).await.map_err(stalled)??;
-        shared.counters.add(Count::BytesOut, written);
+        shared.counters.add(TcpCounterKind::BytesOut, written);
         if link.lane == ConnectionKind::Bulk {
-            shared.counters.add(Count::BulkBytesOut, written);
+            shared.counters.add(TcpCounterKind::BulkBytesOut, written);
         }
         left = &left[written..];
     }

@@ -15,7 +15,7 @@ use tokio_util::codec::FramedRead;
 
 use super::frames::{FrameDecoder, FrameTooLarge};
 use super::handshake::ConnectionKind;
-use super::{Count, KEPT_BUFFER_BYTES_MAX, TransportState};
+use super::{KEPT_BUFFER_BYTES_MAX, TcpCounterKind, TransportState};
 use crate::stream::Stream;
 
 /// Size of the buffer for one read from the socket.
@@ -36,14 +36,14 @@ pub(super) enum CloseReason {
 }
 
 impl CloseReason {
-    pub(super) fn count(&self) -> Count {
+    pub(super) fn count(&self) -> TcpCounterKind {
         match self {
-            Self::ByPeer(_) => Count::ClosedByPeer,
-            Self::FrameTooLarge => Count::ClosedFrameTooLarge,
-            Self::FrameBroken(_) => Count::ClosedFrameBroken,
-            Self::Misaddressed { .. } => Count::ClosedMisaddressed,
-            Self::Presumptuous => Count::ClosedPresumptuous,
-            Self::SlowClient | Self::SlowFrame => Count::ClosedSlowClient,
+            Self::ByPeer(_) => TcpCounterKind::ClosedByPeer,
+            Self::FrameTooLarge => TcpCounterKind::ClosedFrameTooLarge,
+            Self::FrameBroken(_) => TcpCounterKind::ClosedFrameBroken,
+            Self::Misaddressed { .. } => TcpCounterKind::ClosedMisaddressed,
+            Self::Presumptuous => TcpCounterKind::ClosedPresumptuous,
+            Self::SlowClient | Self::SlowFrame => TcpCounterKind::ClosedSlowClient,
         }
     }
 
@@ -84,9 +84,9 @@ pub(super) async fn run(
             Ok(frame) => frame,
             Err(error) => return CloseReason::from_read_error(error),
         };
-        shared.counters.add(Count::BytesIn, codec::frame::LENGTH_BYTES + frame.len());
+        shared.counters.add(TcpCounterKind::BytesIn, codec::frame::LENGTH_BYTES + frame.len());
         if lane == ConnectionKind::Bulk {
-            shared.counters.add(Count::BulkBytesIn, codec::frame::LENGTH_BYTES + frame.len());
+            shared.counters.add(TcpCounterKind::BulkBytesIn, codec::frame::LENGTH_BYTES + frame.len());
         }
         match codec::decode(&frame) {
             Ok(envelope) if envelope.from != peer || envelope.to != shared.hello.node => {
@@ -97,7 +97,7 @@ pub(super) async fn run(
                 // read, so TCP slows the sender down.
                 let cost = flow_control_bytes(shared, frame.len(), &envelope);
                 let permit = Arc::clone(&credit).acquire_many_owned(cost).await.expect("a credit is never closed");
-                shared.counters.increment(Count::MessagesIn);
+                shared.counters.increment(TcpCounterKind::MessagesIn);
                 shared.inbound.deliver(envelope, Credit::new(permit));
             }
             Err(error) => {
@@ -134,9 +134,9 @@ pub(crate) fn shrink_buffer(buffer: &mut BytesMut, frame_bytes: usize) {
 pub(super) fn check_frame(shared: &TransportState, error: DecodeError) -> Option<CloseReason> {
     match error {
         DecodeError::Frame(_) => return Some(CloseReason::FrameBroken(error)),
-        DecodeError::UnknownKind { .. } => shared.counters.increment(Count::IgnoredUnknownKind),
+        DecodeError::UnknownKind { .. } => shared.counters.increment(TcpCounterKind::IgnoredUnknownKind),
         // The header or payload is malformed, or a later version of the codec reports a new error.
-        _ => shared.counters.increment(Count::IgnoredMalformed),
+        _ => shared.counters.increment(TcpCounterKind::IgnoredMalformed),
     }
     tracing::debug!(%error, "ignored a message");
     None

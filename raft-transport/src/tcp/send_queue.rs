@@ -4,7 +4,7 @@ use raft_actor::envelope::Envelope;
 use raft_actor::envelope::codec::{self, EncodeError};
 
 use super::handshake::ConnectionKind;
-use super::{Count, KEPT_BUFFER_BYTES_MAX, TcpOptions};
+use super::{KEPT_BUFFER_BYTES_MAX, TcpCounterKind, TcpOptions};
 
 /// Encoded messages in two buffers. One collects messages while the other is being written, then they are exchanged. So
 /// everything that arrives during a write goes into the next one, and each message is copied only once.
@@ -47,11 +47,11 @@ pub(super) enum DropReason {
 }
 
 impl DropReason {
-    pub(super) fn count(self) -> Count {
+    pub(super) fn count(self) -> TcpCounterKind {
         match self {
-            Self::Unconnected => Count::DroppedUnconnected,
-            Self::Full => Count::DroppedQueueFull,
-            Self::Unsendable(_) => Count::DroppedUnsendable,
+            Self::Unconnected => TcpCounterKind::DroppedUnconnected,
+            Self::Full => TcpCounterKind::DroppedQueueFull,
+            Self::Unsendable(_) => TcpCounterKind::DroppedUnsendable,
         }
     }
 }

@@ -12,7 +12,7 @@ use raft_actor::transport::Hello;
 use tokio::time::timeout;
 
 use super::peer_link::{self, PeerLink};
-use super::{Count, TransportState};
+use super::{TcpCounterKind, TransportState};
 use crate::stream::{SharedStreamHandle, Stream};
 
 /// Runs one connection, from the first message in the queue to the last.
@@ -21,17 +21,17 @@ pub(super) async fn run(link: Rc<PeerLink>, shared: Rc<TransportState>) {
         Ok((stream, hello, place)) => match serve_connection(&link, &shared, stream, &hello).await {
             Ok(()) => {
                 tracing::debug!(peer = %link.peer, "closed the connection for snapshots, which was idle");
-                shared.counters.increment(Count::BulkClosedIdle);
+                shared.counters.increment(TcpCounterKind::BulkClosedIdle);
                 return shared.remove_snapshot_link(&link);
             }
             Err(error) => {
                 tracing::info!(peer = %link.peer, address = %place, %error, "connection for snapshots lost");
-                shared.counters.increment(Count::BulkDisconnected);
+                shared.counters.increment(TcpCounterKind::BulkDisconnected);
                 shared.options.reconnect_delay_min
             }
         },
         Err(failures) => {
-            shared.counters.increment(Count::ConnectFailed);
+            shared.counters.increment(TcpCounterKind::ConnectFailed);
             tracing::debug!(peer = %link.peer, %failures, "cannot connect for snapshots");
             shared.options.reconnect_delay_max
         }
@@ -44,7 +44,7 @@ pub(super) async fn run(link: Rc<PeerLink>, shared: Rc<TransportState>) {
 
 /// Writes the messages in the queue until it has been empty for a while.
 async fn serve_connection(link: &PeerLink, shared: &TransportState, stream: Stream, hello: &Hello) -> io::Result<()> {
-    shared.counters.increment(Count::BulkConnected);
+    shared.counters.increment(TcpCounterKind::BulkConnected);
     tracing::debug!(peer = %link.peer, "connected for snapshots");
     shared.inbound.confirmed(hello);
     let stream = RefCell::new(stream);

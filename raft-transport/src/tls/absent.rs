@@ -13,7 +13,7 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 use tokio::net::tcp::OwnedWriteHalf;
 
-use crate::tcp::Count;
+use crate::tcp::TcpCounterKind;
 
 #[derive(Debug, Clone)]
 pub(crate) enum Tls {}
@@ -106,7 +106,7 @@ impl TlsProblem {
         None
     }
 
-    pub(crate) fn count(&self) -> Count {
+    pub(crate) fn count(&self) -> TcpCounterKind {
         match *self {}
     }
 

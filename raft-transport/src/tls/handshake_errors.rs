@@ -5,7 +5,7 @@ use std::io;
 use raft_actor::transport::Refusal;
 use tokio_rustls::rustls::{AlertDescription, CertificateError, Error, InvalidMessage};
 
-use crate::tcp::Count;
+use crate::tcp::TcpCounterKind;
 
 /// Why TLS prevented a connection. The text says what to do.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -129,12 +129,14 @@ impl TlsProblem {
     }
 
     /// Returns the counter for this problem.
-    pub(crate) fn count(&self) -> Count {
+    pub(crate) fn count(&self) -> TcpCounterKind {
         match self {
-            Self::Expired | Self::OwnExpired => Count::TlsExpired,
-            Self::ForeignCa | Self::OwnForeignCa => Count::TlsForeignCa,
-            Self::WrongName { .. } => Count::TlsWrongName,
-            Self::NoCertificate | Self::OwnRefused | Self::Unanswered | Self::Failed { .. } => Count::TlsFailed,
+            Self::Expired | Self::OwnExpired => TcpCounterKind::TlsExpired,
+            Self::ForeignCa | Self::OwnForeignCa => TcpCounterKind::TlsForeignCa,
+            Self::WrongName { .. } => TcpCounterKind::TlsWrongName,
+            Self::NoCertificate | Self::OwnRefused | Self::Unanswered | Self::Failed { .. } => {
+                TcpCounterKind::TlsFailed
+            }
         }
     }
 

@@ -10,13 +10,13 @@ use raft_transport::RemoteClient;
 use raft_transport::client::{AttemptError, ClientOptions, RemoteError, WaitingFor};
 
 use super::fake_node::{ClientConnection, FakeNode, session_header};
-use super::sum_hosts::Sum;
+use super::sum_hosts::SumMachine;
 
 fn options() -> ClientOptions {
     ClientOptions { timeout: Duration::from_secs(20), patience: Duration::from_secs(20), ..ClientOptions::default() }
 }
 
-async fn connect(addresses: impl IntoIterator<Item = String>, options: ClientOptions) -> RemoteClient<Sum> {
+async fn connect(addresses: impl IntoIterator<Item = String>, options: ClientOptions) -> RemoteClient<SumMachine> {
     RemoteClient::connect_with("sum", addresses, options).await.unwrap()
 }
 
@@ -190,7 +190,7 @@ async fn hung_handshake_does_not_block_other_nodes() {
     node.join().unwrap();
 
     let options = ClientOptions { timeout: Duration::from_millis(200), ..options };
-    let nobody = RemoteClient::<Sum>::connect_with("sum", [silent_address], options).await.unwrap_err();
+    let nobody = RemoteClient::<SumMachine>::connect_with("sum", [silent_address], options).await.unwrap_err();
     assert!(matches!(nobody.attempts(), [(_, AttemptError::Unanswered(_))]), "{nobody}");
 }
 

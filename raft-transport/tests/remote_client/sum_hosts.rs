@@ -9,9 +9,9 @@ use raft_transport::Tcp;
 use serde::{Deserialize, Serialize};
 
 #[derive(Clone, Default, Serialize, Deserialize)]
-pub(crate) struct Sum(u64);
+pub(crate) struct SumMachine(u64);
 
-impl StateMachine for Sum {
+impl StateMachine for SumMachine {
     type Command = u64;
     type Response = u64;
     type Query = ();

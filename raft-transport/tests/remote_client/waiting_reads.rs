@@ -9,7 +9,7 @@ use raft_transport::RemoteClient;
 use tokio::sync::mpsc;
 
 use super::fake_node::FakeNode;
-use super::sum_hosts::Sum;
+use super::sum_hosts::SumMachine;
 use super::test_cluster::TestCluster;
 
 #[tokio::test]
@@ -49,7 +49,7 @@ async fn waiter_polls_node_of_older_build() {
         }
         line
     });
-    let client = RemoteClient::<Sum>::connect("sum", [address]).await.unwrap();
+    let client = RemoteClient::<SumMachine>::connect("sum", [address]).await.unwrap();
     assert_eq!(client.wait_for((), |sum| *sum == 3).await.unwrap(), 3);
     script.join().unwrap();
 }

@@ -2,7 +2,7 @@
 
 use std::net::TcpListener;
 
-use raft_transport::{Count, Tcp};
+use raft_transport::{Tcp, TcpCounterKind};
 use serde::Deserialize;
 
 use crate::support::*;
@@ -25,7 +25,7 @@ fn peer_is_found_if_any_of_its_addresses_is_right() {
         a.wait_confirmed_by(b.id);
         a.forget(b.id);
     }
-    assert_eq!(stranger.count(Count::Admitted), 0, "another node that answers is not taken for the peer");
+    assert_eq!(stranger.count(TcpCounterKind::Admitted), 0, "another node that answers is not taken for the peer");
 }
 
 #[test]
@@ -92,7 +92,7 @@ fn dial_to_old_address_does_not_delay_new_one() {
     let old_address = old.local_addr().unwrap().to_string();
     let _first = says_it_is_at(&old_address);
     a.set_address(node(7), &old_address);
-    let (mut gone, _) = RawSocket::accept_as_seven(&old);
+    let (mut gone, _) = RawSocket::accept_as_node_7(&old);
     a.wait_confirmed_by(node(7));
 
     drop(old);
@@ -114,7 +114,7 @@ struct GreetingAddress {
 #[test]
 fn wildcard_listener_is_found_by_source_address() {
     let b = Node::start_on(Tcp::bind("0.0.0.0:0").unwrap().options(options()), hello(2));
-    let listener = listen_as_seven(&b);
+    let listener = listen_as_node_7(&b);
     let (_, heard): (u8, GreetingAddress) = RawSocket::accept(&listener).read_header();
     assert_eq!(heard.hello.address, "");
     assert!(b.address.ends_with(&format!(":{}", heard.port.expect("a port"))));
@@ -129,7 +129,7 @@ fn wildcard_listener_is_found_by_source_address() {
 fn host_announces_its_configured_address() {
     let tcp = Tcp::bind("0.0.0.0:0").unwrap().advertise("raft.example:7101").options(options());
     let b = Node::start_on(tcp, hello(2));
-    let listener = listen_as_seven(&b);
+    let listener = listen_as_node_7(&b);
     let (_, heard): (u8, GreetingAddress) = RawSocket::accept(&listener).read_header();
     assert_eq!((heard.hello.address.as_str(), heard.port), ("raft.example:7101", None));
 }

@@ -8,7 +8,7 @@ use raft_actor::NodeId;
 use raft_actor::consensus::GroupId;
 use raft_actor::envelope::{Body, Envelope, Forward, ForwardKind, codec};
 use raft_actor::transport::{Hello, Refusal};
-use raft_transport::{Count, TcpOptions};
+use raft_transport::{TcpCounterKind, TcpOptions};
 use serde::{Deserialize, Serialize};
 
 use crate::support::{HostAndPeer, Node, RawSocket, WELCOME, frame, handshake_frame, hello, message, node, options};
@@ -71,9 +71,9 @@ fn client_gets_member_addresses_and_replies() {
     client.write(&[request_frame(1, 10), request_frame(2, 100_000)].concat());
     assert_eq!(read_reply(&mut client), (1, 10));
     assert_eq!(read_reply(&mut client), (2, 100_000));
-    assert_eq!(host.count(Count::ClientsAdmitted), 1);
+    assert_eq!(host.count(TcpCounterKind::ClientsAdmitted), 1);
     client.close_and_wait();
-    host.eventually("the client is gone", |host| host.count(Count::ClosedByPeer) == 1);
+    host.eventually("the client is gone", |host| host.count(TcpCounterKind::ClosedByPeer) == 1);
 }
 
 #[test]
@@ -91,9 +91,9 @@ fn client_limit_holds_and_slots_are_reused() {
     let (first, _) = connect_client(&host);
     let (_second, _) = connect_client(&host);
     assert_eq!(expect_refusal(&greeting(), &host), Refusal::Crowded);
-    assert_eq!(host.count(Count::RefusedCrowded), 1);
+    assert_eq!(host.count(TcpCounterKind::RefusedCrowded), 1);
     first.close_and_wait();
-    host.eventually("the first is gone", |host| host.count(Count::ClosedByPeer) == 1);
+    host.eventually("the first is gone", |host| host.count(TcpCounterKind::ClosedByPeer) == 1);
     connect_client(&host);
 }
 
@@ -105,7 +105,7 @@ fn client_cannot_send_host_messages() {
         client.write(&frame(&message(from, pair.target.id, 5)));
         client.wait_closed();
     }
-    assert_eq!(pair.target.count(Count::ClosedPresumptuous), 2);
+    assert_eq!(pair.target.count(TcpCounterKind::ClosedPresumptuous), 2);
     pair.assert_serves_only_peer();
 }
 
@@ -123,7 +123,7 @@ fn client_that_never_reads_is_disconnected() {
     other.write(&request_frame(1, 10));
     assert_eq!(read_reply(&mut other), (1, 10));
     pair.assert_serves_only_peer();
-    pair.target.eventually("its connection is closed", |host| host.count(Count::ClosedSlowClient) == 1);
-    let asked = pair.target.count(Count::MessagesIn);
+    pair.target.eventually("its connection is closed", |host| host.count(TcpCounterKind::ClosedSlowClient) == 1);
+    let asked = pair.target.count(TcpCounterKind::MessagesIn);
     assert!(asked < 500, "{asked} of 1000 requests with answers of 100 kB were accepted from a client that reads none");
 }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use raft_actor::transport::{Incarnation, Refusal};
-use raft_transport::{Count, TcpOptions};
+use raft_transport::{TcpCounterKind, TcpOptions};
 use serde::Serialize;
 
 use crate::support::*;
@@ -27,9 +27,9 @@ fn other_cluster_or_old_incarnation_is_refused() {
     assert_eq!(old.wait_refused_by(a.id), Refusal::Incarnation);
 
     assert!(a.delivered_so_far().is_empty());
-    assert!(a.count(Count::RefusedCluster) >= 1);
-    assert!(a.count(Count::RefusedIncarnation) >= 1);
-    assert_eq!(a.count(Count::Admitted), 0);
+    assert!(a.count(TcpCounterKind::RefusedCluster) >= 1);
+    assert!(a.count(TcpCounterKind::RefusedIncarnation) >= 1);
+    assert_eq!(a.count(TcpCounterKind::Admitted), 0);
 }
 
 #[test]
@@ -40,14 +40,14 @@ fn dialing_wrong_node_reports_its_node_id() {
     // Now the host looks for node 4 at its own address.
     a.set_address(node(4), &a.address);
     assert_eq!(a.wait_refused_by(node(4)), Refusal::Target { ours: a.id });
-    assert!(a.count(Count::ConnectRefused) >= 2);
+    assert!(a.count(TcpCounterKind::ConnectRefused) >= 2);
 }
 
 #[test]
 fn peer_with_our_node_id_is_refused() {
     let a = Node::start(1);
     assert_eq!(RawSocket::expect_refusal(&greeting(1, a.id), &a), Refusal::Identity { node: a.id });
-    assert_eq!(a.count(Count::RefusedIdentity), 1);
+    assert_eq!(a.count(TcpCounterKind::RefusedIdentity), 1);
 }
 
 #[test]
@@ -64,7 +64,7 @@ fn peer_without_common_version_is_refused() {
     assert_eq!(RawSocket::expect_refusal(&future, &a), Refusal::Version { ours: 1 });
     let past = Greeting { version_min: 0, version_max: 0, ..greeting(9, a.id) };
     assert_eq!(RawSocket::expect_refusal(&past, &a), Refusal::Version { ours: 1 });
-    assert_eq!(a.count(Count::RefusedVersion), 2);
+    assert_eq!(a.count(TcpCounterKind::RefusedVersion), 2);
     // A peer that supports this version and newer ones is accepted, and told to use this version.
     let mut newer = RawSocket::greet(&Greeting { version_max: 9, ..greeting(9, a.id) }, &a);
     let (kind, welcome): (u8, Welcome) = newer.read_header();
@@ -75,7 +75,7 @@ fn peer_without_common_version_is_refused() {
 #[test]
 fn invalid_handshake_reply_is_retried() {
     let (a, friend) = connected_pair_with(short_timeouts());
-    let listener = listen_as_seven(&a);
+    let listener = listen_as_node_7(&a);
     let welcome = |id, version| handshake_frame(WELCOME, &Welcome { version, hello: hello(id) });
     #[derive(Serialize)]
     struct NewerRefusal {
@@ -110,7 +110,7 @@ fn invalid_handshake_reply_is_retried() {
     // Finally the listener answers correctly, and the host accepts it.
     let mut raw = RawSocket::accept(&listener);
     raw.read_frame();
-    assert_eq!(a.count(Count::ConnectFailed), 10);
+    assert_eq!(a.count(TcpCounterKind::ConnectFailed), 10);
     raw.write(&welcome(7, 1));
     a.wait_confirmed_by(node(7));
     // The side that accepts a connection must not send anything after the handshake, so this byte ends the connection.
@@ -142,7 +142,7 @@ fn trickled_bytes_do_not_extend_handshake_timeout() {
         }
     }
     assert!(closed, "a byte from time to time keeps a connection open");
-    assert_eq!(pair.target.count(Count::HandshakeTimedOut), 1);
+    assert_eq!(pair.target.count(TcpCounterKind::HandshakeTimedOut), 1);
     pair.assert_serves_only_peer();
 }
 

@@ -4,7 +4,7 @@ use proptest::prelude::*;
 use raft_actor::consensus::{AppendEntries, Entries, Entry, LogIndex, LogPosition, Message, Payload, Round, Term};
 use raft_actor::envelope::codec::frame::FrameWriter;
 use raft_actor::envelope::{Body, Envelope};
-use raft_transport::{Count, TcpOptions};
+use raft_transport::{TcpCounterKind, TcpOptions};
 use serde::Serialize;
 
 use crate::support::*;
@@ -49,14 +49,14 @@ fn frames_of_impossible_lengths_close_the_connection() {
         raw.try_write(&vec![0; length as usize]);
         raw.wait_closed();
     }
-    assert_eq!(pair.target.count(Count::ClosedFrameBroken), 3);
+    assert_eq!(pair.target.count(TcpCounterKind::ClosedFrameBroken), 3);
     for length in [FRAME_BYTES_MAX + 1, 1 << 30, u32::MAX] {
         let mut raw = RawSocket::connect_admitted(9, &pair.target);
         // The connection is closed because of the length alone, before more data is sent.
         raw.write(&length.to_be_bytes());
         raw.wait_closed();
     }
-    assert_eq!(pair.target.count(Count::ClosedFrameTooLarge), 3);
+    assert_eq!(pair.target.count(TcpCounterKind::ClosedFrameTooLarge), 3);
     pair.assert_serves_only_peer();
 }
 
@@ -72,7 +72,7 @@ fn frame_limit_is_exact() {
     assert_eq!(target.next_delivered(), largest);
     raw.try_write(&frame(&large_message(node(9), target.id, 3, most + 1)));
     raw.wait_closed();
-    assert_eq!(target.count(Count::ClosedFrameTooLarge), 1);
+    assert_eq!(target.count(TcpCounterKind::ClosedFrameTooLarge), 1);
 }
 
 #[test]
@@ -84,7 +84,7 @@ fn truncated_frame_is_not_delivered() {
         raw.write(&whole[..end]);
         raw.close_and_wait();
     }
-    assert_eq!(pair.target.count(Count::ClosedByPeer), whole.len() as u64);
+    assert_eq!(pair.target.count(TcpCounterKind::ClosedByPeer), whole.len() as u64);
     pair.assert_serves_only_peer();
 }
 
@@ -110,7 +110,7 @@ fn frame_of_a_future_version_closes_the_connection() {
     let mut raw = RawSocket::connect_admitted(9, &pair.target);
     raw.write(&forged_frame(2, 16, &(), &[]));
     raw.wait_closed();
-    assert_eq!(pair.target.count(Count::ClosedFrameBroken), 1);
+    assert_eq!(pair.target.count(TcpCounterKind::ClosedFrameBroken), 1);
     pair.assert_serves_only_peer();
 }
 
@@ -156,12 +156,12 @@ fn invalid_message_is_skipped_and_next_delivered() {
         raw.write(&bytes);
         raw.write(&frame(&message(node(9), pair.target.id, ignored)));
         assert_eq!(message_id(&pair.target.next_delivered()), ignored, "{what}");
-        assert_eq!(pair.target.count(Count::IgnoredMalformed), ignored, "{what}");
+        assert_eq!(pair.target.count(TcpCounterKind::IgnoredMalformed), ignored, "{what}");
     }
     raw.write(&forged_frame(1, 99, &append(0), b"from a later build"));
     raw.write(&frame(&message(node(9), pair.target.id, 77)));
     assert_eq!(message_id(&pair.target.next_delivered()), 77);
-    assert_eq!(pair.target.count(Count::IgnoredUnknownKind), 1);
+    assert_eq!(pair.target.count(TcpCounterKind::IgnoredUnknownKind), 1);
     pair.assert_serves_only_peer();
 }
 
@@ -184,7 +184,7 @@ fn misaddressed_message_closes_the_connection() {
         let mut raw = RawSocket::connect_admitted(9, &pair.target);
         raw.write(&frame(&envelope));
         raw.wait_closed();
-        assert_eq!(pair.target.count(Count::ClosedMisaddressed), closed, "{envelope:?}");
+        assert_eq!(pair.target.count(TcpCounterKind::ClosedMisaddressed), closed, "{envelope:?}");
     }
     pair.assert_serves_only_peer();
 }

@@ -3,7 +3,7 @@
 use std::net::TcpListener;
 
 use raft_actor::transport::Refusal;
-use raft_transport::{Count, Tcp, TcpOptions};
+use raft_transport::{Tcp, TcpCounterKind, TcpOptions};
 
 use crate::support::*;
 
@@ -19,9 +19,9 @@ fn two_hosts_exchange_messages_in_order() {
         assert_eq!(b.next_delivered(), message(a.id, b.id, mark));
         assert_eq!(a.next_delivered(), large_message(b.id, a.id, mark, 10_000));
     }
-    assert_eq!(a.count(Count::MessagesOut), 100);
-    assert_eq!(a.count(Count::MessagesIn), 100);
-    assert!(a.count(Count::BytesIn) > 1_000_000);
+    assert_eq!(a.count(TcpCounterKind::MessagesOut), 100);
+    assert_eq!(a.count(TcpCounterKind::MessagesIn), 100);
+    assert!(a.count(TcpCounterKind::BytesIn) > 1_000_000);
 }
 
 #[test]
@@ -61,11 +61,11 @@ fn undeliverable_queued_message_is_reported_once() {
     let _raw = RawSocket::connect_admitted(7, &a);
     a.send(message(a.id, node(7), 1));
     a.wait_for_loss(node(7));
-    assert_eq!(a.count(Count::DroppedUnconnected), 0, "it was dropped later");
+    assert_eq!(a.count(TcpCounterKind::DroppedUnconnected), 0, "it was dropped later");
     // From now on, messages are dropped at once while there is no connection.
     a.send(message(a.id, node(7), 2));
     a.wait_for_loss(node(7));
-    assert_eq!(a.count(Count::DroppedUnconnected), 1);
+    assert_eq!(a.count(TcpCounterKind::DroppedUnconnected), 1);
 }
 
 #[test]
@@ -73,7 +73,7 @@ fn message_without_route_is_dropped_and_reported() {
     let a = Node::start(1);
     a.send(message(a.id, node(2), 1));
     a.wait_for_loss(node(2));
-    assert_eq!(a.count(Count::DroppedUnconnected), 1);
+    assert_eq!(a.count(TcpCounterKind::DroppedUnconnected), 1);
 }
 
 #[test]
@@ -81,7 +81,7 @@ fn broken_idle_connection_is_reported() {
     let (a, b) = connected_pair();
     drop(b);
     a.wait_for_loss(node(2));
-    assert_eq!(a.count(Count::Disconnected), 1);
+    assert_eq!(a.count(TcpCounterKind::Disconnected), 1);
 }
 
 #[test]
@@ -94,13 +94,13 @@ fn peer_that_restarts_on_its_port_is_found_again() {
     a.wait_confirmed_by(b.id);
     a.send(message(a.id, b.id, 5));
     assert_eq!(message_id(&b.next_delivered()), 5);
-    assert_eq!(a.count(Count::Connected), 2);
+    assert_eq!(a.count(TcpCounterKind::Connected), 2);
 }
 
 #[test]
 fn incoming_connection_skips_reconnect_backoff() {
     let a = Node::start_with(hello(1), TcpOptions { reconnect_delay_max: 100 * WAIT_MAX, ..options() });
-    let listener = listen_as_seven(&a);
+    let listener = listen_as_node_7(&a);
     let mut first = RawSocket::accept(&listener);
     first.read_frame();
     let refusal = Refusal::Incarnation;
@@ -125,7 +125,7 @@ fn peer_announcing_its_move_is_followed() {
         // The first message to the peer opens a connection, and is queued until then.
         let sent = message(a.id, node(7), 1);
         a.send(sent.clone());
-        let (mut accepted, _) = RawSocket::accept_as_seven(listener);
+        let (mut accepted, _) = RawSocket::accept_as_node_7(listener);
         assert_eq!(accepted.read_frame(), frame(&sent)[4..]);
     }
 }
@@ -158,7 +158,7 @@ fn newer_connection_of_a_peer_replaces_the_older() {
     first.wait_closed();
     second.write(&frame(&message(node(9), a.id, 1)));
     assert_eq!(message_id(&a.next_delivered()), 1);
-    assert_eq!(a.count(Count::ClosedReplaced), 1);
+    assert_eq!(a.count(TcpCounterKind::ClosedReplaced), 1);
 }
 
 #[test]

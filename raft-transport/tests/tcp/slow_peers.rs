@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use raft_actor::consensus::{AppendEntries, Entry, LogIndex, LogPosition, Message, Payload, Round, Term};
 use raft_actor::envelope::{Body, Envelope};
-use raft_transport::{Count, TcpOptions};
+use raft_transport::{TcpCounterKind, TcpOptions};
 
 use crate::support::*;
 
@@ -12,22 +12,22 @@ use crate::support::*;
 fn peer_that_never_reads_is_disconnected() {
     let options = TcpOptions { queue_bytes_max: 1 << 20, stall_timeout: Duration::from_millis(500), ..options() };
     let (a, friend) = connected_pair_with(options);
-    let listener = listen_as_seven(&a);
-    let _never_read = RawSocket::accept_as_seven(&listener);
+    let listener = listen_as_node_7(&a);
+    let _never_read = RawSocket::accept_as_node_7(&listener);
     a.wait_confirmed_by(node(7));
     // Send much more than fits into the kernel's buffers and the queue.
     for mark in 0..1000 {
         a.send(large_message(a.id, node(7), mark, 100_000));
     }
     a.wait_for_loss(node(7));
-    assert!(a.count(Count::DroppedQueueFull) > 0);
-    assert_eq!(a.count(Count::Disconnected), 0, "first the queue is full");
+    assert!(a.count(TcpCounterKind::DroppedQueueFull) > 0);
+    assert_eq!(a.count(TcpCounterKind::Disconnected), 0, "first the queue is full");
     assert!(a.counters.queue_bytes_peak() > (1 << 20) - 200_000 && a.counters.queue_bytes_peak() <= 1 << 20);
     a.send(message(a.id, friend.id, 1));
     assert_eq!(message_id(&friend.next_delivered()), 1, "others do not wait for it");
     // After the timeout, the connection is closed and another one is opened.
     let _second = RawSocket::accept(&listener);
-    assert_eq!(a.count(Count::Disconnected), 1);
+    assert_eq!(a.count(TcpCounterKind::Disconnected), 1);
     assert_eq!(a.disconnected_so_far(), [], "silence is for election timeouts");
 }
 
@@ -37,7 +37,7 @@ fn black_holed_peer_does_not_delay_others() {
     let options = TcpOptions { handshake_timeout: 100 * WAIT_MAX, connect_timeout: 100 * WAIT_MAX, ..options() };
     let (a, friend) = connected_pair_with(options);
     // The kernel accepts the connection, but no answer ever comes.
-    let _black_hole = listen_as_seven(&a);
+    let _black_hole = listen_as_node_7(&a);
     for mark in 0..100 {
         a.send(large_message(a.id, node(7), mark, 1000));
         a.send(message(a.id, friend.id, mark));
@@ -47,8 +47,8 @@ fn black_holed_peer_does_not_delay_others() {
         a.wait_for_loss(node(7));
     }
     a.await_sends_processed();
-    assert_eq!(a.count(Count::DroppedUnconnected), 100);
-    assert_eq!(a.count(Count::BytesOut), 100 * frame(&message(a.id, friend.id, 0)).len() as u64);
+    assert_eq!(a.count(TcpCounterKind::DroppedUnconnected), 100);
+    assert_eq!(a.count(TcpCounterKind::BytesOut), 100 * frame(&message(a.id, friend.id, 0)).len() as u64);
 }
 
 #[test]
@@ -59,7 +59,7 @@ fn oversized_message_is_dropped_and_next_is_sent() {
     a.wait_for_loss(b.id);
     a.send(large_message(a.id, b.id, 2, 100));
     assert_eq!(message_id(&b.next_delivered()), 2);
-    assert_eq!(a.count(Count::DroppedUnsendable), 1);
+    assert_eq!(a.count(TcpCounterKind::DroppedUnsendable), 1);
 }
 
 const CREDIT_BYTES: u32 = 100_000;
@@ -77,14 +77,14 @@ fn slow_host_applies_backpressure() {
     // sender's queue. Only then does the sender report the loss.
     sender.wait_for_loss(slow.id);
     assert!(slow.held_credits() <= CREDIT_BYTES as usize / 10_000, "{} messages at once", slow.held_credits());
-    assert_eq!(sender.count(Count::Disconnected), 0);
+    assert_eq!(sender.count(TcpCounterKind::Disconnected), 0);
     sender.await_sends_processed();
     slow.release_credit();
-    let delivered = sender.count(Count::MessagesOut);
+    let delivered = sender.count(TcpCounterKind::MessagesOut);
     for _ in 0..delivered {
         slow.next_delivered();
     }
-    assert_eq!(slow.count(Count::MessagesIn), delivered);
+    assert_eq!(slow.count(TcpCounterKind::MessagesIn), delivered);
 }
 
 #[test]

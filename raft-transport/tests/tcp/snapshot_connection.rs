@@ -6,7 +6,7 @@ use std::time::Duration;
 use raft_actor::consensus::{GroupId, LogIndex, LogPosition, Round, Term};
 use raft_actor::envelope::{Body, Envelope, SnapshotChunk, SnapshotOutcome, SnapshotReply};
 use raft_actor::state_machine::SnapshotId;
-use raft_transport::{Count, TcpOptions};
+use raft_transport::{TcpCounterKind, TcpOptions};
 
 use crate::support::*;
 
@@ -26,8 +26,8 @@ fn chunk(from: &Node, to: raft_actor::NodeId, offset: u64) -> Envelope {
 /// Starts node 1 with a connection to node 7, which the test plays.
 fn node_with_fake_peer(options: TcpOptions) -> (Node, TcpListener, RawSocket) {
     let a = Node::start_with(hello(1), options);
-    let listener = listen_as_seven(&a);
-    let (raft, lane) = RawSocket::accept_as_seven(&listener);
+    let listener = listen_as_node_7(&a);
+    let (raft, lane) = RawSocket::accept_as_node_7(&listener);
     assert_eq!(lane, "Raft");
     a.wait_confirmed_by(node(7));
     (a, listener, raft)
@@ -36,16 +36,16 @@ fn node_with_fake_peer(options: TcpOptions) -> (Node, TcpListener, RawSocket) {
 #[test]
 fn snapshot_chunks_use_separate_connection() {
     let (a, b) = connected_pair();
-    assert_eq!(a.count(Count::BulkConnected), 0);
+    assert_eq!(a.count(TcpCounterKind::BulkConnected), 0);
     for at in 0..20 {
         a.send(chunk(&a, b.id, at));
     }
     for at in 0..20 {
         assert_eq!(b.next_delivered(), chunk(&a, b.id, at), "none is lost while it opens");
     }
-    assert_eq!((a.count(Count::BulkConnected), a.count(Count::Connected)), (1, 1));
-    assert!(b.count(Count::BulkBytesIn) > 20 * CHUNK_BYTES as u64);
-    a.eventually("they are counted", |a| a.count(Count::BulkBytesOut) > 20 * CHUNK_BYTES as u64);
+    assert_eq!((a.count(TcpCounterKind::BulkConnected), a.count(TcpCounterKind::Connected)), (1, 1));
+    assert!(b.count(TcpCounterKind::BulkBytesIn) > 20 * CHUNK_BYTES as u64);
+    a.eventually("they are counted", |a| a.count(TcpCounterKind::BulkBytesOut) > 20 * CHUNK_BYTES as u64);
 }
 
 #[test]
@@ -56,7 +56,7 @@ fn snapshot_replies_use_heartbeat_connection() {
     let sent = Envelope { from: a.id, to: b.id, group: GroupId::from(1), body: Body::SnapshotReply(reply) };
     a.send(sent.clone());
     assert_eq!(b.next_delivered(), sent);
-    assert_eq!(a.count(Count::BulkConnected), 0);
+    assert_eq!(a.count(TcpCounterKind::BulkConnected), 0);
 }
 
 /// Scenario: the transfer of a snapshot must not delay heartbeats, however slowly its receiver reads.
@@ -70,7 +70,7 @@ fn stalled_snapshot_blocks_no_heartbeat() {
     };
     let (a, listener, mut raft) = node_with_fake_peer(options);
     a.send(chunk(&a, node(7), 0));
-    let (_never_read, lane) = RawSocket::accept_as_seven(&listener);
+    let (_never_read, lane) = RawSocket::accept_as_node_7(&listener);
     assert_eq!(lane, "Bulk");
     // Send much more than fits into the kernel's buffers and the queue, with a heartbeat after each part.
     for at in 1..1000 {
@@ -78,8 +78,8 @@ fn stalled_snapshot_blocks_no_heartbeat() {
         a.send(message(a.id, node(7), at));
         assert_eq!(raft.read_frame(), frame(&message(a.id, node(7), at))[4..]);
     }
-    assert!(a.count(Count::BulkDropped) > 0);
-    assert_eq!(a.count(Count::BulkDropped), a.count(Count::DroppedQueueFull));
+    assert!(a.count(TcpCounterKind::BulkDropped) > 0);
+    assert_eq!(a.count(TcpCounterKind::BulkDropped), a.count(TcpCounterKind::DroppedQueueFull));
     let peak = a.counters.bulk_queue_bytes_peak();
     assert!(peak > (1 << 20) - 2 * CHUNK_BYTES as u64 && peak <= 1 << 20, "{peak}");
     assert!(a.counters.queue_bytes_peak() < 1000);
@@ -116,9 +116,9 @@ fn stalled_bulk_connection_is_replaced() {
     let options = TcpOptions { bulk_queue_bytes_max: 16 << 20, stall_timeout: Duration::from_millis(300), ..options() };
     let (a, listener, mut raft) = node_with_fake_peer(options);
     a.send(chunk(&a, node(7), 0));
-    let (_never_read, _) = RawSocket::accept_as_seven(&listener);
+    let (_never_read, _) = RawSocket::accept_as_node_7(&listener);
     (1..150).for_each(|at| a.send(chunk(&a, node(7), at)));
-    a.eventually("the stalled connection is given up", |a| a.count(Count::BulkDisconnected) == 1);
+    a.eventually("the stalled connection is given up", |a| a.count(TcpCounterKind::BulkDisconnected) == 1);
     // Parts of the snapshot that are sent during the reconnect delay are dropped. The first part after it opens a
     // connection.
     listener.set_nonblocking(true).unwrap();
@@ -139,10 +139,10 @@ fn idle_bulk_connection_closes_and_reopens() {
     for round in 1..=3 {
         a.send(chunk(&a, b.id, round));
         assert_eq!(message_id(&b.next_delivered()), round);
-        a.eventually("it is closed", |a| a.count(Count::BulkClosedIdle) == round);
+        a.eventually("it is closed", |a| a.count(TcpCounterKind::BulkClosedIdle) == round);
     }
-    assert_eq!(a.count(Count::BulkConnected), 3);
-    assert_eq!((a.count(Count::Disconnected), a.count(Count::BulkDisconnected)), (0, 0));
+    assert_eq!(a.count(TcpCounterKind::BulkConnected), 3);
+    assert_eq!((a.count(TcpCounterKind::Disconnected), a.count(TcpCounterKind::BulkDisconnected)), (0, 0));
     assert_eq!(a.lost_so_far(), [], "no follower considers the leader lost");
 }
 
@@ -152,7 +152,7 @@ fn snapshot_for_silent_peer_is_dropped_in_time() {
     let (a, _listener, mut raft) = node_with_fake_peer(options);
     // The kernel accepts the connection, but no answer ever comes.
     a.send(chunk(&a, node(7), 0));
-    a.eventually("the attempt ends", |a| a.count(Count::ConnectFailed) == 1);
+    a.eventually("the attempt ends", |a| a.count(TcpCounterKind::ConnectFailed) == 1);
     a.send(chunk(&a, node(7), 1));
     a.await_sends_processed();
     a.send(message(a.id, node(7), 5));

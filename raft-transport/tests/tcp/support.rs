@@ -12,7 +12,7 @@ use raft_actor::consensus::{GroupId, Message, PreVoteReply, Term};
 use raft_actor::envelope::codec::frame::{Frame, FrameWriter};
 use raft_actor::envelope::{Body, Envelope, Forward, ForwardKind, ForwardReply, codec};
 use raft_actor::transport::{ClientRequest, Credit, DirectoryId, Hello, Inbound, Incarnation, Refusal, Transport};
-use raft_transport::{Count, Tcp, TcpCounters, TcpOptions};
+use raft_transport::{Tcp, TcpCounterKind, TcpCounters, TcpOptions};
 use serde::{Deserialize, Serialize};
 
 /// How long a test waits for an expected event. Only a failing test waits that long.
@@ -217,7 +217,7 @@ impl Node {
         self.wait_confirmed_by(other.id);
     }
 
-    pub(crate) fn count(&self, count: Count) -> u64 {
+    pub(crate) fn count(&self, count: TcpCounterKind) -> u64 {
         self.counters.get(count)
     }
 
@@ -332,7 +332,7 @@ pub(crate) fn connected_pair_with(options: TcpOptions) -> (Node, Node) {
 }
 
 /// Opens a port at which the test plays node 7, and gives its address to `from`.
-pub(crate) fn listen_as_seven(from: &Node) -> TcpListener {
+pub(crate) fn listen_as_node_7(from: &Node) -> TcpListener {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     from.set_address(node(7), &listener.local_addr().unwrap().to_string());
     listener
@@ -429,7 +429,7 @@ impl RawSocket {
 
     /// Accepts a connection as node 7, and completes the handshake. Also returns whether the connection is for Raft
     /// messages or for snapshots.
-    pub(crate) fn accept_as_seven(listener: &TcpListener) -> (Self, String) {
+    pub(crate) fn accept_as_node_7(listener: &TcpListener) -> (Self, String) {
         let mut raw = Self::accept(listener);
         let (kind, greeting): (u8, Greeting) = raw.read_header();
         assert_eq!(kind, GREETING);

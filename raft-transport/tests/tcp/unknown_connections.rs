@@ -1,7 +1,7 @@
 //! Connections of unknown origin to an open port.
 
 use raft_actor::transport::Refusal;
-use raft_transport::{Count, TcpOptions};
+use raft_transport::{TcpCounterKind, TcpOptions};
 
 use crate::support::*;
 
@@ -12,8 +12,8 @@ fn silent_connections_do_not_lock_out_peers() {
     let mut silent: Vec<RawSocket> = (0..300).map(|_| RawSocket::connect(&pair.target)).collect();
     // The peer is last in the queue and still gets accepted, because the oldest silent connections are closed.
     RawSocket::connect_admitted(9, &pair.target);
-    assert_eq!(pair.target.count(Count::Accepted), 302);
-    assert!(pair.target.count(Count::HandshakeCrowdedOut) >= 293 - 1);
+    assert_eq!(pair.target.count(TcpCounterKind::Accepted), 302);
+    assert!(pair.target.count(TcpCounterKind::HandshakeCrowdedOut) >= 293 - 1);
     for raw in &mut silent[..292] {
         raw.wait_closed();
     }
@@ -43,7 +43,7 @@ fn other_protocols_are_refused() {
         let mut raw = RawSocket::connect(&pair.target);
         raw.try_write(bytes);
         raw.wait_closed();
-        assert_eq!(pair.target.count(Count::NotAHandshake), sent, "{what}");
+        assert_eq!(pair.target.count(TcpCounterKind::NotAHandshake), sent, "{what}");
     }
     pair.assert_serves_only_peer();
 }
@@ -56,7 +56,7 @@ fn handshake_of_invalid_length_is_refused() {
         raw.write(&length.to_be_bytes());
         raw.try_write(&[0; 16]);
         raw.wait_closed();
-        assert_eq!(pair.target.count(Count::NotAHandshake), sent, "length {length}");
+        assert_eq!(pair.target.count(TcpCounterKind::NotAHandshake), sent, "length {length}");
     }
     pair.assert_serves_only_peer();
 }
@@ -70,7 +70,7 @@ fn truncated_or_corrupt_handshake_is_refused() {
         raw.write(&whole[..end]);
         raw.close_and_wait();
     }
-    assert_eq!(pair.target.count(Count::HandshakeCutOff), whole.len() as u64);
+    assert_eq!(pair.target.count(TcpCounterKind::HandshakeCutOff), whole.len() as u64);
     for at in 0..whole.len() {
         let mut changed = whole.clone();
         changed[at] ^= 0x10;
@@ -78,7 +78,7 @@ fn truncated_or_corrupt_handshake_is_refused() {
         raw.try_write(&changed);
         raw.close_and_wait();
     }
-    assert_eq!(pair.target.count(Count::Admitted), 1, "the friend alone");
+    assert_eq!(pair.target.count(TcpCounterKind::Admitted), 1, "the friend alone");
     pair.assert_serves_only_peer();
 }
 
@@ -96,7 +96,7 @@ fn wrong_magic_kind_or_lane_is_refused() {
         let mut raw = RawSocket::connect(&pair.target);
         raw.write(&handshake_frame(kind, &greeting));
         raw.wait_closed();
-        assert_eq!(pair.target.count(Count::NotAHandshake), sent, "{kind} {greeting:?}");
+        assert_eq!(pair.target.count(TcpCounterKind::NotAHandshake), sent, "{kind} {greeting:?}");
     }
     pair.assert_serves_only_peer();
 }
@@ -117,7 +117,7 @@ fn peers_over_limit_are_closed_until_slot_frees() {
     let _second = RawSocket::connect_admitted(12, &pair.target);
     let mut third = RawSocket::greet(&greeting(13, pair.target.id), &pair.target);
     third.wait_closed();
-    assert_eq!(pair.target.count(Count::ClosedTooMany), 1);
+    assert_eq!(pair.target.count(TcpCounterKind::ClosedTooMany), 1);
     // The host has its maximum number of connections. It still tells an invalid peer the reason of its refusal, and
     // still accepts a known peer that reconnects.
     assert!(matches!(RawSocket::expect_refusal(&greeting(14, node(5)), &pair.target), Refusal::Target { .. }));

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use serde_json::json;
 
-use super::experiment::{Experiment, Graph, Variant};
+use super::experiment::{ElectionRules, Experiment, Figure16Graph};
 use super::failover_trial::{CAP, NetworkDelays, trial};
 use super::options::Options;
 use super::plots;
@@ -22,8 +22,8 @@ pub fn main(options: &Options, out: &mut dyn Write) -> io::Result<()> {
     if !options.json {
         writeln!(out, "timeouts       rules       median     mean      90 %      99 %       max  ms without a leader")?;
     }
-    for variant in Variant::ALL {
-        for timeouts_ms in Graph::ALL.into_iter().flat_map(Graph::timeouts_ms) {
+    for variant in ElectionRules::ALL {
+        for timeouts_ms in Figure16Graph::ALL.into_iter().flat_map(Figure16Graph::timeouts_ms) {
             let line = Experiment { timeouts_ms: *timeouts_ms, variant };
             // One range of timeouts appears in both graphs. Measure it only once.
             if measured.iter().any(|(known, _)| *known == line) {
@@ -75,19 +75,19 @@ fn print_summary(options: &Options, line: &Experiment, summary: &Summary, out: &
 
 /// Draws both graphs of the figure with the rules of the paper, and one that compares the rules for the widest range.
 fn plot(measured: &[(Experiment, Summary)], directory: &Path) -> io::Result<()> {
-    let graph = |graph: Graph| {
+    let graph = |graph: Figure16Graph| {
         let lines = graph
             .timeouts_ms()
             .iter()
-            .map(|timeouts_ms| Experiment { timeouts_ms: *timeouts_ms, variant: Variant::Paper });
+            .map(|timeouts_ms| Experiment { timeouts_ms: *timeouts_ms, variant: ElectionRules::Paper });
         lines.map(|line| (line, line.to_string())).collect::<Vec<_>>()
     };
     let rules =
-        Variant::ALL.map(|variant| (Experiment { timeouts_ms: (150, 300), variant }, variant.name().to_owned()));
+        ElectionRules::ALL.map(|variant| (Experiment { timeouts_ms: (150, 300), variant }, variant.name().to_owned()));
     fs::create_dir_all(directory)?;
     for (name, title, range_ms, lines) in [
-        ("randomness", "Election timeouts, more or less random", 60.0..30_000.0, graph(Graph::Randomness)),
-        ("timeouts", "Election timeouts, shorter or longer", 10.0..1_000.0, graph(Graph::Timeouts)),
+        ("randomness", "Election timeouts, more or less random", 60.0..30_000.0, graph(Figure16Graph::Randomness)),
+        ("timeouts", "Election timeouts, shorter or longer", 10.0..1_000.0, graph(Figure16Graph::Timeouts)),
         ("rules", "Election timeouts of 150-300 ms, by the rules of the election", 10.0..1_000.0, rules.to_vec()),
     ] {
         let of = |line: Experiment| measured.iter().find(|(known, _)| *known == line).map(|(_, summary)| summary);

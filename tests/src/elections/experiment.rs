@@ -6,14 +6,14 @@ use raft_actor_core::{ELECTION_PRIORITY_MAX, Settings};
 
 /// One of the two graphs in Figure 16 of the paper.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Graph {
+pub enum Figure16Graph {
     /// The upper graph. Its lines differ in the width of the range of election timeouts.
     Randomness,
     /// The lower graph. Its lines differ in the length of the election timeouts.
     Timeouts,
 }
 
-impl Graph {
+impl Figure16Graph {
     /// Both graphs of Figure 16 of the paper.
     pub const ALL: [Self; 2] = [Self::Randomness, Self::Timeouts];
 
@@ -28,7 +28,7 @@ impl Graph {
 
 /// The rules by which the other servers elect a leader after the old one has crashed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Variant {
+pub enum ElectionRules {
     /// The rules of the paper, without pre-vote.
     Paper,
     /// The rules of the core, with pre-vote.
@@ -39,7 +39,7 @@ pub enum Variant {
     HungUp,
 }
 
-impl Variant {
+impl ElectionRules {
     /// All variants of the election rules.
     pub const ALL: [Self; 4] = [Self::Paper, Self::PreVote, Self::Priority, Self::HungUp];
 
@@ -62,7 +62,7 @@ impl Variant {
     }
 
     /// Returns whether the servers are notified of the leader's crash.
-    pub const fn tells(self) -> bool {
+    pub const fn notifies_of_crash(self) -> bool {
         match self {
             Self::Paper | Self::PreVote | Self::Priority => false,
             Self::HungUp => true,
@@ -84,7 +84,7 @@ pub struct Experiment {
     /// The range of election timeouts in milliseconds.
     pub timeouts_ms: (u64, u64),
     /// The rules of the election.
-    pub variant: Variant,
+    pub variant: ElectionRules,
 }
 
 impl Experiment {

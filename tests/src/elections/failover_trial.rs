@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use raft_actor_core::{
     AppendEntries, Configuration, Effect, Effects, Entries, HardState, Input, Log, LogIndex, LogPosition, Message,
-    NodeId, PreVoteReply, Raft, Role, Round, Start, Term, Time,
+    NodeId, PreVoteReply, Raft, Role, Round, StartState, Term, Time,
 };
 use rand::rngs::ChaCha8Rng;
 use rand::seq::SliceRandom;
@@ -89,7 +89,7 @@ impl Cluster {
         let voters = (1..=5).map(|n| (NodeId::from(n), String::new()));
         let mut log = Log::new(LogPosition::ZERO, Configuration::of_voters(voters));
         for index in 1..=length {
-            log.push_shape(LogPosition::new(TERM, LogIndex::new(index)), 1, None);
+            log.push_metadata(LogPosition::new(TERM, LogIndex::new(index)), 1, None);
         }
         let heartbeat = AppendEntries {
             term: TERM,
@@ -101,7 +101,7 @@ impl Cluster {
             repair: None,
         };
         let arrival = Time::ZERO.after(self.random_delay(self.network.request));
-        let raft = Raft::new(Start {
+        let raft = Raft::new(StartState {
             id,
             settings: self.line.settings(is_preferred),
             hard_state: HardState { term: TERM, vote: None, damage: None },
@@ -115,7 +115,7 @@ impl Cluster {
         });
         self.servers.insert(id, raft);
         self.step(arrival, id, Input::Received { from: LEADER, message: Message::AppendEntries(heartbeat) });
-        if self.line.variant.tells() {
+        if self.line.variant.notifies_of_crash() {
             // The end of a connection arrives after everything that was sent over it.
             let told = crash.after(self.random_delay(self.network.request)).max(arrival);
             self.enqueue(told, id, Input::HungUp(LEADER));

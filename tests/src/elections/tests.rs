@@ -4,11 +4,11 @@ use std::time::Duration;
 
 use clap::Parser;
 
-use super::{Experiment, NetworkDelays, Options, Summary, Variant, main, measure};
+use super::{ElectionRules, Experiment, NetworkDelays, Options, Summary, main, measure};
 
 const BROADCAST: Duration = Duration::from_millis(15);
 
-fn measure_elections(timeouts_ms: (u64, u64), variant: Variant) -> Summary {
+fn measure_elections(timeouts_ms: (u64, u64), variant: ElectionRules) -> Summary {
     measure(&Experiment { timeouts_ms, variant }, &NetworkDelays::new(BROADCAST, 20), 1, 50)
 }
 
@@ -19,13 +19,13 @@ fn ms(value: Option<Duration>) -> u128 {
 /// "... leader election consistently took longer than 10 seconds in our tests due to many split votes."
 #[test]
 fn fixed_timeouts_split_votes_for_over_ten_seconds() {
-    assert_eq!(measure_elections((150, 150), Variant::Paper).elected_within(Duration::from_secs(10)), 0);
+    assert_eq!(measure_elections((150, 150), ElectionRules::Paper).elected_within(Duration::from_secs(10)), 0);
 }
 
 /// "Adding just 5ms of randomness helps significantly, resulting in a median downtime of 287ms."
 #[test]
 fn five_ms_of_timeout_jitter_suffice_to_elect() {
-    let summary = measure_elections((150, 155), Variant::Paper);
+    let summary = measure_elections((150, 155), ElectionRules::Paper);
     assert!((200..400).contains(&ms(summary.percentile(50))), "median {} ms", ms(summary.percentile(50)));
     assert_eq!(summary.elected(), summary.trials());
 }
@@ -33,14 +33,14 @@ fn five_ms_of_timeout_jitter_suffice_to_elect() {
 /// "... with 50ms of randomness the worst-case completion time (over 1000 trials) was 513ms."
 #[test]
 fn fifty_ms_of_timeout_jitter_bound_worst_case() {
-    assert!(ms(measure_elections((150, 200), Variant::Paper).percentile(100)) < 600);
+    assert!(ms(measure_elections((150, 200), ElectionRules::Paper).percentile(100)) < 600);
 }
 
 /// "With an election timeout of 12-24ms, it takes only 35ms on average to elect a leader (the longest trial took
 /// 152ms)."
 #[test]
 fn short_timeouts_replace_a_leader_soon() {
-    let summary = measure_elections((12, 24), Variant::Paper);
+    let summary = measure_elections((12, 24), ElectionRules::Paper);
     assert!(ms(summary.mean()) < 50, "mean {} ms", ms(summary.mean()));
     assert!(ms(summary.percentile(100)) < 200, "max {} ms", ms(summary.percentile(100)));
 }
@@ -49,14 +49,14 @@ fn short_timeouts_replace_a_leader_soon() {
 /// the others.
 #[test]
 fn pre_vote_elects_even_with_equal_timeouts() {
-    let summary = measure_elections((150, 150), Variant::PreVote);
+    let summary = measure_elections((150, 150), ElectionRules::PreVote);
     assert!(ms(summary.percentile(50)) < 200 && ms(summary.percentile(100)) < 1000);
 }
 
 #[test]
 fn closed_connection_replaces_leader_before_timeout() {
-    assert!(ms(measure_elections((150, 300), Variant::HungUp).percentile(50)) < 50);
-    assert!(ms(measure_elections((150, 300), Variant::PreVote).percentile(50)) > 150);
+    assert!(ms(measure_elections((150, 300), ElectionRules::HungUp).percentile(50)) < 50);
+    assert!(ms(measure_elections((150, 300), ElectionRules::PreVote).percentile(50)) > 150);
 }
 
 fn program_output(arguments: &[&str]) -> String {
@@ -76,7 +76,7 @@ fn output_depends_on_the_seed_alone() {
 fn json_has_one_line_per_range_and_rule_set() {
     let rows: Vec<serde_json::Value> =
         program_output(&["--json"]).lines().map(|line| serde_json::from_str(line).expect("JSON")).collect();
-    assert_eq!(rows.len(), 10 * Variant::ALL.len());
+    assert_eq!(rows.len(), 10 * ElectionRules::ALL.len());
     let first = &rows[0];
     assert_eq!((&first["timeout_ms_max"], &first["rules"]), (&150.into(), &"paper".into()));
     assert!(first["elected"] == 0 && first["max_ms"].is_null(), "{first}");

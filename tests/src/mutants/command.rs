@@ -9,7 +9,7 @@ use serde_json::json;
 
 use super::mutation_list::{ListError, Mutation, StaleMutation, disabled_self_checks, mutations};
 use super::options::Options;
-use super::report::{HEAD, Row};
+use super::report::{HEAD, MutationResult};
 use super::seed_search::{Outcome, SearchLimits};
 use super::workspace;
 use super::workspace_copy::{WorkspaceCopy, WorkspaceCopyError};
@@ -95,7 +95,7 @@ pub fn main(options: &Options, out: &mut dyn Write) -> Result<ExitCode, Error> {
         rows.push(row);
     }
     print_summary(options, &rows, begun.elapsed(), out)?;
-    Ok(if rows.iter().all(Row::is_caught) { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+    Ok(if rows.iter().all(MutationResult::is_caught) { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
 
 fn selected_mutations(options: &Options) -> Result<Vec<Mutation>, Error> {
@@ -166,10 +166,15 @@ fn check_baseline(copy: &mut WorkspaceCopy, limits: &SearchLimits, beside: &[Mut
     }
 }
 
-fn test_mutation(mutation: Mutation, beside: &[Mutation], copy: &mut WorkspaceCopy, limits: &SearchLimits) -> Row {
+fn test_mutation(
+    mutation: Mutation,
+    beside: &[Mutation],
+    copy: &mut WorkspaceCopy,
+    limits: &SearchLimits,
+) -> MutationResult {
     let begun = Instant::now();
     let outcome = mutation_outcome(&mutation, beside, copy, limits).unwrap_or_else(|reason| Outcome::Failed { reason });
-    Row { mutation, outcome, took: begun.elapsed() }
+    MutationResult { mutation, outcome, took: begun.elapsed() }
 }
 
 fn mutation_outcome(
@@ -188,7 +193,7 @@ fn mutation_outcome(
     Ok(limits.run(&program, &mutation.flags))
 }
 
-fn print_summary(options: &Options, rows: &[Row], took: Duration, out: &mut dyn Write) -> io::Result<()> {
+fn print_summary(options: &Options, rows: &[MutationResult], took: Duration, out: &mut dyn Write) -> io::Result<()> {
     let named = |is: fn(&Outcome) -> bool| -> Vec<&str> {
         let rows = rows.iter().filter(|row| is(&row.outcome));
         rows.map(|row| row.mutation.name.as_str()).collect()

@@ -13,7 +13,7 @@ const SHOWN_CHARS: usize = 160;
 
 /// The result of one mutation.
 #[derive(Debug)]
-pub struct Row {
+pub struct MutationResult {
     /// The mutation that was tested.
     pub mutation: Mutation,
     /// Whether the simulation has detected the mutation.
@@ -25,7 +25,7 @@ pub struct Row {
 /// The header of the Markdown table of results.
 pub(super) const HEAD: &str = "| mutation | caught by | seeds | seconds |\n|---|---|---|---|";
 
-impl fmt::Display for Row {
+impl fmt::Display for MutationResult {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (name, seconds) = (&self.mutation.name, self.took.as_secs());
         match &self.outcome {
@@ -36,7 +36,7 @@ impl fmt::Display for Row {
     }
 }
 
-impl Row {
+impl MutationResult {
     /// Returns whether a check has found the mutation.
     pub fn is_caught(&self) -> bool {
         matches!(self.outcome, Outcome::Caught { .. })

@@ -14,7 +14,7 @@ use tokio::time::Instant;
 use super::frame_boundaries::FrameTracker;
 use super::link::{LinkState, RequestedFaults};
 use super::link_counters::{AtomicCounts, add, increment};
-use super::{CutPoint, Flow, LinkFaults};
+use super::{CutPoint, FlowMode, LinkFaults};
 
 /// Maximum number of bytes to read at a time.
 const PIECE_BYTES: usize = 16 << 10;
@@ -69,7 +69,7 @@ impl Direction {
 }
 
 impl LinkFaults {
-    fn flow(&self, way: Direction) -> Flow {
+    fn flow(&self, way: Direction) -> FlowMode {
         match way {
             Direction::There => self.there,
             Direction::Back => self.back,
@@ -78,7 +78,7 @@ impl LinkFaults {
 }
 
 impl RequestedFaults {
-    fn flow(&self, way: Direction) -> Flow {
+    fn flow(&self, way: Direction) -> FlowMode {
         self.faults.flow(way)
     }
 }
@@ -178,17 +178,17 @@ impl Connection {
         loop {
             let flow = orders.borrow_and_update().flow(Direction::There);
             match flow {
-                Flow::Pass | Flow::Trickle { .. } | Flow::Delay(_) if lost => return Err(CloseReason::Gap),
-                Flow::Pass | Flow::Trickle { .. } | Flow::Delay(_) => return Ok(()),
-                Flow::Hold => orders.changed().await.expect("the link owns the sender"),
-                Flow::Swallow => lost |= self.discard(Direction::There, reader).await,
+                FlowMode::Pass | FlowMode::Trickle { .. } | FlowMode::Delay(_) if lost => return Err(CloseReason::Gap),
+                FlowMode::Pass | FlowMode::Trickle { .. } | FlowMode::Delay(_) => return Ok(()),
+                FlowMode::Hold => orders.changed().await.expect("the link owns the sender"),
+                FlowMode::Swallow => lost |= self.discard(Direction::There, reader).await,
             }
         }
     }
 
     /// Drops all data as long as the test wants that. Returns whether there was any.
     async fn discard(&self, way: Direction, reader: &mut ReadHalf<'_>) -> bool {
-        let over = self.await_faults(|orders| orders.flow(way) != Flow::Swallow);
+        let over = self.await_faults(|orders| orders.flow(way) != FlowMode::Swallow);
         tokio::pin!(over);
         let mut buffer = vec![0; PIECE_BYTES];
         let mut lost = false;
@@ -240,18 +240,18 @@ impl Connection {
             let RequestedFaults { faults, .. } = *orders.borrow_and_update();
             let flow = faults.flow(way);
             let (room, delay, pause) = match flow {
-                Flow::Pass => (PIECE_BYTES, Duration::ZERO, Duration::ZERO),
-                Flow::Delay(delay) => (PIECE_BYTES, delay, Duration::ZERO),
-                Flow::Trickle { bytes, pause } => (bytes.clamp(1, PIECE_BYTES), Duration::ZERO, pause),
-                Flow::Hold => {
+                FlowMode::Pass => (PIECE_BYTES, Duration::ZERO, Duration::ZERO),
+                FlowMode::Delay(delay) => (PIECE_BYTES, delay, Duration::ZERO),
+                FlowMode::Trickle { bytes, pause } => (bytes.clamp(1, PIECE_BYTES), Duration::ZERO, pause),
+                FlowMode::Hold => {
                     self.hold(&reader, &mut orders).await;
                     continue;
                 }
-                Flow::Swallow if self.discard(way, &mut reader).await => {
+                FlowMode::Swallow if self.discard(way, &mut reader).await => {
                     self.await_flow(way).await;
                     return Err(CloseReason::Gap);
                 }
-                Flow::Swallow => continue,
+                FlowMode::Swallow => continue,
             };
             let read = tokio::select! {
                 biased;
@@ -284,11 +284,11 @@ impl Connection {
         }
     }
 
-    fn count_chunk(&self, flow: Flow) {
+    fn count_chunk(&self, flow: FlowMode) {
         match flow {
-            Flow::Trickle { .. } => increment(&self.shared.counts.trickles),
-            Flow::Delay(_) => increment(&self.shared.counts.delays),
-            Flow::Pass | Flow::Swallow | Flow::Hold => {}
+            FlowMode::Trickle { .. } => increment(&self.shared.counts.trickles),
+            FlowMode::Delay(_) => increment(&self.shared.counts.delays),
+            FlowMode::Pass | FlowMode::Swallow | FlowMode::Hold => {}
         }
     }
 

@@ -8,11 +8,11 @@
 //!
 //! | fault | how |
 //! |---|---|
-//! | black hole | [`Flow::Swallow`] in both directions: connections open, but no data arrives |
-//! | half-open connection | [`Flow::Swallow`] in one direction; [`Link::abandon`] |
-//! | temporary interruption | [`Flow::Hold`]: no data arrives until the link works again, then all of it |
-//! | slow reader | [`Flow::Trickle`] |
-//! | high latency | [`Flow::Delay`] |
+//! | black hole | [`FlowMode::Swallow`] in both directions: connections open, but no data arrives |
+//! | half-open connection | [`FlowMode::Swallow`] in one direction; [`Link::abandon`] |
+//! | temporary interruption | [`FlowMode::Hold`]: no data arrives until the link works again, then all of it |
+//! | slow reader | [`FlowMode::Trickle`] |
+//! | high latency | [`FlowMode::Delay`] |
 //! | connection refused | [`LinkFaults::refuse`] |
 //! | RST | [`Link::reset`]; in the middle of a frame with [`LinkFaults::cut`] |
 //!
@@ -40,7 +40,7 @@ pub use mesh::ProxyMesh;
 
 /// What happens to the bytes of one direction.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub enum Flow {
+pub enum FlowMode {
     /// The bytes are forwarded.
     #[default]
     Pass,
@@ -59,7 +59,7 @@ pub enum Flow {
     Delay(Duration),
 }
 
-impl Flow {
+impl FlowMode {
     /// Returns whether any data arrives.
     fn passes(self) -> bool {
         match self {
@@ -73,9 +73,9 @@ impl Flow {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct LinkFaults {
     /// What happens to data from the node that opens a connection to the node that accepts it.
-    pub there: Flow,
+    pub there: FlowMode,
     /// What happens to data in the opposite direction, from the accepting node.
-    pub back: Flow,
+    pub back: FlowMode,
     /// Whether the kernel refuses new connections. Open ones continue.
     pub refuse: bool,
     /// Breaks connections in the middle of a frame.
@@ -84,13 +84,13 @@ pub struct LinkFaults {
 
 impl LinkFaults {
     /// Returns a link behaviour that treats the data of both directions in the same way.
-    pub fn both(flow: Flow) -> Self {
+    pub fn both(flow: FlowMode) -> Self {
         Self { there: flow, back: flow, ..Self::default() }
     }
 
     /// Returns a behaviour that drops all data in both directions without notice.
     pub fn black_hole() -> Self {
-        Self::both(Flow::Swallow)
+        Self::both(FlowMode::Swallow)
     }
 
     /// Returns a behaviour that resets every connection after this number of complete frames and further bytes.

@@ -99,7 +99,7 @@ fn black_hole_drops_bytes_then_breaks_connection() {
 fn one_way_link_carries_one_way_and_hides_eof() {
     let line = TestLink::new();
     let (mut client, mut server) = line.connected_pair();
-    line.link.set(LinkFaults { back: Flow::Swallow, ..LinkFaults::default() });
+    line.link.set(LinkFaults { back: FlowMode::Swallow, ..LinkFaults::default() });
     server.write_all(b"lost").unwrap();
     assert_arrives(&mut client, &mut server, b"there");
     drop(server);
@@ -113,7 +113,7 @@ fn one_way_link_carries_one_way_and_hides_eof() {
 fn held_bytes_arrive_when_link_resumes() {
     let line = TestLink::new();
     let (mut client, mut server) = line.connected_pair();
-    line.link.set(LinkFaults::both(Flow::Hold));
+    line.link.set(LinkFaults::both(FlowMode::Hold));
     client.write_all(b"late").unwrap();
     line.await_counts("held", |counts| counts.held == 1);
     assert_eq!(line.link.counts().there_bytes, 0);
@@ -196,10 +196,10 @@ fn slow_and_delayed_links_lose_nothing() {
     let line = TestLink::new();
     let (mut client, mut server) = line.connected_pair();
     let text: Vec<u8> = (0..200).collect();
-    line.link.set(LinkFaults::both(Flow::Trickle { bytes: 3, pause: Duration::from_millis(1) }));
+    line.link.set(LinkFaults::both(FlowMode::Trickle { bytes: 3, pause: Duration::from_millis(1) }));
     assert_arrives(&mut client, &mut server, &text);
     let delay = Duration::from_millis(30);
-    line.link.set(LinkFaults::both(Flow::Delay(delay)));
+    line.link.set(LinkFaults::both(FlowMode::Delay(delay)));
     // A round trip ensures that the new behaviour is in effect.
     assert_arrives(&mut server, &mut client, &text);
     let sent = Instant::now();

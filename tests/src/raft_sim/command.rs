@@ -7,13 +7,13 @@ use std::sync::Arc;
 use indicatif::{ProgressBar, ProgressStyle};
 use serde_json::json;
 
-use super::event_recording::Recording;
+use super::event_recording::EventLogFile;
 use super::options::Options;
 use super::run_config::{Machine, RunConfig};
 use super::seed_range::run_all;
 use super::shrink::{ShrinkLimits, SmallestRun, shrink};
 use super::single_run::{RunFailure, RunResult, attempt, attempt_recorded};
-use super::statistics::{Totals, failure_to_json, smallest_to_json};
+use super::statistics::{RunStatistics, failure_to_json, smallest_to_json};
 use super::stopwatch::Stopwatch;
 use crate::register::{DiskRegister, Register};
 
@@ -42,9 +42,10 @@ pub fn main_with<S: Machine>(options: &Options, out: &mut dyn Write) -> io::Resu
     let jobs = options.jobs().min(usize::try_from(seeds.end - seeds.start).unwrap_or(usize::MAX));
     let since = Stopwatch::start();
     let bar = progress_bar(seeds.end - seeds.start).with_message("0 failed");
-    let mut totals = Totals::default();
+    let mut totals = RunStatistics::default();
     let mut written = Ok(());
-    let recording = options.events.as_ref().map(|file| Recording::create(file, &options.run(seeds.start).to_string()));
+    let recording =
+        options.events.as_ref().map(|file| EventLogFile::create(file, &options.run(seeds.start).to_string()));
     let recording = recording.transpose()?.map(Arc::new);
     let make = |seed| attempt_recorded::<S>(&options.run(seed), options.trace, recording.clone());
     run_all(seeds.clone(), jobs, make, |attempt| {
@@ -142,7 +143,7 @@ fn print_shrunk_run<S: Machine>(
     show_how_to_replay(run, out)
 }
 
-fn print_summary(totals: &Totals, wanted: u64, out: &mut dyn Write) -> io::Result<()> {
+fn print_summary(totals: &RunStatistics, wanted: u64, out: &mut dyn Write) -> io::Result<()> {
     let missing: Vec<&str> = totals.faults.iter().filter(|(_, count)| **count == 0).map(|(kind, _)| *kind).collect();
     if !missing.is_empty() {
         writeln!(out, "never happened, so nothing is known of it: {}", missing.join(", "))?;

@@ -12,17 +12,17 @@ use serde_json::{Value, json};
 
 /// The file to which the events of a simulated run are written.
 #[derive(Debug)]
-pub struct Recording {
-    state: Mutex<RecordingState>,
+pub struct EventLogFile {
+    state: Mutex<EventLogFileState>,
 }
 
 #[derive(Debug)]
-struct RecordingState {
+struct EventLogFileState {
     file: BufWriter<File>,
     written: io::Result<()>,
 }
 
-impl Recording {
+impl EventLogFile {
     /// Begins a recording of this run.
     ///
     /// # Errors
@@ -32,7 +32,7 @@ impl Recording {
         let mut file =
             BufWriter::new(file.map_err(|error| io::Error::new(error.kind(), format!("{}: {error}", path.display())))?);
         writeln!(file, "{}", json!({ "event": "recording", "version": 1, "by": run, "common_clock": true }))?;
-        Ok(Self { state: Mutex::new(RecordingState { file, written: Ok(()) }) })
+        Ok(Self { state: Mutex::new(EventLogFileState { file, written: Ok(()) }) })
     }
 
     /// Adds an event of a node to the file. `at` is the simulated time since the run began.
@@ -50,7 +50,7 @@ impl Recording {
         };
         // Write the time of the run, because the clocks of the nodes differ and some are wrong.
         line["at_us"] = Value::from(u64::try_from(at.as_micros()).unwrap_or(u64::MAX));
-        let RecordingState { file, written } = &mut *self.state.lock().unwrap_or_else(PoisonError::into_inner);
+        let EventLogFileState { file, written } = &mut *self.state.lock().unwrap_or_else(PoisonError::into_inner);
         if written.is_ok() {
             *written = writeln!(file, "{line}");
         }
@@ -61,7 +61,7 @@ impl Recording {
     /// # Errors
     /// If an event could not be written to the file.
     pub fn finish(&self) -> io::Result<()> {
-        let RecordingState { file, written } = &mut *self.state.lock().unwrap_or_else(PoisonError::into_inner);
+        let EventLogFileState { file, written } = &mut *self.state.lock().unwrap_or_else(PoisonError::into_inner);
         std::mem::replace(written, Ok(())).and_then(|()| file.flush())
     }
 }

@@ -9,10 +9,10 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use raft_actor::Membership;
+use raft_actor::DesiredMembership;
 use raft_actor::consensus::{Message, NodeId, Settings};
 use raft_actor::envelope::Body;
-use raft_simulator::{Chance, Failure, FaultKind, Outcome, Report, Sim, SimCluster, Transit, Violation};
+use raft_simulator::{Failure, FaultKind, InterceptAction, Outcome, Report, Sim, SimCluster, SimRng, Violation};
 
 use super::run_config::RunConfig;
 use crate::counter::Counter;
@@ -34,12 +34,12 @@ const VOTERS_MAX: usize = 7;
 /// among its faults.
 pub(super) fn runs_for_seed(run: &RunConfig) -> bool {
     let has_faults = run.faults.contains(FaultKind::WipedDisk) && run.faults.contains(FaultKind::MembershipChange);
-    has_faults && Chance::new(run.seed ^ u64::from_be_bytes(*b"operator")).happens(CHOSEN_PARTS)
+    has_faults && SimRng::new(run.seed ^ u64::from_be_bytes(*b"operator")).happens(CHOSEN_PARTS)
 }
 
 /// Runs the cluster of this seed. If `traced`, every event goes to standard output.
 pub(super) fn run(seed: u64, traced: bool) -> Result<Report, Box<Failure>> {
-    let mut chance = Chance::new(seed ^ u64::from_be_bytes(*b"upkeep  "));
+    let mut chance = SimRng::new(seed ^ u64::from_be_bytes(*b"upkeep  "));
     let settings = Settings {
         election_timeout_ms_min: *chance.pick(&[500, 1000]),
         heartbeat_ms: 150,
@@ -51,7 +51,7 @@ pub(super) fn run(seed: u64, traced: bool) -> Result<Report, Box<Failure>> {
     let cluster = SimCluster::<Counter>::of(1).joiners(SERVERS - 1).settings(settings);
     let cluster = cluster.add_nodes(true).replace_after(REPLACED_AFTER);
     let mut counts = FaultCounts::default();
-    let mut report = if traced { cluster.traced() } else { cluster }.direct(seed, |sim| {
+    let mut report = if traced { cluster.traced() } else { cluster }.run_script(seed, |sim| {
         let voters = (1..=*chance.pick(&[3, 3, 4, 5])).map(NodeId::from).collect();
         MemberReplacementTest { sim, chance, voters, learners: BTreeSet::new(), counts: &mut counts }.run_all_faults()
     })?;
@@ -71,7 +71,7 @@ struct FaultCounts {
 /// A cluster, and the members that it should have.
 struct MemberReplacementTest<'a> {
     sim: &'a mut Sim<Counter>,
-    chance: Chance,
+    chance: SimRng,
     voters: BTreeSet<NodeId>,
     learners: BTreeSet<NodeId>,
     counts: &'a mut FaultCounts,
@@ -115,7 +115,10 @@ impl MemberReplacementTest<'_> {
         self.voters.remove(&id);
         self.learners.insert(id);
         let leader = self.sim.await_leader()?;
-        self.sim.change_membership(leader, Membership::of_voters(self.voters.clone()).learners(self.learners.clone()));
+        self.sim.change_membership(
+            leader,
+            DesiredMembership::of_voters(self.voters.clone()).learners(self.learners.clone()),
+        );
         self.check_members_converge(&format!("n{id} was made a learner"))?;
         self.wipe_voter_disk(id)
     }
@@ -174,7 +177,7 @@ impl MemberReplacementTest<'_> {
         self.sim.run_for(Duration::from_millis(*self.chance.pick(&[0, 0, 100, 2_500])))?;
         let (asked, removed) = (*self.chance.pick(&running), *self.chance.pick(&running));
         let voters = self.voters.iter().copied().filter(|id| *id != removed);
-        self.sim.change_membership(asked, Membership::of_voters(voters).learners(self.learners.clone()));
+        self.sim.change_membership(asked, DesiredMembership::of_voters(voters).learners(self.learners.clone()));
         self.counts.risky_requests += 1;
         self.sim.run_for(Duration::from_secs(7))?;
         if !self.check_write_accepted(&running)? {
@@ -193,10 +196,10 @@ impl MemberReplacementTest<'_> {
             Body::Raft(Message::AppendEntries(append)) if envelope.to == id && !append.entries.is_empty() => {
                 let is_old = append.entries.last_position().is_some_and(|last| last.index < append.commit);
                 passing = passing.saturating_sub(1);
-                if is_old && passing > 0 { Transit::Arrives } else { Transit::Lost }
+                if is_old && passing > 0 { InterceptAction::Arrives } else { InterceptAction::Lost }
             }
-            Body::SnapshotChunk(_) if envelope.to == id => Transit::Lost,
-            _ => Transit::Arrives,
+            Body::SnapshotChunk(_) if envelope.to == id => InterceptAction::Lost,
+            _ => InterceptAction::Arrives,
         });
         self.sim.start(id);
     }
@@ -301,7 +304,7 @@ mod tests {
 
     #[test]
     fn clusters_restore_members_without_operator() {
-        let mut seen = raft_simulator::Situations::default();
+        let mut seen = raft_simulator::RareSituationCounts::default();
         let seeds = crate::length::scaled(30);
         for seed in 0..seeds {
             seen.add(&run(seed, false).unwrap_or_else(|failure| panic!("{failure}")).situations);

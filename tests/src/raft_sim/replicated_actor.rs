@@ -6,7 +6,7 @@ use std::time::Duration;
 use actix::Message;
 use raft_actor::messages::{HandlesCommand, HandlesQuery};
 use raft_actor::prelude::*;
-use raft_simulator::{Chance, Request, SimClient, SimCluster};
+use raft_simulator::{Request, SimClient, SimCluster, SimRng};
 use serde::{Deserialize, Serialize};
 
 const KEYS: u64 = 12;
@@ -144,7 +144,7 @@ async fn wait_for_rings(raft: SimClient<Reminders>) -> Result<(), String> {
 
 pub(super) fn request(
     _: usize,
-    chance: &mut Chance,
+    chance: &mut SimRng,
 ) -> Request<<Reminders as StateMachine>::Command, <Reminders as StateMachine>::Query> {
     let keys = [(); 2].map(|()| chance.between(0..=KEYS - 1));
     match chance.between(0..=9) {

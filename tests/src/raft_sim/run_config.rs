@@ -4,7 +4,7 @@ use std::fmt;
 use std::time::Duration;
 
 use raft_actor::StateMachine;
-use raft_simulator::{Chance, Fault, FaultKind, Faults, LifeEvent, SimCluster};
+use raft_simulator::{Fault, FaultKind, Faults, LifecycleEvent, SimCluster, SimRng};
 
 use crate::register::{Command, DiskRegister, Get, Register, Response, Value};
 
@@ -75,12 +75,12 @@ const RECOVERY_PARTS: u32 = 100_000;
 const SMALL_DISKS_PARTS: u32 = 120_000;
 /// Probability of each event in the life of a cluster, in parts per million. Some concern only runs with one group, or
 /// only those with several.
-const LIFE_PARTS: [(LifeEvent, u32); 5] = [
-    (LifeEvent::Growth, 120_000),
-    (LifeEvent::SecondFounding, 70_000),
-    (LifeEvent::Restore, 70_000),
-    (LifeEvent::Recovery, 70_000),
-    (LifeEvent::DifferentHosts, 400_000),
+const LIFE_PARTS: [(LifecycleEvent, u32); 5] = [
+    (LifecycleEvent::Growth, 120_000),
+    (LifecycleEvent::SecondFounding, 70_000),
+    (LifecycleEvent::Restore, 70_000),
+    (LifecycleEvent::Recovery, 70_000),
+    (LifecycleEvent::DifferentHosts, 400_000),
 ];
 /// Probability that disks are replaced in runs with one of these events, and in all others, in parts per million.
 const NEW_DISKS_PARTS: (u32, u32) = (850_000, 60_000);
@@ -90,7 +90,7 @@ impl RunConfig {
     /// some kinds of faults occur. With many kinds, one can hide the effects of another.
     pub fn of(seed: u64) -> Self {
         // Change the seed, so that these choices are independent of those that the run itself makes.
-        let mut chance = Chance::new(seed ^ u64::from_be_bytes(*b"raft-sim"));
+        let mut chance = SimRng::new(seed ^ u64::from_be_bytes(*b"raft-sim"));
         let nodes = *chance.pick(&[3, 3, 3, 3, 5, 5, 5, 5, 4, 7]);
         let clients = usize::try_from(chance.between(4..=8)).expect("they are few");
         let mut faults = Faults::all();
@@ -98,14 +98,14 @@ impl RunConfig {
             faults = Faults::of(faults.kinds().filter(|_| chance.happens(EACH_KIND_PARTS)));
         }
         let (on_disk, groups, lasting) = (false, group_count_for(seed), Duration::from_secs(60));
-        if Chance::new(seed ^ u64::from_be_bytes(*b"recovery")).happens(RECOVERY_PARTS) {
+        if SimRng::new(seed ^ u64::from_be_bytes(*b"recovery")).happens(RECOVERY_PARTS) {
             faults = faults.then_recovery();
         }
-        if Chance::new(seed ^ u64::from_be_bytes(*b"small   ")).happens(SMALL_DISKS_PARTS) {
+        if SimRng::new(seed ^ u64::from_be_bytes(*b"small   ")).happens(SMALL_DISKS_PARTS) {
             faults = faults.on_small_disks();
         }
         let faults = if faults.has_small_disks() { faults } else { with_lifecycle(faults, seed, groups) };
-        let no_time = Chance::new(seed ^ u64::from_be_bytes(*b"no time ")).happens(NO_TIME_PARTS);
+        let no_time = SimRng::new(seed ^ u64::from_be_bytes(*b"no time ")).happens(NO_TIME_PARTS);
         // All groups together have a few more clients than a single group would have.
         let clients = if groups > 1 { clients.div_ceil(2) } else { clients };
         Self {
@@ -130,7 +130,7 @@ impl RunConfig {
     pub(super) fn configure<S: StateMachine>(&self, cluster: SimCluster<S>) -> SimCluster<S> {
         let cluster = cluster.groups(self.groups).clients(self.clients);
         let cluster = cluster.work_takes_no_time(self.no_time);
-        let cluster = cluster.lasting(self.lasting);
+        let cluster = cluster.fault_duration(self.lasting);
         let cluster = match self.replaces {
             false => cluster.faults(self.faults.clone()),
             true => {
@@ -160,16 +160,17 @@ impl RunConfig {
 
 /// Adds the events in the life of the cluster that the seed determines.
 fn with_lifecycle(faults: Faults, seed: u64, groups: u64) -> Faults {
-    let mut chance = Chance::new(seed ^ u64::from_be_bytes(*b"its life"));
+    let mut chance = SimRng::new(seed ^ u64::from_be_bytes(*b"its life"));
     let drawn = LIFE_PARTS.into_iter().filter(|(_, parts)| chance.happens(*parts)).map(|(event, _)| event);
-    let faults = drawn.filter(|event| groups > 1 || *event != LifeEvent::DifferentHosts).fold(faults, Faults::with);
+    let faults =
+        drawn.filter(|event| groups > 1 || *event != LifecycleEvent::DifferentHosts).fold(faults, Faults::with);
     let parts = if faults.life().next().is_some() { NEW_DISKS_PARTS.0 } else { NEW_DISKS_PARTS.1 };
-    if chance.happens(parts) { faults.with(LifeEvent::NewDisks) } else { faults }
+    if chance.happens(parts) { faults.with(LifecycleEvent::NewDisks) } else { faults }
 }
 
 /// Returns the number of groups that the seed determines, mostly one.
 fn group_count_for(seed: u64) -> u64 {
-    let mut chance = Chance::new(seed ^ u64::from_be_bytes(*b"groups  "));
+    let mut chance = SimRng::new(seed ^ u64::from_be_bytes(*b"groups  "));
     if chance.happens(SEVERAL_GROUPS_PARTS) { chance.between(2..=4) } else { 1 }
 }
 

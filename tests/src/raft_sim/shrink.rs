@@ -97,7 +97,7 @@ impl<A: Fn(&RunConfig) -> Option<Box<RunFailure>> + Sync> Shrinker<A> {
             self.best.attempts += some.len() as u64;
             self.spent += some.iter().map(virtual_time_cost).sum::<Duration>();
             let failed = run_all(&some, &self.attempt);
-            let is_it = |failed: &RunFailure| failed.is_like(&self.best.failed);
+            let is_it = |failed: &RunFailure| failed.is_same_failure(&self.best.failed);
             let found = some
                 .into_iter()
                 .zip(failed)

@@ -9,7 +9,7 @@ use std::time::Duration;
 use raft_actor::StateMachine;
 use raft_simulator::{Failure, Report, SimCluster};
 
-use super::event_recording::Recording;
+use super::event_recording::EventLogFile;
 use super::run_config::{Machine, RunConfig};
 use super::{member_replacement, replicated_actor};
 use crate::register::{CheckCounts, RegisterClients};
@@ -51,7 +51,7 @@ impl fmt::Display for RunFailure {
 
 impl RunFailure {
     /// Returns whether both failures violate the same invariant.
-    pub fn is_like(&self, other: &Self) -> bool {
+    pub fn is_same_failure(&self, other: &Self) -> bool {
         self.invariant == other.invariant
     }
 
@@ -67,7 +67,7 @@ pub fn attempt<S: Machine>(run: &RunConfig, traced: bool) -> RunResult {
 }
 
 /// Runs a simulation like [`attempt`], and saves the events that the nodes report.
-pub fn attempt_recorded<S: Machine>(run: &RunConfig, traced: bool, recording: Option<Arc<Recording>>) -> RunResult {
+pub fn attempt_recorded<S: Machine>(run: &RunConfig, traced: bool, recording: Option<Arc<EventLogFile>>) -> RunResult {
     let (clients, judged) = RegisterClients::new();
     let attempt = |report, failed| RunResult { run: run.clone(), report, failed, judged };
     // A panic counts as a violation, and does not end the other runs.
@@ -100,7 +100,7 @@ pub fn attempt_recorded<S: Machine>(run: &RunConfig, traced: bool, recording: Op
 fn with_output<S: StateMachine>(
     cluster: SimCluster<S>,
     traced: bool,
-    recording: Option<Arc<Recording>>,
+    recording: Option<Arc<EventLogFile>>,
 ) -> SimCluster<S> {
     let cluster = if traced { cluster.traced() } else { cluster };
     match recording {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::io::{self, Write};
 use std::time::Duration;
 
-use raft_simulator::{Fault, Situations, Tally};
+use raft_simulator::{Fault, FaultTally, RareSituationCounts};
 use serde_json::{Value, json};
 
 use super::run_config::RunConfig;
@@ -14,7 +14,7 @@ use super::stopwatch::RunTime;
 
 /// The statistics of many runs.
 #[derive(Debug, Default)]
-pub struct Totals {
+pub struct RunStatistics {
     /// Number of runs.
     pub seeds: u64,
     /// Number of runs with several groups.
@@ -32,7 +32,7 @@ pub struct Totals {
     /// Number of faults of each kind. Kinds that could have occurred, but did not, are included with 0.
     pub faults: BTreeMap<&'static str, u64>,
     /// How often the faults had certain effects, such as a damaged snapshot that was replaced.
-    pub tally: Tally,
+    pub tally: FaultTally,
     /// Number of client histories that were checked for linearizability, one for each key.
     pub keys: u64,
     /// Number of operations in the histories that were checked.
@@ -40,14 +40,14 @@ pub struct Totals {
     /// Number of histories whose check was stopped without a result.
     pub undecided: u64,
     /// How often each rare situation occurred.
-    pub situations: Situations,
+    pub situations: RareSituationCounts,
     /// A hash of all runs. The same runs always have the same hash.
     pub hash: u64,
     /// The runs in which a check failed.
     pub failures: BTreeMap<u64, (RunConfig, Box<RunFailure>)>,
 }
 
-impl Totals {
+impl RunStatistics {
     /// Adds the result of a run.
     pub fn add(&mut self, attempt: RunResult) {
         let RunResult { run, report, failed, judged } = attempt;
@@ -135,9 +135,9 @@ impl Totals {
         writeln!(out, "  requests   {acked_writes} writes acknowledged, {per_second:.1} per virtual second")?;
         writeln!(out, "             {answered_reads} reads answered")?;
         writeln!(out, "  histories  {keys} keys, {operations} operations judged, {undecided} undecided")?;
-        let Tally { stops, messages_cut, lost_sectors, .. } = tally;
+        let FaultTally { stops, messages_cut, lost_sectors, .. } = tally;
         writeln!(out, "  faults     {stops} stops, {messages_cut} messages cut off, {lost_sectors} sectors lost")?;
-        let Tally { rotten_records, rotten_snapshots, stops_for_rot, snapshots_replaced, .. } = tally;
+        let FaultTally { rotten_records, rotten_snapshots, stops_for_rot, snapshots_replaced, .. } = tally;
         writeln!(
             out,
             "             bits flipped in {rotten_records} records and {rotten_snapshots} snapshots in use:"
@@ -145,7 +145,7 @@ impl Totals {
         writeln!(out, "             {stops_for_rot} stops for that, {snapshots_replaced} snapshots replaced")?;
         self.faults.iter().try_for_each(|(kind, count)| writeln!(out, "    {kind:<20} {count}"))?;
         if self.runs_with_several_groups > 0 {
-            let Tally { groups_begun, groups_destroyed, group_stops, .. } = &self.tally;
+            let FaultTally { groups_begun, groups_destroyed, group_stops, .. } = &self.tally;
             let several = self.runs_with_several_groups;
             writeln!(
                 out,
@@ -153,7 +153,7 @@ impl Totals {
             )?;
         }
         if self.tally.unbearable_losses > 0 {
-            let Tally { unbearable_losses, standstills, .. } = &self.tally;
+            let FaultTally { unbearable_losses, standstills, .. } = &self.tally;
             writeln!(
                 out,
                 "  beyond what a majority can bear: {unbearable_losses} disks lost, {standstills} standstills"

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use raft_actor::StateMachine;
 use raft_actor::consensus::GroupId;
 use raft_simulator::history::{Action, Answer, Outcome as Ended};
-use raft_simulator::{Call, Chance, Outcome, Request, Return, Workload};
+use raft_simulator::{EndedRequest, Outcome, Request, SimRng, StartedRequest, Workload};
 
 use super::key_histories::{CheckCounts, FOR_EVER, KeyHistories, key_in_use_at};
 use super::{Command, Get, Key, Response, Value};
@@ -17,7 +17,7 @@ use super::{Command, Get, Key, Response, Value};
 /// use raft_simulator::SimCluster;
 ///
 /// let (clients, counts) = RegisterClients::new();
-/// let report = SimCluster::<Register>::of(3).lasting(std::time::Duration::from_secs(2)).run(7, clients)?;
+/// let report = SimCluster::<Register>::of(3).fault_duration(std::time::Duration::from_secs(2)).run(7, clients)?;
 /// assert!(report.acked_writes > 0 && counts.operations() > report.acked_writes);
 /// # Ok::<(), Box<raft_simulator::Failure>>(())
 /// ```
@@ -72,7 +72,7 @@ impl RegisterClients {
         self.believed[client] = Some((key, value));
     }
 
-    fn request(&mut self, client: usize, chance: &mut Chance) -> Request<Command, Get> {
+    fn request(&mut self, client: usize, chance: &mut SimRng) -> Request<Command, Get> {
         let mut key =
             if chance.happens(FOR_EVER_PARTS) { FOR_EVER } else { key_in_use_at(self.now_us, chance.number()) };
         match chance.between(0..=99) {
@@ -111,11 +111,11 @@ impl<S> Workload<S> for RegisterClients
 where
     S: StateMachine<Command = Command, Response = Response, Query = Get, Answer = Option<Value>>,
 {
-    fn next(&mut self, client: usize, chance: &mut Chance) -> Request<Command, Get> {
+    fn next(&mut self, client: usize, chance: &mut SimRng) -> Request<Command, Get> {
         self.request(client, chance)
     }
 
-    fn called(&mut self, call: &Call<'_, S>) {
+    fn called(&mut self, call: &StartedRequest<'_, S>) {
         self.now_us = call.at_us;
         let (key, action) = match call.what {
             Request::Write(command) => (command.key(), action_of(command)),
@@ -125,7 +125,7 @@ where
         self.histories_of(call.group).record_call(call.request, call.client, key, action, call.at_us);
     }
 
-    fn returned(&mut self, returned: &Return<'_, S>) -> Result<(), String> {
+    fn returned(&mut self, returned: &EndedRequest<'_, S>) -> Result<(), String> {
         self.now_us = returned.at_us;
         let client = returned.client;
         if let Some(key) = self.histories_of(returned.group).take_stale_read(returned.request) {

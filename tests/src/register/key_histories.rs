@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use raft_simulator::history::{Action, History, OperationId, Outcome};
-use raft_simulator::linearizable::{self, Refused};
+use raft_simulator::linearizable::{self, LinearizabilityError};
 
 use super::Key;
 
@@ -122,7 +122,7 @@ impl KeyHistories {
         self.counts.operations.fetch_add(operations.len() as u64, Ordering::Relaxed);
         match linearizable::check(operations) {
             Ok(()) => Ok(()),
-            Err(Refused::Undecided { .. }) => {
+            Err(LinearizabilityError::Undecided { .. }) => {
                 self.counts.undecided.fetch_add(1, Ordering::Relaxed);
                 Ok(())
             }

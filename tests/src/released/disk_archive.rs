@@ -101,7 +101,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn pack_round_trips() {
+    fn packed_disk_unpacks_unchanged() {
         let disks = Disks::from([(1, SimDisk::new(1)), (20, SimDisk::new(2))]);
         let contents = [b"".to_vec(), vec![0; 100_000], b"abc".repeat(50), [&b"head"[..], &[7; 30], b"tail"].concat()];
         for (at, bytes) in contents.iter().enumerate() {

@@ -7,8 +7,9 @@ use std::collections::BTreeSet;
 use std::fmt::Write;
 
 use raft_actor::consensus::{
-    AppendEntries, AppendEntriesReply, AppendOutcome, Configuration, DamageId, Entries, Entry, LeaseReads, Message,
-    Payload, PreVote, PreVoteReply, RepairTarget, RequestVote, RequestVoteReply, Round, TargetMembership, TimeoutNow,
+    AppendEntries, AppendEntriesReply, AppendOutcome, Configuration, DamageId, Entries, Entry, LeaseReadSettings,
+    Message, Payload, PreVote, PreVoteReply, RepairTarget, RequestVote, RequestVoteReply, Round, TargetMembership,
+    TimeoutNow,
 };
 use raft_actor::envelope::codec::{encode, frame::LENGTH_BYTES};
 use raft_actor::envelope::{
@@ -97,7 +98,7 @@ fn raft_messages() -> Vec<(&'static str, Message)> {
 fn entries() -> Vec<Entry> {
     let members = [(NodeId::from(1), "one:7101"), (NodeId::from(2), "two:7101"), (NodeId::from(3), "three:7101")];
     let founders = Configuration::of_voters(members);
-    let lease_reads = LeaseReads { election_timeout_ms_min: 1_000, drift_percent_max: 10 };
+    let lease_reads = LeaseReadSettings { election_timeout_ms_min: 1_000, drift_percent_max: 10 };
     let mut waiting = founders.clone().with_lease_reads(lease_reads);
     waiting.learners = BTreeSet::from([NodeId::from(4)]);
     waiting.addresses.insert(NodeId::from(4), "four:7101".to_owned());

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use raft_actor::log_storage::sim_disk::SimDisk;
 use raft_actor::transport::LocalNetwork;
-use raft_actor::{LeaseChange, Membership, RaftHandle, RaftHost, Settings};
+use raft_actor::{DesiredMembership, LeaseReadsChange, RaftHandle, RaftHost, Settings};
 
 use super::client_answers::WAIT_MAX;
 use super::data_dir_contents::DATA;
@@ -77,10 +77,10 @@ impl RunningHosts {
         self.nodes.remove(&node).expect("it runs").shutdown().await;
     }
 
-    fn membership(&self, stays: impl Fn(u64) -> bool, new_voter: Option<u64>) -> Membership {
+    fn membership(&self, stays: impl Fn(u64) -> bool, new_voter: Option<u64>) -> DesiredMembership {
         let status = self.nodes[&1].status();
         let voters = status.voters.iter().map(|voter| voter.get()).filter(|voter| stays(*voter));
-        Membership::of_voters(voters.chain(new_voter)).learners(status.learners.iter().copied())
+        DesiredMembership::of_voters(voters.chain(new_voter)).learners(status.learners.iter().copied())
     }
 
     /// Shuts down all hosts in order.
@@ -122,14 +122,14 @@ pub(super) async fn write() -> (Disks, BTreeMap<u64, ClientView>) {
     let members = RunningHosts::start(&disks).await;
     let (raft, mut told) = (&members.nodes[&1].with_timeout(WAIT_MAX), ClientView::default());
     told.write(raft, 30).await;
-    let membership = Membership::of_voters(FOUNDERS).learners([LEARNER]).address(LEARNER, "local:4");
+    let membership = DesiredMembership::of_voters(FOUNDERS).learners([LEARNER]).address(LEARNER, "local:4");
     raft.change_membership(membership).await.expect("the learner is added");
     told.write(raft, 30).await;
     members.await_equal_logs().await;
     for raft in members.nodes.values() {
         raft.with_timeout(WAIT_MAX).snapshot().await.expect("there is something to take a snapshot of");
     }
-    let membership = Membership::of_voters(FOUNDERS).learners([LEARNER]).lease_reads(LeaseChange::Off);
+    let membership = DesiredMembership::of_voters(FOUNDERS).learners([LEARNER]).lease_reads(LeaseReadsChange::Off);
     raft.change_membership(membership).await.expect("lease reads are switched off");
     told.write(raft, 30).await;
     members.await_equal_logs().await;

@@ -4,7 +4,7 @@ use std::fs;
 use std::io::{self, Write};
 use std::path::Path;
 
-use super::options::{Options, Topic};
+use super::options::{Options, ScaleSubcommand};
 use super::{group_cost_report, latency_report};
 use crate::chart::Figure;
 
@@ -14,8 +14,8 @@ use crate::chart::Figure;
 /// If a place or a table is invalid, a simulation fails, or the output cannot be written.
 pub fn main(options: &Options, out: &mut dyn Write) -> io::Result<()> {
     let (name, figure) = match &options.subject {
-        Topic::Regions(regions) => ("regions", latency_report::print_and_chart(regions, options, out)?),
-        Topic::Groups(groups) => ("groups", group_cost_report::print_and_chart(groups, options, out)?),
+        ScaleSubcommand::Regions(regions) => ("regions", latency_report::print_and_chart(regions, options, out)?),
+        ScaleSubcommand::Groups(groups) => ("groups", group_cost_report::print_and_chart(groups, options, out)?),
     };
     options.plot.as_deref().map_or(Ok(()), |directory| save_figure(directory, name, &figure))
 }

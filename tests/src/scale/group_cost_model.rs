@@ -5,7 +5,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use raft_actor::Settings;
-use raft_simulator::{Failure, Sim, SimCluster, Transit, Violation};
+use raft_simulator::{Failure, InterceptAction, Sim, SimCluster, Violation};
 
 use crate::counter::Counter;
 
@@ -21,7 +21,7 @@ const OBSERVED: Duration = Duration::from_secs(10);
 
 /// A number of hosts, the Raft groups that they run, and the write load.
 #[derive(Debug, Clone, Copy, PartialEq)]
-pub struct Fleet {
+pub struct FleetWorkload {
     /// Number of hosts. Each shares a group with each other one.
     pub hosts: u64,
     /// Number of groups.
@@ -34,7 +34,7 @@ pub struct Fleet {
     pub writes_per_s: f64,
 }
 
-impl Fleet {
+impl FleetWorkload {
     /// Returns how many members of groups a host has.
     pub fn members_on_host(&self) -> f64 {
         (self.groups * self.members) as f64 / self.hosts as f64
@@ -76,16 +76,16 @@ pub struct MeasuredRates {
 ///
 /// # Errors
 /// If a check of the simulation fails.
-pub fn measure(fleet: &Fleet, seed: u64) -> Result<MeasuredRates, Box<Failure>> {
+pub fn measure(fleet: &FleetWorkload, seed: u64) -> Result<MeasuredRates, Box<Failure>> {
     let settings = Settings { rest_after_ms: 2 * Settings::DEFAULT.election_timeout_ms_min, ..Settings::default() };
     let cluster = SimCluster::<Counter>::of(fleet.hosts).groups(fleet.groups).settings(settings);
     let mut measured = MeasuredRates::default();
-    cluster.direct(seed, |sim| {
+    cluster.run_script(seed, |sim| {
         let sent = Rc::new(Cell::new(0_u64));
         let counted = Rc::clone(&sent);
         sim.intercept(move |_| {
             counted.set(counted.get() + 1);
-            Transit::Arrives
+            InterceptAction::Arrives
         });
         sim.run_for(CALM)?;
         let before = sent.get();
@@ -111,7 +111,7 @@ fn total_syncs(sim: &Sim<Counter>) -> u64 {
 }
 
 /// Writes to the busy groups in turn, at the leader of each.
-fn write_to_busy_groups(sim: &mut Sim<Counter>, fleet: &Fleet, lasting: Duration) -> Result<(), Violation> {
+fn write_to_busy_groups(sim: &mut Sim<Counter>, fleet: &FleetWorkload, lasting: Duration) -> Result<(), Violation> {
     let writes = fleet.busy as f64 * fleet.writes_per_s;
     let pause = Duration::from_secs_f64(1.0 / writes);
     let end = sim.now() + lasting;

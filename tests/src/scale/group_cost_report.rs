@@ -4,7 +4,7 @@ use std::io::{self, Write};
 
 use serde_json::json;
 
-use super::group_cost_model::{Fleet, MeasuredRates, measure};
+use super::group_cost_model::{FleetWorkload, MeasuredRates, measure};
 use super::options::{GroupsOptions, Options};
 use crate::chart::{Curve, Figure};
 
@@ -22,7 +22,7 @@ pub(super) fn print_and_chart(groups: &GroupsOptions, options: &Options, out: &m
         return Err(io::Error::new(io::ErrorKind::InvalidInput, what));
     }
     let writes_per_s = writes_per_s as f64;
-    let fleet = |busy: u64| Fleet { hosts, groups, members, busy, writes_per_s };
+    let fleet = |busy: u64| FleetWorkload { hosts, groups, members, busy, writes_per_s };
     let all = fleet(groups);
     if !options.json {
         writeln!(
@@ -45,7 +45,7 @@ pub(super) fn print_and_chart(groups: &GroupsOptions, options: &Options, out: &m
     }
     let mut dots = Vec::new();
     for (hosts, groups) in SIMULATED {
-        let fleet = Fleet { hosts, groups, members: hosts, busy: groups, writes_per_s };
+        let fleet = FleetWorkload { hosts, groups, members: hosts, busy: groups, writes_per_s };
         let measured = measure(&fleet, options.seed).map_err(|failure| io::Error::other(failure.to_string()))?;
         print_comparison(&fleet, &measured, options, out)?;
         if hosts == 3 {
@@ -56,7 +56,7 @@ pub(super) fn print_and_chart(groups: &GroupsOptions, options: &Options, out: &m
         let on_host = all.members_on_host();
         let at = |members_on_host: f64| {
             let groups = (members_on_host * hosts as f64 / 3.0) as u64;
-            let fleet = Fleet { hosts, groups, members: 3, busy: groups, writes_per_s };
+            let fleet = FleetWorkload { hosts, groups, members: 3, busy: groups, writes_per_s };
             (members_on_host, fleet.messages_per_s() / hosts as f64)
         };
         Curve { label: format!("{hosts} hosts"), line: vec![at(0.0), at(on_host)], dots }
@@ -72,7 +72,7 @@ pub(super) fn print_and_chart(groups: &GroupsOptions, options: &Options, out: &m
     })
 }
 
-fn print_fleet_costs(fleet: &Fleet, options: &Options, out: &mut dyn Write) -> io::Result<()> {
+fn print_fleet_costs(fleet: &FleetWorkload, options: &Options, out: &mut dyn Write) -> io::Result<()> {
     let hosts = fleet.hosts as f64;
     let (messages, syncs) = (fleet.messages_per_s() / hosts, fleet.syncs_per_s() / hosts);
     if !options.json {
@@ -92,8 +92,13 @@ fn print_fleet_costs(fleet: &Fleet, options: &Options, out: &mut dyn Write) -> i
     writeln!(out, "{row}")
 }
 
-fn print_comparison(fleet: &Fleet, measured: &MeasuredRates, options: &Options, out: &mut dyn Write) -> io::Result<()> {
-    let idle = Fleet { busy: 0, ..*fleet };
+fn print_comparison(
+    fleet: &FleetWorkload,
+    measured: &MeasuredRates,
+    options: &Options,
+    out: &mut dyn Write,
+) -> io::Result<()> {
+    let idle = FleetWorkload { busy: 0, ..*fleet };
     let pairs = [
         (idle.messages_per_s(), measured.idle_messages_per_s),
         (fleet.messages_per_s(), measured.messages_per_s),

@@ -1,6 +1,6 @@
 //! How long requests take, by formula. Disks and processors count as nothing, because distances take much longer.
 
-use super::round_trips::RoundTrips;
+use super::round_trips::RoundTripTimes;
 
 /// The kind of a client's request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -34,7 +34,7 @@ impl Operation {
 #[derive(Debug, Clone)]
 pub struct Deployment<'a> {
     /// The round trips between all places.
-    pub trips: &'a RoundTrips,
+    pub trips: &'a RoundTripTimes,
     /// The places of the members, all of which vote.
     pub members: Vec<usize>,
     /// The place of the leader.
@@ -44,7 +44,7 @@ pub struct Deployment<'a> {
 impl<'a> Deployment<'a> {
     /// Returns the deployment with the leader at the member where writes take the least time, as a mean over these
     /// clients. Returns `None` if there is no member.
-    pub fn with_best_leader(trips: &'a RoundTrips, members: &[usize], clients: &[usize]) -> Option<Self> {
+    pub fn with_best_leader(trips: &'a RoundTripTimes, members: &[usize], clients: &[usize]) -> Option<Self> {
         let all = members.iter().map(|leader| Self { trips, members: members.to_vec(), leader: *leader });
         all.min_by(|one, other| one.mean_write_ms(clients).total_cmp(&other.mean_write_ms(clients)))
     }
@@ -64,7 +64,7 @@ impl<'a> Deployment<'a> {
     ///
     /// It makes no difference whether the client asks the leader itself, or a member at its own place that forwards the
     /// request.
-    pub fn takes_ms(&self, operation: Operation, client: usize) -> f64 {
+    pub fn latency_ms(&self, operation: Operation, client: usize) -> f64 {
         let to_leader = self.trips.between(client, self.leader);
         match operation {
             Operation::Write | Operation::Read => to_leader + self.majority_ms(),
@@ -77,12 +77,12 @@ impl<'a> Deployment<'a> {
 
     /// Returns how long a write takes, as a mean over these clients.
     pub fn mean_write_ms(&self, clients: &[usize]) -> f64 {
-        let sum: f64 = clients.iter().map(|client| self.takes_ms(Operation::Write, *client)).sum();
+        let sum: f64 = clients.iter().map(|client| self.latency_ms(Operation::Write, *client)).sum();
         sum / clients.len().max(1) as f64
     }
 
     /// Returns how long a write takes for the client that waits the longest.
     pub fn longest_write_ms(&self, clients: &[usize]) -> f64 {
-        clients.iter().map(|client| self.takes_ms(Operation::Write, *client)).fold(0.0, f64::max)
+        clients.iter().map(|client| self.latency_ms(Operation::Write, *client)).fold(0.0, f64::max)
     }
 }

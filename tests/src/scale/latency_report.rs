@@ -7,7 +7,7 @@ use serde_json::json;
 use super::latency_model::{Deployment, Operation};
 use super::latency_simulation::simulate;
 use super::options::{Options, RegionsOptions};
-use super::round_trips::RoundTrips;
+use super::round_trips::RoundTripTimes;
 use crate::chart::{Curve, Figure};
 
 /// Deployments that are compared if none is given: on one continent, around the world, and with five members.
@@ -18,11 +18,11 @@ const EXAMPLES: [&str; 3] =
 pub(super) fn print_and_chart(regions: &RegionsOptions, options: &Options, out: &mut dyn Write) -> io::Result<Figure> {
     let invalid = |what: String| io::Error::new(io::ErrorKind::InvalidInput, what);
     let trips = match &regions.round_trips {
-        None => RoundTrips::of_cloud(),
+        None => RoundTripTimes::of_cloud_regions(),
         Some(path) => {
             let named = |what: String| invalid(format!("{}: {what}", path.display()));
             let text = std::fs::read_to_string(path).map_err(|error| named(error.to_string()))?;
-            RoundTrips::parse(&text).map_err(named)?
+            RoundTripTimes::parse(&text).map_err(named)?
         }
     };
     let places = |names: &str| names.split(',').map(|name| trips.place(name.trim())).collect::<Result<Vec<_>, _>>();
@@ -110,7 +110,7 @@ impl LatencyTable<'_> {
         for client in self.clients {
             write!(out, "{:<14}", self.place_name(*client))?;
             for (at, operation) in Operation::ALL.into_iter().enumerate() {
-                let formula = self.deployment.takes_ms(operation, *client);
+                let formula = self.deployment.latency_ms(operation, *client);
                 let cell = match self.simulated_latency(*client) {
                     Some(simulated) => format!("{formula:.0} ({:.0})", simulated[at]),
                     None => format!("{formula:.0}"),
@@ -141,7 +141,7 @@ impl LatencyTable<'_> {
                     "leader": self.place_name(self.deployment.leader),
                     "client": self.place_name(*client),
                     "operation": operation.name(),
-                    "formula_ms": self.deployment.takes_ms(operation, *client),
+                    "formula_ms": self.deployment.latency_ms(operation, *client),
                     "simulated_ms": self.simulated_latency(*client).map(|simulated| simulated[at]),
                 });
                 writeln!(out, "{row}")?;

@@ -27,7 +27,7 @@ pub fn simulate(deployment: &Deployment<'_>, seed: u64) -> Result<Vec<[f64; 4]>,
     let members = &deployment.members;
     let cluster = SimCluster::<Counter>::of(members.len() as u64).settings(Settings::default()).lease_reads(10);
     let mut measured = Vec::new();
-    cluster.direct(seed, |sim| {
+    cluster.run_script(seed, |sim| {
         place_leader(sim, deployment)?;
         for node in sim.ids() {
             let mut took = [0.0; 4];

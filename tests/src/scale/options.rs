@@ -11,7 +11,7 @@ use clap::{Args, Parser, Subcommand};
 pub struct Options {
     /// What to show
     #[command(subcommand)]
-    pub subject: Topic,
+    pub subject: ScaleSubcommand,
     /// Prints one JSON object per line
     #[arg(long, global = true)]
     pub json: bool,
@@ -25,7 +25,7 @@ pub struct Options {
 
 /// What `raft-scale` shows.
 #[derive(Debug, Clone, Subcommand)]
-pub enum Topic {
+pub enum ScaleSubcommand {
     /// How long requests take between regions, and where the leader should be
     Regions(RegionsOptions),
     /// What many groups cost in messages, memory and syncs

@@ -5,15 +5,15 @@ const CLOUD: &str = include_str!("round_trips.csv");
 
 /// Round-trip times between places.
 #[derive(Debug, Clone, PartialEq)]
-pub struct RoundTrips {
+pub struct RoundTripTimes {
     places: Vec<String>,
     /// Milliseconds from one place to another and back, by the indexes of the two.
     ms: Vec<Vec<f64>>,
 }
 
-impl RoundTrips {
+impl RoundTripTimes {
     /// Returns the times between regions of a cloud.
-    pub fn of_cloud() -> Self {
+    pub fn of_cloud_regions() -> Self {
         Self::parse(CLOUD).expect("a test reads this file")
     }
 

@@ -2,7 +2,7 @@
 
 use clap::{CommandFactory as _, Parser as _};
 
-use super::{Deployment, Fleet, Operation, Options, RoundTrips, measure, simulate};
+use super::{Deployment, FleetWorkload, Operation, Options, RoundTripTimes, measure, simulate};
 
 /// A table of round-trip times: three locations on a line, and one far away.
 const TABLE: &str = "
@@ -14,13 +14,13 @@ c,40,30,,200
 d,200,200,200,
 ";
 
-fn round_trips() -> RoundTrips {
-    RoundTrips::parse(TABLE).expect("it is valid")
+fn round_trips() -> RoundTripTimes {
+    RoundTripTimes::parse(TABLE).expect("it is valid")
 }
 
 #[test]
 fn round_trip_table_parses_and_is_near_symmetric() {
-    let trips = RoundTrips::of_cloud();
+    let trips = RoundTripTimes::of_cloud_regions();
     assert_eq!(trips.places().len(), 12);
     assert_eq!(trips.between(trips.place("virginia").unwrap(), trips.place("dublin").unwrap()), 74.0);
     let unknown = trips.place("atlantis").unwrap_err();
@@ -39,7 +39,7 @@ fn invalid_table_is_refused_with_the_line() {
         ("from,a,b\n\na,0\nb,1,0", "line 3: there are 1 times for 2 places"),
         ("from,a\na,0\nb,0", "line 3: there are more lines than places"),
     ] {
-        let refused = RoundTrips::parse(table).unwrap_err();
+        let refused = RoundTripTimes::parse(table).unwrap_err();
         assert!(refused.contains(said), "{table:?}: {refused}");
     }
 }
@@ -50,8 +50,8 @@ fn write_latency_is_client_trip_plus_quorum_trip() {
     let members = vec![0, 1, 2];
     let deployment = Deployment { trips: &trips, members: members.clone(), leader: 0 };
     assert_eq!(deployment.majority_ms(), 11.0, "to b and back; both directions were measured");
-    assert_eq!(Operation::ALL.map(|operation| deployment.takes_ms(operation, 2)), [51.0, 51.0, 40.0, 0.0]);
-    assert_eq!(Operation::ALL.map(|operation| deployment.takes_ms(operation, 3)), [211.0, 211.0, 200.0, 200.0]);
+    assert_eq!(Operation::ALL.map(|operation| deployment.latency_ms(operation, 2)), [51.0, 51.0, 40.0, 0.0]);
+    assert_eq!(Operation::ALL.map(|operation| deployment.latency_ms(operation, 3)), [211.0, 211.0, 200.0, 200.0]);
     let four = Deployment { members: vec![0, 1, 2, 3], ..deployment.clone() };
     assert_eq!(four.majority_ms(), 40.0, "a majority of four is three");
     let alone = Deployment { members: vec![0], ..deployment };
@@ -67,7 +67,7 @@ fn latency_of_distant_members_matches_formula() {
     let simulated = simulate(&deployment, 1).unwrap_or_else(|failure| panic!("{failure}"));
     for (member, took) in deployment.members.iter().zip(simulated) {
         for (operation, took_ms) in Operation::ALL.into_iter().zip(took) {
-            let formula_ms = deployment.takes_ms(operation, *member);
+            let formula_ms = deployment.latency_ms(operation, *member);
             // Within a place, messages and syncs take less than a millisecond each.
             let is_close = (formula_ms..formula_ms + 4.0).contains(&took_ms);
             assert!(is_close, "{operation:?} in {member}: {took_ms} ms instead of {formula_ms}");
@@ -77,9 +77,9 @@ fn latency_of_distant_members_matches_formula() {
 
 #[test]
 fn group_messages_and_syncs_match_formula() {
-    let fleet = Fleet { hosts: 3, groups: 8, members: 3, busy: 8, writes_per_s: 2.0 };
+    let fleet = FleetWorkload { hosts: 3, groups: 8, members: 3, busy: 8, writes_per_s: 2.0 };
     let measured = measure(&fleet, 1).unwrap_or_else(|failure| panic!("{failure}"));
-    let idle = Fleet { busy: 0, ..fleet };
+    let idle = FleetWorkload { busy: 0, ..fleet };
     for (formula, simulated) in [
         (idle.messages_per_s(), measured.idle_messages_per_s),
         (fleet.messages_per_s(), measured.messages_per_s),

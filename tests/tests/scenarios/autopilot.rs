@@ -26,7 +26,7 @@ fn removed_running_server_is_not_readded() {
     run_script_on(&cluster_of(3, 1).add_nodes(true), |sim| {
         sim.expect("server 4 is a voter", |sim| voters(sim) == [1, 2, 3, 4])?;
         await_converged(sim)?;
-        sim.change_membership(1, raft_actor::Membership::of_voters([1, 2, 3]));
+        sim.change_membership(1, raft_actor::DesiredMembership::of_voters([1, 2, 3]));
         sim.expect("it is removed", |sim| voters(sim) == [1, 2, 3])?;
         sim.run_for(ms(20_000))?;
         sim.require(voters(sim) == [1, 2, 3], "an operator's removal lasts")

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use raft_actor::Membership;
+use raft_actor::DesiredMembership;
 use raft_actor::consensus::{NodeId, Settings};
 use raft_simulator::SimCluster;
 
@@ -20,7 +20,7 @@ fn snapshotting_cluster(founders: u64) -> SimCluster<Journal> {
 }
 
 fn has_caught_up(sim: &Script, node: u64, other: u64) -> bool {
-    sim.seen(node).map(|seen| seen.applied) >= sim.seen(other).map(|seen| seen.applied)
+    sim.observed_state(node).map(|seen| seen.applied) >= sim.observed_state(other).map(|seen| seen.applied)
 }
 
 /// The server never reads the damaged record, so it continues. Its next process finds the damage.
@@ -28,7 +28,7 @@ fn has_caught_up(sim: &Script, node: u64, other: u64) -> bool {
 fn bit_rot_is_found_at_restart_and_repaired() {
     run_led_by_1_on(&uncached_cluster(3), |sim| {
         write_long_lines(sim)?;
-        assert!(sim.rot_disk(3, 15), "a bit flips");
+        assert!(sim.corrupt_log_entry(3, 15), "a bit flips");
         write(sim, 1, "with 3")?;
         await_converged(sim)?;
         sim.require(sim.is_up(3) && sim.situations().damage_repaired == 0, "it has not noticed")?;
@@ -45,7 +45,7 @@ fn bit_rot_is_found_at_restart_and_repaired() {
 fn new_group_is_not_blamed_for_earlier_bit_rot() {
     run_led_by_1_on(&uncached_cluster(3).groups(2), |sim| {
         write_long_lines(sim)?;
-        assert!(sim.rot_disk(1, 15), "a bit flips");
+        assert!(sim.corrupt_log_entry(1, 15), "a bit flips");
         let group = sim.create_group(sim.ids());
         sim.select_group(group);
         sim.await_leader()?;
@@ -69,15 +69,16 @@ fn leader_with_unreadable_log_is_replaced() {
         restart(sim, 1);
         elect(sim, 1)?;
         let term = state_of(sim, 1).term;
-        assert!(sim.rot_disk(1, 15), "a bit flips");
+        assert!(sim.corrupt_log_entry(1, 15), "a bit flips");
         sim.heal_network();
         sim.expect("it stops", |sim| !sim.is_up(1))?;
         require_exit_reason(sim, 1, &["/data/wal/segment-"], "it says where")?;
         require_exit_reason(sim, 1, &["is damaged at byte"], "it names the damage")?;
         require_exit_reason(sim, 1, &["Start the node again: it gets back"], "it says what to do")?;
         sim.expect("another server leads", |sim| {
-            sim.leader()
-                .is_some_and(|leader| leader != 1.into() && sim.seen(leader).is_some_and(|seen| seen.term > term))
+            sim.leader().is_some_and(|leader| {
+                leader != 1.into() && sim.observed_state(leader).is_some_and(|seen| seen.term > term)
+            })
         })?;
         sim.expect("3 has all", |sim| has_caught_up(sim, 3, 2))?;
         sim.expect("1 is repaired", |sim| sim.situations().damage_repaired == 1)?;
@@ -99,9 +100,9 @@ fn sole_voter_with_damage_advises_backup() {
         restart(sim, 1);
         sim.await_leader()?;
         await_converged(sim)?;
-        assert!(sim.rot_disk(1, 15), "a bit flips");
+        assert!(sim.corrupt_log_entry(1, 15), "a bit flips");
         write(sim, 1, "which nobody has to read")?;
-        sim.change_membership(1, Membership::of_voters([1]).learners([2]).address(2, "sim:2"));
+        sim.change_membership(1, DesiredMembership::of_voters([1]).learners([2]).address(2, "sim:2"));
         sim.expect("it stops", |sim| sim.exit_reason(1).is_some())?;
         require_exit_reason(sim, 1, &["is damaged at byte"], "it names the damage")?;
         require_exit_reason(sim, 1, &["no other voter", "backup"], "it says what to do")?;
@@ -116,7 +117,7 @@ fn corrupt_needed_snapshot(sim: &mut Script) -> ScriptResult {
     sim.isolate(3);
     write_many(sim, 1, 35)?;
     sim.run_for(ms(500))?;
-    assert!(sim.rot_snapshot(1), "a bit flips");
+    assert!(sim.corrupt_snapshot(1), "a bit flips");
     Ok(())
 }
 
@@ -138,7 +139,7 @@ fn corrupt_snapshot_is_retaken_instead_of_sent() {
             sim.require(lines.len() == 35 + usize::from(writes_more), "3 has all lines")?;
             // The new snapshot has replaced the damaged one on the disk, so the server can start with it.
             restart(sim, 1);
-            sim.expect("it runs again", |sim| sim.seen(1).is_some() && sim.leader().is_some())?;
+            sim.expect("it runs again", |sim| sim.observed_state(1).is_some() && sim.leader().is_some())?;
             await_converged(sim)
         });
         assert_eq!((report.tally.rotten_snapshots, report.tally.snapshots_replaced), (1, 1));
@@ -170,7 +171,7 @@ fn corrupt_snapshot_is_refused_at_start_with_advice() {
         write_many(sim, 1, 15)?;
         await_converged(sim)?;
         sim.run_for(ms(500))?;
-        assert!(sim.rot_snapshot(3), "a bit flips");
+        assert!(sim.corrupt_snapshot(3), "a bit flips");
         write(sim, 1, "with 3")?;
         restart(sim, 3);
         sim.expect("it refuses", |sim| sim.is_lost(3))?;

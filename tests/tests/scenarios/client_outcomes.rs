@@ -5,7 +5,7 @@ use std::cell::Cell;
 use raft_actor::consensus::Role;
 use raft_actor::envelope::Body;
 use raft_actor::remote::Sequence;
-use raft_simulator::{Outcome, Ticket, Transit, Violation};
+use raft_simulator::{InterceptAction, Outcome, ScriptRequestId, Violation};
 
 use crate::support::*;
 
@@ -17,10 +17,10 @@ fn deposed_leader_acks_write_that_survived() {
         // Server 2 receives the entry. Its acknowledgement does not reach server 1.
         drop_acks_to(sim, 1);
         let ticket = begin_write(sim, 1, "of the first leader");
-        sim.expect("2 has it", |sim| sim.seen(2).is_some_and(|seen| seen.last == state_of(sim, 1).last))?;
+        sim.expect("2 has it", |sim| sim.observed_state(2).is_some_and(|seen| seen.last == state_of(sim, 1).last))?;
         sim.isolate(1);
         sim.intercept_nothing();
-        sim.expect("1 steps down", |sim| sim.seen(1).is_some_and(|seen| seen.role != Role::Leader))?;
+        sim.expect("1 steps down", |sim| sim.observed_state(1).is_some_and(|seen| seen.role != Role::Leader))?;
         sim.require(!sim.is_done(ticket), "its client has no answer yet")?;
         elect(sim, 2)?;
         sim.heal_network();
@@ -60,7 +60,7 @@ fn retry_of_unknown_write_can_apply_it_twice() {
     run_led_by_1(3, |sim| {
         drop_acks_to(sim, 1);
         let first = begin_write(sim, 1, "add one");
-        sim.expect("2 has it", |sim| sim.seen(2).is_some_and(|seen| seen.last == state_of(sim, 1).last))?;
+        sim.expect("2 has it", |sim| sim.observed_state(2).is_some_and(|seen| seen.last == state_of(sim, 1).last))?;
         sim.run_for(ms(5))?;
         sim.crash(1);
         sim.intercept_nothing();
@@ -75,10 +75,10 @@ fn retry_of_unknown_write_can_apply_it_twice() {
 #[test]
 fn duplicated_forward_is_applied_once() {
     run_led_by_1(3, |sim| {
-        intercept_if(sim, Transit::Copied, |sent| matches!(sent.body, Body::Forward(_)));
+        intercept_if(sim, InterceptAction::Copied, |sent| matches!(sent.body, Body::Forward(_)));
         write(sim, 2, "through 2")?;
         sim.require(sim.held().count() == 1, "it was forwarded once")?;
-        sim.let_go();
+        sim.send_held();
         sim.run_for(ms(100))?;
         await_converged(sim)?;
         require_lines(sim, 3, &["through 2"], "it is applied once")
@@ -95,7 +95,7 @@ fn forward_repeated_after_restart_is_applied_once() {
         sim.crash_in_silence(1);
         sim.start(1);
         elect(sim, 1)?;
-        sim.let_go();
+        sim.send_held();
         sim.run_for(ms(100))?;
         await_outcome(sim, ticket, Outcome::Unknown)?;
         require_lines(sim, 3, &["through 2"], "it is applied once")
@@ -112,7 +112,7 @@ fn restarted_leader_never_claims_not_appended() {
         sim.start(1);
         // Server 1 is connected to the others again, and no server campaigns yet.
         sim.run_for(ms(20))?;
-        sim.let_go();
+        sim.send_held();
         await_outcome(sim, ticket, Outcome::Unknown)?;
         // A new request cannot have been appended before, so it waits for the next leader.
         let fresh = begin_write(sim, 2, "later");
@@ -125,12 +125,12 @@ fn restarted_leader_never_claims_not_appended() {
 
 /// Makes server 2 forward a write to server 1, which applies it. The answer is lost, and the network holds a copy of
 /// the write.
-fn forward_write_without_reply(sim: &mut Script) -> Result<Ticket, Violation> {
+fn forward_write_without_reply(sim: &mut Script) -> Result<ScriptRequestId, Violation> {
     elect_and_converge(sim, 1)?;
     sim.intercept(|sent| match sent.body {
-        Body::Forward(_) => Transit::Copied,
-        Body::ForwardReply(_) => Transit::Lost,
-        _ => Transit::Arrives,
+        Body::Forward(_) => InterceptAction::Copied,
+        Body::ForwardReply(_) => InterceptAction::Lost,
+        _ => InterceptAction::Arrives,
     });
     let ticket = begin_write(sim, 2, "through 2");
     sim.run_for(ms(20))?;
@@ -145,7 +145,9 @@ fn forward_write_without_reply(sim: &mut Script) -> Result<Ticket, Violation> {
 #[test]
 fn forward_with_lost_reply_is_unknown() {
     run_led_by_1(3, |sim| {
-        intercept_if(sim, Transit::Lost, |sent| is_link(sent, 1, 2) && matches!(sent.body, Body::ForwardReply(_)));
+        intercept_if(sim, InterceptAction::Lost, |sent| {
+            is_link(sent, 1, 2) && matches!(sent.body, Body::ForwardReply(_))
+        });
         let ticket = begin_write(sim, 2, "through 2");
         await_outcome(sim, ticket, Outcome::Unknown)?;
         sim.intercept_nothing();
@@ -180,7 +182,11 @@ fn lost_reply_fails_no_retryable_request() {
             sim.intercept(move |sent| {
                 // The highest ids are those of commit notices and clock readings.
                 let is_answer = matches!(&sent.body, Body::ForwardReply(reply) if reply.id < u64::MAX - 2);
-                if is_answer && sent.to == 2.into() && !lost.replace(true) { Transit::Lost } else { Transit::Arrives }
+                if is_answer && sent.to == 2.into() && !lost.replace(true) {
+                    InterceptAction::Lost
+                } else {
+                    InterceptAction::Arrives
+                }
             });
         };
         lose_one_answer(sim);

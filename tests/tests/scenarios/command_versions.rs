@@ -28,7 +28,7 @@ fn replace_build(sim: &mut Script, id: u64, version: u32) -> ScriptResult {
     sim.crash(id);
     sim.install_version(id, version);
     sim.start(id);
-    sim.expect(&format!("n{id} runs again"), |sim| sim.seen(id).is_some())
+    sim.expect(&format!("n{id} runs again"), |sim| sim.observed_state(id).is_some())
 }
 
 /// The simulator's checker also verifies that all members see the same version at each command.

@@ -4,12 +4,12 @@ use std::collections::BTreeSet;
 use std::thread;
 use std::time::Duration;
 
-use raft_simulator::{Chance, Faults, Report, Request, SimCluster};
+use raft_simulator::{Faults, Report, Request, SimCluster, SimRng};
 use raft_tests::length::scaled;
 
 use crate::support::Journal;
 
-fn random_request(_: usize, chance: &mut Chance) -> Request<String, ()> {
+fn random_request(_: usize, chance: &mut SimRng) -> Request<String, ()> {
     match chance.between(0..=3) {
         0 => Request::Read(()),
         line => Request::Write(line.to_string()),
@@ -17,7 +17,7 @@ fn random_request(_: usize, chance: &mut Chance) -> Request<String, ()> {
 }
 
 fn run(seed: u64) -> Report {
-    let cluster = SimCluster::<Journal>::of(3).faults(Faults::all()).lasting(Duration::from_secs(5));
+    let cluster = SimCluster::<Journal>::of(3).faults(Faults::all()).fault_duration(Duration::from_secs(5));
     cluster.run(seed, random_request).unwrap_or_else(|failure| panic!("{failure}"))
 }
 

@@ -43,7 +43,7 @@ fn recovery_waits_for_stalled_sync() {
         sim.slow_disk(3, Duration::from_secs(20));
         begin_write(sim, 1, "which 3 is busy with");
         sim.run_for(ms(50))?;
-        sim.quiet_clients();
+        sim.stop_new_requests();
         sim.recover(Duration::from_secs(30))
     });
 }
@@ -57,7 +57,7 @@ fn recovery_waits_for_server_shutting_down() {
         begin_write(sim, 1, "which 2 is busy with");
         sim.run_for(ms(20))?;
         sim.shut_down(2);
-        sim.quiet_clients();
+        sim.stop_new_requests();
         sim.recover(Duration::from_secs(30))
     });
 }
@@ -74,7 +74,7 @@ fn disk_full_mid_record_loses_only_that_record() {
         sim.fill_disk(1, 700);
         let ticket = begin_write(sim, 1, &"too much".repeat(200));
         await_outcome(sim, ticket, Outcome::Unknown)?;
-        sim.require(sim.happened_to_disk(1).full_writes >= 1, "its record was cut short")?;
+        sim.require(sim.disk_fault_counts(1).full_writes >= 1, "its record was cut short")?;
         let words = sim.exit_reason(1).unwrap_or_default().to_owned();
         sim.require(
             words.contains("no storage space") || words.contains("full"),
@@ -95,10 +95,10 @@ fn disk_full_mid_record_loses_only_that_record() {
 #[test]
 fn cluster_on_full_disks_reads_elects_and_recovers() {
     run_script(3, |sim| {
-        (1..=3).for_each(|node| sim.size_disk(node, Some(4 << 20)));
+        (1..=3).for_each(|node| sim.set_disk_size(node, Some(4 << 20)));
         elect_and_converge(sim, 1)?;
         write(sim, 1, "before")?;
-        (1..=3).for_each(|node| sim.size_disk(node, Some(0)));
+        (1..=3).for_each(|node| sim.set_disk_size(node, Some(0)));
         sim.run_for(Duration::from_secs(2))?;
         for node in 1..=3 {
             let ticket = begin_write(sim, node, "too much");
@@ -109,7 +109,7 @@ fn cluster_on_full_disks_reads_elects_and_recovers() {
         sim.start(1);
         require_lines(sim, 1, &["before"], "a server that restarted on a full disk serves reads")?;
 
-        (1..=3).for_each(|node| sim.size_disk(node, Some(4 << 20)));
+        (1..=3).for_each(|node| sim.set_disk_size(node, Some(4 << 20)));
         sim.run_for(Duration::from_secs(2))?;
         write(sim, 2, "after")?;
         require_lines(sim, 1, &["before", "after"], "the log goes on")
@@ -120,16 +120,16 @@ fn cluster_on_full_disks_reads_elects_and_recovers() {
 #[test]
 fn leader_on_full_disk_hands_over_and_no_write_fails() {
     run_script(3, |sim| {
-        sim.size_disk(1, Some(4 << 20));
+        sim.set_disk_size(1, Some(4 << 20));
         elect_and_converge(sim, 1)?;
-        sim.size_disk(1, Some(0));
+        sim.set_disk_size(1, Some(0));
         for number in 0..100 {
             write(sim, 1, &format!("line {number} {}", "long ".repeat(1_000)))?;
         }
         sim.require(sim.leader().is_some_and(|leader| leader != 1.into()), "another server leads")?;
         let behind = sim.status(1).expect("it runs").last_log_index;
         sim.require(behind < sim.status(2).expect("it runs").last_log_index, "1 stores no commands")?;
-        sim.size_disk(1, Some(4 << 20));
+        sim.set_disk_size(1, Some(4 << 20));
         await_converged(sim)
     });
 }
@@ -157,7 +157,7 @@ fn torn_tail_is_cut_and_server_continues() {
             )?;
             write(sim, 1, &format!("after {round}"))?;
         }
-        sim.require(sim.happened_to_disk(1).lost_sectors > 0, "sectors were lost")
+        sim.require(sim.disk_fault_counts(1).lost_sectors > 0, "sectors were lost")
     });
 }
 

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use raft_actor::consensus::{AppendOutcome, LogIndex};
-use raft_simulator::{Keep, Outcome, Transit};
+use raft_simulator::{InterceptAction, Keep, Outcome};
 
 use crate::support::*;
 
@@ -44,7 +44,7 @@ fn follower_acks_survive_power_loss() {
         let before = state_of(sim, 2).last;
         sim.slow_disk(2, ms(150));
         let ticket = begin_write(sim, 1, "on two disks");
-        sim.expect("2 has it", |sim| sim.seen(2).is_some_and(|seen| seen.last > before))?;
+        sim.expect("2 has it", |sim| sim.observed_state(2).is_some_and(|seen| seen.last > before))?;
         sim.require(last_durable_index(sim, 2) == before, "it is not on its disk")?;
         sim.run_for(ms(100))?;
         sim.require(!sim.is_done(ticket), "it is not acknowledged during the sync of 2")?;
@@ -79,17 +79,17 @@ fn sync_of_overwritten_entries_confirms_no_others() {
         // the second sync, the entries arrive that replace the first leader's entry.
         sim.heal_network();
         sim.intercept(|sent| match as_append(sent) {
-            Some(_) if is_link(sent, 2, 1) => Transit::Held,
-            Some(_) if is_link(sent, 1, 2) || is_link(sent, 1, 3) => Transit::Lost,
-            _ => Transit::Arrives,
+            Some(_) if is_link(sent, 2, 1) => InterceptAction::Held,
+            Some(_) if is_link(sent, 1, 2) || is_link(sent, 1, 3) => InterceptAction::Lost,
+            _ => InterceptAction::Arrives,
         });
         elect(sim, 2)?;
         let term = state_of(sim, 2).term;
-        sim.expect("1 knows the term", |sim| sim.seen(1).is_some_and(|seen| seen.term == term))?;
+        sim.expect("1 knows the term", |sim| sim.observed_state(1).is_some_and(|seen| seen.term == term))?;
         sim.expect("the second sync is in progress", |sim| last_durable_index(sim, 1) == line)?;
         sim.require(durable_terms(sim, 1).last() < Some(&term.get()), "the first sync has written the line")?;
-        intercept_if(sim, Transit::Copied, |sent| is_link(sent, 1, 2) && as_append_reply(sent).is_some());
-        sim.let_go();
+        intercept_if(sim, InterceptAction::Copied, |sent| is_link(sent, 1, 2) && as_append_reply(sent).is_some());
+        sim.send_held();
 
         let acknowledges = |sim: &Script| {
             sim.held().filter_map(as_append_reply).any(|reply| {
@@ -133,7 +133,7 @@ fn failed_sync_stops_server_without_ack() {
         sim.fail_next_sync(1);
         let ticket = begin_write(sim, 1, "not on the disk");
         await_outcome(sim, ticket, Outcome::Unknown)?;
-        sim.require(sim.happened_to_disk(1).failed_syncs == 1, "the sync failed")?;
+        sim.require(sim.disk_fault_counts(1).failed_syncs == 1, "the sync failed")?;
         sim.expect("the server stops", |sim| sim.exit_reason(1).is_some())?;
 
         // The server is started again. Everything that reads return from now on must be durable.
@@ -159,7 +159,7 @@ fn leader_with_failed_sync_is_replaced_without_loss() {
         sim.require(!matches!(sim.outcome(ticket), Some(Outcome::Failed)), "it is not reported as failed")?;
         sim.await_leader()?;
         write(sim, 2, "after")?;
-        sim.expect("1 is back", |sim| sim.is_up(1) && sim.seen(1).is_some())?;
+        sim.expect("1 is back", |sim| sim.is_up(1) && sim.observed_state(1).is_some())?;
         await_converged(sim)?;
         let lines = read(sim, 1)?;
         sim.require(lines.first().is_some_and(|line| line == "before"), "nothing acknowledged is lost")?;

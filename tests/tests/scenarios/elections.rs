@@ -1,7 +1,7 @@
 //! Votes and candidates.
 
 use raft_actor::consensus::{NodeId, Role};
-use raft_simulator::{Keep, Transit};
+use raft_simulator::{InterceptAction, Keep};
 
 use crate::support::*;
 
@@ -13,21 +13,22 @@ fn vote_survives_power_loss_and_is_given_once() {
         sim.crash(1);
         // Neither candidate receives messages from the other.
         cut_both_directions(sim, 2, 3);
-        intercept_if(sim, Transit::Held, is_vote_request);
+        intercept_if(sim, InterceptAction::Held, is_vote_request);
         campaign(sim, 2)?;
         campaign(sim, 3)?;
         let term = state_of(sim, 2).term;
-        let campaigns = |id: u64| sim.seen(id).is_some_and(|seen| (seen.role, seen.term) == (Role::Candidate, term));
+        let campaigns =
+            |id: u64| sim.observed_state(id).is_some_and(|seen| (seen.role, seen.term) == (Role::Candidate, term));
         sim.require(campaigns(2) && campaigns(3), "both campaign in the same term")?;
         sim.expect("both ask 4", |sim| [2, 3].into_iter().all(|id| sim.held().any(|held| is_link(held, id, 4))))?;
 
         sim.intercept(|sent| match as_vote(sent) {
-            Some(_) => Transit::Copied,
-            None if is_vote_request(sent) => Transit::Held,
-            None => Transit::Arrives,
+            Some(_) => InterceptAction::Copied,
+            None if is_vote_request(sent) => InterceptAction::Held,
+            None => InterceptAction::Arrives,
         });
         sim.slow_disk(4, ms(50));
-        sim.let_go_if(|held| is_link(held, 2, 4));
+        sim.send_held_if(|held| is_link(held, 2, 4));
         sim.expect("4 votes for 2", |sim| sim.held().any(|sent| as_vote(sent).is_some()))?;
         let hard_state = sim.durable(4).expect("the log is intact").state(1.into()).hard_state();
         sim.require((hard_state.term, hard_state.vote) == (term, Some(2.into())), "by then that is on its disk")?;
@@ -35,8 +36,8 @@ fn vote_survives_power_loss_and_is_given_once() {
         sim.crash_machine_keeping(4, Keep::Nothing);
         sim.heal_disk(4);
         sim.start(4);
-        sim.expect("4 is back", |sim| sim.seen(4).is_some())?;
-        sim.let_go_if(|held| is_link(held, 3, 4));
+        sim.expect("4 is back", |sim| sim.observed_state(4).is_some())?;
+        sim.send_held_if(|held| is_link(held, 3, 4));
         sim.run_for(ms(100))?;
         sim.require(!sim.held().any(|sent| is_link(sent, 4, 3) && as_vote(sent).is_some()), "4 does not vote for 3")?;
         sim.require(!sim.held().any(|held| is_link(held, 3, 4)), "although it was asked")?;
@@ -83,9 +84,9 @@ fn better_log_is_elected_despite_lowest_term() {
         sim.crash(1);
         sim.heal_network();
         // Servers 2 and 3 campaign without success in term after term.
-        intercept_if(sim, Transit::Lost, |sent| as_vote(sent).is_some());
+        intercept_if(sim, InterceptAction::Lost, |sent| as_vote(sent).is_some());
         let term = state_of(sim, 2).term;
-        sim.expect("terms grow", |sim| sim.seen(2).is_some_and(|seen| seen.term.get() > term.get() + 3))?;
+        sim.expect("terms grow", |sim| sim.observed_state(2).is_some_and(|seen| seen.term.get() > term.get() + 3))?;
         sim.crash(3);
         sim.intercept_nothing();
         sim.start(1);
@@ -159,13 +160,13 @@ fn simultaneous_candidates_yield_one_leader() {
     run_led_by_1(3, |sim| {
         sim.crash(1);
         // Neither candidate receives the other's request before both have sent theirs, so each votes for itself.
-        intercept_if(sim, Transit::Held, |sent| is_link(sent, 2, 3) || is_link(sent, 3, 2));
+        intercept_if(sim, InterceptAction::Held, |sent| is_link(sent, 2, 3) || is_link(sent, 3, 2));
         sim.run_for(TIMEOUT + ms(1))?;
         sim.jump_clock(2, TIMEOUT * 2);
         sim.jump_clock(3, TIMEOUT * 2);
         sim.expect("both ask", |sim| sim.held().count() == 2)?;
         sim.intercept_nothing();
-        sim.let_go();
+        sim.send_held();
         let leader = sim.await_leader()?;
         await_converged(sim)?;
         let roles: Vec<Role> = sim.running().iter().filter(|seen| seen.node != leader).map(|seen| seen.role).collect();

@@ -54,8 +54,8 @@ type Script = Sim<TextMachine>;
 /// Runs a script on servers whose disks have these sizes, in segments. It begins when each group has a leader.
 fn run_on_disks(segments: &[u64], groups: u64, script: impl FnOnce(&mut Script) -> ScriptResult + Send) -> Report {
     let cluster = SimCluster::<TextMachine>::of(segments.len() as u64).groups(groups).settings(settings());
-    let played = cluster.direct(7, |sim| {
-        (1..).zip(segments).for_each(|(node, count): (u64, _)| sim.size_disk(node, Some(count * SEGMENT)));
+    let played = cluster.run_script(7, |sim| {
+        (1..).zip(segments).for_each(|(node, count): (u64, _)| sim.set_disk_size(node, Some(count * SEGMENT)));
         sim.run_for(Duration::from_secs(3))?;
         script(sim)
     });
@@ -137,7 +137,7 @@ fn externally_filled_disk_is_freed_by_snapshot() {
             overwrite(sim, 300)?;
             for node in 1..=3 {
                 let used = sim.durable(node).expect("the log is intact").disk().bytes();
-                sim.size_disk(node, Some(used));
+                sim.set_disk_size(node, Some(used));
                 if restarts {
                     restart(sim, node);
                 }
@@ -157,7 +157,7 @@ fn state_that_has_outgrown_its_disks_can_be_deleted() {
             while try_write(sim, 1, Edit::Add(kilobyte_text()))? {}
             sim.run_for(Duration::from_secs(3))?;
         }
-        let failed_writes = |sim: &Script| (1..=3).map(|node| sim.happened_to_disk(node).full_writes).sum::<u64>();
+        let failed_writes = |sim: &Script| (1..=3).map(|node| sim.disk_fault_counts(node).full_writes).sum::<u64>();
         sim.require(failed_writes(sim) == 0, "no snapshot has taken the last free space")?;
         let is_added = try_write(sim, 1, Edit::Add(kilobyte_text()))?;
         sim.require(!is_added && (1..=3).all(|node| has_space(sim, node, DiskSpace::Low)), "no snapshot helps")?;
@@ -174,7 +174,7 @@ fn state_that_has_outgrown_its_disks_can_be_deleted() {
 fn full_follower_disks_block_writes_but_not_reads() {
     run_on_disks(&[1_000, 1_000, 1_000], 1, |sim| {
         let leader = sim.await_leader()?.get();
-        (1..=3).filter(|node| *node != leader).for_each(|node| sim.size_disk(node, Some(0)));
+        (1..=3).filter(|node| *node != leader).for_each(|node| sim.set_disk_size(node, Some(0)));
         let mut written = 0;
         while try_write(sim, leader, Edit::Add(kilobyte_text()))? {
             written += 1_000;

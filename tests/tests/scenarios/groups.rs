@@ -4,7 +4,7 @@ use std::cell::Cell;
 use std::rc::Rc;
 
 use raft_actor::consensus::{GroupId, NodeId};
-use raft_simulator::{SimCluster, Transit};
+use raft_simulator::{InterceptAction, SimCluster};
 
 use crate::support::*;
 
@@ -27,7 +27,7 @@ fn run_with_two_groups(script: impl FnOnce(&mut Script) -> ScriptResult + Send) 
 fn leader_and_other(sim: &mut Script) -> Result<(u64, NodeId), raft_simulator::Violation> {
     let leader = sim.await_leader()?;
     let other = sim.ids().into_iter().find(|id| *id != leader).expect("there are three");
-    sim.expect("both run", |sim| sim.seen(other).is_some())?;
+    sim.expect("both run", |sim| sim.observed_state(other).is_some())?;
     Ok((leader.get(), other))
 }
 
@@ -37,7 +37,7 @@ fn send_failure_in_one_group_wakes_no_other() {
     run_with_two_groups(|sim| {
         sim.select_group(SECOND);
         let (leader, other) = leader_and_other(sim)?;
-        intercept_if(sim, Transit::Lost, move |envelope| envelope.group == SECOND && envelope.to == other);
+        intercept_if(sim, InterceptAction::Lost, move |envelope| envelope.group == SECOND && envelope.to == other);
         for line in 1..=20 {
             write(sim, leader, &line.to_string())?;
         }
@@ -51,7 +51,7 @@ fn send_failure_in_one_group_wakes_no_other() {
             seen.set((first + u32::from(envelope.group == FIRST), second + u32::from(is_to_other)));
             // The follower gets heartbeats, but none of the data that it needs.
             let has_nothing = as_append(envelope).is_some_and(|append| append.entries.is_empty());
-            if is_to_other && !has_nothing { Transit::Lost } else { Transit::Arrives }
+            if is_to_other && !has_nothing { InterceptAction::Lost } else { InterceptAction::Arrives }
         });
         sim.run_for(ms(2_000))?;
         spoken.set((0, 0));
@@ -67,20 +67,20 @@ fn late_messages_and_restart_revive_no_group() {
     run_with_two_groups(|sim| {
         sim.select_group(SECOND);
         let (leader, other) = leader_and_other(sim)?;
-        intercept_if(sim, Transit::Copied, |envelope| envelope.group == SECOND);
+        intercept_if(sim, InterceptAction::Copied, |envelope| envelope.group == SECOND);
         write(sim, leader, "before")?;
         sim.intercept_nothing();
         sim.destroy_group(other);
         sim.expect("it is destroyed", |sim| sim.is_destroyed(other))?;
-        sim.let_go();
+        sim.send_held();
         sim.run_for(ms(1_000))?;
         sim.crash(other);
         sim.start(other);
         sim.run_for(ms(5_000))?;
-        sim.require(sim.seen(other).is_none(), "it does not run there")?;
+        sim.require(sim.observed_state(other).is_none(), "it does not run there")?;
         write(sim, leader, "after")?;
         sim.select_group(FIRST);
-        sim.require(sim.seen(other).is_some(), "the other group runs there")
+        sim.require(sim.observed_state(other).is_some(), "the other group runs there")
     });
 }
 
@@ -89,13 +89,16 @@ fn group_created_at_run_time_affects_no_other() {
     run_with_two_groups(|sim| {
         let leader = sim.await_leader()?.get();
         write(sim, leader, "before")?;
-        let before = sim.seen(leader).map(|seen| seen.last);
+        let before = sim.observed_state(leader).map(|seen| seen.last);
         let new = sim.create_group(sim.ids());
         sim.select_group(new);
         let its_leader = sim.await_leader()?.get();
         write(sim, its_leader, "in the new one")?;
         sim.select_group(FIRST);
-        sim.require(sim.seen(leader).map(|seen| seen.last) == before, "the log of the first group is unchanged")
+        sim.require(
+            sim.observed_state(leader).map(|seen| seen.last) == before,
+            "the log of the first group is unchanged",
+        )
     });
 }
 
@@ -108,6 +111,6 @@ fn quiescent_group_fails_over_on_live_host() {
         let is_replaced = sim.run_until(ms(5_000), |sim| sim.leader().is_some_and(|new| new != leader))?;
         sim.require(is_replaced, "another server leads long before quiescence ends by itself")?;
         sim.open_group(leader);
-        sim.expect("it follows", |sim| sim.seen(leader).is_some())
+        sim.expect("it follows", |sim| sim.observed_state(leader).is_some())
     });
 }

@@ -39,7 +39,7 @@ fn closed_connection_between_two_deposes_no_leader() {
     run_led_by_1(3, |sim| {
         let term = state_of(sim, 1).term;
         for line in 0..20 {
-            sim.hang_up(1, 2);
+            sim.close_connections(1, 2);
             sim.run_for(ms(17 * line % 100))?;
             write(sim, 2, &format!("line {line}"))?;
         }

@@ -2,7 +2,7 @@
 
 use raft_actor::consensus::{Message, Role};
 use raft_actor::envelope::{Body, Envelope};
-use raft_simulator::{SimCluster, Ticket, Transit, Violation};
+use raft_simulator::{InterceptAction, ScriptRequestId, SimCluster, Violation};
 
 use crate::support::*;
 
@@ -19,7 +19,7 @@ fn await_stable_leader(sim: &mut Script) -> Result<u64, Violation> {
     Ok(leader)
 }
 
-fn read_lease(sim: &mut Script, node: u64) -> Ticket {
+fn read_lease(sim: &mut Script, node: u64) -> ScriptRequestId {
     sim.read_lease(node, ()).expect("it runs")
 }
 
@@ -75,7 +75,7 @@ fn paused_leader_does_not_use_expired_lease() {
         sim.resume(leader);
         tickets.push(read_lease(sim, leader));
         sim.expect("all requests end", |sim| tickets.iter().all(|ticket| sim.is_done(*ticket)))?;
-        let is_fresh = |ticket: &Ticket| read_result(sim, *ticket).is_none_or(|lines| lines == ["old", "new"]);
+        let is_fresh = |ticket: &ScriptRequestId| read_result(sim, *ticket).is_none_or(|lines| lines == ["old", "new"]);
         sim.require(tickets[1..].iter().all(is_fresh), "no answer is older than the read")
     });
 }
@@ -126,7 +126,7 @@ fn restarted_server_does_not_break_lease() {
         sim.run_for(TIMEOUT)?;
         let is_answered = is_answered_at_once(sim, leader)?;
         sim.require(is_answered, "a server that is no longer restarted counts again")?;
-        sim.require(sim.seen(leader).is_some_and(|seen| seen.term == term), "there was no election")
+        sim.require(sim.observed_state(leader).is_some_and(|seen| seen.term == term), "there was no election")
     });
 }
 
@@ -141,16 +141,16 @@ fn late_timeout_now_does_not_break_lease() {
     run_script_on(&lease_cluster(), |sim| {
         let leader = await_stable_leader(sim)?;
         let [target, _] = followers_of(leader);
-        intercept_if(sim, Transit::Held, is_timeout_now);
+        intercept_if(sim, InterceptAction::Held, is_timeout_now);
         assert!(sim.transfer_leadership(leader, Some(target.into())), "it runs");
         sim.run_for(TIMEOUT + ms(50))?;
         sim.require(sim.leader() == Some(leader.into()), "the transfer has failed")?;
         write(sim, leader, "the leader accepts commands again")?;
         // From here on, the leader receives no messages, so it does not notice the election of another server.
-        intercept_if(sim, Transit::Lost, move |sent| {
+        intercept_if(sim, InterceptAction::Lost, move |sent| {
             is_link(sent, target, leader) || is_link(sent, followers_of(leader)[1], leader)
         });
-        sim.let_go();
+        sim.send_held();
         sim.expect("the target leads", |sim| has_role(sim, target, Role::Leader))?;
         sim.require(has_role(sim, leader, Role::Leader), "the old leader still believes that it leads")?;
         let is_answered = is_answered_at_once(sim, leader)?;
@@ -180,7 +180,7 @@ fn excess_clock_drift_breaks_lease_and_is_caught() {
     };
     // The number of pre-vote rounds that server 2 needs is random. In some runs, the lease has expired by then, so try
     // several seeds.
-    let failure = (7..40).find_map(|seed| lease_cluster().direct(seed, script).err());
+    let failure = (7..40).find_map(|seed| lease_cluster().run_script(seed, script).err());
     let failure = failure.expect("n2 is elected while n1 has a lease");
     assert_eq!(failure.violation.invariant, "words_are_kept");
 }
@@ -188,7 +188,7 @@ fn excess_clock_drift_breaks_lease_and_is_caught() {
 /// Lease reads are switched on while clients read. From then on, a leader that is cut off answers by its lease.
 #[test]
 fn lease_reads_can_be_enabled_at_run_time() {
-    use raft_actor::{LeaseChange, LeaseReads, Membership};
+    use raft_actor::{DesiredMembership, LeaseReadSettings, LeaseReadsChange};
     run_script(3, |sim| {
         elect(sim, 1)?;
         await_converged(sim)?;
@@ -201,13 +201,16 @@ fn lease_reads_can_be_enabled_at_run_time() {
         };
         let has_to_ask = asks(sim)?;
         sim.require(has_to_ask, "lease reads are off")?;
-        let lease_reads = LeaseReads { election_timeout_ms_min: 300, drift_percent_max: 10 };
-        let on = Membership::of_voters([1, 2, 3]).lease_reads(LeaseChange::On(lease_reads));
+        let lease_reads = LeaseReadSettings { election_timeout_ms_min: 300, drift_percent_max: 10 };
+        let on = DesiredMembership::of_voters([1, 2, 3]).lease_reads(LeaseReadsChange::On(lease_reads));
         assert!(sim.change_membership(2, on), "it runs");
         sim.run_for(ms(200))?;
         let has_to_ask = asks(sim)?;
         sim.require(!has_to_ask, "it answers by its lease")?;
-        assert!(sim.change_membership(3, Membership::of_voters([1, 2, 3]).lease_reads(LeaseChange::Off)), "it runs");
+        assert!(
+            sim.change_membership(3, DesiredMembership::of_voters([1, 2, 3]).lease_reads(LeaseReadsChange::Off)),
+            "it runs"
+        );
         sim.run_for(ms(200))?;
         let has_to_ask = asks(sim)?;
         sim.require(has_to_ask, "it contacts the others again")

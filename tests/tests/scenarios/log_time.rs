@@ -40,7 +40,7 @@ fn log_time(sim: &mut Sim<LogTimeMachine>) -> Result<Duration, Violation> {
 fn assert_log_time_loss(nodes: u64, loss_max: Duration, script: fn(&mut Sim<LogTimeMachine>) -> ScriptResult) {
     for rest_after_ms in [0, 100] {
         let cluster = SimCluster::<LogTimeMachine>::of(nodes).settings(Settings { rest_after_ms, ..settings() });
-        let played = cluster.direct(7, |sim| {
+        let played = cluster.run_script(7, |sim| {
             let (first, began) = (log_time(sim)?, sim.now());
             sim.run_for(ms(170_000))?;
             script(sim)?;

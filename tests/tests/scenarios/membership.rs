@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use raft_actor::consensus::Role;
 use raft_actor::envelope::Body;
-use raft_simulator::Transit;
+use raft_simulator::InterceptAction;
 
 use crate::support::*;
 
@@ -26,7 +26,7 @@ fn new_leader_commits_own_entry_before_any_change() {
         sim.crash(1);
         sim.heal_network();
         // The second leader is told to remove server 1 before any entry of its own term is committed.
-        intercept_if(sim, Transit::Held, move |sent| carries_entry(sent, |at| at.term > first_term));
+        intercept_if(sim, InterceptAction::Held, move |sent| carries_entry(sent, |at| at.term > first_term));
         elect(sim, 2)?;
         let log = state_of(sim, 2).last;
         sim.change_membership(2, of_voters(&[2, 3, 4]));
@@ -35,7 +35,7 @@ fn new_leader_commits_own_entry_before_any_change() {
         sim.require(state_of(sim, 2).last == log, "nothing is appended")?;
         sim.require(voters_at(sim, 2) == [1, 2, 3, 4], "the previous membership is in force")?;
         sim.intercept_nothing();
-        sim.let_go();
+        sim.send_held();
         sim.expect("the change continues as soon as its no-op is committed", |sim| voters_at(sim, 2) == [2, 3, 4])?;
         write(sim, 3, "in the new membership")
     });
@@ -50,9 +50,11 @@ fn configuration_takes_effect_on_append() {
         await_converged(sim)?;
         // Server 2 catches up as a learner, and does not receive the configuration that makes it a voter.
         sim.change_membership(1, of_voters(&[1]).learners([2]));
-        sim.expect("2 learns", |sim| sim.seen(2).is_some_and(|seen| seen.applied == state_of(sim, 1).applied))?;
+        sim.expect("2 learns", |sim| {
+            sim.observed_state(2).is_some_and(|seen| seen.applied == state_of(sim, 1).applied)
+        })?;
         let joint = state_of(sim, 1).last.next();
-        intercept_if(sim, Transit::Lost, move |sent| carries_entry(sent, |at| at.index > joint));
+        intercept_if(sim, InterceptAction::Lost, move |sent| carries_entry(sent, |at| at.index > joint));
         sim.change_membership(1, of_voters(&[1, 2]));
         sim.expect("1 has it in its log", |sim| voters_at(sim, 1) == [1, 2])?;
         let ticket = begin_write(sim, 1, "by both or not at all");
@@ -104,7 +106,7 @@ fn unaware_removed_server_causes_no_election() {
             sim.require(sim.leader() == Some(1.into()), "1 still leads")?;
         }
         sim.require(
-            [1, 2, 3].into_iter().all(|id| sim.seen(id).is_some_and(|seen| seen.term == term)),
+            [1, 2, 3].into_iter().all(|id| sim.observed_state(id).is_some_and(|seen| seen.term == term)),
             "the term stays the same",
         )
     });
@@ -116,13 +118,13 @@ fn server_believing_itself_learner_still_votes() {
     run_led_by_1_on(&cluster_of(3, 1), |sim| {
         sim.change_membership(1, of_voters(&[1, 2, 3]).learners([4]));
         sim.expect("4 learns", |sim| {
-            sim.seen(4).is_some_and(|seen| seen.role == Role::Learner && seen.last.get() >= 3)
+            sim.observed_state(4).is_some_and(|seen| seen.role == Role::Learner && seen.last.get() >= 3)
         })?;
         await_converged(sim)?;
         // Let the learner's acknowledgement reach the leader, so that the promotion takes no further entry.
         sim.run_for(ms(100))?;
         let learned = state_of(sim, 4).last;
-        intercept_if(sim, Transit::Lost, move |sent| {
+        intercept_if(sim, InterceptAction::Lost, move |sent| {
             sent.to == 4.into() && carries_entry(sent, |at| at.index > learned)
         });
         sim.change_membership(1, of_voters(&[1, 2, 3, 4]));
@@ -133,9 +135,9 @@ fn server_believing_itself_learner_still_votes() {
         // A majority needs three of the four voters.
         sim.crash(1);
         sim.intercept(move |sent| match as_append(sent) {
-            Some(message) if sent.to == 4.into() && !message.entries.is_empty() => Transit::Held,
-            _ if as_vote(sent).is_some() && sent.from == 4.into() => Transit::Copied,
-            _ => Transit::Arrives,
+            Some(message) if sent.to == 4.into() && !message.entries.is_empty() => InterceptAction::Held,
+            _ if as_vote(sent).is_some() && sent.from == 4.into() => InterceptAction::Copied,
+            _ => InterceptAction::Arrives,
         });
         let leader = sim.await_leader()?;
         sim.require(sim.held().any(|sent| as_vote(sent).is_some() && sent.to == leader), "it voted for the leader")?;
@@ -159,7 +161,7 @@ fn majority_never_depends_on_lagging_joiner() {
         write(sim, 1, "by 1 and 2")?;
         sim.heal_network();
         sim.expect("4 gets its vote when it has caught up", |sim| voters_at(sim, 1) == [1, 2, 3, 4])?;
-        sim.require(sim.seen(4).is_some_and(|seen| seen.last >= state_of(sim, 2).commit.prev()), "it has")?;
+        sim.require(sim.observed_state(4).is_some_and(|seen| seen.last >= state_of(sim, 2).commit.prev()), "it has")?;
         require_lines(sim, 4, &["before", "by 1 and 2"], "4 serves")
     });
 }
@@ -185,7 +187,7 @@ fn competing_membership_changes_converge_on_one() {
         sim.require([2, 3, 5].into_iter().all(|id| voters_at(sim, id) == [2, 3, 5]), "it stays in force")?;
         sim.require(sim.leader().is_some_and(|leader| [2, 3, 5].contains(&leader.get())), "one of its voters leads")?;
         let from_first = |sent: &raft_actor::envelope::Envelope| is_link(sent, 1, 4) && as_append(sent).is_some();
-        intercept_if(sim, Transit::Copied, move |sent| from_first(sent));
+        intercept_if(sim, InterceptAction::Copied, move |sent| from_first(sent));
         sim.run_for(TIMEOUT * 10)?;
         sim.require(sim.held().next().is_none(), "1 has no followers")?;
         write(sim, 3, "still in the second")
@@ -194,7 +196,7 @@ fn competing_membership_changes_converge_on_one() {
 
 fn await_converged_on(sim: &mut Script, ids: &[u64]) -> ScriptResult {
     sim.expect("they have applied the whole log", |sim| {
-        let seen: Vec<_> = ids.iter().filter_map(|id| sim.seen(*id)).collect();
+        let seen: Vec<_> = ids.iter().filter_map(|id| sim.observed_state(*id)).collect();
         seen.len() == ids.len()
             && seen
                 .iter()
@@ -257,7 +259,7 @@ fn joiner_wiped_before_being_added_may_lead() {
         await_converged(sim)?;
         sim.transfer_leadership(1, Some(4.into()));
         sim.expect("4 leads", |sim| sim.leader() == Some(4.into()))?;
-        sim.quiet_clients();
+        sim.stop_new_requests();
         sim.recover(Duration::from_secs(30))
     });
 }
@@ -267,7 +269,7 @@ fn joiner_wiped_before_being_added_may_lead() {
 #[test]
 fn change_repeated_after_restart_is_made_once() {
     run_led_by_1_on(&cluster_of(3, 1), |sim| {
-        intercept_if(sim, Transit::Copied, |sent| matches!(sent.body, Body::Forward(_)));
+        intercept_if(sim, InterceptAction::Copied, |sent| matches!(sent.body, Body::Forward(_)));
         sim.change_membership(2, of_voters(&[1, 2, 3]).learners([4]));
         sim.expect("4 is a learner", |sim| has_learners(sim, 1, &[4]))?;
         sim.require(sim.held().count() == 1, "the change was forwarded once")?;
@@ -280,7 +282,7 @@ fn change_repeated_after_restart_is_made_once() {
         sim.start(1);
         elect(sim, 1)?;
         await_converged(sim)?;
-        sim.let_go();
+        sim.send_held();
         sim.run_for(ms(500))?;
         sim.require(has_learners(sim, 1, &[]), "4 is not added again")
     });

@@ -1,7 +1,7 @@
 //! Links that lose all messages, and servers of other clusters.
 
 use raft_actor::transport::Refusal;
-use raft_simulator::Transit;
+use raft_simulator::InterceptAction;
 
 use crate::support::*;
 
@@ -19,7 +19,10 @@ fn black_holed_link_does_not_delay_others() {
             sim.require(is_applied(sim, ticket), "the write takes only the round trip to 2")?;
             sim.run_for(ms(100))?;
         }
-        sim.require([1, 2].into_iter().all(|id| sim.seen(id).is_some_and(|seen| seen.term == term)), "no election")?;
+        sim.require(
+            [1, 2].into_iter().all(|id| sim.observed_state(id).is_some_and(|seen| seen.term == term)),
+            "no election",
+        )?;
         sim.require(sim.leader() == Some(1.into()), "1 still leads")?;
         sim.heal_network();
         await_converged(sim)?;
@@ -36,7 +39,7 @@ fn server_of_other_cluster_is_refused_with_reason() {
         write(sim, 1, "ours")?;
         let term = state_of(sim, 1).term;
         sim.wipe(3);
-        intercept_if(sim, Transit::Copied, |sent| sent.from == 3.into() || sent.to == 3.into());
+        intercept_if(sim, InterceptAction::Copied, |sent| sent.from == 3.into() || sent.to == 3.into());
         sim.start_in(3, "another");
         sim.expect("it has started", |sim| sim.status(3).is_some())?;
         for _ in 0..20 {
@@ -46,7 +49,10 @@ fn server_of_other_cluster_is_refused_with_reason() {
         let is_told = |to: u64| matches!(sim.refusal(3, to), Some(Refusal::Cluster { ours }) if ours == "simulated");
         sim.require(is_told(1) && is_told(2), "both name their cluster in the refusal")?;
         sim.require(sim.held().count() == 0, "no server has exchanged a message with it")?;
-        sim.require([1, 2].into_iter().all(|id| sim.seen(id).is_some_and(|seen| seen.term == term)), "no election")?;
+        sim.require(
+            [1, 2].into_iter().all(|id| sim.observed_state(id).is_some_and(|seen| seen.term == term)),
+            "no election",
+        )?;
         sim.require(sim.leader() == Some(1.into()), "1 still leads")?;
         write(sim, 2, "ours as well")
     });
@@ -57,7 +63,7 @@ fn server_of_other_cluster_is_refused_with_reason() {
 #[test]
 fn late_messages_of_old_leader_change_nothing() {
     run_led_by_1(3, |sim| {
-        intercept_if(sim, Transit::Held, |sent| {
+        intercept_if(sim, InterceptAction::Held, |sent| {
             is_link(sent, 1, 3) && (as_append(sent).is_some() || as_append_reply(sent).is_some())
         });
         begin_write(sim, 1, "of the past");
@@ -69,7 +75,7 @@ fn late_messages_of_old_leader_change_nothing() {
         await_converged(sim)?;
         let before = state_of(sim, 3);
         sim.require(sim.held().next().is_some(), "something is late")?;
-        sim.let_go();
+        sim.send_held();
         sim.run_for(ms(20))?;
         let after = state_of(sim, 3);
         sim.require(

@@ -1,6 +1,6 @@
 //! Reads that must not return old data.
 
-use raft_simulator::Transit;
+use raft_simulator::InterceptAction;
 
 use crate::support::*;
 
@@ -9,22 +9,27 @@ use crate::support::*;
 fn new_leader_serves_no_read_before_no_op_commits() {
     run_led_by_1(3, |sim| {
         // Servers 2 and 3 have the entry, but only server 1 knows that it is committed.
-        intercept_if(sim, Transit::Lost, |sent| as_append(sent).is_some_and(|message| message.entries.is_empty()));
+        intercept_if(sim, InterceptAction::Lost, |sent| {
+            as_append(sent).is_some_and(|message| message.entries.is_empty())
+        });
         write(sim, 1, "acknowledged by 1")?;
         sim.crash(1);
-        sim.require(sim.seen(2).is_some_and(|seen| seen.commit < seen.last), "2 does not know that it is committed")?;
+        sim.require(
+            sim.observed_state(2).is_some_and(|seen| seen.commit < seen.last),
+            "2 does not know that it is committed",
+        )?;
 
         let first_term = state_of(sim, 2).term;
         // The heartbeats of the new leader arrive, so the other servers confirm that it leads. Its first entry, the
         // no-op, does not arrive.
-        intercept_if(sim, Transit::Held, move |sent| carries_entry(sent, |at| at.term > first_term));
+        intercept_if(sim, InterceptAction::Held, move |sent| carries_entry(sent, |at| at.term > first_term));
         elect(sim, 2)?;
         let ticket = sim.read(2, ()).expect("it runs");
         sim.run_for(TIMEOUT)?;
         sim.require(sim.leader() == Some(2.into()), "2 leads and is in contact")?;
         sim.require(!sim.is_done(ticket), "it does not answer before it knows")?;
         sim.intercept_nothing();
-        sim.let_go();
+        sim.send_held();
         sim.expect("it answers then", |sim| sim.is_done(ticket))?;
         let lines = read_result(sim, ticket);
         sim.require(lines.as_deref() == Some(&["acknowledged by 1".to_owned()]), "2 knows the line")

@@ -3,16 +3,16 @@
 use std::cell::Cell;
 
 use raft_actor::consensus::{LogIndex, Role};
-use raft_simulator::Transit;
+use raft_simulator::InterceptAction;
 
 use crate::support::*;
 
 fn last_index(sim: &Script, node: u64) -> LogIndex {
-    sim.seen(node).map(|seen| seen.last).unwrap_or_default()
+    sim.observed_state(node).map(|seen| seen.last).unwrap_or_default()
 }
 
 fn commit_index(sim: &Script, node: u64) -> LogIndex {
-    sim.seen(node).map(|seen| seen.commit).unwrap_or_default()
+    sim.observed_state(node).map(|seen| seen.commit).unwrap_or_default()
 }
 
 /// Makes server 1 the leader of the voters 1 to 3, and then cuts it off from all servers except 4, a learner that is
@@ -37,7 +37,8 @@ fn removed_member_does_not_count_for_check_quorum() {
     run_script_on(&cluster_of(3, 1), |sim| {
         remove_the_only_follower(sim)?;
         [2, 3].into_iter().for_each(|other| sim.cut(other, 4));
-        let is_over = sim.run_until(TIMEOUT * 2, |sim| sim.seen(1).is_some_and(|seen| seen.role != Role::Leader))?;
+        let is_over =
+            sim.run_until(TIMEOUT * 2, |sim| sim.observed_state(1).is_some_and(|seen| seen.role != Role::Leader))?;
         sim.require(is_over, "1 no longer leads")
     });
 }
@@ -50,8 +51,8 @@ fn removed_members_term_deposes_no_leader() {
         remove_the_only_follower(sim)?;
         let term = state_of(sim, 1).term;
         sim.intercept(move |sent| match as_append_reply(sent) {
-            Some(reply) if is_link(sent, 4, 1) && reply.term > term => Transit::Copied,
-            _ => Transit::Arrives,
+            Some(reply) if is_link(sent, 4, 1) && reply.term > term => InterceptAction::Copied,
+            _ => InterceptAction::Arrives,
         });
         sim.jump_clock(3, TIMEOUT);
         elect(sim, 2)?;
@@ -69,7 +70,7 @@ fn lost_removal_notice_is_resent() {
         // The removal appends two entries: the joint configuration, and then the configuration without server 4.
         let removed_by = last_index(sim, 1).plus(2);
         let is_lost = Cell::new(false);
-        intercept_if(sim, Transit::Lost, move |sent| {
+        intercept_if(sim, InterceptAction::Lost, move |sent| {
             is_link(sent, 1, 4)
                 && as_append(sent).is_some_and(|notice| notice.commit >= removed_by)
                 && !is_lost.replace(true)
@@ -85,7 +86,7 @@ fn lost_removal_notice_is_resent() {
 fn next_leader_sends_removal_notice() {
     run_led_by_1_on(&cluster_of(5, 0), |sim| {
         let removed_by = last_index(sim, 1).plus(2);
-        intercept_if(sim, Transit::Lost, move |sent| {
+        intercept_if(sim, InterceptAction::Lost, move |sent| {
             !is_link(sent, 1, 2) && carries_entry(sent, |at| at.index >= removed_by)
         });
         sim.change_membership(1, of_voters(&[1, 2, 3]));

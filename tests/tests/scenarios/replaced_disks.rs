@@ -41,7 +41,7 @@ fn new_leader_does_not_count_replaced_disk() {
         sim.require(has_role(sim, 2, Role::Leader), "2 has not noticed")?;
         let ticket = begin_write(sim, 2, "on 2 and the empty disk");
         sim.expect("2 refuses 3", |sim| is_refused_as_wiped(sim, 3, 2))?;
-        sim.expect("2 is alone", |sim| sim.seen(2).is_some_and(|seen| seen.role != Role::Leader))?;
+        sim.expect("2 is alone", |sim| sim.observed_state(2).is_some_and(|seen| seen.role != Role::Leader))?;
         sim.require(!is_applied(sim, ticket), "nothing was acknowledged")?;
 
         sim.heal_network();
@@ -113,9 +113,12 @@ fn transfer_to_wiped_server_keeps_the_leader() {
         assert!(sim.transfer_leadership(1, Some(3.into())), "1 runs");
         sim.expect("the transfer is over", |sim| sim.situations().transfer_timed_out == 1)?;
         sim.require(sim.situations().told_to_campaign > 0, "3 was told")?;
-        sim.require(sim.seen(1).map(|seen| (seen.role, seen.term)) == Some((Role::Leader, term)), "1 still leads")?;
+        sim.require(
+            sim.observed_state(1).map(|seen| (seen.role, seen.term)) == Some((Role::Leader, term)),
+            "1 still leads",
+        )?;
         write(sim, 1, "under 1")?;
-        sim.require(sim.seen(3).is_some_and(|seen| seen.applied.get() == 0), "3 gets no entries")
+        sim.require(sim.observed_state(3).is_some_and(|seen| seen.applied.get() == 0), "3 gets no entries")
     });
 }
 

@@ -1,7 +1,7 @@
 //! Replication of entries.
 
 use raft_actor::consensus::{AppendEntries, LogIndex, Role, Settings};
-use raft_simulator::{SimCluster, Transit};
+use raft_simulator::{InterceptAction, SimCluster};
 
 use crate::support::*;
 
@@ -18,7 +18,7 @@ fn older_term_entry_on_majority_can_be_overwritten() {
         let lost = begin_write(sim, 1, "of S1");
         sim.run_for(ms(1))?;
         let old = state_of(sim, 1).last;
-        sim.expect("S2 has it", |sim| sim.seen(2).is_some_and(|seen| seen.last == old))?;
+        sim.expect("S2 has it", |sim| sim.observed_state(2).is_some_and(|seen| seen.last == old))?;
         let first_term = state_of(sim, 1).term;
         sim.run_for(ms(5))?;
 
@@ -26,7 +26,9 @@ fn older_term_entry_on_majority_can_be_overwritten() {
         // server.
         sim.crash_in_silence(1);
         sim.heal_network();
-        intercept_if(sim, Transit::Lost, |sent| as_append(sent).is_some_and(|message| !message.entries.is_empty()));
+        intercept_if(sim, InterceptAction::Lost, |sent| {
+            as_append(sent).is_some_and(|message| !message.entries.is_empty())
+        });
         sim.isolate(2);
         elect(sim, 5)?;
         sim.run_for(ms(5))?;
@@ -35,7 +37,7 @@ fn older_term_entry_on_majority_can_be_overwritten() {
         sim.heal_network();
 
         // (c) S1 restarts, is elected, and replicates its old entry to S3 and S4. No entry of its new term arrives.
-        intercept_if(sim, Transit::Lost, move |sent| carries_entry(sent, |at| at.term > first_term));
+        intercept_if(sim, InterceptAction::Lost, move |sent| carries_entry(sent, |at| at.term > first_term));
         sim.start(1);
         elect(sim, 1)?;
         sim.expect("S1 knows that the old entry is on a majority", |sim| {
@@ -52,7 +54,7 @@ fn older_term_entry_on_majority_can_be_overwritten() {
         sim.crash_in_silence(1);
         sim.intercept_nothing();
         sim.start(5);
-        sim.expect("S5 runs", |sim| sim.seen(5).is_some())?;
+        sim.expect("S5 runs", |sim| sim.observed_state(5).is_some())?;
         elect(sim, 5)?;
         await_converged(sim)?;
         let overwritten = |id| durable_terms(sim, id).get(old.get() as usize - 1) >= Some(&overwriting_term.get());
@@ -67,7 +69,7 @@ fn older_term_entry_on_majority_can_be_overwritten() {
 #[test]
 fn late_duplicate_append_truncates_nothing() {
     run_led_by_1(3, |sim| {
-        intercept_if(sim, Transit::Copied, |sent| as_append(sent).is_some() && is_link(sent, 1, 2));
+        intercept_if(sim, InterceptAction::Copied, |sent| as_append(sent).is_some() && is_link(sent, 1, 2));
         write(sim, 1, "first")?;
         sim.intercept_nothing();
         write(sim, 1, "second")?;
@@ -84,11 +86,11 @@ fn late_duplicate_append_truncates_nothing() {
         sim.isolate(2);
         restart(sim, 2);
         sim.expect("2 is back", |sim| {
-            sim.seen(2).is_some_and(|seen| (seen.last, seen.term) == (before.last, before.term))
+            sim.observed_state(2).is_some_and(|seen| (seen.last, seen.term) == (before.last, before.term))
         })?;
-        sim.let_go();
+        sim.send_held();
         sim.run_for(ms(100))?;
-        sim.require(sim.seen(2).is_some_and(|seen| seen.last == before.last), "the log of 2 is unchanged")?;
+        sim.require(sim.observed_state(2).is_some_and(|seen| seen.last == before.last), "the log of 2 is unchanged")?;
         sim.require(durable_terms(sim, 2) == terms, "its disk is unchanged")
     });
 }
@@ -98,15 +100,15 @@ fn late_duplicate_append_truncates_nothing() {
 fn reordered_acks_commit_monotonically() {
     run_led_by_1(3, |sim| {
         sim.isolate(3);
-        intercept_if(sim, Transit::Held, |sent| as_append_reply(sent).is_some());
+        intercept_if(sim, InterceptAction::Held, |sent| as_append_reply(sent).is_some());
         let before = state_of(sim, 1).commit;
         let tickets = send_paced(sim, 4, ms(5), |sim, number| begin_write(sim, 1, &format!("line {number}")))?;
         sim.require(sim.held().count() >= 4, "each was acknowledged on its own")?;
         sim.require(state_of(sim, 1).commit == before, "no acknowledgement arrived")?;
         let mut commit = before;
         while sim.held().next().is_some() {
-            sim.let_newest_go();
-            intercept_if(sim, Transit::Lost, |sent| as_append_reply(sent).is_some());
+            sim.send_newest_held();
+            intercept_if(sim, InterceptAction::Lost, |sent| as_append_reply(sent).is_some());
             sim.run_for(ms(1))?;
             let now = state_of(sim, 1).commit;
             sim.require(now >= commit, "the commit index never decreases")?;
@@ -126,7 +128,7 @@ fn later_entries_are_never_sent_under_older_term() {
         let first_term = state_of(sim, 1).term;
         // When server 1 is paused, one message is on its way to server 3, and three more entries wait behind it.
         sim.cut(1, 2);
-        intercept_if(sim, Transit::Held, |sent| is_link(sent, 3, 1));
+        intercept_if(sim, InterceptAction::Held, |sent| is_link(sent, 3, 1));
         for number in 0..4 {
             begin_write(sim, 1, &format!("of the first leader {number}"));
             sim.run_for(ms(3))?;
@@ -134,9 +136,9 @@ fn later_entries_are_never_sent_under_older_term() {
         sim.pause(1);
         // The first input that server 1 will process is the reply that allows it to send these entries. The second is a
         // message of the new leader.
-        sim.let_go();
+        sim.send_held();
         sim.run_for(ms(3))?;
-        intercept_if(sim, Transit::Copied, |sent| as_append(sent).is_some());
+        intercept_if(sim, InterceptAction::Copied, |sent| as_append(sent).is_some());
         sim.jump_clock(2, TIMEOUT);
         sim.jump_clock(3, TIMEOUT * 2);
         sim.expect("3 leads", |sim| sim.leader() == Some(3.into()))?;
@@ -159,7 +161,7 @@ fn paused_follower_costs_at_most_one_window() {
     let narrow = Settings { inflight_appends_max: 4, append_batch_bytes_max: 1_000, ..settings() };
     run_led_by_1_on(&SimCluster::of(3).settings(narrow), |sim| {
         sim.pause(3);
-        intercept_if(sim, Transit::Copied, |sent| is_link(sent, 1, 3));
+        intercept_if(sim, InterceptAction::Copied, |sent| is_link(sent, 1, 3));
         for number in 0..200 {
             write(sim, 1, &format!("{number} {}", "x".repeat(500)))?;
         }
@@ -177,7 +179,9 @@ fn stalled_leader_bounds_uncommitted_entries() {
     let tight = Settings { uncommitted_bytes_max: 10_000, ..settings() };
     run_led_by_1_on(&SimCluster::of(3).settings(tight), |sim| {
         let before = state_of(sim, 1).last;
-        intercept_if(sim, Transit::Lost, |sent| as_append(sent).is_some_and(|message| !message.entries.is_empty()));
+        intercept_if(sim, InterceptAction::Lost, |sent| {
+            as_append(sent).is_some_and(|message| !message.entries.is_empty())
+        });
         let tickets = send_paced(sim, 100, ms(1), |sim, _| begin_write(sim, 1, &"x".repeat(1_000)))?;
         let leader = state_of(sim, 1);
         sim.require(leader.role == Role::Leader, "it is still in contact with its followers")?;
@@ -186,7 +190,8 @@ fn stalled_leader_bounds_uncommitted_entries() {
         sim.require(leader.last > before, "it accepted some")?;
         sim.intercept_nothing();
         sim.expect("all accepted entries are committed", |sim| {
-            tickets.iter().all(|ticket| sim.is_done(*ticket)) && sim.seen(1).is_some_and(|s| s.commit == s.last)
+            tickets.iter().all(|ticket| sim.is_done(*ticket))
+                && sim.observed_state(1).is_some_and(|s| s.commit == s.last)
         })
     });
 }

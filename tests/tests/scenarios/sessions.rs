@@ -3,7 +3,7 @@
 use raft_actor::consensus::{Message, Role};
 use raft_actor::envelope::{Body, ForwardKind};
 use raft_actor::remote::Sequence;
-use raft_simulator::{Outcome, SimCluster, Transit};
+use raft_simulator::{InterceptAction, Outcome, SimCluster};
 
 use crate::support::*;
 
@@ -17,13 +17,13 @@ fn command_retried_after_leader_death_applies_once() {
     run_led_by_1(3, |sim| {
         drop_acks_to(sim, 1);
         let ticket = sim.write_sequenced(1, sequence_number(1, 0), "add one".to_owned()).expect("it runs");
-        sim.expect("2 has it", |sim| sim.seen(2).is_some_and(|seen| seen.last == state_of(sim, 1).last))?;
+        sim.expect("2 has it", |sim| sim.observed_state(2).is_some_and(|seen| seen.last == state_of(sim, 1).last))?;
         sim.run_for(ms(5))?;
         sim.crash(1);
         sim.intercept_nothing();
         await_outcome(sim, ticket, Outcome::Unknown)?;
         elect(sim, 2)?;
-        assert!(sim.try_again(ticket, 3), "3 runs");
+        assert!(sim.retry_sequenced(ticket, 3), "3 runs");
         await_outcome(sim, ticket, Outcome::Applied(&1))?;
         require_lines(sim, 3, &["add one"], "it was applied once")?;
         sim.require(sim.situations().answered_from_memory == 1, "it was remembered")
@@ -36,27 +36,27 @@ fn command_retried_after_leader_death_applies_once() {
 fn maybe_applied_command_never_fails_as_no_leader() {
     run_led_by_1(3, |sim| {
         drop_acks_to(sim, 1);
-        let before = sim.seen(3).map(|seen| seen.last);
+        let before = sim.observed_state(3).map(|seen| seen.last);
         let ticket = sim.write_sequenced(2, sequence_number(1, 0), "add one".to_owned()).expect("it runs");
-        sim.expect("3 has it", |sim| sim.seen(3).map(|seen| seen.last) > before)?;
+        sim.expect("3 has it", |sim| sim.observed_state(3).map(|seen| seen.last) > before)?;
         sim.run_for(ms(5))?;
         sim.crash_in_silence(1);
         // Server 2 sends the command to the next leader, which has stepped down when the command arrives. There is no
         // other leader.
         intercept_if(
             sim,
-            Transit::Held,
+            InterceptAction::Held,
             |sent| matches!(&sent.body, Body::Forward(forward) if forward.kind == ForwardKind::Write),
         );
         elect(sim, 3)?;
         sim.expect("it is sent again", |sim| sim.held().count() == 1)?;
         sim.isolate(3);
-        sim.expect("3 steps down", |sim| sim.seen(3).is_some_and(|seen| seen.role != Role::Leader))?;
-        intercept_if(sim, Transit::Lost, |sent| {
+        sim.expect("3 steps down", |sim| sim.observed_state(3).is_some_and(|seen| seen.role != Role::Leader))?;
+        intercept_if(sim, InterceptAction::Lost, |sent| {
             matches!(sent.body, Body::Raft(Message::PreVote(_) | Message::RequestVote(_)))
         });
         sim.heal_network();
-        sim.let_go();
+        sim.send_held();
         await_outcome(sim, ticket, Outcome::Unknown)?;
         sim.intercept_nothing();
         sim.start(1);
@@ -64,7 +64,7 @@ fn maybe_applied_command_never_fails_as_no_leader() {
         sim.await_leader()?;
         write(sim, 3, "add two")?;
         require_lines(sim, 3, &["add one", "add two"], "it was applied")?;
-        assert!(sim.try_again(ticket, 2), "2 runs");
+        assert!(sim.retry_sequenced(ticket, 2), "2 runs");
         sim.expect("the client is told", |sim| is_applied(sim, ticket))
     });
 }
@@ -73,15 +73,15 @@ fn maybe_applied_command_never_fails_as_no_leader() {
 #[test]
 fn duplicate_after_ack_is_not_applied() {
     run_led_by_1(3, |sim| {
-        intercept_if(sim, Transit::Held, |sent| matches!(sent.body, Body::Forward(_)));
+        intercept_if(sim, InterceptAction::Held, |sent| matches!(sent.body, Body::Forward(_)));
         let ticket = sim.write_sequenced(2, sequence_number(1, 0), "add one".to_owned()).expect("it runs");
         sim.expect("it is on its way", |sim| sim.held().count() == 1)?;
-        assert!(sim.try_again(ticket, 1), "1 runs");
+        assert!(sim.retry_sequenced(ticket, 1), "1 runs");
         sim.expect("it is answered", |sim| is_applied(sim, ticket))?;
         let next = sim.write_sequenced(1, sequence_number(2, 1), "add two".to_owned()).expect("it runs");
         sim.expect("it is answered", |sim| is_applied(sim, next))?;
         sim.intercept_nothing();
-        sim.let_go();
+        sim.send_held();
         sim.run_for(ms(100))?;
         sim.require(sim.situations().came_when_forgotten == 1, "it has arrived")?;
         require_lines(sim, 3, &["add one", "add two"], "each was applied once")
@@ -100,7 +100,7 @@ fn retry_after_snapshot_install_applies_once() {
         write_many(sim, 1, 30)?;
         sim.heal_network();
         sim.expect("3 loads a snapshot", |sim| sim.situations().snapshot_installed > 0)?;
-        assert!(sim.try_again(ticket, 3), "3 runs");
+        assert!(sim.retry_sequenced(ticket, 3), "3 runs");
         await_outcome(sim, ticket, Outcome::Applied(&1))
     });
 }
@@ -120,7 +120,7 @@ fn session_survives_outage_longer_than_lifetime() {
         let leader = sim.await_leader()?;
         let second = sim.write_sequenced(leader, sequence_number(2, 0), "two".to_owned()).expect("it runs");
         await_outcome(sim, second, Outcome::Applied(&2))?;
-        assert!(sim.try_again(first, leader), "it runs");
+        assert!(sim.retry_sequenced(first, leader), "it runs");
         await_outcome(sim, first, Outcome::Applied(&1))
     });
 }

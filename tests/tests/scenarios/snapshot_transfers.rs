@@ -5,7 +5,7 @@ use std::rc::Rc;
 
 use raft_actor::consensus::Settings;
 use raft_actor::envelope::{Body, Envelope};
-use raft_simulator::{SimCluster, Transit};
+use raft_simulator::{InterceptAction, SimCluster};
 
 use crate::support::*;
 
@@ -48,7 +48,7 @@ fn send_half_snapshot(sim: &mut Script) -> ScriptResult {
     let counted = Rc::clone(&sent);
     sim.intercept(move |envelope| {
         counted.set(counted.get() + chunk_bytes(envelope));
-        Transit::Arrives
+        InterceptAction::Arrives
     });
     sim.heal_network();
     sim.expect("half of it was sent", |_| sent.get() > 500_000)
@@ -76,20 +76,20 @@ fn follower_gets_snapshot_over_bad_network() {
         let mut turn = 0;
         sim.intercept(move |sent| {
             if !is_snapshot_message(sent) {
-                return Transit::Arrives;
+                return InterceptAction::Arrives;
             }
             turn += 1;
             match turn % 5 {
-                0 => Transit::Lost,
-                1 => Transit::Copied,
-                2 => Transit::Held,
-                _ => Transit::Arrives,
+                0 => InterceptAction::Lost,
+                1 => InterceptAction::Copied,
+                2 => InterceptAction::Held,
+                _ => InterceptAction::Arrives,
             }
         });
         sim.heal_network();
         for _ in 0..20 {
             sim.run_for(ms(50))?;
-            sim.let_go_if(is_snapshot_message);
+            sim.send_held_if(is_snapshot_message);
         }
         sim.intercept_nothing();
         require_all_lines(sim, lines)

@@ -2,7 +2,7 @@
 
 use raft_actor::consensus::{LogIndex, Settings};
 use raft_actor::envelope::{Body, Envelope};
-use raft_simulator::{FaultKind, SimCluster, Transit};
+use raft_simulator::{FaultKind, InterceptAction, SimCluster};
 
 use crate::support::*;
 
@@ -17,7 +17,7 @@ fn is_snapshot_chunk(sent: &Envelope) -> bool {
 }
 
 fn applied_index(sim: &Script, node: u64) -> LogIndex {
-    sim.seen(node).map(|seen| seen.applied).unwrap_or_default()
+    sim.observed_state(node).map(|seen| seen.applied).unwrap_or_default()
 }
 
 fn await_catch_up(sim: &mut Script, node: u64, with: u64) -> ScriptResult {
@@ -118,7 +118,7 @@ fn snapshot_transfer_survives_lost_chunks() {
         let mut count = 0;
         sim.intercept(move |sent| {
             count += u64::from(is_snapshot_chunk(sent));
-            if is_snapshot_chunk(sent) && count < 6 { Transit::Lost } else { Transit::Arrives }
+            if is_snapshot_chunk(sent) && count < 6 { InterceptAction::Lost } else { InterceptAction::Arrives }
         });
         sim.heal_network();
         await_catch_up(sim, 3, 1)?;
@@ -162,7 +162,7 @@ fn failed_snapshot_transfer_costs_no_term_or_write() {
     run_led_by_1_on(&purging_cluster(3, 0), |sim| {
         sim.isolate(3);
         write_many(sim, 1, 30)?;
-        intercept_if(sim, Transit::Lost, is_snapshot_chunk);
+        intercept_if(sim, InterceptAction::Lost, is_snapshot_chunk);
         sim.heal_network();
         sim.run_for(ms(1_000))?;
         let term = state_of(sim, 1).term;
@@ -173,7 +173,7 @@ fn failed_snapshot_transfer_costs_no_term_or_write() {
         let is_quiet = sim.running().len() == 3 && sim.running().iter().all(|seen| seen.term == term);
         sim.require(is_quiet && sim.leader() == Some(1.into()), "there was no election")?;
         sim.require(applied_index(sim, 3) < applied_index(sim, 1), "3 has not got it yet")?;
-        sim.intercept(|_| Transit::Arrives);
+        sim.intercept(|_| InterceptAction::Arrives);
         await_catch_up(sim, 3, 1)
     });
 }

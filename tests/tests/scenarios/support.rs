@@ -6,8 +6,8 @@ use raft_actor::consensus::{
     AppendEntries, AppendEntriesReply, LogPosition, Message, NodeId, RequestVoteReply, Role, Settings,
 };
 use raft_actor::envelope::{Body, Envelope};
-use raft_actor::{ApplyContext, Membership, StateMachine, View};
-use raft_simulator::{ObservedState, Outcome, Report, Sim, SimCluster, Ticket, Transit, Violation};
+use raft_actor::{ApplyContext, DesiredMembership, StateMachine, View};
+use raft_simulator::{InterceptAction, ObservedState, Outcome, Report, ScriptRequestId, Sim, SimCluster, Violation};
 use serde::{Deserialize, Serialize};
 
 /// Remembers every command in the order in which it was applied.
@@ -57,7 +57,7 @@ pub(crate) fn run_script_on(
     cluster: &SimCluster<Journal>,
     script: impl FnOnce(&mut Script) -> ScriptResult + Send,
 ) -> Report {
-    cluster.direct(7, script).unwrap_or_else(|failure| panic!("{failure}"))
+    cluster.run_script(7, script).unwrap_or_else(|failure| panic!("{failure}"))
 }
 
 /// Runs a script with this number of servers, after server 1 was elected and all have applied its log.
@@ -75,12 +75,12 @@ pub(crate) fn run_led_by_1_on(
 /// Makes `id` begin an election, before any other server does. It repeats its pre-vote until the others have not heard
 /// from a leader for long enough to grant it.
 pub(crate) fn campaign(sim: &mut Script, id: u64) -> ScriptResult {
-    sim.expect(&format!("n{id} runs"), |sim| sim.seen(id).is_some())?;
-    let before = sim.seen(id).map(|seen| seen.term);
+    sim.expect(&format!("n{id} runs"), |sim| sim.observed_state(id).is_some())?;
+    let before = sim.observed_state(id).map(|seen| seen.term);
     for _ in 0..1_000 {
         sim.jump_clock(id, TIMEOUT * 2);
         sim.run_for(ms(2))?;
-        if sim.seen(id).map(|seen| seen.term) > before {
+        if sim.observed_state(id).map(|seen| seen.term) > before {
             return Ok(());
         }
     }
@@ -122,11 +122,11 @@ pub(crate) fn write(sim: &mut Script, node: u64, line: &str) -> ScriptResult {
 }
 
 #[track_caller]
-pub(crate) fn begin_write(sim: &mut Script, node: u64, line: &str) -> Ticket {
+pub(crate) fn begin_write(sim: &mut Script, node: u64, line: &str) -> ScriptRequestId {
     sim.write(node, line.to_owned()).expect("the server runs")
 }
 
-pub(crate) fn is_applied(sim: &Script, ticket: Ticket) -> bool {
+pub(crate) fn is_applied(sim: &Script, ticket: ScriptRequestId) -> bool {
     matches!(sim.outcome(ticket), Some(Outcome::Applied(_)))
 }
 
@@ -146,7 +146,7 @@ pub(crate) fn read(sim: &mut Script, node: u64) -> Result<Vec<String>, Violation
 }
 
 /// Returns the answer to a read.
-pub(crate) fn read_result(sim: &Script, ticket: Ticket) -> Option<Vec<String>> {
+pub(crate) fn read_result(sim: &Script, ticket: ScriptRequestId) -> Option<Vec<String>> {
     match sim.outcome(ticket) {
         Some(Outcome::Answered(lines)) => Some(lines.clone()),
         _ => None,
@@ -196,8 +196,8 @@ pub(crate) fn cluster_of(founders: u64, joiners: u64) -> SimCluster<Journal> {
 }
 
 /// Returns a membership with these voters and the addresses of all servers.
-pub(crate) fn of_voters(voters: &[u64]) -> Membership {
-    let membership = Membership::of_voters(voters.iter().copied());
+pub(crate) fn of_voters(voters: &[u64]) -> DesiredMembership {
+    let membership = DesiredMembership::of_voters(voters.iter().copied());
     (1..=5_u64).fold(membership, |membership, id| membership.address(id, format!("sim:{id}")))
 }
 
@@ -232,13 +232,17 @@ pub(crate) fn restart<S: StateMachine>(sim: &mut Sim<S>, node: u64) {
 }
 
 /// Gives `transit` to the messages that are `chosen`. All others arrive.
-pub(crate) fn intercept_if(sim: &mut Script, transit: Transit, mut chosen: impl FnMut(&Envelope) -> bool + 'static) {
-    sim.intercept(move |sent| if chosen(sent) { transit } else { Transit::Arrives });
+pub(crate) fn intercept_if(
+    sim: &mut Script,
+    transit: InterceptAction,
+    mut chosen: impl FnMut(&Envelope) -> bool + 'static,
+) {
+    sim.intercept(move |sent| if chosen(sent) { transit } else { InterceptAction::Arrives });
 }
 
 /// Drops the replies to the AppendEntries of this server.
 pub(crate) fn drop_acks_to(sim: &mut Script, node: u64) {
-    intercept_if(sim, Transit::Lost, move |sent| as_append_reply(sent).is_some() && sent.to == node.into());
+    intercept_if(sim, InterceptAction::Lost, move |sent| as_append_reply(sent).is_some() && sent.to == node.into());
 }
 
 /// Returns whether the message is an AppendEntries with an entry whose position is `wanted`.
@@ -249,12 +253,12 @@ pub(crate) fn carries_entry(envelope: &Envelope, wanted: impl Fn(LogPosition) ->
 /// Returns the state of a server that runs.
 #[track_caller]
 pub(crate) fn state_of(sim: &Script, node: impl Into<NodeId>) -> ObservedState {
-    sim.seen(node).expect("it runs")
+    sim.observed_state(node).expect("it runs")
 }
 
 /// Returns whether a server runs and has this role.
 pub(crate) fn has_role(sim: &Script, node: u64, role: Role) -> bool {
-    sim.seen(node).is_some_and(|seen| seen.role == role)
+    sim.observed_state(node).is_some_and(|seen| seen.role == role)
 }
 
 /// Requires that a linearizable read returns exactly these lines.
@@ -264,7 +268,11 @@ pub(crate) fn require_lines(sim: &mut Script, node: u64, wanted: &[&str], claim:
 }
 
 /// Waits for the end of a request, and requires this outcome.
-pub(crate) fn await_outcome(sim: &mut Script, ticket: Ticket, wanted: Outcome<&usize, &Vec<String>>) -> ScriptResult {
+pub(crate) fn await_outcome(
+    sim: &mut Script,
+    ticket: ScriptRequestId,
+    wanted: Outcome<&usize, &Vec<String>>,
+) -> ScriptResult {
     sim.expect("the request ends", |sim| sim.is_done(ticket))?;
     let outcome = sim.outcome(ticket);
     sim.require(outcome.as_ref() == Some(&wanted), &format!("its outcome {outcome:?} is {wanted:?}"))
@@ -281,8 +289,8 @@ pub(crate) fn send_paced(
     sim: &mut Script,
     count: u64,
     pause: Duration,
-    send: fn(&mut Script, u64) -> Ticket,
-) -> Result<Vec<Ticket>, Violation> {
+    send: fn(&mut Script, u64) -> ScriptRequestId,
+) -> Result<Vec<ScriptRequestId>, Violation> {
     let send_one = |number| {
         let ticket = send(sim, number);
         sim.run_for(pause).map(|()| ticket)

@@ -1,7 +1,7 @@
 //! Links that accept all data and deliver nothing.
 
-use raft_tests::proxy::{Flow, LinkFaults};
-use raft_transport::Count;
+use raft_tests::proxy::{FlowMode, LinkFaults};
+use raft_transport::TcpCounterKind;
 
 use crate::cluster::{Cluster, FAST_ELECTIONS, SLOW_ELECTIONS, TermAndLeader, eventually, options};
 
@@ -10,7 +10,7 @@ async fn black_holed_follower_is_harmless_and_catches_up() {
     let cluster = Cluster::start(SLOW_ELECTIONS, options()).await;
     let reign = cluster.await_leader().await;
     let [lost, friend] = Cluster::followers(reign.leader);
-    cluster.set_flows_of(lost, Flow::Swallow, Flow::Swallow);
+    cluster.set_flows_of(lost, FlowMode::Swallow, FlowMode::Swallow);
     for at in [reign.leader, friend] {
         cluster.commit_lines(at, 100, 1000).await;
     }
@@ -30,22 +30,22 @@ async fn black_holed_follower_is_harmless_and_catches_up() {
 
 #[tokio::test]
 async fn black_holed_leader_is_replaced_and_acks_nothing() {
-    assert_leader_replaced(Flow::Swallow, Flow::Swallow).await;
+    assert_leader_replaced(FlowMode::Swallow, FlowMode::Swallow).await;
 }
 
 #[tokio::test]
 async fn leader_unable_to_send_is_replaced() {
-    assert_leader_replaced(Flow::Swallow, Flow::Pass).await;
+    assert_leader_replaced(FlowMode::Swallow, FlowMode::Pass).await;
 }
 
 /// The leader's messages arrive, but it gets no replies. Without the quorum check, it would lead for ever and commit
 /// nothing.
 #[tokio::test]
 async fn leader_unable_to_receive_is_replaced() {
-    assert_leader_replaced(Flow::Pass, Flow::Swallow).await;
+    assert_leader_replaced(FlowMode::Pass, FlowMode::Swallow).await;
 }
 
-async fn assert_leader_replaced(from_it: Flow, to_it: Flow) {
+async fn assert_leader_replaced(from_it: FlowMode, to_it: FlowMode) {
     let cluster = Cluster::start(FAST_ELECTIONS, options()).await;
     let TermAndLeader { leader: lost, term } = cluster.await_leader().await;
     let others = Cluster::followers(lost);
@@ -93,7 +93,8 @@ async fn refusing_port_costs_only_connection_attempts() {
     let [refusing, friend] = Cluster::followers(reign.leader);
     let line = cluster.mesh.link(reign.leader, refusing);
     let leader = &cluster.nodes[reign.leader];
-    let (failed, unsent) = (leader.count(Count::ConnectFailed), leader.count(Count::DroppedUnconnected));
+    let (failed, unsent) =
+        (leader.count(TcpCounterKind::ConnectFailed), leader.count(TcpCounterKind::DroppedUnconnected));
     // The leader also tries the address at which the other follower reaches the node.
     for line in [line, cluster.mesh.link(friend, refusing)] {
         line.set(LinkFaults { refuse: true, ..LinkFaults::default() });
@@ -101,8 +102,8 @@ async fn refusing_port_costs_only_connection_attempts() {
     }
     line.reset();
     cluster.commit_lines(friend, 50, 100).await;
-    cluster.await_count(reign.leader, Count::ConnectFailed, failed, 20).await;
-    cluster.await_count(reign.leader, Count::DroppedUnconnected, unsent, 1).await;
+    cluster.await_count(reign.leader, TcpCounterKind::ConnectFailed, failed, 20).await;
+    cluster.await_count(reign.leader, TcpCounterKind::DroppedUnconnected, unsent, 1).await;
     cluster.assert_still_leads(reign);
     cluster.heal_and_check().await;
 }

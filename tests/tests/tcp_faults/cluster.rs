@@ -7,8 +7,8 @@ use std::time::{Duration, Instant};
 
 use raft_actor::transport::Transport;
 use raft_actor::{RaftHandle, RaftHost, Settings, Status};
-use raft_tests::proxy::{Flow, LinkFaults, ProxyMesh};
-use raft_transport::{Count, Tcp, TcpCounters, TcpOptions};
+use raft_tests::proxy::{FlowMode, LinkFaults, ProxyMesh};
+use raft_transport::{Tcp, TcpCounterKind, TcpCounters, TcpOptions};
 use tempfile::TempDir;
 use tokio::sync::Mutex;
 
@@ -66,7 +66,7 @@ pub(crate) struct Node {
 }
 
 impl Node {
-    pub(crate) fn count(&self, count: Count) -> u64 {
+    pub(crate) fn count(&self, count: TcpCounterKind) -> u64 {
         self.counters.get(count)
     }
 
@@ -165,7 +165,7 @@ impl Cluster {
     }
 
     /// Sets the behaviour of all links from and to `node`. The other links work.
-    pub(crate) fn set_flows_of(&self, node: usize, from_it: Flow, to_it: Flow) {
+    pub(crate) fn set_flows_of(&self, node: usize, from_it: FlowMode, to_it: FlowMode) {
         self.mesh.set(|from, to| match (from == node, to == node) {
             // Nodes reply over connections of their own. So the direction `back`, towards the node that connected, only
             // carries the notice that the connection has ended.
@@ -218,21 +218,21 @@ impl Cluster {
     /// Waits until every node is connected to all others.
     pub(crate) async fn await_connected(&self) {
         eventually("all connections are open", async || {
-            let up = |node: &Node| node.count(Count::Connected) - node.count(Count::Disconnected);
+            let up = |node: &Node| node.count(TcpCounterKind::Connected) - node.count(TcpCounterKind::Disconnected);
             self.nodes.iter().all(|node| up(node) == 2).then_some(())
         })
         .await;
     }
 
     /// Waits until the counter `count` of node `at` has grown from `before` by at least `more`.
-    pub(crate) async fn await_count(&self, at: usize, count: Count, before: u64, more: u64) {
+    pub(crate) async fn await_count(&self, at: usize, count: TcpCounterKind, before: u64, more: u64) {
         let node = &self.nodes[at];
         let claim = format!("{count:?} of node {at} grows from {before} by {more}");
         eventually(&claim, async || (node.count(count) >= before + more).then_some(())).await;
     }
 
     /// Returns the sum of a counter over all nodes.
-    pub(crate) fn total_count(&self, count: Count) -> u64 {
+    pub(crate) fn total_count(&self, count: TcpCounterKind) -> u64 {
         self.nodes.iter().map(|node| node.count(count)).sum()
     }
 
@@ -251,7 +251,9 @@ impl Cluster {
             states.push(state);
         }
         assert!(states.windows(2).all(|pair| pair[0] == pair[1]), "the nodes' states differ");
-        for impossible in [Count::IgnoredMalformed, Count::ClosedFrameBroken, Count::ClosedMisaddressed] {
+        for impossible in
+            [TcpCounterKind::IgnoredMalformed, TcpCounterKind::ClosedFrameBroken, TcpCounterKind::ClosedMisaddressed]
+        {
             assert_eq!(self.total_count(impossible), 0, "a broken link must not damage messages: {impossible:?}");
         }
         for node in &self.nodes {

@@ -3,7 +3,7 @@
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use raft_tests::proxy::LinkFaults;
-use raft_transport::Count;
+use raft_transport::TcpCounterKind;
 
 use crate::cluster::{Cluster, SLOW_ELECTIONS, eventually, options};
 
@@ -28,7 +28,10 @@ async fn connections_cut_mid_frame_lose_nothing() {
     cluster.assert_still_leads(reign);
     assert!(cluster.acknowledged().await > 0, "nothing was acknowledged during the cuts");
     let cuts = cluster.mesh.counts().cuts;
-    assert!(cluster.total_count(Count::Disconnected) >= cuts / 2, "{cuts} cuts, some of them during a handshake");
+    assert!(
+        cluster.total_count(TcpCounterKind::Disconnected) >= cuts / 2,
+        "{cuts} cuts, some of them during a handshake"
+    );
     println!("{cuts} connections cut in mid-frame, {} lines acknowledged", cluster.acknowledged().await);
     cluster.heal_and_check().await;
 }
@@ -39,15 +42,15 @@ async fn cut_handshakes_are_counted_and_retried() {
     let reign = cluster.await_leader().await;
     let [cut_off, friend] = Cluster::followers(reign.leader);
     let line = cluster.mesh.link(reign.leader, cut_off);
-    let failed = cluster.nodes[reign.leader].count(Count::ConnectFailed);
+    let failed = cluster.nodes[reign.leader].count(TcpCounterKind::ConnectFailed);
     for bytes in [1, 4, 5, 20, 1 << 20] {
-        let cut_off_before = cluster.nodes[cut_off].count(Count::HandshakeCutOff);
+        let cut_off_before = cluster.nodes[cut_off].count(TcpCounterKind::HandshakeCutOff);
         line.set(LinkFaults::cut(0, bytes));
         line.reset();
-        cluster.await_count(cut_off, Count::HandshakeCutOff, cut_off_before, 2).await;
+        cluster.await_count(cut_off, TcpCounterKind::HandshakeCutOff, cut_off_before, 2).await;
     }
     cluster.commit_lines(friend, 20, 100).await;
-    assert!(cluster.nodes[reign.leader].count(Count::ConnectFailed) >= failed + 10);
+    assert!(cluster.nodes[reign.leader].count(TcpCounterKind::ConnectFailed) >= failed + 10);
     cluster.assert_still_leads(reign);
     cluster.heal_and_check().await;
 }
@@ -59,11 +62,13 @@ async fn repeated_resets_of_all_links_cause_no_election() {
     let stop = AtomicBool::new(false);
     let fire = async {
         for round in 1..=30 {
-            let disconnected = cluster.total_count(Count::Disconnected);
+            let disconnected = cluster.total_count(TcpCounterKind::Disconnected);
             cluster.mesh.links().for_each(|(_, _, line)| line.reset());
             let claim = format!("all nodes notice it, round {round}");
-            eventually(&claim, async || (cluster.total_count(Count::Disconnected) >= disconnected + 6).then_some(()))
-                .await;
+            eventually(&claim, async || {
+                (cluster.total_count(TcpCounterKind::Disconnected) >= disconnected + 6).then_some(())
+            })
+            .await;
             cluster.await_connected().await;
             cluster.await_next_ack().await;
         }

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use raft_tests::proxy::LinkFaults;
-use raft_transport::{Count, TcpOptions};
+use raft_transport::{TcpCounterKind, TcpOptions};
 
 use crate::cluster::{Cluster, SLOW_ELECTIONS, eventually, options};
 
@@ -19,12 +19,13 @@ async fn thousands_of_reconnects_leak_nothing() {
     let cluster = Cluster::start(SLOW_ELECTIONS, quick).await;
     let reign = cluster.await_leader().await;
     let descriptors_before = open_descriptors();
-    let connected_before = cluster.total_count(Count::Connected);
+    let connected_before = cluster.total_count(TcpCounterKind::Connected);
     let stop = AtomicBool::new(false);
     let fire = async {
         let mut welcomed = BTreeMap::new();
         let lines = cluster.mesh.links().cycle();
-        let storm = lines.take_while(|_| cluster.total_count(Count::Connected) < connected_before + RECONNECTS);
+        let storm =
+            lines.take_while(|_| cluster.total_count(TcpCounterKind::Connected) < connected_before + RECONNECTS);
         for (turn, (from, to, line)) in storm.enumerate() {
             // Reset the connections in turn, and only those whose handshake was completed since the last reset.
             let heard = line.counts().back_bytes;
@@ -43,13 +44,14 @@ async fn thousands_of_reconnects_leak_nothing() {
     };
     tokio::join!(fire, cluster.run_load(100, &stop));
     cluster.assert_still_leads(reign);
-    let (connected, acknowledged) = (cluster.total_count(Count::Connected), cluster.acknowledged().await);
+    let (connected, acknowledged) = (cluster.total_count(TcpCounterKind::Connected), cluster.acknowledged().await);
     println!("{} reconnects, {acknowledged} lines acknowledged meanwhile", connected - connected_before);
     assert!(acknowledged > 0, "nothing was acknowledged during the resets");
     // Each accepted connection must be counted as closed, except the six that are open now.
     eventually("every accepted connection except the last is closed", async || {
-        let closed = cluster.total_count(Count::ClosedByPeer) + cluster.total_count(Count::ClosedReplaced);
-        (cluster.total_count(Count::Admitted) <= closed + 6).then_some(())
+        let closed =
+            cluster.total_count(TcpCounterKind::ClosedByPeer) + cluster.total_count(TcpCounterKind::ClosedReplaced);
+        (cluster.total_count(TcpCounterKind::Admitted) <= closed + 6).then_some(())
     })
     .await;
     // Other tests in this process also use descriptors, but a leak would be far larger.
@@ -65,12 +67,12 @@ async fn storm_of_refused_attempts_ends_when_ports_are_back() {
     let cluster = Cluster::start_nodes(SLOW_ELECTIONS, options(), Some(10)).await;
     let reign = cluster.await_leader().await;
     for round in 1..=5 {
-        let failed = cluster.total_count(Count::ConnectFailed);
+        let failed = cluster.total_count(TcpCounterKind::ConnectFailed);
         cluster.mesh.set(|_, _| LinkFaults { refuse: true, ..LinkFaults::default() });
         eventually("nobody listens", async || (cluster.mesh.counts().deaf == 6 * round).then_some(())).await;
         cluster.mesh.links().for_each(|(_, _, link)| link.reset());
         eventually("everybody tries", async || {
-            (cluster.total_count(Count::ConnectFailed) >= failed + 30).then_some(())
+            (cluster.total_count(TcpCounterKind::ConnectFailed) >= failed + 30).then_some(())
         })
         .await;
         cluster.mesh.heal();

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use raft_actor::Settings;
-use raft_tests::proxy::{Flow, LinkFaults};
-use raft_transport::{Count, TcpOptions};
+use raft_tests::proxy::{FlowMode, LinkFaults};
+use raft_transport::{TcpCounterKind, TcpOptions};
 
 use crate::cluster::{Cluster, SLOW_ELECTIONS, WINDOW_BYTES, eventually, options};
 
@@ -23,7 +23,7 @@ async fn slow_reader_costs_only_one_window_of_memory() {
     let [slow, friend] = Cluster::followers(reign.leader);
     let line = cluster.mesh.link(reign.leader, slow);
     line.set(LinkFaults {
-        there: Flow::Trickle { bytes: 512, pause: Duration::from_millis(5) },
+        there: FlowMode::Trickle { bytes: 512, pause: Duration::from_millis(5) },
         ..LinkFaults::default()
     });
 
@@ -34,7 +34,7 @@ async fn slow_reader_costs_only_one_window_of_memory() {
     assert!(cluster.nodes[slow].status().last_log_index < leader.status().commit_index, "it was not slow");
     let peak = leader.counters.queue_bytes_peak();
     assert!(peak <= WINDOW_BYTES + OVERHEAD_BYTES, "{peak} bytes waited for one peer");
-    assert_eq!(leader.count(Count::DroppedQueueFull), 0, "the window is smaller than the queue");
+    assert_eq!(leader.count(TcpCounterKind::DroppedQueueFull), 0, "the window is smaller than the queue");
     println!("at most {peak} bytes waited for the slow one while {} went to others", LINES * LINE_BYTES);
     line.set(LinkFaults::default());
     cluster.heal_and_check().await;
@@ -50,9 +50,9 @@ async fn full_queue_drops_and_reports_messages() {
     let reign = cluster.await_leader().await;
     let [stuck, friend] = Cluster::followers(reign.leader);
     let line = cluster.mesh.link(reign.leader, stuck);
-    line.set(LinkFaults { there: Flow::Hold, ..LinkFaults::default() });
+    line.set(LinkFaults { there: FlowMode::Hold, ..LinkFaults::default() });
     let leader = &cluster.nodes[reign.leader];
-    while leader.count(Count::DroppedQueueFull) == 0 {
+    while leader.count(TcpCounterKind::DroppedQueueFull) == 0 {
         cluster.commit_lines(friend, 16, LINE_BYTES).await;
     }
     cluster.assert_still_leads(reign);
@@ -69,9 +69,9 @@ async fn non_reading_follower_is_dropped_and_retried() {
     let reign = cluster.await_leader().await;
     let [stuck, friend] = Cluster::followers(reign.leader);
     let line = cluster.mesh.link(reign.leader, stuck);
-    let before = cluster.nodes[reign.leader].count(Count::Disconnected);
-    line.set(LinkFaults { there: Flow::Hold, ..LinkFaults::default() });
-    while cluster.nodes[reign.leader].count(Count::Disconnected) == before {
+    let before = cluster.nodes[reign.leader].count(TcpCounterKind::Disconnected);
+    line.set(LinkFaults { there: FlowMode::Hold, ..LinkFaults::default() });
+    while cluster.nodes[reign.leader].count(TcpCounterKind::Disconnected) == before {
         cluster.commit_lines(friend, 16, LINE_BYTES).await;
     }
     assert!(line.counts().held >= 1);
@@ -85,7 +85,7 @@ async fn non_reading_follower_is_dropped_and_retried() {
 async fn high_latency_breaks_no_connection() {
     let cluster = Cluster::start(SLOW_ELECTIONS, options()).await;
     let reign = cluster.await_leader().await;
-    cluster.mesh.set(|_, _| LinkFaults::both(Flow::Delay(Duration::from_millis(40))));
+    cluster.mesh.set(|_, _| LinkFaults::both(FlowMode::Delay(Duration::from_millis(40))));
     for at in 0..3 {
         cluster.commit_lines(at, 64, 1000).await;
     }

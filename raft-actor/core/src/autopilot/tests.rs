@@ -4,7 +4,7 @@ use proptest::prelude::*;
 
 use super::*;
 use crate::testing::{configuration, id};
-use crate::{Absence, DirectoryId};
+use crate::{AbsenceReason, DirectoryId};
 
 const MINUTE: Duration = Duration::from_secs(60);
 
@@ -19,8 +19,9 @@ fn joiners(ids: impl IntoIterator<Item = u64>) -> Vec<WaitingServer> {
 /// Returns the state of a leader's membership checks, in which each of the given members has been silent for the given
 /// time.
 fn autopilot(rules: AutopilotRules, absences: &[(u64, Duration)]) -> Autopilot {
-    let silent = absences.iter().filter(|(_, absence)| !absence.is_zero()).map(|(n, _)| (id(*n), Absence::Silent));
-    let presence = Presence { absent: silent.collect(), is_over: true, ..Presence::default() };
+    let silent =
+        absences.iter().filter(|(_, absence)| !absence.is_zero()).map(|(n, _)| (id(*n), AbsenceReason::Silent));
+    let presence = PresenceFindings { absent: silent.collect(), is_over: true, ..PresenceFindings::default() };
     Autopilot {
         absences: absences.iter().map(|(n, absence)| (id(*n), *absence)).collect(),
         presence,
@@ -73,7 +74,7 @@ fn member_with_new_disk_is_removed_then_added() {
 
 #[test]
 fn full_or_damaged_disk_makes_voter_count_as_absent() {
-    for absence in [Absence::Full, Absence::Damaged] {
+    for absence in [AbsenceReason::Full, AbsenceReason::Damaged] {
         let mut autopilot = autopilot(ADDS, &[]);
         autopilot.presence.absent.insert(id(3), absence);
         assert_eq!(voters_after(&autopilot, &[1, 2, 3], &[4]), None, "{absence:?}");

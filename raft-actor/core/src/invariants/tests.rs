@@ -79,7 +79,7 @@ fn reply_ahead_of_durable_state_is_a_violation() {
 
 #[test]
 fn violation_halts_member_and_reports_values() {
-    let mut raft = Raft::new(Start { applied: LogIndex::new(7), ..start(1, [1, 2, 3], &[1, 1]) });
+    let mut raft = Raft::new(StartState { applied: LogIndex::new(7), ..start(1, [1, 2, 3], &[1, 1]) });
     let effects = step(&mut raft, Time::from_millis(900), Input::Deadline);
     let [Effect::Halt { violation }] = &effects[..] else { panic!("{effects:?}") };
     assert!(violation.contains("LogIndex(7)"), "{violation}");

@@ -1,14 +1,17 @@
 use super::*;
 use crate::testing::{configuration, id};
 
-fn membership(voters: &[u64], learners: &[u64]) -> Membership {
+fn membership(voters: &[u64], learners: &[u64]) -> DesiredMembership {
     let ids = |ns: &[u64]| ns.iter().map(|n| id(*n)).collect::<BTreeSet<_>>();
     let (voters, learners) = (ids(voters), ids(learners));
     let addresses = voters.union(&learners).map(|id| (*id, format!("n{id}"))).collect();
-    Membership { voters, learners, addresses, ..Membership::default() }
+    DesiredMembership { voters, learners, addresses, ..DesiredMembership::default() }
 }
 
-fn begin_change_without_disks(current: &Configuration, wanted: Membership) -> Result<Configuration, MembershipRefusal> {
+fn begin_change_without_disks(
+    current: &Configuration,
+    wanted: DesiredMembership,
+) -> Result<Configuration, MembershipRefusal> {
     super::begin_change(current, wanted, &DiskBindings::default(), |_| true)
 }
 
@@ -117,7 +120,7 @@ fn no_change_continues_from_an_invalid_configuration() {
     assert_eq!(promote_future_voters(&waiting, &DiskBindings::default(), |_| true), None);
 }
 
-mod change_state {
+mod membership_change_state {
     use super::*;
     use crate::Term;
 
@@ -129,9 +132,9 @@ mod change_state {
     /// follow, each with its term and, if it is a configuration, its content.
     fn log(entries: &[(u64, Option<&Configuration>)]) -> Log {
         let mut log = Log::default();
-        log.push_shape(at(1, 1), 50, Some(&configuration([1, 2, 3])));
+        log.push_metadata(at(1, 1), 50, Some(&configuration([1, 2, 3])));
         for (index, (term, configuration)) in (2..).zip(entries) {
-            log.push_shape(at(index, *term), 50, *configuration);
+            log.push_metadata(at(index, *term), 50, *configuration);
         }
         log
     }
@@ -150,7 +153,7 @@ mod change_state {
         [waiting, joint, last]
     }
 
-    fn state(log: &Log, commit: u64, first: LogPosition) -> ChangeState {
+    fn state(log: &Log, commit: u64, first: LogPosition) -> MembershipChangeState {
         super::super::state(log, LogIndex::new(commit), first, &membership(&[1, 4], &[]))
     }
 
@@ -161,23 +164,39 @@ mod change_state {
         let states: Vec<_> = (1..=6).map(|commit| state(&log, commit, at(2, 1))).collect();
         assert_eq!(
             states[..4],
-            [ChangeState::UnderWay; 4],
+            [MembershipChangeState::UnderWay; 4],
             "neither the wish nor the joint configuration ends the change"
         );
-        assert_eq!(states[4..], [ChangeState::Done(at(5, 3)); 2], "the change is done, whichever leader ended it");
+        assert_eq!(
+            states[4..],
+            [MembershipChangeState::Done(at(5, 3)); 2],
+            "the change is done, whichever leader ended it"
+        );
         let change = state(&log, 6, at(5, 3));
-        assert_eq!(change, ChangeState::Done(at(5, 3)), "a request that joins the change late gets the same result");
+        assert_eq!(
+            change,
+            MembershipChangeState::Done(at(5, 3)),
+            "a request that joins the change late gets the same result"
+        );
     }
 
     #[test]
     fn change_whose_position_was_overwritten_is_lost() {
         let [waiting, ..] = configurations_of_change();
         let overwritten = log(&[(3, None), (3, None)]);
-        assert_eq!(state(&overwritten, 1, at(2, 2)), ChangeState::UnderWay, "the configuration may still be committed");
-        assert_eq!(state(&overwritten, 2, at(2, 2)), ChangeState::Lost);
-        assert_eq!(state(&overwritten, 3, at(9, 2)), ChangeState::Lost, "no log has this entry after one of term 3");
+        assert_eq!(
+            state(&overwritten, 1, at(2, 2)),
+            MembershipChangeState::UnderWay,
+            "the configuration may still be committed"
+        );
+        assert_eq!(state(&overwritten, 2, at(2, 2)), MembershipChangeState::Lost);
+        assert_eq!(
+            state(&overwritten, 3, at(9, 2)),
+            MembershipChangeState::Lost,
+            "no log has this entry after one of term 3"
+        );
         let kept = log(&[(1, Some(&waiting))]);
-        assert_eq!(state(&kept, 2, at(2, 1)), ChangeState::UnderWay);
+        assert_eq!(state(&kept, 2, at(2, 1)), MembershipChangeState::UnderWay);
     }
 
     #[test]
@@ -187,16 +206,16 @@ mod change_state {
             super::super::begin_change(&waiting, membership(&[1, 2, 3], &[]), &DiskBindings::default(), |_| false)
                 .expect("a valid change");
         let log = log(&[(1, Some(&waiting)), (1, Some(&withdrawn)), (1, Some(&waiting))]);
-        assert_eq!(state(&log, 2, at(2, 1)), ChangeState::UnderWay, "the other change is not committed");
-        assert_eq!(state(&log, 3, at(2, 1)), ChangeState::Superseded);
-        assert_eq!(state(&log, 4, at(2, 1)), ChangeState::Superseded);
+        assert_eq!(state(&log, 2, at(2, 1)), MembershipChangeState::UnderWay, "the other change is not committed");
+        assert_eq!(state(&log, 3, at(2, 1)), MembershipChangeState::Superseded);
+        assert_eq!(state(&log, 4, at(2, 1)), MembershipChangeState::Superseded);
     }
 
     #[test]
     fn change_before_log_start_is_forgotten() {
         let log = Log::new(at(10, 2), configuration([1, 4]));
-        assert_eq!(state(&log, 10, at(5, 2)), ChangeState::Forgotten);
-        assert_eq!(state(&log, 10, at(10, 2)), ChangeState::Done(at(10, 2)));
+        assert_eq!(state(&log, 10, at(5, 2)), MembershipChangeState::Forgotten);
+        assert_eq!(state(&log, 10, at(10, 2)), MembershipChangeState::Done(at(10, 2)));
     }
 
     #[test]

@@ -152,7 +152,7 @@ fn confirming_one_write_confirms_all_before_it() {
 #[test]
 fn confirming_unknown_write_is_an_error() {
     let mut effects = Effects::new();
-    let never = UnorderedWriteError { ordered: WriteSeq::ZERO };
+    let never = UnrequestedWriteError { ordered: WriteSeq::ZERO };
     assert_eq!(outbox().confirm(WriteSeq::new(1), &mut effects), Err(never));
     assert_eq!(at(0, 0), LogPosition::ZERO);
 }

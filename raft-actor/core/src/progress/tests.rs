@@ -132,7 +132,7 @@ fn full_window_defers_entries_to_one_later_send() {
 }
 
 #[test]
-fn window_is_limited_in_bytes() {
+fn inflight_window_is_limited_in_bytes() {
     let mut peer = Peer::streaming(&[1]);
     peer.settings.append_batch_bytes_max = 48;
     peer.settings.inflight_bytes_max = 60;

@@ -5,7 +5,8 @@ use std::time::Duration;
 use super::Raft;
 use crate::role::RoleState;
 use crate::{
-    DamageId, LogIndex, LogPosition, Loss, Message, NodeId, PeerStatus, Status, Time, VoteRefusal, vote_refusal,
+    DamageId, LogIndex, LogPosition, LostEntriesReport, Message, NodeId, PeerStatus, Status, Time, VoteRefusal,
+    vote_refusal,
 };
 
 impl Raft {
@@ -20,7 +21,7 @@ impl Raft {
         self.common.damage()
     }
 
-    /// Returns whether this member's votes may count; see [`Start::suffrage`](crate::Start) and
+    /// Returns whether this member's votes may count; see [`StartState::suffrage`](crate::StartState) and
     /// [`Configuration::directories`](crate::Configuration).
     pub fn has_suffrage(&self) -> bool {
         self.common.has_suffrage()
@@ -99,7 +100,7 @@ impl Raft {
     }
 
     /// Returns the latest loss of acknowledged entries that this member has noticed as a leader, if any.
-    pub fn latest_loss(&self) -> Option<Loss> {
+    pub fn latest_loss(&self) -> Option<LostEntriesReport> {
         self.common.losses.latest()
     }
 

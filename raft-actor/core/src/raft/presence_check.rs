@@ -2,7 +2,7 @@
 
 use super::Raft;
 use crate::role::RoleState;
-use crate::{ChangeOrigin, Presence, PresenceCheck, Time};
+use crate::{ChangeOrigin, PresenceCheck, PresenceFindings, Time};
 
 impl Raft {
     /// Makes this member, whenever it leads, check which voters are present before a change that has waited for future
@@ -16,14 +16,14 @@ impl Raft {
     /// sent from now on. [`Input::Read`](crate::Input::Read) sends such messages at once, also in a quiescent group.
     ///
     /// [`Input::ChangeMembership`](crate::Input::ChangeMembership) is answered in the same step, so it cannot wait for
-    /// answers. Pass it only once [`Presence::allows_change`] agrees.
+    /// answers. Pass it only once [`PresenceFindings::allows_change`] agrees.
     pub fn begin_presence_check(&self, now: Time) -> Option<PresenceCheck> {
         let RoleState::Leader(leader) = &self.role else { return None };
         Some(leader.begin_presence_check(&self.common, now))
     }
 
     /// Returns what a check has found by `now`, or `None` if the leadership in which it began has ended.
-    pub fn presence(&self, check: &PresenceCheck, now: Time) -> Option<Presence> {
+    pub fn presence(&self, check: &PresenceCheck, now: Time) -> Option<PresenceFindings> {
         let RoleState::Leader(leader) = &self.role else { return None };
         (check.term == self.term()).then(|| leader.presence(&self.common, check, now))
     }

@@ -8,7 +8,7 @@ use crate::*;
 
 #[test]
 fn member_waits_until_suffrage_is_granted() {
-    let mut raft = Raft::new(Start { suffrage: false, ..start(1, [1], &[]) });
+    let mut raft = Raft::new(StartState { suffrage: false, ..start(1, [1], &[]) });
     assert!(step(&mut raft, Time::from_millis(500), Input::Deadline).is_empty());
     assert_eq!(raft.role(), Role::Follower);
     step(&mut raft, Time::from_millis(500), Input::SuffrageGranted);

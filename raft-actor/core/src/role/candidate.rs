@@ -7,7 +7,7 @@ use super::{Handle, Transition, answer_pre_vote, answer_request_vote};
 use crate::common_state::CommonState;
 use crate::quorum::VoteResult;
 use crate::{
-    AppendEntries, AppendEntriesReply, Effects, Ignored, InstallSnapshot, LogPosition, Message, NodeId, PreVote,
+    AppendEntries, AppendEntriesReply, Effects, IgnoreReason, InstallSnapshot, LogPosition, Message, NodeId, PreVote,
     PreVoteReply, RequestVote, RequestVoteReply, TimeoutNow,
 };
 
@@ -181,7 +181,7 @@ impl Handle<PreVoteReply> for Candidate {
     ) -> NextRole {
         let is_answer = !message.granted || message.term == common.term().next();
         if self.phase != ElectionPhase::PreVote || !is_answer {
-            common.count_ignored(Ignored::UnexpectedReply);
+            common.count_ignored(IgnoreReason::UnexpectedReply);
             return NextRole::Stay;
         }
         // Only a voter's first answer counts.
@@ -225,7 +225,7 @@ impl Handle<RequestVoteReply> for Candidate {
         _: &mut Effects,
     ) -> NextRole {
         if self.phase != ElectionPhase::Election {
-            common.count_ignored(Ignored::UnexpectedReply);
+            common.count_ignored(IgnoreReason::UnexpectedReply);
             return NextRole::Stay;
         }
         // Only a voter's first answer counts.
@@ -239,7 +239,7 @@ impl Handle<AppendEntries> for Candidate {
 
     fn handle(&mut self, common: &mut CommonState, from: NodeId, message: AppendEntries, _: &mut Effects) -> NextRole {
         if common.leader_of_term().is_some_and(|leader| leader != from) {
-            common.count_ignored(Ignored::SecondLeader);
+            common.count_ignored(IgnoreReason::SecondLeader);
             return NextRole::Stay;
         }
         // Another server has become the leader of this term (§5.2).
@@ -258,7 +258,7 @@ impl Handle<InstallSnapshot> for Candidate {
         _: &mut Effects,
     ) -> NextRole {
         if common.leader_of_term().is_some_and(|leader| leader != from) {
-            common.count_ignored(Ignored::SecondLeader);
+            common.count_ignored(IgnoreReason::SecondLeader);
             return NextRole::Stay;
         }
         // Only the leader of this term sends an InstallSnapshot, as with AppendEntries (§5.2).
@@ -272,7 +272,7 @@ impl Handle<AppendEntriesReply> for Candidate {
     fn handle(&mut self, common: &mut CommonState, _: NodeId, _: AppendEntriesReply, _: &mut Effects) -> NextRole {
         // This member may have led the current term before it asked for pre-votes. So this can be a late reply to its
         // messages.
-        common.count_ignored(Ignored::UnexpectedReply);
+        common.count_ignored(IgnoreReason::UnexpectedReply);
         NextRole::Stay
     }
 }
@@ -282,7 +282,7 @@ impl Handle<TimeoutNow> for Candidate {
 
     fn handle(&mut self, common: &mut CommonState, _: NodeId, _: TimeoutNow, _: &mut Effects) -> NextRole {
         // The message is outdated: this candidate no longer follows the leader that sent it.
-        common.count_ignored(Ignored::UntimelyTimeoutNow);
+        common.count_ignored(IgnoreReason::UntimelyTimeoutNow);
         NextRole::Stay
     }
 }

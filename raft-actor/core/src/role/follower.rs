@@ -4,10 +4,10 @@ use super::candidate::signal_need_for_leader;
 use super::{Handle, Transition, answer_pre_vote, answer_request_vote};
 use crate::append::{self, LogMatch, ReceiverLogChange};
 use crate::common_state::CommonState;
-use crate::snapshot_install::{self, SnapshotNeed};
+use crate::snapshot_install::{self, SnapshotComparison};
 use crate::{
-    AppendEntries, AppendEntriesReply, AppendOutcome, DiskSpace, Effects, Ignored, InstallSnapshot, Message, NodeId,
-    PreVote, PreVoteReply, RequestVote, RequestVoteReply, TimeoutNow, commit,
+    AppendEntries, AppendEntriesReply, AppendOutcome, DiskSpace, Effects, IgnoreReason, InstallSnapshot, Message,
+    NodeId, PreVote, PreVoteReply, RequestVote, RequestVoteReply, TimeoutNow, commit,
 };
 
 #[derive(Debug, Clone, Default)]
@@ -136,7 +136,7 @@ impl Handle<AppendEntries> for Follower {
     ) -> NextRole {
         let AppendEntries { term: _, prev, entries, commit: leader_commit, round, rest, repair } = message;
         if common.leader_of_term().is_some_and(|leader| leader != from) {
-            common.count_ignored(Ignored::SecondLeader);
+            common.count_ignored(IgnoreReason::SecondLeader);
             return NextRole::Stay;
         }
         common.report_if_full(from, effects);
@@ -152,11 +152,11 @@ impl Handle<AppendEntries> for Follower {
         if fit.first_replaced().is_some_and(|first| first <= common.verified_index()) {
             // The message would replace an entry that this leader's log is known to hold, but a leader only appends
             // (Figure 3). This member may have acknowledged that entry already, so it must not remove it.
-            common.count_ignored(Ignored::RewritesOwnTerm);
+            common.count_ignored(IgnoreReason::RewritesOwnTerm);
             return NextRole::Stay;
         }
         match fit {
-            LogMatch::ConflictsWithCommitted => common.count_ignored(Ignored::ConflictsWithCommitted),
+            LogMatch::ConflictsWithCommitted => common.count_ignored(IgnoreReason::ConflictsWithCommitted),
             LogMatch::Refused { .. } if common.lacks_space_for_more(prev.index) => self.accept_leader(from, common),
             LogMatch::Refused { hint } => {
                 self.accept_leader(from, common);
@@ -221,22 +221,22 @@ impl Handle<InstallSnapshot> for Follower {
     ) -> NextRole {
         let InstallSnapshot { term: _, round, snapshot } = message;
         if common.leader_of_term().is_some_and(|leader| leader != from) {
-            common.count_ignored(Ignored::SecondLeader);
+            common.count_ignored(IgnoreReason::SecondLeader);
             return NextRole::Stay;
         }
         let covered = snapshot.position.index;
         match snapshot_install::compare_snapshot(common.log(), common.commit(), snapshot.position) {
-            SnapshotNeed::ConflictsWithCommitted => common.count_ignored(Ignored::ConflictsWithCommitted),
+            SnapshotComparison::ConflictsWithCommitted => common.count_ignored(IgnoreReason::ConflictsWithCommitted),
             // The log is known to match this leader's beyond the snapshot, but lacks the snapshot's last entry. So this
             // leader has replaced entries, but a correct leader only appends.
-            SnapshotNeed::Needed if covered <= common.verified_index() => {
-                common.count_ignored(Ignored::RewritesOwnTerm)
+            SnapshotComparison::Needed if covered <= common.verified_index() => {
+                common.count_ignored(IgnoreReason::RewritesOwnTerm)
             }
-            SnapshotNeed::Needed => {
+            SnapshotComparison::Needed => {
                 self.accept_leader(from, common);
                 common.record_snapshot_to_install(snapshot, from, round);
             }
-            SnapshotNeed::Covered | SnapshotNeed::Contained => {
+            SnapshotComparison::Covered | SnapshotComparison::Contained => {
                 self.accept_leader(from, common);
                 common.record_verified_through(covered);
                 common.commit_through(covered);
@@ -252,7 +252,7 @@ impl Handle<PreVoteReply> for Follower {
 
     fn handle(&mut self, common: &mut CommonState, _: NodeId, _: PreVoteReply, _: &mut Effects) -> NextRole {
         // This reply to a PreVote came too late: the member has given up its candidacy or found a leader.
-        common.count_ignored(Ignored::UnexpectedReply);
+        common.count_ignored(IgnoreReason::UnexpectedReply);
         NextRole::Stay
     }
 }
@@ -263,7 +263,7 @@ impl Handle<RequestVoteReply> for Follower {
     fn handle(&mut self, common: &mut CommonState, _: NodeId, _: RequestVoteReply, _: &mut Effects) -> NextRole {
         // This reply to a RequestVote came too late: another candidate has won the term. Or its later term has just
         // turned this member into a follower.
-        common.count_ignored(Ignored::UnexpectedReply);
+        common.count_ignored(IgnoreReason::UnexpectedReply);
         NextRole::Stay
     }
 }
@@ -274,7 +274,7 @@ impl Handle<AppendEntriesReply> for Follower {
     fn handle(&mut self, common: &mut CommonState, _: NodeId, _: AppendEntriesReply, _: &mut Effects) -> NextRole {
         // This reply to an AppendEntries came after this member had stepped down as the leader, or its later term made
         // it do so.
-        common.count_ignored(Ignored::UnexpectedReply);
+        common.count_ignored(IgnoreReason::UnexpectedReply);
         NextRole::Stay
     }
 }
@@ -295,7 +295,7 @@ impl Handle<TimeoutNow> for Follower {
         if self.leader == Some(from) && common.may_campaign() && common.quorum.contains(common.id) {
             return NextRole::TakeOver;
         }
-        common.count_ignored(Ignored::UntimelyTimeoutNow);
+        common.count_ignored(IgnoreReason::UntimelyTimeoutNow);
         NextRole::Stay
     }
 }

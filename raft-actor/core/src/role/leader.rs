@@ -8,9 +8,9 @@ use crate::common_state::CommonState;
 use crate::progress::{AppendBatch, Progress, RejectionAction};
 use crate::read_index::ReadIndex;
 use crate::{
-    AppendEntries, AppendEntriesReply, AppendOutcome, Commands, Effect, Effects, Entries, Entry, Ignored,
+    AppendEntries, AppendEntriesReply, AppendOutcome, Commands, Effect, Effects, Entries, Entry, IgnoreReason,
     InstallSnapshot, LogIndex, LogPosition, Message, NodeId, Payload, PreVote, PreVoteReply, ProposalId,
-    ProposalOutcome, ReadId, RepairTarget, ReplicationOrder, RequestVote, RequestVoteReply, Round, Time, TimeoutNow,
+    ProposalOutcome, ReadId, RepairTarget, RequestVote, RequestVoteReply, Round, SendEntriesOrder, Time, TimeoutNow,
     commit,
 };
 
@@ -326,8 +326,8 @@ impl Leader {
         self.replicate_to_removed(common, effects);
     }
 
-    fn order_replication(&mut self, common: &CommonState, peer: NodeId, batch: &AppendBatch) -> ReplicationOrder {
-        ReplicationOrder {
+    fn order_replication(&mut self, common: &CommonState, peer: NodeId, batch: &AppendBatch) -> SendEntriesOrder {
+        SendEntriesOrder {
             peer,
             term: common.term(),
             prev: batch.prev,
@@ -412,7 +412,7 @@ impl Handle<AppendEntriesReply> for Leader {
         let (now, last_round, last) = (common.now, self.rounds.last(), common.log().last().index);
         let sent_at = self.rounds.sent_at(round);
         let Some(progress) = self.peer_progress_mut(from) else {
-            common.count_ignored(Ignored::UnknownSender);
+            common.count_ignored(IgnoreReason::UnknownSender);
             return NextRole::Stay;
         };
         let is_beyond = match outcome {
@@ -421,22 +421,22 @@ impl Handle<AppendEntriesReply> for Leader {
             AppendOutcome::Stale => false,
         };
         if is_beyond || round > last_round || round == Round::ZERO {
-            common.count_ignored(Ignored::BeyondSent);
+            common.count_ignored(IgnoreReason::BeyondSent);
             return NextRole::Stay;
         }
         if !progress.is_current_round(round) {
             // The reply is from before this member was removed and added again, perhaps with another disk.
-            common.count_ignored(Ignored::UnexpectedReply);
+            common.count_ignored(IgnoreReason::UnexpectedReply);
             return NextRole::Stay;
         }
         if matches!(outcome, AppendOutcome::Stale) {
             // The reply says that the request had an outdated term. So it answers a request from an earlier leadership
             // of this server, and tells nothing about the sender's log.
-            common.count_ignored(Ignored::Malformed);
+            common.count_ignored(IgnoreReason::Malformed);
             return NextRole::Stay;
         }
         if matches!(outcome, AppendOutcome::Conflict { refused, hint } if hint.index >= refused) {
-            common.count_ignored(Ignored::Malformed);
+            common.count_ignored(IgnoreReason::Malformed);
             return NextRole::Stay;
         }
         self.detect_loss(from, &message, common);
@@ -457,7 +457,7 @@ impl Handle<AppendEntriesReply> for Leader {
             AppendOutcome::Conflict { refused, hint } => {
                 progress.record_reply(round, sent_at, now);
                 if progress.record_refusal(refused, hint, round, last_round, common.log()) == RejectionAction::Late {
-                    common.count_ignored(Ignored::UnexpectedReply);
+                    common.count_ignored(IgnoreReason::UnexpectedReply);
                 }
             }
             AppendOutcome::Stale => {}
@@ -498,7 +498,7 @@ impl Handle<AppendEntries> for Leader {
 
     fn handle(&mut self, common: &mut CommonState, _: NodeId, _: AppendEntries, _: &mut Effects) -> NextRole {
         // A term has only one leader (Election Safety, §5.2), and that is this member.
-        common.count_ignored(Ignored::SecondLeader);
+        common.count_ignored(IgnoreReason::SecondLeader);
         NextRole::Stay
     }
 }
@@ -508,7 +508,7 @@ impl Handle<InstallSnapshot> for Leader {
 
     fn handle(&mut self, common: &mut CommonState, _: NodeId, _: InstallSnapshot, _: &mut Effects) -> NextRole {
         // A term has only one leader (Election Safety, §5.2), and that is this member.
-        common.count_ignored(Ignored::SecondLeader);
+        common.count_ignored(IgnoreReason::SecondLeader);
         NextRole::Stay
     }
 }
@@ -525,7 +525,7 @@ impl Handle<PreVoteReply> for Leader {
     ) -> NextRole {
         if message.granted || message.term != common.term() {
             // This leader is already elected, so another pre-vote does not matter.
-            common.count_ignored(Ignored::UnexpectedReply);
+            common.count_ignored(IgnoreReason::UnexpectedReply);
         } else if !self.on_transfer_refusal(common, from, effects) {
             self.mark_follower_full(common, from);
         }
@@ -538,7 +538,7 @@ impl Handle<RequestVoteReply> for Leader {
 
     fn handle(&mut self, common: &mut CommonState, _: NodeId, _: RequestVoteReply, _: &mut Effects) -> NextRole {
         // This leader is already elected with a majority of the votes, so another one does not matter.
-        common.count_ignored(Ignored::UnexpectedReply);
+        common.count_ignored(IgnoreReason::UnexpectedReply);
         NextRole::Stay
     }
 }
@@ -548,7 +548,7 @@ impl Handle<TimeoutNow> for Leader {
 
     fn handle(&mut self, common: &mut CommonState, _: NodeId, _: TimeoutNow, _: &mut Effects) -> NextRole {
         // Only the leader of this term may send a TimeoutNow, and that is this member.
-        common.count_ignored(Ignored::UntimelyTimeoutNow);
+        common.count_ignored(IgnoreReason::UntimelyTimeoutNow);
         NextRole::Stay
     }
 }

@@ -1,16 +1,16 @@
 //! Tests of the rule that the present voters must remain a majority.
 
-use super::Absence::{Behind, Damaged, Full, Silent};
+use super::AbsenceReason::{Behind, Damaged, Full, Silent};
 use super::ChangeOrigin::{Automatic, Forced, Operator};
 use super::*;
 use crate::testing::{configuration, id};
 
-fn presence_with_absent(absent: &[(u64, Absence)]) -> Presence {
+fn presence_with_absent(absent: &[(u64, AbsenceReason)]) -> PresenceFindings {
     let absent = absent.iter().map(|(n, absence)| (id(*n), *absence)).collect();
-    Presence { absent, caught_up: BTreeSet::new(), is_over: true }
+    PresenceFindings { absent, caught_up: BTreeSet::new(), is_over: true }
 }
 
-fn check_change(presence: &Presence, from: &[u64], to: &[u64], origin: ChangeOrigin) -> Option<bool> {
+fn check_change(presence: &PresenceFindings, from: &[u64], to: &[u64], origin: ChangeOrigin) -> Option<bool> {
     let (from, to) = (configuration(from.iter().copied()), configuration(to.iter().copied()));
     presence.allows_change(&from, &to.voters, origin).map(|outcome| outcome.is_ok())
 }
@@ -30,7 +30,7 @@ fn healthy_voter_stays_while_another_is_absent() {
 
 #[test]
 fn presence_check_waits_for_late_replies_only_to_refuse() {
-    let presence = Presence { is_over: false, ..presence_with_absent(&[(3, Silent)]) };
+    let presence = PresenceFindings { is_over: false, ..presence_with_absent(&[(3, Silent)]) };
     assert_eq!(check_change(&presence, &[1, 2, 3], &[1, 3], Operator), None);
     assert_eq!(check_change(&presence, &[1, 2, 3], &[1, 2], Operator), Some(true));
 }

@@ -1,6 +1,6 @@
 //! Lease reads in random runs, with clocks that are as wrong as the bound allows.
 
-use raft_actor_core::{LeaseChange, LeaseReads};
+use raft_actor_core::{LeaseReadSettings, LeaseReadsChange};
 use rand::rngs::ChaCha8Rng;
 use rand::{RngExt, SeedableRng};
 
@@ -24,23 +24,26 @@ impl LeaseSetup {
 
     /// Returns lease settings for a configuration. They allow at least the real clock error of this run. Their election
     /// timeout may differ from the members' own.
-    fn lease_reads(&mut self, drift_percent: u8) -> LeaseReads {
+    fn lease_reads(&mut self, drift_percent: u8) -> LeaseReadSettings {
         let election_timeout_ms_min = [60, 100, 100, 140][self.rng.random_range(0..4)];
-        LeaseReads { election_timeout_ms_min, drift_percent_max: drift_percent + self.rng.random_range(0..=1) * 5 }
+        LeaseReadSettings {
+            election_timeout_ms_min,
+            drift_percent_max: drift_percent + self.rng.random_range(0..=1) * 5,
+        }
     }
 
     /// Returns the lease settings of the first configuration.
-    pub(super) fn founding(&mut self) -> Option<LeaseReads> {
+    pub(super) fn founding(&mut self) -> Option<LeaseReadSettings> {
         let drift_percent = self.drift_percent.filter(|_| self.rng.random_bool(0.7))?;
         Some(self.lease_reads(drift_percent))
     }
 
     /// Returns the effect of a membership change on lease reads.
-    pub(super) fn draw_lease_change(&mut self) -> LeaseChange {
+    pub(super) fn draw_lease_change(&mut self) -> LeaseReadsChange {
         match self.drift_percent {
-            Some(_) if self.rng.random_bool(0.15) => LeaseChange::Off,
-            Some(drift_percent) if self.rng.random_bool(0.4) => LeaseChange::On(self.lease_reads(drift_percent)),
-            Some(_) | None => LeaseChange::Keep,
+            Some(_) if self.rng.random_bool(0.15) => LeaseReadsChange::Off,
+            Some(drift_percent) if self.rng.random_bool(0.4) => LeaseReadsChange::On(self.lease_reads(drift_percent)),
+            Some(_) | None => LeaseReadsChange::Keep,
         }
     }
 

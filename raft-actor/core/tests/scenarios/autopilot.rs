@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use raft_actor_core::{Autopilot, AutopilotRules, Membership, Time, WaitingServer};
+use raft_actor_core::{Autopilot, AutopilotRules, DesiredMembership, Time, WaitingServer};
 
 use crate::support::{Cluster, ClusterSetup, node};
 
@@ -11,12 +11,12 @@ fn autopilot_replacing_after(millis: u64) -> Autopilot {
 }
 
 /// Asks leader 1 whether the membership should change, while server 9 waits to be added.
-fn poll(cluster: &Cluster, autopilot: &mut Autopilot, now: Time) -> Option<Membership> {
+fn poll(cluster: &Cluster, autopilot: &mut Autopilot, now: Time) -> Option<DesiredMembership> {
     autopilot.poll(cluster.raft(1), &[WaitingServer { id: node(9), address: "n9".to_owned() }], now)
 }
 
 /// Runs the cluster, and asks its leader once a second whether the membership should change.
-fn run_polling_autopilot(cluster: &mut Cluster, autopilot: &mut Autopilot, seconds: u64) -> Option<Membership> {
+fn run_polling_autopilot(cluster: &mut Cluster, autopilot: &mut Autopilot, seconds: u64) -> Option<DesiredMembership> {
     (0..seconds).find_map(|_| {
         cluster.run(1000);
         poll(cluster, autopilot, cluster.now)

@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
-use raft_actor_core::{Input, LeaseReads, Message};
+use raft_actor_core::{Input, LeaseReadSettings, Message};
 
 use crate::support::{Cluster, ClusterSetup, Packet, node, voters};
 
 /// Returns three members under leader 1. The minimum election timeout is 100 ms.
-fn led_by_1(lease_reads: Option<LeaseReads>) -> Cluster {
+fn led_by_1(lease_reads: Option<LeaseReadSettings>) -> Cluster {
     let mut cluster = ClusterSetup::of(3)
         .with_short_timeouts()
         .configuration(voters(3).with_lease_reads(lease_reads))
@@ -90,7 +90,7 @@ fn follower_exit_starts_no_election() {
 /// promise (dissertation 6.4.1).
 #[test]
 fn lease_promise_outlives_the_connection() {
-    let lease_reads = LeaseReads { election_timeout_ms_min: 100, drift_percent_max: 10 };
+    let lease_reads = LeaseReadSettings { election_timeout_ms_min: 100, drift_percent_max: 10 };
     let mut cluster = led_by_1(Some(lease_reads));
     let heard = cluster.now;
     end_process(&mut cluster, 1);

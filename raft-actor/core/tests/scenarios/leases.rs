@@ -1,6 +1,6 @@
 //! Reads by lease (dissertation 6.4.1).
 
-use raft_actor_core::{Effect, Input, LeaseReads, ReadId, Role};
+use raft_actor_core::{Effect, Input, LeaseReadSettings, ReadId, Role};
 
 use crate::support::cluster::ReadOutcome;
 use crate::support::{ClusterSetup, SingleNode, index, node, voters};
@@ -9,7 +9,7 @@ use crate::support::{ClusterSetup, SingleNode, index, node, voters};
 /// if its own timeouts are shorter.
 #[test]
 fn lease_promise_outlasts_shorter_own_timeouts() {
-    let lease_reads = LeaseReads { election_timeout_ms_min: 5000, drift_percent_max: 10 };
+    let lease_reads = LeaseReadSettings { election_timeout_ms_min: 5000, drift_percent_max: 10 };
     let mut cluster = ClusterSetup::of(3).configuration(voters(3).with_lease_reads(lease_reads)).start();
     cluster.run(20_000);
     let leader = cluster.leader().expect("a leader is elected after the first five seconds");
@@ -25,7 +25,7 @@ fn lease_promise_outlasts_shorter_own_timeouts() {
 /// The configuration also determines the length of the lease, not the leader's own settings.
 #[test]
 fn lease_length_comes_from_configuration() {
-    let lease_reads = LeaseReads { election_timeout_ms_min: 500, drift_percent_max: 20 };
+    let lease_reads = LeaseReadSettings { election_timeout_ms_min: 500, drift_percent_max: 20 };
     let mut cluster = ClusterSetup::of(3).configuration(voters(3).with_lease_reads(lease_reads)).start_led_by_1();
     cluster.partition(&[1]);
     cluster.advance_time(299, false);

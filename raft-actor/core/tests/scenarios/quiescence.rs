@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use raft_actor_core::{Input, LeaseReads, Message, ReadId};
+use raft_actor_core::{Input, LeaseReadSettings, Message, ReadId};
 
 use crate::support::cluster::ReadOutcome;
 use crate::support::single_node::{pre_vote, request_vote};
@@ -16,7 +16,7 @@ fn quiescent_cluster() -> Cluster {
 }
 
 /// Returns three quiescent members under leader 1, with these lease reads. Their election timeouts depend on `seed`.
-fn quiescent_cluster_with(lease_reads: Option<LeaseReads>, seed: u64) -> Cluster {
+fn quiescent_cluster_with(lease_reads: Option<LeaseReadSettings>, seed: u64) -> Cluster {
     let setup =
         ClusterSetup::of(3).with_short_timeouts().seed(seed).configuration(voters(3).with_lease_reads(lease_reads));
     let mut cluster =
@@ -262,7 +262,7 @@ fn reads_by_lease(cluster: &mut Cluster) -> bool {
 /// (dissertation 6.4.1).
 #[test]
 fn read_after_expired_lease_wakes_quiescent_group() {
-    let lease_reads = LeaseReads { election_timeout_ms_min: 150, drift_percent_max: 10 };
+    let lease_reads = LeaseReadSettings { election_timeout_ms_min: 150, drift_percent_max: 10 };
     let mut cluster = quiescent_cluster_with(Some(lease_reads), 0);
     cluster.run(u64::try_from(lease_reads.promise().as_millis()).expect("a short time"));
     assert!(cluster.raft(1).is_quiescent());
@@ -278,7 +278,7 @@ fn read_after_expired_lease_wakes_quiescent_group() {
 /// it is longer than the members' own timeouts.
 #[test]
 fn no_election_during_quiescent_leaders_lease() {
-    let lease_reads = LeaseReads { election_timeout_ms_min: 150, drift_percent_max: 0 };
+    let lease_reads = LeaseReadSettings { election_timeout_ms_min: 150, drift_percent_max: 0 };
     for seed in 0..50 {
         let mut cluster = quiescent_cluster_with(Some(lease_reads), seed);
         cluster.partition(&[1]);

@@ -47,7 +47,8 @@
 //! ```
 use raft_actor_core::notation;
 use raft_actor_core::{
-    Configuration, Entry, Input, LeaseChange, LeaseReads, Membership, Message, NodeId, Payload, Role, Settings, Status,
+    Configuration, DesiredMembership, Entry, Input, LeaseReadSettings, LeaseReadsChange, Message, NodeId, Payload,
+    Role, Settings, Status,
 };
 
 use crate::support::network::Packet;
@@ -237,13 +238,14 @@ impl StoryRunner {
         let status = self.cluster().status(n);
         let election_timeout_ms_min = self.cluster().member(n).settings.election_timeout_ms_min;
         let change = match change {
-            "off" => LeaseChange::Off,
-            percent => {
-                LeaseChange::On(LeaseReads { election_timeout_ms_min, drift_percent_max: parse_percent(percent) })
-            }
+            "off" => LeaseReadsChange::Off,
+            percent => LeaseReadsChange::On(LeaseReadSettings {
+                election_timeout_ms_min,
+                drift_percent_max: parse_percent(percent),
+            }),
         };
         let Configuration { voters, learners, .. } = status.configuration;
-        let membership = Membership { voters, learners, lease_reads: change, ..Membership::default() };
+        let membership = DesiredMembership { voters, learners, lease_reads: change, ..DesiredMembership::default() };
         let proposal = self.cluster().new_proposal_id();
         self.cluster().input(node(n), Input::ChangeMembership { id: proposal, membership });
     }

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use raft_actor_core::notation::Moment;
+use raft_actor_core::notation::TracedMemberState;
 use raft_actor_core::{
     AppendOutcome, Effect, Entry, LogIndex, LogPosition, LogWrite, Message, NodeId, Payload, ReadId, RequestVote, Role,
     Status, Term,
@@ -108,8 +108,8 @@ impl Checker {
     }
 
     /// Returns the state of a running member after its last step.
-    pub fn last_state(&self, id: NodeId) -> Moment {
-        Moment::from(&self.running[&id])
+    pub fn last_state(&self, id: NodeId) -> TracedMemberState {
+        TracedMemberState::from(&self.running[&id])
     }
 
     /// Checks one step of a member.

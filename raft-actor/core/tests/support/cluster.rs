@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
-use raft_actor_core::notation::{self, Moment};
+use raft_actor_core::notation::{self, TracedMemberState};
 use raft_actor_core::{
-    DiskSpace, Effect, Entry, Input, LogIndex, LogPosition, Membership, MembershipRefusal, Message, NodeId, PeerState,
-    ProposalId, ProposalOutcome, Raft, ReadId, Role, Status, Term, Time, TransferOutcome,
+    DesiredMembership, DiskSpace, Effect, Entry, Input, LogIndex, LogPosition, MembershipRefusal, Message, NodeId,
+    PeerState, ProposalId, ProposalOutcome, Raft, ReadId, Role, Status, Term, Time, TransferOutcome,
 };
 
 use super::checker::membership::configurations;
@@ -172,7 +172,7 @@ impl Cluster {
         }
         let before = self.checker.last_state(id);
         let verdict = self.checker.check_step(&self.members, &after, &effects);
-        self.record(&before, &Moment::from(&after), &effects);
+        self.record(&before, &TracedMemberState::from(&after), &effects);
         self.assert_ok(verdict);
         for effect in effects {
             match effect {
@@ -203,7 +203,7 @@ impl Cluster {
         }
     }
 
-    fn record(&mut self, before: &Moment, after: &Moment, effects: &[Effect]) {
+    fn record(&mut self, before: &TracedMemberState, after: &TracedMemberState, effects: &[Effect]) {
         let mut commit = (after.commit != before.commit).then(|| notation::commit(after, before.commit));
         for effect in effects {
             if matches!(effect, Effect::Apply { .. }) {
@@ -277,7 +277,7 @@ impl Cluster {
         let member = self.members.get_mut(&id).expect("a member of this cluster");
         match member.run_replication_order() {
             None => {}
-            Some(Err(order)) => self.trace.push(notation::void_order(id, &order)),
+            Some(Err(order)) => self.trace.push(notation::dropped_order(id, &order)),
             Some(Ok((to, message))) => {
                 let verdict = self.checker.message_sent(&self.members, id, to, &message);
                 self.assert_ok(verdict);

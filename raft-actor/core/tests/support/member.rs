@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use raft_actor_core::{
     AppendEntries, Configuration, DirectoryId, DiskSpace, Effect, Effects, Entries, Input, InstallSnapshot,
-    LogPosition, Loss, Message, NodeId, Raft, ReplicationOrder, Role, Settings, SnapshotOrder, Start, Status, Term,
-    Time,
+    LogPosition, LostEntriesReport, Message, NodeId, Raft, Role, SendEntriesOrder, SendSnapshotOrder, Settings,
+    StartState, Status, Term, Time,
 };
 
 use super::disk::{Disk, DiskImage};
@@ -32,9 +32,9 @@ pub struct Member {
     pub machine: Machine,
     pub snapshots: SnapshotStore,
     /// Orders to send entries to a peer that were not carried out yet.
-    pub orders: VecDeque<ReplicationOrder>,
+    pub orders: VecDeque<SendEntriesOrder>,
     /// Orders to send a snapshot to a peer that were not carried out yet.
-    pub snapshot_orders: VecDeque<SnapshotOrder>,
+    pub snapshot_orders: VecDeque<SendSnapshotOrder>,
     /// Peers to which a snapshot is being sent. The core learns only of failures.
     pub sending: BTreeSet<NodeId>,
     /// Peers to which sending a snapshot failed, not yet reported to the core.
@@ -86,7 +86,7 @@ impl Member {
         let reset = self.snapshots.pending_reset_position(&self.disk.log(&self.first_configuration));
         reset.into_iter().for_each(|to| self.disk.reset(to));
         self.machine.start(self.snapshots.newest.as_ref());
-        self.core = Some(Raft::new(Start {
+        self.core = Some(Raft::new(StartState {
             id: self.id,
             settings: self.settings.clone(),
             hard_state: self.disk.durable().hard_state,
@@ -165,7 +165,7 @@ impl Member {
     }
 
     /// Returns the latest loss of entries that this member has noticed as a leader.
-    pub fn latest_loss(&self) -> Option<Loss> {
+    pub fn latest_loss(&self) -> Option<LostEntriesReport> {
         self.core().latest_loss()
     }
 
@@ -233,7 +233,7 @@ impl Member {
 
     /// Carries out the oldest replication order with the log as it is *now*. Returns `Some(Err)` if the entries were
     /// overwritten since, so that the order is void.
-    pub fn run_replication_order(&mut self) -> Option<Result<(NodeId, Message), ReplicationOrder>> {
+    pub fn run_replication_order(&mut self) -> Option<Result<(NodeId, Message), SendEntriesOrder>> {
         let order = self.orders.pop_front()?;
         let log = self.disk.written();
         if !log.contains(order.through) || !log.contains(order.prev) {
@@ -254,7 +254,7 @@ impl Member {
 
     /// Carries out the oldest snapshot order by sending the newest snapshot.
     pub fn run_snapshot_order(&mut self) -> Option<(NodeId, Message)> {
-        let SnapshotOrder { peer, term, round, position } = self.snapshot_orders.pop_front()?;
+        let SendSnapshotOrder { peer, term, round, position } = self.snapshot_orders.pop_front()?;
         let snapshot = self.snapshots.newest.as_ref().map(|snapshot| snapshot.meta.clone());
         let snapshot = snapshot.expect("a leader that orders a snapshot to be sent has one");
         assert!(snapshot.position.index >= position.index, "n{} has lost its snapshot of {position}", self.id);

@@ -19,7 +19,7 @@ pub use setup::ClusterSetup;
 pub use single_node::SingleNode;
 
 use bytes::Bytes;
-use raft_actor_core::{Configuration, Entry, LogIndex, LogPosition, Membership, NodeId, Payload, Term};
+use raft_actor_core::{Configuration, DesiredMembership, Entry, LogIndex, LogPosition, NodeId, Payload, Term};
 
 pub fn node(n: u64) -> NodeId {
     NodeId::from(n)
@@ -55,12 +55,12 @@ pub fn voters(count: u64) -> Configuration {
 }
 
 /// Returns a membership with these voters and learners. Each server's name is its address.
-pub fn membership(voters: &[u64], learners: &[u64]) -> Membership {
+pub fn membership(voters: &[u64], learners: &[u64]) -> DesiredMembership {
     let address = |n: &u64| (node(*n), format!("n{n}"));
-    Membership {
+    DesiredMembership {
         voters: voters.iter().copied().map(node).collect(),
         learners: learners.iter().copied().map(node).collect(),
         addresses: voters.iter().chain(learners).map(address).collect(),
-        ..Membership::default()
+        ..DesiredMembership::default()
     }
 }

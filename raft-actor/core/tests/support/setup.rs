@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use raft_actor_core::{Configuration, DirectoryId, Entry, HardState, LeaseReads, NodeId, Settings, Term};
+use raft_actor_core::{Configuration, DirectoryId, Entry, HardState, LeaseReadSettings, NodeId, Settings, Term};
 
 use super::cluster::Cluster;
 use super::disk::DiskImage;
@@ -46,7 +46,7 @@ impl ClusterSetup {
     /// Switches lease reads on from the beginning, for clocks that are off by at most `drift_percent_max` percent.
     pub fn lease_reads(mut self, drift_percent_max: u8) -> Self {
         let election_timeout_ms_min = self.settings.election_timeout_ms_min;
-        let lease_reads = LeaseReads { election_timeout_ms_min, drift_percent_max };
+        let lease_reads = LeaseReadSettings { election_timeout_ms_min, drift_percent_max };
         self.configuration = self.configuration.with_lease_reads(lease_reads);
         self
     }

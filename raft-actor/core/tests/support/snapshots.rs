@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use raft_actor_core::{Configuration, Entry, LogAtStart, LogIndex, LogPosition, Payload, SnapshotMeta};
+use raft_actor_core::{Configuration, Entry, LogIndex, LogPosition, LogSnapshotRelation, Payload, SnapshotMeta};
 
 use super::disk::{DiskImage, position_in};
 
@@ -126,10 +126,10 @@ impl SnapshotStore {
     /// # Panics
     /// If the log begins after the end of the snapshot, because the entries between them are lost then.
     pub fn pending_reset_position(&self, log: &raft_actor_core::Log) -> Option<LogPosition> {
-        match LogAtStart::of(log, self.newest.as_ref().map(|snapshot| &snapshot.meta)) {
-            LogAtStart::Continues => None,
-            LogAtStart::LacksSnapshot { reset_to } => Some(reset_to),
-            LogAtStart::BeginsAboveSnapshot => {
+        match LogSnapshotRelation::of(log, self.newest.as_ref().map(|snapshot| &snapshot.meta)) {
+            LogSnapshotRelation::Continues => None,
+            LogSnapshotRelation::LacksSnapshot { reset_to } => Some(reset_to),
+            LogSnapshotRelation::BeginsAboveSnapshot => {
                 panic!("the log begins after {}, but the snapshot ends at {}", log.base(), self.covered())
             }
         }

@@ -16,10 +16,10 @@ use raft_actor::{QueryContext, RaftClient};
 use serde::Serialize;
 
 use super::{ApplicationTasks, SimClient};
-use crate::checker::{Situations, Verdict, Violation};
+use crate::checker::{RareSituationCounts, Verdict, Violation};
 use crate::oracle::Oracle;
-use crate::replay::Replay;
-use crate::seeded_rng::Chance;
+use crate::replay::ReplayChecker;
+use crate::seeded_rng::SimRng;
 use crate::stable_hash::hash_of;
 
 /// Probability that a consumer pauses after a command, in parts per million, and for how many milliseconds at most.
@@ -64,7 +64,7 @@ where
     Q: Message<Result = FeedPage<E>> + 'static,
     E: Serialize + Send + 'static,
 {
-    fn start(&self, client: SimClient<S>, mut chance: Chance) -> LocalBoxFuture<'static, Verdict> {
+    fn start(&self, client: SimClient<S>, mut chance: SimRng) -> LocalBoxFuture<'static, Verdict> {
         let (query, consumers, node) = (self.query, Rc::clone(&self.consumers), client.node());
         Box::pin(async move {
             loop {
@@ -110,7 +110,7 @@ where
     }
 
     /// The events of the log are taken from the feed after each single command, when nothing can be compacted yet.
-    fn check(&self, replay: &Replay<S>, oracle: &Oracle) -> Verdict {
+    fn check(&self, replay: &ReplayChecker<S>, oracle: &Oracle) -> Verdict {
         let Some((last_state, last_ctx)) = replay.state(oracle) else { return Ok(()) };
         let mut all = Vec::new();
         replay.for_each_state(oracle, |state, ctx| {
@@ -144,7 +144,7 @@ where
         self.consumers.borrow_mut().clear();
     }
 
-    fn count(&self, situations: &mut Situations) {
+    fn count(&self, situations: &mut RareSituationCounts) {
         situations.feed_compacted +=
             self.consumers.borrow().values().map(|consumer| consumer.gaps.len() as u64).sum::<u64>();
     }

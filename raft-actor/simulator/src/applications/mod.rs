@@ -13,13 +13,13 @@ use raft_actor::messages::{HandlesCommand, HandlesQuery};
 use raft_actor::{QueryContext, StateMachine};
 use serde::Serialize;
 
-use super::checker::{Situations, Verdict, Violation};
+use super::checker::{RareSituationCounts, Verdict, Violation};
 use super::cluster::SimCluster;
 use super::event_loop::Sim;
 use super::invariant_checks::group_index;
 use super::oracle::Oracle;
-use super::replay::Replay;
-use super::seeded_rng::Chance;
+use super::replay::ReplayChecker;
+use super::seeded_rng::SimRng;
 
 mod client;
 mod feed_consumers;
@@ -36,7 +36,7 @@ const AWAITED_ALARMS: (Duration, usize) = (Duration::from_secs(10), 120);
 /// The tasks of one kind in one group, and what they have seen.
 pub(super) trait ApplicationTasks<S> {
     /// Returns the task for a server on which the group has started.
-    fn start(&self, client: SimClient<S>, chance: Chance) -> LocalBoxFuture<'static, Verdict>
+    fn start(&self, client: SimClient<S>, chance: SimRng) -> LocalBoxFuture<'static, Verdict>
     where
         S: StateMachine;
 
@@ -46,7 +46,7 @@ pub(super) trait ApplicationTasks<S> {
     }
 
     /// Compares what the tasks have seen with the log.
-    fn check(&self, _replay: &Replay<S>, _oracle: &Oracle) -> Verdict
+    fn check(&self, _replay: &ReplayChecker<S>, _oracle: &Oracle) -> Verdict
     where
         S: StateMachine,
     {
@@ -56,7 +56,7 @@ pub(super) trait ApplicationTasks<S> {
     /// A recovery or a restore has lost the end of the log. Its indexes and ids may be used again.
     fn on_history_lost(&self) {}
 
-    fn count(&self, _situations: &mut Situations) {}
+    fn count(&self, _situations: &mut RareSituationCounts) {}
 }
 
 pub(super) type ApplicationFactory<S> = Arc<dyn Fn() -> Box<dyn ApplicationTasks<S>> + Send + Sync>;
@@ -78,7 +78,7 @@ struct UserTask<F>(F);
 impl<S: StateMachine, F: Fn(SimClient<S>) -> T, T: Future<Output = Result<(), String>> + 'static> ApplicationTasks<S>
     for UserTask<F>
 {
-    fn start(&self, client: SimClient<S>, _: Chance) -> LocalBoxFuture<'static, Verdict> {
+    fn start(&self, client: SimClient<S>, _: SimRng) -> LocalBoxFuture<'static, Verdict> {
         let (node, task) = (Some(client.node()), self.0(client));
         Box::pin(async move { task.await.map_err(|what| Violation { invariant: "application", node, what }) })
     }
@@ -133,7 +133,7 @@ impl<S: StateMachine> Sim<S> {
         let client = SimClient { handle, member: (group, node), checks, audit: Arc::clone(audit) };
         let tasks: Vec<_> = all
             .iter()
-            .map(|application| application.start(client.clone(), Chance::new(self.chance.number())))
+            .map(|application| application.start(client.clone(), SimRng::new(self.chance.number())))
             .collect();
         for task in tasks {
             let checks = self.checks.clone();

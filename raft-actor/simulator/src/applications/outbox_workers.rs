@@ -16,10 +16,10 @@ use raft_actor::{QueryContext, RaftClient};
 use serde::Serialize;
 
 use super::{ApplicationTasks, SimClient};
-use crate::checker::{Situations, Verdict, Violation};
+use crate::checker::{RareSituationCounts, Verdict, Violation};
 use crate::oracle::Oracle;
-use crate::replay::Replay;
-use crate::seeded_rng::Chance;
+use crate::replay::ReplayChecker;
+use crate::seeded_rng::SimRng;
 use crate::stable_hash::hash_of;
 
 const CLAIM: Duration = Duration::from_millis(700);
@@ -58,7 +58,7 @@ where
     S: HandlesCommand<OutboxStep<M>> + HandlesQuery<AskOutbox<M>>,
     M: Serialize + Send + 'static,
 {
-    fn start(&self, client: SimClient<S>, mut chance: Chance) -> LocalBoxFuture<'static, Verdict> {
+    fn start(&self, client: SimClient<S>, mut chance: SimRng) -> LocalBoxFuture<'static, Verdict> {
         let options = DeliveryOptions::default().concurrency(*chance.pick(&[1, 3])).claim_for(CLAIM);
         let options = options.retry_delays(Duration::from_millis(20), Duration::from_millis(500));
         // An actor that holds the client would keep the group running, so the worker only gets its clock.
@@ -90,7 +90,7 @@ where
         (status::<S, M>(state, ctx)?.pending > 0).then_some("every message of the outbox is delivered")
     }
 
-    fn check(&self, replay: &Replay<S>, oracle: &Oracle) -> Verdict {
+    fn check(&self, replay: &ReplayChecker<S>, oracle: &Oracle) -> Verdict {
         let Some(status) = replay.state(oracle).and_then(|(state, ctx)| status::<S, M>(state, &ctx)) else {
             return Ok(());
         };
@@ -108,7 +108,7 @@ where
         seen.attempts.clear();
     }
 
-    fn count(&self, situations: &mut Situations) {
+    fn count(&self, situations: &mut RareSituationCounts) {
         situations.message_delivered_again += self.seen.borrow().repeated;
     }
 }

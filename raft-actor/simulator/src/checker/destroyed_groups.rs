@@ -2,7 +2,7 @@
 
 use raft_actor::consensus::{LogIndex, LogPosition, NodeId, Term};
 
-use super::disk_interface::Durable;
+use super::disk_interface::DurableData;
 use super::member_record::MemberRecord;
 use super::violation::{Verdict, ensure};
 use super::{ClusterRecords, Violation};
@@ -49,7 +49,7 @@ impl ClusterRecords {
         &mut self,
         id: NodeId,
         member: &mut MemberRecord,
-        disk: &dyn Durable,
+        disk: &dyn DurableData,
     ) -> Result<bool, Violation> {
         let is_there = disk.base() == TOMBSTONE;
         match member.tombstone {

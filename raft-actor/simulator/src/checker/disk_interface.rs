@@ -8,7 +8,7 @@ use crate::durable::{PayloadKind, payload_hash};
 
 /// An entry on a disk.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Stored<'a> {
+pub struct StoredEntry<'a> {
     /// The entry's term and index.
     pub position: LogPosition,
     /// Whether the entry is a no-op, a command or a configuration.
@@ -19,7 +19,7 @@ pub struct Stored<'a> {
     pub configuration: Option<&'a Configuration>,
 }
 
-impl<'a> Stored<'a> {
+impl<'a> StoredEntry<'a> {
     /// Returns this log entry in the form in which a disk should contain it.
     pub fn of(position: LogPosition, payload: &'a Payload) -> Self {
         let (kind, content, configuration) = match payload {
@@ -32,7 +32,7 @@ impl<'a> Stored<'a> {
 }
 
 /// The data that would survive a power loss now. It is read by code that is independent of the log.
-pub trait Durable {
+pub trait DurableData {
     /// Returns the term and the vote.
     fn hard_state(&self) -> HardState;
     /// Returns the last entry that the newest snapshot covers.
@@ -47,18 +47,18 @@ pub trait Durable {
     /// Returns term and index of the log entry at this index. It may also be the base, the last purged entry.
     fn position_at(&self, index: LogIndex) -> Option<LogPosition>;
     /// Returns the entry at this index.
-    fn entry(&self, index: LogIndex) -> Option<Stored<'_>>;
+    fn entry(&self, index: LogIndex) -> Option<StoredEntry<'_>>;
 }
 
 /// The disks of all servers.
 pub trait Disks {
     /// Returns the disk of this server, if it has one.
-    fn disk(&self, node: NodeId) -> Option<&dyn Durable>;
+    fn disk(&self, node: NodeId) -> Option<&dyn DurableData>;
 }
 
-impl<D: Durable> Disks for BTreeMap<NodeId, D> {
-    fn disk(&self, node: NodeId) -> Option<&dyn Durable> {
-        self.get(&node).map(|disk| disk as &dyn Durable)
+impl<D: DurableData> Disks for BTreeMap<NodeId, D> {
+    fn disk(&self, node: NodeId) -> Option<&dyn DurableData> {
+        self.get(&node).map(|disk| disk as &dyn DurableData)
     }
 }
 

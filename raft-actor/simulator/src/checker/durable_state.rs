@@ -3,7 +3,7 @@
 use raft_actor::consensus::{HardState, LogIndex, LogPosition, NodeId, Raft};
 
 use super::ClusterRecords;
-use super::disk_interface::Durable;
+use super::disk_interface::DurableData;
 use super::member_record::{CoreState, DurableSummary, MemberRecord, ProcessRunRecord};
 use super::step_invariants::next_full_check_step;
 use super::violation::{Verdict, ensure};
@@ -11,7 +11,7 @@ use super::violation::{Verdict, ensure};
 impl ClusterRecords {
     /// Checks a disk after a sync or a crash. Term and vote must not go back, entries may be removed only as ordered,
     /// and every entry must have been written by a member.
-    pub(super) fn check_disk(&mut self, id: NodeId, member: &mut MemberRecord, disk: &dyn Durable) -> Verdict {
+    pub(super) fn check_disk(&mut self, id: NodeId, member: &mut MemberRecord, disk: &dyn DurableData) -> Verdict {
         if self.check_tombstone(id, member, disk)? {
             return Ok(());
         }
@@ -70,7 +70,7 @@ impl ClusterRecords {
         id: NodeId,
         index: LogIndex,
         prev: LogPosition,
-        disk: &dyn Durable,
+        disk: &dyn DurableData,
     ) -> Result<LogPosition, super::Violation> {
         let Some(entry) = disk.entry(index) else {
             ensure!("log_matching", id, false, "the disk of n{id} ends at {} and lacks {index}", disk.last());
@@ -100,7 +100,7 @@ impl ClusterRecords {
         id: NodeId,
         member: &mut MemberRecord,
         raft: &Raft,
-        disk: &dyn Durable,
+        disk: &dyn DurableData,
     ) -> Verdict {
         if self.commits.last() == LogPosition::ZERO && member.runs == 0 {
             self.adopt_initial_entries(id, member, disk)?;
@@ -156,7 +156,7 @@ impl ClusterRecords {
 
     /// Records the entries that are on a disk before the first event as valid, because the cluster was founded with
     /// them.
-    fn adopt_initial_entries(&mut self, id: NodeId, member: &MemberRecord, disk: &dyn Durable) -> Verdict {
+    fn adopt_initial_entries(&mut self, id: NodeId, member: &MemberRecord, disk: &dyn DurableData) -> Verdict {
         let mut prev = member.durable.log.last();
         for index in prev.index.next().get()..=disk.last().index.get() {
             let Some(entry) = disk.entry(LogIndex::new(index)) else { return Ok(()) };
@@ -167,7 +167,7 @@ impl ClusterRecords {
     }
 
     /// Checks the whole content of a disk again, not only its latest changes.
-    pub(super) fn recheck_disk(&self, id: NodeId, member: &MemberRecord, disk: &dyn Durable) -> Verdict {
+    pub(super) fn recheck_disk(&self, id: NodeId, member: &MemberRecord, disk: &dyn DurableData) -> Verdict {
         if member.tombstone.is_destroyed() {
             // The group is destroyed. Its tombstone is checked whenever the disk changes.
             return Ok(());

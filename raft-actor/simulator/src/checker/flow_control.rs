@@ -1,6 +1,6 @@
 //! Checks that a leader's memory is bounded: it accepts and sends no more unacknowledged data than its settings allow.
 
-use raft_actor::consensus::{LogIndex, NodeId, ReplicationOrder};
+use raft_actor::consensus::{LogIndex, NodeId, SendEntriesOrder};
 
 use super::ClusterRecords;
 use super::member_record::{ProcessRunRecord, SentBatch, Step};
@@ -42,7 +42,7 @@ impl ClusterRecords {
         &self,
         id: NodeId,
         run: &mut ProcessRunRecord,
-        order: &ReplicationOrder,
+        order: &SendEntriesOrder,
     ) -> Verdict {
         let bytes_before = self.written.bytes_through(order.prev);
         let bytes = self.written.bytes_through(order.through).saturating_sub(bytes_before);

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use raft_actor::consensus::{Effect, LeaseReads, LogPosition, NodeId, Time};
+use raft_actor::consensus::{Effect, LeaseReadSettings, LogPosition, NodeId, Time};
 
 use super::ClusterRecords;
 use super::disk_interface::{Disks, holds};
@@ -20,13 +20,13 @@ pub(super) type LeasePromises = BTreeMap<NodeId, Time>;
 
 /// Returns the minimum true duration of a promise: the member's clock may run fast by the allowed drift. A lease must
 /// not last longer.
-fn promise_duration(lease_reads: LeaseReads) -> Duration {
+fn promise_duration(lease_reads: LeaseReadSettings) -> Duration {
     let off = lease_reads.promise() * u32::from(lease_reads.drift_percent_max) / 100;
     lease_reads.promise().saturating_sub(off)
 }
 
 impl ClusterRecords {
-    fn lease_reads(&self, run: &ProcessRunRecord) -> Option<(LogPosition, LeaseReads)> {
+    fn lease_reads(&self, run: &ProcessRunRecord) -> Option<(LogPosition, LeaseReadSettings)> {
         let configured_at = run.log.configurations().last().copied()?;
         Some((configured_at, self.written.configuration(Some(configured_at)).lease_reads?))
     }

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use raft_actor::consensus::{Configuration, Entry, LogIndex, LogPosition, NodeId};
 
-use super::disk_interface::Stored;
+use super::disk_interface::StoredEntry;
 use super::violation::{Verdict, ensure};
 use crate::durable::PayloadKind;
 
@@ -66,18 +66,18 @@ impl WrittenEntries {
     /// Records that a log of `node` has this entry after `prev`. Term and index must identify one entry, and because of
     /// `prev` also the whole log up to it.
     pub(super) fn record_entry(&mut self, node: NodeId, entry: &Entry, prev: LogPosition) -> Verdict {
-        self.record_stored_entry(node, &Stored::of(entry.position, &entry.payload), entry.size_bytes(), prev)
+        self.record_stored_entry(node, &StoredEntry::of(entry.position, &entry.payload), entry.size_bytes(), prev)
     }
 
     /// Records an entry that was on a disk before the first check, like [`WrittenEntries::record_entry`] does for new ones.
     pub(super) fn record_stored_entry(
         &mut self,
         node: NodeId,
-        entry: &Stored<'_>,
+        entry: &StoredEntry<'_>,
         size_bytes: u32,
         prev: LogPosition,
     ) -> Verdict {
-        let Stored { position, kind, content, configuration } = *entry;
+        let StoredEntry { position, kind, content, configuration } = *entry;
         let follows = position.index == prev.index.next() && position.term >= prev.term;
         ensure!("log_matching", node, follows, "n{node} writes {position} after {prev}");
         if let Some(known) = self.get(position) {
@@ -92,7 +92,7 @@ impl WrittenEntries {
     }
 
     /// Checks that an entry on a disk of `node`, after `prev`, was written by a member.
-    pub(super) fn check_was_written(&self, node: NodeId, entry: &Stored<'_>, prev: LogPosition) -> Verdict {
+    pub(super) fn check_was_written(&self, node: NodeId, entry: &StoredEntry<'_>, prev: LogPosition) -> Verdict {
         let Some(known) = self.get(entry.position) else {
             ensure!("log_matching", node, false, "the disk of n{node} holds {entry:?}, which no member has written");
             return Ok(());
@@ -117,8 +117,14 @@ impl WrittenEntries {
         Some(kept.into_keys().collect())
     }
 
-    fn check_same_entry(&self, node: NodeId, entry: &Stored<'_>, prev: LogPosition, known: &EntryRecord) -> Verdict {
-        let Stored { position, kind, content, configuration } = *entry;
+    fn check_same_entry(
+        &self,
+        node: NodeId,
+        entry: &StoredEntry<'_>,
+        prev: LogPosition,
+        known: &EntryRecord,
+    ) -> Verdict {
+        let StoredEntry { position, kind, content, configuration } = *entry;
         let is_same = known.kind == kind
             && known.content == content
             && (kind != PayloadKind::Configuration || self.configurations.get(&position) == configuration);

@@ -5,14 +5,19 @@ use std::collections::BTreeMap;
 use raft_actor::consensus::{LogPosition, NodeId};
 
 use super::ClusterRecords;
-use super::disk_interface::{Disks, Durable, holds};
+use super::disk_interface::{Disks, DurableData, holds};
 use super::member_record::{DurableSummary, MemberRecord, PendingWrite};
 use super::violation::{Verdict, ensure};
 
 impl ClusterRecords {
     /// Checks that a log is marked as damaged only after its disk was damaged, and only while its server does not run.
     /// The entries that remain are then checked as if they were newly written.
-    pub(super) fn check_damage_mark(&mut self, id: NodeId, member: &mut MemberRecord, disk: &dyn Durable) -> Verdict {
+    pub(super) fn check_damage_mark(
+        &mut self,
+        id: NodeId,
+        member: &mut MemberRecord,
+        disk: &dyn DurableData,
+    ) -> Verdict {
         let is_expected = member.may_have_lost && member.run.is_none();
         let mark = disk.hard_state().damage;
         ensure!(
@@ -32,7 +37,7 @@ impl ClusterRecords {
         &mut self,
         id: NodeId,
         member: &MemberRecord,
-        disk: &dyn Durable,
+        disk: &dyn DurableData,
     ) -> Verdict {
         let lost = self.lost.remove(&id);
         let held = |position: &LogPosition| lost.as_ref().is_some_and(|lost| lost.holds(*position));

@@ -5,7 +5,7 @@ use raft_actor::consensus::{
 };
 
 use super::ClusterRecords;
-use super::disk_interface::{Disks, Durable};
+use super::disk_interface::{Disks, DurableData};
 use super::member_record::{MemberRecord, PendingWrite, Step};
 use super::violation::{Verdict, ensure};
 
@@ -159,7 +159,7 @@ impl ClusterRecords {
     }
 }
 
-fn check_hard_state(id: NodeId, seq: WriteSeq, ordered: HardState, disk: &dyn Durable) -> Verdict {
+fn check_hard_state(id: NodeId, seq: WriteSeq, ordered: HardState, disk: &dyn DurableData) -> Verdict {
     let held = disk.hard_state();
     let is_held = held.term > ordered.term
         || (held.term == ordered.term && ordered.vote.is_none_or(|vote| held.vote == Some(vote)));

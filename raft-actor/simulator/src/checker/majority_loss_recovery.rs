@@ -12,7 +12,7 @@ use std::collections::BTreeSet;
 use raft_actor::consensus::{Configuration, LogIndex, LogPosition, NodeId, Payload};
 
 use super::committed_entries::CommitRecord;
-use super::disk_interface::{Durable, Stored};
+use super::disk_interface::{DurableData, StoredEntry};
 use super::member_record::MemberRecord;
 use super::violation::{Verdict, ensure};
 use super::{Checker, ClusterRecords};
@@ -36,22 +36,23 @@ impl Checker {
     /// # Errors
     /// If the log lacks a committed entry that the node had, or if it contains anything but its earlier entries and the
     /// new configuration.
-    pub fn begins_anew(&mut self, node: NodeId, disk: &dyn Durable, is_damaged: bool) -> Verdict {
-        self.begins_anew_with_state(node, disk, is_damaged, LogIndex::ZERO)
+    pub fn begin_new_history(&mut self, node: NodeId, disk: &dyn DurableData, is_damaged: bool) -> Verdict {
+        self.begin_new_history_with_state(node, disk, is_damaged, LogIndex::ZERO)
     }
 
-    /// Like [`begins_anew`](Self::begins_anew), for a node whose state machine keeps its state on disk. `applied` is the
-    /// last entry that it has applied there.
+    /// Like [`begin_new_history`](Self::begin_new_history), for a node whose state machine keeps its state on disk.
+    /// `applied` is the last entry that it has applied there.
     ///
     /// If the log has lost some of these entries, their effects still count. The node must then start with a snapshot of
     /// this state, as [`started`](Self::started) checks.
     ///
     /// # Errors
-    /// As for [`begins_anew`](Self::begins_anew). Also if the state machine has applied an entry that was not committed.
-    pub fn begins_anew_with_state(
+    /// As for [`begin_new_history`](Self::begin_new_history). Also if the state machine has applied an entry that was
+    /// not committed.
+    pub fn begin_new_history_with_state(
         &mut self,
         node: NodeId,
-        disk: &dyn Durable,
+        disk: &dyn DurableData,
         is_damaged: bool,
         applied: LogIndex,
     ) -> Verdict {
@@ -121,7 +122,7 @@ impl Checker {
             let prev = known.commits.last();
             let position = LogPosition::new(snapshot.term, prev.index.next());
             let payload = if position.index == end.index { &first } else { &Payload::Noop };
-            known.written.record_stored_entry(node, &Stored::of(position, payload), 0, prev)?;
+            known.written.record_stored_entry(node, &StoredEntry::of(position, payload), 0, prev)?;
             known.commits.push(CommitRecord { position, in_term: snapshot.term });
         }
         known.sessions.process_commits(&known.commits);
@@ -177,7 +178,7 @@ impl ClusterRecords {
         let mut prev = end;
         while prev.index < snapshot.index {
             let position = LogPosition::new(end.term, prev.index.next());
-            self.written.record_stored_entry(node, &Stored::of(position, &Payload::Noop), 0, prev)?;
+            self.written.record_stored_entry(node, &StoredEntry::of(position, &Payload::Noop), 0, prev)?;
             self.commits.push(CommitRecord { position, in_term: end.term });
             prev = position;
         }
@@ -188,7 +189,7 @@ impl ClusterRecords {
     }
 
     /// Checks that a recovered server starts with a snapshot of the state that its log has lost.
-    pub(super) fn check_recovered_state(&mut self, id: NodeId, disk: &dyn Durable) -> Verdict {
+    pub(super) fn check_recovered_state(&mut self, id: NodeId, disk: &dyn DurableData) -> Verdict {
         let Some(RecoveredMachineState { snapshot: due, .. }) = self.kept_state.take_if(|state| state.node == id)
         else {
             return Ok(());

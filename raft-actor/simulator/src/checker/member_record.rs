@@ -94,7 +94,7 @@ pub(super) struct ProcessRunRecord {
     pub(super) unheard: StaleLeaderBeliefs,
     pub(super) leadership: LeaderContactTimes,
     /// The indexes through which the server's state machine was told to apply entries (`apply_ordered`), has applied
-    /// them (`machine_applied`), and has reported them as applied (`machine_told`).
+    /// them (`machine_applied`), and has reported them as applied (`machine_reported`).
     pub(super) apply_ordered: LogIndex,
     pub(super) machine_applied: LogIndex,
     pub(super) machine_reported: LogIndex,

@@ -1,9 +1,9 @@
 //! Checks the properties of Raft (Figure 3) and the durability of what members promise.
 //!
 //! The checker observes the cluster from outside and shares no code with it. It reads what a server stores from the
-//! disk itself ([`Durable`]), what it promises from the messages that it sends, what it applies from the state machine,
-//! and what it decides from the steps of its core. It remembers every write, vote and commit. For each event it checks
-//! only what the event concerns, and every few thousand steps it checks everything again from the beginning.
+//! disk itself ([`DurableData`]), what it promises from the messages that it sends, what it applies from the state
+//! machine, and what it decides from the steps of its core. It remembers every write, vote and commit. For each event
+//! it checks only what the event concerns, and every few thousand steps it checks everything again from the beginning.
 //!
 //! | to see | read |
 //! |---|---|
@@ -57,8 +57,8 @@ use raft_actor::Settings;
 use raft_actor::consensus::{Effect, Input, LogIndex, LogPosition, NodeId, Raft, Round, Term, Time};
 use raft_actor::envelope::{Body, Envelope};
 
-pub use disk_interface::{Disks, Durable, Stored};
-pub use rare_situations::Situations;
+pub use disk_interface::{Disks, DurableData, StoredEntry};
+pub use rare_situations::RareSituationCounts;
 pub use violation::{Verdict, Violation};
 
 use committed_entries::CommittedLog;
@@ -123,8 +123,8 @@ impl Checker {
         self.known.is_voter(node)
     }
 
-    /// Sets the true time, which no server knows. Only the checks of leases and quiescence, and [`Situations`], depend
-    /// on it.
+    /// Sets the true time, which no server knows. Only the checks of leases and quiescence, and
+    /// [`RareSituationCounts`], depend on it.
     pub fn at(&mut self, now: Time) {
         self.known.now = now;
     }
@@ -133,7 +133,7 @@ impl Checker {
     ///
     /// # Errors
     /// If the core does not start with the content of the disk, or if the disk has lost durable data.
-    pub fn started(&mut self, node: NodeId, raft: &Raft, disk: &dyn Durable) -> Verdict {
+    pub fn started(&mut self, node: NodeId, raft: &Raft, disk: &dyn DurableData) -> Verdict {
         self.known.check_start(node, self.members.entry(node).or_default(), raft, disk)
     }
 
@@ -171,7 +171,7 @@ impl Checker {
     }
 
     /// Records that a server was ordered to destroy its part of the group.
-    pub fn destroys(&mut self, node: NodeId) {
+    pub fn record_destroy_order(&mut self, node: NodeId) {
         self.members.entry(node).or_default().record_destroy_request();
     }
 
@@ -179,7 +179,7 @@ impl Checker {
     ///
     /// # Errors
     /// If the destruction of the group is not durable on the server's disk.
-    pub fn has_destroyed(&mut self, node: NodeId, disk: &dyn Durable) -> Verdict {
+    pub fn check_destroyed(&mut self, node: NodeId, disk: &dyn DurableData) -> Verdict {
         let is_durable = self.known.check_tombstone(node, self.members.entry(node).or_default(), disk)?;
         ensure!(
             "destroyed_is_durable",
@@ -192,7 +192,7 @@ impl Checker {
     }
 
     /// Returns whether this server has taken part in the group, and was not ordered to destroy it.
-    pub fn has_part(&self, node: NodeId) -> bool {
+    pub fn participates(&self, node: NodeId) -> bool {
         self.members.get(&node).is_some_and(|member| member.runs > 0 && member.tombstone == TombstoneProgress::None)
     }
 
@@ -277,7 +277,7 @@ impl Checker {
     ///
     /// # Errors
     /// If the message relies on state that is not durable, or makes a false claim.
-    pub fn leaves(&mut self, envelope: &Envelope, disks: &dyn Disks) -> Verdict {
+    pub fn check_sent_message(&mut self, envelope: &Envelope, disks: &dyn Disks) -> Verdict {
         let tombstone = self.members.get(&envelope.from).map_or(TombstoneProgress::None, |member| member.tombstone);
         self.known.check_not_destroyed(envelope.from, tombstone, "sends messages")?;
         match &envelope.body {
@@ -320,12 +320,12 @@ impl Checker {
     ///
     /// # Errors
     /// If the log does not show that the session had expired.
-    pub fn told_expired(&self, client: &str, sequence: u64) -> Verdict {
+    pub fn check_session_expired(&self, client: &str, sequence: u64) -> Verdict {
         self.known.check_expired(client, sequence)
     }
 
     /// Records that a server's state machine has opened its own state on disk, whose last command is at `index`.
-    pub fn holds(&mut self, node: NodeId, index: LogIndex) {
+    pub fn record_opened_state(&mut self, node: NodeId, index: LogIndex) {
         self.known.watches_machines = true;
         let member = self.members.entry(node).or_default();
         (member.held, member.loaded) = (Some(index), Some(index));
@@ -345,7 +345,7 @@ impl Checker {
     ///
     /// # Errors
     /// If the disk has lost durable data, or contains data that no member has written.
-    pub fn durable_changed(&mut self, node: NodeId, disk: &dyn Durable) -> Verdict {
+    pub fn durable_changed(&mut self, node: NodeId, disk: &dyn DurableData) -> Verdict {
         match self.members.get_mut(&node) {
             Some(member) if member.runs > 0 => self.known.check_disk(node, member, disk),
             // There is nothing to compare with before the server has started for the first time.
@@ -368,7 +368,7 @@ impl Checker {
     }
 
     /// Returns how often each rare situation has occurred.
-    pub fn situations(&self) -> &Situations {
+    pub fn situations(&self) -> &RareSituationCounts {
         &self.known.situations.seen
     }
 
@@ -377,6 +377,16 @@ impl Checker {
         self.known.commits.last()
     }
 }
+
+// Former names, so that programs written against earlier releases still compile.
+#[doc(hidden)]
+pub use self::DurableData as Durable;
+#[doc(hidden)]
+#[deprecated = "use `StoredEntry`"]
+pub type Stored<'a> = StoredEntry<'a>;
+#[doc(hidden)]
+#[deprecated = "use `RareSituationCounts`"]
+pub type Situations = RareSituationCounts;
 
 #[cfg(test)]
 mod tests;

@@ -17,11 +17,11 @@ macro_rules! situations {
         /// How often each situation has occurred.
         #[derive(Debug, Clone, Default, PartialEq, Eq)]
         #[non_exhaustive]
-        pub struct Situations {
+        pub struct RareSituationCounts {
             $($(#[doc = $doc])* pub $name: u64,)*
         }
 
-        impl Situations {
+        impl RareSituationCounts {
             /// Returns all situations with their names.
             pub fn rows(&self) -> impl Iterator<Item = (&'static str, u64)> {
                 [$((stringify!($name), self.$name),)*].into_iter()
@@ -151,7 +151,7 @@ situations! {
 /// The counts of rare situations, and the state that the checker needs to detect them.
 #[derive(Debug, Default)]
 pub(super) struct RareSituationCounter {
-    pub(super) seen: Situations,
+    pub(super) seen: RareSituationCounts,
     /// Entries of older terms that were on a majority without being committed, as seen by a later leader.
     figure_8: BTreeSet<LogPosition>,
     pre_votes: BTreeMap<Term, NodeId>,
@@ -162,15 +162,15 @@ pub(super) struct RareSituationCounter {
 }
 
 impl std::ops::Deref for RareSituationCounter {
-    type Target = Situations;
+    type Target = RareSituationCounts;
 
-    fn deref(&self) -> &Situations {
+    fn deref(&self) -> &RareSituationCounts {
         &self.seen
     }
 }
 
 impl std::ops::DerefMut for RareSituationCounter {
-    fn deref_mut(&mut self) -> &mut Situations {
+    fn deref_mut(&mut self) -> &mut RareSituationCounts {
         &mut self.seen
     }
 }

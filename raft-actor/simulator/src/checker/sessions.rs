@@ -15,7 +15,7 @@ use raft_actor::consensus::{Entry, LogIndex, LogPosition, NodeId, Payload, Term}
 
 use super::ClusterRecords;
 use super::committed_entries::CommittedLog;
-use super::rare_situations::Situations;
+use super::rare_situations::RareSituationCounts;
 use super::violation::{Verdict, ensure};
 
 /// The first byte of a command that belongs to a session.
@@ -177,7 +177,7 @@ impl ExpectedSessions {
         &mut self,
         through: LogIndex,
         kept: &BTreeSet<LogPosition>,
-        situations: &mut Situations,
+        situations: &mut RareSituationCounts,
     ) {
         let mut every = std::mem::take(&mut self.every);
         every.retain(|(index, term), _| kept.contains(&LogPosition::new(*term, *index)));
@@ -193,7 +193,7 @@ impl ExpectedSessions {
     }
 
     /// Updates the sessions with the committed commands up to index `through`, which a state machine has reached.
-    pub(super) fn advance_to(&mut self, through: LogIndex, situations: &mut Situations) {
+    pub(super) fn advance_to(&mut self, through: LogIndex, situations: &mut RareSituationCounts) {
         while self.committed_versions.first().is_some_and(|index| *index <= through) {
             self.committed_versions.pop_first();
             situations.version_raised += 1;

@@ -1,10 +1,10 @@
 //! Checks snapshots, and what may be purged because of them (§7, Figure 13).
 
-use raft_actor::consensus::{LogIndex, LogPosition, NodeId, SnapshotMeta, SnapshotOrder};
+use raft_actor::consensus::{LogIndex, LogPosition, NodeId, SendSnapshotOrder, SnapshotMeta};
 use raft_actor::envelope::SnapshotChunk;
 
 use super::ClusterRecords;
-use super::disk_interface::{Disks, Durable};
+use super::disk_interface::{Disks, DurableData};
 use super::log_positions::LogPositions;
 use super::member_record::{CoreState, MemberRecord, ProcessRunRecord, Step};
 use super::violation::{Verdict, ensure};
@@ -107,7 +107,7 @@ impl ClusterRecords {
 
     /// Checks that the newest snapshot on a disk is never lost and was committed, and that the log begins no later than
     /// its end.
-    pub(super) fn check_stored_snapshot(&self, id: NodeId, old: LogPosition, disk: &dyn Durable) -> Verdict {
+    pub(super) fn check_stored_snapshot(&self, id: NodeId, old: LogPosition, disk: &dyn DurableData) -> Verdict {
         let (new, base) = (disk.snapshot(), disk.base());
         let is_kept = new.index >= old.index;
         ensure!(
@@ -299,7 +299,7 @@ impl ClusterRecords {
 }
 
 /// Checks that a leader sends a snapshot only in its own term, and only one that it has.
-pub(super) fn check_snapshot_order(step: Step<'_>, order: &SnapshotOrder) -> Verdict {
+pub(super) fn check_snapshot_order(step: Step<'_>, order: &SendSnapshotOrder) -> Verdict {
     let Step { id, before, after } = step;
     let leads = after.leads() || (before.leads() && before.term == after.term);
     let is_own = leads && order.term == after.term && order.position.index <= after.snapshot.index;

@@ -1,6 +1,6 @@
 //! Checks every step of a member.
 
-use raft_actor::consensus::{Effect, LogIndex, LogPosition, NodeId, Raft, ReplicationOrder, Role};
+use raft_actor::consensus::{Effect, LogIndex, LogPosition, NodeId, Raft, Role, SendEntriesOrder};
 
 use super::ClusterRecords;
 use super::disk_interface::Disks;
@@ -245,7 +245,7 @@ fn check_durable_index(step: Step<'_>, run: &ProcessRunRecord, disks: &dyn Disks
 }
 
 /// Checks that an order to replicate entries to a peer names only entries that are in the log.
-fn check_replication_order(step: Step<'_>, run: &ProcessRunRecord, order: &ReplicationOrder) -> Verdict {
+fn check_replication_order(step: Step<'_>, run: &ProcessRunRecord, order: &SendEntriesOrder) -> Verdict {
     let Step { id, before, after } = step;
     let is_there = run.log.contains(order.prev) && run.log.contains(order.through);
     let is_some = order.prev.index < order.through.index;

@@ -20,7 +20,7 @@ pub enum PayloadKind {
 
 /// A durable entry.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Record {
+pub struct DurableEntry {
     /// The entry's term and index.
     pub position: LogPosition,
     /// Whether the entry is a no-op, a command or a configuration.
@@ -55,7 +55,7 @@ enum EntrySlot {
     /// The entry was in a segment that was deleted, so a copy of it must follow in a later segment.
     Missing(LogPosition),
     /// The entry was found in the segment with this number.
-    Held(u32, Record),
+    Held(u32, DurableEntry),
 }
 
 impl EntrySlot {
@@ -95,7 +95,7 @@ impl DurableState {
     }
 
     /// Returns the entry at this index. The base is not an entry.
-    pub fn entry(&self, index: LogIndex) -> Option<&Record> {
+    pub fn entry(&self, index: LogIndex) -> Option<&DurableEntry> {
         match self.slot(index)? {
             EntrySlot::Missing(_) => None,
             EntrySlot::Held(_, record) => Some(record),
@@ -103,7 +103,7 @@ impl DurableState {
     }
 
     /// Returns all entries after the base in order.
-    pub fn entries(&self) -> impl Iterator<Item = &Record> {
+    pub fn entries(&self) -> impl Iterator<Item = &DurableEntry> {
         self.slots.iter().filter_map(|slot| match slot {
             EntrySlot::Missing(_) => None,
             EntrySlot::Held(_, record) => Some(record),
@@ -177,7 +177,7 @@ impl DurableState {
         Ok(())
     }
 
-    fn append(&mut self, record: Record, segment: u32) -> Result<(), &'static str> {
+    fn append(&mut self, record: DurableEntry, segment: u32) -> Result<(), &'static str> {
         let last = self.last();
         let position = record.position;
         if position.index != last.index.next() {
@@ -196,7 +196,7 @@ impl DurableState {
     }
 
     /// Records that `segment` contains an unchanged copy of an entry in the log.
-    fn relocate(&mut self, record: &Record, segment: u32) -> Result<(), &'static str> {
+    fn relocate(&mut self, record: &DurableEntry, segment: u32) -> Result<(), &'static str> {
         let place = self.slot_of_index(record.position.index);
         let slot =
             place.and_then(|place| self.slots.get_mut(place)).ok_or("an entry was moved that is not in the log")?;
@@ -288,7 +288,7 @@ impl DurableState {
     }
 }
 
-fn entry_record(raw: &RawRecord<'_>, kind: PayloadKind) -> Result<Record, &'static str> {
+fn entry_record(raw: &RawRecord<'_>, kind: PayloadKind) -> Result<DurableEntry, &'static str> {
     let configuration = match kind {
         PayloadKind::Noop if !raw.payload.is_empty() => return Err("a no-op has a payload"),
         PayloadKind::Noop | PayloadKind::Command => None,
@@ -297,5 +297,5 @@ fn entry_record(raw: &RawRecord<'_>, kind: PayloadKind) -> Result<Record, &'stat
             Some(Arc::new(decoded))
         }
     };
-    Ok(Record { position: raw.position(), kind, payload_hash: payload_hash(raw.payload), configuration })
+    Ok(DurableEntry { position: raw.position(), kind, payload_hash: payload_hash(raw.payload), configuration })
 }

@@ -29,8 +29,8 @@ mod snapshots;
 mod tests;
 
 pub(crate) use self::applied_index::applied_on_disk;
-pub use self::group_state::{DurableState, PayloadKind, Record, payload_hash};
-pub use self::segment_reader::{RecordPlace, RecordSubject};
+pub use self::group_state::{DurableEntry, DurableState, PayloadKind, payload_hash};
+pub use self::segment_reader::{RecordContent, RecordLocation};
 pub use self::snapshots::{DurableSnapshot, SnapshotReader};
 
 use self::segment_reader::{GroupStates, SegmentCursor, SegmentFormatError, segment_number};
@@ -38,7 +38,7 @@ use self::segment_reader::{GroupStates, SegmentCursor, SegmentFormatError, segme
 /// The error for durable bytes that contradict `docs/internals/DISK_FORMAT.md`.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{path}, offset {offset}: {what}", path = path.display())]
-pub struct Damage {
+pub struct DiskFormatError {
     /// Path of the file that contains the invalid bytes.
     pub path: PathBuf,
     /// The offset of the invalid bytes in the file.
@@ -47,8 +47,8 @@ pub struct Damage {
     pub what: &'static str,
 }
 
-fn damage_at(path: &Path, (offset, what): SegmentFormatError) -> Damage {
-    Damage { path: path.to_owned(), offset: offset as u64, what }
+fn damage_at(path: &Path, (offset, what): SegmentFormatError) -> DiskFormatError {
+    DiskFormatError { path: path.to_owned(), offset: offset as u64, what }
 }
 
 /// Reads the durable part of a node's log, and follows its changes.
@@ -100,7 +100,7 @@ impl DurableReader {
     /// # Errors
     /// If the newly durable bytes are not a valid continuation of the log. Earlier bytes are not checked again. After
     /// an error, use only [`reread`](Self::reread).
-    pub fn follow(&mut self) -> Result<bool, Damage> {
+    pub fn follow(&mut self) -> Result<bool, DiskFormatError> {
         let synced = self.disk.synced_since(self.version);
         if synced.version == self.version {
             return Ok(false);
@@ -131,7 +131,7 @@ impl DurableReader {
     ///
     /// # Errors
     /// If something that was durable cannot be read.
-    pub fn reread(&mut self) -> Result<(), Damage> {
+    pub fn reread(&mut self) -> Result<(), DiskFormatError> {
         self.version = self.disk.version();
         self.groups.clear();
         self.segments.clear();
@@ -155,7 +155,7 @@ impl DurableReader {
     /// # Errors
     /// If the durable bytes cannot be read, or if reading from the beginning gives another state than reading the
     /// changes.
-    pub fn check(&mut self) -> Result<(), Damage> {
+    pub fn check(&mut self) -> Result<(), DiskFormatError> {
         self.follow()?;
         let mut recovered = Self::new(self.disk.clone(), &self.directory);
         recovered.reread()?;
@@ -170,17 +170,17 @@ impl DurableReader {
 
     /// Returns where the durable log entries and hard states (term and vote) are on the disk, except those in the last
     /// batch. If one of these is damaged, it certainly was durable.
-    pub fn earlier_records(&self) -> Vec<RecordPlace> {
+    pub fn earlier_records(&self) -> Vec<RecordLocation> {
         self.records(|is_last| !is_last)
     }
 
     /// Returns where the log entries and hard states (term and vote) of the last durable batch are on the disk. Damage
     /// there looks like an incomplete write.
-    pub fn last_batch_records(&self) -> Vec<RecordPlace> {
+    pub fn last_batch_records(&self) -> Vec<RecordLocation> {
         self.records(|is_last| is_last)
     }
 
-    fn records(&self, chosen: impl Fn(bool) -> bool) -> Vec<RecordPlace> {
+    fn records(&self, chosen: impl Fn(bool) -> bool) -> Vec<RecordLocation> {
         let mut found = Vec::new();
         let last = self.segments.back().map(|segment| (segment.number, segment.batch));
         for segment in &self.segments {
@@ -212,7 +212,7 @@ impl DurableReader {
     /// Updates the reader after segment files were added or deleted. Returns `false` if the log does not continue where
     /// the reader has stopped. That happens after the log was opened again and its last batch was written to a new
     /// segment.
-    fn sync_segment_list(&mut self, found: &VecDeque<PathBuf>) -> Result<bool, Damage> {
+    fn sync_segment_list(&mut self, found: &VecDeque<PathBuf>) -> Result<bool, DiskFormatError> {
         let oldest = found.front();
         let retired =
             self.segments.iter().take_while(|segment| oldest.is_none_or(|oldest| **oldest != *segment.path)).count();
@@ -235,7 +235,7 @@ impl DurableReader {
 
     /// Reads the known segments to their end. Then reads the segments in `new`, and removes them from that list.
     /// Returns `false` if a segment does not continue where the previous one ends.
-    fn add_segments(&mut self, new: &mut VecDeque<PathBuf>) -> Result<bool, Damage> {
+    fn add_segments(&mut self, new: &mut VecDeque<PathBuf>) -> Result<bool, DiskFormatError> {
         loop {
             let Some(path) = new.front() else {
                 self.read_last_segment()?;
@@ -253,7 +253,7 @@ impl DurableReader {
     }
 
     /// Returns the error for a segment at path `next` that does not continue the last known segment.
-    fn segment_gap_error(&self, next: &Path) -> Damage {
+    fn segment_gap_error(&self, next: &Path) -> DiskFormatError {
         let follows = |last: &&SegmentCursor| segment_number(next) == Some(last.number + 1);
         match self.segments.back().filter(follows) {
             // A segment is completely durable before the next one begins, so a missing record is damage.
@@ -264,7 +264,7 @@ impl DurableReader {
 
     /// Reads the last known segment up to the point where the segment at path `next` continues it. Returns `false` if
     /// the last known segment does not end there.
-    fn read_until_segment(&mut self, next: &Path) -> Result<bool, Damage> {
+    fn read_until_segment(&mut self, next: &Path) -> Result<bool, DiskFormatError> {
         let link = self.disk.with_durable(next, |bytes| segment_reader::link_to_previous(next, bytes));
         let link = link.unwrap_or(Err((0, "the segment vanished while it was read")));
         let link = link.map_err(|fault| damage_at(next, fault))?;
@@ -277,10 +277,23 @@ impl DurableReader {
     }
 
     /// Reads the last known segment to the end of its records.
-    fn read_last_segment(&mut self) -> Result<(), Damage> {
+    fn read_last_segment(&mut self) -> Result<(), DiskFormatError> {
         let Some(last) = self.segments.back_mut() else { return Ok(()) };
         let (path, groups) = (Arc::clone(&last.path), &mut self.groups);
         let read = self.disk.with_durable(&path, |bytes| last.read(bytes, usize::MAX, groups));
         read.unwrap_or(Ok(())).map_err(|fault| damage_at(&path, fault))
     }
 }
+
+// Former names, so that programs written against earlier releases still compile.
+#[doc(hidden)]
+pub use self::RecordContent as RecordSubject;
+#[doc(hidden)]
+#[deprecated = "use `DurableEntry`"]
+pub type Record = DurableEntry;
+#[doc(hidden)]
+#[deprecated = "use `RecordLocation`"]
+pub type RecordPlace = RecordLocation;
+#[doc(hidden)]
+#[deprecated = "use `DiskFormatError`"]
+pub type Damage = DiskFormatError;

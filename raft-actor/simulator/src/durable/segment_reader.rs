@@ -22,7 +22,7 @@ pub(super) fn segment_number(path: &Path) -> Option<u32> {
 
 /// The content of a record that tests may damage.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum RecordSubject {
+pub enum RecordContent {
     /// The record contains a term and a vote.
     HardState(HardState),
     /// The record contains the log entry with this term and index.
@@ -31,7 +31,7 @@ pub enum RecordSubject {
 
 /// The location of a durable log record on the disk.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct RecordPlace {
+pub struct RecordLocation {
     /// Path of the segment file that contains the record.
     pub path: PathBuf,
     /// The offset of the record in its segment file.
@@ -41,7 +41,7 @@ pub struct RecordPlace {
     /// The Raft group to which the record belongs.
     pub group: GroupId,
     /// The hard state or log entry that the record contains.
-    pub subject: RecordSubject,
+    pub subject: RecordContent,
 }
 
 /// Returns the first record of a segment, and the segment's number.
@@ -161,18 +161,18 @@ impl SegmentCursor {
     }
 
     /// Collects the locations of the log entries and hard states (term and vote) in the `chosen` batches.
-    pub(super) fn record_locations(&self, bytes: &[u8], chosen: impl Fn(u32) -> bool, found: &mut Vec<RecordPlace>) {
+    pub(super) fn record_locations(&self, bytes: &[u8], chosen: impl Fn(u32) -> bool, found: &mut Vec<RecordLocation>) {
         let mut offset = 0;
         while offset < self.end {
             let Some(record) = record_at(bytes, offset, self.number) else { return };
             let subject = match record.kind {
-                RecordKind::HardState => record.hard_state().ok().map(RecordSubject::HardState),
-                RecordKind::Entry(_) => Some(RecordSubject::Entry(record.position())),
+                RecordKind::HardState => record.hard_state().ok().map(RecordContent::HardState),
+                RecordKind::Entry(_) => Some(RecordContent::Entry(record.position())),
                 RecordKind::Segment | RecordKind::GroupState | RecordKind::Truncate | RecordKind::Reset => None,
                 RecordKind::Purge | RecordKind::Barrier | RecordKind::Seal => None,
             };
             if let Some(subject) = subject.filter(|_| chosen(record.batch)) {
-                found.push(RecordPlace {
+                found.push(RecordLocation {
                     path: self.path.to_path_buf(),
                     offset: offset as u64,
                     length: record.length as u64,

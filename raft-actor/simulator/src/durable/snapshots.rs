@@ -9,7 +9,7 @@ use raft_actor::log_storage::sim_disk::SimDisk;
 use serde::Deserialize;
 
 use super::segment_reader::SegmentFormatError;
-use super::{Damage, damage_at};
+use super::{DiskFormatError, damage_at};
 
 const MAGIC: &[u8; 8] = b"raft-sn\n";
 /// The versions of the snapshot format. Version 2 marks snapshots of Raft groups whose commands are versioned.
@@ -100,7 +100,7 @@ impl SnapshotReader {
     ///
     /// # Errors
     /// If a file has the name of a complete snapshot, but does not contain one.
-    pub fn follow(&mut self) -> Result<bool, Damage> {
+    pub fn follow(&mut self) -> Result<bool, DiskFormatError> {
         let synced = self.disk.synced_since(self.version);
         self.version = synced.version;
         if !synced.names && !synced.emptied && !synced.files.iter().any(|path| self.is_complete_snapshot(path)) {

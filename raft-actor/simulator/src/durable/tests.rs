@@ -42,7 +42,7 @@ fn assert_same(reader: &DurableReader, wal: &mut Wal) {
         assert_eq!((state.base(), state.last()), (found.log.base(), found.log.last()), "group {id}");
         assert_eq!(state.configuration(), found.log.configuration(), "group {id}");
         let entries = wal.reader().read(id, found.log.first_index(), found.log.last().index, u64::MAX).unwrap();
-        let expected: Vec<Record> = entries.iter().map(|entry| entry_record(&entry)).collect();
+        let expected: Vec<DurableEntry> = entries.iter().map(|entry| entry_record(&entry)).collect();
         assert_eq!(state.entries().cloned().collect::<Vec<_>>(), expected, "group {id}");
         for record in expected {
             assert!(state.contains(record.position));
@@ -53,7 +53,7 @@ fn assert_same(reader: &DurableReader, wal: &mut Wal) {
     }
 }
 
-fn entry_record(entry: &Entry) -> Record {
+fn entry_record(entry: &Entry) -> DurableEntry {
     let (kind, payload_hash, configuration) = match &entry.payload {
         Payload::Noop => (PayloadKind::Noop, payload_hash(&[]), None),
         Payload::Command(command) => (PayloadKind::Command, payload_hash(command), None),
@@ -62,7 +62,7 @@ fn entry_record(entry: &Entry) -> Record {
             (PayloadKind::Configuration, payload_hash(&encoded), Some(Arc::new((**configuration).clone())))
         }
     };
-    Record { position: entry.position, kind, payload_hash, configuration }
+    DurableEntry { position: entry.position, kind, payload_hash, configuration }
 }
 
 fn entries(rng: &mut StdRng, term: Term, first: LogIndex) -> Entries {
@@ -287,7 +287,7 @@ fn reader_and_log_refuse_damage_in_earlier_batch() {
     reader.reread().unwrap();
     let places = reader.earlier_records();
     assert!(places.iter().map(|place| &place.path).collect::<BTreeSet<_>>().len() > 2);
-    assert!(places.iter().any(|place| matches!(place.subject, RecordSubject::HardState(_))));
+    assert!(places.iter().any(|place| matches!(place.subject, RecordContent::HardState(_))));
     let mut rng = StdRng::seed_from_u64(3);
     for place in places {
         let fork = disk.fork();

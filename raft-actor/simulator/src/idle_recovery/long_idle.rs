@@ -14,11 +14,11 @@ use crate::checker::Violation;
 use crate::client_sessions::SequenceNumber;
 use crate::clients::Request;
 use crate::event_loop::Sim;
-use crate::seeded_rng::Chance;
+use crate::seeded_rng::SimRng;
 
 /// Fraction of the runs with faults that end with an idle time, in parts per million.
 const IDLE_PARTS: u32 = 150_000;
-/// Identifies this module's stream of random numbers: see [`Chance::for_purpose`].
+/// Identifies this module's stream of random numbers: see [`SimRng::for_purpose`].
 const PURPOSE: u64 = 30;
 /// Durations of the idle time before the first restart, in seconds. Short sessions expire in 17 s.
 const IDLE_SECONDS: [u64; 4] = [17, 17, 25, 65];
@@ -28,7 +28,7 @@ const LOSS_MAX: Duration = Duration::from_secs(1);
 impl<S: StateMachine> Sim<S> {
     /// In some runs, lets the group be idle while its servers restart. Its clients must be quiet.
     pub(crate) fn maybe_run_long_idle(&mut self, limit: Duration) -> Result<(), Violation> {
-        let mut chance = Chance::for_purpose(self.setup.seed, PURPOSE);
+        let mut chance = SimRng::for_purpose(self.setup.seed, PURPOSE);
         let has_had_faults = self.tally.faults().next().is_some();
         let is_chosen = chance.happens(IDLE_PARTS) && has_had_faults && self.scripted.is_none();
         if !is_chosen
@@ -106,7 +106,7 @@ impl<S: StateMachine> Sim<S> {
         let acked_writes = self.acked_writes;
         let mut requests = (0..20).map(|_| self.workload.next(client, &mut self.chance));
         let Some(write) = requests.find(|what| matches!(what, Request::Write(_))) else { return Ok(None) };
-        let Some(leader) = self.leader().and_then(|leader| self.seen(leader)) else { return Ok(None) };
+        let Some(leader) = self.leader().and_then(|leader| self.observed_state(leader)) else { return Ok(None) };
         let sequence = Sequence { client: session, sequence: 1, acknowledged: 0, may_open: true };
         self.request_in_session(client, leader.node, write, Some(SequenceNumber::scripted(sequence, self.now_us())));
         if leader_dies {

@@ -4,7 +4,7 @@ use raft_actor::consensus::{GroupId, LogIndex, LogPosition, NodeId};
 use raft_actor::log_storage::sim_disk::SimDisk;
 
 use super::{ClusterChecks, GroupDiskReaders, unreadable_log_violation};
-use crate::checker::Durable as _;
+use crate::checker::DurableData as _;
 use crate::group_lifecycle::GROUPS_MAX;
 use crate::lost_majority::RecoverySource;
 
@@ -35,14 +35,14 @@ impl ClusterChecks {
         let read = case.disks.follow(node).map(|_| ()).map_err(|damage| unreadable_log_violation(node, &damage));
         let verdict = read.and_then(|()| match (case.disks.reader(node), source) {
             (Some(disk), RecoverySource::OwnDisk) => {
-                case.checker.begins_anew_with_state(node, disk, is_damaged, applied)
+                case.checker.begin_new_history_with_state(node, disk, is_damaged, applied)
             }
             (Some(disk), RecoverySource::Backup(end)) => {
                 case.checker.begin_from_backup(node, end, disk.snapshot(), disk.snapshot_configuration())
             }
             (None, _) => Ok(()),
         });
-        case.oracle.begins_anew(|position| case.checker.is_committed(position));
+        case.oracle.begin_new_history(|position| case.checker.is_committed(position));
         case.oracle.stamps.forget_lost(|position| case.checker.is_committed(position));
         let end = case.oracle.end();
         case.seen.clear();

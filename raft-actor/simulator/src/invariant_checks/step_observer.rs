@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use raft_actor::clock::TimeSource as _;
-use raft_actor::consensus::notation::Moment;
+use raft_actor::consensus::notation::TracedMemberState;
 use raft_actor::consensus::{Effect, GroupId, Input, NodeId, Raft, Role};
 use raft_actor::observer::Observer;
 
@@ -38,7 +38,7 @@ impl Observer for StepObserver {
             state.record_result(verdict);
         }
         state.group_checks(group).checker.before(self.node, input, self.clock.now());
-        state.before = Some(Moment::from(raft));
+        state.before = Some(TracedMemberState::from(raft));
     }
 
     fn after(&self, group: GroupId, raft: &Raft, effects: &[Effect]) {
@@ -48,11 +48,11 @@ impl Observer for StepObserver {
         state.record_result(verdict);
         let verdict = state.replacing.check_leader_step(self.node, raft, effects, state.now);
         state.record_result(verdict);
-        let after = Moment::from(raft);
+        let after = TracedMemberState::from(raft);
         if let Some(before) = state.before.take() {
             state.trace.step(state.now, before, after, effects);
         }
-        let Moment { role, term, commit, .. } = after;
+        let TracedMemberState { role, term, commit, .. } = after;
         let (applied, last) = (raft.applied(), raft.log().last().index);
         let seen = ObservedState { node: self.node, role, term, commit, applied, last };
         let case = state.group_checks(group);

@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use raft_actor::StateMachine;
 
-use super::LifeEvent;
+use super::LifecycleEvent;
 use crate::checker::Violation;
 use crate::clients::Request;
 use crate::event_loop::{Sim, SimSetup};
-use crate::seeded_rng::Chance;
+use crate::seeded_rng::SimRng;
 
 /// Maximum time for which clients use the earlier cluster before and after all servers are added, in milliseconds.
 const SERVES_MS_MAX: u64 = 3_000;
@@ -17,11 +17,11 @@ const SERVES_MS_MAX: u64 = 3_000;
 impl<S: StateMachine> Sim<S> {
     /// Runs the earlier cluster, if this one is a second founding. `setup` is the configuration of this one.
     pub(crate) fn found_earlier_cluster(&mut self, setup: SimSetup<S>, limit: Duration) -> Result<(), Violation> {
-        if !self.setup.life.contains(&LifeEvent::SecondFounding) {
+        if !self.setup.life.contains(&LifecycleEvent::SecondFounding) {
             return Ok(());
         }
         let setup = SimSetup { seed: self.life.chance.number(), life: BTreeSet::new(), listener: None, ..setup };
-        let no_requests = |_: usize, _: &mut Chance| -> Request<S::Command, S::Query> {
+        let no_requests = |_: usize, _: &mut SimRng| -> Request<S::Command, S::Query> {
             unreachable!("only the cluster that has the workload runs")
         };
         let mut earlier = Self::new(setup, std::mem::replace(&mut self.workload, Box::new(no_requests)));

@@ -27,14 +27,14 @@ use raft_actor::log_storage::sim_disk::SimDisk;
 use crate::checker::Violation;
 use crate::event_loop::{Sim, SimSetup};
 use crate::faults::{Fault, FaultKind};
-use crate::seeded_rng::Chance;
+use crate::seeded_rng::SimRng;
 
 pub(crate) use foreign_cluster_disks::ForeignDiskOrigin;
 use foreign_cluster_disks::ForeignServers;
 use restore_and_recovery::RestoreOrRecovery;
 use simulated_operator::Operator;
 
-/// The streams of random numbers for the operator and for the plan of lost disks: see [`Chance::for_purpose`].
+/// The streams of random numbers for the operator and for the plan of lost disks: see [`SimRng::for_purpose`].
 const OPERATOR: u64 = 20;
 const LOST_DISKS: u64 = 21;
 /// The number of the first fault that costs a disk. It does not depend on the length of the run.
@@ -51,7 +51,7 @@ const VOTERS_MIN: usize = 3;
 /// Something that an operator does with a cluster while faults occur: see [`Faults::with`](crate::Faults::with).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[non_exhaustive]
-pub enum LifeEvent {
+pub enum LifecycleEvent {
     /// One server founds the cluster, and the others are added one by one.
     Growth,
     /// All groups but the first run on only some of the servers.
@@ -67,7 +67,7 @@ pub enum LifeEvent {
     Recovery,
 }
 
-impl LifeEvent {
+impl LifecycleEvent {
     /// All events.
     pub const ALL: &'static [Self] =
         &[Self::Growth, Self::DifferentHosts, Self::NewDisks, Self::SecondFounding, Self::Restore, Self::Recovery];
@@ -87,7 +87,7 @@ impl LifeEvent {
 
 /// The state of a cluster's life.
 pub(crate) struct ClusterLifecycleState {
-    chance: Chance,
+    chance: SimRng,
     operator: Operator,
     foreign: ForeignServers,
     rebuild: Option<RestoreOrRecovery>,
@@ -102,7 +102,7 @@ pub(crate) struct ClusterLifecycleState {
 impl ClusterLifecycleState {
     pub(crate) fn new(seed: u64) -> Self {
         Self {
-            chance: Chance::for_purpose(seed, OPERATOR),
+            chance: SimRng::for_purpose(seed, OPERATOR),
             operator: Operator::default(),
             foreign: ForeignServers::default(),
             rebuild: None,
@@ -134,9 +134,9 @@ impl<T> OperatorRequest<T> {
 }
 
 /// Plans the loss of disks, in addition to the other faults of a run of this length.
-pub(crate) fn plan_lost_disks(seed: u64, life: &BTreeSet<LifeEvent>, length_us: u64) -> Vec<Fault> {
-    let loses_disks = life.contains(&LifeEvent::NewDisks) || life.contains(&LifeEvent::SecondFounding);
-    let (mut chance, mut planned) = (Chance::for_purpose(seed, LOST_DISKS), Vec::new());
+pub(crate) fn plan_lost_disks(seed: u64, life: &BTreeSet<LifecycleEvent>, length_us: u64) -> Vec<Fault> {
+    let loses_disks = life.contains(&LifecycleEvent::NewDisks) || life.contains(&LifecycleEvent::SecondFounding);
+    let (mut chance, mut planned) = (SimRng::for_purpose(seed, LOST_DISKS), Vec::new());
     let mut at_us = chance.between(LOST_DISK_GAP_US);
     while loses_disks && at_us < length_us {
         let (number, rng) = (LOST_DISKS_FROM + planned.len(), [chance.number(), chance.number(), chance.number()]);
@@ -148,8 +148,8 @@ pub(crate) fn plan_lost_disks(seed: u64, life: &BTreeSet<LifeEvent>, length_us: 
 
 impl<S: StateMachine> SimSetup<S> {
     /// Returns the configuration of a cluster with these events in its life.
-    pub(crate) fn with_lifecycle(self, life: BTreeSet<LifeEvent>) -> Self {
-        let founders = if life.contains(&LifeEvent::Growth) { 1 } else { self.founders };
+    pub(crate) fn with_lifecycle(self, life: BTreeSet<LifecycleEvent>) -> Self {
+        let founders = if life.contains(&LifecycleEvent::Growth) { 1 } else { self.founders };
         Self { founders, joiners: self.founders + self.joiners - founders, life, ..self }
     }
 }
@@ -175,7 +175,7 @@ impl<S: StateMachine> Sim<S> {
 
     /// Chooses the hosts and the founders of all groups but the first. No server may have been started yet.
     pub(crate) fn choose_group_hosts(&mut self) {
-        if !self.setup.life.contains(&LifeEvent::DifferentHosts) {
+        if !self.setup.life.contains(&LifecycleEvent::DifferentHosts) {
             return;
         }
         let ids = self.ids();
@@ -198,14 +198,14 @@ impl<S: StateMachine> Sim<S> {
             return self.run_for(lasting);
         }
         let end = self.now() + lasting;
-        if self.setup.life.contains(&LifeEvent::Growth) {
+        if self.setup.life.contains(&LifecycleEvent::Growth) {
             self.grow_to(servers);
         }
-        self.plan_rebuild(servers);
+        self.plan_restore_or_recovery(servers);
         while self.now() < end {
             self.run_for(OPERATOR_INTERVAL.min(end - self.now()))?;
             self.checks.at(self.now_us());
-            self.advance_rebuild()?;
+            self.advance_restore_or_recovery()?;
             self.poll_operator();
         }
         self.life.rebuild.take_if(|rebuild| !rebuild.has_happened());

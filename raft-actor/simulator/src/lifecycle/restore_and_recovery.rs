@@ -11,12 +11,12 @@ use raft_actor::backup::{Backup, BackupFile, BackupWriter, NewCluster, restore_o
 use raft_actor::consensus::{LogIndex, NodeId};
 use raft_actor::log_storage::sim_disk::SimDisk;
 
-use super::{LifeEvent, OperatorRequest, VOTERS_MIN};
+use super::{LifecycleEvent, OperatorRequest, VOTERS_MIN};
 use crate::checker::Violation;
 use crate::disk_readers::GROUP;
 use crate::event_loop::Sim;
 use crate::lost_majority::RecoverySource;
-use crate::seeded_rng::Chance;
+use crate::seeded_rng::SimRng;
 use crate::server_lifecycle::DATA_DIRECTORY;
 
 /// The earliest time for the backup or the recovery, in microseconds. It does not depend on the length of the run.
@@ -53,18 +53,18 @@ impl RestoreOrRecovery {
 }
 
 impl<S: StateMachine> Sim<S> {
-    pub(super) fn plan_rebuild(&mut self, servers: u64) {
+    pub(super) fn plan_restore_or_recovery(&mut self, servers: u64) {
         let next = match () {
             () if self.setup.groups > 1 => return,
-            () if self.setup.life.contains(&LifeEvent::Restore) => RestoreOrRecoveryStep::BackUp(None),
-            () if self.setup.life.contains(&LifeEvent::Recovery) => RestoreOrRecoveryStep::Recover,
+            () if self.setup.life.contains(&LifecycleEvent::Restore) => RestoreOrRecoveryStep::BackUp(None),
+            () if self.setup.life.contains(&LifecycleEvent::Recovery) => RestoreOrRecoveryStep::Recover,
             () => return,
         };
         self.life.rebuild = Some(RestoreOrRecovery { next, from_us: self.life.chance.between(BEGINS_US), servers });
     }
 
     /// Takes the next step of the restore or recovery, if it is due.
-    pub(super) fn advance_rebuild(&mut self) -> Result<(), Violation> {
+    pub(super) fn advance_restore_or_recovery(&mut self) -> Result<(), Violation> {
         let now_us = self.now_us();
         if self.life.rebuild.as_ref().is_some_and(|rebuild| rebuild.has_happened() && rebuild.from_us <= now_us) {
             self.end_old_cluster();
@@ -119,7 +119,7 @@ impl<S: StateMachine> Sim<S> {
 
     /// Stops all servers, and begins a new cluster from a backup or from the disk of a server.
     fn rebuild_cluster(&mut self, backup: Option<&BackupFile>) -> Result<RestoreOrRecoveryStep, Violation> {
-        let mut chance = Chance::new(self.life.chance.number());
+        let mut chance = SimRng::new(self.life.chance.number());
         // An old member that needs others to be elected cannot send its log to the empty disks that join.
         let needs_others = self.checks.voters_min(GROUP) >= VOTERS_MIN;
         self.crash_all_servers(&mut chance)?;

@@ -8,7 +8,7 @@ use std::time::Duration;
 use raft_actor::StateMachine;
 use raft_actor::consensus::NodeId;
 
-use super::{ForeignDiskOrigin, LifeEvent, OperatorRequest};
+use super::{ForeignDiskOrigin, LifecycleEvent, OperatorRequest};
 use crate::event_loop::Sim;
 
 /// How long a change of the members may take before the operator gets a timeout.
@@ -87,7 +87,7 @@ impl<S: StateMachine> Sim<S> {
         self.close_connections_of(id);
         self.situations.disk_replaced += 1;
         self.situations.disk_lost_after_restore_or_recovery += u64::from(self.recovered.is_some());
-        let has_volume = self.setup.life.contains(&LifeEvent::SecondFounding) && self.life.chance.happens(600_000);
+        let has_volume = self.setup.life.contains(&LifecycleEvent::SecondFounding) && self.life.chance.happens(600_000);
         let volume = self.life.volumes.get(&id).filter(|_| has_volume).map(|volume| volume.fork());
         let founds = volume.is_none() && !self.start_options(id).1 && self.life.chance.happens(500_000);
         let is_mistake = founds || volume.is_some();

@@ -47,7 +47,7 @@ fn assert_valid(history: &[Operation]) {
 #[track_caller]
 fn counterexample(history: &[Operation]) -> Vec<Operation> {
     match check(history) {
-        Err(Refused::NotLinearizable(Counterexample { operations, .. })) => operations,
+        Err(LinearizabilityError::NotLinearizable(Counterexample { operations, .. })) => operations,
         other => panic!("{other:?} for\n{history:#?}"),
     }
 }
@@ -180,7 +180,7 @@ fn overlong_search_is_reported() {
     history.extend((0..40).map(|value| get(100, 1_000 + value * 10, 1_001 + value * 10, Some(value))));
     assert_valid(&history);
     let undecided = check_within(&history, 20).unwrap_err();
-    assert_eq!(undecided, Refused::Undecided { key: 1, operations: 80, steps_max: 20 });
+    assert_eq!(undecided, LinearizabilityError::Undecided { key: 1, operations: 80, steps_max: 20 });
 }
 
 #[test]

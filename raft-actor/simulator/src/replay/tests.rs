@@ -6,8 +6,8 @@ use raft_actor::consensus::{LogPosition, NodeId, Term};
 use serde::Deserialize;
 
 use super::*;
-use crate::oracle::{Fate, Kind};
-use crate::{Chance, FaultKind, Faults, SimCluster};
+use crate::oracle::{ReportedOutcome, RequestKind};
+use crate::{FaultKind, Faults, SimCluster, SimRng};
 
 /// A state machine that adds up the numbers in its commands, and responds with the sum.
 #[derive(Clone, Default, Serialize, Deserialize)]
@@ -31,13 +31,13 @@ impl StateMachine for SumMachine {
 
 struct ScriptedCluster {
     oracle: Oracle,
-    replay: Replay<SumMachine>,
+    replay: ReplayChecker<SumMachine>,
 }
 
 impl ScriptedCluster {
     /// Requests 1, 2 and 3 add 5, 6 and 7 at the indexes 10, 20 and 30. The oracle and the replay get the true results.
     fn new() -> Self {
-        let mut cluster = Self { oracle: Oracle::default(), replay: Replay::new(SumMachine::default) };
+        let mut cluster = Self { oracle: Oracle::default(), replay: ReplayChecker::new(SumMachine::default) };
         for (request, add, sum) in [(1, 5, 50), (2, 6, 170), (3, 7, 380)] {
             cluster.apply_request(request, add, sum).unwrap();
         }
@@ -45,7 +45,7 @@ impl ScriptedCluster {
     }
 
     fn send_request(&mut self, request: u64, what: Request<u64, u64>) {
-        let kind = if matches!(what, Request::Write(_)) { Kind::Write } else { Kind::Read };
+        let kind = if matches!(what, Request::Write(_)) { RequestKind::Write } else { RequestKind::Read };
         self.oracle.called(request, request, kind);
         self.replay.called(request, &what);
     }
@@ -99,7 +99,7 @@ fn answer_from_past_state_is_checked_at_the_end() {
 fn unanswered_command_may_still_be_applied() {
     let mut cluster = ScriptedCluster::new();
     cluster.send_request(4, Request::Write(1));
-    cluster.oracle.returned(4, 40, Fate::Unknown).unwrap();
+    cluster.oracle.returned(4, 40, ReportedOutcome::Unknown).unwrap();
     cluster.replay.unanswered(4, true);
     cluster.send_request(5, Request::Read(1));
     cluster.replay.unanswered(5, false);
@@ -115,7 +115,7 @@ fn applied_failed_command_ends_replay_cleanly() {
     cluster.send_request(4, Request::Write(1));
     let position = LogPosition::new(Term::new(1), LogIndex::new(40));
     cluster.oracle.applied(NodeId::from(1), LogIndex::new(30), position, 4, hash_of(&420_u64)).unwrap();
-    assert_eq!(cluster.oracle.returned(4, 40, Fate::Failed).unwrap_err().invariant, "failed_is_not_applied");
+    assert_eq!(cluster.oracle.returned(4, 40, ReportedOutcome::Failed).unwrap_err().invariant, "failed_is_not_applied");
     cluster.replay.unanswered(4, false);
     cluster.replay.follow(&cluster.oracle, &RecentResponses::default()).unwrap();
 }
@@ -141,9 +141,9 @@ impl StateMachine for FakeDurableMachine {
 
 #[test]
 fn machine_with_initial_state_is_not_replayed() {
-    let mut replay = Replay::new(|| FakeDurableMachine);
+    let mut replay = ReplayChecker::new(|| FakeDurableMachine);
     let mut oracle = Oracle::default();
-    oracle.called(1, 1, Kind::Write);
+    oracle.called(1, 1, RequestKind::Write);
     replay.called(1, &Request::Write(()));
     let position = LogPosition::new(Term::new(1), LogIndex::new(8));
     oracle.applied(NodeId::from(1), LogIndex::ZERO, position, 1, 12345).unwrap();
@@ -178,8 +178,8 @@ impl StateMachine for WrongAnswerMachine {
 fn nondeterministic_machine_is_caught() {
     // A restarted process counts from 0 again. The state machine of the replay never restarts.
     let faults = Faults::of([FaultKind::Crash, FaultKind::RestartStorm]);
-    let cluster = SimCluster::<WrongAnswerMachine>::of(3).faults(faults).lasting(Duration::from_secs(20));
-    let ask = |_: usize, chance: &mut Chance| match chance.between(0..=1) {
+    let cluster = SimCluster::<WrongAnswerMachine>::of(3).faults(faults).fault_duration(Duration::from_secs(20));
+    let ask = |_: usize, chance: &mut SimRng| match chance.between(0..=1) {
         0 => Request::Read(()),
         add => Request::Write(add),
     };
@@ -218,7 +218,7 @@ impl StateMachine for DivergingState {
 
 #[test]
 fn hidden_state_divergence_is_caught_in_short_run() {
-    let cluster = SimCluster::<DivergingState>::of(3).faults(Faults::none()).lasting(Duration::from_secs(1));
-    let failure = cluster.run(1, |_: usize, _: &mut Chance| Request::Write(1)).unwrap_err();
+    let cluster = SimCluster::<DivergingState>::of(3).faults(Faults::none()).fault_duration(Duration::from_secs(1));
+    let failure = cluster.run(1, |_: usize, _: &mut SimRng| Request::Write(1)).unwrap_err();
     assert_eq!(failure.violation.invariant, "equal_states", "{failure}");
 }

@@ -2,7 +2,7 @@
 
 use std::hash::Hasher;
 
-use raft_actor::consensus::notation::{self, Moment};
+use raft_actor::consensus::notation::{self, TracedMemberState};
 use raft_actor::consensus::{
     AppendOutcome, Effect, Entries, LogPosition, LogWrite, Message, NodeId, Payload, ProposalOutcome, TransferOutcome,
 };
@@ -96,7 +96,7 @@ fn hash_message(hash: &mut StableHasher, message: &Message) {
     }
 }
 
-pub(super) fn hash_effect(hash: &mut StableHasher, after: &Moment, effect: &Effect) {
+pub(super) fn hash_effect(hash: &mut StableHasher, after: &TracedMemberState, effect: &Effect) {
     hash_numbers(hash, [after.id.get(), after.term.get()]);
     match effect {
         Effect::Persist { seq, hard_state, log } => {

@@ -2,8 +2,8 @@ use raft_actor::consensus::{GroupId, Message, PreVote, Role, Term};
 
 use super::*;
 
-fn moment(role: Role, term: u64, commit: u64) -> Moment {
-    Moment { id: NodeId::from(2), role, term: Term::new(term), commit: LogIndex::new(commit) }
+fn moment(role: Role, term: u64, commit: u64) -> TracedMemberState {
+    TracedMemberState { id: NodeId::from(2), role, term: Term::new(term), commit: LogIndex::new(commit) }
 }
 
 fn at(micros: u64) -> Time {
@@ -22,10 +22,10 @@ fn pre_vote(term: u64) -> Envelope {
 
 #[test]
 fn trace_prints_events_like_golden_scripts() {
-    let mut trace = Trace::keeping(10);
+    let mut trace = Trace::with_capacity(10);
     trace.step(at(12_345_678), moment(Role::Candidate, 3, 4), moment(Role::Leader, 3, 4), &[role_changed()]);
-    trace.travels(at(12_345_700), Travel::IsLost, &pre_vote(4));
-    trace.applies(at(12_400_000), NodeId::from(1), LogPosition::new(Term::new(2), LogIndex::new(4)), 0xabc);
+    trace.record_message(at(12_345_700), DeliveryStage::IsLost, &pre_vote(4));
+    trace.record_apply(at(12_400_000), NodeId::from(1), LogPosition::new(Term::new(2), LogIndex::new(4)), 0xabc);
     trace.step(at(12_400_001), moment(Role::Leader, 3, 4), moment(Role::Leader, 3, 6), &[]);
     trace.note(at(13_000_000), Some(NodeId::from(1)), "crashes", 0);
     let lines: Vec<String> = trace.latest().collect();
@@ -45,9 +45,9 @@ fn trace_prints_events_like_golden_scripts() {
 #[test]
 fn trace_keeps_latest_events_and_hashes_all() {
     let run = |kept_max, second| {
-        let mut trace = Trace::keeping(kept_max);
-        trace.travels(at(1), Travel::Leaves, &pre_vote(4));
-        trace.travels(at(2), Travel::Leaves, &pre_vote(second));
+        let mut trace = Trace::with_capacity(kept_max);
+        trace.record_message(at(1), DeliveryStage::Leaves, &pre_vote(4));
+        trace.record_message(at(2), DeliveryStage::Leaves, &pre_vote(second));
         trace.note(at(3), None, "heals", 0);
         trace
     };

@@ -5,7 +5,7 @@
 //! number, which holds its length and kind, and its bytes. Indexes are not written, because they follow from `prev`. So
 //! the format *cannot express* a gap in the log or a falling term.
 
-use raft_actor_core::{Configuration, Entries, EntryPacker, LogIndex, LogPosition, Run, Term};
+use raft_actor_core::{Configuration, Entries, EntryPacker, LogIndex, LogPosition, SameTermRun, Term};
 
 use super::frame::FrameWriter;
 use super::payload::{PayloadReader, write_varint};
@@ -37,9 +37,11 @@ pub(super) fn write(prev: LogPosition, entries: &Entries, frame: &mut FrameWrite
         write_varint(out, delta);
         write_varint(out, run.count() as u64);
         match run {
-            Run::Commands(_, commands) => commands.iter().for_each(|command| write_entry(COMMAND, command, out)),
-            Run::Noop(_) => write_entry(NOOP, &[], out),
-            Run::Configuration(_, configuration) => {
+            SameTermRun::Commands(_, commands) => {
+                commands.iter().for_each(|command| write_entry(COMMAND, command, out))
+            }
+            SameTermRun::Noop(_) => write_entry(NOOP, &[], out),
+            SameTermRun::Configuration(_, configuration) => {
                 let bytes =
                     rmp_serde::to_vec_named(configuration).expect("sets and maps of numbers and text can be encoded");
                 write_entry(CONFIGURATION, &bytes, out);
@@ -59,7 +61,7 @@ pub(super) fn read(prev: LogPosition, count: u32, mut region: PayloadReader<'_>)
     let Some(last) = prev.index.get().checked_add(left) else {
         return Err(DecodeError::Payload("the indexes exceed 64 bits"));
     };
-    let mut packer = EntryPacker::with_room(usize::try_from(count).unwrap_or(0), region.remaining());
+    let mut packer = EntryPacker::with_capacity(usize::try_from(count).unwrap_or(0), region.remaining());
     let mut term = prev.term.get();
     while left > 0 {
         let delta = region.read_varint()?;

@@ -7,7 +7,9 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use actix::prelude::*;
-use raft_actor_core::{Configuration, GroupId, LogIndex, LogPosition, Membership, NodeId, PeerState, Role, Term, Time};
+use raft_actor_core::{
+    Configuration, DesiredMembership, GroupId, LogIndex, LogPosition, NodeId, PeerState, Role, Term, Time,
+};
 use tokio::sync::{Semaphore, watch};
 
 use super::support::*;
@@ -164,7 +166,7 @@ fn handles_and_their_futures_are_send() {
     fn futures(raft: &RaftHandle<WordList>) {
         sent_value(&raft.shutdown());
         sent_value(&raft.stopped());
-        sent_value(&raft.change_membership(Membership::default()));
+        sent_value(&raft.change_membership(DesiredMembership::default()));
     }
     let _ = futures;
 }
@@ -305,7 +307,7 @@ async fn host_stops_with_last_handle_despite_waiters() {
 #[actix_rt::test]
 async fn unanswered_membership_change_gets_a_reason() {
     let HandleFixture { raft, stopped, deaf, .. } = parts();
-    let asked = raft.change_membership(Membership::of_voters([1, 2]));
+    let asked = raft.change_membership(DesiredMembership::of_voters([1, 2]));
     let reason = || StopReason::Broken { violation: "x".into() };
     stopped.send_replace(Some(reason()));
     let told = asked.await.expect_err("nobody was there");
@@ -317,6 +319,6 @@ async fn unanswered_membership_change_gets_a_reason() {
     while gone.upgrade().is_some() {
         actix_rt::task::yield_now().await;
     }
-    let told = raft.change_membership(Membership::of_voters([1, 2])).await.expect_err("nobody could be asked");
+    let told = raft.change_membership(DesiredMembership::of_voters([1, 2])).await.expect_err("nobody could be asked");
     assert!(!told.maybe_applied(), "{told}");
 }

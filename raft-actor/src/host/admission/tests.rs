@@ -142,7 +142,7 @@ fn host_without_log_reports_its_wait_reason() {
 fn different_initial_members_give_other_founding() {
     assert_ne!(incarnation(CLUSTER, &founders(3), None), incarnation(CLUSTER, &founders(4), None));
     assert_ne!(incarnation(CLUSTER, &founders(3), None), incarnation("d", &founders(3), None));
-    let lease_reads = |drift_percent_max| Some(LeaseReads { election_timeout_ms_min: 1000, drift_percent_max });
+    let lease_reads = |drift_percent_max| Some(LeaseReadSettings { election_timeout_ms_min: 1000, drift_percent_max });
     assert_ne!(incarnation(CLUSTER, &founders(3), None), incarnation(CLUSTER, &founders(3), lease_reads(10)));
     assert_ne!(incarnation(CLUSTER, &founders(3), lease_reads(5)), incarnation(CLUSTER, &founders(3), lease_reads(10)));
     assert_ne!(incarnation("", &BTreeSet::new(), None), Incarnation::default());

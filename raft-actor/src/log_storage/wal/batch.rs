@@ -3,7 +3,7 @@
 //! All batches are built in one reused buffer, and each is written to the disk with one call. No memory is allocated
 //! per entry.
 
-use raft_actor_core::{Entries, GroupId, HardState, LogIndex, LogPosition, LogWrite, Run};
+use raft_actor_core::{Entries, GroupId, HardState, LogIndex, LogPosition, LogWrite, SameTermRun};
 
 use super::record::{DAMAGED, HEADER_BYTES, LAST, MOVED, RecordHeader, RecordKind, VOTED};
 use crate::log_storage::GroupWrite;
@@ -104,15 +104,15 @@ impl<'a> RecordBatch<'a> {
                 index: index.get(),
             };
             match run {
-                Run::Commands(_, commands) => {
+                SameTermRun::Commands(_, commands) => {
                     label.kind = RecordKind::Command;
                     for command in commands.iter() {
                         self.record(label, command);
                         label.index = label.index.saturating_add(1);
                     }
                 }
-                Run::Noop(_) => self.record(label, &[]),
-                Run::Configuration(_, configuration) => {
+                SameTermRun::Noop(_) => self.record(label, &[]),
+                SameTermRun::Configuration(_, configuration) => {
                     let encoded = rmp_serde::to_vec_named(configuration).expect("a configuration is plain data");
                     self.record(RecordContentFields { kind: RecordKind::Configuration, ..label }, &encoded);
                 }

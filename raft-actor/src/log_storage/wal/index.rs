@@ -118,7 +118,7 @@ impl GroupIndex {
                 let term = self.shape.term_at(index).expect("every entry between base and last has a term");
                 let configuration = self.shape.configuration_at(index);
                 let size_bytes = size_bytes(configuration, location.length);
-                log.push_shape(LogPosition::new(term, index), size_bytes, configuration);
+                log.push_metadata(LogPosition::new(term, index), size_bytes, configuration);
                 index = index.next();
             }
         }

@@ -150,7 +150,7 @@ impl ReadSpan {
         let read = self.segment.file.read_at(&mut buffer, self.start());
         let read = read.map_err(io_error("read", &self.segment.path))?;
         buffer.truncate(read);
-        let mut packer = EntryPacker::with_room(self.locations.len(), buffer.len());
+        let mut packer = EntryPacker::with_capacity(self.locations.len(), buffer.len());
         let mut index = self.first;
         for location in &self.locations {
             let record = &buffer[buffer.len().min(to_usize(u64::from(location.offset) - self.start()))..];

@@ -5,7 +5,7 @@ use std::rc::Rc;
 
 use actix::Context;
 use raft_actor_core::{
-    Autopilot, ChangeOrigin, Configuration, Membership, MovedServer, NodeId, Raft, Time, WaitingServer,
+    Autopilot, ChangeOrigin, Configuration, DesiredMembership, MovedServer, NodeId, Raft, Time, WaitingServer,
 };
 
 use super::changes;
@@ -23,7 +23,7 @@ pub(crate) struct AutopilotDriver {
 
 impl AutopilotDriver {
     pub(crate) fn peer_moved(&mut self, server: MovedServer) {
-        self.upkeep.moved(server);
+        self.upkeep.record_moved_server(server);
     }
 
     /// Records that a peer has this many bytes of a snapshot, and so is catching up.
@@ -32,7 +32,7 @@ impl AutopilotDriver {
     }
 
     /// Returns the membership to change to, if a check is due and finds something to change.
-    fn next_change(&mut self, raft: &Raft, now: Time) -> Option<Membership> {
+    fn next_change(&mut self, raft: &Raft, now: Time) -> Option<DesiredMembership> {
         self.upkeep.follow(raft);
         if now < self.upkeep.next_deadline(raft) {
             return None;
@@ -70,7 +70,7 @@ impl Part for AutopilotDriver {
 }
 
 /// Begins an automatic change. No caller waits for the outcome. If it is refused or lost, a later check repeats it.
-fn begin(node: &mut RaftNode, wanted: Membership, now: Time, ctx: &mut Context<RaftNode>) {
+fn begin(node: &mut RaftNode, wanted: DesiredMembership, now: Time, ctx: &mut Context<RaftNode>) {
     let latest = node.raft.log().configuration();
     if wanted.voters == *latest.next_voters() && wanted.learners.is_subset(&latest.learners) {
         tracing::info!(node = %node.context.node, group = %node.group, addresses = ?wanted.addresses,
@@ -88,9 +88,9 @@ fn begin(node: &mut RaftNode, wanted: Membership, now: Time, ctx: &mut Context<R
 }
 
 /// Returns the members that the group has once the change in progress, if any, is complete.
-fn next_membership(latest: &Configuration) -> Membership {
+fn next_membership(latest: &Configuration) -> DesiredMembership {
     let learners = latest.wish.as_ref().map_or(&latest.learners, |wish| &wish.learners);
-    Membership::of_voters(latest.next_voters().iter().copied()).learners(learners.iter().copied())
+    DesiredMembership::of_voters(latest.next_voters().iter().copied()).learners(learners.iter().copied())
 }
 
 fn numbers(ids: &BTreeSet<NodeId>) -> Vec<u64> {

@@ -10,8 +10,8 @@ use std::time::Duration;
 
 use actix::prelude::*;
 use raft_actor_core::{
-    ChangeOrigin, ChangeState, Configuration, Input, LogPosition, Membership, MembershipRefusal, NodeId, Presence,
-    PresenceCheck, ProposalId, ReadId, Shortfall, Term, Time,
+    ChangeOrigin, Configuration, DesiredMembership, Input, LogPosition, MembershipChangeState, MembershipRefusal,
+    NodeId, PresenceCheck, PresenceFindings, ProposalId, QuorumShortfall, ReadId, Term, Time,
 };
 
 use super::removal;
@@ -29,9 +29,9 @@ const CHANGES_MAX: usize = 64;
 
 /// A request to change the membership.
 pub(crate) struct Change {
-    pub(crate) wanted: Membership,
+    pub(crate) wanted: DesiredMembership,
     /// If set, the change is refused unless the group has this membership, or a change to it is in progress.
-    pub(crate) instead_of: Option<Membership>,
+    pub(crate) instead_of: Option<DesiredMembership>,
     pub(crate) purpose: ChangePurpose,
     pub(crate) deadline: Time,
     pub(crate) responder: Responder<Result<LogPosition, MembershipError>>,
@@ -152,7 +152,7 @@ pub(crate) fn begin(node: &mut RaftNode, change: Box<Change>, ctx: &mut Context<
 fn answer_or_propose(
     node: &mut RaftNode,
     change: Box<Change>,
-    presence: Option<&Presence>,
+    presence: Option<&PresenceFindings>,
     ctx: &mut Context<RaftNode>,
 ) -> Option<Box<Change>> {
     let (log, commit) = (node.raft.log(), node.raft.commit());
@@ -164,7 +164,7 @@ fn answer_or_propose(
         change.answer(Err(MembershipError::Outdated {}));
         return None;
     }
-    let outcome: Option<Result<(), Shortfall>> = match change.purpose {
+    let outcome: Option<Result<(), QuorumShortfall>> = match change.purpose {
         ChangePurpose::AskToStop(id) => {
             presence.and_then(|presence| presence.allows_stop(log.configurations_from(commit), id))
         }
@@ -235,15 +235,15 @@ pub(crate) fn answer_finished_changes(node: &mut RaftNode) {
     }
     let mut ended = Vec::new();
     for (first, change) in std::mem::take(&mut node.parts.changes.begun) {
-        let outcome = match node.raft.change_state(first, &change.wanted) {
-            ChangeState::UnderWay => {
+        let outcome = match node.raft.membership_change_state(first, &change.wanted) {
+            MembershipChangeState::UnderWay => {
                 node.parts.changes.begun.push((first, change));
                 continue;
             }
-            ChangeState::Done(at) => Ok(at),
-            ChangeState::Superseded => Err(MembershipError::Superseded {}),
-            ChangeState::Lost => Err(Failure::NoLeader { leader: node.raft.leader() }.into()),
-            ChangeState::Forgotten => Err(MembershipError::Unknown {}),
+            MembershipChangeState::Done(at) => Ok(at),
+            MembershipChangeState::Superseded => Err(MembershipError::Superseded {}),
+            MembershipChangeState::Lost => Err(Failure::NoLeader { leader: node.raft.leader() }.into()),
+            MembershipChangeState::Forgotten => Err(MembershipError::Unknown {}),
         };
         ended.push((change, outcome));
     }

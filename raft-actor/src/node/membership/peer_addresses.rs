@@ -144,7 +144,7 @@ fn disconnect_delay(raft: &Raft) -> Duration {
 mod tests {
     use std::cell::RefCell;
 
-    use raft_actor_core::{HardState, Log, Settings, Start, Term};
+    use raft_actor_core::{HardState, Log, Settings, StartState, Term};
 
     use super::*;
     use crate::envelope::Envelope;
@@ -183,9 +183,9 @@ mod tests {
     fn node(configurations: &[Configuration], commit: u64) -> Raft {
         let mut log = Log::new(LogPosition::ZERO, Configuration::default());
         for (index, configuration) in (1..).zip(configurations) {
-            log.push_shape(LogPosition::new(Term::new(1), LogIndex::new(index)), 50, Some(configuration));
+            log.push_metadata(LogPosition::new(Term::new(1), LogIndex::new(index)), 50, Some(configuration));
         }
-        Raft::new(Start {
+        Raft::new(StartState {
             id: NodeId::from(1),
             settings: Settings::default(),
             hard_state: HardState { term: Term::new(1), vote: None, damage: None },

@@ -92,7 +92,7 @@ pub(super) fn propose(node: &mut RaftNode, batch: WriteBatch, ctx: &mut Context<
 pub(super) fn must_wait(node: &RaftNode) -> bool {
     // While leadership is transferred, commands wait until the next leader is known (dissertation 3.10). That takes
     // a minimum election timeout at most.
-    node.raft.hands_over_to().is_some() || must_wait_for_noop(node) || node.parts.versions.delays_first_command()
+    node.raft.transfer_target().is_some() || must_wait_for_noop(node) || node.parts.versions.delays_first_command()
 }
 
 /// Returns whether commands have to wait until this leader has applied the entries of its predecessors. Before
@@ -127,7 +127,7 @@ pub(crate) fn on_core_decision(node: &mut RaftNode, outcome: ProposalOutcome) {
 
 /// Returns whether this leader may append an entry of its own: it is not transferring its leadership, and has space.
 pub(crate) fn may_propose_internal(node: &RaftNode) -> bool {
-    node.raft.hands_over_to().is_none() && disk_space::disk_full_failure(node).is_none()
+    node.raft.transfer_target().is_none() && disk_space::disk_full_failure(node).is_none()
 }
 
 /// Proposes commands for which no caller waits. Returns whether they were appended. The group must not be quiescent.

@@ -5,7 +5,7 @@
 
 use actix::{AsyncContext, Context};
 use litemap::LiteMap;
-use raft_actor_core::{NodeId, Role, SnapshotOrder};
+use raft_actor_core::{NodeId, Role, SendSnapshotOrder};
 
 use crate::envelope::{Body, SnapshotChunk, SnapshotOutcome, SnapshotReply};
 use crate::handle::StopReason;
@@ -44,7 +44,7 @@ impl Part for SnapshotTransfers {
 
 /// Sends the newest snapshot to a peer, as the core has ordered. This is a new round, so it replaces a transfer to
 /// that peer that is in progress.
-pub(crate) fn send(node: &mut RaftNode, order: SnapshotOrder) {
+pub(crate) fn send(node: &mut RaftNode, order: SendSnapshotOrder) {
     let Some(file) = node.context.snapshots.newest() else {
         tracing::warn!(peer = %order.peer, "there is no snapshot to send");
         return node.context.cannot_send_to(order.peer);

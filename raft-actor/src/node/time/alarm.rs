@@ -136,7 +136,7 @@ fn try_propose(node: &mut RaftNode, due: &DueAlarm, now: Time, ctx: &mut Context
     }
     let has_space =
         disk_space::disk_full_failure(node).is_none() || disk_space::is_accepted_when_full(node, &due.command);
-    if !has_space || node.raft.hands_over_to().is_some() {
+    if !has_space || node.raft.transfer_target().is_some() {
         return false;
     }
     node.wake_group(ctx);

@@ -6,7 +6,7 @@ use actix::Context;
 use bytes::{Buf, Bytes};
 use litemap::LiteMap;
 use raft_actor_core::{
-    ClockReading, Commands, Entries, LogClock, LogIndex, Message as RaftMessage, NodeId, Raft, Run, Time,
+    ClockReading, Commands, Entries, LogClock, LogIndex, Message as RaftMessage, NodeId, Raft, SameTermRun, Time,
 };
 
 use crate::clock::millis;
@@ -77,7 +77,7 @@ impl LogTime {
     pub(crate) fn note_commands(&mut self, entries: &Entries) {
         for run in entries.runs() {
             let first = run.first().index;
-            if let Run::Commands(_, commands) = run
+            if let SameTermRun::Commands(_, commands) = run
                 && commands.iter().any(|framed| command::version_in_entry(framed).is_none())
             {
                 self.last_command = self.last_command.max(first.plus(commands.len() as u64).prev());
@@ -191,7 +191,7 @@ pub(crate) fn receive_log_time_reading(node: &mut RaftNode, from: NodeId, reply:
     {
         let time = Duration::from_millis(bytes.get_u64_le());
         let reading = ClockReading { time, valid_through: LogIndex::new(bytes.get_u64_le()) };
-        node.parts.log_time.clock.told(reading, node.clock.now());
+        node.parts.log_time.clock.adopt_reading(reading, node.clock.now());
     }
 }
 

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::pin::pin;
 
 use futures_util::future::{Either, select};
-use raft_actor_core::{Configuration, SnapshotMeta, SnapshotOrder};
+use raft_actor_core::{Configuration, SendSnapshotOrder, SnapshotMeta};
 use rand::rngs::ChaCha8Rng;
 use rand::{RngExt, SeedableRng};
 
@@ -152,7 +152,7 @@ impl TransferFixture {
 
     fn send(&mut self, term: u64, round: u64, file: &SnapshotFile) {
         let (term, round) = (Term::new(term), Round::new(round));
-        let order = SnapshotOrder { peer: FOLLOWER, term, round, position: file.id().position };
+        let order = SendSnapshotOrder { peer: FOLLOWER, term, round, position: file.id().position };
         let context = context(LEADER, &self.happens, &self.leader, &self.clock, &self.owner);
         self.sending = Some(OutgoingTransfer::start(context, order, file.clone()));
         (self.sent_bytes, self.questions) = (0, 0);

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use raft_tests::proxy::{Flow, LinkCounts, LinkFaults, ProxyMesh};
+use raft_tests::proxy::{FlowMode, LinkCounts, LinkFaults, ProxyMesh};
 use rand::RngExt;
 use rand::seq::SliceRandom;
 
@@ -34,7 +34,7 @@ impl Nemesis {
         let mut nodes: Vec<usize> = (0..NODES).collect();
         nodes.shuffle(&mut self.chance);
         let leader = self.cluster.leader().unwrap_or(nodes[0]);
-        let flow = if self.chance.random() { Flow::Swallow } else { Flow::Hold };
+        let flow = if self.chance.random() { FlowMode::Swallow } else { FlowMode::Hold };
         match fault {
             Fault::Halves => {
                 let minority = self.chance.random_range(1..=2);
@@ -58,11 +58,11 @@ impl Nemesis {
                 LinkFaults::cut(20 + place, 1 + place * 7)
             }),
             Fault::BadLines => self.mesh().set(|from, _| {
-                let slow = Flow::Trickle { bytes: 256, pause: Duration::from_millis(1) };
+                let slow = FlowMode::Trickle { bytes: 256, pause: Duration::from_millis(1) };
                 if from == leader {
                     LinkFaults::both(slow)
                 } else {
-                    LinkFaults::both(Flow::Delay(Duration::from_millis(20)))
+                    LinkFaults::both(FlowMode::Delay(Duration::from_millis(20)))
                 }
             }),
             Fault::Pause
@@ -89,8 +89,8 @@ impl Nemesis {
     }
 
     /// Loses or delays all messages in the chosen directions, whichever connection they use.
-    fn cut_links(&self, flow: Flow, lost: impl Fn(usize, usize) -> bool) {
-        let of = |lost| if lost { flow } else { Flow::Pass };
+    fn cut_links(&self, flow: FlowMode, lost: impl Fn(usize, usize) -> bool) {
+        let of = |lost| if lost { flow } else { FlowMode::Pass };
         self.mesh().set(|from, to| LinkFaults {
             there: of(lost(from, to)),
             back: of(lost(to, from)),

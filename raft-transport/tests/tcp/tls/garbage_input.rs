@@ -4,7 +4,7 @@ use std::io::Write;
 use std::net::Shutdown;
 use std::sync::Arc;
 
-use raft_transport::{Count, Tcp, TcpOptions};
+use raft_transport::{Tcp, TcpCounterKind, TcpOptions};
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 use tokio_rustls::rustls::pki_types::ServerName;
@@ -70,11 +70,11 @@ fn tls_port_survives_arbitrary_input() {
     // The test keeps all these connections open, but the host must close all except a few.
     let closed = |node: &Node| {
         let counts = [
-            Count::HandshakeCrowdedOut,
-            Count::HandshakeCutOff,
-            Count::NotAHandshake,
-            Count::TlsFailed,
-            Count::TlsMissing,
+            TcpCounterKind::HandshakeCrowdedOut,
+            TcpCounterKind::HandshakeCutOff,
+            TcpCounterKind::NotAHandshake,
+            TcpCounterKind::TlsFailed,
+            TcpCounterKind::TlsMissing,
         ];
         counts.iter().map(|count| node.count(*count)).sum::<u64>()
     };
@@ -91,9 +91,9 @@ fn tls_port_survives_arbitrary_input() {
         let _ = admitted.0.sock.shutdown(Shutdown::Write);
     }
     target.eventually("the broken sessions end", |node| {
-        node.count(Count::ClosedByPeer) + node.count(Count::ClosedReplaced) == 20
+        node.count(TcpCounterKind::ClosedByPeer) + node.count(TcpCounterKind::ClosedReplaced) == 20
     });
     friend.send(message(friend.id, target.id, 5));
     assert_eq!(target.next_delivered(), message(friend.id, target.id, 5));
-    assert_eq!(target.count(Count::Admitted), 21);
+    assert_eq!(target.count(TcpCounterKind::Admitted), 21);
 }

@@ -13,7 +13,7 @@ use raft_actor::envelope::Envelope;
 use raft_actor::envelope::codec::frame::Frame;
 use raft_actor::transport::{Credit, Hello, Inbound, Refusal, Transport};
 use raft_transport::tls::{Tls, TlsMode};
-use raft_transport::{Count, Tcp};
+use raft_transport::{Tcp, TcpCounterKind};
 use tokio_rustls::rustls::pki_types::pem::PemObject;
 use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
 use tokio_rustls::rustls::{ClientConfig, ClientConnection, ConfigBuilder, StreamOwned, WantsVerifier};
@@ -67,7 +67,9 @@ fn certified_host_finds_members_via_any_address() {
 fn expired_or_foreign_certificate_is_refused() {
     let (ca, other) = (Ca::new(), Ca::new());
     let expired = ca.issue(&CertificateSpec { name: "raft:test/node/2", days: -1 });
-    for (certificate, reason) in [(expired, Count::TlsExpired), (other.issue_for_node(2), Count::TlsForeignCa)] {
+    for (certificate, reason) in
+        [(expired, TcpCounterKind::TlsExpired), (other.issue_for_node(2), TcpCounterKind::TlsForeignCa)]
+    {
         let (good, bad) = (start_tls_node(1, ca.issue_for_node(1)), start_tls_node(2, certificate));
         bad.set_address(good.id, &good.address);
         bad.eventually("it refuses or is refused", |node| node.count(reason) >= 1);
@@ -75,7 +77,7 @@ fn expired_or_foreign_certificate_is_refused() {
         let so_far = bad.count(reason);
         good.set_address(bad.id, &bad.address);
         bad.eventually("it is refused as a server", |node| node.count(reason) > so_far);
-        assert_eq!(good.count(Count::Admitted) + bad.count(Count::Admitted), 0);
+        assert_eq!(good.count(TcpCounterKind::Admitted) + bad.count(TcpCounterKind::Admitted), 0);
     }
 }
 
@@ -84,11 +86,11 @@ fn node_without_certificate_is_refused_with_reason() {
     let (strict, plain) = (start_tls_node(1, Ca::new().issue_for_node(1)), Node::start(2));
     plain.set_address(strict.id, &strict.address);
     assert_eq!(plain.wait_refused_by(strict.id), Refusal::Unencrypted);
-    assert!(strict.count(Count::TlsMissing) >= 1);
+    assert!(strict.count(TcpCounterKind::TlsMissing) >= 1);
     strict.set_address(plain.id, &plain.address);
-    plain.eventually("TLS is recognized", |node| node.count(Count::TlsUnexpected) >= 1);
-    strict.eventually("it gives up", |node| node.count(Count::TlsFailed) >= 1);
-    assert_eq!(strict.count(Count::Admitted) + plain.count(Count::Admitted), 0);
+    plain.eventually("TLS is recognized", |node| node.count(TcpCounterKind::TlsUnexpected) >= 1);
+    strict.eventually("it gives up", |node| node.count(TcpCounterKind::TlsFailed) >= 1);
+    assert_eq!(strict.count(TcpCounterKind::Admitted) + plain.count(TcpCounterKind::Admitted), 0);
 }
 
 /// Nodes with and without TLS communicate, as in a cluster whose nodes change to TLS one after the other.
@@ -107,7 +109,7 @@ fn preferred_tls_is_used_when_possible() {
     let wrong = prefers(5, &Ca::new());
     exchange_messages(&a, &wrong);
     assert_eq!(a.counters.unencrypted(), 2);
-    assert!(a.count(Count::TlsForeignCa) >= 1 && wrong.count(Count::TlsForeignCa) >= 1);
+    assert!(a.count(TcpCounterKind::TlsForeignCa) >= 1 && wrong.count(TcpCounterKind::TlsForeignCa) >= 1);
 }
 
 #[test]
@@ -200,7 +202,7 @@ fn certificate_cannot_impersonate_another_node() {
         let refusal = TlsSocket::connect(&target, &ca, name).expect_refusal(&greeting(2, target.id));
         let is_refused = matches!(&refusal, Refusal::Certificate { claimed, .. } if claimed == "raft:test/node/2");
         assert!(is_refused, "{refusal:?}");
-        assert_eq!(target.count(Count::TlsWrongName), refused, "{name}");
+        assert_eq!(target.count(TcpCounterKind::TlsWrongName), refused, "{name}");
     }
-    assert_eq!(target.count(Count::Admitted), 0);
+    assert_eq!(target.count(TcpCounterKind::Admitted), 0);
 }

@@ -24,7 +24,7 @@ fn append(term: u64, prev: LogPosition, terms: &[u64], commit: u64, round: u64) 
 
 /// Checks that `raft` drops `message` and counts it for `reason`, sends nothing and changes nothing.
 #[track_caller]
-fn assert_dropped(mut raft: Raft, from: u64, message: Message, reason: Ignored) {
+fn assert_dropped(mut raft: Raft, from: u64, message: Message, reason: IgnoreReason) {
     let (before, counted) = (raft.status(), raft.ignored().count(reason));
     let effects = step(&mut raft, NOW, received(from, message));
     assert!(effects.is_empty(), "{effects:?}");
@@ -44,19 +44,19 @@ fn leader() -> Raft {
 
 #[test]
 fn message_from_own_node_id_is_dropped() {
-    assert_dropped(follower(), 2, append(3, at(3, 3), &[], 3, 2), Ignored::FromSelf);
+    assert_dropped(follower(), 2, append(3, at(3, 3), &[], 3, 2), IgnoreReason::FromSelf);
 }
 
 #[test]
 fn entries_with_gaps_or_falling_terms_are_dropped() {
-    assert_dropped(follower(), 1, append(3, at(3, 3), &[3, 2], 3, 2), Ignored::Malformed);
+    assert_dropped(follower(), 1, append(3, at(3, 3), &[3, 2], 3, 2), IgnoreReason::Malformed);
     let gap = AppendEntries { round: Round::new(2), ..append_entries(3, at(3, 3), entries(5, &[3])) };
-    assert_dropped(follower(), 1, Message::AppendEntries(gap), Ignored::Malformed);
+    assert_dropped(follower(), 1, Message::AppendEntries(gap), IgnoreReason::Malformed);
 }
 
 #[test]
 fn maximum_index_is_refused_or_dropped() {
-    assert_dropped(follower(), 1, append(3, at(3, u64::MAX), &[3], 3, 2), Ignored::Malformed);
+    assert_dropped(follower(), 1, append(3, at(3, u64::MAX), &[3], 3, 2), IgnoreReason::Malformed);
     let mut raft = follower();
     let effects = step(&mut raft, NOW, received(1, append(3, at(3, u64::MAX), &[], u64::MAX, 2)));
     let hint = AppendOutcome::Conflict { refused: LogIndex::new(u64::MAX), hint: at(3, 3) };
@@ -73,14 +73,14 @@ fn commit_index_beyond_log_is_clamped_to_message() {
 
 #[test]
 fn second_leader_of_the_same_term_is_dropped() {
-    assert_dropped(follower(), 3, append(3, at(3, 3), &[3], 3, 2), Ignored::SecondLeader);
-    assert_dropped(leader(), 3, append(1, at(1, 1), &[1], 1, 2), Ignored::SecondLeader);
+    assert_dropped(follower(), 3, append(3, at(3, 3), &[3], 3, 2), IgnoreReason::SecondLeader);
+    assert_dropped(leader(), 3, append(1, at(1, 1), &[1], 1, 2), IgnoreReason::SecondLeader);
 }
 
 #[test]
 fn message_contradicting_committed_entry_is_dropped() {
-    assert_dropped(follower(), 1, append(3, at(1, 1), &[2], 2, 2), Ignored::ConflictsWithCommitted);
-    assert_dropped(follower(), 1, append(3, at(2, 2), &[], 2, 2), Ignored::ConflictsWithCommitted);
+    assert_dropped(follower(), 1, append(3, at(1, 1), &[2], 2, 2), IgnoreReason::ConflictsWithCommitted);
+    assert_dropped(follower(), 1, append(3, at(2, 2), &[], 2, 2), IgnoreReason::ConflictsWithCommitted);
 }
 
 #[test]
@@ -100,27 +100,27 @@ fn stale_term_is_answered_with_current_term() {
 fn candidate_with_impossible_last_term_is_dropped() {
     let last = at(9, 9);
     let request = RequestVote { term: Term::new(9), last, leadership_transfer: true };
-    assert_dropped(follower(), 3, Message::RequestVote(request), Ignored::Malformed);
-    assert_dropped(follower(), 3, Message::PreVote(PreVote { term: Term::new(9), last }), Ignored::Malformed);
+    assert_dropped(follower(), 3, Message::RequestVote(request), IgnoreReason::Malformed);
+    assert_dropped(follower(), 3, Message::PreVote(PreVote { term: Term::new(9), last }), IgnoreReason::Malformed);
 }
 
 #[test]
 fn non_member_replies_and_their_terms_are_ignored() {
     let reply = |term| RequestVoteReply { term: Term::new(term), granted: true };
-    assert_dropped(leader(), 9, Message::RequestVoteReply(reply(40)), Ignored::UnknownSender);
+    assert_dropped(leader(), 9, Message::RequestVoteReply(reply(40)), IgnoreReason::UnknownSender);
 }
 
 #[test]
 fn ack_of_unsent_entries_is_dropped() {
     let matched = |index| AppendOutcome::Matched { durable: LogIndex::new(index) };
     let conflict = |refused, hint| AppendOutcome::Conflict { refused: LogIndex::new(refused), hint };
-    assert_dropped(leader(), 2, reply(1, matched(2)), Ignored::BeyondSent);
-    assert_dropped(leader(), 2, reply(1, matched(u64::MAX)), Ignored::BeyondSent);
-    assert_dropped(leader(), 2, reply(u64::MAX, matched(1)), Ignored::BeyondSent);
-    assert_dropped(leader(), 2, reply(0, matched(1)), Ignored::BeyondSent);
-    assert_dropped(leader(), 2, reply(1, conflict(u64::MAX, at(1, 1))), Ignored::BeyondSent);
-    assert_dropped(leader(), 2, reply(1, conflict(1, at(1, 1))), Ignored::Malformed);
-    assert_dropped(leader(), 2, reply(1, AppendOutcome::Stale), Ignored::Malformed);
+    assert_dropped(leader(), 2, reply(1, matched(2)), IgnoreReason::BeyondSent);
+    assert_dropped(leader(), 2, reply(1, matched(u64::MAX)), IgnoreReason::BeyondSent);
+    assert_dropped(leader(), 2, reply(u64::MAX, matched(1)), IgnoreReason::BeyondSent);
+    assert_dropped(leader(), 2, reply(0, matched(1)), IgnoreReason::BeyondSent);
+    assert_dropped(leader(), 2, reply(1, conflict(u64::MAX, at(1, 1))), IgnoreReason::BeyondSent);
+    assert_dropped(leader(), 2, reply(1, conflict(1, at(1, 1))), IgnoreReason::Malformed);
+    assert_dropped(leader(), 2, reply(1, AppendOutcome::Stale), IgnoreReason::Malformed);
 }
 
 #[test]
@@ -178,7 +178,7 @@ fn candidate_with_replaced_disk_needs_a_newer_log() {
         raft
     };
     let request = |last| Message::RequestVote(RequestVote { term: Term::new(4), last, leadership_transfer: true });
-    assert_dropped(with_new_disk_of_3(), 3, request(at(3, 3)), Ignored::OtherDirectory);
+    assert_dropped(with_new_disk_of_3(), 3, request(at(3, 3)), IgnoreReason::OtherDirectory);
     let mut raft = with_new_disk_of_3();
     step(&mut raft, NOW, received(3, request(at(3, 9))));
     assert_eq!(raft.term(), Term::new(4), "it may have been added again");

@@ -51,7 +51,7 @@ fn follower_with_live_leader_ignores_candidates() {
     step(&mut raft, Time::from_millis(50), received(1, heartbeat(1)));
     let effects = step(&mut raft, Time::from_millis(149), received(3, request_vote(9, at(8, 8), false)));
     assert!(effects.is_empty(), "{effects:?}");
-    assert_eq!((raft.term(), raft.ignored().count(Ignored::LeaderAlive)), (Term::new(1), 1));
+    assert_eq!((raft.term(), raft.ignored().count(IgnoreReason::LeaderAlive)), (Term::new(1), 1));
     step(&mut raft, Time::from_millis(150), received(3, request_vote(9, at(8, 8), false)));
     assert_eq!((raft.term(), raft.vote()), (Term::new(9), Some(id(3))), "the minimum election timeout has passed");
 }

@@ -2,7 +2,7 @@
 
 use super::Leader;
 use crate::common_state::CommonState;
-use crate::{AppendEntriesReply, AppendOutcome, DamageId, LogIndex, Loss, NodeId};
+use crate::{AppendEntriesReply, AppendOutcome, DamageId, LogIndex, LostEntriesReport, NodeId};
 
 impl Leader {
     /// Checks whether a reply shows that its sender has lost log entries.
@@ -58,16 +58,16 @@ impl Leader {
 /// The cases in which this member, as a leader, noticed that a follower had lost acknowledged entries.
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct FollowerEntryLosses {
-    latest: Option<Loss>,
+    latest: Option<LostEntriesReport>,
 }
 
 impl FollowerEntryLosses {
     fn add(&mut self, member: NodeId, acknowledged: LogIndex, holds: LogIndex) {
         let number = self.latest.map_or(1, |loss| loss.number + 1);
-        self.latest = Some(Loss { number, member, acknowledged, holds });
+        self.latest = Some(LostEntriesReport { number, member, acknowledged, holds });
     }
 
-    pub(crate) fn latest(&self) -> Option<Loss> {
+    pub(crate) fn latest(&self) -> Option<LostEntriesReport> {
         self.latest
     }
 }

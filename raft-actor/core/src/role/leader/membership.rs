@@ -18,8 +18,8 @@ use crate::catch_up::CatchUp;
 use crate::common_state::CommonState;
 use crate::progress::Progress;
 use crate::{
-    ChangeOrigin, Configuration, Effect, Effects, Entries, Entry, LogIndex, LogPosition, Membership, MembershipRefusal,
-    NodeId, Payload, PresenceCheck, ProposalId, Round, membership,
+    ChangeOrigin, Configuration, DesiredMembership, Effect, Effects, Entries, Entry, LogIndex, LogPosition,
+    MembershipRefusal, NodeId, Payload, PresenceCheck, ProposalId, Round, membership,
 };
 
 /// What a leader remembers about a membership change besides its log.
@@ -45,7 +45,7 @@ impl Leader {
         &mut self,
         common: &mut CommonState,
         id: ProposalId,
-        wanted: Membership,
+        wanted: DesiredMembership,
         effects: &mut Effects,
     ) {
         let (origin, voters) = (std::mem::take(&mut self.change.origin), wanted.voters.clone());
@@ -61,7 +61,7 @@ impl Leader {
     fn next_configuration(
         &self,
         common: &CommonState,
-        wanted: Membership,
+        wanted: DesiredMembership,
         origin: ChangeOrigin,
     ) -> Result<Configuration, MembershipRefusal> {
         if common.transfer.is_some() {

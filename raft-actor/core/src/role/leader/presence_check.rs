@@ -3,7 +3,7 @@
 use super::Leader;
 use crate::common_state::CommonState;
 use crate::progress::Progress;
-use crate::{Absence, DiskSpace, NodeId, Presence, PresenceCheck, Time};
+use crate::{AbsenceReason, DiskSpace, NodeId, PresenceCheck, PresenceFindings, Time};
 
 impl Leader {
     pub(crate) fn begin_presence_check(&self, common: &CommonState, now: Time) -> PresenceCheck {
@@ -12,10 +12,10 @@ impl Leader {
     }
 
     /// Returns what a check of this leadership has found by `now`.
-    pub(crate) fn presence(&self, common: &CommonState, check: &PresenceCheck, now: Time) -> Presence {
-        let mut presence = Presence { is_over: now >= check.until, ..Presence::default() };
+    pub(crate) fn presence(&self, common: &CommonState, check: &PresenceCheck, now: Time) -> PresenceFindings {
+        let mut presence = PresenceFindings { is_over: now >= check.until, ..PresenceFindings::default() };
         if common.space.level == DiskSpace::Full {
-            presence.absent.insert(common.id, Absence::Full);
+            presence.absent.insert(common.id, AbsenceReason::Full);
         }
         for (id, progress) in self.peers() {
             presence.absent.extend(self.absence(common, id, progress, check).map(|absence| (id, absence)));
@@ -26,15 +26,21 @@ impl Leader {
         presence
     }
 
-    fn absence(&self, common: &CommonState, id: NodeId, progress: &Progress, check: &PresenceCheck) -> Option<Absence> {
+    fn absence(
+        &self,
+        common: &CommonState,
+        id: NodeId,
+        progress: &Progress,
+        check: &PresenceCheck,
+    ) -> Option<AbsenceReason> {
         if progress.acked_round() <= check.after {
-            Some(Absence::Silent)
+            Some(AbsenceReason::Silent)
         } else if progress.repair_target().is_some() {
-            Some(Absence::Damaged)
+            Some(AbsenceReason::Damaged)
         } else if self.is_full(common, id) {
-            Some(Absence::Full)
+            Some(AbsenceReason::Full)
         } else {
-            (progress.matched() < check.committed).then_some(Absence::Behind)
+            (progress.matched() < check.committed).then_some(AbsenceReason::Behind)
         }
     }
 }

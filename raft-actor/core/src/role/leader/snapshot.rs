@@ -4,7 +4,7 @@
 use super::{Leader, ReplicatedPeer};
 use crate::common_state::CommonState;
 use crate::progress::Progress;
-use crate::{Effect, Effects, LogIndex, NodeId, SnapshotOrder};
+use crate::{Effect, Effects, LogIndex, NodeId, SendSnapshotOrder};
 
 impl Leader {
     /// Orders the newest snapshot to be sent to a peer that needs purged entries ("the leader must occasionally send
@@ -23,7 +23,7 @@ impl Leader {
         let Some(snapshot) = common.compaction.snapshot() else { return };
         let (position, round) = (snapshot.position, self.rounds.next_round(common.now));
         progress.record_snapshot_sent(position.index, round);
-        effects.push(Effect::SendSnapshot(SnapshotOrder { peer, term: common.term(), round, position }));
+        effects.push(Effect::SendSnapshot(SendSnapshotOrder { peer, term: common.term(), round, position }));
     }
 
     /// Returns the index after which active followers still need entries, so that these are not purged yet. A peer that

@@ -1,6 +1,6 @@
 //! Checks snapshots and purged logs (§7, Figure 13) from outside.
 
-use raft_actor_core::{Entry, LogIndex, LogPosition, SnapshotMeta, SnapshotOrder, Status};
+use raft_actor_core::{Entry, LogIndex, LogPosition, SendSnapshotOrder, SnapshotMeta, Status};
 
 use super::{Checker, Members, Verdict};
 use crate::support::member::Member;
@@ -97,7 +97,7 @@ impl Checker {
         members: &Members,
         before: &Status,
         after: &Status,
-        order: &SnapshotOrder,
+        order: &SendSnapshotOrder,
     ) -> Verdict {
         let id = after.id;
         ensure!(order.term == after.term, "n{id} orders a snapshot in term {}", order.term);

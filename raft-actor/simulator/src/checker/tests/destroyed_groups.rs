@@ -19,7 +19,7 @@ impl ModelCluster {
 /// Returns a cluster of three servers, of which the last has destroyed the group.
 fn with_destroyed_member() -> ModelCluster {
     let mut world = ModelCluster::with_committed_commands(&["a", "b"]);
-    world.checker.destroys(node(3));
+    world.checker.record_destroy_order(node(3));
     world.write_tombstone(3).expect("it was told to");
     world
 }
@@ -27,8 +27,8 @@ fn with_destroyed_member() -> ModelCluster {
 #[test]
 fn destroying_a_group_spares_the_others() {
     let mut world = with_destroyed_member();
-    world.checker.has_destroyed(node(3), &world.disks[&node(3)]).expect("it is durable");
-    assert!(!world.checker.has_part(node(3)) && world.checker.has_part(node(2)));
+    world.checker.check_destroyed(node(3), &world.disks[&node(3)]).expect("it is durable");
+    assert!(!world.checker.participates(node(3)) && world.checker.participates(node(2)));
     world.write(1, &["c"]);
 }
 
@@ -41,8 +41,8 @@ fn unrequested_group_destruction_is_caught() {
 #[test]
 fn group_is_destroyed_only_once_durable() {
     let mut world = ModelCluster::led_by_1();
-    world.checker.destroys(node(3));
-    assert_violation(world.checker.has_destroyed(node(3), &world.disks[&node(3)]), "destroyed_is_durable");
+    world.checker.record_destroy_order(node(3));
+    assert_violation(world.checker.check_destroyed(node(3), &world.disks[&node(3)]), "destroyed_is_durable");
 }
 
 #[test]
@@ -66,5 +66,5 @@ fn message_of_destroyed_group_is_caught() {
     let mut world = with_destroyed_member();
     let request = RequestVote { term: Term::new(9), last: at(3, 1), leadership_transfer: false };
     let sent = envelope(3, 1, Message::RequestVote(request));
-    assert_violation(world.checker.leaves(&sent, &world.disks), "destroyed_for_good");
+    assert_violation(world.checker.check_sent_message(&sent, &world.disks), "destroyed_for_good");
 }

@@ -16,7 +16,7 @@ fn term(n: u64) -> Term {
 
 impl ModelCluster {
     fn check_send(&mut self, from: u64, to: u64, message: Message) -> Verdict {
-        self.checker.leaves(&envelope(from, to, message), &self.disks)
+        self.checker.check_sent_message(&envelope(from, to, message), &self.disks)
     }
 
     fn store_hard_state(&mut self, n: u64, stored_term: u64, vote: Option<u64>) -> Verdict {

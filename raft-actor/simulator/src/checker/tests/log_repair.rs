@@ -210,7 +210,10 @@ fn unknown_wipe_excuses_no_transfer_in_later_term() {
     let term = world.raft(1).term();
     world.disk(3).hard_state.term = term;
     let message = Message::TimeoutNow(TimeoutNow { term });
-    assert_violation(world.checker.leaves(&envelope(1, 3, message), &world.disks), "the_next_leader_has_it_all");
+    assert_violation(
+        world.checker.check_sent_message(&envelope(1, 3, message), &world.disks),
+        "the_next_leader_has_it_all",
+    );
 }
 
 #[test]
@@ -227,10 +230,10 @@ fn transfer_is_allowed_until_damage_is_reported() {
     }
     let term = world.raft(1).term();
     let told = envelope(1, 3, Message::TimeoutNow(TimeoutNow { term }));
-    world.checker.leaves(&told, &world.disks).expect("it has not heard of the damage");
+    world.checker.check_sent_message(&told, &world.disks).expect("it has not heard of the damage");
     let at = answer(&mut world).expect("just seen");
     let answer = world.network.remove(at).expect("just seen");
     let Envelope { from, body: Body::Raft(message), .. } = answer else { panic!("servers send nothing else here") };
     world.step(1, Input::Received { from, message }).expect("a sound step");
-    assert_violation(world.checker.leaves(&told, &world.disks), "the_next_leader_has_it_all");
+    assert_violation(world.checker.check_sent_message(&told, &world.disks), "the_next_leader_has_it_all");
 }

@@ -5,7 +5,7 @@ use raft_actor::consensus::{Configuration, Entry, LogIndex, LogPosition, LogWrit
 
 use super::model_cluster::ModelCluster;
 use super::{assert_violation, at, node};
-use crate::checker::Durable;
+use crate::checker::DurableData;
 
 /// The term in which the recovered server continues.
 const TERM: u64 = 1_000_001;
@@ -47,7 +47,7 @@ fn install_recovery_snapshot(world: &mut ModelCluster, position: LogPosition) {
 fn recovered_state_beyond_log_counts_as_committed() {
     let (mut world, last) = recovered_cluster();
     let disk = world.disk(1).clone();
-    world.checker.begins_anew_with_state(node(1), &disk, true, last.index).unwrap();
+    world.checker.begin_new_history_with_state(node(1), &disk, true, last.index).unwrap();
     assert!(world.checker.is_committed(last), "its effect is in the state");
     install_recovery_snapshot(&mut world, at(last.index.get(), TERM));
     world.start(1).unwrap();
@@ -61,7 +61,7 @@ fn recovered_state_beyond_log_counts_as_committed() {
 fn recovery_with_one_lost_entry_skips_its_index() {
     let (mut world, _) = recovered_cluster();
     let disk = world.disk(1).clone();
-    world.checker.begins_anew_with_state(node(1), &disk, true, LogIndex::new(LEFT + 1)).unwrap();
+    world.checker.begin_new_history_with_state(node(1), &disk, true, LogIndex::new(LEFT + 1)).unwrap();
     assert!(!world.checker.is_committed(at(LEFT + 2, 2)), "the state does not contain this entry");
     install_recovery_snapshot(&mut world, at(LEFT + 2, TERM));
     world.start(1).unwrap();
@@ -72,7 +72,7 @@ fn recovery_allows_only_snapshot_of_full_state() {
     let start = |applied: u64, snapshot: Option<u64>| {
         let (mut world, _) = recovered_cluster();
         let disk = world.disk(1).clone();
-        world.checker.begins_anew_with_state(node(1), &disk, true, LogIndex::new(applied))?;
+        world.checker.begin_new_history_with_state(node(1), &disk, true, LogIndex::new(applied))?;
         if let Some(snapshot) = snapshot {
             install_recovery_snapshot(&mut world, at(snapshot, TERM));
         }
@@ -94,5 +94,5 @@ fn recovery_keeps_all_of_an_intact_log() {
     let (mut world, last) = recovered_cluster();
     let disk = world.disk(1).clone();
     assert!(disk.last().index < last.index);
-    assert_violation(world.checker.begins_anew(node(1), &disk, false), "recovery_keeps_the_log");
+    assert_violation(world.checker.begin_new_history(node(1), &disk, false), "recovery_keeps_the_log");
 }

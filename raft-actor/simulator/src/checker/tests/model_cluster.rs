@@ -5,14 +5,14 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use raft_actor::consensus::{
-    AppendEntries, Configuration, Effect, Effects, Entries, Entry, GroupId, HardState, Input, LeaseReads, Log,
-    LogIndex, LogPosition, LogWrite, Membership, Message, NodeId, Payload, ProposalId, Raft, ReadId, ReplicationOrder,
-    Role, Settings, SnapshotMeta, Start, Term, Time, WriteSeq,
+    AppendEntries, Configuration, DesiredMembership, Effect, Effects, Entries, Entry, GroupId, HardState, Input,
+    LeaseReadSettings, Log, LogIndex, LogPosition, LogWrite, Message, NodeId, Payload, ProposalId, Raft, ReadId, Role,
+    SendEntriesOrder, Settings, SnapshotMeta, StartState, Term, Time, WriteSeq,
 };
 use raft_actor::envelope::{Body, Envelope};
 
 use super::{at, node};
-use crate::checker::{Checker, Durable, Stored, Verdict};
+use crate::checker::{Checker, DurableData, StoredEntry, Verdict};
 use crate::durable::payload_hash;
 
 /// The content of a disk.
@@ -61,7 +61,7 @@ impl ModelDisk {
     }
 }
 
-impl Durable for ModelDisk {
+impl DurableData for ModelDisk {
     fn hard_state(&self) -> HardState {
         self.hard_state
     }
@@ -80,8 +80,8 @@ impl Durable for ModelDisk {
     fn position_at(&self, index: LogIndex) -> Option<LogPosition> {
         if index == self.base.index { Some(self.base) } else { self.get(index).map(|entry| entry.position) }
     }
-    fn entry(&self, index: LogIndex) -> Option<Stored<'_>> {
-        self.get(index).map(|entry| Stored::of(entry.position, &entry.payload))
+    fn entry(&self, index: LogIndex) -> Option<StoredEntry<'_>> {
+        self.get(index).map(|entry| StoredEntry::of(entry.position, &entry.payload))
     }
 }
 
@@ -92,7 +92,7 @@ pub(super) struct Server {
     /// Everything that the server has written to its disk, durable or not.
     pub(super) written: ModelDisk,
     pub(super) pending: VecDeque<(WriteSeq, Option<HardState>, Option<LogWrite>)>,
-    orders: VecDeque<ReplicationOrder>,
+    orders: VecDeque<SendEntriesOrder>,
     pub(super) apply: LogIndex,
     pub(super) applied: LogIndex,
     pub(super) wants_snapshot: bool,
@@ -153,7 +153,7 @@ impl ModelCluster {
     /// Founds a cluster with lease reads.
     pub(super) fn with_leases(founders: u64, count: u64, settings: Settings) -> Self {
         let election_timeout_ms_min = settings.election_timeout_ms_min;
-        let lease_reads = LeaseReads { election_timeout_ms_min, drift_percent_max: 10 };
+        let lease_reads = LeaseReadSettings { election_timeout_ms_min, drift_percent_max: 10 };
         let configuration = Configuration::of_voters((1..=founders).map(|n| (node(n), format!("n{n}"))));
         Self::founded(configuration.with_lease_reads(lease_reads), founders, count, settings)
     }
@@ -215,7 +215,7 @@ impl ModelCluster {
             None => Log::new(LogPosition::ZERO, Configuration::default()),
         };
         disk.entries.iter().for_each(|entry| log.push(entry));
-        Raft::new(Start {
+        Raft::new(StartState {
             id: node(n),
             settings: self.settings.clone(),
             hard_state: disk.hard_state,
@@ -306,7 +306,7 @@ impl ModelCluster {
     }
 
     pub(super) fn send(&mut self, envelope: Envelope) -> Verdict {
-        self.checker.leaves(&envelope, &self.disks)?;
+        self.checker.check_sent_message(&envelope, &self.disks)?;
         if !self.cut.contains(&envelope.from) && !self.cut.contains(&envelope.to) {
             self.network.push_back(envelope);
         }
@@ -326,14 +326,14 @@ impl ModelCluster {
         self.work_on_snapshots(n)
     }
 
-    fn replicate(&mut self, n: u64, order: &ReplicationOrder) -> Verdict {
+    fn replicate(&mut self, n: u64, order: &SendEntriesOrder) -> Verdict {
         let log = &self.servers[&node(n)].written;
         let holds = |at: LogPosition| log.position_at(at.index) == Some(at);
         if !holds(order.prev) || !holds(order.through) {
             return Ok(());
         }
         let entries: Entries = log.range(order.prev.index, order.through.index).cloned().collect::<Vec<_>>().into();
-        let ReplicationOrder { peer, term, prev, commit, round, .. } = *order;
+        let SendEntriesOrder { peer, term, prev, commit, round, .. } = *order;
         let message =
             Message::AppendEntries(AppendEntries { term, prev, entries, commit, round, rest: false, repair: None });
         self.send(Envelope { from: node(n), to: peer, group: GroupId::new(1), body: Body::Raft(message) })
@@ -452,11 +452,11 @@ impl ModelCluster {
     }
 
     pub(super) fn change_members(&mut self, n: u64, voters: &[u64], learners: &[u64]) -> Verdict {
-        let membership = Membership {
+        let membership = DesiredMembership {
             voters: voters.iter().copied().map(node).collect(),
             learners: learners.iter().copied().map(node).collect(),
             addresses: voters.iter().chain(learners).map(|n| (node(*n), format!("n{n}"))).collect(),
-            ..Membership::default()
+            ..DesiredMembership::default()
         };
         self.request(n, |id| Input::ChangeMembership { id: ProposalId(id), membership })
     }

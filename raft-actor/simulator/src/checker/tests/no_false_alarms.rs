@@ -4,7 +4,7 @@ use raft_actor::consensus::Settings;
 
 use super::model_cluster::ModelCluster;
 use super::node;
-use crate::checker::Situations;
+use crate::checker::RareSituationCounts;
 
 /// A generator of small pseudorandom numbers.
 struct TestRng(u64);
@@ -118,7 +118,7 @@ const SEEDS: u64 = 20;
 
 #[test]
 fn random_faults_are_safe_and_reach_rare_cases() {
-    let mut seen = Situations::default();
+    let mut seen = RareSituationCounts::default();
     let mut committed = 0;
     for seed in 1..=SEEDS {
         let mut rng = TestRng(seed);

@@ -4,7 +4,7 @@ use raft_actor::consensus::{Role, Settings};
 
 use super::model_cluster::ModelCluster;
 use super::{at, node};
-use crate::checker::Durable;
+use crate::checker::DurableData;
 
 impl ModelCluster {
     /// Lets a server win an election. Everything that it sends as leader is lost.

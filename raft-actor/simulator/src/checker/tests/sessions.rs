@@ -63,9 +63,9 @@ fn expired_session_is_not_renewed() {
 fn false_session_expiry_is_caught() {
     let mut cluster = ModelCluster::led_by_1();
     cluster.commit_command(session_command("till-7", 5, MAY_OPEN, 1, 0)).unwrap();
-    assert_violation(cluster.checker.told_expired("till-7", 1), "who_is_forgotten_was_silent");
+    assert_violation(cluster.checker.check_session_expired("till-7", 1), "who_is_forgotten_was_silent");
     assert!(cluster.commit_command(session_command("till-8", 5, 0, 7, 0)).is_err(), "it is unknown, but was applied");
-    cluster.checker.told_expired("till-8", 7).unwrap();
+    cluster.checker.check_session_expired("till-8", 7).unwrap();
 }
 
 /// The command may have been applied before its client's session was evicted. The leader must keep members from

@@ -1,21 +1,21 @@
 //! Snapshots in the small cluster: the checker accepts correct ones and refuses wrong ones.
 
 use raft_actor::consensus::{
-    Effect, GroupId, Input, InstallSnapshot, LogIndex, LogPosition, LogWrite, Message, Role, Round, Settings,
-    SnapshotMeta, SnapshotOrder, WriteSeq,
+    Effect, GroupId, Input, InstallSnapshot, LogIndex, LogPosition, LogWrite, Message, Role, Round, SendSnapshotOrder,
+    Settings, SnapshotMeta, WriteSeq,
 };
 use raft_actor::envelope::{Body, Envelope, SnapshotChunk};
 use raft_actor::state_machine::SnapshotId;
 
 use super::model_cluster::ModelCluster;
 use super::{assert_violation, at, node};
-use crate::checker::{Durable, Verdict};
+use crate::checker::{DurableData, Verdict};
 
 impl ModelCluster {
     /// Sends a snapshot that the core has ordered, as one message.
-    pub(super) fn send_snapshot(&mut self, n: u64, order: &SnapshotOrder) -> Verdict {
+    pub(super) fn send_snapshot(&mut self, n: u64, order: &SendSnapshotOrder) -> Verdict {
         let snapshot = self.disks[&node(n)].snapshot.clone().expect("a leader sends what it has");
-        let SnapshotOrder { peer, term, round, .. } = *order;
+        let SendSnapshotOrder { peer, term, round, .. } = *order;
         let message = Message::InstallSnapshot(InstallSnapshot { term, round, snapshot });
         self.send(Envelope { from: node(n), to: peer, group: GroupId::new(1), body: Body::Raft(message) })
     }
@@ -109,11 +109,11 @@ fn sending_corrupt_snapshot_is_caught() {
         let body = Body::SnapshotChunk(SnapshotChunk { term, round: Round::new(round), id, offset: 0, bytes });
         Envelope { from: node(1), to: node(3), group: GroupId::new(1), body }
     };
-    world.checker.leaves(&chunk(7, 10), &world.disks).unwrap();
+    world.checker.check_sent_message(&chunk(7, 10), &world.disks).unwrap();
     world.disk(1).snapshot_has_rotted = true;
-    world.checker.leaves(&chunk(7, 10), &world.disks).unwrap();
-    world.checker.leaves(&chunk(8, 0), &world.disks).unwrap();
-    assert_violation(world.checker.leaves(&chunk(8, 10), &world.disks), "what_has_rotted_stays");
+    world.checker.check_sent_message(&chunk(7, 10), &world.disks).unwrap();
+    world.checker.check_sent_message(&chunk(8, 0), &world.disks).unwrap();
+    assert_violation(world.checker.check_sent_message(&chunk(8, 10), &world.disks), "what_has_rotted_stays");
 }
 
 #[test]
@@ -179,7 +179,7 @@ fn disk_machine_behind_purge_is_caught() {
     let mut world = with_lagging_follower();
     let covered = world.disk(2).snapshot().index;
     world.crash(2, 9, 0).unwrap();
-    world.checker.holds(node(2), covered.prev());
+    world.checker.record_opened_state(node(2), covered.prev());
     assert_violation(world.start(2), "purged_is_covered");
 }
 
@@ -188,8 +188,8 @@ fn reapplying_to_disk_machine_is_caught() {
     let mut world = with_lagging_follower();
     let covered = world.disk(2).snapshot().index;
     world.crash(2, 9, 0).unwrap();
-    world.checker.holds(node(2), covered.next());
+    world.checker.record_opened_state(node(2), covered.next());
     assert_violation(world.start(2), "applied_in_order");
-    world.checker.holds(node(2), covered);
+    world.checker.record_opened_state(node(2), covered);
     world.start(2).unwrap();
 }

@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use raft_actor::consensus::{
-    Configuration, Effect, Entries, Entry, Input, LogIndex, LogPosition, LogWrite, Payload, ReadId, ReplicationOrder,
-    Role, Round, Settings, Term, WriteSeq,
+    Configuration, Effect, Entries, Entry, Input, LogIndex, LogPosition, LogWrite, Payload, ReadId, Role, Round,
+    SendEntriesOrder, Settings, Term, WriteSeq,
 };
 
 use super::model_cluster::ModelCluster;
@@ -115,7 +115,7 @@ fn apply_before_durable_is_caught() {
 fn replicating_entries_not_in_log_is_caught() {
     let order = |prev: LogPosition, through: LogPosition, term: u64, commit: u64| {
         let (term, commit, round) = (Term::new(term), index(commit), Round::new(50));
-        let order = ReplicationOrder { peer: node(2), term, prev, through, commit, round };
+        let order = SendEntriesOrder { peer: node(2), term, prev, through, commit, round };
         ModelCluster::with_committed_commands(&["a"]).idle_step(1, &[Effect::Replicate(order)])
     };
     order(at(2, 2), at(3, 2), 2, 3).unwrap();
@@ -206,7 +206,7 @@ fn memory_use_above_limits_is_caught() {
     let order = |prev: u64, through: u64| {
         let (prev, through) = (at(prev, 2), at(through, 2));
         let (term, commit, round) = (Term::new(2), index(3), Round::new(50));
-        Effect::Replicate(ReplicationOrder { peer: node(2), term, prev, through, commit, round })
+        Effect::Replicate(SendEntriesOrder { peer: node(2), term, prev, through, commit, round })
     };
     let with = |limits: &Settings, effects: &[Effect]| {
         let mut world = ModelCluster::with_committed_commands(&["a"]);

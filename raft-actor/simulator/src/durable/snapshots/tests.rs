@@ -6,9 +6,9 @@ use super::*;
 use crate::SimCluster;
 
 #[derive(Clone, Default, serde::Serialize, serde::Deserialize)]
-struct Lines(Vec<String>);
+struct LinesMachine(Vec<String>);
 
-impl StateMachine for Lines {
+impl StateMachine for LinesMachine {
     type Command = String;
     type Response = ();
     type Query = ();
@@ -26,8 +26,8 @@ impl StateMachine for Lines {
 #[test]
 fn snapshot_reader_follows_format_and_detects_flips() {
     let settings = Settings { snapshot_entries: 5, ..Settings::default() };
-    let cluster = SimCluster::<Lines>::of(1).settings(settings);
-    let played = cluster.direct(3, |sim| {
+    let cluster = SimCluster::<LinesMachine>::of(1).settings(settings);
+    let played = cluster.run_script(3, |sim| {
         sim.run_for(Duration::from_secs(5))?;
         for number in 0..12 {
             sim.write(1, format!("line {number}"));
@@ -44,7 +44,7 @@ fn snapshot_reader_follows_format_and_detects_flips() {
         assert!(newest.configuration.is_voter(1.into()));
         let (applied, lines) = newest.machine.split_first_chunk().expect("the index comes first");
         assert_eq!(u64::from_le_bytes(*applied), newest.position.index.get());
-        let lines: Lines = rmp_serde::from_slice(lines).expect("only what the state machine saved");
+        let lines: LinesMachine = rmp_serde::from_slice(lines).expect("only what the state machine saved");
         assert_eq!(lines.0[..3], ["line 0", "line 1", "line 2"]);
         assert!(!newest.sessions.is_empty(), "even without answers, there are some bytes");
         let path = reader.newest_name().unwrap();

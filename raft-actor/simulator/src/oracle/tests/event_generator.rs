@@ -9,7 +9,7 @@ use super::*;
 pub(super) enum Event {
     Called {
         request: u64,
-        kind: Kind,
+        kind: RequestKind,
     },
     Started {
         node: NodeId,
@@ -24,8 +24,8 @@ pub(super) enum Event {
     /// if there is no such state.
     Returned {
         request: u64,
-        fate: Fate,
-        kind: Kind,
+        fate: ReportedOutcome,
+        kind: RequestKind,
         older: Option<LogIndex>,
     },
 }
@@ -52,13 +52,13 @@ impl Event {
                 1 => Self::Applied { node, after: index, index, request },
                 _ => Self::Applied { node, after: after.next(), index, request },
             }),
-            Self::Returned { request, fate: Fate::Done { answer, .. }, kind, older } => {
+            Self::Returned { request, fate: ReportedOutcome::Done { answer, .. }, kind, older } => {
                 let index = match kind {
-                    Kind::Write => LogIndex::new(rng.random_range(1..1_000_000) * 1_000),
-                    Kind::Read | Kind::LocalRead(_) if rng.random_bool(0.2) => LogIndex::new(1_000_000),
-                    Kind::Read | Kind::LocalRead(_) => older?,
+                    RequestKind::Write => LogIndex::new(rng.random_range(1..1_000_000) * 1_000),
+                    RequestKind::Read | RequestKind::LocalRead(_) if rng.random_bool(0.2) => LogIndex::new(1_000_000),
+                    RequestKind::Read | RequestKind::LocalRead(_) => older?,
                 };
-                Some(Self::Returned { request, fate: Fate::Done { index, answer }, kind, older })
+                Some(Self::Returned { request, fate: ReportedOutcome::Done { index, answer }, kind, older })
             }
             Self::Returned { .. } => None,
         }
@@ -74,7 +74,7 @@ struct Node {
 /// A request in progress. `floor` is the oldest state that may answer it.
 struct PendingRequest {
     request: u64,
-    kind: Kind,
+    kind: RequestKind,
     floor: usize,
     /// For a write, its position in the log. For a read, the state that answers it.
     place: Option<usize>,
@@ -120,17 +120,17 @@ impl Cluster<'_> {
                 self.nodes[node].told = 0;
                 self.events.push(Event::Started { node: NodeId::from(node as u64) });
                 // Local reads that this node had not answered get no answer.
-                let lost = Kind::LocalRead(NodeId::from(node as u64));
+                let lost = RequestKind::LocalRead(NodeId::from(node as u64));
                 self.under_way.retain(|request| request.kind != lost);
             }
         }
     }
 
     fn call(&mut self, node: usize) {
-        let local = Kind::LocalRead(NodeId::from(node as u64));
+        let local = RequestKind::LocalRead(NodeId::from(node as u64));
         let (kind, floor) = match self.rng.random_range(0..3) {
-            0 => (Kind::Write, self.told),
-            1 => (Kind::Read, self.told),
+            0 => (RequestKind::Write, self.told),
+            1 => (RequestKind::Read, self.told),
             _ => (local, self.nodes[node].told),
         };
         self.last_request += 1;
@@ -157,12 +157,12 @@ impl Cluster<'_> {
         let PendingRequest { request, kind, floor, place } = self.under_way[chosen];
         let Some(place) = place else {
             let (from, to) = match kind {
-                Kind::Write => {
+                RequestKind::Write => {
                     self.log.push(request);
                     (self.log.len(), self.log.len())
                 }
-                Kind::Read => (floor, end),
-                Kind::LocalRead(node) => {
+                RequestKind::Read => (floor, end),
+                RequestKind::LocalRead(node) => {
                     let state = self.nodes[node.get() as usize].applied;
                     (state, state)
                 }
@@ -170,19 +170,19 @@ impl Cluster<'_> {
             self.under_way[chosen].place = Some(self.rng.random_range(from..=to));
             return;
         };
-        if kind == Kind::Write && place > end {
+        if kind == RequestKind::Write && place > end {
             return; // No node has applied it yet.
         }
         self.under_way.swap_remove(chosen);
         let fate = match (kind, self.rng.random_range(0..10)) {
-            (_, 0) => Fate::Unknown,
-            (Kind::Read | Kind::LocalRead(_), 1) => Fate::Failed,
-            _ => Fate::Done { index: index_of(place), answer: request },
+            (_, 0) => ReportedOutcome::Unknown,
+            (RequestKind::Read | RequestKind::LocalRead(_), 1) => ReportedOutcome::Failed,
+            _ => ReportedOutcome::Done { index: index_of(place), answer: request },
         };
-        if fate != Fate::Unknown && fate != Fate::Failed {
+        if fate != ReportedOutcome::Unknown && fate != ReportedOutcome::Failed {
             match kind {
-                Kind::Write | Kind::Read => self.told = self.told.max(place),
-                Kind::LocalRead(node) => {
+                RequestKind::Write | RequestKind::Read => self.told = self.told.max(place),
+                RequestKind::LocalRead(node) => {
                     let node = &mut self.nodes[node.get() as usize];
                     node.told = node.told.max(place);
                 }

@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 
 use actix_rt::System;
 use raft_actor_core::{
-    AppendEntries, Entries, Entry, LogPosition, Membership, Message, Payload, RequestVote, Round, Settings,
+    AppendEntries, DesiredMembership, Entries, Entry, LogPosition, Message, Payload, RequestVote, Round, Settings,
 };
 use serde::{Deserialize, Serialize};
 
@@ -178,7 +178,7 @@ impl Follower {
     fn ask(&self, kind: ForwardKind, timeout: Duration) -> Answer {
         match kind {
             ForwardKind::Write => self.write(timeout),
-            ForwardKind::Membership => self.request_change(Membership::of_voters([1, 2]), timeout),
+            ForwardKind::Membership => self.request_change(DesiredMembership::of_voters([1, 2]), timeout),
             ForwardKind::Transfer => self.transfer(None, timeout),
             _ => {
                 let read = self.raft.with_timeout(timeout).read(());
@@ -207,7 +207,7 @@ impl Follower {
         })
     }
 
-    fn request_change(&self, wanted: Membership, timeout: Duration) -> Answer {
+    fn request_change(&self, wanted: DesiredMembership, timeout: Duration) -> Answer {
         let change = self.raft.admin().with_timeout(timeout).change_membership(wanted);
         Box::pin(async {
             match change.await {
@@ -387,7 +387,8 @@ fn restarted_node_refuses_requests_of_its_old_term() {
 fn next_leaders_log_resolves_interrupted_change() {
     with_follower(async |node| {
         node.hear_from_leader(1, 5).await;
-        let [begun, lost] = [[1, 2], [2, 3]].map(|voters| node.request_change(Membership::of_voters(voters), HOUR));
+        let [begun, lost] =
+            [[1, 2], [2, 3]].map(|voters| node.request_change(DesiredMembership::of_voters(voters), HOUR));
         for (_, forward) in node.take_forwards().await {
             node.answer(1, &forward, Err(ForwardError::Forgotten)).await;
         }
@@ -400,7 +401,7 @@ fn next_leaders_log_resolves_interrupted_change() {
 fn change_with_lost_reply_resolves_from_local_log() {
     with_follower(async |node| {
         node.hear_from_leader(1, 5).await;
-        let change = node.request_change(Membership::of_voters([1, 2]), HOUR);
+        let change = node.request_change(DesiredMembership::of_voters([1, 2]), HOUR);
         node.append(1, 5, LogPosition::ZERO, vec![configuration(&[1, 2])]).await;
         assert_eq!(change.await, Outcome::Success);
     });

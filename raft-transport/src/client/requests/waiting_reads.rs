@@ -18,7 +18,7 @@ use crate::client::error::RemoteError;
 const INTERRUPTED: Outcome = Err(RemoteError::Unknown { maybe_applied: false });
 
 /// A waiting read that a node holds.
-pub(super) struct Wait {
+pub(super) struct WaitingRead {
     /// When the request counts as lost, because the node would have returned it long before.
     lost_at: Instant,
     caller: oneshot::Sender<Outcome>,
@@ -39,14 +39,14 @@ impl PendingRequests {
             is_connected.then(|| self.send_forward(ForwardKind::ReadLocal, vec![request], remote::HOLD_MAX).ok());
         let id = sent.flatten().ok_or(RemoteError::Unknown { maybe_applied: false })?;
         let (caller, outcome) = oneshot::channel();
-        self.waits.insert(id, Wait { lost_at: now + 2 * remote::HOLD_MAX, caller });
+        self.waits.insert(id, WaitingRead { lost_at: now + 2 * remote::HOLD_MAX, caller });
         self.schedule_ping();
         Ok(outcome)
     }
 
     /// Ends the waiting read that this reply answers, if it answers one.
     pub(super) fn on_wait_reply(&mut self, reply: &mut ForwardReply) {
-        let Some(Wait { caller, .. }) = self.waits.remove(&reply.id) else { return };
+        let Some(WaitingRead { caller, .. }) = self.waits.remove(&reply.id) else { return };
         let outcome = match reply.outcomes.pop() {
             Some(Ok(answer)) => Ok(answer),
             Some(Err(ForwardError::Overloaded)) => Err(RemoteError::TooManyWaiters {}),
