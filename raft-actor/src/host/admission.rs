@@ -13,7 +13,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use litemap::LiteMap;
-use raft_actor_core::{GroupId, LeaseReads, LogIndex, NodeId};
+use raft_actor_core::{GroupId, LeaseReadSettings, LogIndex, NodeId};
 
 use crate::handle::JoiningNode;
 use crate::log_storage::directory::DiskOrigin;
@@ -437,10 +437,10 @@ impl AdmissionGate {
 pub(super) fn incarnation(
     cluster: &str,
     founders: &BTreeSet<NodeId>,
-    lease_reads: Option<LeaseReads>,
+    lease_reads: Option<LeaseReadSettings>,
 ) -> ClusterIncarnationId {
     let mut members: Vec<u8> = founders.iter().flat_map(|founder| founder.get().to_le_bytes()).collect();
-    if let Some(LeaseReads { election_timeout_ms_min, drift_percent_max }) = lease_reads {
+    if let Some(LeaseReadSettings { election_timeout_ms_min, drift_percent_max }) = lease_reads {
         members.extend(election_timeout_ms_min.to_le_bytes());
         members.push(drift_percent_max);
     }
