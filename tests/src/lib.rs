@@ -15,3 +15,4 @@ pub mod register;
 pub mod released;
 pub mod scale;
 pub mod upgrade;
+pub mod verify;

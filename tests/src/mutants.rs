@@ -8,6 +8,7 @@
 //! |---|---|
 //! | `mutation_list` | reading the mutations, and applying them to a text |
 //! | `workspace_copy` | the copy of the workspace, and its builds |
+//! | `switches` | putting all mutations into one build |
 //! | `seed_search` | running more and more seeds until one fails |
 //! | `options`, `command`, `report` | the command line, the actions and the output of `raft-mutants` |
 
@@ -16,6 +17,7 @@ mod mutation_list;
 mod options;
 mod report;
 mod seed_search;
+mod switches;
 mod workspace_copy;
 
 pub use command::main;
@@ -26,6 +28,10 @@ pub use seed_search::{Outcome, SearchLimits};
 pub use workspace_copy::{WorkspaceCopy, WorkspaceCopyError};
 
 use std::path::{Path, PathBuf};
+
+// Former names.
+#[doc(hidden)]
+pub use self::MutationResult as Row;
 
 /// Returns the directory of the workspace.
 pub fn workspace() -> PathBuf {

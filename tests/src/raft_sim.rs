@@ -21,3 +21,7 @@ pub use shrink::{ShrinkLimits, SmallestRun, shrink};
 pub use single_run::{RunFailure, RunResult, attempt, attempt_recorded};
 pub use statistics::RunStatistics;
 pub use stopwatch::RunTime;
+
+// Former names.
+#[doc(hidden)]
+pub use self::{EventLogFile as Recording, RunStatistics as Totals};

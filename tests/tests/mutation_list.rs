@@ -32,6 +32,16 @@ fn every_mutation_has_unique_name_and_description() {
 }
 
 #[test]
+fn named_scopes_exist() {
+    let list = mutations(&workspace()).expect("the list can be read");
+    let named: Vec<&String> = list.iter().filter_map(|mutation| mutation.scope.as_ref()).collect();
+    assert!(named.len() >= 45, "the explorer has to find at least 45 mutations, not {}", named.len());
+    for name in named {
+        assert!(raft_explorer::scopes().iter().any(|scope| scope.name == name), "no scope is called {name}");
+    }
+}
+
+#[test]
 fn mutations_change_product_code_not_checkers() {
     for mutation in mutations(&workspace()).expect("the list can be read") {
         for file in mutation.replacements.iter().map(|replacement| &replacement.file) {

@@ -14,7 +14,7 @@ use crate::{Configuration, DesiredMembership, NodeId, Time};
 const RECORD_EVERY: Duration = Duration::from_secs(60);
 
 /// A member that runs at another address than before.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct MovedServer {
     /// The id of the member whose address has changed.
     pub id: NodeId,
@@ -25,7 +25,7 @@ pub struct MovedServer {
 }
 
 /// The members that have a new address, and to which this server is connected.
-#[derive(Debug, Clone, Default)]
+#[derive(Debug, Clone, Hash, Default)]
 pub(crate) struct MovedMembers {
     moved: BTreeMap<NodeId, MovedServer>,
     recorded_at: Option<Time>,

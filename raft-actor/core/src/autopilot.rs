@@ -49,7 +49,7 @@ const FORMER_VOTERS_MAX: usize = 64;
 
 /// What a leader may change without an operator. By default, only the addresses of members that have
 /// [moved](Autopilot::record_moved_server).
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
 pub struct AutopilotRules {
     /// Whether servers that wait to be added become voters, or learners if there are seven voters already. If so, a
     /// voter whose disk was replaced is also removed and added again.
@@ -70,7 +70,7 @@ pub struct WaitingServer {
 }
 
 /// The state that a leader keeps between its periodic checks of the membership.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Hash)]
 pub struct Autopilot {
     rules: AutopilotRules,
     /// The term in which this leader measured how long the other members have been silent.

@@ -20,6 +20,9 @@ pub(crate) struct CatchUp {
     is_quick: bool,
 }
 
+#[cfg(feature = "explore")]
+crate::state_key::key_fields!(CatchUp { relative: [began_at], exact: [end, is_quick] });
+
 impl CatchUp {
     /// Begins the first catch-up round of a future voter. The leader's log ends at `last`.
     pub(crate) fn begin(last: LogIndex, now: Time) -> Self {

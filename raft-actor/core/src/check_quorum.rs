@@ -27,6 +27,9 @@ pub(crate) struct AppendRoundTracker {
     memory: Duration,
 }
 
+#[cfg(feature = "explore")]
+crate::state_key::key_fields!(AppendRoundTracker { relative: [elected_at, moments], exact: [last, grain, memory] });
+
 /// Maximum number of messages per minimum election timeout whose sending time is recorded in
 /// `AppendRoundTracker::moments`.
 const MOMENTS_PER_TIMEOUT: u32 = 64;

@@ -83,6 +83,17 @@ pub(crate) struct CommonState {
     promised_at: Time,
 }
 
+#[cfg(feature = "explore")]
+crate::state_key::key_fields!(CommonState {
+    relative: [election_timer, outbox, outdated_candidate, transfer, leader_heard],
+    exact: [id, suffrage, directories, quorum, apply_ordered, applied, can_apply, checks_presence, space, compaction,
+        installation, log, commit, leader_of_term, verified, announced, repair_target, pledge],
+    // Constants, the origin of all times, and statistics.
+    left_out: [settings, now, ignored, losses, waits_since, longest_silence],
+    // A member that gets either of these later hears a leader or restarts, which renews the promise.
+    only_if: |common, _| common.damage().is_some() || common.log.configuration().lease_reads.is_some() => promised_at
+});
+
 impl CommonState {
     pub(crate) fn new(mut start: StartState) -> Self {
         if let Some(snapshot) = &start.snapshot {

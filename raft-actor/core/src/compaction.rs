@@ -7,7 +7,7 @@
 use crate::{Log, LogIndex, LogPosition, Settings, SnapshotMeta};
 
 /// The state of a member's own snapshots.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Hash)]
 pub(crate) struct Compaction {
     /// The newest durable snapshot, taken on this member or installed from a leader.
     snapshot: Option<SnapshotMeta>,

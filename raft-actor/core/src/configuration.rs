@@ -11,7 +11,7 @@ use crate::{DesiredMembership, DirectoryId, LeaseReadSettings, LeaseReadsChange,
 /// A server uses the latest configuration in its log, committed or not. While
 /// `voters_outgoing` is not empty the configuration is *joint*: every decision
 /// needs a majority of both sets.
-#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
 pub struct Configuration {
     /// Servers whose votes and logs count towards majorities.
     pub voters: BTreeSet<NodeId>,
@@ -40,7 +40,7 @@ pub struct Configuration {
 
 /// The membership that a configuration is waiting to change to (dissertation 4.2.1). It is part of the configuration,
 /// so that it outlives the leader that received the request.
-#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
 pub struct TargetMembership {
     /// The future voters. Those without a vote today are learners until they have caught up.
     pub voters: BTreeSet<NodeId>,

@@ -44,7 +44,7 @@ use std::collections::BTreeMap;
 use crate::{Configuration, DirectoryId, NodeId};
 
 /// The ids of the disks: this member's own, and for each server the one that it had when it last connected.
-#[derive(Debug, Clone, PartialEq, Eq, Default)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
 pub(crate) struct DiskBindings {
     own: Option<DirectoryId>,
     met: BTreeMap<NodeId, DirectoryId>,

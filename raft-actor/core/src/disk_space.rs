@@ -44,7 +44,7 @@ pub enum DiskSpace {
 }
 
 /// How much space a member's storage has, and what the member has done for lack of it.
-#[derive(Debug, Clone, Copy, Default)]
+#[derive(Debug, Clone, Copy, Hash, Default)]
 pub(crate) struct DiskSpaceState {
     pub(crate) level: DiskSpace,
     /// Number of bytes of entries that this member may still store while its disk is full.

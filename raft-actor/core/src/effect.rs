@@ -122,7 +122,7 @@ pub enum Effect {
 }
 
 /// A change to the durable log.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub enum LogWrite {
     /// Append these entries (at least one) to the end of the log.
     Append(Entries),

@@ -67,6 +67,14 @@ pub(crate) struct ElectionTimer {
     deadline: Time,
 }
 
+#[cfg(feature = "explore")]
+crate::state_key::key_fields!(ElectionTimer {
+    relative: [deadline],
+    exact: [],
+    // Constants, because the range of timeouts is empty.
+    left_out: [rng, min, max, delay, timeout]
+});
+
 impl ElectionTimer {
     pub(crate) fn new(seed: u64, settings: &Settings, now: Time) -> Self {
         let (min, max) = (settings.election_timeout_min(), settings.election_timeout_max());

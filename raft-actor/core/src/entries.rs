@@ -1,6 +1,7 @@
 //! Sequences of consecutive entries that are cheap to clone and share.
 
 use std::fmt;
+use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 
 use serde::de::{Deserialize, Deserializer};
@@ -122,6 +123,13 @@ impl PartialEq for Entries {
     }
 }
 impl Eq for Entries {}
+
+impl Hash for Entries {
+    fn hash<H: Hasher>(&self, hasher: &mut H) {
+        self.len().hash(hasher);
+        self.iter().for_each(|entry| entry.hash(hasher));
+    }
+}
 
 impl Entries {
     /// Returns an empty sequence.

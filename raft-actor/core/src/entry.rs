@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use crate::{Configuration, DamageId, LogPosition, NodeId, Term};
 
 /// One entry of the replicated log (§5.3).
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Entry {
     /// The entry's term and index. They never change.
     pub position: LogPosition,
@@ -15,7 +15,7 @@ pub struct Entry {
 }
 
 /// The content of an entry.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Payload {
     /// Empty. A new leader appends it first, to learn which entries are committed (§8).
     Noop,
@@ -47,7 +47,7 @@ impl Entry {
 }
 
 /// The state that a server must never lose, beside its log (Figure 2, "persistent state on all servers").
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
 pub struct HardState {
     /// The latest term that this server has seen. It only increases.
     pub term: Term,

@@ -84,6 +84,12 @@ pub(crate) struct LeadershipTransfer {
     asked: Vec<ProposalId>,
 }
 
+#[cfg(feature = "explore")]
+crate::state_key::key_fields!(LeadershipTransfer {
+    relative: [until],
+    exact: [target, term, timeout_now_sent, is_free, asked]
+});
+
 impl LeadershipTransfer {
     /// Returns a leadership transfer to `target`. `is_free` is set if the leader chose the target, because the request
     /// named none.

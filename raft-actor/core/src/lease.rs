@@ -37,7 +37,7 @@ pub const LEASE_DRIFT_PERCENT_MAX: u8 = 49;
 
 /// Allows leaders to answer reads by a lease, and holds the values that the lease relies on. It is part of the
 /// configuration, so that all members use the same values, whatever their own settings are.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename = "LeaseReads")]
 pub struct LeaseReadSettings {
     /// How long a member helps to elect no other leader after it has heard from a leader, and after its start, in

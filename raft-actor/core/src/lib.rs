@@ -51,6 +51,7 @@
 //! | how messages wait until the state that they promise is durable | `outbox` |
 //! | the state that outlives a role | `common_state`, with the [`Log`]'s terms, sizes and configurations |
 //! | the invariants that every step is checked against | `invariants` |
+//! | which states an exhaustive search takes as equal | `state_key`, with the feature `explore` |
 //! | the notation of events in traces | [`notation`] |
 //!
 //! # Which role answers which message
@@ -128,6 +129,8 @@ mod role;
 mod settings;
 mod snapshot;
 mod snapshot_install;
+#[cfg(feature = "explore")]
+mod state_key;
 mod status;
 #[cfg(test)]
 mod testing;

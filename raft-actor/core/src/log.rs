@@ -7,7 +7,7 @@ use crate::{Configuration, Entries, Entry, LogIndex, LogPosition, NodeId, Payloa
 /// The term and size of every entry above the log's base, and every configuration.
 ///
 /// The base is the last entry that was purged, which a snapshot covers, or [`LogPosition::ZERO`].
-#[derive(Debug, Clone, PartialEq, Eq, Default)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
 pub struct Log {
     base: LogPosition,
     /// The term and index of the entry that holds the configuration in force at the last purged entry (the base). That

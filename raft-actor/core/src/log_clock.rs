@@ -45,7 +45,7 @@ pub struct ClockReading {
 }
 
 /// One member's count of the log time. Like [`Raft`](crate::Raft) it reads no clock: its owner passes in `now`.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct LogClock {
     /// The log time when this member's clock showed `counted_at`.
     count: Duration,

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use crate::{DamageId, Entries, LogIndex, LogPosition, Round, SnapshotMeta, Term};
 
 /// A message between two members of a group. The sender's id is passed separately.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Message {
     /// Asks whether the receiver would vote for the sender. It does not change the receiver's state.
     PreVote(PreVote),
@@ -27,7 +27,7 @@ pub enum Message {
 }
 
 /// Asks whether the sender could win an election, before it increases any server's term (dissertation 9.6).
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct PreVote {
     /// The term in which the sender would campaign: its own term plus one.
     pub term: Term,
@@ -38,7 +38,7 @@ pub struct PreVote {
 /// Answers a [`PreVote`]. A voter also sends a denial in reply to [`TimeoutNow`] if it must not lead: its state machine
 /// cannot apply the log, or its storage is short of space. A follower whose disk is full sends one after each
 /// [`AppendEntries`].
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct PreVoteReply {
     /// If granted, the term of the request. If denied, the replier's own term.
     pub term: Term,
@@ -47,7 +47,7 @@ pub struct PreVoteReply {
 }
 
 /// Asks for a vote (§5.2).
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct RequestVote {
     /// The candidate's term.
     pub term: Term,
@@ -60,7 +60,7 @@ pub struct RequestVote {
 }
 
 /// Answers a [`RequestVote`]. A granted vote is durable before this reply is sent.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct RequestVoteReply {
     /// The replier's term.
     pub term: Term,
@@ -69,7 +69,7 @@ pub struct RequestVoteReply {
 }
 
 /// Replicates entries from the leader. Without entries it is a heartbeat (§5.2, §5.3).
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct AppendEntries {
     /// The leader's term.
     pub term: Term,
@@ -93,7 +93,7 @@ pub struct AppendEntries {
 }
 
 /// The entries that a member must hold to be repaired, after it has lost some. The leader names them.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct RepairTarget {
     /// The loss of entries that this repair is for. After another loss, the leader must name the needed entries again.
     pub damage: DamageId,
@@ -108,7 +108,7 @@ pub struct RepairTarget {
 /// this message. When the whole snapshot is on the receiver's disk and its checksum is right, the receiver's node
 /// passes this message to its own core. Term and round are those of the [`SendSnapshotOrder`](crate::SendSnapshotOrder)
 /// with which the leader sent the snapshot. The reply is an [`AppendEntriesReply`].
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct InstallSnapshot {
     /// The leader's term.
     pub term: Term,
@@ -119,7 +119,7 @@ pub struct InstallSnapshot {
 }
 
 /// Answers an [`AppendEntries`] or an [`InstallSnapshot`].
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct AppendEntriesReply {
     /// The replier's term.
     pub term: Term,
@@ -136,14 +136,14 @@ pub struct AppendEntriesReply {
 /// Tells a voter to campaign at once, without waiting for an election timeout (dissertation 3.10).
 ///
 /// The target answers by campaigning in a later term, or with a denying [`PreVoteReply`] if it must not lead.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct TimeoutNow {
     /// The leader's term.
     pub term: Term,
 }
 
 /// The result of an AppendEntries.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum AppendOutcome {
     /// The replier's log equals the leader's up to this index, and is durable there.
     Matched {

@@ -39,6 +39,12 @@ pub(crate) struct Outbox {
     held: Vec<HeldMessage>,
 }
 
+#[cfg(feature = "explore")]
+crate::state_key::key_fields!(Outbox {
+    relative: [hard_state_seq, ordered, persisted, writes, held],
+    exact: [hard_state, hard_state_changed, hard_state_durable, durable]
+});
+
 /// A write that is ordered but not confirmed.
 #[derive(Debug, Clone)]
 struct PendingWrite {
@@ -50,6 +56,14 @@ struct PendingWrite {
     through: LogIndex,
 }
 
+#[cfg(feature = "explore")]
+crate::state_key::key_fields!(PendingWrite {
+    relative: [seq],
+    exact: [hard_state, through],
+    // It only decides whether the storage is stuck.
+    left_out: [ordered_at]
+});
+
 /// A message that waits for a write to be confirmed.
 #[derive(Debug, Clone)]
 struct HeldMessage {
@@ -57,6 +71,9 @@ struct HeldMessage {
     to: NodeId,
     message: Message,
 }
+
+#[cfg(feature = "explore")]
+crate::state_key::key_fields!(HeldMessage { relative: [after], exact: [to, message] });
 
 /// Maximum number of waiting messages, so that a peer that sends requests under many server ids cannot exhaust the
 /// memory.
@@ -109,6 +126,11 @@ impl Outbox {
 
     pub(crate) fn persisted_through(&self) -> WriteSeq {
         self.persisted
+    }
+
+    #[cfg(feature = "explore")]
+    pub(crate) fn held_messages(&self) -> usize {
+        self.held.len()
     }
 
     /// Returns when the oldest unconfirmed write was ordered.

@@ -60,6 +60,15 @@ pub(crate) struct Progress {
     heard_at: Option<Time>,
 }
 
+#[cfg(feature = "explore")]
+crate::state_key::key_fields!(Progress {
+    relative: [inflight, asked, contact],
+    exact: [matched, matched_since, repair, next, state, snapshot, unreachable, inflight_bytes, joined_after,
+        state_since, round_trip, echoed],
+    // Otherwise it only serves the status.
+    only_if: |_progress, key| key.checks_presence => heard_at
+});
+
 /// A message with entries that is in flight.
 #[derive(Debug, Clone)]
 struct InflightAppend {
@@ -70,8 +79,11 @@ struct InflightAppend {
     sent_at: Time,
 }
 
+#[cfg(feature = "explore")]
+crate::state_key::key_fields!(InflightAppend { relative: [sent_at], exact: [round, prev, through, bytes] });
+
 /// A snapshot that is being sent.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 struct InflightSnapshot {
     round: Round,
     /// The snapshot covers at least this index, so the peer needs the entries after it next.

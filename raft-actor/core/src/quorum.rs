@@ -6,7 +6,7 @@
 use crate::{Configuration, NodeId};
 
 /// The voters of a configuration, copied once so that counting does not allocate.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(crate) struct Quorum {
     voters: Vec<NodeId>,
     /// The old voters of a joint configuration; empty otherwise.

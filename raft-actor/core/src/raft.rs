@@ -5,10 +5,9 @@ use crate::common_state::CommonState;
 use crate::invariants::{self, InvariantState};
 use crate::role::{Candidate, Follower, Leader, RoleState, Transition};
 use crate::{
-    AppendOutcome, DesiredMembership, DirectoryId, Effect, Effects, HardState, IgnoreReason, IgnoredCounts, Input, Log,
-    LogIndex, LogPosition, MembershipChangeState, MembershipRefusal, Message, NodeId, PreVote, PreVoteReply,
-    ProposalOutcome, RequestVote, RequestVoteReply, Role, Settings, SnapshotMeta, Term, Time, TransferOutcome,
-    TransferRefusal, election, membership,
+    AppendOutcome, DirectoryId, Effect, Effects, HardState, IgnoreReason, Input, Log, LogIndex, MembershipRefusal,
+    Message, NodeId, PreVote, PreVoteReply, ProposalOutcome, RequestVote, RequestVoteReply, Role, Settings,
+    SnapshotMeta, Term, Time, TransferOutcome, TransferRefusal, election,
 };
 
 mod accessors;
@@ -40,6 +39,14 @@ pub struct Raft {
     /// them again.
     facts: Option<InvariantState>,
 }
+
+#[cfg(feature = "explore")]
+crate::state_key::key_fields!(Raft {
+    relative: [common, role],
+    exact: [is_halted],
+    // These only serve reports and checks.
+    left_out: [last_report, first_led, facts]
+});
 
 /// The state that a member starts from. All of it is durable, because it was read from the disk.
 #[derive(Debug, Clone)]
@@ -573,22 +580,6 @@ impl Raft {
     /// Returns the terms, sizes and configurations of the log, durable or not.
     pub fn log(&self) -> &Log {
         self.common.log()
-    }
-
-    /// Returns the state of the change to `wanted` that began at position `first`. [`Effect::MembershipChange`]
-    /// reported that position, on this member or on another one.
-    pub fn membership_change_state(&self, first: LogPosition, wanted: &DesiredMembership) -> MembershipChangeState {
-        membership::state(self.log(), self.commit(), first, wanted)
-    }
-
-    /// Returns the settings that this member was started with.
-    pub fn settings(&self) -> &Settings {
-        &self.common.settings
-    }
-
-    /// Returns how many messages were dropped, by reason.
-    pub fn ignored(&self) -> &IgnoredCounts {
-        &self.common.ignored
     }
 }
 

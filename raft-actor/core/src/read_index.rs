@@ -13,7 +13,7 @@ use std::collections::VecDeque;
 use crate::{LogIndex, ReadId, Round};
 
 /// The reads that wait for confirmation by a quorum.
-#[derive(Debug, Clone, Default)]
+#[derive(Debug, Clone, Hash, Default)]
 pub(crate) struct ReadIndex {
     waiting: VecDeque<PendingRead>,
     /// The number of the first message of the last heartbeat broadcast. Each peer's message has its own number.
@@ -22,7 +22,7 @@ pub(crate) struct ReadIndex {
     asked_for_reads: Round,
 }
 
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Hash)]
 struct PendingRead {
     id: ReadId,
     /// The read index: the commit index when the read arrived.

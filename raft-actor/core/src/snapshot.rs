@@ -11,7 +11,7 @@ const INDEX_MAX: u64 = 1 << 60;
 ///
 /// In the paper's terms, `position` is `lastIncludedIndex` and `lastIncludedTerm`. `configuration` is the latest
 /// configuration up to that position, and a member that starts from this snapshot uses it.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct SnapshotMeta {
     /// The last entry that the snapshot covers.
     pub position: LogPosition,

@@ -42,7 +42,7 @@ pub(crate) fn compare_snapshot(log: &Log, commit: LogIndex, covered: LogPosition
 }
 
 /// A snapshot that is being installed: its file gets its final name, and the state machine loads it.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Hash)]
 pub(crate) struct SnapshotInstall {
     pub(crate) snapshot: SnapshotMeta,
     /// The leader that sent the snapshot. When the installation is done, this member replies to it and echoes `round`,

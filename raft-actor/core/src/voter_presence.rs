@@ -43,7 +43,7 @@ use serde::{Deserialize, Serialize};
 use crate::{Configuration, LogIndex, NodeId, Round, Term, Time};
 
 /// The source of a membership change. It decides which voters the change may rely on.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
 #[non_exhaustive]
 pub enum ChangeOrigin {
     /// An operator or the application has requested the change.
@@ -65,7 +65,7 @@ impl ChangeOrigin {
 }
 
 /// The reason why a voter does not count as present.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
 #[serde(rename = "Absence")]
@@ -113,7 +113,7 @@ impl fmt::Display for QuorumShortfall {
 
 /// The moment at which a leader began to find out which members are present; see
 /// [`Raft::begin_presence_check`](crate::Raft::begin_presence_check).
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub struct PresenceCheck {
     pub(crate) term: Term,
     /// The number of the last message that was sent before the check. Only answers to later ones count.
@@ -123,6 +123,9 @@ pub struct PresenceCheck {
     pub(crate) until: Time,
 }
 
+#[cfg(feature = "explore")]
+crate::state_key::key_fields!(PresenceCheck { relative: [until], exact: [term, after, committed] });
+
 impl PresenceCheck {
     /// Returns when the members have had a minimum election timeout to answer.
     pub fn deadline(&self) -> Time {
@@ -131,7 +134,7 @@ impl PresenceCheck {
 }
 
 /// What a [`PresenceCheck`] has found so far.
-#[derive(Debug, Clone, PartialEq, Eq, Default)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
 pub struct PresenceFindings {
     /// The members that are not present.
     pub(crate) absent: BTreeMap<NodeId, AbsenceReason>,

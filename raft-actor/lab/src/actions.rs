@@ -87,7 +87,7 @@ actions! {
     /// Sets the rate of the clock of a server. 1000 is the correct rate.
     ClockRate = "clock_rate" { server: u64, permille: u64 },
     /// Asks the leader to change the members. Starts new servers that do not exist yet.
-    DesiredMembership = "membership" { voters: BTreeSet<u64>, learners: BTreeSet<u64> },
+    Membership = "membership" { voters: BTreeSet<u64>, learners: BTreeSet<u64> },
     /// Starts a new server and asks the leader to make it a voter.
     AddServer = "add_server" {},
     /// Asks the leader to transfer its leadership. It chooses the target if none is given.

@@ -21,21 +21,42 @@ type ConfigurationCommitState = (LogPosition, bool);
 impl EventPublisher {
     /// Records the state before a step. Must be called before each step. Returns `None` without listeners.
     pub(crate) fn before(&self, raft: &Raft, input: &Input) -> Option<StateBeforeStep> {
-        self.has_listeners().then(|| StateBeforeStep {
+        self.has_listeners().then(|| StateBeforeStep::capture(raft, input))
+    }
+
+    /// Sends the events of a step. Must be called after the step, before its effects are executed.
+    pub(crate) fn after(&self, before: StateBeforeStep, now: Time, raft: &Raft, effects: &[Effect]) {
+        let kinds = before.into_events(raft, effects);
+        if !kinds.is_empty() {
+            self.publish(raft.term(), now, kinds);
+        }
+    }
+}
+
+/// Returns the events that a node reports for a step of its core, which was in the state `before`.
+#[cfg(feature = "explore")]
+pub fn of_step(before: &Raft, input: &Input, at: Time, after: &Raft, effects: &[Effect]) -> Vec<super::Event> {
+    let (node, group, term) = (after.id(), raft_actor_core::GroupId::new(1), after.term());
+    let kinds = StateBeforeStep::capture(before, input).into_events(after, effects);
+    kinds.into_iter().map(|kind| super::Event { node, group, term, at, kind }).collect()
+}
+
+impl StateBeforeStep {
+    fn capture(raft: &Raft, input: &Input) -> Self {
+        Self {
             role: raft.role(),
             durable: raft.durable(),
             commit: raft.commit(),
             applied: raft.applied(),
             configured: configuration_mark(raft),
             input: input_event(raft, input),
-        })
+        }
     }
 
-    /// Sends the events of a step. Must be called after the step, before its effects are executed.
-    pub(crate) fn after(&self, before: StateBeforeStep, now: Time, raft: &Raft, effects: &[Effect]) {
+    fn into_events(self, raft: &Raft, effects: &[Effect]) -> Vec<EventKind> {
         let mut kinds = Vec::new();
         let configured_now = configuration_mark(raft);
-        let StateBeforeStep { role, durable, commit, applied, configured, input } = before;
+        let StateBeforeStep { role, durable, commit, applied, configured, input } = self;
         kinds.extend(input);
         effects.iter().for_each(|effect| push_effect_events(role, raft, effect, &mut kinds));
         if raft.durable() > durable {
@@ -55,9 +76,7 @@ impl EventPublisher {
                 committed,
             )));
         }
-        if !kinds.is_empty() {
-            self.publish(raft.term(), now, kinds);
-        }
+        kinds
     }
 }
 

@@ -21,6 +21,9 @@ mod publisher;
 #[cfg(test)]
 mod tests;
 
+#[cfg(feature = "explore")]
+#[doc(hidden)]
+pub use from_core_step::of_step;
 pub use listener::Events;
 pub use raft_actor_core::MessageSummary;
 

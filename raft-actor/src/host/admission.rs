@@ -5,6 +5,8 @@
 //! host itself, until it belongs to a founding.
 
 mod disk_bindings;
+#[cfg(feature = "explore")]
+pub(super) mod explored;
 mod founding;
 mod founding_progress;
 
@@ -51,6 +53,7 @@ pub(crate) struct GateActions {
 }
 
 /// A host that was admitted in this run, as it introduced itself.
+#[derive(Clone, Hash)]
 struct AdmittedHost {
     address: String,
     history: ClaimedLogHistory,

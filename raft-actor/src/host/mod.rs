@@ -46,6 +46,9 @@ mod thread_placement;
 mod threads;
 
 pub use crate::handle::disk_check::DiskCheckError;
+#[cfg(feature = "explore")]
+#[doc(hidden)]
+pub use admission::explored::ExploredGate;
 pub use builder::HostBuilder;
 #[cfg(test)]
 pub(crate) use cluster_conflicts::ClusterConflicts;

@@ -214,7 +214,17 @@ fn open_directory(
 fn new_identity(builder: &mut HostBuilder, node: NodeId, founders: &BTreeSet<NodeId>) -> (Identity, DiskOrigin) {
     // Rotate the seed, so that the directory's id does not depend on the same random numbers as election timeouts.
     let directory = DirectoryId(ChaCha8Rng::seed_from_u64(builder.draw_seed().rotate_left(32)).random());
-    let (cluster, lease_reads) = (&builder.cluster, builder.founding_lease_settings());
+    identity_of_new_directory(&builder.cluster, node, directory, founders, builder.founding_lease_settings())
+}
+
+/// Returns what a host stores in an empty directory. Without `founders`, it joins a cluster.
+pub(super) fn identity_of_new_directory(
+    cluster: &str,
+    node: NodeId,
+    directory: DirectoryId,
+    founders: &BTreeSet<NodeId>,
+    lease_reads: Option<LeaseReadSettings>,
+) -> (Identity, DiskOrigin) {
     let is_alone = founders.len() == 1;
     let joins = founders.is_empty();
     let incarnation = if joins { ClusterIncarnationId::default() } else { incarnation(cluster, founders, lease_reads) };

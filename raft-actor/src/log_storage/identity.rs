@@ -12,7 +12,7 @@ use crate::transport::{ClusterIncarnationId, DirectoryId, Founding};
 
 /// Identifies a host and the peers that it has met. Stored in the host's data directory, or only in memory if the log
 /// is.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Identity {
     /// The id of the node that owns the directory. It never changes.
     pub node: NodeId,
@@ -75,7 +75,7 @@ impl Identity {
 
 /// How a data directory came into its cluster and its groups. These are further fields of the identity file. Earlier
 /// builds skip them, and drop them when they write the file.
-#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct DiskOrigin {
     /// The founding that the directory belongs to. Once it is no longer pending, it never becomes another founding.

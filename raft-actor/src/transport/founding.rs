@@ -6,7 +6,7 @@ use raft_actor_core::{DirectoryId, NodeId};
 use serde::{Deserialize, Serialize};
 
 /// The founding that a data directory belongs to.
-#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Founding {
     /// The directory belongs to no founding yet: it waits for the other founders, or for its first leader.
@@ -20,7 +20,7 @@ pub(crate) enum Founding {
 }
 
 /// The founding of a host's cluster, and the directories that the host knows in that cluster.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub(crate) struct FoundingWithPeers {
     pub(crate) founding: Founding,
     /// The directories of other members.

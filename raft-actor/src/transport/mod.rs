@@ -211,7 +211,7 @@ impl FlowControlCredit {
 }
 
 /// How a host introduces itself. It is the first message on a connection.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Hello {
     /// The id of the host that introduces itself.
     pub node: NodeId,

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use raft_tests::raft_sim::{Recording, RunConfig, attempt_recorded};
+use raft_tests::raft_sim::{EventLogFile, RunConfig, attempt_recorded};
 use raft_tests::register::Register;
 use serde_json::{Value, json};
 use tempfile::TempDir;
@@ -89,6 +89,17 @@ fn live_picture_matches_node_status() {
     assert_shows(&mut tab, &nodes);
 }
 
+/// Drops a recording on the page, and pauses it.
+fn drop_recording(tab: &mut Tab, text: &str) {
+    let _: bool = tab.get(&format!(
+        "(() => {{ const data = new DataTransfer(); data.items.add(new File([{}], 'run.jsonl')); \
+         return document.dispatchEvent(new DragEvent('drop', {{ dataTransfer: data, bubbles: true }})) || true; }})()",
+        json!(text)
+    ));
+    tab.wait_for("document.body.dataset.source === 'recording'");
+    let _: bool = tab.get("raft.player.pause(), true");
+}
+
 #[test]
 fn simulation_recording_plays_forward_and_back() {
     let (dir, ports) = (TempDir::new().expect("a temporary directory"), PortBlock::reserve());
@@ -97,18 +108,12 @@ fn simulation_recording_plays_forward_and_back() {
     let file = dir.path().join("run.jsonl");
     let faults = "crash,loss".parse().expect("kinds of faults");
     let run = RunConfig { nodes: 3, groups: 1, lasting: Duration::from_secs(3), faults, ..RunConfig::of(5) };
-    let recording = Arc::new(Recording::create(&file, "a test").expect("a file"));
+    let recording = Arc::new(EventLogFile::create(&file, "a test").expect("a file"));
     assert!(attempt_recorded::<Register>(&run, false, Some(Arc::clone(&recording))).failed.is_none());
     recording.finish().expect("there is room");
     let text = std::fs::read_to_string(&file).expect("it was written");
 
-    let _: bool = tab.get(&format!(
-        "(() => {{ const data = new DataTransfer(); data.items.add(new File([{}], 'run.jsonl')); \
-         return document.dispatchEvent(new DragEvent('drop', {{ dataTransfer: data, bubbles: true }})) || true; }})()",
-        json!(text)
-    ));
-    tab.wait_for("document.body.dataset.source === 'recording'");
-    let _: bool = tab.get("raft.player.pause(), true");
+    drop_recording(&mut tab, &text);
     let events: Vec<Value> = text.lines().map(|line| serde_json::from_str(line).expect("an object")).collect();
     let end_us = events.last().and_then(|event| event["at_us"].as_u64()).expect("a time");
     for at_us in [end_us / 2, end_us, end_us / 3, end_us] {
@@ -128,4 +133,21 @@ fn simulation_recording_plays_forward_and_back() {
             }
         }
     }
+}
+
+#[test]
+fn counterexample_opens_as_a_recording() {
+    let (dir, ports) = (TempDir::new().expect("a temporary directory"), PortBlock::reserve());
+    let (_process, nodes) = dev_cluster::start_dev_cluster(&dir, &ports, 1);
+    let Some(mut tab) = Tab::navigate(nodes[0].base(), 1280, 800) else { return };
+    let file = dir.path().join("counterexample.jsonl");
+    let arguments = ["raft-verify", "--scope", "example_unknown_disks", "--events", file.to_str().expect("text")];
+    raft_tests::verify::main(&clap::Parser::parse_from(arguments), &mut std::io::sink()).expect("there is room");
+    let text = std::fs::read_to_string(&file).expect("it was written");
+    drop_recording(&mut tab, &text);
+    let last: Value = serde_json::from_str(text.lines().last().expect("events")).expect("an object");
+    tab.seek(last["at_us"].as_u64().expect("a time"));
+    let terms_of_leaders: Vec<u64> =
+        tab.get("raft.player.view.servers.filter((one) => one.role === 'leader').map((one) => one.term).sort()");
+    assert_eq!(terms_of_leaders, [2, 3], "the wiped server has helped to elect a second leader");
 }

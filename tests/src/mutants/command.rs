@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::io::{self, Write};
+use std::path::Path;
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
@@ -10,7 +11,8 @@ use serde_json::json;
 use super::mutation_list::{ListError, Mutation, StaleMutation, disabled_self_checks, mutations};
 use super::options::Options;
 use super::report::{HEAD, MutationResult};
-use super::seed_search::{Outcome, SearchLimits};
+use super::seed_search::{Outcome, SearchLimits, explore_scope};
+use super::switches::add_behind_switches;
 use super::workspace;
 use super::workspace_copy::{WorkspaceCopy, WorkspaceCopyError};
 
@@ -73,18 +75,35 @@ pub fn main(options: &Options, out: &mut dyn Write) -> Result<ExitCode, Error> {
         writeln!(out, "{} of {} mutations compile", wanted.len() - broken.len(), wanted.len())?;
         return Ok(if broken.is_empty() { ExitCode::SUCCESS } else { ExitCode::FAILURE });
     }
-    let limits = test_mutations(options);
-    if !options.skip_baseline {
-        eprintln!("building raft-sim without a mutation, and running {BASELINE_SEEDS} seeds");
-        check_baseline(&mut copy, &limits, &beside)?;
+    let limits = search_limits(options);
+    let mut texts = BTreeMap::new();
+    beside.iter().try_for_each(|each| each.apply(|file| copy.original(file), &mut texts))?;
+    let switched = add_behind_switches(&wanted, |file| copy.original(file), &mut texts)?;
+    let name = if options.verify { "raft-verify" } else { "raft-sim" };
+    eprintln!("building {name} with {} mutations behind switches", switched.len());
+    copy.change(&texts)?;
+    let program = copy.build_program(name)?;
+    if !options.skip_baseline && !options.verify {
+        check_baseline(&program, &limits)?;
     }
     if !options.json {
         writeln!(out, "{HEAD}")?;
     }
     let begun = Instant::now();
     let mut rows = Vec::new();
-    for mutation in wanted {
-        let row = test_mutation(mutation, &beside, &mut copy, &limits);
+    // The mutations without a switch come last, because their builds replace the program.
+    let (first, last): (Vec<_>, Vec<_>) = wanted.iter().partition(|mutation| switched.contains(mutation.name.as_str()));
+    for mutation in first.into_iter().chain(last) {
+        let begun = Instant::now();
+        let is_built = switched.contains(mutation.name.as_str());
+        let outcome = match if is_built { Ok(()) } else { build_alone(mutation, &beside, &mut copy, name) } {
+            Err(reason) => Outcome::Failed { reason },
+            Ok(()) => match mutation.scope.as_ref().filter(|_| options.verify) {
+                Some(scope) => explore_scope(&program, scope, &mutation.name),
+                None => limits.run_with_switch(&program, &mutation.flags, &mutation.name),
+            },
+        };
+        let row = MutationResult { mutation: mutation.clone(), outcome, took: begun.elapsed() };
         if options.json {
             writeln!(out, "{}", row.to_json())?;
         } else {
@@ -106,6 +125,7 @@ fn selected_mutations(options: &Options) -> Result<Vec<Mutation>, Error> {
         }
     }
     all.retain(|mutation| options.only.is_empty() || options.only.iter().any(|name| mutation.name.contains(name)));
+    all.retain(|mutation| !options.verify || mutation.scope.is_some());
     Ok(all)
 }
 
@@ -143,7 +163,7 @@ fn compile_errors(all: &[&Mutation], beside: &[Mutation], copy: &mut WorkspaceCo
     Ok(broken)
 }
 
-fn test_mutations(options: &Options) -> SearchLimits {
+fn search_limits(options: &Options) -> SearchLimits {
     let mut flags = vec!["--virtual-seconds".to_owned(), options.virtual_seconds.to_string()];
     if let Some(faults) = &options.faults {
         flags.extend(["--faults".to_owned(), faults.clone()]);
@@ -151,46 +171,25 @@ fn test_mutations(options: &Options) -> SearchLimits {
     SearchLimits { seeds_max: options.seeds_max, flags, patience: WAIT_MAX }
 }
 
-fn check_baseline(copy: &mut WorkspaceCopy, limits: &SearchLimits, beside: &[Mutation]) -> Result<(), Error> {
-    let mut texts = BTreeMap::new();
-    for mutation in beside {
-        mutation.apply(|file| copy.original(file), &mut texts)?;
-    }
-    copy.change(&texts)?;
-    let program = copy.build()?;
+fn check_baseline(program: &Path, limits: &SearchLimits) -> Result<(), Error> {
+    eprintln!("running {BASELINE_SEEDS} seeds without a mutation");
     let limits = SearchLimits { seeds_max: BASELINE_SEEDS, ..limits.clone() };
-    match limits.run(&program, &[]) {
+    match limits.run(program, &[]) {
         Outcome::Survived { .. } => Ok(()),
         Outcome::Caught { by, what, seeds } => Err(Error::Baseline { by, what, seed: seeds - 1 }),
         Outcome::Failed { reason } => Err(Error::NoBaseline(reason)),
     }
 }
 
-fn test_mutation(
-    mutation: Mutation,
-    beside: &[Mutation],
-    copy: &mut WorkspaceCopy,
-    limits: &SearchLimits,
-) -> MutationResult {
-    let begun = Instant::now();
-    let outcome = mutation_outcome(&mutation, beside, copy, limits).unwrap_or_else(|reason| Outcome::Failed { reason });
-    MutationResult { mutation, outcome, took: begun.elapsed() }
-}
-
-fn mutation_outcome(
-    mutation: &Mutation,
-    beside: &[Mutation],
-    copy: &mut WorkspaceCopy,
-    limits: &SearchLimits,
-) -> Result<Outcome, String> {
+/// Builds a program with only this mutation.
+fn build_alone(mutation: &Mutation, beside: &[Mutation], copy: &mut WorkspaceCopy, name: &str) -> Result<(), String> {
     let mut texts = BTreeMap::new();
     for each in beside.iter().chain([mutation]) {
         each.apply(|file| copy.original(file), &mut texts)
             .map_err(|misfit| format!("it does not apply any more: {misfit}"))?;
     }
     copy.change(&texts).map_err(|error| error.to_string())?;
-    let program = copy.build().map_err(|error| error.to_string())?;
-    Ok(limits.run(&program, &mutation.flags))
+    copy.build_program(name).map(drop).map_err(|error| error.to_string())
 }
 
 fn print_summary(options: &Options, rows: &[MutationResult], took: Duration, out: &mut dyn Write) -> io::Result<()> {

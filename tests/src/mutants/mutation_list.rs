@@ -4,15 +4,18 @@
 //! == name_of_the_mutation
 //! What it breaks, with the section of the paper.
 //! flags --nodes 5
+//! scope two_terms
 //! @@ path/of/the/file.rs
 //! -        the lines as they are
 //! +        the lines as they become
 //! ```
 //!
-//! Text before the first `==` is for readers. `flags` contains arguments for `raft-sim`, and is optional. There may be
-//! several `@@`. White space around lines is ignored when they are compared.
+//! Text before the first `==` is for readers. `flags` contains arguments for `raft-sim`, and `scope` names the scope in
+//! which `raft-verify` finds the mutation. Both are optional. There may be several `@@`.
+//! White space around lines is ignored when they are compared.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::path::Path;
 use std::{fs, io};
 
@@ -30,6 +33,8 @@ pub struct Mutation {
     pub breaks: String,
     /// Additional arguments for `raft-sim`.
     pub flags: Vec<String>,
+    /// The scope in which `raft-verify` finds the mutation.
+    pub scope: Option<String>,
     /// The changes to the code.
     pub replacements: Vec<Replacement>,
 }
@@ -149,6 +154,8 @@ pub fn parse(path: &str, text: &str) -> Result<Vec<Mutation>, ListError> {
             mutation.replacements.push(Replacement { file, ..Replacement::default() });
         } else if let Some(flags) = line.strip_prefix("flags ") {
             mutation.flags.extend(flags.split_whitespace().map(str::to_owned));
+        } else if let Some(scope) = line.strip_prefix("scope ") {
+            mutation.scope = Some(scope.trim().to_owned());
         } else if let Some(original) = line.strip_prefix('-') {
             let replacement = mutation.replacements.last_mut().ok_or_else(|| wrong("no @@ names its file"))?;
             if !replacement.mutated.is_empty() {
@@ -160,7 +167,7 @@ pub fn parse(path: &str, text: &str) -> Result<Vec<Mutation>, ListError> {
             replacement.mutated.push(mutated.to_owned());
         } else if !line.trim().is_empty() {
             if !mutation.replacements.is_empty() {
-                return Err(wrong("a line is removed with -, added with +, or begins with ==, @@ or flags"));
+                return Err(wrong("a line is removed with -, added with +, or begins with ==, @@, flags or scope"));
             }
             let separator = if mutation.breaks.is_empty() { "" } else { " " };
             mutation.breaks.push_str(separator);
@@ -177,6 +184,15 @@ impl Replacement {
     /// If the lines to replace do not occur exactly once in `text`.
     pub fn apply(&self, text: &str) -> Result<String, StaleMutation> {
         let lines: Vec<&str> = text.lines().collect();
+        let place = self.place(&lines)?;
+        let mutated = self.mutated.iter().map(String::as_str);
+        let changed: Vec<&str> =
+            lines[..place.start].iter().copied().chain(mutated).chain(lines[place.end..].iter().copied()).collect();
+        Ok(changed.join("\n") + "\n")
+    }
+
+    /// Returns the lines to replace.
+    pub(super) fn place(&self, lines: &[&str]) -> Result<Range<usize>, StaleMutation> {
         let count = self.original.len();
         let is_here = |at: &usize| {
             let here = lines[*at..].iter().take(count);
@@ -187,10 +203,7 @@ impl Replacement {
             let (file, original) = (self.file.clone(), self.original.join("\n"));
             return Err(StaleMutation::NotOnce { file, original, found: places.len() });
         };
-        let mutated = self.mutated.iter().map(String::as_str);
-        let changed: Vec<&str> =
-            lines[..place].iter().copied().chain(mutated).chain(lines[place + count..].iter().copied()).collect();
-        Ok(changed.join("\n") + "\n")
+        Ok(place..place + count)
     }
 }
 

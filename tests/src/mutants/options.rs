@@ -4,8 +4,8 @@ use std::path::PathBuf;
 
 use clap::Parser;
 
-/// Breaks this project's code on purpose, one rule at a time, and counts the seeds until `raft-sim` fails. Each
-/// mutation in `tests/mutations` is applied to a copy of the workspace and built there.
+/// Breaks this project's code on purpose, one rule at a time, and counts the seeds until `raft-sim` fails. The
+/// mutations in `tests/mutations` are built into a copy of the workspace, each behind a switch.
 ///
 /// The exit code is 0 if all mutations were caught, and 1 if one survived, does not compile or does not apply any more.
 #[derive(Debug, Clone, Parser)]
@@ -20,6 +20,9 @@ pub struct Options {
     /// Only checks that the mutations compile
     #[arg(long)]
     pub check: bool,
+    /// Runs raft-verify instead of raft-sim, for the mutations that name a scope
+    #[arg(long)]
+    pub verify: bool,
     /// A mutation survives if this many seeds find nothing
     #[arg(long, value_name = "N", default_value_t = 2_000, value_parser = clap::value_parser!(u64).range(1..=100_000))]
     pub seeds_max: u64,

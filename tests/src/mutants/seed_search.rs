@@ -9,6 +9,8 @@ use std::time::Duration;
 
 use serde_json::Value;
 
+use super::switches;
+
 /// After each of these numbers of seeds, the search checks whether one has failed.
 const STEPS: [u64; 7] = [8, 32, 128, 512, 2_000, 10_000, 100_000];
 
@@ -57,13 +59,18 @@ struct FoundViolation {
 impl SearchLimits {
     /// Runs this `raft-sim` with the seeds from 0 on, until one fails or the maximum is reached.
     pub fn run(&self, program: &Path, flags: &[String]) -> Outcome {
+        self.run_with_switch(program, flags, "")
+    }
+
+    /// Like [`run`](Self::run), for a program that has this mutation behind a switch.
+    pub(super) fn run_with_switch(&self, program: &Path, flags: &[String], mutation: &str) -> Outcome {
         let mut from = 0;
         for step in STEPS {
             let to = step.min(self.seeds_max);
             if from >= to {
                 break;
             }
-            match self.run_seeds(program, flags, from..to) {
+            match self.run_seeds(Command::new(program).env(switches::VARIABLE, mutation), flags, from..to) {
                 Ok(None) => from = to,
                 Ok(Some(FoundViolation { seed, by, what })) => return Outcome::Caught { by, what, seeds: seed + 1 },
                 Err(reason) => return Outcome::Failed { reason },
@@ -74,11 +81,11 @@ impl SearchLimits {
 
     fn run_seeds(
         &self,
-        program: &Path,
+        program: &mut Command,
         flags: &[String],
         seeds: std::ops::Range<u64>,
     ) -> Result<Option<FoundViolation>, String> {
-        let mut child = Command::new(program)
+        let mut child = program
             .arg("--json")
             .arg("--seeds")
             .arg(format!("{}..{}", seeds.start, seeds.end))
@@ -89,7 +96,7 @@ impl SearchLimits {
             .stdout(Stdio::piped())
             .stderr(Stdio::piped())
             .spawn()
-            .map_err(|error| format!("cannot run {}: {error}", program.display()))?;
+            .map_err(|error| format!("cannot run raft-sim: {error}"))?;
         let said = self.read_output(&mut child);
         if said.is_err() {
             // Killing the process fails if it has already ended.
@@ -124,6 +131,24 @@ impl SearchLimits {
         let out = ended.recv_timeout(self.patience);
         let out = out.map_err(|_| format!("raft-sim did not end within {} s", self.patience.as_secs()))?;
         Ok((out, errors.join().unwrap_or_default()))
+    }
+}
+
+/// Runs one scope of a `raft-verify` that has this mutation behind a switch. The scope counts as one seed.
+pub(super) fn explore_scope(program: &Path, scope: &str, mutation: &str) -> Outcome {
+    let output =
+        match Command::new(program).args(["--json", "--scope", scope]).env(switches::VARIABLE, mutation).output() {
+            Ok(output) => output,
+            Err(error) => return Outcome::Failed { reason: format!("cannot run raft-verify: {error}") },
+        };
+    let report: Value = serde_json::from_slice(&output.stdout).unwrap_or_default();
+    let found = &report["violation"];
+    match (found["invariant"].as_str(), found["what"].as_str()) {
+        (Some(by), Some(what)) if found["replayed"] == true => {
+            Outcome::Caught { by: by.to_owned(), what: format!("{scope}, {} steps: {what}", found["steps"]), seeds: 1 }
+        }
+        _ if report["complete"] == true => Outcome::Survived { seeds: 1 },
+        _ => Outcome::Failed { reason: format!("{report} {}", String::from_utf8_lossy(&output.stderr)) },
     }
 }
 

@@ -119,8 +119,13 @@ impl WorkspaceCopy {
     /// # Errors
     /// If the copy of the workspace does not compile.
     pub fn build(&self) -> Result<PathBuf, WorkspaceCopyError> {
-        self.run_cargo(&["build", "--release", "-p", "raft-tests", "--bin", "raft-sim"])?;
-        Ok(self.target.join("release").join(format!("raft-sim{}", std::env::consts::EXE_SUFFIX)))
+        self.build_program("raft-sim")
+    }
+
+    /// Builds a program of this package in the current state. Returns its path.
+    pub(super) fn build_program(&self, name: &str) -> Result<PathBuf, WorkspaceCopyError> {
+        self.run_cargo(&["build", "--release", "-p", "raft-tests", "--bin", name])?;
+        Ok(self.target.join("release").join(format!("{name}{}", std::env::consts::EXE_SUFFIX)))
     }
 
     /// Checks that the libraries compile in the current state.
@@ -141,6 +146,7 @@ impl WorkspaceCopy {
             // Prefer a fast build to a fast program, because the program is built often and runs only briefly.
             .env("CARGO_PROFILE_RELEASE_LTO", "off")
             .env("CARGO_PROFILE_RELEASE_OPT_LEVEL", "s")
+            .env("CARGO_PROFILE_RELEASE_CODEGEN_UNITS", "256")
             .env("CARGO_INCREMENTAL", "1")
             .output()
             .map_err(WorkspaceCopyError::Cargo)?;

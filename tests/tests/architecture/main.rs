@@ -9,10 +9,12 @@ mod source;
 use source::{find_forbidden_words, manifest_keys, read, sources};
 
 /// The directories with Rust code of this project.
-const CRATES: [&str; 6] = [
+const CRATES: [&str; 8] = [
     "raft-actor/src",
     "raft-actor/core/src",
+    "raft-actor/explorer/src",
     "raft-actor/simulator/src",
+    "raft-actor/spec/src",
     "raft-transport/src",
     "raft-examples/src",
     "tests",
@@ -131,7 +133,7 @@ fn no_static_variables_exist() {
     }
     found.retain(|place| !THREAD_LOCAL_FILES.iter().any(|file| place.starts_with(file)));
     // A program chooses its allocator with a static.
-    found.retain(|place| !(place.starts_with("raft-examples/src/bin/") && place.contains("static ALLOCATOR:")));
+    found.retain(|place| !(place.contains("/src/bin/") && place.contains("static ALLOCATOR:")));
     assert_none(found, "hosts, clusters and tests run in one process, so there must be no global state");
 }
 
@@ -200,6 +202,14 @@ fn log_checker_shares_no_code_with_log() {
         find_forbidden_words("raft-actor/simulator/src/durable", &words),
         "the reader for the checks must be independent of the log",
     );
+}
+
+#[test]
+fn specification_is_short_and_independent() {
+    let (rules, properties) = (read("raft-actor/spec/src/rules.rs"), read("raft-actor/spec/src/properties.rs"));
+    assert!(rules.lines().count() <= 250, "a person has to read the specification in ten minutes");
+    let uses_core = |text: &str| text.contains("raft_actor") || text.contains("refinement");
+    assert!(!uses_core(&rules) && !uses_core(&properties), "the specification shares no code with the core");
 }
 
 #[test]

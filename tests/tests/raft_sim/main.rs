@@ -4,3 +4,4 @@ mod buggy_state_machine;
 mod command_line;
 mod operator_seeds;
 mod passing_seeds;
+mod verify;

@@ -19,13 +19,13 @@ pub(super) const STALL_TIMEOUT_MAX: Duration = Duration::from_secs(300);
 const FAILED_MAX: usize = 64;
 
 /// The attempts to give servers a vote.
-#[derive(Debug, Clone, Default)]
+#[derive(Debug, Clone, Hash, Default)]
 pub(super) struct PromotionAttempts {
     running: BTreeMap<NodeId, PromotionAttempt>,
     failed: BTreeMap<NodeId, PromotionFailureRecord>,
 }
 
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone, Copy, Hash)]
 struct PromotionAttempt {
     /// The smallest number of entries that the server has lacked.
     missing_min: u64,
@@ -35,7 +35,7 @@ struct PromotionAttempt {
     stalled: Duration,
 }
 
-#[derive(Debug, Clone, Copy, Default)]
+#[derive(Debug, Clone, Copy, Hash, Default)]
 struct PromotionFailureRecord {
     count: u32,
     /// The time until the server is tried again.

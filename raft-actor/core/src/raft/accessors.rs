@@ -5,11 +5,27 @@ use std::time::Duration;
 use super::Raft;
 use crate::role::RoleState;
 use crate::{
-    DamageId, LogIndex, LogPosition, LostEntriesReport, Message, NodeId, PeerStatus, Status, Time, VoteRefusal,
-    vote_refusal,
+    DamageId, DesiredMembership, IgnoredCounts, LogIndex, LogPosition, LostEntriesReport, MembershipChangeState,
+    Message, NodeId, PeerStatus, Settings, Status, Time, VoteRefusal, membership, vote_refusal,
 };
 
 impl Raft {
+    /// Returns the state of the change to `wanted` that began at position `first`. [`Effect::MembershipChange`]
+    /// reported that position, on this member or on another one.
+    pub fn membership_change_state(&self, first: LogPosition, wanted: &DesiredMembership) -> MembershipChangeState {
+        membership::state(self.log(), self.commit(), first, wanted)
+    }
+
+    /// Returns the settings that this member was started with.
+    pub fn settings(&self) -> &Settings {
+        &self.common.settings
+    }
+
+    /// Returns how many messages were dropped, by reason.
+    pub fn ignored(&self) -> &IgnoredCounts {
+        &self.common.ignored
+    }
+
     /// Returns the candidate that this member voted for in the current term.
     pub fn vote(&self) -> Option<NodeId> {
         self.common.vote()

@@ -11,7 +11,7 @@ use crate::{
     PreVoteReply, RequestVote, RequestVoteReply, TimeoutNow,
 };
 
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Hash)]
 pub(crate) struct Candidate {
     phase: ElectionPhase,
     /// The voters that have answered in this phase (pre-vote or election), and whether they granted their vote.
@@ -19,7 +19,7 @@ pub(crate) struct Candidate {
 }
 
 /// The phase of a candidacy.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(crate) enum ElectionPhase {
     /// The candidate asks whether it could win, without increasing any server's term.
     PreVote,

@@ -10,7 +10,7 @@ use crate::{
     NodeId, PreVote, PreVoteReply, RequestVote, RequestVoteReply, TimeoutNow, commit,
 };
 
-#[derive(Debug, Clone, Default)]
+#[derive(Debug, Clone, Hash, Default)]
 pub(crate) struct Follower {
     /// The leader that this member follows. `None` until it hears from a leader.
     leader: Option<NodeId>,

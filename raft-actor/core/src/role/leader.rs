@@ -63,12 +63,32 @@ pub(crate) struct Leader {
     has_match_moved: bool,
 }
 
+#[cfg(feature = "explore")]
+crate::state_key::key_fields!(Leader {
+    relative: [peers, removed, change, rounds, heartbeat_at, quorum_check_at, full],
+    exact: [
+        noop,
+        has_target_membership,
+        reads,
+        unwilling,
+        timeout_now_sent_to,
+        has_called_election,
+        counted_durable,
+        has_match_moved
+    ],
+    // Quiescence is switched off.
+    left_out: [quiescence, woken_at]
+});
+
 /// Another member of the cluster.
 #[derive(Debug, Clone)]
 struct ReplicatedPeer {
     id: NodeId,
     progress: Progress,
 }
+
+#[cfg(feature = "explore")]
+crate::state_key::key_fields!(ReplicatedPeer { relative: [progress], exact: [id] });
 
 /// The role changes that a leader can make.
 #[derive(Debug)]

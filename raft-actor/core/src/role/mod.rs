@@ -45,6 +45,19 @@ pub(crate) enum RoleState {
     Leader(Box<Leader>),
 }
 
+#[cfg(feature = "explore")]
+impl crate::state_key::KeyPart for RoleState {
+    fn write_key(&self, key: &mut crate::state_key::StateKey) {
+        use std::hash::Hash;
+        std::mem::discriminant(self).hash(key);
+        match self {
+            Self::Follower(follower) => follower.hash(key),
+            Self::Candidate(candidate) => candidate.hash(key),
+            Self::Leader(leader) => leader.write_key(key),
+        }
+    }
+}
+
 /// A role change, starting from any role.
 #[derive(Debug)]
 pub(crate) enum Transition {

@@ -15,6 +15,7 @@ mod leases;
 mod log_repair;
 mod lost_entries;
 mod membership;
+mod message_costs;
 mod quiescence;
 mod reads;
 mod replaced_disks;

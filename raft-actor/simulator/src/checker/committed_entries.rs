@@ -82,9 +82,6 @@ impl ClusterRecords {
         };
         // A leader that was removed steps down in the step that commits its removal.
         let led = before.leads() && before.term == after.term;
-        let leads = led || after.leads();
-        let is_own = !leads || newest.term == after.term;
-        ensure!("own_term_commits", id, is_own, "n{id}@{} commits {newest} by counting (§5.4.2)", after.term);
         if let Some(known) = self.commits.at(after.commit) {
             let is_same = known.position == newest;
             ensure!(
@@ -96,7 +93,6 @@ impl ClusterRecords {
             );
             return Ok(());
         }
-        ensure!("leaders_commit_first", id, leads, "n{id} is the first to commit {newest}, but does not lead");
         let known = self.commits.last();
         let keeps = known == LogPosition::ZERO || run.log.contains(known) || known.index < run.log.base().index;
         ensure!("committed_is_immutable", id, keeps, "n{id} commits {newest} and lacks the committed {known}");
@@ -133,9 +129,6 @@ impl ClusterRecords {
                 "n{id} commits {newest}, which only {holders} of the voters {set:?} hold durably"
             );
         }
-        let held = |voter| self.wiped.get(&voter).is_some_and(|image| image.holds(newest));
-        self.check_voting_rights((id, run), counted, "commits", |voter| {
-            (self.counts_for_commit(voter, newest, disks), held(voter))
-        })
+        Ok(())
     }
 }

@@ -15,8 +15,6 @@ pub(super) struct ElectionRecords {
     leaders: BTreeMap<Term, NodeId>,
     /// All votes that were sent or found on a disk.
     votes: BTreeMap<(Term, NodeId), NodeId>,
-    /// The votes of disks that were wiped since. A candidate may have received them before.
-    lost_votes: BTreeSet<((Term, NodeId), NodeId)>,
     /// Term and index of the last log entry that each candidate has stated in its vote requests.
     claims: BTreeMap<(Term, NodeId), LogPosition>,
 }
@@ -54,7 +52,7 @@ impl ElectionRecords {
 
     /// Forgets the votes of a server whose disk was wiped.
     pub(super) fn forget_votes(&mut self, voter: NodeId) {
-        self.lost_votes.extend(self.votes.extract_if(.., |(_, of), _| *of == voter));
+        self.votes.retain(|(_, of), _| *of != voter);
     }
 }
 
@@ -189,7 +187,7 @@ impl ClusterRecords {
         Ok(())
     }
 
-    /// Checks that a majority of durable votes has elected this leader.
+    /// Checks that this leader is a voter whose vote for itself is on its disk. The specification counts the other votes.
     fn check_elected(&self, id: NodeId, run: &ProcessRunRecord, after: &CoreState, disks: &dyn Disks) -> Verdict {
         let term = after.term;
         let own = disks.disk(id).is_some_and(|disk| {
@@ -197,23 +195,8 @@ impl ClusterRecords {
             held.term == term && held.vote == Some(id)
         });
         ensure!("vote_is_durable", id, own, "n{id} leads term {term}, but its vote for itself is not durable");
-        let voted = |voter: NodeId| voter == id || self.elections.votes.get(&(term, voter)) == Some(&id);
-        let had_voted = |voter: NodeId| self.elections.lost_votes.contains(&((term, voter), id));
-        // The leader may have appended a configuration with its first entry. The election was decided by the
-        // configuration before that.
-        let in_force = run.log.configurations().iter().rev().find(|at| at.term < term).copied();
-        for set in self.written.configuration(in_force).voter_sets() {
-            let granted = set.iter().filter(|voter| voted(**voter) || had_voted(**voter)).count();
-            let is_majority = granted * 2 > set.len();
-            ensure!(
-                "elected_by_a_majority",
-                id,
-                is_majority,
-                "n{id} leads term {term} with only {granted} votes of {set:?}"
-            );
-        }
         let may_lead = self.active_configurations(run, after.commit).any(|configuration| configuration.is_voter(id));
         ensure!("elected_by_a_majority", id, may_lead, "n{id} leads term {term}, but is a voter in no configuration");
-        self.check_voting_rights((id, run), in_force, "is elected", |voter| (voted(voter), had_voted(voter)))
+        Ok(())
     }
 }

@@ -124,7 +124,7 @@ impl ClusterRecords {
     }
 
     /// Returns whether a server's log ends before the configuration that made it a voter. A new disk with such a log looks
-    /// like a learner that has missed its promotion, which has to vote. `only_granted_disks_count` checks that no
+    /// like a learner that has missed its promotion, which has to vote. The specification checks that no
     /// candidate counts this vote.
     fn is_before_its_promotion(&self, id: NodeId, run: &ProcessRunRecord, state: &CoreState) -> bool {
         let latest = run.log.configurations().iter().rev().find(|at| at.index == state.configured_at);

@@ -141,6 +141,7 @@ impl Checker {
     /// Forgets all servers, and everything that depends on their votes and terms.
     fn forget_members(&mut self) {
         self.members.values_mut().for_each(|member| *member = MemberRecord::default());
+        self.specification = Default::default();
         let ClusterRecords { elections, wiped, lost, sendings, told, promises, forgetful, quiescent_at, .. } =
             &mut self.known;
         *elections = Default::default();
@@ -151,7 +152,6 @@ impl Checker {
         *promises = Default::default();
         forgetful.clear();
         quiescent_at.clear();
-        self.known.lost_grants.clear();
     }
 }
 

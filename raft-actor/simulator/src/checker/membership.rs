@@ -2,9 +2,9 @@
 
 use raft_actor::consensus::{Configuration, LogIndex, LogPosition, NodeId, Raft};
 
-use super::ClusterRecords;
 use super::member_record::{CoreState, ProcessRunRecord, Step};
 use super::violation::{Verdict, ensure};
+use super::{Checker, ClusterRecords};
 
 impl ClusterRecords {
     /// Returns whether this server is a voter in the last committed configuration.
@@ -137,4 +137,20 @@ fn check_configuration_transition(id: NodeId, at: LogPosition, old: &Configurati
     let is_direct = !old.is_joint() || !new.is_joint();
     ensure!("majorities_overlap", id, is_direct, "the joint {old:?} is followed at {at} by the joint {new:?}");
     Ok(())
+}
+
+impl Checker {
+    /// Records that a server with a new disk creates the group again, instead of joining it. It cannot know that it has
+    /// forgotten something, so it may vote and campaign. The other members must not count that.
+    pub(crate) fn record_group_recreation(&mut self, node: NodeId) {
+        self.known.forgetful.remove(&node);
+    }
+
+    /// Returns the last committed configuration, and the later ones that may still be committed.
+    pub(crate) fn configurations(&self) -> impl Iterator<Item = &Configuration> {
+        let ClusterRecords { written, commits, .. } = &self.known;
+        let committed = written.configurations().rev().find(|at| commits.contains(*at));
+        let later = written.configurations().rev().take_while(|at| *at > commits.last());
+        std::iter::once(committed).chain(later.map(Some)).map(|at| written.configuration(at))
+    }
 }

@@ -7,6 +7,7 @@
 //!
 //! | to see | read |
 //! |---|---|
+//! | whether each step fits the specification: votes, elections, commits, disks | `specification` |
 //! | rules for each step, and for progress that must not be undone | `step_invariants`, `log_write_durability` |
 //! | Election Safety, Leader Completeness, one vote in a term | `elections` |
 //! | Log Matching | `log_matching`, with `log_positions` for the log of one server |
@@ -20,7 +21,6 @@
 //! | snapshots: which are valid, what may be purged, what is loaded and sent | `snapshots` |
 //! | what a damaged disk may lose, and when its log counts as repaired | `log_repair` |
 //! | the membership | `membership` |
-//! | which disk of a voter counts | `replaced_disk_votes` |
 //! | limits of memory | `flow_control` |
 //! | destroyed groups stay destroyed | `destroyed_groups` |
 //! | which rare situations have occurred | `rare_situations` |
@@ -44,9 +44,9 @@ mod member_record;
 mod membership;
 mod outgoing_messages;
 mod rare_situations;
-mod replaced_disk_votes;
 mod sessions;
 mod snapshots;
+mod specification;
 mod state_machine_safety;
 mod step_invariants;
 mod violation;
@@ -79,6 +79,7 @@ use violation::ensure;
 pub struct Checker {
     members: BTreeMap<NodeId, MemberRecord>,
     known: ClusterRecords,
+    specification: specification::SpecificationCheck,
 }
 
 /// The checker's records about the cluster as a whole, as opposed to those about single servers.
@@ -105,7 +106,6 @@ struct ClusterRecords {
     /// Servers whose disks were wiped after they had been voters. For each of them, the position of the last
     /// configuration in which it was a voter.
     forgetful: BTreeMap<NodeId, LogPosition>,
-    lost_grants: replaced_disk_votes::LostVotingRights,
     quiescent_at: leadership::QuiescenceTimes,
     sessions: ExpectedSessions,
     /// The state with which the state machine of a recovered server must start, if its log has lost applied entries.
@@ -134,7 +134,8 @@ impl Checker {
     /// # Errors
     /// If the core does not start with the content of the disk, or if the disk has lost durable data.
     pub fn started(&mut self, node: NodeId, raft: &Raft, disk: &dyn DurableData) -> Verdict {
-        self.known.check_start(node, self.members.entry(node).or_default(), raft, disk)
+        self.known.check_start(node, self.members.entry(node).or_default(), raft, disk)?;
+        self.specification.started(node, raft)
     }
 
     /// Records that a server's process has ended. Does nothing if it was not running.
@@ -150,6 +151,7 @@ impl Checker {
     pub fn wiped(&mut self, node: NodeId) {
         self.record_undetected_data_loss(node);
         if let Some(member) = self.members.get_mut(&node) {
+            self.specification.wiped(node, member.had_suffrage);
             let gone = std::mem::take(&mut member.durable);
             let gone = self.known.lost.remove(&node).unwrap_or(gone);
             // A disk that has replaced a lost one and was given no vote has acknowledged nothing that counts.
@@ -164,9 +166,6 @@ impl Checker {
             }
             self.known.elections.forget_votes(node);
             self.known.record_wipe(node, member.had_suffrage);
-            if member.had_suffrage {
-                self.known.record_lost_voting_rights(node);
-            }
         }
     }
 
@@ -239,6 +238,7 @@ impl Checker {
     pub fn before(&mut self, node: NodeId, input: &Input, now: Time) {
         if let Some(run) = self.members.get_mut(&node).and_then(|member| member.run.as_mut()) {
             run.cause = InputSummary::from_input(input);
+            self.specification.before(node, input);
             run.unheard.on_input(input);
             run.leadership.record_input(input, now);
         }
@@ -254,6 +254,7 @@ impl Checker {
             return Ok(());
         };
         self.known.check_step(node, member, raft, effects, disks)?;
+        self.specification.after(node, raft, effects)?;
         member.had_suffrage |= raft.has_suffrage();
         let Some(run) = &mut member.run else { return Ok(()) };
         if run.inherited.is_some() {

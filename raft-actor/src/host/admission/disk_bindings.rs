@@ -24,7 +24,7 @@ use crate::log_storage::Identity;
 use crate::log_storage::directory::DiskOrigin;
 
 /// The members of a group, as this host's log has them.
-#[derive(Debug)]
+#[derive(Debug, Clone, Hash)]
 pub(super) struct GroupMembers {
     /// The members of the committed configuration and of later ones, which may still be committed.
     pub(super) all: BTreeSet<NodeId>,

@@ -38,7 +38,7 @@ use crate::transport::{ClusterIncarnationId, Founding, FoundingWithPeers, Hello,
 pub(super) const UNKNOWN: ClusterIncarnationId = ClusterIncarnationId(0);
 
 /// What a host says about the history of its log.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Hash)]
 pub(super) struct ClaimedLogHistory {
     pub(super) directory: DirectoryId,
     pub(super) incarnation: ClusterIncarnationId,
@@ -46,7 +46,7 @@ pub(super) struct ClaimedLogHistory {
 }
 
 /// What a host can say about its founding.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Hash)]
 pub(super) enum FoundingEvidence {
     Full(FoundingWithPeers),
     /// The host runs a build that knows no foundings. `is_named`: a configuration in its log names its directory.

@@ -16,7 +16,7 @@ use crate::node::VotingPermission;
 use crate::transport::{Founding, Hello, MembershipClaims};
 
 /// What this host has learned about its own founding in this run.
-#[derive(Default)]
+#[derive(Clone, Hash, Default)]
 pub(super) struct FoundingProgress {
     /// The founders that have recorded this host's directory, each with the id of its own directory at that time.
     confirmed_by: BTreeMap<NodeId, DirectoryId>,

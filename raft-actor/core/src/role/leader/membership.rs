@@ -35,6 +35,9 @@ pub(super) struct PendingChange {
     check: Option<PresenceCheck>,
 }
 
+#[cfg(feature = "explore")]
+crate::state_key::key_fields!(PendingChange { relative: [catching_up, check], exact: [origin, forced] });
+
 impl Leader {
     pub(crate) fn set_change_origin(&mut self, origin: ChangeOrigin) {
         self.change.origin = origin;

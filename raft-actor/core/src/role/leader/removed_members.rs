@@ -36,6 +36,9 @@ pub(super) struct RemovedMember {
     notified: Option<(Round, Time)>,
 }
 
+#[cfg(feature = "explore")]
+crate::state_key::key_fields!(RemovedMember { relative: [peer, notified], exact: [removed_by] });
+
 impl RemovedMember {
     fn new(peer: ReplicatedPeer, removed_by: LogPosition) -> Self {
         Self { peer, removed_by, notified: None }

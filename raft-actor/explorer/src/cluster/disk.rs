@@ -1,0 +1,74 @@
+//! The content of a server's disk.
+
+use raft_actor_core::{
+    Configuration, DirectoryId, Entry, HardState, Log, LogIndex, LogPosition, LogSnapshotRelation, LogWrite, Payload,
+    SnapshotMeta, Term,
+};
+
+use super::bounds::FOUNDING_TERM;
+
+#[derive(Clone, Hash)]
+pub(super) struct Disk {
+    pub(super) directory: DirectoryId,
+    /// Whether the server joined the group with this disk, instead of founding it.
+    pub(super) has_joined: bool,
+    pub(super) hard_state: HardState,
+    /// The last entry that was purged.
+    pub(super) base: LogPosition,
+    pub(super) entries: Vec<Entry>,
+    pub(super) snapshot: Option<SnapshotMeta>,
+}
+
+/// A write that the core has ordered.
+pub(super) type Write = (Option<HardState>, Option<LogWrite>);
+
+impl Disk {
+    /// Returns a disk as a host prepares it: with the first configuration, or else empty.
+    pub(super) fn new(directory: DirectoryId, founders: Option<Configuration>) -> Self {
+        let term = Term::new(if founders.is_some() { FOUNDING_TERM } else { 0 });
+        let position = LogPosition::new(term, LogIndex::new(1));
+        let first = founders.map(|founders| Entry { position, payload: Payload::Configuration(Box::new(founders)) });
+        Self {
+            directory,
+            has_joined: first.is_none(),
+            hard_state: HardState { term, vote: None, damage: None },
+            base: LogPosition::ZERO,
+            entries: first.into_iter().collect(),
+            snapshot: None,
+        }
+    }
+
+    pub(super) fn write(&mut self, (hard_state, log): &Write) {
+        self.hard_state = hard_state.unwrap_or(self.hard_state);
+        match log {
+            None => {}
+            Some(LogWrite::Append(entries) | LogWrite::Replace(entries)) => {
+                self.entries.retain(|entry| Some(entry.position.index) < entries.first_index());
+                self.entries.extend(entries.iter());
+            }
+            Some(LogWrite::Reset { to }) => (self.base, self.entries) = (*to, Vec::new()),
+            Some(LogWrite::Purge { through }) => {
+                let purged = self.entries.extract_if(.., |entry| entry.position.index <= *through).last();
+                self.base = purged.map_or(self.base, |last| last.position);
+            }
+        }
+    }
+
+    /// Reads the log for a start. Like a host, it first resets a log that lacks entries of the snapshot.
+    pub(super) fn open(&mut self) -> Log {
+        let mut log = Log::new(self.base, Configuration::default());
+        self.entries.iter().for_each(|entry| log.push(entry));
+        if let LogSnapshotRelation::LacksSnapshot { reset_to } = LogSnapshotRelation::of(&log, self.snapshot.as_ref()) {
+            self.write(&(None, Some(LogWrite::Reset { to: reset_to })));
+            return self.open();
+        }
+        log
+    }
+
+    /// Stores a snapshot. A start uses the newest one.
+    pub(super) fn store_snapshot(&mut self, snapshot: &SnapshotMeta) {
+        if self.snapshot.as_ref().is_none_or(|stored| stored.position.index < snapshot.position.index) {
+            self.snapshot = Some(snapshot.clone());
+        }
+    }
+}
