@@ -13,3 +13,5 @@
 pub mod properties;
 pub mod refinement;
 pub mod rules;
+#[cfg(test)]
+mod tests;

@@ -9,7 +9,7 @@ use tempfile::TempDir;
 use crate::examples::seats_are_reserved_once;
 use crate::process::spawn;
 
-const PACKAGES: [&str; 4] = ["raft-actor-core", "raft-actor", "raft-simulator", "raft-transport"];
+const PACKAGES: [&str; 5] = ["raft-actor-core", "raft-actor-spec", "raft-actor", "raft-simulator", "raft-transport"];
 
 /// Runs `command`, and checks that it succeeds.
 fn run_checked(command: &mut Command) {

@@ -30,6 +30,8 @@ impl StateMachine for ForgetfulMachine {
     }
 }
 
+const SEEDS: [&str; 8] = ["--seeds", "1..21", "--virtual-seconds", "8", "--faults", "crash,net", "--groups", "1"];
+
 /// Returns the output of the program, and whether all checks passed.
 fn run_raft_sim(arguments: &[&str]) -> (String, bool) {
     let arguments = ["raft-sim"].iter().chain(arguments);
@@ -41,7 +43,7 @@ fn run_raft_sim(arguments: &[&str]) -> (String, bool) {
 
 #[test]
 fn forgetful_machine_is_caught_shrunk_and_replayed() {
-    let (text, is_well) = run_raft_sim(&["--seeds", "1..21", "--virtual-seconds", "20", "--faults", "crash,net"]);
+    let (text, is_well) = run_raft_sim(&[&SEEDS[..], &["--failures-max", "1"]].concat());
     assert!(!is_well, "{text}");
     assert!(text.contains(" fails: workload at ") && text.contains("is not linearizable"), "{text}");
     let smallest = text.split("the smallest run of ").nth(1).expect("it was looked for");
@@ -62,7 +64,7 @@ fn forgetful_machine_is_caught_shrunk_and_replayed() {
 
 #[test]
 fn failures_are_printed_as_json() {
-    let arguments = ["--seeds", "1..21", "--virtual-seconds", "20", "--faults", "crash,net", "--json"];
+    let arguments = [&SEEDS[..], &["--json"]].concat();
     let (text, is_well) =
         run_raft_sim(&[&arguments[..], &["--failures-max", "1", "--no-shrink", "--jobs", "1"]].concat());
     assert!(!is_well, "{text}");

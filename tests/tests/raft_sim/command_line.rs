@@ -44,7 +44,7 @@ fn seed_range_ends_with_summary() {
 
 #[test]
 fn runs_do_not_depend_on_parallelism() {
-    let range = format!("3..{}", 3 + scaled(6).max(2));
+    let range = format!("1..{}", 1 + scaled(8).max(2));
     let seeds = [SMALL.as_slice(), &["--seeds", &range, "--virtual-seconds", "3", "--json", "--jobs"]].concat();
     assert_eq!(summary(&[&seeds[..], &["1"]].concat()), summary(&[&seeds[..], &["3"]].concat()));
 }

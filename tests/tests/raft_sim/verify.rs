@@ -40,7 +40,7 @@ fn counterexample_is_replayed_and_told_as_a_story() {
     let (code, report) = report(&["--scope", "example_unknown_disks"]);
     let found = &report["violation"];
     assert_eq!((code, &report["complete"], &found["replayed"]), (Some(1), &json!(false), &json!(true)));
-    assert_eq!((&found["invariant"], &found["steps"]), (&json!("elected_by_a_majority"), &json!(6)), "{found:#}");
+    assert_eq!((&found["invariant"], &found["steps"]), (&json!("elected_by_a_majority"), &json!(7)), "{found:#}");
     let story: Vec<&str> = found["story"].as_array().expect("lines").iter().filter_map(Value::as_str).collect();
     assert!(story.contains(&"wipe n2") && story.iter().any(|line| line.contains("candidate => leader")), "{story:#?}");
 }

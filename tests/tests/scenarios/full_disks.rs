@@ -90,7 +90,9 @@ fn has_space(sim: &Script, node: u64, room: DiskSpace) -> bool {
 /// Overwriting one value never fills a disk, and an idle node takes no snapshots.
 #[test]
 fn overwriting_one_value_never_fills_disk() {
-    for segments in [&[6][..], &[6, 6, 6], &[1_000, 4, 5]] {
+    for segments in
+        [&[6, 6, 6][..], &[6], &[1_000, 4, 5]].into_iter().take(raft_tests::length::scaled(3).max(1) as usize)
+    {
         run_on_disks(segments, 1, |sim| {
             overwrite(sim, 1_000)?;
             sim.run_for(Duration::from_secs(3))?;

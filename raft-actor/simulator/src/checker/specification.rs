@@ -44,6 +44,14 @@ impl SpecificationCheck {
         }
     }
 
+    /// Lets a server take actions without a step of its core.
+    #[cfg(test)]
+    pub(super) fn pretend(&mut self, node: NodeId, actions: impl IntoIterator<Item = raft_actor_spec::rules::Action>) {
+        for action in actions {
+            self.refinement.observe(node.get(), &Observation::Act(action)).expect("the rules allow it");
+        }
+    }
+
     fn judge(&mut self, node: NodeId, raft: &Raft) -> Verdict {
         self.observed.drain(..).try_for_each(|observation| {
             self.refinement.observe(node.get(), &observation).map_err(|(invariant, rule)| {

@@ -28,8 +28,7 @@ impl ModelCluster {
     fn fake_lease_read(&mut self) -> Verdict {
         let (read, index) = (ReadId(5), LogIndex::new(3));
         self.checker.at(self.now);
-        self.run(1).reads.insert(read, index);
-        self.run(1).cause = InputSummary::ReadByLease(read);
+        self.checker.before(node(1), &raft_actor::consensus::Input::ReadByLease { id: read }, self.now);
         self.idle_step(1, &[Effect::ReadReady { id: read, index }])
     }
 

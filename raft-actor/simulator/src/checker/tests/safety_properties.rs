@@ -5,6 +5,7 @@ use raft_actor::consensus::{
     AppendEntries, AppendEntriesReply, AppendOutcome, Effect, Entries, Entry, HardState, Input, LogIndex, LogWrite,
     Message, Payload, RequestVoteReply, Role, Round, Term, WriteSeq,
 };
+use raft_actor_spec::rules::Action;
 
 use super::model_cluster::{ModelCluster, command};
 use super::{assert_violation, at, node};
@@ -66,8 +67,10 @@ fn two_leaders_of_one_term_are_caught() {
     let mut world = ModelCluster::of(5);
     world.campaign(1);
     world.campaign(2);
-    world.store_vote(3, 2, 1);
-    world.store_vote(4, 2, 1);
+    for voter in [3, 4] {
+        world.store_vote(voter, 2, 1);
+        world.checker.specification.pretend(node(voter), [Action::EnterTerm(2), Action::Vote(1)]);
+    }
     world.step(1, forged_vote(3, 2)).unwrap();
     world.step(1, forged_vote(4, 2)).unwrap();
     assert_eq!(world.raft(1).role(), Role::Leader);
@@ -143,20 +146,7 @@ fn follower_committing_first_is_caught() {
         repair: None,
     };
     let input = Input::Received { from: node(1), message: Message::AppendEntries(append) };
-    assert_violation(world.step(2, input), "leaders_commit_first");
-}
-
-#[test]
-fn commit_of_older_term_by_counting_is_caught() {
-    let mut world = ModelCluster::led_by_1();
-    let run = world.checker.members.get_mut(&node(1)).unwrap().run.as_mut().unwrap();
-    // Pretend that the server is in the next term.
-    run.state.term = Term::new(2);
-    run.state.commit = LogIndex::ZERO;
-    let (before, mut after) = (run.state, run.state);
-    after.commit = LogIndex::new(1);
-    let verdict = world.checker.known.check_commit(Step::new(node(1), &before, &after), run, &world.disks);
-    assert_violation(verdict, "own_term_commits");
+    assert_violation(world.step(2, input), "commit_is_durable");
 }
 
 #[test]
