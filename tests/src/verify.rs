@@ -70,6 +70,9 @@ pub fn main(options: &Options, out: &mut dyn Write) -> io::Result<ExitCode> {
         }
         do_all_hold &= is_complete(scope, &report);
     }
+    if let Some(path) = events.filter(|_| !options.list) {
+        eprintln!("{} was not written, because no scope with cores has a counterexample", path.display());
+    }
     Ok(if do_all_hold { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
 

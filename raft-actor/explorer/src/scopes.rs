@@ -109,7 +109,7 @@ const SPECIFICATION_SCOPES: &[Scope] = &[
     },
     Scope {
         name: "spec_joint_change",
-        about: "The specification alone: voters 1 and 2 become 2 and 3, four entries",
+        about: "The specification alone: voter 1 is replaced by 2 and 3, four entries",
         size: ScopeSize::Medium,
         witnesses: &[CHANGES, OVERWRITES],
         subject: Subject::Specification(SpecificationBounds { entries: 4, changes_voters: true, ..SPECIFICATION }),
@@ -210,7 +210,7 @@ const CORE_SCOPES: &[Scope] = &[
         name: "crash",
         about: "Two terms, a crash and a heartbeat",
         size: ScopeSize::Medium,
-        witnesses: &[COMMITS, CRASHES],
+        witnesses: &["a crash tears a write", COMMITS, CRASHES],
         subject: Subject::Cluster(Bounds { budgets: &[(Crashes, 1), (Heartbeats, 1)], ..CLUSTER }),
     },
     Scope {
@@ -293,7 +293,7 @@ const CORE_SCOPES: &[Scope] = &[
         name: "two_snapshots",
         about: "Two snapshots and a crash, with slow disks",
         size: ScopeSize::Medium,
-        witnesses: &[INSTALLS, CRASHES],
+        witnesses: &["a server takes a snapshot after another", INSTALLS, CRASHES],
         subject: Subject::Cluster(Bounds {
             terms: 1,
             has_slow_disks: true,
@@ -316,7 +316,7 @@ const CORE_SCOPES: &[Scope] = &[
         name: "two_repairs",
         about: "A log loses entries twice",
         size: ScopeSize::Medium,
-        witnesses: &[REPAIRS, COMMITS],
+        witnesses: &["a log is repaired for the second time", REPAIRS, COMMITS],
         subject: Subject::Cluster(Bounds {
             appends: 11,
             damageable: NodeSet::of(&[3]),

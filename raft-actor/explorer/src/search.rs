@@ -228,7 +228,7 @@ fn path_to<M: Model>(
     levels.pop_back();
     for depth in (0..depth).rev() {
         if levels.is_empty() {
-            levels = Search::run(model, options, depth).levels;
+            levels = Search::run(model, SearchOptions { memory_bytes_max: usize::MAX, ..options }, depth).levels;
         }
         let child = path.last().map_or(last, |(state, _)| state);
         let wanted = model.fingerprint(child);

@@ -7,7 +7,7 @@ use raft_actor::clock::TimeSource as _;
 use raft_actor::consensus::{LogIndex, NodeId};
 use raft_actor::{QueryContext, StateMachine};
 
-use super::client_sessions::SequenceNumber;
+use super::client_sessions::SessionCommand;
 use super::clients::{AnswerDeadline, Attempt, ClientOutcome, FinishedRequest, Outcome, Request};
 use super::event_loop::{Event, Sim};
 use super::faults::FaultKind;
@@ -142,7 +142,7 @@ impl<S: StateMachine> Sim<S> {
         client: usize,
         node: NodeId,
         what: Request<S::Command, S::Query>,
-        number: Option<SequenceNumber>,
+        number: Option<SessionCommand>,
     ) -> Option<u64> {
         drop(self.handle(node)?);
         let request = self.clients.next_request_id();
@@ -169,7 +169,7 @@ impl<S: StateMachine> Sim<S> {
         node: NodeId,
         request: u64,
         what: Request<S::Command, S::Query>,
-        number: Option<SequenceNumber>,
+        number: Option<SessionCommand>,
     ) -> bool {
         let Some(handle) = self.handle(node) else { return false };
         let handle = handle.with_timeout(self.setup.request_timeout);

@@ -32,9 +32,9 @@ const OPENS_WITHIN_US: u64 = 1_000_000;
 /// opened the session have ended.
 const SILENT_FROM_US: u64 = 4_000_000;
 
-/// The sequence number of a command.
+/// A command of a session: its sequence number, and what the client knows of its attempts.
 #[derive(Debug, Clone)]
-pub(super) struct SequenceNumber {
+pub(super) struct SessionCommand {
     /// The name of the client.
     pub(super) client: Arc<str>,
     pub(super) sequence: u64,
@@ -47,7 +47,7 @@ pub(super) struct SequenceNumber {
     may_have_happened: bool,
 }
 
-impl SequenceNumber {
+impl SessionCommand {
     /// Creates a sequence number that a script has chosen.
     pub(super) fn scripted(sequence: Sequence<'_>, now_us: u64) -> Self {
         let Sequence { client, sequence, acknowledged, may_open } = sequence;
@@ -85,7 +85,7 @@ pub(super) struct Sessions {
     /// The session of each client.
     of: BTreeMap<usize, usize>,
     /// For each client, the request that got no answer and is to be repeated, with its sequence number.
-    again: BTreeMap<usize, (u64, SequenceNumber)>,
+    again: BTreeMap<usize, (u64, SessionCommand)>,
 }
 
 impl Sessions {
@@ -102,14 +102,14 @@ impl Sessions {
     }
 
     /// Returns the sequence number for a new write, or `None` if the client writes without a session.
-    pub(super) fn next_sequence(&mut self, client: usize, now_us: u64) -> Option<SequenceNumber> {
+    pub(super) fn next_sequence(&mut self, client: usize, now_us: u64) -> Option<SessionCommand> {
         let at = *self.of.get(&client)?;
         let session = self.list.get_mut(at).filter(|session| session.silent_until_us <= now_us)?;
         let (client, sequence) = (Arc::clone(&session.name), session.next);
         session.next += 1;
         session.outstanding.insert(sequence);
         let (acknowledged, may_open) = (0, true);
-        let number = SequenceNumber {
+        let number = SessionCommand {
             client,
             sequence,
             acknowledged,
@@ -122,13 +122,13 @@ impl Sessions {
     }
 
     /// Returns the session to which this sequence number belongs, unless a new session has replaced it.
-    fn session_of(&mut self, number: &SequenceNumber) -> Option<&mut Session> {
+    fn session_of(&mut self, number: &SessionCommand) -> Option<&mut Session> {
         self.list.get_mut(number.session?).filter(|session| session.name == number.client)
     }
 
     /// Updates what a repeated command tells the servers: whether it may open the session (`may_open`), and which
     /// answers the client has received (`acknowledged`).
-    fn refresh_session_header(&mut self, mut number: SequenceNumber) -> SequenceNumber {
+    fn refresh_session_header(&mut self, mut number: SessionCommand) -> SessionCommand {
         if number.session.is_some() {
             let known = self.session_of(&number);
             let first = |session: &Session| session.outstanding.first().copied().unwrap_or(session.next);
@@ -141,7 +141,7 @@ impl Sessions {
     }
 
     /// Returns the request that a client should repeat now, if any.
-    fn take_due_retry(&mut self, client: usize, now_us: u64, is_awake: bool) -> Option<(u64, SequenceNumber)> {
+    fn take_due_retry(&mut self, client: usize, now_us: u64, is_awake: bool) -> Option<(u64, SessionCommand)> {
         let (_, number) = self.again.get(&client)?;
         let is_silent = |at: usize| self.list.get(at).is_some_and(|session| session.silent_until_us > now_us);
         if !is_awake && number.session.is_some_and(is_silent) {
@@ -157,13 +157,13 @@ impl Sessions {
     }
 
     /// Records that the client no longer waits for an answer to the write with this sequence number.
-    fn on_write_ended(&mut self, number: &SequenceNumber) {
+    fn on_write_ended(&mut self, number: &SessionCommand) {
         if let Some(session) = self.session_of(number) {
             session.outstanding.remove(&number.sequence);
         }
     }
 
-    fn on_write_answered(&mut self, number: &SequenceNumber, now_us: u64) {
+    fn on_write_answered(&mut self, number: &SessionCommand, now_us: u64) {
         self.on_write_ended(number);
         if let Some(session) = self.session_of(number) {
             session.open_since_us.get_or_insert(now_us);
@@ -172,7 +172,7 @@ impl Sessions {
     }
 
     /// Replaces the session to which this sequence number belongs with a new one.
-    fn replace_session(&mut self, number: &SequenceNumber) {
+    fn replace_session(&mut self, number: &SessionCommand) {
         if let Some(session) = self.session_of(number) {
             let (group, clients, place) = (session.group, session.clients, number.session.unwrap_or_default());
             *session = Session { clients, ..Session::new(group, place, session.before + 1) };
@@ -189,7 +189,7 @@ impl Sessions {
 
     /// Returns whether a write that could open its session was repeated for too long. After the lifetime of the
     /// session, it could open the session a second time.
-    fn is_too_late_to_open(&mut self, number: &SequenceNumber, now_us: u64) -> bool {
+    fn is_too_late_to_open(&mut self, number: &SessionCommand, now_us: u64) -> bool {
         let is_late = now_us > number.since_us + OPENS_WITHIN_US;
         is_late && self.session_of(number).is_some_and(|session| session.open_since_us.is_none())
     }
@@ -242,7 +242,7 @@ impl<S: StateMachine> Sim<S> {
         &mut self,
         client: usize,
         request: u64,
-        mut number: SequenceNumber,
+        mut number: SessionCommand,
         outcome: ClientOutcome<S>,
         is_forgotten: bool,
     ) -> Option<ClientOutcome<S>> {
@@ -275,7 +275,7 @@ impl<S: StateMachine> Sim<S> {
     }
 
     /// Checks that a session was not forgotten because of a time without a leader.
-    fn check_session_survives_outage(&mut self, number: &SequenceNumber) {
+    fn check_session_survives_outage(&mut self, number: &SessionCommand) {
         let (now_us, Some(lifetime_us), Some(outage)) = (self.now_us(), self.setup.session_silence_us, self.outage)
         else {
             return;
@@ -294,7 +294,7 @@ impl<S: StateMachine> Sim<S> {
     }
 
     /// Sometimes makes the clients of a session pause, in runs that are long enough for sessions to expire.
-    fn maybe_pause_clients(&mut self, number: &SequenceNumber) {
+    fn maybe_pause_clients(&mut self, number: &SessionCommand) {
         let (now_us, Some(lifetime_us)) = (self.now_us(), self.setup.session_silence_us) else { return };
         if !self.chance.happens(SILENCE_PARTS) {
             return;

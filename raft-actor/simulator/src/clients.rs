@@ -8,7 +8,7 @@ use std::task::{Context, Poll, Wake, Waker};
 use raft_actor::consensus::{NodeId, Time};
 use raft_actor::{ReadError, StateMachine, WriteError};
 
-use super::client_sessions::SequenceNumber;
+use super::client_sessions::SessionCommand;
 use super::observed_machine::{CommandWithRequestId, IndexedValue, ObservedQuery};
 use super::server_process::Handle;
 
@@ -53,7 +53,7 @@ struct PendingRequest<S: StateMachine> {
     request: u64,
     /// The number of this attempt to send the request. A request in a session may take many attempts.
     attempt: u64,
-    number: Option<SequenceNumber>,
+    number: Option<SessionCommand>,
     node: NodeId,
     answer_due: AnswerDeadline,
     asked_us: u64,
@@ -64,7 +64,7 @@ struct PendingRequest<S: StateMachine> {
 pub(super) struct Attempt<S: StateMachine> {
     pub(super) request: u64,
     /// The sequence number of a write in a session.
-    pub(super) number: Option<SequenceNumber>,
+    pub(super) number: Option<SessionCommand>,
     pub(super) what: Request<S::Command, S::Query>,
     pub(super) asked_us: u64,
 }
@@ -107,7 +107,7 @@ impl Wake for ClientWaker {
 pub(super) struct FinishedRequest<S: StateMachine> {
     pub(super) client: usize,
     pub(super) request: u64,
-    pub(super) number: Option<SequenceNumber>,
+    pub(super) number: Option<SessionCommand>,
     pub(super) node: NodeId,
     /// When the request was sent to this server.
     pub(super) asked_us: u64,

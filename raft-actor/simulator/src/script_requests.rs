@@ -10,7 +10,7 @@ use raft_actor::transport::Refusal;
 use raft_actor::{StateMachine, Status};
 
 use super::checker::{RareSituationCounts, Violation};
-use super::client_sessions::SequenceNumber;
+use super::client_sessions::SessionCommand;
 use super::clients::{ClientOutcome, Outcome, Request};
 use super::disk_readers::WAL_DIRECTORY;
 use super::durable::{DiskFormatError, DurableReader};
@@ -28,7 +28,7 @@ pub(super) struct ScriptClient<S: StateMachine> {
     pub(super) clients: Vec<usize>,
     pub(super) answers: BTreeMap<u64, ClientOutcome<S>>,
     /// For each request that is a command of a session: its client and its sequence number.
-    numbers: BTreeMap<u64, (usize, SequenceNumber)>,
+    numbers: BTreeMap<u64, (usize, SessionCommand)>,
 }
 
 impl<S: StateMachine> Sim<S> {
@@ -53,7 +53,7 @@ impl<S: StateMachine> Sim<S> {
         command: S::Command,
     ) -> Option<ScriptRequestId> {
         let client = self.add_script_client();
-        let number = SequenceNumber::scripted(sequence, self.now_us());
+        let number = SessionCommand::scripted(sequence, self.now_us());
         let request = self.request_in_session(client, node.into(), Request::Write(command), Some(number.clone()))?;
         self.scripted.as_mut()?.numbers.insert(request, (client, number));
         Some(ScriptRequestId { request })

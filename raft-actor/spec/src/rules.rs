@@ -14,6 +14,8 @@ pub type Index = usize;
 pub type Position = (Term, Index);
 /// One set of voters, or the old and the new one in a joint configuration (§6).
 pub type Voters = Vec<BTreeSet<ServerId>>;
+/// A rule that was broken: its name, and what it says.
+pub type BrokenRule = (&'static str, &'static str);
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash)]
 pub struct Log {
@@ -69,9 +71,9 @@ pub enum Action {
     Lead(Term),
     /// The leader of a term creates an entry, which may be a configuration.
     Append(Term, Option<Voters>),
-    /// The server stores this entry, in place of all that it has from that index on.
+    /// The server removes its entries from this index on.
+    Truncate(Index),
     Store(Position),
-    /// The leader of a term declares its log committed through an index.
     Commit(Term, Index),
     /// The server regards the log through this entry as committed.
     Learn(Position),
@@ -81,12 +83,8 @@ pub enum Action {
     Purge(Index),
     /// Damage leaves the server with the log that ends with this entry.
     LoseEntries(Position),
-    /// The leader answers a read from its state at an index.
     Answer(Read, Index),
 }
-
-/// A rule that was broken: its name, and what it says.
-pub type BrokenRule = (&'static str, &'static str);
 
 pub(crate) fn require(holds: bool, name: &'static str, rule: &'static str) -> Result<(), BrokenRule> {
     if holds { Ok(()) } else { Err((name, rule)) }
@@ -116,16 +114,13 @@ impl Log {
         self.configurations.last_key_value().is_some_and(|(_, voters)| voters.iter().all(has_majority))
     }
 
-    fn put(&mut self, (term, index): Position, voters: Option<Voters>) {
-        self.terms.truncate(index - 1);
+    fn push(&mut self, term: Term, voters: Option<Voters>) {
         self.terms.push(term);
-        self.configurations.retain(|at, _| *at < index);
-        self.configurations.extend(voters.map(|voters| (index, voters)));
+        self.configurations.extend(voters.map(|voters| (self.terms.len(), voters)));
     }
 }
 
 impl Cluster {
-    /// Returns the log of a leader that has committed this entry.
     fn committed_log_with(&self, entry: Position) -> Result<&Log, BrokenRule> {
         let has_committed = |term: &&TermHistory| term.commit >= entry.1 && term.log.contains(entry);
         let log = self.terms.values().rev().find(has_committed).map(|term| &term.log);
@@ -178,15 +173,21 @@ impl Cluster {
                     let overlaps = last.last() == next.first() && last.len() + next.len() <= 3;
                     require(overlaps, "changes_are_joint", "change voters only through a joint configuration (§6)")?;
                 }
-                now.log.put((term, now.log.end().1 + 1), voters.clone());
+                now.log.push(term, voters.clone());
+            }
+            Action::Truncate(index) => {
+                let (server, now) = self.server_in_its_term(me);
+                let conflicts = now.log.position(index).is_some_and(|entry| !server.log.contains(entry));
+                let may_go = conflicts && (server.snapshot + 1..=server.log.end().1).contains(&index);
+                require(may_go, "committed_is_immutable", "remove entries only if they conflict (§5.3)")?;
+                server.log = server.log.through(index - 1);
             }
             Action::Store(entry @ (_, index)) => {
                 let (server, now) = self.server_in_its_term(me);
                 require(now.log.contains(entry), "log_matching", "store only entries of the current leader")?;
-                let follows = now.log.position(index - 1) == server.log.position(index - 1);
+                let follows = now.log.position(index - 1) == Some(server.log.end());
                 require(follows, "log_matching", "store an entry only after the leader's previous one (§5.3)")?;
-                require(!server.log.contains(entry), "committed_is_immutable", "remove entries only if they conflict")?;
-                server.log.put(entry, now.log.configurations.get(&index).cloned());
+                server.log.push(entry.0, now.log.configurations.get(&index).cloned());
                 server.lost.take_if(|lost| entry >= *lost);
                 now.stored.insert(me, index);
             }

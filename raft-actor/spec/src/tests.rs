@@ -48,7 +48,7 @@ fn each_rule_forbids_its_mistake() {
         ("one_change_at_a_time", vec![(1, Append(2, joint)), (1, Append(2, voters(&[&[1]])))]),
         ("log_matching", vec![(3, EnterTerm(2)), (3, Store((2, 3)))]),
         ("log_matching", vec![(2, EnterTerm(3)), (2, Store((2, 3)))]),
-        ("committed_is_immutable", vec![(2, Store((2, 2)))]),
+        ("committed_is_immutable", vec![(2, Truncate(2))]),
         ("own_term_commits", [&election(2, 1, 3)[..], &[(2, Commit(3, 2))]].concat()),
         ("commit_is_durable", vec![(1, Store((2, 3))), (1, Commit(2, 3))]),
         ("leaders_commit_first", vec![(2, Store((2, 3))), (2, Learn((2, 3)))]),

@@ -6,8 +6,8 @@ use std::sync::Arc;
 
 use raft_actor_core::{LeaseReadSettings, NodeId};
 
-use super::labels::{self, Labels};
 use super::member_options::{MemberOptions, member_option_setters};
+use super::operator_labels::{self, Labels};
 use super::{Placement, StartError};
 use crate::clock::Clock;
 use crate::log_storage::disk::{Disk, HostDisk};
@@ -259,7 +259,7 @@ impl HostBuilder {
         if let Some(peer) = self.listed_twice {
             return wrong(&format!("node {peer} stands twice in the list of peers, with different addresses"));
         }
-        if let Err(what) = labels::check(&self.labels) {
+        if let Err(what) = operator_labels::check(&self.labels) {
             return wrong(&what);
         }
         if let Err(what) = transport.check_peers(node, &self.peers) {

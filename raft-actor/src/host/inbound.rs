@@ -13,7 +13,7 @@ use super::admission::{AdmissionGate, GateActions, SenderRole};
 use super::cluster_conflicts::ClusterConflicts;
 use super::joining_hosts::{ForgetJoiner, JoiningHosts};
 use super::keep_alive::{PulseReceived, ReportLossAt};
-use super::labels::{KnownLabels, Labels};
+use super::operator_labels::{KnownLabels, Labels};
 use crate::clock::Clock;
 use crate::envelope::{Body, Envelope, ForwardError};
 use crate::handle::{JoiningNode, StopReason};

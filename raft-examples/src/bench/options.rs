@@ -129,8 +129,8 @@ pub enum Command {
         #[arg(long, default_value = ".", value_name = "DIR")]
         to: PathBuf,
         /// Quantity on the horizontal axis
-        #[arg(long, value_enum, default_value_t = Axis::Clients)]
-        x: Axis,
+        #[arg(long, value_enum, default_value_t = PlotAxis::Clients)]
+        x: PlotAxis,
     },
     /// Measure only the log, used like the log thread of a node uses it: batches of entries, each synced before the
     /// next one. Compare it with plain synced appends of the same size, and measure how long a log takes to open
@@ -242,7 +242,7 @@ impl ComparedSystem {
 
 /// The quantity on the horizontal axis.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-pub enum Axis {
+pub enum PlotAxis {
     /// The number of clients
     Clients,
     /// The number of nodes
@@ -430,6 +430,10 @@ pub use ComparedSystem as Peer;
 /// The former name of [`LogStorageKind`].
 #[doc(hidden)]
 pub use LogStorageKind as Store;
+
+/// The former name of [`PlotAxis`].
+#[doc(hidden)]
+pub use PlotAxis as Axis;
 
 #[cfg(test)]
 mod tests {

@@ -123,6 +123,7 @@ impl Bounds {
         let numbered = |kind| (0..self.budget(kind)).map(move |nth| (nth as u8, Cost::SpendsNth(kind, nth)));
         let mut events: Vec<_> = (1..=unsynced).map(|writes| (Event::Sync(writes), Cost::Free)).collect();
         events.extend((0..=unsynced).map(|kept| (Event::Crash(kept), Cost::Spends(Budget::Crashes))));
+        events.extend(server.tears().map(|tear| (tear, Cost::Spends(Budget::Crashes))));
         if raft.role() == Role::Leader {
             events.push((Event::LoseQuorum, Cost::Free));
             events.push((Event::Deadline, Cost::Spends(Budget::Heartbeats)));

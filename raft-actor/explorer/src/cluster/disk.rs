@@ -54,6 +54,14 @@ impl Disk {
         }
     }
 
+    /// Keeps the term and vote of a write, and perhaps its removal of entries, but no new entry.
+    pub(super) fn write_torn(&mut self, (hard_state, log): &Write, truncates: bool) {
+        self.hard_state = hard_state.unwrap_or(self.hard_state);
+        if let Some(LogWrite::Replace(entries)) = log.as_ref().filter(|_| truncates) {
+            self.entries.retain(|entry| Some(entry.position.index) < entries.first_index());
+        }
+    }
+
     /// Reads the log for a start. Like a host, it first resets a log that lacks entries of the snapshot.
     pub(super) fn open(&mut self) -> Log {
         let mut log = Log::new(self.base, Configuration::default());

@@ -87,7 +87,10 @@ impl LiveCluster {
 
     /// Returns a value that is equal for clusters that behave alike, when no message is in flight.
     pub(crate) fn key(&self) -> u128 {
-        search::fingerprint(&(self.servers.iter().map(Server::key).collect::<Vec<_>>(), &self.refinement))
+        search::fingerprint(&(
+            self.servers.iter().map(|server| server.key_with_ages(std::time::Duration::MAX)).collect::<Vec<_>>(),
+            &self.refinement,
+        ))
     }
 
     /// Adds a line to the story.

@@ -86,6 +86,11 @@ pub(crate) enum Event {
     Sync(u8),
     /// This many of the oldest writes survive a crash, and the server starts again.
     Crash(u8),
+    /// Like `Crash`, but the next write survives in part: its term and vote, and perhaps its removal of entries.
+    Tear {
+        kept: u8,
+        truncates: bool,
+    },
     /// The server starts again without its entries after an index. `nth` tells damages apart.
     Damage {
         through: u8,
@@ -233,6 +238,15 @@ impl Server {
         store.into_iter().chain(self.installing.as_ref().map(|_| Event::AdoptSnapshot))
     }
 
+    /// Returns the crashes that leave a part of a write.
+    pub(super) fn tears(&self) -> impl Iterator<Item = Event> {
+        (0..).zip(&self.unsynced).flat_map(|(kept, (_, (hard_state, log)))| {
+            let parts =
+                [(false, hard_state.is_some() && log.is_some()), (true, matches!(log, Some(LogWrite::Replace(_))))];
+            parts.into_iter().filter(|(_, exists)| *exists).map(move |(truncates, _)| Event::Tear { kept, truncates })
+        })
+    }
+
     /// Returns the indexes of all stored entries but the last.
     pub(super) fn stored_indexes(&self) -> impl Iterator<Item = u8> {
         self.disk.entries.iter().rev().skip(1).map(|entry| entry.position.index.get() as u8)
@@ -240,9 +254,14 @@ impl Server {
 
     /// Returns a value that is equal for servers that behave alike.
     pub(super) fn key(&self) -> u128 {
+        self.key_with_ages(TIMEOUT)
+    }
+
+    /// Like [`key`](Self::key), but times count as equal only from this age on.
+    pub(super) fn key_with_ages(&self, age_max: Duration) -> u128 {
         let Self { raft, now: _, disk, unsynced, taking, installing, knows_new_disk, translator } = self;
         let writes: Vec<&Write> = unsynced.iter().map(|(_, write)| write).collect();
-        search::fingerprint(&(raft.state_key(TIMEOUT), disk, writes, taking, installing, knows_new_disk, translator))
+        search::fingerprint(&(raft.state_key(age_max), disk, writes, taking, installing, knows_new_disk, translator))
     }
 
     /// Lets an event happen. `packet` is the one that arrives, if any.
@@ -291,6 +310,12 @@ impl Server {
             Event::Sync(writes) => Input::Persisted(self.sync(writes)),
             Event::Crash(kept) => {
                 self.sync(kept);
+                return self.restart(context);
+            }
+            Event::Tear { kept, truncates } => {
+                self.sync(kept);
+                self.disk.write_torn(&self.unsynced[0].1, truncates);
+                context.outcome.witnesses.push("a crash tears a write");
                 return self.restart(context);
             }
             Event::Damage { through, nth } => {
@@ -359,7 +384,7 @@ impl Server {
     /// Runs one step of the core, and carries out its effects.
     fn step(&mut self, input: Input, context: &mut EventContext<'_>) -> Result<(), Violation> {
         let before = context.story.is_some().then(|| (self.raft.clone(), input.clone()));
-        let (was_damaged, mut effects) = (self.raft.damage().is_some(), Effects::new());
+        let (damage, mut effects) = (self.raft.damage(), Effects::new());
         self.translator.before(&input, &mut context.outcome.observed);
         self.raft.step(self.now, input, &mut effects);
         if let (Some(story), Some((raft, input))) = (&mut context.story, before) {
@@ -369,10 +394,12 @@ impl Server {
             return Err(Violation { invariant: "halted", what: violation.clone() });
         }
         self.translator.after(&self.raft, effects.as_slice(), &mut context.outcome.observed);
-        context.outcome.witnesses.extend((was_damaged && self.raft.damage().is_none()).then_some("a log is repaired"));
+        let repaired = damage.filter(|_| self.raft.damage().is_none());
+        let repairs = ["a log is repaired", "a log is repaired for the second time"];
+        context.outcome.witnesses.extend(repaired.map(|damage| repairs[usize::from(damage == DamageId(1))]));
         let mut applied = None;
         for effect in effects.drain() {
-            context.outcome.witnesses.extend(self.witness(&effect));
+            context.outcome.witnesses.extend(self.witness(&effect, context.bounds));
             match effect {
                 Effect::Persist { seq, hard_state, log } => self.unsynced.push((seq, (hard_state, log))),
                 Effect::Send { to, message } => self.send(to, message, context),
@@ -397,7 +424,7 @@ impl Server {
         applied.map_or(Ok(()), |through| self.step(Input::Applied(through), context))
     }
 
-    fn witness(&self, effect: &Effect) -> Option<&'static str> {
+    fn witness(&self, effect: &Effect, bounds: &Bounds) -> Option<&'static str> {
         match effect {
             Effect::Persist { log: Some(LogWrite::Replace(_)), .. } => Some("an entry is overwritten"),
             Effect::Persist { log: Some(LogWrite::Reset { .. }), .. } => Some("a snapshot replaces a log"),
@@ -406,10 +433,11 @@ impl Server {
             Effect::Transfer { outcome: raft_actor_core::TransferOutcome::Done { .. }, .. } => {
                 Some("a transfer succeeds")
             }
+            Effect::TakeSnapshot if self.raft.snapshot().is_some() => Some("a server takes a snapshot after another"),
             Effect::Apply { through } if *through >= self.raft.log().configured_at().index => {
-                let is_changed = self.raft.log().configured_at().index.get() > 1;
-                let is_complete = is_changed && self.raft.log().configuration().is_settled();
-                Some(if is_complete { "a change is complete" } else { "an entry is applied" })
+                let (configuration, wanted) = (self.raft.log().configuration(), bounds.changes.last()?);
+                (configuration.is_settled() && wanted.nodes().eq(configuration.voters.iter().copied()))
+                    .then_some("a change is complete")
             }
             _ => None,
         }

@@ -121,6 +121,7 @@ pub(super) struct StepTable<'a> {
 impl<'a> StepTable<'a> {
     pub(super) fn new(bounds: &'a Bounds) -> Self {
         assert_eq!(bounds.servers, SERVERS, "a packed cluster has three servers");
+        assert!(bounds.budget(super::Budget::Heartbeats) <= 2, "keys do not tell ages above two heartbeats apart");
         Self {
             bounds,
             servers: Numbered::new(),

@@ -35,6 +35,14 @@ impl Story {
             Event::Crash(kept) => {
                 vec![format!("# {kept} of the unconfirmed writes survive."), format!("crash n{id}"), restart]
             }
+            Event::Tear { kept, truncates } => {
+                let part = if truncates { "all but the new entries" } else { "the term and vote" };
+                vec![
+                    format!("# {kept} of the unconfirmed writes survive, and {part} of the next."),
+                    format!("crash n{id}"),
+                    restart,
+                ]
+            }
             Event::Damage { through, .. } => vec![format!("crash n{id}"), format!("damage n{id} {through}"), restart],
             Event::Wipe { founds_again: false } => vec![format!("wipe n{id}"), restart],
             Event::Wipe { founds_again: true } => {

@@ -19,7 +19,7 @@ pub(crate) struct SpecificationBounds {
     pub(crate) entries: Index,
     /// Whether a term may have several candidates, and votes after its leader is elected.
     pub(crate) has_rivals: bool,
-    /// If set, the founders are servers 1 and 2, and leaders may change the voters to servers 2 and 3.
+    /// If set, the founder is server 1, and leaders may change the voters to servers 2 and 3.
     pub(crate) changes_voters: bool,
     pub(crate) snapshots: u8,
     pub(crate) damages: u8,
@@ -47,7 +47,7 @@ fn voters(sets: &[&[ServerId]]) -> Voters {
 
 impl Specification {
     pub(crate) fn new(bounds: SpecificationBounds) -> Self {
-        let founders = voters(&[if bounds.changes_voters { &SERVERS[..2] } else { &SERVERS }]);
+        let founders = voters(&[if bounds.changes_voters { &SERVERS[..1] } else { &SERVERS }]);
         let log = Log { terms: vec![0], configurations: [(1, founders)].into() };
         let servers = SERVERS.map(|me| (me, Server { log: log.clone(), ..Server::default() })).into();
         let terms = [(0, TermHistory { log, ..TermHistory::default() })].into();
@@ -59,7 +59,7 @@ impl Specification {
         let mut actions: Vec<_> = (now.commit + 1..=now.log.end().1).map(|index| Action::Commit(term, index)).collect();
         if self.left.entries > 0 {
             let changes =
-                [voters(&[&[1, 2], &[2, 3]]), voters(&[&[2, 3]])].into_iter().filter(|_| self.left.changes_voters);
+                [voters(&[&[1], &[2, 3]]), voters(&[&[2, 3]])].into_iter().filter(|_| self.left.changes_voters);
             actions.extend(changes.map(Some).chain([None]).map(|voters| Action::Append(term, voters)));
         }
         actions
@@ -79,7 +79,10 @@ impl Specification {
             actions.extend((now.candidates.contains_key(&me) && now.leader != Some(me)).then_some(Action::Lead(term)));
             // No rule lets a server skip an entry.
             let mut entries = (1..=now.log.end().1).filter_map(|index| now.log.position(index));
-            actions.extend(entries.find(|entry| !server.log.contains(*entry)).map(Action::Store));
+            let next = entries.find(|entry| !server.log.contains(*entry));
+            actions.extend(next.map(|entry| {
+                if entry.1 <= server.log.end().1 { Action::Truncate(entry.1) } else { Action::Store(entry) }
+            }));
         }
         if term == server.term {
             let led = terms.iter().filter(|(_, then)| then.leader == Some(me));
@@ -139,13 +142,15 @@ impl System for Specification {
                     return Ok(false);
                 }
                 properties::check(&before, &self.cluster)?;
-                let (had, has) = (&before.servers[me].log, &self.cluster.servers[me].log);
+                let configurations = &self.cluster.servers[me].log.configurations;
                 match action {
                     Action::Append(..) => self.left.entries -= 1,
                     Action::Snapshot(_) => self.left.snapshots -= 1,
                     Action::LoseEntries(_) => self.left.damages -= 1,
-                    Action::Store(_) if !has.contains(had.end()) => witnesses.add("an entry is overwritten"),
-                    Action::Commit(..) if has.configurations.len() == 3 => witnesses.add("a change is complete"),
+                    Action::Truncate(_) => witnesses.add("an entry is overwritten"),
+                    Action::Commit(_, index) if configurations.range(..=index).count() == 3 => {
+                        witnesses.add("a change is complete")
+                    }
                     Action::Commit(term, _) if *term == self.left.terms => witnesses.add("the last term commits"),
                     _ => {}
                 }

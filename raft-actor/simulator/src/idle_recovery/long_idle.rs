@@ -11,7 +11,7 @@ use raft_actor::consensus::NodeId;
 use raft_actor::remote::Sequence;
 
 use crate::checker::Violation;
-use crate::client_sessions::SequenceNumber;
+use crate::client_sessions::SessionCommand;
 use crate::clients::Request;
 use crate::event_loop::Sim;
 use crate::seeded_rng::SimRng;
@@ -108,7 +108,7 @@ impl<S: StateMachine> Sim<S> {
         let Some(write) = requests.find(|what| matches!(what, Request::Write(_))) else { return Ok(None) };
         let Some(leader) = self.leader().and_then(|leader| self.observed_state(leader)) else { return Ok(None) };
         let sequence = Sequence { client: session, sequence: 1, acknowledged: 0, may_open: true };
-        self.request_in_session(client, leader.node, write, Some(SequenceNumber::scripted(sequence, self.now_us())));
+        self.request_in_session(client, leader.node, write, Some(SessionCommand::scripted(sequence, self.now_us())));
         if leader_dies {
             let is_replicated =
                 |sim: &mut Self| sim.running().iter().filter(|seen| seen.last > leader.last).count() > 1;

@@ -121,6 +121,11 @@ impl StepTranslator {
             match effect {
                 Effect::Persist { seq, hard_state, log } => {
                     hard_state.iter().for_each(|hard_state| self.order_hard_state(*seq, raft.id(), *hard_state));
+                    if let Some(LogWrite::Replace(entries)) = log {
+                        let first = entries.first_index().expect("a replacement is never empty");
+                        let kept = entry_at(raft, first.prev());
+                        self.order(*seq, Action::Truncate(index(first)), |disk| disk.end = kept);
+                    }
                     log.iter().for_each(|write| self.order_log_write(*seq, write, creates_entries, observed));
                 }
                 Effect::Apply { through } => observed.push(Observation::Act(Action::Apply(entry_at(raft, *through)))),

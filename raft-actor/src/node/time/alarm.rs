@@ -107,7 +107,7 @@ fn write_if_due(node: &mut RaftNode, due: DueAlarm, ctx: &mut Context<RaftNode>)
     if node.parts.log_time.leader_time(now).is_none_or(|time| time < deadline) {
         return;
     }
-    if !try_propose(node, &due, now, ctx) {
+    if !try_propose_alarm_command(node, &due, now, ctx) {
         node.parts.machine_alarm.not_before = now.after(RETRY_AFTER);
         return;
     }
@@ -128,7 +128,7 @@ fn write_if_due(node: &mut RaftNode, due: DueAlarm, ctx: &mut Context<RaftNode>)
 }
 
 /// Appends the copies of the command after a time stamp. Returns whether it did.
-fn try_propose(node: &mut RaftNode, due: &DueAlarm, now: Time, ctx: &mut Context<RaftNode>) -> bool {
+fn try_propose_alarm_command(node: &mut RaftNode, due: &DueAlarm, now: Time, ctx: &mut Context<RaftNode>) -> bool {
     if !node.client_side.queue.is_valid_command(&due.command) {
         tracing::error!(node = %node.context.node, group = %node.group, bytes = due.command.len(),
             "the command of the alarm is larger than the queue's limits allow; it is not written");

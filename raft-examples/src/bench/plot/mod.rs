@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use serde::Deserialize;
 
 use super::BenchError;
-use super::options::Axis;
+use super::options::PlotAxis;
 
 mod svg;
 
@@ -51,7 +51,7 @@ struct Series {
 /// The results in a file, as they are drawn.
 #[derive(Debug, Clone)]
 struct Chart {
-    x: Axis,
+    x: PlotAxis,
     /// The settings that all lines of the picture have in common.
     conditions: String,
     series: Vec<Series>,
@@ -61,7 +61,7 @@ struct Chart {
 ///
 /// # Errors
 /// If a file cannot be read or has no throughput rows, or if a picture cannot be written.
-pub(super) fn draw(files: &[PathBuf], directory: &Path, x: Axis) -> Result<Vec<PathBuf>, BenchError> {
+pub(super) fn draw(files: &[PathBuf], directory: &Path, x: PlotAxis) -> Result<Vec<PathBuf>, BenchError> {
     fs::create_dir_all(directory).map_err(|error| plot_error(directory, &error))?;
     let mut pictures = Vec::new();
     for file in files {
@@ -84,7 +84,7 @@ fn plot_error(path: &Path, reason: &impl ToString) -> BenchError {
 
 impl Chart {
     /// Reads JSON lines. It ignores other rows, such as ratios, failovers and parts of runs.
-    fn from_json_lines(text: &str, x: Axis) -> Result<Self, String> {
+    fn from_json_lines(text: &str, x: PlotAxis) -> Result<Self, String> {
         let mut rows = Vec::new();
         for (number, line) in (1..).zip(text.lines()) {
             let value: serde_json::Value =
@@ -125,29 +125,29 @@ impl Chart {
 
 impl Row {
     /// Returns this row's value on the horizontal axis.
-    fn x_value(&self, x: Axis) -> u64 {
+    fn x_value(&self, x: PlotAxis) -> u64 {
         match x {
-            Axis::Clients => self.clients,
-            Axis::Nodes => self.nodes,
-            Axis::Payload => self.payload_bytes,
-            Axis::Reads => self.reads,
-            Axis::Groups => self.groups,
+            PlotAxis::Clients => self.clients,
+            PlotAxis::Nodes => self.nodes,
+            PlotAxis::Payload => self.payload_bytes,
+            PlotAxis::Reads => self.reads,
+            PlotAxis::Groups => self.groups,
         }
     }
 
     /// Returns the settings as texts, always in the same order and number. `None` means that a setting does not apply
     /// or is on the horizontal axis. An empty text means that it has its default value.
-    fn settings(&self, x: Axis) -> Vec<Option<String>> {
+    fn settings(&self, x: PlotAxis) -> Vec<Option<String>> {
         let unless = |usual: bool, text: String| Some(if usual { String::new() } else { text });
-        let beside = |axis: Axis, text: Option<String>| text.filter(|_| axis != x);
+        let beside = |axis: PlotAxis, text: Option<String>| text.filter(|_| axis != x);
         vec![
-            beside(Axis::Clients, Some(format!("{} clients", self.clients))),
+            beside(PlotAxis::Clients, Some(format!("{} clients", self.clients))),
             Some(if self.store == "wal" { "durable".to_owned() } else { "in memory".to_owned() }),
             Some(self.transport.clone()),
-            beside(Axis::Nodes, Some(format!("{} nodes", self.nodes))),
-            beside(Axis::Groups, unless(self.groups == 1, format!("{} groups", self.groups))),
-            beside(Axis::Payload, Some(format!("{} bytes", self.payload_bytes))),
-            beside(Axis::Reads, unless(self.reads == 0, format!("{} % reads", self.reads))),
+            beside(PlotAxis::Nodes, Some(format!("{} nodes", self.nodes))),
+            beside(PlotAxis::Groups, unless(self.groups == 1, format!("{} groups", self.groups))),
+            beside(PlotAxis::Payload, Some(format!("{} bytes", self.payload_bytes))),
+            beside(PlotAxis::Reads, unless(self.reads == 0, format!("{} % reads", self.reads))),
             // The kind of reads is `None` if the run had no reads.
             self.read_kind.clone(),
             unless(self.batch == 1, format!("batches of {}", self.batch)),

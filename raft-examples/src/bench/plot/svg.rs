@@ -11,7 +11,7 @@ use plotters::element::DashedPathElement;
 use plotters::prelude::*;
 
 use super::super::BenchError;
-use super::super::options::Axis;
+use super::super::options::PlotAxis;
 use super::{Chart, Row};
 
 const SIZE: (u32, u32) = (800, 480);
@@ -84,7 +84,7 @@ fn render_svg(
 fn draw_lines(
     svg: &mut String,
     title: &str,
-    x: Axis,
+    x: PlotAxis,
     y_title: &str,
     lines: &[Line],
     y_label: &dyn Fn(&f64) -> String,
@@ -162,16 +162,16 @@ fn draw_lines(
 
 /// Returns whether this axis is logarithmic. That is the case for quantities that are usually measured at values like
 /// 1, 10 and 100.
-fn is_logarithmic(x: Axis) -> bool {
+fn is_logarithmic(x: PlotAxis) -> bool {
     match x {
-        Axis::Clients | Axis::Payload | Axis::Groups => true,
-        Axis::Nodes | Axis::Reads => false,
+        PlotAxis::Clients | PlotAxis::Payload | PlotAxis::Groups => true,
+        PlotAxis::Nodes | PlotAxis::Reads => false,
     }
 }
 
 /// Returns the position of a value. The drawing library takes the logarithm of every position, so this function undoes
 /// that for linear axes.
-fn axis_position(x: Axis, value: f64) -> f64 {
+fn axis_position(x: PlotAxis, value: f64) -> f64 {
     if is_logarithmic(x) { value.max(1.0) } else { 10f64.powf(value / SPREAD) }
 }
 
@@ -179,13 +179,13 @@ fn axis_position(x: Axis, value: f64) -> f64 {
 /// that power small.
 const SPREAD: f64 = 100.0;
 
-fn x_title(x: Axis) -> &'static str {
+fn x_title(x: PlotAxis) -> &'static str {
     match x {
-        Axis::Clients => "clients, each with one request under way",
-        Axis::Nodes => "nodes",
-        Axis::Payload => "bytes of data in each write",
-        Axis::Reads => "reads in a hundred requests",
-        Axis::Groups => "groups",
+        PlotAxis::Clients => "clients, each with one request under way",
+        PlotAxis::Nodes => "nodes",
+        PlotAxis::Payload => "bytes of data in each write",
+        PlotAxis::Reads => "reads in a hundred requests",
+        PlotAxis::Groups => "groups",
     }
 }
 

@@ -24,7 +24,7 @@ fn comparison_json_lines() -> String {
 
 #[test]
 fn comparison_plots_one_series_per_system() {
-    let chart = Chart::from_json_lines(&comparison_json_lines(), Axis::Clients).expect("rows of throughput");
+    let chart = Chart::from_json_lines(&comparison_json_lines(), PlotAxis::Clients).expect("rows of throughput");
     assert_eq!(chart.series.iter().map(|series| series.label.as_str()).collect::<Vec<_>>(), ["raft-actor", "openraft"]);
     assert_eq!(chart.conditions, "in memory, local, 3 nodes, 16 bytes, threads: nodes");
     let points = chart.series[0].rows.values().map(|row| (row.clients, row.ops_per_s)).collect::<Vec<_>>();
@@ -34,7 +34,7 @@ fn comparison_plots_one_series_per_system() {
 #[test]
 fn series_are_labelled_by_differing_fields() {
     let rows = [serde_json::json!({"threads": "one"}), serde_json::json!({"threads": "nodes", "batch": 4})];
-    let chart = Chart::from_json_lines(&rows.iter().map(json_row).collect::<Vec<_>>().join("\n"), Axis::Clients)
+    let chart = Chart::from_json_lines(&rows.iter().map(json_row).collect::<Vec<_>>().join("\n"), PlotAxis::Clients)
         .expect("rows of throughput");
     let labels = chart.series.iter().map(|series| series.label.as_str()).collect::<Vec<_>>();
     assert_eq!(labels, ["raft-actor, threads: one", "raft-actor, batches of 4, threads: nodes"]);
@@ -46,7 +46,8 @@ fn axis_field_does_not_split_series() {
     let rows = [(1, 64), (3, 64), (1, 256), (3, 256)];
     let rows = rows.map(|(nodes, clients)| json_row(&serde_json::json!({"nodes": nodes, "clients": clients})));
     let part = json_row(&serde_json::json!({"nodes": 1, "until_s": 1.0}));
-    let chart = Chart::from_json_lines(&[rows.join("\n"), part].join("\n"), Axis::Nodes).expect("rows of throughput");
+    let chart =
+        Chart::from_json_lines(&[rows.join("\n"), part].join("\n"), PlotAxis::Nodes).expect("rows of throughput");
     let labels = chart.series.iter().map(|series| series.label.as_str()).collect::<Vec<_>>();
     assert_eq!(labels, ["raft-actor, 64 clients", "raft-actor, 256 clients"]);
     assert_eq!(chart.conditions, "in memory, local, 16 bytes, threads: one");
@@ -56,17 +57,17 @@ fn axis_field_does_not_split_series() {
 #[test]
 fn zero_reads_appear_on_the_reads_axis() {
     let rows = [0, 50, 100].map(|reads| json_row(&serde_json::json!({"reads": reads})));
-    let chart = Chart::from_json_lines(&rows.join("\n"), Axis::Reads).expect("rows of throughput");
+    let chart = Chart::from_json_lines(&rows.join("\n"), PlotAxis::Reads).expect("rows of throughput");
     assert!(svg::draw_throughput(&chart).expect("it can be drawn").contains("\n50\n"));
 }
 
 #[test]
 fn invalid_row_is_refused_with_line_number() {
-    let refused = Chart::from_json_lines(&format!("{}\nno json", json_row(&serde_json::json!({}))), Axis::Clients)
+    let refused = Chart::from_json_lines(&format!("{}\nno json", json_row(&serde_json::json!({}))), PlotAxis::Clients)
         .expect_err("the second line");
     assert!(refused.contains("line 2"), "{refused}");
-    assert!(Chart::from_json_lines("", Axis::Clients).is_err());
-    assert!(Chart::from_json_lines(r#"{"system":"ratio"}"#, Axis::Clients).is_err());
+    assert!(Chart::from_json_lines("", PlotAxis::Clients).is_err());
+    assert!(Chart::from_json_lines(r#"{"system":"ratio"}"#, PlotAxis::Clients).is_err());
 }
 
 #[test]
@@ -74,7 +75,7 @@ fn each_file_gives_throughput_and_latency_plots() {
     let directory = tempfile::tempdir().expect("a temporary directory");
     let file = directory.path().join("rows.jsonl");
     fs::write(&file, comparison_json_lines()).expect("the directory takes files");
-    let pictures = draw(&[file], &directory.path().join("new"), Axis::Clients).expect("it can be drawn");
+    let pictures = draw(&[file], &directory.path().join("new"), PlotAxis::Clients).expect("it can be drawn");
     let names = pictures.iter().map(|path| path.file_name().expect("it has one").to_string_lossy()).collect::<Vec<_>>();
     assert_eq!(names, ["rows-throughput.svg", "rows-latency.svg"]);
     let pictures = pictures.iter().map(|path| fs::read_to_string(path).expect("it was written")).collect::<Vec<_>>();
