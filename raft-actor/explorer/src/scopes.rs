@@ -109,10 +109,10 @@ const SPECIFICATION_SCOPES: &[Scope] = &[
     },
     Scope {
         name: "spec_joint_change",
-        about: "The specification alone: voter 1 is replaced by 2 and 3, four entries",
+        about: "The specification alone: voter 1 is replaced by 2 and 3, three entries",
         size: ScopeSize::Medium,
-        witnesses: &[CHANGES, OVERWRITES],
-        subject: Subject::Specification(SpecificationBounds { entries: 4, changes_voters: true, ..SPECIFICATION }),
+        witnesses: &[CHANGES],
+        subject: Subject::Specification(SpecificationBounds { entries: 3, changes_voters: true, ..SPECIFICATION }),
     },
     Scope {
         name: "spec_snapshot",

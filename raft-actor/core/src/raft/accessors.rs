@@ -10,8 +10,8 @@ use crate::{
 };
 
 impl Raft {
-    /// Returns the state of the change to `wanted` that began at position `first`. [`Effect::MembershipChange`]
-    /// reported that position, on this member or on another one.
+    /// Returns the state of the change to `wanted` that began at position `first`.
+    /// [`Effect::MembershipChange`](crate::Effect::MembershipChange) reported that position, on this member or on another one.
     pub fn membership_change_state(&self, first: LogPosition, wanted: &DesiredMembership) -> MembershipChangeState {
         membership::state(self.log(), self.commit(), first, wanted)
     }
