@@ -217,17 +217,14 @@ impl Fixture {
         self.node.send(TakeMessages).await.expect("the node runs")
     }
 
-    fn batch(&self) -> crate::handle::ClientBatch {
-        let mut cx = std::task::Context::from_waker(std::task::Waker::noop());
-        match self.clients.poll_batch(&mut cx) {
-            std::task::Poll::Ready(Some(batch)) => batch,
-            std::task::Poll::Ready(None) | std::task::Poll::Pending => panic!("nobody asked for anything"),
-        }
+    fn apply(&self, first: u64, words: &[&str]) {
+        let entries = commands(first, words.iter().map(|word| command(word)).collect::<Vec<_>>());
+        self.machine.do_send(Apply { entries, answers: Vec::new() });
     }
 
     /// Commits all commands that were written, starting at index `first`.
     fn commit(&self, first: u64) -> crate::callers::WaitingCallers {
-        let mut batch = self.batch().writes.expect("somebody wrote");
+        let mut batch = self.clients.writes();
         let answers = vec![(LogIndex::new(first), batch.waiting.answers())];
         self.machine.do_send(Apply { entries: commands(first, batch.commands), answers });
         batch.waiting
@@ -235,7 +232,7 @@ impl Fixture {
 
     async fn ask(&self, index: usize) -> Result<Option<String>, ReadError> {
         let answer = self.queue.read(index, Consistency::Linearizable, SECOND);
-        let mut reads = self.batch().reads.expect("somebody asked");
+        let mut reads = self.clients.reads();
         self.machine.do_send(Query { answers: vec![reads.answers()] });
         answer.await
     }
@@ -279,7 +276,7 @@ async fn origin_also_applies_command_decoded_from_log() {
 async fn machine_sees_only_commands_of_mixed_entries() {
     let bench = start(FailingList::default());
     let callers = ["c", "d", "f"].map(|word| bench.queue.write(item(word), SECOND));
-    let batch = bench.batch().writes.expect("writes");
+    let batch = bench.clients.writes();
     let (mut first, mut commands) = (batch.waiting, batch.commands.each().map(Payload::Command));
     let mut next = || commands.next().expect("three");
     let two = {
@@ -310,9 +307,8 @@ async fn machine_sees_only_commands_of_mixed_entries() {
 #[actix_rt::test]
 async fn entries_that_come_twice_are_applied_once() {
     let bench = start(FailingList::default());
-    let entries = commands(1, vec![command("a"), command("b")]);
     for _ in 0..2 {
-        bench.machine.do_send(Apply { entries: entries.clone(), answers: Vec::new() });
+        bench.apply(1, &["a", "b"]);
     }
     assert_eq!(bench.ask(2).await.expect("answered"), None);
     assert_eq!(bench.take_messages().await.0, [2, 2]);
@@ -337,8 +333,7 @@ async fn backlog_of_stopped_group_is_not_applied() {
 #[actix_rt::test]
 async fn disk_machine_does_not_reapply_durable_entries() {
     let bench = start(FailingList { durable: Some(LogIndex::new(2)), ..FailingList::default() });
-    let entries = commands(1, vec![command("a"), command("b"), command("c")]);
-    bench.machine.do_send(Apply { entries, answers: Vec::new() });
+    bench.apply(1, &["a", "b", "c"]);
     assert_eq!(bench.ask(0).await.expect("answered").as_deref(), Some("c 3@3"));
 }
 
@@ -377,7 +372,7 @@ async fn panic_in_apply_halts_machine_and_fails_callers() {
 async fn undecodable_committed_command_is_never_skipped() {
     let bench = start(FailingList::default());
     let callers = ["a", "b", "c"].map(|word| bench.queue.write(item(word), SECOND));
-    let mut batch = bench.batch().writes.expect("writes");
+    let mut batch = bench.clients.writes();
     let newer = |(at, command)| if at == 1 { Bytes::from_static(b"\xc1from a newer build") } else { command };
     batch.commands = batch.commands.each().enumerate().map(newer).collect();
     let answers = vec![(LogIndex::new(1), batch.waiting.answers())];
@@ -390,7 +385,7 @@ async fn undecodable_committed_command_is_never_skipped() {
         assert!(error.maybe_applied(), "by the others");
     }
     assert!(matches!(bench.ask(0).await, Err(ReadError::CannotApply { .. })), "stale for good");
-    bench.machine.do_send(Apply { entries: commands(4, vec![command("d")]), answers: Vec::new() });
+    bench.apply(4, &["d"]);
     let (applied, stopped) = bench.take_messages().await;
     assert_eq!(applied, [1]);
     let [StateMachineStopped::Poisoned { index, error }] = &stopped[..] else { panic!("{stopped:?}") };
@@ -402,7 +397,7 @@ async fn undecodable_committed_command_is_never_skipped() {
 async fn query_sees_all_earlier_applied_entries() {
     let bench = start(FailingList::default());
     for n in 0..50 {
-        bench.machine.do_send(Apply { entries: commands(n + 1, vec![command("x")]), answers: Vec::new() });
+        bench.apply(n + 1, &["x"]);
         let answer = bench.ask(usize::try_from(n).expect("small")).await.expect("answered");
         assert_eq!(answer, Some(format!("x {}@3", n + 1)));
     }
@@ -411,7 +406,7 @@ async fn query_sees_all_earlier_applied_entries() {
 #[actix_rt::test]
 async fn panic_in_query_fails_this_query_alone() {
     let bench = start(FailingList::default());
-    bench.machine.do_send(Apply { entries: commands(1, vec![command("a")]), answers: Vec::new() });
+    bench.apply(1, &["a"]);
     assert!(matches!(bench.ask(999).await, Err(ReadError::QueryPanicked {})));
     assert_eq!(bench.ask(0).await.expect("answered").as_deref(), Some("a 1@3"));
     assert!(bench.take_messages().await.1.is_empty());
@@ -450,7 +445,7 @@ async fn lost_actor_is_reported_and_fails_callers() {
     arbiter.stop();
     arbiter.join().expect("its thread ends");
     let caller = bench.queue.write(item("a"), SECOND);
-    let mut batch = bench.batch().writes.expect("a write");
+    let mut batch = bench.clients.writes();
     let answers = vec![(LogIndex::new(1), batch.waiting.answers())];
     machine.do_send(Apply { entries: commands(1, batch.commands), answers });
     assert!(matches!(caller.await, Err(WriteError::NodeStopped { maybe_applied: true, .. })));

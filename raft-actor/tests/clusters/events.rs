@@ -5,16 +5,19 @@ use raft_actor::{DesiredMembership, LocalCluster, Role};
 
 use crate::counter::Counter;
 
-/// Waits for a certain event, and returns the events before it.
-async fn events_until(events: &mut Events, mut is_it: impl FnMut(&Event) -> bool) -> Vec<EventKind> {
-    let mut before = Vec::new();
+/// Waits for the first event for which `pick` returns a value, and returns that value.
+async fn find_event<T>(events: &mut Events, mut pick: impl FnMut(&Event) -> Option<T>) -> T {
     loop {
         let event = events.next().await.expect("it runs on until it was heard");
-        if is_it(&event) {
-            return before;
+        if let Some(found) = pick(&event) {
+            return found;
         }
-        before.push(event.kind.clone());
     }
+}
+
+/// Waits for a certain event.
+async fn events_until(events: &mut Events, mut is_it: impl FnMut(&Event) -> bool) {
+    find_event(events, |event| is_it(event).then_some(())).await;
 }
 
 #[tokio::test]
@@ -30,15 +33,11 @@ async fn write_emits_events_on_leader_and_follower() {
     let (leader_id, follower_id) = (leader.status().node_id, follower.status().node_id);
     leader.write(1).await.expect("a majority runs");
 
-    let mut written = None;
-    events_until(at_leader, |event| {
-        if let EventKind::Appended { first, last, .. } = event.kind {
-            written = (first == last).then_some(last);
-        }
-        written.is_some()
+    let written = find_event(at_leader, |event| match event.kind {
+        EventKind::Appended { first, last, .. } if first == last => Some(last),
+        _ => None,
     })
     .await;
-    let written = written.expect("just heard");
     let carries_it = |message: &MessageSummary| matches!(message, MessageSummary::AppendEntries { last, entries: 1, .. } if *last == written);
     events_until(at_leader, |event| match &event.kind {
         EventKind::MessageSent { from, to, message, .. } => {
@@ -82,15 +81,12 @@ async fn no_event_is_lost_between_status_and_stream() {
     });
     for _ in 0..50 {
         let (status, mut events) = node.admin().status_and_events().await;
-        let mut first = None;
-        events_until(&mut events, |event| {
-            if let EventKind::Appended { first: position, .. } = event.kind {
-                first = Some(position.index);
-            }
-            first.is_some()
+        let first = find_event(&mut events, |event| match event.kind {
+            EventKind::Appended { first, .. } => Some(first.index),
+            _ => None,
         })
         .await;
-        assert_eq!(first, Some(status.last_log_index.next()));
+        assert_eq!(first, status.last_log_index.next());
     }
     load.abort();
     cluster.shutdown().await;
@@ -122,15 +118,12 @@ async fn election_membership_and_stop_emit_events() {
 
     let snapshot = cluster.node(other).snapshot();
     events_until(events, |event| matches!(event.kind, EventKind::SnapshotStarted {})).await;
-    let mut taken = None;
-    events_until(events, |event| {
-        if let EventKind::SnapshotTaken { through, .. } = event.kind {
-            taken = Some(through.index);
-        }
-        taken.is_some()
+    let taken = find_event(events, |event| match event.kind {
+        EventKind::SnapshotTaken { through, .. } => Some(through.index),
+        _ => None,
     })
     .await;
-    assert_eq!(snapshot.await.ok(), taken);
+    assert_eq!(snapshot.await.ok(), Some(taken));
 
     let shutdown = cluster.node(other).shutdown();
     events_until(events, |event| matches!(event.kind, EventKind::Stopped { .. })).await;

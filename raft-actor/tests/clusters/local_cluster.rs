@@ -6,6 +6,7 @@ use raft_actor::transport::LocalNetwork;
 use raft_actor::{BecameLeader, LocalCluster, RaftHost, ReadError, Role, StopReason, WriteError};
 
 use crate::counter::Counter;
+use crate::support::restart_all;
 
 async fn add_through_every_node(cluster: LocalCluster<Counter>) {
     for (id, expected) in [(1, 1), (2, 2), (3, 3)] {
@@ -119,12 +120,7 @@ async fn acked_writes_survive_restart_of_all_nodes() {
     for expected in 1..=20 {
         assert_eq!(cluster.node(expected % 3 + 1).write(1).await.expect("a majority runs"), expected);
     }
-    for id in cluster.ids() {
-        cluster.stop(id).await;
-    }
-    for id in cluster.ids() {
-        cluster.restart(id).await.expect("its directory is free and whole");
-    }
+    restart_all(&mut cluster).await;
     assert_eq!(cluster.node(1).read(()).await.expect("a majority runs"), 20);
     assert_eq!(cluster.node(2).write(1).await.expect("a majority runs"), 21);
     cluster.shutdown().await;

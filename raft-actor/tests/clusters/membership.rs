@@ -33,6 +33,11 @@ fn admin_with_long_timeout(raft: &RaftHandle<Counter>) -> RaftAdmin {
     raft.admin().with_timeout(LONG_TIMEOUT)
 }
 
+/// Asks a node for this membership, and waits for the outcome with a long timeout.
+async fn change_members(raft: &RaftHandle<Counter>, wanted: DesiredMembership) -> Result<(), MembershipError> {
+    admin_with_long_timeout(raft).change_membership(wanted).await.map(|_| ())
+}
+
 /// Waits until a node's own log contains this membership, committed.
 async fn wait_for_membership(raft: &RaftHandle<Counter>, voters: &[u64], learners: &[u64]) -> Arc<Status> {
     let (voters, learners) = (ids(voters), ids(learners));
@@ -163,10 +168,7 @@ async fn replacing_all_members_under_load_loses_nothing() {
         })
         .collect();
     wait_for_writes(&written, 20).await;
-    admin_with_long_timeout(cluster.node(1))
-        .change_membership(membership(&[4, 5, 6], &[]))
-        .await
-        .expect("they are there");
+    change_members(cluster.node(1), membership(&[4, 5, 6], &[])).await.expect("they are there");
     for id in 4..=6 {
         wait_for_membership(cluster.node(id), &[4, 5, 6], &[]).await;
     }
@@ -192,10 +194,7 @@ async fn leader_removes_itself_and_another_one_leads() {
     let old = cluster.leader().await.status().node_id;
     cluster.node(old).write(1).await.expect("a majority runs");
     let others: Vec<u64> = (1..=3).filter(|id| *id != old.get()).collect();
-    admin_with_long_timeout(cluster.node(old))
-        .change_membership(membership(&others, &[]))
-        .await
-        .expect("it finishes it before it goes");
+    change_members(cluster.node(old), membership(&others, &[])).await.expect("it finishes it before it goes");
     let removed = cluster.node(old).watch().wait_for(|status| status.role != Role::Leader).await.expect("it runs on");
     assert_eq!((removed.role, &removed.voters), (Role::Learner, &ids(&others)), "and says that it is out");
     for other in &others {
@@ -214,10 +213,7 @@ async fn removed_node_keeps_running_and_reports_removal() {
     let removed = cluster.ids().into_iter().find(|id| *id != leader).expect("there are three");
     let others: Vec<u64> = (1..=3).filter(|id| *id != removed.get()).collect();
     // A node can also be asked to remove itself.
-    admin_with_long_timeout(cluster.node(removed))
-        .change_membership(membership(&others, &[]))
-        .await
-        .expect("a majority runs");
+    change_members(cluster.node(removed), membership(&others, &[])).await.expect("a majority runs");
     let status = wait_for_membership(cluster.node(removed), &others, &[]).await;
     assert_eq!(status.role, Role::Learner);
     assert_eq!(cluster.node(removed).read_local(()).await.expect("needs nobody"), 0);
@@ -234,7 +230,7 @@ async fn wiped_node_rejoins_after_remove_and_add() {
     let mut cluster = cluster.await.expect("starts");
     cluster.join(4).await.expect("starts");
     let all = membership(&[1, 2, 3, 4], &[]);
-    admin_with_long_timeout(cluster.node(1)).change_membership(all.clone()).await.expect("it is there");
+    change_members(cluster.node(1), all.clone()).await.expect("it is there");
     cluster.stop(4).await;
     std::fs::remove_dir_all(place.path().join("4")).expect("it was there");
     cluster.join(4).await.expect("starts with nothing");
@@ -265,25 +261,16 @@ async fn successive_disk_replacements_both_catch_up() {
     let mut cluster = cluster.start(Counter::default).await.expect("starts");
     cluster.join(4).await.expect("starts");
     let all = membership(&[1, 2, 3, 4], &[]);
-    admin_with_long_timeout(cluster.node(1))
-        .change_membership(all.clone())
-        .await
-        .expect("from here on all disks are recorded");
+    change_members(cluster.node(1), all.clone()).await.expect("from here on all disks are recorded");
     let written = cluster.node(1).with_timeout(LONG_TIMEOUT).write_many((0..200).map(|_| 1)).await;
     assert!(written.iter().all(Result::is_ok), "a majority runs");
     for wiped in [2, 3] {
         cluster.stop(wiped).await;
         std::fs::remove_dir_all(place.path().join(wiped.to_string())).expect("it was there");
         let others: Vec<u64> = (1..=4).filter(|id| *id != wiped).collect();
-        admin_with_long_timeout(cluster.node(1))
-            .change_membership(membership(&others, &[]))
-            .await
-            .expect("three of four run");
+        change_members(cluster.node(1), membership(&others, &[])).await.expect("three of four run");
         cluster.join(wiped).await.expect("starts with nothing");
-        admin_with_long_timeout(cluster.node(1))
-            .change_membership(all.clone())
-            .await
-            .expect("it catches up with its new disk");
+        change_members(cluster.node(1), all.clone()).await.expect("it catches up with its new disk");
         // On a busy machine, the transfer may need more than one attempt.
         let node = admin_with_long_timeout(cluster.node(1));
         let leads = async { while node.transfer_leadership(NodeId::from(wiped)).await.is_err() {} };
@@ -372,10 +359,7 @@ async fn restart_takes_members_from_log() {
     for id in [4, 5] {
         cluster.join(id).await.expect("starts");
     }
-    admin_with_long_timeout(cluster.node(1))
-        .change_membership(membership(&[3, 4, 5], &[1]))
-        .await
-        .expect("they are there");
+    change_members(cluster.node(1), membership(&[3, 4, 5], &[1])).await.expect("they are there");
     let expected = cluster.node(3).with_timeout(LONG_TIMEOUT).write(7).await.expect("a majority runs");
     for id in [3, 4, 5, 1] {
         wait_for_membership(cluster.node(id), &[3, 4, 5], &[1]).await;

@@ -4,7 +4,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use raft_actor::transport::LocalNetwork;
-use raft_actor::{HostBuilder, RaftHost};
+use raft_actor::{HostBuilder, LocalCluster, RaftHost, StateMachine};
 
 /// Long enough for the slowest machine. No test waits until this time has passed.
 pub(crate) const LONG_TIMEOUT: Duration = Duration::from_secs(60);
@@ -22,4 +22,14 @@ pub(crate) fn host_on_disk(network: &LocalNetwork, place: &Path, id: u64) -> Hos
 /// Builds host 1 as a cluster of its own.
 pub(crate) fn single_host(network: &LocalNetwork) -> HostBuilder {
     RaftHost::builder().node(1).transport(network.transport(1)).peers(local_peers([1]))
+}
+
+/// Stops all nodes, and then starts them again.
+pub(crate) async fn restart_all<S: StateMachine>(cluster: &mut LocalCluster<S>) {
+    for id in cluster.ids() {
+        cluster.stop(id).await;
+    }
+    for id in cluster.ids() {
+        cluster.restart(id).await.expect("its directory is free and readable");
+    }
 }

@@ -12,7 +12,7 @@ use raft_actor::{
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use crate::support::LONG_TIMEOUT;
+use crate::support::{LONG_TIMEOUT, restart_all};
 
 /// Stores each value at its position, and returns the previous value.
 #[derive(Clone, Serialize, Deserialize)]
@@ -101,12 +101,7 @@ async fn ambiguous_serde_values_survive_replication_and_restart() {
         let covered = cluster.node(id).with_timeout(LONG_TIMEOUT).snapshot().await.expect("it can be read back");
         assert!(covered >= last, "on node {id}");
     }
-    for id in cluster.ids() {
-        cluster.stop(id).await;
-    }
-    for id in cluster.ids() {
-        cluster.restart(id).await.expect("its snapshot can be read");
-    }
+    restart_all(&mut cluster).await;
     let expected: Vec<_> = things.iter().cloned().map(Some).collect();
     for id in cluster.ids() {
         let raft = cluster.node(id).with_timeout(LONG_TIMEOUT);
@@ -302,12 +297,7 @@ async fn deeply_nested_command_crashes_no_member() {
         }
         raft.snapshot().await.expect("it can be read back");
     }
-    for id in cluster.ids() {
-        cluster.stop(id).await;
-    }
-    for id in cluster.ids() {
-        cluster.restart(id).await.expect("its snapshot can be read");
-    }
+    restart_all(&mut cluster).await;
     let held = cluster.node(1).with_timeout(LONG_TIMEOUT).read(None).await.expect("a majority runs");
     assert!(held == [Some(nested_formula(1_000))]);
     cluster.shutdown().await;

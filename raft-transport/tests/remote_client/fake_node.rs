@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream};
+use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -144,4 +145,12 @@ pub(crate) fn session_header(command: &[u8]) -> (u8, u64, u64, String) {
     let number = |at: usize| u64::from_le_bytes(command[at..at + 8].try_into().unwrap());
     let length = usize::from(command[30]);
     (command[13], number(14), number(22), String::from_utf8(command[31..31 + length].to_vec()).unwrap())
+}
+
+/// Starts a node that runs its script when it has admitted a client. Returns its address.
+pub(crate) fn spawn_scripted_node<T: Send + 'static>(
+    script: fn(&FakeNode, ClientConnection) -> T,
+) -> (String, JoinHandle<T>) {
+    let node = FakeNode::new(1);
+    (node.address(), thread::spawn(move || script(&node, node.admit())))
 }

@@ -1,7 +1,7 @@
 //! Clients of nodes that lose answers, refuse requests, hang or give wrong information.
 
 use std::net::TcpListener;
-use std::thread::{self, JoinHandle};
+use std::thread;
 use std::time::Duration;
 
 use raft_actor::NodeId;
@@ -9,7 +9,7 @@ use raft_actor::envelope::{ForwardError, ForwardKind};
 use raft_transport::RemoteClient;
 use raft_transport::client::{AttemptError, ClientOptions, RemoteError, WaitingFor};
 
-use super::fake_node::{ClientConnection, FakeNode, session_header};
+use super::fake_node::{FakeNode, session_header, spawn_scripted_node};
 use super::sum_hosts::SumMachine;
 
 fn options() -> ClientOptions {
@@ -18,12 +18,6 @@ fn options() -> ClientOptions {
 
 async fn connect(addresses: impl IntoIterator<Item = String>, options: ClientOptions) -> RemoteClient<SumMachine> {
     RemoteClient::connect_with("sum", addresses, options).await.unwrap()
-}
-
-/// Starts a node that runs its script when it has admitted a client. Returns its address.
-fn spawn_scripted_node<T: Send + 'static>(script: fn(&FakeNode, ClientConnection) -> T) -> (String, JoinHandle<T>) {
-    let node = FakeNode::new(1);
-    (node.address(), thread::spawn(move || script(&node, node.admit())))
 }
 
 #[tokio::test]

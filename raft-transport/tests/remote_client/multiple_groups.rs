@@ -7,7 +7,7 @@ use raft_actor::{GroupId, GroupOptions, RaftHandle, RaftHost};
 use raft_transport::RemoteClient;
 use raft_transport::client::{ClientOptions, RemoteError, WaitingFor};
 
-use super::fake_node::FakeNode;
+use super::fake_node::spawn_scripted_node;
 use super::sum_hosts::{SumMachine, bind_three, host_builder};
 
 /// Three running hosts with the ids 1 to 3, and handles of their Raft groups.
@@ -72,10 +72,7 @@ async fn client_of_missing_group_names_the_cause() {
 /// The node accepts only one connection.
 #[tokio::test]
 async fn clients_of_groups_share_one_connection() {
-    let node = FakeNode::new(1);
-    let address = node.address();
-    let script = std::thread::spawn(move || {
-        let mut line = node.admit();
+    let (address, script) = spawn_scripted_node(|_, mut line| {
         for _ in 0..3 {
             let forward = line.next_request();
             line.answer_all(&forward, Ok(line.group.get()));

@@ -1,6 +1,5 @@
 //! Waiting reads of remote clients.
 
-use std::thread;
 use std::time::Duration;
 
 use raft_actor::RaftClient;
@@ -8,7 +7,7 @@ use raft_actor::envelope::ForwardError;
 use raft_transport::RemoteClient;
 use tokio::sync::mpsc;
 
-use super::fake_node::FakeNode;
+use super::fake_node::spawn_scripted_node;
 use super::sum_hosts::SumMachine;
 use super::test_cluster::TestCluster;
 
@@ -37,10 +36,8 @@ async fn waiter_sees_rising_answers_across_crashes() {
 /// A build without waiting reads refuses everything but the plain query.
 #[tokio::test]
 async fn waiter_polls_node_of_older_build() {
-    let node = FakeNode::new(1);
-    let address = node.address();
-    let script = thread::spawn(move || {
-        let (mut line, mut sum) = (node.admit(), 0);
+    let (address, script) = spawn_scripted_node(|_, mut line| {
+        let mut sum = 0;
         while sum < 3 {
             let forward = line.next_request();
             let is_plain = !forward.requests[0].starts_with(&[0xc1]);

@@ -2,7 +2,7 @@
 
 use raft_actor_core::{Effect, HardState, Message, Role};
 
-use crate::support::single_node::{append, heartbeat, request_vote, vote};
+use crate::support::single_node::{heartbeat, request_vote, vote};
 use crate::support::{Cluster, ClusterSetup, SingleNode, at, node, term};
 
 /// §5.2, 5: "When servers start up, they begin as followers."
@@ -172,13 +172,11 @@ fn vote_is_remembered_across_a_restart() {
 #[test]
 fn candidate_yields_to_leader_of_same_or_later_term() {
     for leader_term in [1, 2] {
-        for message in [heartbeat(leader_term), append(leader_term, at(0, 0), vec![], 0)] {
-            let mut lone = SingleNode::of(3);
-            lone.become_candidate();
-            lone.receive(3, message);
-            let status = lone.status();
-            assert_eq!((status.role, status.term, status.leader), (Role::Follower, term(leader_term), Some(node(3))));
-        }
+        let mut lone = SingleNode::of(3);
+        lone.become_candidate();
+        lone.receive(3, heartbeat(leader_term));
+        let status = lone.status();
+        assert_eq!((status.role, status.term, status.leader), (Role::Follower, term(leader_term), Some(node(3))));
     }
 }
 

@@ -135,10 +135,8 @@ fn committing_an_entry_commits_all_before_it_in_order() {
 /// Plays server `from`, which acknowledges every message until no more are sent.
 fn acknowledge_all(leader: &mut SingleNode, from: u64) {
     for _ in 0..10 {
-        for (to, append) in leader.take_sent_appends() {
-            if to == from {
-                leader.acknowledge(from, &append);
-            }
+        for append in leader.take_appends_to(from) {
+            leader.acknowledge(from, &append);
         }
     }
 }

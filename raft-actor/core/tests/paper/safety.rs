@@ -63,13 +63,7 @@ fn older_term_is_not_committed_by_counting() {
         leader.become_candidate();
         leader.receive(2, vote(3, true));
         assert_eq!((leader.status().role, leader.status().last), (Role::Leader, at(3, 3)));
-        let rounds: Vec<u64> = leader
-            .take_sent_appends()
-            .iter()
-            .filter(|(to, _)| *to == 2)
-            .map(|(_, append)| append.round.get())
-            .collect();
-        let round = *rounds.last().expect("a new leader sends AppendEntries at once");
+        let round = leader.take_appends_to(2).last().expect("a new leader sends AppendEntries at once").round.get();
         leader.receive(2, matched(3, round, acknowledged));
         assert_eq!(leader.status().commit, index(committed), "acknowledged up to {acknowledged}");
         assert_eq!(leader.status().id, node(1));

@@ -112,7 +112,7 @@ fn earlier_term_reply_is_ignored_for_repair() {
     // After that n2 answers correctly, and holds only the first entry.
     for _ in 0..20 {
         lone.deadline();
-        for (_, append) in lone.take_sent_appends().into_iter().filter(|(to, _)| *to == 2) {
+        for append in lone.take_appends_to(2) {
             if !append.entries.is_empty() {
                 return;
             }

@@ -271,8 +271,7 @@ impl LeaderOfThree {
     fn heartbeat(&mut self) -> Round {
         self.0.clear_output();
         self.0.deadline();
-        let to_n2 = self.0.take_sent_appends().into_iter().rfind(|(to, _)| *to == 2);
-        to_n2.expect("a heartbeat is due").1.round
+        self.0.take_appends_to(2).last().expect("a heartbeat is due").round
     }
 
     /// Delivers n2's reply to the heartbeat with this number.

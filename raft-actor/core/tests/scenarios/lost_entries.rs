@@ -197,7 +197,7 @@ fn leader_with_caught_up_follower() -> (SingleNode, Term, Round) {
     });
     let mut round = Round::ZERO;
     for _ in 0..3 {
-        for (_, append) in lone.take_sent_appends().into_iter().filter(|(to, _)| *to == 2) {
+        for append in lone.take_appends_to(2) {
             round = append.round;
             lone.acknowledge(2, &append);
         }
@@ -229,7 +229,7 @@ fn older_build_follower_regains_its_entries() {
     lone.deadline();
     let mut holds = 1;
     for _ in 0..10 {
-        for (_, append) in lone.take_sent_appends().into_iter().filter(|(to, _)| *to == 2) {
+        for append in lone.take_appends_to(2) {
             let outcome = if append.prev.index > index(holds) {
                 AppendOutcome::Conflict { refused: append.prev.index, hint: at(1, holds) }
             } else {

@@ -21,6 +21,23 @@ fn cluster(count: u64) -> Cluster {
     cluster
 }
 
+/// Like [`cluster`], but the servers 4 to `count` were added as learners.
+fn cluster_with_learners(count: u64) -> Cluster {
+    let mut cluster = cluster(count);
+    cluster.change_membership(1, &[1, 2, 3], &Vec::from_iter(4..=count));
+    cluster.run(200);
+    cluster
+}
+
+/// Returns a cluster of three whose leader n1 has committed the joint configuration and just sent the final one.
+fn cluster_changing_to(voters: &[u64]) -> Cluster {
+    let mut cluster = cluster(3);
+    cluster.change_membership(1, voters, &[]);
+    cluster.deliver_round();
+    cluster.deliver_round();
+    cluster
+}
+
 /// Returns the voters that a server counts, and the old voters while the configuration is joint.
 fn voter_sets(cluster: &Cluster, n: u64) -> (Vec<NodeId>, Vec<NodeId>) {
     let configuration = cluster.status(n).configuration;
@@ -107,9 +124,7 @@ fn refused_membership_change_gives_its_reason() {
 /// and check-quorum need both majorities at once.
 #[test]
 fn configuration_takes_effect_when_appended() {
-    let mut cluster = cluster(5);
-    cluster.change_membership(1, &[1, 2, 3], &[4, 5]);
-    cluster.run(200);
+    let mut cluster = cluster_with_learners(5);
     cluster.crash(4);
     cluster.crash(5);
     cluster.change_membership(1, &[1, 4, 5], &[]);
@@ -133,9 +148,7 @@ fn configuration_takes_effect_when_appended() {
 /// The new majority alone decides nothing either, because the old one may have elected another leader.
 #[test]
 fn new_majority_alone_decides_nothing_while_joint() {
-    let mut cluster = cluster(5);
-    cluster.change_membership(1, &[1, 2, 3], &[4, 5]);
-    cluster.run(200);
+    let mut cluster = cluster_with_learners(5);
     cluster.partition(&[2, 3]);
     let before = cluster.status(1).commit;
     cluster.change_membership(1, &[1, 4, 5], &[]);
@@ -156,9 +169,7 @@ fn new_majority_alone_decides_nothing_while_joint() {
 /// A truncated configuration is rolled back, even on a server that it had promoted, and across a restart.
 #[test]
 fn truncated_configuration_rolls_back_across_restart() {
-    let mut cluster = cluster(4);
-    cluster.change_membership(1, &[1, 2, 3], &[4]);
-    cluster.run(200);
+    let mut cluster = cluster_with_learners(4);
     cluster.partition(&[1, 4]);
     cluster.change_membership(1, &[1, 4], &[]);
     cluster.settle();
@@ -207,9 +218,7 @@ fn removed_server_does_not_disrupt_cluster() {
 /// A removed server that can be reached learns of its removal and does not campaign. Safety does not depend on that.
 #[test]
 fn removed_server_is_notified_and_stays_passive() {
-    let mut cluster = cluster(4);
-    cluster.change_membership(1, &[1, 2, 3], &[4]);
-    cluster.run(200);
+    let mut cluster = cluster_with_learners(4);
     cluster.change_membership(1, &[1, 2], &[]);
     cluster.run(30_000);
     assert_settled(&cluster, &[1, 2, 3], &[1, 2]);
@@ -226,10 +235,7 @@ fn removed_server_is_notified_and_stays_passive() {
 /// even if reads cause all heartbeats, and stops when the server has acknowledged its removal.
 #[test]
 fn removal_notice_is_repeated_until_acked() {
-    let mut cluster = cluster(3);
-    cluster.change_membership(1, &[1, 2], &[]);
-    cluster.deliver_round();
-    cluster.deliver_round();
+    let mut cluster = cluster_changing_to(&[1, 2]);
     assert_eq!(voter_sets(&cluster, 1), (ids(&[1, 2]), vec![]));
     cluster.network.cut(node(1), node(3));
     cluster.run(500);
@@ -250,10 +256,7 @@ fn removal_notice_is_repeated_until_acked() {
 /// The removed server holds all entries and replies, but does not count towards any majority.
 #[test]
 fn removed_member_being_notified_does_not_count() {
-    let mut cluster = cluster(3);
-    cluster.change_membership(1, &[1, 2], &[]);
-    cluster.deliver_round();
-    cluster.deliver_round();
+    let mut cluster = cluster_changing_to(&[1, 2]);
     cluster.partition(&[2]);
     let read = cluster.read(1);
     cluster.run(500);
@@ -289,10 +292,7 @@ fn next_leader_notifies_removed_members() {
 /// server outside the configuration (dissertation 4.2.3).
 #[test]
 fn term_of_a_removed_member_does_not_count() {
-    let mut cluster = cluster(3);
-    cluster.change_membership(1, &[1, 2], &[]);
-    cluster.deliver_round();
-    cluster.deliver_round();
+    let mut cluster = cluster_changing_to(&[1, 2]);
     cluster.network.cut(node(1), node(3));
     cluster.settle();
     let reply = AppendEntriesReply { term: term(7), round: Round::new(1), outcome: AppendOutcome::Stale, damage: None };
@@ -305,10 +305,7 @@ fn term_of_a_removed_member_does_not_count() {
 /// configuration is committed. It campaigns without counting its own vote, wins, commits its removal and steps down.
 #[test]
 fn server_campaigns_until_its_removal_commits() {
-    let mut cluster = cluster(3);
-    cluster.change_membership(1, &[2, 3], &[]);
-    cluster.deliver_round();
-    cluster.deliver_round();
+    let mut cluster = cluster_changing_to(&[2, 3]);
     cluster.network.take_matching(|_| true);
     cluster.crash(1);
     cluster.restart(1);
@@ -332,10 +329,7 @@ fn server_campaigns_until_its_removal_commits() {
 /// committed.
 #[test]
 fn removed_leader_leads_until_removal_commits() {
-    let mut cluster = cluster(3);
-    cluster.change_membership(1, &[2, 3], &[]);
-    cluster.deliver_round();
-    cluster.deliver_round();
+    let mut cluster = cluster_changing_to(&[2, 3]);
     assert_eq!(voter_sets(&cluster, 1), (ids(&[2, 3]), vec![]));
     cluster.network.cut(node(1), node(3));
     cluster.propose(1, "x");
@@ -379,9 +373,7 @@ fn removed_leader_steps_down_even_during_transfer() {
 /// Dissertation 4.2.2: a learner that was promoted without knowing it grants its vote when asked.
 #[test]
 fn unaware_promoted_learner_votes() {
-    let mut cluster = cluster(4);
-    cluster.change_membership(1, &[1, 2, 3], &[4]);
-    cluster.run(200);
+    let mut cluster = cluster_with_learners(4);
     // n1, n2 and n3 use the joint configuration, but n4 does not have it yet.
     cluster.change_membership(1, &[1, 2, 4], &[]);
     cluster.network.take_matching(|packet| packet.to == node(4));
@@ -397,9 +389,7 @@ fn unaware_promoted_learner_votes() {
 /// A learner never campaigns, however long it hears from no leader.
 #[test]
 fn learner_is_never_elected() {
-    let mut cluster = cluster(4);
-    cluster.change_membership(1, &[1, 2, 3], &[4]);
-    cluster.run(200);
+    let mut cluster = cluster_with_learners(4);
     for n in 1..=3 {
         cluster.crash(n);
     }

@@ -138,22 +138,18 @@ fn isolated_quiescent_leader_steps_down() {
 /// follower that stopped being quiescent would wait for one in vain, and then campaign.
 #[test]
 fn unreachable_follower_wakes_no_other_follower() {
-    for input in [Input::Unreachable(node(3)), Input::HungUp(node(3))] {
-        let mut cluster = quiescent_cluster();
-        cluster.input(node(2), input);
+    for loss_of in [Input::Unreachable, Input::HungUp] {
+        let after_loss = |n, peer| {
+            let mut cluster = quiescent_cluster();
+            cluster.input(node(n), loss_of(node(peer)));
+            cluster
+        };
+        let mut cluster = after_loss(2, 3);
         assert!(cluster.raft(2).is_quiescent());
         cluster.run(QUIESCENT_MS_MAX / 2);
         assert_eq!(cluster.delivered, [], "no member asks for votes");
-    }
-    for input in [Input::Unreachable(node(1)), Input::HungUp(node(1))] {
-        let mut cluster = quiescent_cluster();
-        cluster.input(node(2), input);
-        assert!(!cluster.raft(2).is_quiescent(), "a follower that cannot reach its leader wakes");
-    }
-    for input in [Input::Unreachable(node(3)), Input::HungUp(node(3))] {
-        let mut cluster = quiescent_cluster();
-        cluster.input(node(1), input);
-        assert!(!cluster.raft(1).is_quiescent(), "a leader that cannot reach a member wakes");
+        assert!(!after_loss(2, 1).raft(2).is_quiescent(), "a follower that cannot reach its leader wakes");
+        assert!(!after_loss(1, 3).raft(1).is_quiescent(), "a leader that cannot reach a member wakes");
     }
 }
 

@@ -49,9 +49,7 @@ fn deposed_leader_refuses_its_reads() {
     let mut cluster = Cluster::led_by_1(3);
     cluster.partition(&[1]);
     let stale = cluster.read(1);
-    cluster.deadline(2);
-    cluster.settle();
-    assert_eq!(cluster.role(2), Role::Leader);
+    cluster.elect(2);
     cluster.propose(2, "x");
     cluster.settle();
     assert_eq!(cluster.role(1), Role::Leader, "the old leader does not know yet");

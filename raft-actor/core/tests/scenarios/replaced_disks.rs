@@ -57,9 +57,7 @@ fn new_leader_does_not_count_replaced_disk() {
     cluster.network.cut(node(2), node(3));
     let settings = cluster.member(3).settings.clone();
     cluster.now = cluster.now.after(settings.election_timeout_min() * 3);
-    cluster.deadline(1);
-    cluster.settle();
-    assert_eq!(cluster.role(1), Role::Leader);
+    cluster.elect(1);
     assert!(cluster.term(1) > first_term);
     // n2 still believes that it leads, because it has not checked its deadline since.
     assert_eq!((cluster.role(2), cluster.term(2)), (Role::Leader, first_term));

@@ -139,6 +139,11 @@ impl SingleNode {
         self.take_sent().into_iter().filter_map(append).collect()
     }
 
+    /// Returns the AppendEntries sent to server `n` since the last call. All other messages are dropped.
+    pub fn take_appends_to(&mut self, n: u64) -> Vec<AppendEntries> {
+        self.take_sent_appends().into_iter().filter(|(to, _)| *to == n).map(|(_, append)| append).collect()
+    }
+
     /// Returns the log writes ordered since the last call. Other effects are dropped.
     pub fn take_log_writes(&mut self) -> Vec<LogWrite> {
         let write = |effect| if let Effect::Persist { log, .. } = effect { log } else { None };

@@ -31,9 +31,7 @@ fn forwarding_node_decodes_each_response_for_its_caller() {
     assert!(!waiting.is_empty());
     waiting.answer_encoded(0, (0..60_u64).map(|n| Ok(encoded(n))).collect());
     assert!(waiting.is_empty(), "all are answered");
-    for (n, caller) in (0..).zip(callers) {
-        assert_eq!(expect_ready(caller).expect("answered"), n);
-    }
+    assert_answered_in_order(callers);
 }
 
 #[test]

@@ -32,9 +32,7 @@ fn every_caller_gets_its_own_answer() {
     let (queue, node) = words();
     let callers = queue.words(1000);
     answer(node.writes().waiting, 0);
-    for (n, caller) in (0..).zip(callers) {
-        assert_eq!(expect_ready(caller).expect("answered"), n);
-    }
+    assert_answered_in_order(callers);
 }
 
 #[test]
@@ -279,9 +277,7 @@ fn each_poll_returns_a_limited_batch() {
     assert_eq!((second.commands.len(), second.waiting.len()), (3616, 3616));
     answer(first.waiting, 0);
     answer(second.waiting, 16_384);
-    for (n, caller) in (0..).zip(callers) {
-        assert_eq!(expect_ready(caller).expect("answered"), n);
-    }
+    assert_answered_in_order(callers);
 }
 
 #[test]

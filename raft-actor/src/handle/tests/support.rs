@@ -64,18 +64,18 @@ impl RequestQueue<WordList> {
 
 impl ClientQueue {
     /// Returns the batch of requests that a node would get if it polled the queue now.
-    pub(super) fn batch(&self) -> Option<ClientBatch> {
+    pub(crate) fn batch(&self) -> Option<ClientBatch> {
         match self.poll_batch(&mut Context::from_waker(Waker::noop())) {
             Poll::Ready(batch) => batch,
             Poll::Pending => None,
         }
     }
 
-    pub(super) fn writes(&self) -> WriteBatch {
+    pub(crate) fn writes(&self) -> WriteBatch {
         self.batch().and_then(|batch| batch.writes).expect("somebody wrote")
     }
 
-    pub(super) fn reads(&self) -> WaitingCallers {
+    pub(crate) fn reads(&self) -> WaitingCallers {
         self.batch().and_then(|batch| batch.reads).expect("somebody reads")
     }
 }
@@ -104,6 +104,14 @@ pub(super) fn expect_ready<F: Future + Unpin>(mut future: F) -> F::Output {
 
 pub(super) fn expect_write_error(mut pending: CallerFuture<WordWrites>) -> WriteError {
     poll_once(&mut pending).expect("it is ready").expect_err("it failed")
+}
+
+/// Checks that the callers were answered with 0, 1, 2 and so on.
+#[track_caller]
+pub(super) fn assert_answered_in_order(callers: Vec<CallerFuture<WordWrites>>) {
+    for (n, caller) in (0..).zip(callers) {
+        assert_eq!(expect_ready(caller).expect("answered"), n);
+    }
 }
 
 /// An executor without a timer, a reactor or spawning.

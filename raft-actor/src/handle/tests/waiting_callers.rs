@@ -71,9 +71,7 @@ fn split_of_waiting_callers_keeps_their_order() {
         from += n as u64;
     }
     assert!(waiting.is_empty());
-    for (n, caller) in (0..).zip(callers) {
-        assert_eq!(expect_ready(caller).expect("answered"), n);
-    }
+    assert_answered_in_order(callers);
 }
 
 #[test]

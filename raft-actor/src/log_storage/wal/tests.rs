@@ -34,6 +34,13 @@ pub(super) fn open(directory: &Path) -> Wal {
     faulty_disk::FaultyDisk::without_syncs().open(directory)
 }
 
+/// Opens a log in a new directory.
+fn empty_log() -> (TempDir, Wal) {
+    let directory = temp_dir();
+    let wal = open(directory.path());
+    (directory, wal)
+}
+
 pub(super) fn append(group: u64, entries: raft_actor_core::Entries) -> GroupWrite {
     GroupWrite { group: group.into(), hard_state: None, log: Some(LogWrite::Append(entries)) }
 }

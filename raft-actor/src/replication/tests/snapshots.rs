@@ -515,10 +515,8 @@ fn up_to_date_peer_ends_transfer() {
 #[test]
 fn invalid_replies_and_chunks_are_ignored() {
     in_virtual_time(async {
-        let mut world = TransferFixture::new();
-        let file = write(&world.leader, 9);
+        let (mut world, file) = TransferFixture::with_transfer();
         let id = file.id();
-        world.send(5, 7, &file);
         let strange = SnapshotId { checksum: !id.checksum, ..id };
         let reply = |id, round, received, outcome| SnapshotReply { id, round: Round::new(round), received, outcome };
         for reply in [

@@ -25,6 +25,14 @@ fn open(disk: &SimDisk) -> Result<SnapshotStore, SnapshotError> {
     SnapshotStore::open(disk.process(), &directory(), GROUP)
 }
 
+/// Opens a store on a new disk. Also returns the disk, and the process that the store uses.
+fn empty_store(seed: u64) -> (SimDisk, Arc<dyn Disk>, SnapshotStore) {
+    let disk = SimDisk::new(seed);
+    let process = disk.process();
+    let store = SnapshotStore::open(Arc::clone(&process), &directory(), GROUP).unwrap();
+    (disk, process, store)
+}
+
 fn meta(index: u64) -> SnapshotMeta {
     let members = (1..=3).map(|id| (NodeId::from(id), format!("host-{id}:7000")));
     let position = LogPosition::new(Term::new(3), LogIndex::new(index));
@@ -69,9 +77,7 @@ fn snapshot_and_metadata_survive_reopen() {
 /// Only the newest snapshot stays in the directory.
 #[test]
 fn replaced_snapshot_stays_readable_while_held() {
-    let disk = SimDisk::new(1);
-    let process = disk.process();
-    let store = SnapshotStore::open(Arc::clone(&process), &directory(), GROUP).unwrap();
+    let (_disk, process, store) = empty_store(1);
     assert!(store.newest().is_none());
     let held = write(&store, 5, 200_000).unwrap();
     let newer = write(&store, 6, 10).unwrap();
@@ -85,9 +91,7 @@ fn replaced_snapshot_stays_readable_while_held() {
 
 #[test]
 fn snapshot_replaces_one_at_same_position() {
-    let disk = SimDisk::new(1);
-    let process = disk.process();
-    let store = SnapshotStore::open(Arc::clone(&process), &directory(), GROUP).unwrap();
+    let (_disk, process, store) = empty_store(1);
     let first = write(&store, 5, 1000).unwrap();
     assert_eq!(write(&store, 5, 1000).unwrap().id(), first.id(), "the same bytes, the same name");
     let other = store.write(&meta(5), |out| out.write_all(b"saved in another order")).unwrap();
@@ -98,9 +102,7 @@ fn snapshot_replaces_one_at_same_position() {
 
 #[test]
 fn failed_save_leaves_no_file() {
-    let disk = SimDisk::new(1);
-    let process = disk.process();
-    let store = SnapshotStore::open(Arc::clone(&process), &directory(), GROUP).unwrap();
+    let (_disk, process, store) = empty_store(1);
     let before = write(&store, 5, 10).unwrap();
     let error = store.write(&meta(6), |out| {
         out.write_all(&[0; 100_000])?;
@@ -130,9 +132,7 @@ fn in_memory_store_behaves_like_disk_store() {
 
 #[test]
 fn closed_store_renames_and_removes_no_file() {
-    let disk = SimDisk::new(1);
-    let process = disk.process();
-    let store = SnapshotStore::open(Arc::clone(&process), &directory(), GROUP).unwrap();
+    let (_disk, process, store) = empty_store(1);
     let before = write(&store, 5, 10).unwrap();
     let sent = write(&SnapshotStore::in_memory(GROUP), 9, 10).unwrap();
     let receive = || {

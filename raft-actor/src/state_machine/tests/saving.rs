@@ -25,11 +25,6 @@ impl Fixture {
         }
     }
 
-    fn apply(&self, first: u64, words: &[&str]) {
-        let entries = commands(first, words.iter().map(|word| command(word)).collect::<Vec<_>>());
-        self.machine.do_send(Apply { entries, answers: Vec::new() });
-    }
-
     /// Receives a complete snapshot of another state machine.
     fn received(&self, file: &SnapshotFile) -> ReceivedSnapshot {
         let mut partial = self.snapshots.receive(file.id()).expect("nobody else receives");

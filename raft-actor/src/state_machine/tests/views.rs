@@ -4,8 +4,8 @@ use std::sync::Mutex;
 use std::task::{Context, Poll, Wake, Waker};
 
 use super::*;
+use crate::callers::Failure;
 use crate::callers::slots::CallerFuture;
-use crate::callers::{Failure, WaitingCallers};
 
 fn start_with_views() -> Fixture {
     start(FailingList { has_views: true, ..FailingList::default() })
@@ -18,8 +18,7 @@ impl Fixture {
     }
 
     async fn apply_words(&self, first: u64, words: &[&str]) {
-        let entries = commands(first, words.iter().map(|word| command(word)).collect::<Vec<_>>());
-        self.machine.do_send(Apply { entries, answers: Vec::new() });
+        self.apply(first, words);
         self.take_messages().await;
     }
 }
@@ -74,13 +73,9 @@ impl Fixture {
     async fn confirmed_read(&self) -> CallerFuture<ReadRequests<FailingList>> {
         let mut read = self.queue.read(0, Consistency::Linearizable, SECOND);
         assert!(is_pending(&mut read), "a view alone answers no linearizable read");
-        self.answer(self.batch().reads).await;
-        read
-    }
-
-    async fn answer(&self, waiting: Option<WaitingCallers>) {
-        let mut waiting = waiting.expect("a read waits");
+        let mut waiting = self.clients.reads();
         self.machine.send(Query { answers: vec![waiting.answers()] }).await.expect("the actor runs");
+        read
     }
 }
 

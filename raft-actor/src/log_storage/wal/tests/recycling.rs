@@ -69,8 +69,7 @@ fn recycled_segment_leaks_no_old_records() {
 
 #[test]
 fn segment_is_not_recycled_while_it_is_read() {
-    let directory = temp_dir();
-    let mut wal = open(directory.path());
+    let (directory, mut wal) = empty_log();
     let mut model = ExpectedLog::default();
     write(&mut wal, &mut model, &[append(1, commands(1, 1..=5))]);
     let held = Arc::clone(&wal.active.segment);
@@ -103,8 +102,7 @@ fn many_restarts_do_not_pile_up_segments() {
 
 #[test]
 fn batch_larger_than_segment_gets_segment_of_its_own() {
-    let directory = temp_dir();
-    let mut wal = open(directory.path());
+    let (directory, mut wal) = empty_log();
     let mut model = ExpectedLog::default();
     write(&mut wal, &mut model, &[append(1, commands(1, 1..=10))]);
     write(&mut wal, &mut model, &[append(1, commands(1, 11..=2000))]);

@@ -30,21 +30,16 @@ fn first_write(group: u64, members: std::ops::RangeInclusive<u64>) -> GroupWrite
 /// Creates a log on a simulated disk, with two groups of three voters each, over several segments.
 fn sample_log(disk: &SimDisk) -> Wal {
     let mut wal = Wal::open_on(disk.process(), WAL, options(SMALL)).expect("the log begins");
-    let mut commit = |writes: &[GroupWrite]| {
-        wal.write(writes).expect("a write succeeds");
-        wal.sync().expect("a sync succeeds");
-    };
-    commit(&[first_write(1, 1..=3), first_write(2, 1..=3)]);
+    write_and_sync(&mut wal, &[first_write(1, 1..=3), first_write(2, 1..=3)]);
     for round in 0..60 {
         let next = 2 + round * 12;
-        commit(
-            &[append(1, commands(1, next..=next + 11)), append(2, commands(1, next..=next + 5))]
-                .into_iter()
-                .filter(|write| write.group == 1.into() || round == 0)
-                .collect::<Vec<_>>(),
-        );
+        let mut batch = vec![append(1, commands(1, next..=next + 11))];
+        if round == 0 {
+            batch.push(append(2, commands(1, next..=next + 5)));
+        }
+        write_and_sync(&mut wal, &batch);
         if round % 7 == 0 {
-            commit(&[vote(1, 2 + round)]);
+            write_and_sync(&mut wal, &[vote(1, 2 + round)]);
         }
     }
     wal
@@ -58,6 +53,15 @@ fn files_with_prefix(disk: &SimDisk, prefix: &str) -> Vec<PathBuf> {
     let mut found = disk.files();
     found.retain(|path| path.file_name().is_some_and(|name| name.to_string_lossy().starts_with(prefix)));
     found
+}
+
+/// Flips a bit in this byte of an entry's record in the oldest segment. Returns the segment and the record's offset.
+fn damage_entry(disk: &SimDisk, index: u64, byte: u64) -> (PathBuf, u64) {
+    let oldest = files_with_prefix(disk, "segment-").remove(0);
+    let places = records(&durable_bytes(disk, &oldest));
+    let offset = places.iter().find(|place| place.header.index == index).expect("the entry is there").offset as u64;
+    assert!(disk.flip_bit(&oldest, offset + byte, 1));
+    (oldest, offset)
 }
 
 /// Returns a group's hard state and entries, and checks that the entries can be read.
@@ -124,8 +128,7 @@ fn repair_keeps_intact_prefix_and_last_vote() {
             let (hard_state, kept) = stored_state(&mut wal, 1);
             assert_eq!(hard_state, marked, "a restart does not forget it");
             let next = kept.len() as u64 + 1;
-            wal.write(&[append(1, commands(9, next..=next + 3))]).expect("it can be written to");
-            wal.sync().expect("it can be synced");
+            write_and_sync(&mut wal, &[append(1, commands(9, next..=next + 3))]);
             drop(wal);
             let mut wal = Wal::open_on(disk.process(), WAL, large_segment_options()).expect("it opens");
             assert_eq!(stored_state(&mut wal, 1).1.len() as u64, next + 3);
@@ -157,15 +160,11 @@ fn repair_keeps_at_most_one_segment() {
 fn small_log_can_be_repaired_once_it_was_idle() {
     let disk = SimDisk::new(7);
     let mut wal = Wal::open_on(disk.process(), WAL, options(SMALL)).expect("the log begins");
-    wal.write(&[first_write(1, 1..=3)]).expect("a write succeeds");
-    wal.sync().expect("a sync succeeds");
-    wal.write(&[append(1, commands(1, 2..=30))]).expect("a write succeeds");
-    wal.sync().expect("a sync succeeds");
+    write_and_sync(&mut wal, &[first_write(1, 1..=3)]);
+    write_and_sync(&mut wal, &[append(1, commands(1, 2..=30))]);
     while wal.idle().expect("it can be idle") {}
     drop(wal);
-    let only = &files_with_prefix(&disk, "segment-")[0];
-    let hit = *records(&durable_bytes(&disk, only)).iter().find(|place| place.header.index == 20).unwrap();
-    assert!(disk.flip_bit(only, (hit.offset + 3) as u64, 1));
+    damage_entry(&disk, 20, 3);
     let mut wal = Wal::open_on(disk.process(), WAL, repair_options()).expect("it is mended");
     let (hard_state, kept) = stored_state(&mut wal, 1);
     assert_eq!((hard_state.term, kept.len()), (Term::new(1), 19));
@@ -223,18 +222,14 @@ fn each_repair_gets_a_new_damage_id() {
     drop(sample_log(&disk));
     let mut numbers = Vec::new();
     for _ in 0..3 {
-        let oldest = files_with_prefix(&disk, "segment-").remove(0);
-        let places = records(&durable_bytes(&disk, &oldest));
-        let hit = places.iter().find(|place| place.header.index == 3).expect("an entry is there");
-        assert!(disk.flip_bit(&oldest, (hit.offset + 50) as u64, 1));
+        damage_entry(&disk, 3, 50);
         let mut wal = Wal::open_on(disk.process(), WAL, repair_options()).expect("it is mended");
         let (hard_state, kept) = stored_state(&mut wal, 1);
         numbers.push(hard_state.damage.expect("it is marked"));
         // Write so much that the hard states of all groups are written again after the entries.
         let mut next = kept.len() as u64 + 1;
         for _ in 0..60 {
-            wal.write(&[append(1, commands(9, next..=next + 9))]).expect("it can be written to");
-            wal.sync().expect("it can be synced");
+            write_and_sync(&mut wal, &[append(1, commands(9, next..=next + 9))]);
             next += 10;
         }
         let aside = files_with_prefix(&disk, "damaged-");
@@ -249,21 +244,17 @@ fn damaged_log_of_only_voter_is_refused() {
         let disk = SimDisk::new(4);
         let mut wal = Wal::open_on(disk.process(), WAL, options(SMALL)).expect("the log begins");
         let members = |group| if group == alone { 1..=1 } else { 1..=3 };
-        wal.write(&[first_write(1, members(1)), first_write(2, members(2))]).expect("a write succeeds");
-        wal.sync().expect("a sync succeeds");
+        write_and_sync(&mut wal, &[first_write(1, members(1)), first_write(2, members(2))]);
         for round in 0..60 {
             let next = 2 + round * 12;
-            wal.write(&[append(1, commands(1, next..=next + 11))]).expect("a write succeeds");
-            wal.sync().expect("a sync succeeds");
+            write_and_sync(&mut wal, &[append(1, commands(1, next..=next + 11))]);
         }
         drop(wal);
-        let oldest = files_with_prefix(&disk, "segment-").remove(0);
-        let hit = *records(&durable_bytes(&disk, &oldest)).iter().find(|place| place.header.index == 5).unwrap();
-        assert!(disk.flip_bit(&oldest, hit.offset as u64, 1));
+        let (_, damaged_at) = damage_entry(&disk, 5, 0);
         let before = disk.files();
         let error = Wal::open_on(disk.process(), WAL, repair_options()).map(|_| "opened").unwrap_err();
         let LogError::Damaged { offset, advice, .. } = error else { panic!("{error}") };
-        assert_eq!(offset, hit.offset as u64);
+        assert_eq!(offset, damaged_at);
         assert!(advice.contains("no other voter"), "{advice}");
         assert_eq!(disk.files(), before, "nothing is set aside");
         let error = Wal::open_on(disk.process(), WAL, options(SMALL)).map(|_| "opened").unwrap_err();
@@ -276,8 +267,7 @@ fn damaged_log_of_only_voter_is_refused() {
 fn tombstone_and_torn_tail_get_no_damage_mark() {
     let disk = SimDisk::new(5);
     let mut wal = sample_log(&disk);
-    wal.write(&[GroupWrite::tombstone(2.into())]).expect("a write succeeds");
-    wal.sync().expect("a sync succeeds");
+    write_and_sync(&mut wal, &[GroupWrite::tombstone(2.into())]);
     let next = stored_state(&mut wal, 1).1.len() as u64 + 1;
     wal.write(&[append(1, commands(9, next..=next + 9))]).expect("a write succeeds");
     drop(wal);
@@ -286,14 +276,11 @@ fn tombstone_and_torn_tail_get_no_damage_mark() {
     assert_eq!(stored_state(&mut wal, 1).0.damage, None, "a torn tail");
     let mut next = stored_state(&mut wal, 1).1.len() as u64 + 1;
     for _ in 0..30 {
-        wal.write(&[append(1, commands(9, next..=next + 9))]).expect("a write succeeds");
-        wal.sync().expect("a sync succeeds");
+        write_and_sync(&mut wal, &[append(1, commands(9, next..=next + 9))]);
         next += 10;
     }
     drop(wal);
-    let oldest = files_with_prefix(&disk, "segment-").remove(0);
-    let hit = *records(&durable_bytes(&disk, &oldest)).iter().find(|place| place.header.index == 5).unwrap();
-    assert!(disk.flip_bit(&oldest, hit.offset as u64, 1));
+    damage_entry(&disk, 5, 0);
     let mut wal = Wal::open_on(disk.process(), WAL, repair_options()).expect("it is mended");
     assert!(wal.recover(1.into()).expect("it is there").hard_state.damage.is_some());
     let destroyed = wal.recover(2.into()).expect("it is there");
@@ -304,21 +291,17 @@ fn tombstone_and_torn_tail_get_no_damage_mark() {
 /// the reader's error.
 fn corrupted_log(disk: &SimDisk, voters: u64, options: WalOptions) -> (Wal, LogError) {
     let mut wal = Wal::open_on(disk.process(), WAL, WalOptions { create: true, ..options }).expect("the log begins");
-    wal.write(&[first_write(1, 1..=voters)]).expect("a write succeeds");
-    wal.sync().expect("a sync succeeds");
+    write_and_sync(&mut wal, &[first_write(1, 1..=voters)]);
     for at in 0..3 {
-        wal.write(&[append(1, commands(1, 2 + 10 * at..=11 + 10 * at))]).expect("a write succeeds");
-        wal.sync().expect("a sync succeeds");
+        write_and_sync(&mut wal, &[append(1, commands(1, 2 + 10 * at..=11 + 10 * at))]);
     }
-    let only = &files_with_prefix(disk, "segment-")[0];
     // Damage the entry at index 25, which is in the last batch.
-    let hit = *records(&durable_bytes(disk, only)).iter().find(|place| place.header.index == 25).unwrap();
-    assert!(disk.flip_bit(only, (hit.offset + 3) as u64, 1));
+    let (only, damaged_at) = damage_entry(disk, 25, 3);
     let index = LogIndex::new;
     assert_eq!(wal.reader().read(1.into(), index(2), index(24), u64::MAX).expect("others can be read").len(), 23);
     let error = wal.reader().read(1.into(), index(20), index(31), u64::MAX).expect_err("one cannot");
     let LogError::Damaged { path, offset, .. } = &error else { panic!("{error}") };
-    assert_eq!((path, *offset), (only, hit.offset as u64));
+    assert_eq!((path, *offset), (&only, damaged_at));
     (wal, error)
 }
 

@@ -3,15 +3,16 @@
 use super::*;
 
 /// Creates a log of several segments, all of which hold entries that are still needed.
-fn write_several_segments(directory: &Path) -> Vec<PathBuf> {
-    let mut wal = open(directory);
+fn write_several_segments() -> (TempDir, Vec<PathBuf>) {
+    let (directory, mut wal) = empty_log();
     let mut next = 1;
-    while segments(directory).len() < 4 {
+    while segments(directory.path()).len() < 4 {
         write_and_sync(&mut wal, &[append(1, commands(1, next..=next + 9)), vote(2, next)]);
         next += 10;
     }
     drop(wal);
-    segments(directory)
+    let found = segments(directory.path());
+    (directory, found)
 }
 
 fn refusal(directory: &Path) -> LogError {
@@ -21,8 +22,7 @@ fn refusal(directory: &Path) -> LogError {
 #[test]
 fn missing_segment_is_refused_wherever_it_was() {
     for missing in 0..4 {
-        let directory = temp_dir();
-        let found = write_several_segments(directory.path());
+        let (directory, found) = write_several_segments();
         fs::remove_file(&found[missing]).unwrap();
         let error = refusal(directory.path());
         assert!(matches!(error, LogError::Damaged { .. }), "segment {missing}: {error}");
@@ -32,8 +32,7 @@ fn missing_segment_is_refused_wherever_it_was() {
 
 #[test]
 fn segment_under_another_name_is_refused() {
-    let directory = temp_dir();
-    let found = write_several_segments(directory.path());
+    let (directory, found) = write_several_segments();
     // Copied: the file has the name of the next segment.
     let next = directory.path().join(segment::segment_name(5));
     fs::copy(&found[1], &next).unwrap();
@@ -55,8 +54,7 @@ fn segment_under_another_name_is_refused() {
 #[test]
 fn empty_or_headless_segment_is_refused() {
     for at in [0, 3] {
-        let directory = temp_dir();
-        let found = write_several_segments(directory.path());
+        let (directory, found) = write_several_segments();
         let whole = fs::read(&found[at]).unwrap();
         for length in [0, 10, 60] {
             fs::write(&found[at], &whole[..length]).unwrap();
@@ -67,8 +65,7 @@ fn empty_or_headless_segment_is_refused() {
 
 #[test]
 fn cut_in_an_older_segment_is_refused() {
-    let directory = temp_dir();
-    let found = write_several_segments(directory.path());
+    let (directory, found) = write_several_segments();
     let whole = fs::read(&found[1]).unwrap();
     // Cut the segment only before its last record. That record only marks the end, and the next opening can write it
     // again.
@@ -81,8 +78,7 @@ fn cut_in_an_older_segment_is_refused() {
 
 #[test]
 fn foreign_files_stay_and_unfinished_ones_are_removed() {
-    let directory = temp_dir();
-    let mut wal = open(directory.path());
+    let (directory, mut wal) = empty_log();
     write_and_sync(&mut wal, &[append(1, commands(1, 1..=3))]);
     drop(wal);
     let leftover = directory.path().join(segment::NEXT_NAME);
@@ -140,8 +136,7 @@ fn missing_required_log_is_not_created() {
 
 #[test]
 fn damage_while_open_is_detected_on_read() {
-    let directory = temp_dir();
-    let mut wal = open(directory.path());
+    let (directory, mut wal) = empty_log();
     write_and_sync(&mut wal, &[append(1, commands(1, 1..=9))]);
     let path = segments(directory.path()).pop().unwrap();
     let mut bytes = fs::read(&path).unwrap();

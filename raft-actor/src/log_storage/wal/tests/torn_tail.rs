@@ -8,8 +8,7 @@ const FIRST_SEGMENT: &str = "segment-0000000001.wal";
 /// record shows that it was durable.
 /// Returns the directory, and the bytes and records of the segment.
 fn write_four_batches() -> (TempDir, Vec<u8>, Vec<RecordLocation>) {
-    let directory = temp_dir();
-    let mut wal = open(directory.path());
+    let (directory, mut wal) = empty_log();
     write_and_sync(&mut wal, &[vote(1, 1), append(1, commands(1, 1..=2))]);
     write_and_sync(&mut wal, &[append(1, commands(1, 3..=4)), vote(2, 5)]);
     write_and_sync(&mut wal, &[append(1, commands(2, 5..=6))]);
@@ -100,8 +99,7 @@ fn every_flipped_bit_of_the_last_batch_is_a_torn_tail() {
 
 #[test]
 fn bit_flip_before_barrier_is_damage_not_torn_tail() {
-    let directory = temp_dir();
-    let mut wal = open(directory.path());
+    let (directory, mut wal) = empty_log();
     write_and_sync(&mut wal, &[append(1, commands(1, 1..=2))]);
     while wal.idle().unwrap() {}
     drop(wal);
@@ -140,8 +138,7 @@ fn partial_record_followed_by_zeros_is_invalid() {
 
 #[test]
 fn log_continues_in_same_segment_after_barrier() {
-    let directory = temp_dir();
-    let mut wal = open(directory.path());
+    let (directory, mut wal) = empty_log();
     for round in 1..=5 {
         write_and_sync(&mut wal, &[append(1, commands(1, round..=round))]);
         while wal.idle().unwrap() {}
@@ -237,8 +234,7 @@ fn record_bytes_inside_command_are_not_parsed() {
 /// segment.
 #[test]
 fn batch_never_mixes_with_crash_leftovers() {
-    let directory = temp_dir();
-    let mut wal = open(directory.path());
+    let (directory, mut wal) = empty_log();
     wal.write(&[append(1, commands(1, 1..=1))]).unwrap();
     while wal.idle().unwrap() {}
     wal.write(&[append(1, commands(2, 2..=4))]).unwrap();

@@ -51,10 +51,7 @@ impl Node {
     /// Appends this many commands to the log, the first one at `first`.
     fn propose(&mut self, callers: usize, term: u64, first: u64) -> Vec<Caller> {
         let callers = (0..callers).map(|_| self.write(HOUR)).collect();
-        let Poll::Ready(Some(batch)) = self.face.poll_batch(&mut Context::from_waker(Waker::noop())) else {
-            panic!("there are writes in the queue")
-        };
-        let waiting = batch.writes.expect("writes").waiting;
+        let waiting = self.face.writes().waiting;
         self.requests.propose(LogPosition::new(Term::new(term), LogIndex::new(first)), waiting);
         callers
     }

@@ -59,9 +59,7 @@ fn crash_at_every_step(length: usize, work: impl Fn(&SnapshotStore) -> bool) {
 
 /// Returns whether `work` makes no more than this many changes to the disk.
 fn finishes_within_changes(changes: u32, length: usize, work: &impl Fn(&SnapshotStore) -> bool) -> bool {
-    let disk = SimDisk::new(0);
-    let process = disk.process();
-    let store = SnapshotStore::open(Arc::clone(&process), &directory(), GROUP).unwrap();
+    let (disk, process, store) = empty_store(0);
     write(&store, 5, length).unwrap();
     disk.kill_process_after(changes);
     work(&store);
@@ -178,9 +176,7 @@ fn full_disk_loses_only_new_snapshot() {
     let file = write(&SnapshotStore::in_memory(GROUP), 6, 150_000).unwrap();
     let bytes = file.read_at(0, usize::MAX).unwrap();
     for room in (0..152_000).step_by(7_001) {
-        let disk = SimDisk::new(1);
-        let process = disk.process();
-        let store = SnapshotStore::open(Arc::clone(&process), &directory(), GROUP).unwrap();
+        let (disk, process, store) = empty_store(1);
         write(&store, 5, 150_000).unwrap();
         let before = names(process.as_ref());
         disk.set_room(Some(room));

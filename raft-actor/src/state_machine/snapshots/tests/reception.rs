@@ -84,9 +84,7 @@ fn receive_resumes_even_after_restart() {
 fn chunks_torn_by_crash_are_received_again() {
     let (file, bytes) = sent();
     for keep in (0..40).map(|n| KeepUnsynced::Bits(0x9e37_79b9_7f4a_7c15_u64.wrapping_mul(n))) {
-        let disk = SimDisk::new(1);
-        let process = disk.process();
-        let store = SnapshotStore::open(Arc::clone(&process), &directory(), GROUP).unwrap();
+        let (disk, process, store) = empty_store(1);
         let mut partial = store.receive(file.id()).unwrap();
         partial.append(0, &bytes[..150_000]).unwrap();
         process.sync_directory(&directory()).unwrap();
@@ -122,9 +120,7 @@ fn failed_sync_restarts_the_receive() {
 fn one_snapshot_is_received_at_a_time() {
     let (file, bytes) = sent();
     let other = write(&SnapshotStore::in_memory(GROUP), 10, 50).unwrap();
-    let disk = SimDisk::new(1);
-    let process = disk.process();
-    let store = SnapshotStore::open(Arc::clone(&process), &directory(), GROUP).unwrap();
+    let (disk, process, store) = empty_store(1);
     let mut first = store.receive(file.id()).unwrap();
     first.append(0, &bytes[..1000]).unwrap();
     let mut second = store.receive(other.id()).unwrap();
@@ -151,9 +147,7 @@ fn one_snapshot_is_received_at_a_time() {
 #[test]
 fn dropped_snapshot_can_be_received_again() {
     let (file, bytes) = sent();
-    let disk = SimDisk::new(1);
-    let process = disk.process();
-    let store = SnapshotStore::open(Arc::clone(&process), &directory(), GROUP).unwrap();
+    let (_disk, process, store) = empty_store(1);
     drop(receive_rest(store.receive(file.id()).unwrap(), &bytes));
     assert!(names(process.as_ref()).is_empty());
     let partial = store.receive(file.id()).unwrap();
@@ -164,9 +158,7 @@ fn dropped_snapshot_can_be_received_again() {
 #[test]
 fn snapshot_not_matching_its_id_is_discarded() {
     let (file, bytes) = sent();
-    let disk = SimDisk::new(1);
-    let process = disk.process();
-    let store = SnapshotStore::open(Arc::clone(&process), &directory(), GROUP).unwrap();
+    let (_disk, process, store) = empty_store(1);
     for (at, id) in [
         (100_000, file.id()),
         (0, file.id()),
