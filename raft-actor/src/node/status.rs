@@ -17,7 +17,8 @@ const STATUS_EVERY: Duration = Duration::from_millis(10);
 /// Decides when the handles get a new status.
 pub(super) struct StatusPublisher {
     is_stale: bool,
-    published_at: Time,
+    /// The earliest time for the next status. A host's clock may begin at zero, so no time counts as "long ago".
+    next_at: Time,
     /// The log positions of the configuration in the status, and of the beginning of the log. `None` before the first
     /// status was published. The beginning matters because a snapshot may bring another founding configuration, in
     /// which the addresses differ.
@@ -34,17 +35,25 @@ impl StatusPublisher {
 
     /// Publishes the status at the end of this handler.
     pub(super) fn mark_urgent(&mut self) {
-        (self.is_stale, self.published_at) = (true, Time::ZERO);
+        (self.is_stale, self.next_at) = (true, Time::ZERO);
+    }
+
+    fn record_published(&mut self, now: Time) {
+        (self.is_stale, self.next_at) = (false, now.after(STATUS_EVERY));
+    }
+
+    fn due_at(&self) -> Time {
+        if self.is_stale { self.next_at } else { Time::NEVER }
     }
 }
 
 impl Part for StatusPublisher {
     fn from_setup(_: &NodeSetup) -> Self {
-        Self { is_stale: true, published_at: Time::ZERO, published_for: None, losses_reported: 0 }
+        Self { is_stale: true, next_at: Time::ZERO, published_for: None, losses_reported: 0 }
     }
 
     fn next_deadline(&self, _: &RaftNode) -> Time {
-        if self.is_stale { self.published_at.after(STATUS_EVERY) } else { Time::NEVER }
+        self.due_at()
     }
 
     fn poll(node: &mut RaftNode, now: Time, _: &mut Context<RaftNode>) {
@@ -99,7 +108,7 @@ pub(super) fn warn_of_data_loss(node: &mut RaftNode, now: Time) {
 pub(super) fn publish(node: &mut RaftNode) {
     let RaftNode { raft, parts, client_side, clock, .. } = node;
     let now = clock.now();
-    (parts.status.is_stale, parts.status.published_at) = (false, now);
+    parts.status.record_published(now);
     let positions = Some((raft.log().configured_at(), raft.log().base()));
     let has_same_members = std::mem::replace(&mut parts.status.published_for, positions) == positions;
     let versions = (parts.versions.in_use(), parts.versions.own());
@@ -137,5 +146,21 @@ impl Handler<SubscribeWithStatus> for RaftNode {
         let status = Arc::clone(&self.client_side.status.borrow());
         // The receiver may have been dropped. Ignore the error.
         drop(answer.send((status, events)));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn urgent_status_is_due_at_once_on_a_new_host() {
+        let mut status =
+            StatusPublisher { is_stale: true, next_at: Time::ZERO, published_for: None, losses_reported: 0 };
+        status.record_published(Time::from_millis(1));
+        status.mark_stale();
+        assert_eq!(status.due_at(), Time::from_millis(11));
+        status.mark_urgent();
+        assert_eq!(status.due_at(), Time::ZERO);
     }
 }
