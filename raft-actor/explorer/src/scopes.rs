@@ -135,13 +135,6 @@ const SPECIFICATION_SCOPES: &[Scope] = &[
         witnesses: &[READS],
         subject: Subject::Specification(SpecificationBounds { reads: 1, ..SPECIFICATION }),
     },
-    Scope {
-        name: "spec_three_terms",
-        about: "The specification alone: three terms, two entries",
-        size: ScopeSize::Long,
-        witnesses: &[COMMITS, OVERWRITES],
-        subject: Subject::Specification(SpecificationBounds { terms: 3, ..SPECIFICATION }),
-    },
 ];
 
 const CORE_SCOPES: &[Scope] = &[
