@@ -41,7 +41,7 @@ enum Subject {
     Cluster(Bounds),
     Specification(SpecificationBounds),
     LogTime(LogTimeBounds),
-    Foundings { wipes: u8, restarts: u8 },
+    Foundings { wipes: u8 },
     AutomaticMembership { seconds: u8, faults: u8 },
 }
 
@@ -52,7 +52,7 @@ impl Scope {
             Subject::Cluster(bounds) => cluster::explore(&bounds, options),
             Subject::Specification(bounds) => models::explore(Specification::new(bounds), options),
             Subject::LogTime(bounds) => models::explore(LogTime::new(bounds), options),
-            Subject::Foundings { wipes, restarts } => models::explore(Foundings::new(wipes, restarts), options),
+            Subject::Foundings { wipes } => models::explore(Foundings::new(wipes), options),
             Subject::AutomaticMembership { seconds, faults } => {
                 models::explore(AutomaticMembership::new(seconds, faults), options)
             }
@@ -357,7 +357,7 @@ const SURROUNDING_SCOPES: &[Scope] = &[
         about: "Founders are wiped and found a second cluster, while a disk of the first remains",
         size: ScopeSize::Medium,
         witnesses: &["a disk of another founding is refused"],
-        subject: Subject::Foundings { wipes: 1, restarts: 0 },
+        subject: Subject::Foundings { wipes: 1 },
     },
     Scope {
         name: "log_time",

@@ -355,7 +355,6 @@ impl Server {
             Event::AdoptSnapshot => {
                 let snapshot = self.installing.take().expect("a snapshot is being installed");
                 self.disk.store_snapshot(&snapshot);
-                context.outcome.witnesses.push("a snapshot is installed");
                 Input::SnapshotInstalled(snapshot.position)
             }
         };

@@ -22,7 +22,6 @@ pub(crate) struct Foundings {
     is_connected: [[bool; HOSTS]; HOSTS],
     clusters: u8,
     wipes_left: u8,
-    restarts_left: u8,
 }
 
 #[derive(Clone, Hash)]
@@ -55,7 +54,6 @@ pub(crate) enum Step {
         first: usize,
         last: usize,
     },
-    Restart(usize),
 }
 
 impl Host {
@@ -75,9 +73,9 @@ impl Host {
 }
 
 impl Foundings {
-    pub(crate) fn new(wipes: u8, restarts: u8) -> Self {
+    pub(crate) fn new(wipes: u8) -> Self {
         let (hosts, is_connected) = (std::array::from_fn(|me| Host::new(me, 0)), Default::default());
-        let mut all = Self { hosts, is_connected, clusters: 0, wipes_left: wipes, restarts_left: restarts };
+        let mut all = Self { hosts, is_connected, clusters: 0, wipes_left: wipes };
         let connect = |(from, to)| Step::Connect { from, to };
         let replicate = |to| Step::Replicate { from: 0, to };
         let found = [(0, 1), (1, 0), (0, 1)].map(connect).into_iter().chain([Step::Elect(0)]);
@@ -112,7 +110,6 @@ impl System for Foundings {
         let running = || (0..HOSTS).filter(|me| !self.hosts[*me].gate.has_stopped());
         let wipes = [(0, 0), (1, 1), (0, 1), (JOINER, JOINER)].into_iter().filter(|_| self.wipes_left > 0);
         let mut steps: Vec<_> = wipes.map(|(first, last)| Step::Wipe { first, last }).collect();
-        steps.extend(running().filter(|_| self.restarts_left > 0).map(Step::Restart));
         for from in running() {
             let has_entries = self.hosts[from].cluster.is_some();
             for to in running().filter(|to| *to != from) {
@@ -172,13 +169,6 @@ impl System for Foundings {
                     self.hosts[me] = Host::new(me, self.hosts[me].disks_used);
                     self.disconnect(me);
                 }
-            }
-            Step::Restart(me) => {
-                let host = &mut self.hosts[me];
-                host.gate.restart();
-                host.set_members(host.members.clone());
-                self.restarts_left -= 1;
-                self.disconnect(me);
             }
         }
         Ok(true)

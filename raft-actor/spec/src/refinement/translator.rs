@@ -131,7 +131,18 @@ impl StepTranslator {
                 Effect::Apply { through } => observed.push(Observation::Act(Action::Apply(entry_at(raft, *through)))),
                 Effect::ReadReady { id, index: at } => observed.push(Observation::ReadEnded(id.0, Some(index(*at)))),
                 Effect::ReadRefused { id, .. } => observed.push(Observation::ReadEnded(id.0, None)),
-                _ => {}
+                // Messages and answers to other requests change no disk. A snapshot counts when the core is told of it.
+                Effect::Send { .. }
+                | Effect::Replicate(_)
+                | Effect::SendSnapshot(_)
+                | Effect::TakeSnapshot
+                | Effect::InstallSnapshot(_)
+                | Effect::DropSnapshot { .. }
+                | Effect::Proposed { .. }
+                | Effect::MembershipChange { .. }
+                | Effect::Transfer { .. }
+                | Effect::RoleChanged { .. }
+                | Effect::Halt { .. } => {}
             }
         }
         (self.leads, self.follows_another) = (leads.then_some(term), false);

@@ -35,17 +35,13 @@ impl ExploredGate {
     /// Starts a host on an empty directory. Without `founders`, it joins a cluster.
     pub fn new(node: NodeId, directory: DirectoryId, founders: BTreeSet<NodeId>) -> Self {
         let stored = identity_of_new_directory(CLUSTER, node, directory, &founders, None);
-        let mut new = Self::start(stored, founders);
-        if new.founders.is_empty() {
-            new.run(|gate| gate.record_group_join(GROUP));
+        let (cluster, incarnation) = (CLUSTER.to_owned(), stored.0.incarnation);
+        let hello = Hello { node, cluster, incarnation, directory, address: String::new() };
+        let gate = AdmissionGate::new(hello, founders, stored, None);
+        if gate.founders.is_empty() {
+            gate.record_group_join(GROUP);
         }
-        new
-    }
-
-    fn start(stored: (Identity, DiskOrigin), founders: BTreeSet<NodeId>) -> Self {
-        let Identity { node, incarnation, directory, .. } = stored.0;
-        let hello = Hello { node, cluster: CLUSTER.to_owned(), incarnation, directory, address: String::new() };
-        Self::of(AdmissionGate::new(hello, founders, stored, None))
+        Self::of(gate)
     }
 
     fn of(gate: AdmissionGate) -> Self {
@@ -70,11 +66,6 @@ impl ExploredGate {
         let result = call(&gate);
         *self = Self::of(gate);
         result
-    }
-
-    /// Restarts the host. It has to be told its members again.
-    pub fn restart(&mut self) {
-        *self = Self::start(self.stored.clone(), self.founders.clone());
     }
 
     /// Connects to another host, and processes its answer.
