@@ -137,6 +137,9 @@ mod replication;
 mod scheduler;
 pub mod state_machine;
 mod tasks;
+#[cfg(any(test, feature = "sim"))]
+#[doc(hidden)]
+pub mod test_counter;
 pub mod transport;
 #[cfg(feature = "actix-web")]
 #[allow(clippy::disallowed_methods, reason = "HTTP clients have a time of their own")]

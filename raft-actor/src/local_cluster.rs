@@ -201,7 +201,7 @@ impl<S: StateMachine> LocalCluster<S> {
     ///
     /// ```
     /// use raft_actor::DesiredMembership;
-    /// # include!(concat!(env!("CARGO_MANIFEST_DIR"), "/src/handle/doc_counter.rs"));
+    /// # use raft_actor::{LocalCluster, test_counter::Counter};
     /// # #[actix_rt::main]
     /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
     /// let mut cluster = LocalCluster::<Counter>::start(3).await?;
@@ -233,7 +233,7 @@ impl<S: StateMachine> LocalCluster<S> {
     /// Panics if the cluster has no such group, or if that node does not run.
     ///
     /// ```
-    /// # include!(concat!(env!("CARGO_MANIFEST_DIR"), "/src/handle/doc_counter.rs"));
+    /// # use raft_actor::{LocalCluster, test_counter::Counter};
     /// # #[actix_rt::main]
     /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
     /// let cluster = LocalCluster::<Counter>::builder(3).groups(8).start(Counter::default).await?;

@@ -1,10 +1,9 @@
 //! A host on the thread of the test starts no threads. This test has a file of its own, because it counts the threads
 //! of its process.
 
-mod counter;
 mod threads;
 
-use counter::Counter;
+use raft_actor::test_counter::Counter;
 use raft_actor::transport::LocalNetwork;
 use raft_actor::{Placement, RaftHost};
 use threads::threads;

@@ -1,12 +1,10 @@
 //! A host in a process whose other parts use up all file descriptors. This test has a file of its own, because it
 //! limits the file descriptors of its process.
 
-mod counter;
-
 use std::fs::File;
 
-use counter::Counter;
 use raft_actor::RaftHost;
+use raft_actor::test_counter::Counter;
 use raft_actor::transport::LocalNetwork;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 

@@ -1,11 +1,10 @@
 //! Clusters leave no thread behind when they end. This test has a file of its own, because it counts the threads of its
 //! process.
 
-mod counter;
 mod threads;
 
-use counter::Counter;
 use raft_actor::LocalCluster;
+use raft_actor::test_counter::Counter;
 use threads::threads;
 
 #[tokio::test]

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use raft_actor::test_counter::Counter;
 use raft_actor::transport::Transport;
 use raft_actor::{DesiredMembership, RaftHandle, Status};
 use raft_transport::{Tcp, TcpCounterKind, TcpCounters};
@@ -9,16 +10,16 @@ use raft_transport::{Tcp, TcpCounterKind, TcpCounters};
 #[path = "remote_client/sum_hosts.rs"]
 mod sum_hosts;
 
-use sum_hosts::{SumMachine, bind_three, host_builder};
+use sum_hosts::{bind_three, host_builder};
 
-type TestCluster = BTreeMap<u64, (RaftHandle<SumMachine>, std::sync::Arc<TcpCounters>)>;
+type TestCluster = BTreeMap<u64, (RaftHandle<Counter>, std::sync::Arc<TcpCounters>)>;
 
 async fn start_three() -> TestCluster {
     let (transports, peers) = bind_three();
     let mut hosts = TestCluster::new();
     for (id, tcp) in transports {
         let counters = tcp.counters();
-        let host = host_builder(id, tcp).in_memory().peers(peers.clone()).start(SumMachine::default()).await.unwrap();
+        let host = host_builder(id, tcp).in_memory().peers(peers.clone()).start(Counter::default()).await.unwrap();
         hosts.insert(id, (host, counters));
     }
     hosts
@@ -75,7 +76,7 @@ async fn joiner_is_reached_by_address_in_configuration() {
     let tcp = Tcp::bind("127.0.0.1:0").unwrap();
     let (address, counters) = (tcp.address(), tcp.counters());
     let builder = host_builder(4, tcp).in_memory().join();
-    hosts.insert(4, (builder.start(SumMachine::default()).await.unwrap(), counters));
+    hosts.insert(4, (builder.start(Counter::default()).await.unwrap(), counters));
 
     let patience = std::time::Duration::from_secs(60);
     hosts[&1].0.write(1).await.unwrap();

@@ -9,7 +9,7 @@
 //! ```
 //! use raft_actor::backup::{BackupFile, BackupWriter, NewCluster, restore};
 //! use raft_actor::{RaftHost, transport::LocalNetwork};
-//! # include!(concat!(env!("CARGO_MANIFEST_DIR"), "/src/handle/doc_counter.rs"));
+//! # use raft_actor::{LocalCluster, test_counter::Counter};
 //! # #[actix_rt::main]
 //! # async fn main() -> Result<(), Box<dyn std::error::Error>> {
 //! # let place = tempfile::tempdir()?;

@@ -114,7 +114,7 @@ pub trait RaftClient<S: StateMachine>: Clone + Send + Sync + 'static {
     ///
     /// ```
     /// use raft_actor::RaftClient;
-    /// # include!(concat!(env!("CARGO_MANIFEST_DIR"), "/src/handle/doc_counter.rs"));
+    /// # use raft_actor::{LocalCluster, test_counter::Counter};
     /// # #[actix_rt::main]
     /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
     /// # let cluster = LocalCluster::<Counter>::start(3).await?;

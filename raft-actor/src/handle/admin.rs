@@ -89,7 +89,7 @@ pub(crate) struct NodeChannels {
 ///
 /// ```
 /// use raft_actor::RaftAdmin;
-/// # include!(concat!(env!("CARGO_MANIFEST_DIR"), "/src/handle/doc_counter.rs"));
+/// # use raft_actor::{LocalCluster, test_counter::Counter};
 /// # #[actix_rt::main]
 /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
 /// # let cluster = LocalCluster::<Counter>::start(3).await?;
@@ -166,7 +166,7 @@ impl RaftAdmin {
     /// [`change_membership`](Self::change_membership). Never waits.
     ///
     /// ```
-    /// # include!(concat!(env!("CARGO_MANIFEST_DIR"), "/src/handle/doc_counter.rs"));
+    /// # use raft_actor::{LocalCluster, test_counter::Counter};
     /// # #[actix_rt::main]
     /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
     /// # let mut cluster = LocalCluster::<Counter>::start(3).await?;
@@ -225,7 +225,7 @@ impl RaftAdmin {
     ///
     /// ```
     /// use raft_actor::events::EventKind;
-    /// # include!(concat!(env!("CARGO_MANIFEST_DIR"), "/src/handle/doc_counter.rs"));
+    /// # use raft_actor::{LocalCluster, test_counter::Counter};
     /// # #[actix_rt::main]
     /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
     /// # let cluster = LocalCluster::<Counter>::start(3).await?;
@@ -275,7 +275,7 @@ impl RaftAdmin {
     /// ```
     /// use std::time::Duration;
     /// use raft_actor::DesiredMembership;
-    /// # include!(concat!(env!("CARGO_MANIFEST_DIR"), "/src/handle/doc_counter.rs"));
+    /// # use raft_actor::{LocalCluster, test_counter::Counter};
     /// # #[actix_rt::main]
     /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
     /// # let mut cluster = LocalCluster::<Counter>::start(3).await?;
@@ -304,7 +304,7 @@ impl RaftAdmin {
     ///
     /// ```
     /// use raft_actor::{DesiredMembership, MembershipError};
-    /// # include!(concat!(env!("CARGO_MANIFEST_DIR"), "/src/handle/doc_counter.rs"));
+    /// # use raft_actor::{LocalCluster, test_counter::Counter};
     /// # #[actix_rt::main]
     /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
     /// # let cluster = LocalCluster::<Counter>::start(3).await?;
@@ -353,7 +353,7 @@ impl RaftAdmin {
     /// The errors of a linearizable read.
     ///
     /// ```
-    /// # include!(concat!(env!("CARGO_MANIFEST_DIR"), "/src/handle/doc_counter.rs"));
+    /// # use raft_actor::{LocalCluster, test_counter::Counter};
     /// # #[actix_rt::main]
     /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
     /// # let cluster = LocalCluster::<Counter>::start(3).await?;
@@ -414,7 +414,7 @@ impl RaftAdmin {
     /// See [`TakeSnapshotError`]. The log then stays as it is.
     ///
     /// ```
-    /// # include!(concat!(env!("CARGO_MANIFEST_DIR"), "/src/handle/doc_counter.rs"));
+    /// # use raft_actor::{LocalCluster, test_counter::Counter};
     /// # #[actix_rt::main]
     /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
     /// # let cluster = LocalCluster::<Counter>::start(3).await?;
@@ -450,7 +450,7 @@ impl RaftAdmin {
     ///
     /// ```
     /// use raft_actor::NodeId;
-    /// # include!(concat!(env!("CARGO_MANIFEST_DIR"), "/src/handle/doc_counter.rs"));
+    /// # use raft_actor::{LocalCluster, test_counter::Counter};
     /// # #[actix_rt::main]
     /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
     /// # let cluster = LocalCluster::<Counter>::start(3).await?;

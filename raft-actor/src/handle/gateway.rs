@@ -28,7 +28,7 @@ const MAILBOX_CAPACITY: usize = 16;
 ///
 /// ```compile_fail,E0308
 /// use raft_actor::{Gateway, Write};
-/// # include!(concat!(env!("CARGO_MANIFEST_DIR"), "/src/handle/doc_counter.rs"));
+/// # use raft_actor::test_counter::Counter;
 /// async fn add(counter: actix::Addr<Gateway<Counter>>) {
 ///     let _ = counter.send(Write("not a number")).await;
 /// }
@@ -39,7 +39,7 @@ const MAILBOX_CAPACITY: usize = 16;
 ///
 /// ```
 /// use raft_actor::{Gateway, Write, WriteError};
-/// # include!(concat!(env!("CARGO_MANIFEST_DIR"), "/src/handle/doc_counter.rs"));
+/// # use raft_actor::test_counter::Counter;
 /// async fn add(counter: actix::Addr<Gateway<Counter>>) -> Result<u64, WriteError> {
 ///     counter.send(Write(5)).await.expect("the gateway runs as long as the node")
 /// }
@@ -97,7 +97,7 @@ impl<S: HandlesQuery<Q>, Q: Message> Handler<Ask<Q>> for Gateway<S> {
 ///
 /// ```
 /// use raft_actor::Write;
-/// # include!(concat!(env!("CARGO_MANIFEST_DIR"), "/src/handle/doc_counter.rs"));
+/// # use raft_actor::{LocalCluster, test_counter::Counter};
 /// # #[actix_rt::main]
 /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
 /// # let cluster = LocalCluster::<Counter>::start(3).await?;
@@ -113,7 +113,7 @@ pub struct Write<S: StateMachine>(pub S::Command);
 ///
 /// ```
 /// use raft_actor::Read;
-/// # include!(concat!(env!("CARGO_MANIFEST_DIR"), "/src/handle/doc_counter.rs"));
+/// # use raft_actor::{LocalCluster, test_counter::Counter};
 /// # #[actix_rt::main]
 /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
 /// # let cluster = LocalCluster::<Counter>::start(3).await?;

@@ -58,7 +58,7 @@ impl RaftAdmin {
     /// If stopping the node is not safe, or not known to be.
     ///
     /// ```
-    /// # include!(concat!(env!("CARGO_MANIFEST_DIR"), "/src/handle/doc_counter.rs"));
+    /// # use raft_actor::{LocalCluster, test_counter::Counter};
     /// # #[actix_rt::main]
     /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
     /// # let cluster = LocalCluster::<Counter>::start(3).await?;

@@ -84,7 +84,7 @@ impl<S: StateMachine> RaftHandle<S> {
     /// See [`WriteError`]. Check its [`maybe_applied`](WriteError::maybe_applied) before you write the command again.
     ///
     /// ```
-    /// # include!(concat!(env!("CARGO_MANIFEST_DIR"), "/src/handle/doc_counter.rs"));
+    /// # use raft_actor::{LocalCluster, test_counter::Counter};
     /// # #[actix_rt::main]
     /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
     /// # let cluster = LocalCluster::<Counter>::start(3).await?;
@@ -104,7 +104,7 @@ impl<S: StateMachine> RaftHandle<S> {
     /// commands.
     ///
     /// ```
-    /// # include!(concat!(env!("CARGO_MANIFEST_DIR"), "/src/handle/doc_counter.rs"));
+    /// # use raft_actor::{LocalCluster, test_counter::Counter};
     /// # #[actix_rt::main]
     /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
     /// # let cluster = LocalCluster::<Counter>::start(3).await?;
@@ -124,7 +124,7 @@ impl<S: StateMachine> RaftHandle<S> {
     /// See [`ReadError`].
     ///
     /// ```
-    /// # include!(concat!(env!("CARGO_MANIFEST_DIR"), "/src/handle/doc_counter.rs"));
+    /// # use raft_actor::{LocalCluster, test_counter::Counter};
     /// # #[actix_rt::main]
     /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
     /// # let cluster = LocalCluster::<Counter>::start(3).await?;
@@ -149,7 +149,7 @@ impl<S: StateMachine> RaftHandle<S> {
     /// See [`ReadError`].
     ///
     /// ```
-    /// # include!(concat!(env!("CARGO_MANIFEST_DIR"), "/src/handle/doc_counter.rs"));
+    /// # use raft_actor::{LocalCluster, test_counter::Counter};
     /// # #[actix_rt::main]
     /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
     /// // No clock is off by more than 10 % over the minimum election timeout.
@@ -170,7 +170,7 @@ impl<S: StateMachine> RaftHandle<S> {
     /// See [`ReadError`].
     ///
     /// ```
-    /// # include!(concat!(env!("CARGO_MANIFEST_DIR"), "/src/handle/doc_counter.rs"));
+    /// # use raft_actor::{LocalCluster, test_counter::Counter};
     /// # #[actix_rt::main]
     /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
     /// # let cluster = LocalCluster::<Counter>::start(3).await?;
@@ -188,7 +188,7 @@ impl<S: StateMachine> RaftHandle<S> {
     ///
     /// ```
     /// use std::time::Duration;
-    /// # include!(concat!(env!("CARGO_MANIFEST_DIR"), "/src/handle/doc_counter.rs"));
+    /// # use raft_actor::{LocalCluster, test_counter::Counter};
     /// # #[actix_rt::main]
     /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
     /// # let cluster = LocalCluster::<Counter>::start(3).await?;
@@ -205,7 +205,7 @@ impl<S: StateMachine> RaftHandle<S> {
     ///
     /// ```
     /// use raft_actor::{Read, Write};
-    /// # include!(concat!(env!("CARGO_MANIFEST_DIR"), "/src/handle/doc_counter.rs"));
+    /// # use raft_actor::{LocalCluster, test_counter::Counter};
     /// # #[actix_rt::main]
     /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
     /// # let cluster = LocalCluster::<Counter>::start(3).await?;
@@ -240,7 +240,7 @@ impl<S: StateMachine> RaftHandle<S> {
     ///
     /// ```
     /// use raft_actor::DesiredMembership;
-    /// # include!(concat!(env!("CARGO_MANIFEST_DIR"), "/src/handle/doc_counter.rs"));
+    /// # use raft_actor::{LocalCluster, test_counter::Counter};
     /// # #[actix_rt::main]
     /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
     /// # let cluster = LocalCluster::<Counter>::start(3).await?;
@@ -272,7 +272,7 @@ impl<S: StateMachine> RaftHandle<S> {
     ///
     /// ```
     /// use raft_actor::RaftAdmin;
-    /// # include!(concat!(env!("CARGO_MANIFEST_DIR"), "/src/handle/doc_counter.rs"));
+    /// # use raft_actor::{LocalCluster, test_counter::Counter};
     /// # #[actix_rt::main]
     /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
     /// # let cluster = LocalCluster::<Counter>::start(3).await?;
@@ -288,7 +288,7 @@ impl<S: StateMachine> RaftHandle<S> {
     /// Returns the latest status that the node has published. Never waits.
     ///
     /// ```
-    /// # include!(concat!(env!("CARGO_MANIFEST_DIR"), "/src/handle/doc_counter.rs"));
+    /// # use raft_actor::{LocalCluster, test_counter::Counter};
     /// # #[actix_rt::main]
     /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
     /// # let cluster = LocalCluster::<Counter>::start(3).await?;
@@ -306,7 +306,7 @@ impl<S: StateMachine> RaftHandle<S> {
     /// understand commands of this version, so this node may write them. Never waits.
     ///
     /// ```
-    /// # include!(concat!(env!("CARGO_MANIFEST_DIR"), "/src/handle/doc_counter.rs"));
+    /// # use raft_actor::{LocalCluster, test_counter::Counter};
     /// # #[actix_rt::main]
     /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
     /// # let cluster = LocalCluster::<Counter>::start(3).await?;
@@ -339,7 +339,7 @@ impl<S: StateMachine> RaftHandle<S> {
     /// Returns a watch for changes of the status. It begins with the present one.
     ///
     /// ```
-    /// # include!(concat!(env!("CARGO_MANIFEST_DIR"), "/src/handle/doc_counter.rs"));
+    /// # use raft_actor::{LocalCluster, test_counter::Counter};
     /// # #[actix_rt::main]
     /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
     /// # let cluster = LocalCluster::<Counter>::start(3).await?;
@@ -384,7 +384,7 @@ impl<S: StateMachine> RaftHandle<S> {
     /// Stops the node cleanly; see [`RaftAdmin::shutdown`].
     ///
     /// ```
-    /// # include!(concat!(env!("CARGO_MANIFEST_DIR"), "/src/handle/doc_counter.rs"));
+    /// # use raft_actor::{LocalCluster, test_counter::Counter};
     /// # #[actix_rt::main]
     /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
     /// # let cluster = LocalCluster::<Counter>::start(3).await?;
@@ -403,7 +403,7 @@ impl<S: StateMachine> RaftHandle<S> {
     ///
     /// ```
     /// use raft_actor::StopReason;
-    /// # include!(concat!(env!("CARGO_MANIFEST_DIR"), "/src/handle/doc_counter.rs"));
+    /// # use raft_actor::{LocalCluster, test_counter::Counter};
     /// # #[actix_rt::main]
     /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
     /// # let cluster = LocalCluster::<Counter>::start(3).await?;

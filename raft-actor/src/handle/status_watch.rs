@@ -13,7 +13,7 @@ use super::{Status, StopReason};
 /// Waits for changes of a node's status. It skips a status that was replaced before the caller looked.
 ///
 /// ```
-/// # include!(concat!(env!("CARGO_MANIFEST_DIR"), "/src/handle/doc_counter.rs"));
+/// # use raft_actor::{LocalCluster, test_counter::Counter};
 /// # #[actix_rt::main]
 /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
 /// # let cluster = LocalCluster::<Counter>::start(3).await?;

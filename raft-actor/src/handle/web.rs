@@ -20,7 +20,7 @@ use crate::state_machine::StateMachine;
 /// ```
 /// use actix_web::{HttpResponse, Responder, web};
 /// use raft_actor::{RaftHandle, WriteError};
-/// # include!(concat!(env!("CARGO_MANIFEST_DIR"), "/src/handle/doc_counter.rs"));
+/// # use raft_actor::test_counter::Counter;
 ///
 /// async fn add(raft: RaftHandle<Counter>, amount: web::Path<u64>) -> Result<impl Responder, WriteError> {
 ///     let value = raft.write(*amount).await?;

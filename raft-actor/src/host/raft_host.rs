@@ -34,7 +34,7 @@ use crate::state_machine::StateMachine;
 /// ```
 /// use raft_actor::transport::LocalNetwork;
 /// use raft_actor::{GroupOptions, RaftHost};
-/// # include!(concat!(env!("CARGO_MANIFEST_DIR"), "/src/handle/doc_counter.rs"));
+/// # use raft_actor::test_counter::Counter;
 /// # #[actix_rt::main]
 /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
 /// let network = LocalNetwork::default();

@@ -23,7 +23,7 @@ pub(super) async fn metrics(TargetNode(node): TargetNode) -> Metrics {
 /// use actix_web::Responder;
 /// use raft_actor::RaftHandle;
 /// use raft_actor::web::Metrics;
-/// # include!(concat!(env!("CARGO_MANIFEST_DIR"), "/src/handle/doc_counter.rs"));
+/// # use raft_actor::test_counter::Counter;
 ///
 /// async fn metrics(raft: RaftHandle<Counter>) -> impl Responder {
 ///     let mut metrics = Metrics::of(&raft.admin());

@@ -64,7 +64,7 @@ const TIMEOUT_MS_MAX: u64 = 600_000;
 /// ```
 /// use actix_web::{App, test};
 /// use raft_actor::web::admin_routes;
-/// # include!(concat!(env!("CARGO_MANIFEST_DIR"), "/src/handle/doc_counter.rs"));
+/// # use raft_actor::{LocalCluster, test_counter::Counter};
 /// # #[actix_rt::main]
 /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
 /// # let cluster = LocalCluster::<Counter>::start(3).await?;

@@ -16,7 +16,7 @@ use crate::RaftAdmin;
 /// use actix_web::{HttpResponse, web};
 /// use raft_actor::RaftHandle;
 /// use raft_actor::web::explained;
-/// # include!(concat!(env!("CARGO_MANIFEST_DIR"), "/src/handle/doc_counter.rs"));
+/// # use raft_actor::test_counter::Counter;
 ///
 /// async fn add(raft: RaftHandle<Counter>, amount: web::Path<u64>) -> actix_web::Result<HttpResponse> {
 ///     let value = raft.write(*amount).await.map_err(explained(&raft.admin()))?;

@@ -28,7 +28,7 @@ const HEAD: &str = "<meta charset=\"utf-8\">";
 /// ```
 /// use actix_web::{App, test};
 /// use raft_actor::web::{PageOptions, admin_routes, page};
-/// # include!(concat!(env!("CARGO_MANIFEST_DIR"), "/src/handle/doc_counter.rs"));
+/// # use raft_actor::{LocalCluster, test_counter::Counter};
 /// # #[actix_rt::main]
 /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
 /// # let cluster = LocalCluster::<Counter>::start(3).await?;

@@ -3,10 +3,10 @@
 use std::path::Path;
 use std::time::Duration;
 
+use raft_actor::test_counter::Counter;
 use raft_actor::transport::LocalNetwork;
 use raft_actor::{RaftHandle, Settings, StartError};
 
-use crate::counter::Counter;
 use crate::support::{host_on_disk, local_peers};
 
 async fn start(

@@ -2,9 +2,8 @@
 
 use std::time::Duration;
 
+use raft_actor::test_counter::Counter;
 use raft_actor::{LocalCluster, QueueLimits, WriteError};
-
-use crate::counter::Counter;
 
 /// The new leader's log is shorter. It may take a long time until it reaches the indexes of the lost entries, so the
 /// callers must not have to wait for that.

@@ -1,9 +1,8 @@
 //! The events that a listener receives from a running cluster.
 
 use raft_actor::events::{Event, EventKind, Events, MessageSummary};
+use raft_actor::test_counter::Counter;
 use raft_actor::{DesiredMembership, LocalCluster, Role};
-
-use crate::counter::Counter;
 
 /// Waits for the first event for which `pick` returns a value, and returns that value.
 async fn find_event<T>(events: &mut Events, mut pick: impl FnMut(&Event) -> Option<T>) -> T {

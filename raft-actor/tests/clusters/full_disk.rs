@@ -6,10 +6,9 @@ use std::path::Path;
 use std::process::Command;
 
 use raft_actor::consensus::DiskSpace;
+use raft_actor::test_counter::Counter;
 use raft_actor::transport::LocalNetwork;
 use raft_actor::{RaftHost, WriteError};
-
-use crate::counter::Counter;
 
 /// A small file system in memory. It is unmounted when this is dropped.
 struct TmpfsMount<'a>(&'a Path);

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::pin::pin;
 use std::task::{Context, Waker};
 
+use raft_actor::test_counter::Counter;
 use raft_actor::transport::LocalNetwork;
 use raft_actor::{
     ApplyContext, DesiredMembership, GroupError, GroupId, GroupOptions, LeaseReadSettings, LeaseReadsChange,
@@ -11,7 +12,6 @@ use raft_actor::{
 };
 use serde::{Deserialize, Serialize};
 
-use crate::counter::Counter;
 use crate::length::scaled;
 
 /// A second type of state machine besides [`Counter`]. It remembers the last word.

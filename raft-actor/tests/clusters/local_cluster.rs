@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
+use raft_actor::test_counter::Counter;
 use raft_actor::transport::LocalNetwork;
 use raft_actor::{BecameLeader, LocalCluster, RaftHost, ReadError, Role, StopReason, WriteError};
 
-use crate::counter::Counter;
 use crate::support::restart_all;
 
 async fn add_through_every_node(cluster: LocalCluster<Counter>) {

@@ -4,9 +4,9 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use raft_actor::log_storage::LogError;
+use raft_actor::test_counter::Counter;
 use raft_actor::{LocalCluster, NodeId, StartError, StopReason};
 
-use crate::counter::Counter;
 use crate::support::LONG_TIMEOUT;
 
 /// Number of writes in each test. It is high enough that the log stores the term and the vote again after its first

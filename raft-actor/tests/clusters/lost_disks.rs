@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
+use raft_actor::test_counter::Counter;
 use raft_actor::transport::LocalNetwork;
 use raft_actor::{DesiredMembership, GroupOptions, HostBuilder, RaftHandle, RaftHost, Role, StartError, StopReason};
 
-use crate::counter::Counter;
 use crate::support::{LONG_TIMEOUT, host_on_disk, local_peers};
 
 async fn start_counter(host: HostBuilder) -> RaftHandle<Counter> {

@@ -1,8 +1,6 @@
 //! Tests of whole clusters in one process, through the public interface.
 
 mod bootstrap;
-#[path = "../counter/mod.rs"]
-mod counter;
 mod deposed_leader;
 mod events;
 mod follower_reads;

@@ -4,13 +4,13 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use raft_actor::test_counter::Counter;
 use raft_actor::{
     DesiredMembership, InvalidMembership, LocalCluster, MembershipError, NodeId, RaftAdmin, RaftHandle, ReadError,
     Role, Settings, Status, TransferError, WriteError,
 };
 use tokio::sync::watch;
 
-use crate::counter::Counter;
 use crate::support::LONG_TIMEOUT;
 
 async fn cluster(nodes: u64) -> LocalCluster<Counter> {

@@ -1,9 +1,9 @@
 //! After a host has stopped, its directory and its address are free.
 
+use raft_actor::test_counter::Counter;
 use raft_actor::transport::LocalNetwork;
 use raft_actor::{NodeThread, Placement};
 
-use crate::counter::Counter;
 use crate::support::single_host;
 
 async fn restart_repeatedly(placement: Placement) {

@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
+use raft_actor::test_counter::Counter;
 use raft_actor::transport::LocalNetwork;
 use raft_actor::{ApplyContext, LocalCluster, StateMachine, WriteError};
 use serde::{Deserialize, Serialize};
 
-use crate::counter::Counter;
 use crate::support::single_host;
 
 /// Each leader fails while commands are in progress. The sum shows whether a command was applied twice or was lost.

@@ -6,11 +6,11 @@ use std::sync::{Arc, Condvar, Mutex};
 use actix_rt::task::yield_now;
 use futures_util::future::join_all;
 use raft_actor::log_storage::{GroupWrite, LogError, LogReader, LogStorage, RecoveredGroup, Wal, WalOptions};
+use raft_actor::test_counter::Counter;
 use raft_actor::transport::LocalNetwork;
 use raft_actor::{GroupId, GroupOptions, NodeThread, Placement, RaftHost};
 use tokio::sync::oneshot;
 
-use crate::counter::Counter;
 use crate::support::single_host;
 
 /// A log on disk that the test can block: while the gate is closed, its syncs wait, and so does its work between

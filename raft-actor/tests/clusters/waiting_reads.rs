@@ -3,11 +3,11 @@
 use std::time::Duration;
 
 use futures_util::StreamExt;
+use raft_actor::test_counter::Counter;
 use raft_actor::{LocalCluster, RaftClient, RaftHandle, ReadError};
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 
-use crate::counter::Counter;
 use crate::support::LONG_TIMEOUT;
 
 /// Starts a waiter for a sum, and returns when it has seen its first answer.

@@ -76,19 +76,8 @@ const FRAME_OVERHEAD_BYTES: u32 = 4096;
 /// kind, and ends with it. Its futures can be awaited on any runtime.
 ///
 /// ```no_run
-/// use raft_actor::{ApplyContext, StateMachine};
 /// use raft_transport::RemoteClient;
-/// # use serde::{Deserialize, Serialize};
-/// # #[derive(Clone, Default, Serialize, Deserialize)]
-/// # struct Counter { value: u64 }
-/// # impl StateMachine for Counter {
-/// #     type Command = u64;
-/// #     type Response = u64;
-/// #     type Query = ();
-/// #     type Answer = u64;
-/// #     fn apply(&mut self, _: &mut ApplyContext<'_>, add: u64) -> u64 { self.value += add; self.value }
-/// #     fn query(&self, (): ()) -> u64 { self.value }
-/// # }
+/// # use raft_actor::test_counter::Counter;
 ///
 /// # async fn example() -> Result<(), Box<dyn std::error::Error>> {
 /// let nodes = ["10.0.0.1:7101", "10.0.0.2:7101", "10.0.0.3:7101"];

@@ -6,17 +6,17 @@ use std::time::Duration;
 
 use raft_actor::NodeId;
 use raft_actor::envelope::{ForwardError, ForwardKind};
+use raft_actor::test_counter::Counter;
 use raft_transport::RemoteClient;
 use raft_transport::client::{AttemptError, ClientOptions, RemoteError, WaitingFor};
 
 use super::fake_node::{FakeNode, session_header, spawn_scripted_node};
-use super::sum_hosts::SumMachine;
 
 fn options() -> ClientOptions {
     ClientOptions { timeout: Duration::from_secs(20), patience: Duration::from_secs(20), ..ClientOptions::default() }
 }
 
-async fn connect(addresses: impl IntoIterator<Item = String>, options: ClientOptions) -> RemoteClient<SumMachine> {
+async fn connect(addresses: impl IntoIterator<Item = String>, options: ClientOptions) -> RemoteClient<Counter> {
     RemoteClient::connect_with("sum", addresses, options).await.unwrap()
 }
 
@@ -184,7 +184,7 @@ async fn hung_handshake_does_not_block_other_nodes() {
     node.join().unwrap();
 
     let options = ClientOptions { timeout: Duration::from_millis(200), ..options };
-    let nobody = RemoteClient::<SumMachine>::connect_with("sum", [silent_address], options).await.unwrap_err();
+    let nobody = RemoteClient::<Counter>::connect_with("sum", [silent_address], options).await.unwrap_err();
     assert!(matches!(nobody.attempts(), [(_, AttemptError::Unanswered(_))]), "{nobody}");
 }
 

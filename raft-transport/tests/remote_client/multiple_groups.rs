@@ -3,18 +3,19 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use raft_actor::test_counter::Counter;
 use raft_actor::{GroupId, GroupOptions, RaftHandle, RaftHost};
 use raft_transport::RemoteClient;
 use raft_transport::client::{ClientOptions, RemoteError, WaitingFor};
 
 use super::fake_node::spawn_scripted_node;
-use super::sum_hosts::{SumMachine, bind_three, host_builder};
+use super::sum_hosts::{bind_three, host_builder};
 
 /// Three running hosts with the ids 1 to 3, and handles of their Raft groups.
 struct TestCluster {
     addresses: BTreeMap<u64, String>,
     hosts: Vec<RaftHost>,
-    groups: Vec<RaftHandle<SumMachine>>,
+    groups: Vec<RaftHandle<Counter>>,
 }
 
 impl TestCluster {
@@ -25,15 +26,14 @@ impl TestCluster {
             let builder = host_builder(id, tcp).in_memory().peers(all.addresses.clone());
             let host = builder.start_host().await.unwrap();
             for group in groups {
-                all.groups
-                    .push(host.create_group(group, SumMachine::default(), GroupOptions::default()).await.unwrap());
+                all.groups.push(host.create_group(group, Counter::default(), GroupOptions::default()).await.unwrap());
             }
             all.hosts.push(host);
         }
         all
     }
 
-    async fn client(&self, group: u64, timeout: Duration) -> RemoteClient<SumMachine> {
+    async fn client(&self, group: u64, timeout: Duration) -> RemoteClient<Counter> {
         let options = ClientOptions { group: GroupId::new(group), ..ClientOptions::default() };
         let client = RemoteClient::connect_with("sum", self.addresses.values().cloned(), options).await.unwrap();
         client.with_timeout(timeout)
@@ -61,8 +61,8 @@ async fn client_reaches_only_its_named_group() {
 async fn client_of_missing_group_names_the_cause() {
     let hosts = TestCluster::start_with_groups([7, 9]).await;
     let seven = hosts.client(7, Duration::from_secs(60)).await;
-    assert_eq!((seven.write(5).await.unwrap(), seven.group::<SumMachine>(9).write(1).await.unwrap()), (5, 1));
-    let error = seven.group::<SumMachine>(8).with_timeout(Duration::from_secs(2)).read(()).await.unwrap_err();
+    assert_eq!((seven.write(5).await.unwrap(), seven.group::<Counter>(9).write(1).await.unwrap()), (5, 1));
+    let error = seven.group::<Counter>(8).with_timeout(Duration::from_secs(2)).read(()).await.unwrap_err();
     assert!(matches!(error, RemoteError::TimedOut { trouble: WaitingFor::NoSuchGroup, .. }), "{error}");
     for host in hosts.hosts {
         host.shutdown().await;
@@ -79,8 +79,8 @@ async fn clients_of_groups_share_one_connection() {
         }
         line
     });
-    let client = RemoteClient::<SumMachine>::connect("sum", [address]).await.unwrap();
-    let read = |group: u64| client.group::<SumMachine>(group).read(());
+    let client = RemoteClient::<Counter>::connect("sum", [address]).await.unwrap();
+    let read = |group: u64| client.group::<Counter>(group).read(());
     let (one, two, three) = tokio::join!(read(1), read(2), read(3));
     assert_eq!([one.unwrap(), two.unwrap(), three.unwrap()], [1, 2, 3]);
     script.join().unwrap();

@@ -3,12 +3,12 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use raft_actor::test_counter::Counter;
 use raft_actor::transport::Refusal;
 use raft_transport::RemoteClient;
 use raft_transport::client::{AttemptError, RemoteError};
 use tokio::sync::watch;
 
-use super::sum_hosts::SumMachine;
 use super::test_cluster::TestCluster;
 
 const WAIT_MAX: Duration = Duration::from_secs(60);
@@ -18,7 +18,7 @@ async fn client_finds_and_follows_leader_from_any_node() {
     let hosts = TestCluster::start("any").await;
     let mut written = 0;
     for address in hosts.addresses.values() {
-        let client = RemoteClient::<SumMachine>::connect("sum", [address]).await.unwrap().with_timeout(WAIT_MAX);
+        let client = RemoteClient::<Counter>::connect("sum", [address]).await.unwrap().with_timeout(WAIT_MAX);
         written += 1;
         assert_eq!(client.write(1).await.unwrap(), written);
         assert_eq!(client.read(()).await.unwrap(), written);
@@ -55,7 +55,7 @@ struct Writers {
 }
 
 impl Writers {
-    fn start(client: &RemoteClient<SumMachine>, count: usize) -> Self {
+    fn start(client: &RemoteClient<Counter>, count: usize) -> Self {
         let (stop, stopped) = watch::channel(false);
         let (progress, written) = watch::channel(0);
         let tasks = (0..count).map(|_| {
@@ -135,7 +135,7 @@ async fn client_survives_restart_of_all_nodes() {
 #[tokio::test]
 async fn client_of_another_cluster_is_refused_at_once() {
     let hosts = TestCluster::start("other").await;
-    let refused = RemoteClient::<SumMachine>::connect("product", hosts.addresses.values().cloned()).await.unwrap_err();
+    let refused = RemoteClient::<Counter>::connect("product", hosts.addresses.values().cloned()).await.unwrap_err();
     assert_eq!(refused.attempts().len(), 3);
     for (_, error) in refused.attempts() {
         assert!(matches!(error, AttemptError::Refused(Refusal::Cluster { ours }) if ours == "sum"), "{error}");

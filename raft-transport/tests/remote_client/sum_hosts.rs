@@ -4,28 +4,8 @@ use std::collections::BTreeMap;
 
 use raft_actor::consensus::Settings;
 use raft_actor::transport::Transport;
-use raft_actor::{ApplyContext, HostBuilder, RaftHost, StateMachine};
+use raft_actor::{HostBuilder, RaftHost};
 use raft_transport::Tcp;
-use serde::{Deserialize, Serialize};
-
-#[derive(Clone, Default, Serialize, Deserialize)]
-pub(crate) struct SumMachine(u64);
-
-impl StateMachine for SumMachine {
-    type Command = u64;
-    type Response = u64;
-    type Query = ();
-    type Answer = u64;
-
-    fn apply(&mut self, _: &mut ApplyContext<'_>, add: u64) -> u64 {
-        self.0 += add;
-        self.0
-    }
-
-    fn query(&self, (): ()) -> u64 {
-        self.0
-    }
-}
 
 /// Binds the ports of hosts 1 to 3. Returns their transports and addresses.
 pub(crate) fn bind_three() -> (BTreeMap<u64, Tcp>, BTreeMap<u64, String>) {

@@ -4,13 +4,14 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use raft_actor::RaftHandle;
+use raft_actor::test_counter::Counter;
 use raft_transport::{RemoteClient, Tcp};
 
-use super::sum_hosts::{SumMachine, bind_three, host_builder};
+use super::sum_hosts::{bind_three, host_builder};
 
 /// Hosts 1, 2 and 3, except those that were stopped.
 pub(crate) struct TestCluster {
-    pub(crate) running: BTreeMap<u64, RaftHandle<SumMachine>>,
+    pub(crate) running: BTreeMap<u64, RaftHandle<Counter>>,
     pub(crate) addresses: BTreeMap<u64, String>,
     directory: PathBuf,
 }
@@ -28,7 +29,7 @@ impl TestCluster {
 
     async fn start_host(&mut self, id: u64, tcp: Tcp) {
         let builder = host_builder(id, tcp).data_dir(self.directory.join(id.to_string())).peers(self.addresses.clone());
-        self.running.insert(id, builder.start(SumMachine::default()).await.unwrap());
+        self.running.insert(id, builder.start(Counter::default()).await.unwrap());
     }
 
     /// Starts a host again at the same address.
@@ -57,7 +58,7 @@ impl TestCluster {
         led.leader_id.unwrap().get()
     }
 
-    pub(crate) async fn client(&self) -> RemoteClient<SumMachine> {
+    pub(crate) async fn client(&self) -> RemoteClient<Counter> {
         RemoteClient::connect("sum", self.addresses.values().cloned()).await.unwrap()
     }
 

@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
+use raft_actor::test_counter::Counter;
 use raft_transport::RemoteClient;
 use raft_transport::client::{AttemptError, ClientBuilder, ClientOptions};
 use raft_transport::tls::{TlsMode, TlsProblem};
 
 use super::certificates::{Ca, CertificateSpec};
-use super::sum_hosts::SumMachine;
 use super::test_cluster::TestCluster;
 
 /// A client with a certificate meets nodes without TLS while a cluster in use changes to TLS.
@@ -15,7 +15,7 @@ use super::test_cluster::TestCluster;
 async fn client_uses_plaintext_only_if_configured() {
     let hosts = TestCluster::start("prefers").await;
     let certificate = Ca::new().issue(&CertificateSpec { name: "raft:sum/client/billing", days: 1 });
-    let client = || -> ClientBuilder<SumMachine> { RemoteClient::builder("sum", hosts.addresses.values().cloned()) };
+    let client = || -> ClientBuilder<Counter> { RemoteClient::builder("sum", hosts.addresses.values().cloned()) };
     let prefers = client().tls(certificate.clone().mode(TlsMode::Prefer)).connect().await.unwrap();
     assert_eq!(prefers.write(1).await.unwrap(), 1);
     let options = ClientOptions { timeout: Duration::from_millis(500), ..ClientOptions::default() };

@@ -4,11 +4,11 @@ use std::time::Duration;
 
 use raft_actor::RaftClient;
 use raft_actor::envelope::ForwardError;
+use raft_actor::test_counter::Counter;
 use raft_transport::RemoteClient;
 use tokio::sync::mpsc;
 
 use super::fake_node::spawn_scripted_node;
-use super::sum_hosts::SumMachine;
 use super::test_cluster::TestCluster;
 
 #[tokio::test]
@@ -46,7 +46,7 @@ async fn waiter_polls_node_of_older_build() {
         }
         line
     });
-    let client = RemoteClient::<SumMachine>::connect("sum", [address]).await.unwrap();
+    let client = RemoteClient::<Counter>::connect("sum", [address]).await.unwrap();
     assert_eq!(client.wait_for((), |sum| *sum == 3).await.unwrap(), 3);
     script.join().unwrap();
 }

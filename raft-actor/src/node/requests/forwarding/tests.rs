@@ -9,15 +9,15 @@ use actix_rt::System;
 use raft_actor_core::{
     AppendEntries, DesiredMembership, Entries, Entry, LogPosition, Message, Payload, RequestVote, Round, Settings,
 };
-use serde::{Deserialize, Serialize};
 
 use super::*;
 use crate::clock::Clock;
 use crate::encoding::encode_to_bytes;
 use crate::envelope::{Envelope, ForwardKind};
 use crate::handle::{MembershipError, RaftHandle, ReadError, TransferError, WriteError};
+use crate::test_counter::Counter;
 use crate::transport::{DirectoryId, FlowControlCredit, Hello, Inbound, Outbound, Transport};
-use crate::{ApplyContext, Placement, RaftHost, StateMachine};
+use crate::{Placement, RaftHost};
 
 const KINDS: [ForwardKind; 4] =
     [ForwardKind::Write, ForwardKind::ReadIndex, ForwardKind::Membership, ForwardKind::Transfer];
@@ -26,25 +26,6 @@ const HOUR: Duration = Duration::from_secs(3_600);
 const TIMEOUT: Duration = Duration::from_secs(1);
 /// The node of these tests, among the voters 1 to 3.
 const NODE: u64 = 2;
-
-#[derive(Clone, Default, Serialize, Deserialize)]
-struct Counter(u64);
-
-impl StateMachine for Counter {
-    type Command = u64;
-    type Response = u64;
-    type Query = ();
-    type Answer = u64;
-
-    fn apply(&mut self, _: &mut ApplyContext<'_>, add: u64) -> u64 {
-        self.0 += add;
-        self.0
-    }
-
-    fn query(&self, (): ()) -> u64 {
-        self.0
-    }
-}
 
 /// The outcome that a caller gets.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
