@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 use std::fmt;
-use std::marker::PhantomData;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -77,7 +76,6 @@ pub struct SimCluster<S> {
     listener: Option<Listener>,
     pub(super) applications: Vec<ApplicationFactory<S>>,
     machine: MachineFactory<S>,
-    of: PhantomData<fn() -> S>,
 }
 
 /// Statistics of a run.
@@ -198,7 +196,6 @@ impl<S: StateMachine> SimCluster<S> {
             listener: None,
             applications: Vec::new(),
             machine,
-            of: PhantomData,
         }
     }
 

@@ -8,6 +8,8 @@ use raft_actor_core::{Configuration, DiskSpace, LogIndex, LogPosition, NodeId, P
 use serde::ser::SerializeStruct;
 use serde::{Serialize, Serializer};
 
+use crate::clock::millis;
+
 /// Maximum length of [`Status::log_terms`].
 const LOG_TERMS_MAX: usize = 16;
 
@@ -157,7 +159,7 @@ impl Serialize for PeerStatus {
         let mut fields = serializer.serialize_struct("PeerStatus", 3)?;
         fields.serialize_field("match_index", match_index)?;
         fields.serialize_field("state", if *damaged { "repair" } else { peer_state_name(*state) })?;
-        fields.serialize_field("last_contact_ms", &last_contact.map(whole_milliseconds))?;
+        fields.serialize_field("last_contact_ms", &last_contact.map(millis))?;
         fields.end()
     }
 }
@@ -288,9 +290,5 @@ fn peer_state_name(state: PeerState) -> &'static str {
 }
 
 fn serialize_millis<S: Serializer>(duration: &Duration, serializer: S) -> Result<S::Ok, S::Error> {
-    serializer.serialize_u64(whole_milliseconds(*duration))
-}
-
-fn whole_milliseconds(duration: Duration) -> u64 {
-    u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
+    serializer.serialize_u64(millis(*duration))
 }

@@ -131,7 +131,7 @@ pub(crate) fn is_out_of_space_error(error: &io::Error) -> bool {
 }
 
 /// Converts an error of the operating system. Adds what was attempted with which file.
-pub(super) fn io_error(action: &'static str, path: &Path) -> impl FnOnce(io::Error) -> LogError {
+pub(crate) fn io_error(action: &'static str, path: &Path) -> impl FnOnce(io::Error) -> LogError {
     let path = path.to_owned();
     move |source| LogError::Io { action, path, source }
 }

@@ -39,7 +39,7 @@ pub(crate) use counters::LogCounters;
 pub use counters::LogCounts;
 pub use directory::DataDirectory;
 pub use error::LogError;
-pub(crate) use error::is_out_of_space_error;
+pub(crate) use error::{io_error, is_out_of_space_error};
 pub use identity::Identity;
 pub use memory::MemoryLog;
 pub(crate) use wal::{KeptGroup, SalvagedGroup, SalvagedLog, is_configured_in_snapshot, rewrite};

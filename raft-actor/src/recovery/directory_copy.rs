@@ -7,7 +7,7 @@ use raft_actor_core::GroupId;
 
 use crate::log_storage::directory::{IDENTITY_FILE, SNAPSHOTS_DIRECTORY, WAL_DIRECTORY};
 use crate::log_storage::disk::{Disk, copy};
-use crate::log_storage::{DataDirectory, LogError};
+use crate::log_storage::{DataDirectory, LogError, io_error};
 use crate::state_machine::snapshots::FoundSnapshot;
 
 /// Prefix of the names of the data directory's copies. A number follows.
@@ -67,9 +67,4 @@ pub(super) fn copy_directory<'a>(
     copy(disk, &identity, &target.join(IDENTITY_FILE)).map_err(io_error("copy", &identity))?;
     disk.sync_directory(&target).map_err(io_error("sync", &target))?;
     Ok(target)
-}
-
-fn io_error(action: &'static str, path: &Path) -> impl FnOnce(io::Error) -> LogError {
-    let path = path.to_owned();
-    move |source| LogError::Io { action, path, source }
 }

@@ -1,7 +1,6 @@
 //! The measured cluster, with all its nodes in this process.
 
 use std::collections::BTreeMap;
-use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use futures_util::future::{join_all, select_all};
@@ -198,15 +197,11 @@ impl Cluster {
             .placement(placement.apply_inline().busy_poll(self.options.busy_poll()));
         let builder = match self.options.store {
             LogStorageKind::Memory => builder.in_memory(),
-            LogStorageKind::Wal => builder.data_dir(self.node_dir(id)),
+            LogStorageKind::Wal => builder.data_dir(self.directory.path().join(id.to_string())),
         };
         let raft =
             builder.start(WriteCounter::default()).await.map_err(|source| BenchError::Start { node: id, source })?;
         self.nodes.insert(id, raft);
         Ok(())
-    }
-
-    fn node_dir(&self, id: u64) -> PathBuf {
-        self.directory.path().join(id.to_string())
     }
 }

@@ -63,7 +63,7 @@ async fn measure_local_nodes(options: &RaftBench, times: u32, report: &Report) -
     for kill in 1..=times {
         report.show_progress(&format!("failover {kill} of {times}"));
         let leader = cluster.leader().await?;
-        write_until_accepted(&cluster, leader).await?;
+        write_until_accepted(cluster.handle(leader)).await?;
         cluster.wait_until_applied().await;
         outages.push(measure_one_failover(&mut cluster, leader).await?);
         match options.store {
@@ -86,13 +86,13 @@ async fn measure_processes(options: &RaftBench, times: u32, report: &Report) -> 
     let client = processes.client().await?;
     for kill in 1..=times {
         report.show_progress(&format!("failover {kill} of {times}"));
-        try_write(&client).await?;
+        write_until_accepted(&client).await?;
         processes.wait_until_applied().await?;
         let leader = processes.leader().await?;
         tokio::time::sleep(SETTLE_TIME).await;
         let killed = Instant::now();
         processes.kill(leader);
-        try_write(&client).await?;
+        write_until_accepted(&client).await?;
         outages.push(killed.elapsed());
         processes.restart(leader)?;
     }
@@ -109,16 +109,12 @@ async fn measure_one_failover(cluster: &mut Cluster, leader: u64) -> Result<Dura
     let survivors = cluster.running_nodes();
     // Use any of the other nodes, because a client does not know the next leader.
     let survivor = survivors[leader as usize % survivors.len()];
-    write_until_accepted(cluster, survivor).await?;
+    write_until_accepted(cluster.handle(survivor)).await?;
     Ok(killed.elapsed())
 }
 
-/// Sends a write to a node until it is accepted.
-async fn write_until_accepted(cluster: &Cluster, node: u64) -> Result<(), BenchError> {
-    try_write(cluster.handle(node)).await
-}
-
-async fn try_write(target: &impl Target) -> Result<(), BenchError> {
+/// Sends a write until it is accepted.
+async fn write_until_accepted(target: &impl Target) -> Result<(), BenchError> {
     let give_up = Instant::now() + WRITE_TIMEOUT;
     loop {
         match target.write(Payload(Bytes::from_static(b"failover"))).await {

@@ -77,12 +77,6 @@ impl LinkFaults {
     }
 }
 
-impl RequestedFaults {
-    fn flow(&self, way: Direction) -> FlowMode {
-        self.faults.flow(way)
-    }
-}
-
 /// Data on its way from the reader of one direction to the writer.
 enum Chunk {
     Bytes(Vec<u8>),
@@ -176,7 +170,7 @@ impl Connection {
         let mut lost = false;
         let mut orders = self.orders.clone();
         loop {
-            let flow = orders.borrow_and_update().flow(Direction::There);
+            let flow = orders.borrow_and_update().faults.flow(Direction::There);
             match flow {
                 FlowMode::Pass | FlowMode::Trickle { .. } | FlowMode::Delay(_) if lost => return Err(CloseReason::Gap),
                 FlowMode::Pass | FlowMode::Trickle { .. } | FlowMode::Delay(_) => return Ok(()),
@@ -188,7 +182,7 @@ impl Connection {
 
     /// Drops all data as long as the test wants that. Returns whether there was any.
     async fn discard(&self, way: Direction, reader: &mut ReadHalf<'_>) -> bool {
-        let over = self.await_faults(|orders| orders.flow(way) != FlowMode::Swallow);
+        let over = self.await_faults(|orders| orders.faults.flow(way) != FlowMode::Swallow);
         tokio::pin!(over);
         let mut buffer = vec![0; PIECE_BYTES];
         let mut lost = false;
@@ -213,7 +207,7 @@ impl Connection {
 
     /// Waits until data can pass in this direction.
     async fn await_flow(&self, way: Direction) {
-        self.await_faults(|orders| orders.flow(way).passes()).await;
+        self.await_faults(|orders| orders.faults.flow(way).passes()).await;
     }
 
     /// Forwards the bytes of one direction. Returns when that direction was closed in order.
