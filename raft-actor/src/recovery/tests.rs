@@ -64,9 +64,9 @@ fn disk_with_groups(groups: &[(u64, Configuration)]) -> SimDisk {
     disk
 }
 
-/// Writes a snapshot of group 1 that covers the log through `through`.
-fn snapshot(disk: &SimDisk, through: u64) {
-    let group = GroupId::new(1);
+/// Writes a snapshot of a group that covers the log through `through`.
+fn snapshot(disk: &SimDisk, group: u64, through: u64) {
+    let group = GroupId::new(group);
     let store = SnapshotStore::open(disk.process(), &DataDirectory::snapshot_directory(Path::new(DATA), group), group);
     let position = LogPosition::new(Term::new(3), index(through));
     let configured_at = LogPosition::new(Term::new(3), index(1));
@@ -141,7 +141,7 @@ fn survivor_becomes_only_member() {
 #[test]
 fn recovery_copies_original_data_directory() {
     let disk = disk_with_groups(&[(1, voters_of(1..=3)), (2, voters_of(1..=3))]);
-    snapshot(&disk, 200);
+    snapshot(&disk, 1, 200);
     let before = open_directory(&disk, DATA);
     let copy = recover_now(&disk).expect("it can be recovered").copy.expect("a copy");
     assert_eq!(open_directory(&disk, &copy), before);
@@ -166,7 +166,7 @@ fn recovery_is_idempotent() {
 fn interrupted_recovery_blocks_start_until_rerun() {
     for is_damaged in [false, true] {
         let whole = disk_with_groups(&[(1, voters_of(1..=3)), (2, voters_of(1..=3))]);
-        snapshot(&whole, 200);
+        snapshot(&whole, 1, 200);
         if is_damaged {
             damage(&whole, 150);
         }
@@ -241,17 +241,12 @@ fn recovery_keeps_log_before_damage() {
 #[test]
 fn nothing_is_lost_if_a_snapshot_covers_the_damage() {
     let disk = disk_with_groups(&[(2, voters_of(1..=3))]);
-    let group = GroupId::new(2);
-    let store = SnapshotStore::open(disk.process(), &DataDirectory::snapshot_directory(Path::new(DATA), group), group);
-    let position = LogPosition::new(Term::new(3), index(180));
-    let configured_at = LogPosition::new(Term::new(3), index(1));
-    let meta = SnapshotMeta { position, configuration: voters_of(1..=3), configured_at };
-    store.expect("a store").write(&meta, |out| out.write_all(b"the state")).expect("a snapshot");
+    snapshot(&disk, 2, 180);
     damage(&disk, 150);
     assert_eq!(recover_now(&disk).expect("it can be recovered").groups[0].lost, None);
     assert_serves(&disk, &[(2, 301)]);
     let (_, groups) = open_directory(&disk, DATA);
-    assert_eq!(groups[0].1.log.base(), position);
+    assert_eq!(groups[0].1.log.base(), LogPosition::new(Term::new(3), index(180)));
 }
 
 /// A node that was started on its damaged log has kept only what is in front of the damage, and has set the rest aside.
@@ -270,7 +265,7 @@ fn recovery_uses_data_set_aside_by_repair() {
 #[test]
 fn damaged_snapshot_is_skipped_if_log_covers_it() {
     let disk = disk_with_groups(&[(1, voters_of(1..=3))]);
-    snapshot(&disk, 200);
+    snapshot(&disk, 1, 200);
     let found = inspect_on(&disk.fork().process(), DATA).expect("it can be read");
     let file = &found.groups[0].snapshots[0].file;
     assert!(disk.flip_bit(file, 100, 1));

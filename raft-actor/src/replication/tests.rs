@@ -10,6 +10,8 @@ use super::*;
 
 mod snapshots;
 
+const FOLLOWER: NodeId = NodeId::new(2);
+
 fn position(term: u64, index: u64) -> LogPosition {
     LogPosition::new(Term::new(term), LogIndex::new(index))
 }
@@ -21,7 +23,7 @@ fn entries(term: u64, indexes: std::ops::RangeInclusive<u64>) -> Entries {
 }
 
 fn order(prev: LogPosition, through: LogPosition, round: u64) -> Replicate {
-    let (peer, term, commit) = (NodeId::new(2), Term::new(3), LogIndex::ZERO);
+    let (peer, term, commit) = (FOLLOWER, Term::new(3), LogIndex::ZERO);
     Replicate(SendEntriesOrder { peer, term, prev, through, commit, round: Round::new(round) })
 }
 
@@ -38,17 +40,37 @@ enum StreamOutcome {
     Told(String),
 }
 
-/// Stands in for the transport of a stream.
-struct FakeTransport(channel::UnboundedSender<StreamOutcome>);
+impl StreamOutcome {
+    fn of(event: Event) -> Self {
+        match event {
+            Event::Said(Envelope { body: Body::Raft(RaftMessage::AppendEntries(append)), .. }) => {
+                let (first, last) = (append.entries.first_position(), append.entries.last_position());
+                Self::Sent { round: append.round.get(), first, last }
+            }
+            Event::Unreachable => Self::Unreachable,
+            Event::Unreadable(DataForPeerUnreadable::Log(error)) => Self::Told(error.to_string()),
+            other => panic!("a stream only reads the log and sends AppendEntries: {other:?}"),
+        }
+    }
+}
 
-impl Outbound for FakeTransport {
+/// A message between the leader and the follower, or the outcome of a transfer.
+#[derive(Debug)]
+enum Event {
+    Said(Envelope),
+    Received(SnapshotReceived),
+    Unreachable,
+    /// A node learns that its log or its snapshot cannot be read.
+    Unreadable(DataForPeerUnreadable),
+}
+
+type EventSender = channel::UnboundedSender<Event>;
+
+struct FakeNetwork(EventSender);
+
+impl Outbound for FakeNetwork {
     fn send(&self, envelope: Envelope) -> bool {
-        let Body::Raft(RaftMessage::AppendEntries(append)) = envelope.body else {
-            panic!("a stream sends AppendEntries only");
-        };
-        let first = append.entries.first_position();
-        let last = append.entries.last_position();
-        self.0.send(StreamOutcome::Sent { round: append.round.get(), first, last }).is_ok()
+        self.0.send(Event::Said(envelope)).is_ok()
     }
 
     fn set_address(&self, _: NodeId, _: &str) {}
@@ -59,13 +81,23 @@ impl Outbound for FakeTransport {
 impl Handler<PeerUnreachable> for FakeNode {
     type Result = ();
 
-    fn handle(&mut self, _: PeerUnreachable, _: &mut Context<Self>) {
-        self.0.send(StreamOutcome::Unreachable).expect("the test looks on");
+    fn handle(&mut self, PeerUnreachable(peer): PeerUnreachable, _: &mut Context<Self>) {
+        assert_eq!(peer, FOLLOWER);
+        // Ignore a failure to send the event, because the test may have ended already.
+        drop(self.0.send(Event::Unreachable));
     }
 }
 
-/// Stands in for the node that owns the stream.
-struct FakeNode(channel::UnboundedSender<StreamOutcome>);
+impl Handler<SnapshotReceived> for FakeNode {
+    type Result = ();
+
+    fn handle(&mut self, received: SnapshotReceived, _: &mut Context<Self>) {
+        drop(self.0.send(Event::Received(received)));
+    }
+}
+
+/// Stands in for either node, and receives its snapshots and the reports about its disk.
+struct FakeNode(EventSender);
 
 impl Actor for FakeNode {
     type Context = Context<Self>;
@@ -75,10 +107,7 @@ impl Handler<DataForPeerUnreadable> for FakeNode {
     type Result = ();
 
     fn handle(&mut self, unreadable: DataForPeerUnreadable, _: &mut Context<Self>) {
-        let DataForPeerUnreadable::Log(error) = unreadable else {
-            panic!("a stream reads the log only: {unreadable:?}")
-        };
-        self.0.send(StreamOutcome::Told(error.to_string())).expect("the test looks on");
+        drop(self.0.send(Event::Unreadable(unreadable)));
     }
 }
 
@@ -99,7 +128,7 @@ struct StreamFixture {
     _owner: Addr<FakeNode>,
     cache: Rc<RefCell<LogCache>>,
     disk: mpsc::Sender<Result<Entries, LogError>>,
-    outcomes: channel::UnboundedReceiver<StreamOutcome>,
+    outcomes: channel::UnboundedReceiver<Event>,
 }
 
 fn fixture() -> StreamFixture {
@@ -113,7 +142,7 @@ fn fixture() -> StreamFixture {
         cache: Rc::clone(&cache),
         reader: Arc::new(GatedDisk(Mutex::new(held))),
         reader_is_fast: false,
-        outbound: Rc::new(FakeTransport(done)),
+        outbound: Rc::new(FakeNetwork(done)),
         unreadable: owner.downgrade().recipient(),
         unreachable: owner.downgrade().recipient(),
         snapshots: SnapshotStore::in_memory(GroupId::new(1)),
@@ -133,7 +162,7 @@ async fn replication_request_sends_exactly_its_entries() {
     let mut fixture = fixture();
     fixture.cache.borrow_mut().write(&LogWrite::Append(entries(3, 1..=9)));
     fixture.stream.do_send(order(position(3, 2), position(3, 7), 1));
-    assert_eq!(fixture.outcomes.recv().await, sent(1, position(3, 3), position(3, 7)));
+    assert_eq!(fixture.outcomes.recv().await.map(StreamOutcome::of), sent(1, position(3, 3), position(3, 7)));
 }
 
 /// The log may have been overwritten after the order was given, because this node is no longer leader.
@@ -144,7 +173,7 @@ async fn stream_drops_entries_overwritten_in_memory() {
     fixture.cache.borrow_mut().write(&LogWrite::Replace(entries(4, 4..=6)));
     fixture.disk.send(Ok(entries(4, 4..=6))).expect("the disk is there");
     fixture.stream.do_send(order(position(3, 3), position(3, 5), 1));
-    assert_eq!(fixture.outcomes.recv().await, Some(StreamOutcome::Unreachable));
+    assert_eq!(fixture.outcomes.recv().await.map(StreamOutcome::of), Some(StreamOutcome::Unreachable));
 }
 
 /// The log is overwritten or truncated while the read from disk is in progress.
@@ -154,7 +183,7 @@ async fn stream_drops_entries_overwritten_or_missing_on_disk() {
         let mut fixture = fixture();
         fixture.stream.do_send(order(position(3, 3), position(3, 5), 1));
         fixture.disk.send(Ok(on_disk)).expect("the disk is there");
-        assert_eq!(fixture.outcomes.recv().await, Some(StreamOutcome::Unreachable));
+        assert_eq!(fixture.outcomes.recv().await.map(StreamOutcome::of), Some(StreamOutcome::Unreachable));
     }
 }
 
@@ -168,9 +197,9 @@ async fn sends_stay_in_order_behind_disk_read() {
     for _ in 0..2 {
         fixture.disk.send(Ok(entries(3, 1..=9))).expect("the disk is there");
     }
-    assert_eq!(fixture.outcomes.recv().await, sent(1, position(3, 2), position(3, 3)));
-    assert_eq!(fixture.outcomes.recv().await, sent(2, position(3, 4), position(3, 5)));
-    assert_eq!(fixture.outcomes.recv().await, sent(3, position(3, 6), position(3, 9)));
+    assert_eq!(fixture.outcomes.recv().await.map(StreamOutcome::of), sent(1, position(3, 2), position(3, 3)));
+    assert_eq!(fixture.outcomes.recv().await.map(StreamOutcome::of), sent(2, position(3, 4), position(3, 5)));
+    assert_eq!(fixture.outcomes.recv().await.map(StreamOutcome::of), sent(3, position(3, 6), position(3, 9)));
 }
 
 /// Reading again would fail in the same way, and a peer that needs these entries would wait for ever for a leader that
@@ -185,7 +214,7 @@ async fn unreadable_record_is_reported_and_not_retried() {
         let words = error.to_string();
         fixture.stream.do_send(order(position(3, 1), position(3, 3), 1));
         fixture.disk.send(Err(error)).expect("the disk is there");
-        assert_eq!(fixture.outcomes.recv().await, Some(StreamOutcome::Told(words)));
+        assert_eq!(fixture.outcomes.recv().await.map(StreamOutcome::of), Some(StreamOutcome::Told(words)));
     }
 }
 
@@ -194,10 +223,10 @@ async fn stopped_log_only_marks_peer_unreachable() {
     let mut fixture = fixture();
     fixture.stream.do_send(order(position(3, 1), position(3, 3), 1));
     fixture.disk.send(Err(LogError::Stopped)).expect("the disk is there");
-    assert_eq!(fixture.outcomes.recv().await, Some(StreamOutcome::Unreachable));
+    assert_eq!(fixture.outcomes.recv().await.map(StreamOutcome::of), Some(StreamOutcome::Unreachable));
     fixture.cache.borrow_mut().write(&LogWrite::Append(entries(3, 4..=4)));
     fixture.stream.do_send(order(position(3, 3), position(3, 4), 2));
-    assert_eq!(fixture.outcomes.recv().await, sent(2, position(3, 4), position(3, 4)));
+    assert_eq!(fixture.outcomes.recv().await.map(StreamOutcome::of), sent(2, position(3, 4), position(3, 4)));
 }
 
 /// Cached entries are sent with a call, unless they would overtake a read from disk.
@@ -208,14 +237,14 @@ async fn cached_entries_are_sent_inline_and_in_order() {
     let mut peer = PeerStream::default();
     fixture.cache.borrow_mut().write(&LogWrite::Append(entries(3, 6..=9)));
     peer.execute_order(&fixture.context, first);
-    assert_eq!(fixture.outcomes.try_recv().ok(), sent(1, position(3, 6), position(3, 7)));
+    assert_eq!(fixture.outcomes.try_recv().ok().map(StreamOutcome::of), sent(1, position(3, 6), position(3, 7)));
     peer.execute_order(&fixture.context, order(position(3, 1), position(3, 5), 2).0);
     peer.execute_order(&fixture.context, order(position(3, 5), position(3, 9), 3).0);
     assert!(fixture.outcomes.try_recv().is_err(), "it waits for the disk");
     fixture.disk.send(Ok(entries(3, 1..=9))).expect("the disk is there");
-    assert_eq!(fixture.outcomes.recv().await, sent(2, position(3, 2), position(3, 5)));
-    assert_eq!(fixture.outcomes.recv().await, sent(3, position(3, 6), position(3, 9)));
+    assert_eq!(fixture.outcomes.recv().await.map(StreamOutcome::of), sent(2, position(3, 2), position(3, 5)));
+    assert_eq!(fixture.outcomes.recv().await.map(StreamOutcome::of), sent(3, position(3, 6), position(3, 9)));
     peer.execute_order(&fixture.context, order(position(3, 7), position(3, 9), 4).0);
-    let outcome = fixture.outcomes.try_recv().ok();
+    let outcome = fixture.outcomes.try_recv().ok().map(StreamOutcome::of);
     assert_eq!(outcome, sent(4, position(3, 8), position(3, 9)), "nothing is left to wait for");
 }

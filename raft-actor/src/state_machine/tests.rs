@@ -4,19 +4,21 @@ use std::cell::Cell;
 use std::io::{self, Read, Write};
 use std::marker::PhantomPinned;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::task::Waker;
 use std::time::Duration;
 
 use actix::prelude::*;
 use bytes::Bytes;
 use raft_actor_core::{
-    Commands, Configuration, Entries, Entry, GroupId, LogIndex, LogPosition, Payload, SnapshotMeta, Term,
+    Commands, Configuration, Entries, Entry, GroupId, LogIndex, LogPosition, Payload, SnapshotMeta, Term, Time,
 };
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 
 use super::snapshots::SnapshotStore;
 use super::*;
-use crate::clock::Clock;
+use crate::clock::{Clock, SimulatedWork, TimeSource};
 use crate::encoding::{decode, encode_to_bytes};
 use crate::envelope::{Forward, ForwardKind};
 use crate::handle::{ClientQueue, QueueLimits, ReadError, RequestQueue, StopReason, WriteError};
@@ -108,6 +110,29 @@ impl Snapshot for FailingList {
 
 mod saving;
 mod views;
+
+/// A clock that the test sets.
+#[derive(Default)]
+pub(super) struct ManualClock {
+    pub(super) now_us: AtomicU64,
+    pub(super) suspended_ms: AtomicU64,
+}
+
+impl TimeSource for ManualClock {
+    fn now(&self) -> Time {
+        Time::from_micros(self.now_us.load(Ordering::Relaxed))
+    }
+
+    fn wake_at(&self, _: Time, _: &Waker) {}
+
+    fn duration_of(&self, _: SimulatedWork) -> Duration {
+        Duration::ZERO
+    }
+
+    fn suspended(&self) -> Duration {
+        Duration::from_millis(self.suspended_ms.load(Ordering::Relaxed))
+    }
+}
 
 /// Stands in for the node and records the messages that it receives.
 #[derive(Default)]
@@ -419,7 +444,7 @@ async fn forwarded_requests_get_encoded_responses() {
     let outlet: crate::callers::ReplySink = Arc::new(move |reply| drop(sender.send(reply)));
     let forward = |kind, requests| Forward { id: 1, timeout_ms: 1000, kind, term: None, requests };
     let write = forward(ForwardKind::Write, vec![command("a")]);
-    let now = raft_actor_core::Time::ZERO;
+    let now = Time::ZERO;
     let mut batch = bench.clients.accept_forward(write, now, outlet.clone()).writes.expect("a write");
     let answers = vec![(LogIndex::new(1), batch.waiting.answers())];
     bench.machine.do_send(Apply { entries: commands(1, batch.commands), answers });

@@ -15,7 +15,7 @@ const WAIT_MAX: Duration = Duration::from_secs(60);
 
 #[tokio::test]
 async fn client_finds_and_follows_leader_from_any_node() {
-    let hosts = TestCluster::start("any").await;
+    let hosts = TestCluster::start().await;
     let mut written = 0;
     for address in hosts.addresses.values() {
         let client = RemoteClient::<Counter>::connect("sum", [address]).await.unwrap().with_timeout(WAIT_MAX);
@@ -33,7 +33,7 @@ async fn client_finds_and_follows_leader_from_any_node() {
 
 #[tokio::test]
 async fn thousands_of_pipelined_commands_are_answered() {
-    let hosts = TestCluster::start("many").await;
+    let hosts = TestCluster::start().await;
     let client = hosts.client().await.with_timeout(WAIT_MAX);
     // A session may not have that many commands in progress. The client sends the rest later, and the caller does not
     // notice the limit.
@@ -90,7 +90,7 @@ impl Writers {
 
 #[tokio::test]
 async fn commands_apply_once_across_leader_deaths() {
-    let mut hosts = TestCluster::start("leaders").await;
+    let mut hosts = TestCluster::start().await;
     let client = hosts.client().await.with_timeout(WAIT_MAX);
     let mut writers = Writers::start(&client, 16);
     for _ in 0..2 {
@@ -112,7 +112,7 @@ async fn commands_apply_once_across_leader_deaths() {
 /// Commands that it sends meanwhile are applied once.
 #[tokio::test]
 async fn client_survives_restart_of_all_nodes() {
-    let mut hosts = TestCluster::start("all").await;
+    let mut hosts = TestCluster::start().await;
     let client = hosts.client().await.with_timeout(WAIT_MAX);
     assert_eq!(client.write(1).await.unwrap(), 1);
     for id in 1..=3 {
@@ -134,7 +134,7 @@ async fn client_survives_restart_of_all_nodes() {
 
 #[tokio::test]
 async fn client_of_another_cluster_is_refused_at_once() {
-    let hosts = TestCluster::start("other").await;
+    let hosts = TestCluster::start().await;
     let refused = RemoteClient::<Counter>::connect("product", hosts.addresses.values().cloned()).await.unwrap_err();
     assert_eq!(refused.attempts().len(), 3);
     for (_, error) in refused.attempts() {

@@ -1,11 +1,11 @@
 //! Hosts on the loopback interface, with logs on disk.
 
 use std::collections::BTreeMap;
-use std::path::PathBuf;
 
 use raft_actor::RaftHandle;
 use raft_actor::test_counter::Counter;
 use raft_transport::{RemoteClient, Tcp};
+use tempfile::TempDir;
 
 use super::sum_hosts::{bind_three, host_builder};
 
@@ -13,14 +13,13 @@ use super::sum_hosts::{bind_three, host_builder};
 pub(crate) struct TestCluster {
     pub(crate) running: BTreeMap<u64, RaftHandle<Counter>>,
     pub(crate) addresses: BTreeMap<u64, String>,
-    directory: PathBuf,
+    directory: TempDir,
 }
 
 impl TestCluster {
-    pub(crate) async fn start(name: &str) -> Self {
-        let directory = std::env::temp_dir().join(format!("remote-client-{name}-{}", std::process::id()));
+    pub(crate) async fn start() -> Self {
         let (transports, addresses) = bind_three();
-        let mut hosts = Self { running: BTreeMap::new(), addresses, directory };
+        let mut hosts = Self { running: BTreeMap::new(), addresses, directory: TempDir::new().unwrap() };
         for (id, tcp) in transports {
             hosts.start_host(id, tcp).await;
         }
@@ -28,7 +27,8 @@ impl TestCluster {
     }
 
     async fn start_host(&mut self, id: u64, tcp: Tcp) {
-        let builder = host_builder(id, tcp).data_dir(self.directory.join(id.to_string())).peers(self.addresses.clone());
+        let directory = self.directory.path().join(id.to_string());
+        let builder = host_builder(id, tcp).data_dir(directory).peers(self.addresses.clone());
         self.running.insert(id, builder.start(Counter::default()).await.unwrap());
     }
 
@@ -66,11 +66,5 @@ impl TestCluster {
         for id in self.running.keys().copied().collect::<Vec<_>>() {
             self.stop(id).await;
         }
-    }
-}
-
-impl Drop for TestCluster {
-    fn drop(&mut self) {
-        let _ = std::fs::remove_dir_all(&self.directory);
     }
 }

@@ -13,7 +13,7 @@ use super::test_cluster::TestCluster;
 /// A client with a certificate meets nodes without TLS while a cluster in use changes to TLS.
 #[tokio::test]
 async fn client_uses_plaintext_only_if_configured() {
-    let hosts = TestCluster::start("prefers").await;
+    let hosts = TestCluster::start().await;
     let certificate = Ca::new().issue(&CertificateSpec { name: "raft:sum/client/billing", days: 1 });
     let client = || -> ClientBuilder<Counter> { RemoteClient::builder("sum", hosts.addresses.values().cloned()) };
     let prefers = client().tls(certificate.clone().mode(TlsMode::Prefer)).connect().await.unwrap();

@@ -13,7 +13,7 @@ use super::test_cluster::TestCluster;
 
 #[tokio::test]
 async fn waiter_sees_rising_answers_across_crashes() {
-    let mut hosts = TestCluster::start("waiter").await;
+    let mut hosts = TestCluster::start().await;
     let client = hosts.client().await.with_timeout(Duration::from_secs(60));
     let (seen, mut answers) = mpsc::unbounded_channel();
     let waiter = tokio::spawn(client.wait_for((), move |sum| seen.send(*sum).is_ok() && *sum == 4));

@@ -37,8 +37,7 @@ fn moved_member_is_followed_despite_old_address() {
     let moved = Node::start(2);
     moved.connect(&a);
     a.wait_confirmed_by(moved.id);
-    a.send(message(a.id, moved.id, 9));
-    assert_eq!(message_id(&moved.next_delivered()), 9);
+    a.assert_reaches(&moved, 9);
 }
 
 /// A member counts as moved only if it has left its old address. Otherwise a false claim could replace an address that

@@ -116,8 +116,7 @@ fn invalid_handshake_reply_is_retried() {
     // The side that accepts a connection must not send anything after the handshake, so this byte ends the connection.
     raw.write(b"x");
     a.wait_for_loss(node(7));
-    a.send(message(a.id, friend.id, 1));
-    assert_eq!(message_id(&friend.next_delivered()), 1);
+    a.assert_reaches(&friend, 1);
 }
 
 #[test]

@@ -32,8 +32,7 @@ fn host_replies_to_unconfigured_peer() {
     joining.next_delivered();
     // The joining host knows the leader's address only from the leader's own connection. Its first answer opens a
     // connection to the leader, and is queued until then.
-    joining.send(message(joining.id, leader.id, 2));
-    assert_eq!(message_id(&leader.next_delivered()), 2);
+    joining.assert_reaches(&leader, 2);
 }
 
 #[test]
@@ -44,8 +43,7 @@ fn forgotten_peer_is_answered_after_reconnect() {
     leader.forget(removed.id);
     removed.wait_for_loss(leader.id);
     removed.wait_confirmed_by(leader.id);
-    removed.send(message(removed.id, leader.id, 1));
-    assert_eq!(message_id(&leader.next_delivered()), 1);
+    removed.assert_reaches(&leader, 1);
     for answer in 2..5 {
         leader.send(message(leader.id, removed.id, answer));
     }
@@ -92,8 +90,7 @@ fn peer_that_restarts_on_its_port_is_found_again() {
     a.wait_for_loss(node(2));
     let b = Node::start_on(Tcp::bind(&address).unwrap().options(options()), hello(2));
     a.wait_confirmed_by(b.id);
-    a.send(message(a.id, b.id, 5));
-    assert_eq!(message_id(&b.next_delivered()), 5);
+    a.assert_reaches(&b, 5);
     assert_eq!(a.count(TcpCounterKind::Connected), 2);
 }
 
@@ -135,8 +132,7 @@ fn peer_that_moves_is_followed() {
     let (a, b) = connected_pair();
     let moved = Node::start(2);
     a.connect(&moved);
-    a.send(message(a.id, moved.id, 9));
-    assert_eq!(message_id(&moved.next_delivered()), 9);
+    a.assert_reaches(&moved, 9);
     assert!(b.delivered_so_far().is_empty());
 }
 

@@ -123,6 +123,11 @@ impl Inbound for RecordingHost {
     }
 }
 
+/// Returns a host whose events are dropped, for a transport that fails to start.
+pub(crate) fn stub_host() -> Arc<dyn Inbound> {
+    Arc::new(RecordingHost { hello: hello(1), events: Mutex::new(channel().0), held: Arc::default() })
+}
+
 enum Command {
     Send(Box<Envelope>),
     SetAddress(NodeId, String),
@@ -217,6 +222,13 @@ impl Node {
     pub(crate) fn connect(&self, other: &Self) {
         self.set_address(other.id, &other.address);
         self.wait_confirmed_by(other.id);
+    }
+
+    /// Sends the message with this mark, and checks that it is the next one that `other` receives.
+    #[track_caller]
+    pub(crate) fn assert_reaches(&self, other: &Self, mark: u64) {
+        self.send(message(self.id, other.id, mark));
+        assert_eq!(other.next_delivered(), message(self.id, other.id, mark));
     }
 
     pub(crate) fn count(&self, count: TcpCounterKind) -> u64 {
@@ -535,11 +547,7 @@ impl HostAndPeer {
 
     /// Checks that the host still receives the messages of the correct peer, and has accepted no others.
     pub(crate) fn assert_serves_only_peer(&self) {
-        let mark = self.next_mark.get();
-        self.next_mark.set(mark + 1);
-        let sent = message(self.friend.id, self.target.id, mark);
-        self.friend.send(sent.clone());
-        assert_eq!(self.target.next_delivered(), sent);
+        self.friend.assert_reaches(&self.target, self.next_mark.replace(self.next_mark.get() + 1));
     }
 
     /// Checks that the host still receives the messages of the correct peer. Messages of node `other` are ignored.

@@ -2,6 +2,8 @@
 
 use raft_actor::transport::Refusal;
 use raft_transport::{TcpCounterKind, TcpOptions};
+use rand::rngs::StdRng;
+use rand::{RngExt, SeedableRng};
 
 use crate::support::*;
 
@@ -23,14 +25,8 @@ fn silent_connections_do_not_lock_out_peers() {
 #[test]
 fn other_protocols_are_refused() {
     let pair = HostAndPeer::start(options());
-    let mut noise = Vec::new();
-    let mut state = 0x2545_f491_4f6c_dd1d_u64;
-    for _ in 0..4096 {
-        state ^= state << 13;
-        state ^= state >> 7;
-        state ^= state << 17;
-        noise.push((state >> 32).to_le_bytes()[0]);
-    }
+    let mut noise = [0_u8; 4096];
+    StdRng::seed_from_u64(7).fill(&mut noise[..]);
     let strange: [(&str, &[u8]); 6] = [
         ("HTTP", b"GET / HTTP/1.1\r\nHost: example.com\r\n\r\n"),
         ("TLS", b"\x16\x03\x01\x02\x00\x01\x00\x01\xfc\x03\x03and so on"),

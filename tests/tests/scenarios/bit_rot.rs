@@ -13,12 +13,6 @@ fn uncached_cluster(founders: u64) -> SimCluster<Journal> {
     SimCluster::of(founders).settings(Settings { log_tail_bytes_max: 0, ..settings() })
 }
 
-/// Configures a cluster whose servers also take snapshots often. The log keeps no entries that a snapshot covers.
-fn snapshotting_cluster(founders: u64) -> SimCluster<Journal> {
-    let settings = Settings { snapshot_entries: 10, log_tail_entries: 0, log_tail_bytes_max: 0, ..settings() };
-    SimCluster::of(founders).settings(settings)
-}
-
 fn has_caught_up(sim: &Script, node: u64, other: u64) -> bool {
     sim.observed_state(node).map(|seen| seen.applied) >= sim.observed_state(other).map(|seen| seen.applied)
 }

@@ -91,9 +91,7 @@ fn duplicate_after_ack_is_not_applied() {
 /// Snapshots contain the answers to clients, also for members that load them.
 #[test]
 fn retry_after_snapshot_install_applies_once() {
-    let settings =
-        raft_actor::Settings { snapshot_entries: 10, log_tail_entries: 0, log_tail_bytes_max: 0, ..settings() };
-    run_led_by_1_on(&SimCluster::of(3).settings(settings), |sim| {
+    run_led_by_1_on(&snapshotting_cluster(3), |sim| {
         sim.isolate(3);
         let ticket = sim.write_sequenced(1, sequence_number(1, 0), "once".to_owned()).expect("it runs");
         sim.expect("it is answered", |sim| is_applied(sim, ticket))?;

@@ -1,16 +1,10 @@
 //! Snapshots: installation, crashes, and members that were away or are new.
 
-use raft_actor::consensus::{LogIndex, Settings};
+use raft_actor::consensus::LogIndex;
 use raft_actor::envelope::{Body, Envelope};
-use raft_simulator::{FaultKind, InterceptAction, SimCluster};
+use raft_simulator::{FaultKind, InterceptAction};
 
 use crate::support::*;
-
-/// Configures servers that often take a snapshot, and keep no entries that it covers.
-fn purging_cluster(founders: u64, joiners: u64) -> SimCluster<Journal> {
-    let settings = Settings { snapshot_entries: 10, log_tail_entries: 0, log_tail_bytes_max: 0, ..settings() };
-    SimCluster::of(founders).joiners(joiners).settings(settings)
-}
 
 fn is_snapshot_chunk(sent: &Envelope) -> bool {
     matches!(&sent.body, Body::SnapshotChunk(chunk) if !chunk.is_question())
@@ -31,7 +25,7 @@ fn await_catch_up(sim: &mut Script, node: u64, with: u64) -> ScriptResult {
 /// 7).
 #[test]
 fn snapshot_discards_longer_conflicting_log() {
-    let report = run_led_by_1_on(&purging_cluster(3, 0), |sim| {
+    let report = run_led_by_1_on(&snapshotting_cluster(3), |sim| {
         write_many(sim, 1, 3)?;
         sim.isolate(1);
         // These are many more entries than the other servers will have written when they take a snapshot.
@@ -55,7 +49,7 @@ fn snapshot_discards_longer_conflicting_log() {
 #[test]
 fn crash_while_snapshotting_leaves_valid_snapshot() {
     for changes in 0..40 {
-        run_script_on(&purging_cluster(1, 0), |sim| {
+        run_script_on(&snapshotting_cluster(1), |sim| {
             sim.await_leader()?;
             write_many(sim, 1, 8)?;
             sim.kill_after(1, changes);
@@ -80,7 +74,7 @@ fn crash_while_snapshotting_leaves_valid_snapshot() {
 
 #[test]
 fn joiner_catches_up_by_snapshot() {
-    let report = run_led_by_1_on(&purging_cluster(3, 1), |sim| {
+    let report = run_led_by_1_on(&snapshotting_cluster(3).joiners(1), |sim| {
         write_many(sim, 1, 35)?;
         sim.change_membership(1, of_voters(&[1, 2, 3, 4]));
         sim.expect("4 is a voter", |sim| sim.status(4).is_some_and(|status| status.voters.len() == 4))?;
@@ -94,7 +88,7 @@ fn joiner_catches_up_by_snapshot() {
 /// The server is first removed, so that its forgotten promises no longer count, and then added like a new one.
 #[test]
 fn wiped_server_catches_up_by_snapshot() {
-    let report = run_led_by_1_on(&purging_cluster(4, 0), |sim| {
+    let report = run_led_by_1_on(&snapshotting_cluster(4), |sim| {
         write_many(sim, 1, 5)?;
         sim.crash(4);
         sim.change_membership(1, of_voters(&[1, 2, 3]));
@@ -112,7 +106,7 @@ fn wiped_server_catches_up_by_snapshot() {
 /// Parts of the snapshot are lost. Those that have arrived are not sent again.
 #[test]
 fn snapshot_transfer_survives_lost_chunks() {
-    let report = run_led_by_1_on(&purging_cluster(3, 0), |sim| {
+    let report = run_led_by_1_on(&snapshotting_cluster(3), |sim| {
         sim.isolate(3);
         write_many(sim, 1, 30)?;
         let mut count = 0;
@@ -133,7 +127,7 @@ fn snapshot_transfer_survives_lost_chunks() {
 fn crash_during_snapshot_install_is_recoverable() {
     let mut deaths = 0;
     for changes in 0..24 {
-        let report = run_led_by_1_on(&purging_cluster(3, 0), |sim| {
+        let report = run_led_by_1_on(&snapshotting_cluster(3), |sim| {
             sim.isolate(3);
             write_many(sim, 1, 30)?;
             // Server 3 has nothing else to write, so `kill_after` counts only the changes for the snapshot.
@@ -159,7 +153,7 @@ fn crash_during_snapshot_install_is_recoverable() {
 /// All parts are lost for so long that the leader gives up and starts again, more than once (canonical/raft #174).
 #[test]
 fn failed_snapshot_transfer_costs_no_term_or_write() {
-    run_led_by_1_on(&purging_cluster(3, 0), |sim| {
+    run_led_by_1_on(&snapshotting_cluster(3), |sim| {
         sim.isolate(3);
         write_many(sim, 1, 30)?;
         intercept_if(sim, InterceptAction::Lost, is_snapshot_chunk);

@@ -195,6 +195,12 @@ pub(crate) fn cluster_of(founders: u64, joiners: u64) -> SimCluster<Journal> {
     SimCluster::of(founders).joiners(joiners).settings(settings())
 }
 
+/// Configures a cluster whose servers take snapshots often. The log keeps no entries that a snapshot covers.
+pub(crate) fn snapshotting_cluster(founders: u64) -> SimCluster<Journal> {
+    let settings = Settings { snapshot_entries: 10, log_tail_entries: 0, log_tail_bytes_max: 0, ..settings() };
+    SimCluster::of(founders).settings(settings)
+}
+
 /// Returns a membership with these voters and the addresses of all servers.
 pub(crate) fn of_voters(voters: &[u64]) -> DesiredMembership {
     let membership = DesiredMembership::of_voters(voters.iter().copied());

@@ -7,8 +7,7 @@ use crate::cluster::{Cluster, FAST_ELECTIONS, SLOW_ELECTIONS, TermAndLeader, eve
 
 #[tokio::test]
 async fn black_holed_follower_is_harmless_and_catches_up() {
-    let cluster = Cluster::start(SLOW_ELECTIONS, options()).await;
-    let reign = cluster.await_leader().await;
+    let (cluster, reign) = Cluster::start(SLOW_ELECTIONS, options()).await;
     let [lost, friend] = Cluster::followers(reign.leader);
     cluster.set_flows_of(lost, FlowMode::Swallow, FlowMode::Swallow);
     for at in [reign.leader, friend] {
@@ -46,8 +45,7 @@ async fn leader_unable_to_receive_is_replaced() {
 }
 
 async fn assert_leader_replaced(from_it: FlowMode, to_it: FlowMode) {
-    let cluster = Cluster::start(FAST_ELECTIONS, options()).await;
-    let TermAndLeader { leader: lost, term } = cluster.await_leader().await;
+    let (cluster, TermAndLeader { leader: lost, term }) = Cluster::start(FAST_ELECTIONS, options()).await;
     let others = Cluster::followers(lost);
     cluster.set_flows_of(lost, from_it, to_it);
     let new = eventually("the others elect another", async || {
@@ -71,8 +69,7 @@ async fn assert_leader_replaced(from_it: FlowMode, to_it: FlowMode) {
 /// Two of three nodes cannot communicate, but both can communicate with the third. The leader must keep the leadership.
 #[tokio::test]
 async fn black_hole_between_two_deposes_no_leader() {
-    let cluster = Cluster::start(SLOW_ELECTIONS, options()).await;
-    let reign = cluster.await_leader().await;
+    let (cluster, reign) = Cluster::start(SLOW_ELECTIONS, options()).await;
     let [lost, bridge] = Cluster::followers(reign.leader);
     for (from, to) in [(reign.leader, lost), (lost, reign.leader)] {
         cluster.mesh.link(from, to).set(LinkFaults::black_hole());
@@ -88,8 +85,7 @@ async fn black_hole_between_two_deposes_no_leader() {
 
 #[tokio::test]
 async fn refusing_port_costs_only_connection_attempts() {
-    let cluster = Cluster::start(SLOW_ELECTIONS, options()).await;
-    let reign = cluster.await_leader().await;
+    let (cluster, reign) = Cluster::start(SLOW_ELECTIONS, options()).await;
     let [refusing, friend] = Cluster::followers(reign.leader);
     let line = cluster.mesh.link(reign.leader, refusing);
     let leader = &cluster.nodes[reign.leader];

@@ -84,8 +84,9 @@ pub(crate) struct TermAndLeader {
 }
 
 impl Cluster {
-    /// Starts three durable nodes, and waits until they have a leader and all connections are open.
-    pub(crate) async fn start(settings: Settings, options: TcpOptions) -> Self {
+    /// Starts three durable nodes, and waits until they have a leader and all connections are open. Also returns that
+    /// leader.
+    pub(crate) async fn start(settings: Settings, options: TcpOptions) -> (Self, TermAndLeader) {
         Self::start_nodes(settings, options, None).await
     }
 
@@ -94,7 +95,7 @@ impl Cluster {
         settings: Settings,
         options: TcpOptions,
         lease_drift_percent_max: Option<u8>,
-    ) -> Self {
+    ) -> (Self, TermAndLeader) {
         let dir = TempDir::new().expect("a temporary directory");
         let transports: Vec<Tcp> = (0..3).map(|_| Tcp::bind("127.0.0.1:0").expect("a port")).collect();
         let targets: Vec<_> = transports.iter().map(Tcp::local_addr).collect();
@@ -123,7 +124,8 @@ impl Cluster {
         let cluster = Self { mesh, nodes, known: Mutex::default(), _dir: dir };
         cluster.await_leader().await;
         cluster.await_connected().await;
-        cluster
+        let reign = cluster.await_leader().await;
+        (cluster, reign)
     }
 
     /// Waits until all nodes agree on the leader.

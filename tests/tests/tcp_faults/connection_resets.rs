@@ -10,8 +10,7 @@ use crate::cluster::{Cluster, SLOW_ELECTIONS, eventually, options};
 /// Cuts connections at all kinds of positions: within the length, the head, the header and the entries of a frame.
 #[tokio::test]
 async fn connections_cut_mid_frame_lose_nothing() {
-    let cluster = Cluster::start(SLOW_ELECTIONS, options()).await;
-    let reign = cluster.await_leader().await;
+    let (cluster, reign) = Cluster::start(SLOW_ELECTIONS, options()).await;
     let stop = AtomicBool::new(false);
     let fire = async {
         for round in 0..12_u64 {
@@ -38,8 +37,7 @@ async fn connections_cut_mid_frame_lose_nothing() {
 
 #[tokio::test]
 async fn cut_handshakes_are_counted_and_retried() {
-    let cluster = Cluster::start(SLOW_ELECTIONS, options()).await;
-    let reign = cluster.await_leader().await;
+    let (cluster, reign) = Cluster::start(SLOW_ELECTIONS, options()).await;
     let [cut_off, friend] = Cluster::followers(reign.leader);
     let line = cluster.mesh.link(reign.leader, cut_off);
     let failed = cluster.nodes[reign.leader].count(TcpCounterKind::ConnectFailed);
@@ -57,8 +55,7 @@ async fn cut_handshakes_are_counted_and_retried() {
 
 #[tokio::test]
 async fn repeated_resets_of_all_links_cause_no_election() {
-    let cluster = Cluster::start(SLOW_ELECTIONS, options()).await;
-    let reign = cluster.await_leader().await;
+    let (cluster, reign) = Cluster::start(SLOW_ELECTIONS, options()).await;
     let stop = AtomicBool::new(false);
     let fire = async {
         for round in 1..=30 {

@@ -9,8 +9,7 @@ use crate::cluster::{Cluster, SLOW_ELECTIONS, eventually, options};
 /// kernel still accepts the data.
 #[tokio::test]
 async fn leader_serves_and_heals_half_open_connection() {
-    let cluster = Cluster::start(SLOW_ELECTIONS, options()).await;
-    let reign = cluster.await_leader().await;
+    let (cluster, reign) = Cluster::start(SLOW_ELECTIONS, options()).await;
     let [cut_off, friend] = Cluster::followers(reign.leader);
     let line = cluster.mesh.link(reign.leader, cut_off);
     let before = cluster.nodes[reign.leader].count(TcpCounterKind::Disconnected);
@@ -39,8 +38,7 @@ async fn leader_serves_and_heals_half_open_connection() {
 /// The leader's messages arrive, but its peer's answers do not.
 #[tokio::test]
 async fn handshake_with_lost_reply_is_retried() {
-    let cluster = Cluster::start(SLOW_ELECTIONS, options()).await;
-    let reign = cluster.await_leader().await;
+    let (cluster, reign) = Cluster::start(SLOW_ELECTIONS, options()).await;
     let [deaf_to, friend] = Cluster::followers(reign.leader);
     let line = cluster.mesh.link(reign.leader, deaf_to);
     let failed = cluster.nodes[reign.leader].count(TcpCounterKind::ConnectFailed);
@@ -62,8 +60,7 @@ async fn handshake_with_lost_reply_is_retried() {
 /// peer.
 #[tokio::test]
 async fn new_connection_replaces_half_open_one() {
-    let cluster = Cluster::start(SLOW_ELECTIONS, options()).await;
-    let reign = cluster.await_leader().await;
+    let (cluster, reign) = Cluster::start(SLOW_ELECTIONS, options()).await;
     let [follower, friend] = Cluster::followers(reign.leader);
     let line = cluster.mesh.link(reign.leader, follower);
     let replaced = cluster.nodes[follower].count(TcpCounterKind::ClosedReplaced);

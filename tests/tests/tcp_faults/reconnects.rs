@@ -16,8 +16,7 @@ const TURNS_BETWEEN_COMMITS: usize = 30;
 #[tokio::test]
 async fn thousands_of_reconnects_leak_nothing() {
     let quick = TcpOptions { reconnect_delay_max: Duration::from_millis(2), ..options() };
-    let cluster = Cluster::start(SLOW_ELECTIONS, quick).await;
-    let reign = cluster.await_leader().await;
+    let (cluster, reign) = Cluster::start(SLOW_ELECTIONS, quick).await;
     let descriptors_before = open_descriptors();
     let connected_before = cluster.total_count(TcpCounterKind::Connected);
     let stop = AtomicBool::new(false);
@@ -64,8 +63,7 @@ async fn thousands_of_reconnects_leak_nothing() {
 /// on their waiting.
 #[tokio::test]
 async fn storm_of_refused_attempts_ends_when_ports_are_back() {
-    let cluster = Cluster::start_nodes(SLOW_ELECTIONS, options(), Some(10)).await;
-    let reign = cluster.await_leader().await;
+    let (cluster, reign) = Cluster::start_nodes(SLOW_ELECTIONS, options(), Some(10)).await;
     for round in 1..=5 {
         let failed = cluster.total_count(TcpCounterKind::ConnectFailed);
         cluster.mesh.set(|_, _| LinkFaults { refuse: true, ..LinkFaults::default() });

@@ -18,8 +18,7 @@ const OVERHEAD_BYTES: u64 = 128 << 10;
 /// A follower that reads slowly slows down no other member, and costs one window of memory.
 #[tokio::test]
 async fn slow_reader_costs_only_one_window_of_memory() {
-    let cluster = Cluster::start(SLOW_ELECTIONS, options()).await;
-    let reign = cluster.await_leader().await;
+    let (cluster, reign) = Cluster::start(SLOW_ELECTIONS, options()).await;
     let [slow, friend] = Cluster::followers(reign.leader);
     let line = cluster.mesh.link(reign.leader, slow);
     line.set(LinkFaults {
@@ -46,8 +45,7 @@ async fn slow_reader_costs_only_one_window_of_memory() {
 async fn full_queue_drops_and_reports_messages() {
     let queue_bytes_max = 128 << 10;
     let large_window = Settings { inflight_appends_max: 1_000, inflight_bytes_max: 64 << 20, ..SLOW_ELECTIONS };
-    let cluster = Cluster::start(large_window, TcpOptions { queue_bytes_max, ..options() }).await;
-    let reign = cluster.await_leader().await;
+    let (cluster, reign) = Cluster::start(large_window, TcpOptions { queue_bytes_max, ..options() }).await;
     let [stuck, friend] = Cluster::followers(reign.leader);
     let line = cluster.mesh.link(reign.leader, stuck);
     line.set(LinkFaults { there: FlowMode::Hold, ..LinkFaults::default() });
@@ -65,8 +63,7 @@ async fn full_queue_drops_and_reports_messages() {
 #[tokio::test]
 async fn non_reading_follower_is_dropped_and_retried() {
     let stall_timeout = Duration::from_millis(500);
-    let cluster = Cluster::start(SLOW_ELECTIONS, TcpOptions { stall_timeout, ..options() }).await;
-    let reign = cluster.await_leader().await;
+    let (cluster, reign) = Cluster::start(SLOW_ELECTIONS, TcpOptions { stall_timeout, ..options() }).await;
     let [stuck, friend] = Cluster::followers(reign.leader);
     let line = cluster.mesh.link(reign.leader, stuck);
     let before = cluster.nodes[reign.leader].count(TcpCounterKind::Disconnected);
@@ -83,8 +80,7 @@ async fn non_reading_follower_is_dropped_and_retried() {
 /// Messages that take long to arrive are not lost. The connections stay open, and there is no election.
 #[tokio::test]
 async fn high_latency_breaks_no_connection() {
-    let cluster = Cluster::start(SLOW_ELECTIONS, options()).await;
-    let reign = cluster.await_leader().await;
+    let (cluster, reign) = Cluster::start(SLOW_ELECTIONS, options()).await;
     cluster.mesh.set(|_, _| LinkFaults::both(FlowMode::Delay(Duration::from_millis(40))));
     for at in 0..3 {
         cluster.commit_lines(at, 64, 1000).await;

@@ -19,7 +19,6 @@ mod corruption;
 
 const GROUP: GroupId = GroupId::new(1);
 const LEADER: NodeId = NodeId::new(1);
-const FOLLOWER: NodeId = NodeId::new(2);
 const STATE_BYTES: usize = 300_000;
 
 fn snapshot_limits() -> SnapshotSendLimits {
@@ -37,66 +36,6 @@ fn write(store: &SnapshotStore, index: u64) -> SnapshotFile {
     let state: Vec<u8> =
         (0..STATE_BYTES).map(|n| (n as u64 * ((index * 2_654_435_761) | 1)).to_le_bytes()[2]).collect();
     store.write(&meta, |out| out.write_all(&state)).expect("a sound disk")
-}
-
-/// A message between the leader and the follower, or the outcome of a transfer.
-#[derive(Debug)]
-enum Event {
-    Said(Envelope),
-    Received(SnapshotReceived),
-    Unreachable,
-    /// A node learns that its snapshot cannot be read.
-    Unreadable(SnapshotId, SnapshotError),
-}
-
-type EventSender = channel::UnboundedSender<Event>;
-
-struct FakeNetwork(EventSender);
-
-impl Outbound for FakeNetwork {
-    fn send(&self, envelope: Envelope) -> bool {
-        self.0.send(Event::Said(envelope)).is_ok()
-    }
-
-    fn set_address(&self, _: NodeId, _: &str) {}
-
-    fn forget(&self, _: NodeId) {}
-}
-
-impl Handler<PeerUnreachable> for FakeNode {
-    type Result = ();
-
-    fn handle(&mut self, PeerUnreachable(peer): PeerUnreachable, _: &mut Context<Self>) {
-        assert_eq!(peer, FOLLOWER);
-        // Ignore a failure to send the event, because the test may have ended already.
-        drop(self.0.send(Event::Unreachable));
-    }
-}
-
-impl Handler<SnapshotReceived> for FakeNode {
-    type Result = ();
-
-    fn handle(&mut self, received: SnapshotReceived, _: &mut Context<Self>) {
-        drop(self.0.send(Event::Received(received)));
-    }
-}
-
-/// Stands in for either node, and receives its snapshots and the reports about its disk.
-struct FakeNode(EventSender);
-
-impl Actor for FakeNode {
-    type Context = Context<Self>;
-}
-
-impl Handler<DataForPeerUnreadable> for FakeNode {
-    type Result = ();
-
-    fn handle(&mut self, unreadable: DataForPeerUnreadable, _: &mut Context<Self>) {
-        let DataForPeerUnreadable::Snapshot { id, error } = unreadable else {
-            panic!("there is no log here: {unreadable:?}")
-        };
-        drop(self.0.send(Event::Unreadable(id, error)));
-    }
 }
 
 /// A leader and a follower with their disks, and the network between them.

@@ -1,37 +1,13 @@
 //! Tests when a lease read may be answered from a view.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
-use std::task::Waker;
-use std::time::Duration;
+use std::sync::atomic::Ordering;
 
 use raft_actor_core::{LogIndex, Time};
 
 use super::SharedLease;
-use crate::clock::{Clock, SimulatedWork, TimeSource};
-
-/// A clock that the test sets, in milliseconds.
-#[derive(Default)]
-struct ManualClock {
-    now: AtomicU64,
-    suspended: AtomicU64,
-}
-
-impl TimeSource for ManualClock {
-    fn now(&self) -> Time {
-        Time::from_millis(self.now.load(Ordering::Relaxed))
-    }
-
-    fn wake_at(&self, _: Time, _: &Waker) {}
-
-    fn duration_of(&self, _: SimulatedWork) -> Duration {
-        Duration::ZERO
-    }
-
-    fn suspended(&self) -> Duration {
-        Duration::from_millis(self.suspended.load(Ordering::Relaxed))
-    }
-}
+use crate::clock::Clock;
+use crate::state_machine::tests::ManualClock;
 
 /// Returns a lease until 800 ms under which entry 5 is committed, and a clock.
 fn lease() -> (SharedLease, Arc<ManualClock>, Clock) {
@@ -46,9 +22,9 @@ fn lease() -> (SharedLease, Arc<ManualClock>, Clock) {
 fn view_answers_lease_reads_until_the_lease_ends() {
     let (lease, hands, clock) = lease();
     let covers = |lease: &SharedLease| lease.covers(LogIndex::new(5), &clock);
-    hands.now.store(799, Ordering::Relaxed);
+    hands.now_us.store(799_000, Ordering::Relaxed);
     assert!(covers(&lease));
-    hands.now.store(800, Ordering::Relaxed);
+    hands.now_us.store(800_000, Ordering::Relaxed);
     assert!(!covers(&lease));
     lease.extend(Time::from_millis(900));
     assert!(covers(&lease));
@@ -70,7 +46,7 @@ fn view_behind_commit_answers_no_lease_read() {
 #[test]
 fn lease_from_before_a_suspension_does_not_count() {
     let (lease, hands, clock) = lease();
-    hands.suspended.store(3_600_000, Ordering::Relaxed);
+    hands.suspended_ms.store(3_600_000, Ordering::Relaxed);
     assert!(!lease.covers(LogIndex::new(5), &clock));
     lease.extend(Time::from_millis(3_600_900));
     assert!(lease.covers(LogIndex::new(5), &clock), "a later lease does");

@@ -2,38 +2,23 @@
 
 use std::cell::Cell;
 use std::sync::Mutex;
-use std::sync::atomic::{AtomicU64, Ordering};
-use std::task::Waker;
+use std::sync::atomic::Ordering;
 
 use super::*;
 use crate::callers::observation::fingerprint;
-use crate::clock::{SimulatedWork, TimeSource};
-
-#[derive(Default)]
-struct Micros(AtomicU64);
-
-impl TimeSource for Micros {
-    fn now(&self) -> Time {
-        Time::from_micros(self.0.load(Ordering::Relaxed))
-    }
-
-    fn wake_at(&self, _: Time, _: &Waker) {}
-
-    fn duration_of(&self, _: SimulatedWork) -> Duration {
-        Duration::ZERO
-    }
-}
+use crate::clock::TimeSource;
+use crate::state_machine::tests::ManualClock;
 
 /// Waiters of a state machine whose queries take 10 us each.
 struct Fixture {
     waiters: Waiters,
-    micros: Arc<Micros>,
+    clock: Arc<ManualClock>,
     queries: Cell<u64>,
 }
 
 impl Fixture {
     fn new() -> Self {
-        Self { waiters: Waiters::new(), micros: Arc::default(), queries: Cell::new(0) }
+        Self { waiters: Waiters::new(), clock: Arc::default(), queries: Cell::new(0) }
     }
 
     fn add(&mut self, index: u64, caller: WaitingCaller) {
@@ -51,9 +36,9 @@ impl Fixture {
     /// Checks the waiters against a new state that gives this answer.
     fn check(&mut self, index: u64, answer: &'static str) -> Time {
         self.waiters.state_changed();
-        let (index, clock) = (LogIndex::new(index), Clock::of(Arc::clone(&self.micros) as _));
+        let (index, clock) = (LogIndex::new(index), Clock::of(Arc::clone(&self.clock) as _));
         self.waiters.check(index, &clock, &|_, seen| {
-            self.micros.0.fetch_add(10, Ordering::Relaxed);
+            self.clock.now_us.fetch_add(10, Ordering::Relaxed);
             self.queries.update(|count| count + 1);
             Ok((fingerprint(answer.as_bytes()) != seen)
                 .then(|| ObservedAnswer::new(answer.into(), index, Duration::ZERO)))
@@ -78,16 +63,16 @@ fn waiter_wakes_only_for_another_answer_of_a_later_state() {
 fn waiter_checks_share_the_thread_and_miss_no_waiter() {
     let mut fixture = Fixture::new();
     let mut callers: Vec<_> = (0..10_000).map(|_| fixture.add_local(0)).collect();
-    while fixture.micros.now() < Time::from_millis(10_000) {
-        let began = fixture.micros.0.fetch_add(100, Ordering::Relaxed) + 100;
+    while fixture.clock.now() < Time::from_millis(10_000) {
+        let began = fixture.clock.now_us.fetch_add(100, Ordering::Relaxed) + 100;
         fixture.check(began, "old");
-        assert!(fixture.micros.now().as_micros() - began <= 200, "a slice is short");
+        assert!(fixture.clock.now().as_micros() - began <= 200, "a slice is short");
     }
     assert!((25_000..26_000).contains(&fixture.queries.get()), "{:?} queries in 2.5 % of the time", fixture.queries);
     while let next = fixture.check(u64::MAX, "new")
         && next != Time::NEVER
     {
-        fixture.micros.0.store(next.as_micros(), Ordering::Relaxed);
+        fixture.clock.now_us.store(next.as_micros(), Ordering::Relaxed);
     }
     assert!(callers.iter_mut().all(|caller| caller.try_recv().is_ok()));
 }
@@ -95,7 +80,7 @@ fn waiter_checks_share_the_thread_and_miss_no_waiter() {
 #[test]
 fn abandoned_waiters_use_bounded_memory_in_idle_group() {
     let mut fixture = Fixture::new();
-    let clock = Clock::of(Arc::clone(&fixture.micros) as _);
+    let clock = Clock::of(Arc::clone(&fixture.clock) as _);
     for _ in 0..10_000 {
         let _caller = fixture.add_local(1);
         fixture.waiters.check(LogIndex::new(1), &clock, &|_, _| Ok(None));
@@ -116,7 +101,7 @@ fn remote_waiter_gets_one_outcome_on_timeout_or_interrupt() {
         );
     }
     assert_eq!(fixture.check(1, "old"), Time::from_millis(1_000));
-    fixture.micros.0.store(1_000_000, Ordering::Relaxed);
+    fixture.clock.now_us.store(1_000_000, Ordering::Relaxed);
     assert_eq!(fixture.check(1, "old"), Time::from_millis(9_000));
     fixture.waiters.interrupt();
     let reply = |first, outcome| ForwardReply { id: 7, first, outcomes: vec![outcome] };

@@ -11,7 +11,6 @@ use tokio_rustls::rustls::{ClientConnection, ServerConfig, ServerConnection};
 
 use super::certificates::{Ca, CertificateSpec, DAY};
 use super::{client_config, exchange_messages, start_tls_node};
-use crate::support::message;
 
 fn spec_valid_for(days: i64) -> CertificateSpec<'static> {
     CertificateSpec { name: "raft:test/node/2", days }
@@ -28,8 +27,7 @@ fn expired_certificate_is_renewed_without_restart() {
     ca.issue(&spec_valid_for(90));
     assert!(certificate.reload().unwrap());
     expired.wait_confirmed_by(good.id);
-    expired.send(message(expired.id, good.id, 5));
-    assert_eq!(good.next_delivered(), message(expired.id, good.id, 5));
+    expired.assert_reaches(&good, 5);
 }
 
 /// If the new files cannot be used, the old certificate stays in use, and the error gives the reason.

@@ -93,7 +93,6 @@ fn tls_port_survives_arbitrary_input() {
     target.eventually("the broken sessions end", |node| {
         node.count(TcpCounterKind::ClosedByPeer) + node.count(TcpCounterKind::ClosedReplaced) == 20
     });
-    friend.send(message(friend.id, target.id, 5));
-    assert_eq!(target.next_delivered(), message(friend.id, target.id, 5));
+    friend.assert_reaches(&target, 5);
     assert_eq!(target.count(TcpCounterKind::Admitted), 21);
 }

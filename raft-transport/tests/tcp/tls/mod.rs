@@ -8,10 +8,8 @@ use std::io::{self, Read, Write};
 use std::net::{IpAddr, Ipv4Addr, TcpStream};
 use std::sync::Arc;
 
-use raft_actor::NodeId;
-use raft_actor::envelope::Envelope;
 use raft_actor::envelope::codec::frame::Frame;
-use raft_actor::transport::{FlowControlCredit, Hello, Inbound, Refusal, Transport};
+use raft_actor::transport::{Refusal, Transport};
 use raft_transport::tls::{Tls, TlsMode};
 use raft_transport::{Tcp, TcpCounterKind};
 use tokio_rustls::rustls::pki_types::pem::PemObject;
@@ -45,8 +43,7 @@ fn nodes_of_one_ca_exchange_messages_over_tls() {
     let (a, b) = (start_tls_node(1, ca.issue_for_node(1)), start_tls_node(2, ca.issue_for_node(2)));
     exchange_messages(&a, &b);
     for id in 3..100 {
-        a.send(message(a.id, b.id, id));
-        assert_eq!(message_id(&b.next_delivered()), id);
+        a.assert_reaches(&b, id);
     }
     assert_eq!(a.counters.unencrypted() + b.counters.unencrypted(), 0);
     drop(b);
@@ -119,27 +116,10 @@ fn node_refuses_to_start_with_others_certificate() {
         [(ca.issue_for_node(2), "raft:test/node/2"), (client_tls(&ca), "raft:test/client/billing")]
     {
         assert_eq!(certificate.names()[0].to_string(), name);
-        let started = Box::new(bind_any_port().tls(certificate)).start(hello(1), Arc::new(StubHost));
+        let started = Box::new(bind_any_port().tls(certificate)).start(hello(1), stub_host());
         let error = started.map(drop).unwrap_err().to_string();
         assert!(error.contains(name) && error.contains("raft:test/node/1"), "{error}");
     }
-}
-
-/// A stub host that does nothing, for a transport that fails to start.
-struct StubHost;
-
-impl Inbound for StubHost {
-    fn admit(&self, _: &Hello) -> Result<(), Refusal> {
-        Ok(())
-    }
-
-    fn confirmed(&self, _: &Hello) {}
-
-    fn refused(&self, _: NodeId, _: Refusal) {}
-
-    fn deliver(&self, _: Envelope, _: FlowControlCredit) {}
-
-    fn unreachable(&self, _: NodeId) {}
 }
 
 fn client_tls(ca: &Ca) -> Tls {

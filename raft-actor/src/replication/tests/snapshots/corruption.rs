@@ -15,7 +15,7 @@ fn corrupt_snapshot_is_reported_and_not_sent() {
             assert!(world.leader_disk.flip_bit(&name, offset, 3));
             world.send(5, 7, &file);
             match world.run(deliver_all).await {
-                Some(Event::Unreadable(id, error)) => {
+                Some(Event::Unreadable(DataForPeerUnreadable::Snapshot { id, error })) => {
                     assert_eq!(id, file.id());
                     let words = error.to_string();
                     assert!(words.contains(".snapshot is damaged") && words.contains("in its place"), "{words}");
@@ -56,7 +56,7 @@ fn snapshot_corrupted_in_transfer_is_not_resent() {
         assert!(matches!(end, Some(Event::Unreachable)), "the follower has refused it: {end:?}");
         world.send(5, 8, &file);
         let end = world.run(deliver_all).await;
-        assert!(matches!(end, Some(Event::Unreadable(..))), "{end:?}");
+        assert!(matches!(end, Some(Event::Unreadable(DataForPeerUnreadable::Snapshot { .. }))), "{end:?}");
         assert_eq!(world.sent_bytes, 0);
     });
 }
