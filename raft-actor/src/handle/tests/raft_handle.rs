@@ -222,53 +222,28 @@ async fn status_is_latest_and_can_be_awaited() {
 
 #[test]
 fn status_serializes_like_status_page() {
-    let json = crate::encoding::encode_to_bytes(&*status(Role::Leader)).expect("encodes");
-    #[derive(Debug, PartialEq, serde::Deserialize)]
-    struct StatusJson {
-        node_id: u64,
-        cluster: String,
-        role: String,
-        term: u64,
-        leader_id: Option<u64>,
-        commit_index: u64,
-        last_applied: u64,
-        last_log_index: u64,
-        snapshot_index: u64,
-        first_log_index: u64,
-        voters: Vec<u64>,
-        learners: Vec<u64>,
-        addresses: BTreeMap<u64, String>,
-        changing_to: Option<()>,
-        peers: BTreeMap<u64, PeerJson>,
-        longest_silence_ms: u64,
+    let page = serde_json::to_value(&*status(Role::Leader)).expect("encodes");
+    let expected = serde_json::json!({
+        "node_id": 1,
+        "cluster": "test",
+        "role": "leader",
+        "term": 4,
+        "leader_id": 1,
+        "commit_index": 9,
+        "last_applied": 8,
+        "last_log_index": 12,
+        "snapshot_index": 7,
+        "first_log_index": 6,
+        "voters": [1, 2],
+        "learners": [3],
+        "addresses": { "1": "a", "2": "b" },
+        "changing_to": null,
+        "peers": { "2": { "match_index": 9, "state": "replicate", "last_contact_ms": 60 } },
+        "longest_silence_ms": 110,
+    });
+    for (field, value) in expected.as_object().expect("an object") {
+        assert_eq!(page.get(field), Some(value), "{field}");
     }
-    #[derive(Debug, PartialEq, serde::Deserialize)]
-    struct PeerJson {
-        match_index: u64,
-        state: String,
-        last_contact_ms: Option<u64>,
-    }
-    let page: StatusJson = crate::encoding::decode(&json).expect("has all fields of the status page");
-    let peer = PeerJson { match_index: 9, state: "replicate".to_owned(), last_contact_ms: Some(60) };
-    let expected = StatusJson {
-        node_id: 1,
-        cluster: "test".to_owned(),
-        role: "leader".to_owned(),
-        term: 4,
-        leader_id: Some(1),
-        commit_index: 9,
-        last_applied: 8,
-        last_log_index: 12,
-        snapshot_index: 7,
-        first_log_index: 6,
-        voters: vec![1, 2],
-        learners: vec![3],
-        addresses: [(1, "a".to_owned()), (2, "b".to_owned())].into(),
-        changing_to: None,
-        peers: BTreeMap::from([(2, peer)]),
-        longest_silence_ms: 110,
-    };
-    assert_eq!(page, expected);
 }
 
 #[actix_rt::test]

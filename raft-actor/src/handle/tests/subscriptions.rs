@@ -16,21 +16,12 @@ impl Actor for EventRecorder {
     type Context = Context<Self>;
 }
 
-macro_rules! hears {
-    ($event:ident) => {
-        impl Handler<$event> for EventRecorder {
-            type Result = ();
-            fn handle(&mut self, event: $event, _: &mut Self::Context) {
-                self.0.lock().expect("no panic").push(format!("{event:?}"));
-            }
-        }
-    };
+impl<M: Message<Result = ()> + std::fmt::Debug> Handler<M> for EventRecorder {
+    type Result = ();
+    fn handle(&mut self, event: M, _: &mut Self::Context) {
+        self.0.lock().expect("no panic").push(format!("{event:?}"));
+    }
 }
-
-hears!(BecameLeader);
-hears!(BecameFollower);
-hears!(BecameCandidate);
-hears!(NodeStopped);
 
 /// Asks the listener for the number of events that it has received. It answers after it has handled all earlier
 /// messages.

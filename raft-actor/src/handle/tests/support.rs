@@ -1,12 +1,13 @@
 //! A state machine, a minimal executor, and functions that play the node's part at the queue.
 
-use std::pin::{Pin, pin};
+use std::pin::pin;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll, Wake, Waker};
 use std::thread::Thread;
 use std::time::Duration;
 
+use futures_util::FutureExt;
 use raft_actor_core::Time;
 use serde::{Deserialize, Serialize};
 
@@ -91,10 +92,7 @@ pub(super) fn answer(mut waiting: WaitingCallers, from: u64) {
 
 /// Polls once, with a waker that does nothing.
 pub(super) fn poll_once<F: Future + Unpin>(future: &mut F) -> Option<F::Output> {
-    match Pin::new(future).poll(&mut Context::from_waker(Waker::noop())) {
-        Poll::Ready(output) => Some(output),
-        Poll::Pending => None,
-    }
+    future.now_or_never()
 }
 
 /// Returns the output of a future that must be ready.

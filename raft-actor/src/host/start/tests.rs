@@ -12,12 +12,15 @@ use tokio::task::yield_now;
 use super::*;
 use crate::host::{GroupOptions, NodeThread, Placement};
 use crate::log_storage::LogError;
-use crate::state_machine::{ApplyContext, OnDisk, Records, Snapshot};
+use crate::state_machine::{ApplyContext, OnDisk, Records};
 use crate::transport::LocalNetwork;
 
 /// A state machine on disk that has stored nothing yet. Its function is called when the host reads what is stored.
-#[derive(Clone)]
-struct EmptyDiskMachine(Arc<dyn Fn() -> io::Result<()> + Send + Sync>);
+#[derive(Clone, Default, serde::Serialize, serde::Deserialize)]
+struct EmptyDiskMachine {
+    #[serde(skip)]
+    on_read: Option<Arc<dyn Fn() -> io::Result<()> + Send + Sync>>,
+}
 
 impl StateMachine for EmptyDiskMachine {
     type Command = u64;
@@ -44,30 +47,12 @@ impl OnDisk for EmptyDiskMachine {
     }
 
     fn records(&self) -> io::Result<Vec<(Vec<u8>, Vec<u8>)>> {
-        (self.0)().map(|()| Vec::new())
+        self.on_read.as_ref().map_or(Ok(()), |read| read()).map(|()| Vec::new())
     }
 
     fn sync(&mut self) -> io::Result<()> {
         Ok(())
     }
-}
-
-impl Snapshot for EmptyDiskMachine {
-    type Frozen = ();
-
-    fn freeze(&self) {}
-
-    fn save((): (), _: &mut dyn io::Write) -> io::Result<()> {
-        Ok(())
-    }
-
-    fn load(&mut self, _: &mut dyn io::Read) -> io::Result<()> {
-        Ok(())
-    }
-}
-
-fn working_machine() -> EmptyDiskMachine {
-    EmptyDiskMachine(Arc::new(|| Ok(())))
 }
 
 /// Returns a state machine that reports when the host reads what it has stored, and then blocks until the test lets it
@@ -80,7 +65,7 @@ fn blocking_machine() -> (EmptyDiskMachine, UnboundedReceiver<()>, mpsc::Sender<
         reads.send(()).expect("the test waits");
         may_go_on.lock().expect("no panic").recv().map_err(io::Error::other)
     };
-    (EmptyDiskMachine(Arc::new(read)), is_reading, go_on)
+    (EmptyDiskMachine { on_read: Some(Arc::new(read)) }, is_reading, go_on)
 }
 
 /// Builds a host that is a cluster of its own.
@@ -100,11 +85,12 @@ async fn failed_start_frees_directory_and_address() {
     for placement in [Placement::own_threads(), Placement::on_thread(&thread), Placement::current_thread()] {
         let (network, place) = (LocalNetwork::default(), tempfile::tempdir().expect("a directory"));
         for _ in 0..3 {
-            let refusing = EmptyDiskMachine(Arc::new(|| Err(io::ErrorKind::PermissionDenied.into())));
+            let refusing = EmptyDiskMachine { on_read: Some(Arc::new(|| Err(io::ErrorKind::PermissionDenied.into()))) };
             let error = builder(&network, place.path(), &placement).start(refusing).await.err();
             assert!(matches!(error, Some(StartError::Machine(_))), "{error:?}");
         }
-        let raft = builder(&network, place.path(), &placement).start(working_machine()).await.expect("all is free");
+        let raft =
+            builder(&network, place.path(), &placement).start(EmptyDiskMachine::default()).await.expect("all is free");
         assert_eq!(raft.write(5).await.expect("it decides alone"), 5);
         raft.shutdown().await;
     }
@@ -120,11 +106,11 @@ async fn cancelled_start_holds_lock_until_machine_ends() {
     let Either::Right(_) = select(pin!(start(slow)), pin!(is_reading.recv())).await else {
         panic!("it starts although its state machine is not loaded");
     };
-    let error = start(working_machine()).await.err();
+    let error = start(EmptyDiskMachine::default()).await.err();
     assert!(matches!(error, Some(StartError::Log(LogError::Locked { .. }))), "{error:?}");
     go_on.send(()).expect("the state machine waits");
     loop {
-        match start(working_machine()).await {
+        match start(EmptyDiskMachine::default()).await {
             Ok(raft) => return raft.shutdown().await,
             Err(StartError::Log(LogError::Locked { .. })) => yield_now().await,
             Err(error) => panic!("{error}"),

@@ -1,7 +1,9 @@
 //! Tests reads on the caller's thread.
 
 use std::sync::Mutex;
-use std::task::{Context, Poll, Wake, Waker};
+use std::task::{Context, Wake, Waker};
+
+use futures_util::FutureExt;
 
 use super::*;
 use crate::callers::Failure;
@@ -24,11 +26,7 @@ impl Fixture {
 }
 
 fn read_from_view(queue: &RequestQueue<FailingList>, index: usize) -> Option<Result<Option<String>, ReadError>> {
-    let mut read = queue.read(index, Consistency::Local, SECOND);
-    match std::pin::Pin::new(&mut read).poll(&mut Context::from_waker(Waker::noop())) {
-        Poll::Ready(answer) => Some(answer),
-        Poll::Pending => None,
-    }
+    queue.read(index, Consistency::Local, SECOND).now_or_never()
 }
 
 #[actix_rt::test]
@@ -72,15 +70,11 @@ impl Fixture {
     /// Returns a linearizable read of the first word, which the actor has handled while the caller waited.
     async fn confirmed_read(&self) -> CallerFuture<ReadRequests<FailingList>> {
         let mut read = self.queue.read(0, Consistency::Linearizable, SECOND);
-        assert!(is_pending(&mut read), "a view alone answers no linearizable read");
+        assert!((&mut read).now_or_never().is_none(), "a view alone answers no linearizable read");
         let mut waiting = self.clients.reads();
         self.machine.send(Query { answers: vec![waiting.answers()] }).await.expect("the actor runs");
         read
     }
-}
-
-fn is_pending(read: &mut CallerFuture<ReadRequests<FailingList>>) -> bool {
-    std::pin::Pin::new(read).poll(&mut Context::from_waker(Waker::noop())).is_pending()
 }
 
 #[actix_rt::test]

@@ -1,36 +1,19 @@
 use std::time::Duration;
 
-use raft_actor::{ApplyContext, Settings, StateMachine};
+use raft_actor::Settings;
+use raft_actor::test_counter::Counter;
 
 use super::*;
 use crate::SimCluster;
 
-#[derive(Clone, Default, serde::Serialize, serde::Deserialize)]
-struct LinesMachine(Vec<String>);
-
-impl StateMachine for LinesMachine {
-    type Command = String;
-    type Response = ();
-    type Query = ();
-    type Answer = usize;
-
-    fn apply(&mut self, _: &mut ApplyContext<'_>, line: String) {
-        self.0.push(line);
-    }
-
-    fn query(&self, (): ()) -> usize {
-        self.0.len()
-    }
-}
-
 #[test]
 fn snapshot_reader_follows_format_and_detects_flips() {
     let settings = Settings { snapshot_entries: 5, ..Settings::default() };
-    let cluster = SimCluster::<LinesMachine>::of(1).settings(settings);
+    let cluster = SimCluster::<Counter>::of(1).settings(settings);
     let played = cluster.run_script(3, |sim| {
         sim.run_for(Duration::from_secs(5))?;
         for number in 0..12 {
-            sim.write(1, format!("line {number}"));
+            sim.write(1, 1_u64 << number);
             sim.run_for(Duration::from_millis(50))?;
         }
         let disk = sim.node(1.into()).disk.clone();
@@ -42,10 +25,10 @@ fn snapshot_reader_follows_format_and_detects_flips() {
         let newest = reader.newest().unwrap().clone();
         assert!(newest.position.index >= LogIndex::new(10), "{newest:?}");
         assert!(newest.configuration.is_voter(1.into()));
-        let (applied, lines) = newest.machine.split_first_chunk().expect("the index comes first");
+        let (applied, state) = newest.machine.split_first_chunk().expect("the index comes first");
         assert_eq!(u64::from_le_bytes(*applied), newest.position.index.get());
-        let lines: LinesMachine = rmp_serde::from_slice(lines).expect("only what the state machine saved");
-        assert_eq!(lines.0[..3], ["line 0", "line 1", "line 2"]);
+        let Counter(bits) = rmp_serde::from_slice(state).expect("only what the state machine saved");
+        assert_eq!(bits & 0b111, 0b111, "the first three commands");
         assert!(!newest.sessions.is_empty(), "even without answers, there are some bytes");
         let path = reader.newest_name().unwrap();
         let bytes = disk.with_durable(&path, <[u8]>::to_vec).unwrap();

@@ -2,9 +2,9 @@
 
 use std::pin::Pin;
 use std::sync::Arc;
-use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
+use futures_util::FutureExt;
 use raft_actor_core::{Entry, Payload};
 
 use super::*;
@@ -12,27 +12,14 @@ use crate::WriteError;
 use crate::clock::Clock;
 use crate::handle::{ClientQueue, QueueLimits, RequestQueue};
 use crate::state_machine::WriteRequests;
-
-#[derive(Clone, serde::Serialize, serde::Deserialize)]
-struct NoopMachine;
-
-impl crate::StateMachine for NoopMachine {
-    type Command = String;
-    type Response = u64;
-    type Query = ();
-    type Answer = ();
-    fn apply(&mut self, _: &mut crate::ApplyContext<'_>, _: String) -> u64 {
-        0
-    }
-    fn query(&self, (): ()) {}
-}
+use crate::test_counter::Counter;
 
 type Caller = Pin<Box<dyn Future<Output = Result<u64, WriteError>>>>;
 
 const HOUR: Duration = Duration::from_secs(3600);
 
 struct Node {
-    queue: Arc<RequestQueue<NoopMachine>>,
+    queue: Arc<RequestQueue<Counter>>,
     face: ClientQueue,
     requests: PendingRequests,
 }
@@ -40,12 +27,12 @@ struct Node {
 impl Node {
     fn new() -> Self {
         let limits = QueueLimits { requests_max: 100, ..QueueLimits::default() };
-        let (queue, face) = RequestQueue::<NoopMachine>::new(limits, Clock::start());
+        let (queue, face) = RequestQueue::<Counter>::new(limits, Clock::start());
         Self { queue, face, requests: PendingRequests::new() }
     }
 
     fn write(&self, timeout: Duration) -> Caller {
-        Box::pin(self.queue.write("a word".to_owned(), timeout))
+        Box::pin(self.queue.write(1, timeout))
     }
 
     /// Appends this many commands to the log, the first one at `first`.
@@ -65,7 +52,7 @@ impl Node {
                 if answers.is_empty() {
                     break;
                 }
-                answers.answer::<WriteRequests<NoopMachine>>(answer);
+                answers.answer::<WriteRequests<Counter>>(answer);
             }
         }
         self.requests.applied(through);
@@ -73,8 +60,8 @@ impl Node {
 
     fn has_full_capacity(&self) -> bool {
         let callers: Vec<Caller> = (0..100).map(|_| self.write(HOUR)).collect();
-        let all = callers.into_iter().all(|mut caller| outcome(&mut caller).is_none());
-        let _ = self.face.poll_batch(&mut Context::from_waker(Waker::noop()));
+        let all = callers.into_iter().all(|caller| caller.now_or_never().is_none());
+        let _ = self.face.batch();
         all
     }
 }
@@ -87,17 +74,10 @@ fn entries(first: u64, terms: &[u64]) -> Entries {
     (first..).zip(terms).map(entry).collect()
 }
 
-fn outcome(caller: &mut Caller) -> Option<Result<u64, WriteError>> {
-    match caller.as_mut().poll(&mut Context::from_waker(Waker::noop())) {
-        Poll::Ready(outcome) => Some(outcome),
-        Poll::Pending => None,
-    }
-}
-
 /// Returns what each caller was told: the index of its command, `unknown` or `not applied`. Or `waits`, if it has no
 /// answer.
 fn caller_outcomes(callers: &mut [Caller]) -> Vec<String> {
-    let told = |caller: &mut Caller| match outcome(caller) {
+    let told = |caller: &mut Caller| match caller.now_or_never() {
         None => "waits".to_owned(),
         Some(Ok(index)) => index.to_string(),
         Some(Err(error)) if error.maybe_applied() => "unknown".to_owned(),
@@ -116,7 +96,7 @@ fn callers_are_answered_by_position_in_any_batching() {
     assert_eq!(caller_outcomes(&mut first), ["5", "6", "7"]);
     assert_eq!(caller_outcomes(&mut second), ["8", "waits"]);
     node.apply(9, &[1, 1]);
-    assert_eq!(outcome(&mut second[1]).and_then(Result::ok), Some(9));
+    assert_eq!(second.remove(1).now_or_never().and_then(Result::ok), Some(9));
 }
 
 #[test]
@@ -132,7 +112,7 @@ fn command_overwritten_by_other_term_is_not_applied() {
 fn later_term_fails_higher_positions_and_frees_them() {
     let mut node = Node::new();
     let mut callers = node.propose(100, 3, 50);
-    assert!(matches!(outcome(&mut node.write(HOUR)), Some(Err(WriteError::Overloaded {}))));
+    assert!(matches!(node.write(HOUR).now_or_never(), Some(Err(WriteError::Overloaded {}))));
     node.apply(50, &[4]);
     assert_eq!(caller_outcomes(&mut callers), vec!["not applied"; 100]);
     assert!(node.has_full_capacity(), "the log may never grow as long again");
