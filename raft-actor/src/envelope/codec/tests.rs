@@ -88,11 +88,22 @@ fn forged_append(prev: LogPosition, count: u32, payload: &[u8]) -> Result<Envelo
     decode(super::tests::body(&forged_frame(MessageKind::AppendEntries.byte(), &header, payload)))
 }
 
-#[test]
-fn frame_cut_at_any_byte_is_an_error() {
-    let frame = encoded(&sample_append());
+/// Decodes `frame` truncated at every byte, and with every byte set to every value under a correct checksum. Passes
+/// each message that can be decoded to `look`.
+fn decode_all_corruptions(frame: &[u8], mut look: impl FnMut(Body)) {
     for end in 0..frame.len() - LENGTH_BYTES {
-        assert!(decode(&body(&frame)[..end]).is_err(), "cut at {end}");
+        assert!(decode(&body(frame)[..end]).is_err(), "cut at {end}");
+    }
+    let original = body(frame)[..frame.len() - LENGTH_BYTES - 4].to_vec();
+    for at in 0..original.len() {
+        for value in 0..=u8::MAX {
+            let mut bytes = original.clone();
+            bytes[at] = value;
+            bytes.extend_from_slice(&crc32fast::hash(&bytes).to_be_bytes());
+            if let Ok(envelope) = decode(&bytes) {
+                look(envelope.body);
+            }
+        }
     }
 }
 
@@ -108,21 +119,14 @@ fn frame_with_any_bit_flipped_is_an_error() {
     assert_eq!(decode(&bytes).unwrap(), sample_append());
 }
 
-/// A changed byte under a correct checksum causes neither a panic nor a gap between entries.
+/// A cut frame is an error. A changed byte under a correct checksum causes neither a panic nor a gap between entries.
 #[test]
-fn changed_byte_with_valid_checksum_is_harmless() {
-    let frame = encoded(&sample_append());
-    let original = body(&frame)[..frame.len() - LENGTH_BYTES - 4].to_vec();
-    for at in 0..original.len() {
-        for value in 0..=u8::MAX {
-            let mut bytes = original.clone();
-            bytes[at] = value;
-            bytes.extend_from_slice(&crc32fast::hash(&bytes).to_be_bytes());
-            if let Ok(Envelope { body: Body::Raft(Message::AppendEntries(append)), .. }) = decode(&bytes) {
-                assert_consecutive(&append);
-            }
+fn cut_frame_is_refused_and_changed_byte_is_harmless() {
+    decode_all_corruptions(&encoded(&sample_append()), |body| {
+        if let Body::Raft(Message::AppendEntries(append)) = body {
+            assert_consecutive(&append);
         }
-    }
+    });
 }
 
 fn assert_consecutive(append: &AppendEntries) {

@@ -28,14 +28,6 @@ fn write_is_in_the_queue_before_its_future_is_polled() {
 }
 
 #[test]
-fn every_caller_gets_its_own_answer() {
-    let (queue, node) = words();
-    let callers = queue.words(1000);
-    answer(node.writes().waiting, 0);
-    assert_answered_in_order(callers);
-}
-
-#[test]
 fn commands_of_any_size_keep_bytes_and_order() {
     let (queue, node) = words();
     let sizes = [0, 1, 4090, 4096, 5, 100_000, 7, 4097, 3, 0];

@@ -86,6 +86,7 @@ async fn confirmed_read_uses_view_during_shutdown() {
     assert_eq!(read.await.expect("answered").as_deref(), Some("a in a view"));
 }
 
+/// The exit of the actor withdraws its view, but not from the reads that it has confirmed.
 #[actix_rt::test]
 async fn confirmed_reads_are_answered_after_actor_exit() {
     let bench = start_with_views();
@@ -160,15 +161,6 @@ async fn node_refusing_requests_also_refuses_view_reads() {
     let bench = start_with_views();
     bench.clients.close(Failure::ShuttingDown);
     assert!(matches!(bench.read_from_view(0), Some(Err(ReadError::ShuttingDown { .. }))));
-}
-
-#[actix_rt::test]
-async fn actor_exit_withdraws_its_view() {
-    let Fixture { queue, clients: _clients, machine, .. } = start_with_views();
-    drop(machine);
-    while read_from_view(&queue, 0).is_some() {
-        tokio::task::yield_now().await;
-    }
 }
 
 /// Programs may call `catch_unwind` on their requests.

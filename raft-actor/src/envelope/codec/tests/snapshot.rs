@@ -19,25 +19,6 @@ fn reply(size_bytes: u64, received: u64) -> SnapshotReply {
     SnapshotReply { id: id(size_bytes), round: Round::new(4), received, outcome: SnapshotOutcome::Continue }
 }
 
-/// Decodes `frame` truncated at every byte, and with every byte set to every value under a correct checksum. Passes
-/// each message that can be decoded to `look`.
-fn decode_all_corruptions(frame: &[u8], mut look: impl FnMut(Body)) {
-    for end in 0..frame.len() - LENGTH_BYTES {
-        assert!(decode(&body(frame)[..end]).is_err(), "cut at {end}");
-    }
-    let original = body(frame)[..frame.len() - LENGTH_BYTES - 4].to_vec();
-    for at in 0..original.len() {
-        for value in 0..=u8::MAX {
-            let mut bytes = original.clone();
-            bytes[at] = value;
-            bytes.extend_from_slice(&crc32fast::hash(&bytes).to_be_bytes());
-            if let Ok(envelope) = decode(&bytes) {
-                look(envelope.body);
-            }
-        }
-    }
-}
-
 #[test]
 fn chunk_may_be_empty_or_end_the_snapshot() {
     for chunk in [chunk(20, 0, b""), chunk(20, 10, b"0123456789"), chunk(20, 20, b""), chunk(0, 0, b"")] {
