@@ -328,12 +328,8 @@ impl<S: StateMachine> Sim<S> {
             Outcome::Answered(answer) => {
                 replay.follow(log, words).and_then(|()| replay.answered_with_context(request, (at, ctx), answer))
             }
-            Outcome::Failed => {
-                replay.unanswered(request, false);
-                Ok(())
-            }
-            Outcome::Unknown => {
-                replay.unanswered(request, true);
+            Outcome::Failed | Outcome::Unknown => {
+                replay.unanswered(request, matches!(told, Outcome::Unknown));
                 Ok(())
             }
         });

@@ -6,10 +6,11 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::task::{Context, Poll, Wake, Waker};
 
 use raft_actor::consensus::{NodeId, Time};
-use raft_actor::{ReadError, StateMachine, WriteError};
+use raft_actor::handle::PendingRead;
+use raft_actor::{StateMachine, WriteError};
 
 use super::client_sessions::SessionCommand;
-use super::observed_machine::{CommandWithRequestId, IndexedValue, ObservedQuery};
+use super::observed_machine::{CommandWithRequestId, IndexedValue, ObservedMachine, ObservedQuery};
 use super::server_process::Handle;
 
 /// A request of a client.
@@ -171,18 +172,9 @@ impl<S: StateMachine> Clients<S> {
                 let pending = handle.write_sequenced(number.sequence(), CommandWithRequestId::new(request, command));
                 Box::pin(async move { pending.await.map_or_else(write_outcome::<S>, applied_result::<S>) })
             }
-            (Request::Read(query), _) => {
-                let pending = handle.read(ObservedQuery::Read(query));
-                Box::pin(async move { pending.await.map_or_else(read_outcome::<S>, answered_result::<S>) })
-            }
-            (Request::ReadLease(query), _) => {
-                let pending = handle.read_lease(ObservedQuery::Read(query));
-                Box::pin(async move { pending.await.map_or_else(read_outcome::<S>, answered_result::<S>) })
-            }
-            (Request::ReadLocal(query), _) => {
-                let pending = handle.read_local(ObservedQuery::Read(query));
-                Box::pin(async move { pending.await.map_or_else(read_outcome::<S>, answered_result::<S>) })
-            }
+            (Request::Read(query), _) => read_future::<S>(handle.read(ObservedQuery::Read(query))),
+            (Request::ReadLease(query), _) => read_future::<S>(handle.read_lease(ObservedQuery::Read(query))),
+            (Request::ReadLocal(query), _) => read_future::<S>(handle.read_local(ObservedQuery::Read(query))),
         };
         self.last_attempt += 1;
         let attempt = self.last_attempt;
@@ -211,16 +203,12 @@ impl<S: StateMachine> Clients<S> {
 
     /// Stops waiting for the client's request.
     pub(super) fn give_up(&mut self, client: usize) -> Option<FinishedRequest<S>> {
+        self.finish(client, (Outcome::Unknown, false))
+    }
+
+    fn finish(&mut self, client: usize, (outcome, is_forgotten): AttemptResult<S>) -> Option<FinishedRequest<S>> {
         let PendingRequest { request, number, node, asked_us, .. } = self.waiting[client].take()?;
-        Some(FinishedRequest {
-            client,
-            request,
-            number,
-            node,
-            asked_us,
-            outcome: Outcome::Unknown,
-            is_forgotten: false,
-        })
+        Some(FinishedRequest { client, request, number, node, asked_us, outcome, is_forgotten })
     }
 
     /// Returns a request that has ended, if there is one.
@@ -229,10 +217,8 @@ impl<S: StateMachine> Clients<S> {
             let client = self.ready.lock().unwrap_or_else(PoisonError::into_inner).pop()?;
             let Some(waiting) = &mut self.waiting[client] else { continue };
             let mut cx = Context::from_waker(&self.wakers[client]);
-            if let Poll::Ready((outcome, is_forgotten)) = waiting.future.as_mut().poll(&mut cx) {
-                let PendingRequest { request, number, node, asked_us, .. } =
-                    self.waiting[client].take().expect("it is there");
-                return Some(FinishedRequest { client, request, number, node, asked_us, outcome, is_forgotten });
+            if let Poll::Ready(result) = waiting.future.as_mut().poll(&mut cx) {
+                return self.finish(client, result);
             }
         }
     }
@@ -242,16 +228,12 @@ fn applied_result<S: StateMachine>(response: IndexedValue<S::Response>) -> Attem
     (Outcome::Applied(response), false)
 }
 
-fn answered_result<S: StateMachine>(answer: IndexedValue<S::Answer>) -> AttemptResult<S> {
-    (Outcome::Answered(answer), false)
-}
-
 fn write_outcome<S: StateMachine>(error: WriteError) -> AttemptResult<S> {
     let outcome = if error.maybe_applied() { Outcome::Unknown } else { Outcome::Failed };
     (outcome, matches!(error, WriteError::SessionExpired { .. }))
 }
 
-/// A read changes nothing, so a failed one certainly had no effect.
-fn read_outcome<S: StateMachine>(_: ReadError) -> AttemptResult<S> {
-    (Outcome::Failed, false)
+fn read_future<S: StateMachine>(pending: PendingRead<ObservedMachine<S>>) -> RequestFuture<S> {
+    // A read changes nothing, so a failed one certainly had no effect.
+    Box::pin(async move { (pending.await.map_or(Outcome::Failed, Outcome::Answered), false) })
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::task::{Context, Poll, Wake, Waker};
+use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
 use raft_actor::consensus::NodeId;
@@ -13,6 +13,7 @@ use raft_actor::{DesiredMembership, LeaseReadSettings, LeaseReadsChange, StateMa
 use super::checker::Violation;
 use super::event_loop::Sim;
 use super::faults::FaultKind;
+use super::server_process::WakeFlag;
 
 /// Minimum number of voters in each membership, so that a majority remains if one voter loses its disk.
 const VOTERS_MIN: usize = 3;
@@ -26,14 +27,6 @@ type PendingChange = Pin<Box<dyn Future<Output = bool>>>;
 pub(super) struct PendingChanges {
     pending: Vec<(FaultKind, PendingChange)>,
     flag: Arc<WakeFlag>,
-}
-
-struct WakeFlag(AtomicBool);
-
-impl Wake for WakeFlag {
-    fn wake(self: Arc<Self>) {
-        self.0.store(true, Ordering::Relaxed);
-    }
 }
 
 impl PendingChanges {

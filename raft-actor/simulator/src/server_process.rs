@@ -82,8 +82,8 @@ pub(super) struct Process<S: StateMachine> {
     waker: Waker,
 }
 
-/// Whether a task of the process can continue.
-struct WakeFlag(AtomicBool);
+/// Whether one of the futures that have this waker can continue.
+pub(super) struct WakeFlag(pub(super) AtomicBool);
 
 impl Wake for WakeFlag {
     fn wake(self: Arc<Self>) {
