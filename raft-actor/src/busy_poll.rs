@@ -228,19 +228,10 @@ async fn run_poll_loop(limit: Duration, mut give_way: impl FnMut() -> bool) {
 mod tests {
     use std::pin::{Pin, pin};
     use std::sync::Arc;
-    use std::sync::atomic::{AtomicUsize, Ordering};
-    use std::task::{Context, Wake};
+    use std::task::Context;
 
     use super::*;
-
-    #[derive(Default)]
-    struct WakeScheduler(AtomicUsize);
-
-    impl Wake for WakeScheduler {
-        fn wake(self: Arc<Self>) {
-            self.0.fetch_add(1, Ordering::Relaxed);
-        }
-    }
+    use crate::tests::CountingWaker;
 
     /// Busy-polls as on an idle machine, so that the tests do not depend on other programs.
     fn busy_poll(limit: Duration) -> impl Future<Output = ()> {
@@ -248,25 +239,25 @@ mod tests {
     }
 
     /// Polls the future once, and returns whether it wants another turn.
-    fn poll_once(turns: &Arc<WakeScheduler>, polling: Pin<&mut impl Future<Output = ()>>) -> bool {
-        let before = turns.0.load(Ordering::Relaxed);
+    fn poll_once(turns: &Arc<CountingWaker>, polling: Pin<&mut impl Future<Output = ()>>) -> bool {
+        let before = turns.count();
         assert!(polling.poll(&mut Context::from_waker(&Waker::from(Arc::clone(turns)))).is_pending());
-        turns.0.load(Ordering::Relaxed) > before
+        turns.count() > before
     }
 
     #[test]
     fn request_keeps_polling_thread_awake() {
-        let turns = Arc::<WakeScheduler>::default();
+        let turns = Arc::<CountingWaker>::default();
         let mut polling = pin!(busy_poll(Duration::from_secs(3600)));
         assert!(!poll_once(&turns, polling.as_mut()), "nothing was requested yet");
         note_activity();
-        assert_eq!(turns.0.load(Ordering::Relaxed), 1, "a request ends the sleep");
+        assert_eq!(turns.count(), 1, "a request ends the sleep");
         assert!((0..100).all(|_| poll_once(&turns, polling.as_mut())), "it looks again and again");
     }
 
     #[test]
     fn poller_sleeps_if_another_thread_needs_the_cpu() {
-        let turns = Arc::<WakeScheduler>::default();
+        let turns = Arc::<CountingWaker>::default();
         let mut polling = pin!(run_poll_loop(Duration::from_secs(3600), || false));
         poll_once(&turns, polling.as_mut());
         note_activity();
@@ -275,19 +266,19 @@ mod tests {
 
     #[test]
     fn poller_sleeps_after_limit_until_next_request() {
-        let turns = Arc::<WakeScheduler>::default();
+        let turns = Arc::<CountingWaker>::default();
         let mut polling = pin!(busy_poll(Duration::ZERO));
         for _ in 0..3 {
             assert!(!poll_once(&turns, polling.as_mut()));
             note_activity();
         }
-        assert_eq!(turns.0.load(Ordering::Relaxed), 3);
+        assert_eq!(turns.count(), 3);
     }
 
     /// After a poller is dropped, the thread sleeps as before, and another poller can begin.
     #[test]
     fn dropped_poller_lets_thread_sleep() {
-        let turns = Arc::<WakeScheduler>::default();
+        let turns = Arc::<CountingWaker>::default();
         for _ in 0..2 {
             let mut polling = Box::pin(busy_poll(Duration::from_secs(3600)));
             assert!(!poll_once(&turns, polling.as_mut()));
@@ -300,20 +291,20 @@ mod tests {
 
     #[test]
     fn second_poller_on_same_thread_is_idle() {
-        let turns = Arc::<WakeScheduler>::default();
+        let turns = Arc::<CountingWaker>::default();
         let (mut first, mut second) = (pin!(busy_poll(Duration::ZERO)), pin!(busy_poll(Duration::ZERO)));
         assert!(!poll_once(&turns, first.as_mut()));
         assert!(!poll_once(&turns, second.as_mut()));
         note_activity();
-        assert_eq!(turns.0.load(Ordering::Relaxed), 1);
+        assert_eq!(turns.count(), 1);
     }
 
     /// The node is woken when the other tasks have had their turns, or when enough of them have sent a request.
     #[test]
     fn node_wakes_after_other_ready_tasks() {
-        let (turns, node) = (Arc::<WakeScheduler>::default(), Arc::<WakeScheduler>::default());
+        let (turns, node) = (Arc::<CountingWaker>::default(), Arc::<CountingWaker>::default());
         let waker = || Waker::from(Arc::clone(&node));
-        let woken = || node.0.load(Ordering::Relaxed);
+        let woken = || node.count();
         wake_node(waker(), 3);
         assert_eq!(woken(), 1, "nobody would come back to it");
         let mut polling = Box::pin(busy_poll(Duration::from_secs(3600)));
@@ -345,12 +336,12 @@ mod tests {
 
     #[test]
     fn polling_thread_wakes_its_own_tasks() {
-        let (turns, task) = (Arc::<WakeScheduler>::default(), Arc::<WakeScheduler>::default());
+        let (turns, task) = (Arc::<CountingWaker>::default(), Arc::<CountingWaker>::default());
         let mut polling = Box::pin(busy_poll(Duration::from_secs(3600)));
         assert!(waker_inbox().is_none(), "nobody would fetch it");
         poll_once(&turns, polling.as_mut());
         let post = waker_inbox().expect("it looks for work");
-        let woken = || task.0.load(Ordering::Relaxed);
+        let woken = || task.count();
         queue_waker_from_other_thread(&post, Waker::from(Arc::clone(&task)));
         assert_eq!(woken(), 1, "it sleeps yet");
         note_activity();
@@ -373,7 +364,7 @@ mod tests {
     fn wakers_are_not_left_for_inactive_runtime() {
         let runtime = || runtime::Builder::new_current_thread().build().expect("a runtime");
         let (first, second) = (runtime(), runtime());
-        let (turns, node) = (Arc::<WakeScheduler>::default(), Arc::<WakeScheduler>::default());
+        let (turns, node) = (Arc::<CountingWaker>::default(), Arc::<CountingWaker>::default());
         let task = Waker::from(Arc::clone(&turns));
         let mut polling = Box::pin(busy_poll(Duration::from_secs(3600)));
         first.block_on(async {
@@ -391,14 +382,14 @@ mod tests {
                     && !can_wake_through_inbox(&waker_inbox().expect("it looked for work"), &task)
             );
             wake_node(Waker::from(Arc::clone(&node)), 3);
-            assert_eq!(node.0.load(Ordering::Relaxed), 1, "woken at once");
+            assert_eq!(node.count(), 1, "woken at once");
         });
     }
 
     /// A caller may block its thread until it has its answer. Then no task on that thread could wake the caller.
     #[test]
     fn poller_wakes_only_tasks_of_its_runtime() {
-        let waker = Waker::from(Arc::<WakeScheduler>::default());
+        let waker = Waker::from(Arc::<CountingWaker>::default());
         let mut polling = pin!(busy_poll(Duration::from_secs(3600)));
         assert!(polling.as_mut().poll(&mut Context::from_waker(&waker)).is_pending());
         let post = waker_inbox().expect("it looks for work");

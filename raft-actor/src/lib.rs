@@ -140,6 +140,8 @@ mod tasks;
 #[cfg(any(test, feature = "sim"))]
 #[doc(hidden)]
 pub mod test_counter;
+#[cfg(test)]
+mod tests;
 pub mod transport;
 #[cfg(feature = "actix-web")]
 #[allow(clippy::disallowed_methods, reason = "HTTP clients have a time of their own")]

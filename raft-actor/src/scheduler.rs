@@ -218,40 +218,30 @@ impl Wake for NodeWaker {
 #[cfg(test)]
 mod tests {
     use std::pin::pin;
-    use std::sync::atomic::{AtomicUsize, Ordering};
 
     use actix::prelude::{Actor, Addr, Handler, MessageResult};
 
     use super::*;
-
-    /// A task that counts how often it is woken.
-    #[derive(Default)]
-    struct Node(AtomicUsize);
-
-    impl Wake for Node {
-        fn wake(self: Arc<Self>) {
-            self.0.fetch_add(1, Ordering::Relaxed);
-        }
-    }
+    use crate::tests::CountingWaker;
 
     /// Returns `count` fake nodes, each with a waker that goes through the host's queue.
-    fn nodes(scheduler: &WakeScheduler, count: usize) -> Vec<(Arc<Node>, Waker)> {
+    fn nodes(scheduler: &WakeScheduler, count: usize) -> Vec<(Arc<CountingWaker>, Waker)> {
         let node = |_| {
-            let (node, handle) = (Arc::<Node>::default(), scheduler.register());
+            let (node, handle) = (Arc::<CountingWaker>::default(), scheduler.register());
             let waker = handle.waker(&Context::from_waker(&Waker::from(Arc::clone(&node)))).clone();
             (node, waker)
         };
         (0..count).map(node).collect()
     }
 
-    fn wake_count(nodes: &[(Arc<Node>, Waker)]) -> usize {
-        nodes.iter().map(|(node, _)| node.0.load(Ordering::Relaxed)).sum()
+    fn wake_count(nodes: &[(Arc<CountingWaker>, Waker)]) -> usize {
+        nodes.iter().map(|(node, _)| node.count()).sum()
     }
 
     #[test]
     fn all_nodes_are_woken_a_few_per_round() {
         let scheduler = WakeScheduler::default();
-        let host = Arc::<Node>::default();
+        let host = Arc::<CountingWaker>::default();
         let host_waker = Waker::from(Arc::clone(&host));
         let mut cx = Context::from_waker(&host_waker);
         let mut queue = pin!(scheduler.clone().run());
@@ -259,46 +249,56 @@ mod tests {
         let nodes = nodes(&scheduler, 2 * WOKEN_PER_ROUND + 3);
         nodes.iter().for_each(|(_, handle)| handle.wake_by_ref());
         assert_eq!(wake_count(&nodes), WOKEN_PER_ROUND);
-        assert_eq!(host.0.load(Ordering::Relaxed), 1, "the first node that has to wait wakes the line");
+        assert_eq!(host.count(), 1, "the first node that has to wait wakes the line");
         assert!(queue.as_mut().poll(&mut cx).is_pending());
         assert_eq!(wake_count(&nodes), 2 * WOKEN_PER_ROUND);
-        assert_eq!(host.0.load(Ordering::Relaxed), 2, "the line continues after all tasks on the thread had a turn");
+        assert_eq!(host.count(), 2, "the line continues after all tasks on the thread had a turn");
         assert!(queue.as_mut().poll(&mut cx).is_pending());
         assert_eq!(wake_count(&nodes), nodes.len());
-        assert_eq!(host.0.load(Ordering::Relaxed), 2, "the line is empty");
+        assert_eq!(host.count(), 2, "the line is empty");
     }
 
-    /// A node that records what it is told.
-    #[derive(Default)]
-    struct ConfirmationRecorder(Vec<u64>);
+    /// A node or a log that records what it is told.
+    #[derive(Clone, Default)]
+    struct Recorder {
+        confirmed: Vec<u64>,
+        flushes: usize,
+    }
 
-    impl Actor for ConfirmationRecorder {
+    impl Actor for Recorder {
         type Context = actix::Context<Self>;
     }
 
-    impl Handler<Persisted> for ConfirmationRecorder {
+    impl Handler<Persisted> for Recorder {
         type Result = ();
         fn handle(&mut self, persisted: Persisted, _: &mut Self::Context) {
-            self.0.push(persisted.seq.get());
+            self.confirmed.push(persisted.seq.get());
+        }
+    }
+
+    impl Handler<Flush> for Recorder {
+        type Result = ();
+        fn handle(&mut self, _: Flush, _: &mut Self::Context) {
+            self.flushes += 1;
         }
     }
 
     #[derive(Message)]
-    #[rtype(result = "Vec<u64>")]
-    struct GetConfirmed;
+    #[rtype(result = "Recorder")]
+    struct GetRecord;
 
-    impl Handler<GetConfirmed> for ConfirmationRecorder {
-        type Result = MessageResult<GetConfirmed>;
-        fn handle(&mut self, _: GetConfirmed, _: &mut Self::Context) -> Self::Result {
-            MessageResult(self.0.clone())
+    impl Handler<GetRecord> for Recorder {
+        type Result = MessageResult<GetRecord>;
+        fn handle(&mut self, _: GetRecord, _: &mut Self::Context) -> Self::Result {
+            MessageResult(self.clone())
         }
     }
 
     /// Returns what each of the nodes was told so far.
-    async fn received_confirmations(nodes: &[Addr<ConfirmationRecorder>]) -> Vec<Vec<u64>> {
+    async fn received_confirmations(nodes: &[Addr<Recorder>]) -> Vec<Vec<u64>> {
         let mut all = Vec::new();
         for node in nodes {
-            all.push(node.send(GetConfirmed).await.expect("it lives"));
+            all.push(node.send(GetRecord).await.expect("it lives").confirmed);
         }
         all
     }
@@ -306,17 +306,15 @@ mod tests {
     #[actix_rt::test]
     async fn sync_completions_are_paced_in_write_order() {
         let scheduler = WakeScheduler::default();
-        let host = Arc::<Node>::default();
+        let host = Arc::<CountingWaker>::default();
         let host_waker = Waker::from(Arc::clone(&host));
         let mut cx = Context::from_waker(&host_waker);
         let mut queue = pin!(scheduler.clone().run());
         assert!(queue.as_mut().poll(&mut cx).is_pending());
-        let nodes: Vec<Addr<ConfirmationRecorder>> =
-            (0..WOKEN_PER_ROUND + 1).map(|_| ConfirmationRecorder::default().start()).collect();
+        let nodes: Vec<Addr<Recorder>> = (0..WOKEN_PER_ROUND + 1).map(|_| Recorder::default().start()).collect();
         let sync = |seq, count| {
-            let confirmation = |node: &Addr<ConfirmationRecorder>| {
-                (Arc::new(node.clone().recipient()), Persisted { seq: WriteSeq::new(seq) })
-            };
+            let confirmation =
+                |node: &Addr<Recorder>| (Arc::new(node.clone().recipient()), Persisted { seq: WriteSeq::new(seq) });
             scheduler.confirm(nodes[..count].iter().map(confirmation).collect());
         };
         sync(1, 2);
@@ -324,7 +322,7 @@ mod tests {
         sync(2, nodes.len());
         sync(3, 1);
         assert_eq!(received_confirmations(&nodes).await[0], [1], "a later sync does not overtake earlier ones");
-        assert_eq!(host.0.load(Ordering::Relaxed), 1, "one word from the log for all of them");
+        assert_eq!(host.count(), 1, "one word from the log for all of them");
         assert!(queue.as_mut().poll(&mut cx).is_pending());
         let after_one_round = received_confirmations(&nodes).await;
         assert_eq!((&after_one_round[0], &after_one_round[WOKEN_PER_ROUND]), (&vec![1, 2], &vec![]));
@@ -333,41 +331,15 @@ mod tests {
         assert_eq!((&after_two[0], &after_two[WOKEN_PER_ROUND]), (&vec![1, 2, 3], &vec![2]));
     }
 
-    /// A log that counts how often it is told of writes.
-    #[derive(Default)]
-    struct Log(usize);
-
-    #[derive(Message)]
-    #[rtype(result = "usize")]
-    struct GetFlushes;
-
-    impl Handler<GetFlushes> for Log {
-        type Result = usize;
-        fn handle(&mut self, _: GetFlushes, _: &mut Self::Context) -> usize {
-            self.0
-        }
-    }
-
-    impl Actor for Log {
-        type Context = actix::Context<Self>;
-    }
-
-    impl Handler<Flush> for Log {
-        type Result = ();
-        fn handle(&mut self, _: Flush, _: &mut Self::Context) {
-            self.0 += 1;
-        }
-    }
-
     #[actix_rt::test]
     async fn log_flush_waits_bounded_rounds_for_queued_nodes() {
         let scheduler = WakeScheduler::default();
         let mut cx = Context::from_waker(Waker::noop());
         let mut queue = pin!(scheduler.clone().run());
         assert!(queue.as_mut().poll(&mut cx).is_pending());
-        let log = Log::default().start();
+        let log = Recorder::default().start();
         let flush = log.clone().recipient();
-        let told = async || log.send(GetFlushes).await.expect("it lives");
+        let told = async || log.send(GetRecord).await.expect("it lives").flushes;
         scheduler.request_flush(&flush);
         assert_eq!(told().await, 1, "the line is empty, so the log is told at once");
         let nodes = nodes(&scheduler, 3 * WOKEN_PER_ROUND);

@@ -139,21 +139,14 @@ fn last_index(piece: &Entries) -> LogIndex {
 #[cfg(test)]
 mod tests {
     use bytes::Bytes;
-    use raft_actor_core::{Entry, Payload, Term};
+    use raft_actor_core::{Entry, Payload};
 
     use super::*;
+    use crate::tests::position;
 
     fn entries(term: u64, indexes: std::ops::RangeInclusive<u64>) -> Entries {
-        indexes
-            .map(|index| Entry {
-                position: LogPosition::new(Term::new(term), LogIndex::new(index)),
-                payload: Payload::Command(Bytes::from(vec![0; 76])),
-            })
-            .collect()
-    }
-
-    fn position(term: u64, index: u64) -> LogPosition {
-        LogPosition::new(Term::new(term), LogIndex::new(index))
+        let payload = Payload::Command(Bytes::from(vec![0; 76]));
+        indexes.map(|index| Entry { position: position(term, index), payload: payload.clone() }).collect()
     }
 
     #[test]

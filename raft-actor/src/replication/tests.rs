@@ -7,14 +7,11 @@ use raft_actor_core::{Entry, LogIndex, LogPosition, LogWrite, Payload, Round, Se
 use tokio::sync::mpsc as channel;
 
 use super::*;
+use crate::tests::position;
 
 mod snapshots;
 
 const FOLLOWER: NodeId = NodeId::new(2);
-
-fn position(term: u64, index: u64) -> LogPosition {
-    LogPosition::new(Term::new(term), LogIndex::new(index))
-}
 
 fn entries(term: u64, indexes: std::ops::RangeInclusive<u64>) -> Entries {
     indexes

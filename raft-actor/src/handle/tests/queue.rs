@@ -16,6 +16,7 @@ use crate::handle::queue::RequestQueue;
 use crate::handle::{QueueLimits, ReadError, WriteError};
 use crate::state_machine::command::plain;
 use crate::state_machine::views::Consistency;
+use crate::tests::CountingWaker;
 use crate::{ApplyContext, StateMachine};
 
 #[test]

@@ -20,6 +20,7 @@ use crate::handle::{
     RaftAdmin, RaftHandle, SessionState, Status, StatusWatch, StopReason, Subscriptions,
 };
 use crate::latency::GroupLatencies;
+use crate::tests::UnresponsiveNode;
 
 /// A stand-in for the host that only counts how often it is shut down and dropped.
 #[derive(Default)]
@@ -43,19 +44,6 @@ impl Drop for FakeHost {
     fn drop(&mut self) {
         self.drops.fetch_add(1, Ordering::SeqCst);
     }
-}
-
-/// A node that drops all requests without answering them.
-struct UnresponsiveNode;
-
-impl Actor for UnresponsiveNode {
-    type Context = Context<Self>;
-}
-
-impl<M: Message<Result = ()>> Handler<M> for UnresponsiveNode {
-    type Result = ();
-
-    fn handle(&mut self, _: M, _: &mut Context<Self>) {}
 }
 
 struct HandleFixture {

@@ -3,15 +3,12 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use raft_actor_core::{Configuration, Entry, Payload, Term};
+use raft_actor_core::{Configuration, Entry, Payload};
 
 use super::*;
 use crate::host::open_storage::GROUP;
 use crate::host::open_storage::tests::open_in;
-
-fn at(term: u64, index: u64) -> LogPosition {
-    LogPosition::new(Term::new(term), LogIndex::new(index))
-}
+use crate::tests::position as at;
 
 fn members(ids: &[u64]) -> Configuration {
     Configuration::of_voters(ids.iter().map(|id| (NodeId::from(*id), "somewhere")))

@@ -8,6 +8,7 @@ use raft_actor_core::{Entry, LogIndex, LogPosition, Payload, Term, Time};
 use super::*;
 use crate::clock::TimeSource;
 use crate::log_storage::{LogReader, MemoryLog, RecoveredGroup};
+use crate::tests::{UnresponsiveNode, in_virtual_time};
 
 /// A log that records the calls that it receives. By default it claims to be durable.
 #[derive(Default)]
@@ -44,20 +45,8 @@ impl LogStorage for RecordingLog {
     }
 }
 
-/// Stands in for the node that uses the log.
-struct FakeNode;
-
-impl Actor for FakeNode {
-    type Context = Context<Self>;
-}
-
-impl<M: actix::Message<Result = ()>> Handler<M> for FakeNode {
-    type Result = ();
-    fn handle(&mut self, _: M, _: &mut Context<Self>) {}
-}
-
 /// Returns where the log sends its answers to the node of group 1.
-fn reply_recipients_for(member: &Addr<FakeNode>) -> LogReplyRecipients {
+fn reply_recipients_for(member: &Addr<UnresponsiveNode>) -> LogReplyRecipients {
     let (persisted, failed, space_notices) =
         (member.clone().recipient(), member.clone().recipient(), member.clone().recipient());
     LogReplyRecipients { group: 1.into(), persisted: Arc::new(persisted), failed, space_notices }
@@ -103,7 +92,7 @@ async fn write_before_group_registration_is_executed() {
     // The log's actor does not perform this write yet, because it does not know where to send the confirmation.
     addr.send(Flush).await.expect("it runs");
     assert_eq!(share.counters.read().writes, 0);
-    let client = FakeNode.start();
+    let client = UnresponsiveNode.start();
     addr.send(reply_recipients_for(&client)).await.expect("it runs");
     addr.send(Flush).await.expect("it runs");
     assert_eq!(share.counters.read().writes, 1);
@@ -111,13 +100,12 @@ async fn write_before_group_registration_is_executed() {
 
 #[test]
 fn background_work_does_not_delay_writes() {
-    let paused = || tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build();
-    actix_rt::System::with_tokio_rt(move || paused().expect("a runtime")).block_on(async {
+    in_virtual_time(async {
         let clock = Clock::start();
         let (log, share) = (RecordingLog::default(), SharedLogState::default());
         let calls = Arc::clone(&log.calls);
         let addr = LogStorageActor::new(Box::new(log), clock.clone(), share.clone()).start();
-        let client = FakeNode.start();
+        let client = UnresponsiveNode.start();
         let orders = share.new_writer(addr.clone().recipient());
         addr.do_send(reply_recipients_for(&client));
         for seq in 1..=200 {
@@ -155,7 +143,7 @@ async fn log_thread_waits_briefly_to_batch_writes() {
     let (watched, share, arbiter) = (Arc::<HookedClock>::default(), SharedLogState::default(), Arbiter::new());
     let clock = Clock::of(watched.clone());
     let log = LogStorageActor::start_on_own_thread(&arbiter.handle(), Box::new(MemoryLog::new()), clock, share.clone());
-    let client = FakeNode.start();
+    let client = UnresponsiveNode.start();
     log.send(reply_recipients_for(&client)).await.expect("it runs");
     let orders = share.new_writer(log.clone().recipient());
     let append = |indices: std::ops::RangeInclusive<u64>| {

@@ -169,6 +169,7 @@ impl Drop for Alarm {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::tests::in_virtual_time;
 
     /// An actor that records the times at which it was woken, in milliseconds.
     struct WakeRecorder {
@@ -190,8 +191,7 @@ mod tests {
 
     /// Runs a test in virtual time: when all tasks wait, the clock jumps to the next timer.
     fn with_timer<F: Future<Output = ()>>(test: impl FnOnce(Clock, Timer) -> F) {
-        let paused = || tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build();
-        actix_rt::System::with_tokio_rt(move || paused().expect("a runtime")).block_on(async move {
+        in_virtual_time(async move {
             let clock = Clock::start();
             let timer = Timer::new(clock.clone());
             let task = actix_rt::spawn(timer.clone().run());

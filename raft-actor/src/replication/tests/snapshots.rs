@@ -13,6 +13,7 @@ use super::*;
 use crate::envelope::{SnapshotChunk, SnapshotOutcome, SnapshotReply};
 use crate::log_storage::sim_disk::SimDisk;
 use crate::state_machine::snapshots::SnapshotFile;
+use crate::tests::in_virtual_time;
 use crate::transport::FlowControlCredit;
 
 mod corruption;
@@ -179,12 +180,6 @@ fn context(
         snapshot_limits: snapshot_limits(),
         clock: clock.clone(),
     }
-}
-
-/// Runs a test in virtual time: when all tasks wait, the clock jumps to the next timer.
-fn in_virtual_time(test: impl Future<Output = ()>) {
-    let paused = || tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build();
-    System::with_tokio_rt(|| paused().expect("a runtime")).block_on(test);
 }
 
 /// Delivers all messages, in order.

@@ -5,7 +5,6 @@ use std::pin::Pin;
 use std::rc::Rc;
 use std::sync::{Arc, Mutex, MutexGuard};
 
-use actix_rt::System;
 use raft_actor_core::{
     AppendEntries, DesiredMembership, Entries, Entry, LogPosition, Message, Payload, RequestVote, Round, Settings,
 };
@@ -16,6 +15,7 @@ use crate::encoding::encode_to_bytes;
 use crate::envelope::{Envelope, ForwardKind};
 use crate::handle::{MembershipError, RaftHandle, ReadError, TransferError, WriteError};
 use crate::test_counter::Counter;
+use crate::tests::in_virtual_time;
 use crate::transport::{DirectoryId, FlowControlCredit, Hello, Inbound, Outbound, Transport};
 use crate::{Placement, RaftHost};
 
@@ -97,8 +97,7 @@ struct Follower {
 
 /// Runs a test with a follower. When all tasks wait, the clock jumps to the next timer.
 fn with_follower(test: impl AsyncFnOnce(&Follower)) {
-    let paused = || tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build();
-    System::with_tokio_rt(|| paused().expect("a runtime")).block_on(async {
+    in_virtual_time(async {
         let wire = FakeNetwork::default();
         let settings = Settings { election_timeout_ms_min: 1_000, heartbeat_ms: 100, ..Settings::default() };
         let host = RaftHost::builder()

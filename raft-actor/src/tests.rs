@@ -1,0 +1,47 @@
+//! Stand-ins and set-up that the unit tests of several modules share.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::task::Wake;
+
+use actix::{Actor, Context, Handler, Message};
+use raft_actor_core::{LogIndex, LogPosition, Term};
+
+pub(crate) fn position(term: u64, index: u64) -> LogPosition {
+    LogPosition::new(Term::new(term), LogIndex::new(index))
+}
+
+/// Runs a test in virtual time: when all tasks wait, the clock jumps to the next timer.
+pub(crate) fn in_virtual_time(test: impl Future<Output = ()>) {
+    let paused = || tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build();
+    actix_rt::System::with_tokio_rt(|| paused().expect("a runtime")).block_on(test);
+}
+
+/// A waker that counts how often it was woken.
+#[derive(Default)]
+pub(crate) struct CountingWaker(AtomicUsize);
+
+impl CountingWaker {
+    pub(crate) fn count(&self) -> usize {
+        self.0.load(Ordering::SeqCst)
+    }
+}
+
+impl Wake for CountingWaker {
+    fn wake(self: Arc<Self>) {
+        self.0.fetch_add(1, Ordering::SeqCst);
+    }
+}
+
+/// A node that drops all messages without answering them.
+pub(crate) struct UnresponsiveNode;
+
+impl Actor for UnresponsiveNode {
+    type Context = Context<Self>;
+}
+
+impl<M: Message<Result = ()>> Handler<M> for UnresponsiveNode {
+    type Result = ();
+
+    fn handle(&mut self, _: M, _: &mut Context<Self>) {}
+}
