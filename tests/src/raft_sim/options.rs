@@ -92,7 +92,7 @@ pub struct Options {
 }
 
 const EXAMPLE: &str = "\
-Within the repository it is run with: cargo run --profile full -p raft-tests --bin raft-sim -- --seed 42
+Within the repository it is run with: cargo run --release -p raft-tests --bin raft-sim -- --seed 42
 
 Examples:
   raft-sim --seeds 0..1000
