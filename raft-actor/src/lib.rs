@@ -117,6 +117,9 @@ pub mod collections;
 mod encoding;
 pub mod envelope;
 pub mod events;
+#[cfg(test)]
+#[path = "../../tests/src/fuzz.rs"]
+pub mod fuzz;
 pub mod handle;
 pub mod host;
 mod latency;

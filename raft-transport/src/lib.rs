@@ -15,6 +15,12 @@ mod backoff;
 pub mod client;
 pub mod descriptors;
 mod dial;
+#[cfg(test)]
+#[path = "../../tests/src/fuzz.rs"]
+pub mod fuzz;
+#[cfg(test)]
+#[path = "../../tests/src/length.rs"]
+pub mod length;
 mod resolver;
 mod shared_writer;
 mod stream;

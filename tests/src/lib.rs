@@ -5,6 +5,7 @@
 mod chart;
 pub mod counter;
 pub mod elections;
+pub mod fuzz;
 pub mod kv;
 pub mod length;
 pub mod log_order;
