@@ -5,11 +5,13 @@
 //! number, which holds its length and kind, and its bytes. Indexes are not written, because they follow from `prev`. So
 //! the format *cannot express* a gap in the log or a falling term.
 
+use std::ops::ControlFlow;
+
 use raft_actor_core::{Configuration, Entries, EntryPacker, LogIndex, LogPosition, SameTermRun, Term};
 
 use super::frame::FrameWriter;
 use super::payload::{PayloadReader, write_varint};
-use super::{DecodeError, EncodeError};
+use super::{CONFIGURATION_BYTES_MAX, DecodeError, EncodeError};
 use crate::encoding::decode_record;
 
 /// Each entry is preceded by a number. This many of its lowest bits hold the entry's kind, and the other bits its
@@ -63,6 +65,7 @@ pub(super) fn read(prev: LogPosition, count: u32, mut region: PayloadReader<'_>)
     };
     let mut packer = EntryPacker::with_capacity(usize::try_from(count).unwrap_or(0), region.remaining());
     let mut term = prev.term.get();
+    let mut configuration_bytes = 0;
     while left > 0 {
         let delta = region.read_varint()?;
         term = term.checked_add(delta).ok_or(DecodeError::Payload("a term exceeds 64 bits"))?;
@@ -71,8 +74,12 @@ pub(super) fn read(prev: LogPosition, count: u32, mut region: PayloadReader<'_>)
             return Err(DecodeError::Payload("a run of terms is empty or longer than the batch"));
         }
         for _ in 0..run {
-            let index = LogIndex::new(last - left + 1);
-            read_entry(LogPosition::new(Term::new(term), index), &mut region, &mut packer)?;
+            let position = LogPosition::new(Term::new(term), LogIndex::new(last - left + 1));
+            if read_entry(position, &mut region, &mut packer, &mut configuration_bytes)?.is_break() {
+                // A leader with large batches may send this many configurations, and would repeat a refused message
+                // for ever. The first entries alone are a valid AppendEntries, and the others count as lost.
+                return Ok(packer.finish());
+            }
             left -= 1;
         }
     }
@@ -80,11 +87,14 @@ pub(super) fn read(prev: LogPosition, count: u32, mut region: PayloadReader<'_>)
     Ok(packer.finish())
 }
 
+/// Adds the next entry to `packer`. Breaks instead if `configuration_bytes`, the size of the configurations that were
+/// read, would exceed its limit.
 fn read_entry(
     position: LogPosition,
     region: &mut PayloadReader<'_>,
     packer: &mut EntryPacker,
-) -> Result<(), DecodeError> {
+    configuration_bytes: &mut usize,
+) -> Result<ControlFlow<()>, DecodeError> {
     let tag = region.read_varint()?;
     let (length, kind) = (tag >> KIND_BITS, tag & ((1 << KIND_BITS) - 1));
     let bytes = region.take(length)?;
@@ -92,11 +102,20 @@ fn read_entry(
         COMMAND => packer.at(position).copy(bytes),
         NOOP if bytes.is_empty() => packer.noop(position),
         NOOP => return Err(DecodeError::Payload("a no-op carries bytes")),
-        CONFIGURATION => match decode_record::<Configuration>(bytes) {
-            Ok(configuration) => packer.configuration(position, configuration),
-            Err(_) => return Err(DecodeError::Payload("a configuration that is none")),
-        },
+        CONFIGURATION if bytes.len() > CONFIGURATION_BYTES_MAX => {
+            return Err(DecodeError::Payload("a configuration is too large"));
+        }
+        CONFIGURATION => {
+            *configuration_bytes += bytes.len();
+            if *configuration_bytes > CONFIGURATION_BYTES_MAX {
+                return Ok(ControlFlow::Break(()));
+            }
+            match decode_record::<Configuration>(bytes) {
+                Ok(configuration) => packer.configuration(position, configuration),
+                Err(_) => return Err(DecodeError::Payload("a configuration that is none")),
+            }
+        }
         _ => return Err(DecodeError::Payload("an entry of a kind that this build does not know")),
     }
-    Ok(())
+    Ok(ControlFlow::Continue(()))
 }

@@ -3,8 +3,8 @@
 use bytes::Bytes;
 
 use super::frame::FrameWriter;
-use super::payload::{PayloadReader, write_varint};
-use super::{DecodeError, EncodeError};
+use super::payload::{PayloadReader, check_count, write_varint};
+use super::{DecodeError, EncodeError, HEADER_BYTES_MAX, REQUESTS_MAX};
 use crate::encoding::decode_record;
 use crate::envelope::ForwardError;
 
@@ -33,10 +33,10 @@ pub(super) fn read_requests(count: u32, payload: &[u8]) -> Result<Vec<Bytes>, De
     Ok(requests)
 }
 
-/// Copies the payload once, so that all items read from it share one allocation. Fails, before it copies, if the
-/// payload is too short for `count` items.
+/// Copies the payload once, so that all items read from it share one allocation. Fails, before it copies, if `count`
+/// is too large for the payload or for any message.
 fn copy_payload(payload: &[u8], count: u32) -> Result<Bytes, DecodeError> {
-    PayloadReader::new(payload, count).map(|_| Bytes::copy_from_slice(payload))
+    check_count(payload, count, REQUESTS_MAX).map(|()| Bytes::copy_from_slice(payload))
 }
 
 pub(super) fn write_outcomes(
@@ -69,6 +69,8 @@ pub(super) fn read_outcomes(count: u32, payload: &[u8]) -> Result<Vec<Result<Byt
         let bytes = region.take(tag >> 1)?;
         outcomes.push(if tag & ERROR == 0 {
             Ok(copy.slice_ref(bytes))
+        } else if bytes.len() > HEADER_BYTES_MAX {
+            Err(ForwardError::Unknown)
         } else {
             // A newer build may send errors that this one does not know. Report those as unknown, which promises
             // nothing about whether the request was applied.

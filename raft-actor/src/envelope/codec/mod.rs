@@ -43,6 +43,18 @@ pub const VERSION_MIN: u8 = 1;
 /// bytes.
 pub const ITEMS_MAX: u32 = 1 << 20;
 
+/// Maximum number of requests or answers in a received message. An empty request takes one byte on the wire, and more
+/// than a hundred until it is answered. Nodes send at most 16 384 in a message, and remote clients 4 096.
+const REQUESTS_MAX: u32 = 1 << 16;
+
+/// Maximum size of a received header, and of an error among the answers. A decoded list, or the text of a decoding
+/// error, takes up to eight times its bytes. The largest header that is sent, that of a [`Pulse`], has less than 1 KiB.
+const HEADER_BYTES_MAX: usize = 16 << 10;
+
+/// Maximum size of the encoded configurations that are taken from one message. Decoded, small ones take more than
+/// twenty times as much.
+pub(crate) const CONFIGURATION_BYTES_MAX: usize = 2 << 20;
+
 /// The kind of message in a frame. The numbers are part of the wire format: never reuse one. Those below 16 belong to
 /// the handshake of a transport.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -254,12 +266,18 @@ fn checked_item_count(count: usize) -> Result<u32, EncodeError> {
 
 /// Decodes a message from `bytes`, a frame without its length field.
 ///
+/// An AppendEntries with more than 2 MiB of configurations ends before the one that exceeds this size. To the leader,
+/// the remaining entries are lost on the way, so it sends them again.
+///
 /// # Errors
 /// If the frame is not a message that this build understands. [`DecodeError`] says whether the connection can still be
 /// used.
 pub fn decode(bytes: &[u8]) -> Result<Envelope, DecodeError> {
     let frame = Frame::parse(bytes, VERSION)?;
     let kind = MessageKind::from_byte(frame.kind).ok_or(DecodeError::UnknownKind { kind: frame.kind })?;
+    if frame.header.len() > HEADER_BYTES_MAX {
+        return Err(header_too_large());
+    }
     match kind {
         MessageKind::PreVote => read(&frame, |m: PreVote| Ok(Body::Raft(Message::PreVote(m)))),
         MessageKind::PreVoteReply => read(&frame, |m: PreVoteReply| Ok(Body::Raft(Message::PreVoteReply(m)))),
@@ -282,6 +300,11 @@ pub fn decode(bytes: &[u8]) -> Result<Envelope, DecodeError> {
         }
         MessageKind::Pulse => read(&frame, |m: Pulse| Ok(Body::Pulse(m))),
     }
+}
+
+#[cold]
+fn header_too_large() -> DecodeError {
+    DecodeError::Header(rmp_serde::decode::Error::Syntax(format!("it has more than {HEADER_BYTES_MAX} bytes")))
 }
 
 fn read<M: DeserializeOwned>(

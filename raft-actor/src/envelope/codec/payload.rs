@@ -15,6 +15,16 @@ pub(super) fn write_varint(out: &mut Vec<u8>, mut value: u64) {
     out.push(value.to_le_bytes()[0]);
 }
 
+/// Fails if `count` exceeds `count_max`, or if `payload` is too short for that many items of at least one byte. Call this
+/// before allocating memory for the items, because the sender may have made up the count.
+#[inline]
+pub(super) fn check_count(payload: &[u8], count: u32, count_max: u32) -> Result<(), DecodeError> {
+    if count > count_max || usize::try_from(count).is_ok_and(|count| count > payload.len()) {
+        return Err(DecodeError::Payload("it cannot hold as many items as it is said to"));
+    }
+    Ok(())
+}
+
 /// A payload that is read from front to back.
 pub(super) struct PayloadReader<'a> {
     bytes: &'a [u8],
@@ -24,11 +34,7 @@ pub(super) struct PayloadReader<'a> {
 impl<'a> PayloadReader<'a> {
     /// Starts reading `payload`, which should hold `count` items. Fails if it is too short for that.
     pub(super) fn new(payload: &'a [u8], count: u32) -> Result<Self, DecodeError> {
-        // Each item takes at least one byte. Check this before allocating memory for `count` items, because the sender
-        // may have made up the count.
-        if count > ITEMS_MAX || usize::try_from(count).is_ok_and(|count| count > payload.len()) {
-            return Err(DecodeError::Payload("it cannot hold as many items as it is said to"));
-        }
+        check_count(payload, count, ITEMS_MAX)?;
         Ok(Self { bytes: payload, at: 0 })
     }
 

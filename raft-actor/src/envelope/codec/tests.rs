@@ -9,6 +9,7 @@ use super::frame::LENGTH_BYTES;
 use super::*;
 use crate::envelope::ForwardError;
 
+mod limits;
 mod snapshot;
 
 const LIMIT: u32 = 1 << 20;
@@ -240,12 +241,12 @@ fn configuration_is_compatible_with_earlier_build() {
 #[test]
 fn endless_header_nesting_does_not_overflow_stack() {
     // A map with one unknown field, which holds deeply nested arrays.
-    let header = [&[0x81, 0xa1, b'x'][..], &[0x91; 1 << 20]].concat();
+    let header = [&[0x81, 0xa1, b'x'][..], &[0x91; HEADER_BYTES_MAX - 3]].concat();
     let mut bytes = vec![VERSION, MessageKind::PreVote.byte()];
     bytes.extend_from_slice(&u32::try_from(header.len()).unwrap().to_be_bytes());
     bytes.extend_from_slice(&header);
     bytes.extend_from_slice(&crc32fast::hash(&bytes).to_be_bytes());
-    assert!(matches!(decode(&bytes), Err(DecodeError::Header(_))));
+    assert!(matches!(decode(&bytes), Err(DecodeError::Header(rmp_serde::decode::Error::DepthLimitExceeded))));
 }
 
 #[test]

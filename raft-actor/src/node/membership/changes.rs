@@ -9,6 +9,7 @@
 use std::time::Duration;
 
 use actix::prelude::*;
+use bytes::Bytes;
 use raft_actor_core::{
     ChangeOrigin, Configuration, DesiredMembership, Input, LogPosition, MembershipChangeState, MembershipRefusal,
     NodeId, PresenceCheck, PresenceFindings, ProposalId, QuorumShortfall, ReadId, Term, Time,
@@ -16,6 +17,7 @@ use raft_actor_core::{
 
 use super::removal;
 use crate::callers::Failure;
+use crate::envelope::codec::CONFIGURATION_BYTES_MAX;
 use crate::envelope::{Forward, ForwardError};
 use crate::handle::{ChangeMembership, ChangePurpose, MembershipError, Responder, StopReason, decode_request};
 use crate::node::parts::Part;
@@ -26,6 +28,12 @@ use crate::node::{NodeSetup, RaftNode, requests, status};
 /// Maximum number of changes that a node keeps at a time. More than one can be in progress only if each replaces the
 /// one before it.
 const CHANGES_MAX: usize = 64;
+
+/// Maximum size of a wanted membership. A joint configuration holds two memberships, and must stay well below the size
+/// that followers accept.
+const MEMBERSHIP_BYTES_MAX: usize = CONFIGURATION_BYTES_MAX / 4;
+/// Upper bound for the bytes that a member takes in an encoded configuration, without its address.
+const MEMBER_BYTES: usize = 80;
 
 /// A request to change the membership.
 pub(crate) struct Change {
@@ -302,7 +310,7 @@ pub(crate) fn watch_change_if_in_log(node: &mut RaftNode, change: Box<Change>) -
 
 /// Accepts a change that another node has forwarded.
 pub(crate) fn accept_forwarded(node: &mut RaftNode, origin: NodeId, forward: Forward, ctx: &mut Context<RaftNode>) {
-    let Some((wanted, instead_of, purpose)) = decode_request(&forward.requests) else {
+    let Some((wanted, instead_of, purpose)) = decode_forwarded(&forward.requests) else {
         return incoming::refuse(node, origin, &forward, ForwardError::BadRequest);
     };
     let timeout = Duration::from_millis(u64::from(forward.timeout_ms));
@@ -310,8 +318,24 @@ pub(crate) fn accept_forwarded(node: &mut RaftNode, origin: NodeId, forward: For
     accept(node, ChangeMembership { wanted, instead_of, purpose, timeout, responder }, ctx);
 }
 
+/// Decodes a forwarded change, unless it is too large. A decoded membership takes up to ten times its bytes.
+fn decode_forwarded(requests: &[Bytes]) -> Option<(DesiredMembership, Option<DesiredMembership>, ChangePurpose)> {
+    if requests.iter().any(|request| request.len() > MEMBERSHIP_BYTES_MAX) { None } else { decode_request(requests) }
+}
+
+/// Returns whether the members, with their new addresses and those that they have in `latest`, exceed the size limit.
+fn is_too_large(wanted: &DesiredMembership, latest: &Configuration) -> bool {
+    let members = wanted.voters.union(&wanted.learners);
+    let known = members.map(|id| MEMBER_BYTES + latest.addresses.get(id).map_or(0, String::len));
+    known.chain(wanted.addresses.values().map(String::len)).sum::<usize>() > MEMBERSHIP_BYTES_MAX
+}
+
 fn accept(node: &mut RaftNode, request: ChangeMembership, ctx: &mut Context<RaftNode>) {
     let ChangeMembership { wanted, instead_of, purpose, timeout, responder } = request;
+    if is_too_large(&wanted, node.raft.log().configuration()) {
+        let detail = format!("the members and their addresses take more than {MEMBERSHIP_BYTES_MAX} bytes");
+        return responder.answer(Err(MembershipError::BadAddress { detail }));
+    }
     let waiting = node.parts.forwarding.count(|request| matches!(request, LeaderRequest::Change(_)));
     if waiting + node.parts.changes.len() >= CHANGES_MAX {
         return responder.answer(Err(MembershipError::InProgress {}));
@@ -353,5 +377,25 @@ impl From<Failure> for MembershipError {
             | Failure::QueryPanicked
             | Failure::SessionExpired => Self::Unknown {},
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::handle::encode_wanted;
+
+    const FORCED: ChangePurpose = ChangePurpose::Change(ChangeOrigin::Forced);
+
+    #[test]
+    fn membership_has_at_most_512_kib() {
+        let with_address = |length: usize| DesiredMembership::of_voters([1]).address(1, "a".repeat(length));
+        let (most, none) = ((512 << 10) - MEMBER_BYTES, Configuration::default());
+        assert!(!is_too_large(&with_address(most), &none));
+        assert!(is_too_large(&with_address(most + 1), &none));
+        let latest = Configuration::of_voters([(NodeId::new(1), "a".repeat(most))]);
+        assert!(is_too_large(&DesiredMembership::of_voters([1, 2]), &latest), "known addresses count");
+        assert!(decode_forwarded(&encode_wanted(&with_address(most), None, FORCED)).is_some());
+        assert!(decode_forwarded(&encode_wanted(&with_address(512 << 10), None, FORCED)).is_none());
     }
 }
