@@ -1,8 +1,8 @@
 //! Serves clients: programs that use the cluster and run no node.
 //!
 //! The connection of a client carries requests in one direction and answers in the other. The host treats the requests
-//! like those that other hosts forward, and also limits how many bytes of them it has not processed yet. All other
-//! kinds of messages are ignored.
+//! like those that other hosts forward, and also limits how many bytes of them it has not processed yet. Any other
+//! kind of message closes the connection.
 
 use std::io;
 use std::net::SocketAddr;
@@ -10,7 +10,8 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::thread::{self, ThreadId};
 
-use raft_actor::envelope::codec::{self, frame::LENGTH_BYTES};
+use raft_actor::envelope::codec;
+use raft_actor::envelope::codec::frame::{Frame, LENGTH_BYTES};
 use raft_actor::envelope::{Body, Envelope, Forward, ForwardError, ForwardReply};
 use raft_actor::transport::{ClientRequest, FlowControlCredit};
 use raft_actor::{GroupId, NodeId};
@@ -25,6 +26,11 @@ use crate::stream::{ReadHalf, Stream};
 
 /// The node id that stands for a client in messages.
 pub(crate) const CLIENT_NODE_ID: NodeId = NodeId::new(0);
+
+/// Offset of the kind in a frame without its length field.
+const KIND_AT: usize = 1;
+/// The kind of a frame with a [`Forward`].
+const FORWARD: u8 = 32;
 
 /// Runs the connection of a client after it was accepted.
 pub(super) async fn serve(shared: &Rc<TransportState>, mut stream: Stream, address: SocketAddr) {
@@ -69,6 +75,13 @@ async fn read_requests(shared: &TransportState, reader: ReadHalf, pipe: &Arc<Sha
         };
         let bytes = frame.len();
         shared.counters.add(TcpCounterKind::BytesIn, LENGTH_BYTES + bytes);
+        if frame.get(KIND_AT) != Some(&FORWARD) {
+            // Do not decode it, because entries may take fifty times their bytes in memory.
+            return match Frame::parse(&frame, codec::VERSION) {
+                Ok(_) => CloseReason::Presumptuous,
+                Err(error) => CloseReason::FrameBroken(error.into()),
+            };
+        }
         let decoded = codec::decode(&frame);
         // The decoded message has its own copy of the data, so release the frame.
         drop(frame);

@@ -6,6 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use raft_actor::NodeId;
 use raft_actor::consensus::GroupId;
+use raft_actor::envelope::codec::frame::FrameWriter;
 use raft_actor::envelope::{Body, Envelope, Forward, ForwardKind, codec};
 use raft_actor::transport::{Hello, Refusal};
 use raft_transport::{TcpCounterKind, TcpOptions};
@@ -107,6 +108,18 @@ fn client_cannot_send_host_messages() {
     }
     assert_eq!(pair.target.count(TcpCounterKind::ClosedPresumptuous), 2);
     pair.assert_serves_only_peer();
+}
+
+/// The frame has the kind of an AppendEntries and no valid header. If it were decoded, it would be ignored as malformed.
+#[test]
+fn host_message_of_client_is_not_decoded() {
+    let host = Node::start(1);
+    let (mut client, _) = connect_client(&host);
+    let mut bytes = Vec::new();
+    FrameWriter::begin(&mut bytes, codec::VERSION, 20, &(), u32::MAX).finish().unwrap();
+    client.write(&bytes);
+    host.eventually("its connection is closed", |host| host.count(TcpCounterKind::ClosedPresumptuous) == 1);
+    assert_eq!(host.count(TcpCounterKind::IgnoredMalformed), 0);
 }
 
 /// A client does not read its answers. The host accepts only a limited number of its requests, and finally closes its
