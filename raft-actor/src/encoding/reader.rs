@@ -23,6 +23,9 @@ const EXTENSION_OF_TWO: u8 = 0xd5;
 const EMPTY_LIST: u8 = 0x90;
 const MAP_OF_ONE: u8 = 0x81;
 
+/// Number of `Some` directly around a nil that do not count towards [`Reader::deep_somes_left`].
+const SHALLOW_SOMES: u16 = 8;
+
 /// Reads values one after another. Never reads further than the end of a value.
 ///
 /// `OF_USER`: whether the values have types of the user. Their `Visitor`s may accept only one width of numbers, or only
@@ -36,6 +39,9 @@ pub(super) struct Reader<'a, const OF_USER: bool> {
     /// How many more levels of nesting the next value may have.
     depth_left: u16,
     is_too_deep: bool,
+    /// How many more deeply nested `Some` may be read where the type does not ask for an option. Four bytes can stand
+    /// for thousands of them. Skipping a field visits each one, and an untagged enum allocates memory for each one.
+    deep_somes_left: u16,
     /// The start of the next value, if it has been read.
     next: Option<NextToken>,
 }
@@ -96,7 +102,15 @@ impl<'a> Reader<'a, true> {
 
 impl<'a, const OF_USER: bool> Reader<'a, OF_USER> {
     fn from_bytes(bytes: &'a [u8], depth_max: u16) -> Self {
-        Self { bytes, stream: None, is_readable: false, depth_left: depth_max, is_too_deep: false, next: None }
+        Self {
+            bytes,
+            stream: None,
+            is_readable: false,
+            depth_left: depth_max,
+            is_too_deep: false,
+            deep_somes_left: u16::MAX,
+            next: None,
+        }
     }
 
     /// Returns whether reading stopped because the value is nested deeper than allowed.
@@ -185,6 +199,9 @@ impl<'a, const OF_USER: bool> Reader<'a, OF_USER> {
         let first = match self.next()? {
             NextToken::Nil { somes: 0 } => return Ok(Token::Nil),
             NextToken::Nil { somes } => {
+                let left = self.deep_somes_left.checked_sub(u16::from(somes > SHALLOW_SOMES));
+                self.deep_somes_left =
+                    left.ok_or_else(|| Error::custom("too many options are nested in each other"))?;
                 self.next = Some(NextToken::Nil { somes: somes - 1 });
                 return Ok(Token::Some);
             }

@@ -357,3 +357,17 @@ fn large_state_is_streamed_and_may_be_reordered() {
         assert!(check::<Unordered>(&mut &out[..out.len() - 1]).is_err());
     }
 }
+
+#[test]
+fn deeply_nested_options_are_limited_in_total() {
+    let is_read = |count: u16, somes: u8| {
+        let mut bytes = vec![NOT_PLAIN, MARKED, 0xdc];
+        bytes.extend(count.to_be_bytes());
+        bytes.extend([0xd5_u8, 0x53, 0, somes].repeat(usize::from(count)));
+        decode::<serde::de::IgnoredAny>(&bytes).is_ok()
+    };
+    assert!(is_read(10_000, 8), "eight levels do not count");
+    // Of 23 levels, 15 count. 4 369 times 15 is 65 535.
+    assert!(is_read(4_369, 23));
+    assert!(!is_read(4_370, 23));
+}
