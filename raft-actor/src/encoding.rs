@@ -298,7 +298,8 @@ pub(crate) fn bytes_to_remember<T: Encodable>(answer: &mut T, encoded: Result<By
 /// Returns the size of a remembered answer as all members count it, given the bytes from [`bytes_to_remember`].
 pub(crate) fn accounted_answer_size(remembered: &[u8]) -> u64 {
     match (remembered.first(), remembered.last_chunk()) {
-        (Some(&NOT_PLAIN), Some(length)) => u64::from_le_bytes(*length),
+        // The bytes may come from another member's snapshot. No answer has a terabyte, and sums must not overflow.
+        (Some(&NOT_PLAIN), Some(length)) => u64::from_le_bytes(*length).min(1 << 40),
         _ => remembered.len() as u64,
     }
 }

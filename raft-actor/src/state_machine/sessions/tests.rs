@@ -250,3 +250,18 @@ fn snapshot_carries_evicted_clients() {
     assert_eq!(loaded, sessions);
     assert!(!loaded.may_begin("a", 1, true));
 }
+
+/// Saves sessions as a snapshot does, and loads them.
+fn reloaded(sessions: &Sessions) -> Sessions {
+    let mut saved = Vec::new();
+    sessions.save(&mut saved).unwrap();
+    Sessions::load(&mut saved.as_slice()).unwrap()
+}
+
+#[test]
+fn made_up_answer_size_does_not_overflow() {
+    let mut sessions = Sessions::default();
+    assert_eq!(ask(&mut sessions, "a", 1, 1, 0), DuplicateCheck::New);
+    sessions.remember("a", 1, Bytes::from_static(b"\xc1\x01\xff\xff\xff\xff\xff\xff\xff\xff"));
+    assert_eq!(reloaded(&sessions).usage(), (1, (1 << 40) + ANSWER_OVERHEAD_BYTES));
+}
