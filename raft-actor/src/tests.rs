@@ -45,3 +45,13 @@ impl<M: Message<Result = ()>> Handler<M> for UnresponsiveNode {
 
     fn handle(&mut self, _: M, _: &mut Context<Self>) {}
 }
+
+/// Returns the header of an identity file, a snapshot or a backup with this content, and the right length and checksum.
+/// It has the magic bytes and the version of the file `like`.
+pub(crate) fn sealed_header(like: &[u8], content: &[u8]) -> Vec<u8> {
+    let length = u32::try_from(content.len()).expect("a header is small").to_le_bytes();
+    let mut header = [&like[..12], &length[..], content].concat();
+    let crc = crc32fast::hash(&header);
+    header.extend_from_slice(&crc.to_le_bytes());
+    header
+}

@@ -110,6 +110,22 @@ fn backup_of_newer_build_is_refused_by_version() {
     assert!(error.contains("written by raft-actor ") && error.contains("use that build"), "{error}");
 }
 
+#[test]
+fn mutated_header_is_refused_or_describes_the_snapshot() {
+    let whole = backup(10);
+    let end = 16 + u32::from_le_bytes(whole[12..16].try_into().expect("four bytes")) as usize;
+    let mut accepted = 0;
+    for content in crate::fuzz::mutations(&[&whole[16..end]]) {
+        let mut bytes = crate::tests::sealed_header(&whole, &content);
+        bytes.extend_from_slice(&whole[end + 4..]);
+        let Ok(file) = open(SimDisk::new(1).process().as_ref(), &bytes) else { continue };
+        let info = file.info();
+        assert_eq!((info.group.get(), info.position, info.size_bytes), (7, position(), bytes.len() as u64));
+        accepted += 1;
+    }
+    assert!(accepted > 0);
+}
+
 /// The file gets its name when it is complete, and replaces an existing file only on request.
 #[test]
 fn backup_file_is_renamed_only_when_complete() {

@@ -159,4 +159,22 @@ mod tests {
         let bytes = b"\x84\xa6answer\xc4\x01a\xa5index\x07\xa7time_ms\x08\xabfingerprint\x09";
         assert_eq!(encode_to_bytes(&observed).unwrap(), bytes[..]);
     }
+
+    #[test]
+    fn mutated_requests_are_refused_or_round_trip() {
+        let seen = LastSeenAnswer { index: LogIndex::new(7), fingerprint: 9 };
+        let (read, wait) = (encode_observation(b"query", None), encode_observation(b"query", Some(seen)));
+        let (mut reads, mut waits) = (0, 0);
+        for request in crate::fuzz::mutations(&[&read[..], &wait[..]]).map(Bytes::from) {
+            if let Some(query) = decode_read(&request) {
+                assert_eq!(encode_observation(&query, None), request);
+                reads += 1;
+            }
+            if let Some((seen, query)) = decode_wait(&request) {
+                assert_eq!(encode_observation(query, Some(seen)), request);
+                waits += 1;
+            }
+        }
+        assert!(reads > 0 && waits > 0);
+    }
 }

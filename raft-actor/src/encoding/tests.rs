@@ -371,3 +371,24 @@ fn deeply_nested_options_are_limited_in_total() {
     assert!(is_read(4_369, 23));
     assert!(!is_read(4_370, 23));
 }
+
+#[test]
+fn mutated_value_is_read_alike_from_memory_and_stream() {
+    let sample = assert_round_trip(AnyValue::List(vec![
+        AnyValue::Done(Some(())),
+        AnyValue::Wide(i128::MAX),
+        AnyValue::Text("some text".to_owned(), 'x'),
+        AnyValue::Bytes(Bytes::from_static(b"some bytes")),
+        AnyValue::Map(BTreeMap::from([(None, AnyValue::Number(-300))])),
+    ]));
+    assert!(sample.starts_with(&[NOT_PLAIN, MARKED]));
+    let mut accepted = 0;
+    for bytes in crate::fuzz::mutations(&[&sample[2..]]) {
+        let mut input = bytes.as_slice();
+        let streamed = AnyValue::deserialize(&mut Reader::from_stream(&mut input, false, SHALLOW)).ok();
+        let in_memory = AnyValue::deserialize(&mut Reader::for_user_value(&bytes, false, SHALLOW)).ok();
+        assert_eq!(streamed, in_memory);
+        accepted += usize::from(in_memory.is_some());
+    }
+    assert!(accepted > 0);
+}

@@ -151,3 +151,29 @@ fn u32_at(file: &[u8], offset: usize) -> Option<u32> {
     let bytes = file.get(offset..offset.checked_add(4)?)?;
     Some(u32::from_le_bytes(bytes.try_into().expect("the slice has four bytes")))
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::fuzz::mutations;
+    use crate::tests::sealed_header;
+
+    #[test]
+    fn mutated_identities_are_refused_or_round_trip() {
+        let mut identity = Identity::new(NodeId::new(1), "shop", ClusterIncarnationId(u64::MAX), DirectoryId(1 << 40));
+        identity.peers.insert(NodeId::new(2), DirectoryId(1 << 50));
+        let founding = Founding::Directories(BTreeSet::from([identity.directory]));
+        let bound = BTreeMap::from([(GroupId::new(1), identity.peers.clone())]);
+        let sample = encode(&identity, &DiskOrigin { founding, bound, ..DiskOrigin::default() });
+        let (path, mut accepted) = (Path::new("identity"), 0);
+        for content in mutations(&[&sample[HEADER_BYTES..sample.len() - 4]]) {
+            let Ok(read) = decode(path, &sealed_header(&sample, &content)) else { continue };
+            assert_eq!(decode(path, &encode(&read.0, &read.1)).unwrap(), read);
+            accepted += 1;
+        }
+        assert!(accepted > 0);
+        for file in mutations(&[sample.as_slice()]) {
+            assert_eq!(decode(path, &file).is_ok(), file.starts_with(&sample), "without a new checksum");
+        }
+    }
+}

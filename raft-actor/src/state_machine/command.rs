@@ -300,4 +300,28 @@ mod tests {
             assert_eq!(begin_in_session(&SessionHeader { sequence, acknowledged, ..once() }, &mut Vec::new()), None);
         }
     }
+
+    #[test]
+    fn mutated_commands_are_refused_or_round_trip() {
+        let samples = [framed(), tick(LeaderStamp { time_ms: 5, lifetime_ms: 6 }), version_entry(3), vec![PLAIN, 7]];
+        let mut accepted = 0;
+        for bytes in crate::fuzz::mutations(&samples.each_ref().map(Vec::as_slice)) {
+            assert!(version_in_entry(&bytes).is_none_or(|version| version_entry(version) == bytes));
+            let Some(parsed) = parse(&bytes) else { continue };
+            let mut again = Vec::new();
+            if let Some((header, given)) = &parsed.once {
+                let may_open = if header.may_open { MAY_OPEN } else { 0 };
+                let has_no_command = if parsed.command.is_none() { KEEP_ALIVE } else { 0 };
+                write_session_header(header, may_open | has_no_command, &mut again).unwrap();
+                stamp(&mut again, *given);
+                assert_eq!(client_opening_session(&bytes), header.may_open.then_some(header.client));
+            } else {
+                write_plain_header(&mut again);
+            }
+            again.extend_from_slice(parsed.command.unwrap_or_default());
+            assert_eq!(parse(&again).as_ref(), Some(&parsed));
+            accepted += 1;
+        }
+        assert!(accepted > 0);
+    }
 }

@@ -234,4 +234,16 @@ mod tests {
         let nonsense = list(&[(1, "a:1"), (2, "b")]).expect_err("no port");
         assert!(nonsense.contains("the address of node 2") && nonsense.contains("lacks a port"), "{nonsense}");
     }
+
+    #[test]
+    fn mutated_addresses_are_refused_or_round_trip() {
+        let samples = ["10.0.0.1:7101", "DB-1.local:7101", "localhost:1", "[fe80::1%2]:7101", "::ffff:1.2.3.4:65535"];
+        let mut accepted = 0;
+        for bytes in crate::fuzz::mutations(&samples.map(str::as_bytes)) {
+            let Ok(address) = parsed(&String::from_utf8_lossy(&bytes)) else { continue };
+            assert_eq!(parsed(&address.to_string()).as_ref(), Ok(&address));
+            accepted += 1;
+        }
+        assert!(accepted > 0);
+    }
 }

@@ -176,11 +176,14 @@ impl HostOrClientGreeting {
     /// Reads the first message of a new connection.
     pub(super) async fn read(stream: &mut Stream) -> Result<Self, HandshakeError> {
         let bytes = read_frame(stream).await?;
-        let frame = Frame::parse(&bytes, HANDSHAKE_VERSION)?;
+        Self::decode(&Frame::parse(&bytes, HANDSHAKE_VERSION)?)
+    }
+
+    fn decode(frame: &Frame<'_>) -> Result<Self, HandshakeError> {
         if frame.kind != GREETING && frame.kind != CLIENT_GREETING {
             return Err(HandshakeError::Kind { kind: frame.kind });
         }
-        let versions: GreetingVersions = decode_header(&frame)?;
+        let versions: GreetingVersions = decode_header(frame)?;
         if versions.magic != MAGIC {
             return Err(HandshakeError::Magic);
         }
@@ -188,9 +191,9 @@ impl HostOrClientGreeting {
         // decode.
         common_version(versions.version_min, versions.version_max).ok_or(HandshakeError::Version)?;
         if frame.kind == CLIENT_GREETING {
-            Ok(Self::Client(decode_header(&frame)?))
+            Ok(Self::Client(decode_header(frame)?))
         } else {
-            Ok(Self::Peer(decode_header(&frame)?))
+            Ok(Self::Peer(decode_header(frame)?))
         }
     }
 }
@@ -217,12 +220,15 @@ pub(crate) async fn greet_as_client(stream: &mut Stream, cluster: &str) -> Resul
 /// Reads a Welcome for a host or a client.
 async fn read_welcome<W: serde::de::DeserializeOwned>(stream: &mut Stream) -> Result<W, HandshakeError> {
     let bytes = read_frame(stream).await?;
-    let frame = Frame::parse(&bytes, HANDSHAKE_VERSION)?;
+    decode_welcome(&Frame::parse(&bytes, HANDSHAKE_VERSION)?)
+}
+
+fn decode_welcome<W: serde::de::DeserializeOwned>(frame: &Frame<'_>) -> Result<W, HandshakeError> {
     match frame.kind {
-        WELCOME => decode_header(&frame),
-        REFUSED => Err(match decode_header::<HandshakeRefusal>(&frame) {
+        WELCOME => decode_header(frame),
+        REFUSED => Err(match decode_header::<HandshakeRefusal>(frame) {
             Ok(refused) => HandshakeError::Refused(refused.refusal),
-            Err(_) => HandshakeError::RefusedInWords(decode_header::<RefusalText>(&frame)?.text),
+            Err(_) => HandshakeError::RefusedInWords(decode_header::<RefusalText>(frame)?.text),
         }),
         kind => Err(HandshakeError::Kind { kind }),
     }
@@ -295,4 +301,63 @@ async fn read_frame(stream: &mut Stream) -> Result<Vec<u8>, HandshakeError> {
     let mut frame = vec![0; usize::try_from(bytes).expect("a handshake's length fits into a usize")];
     stream.read_exact(&mut frame).await?;
     Ok(frame)
+}
+
+#[cfg(test)]
+mod tests {
+    use raft_actor::transport::{ClusterIncarnationId, DirectoryId};
+
+    use super::*;
+
+    /// Returns the kind of a message, followed by its header.
+    fn encoded<H: Serialize>(kind: u8, header: &H) -> Vec<u8> {
+        let mut out = Vec::new();
+        FrameWriter::begin(&mut out, HANDSHAKE_VERSION, kind, header, u32::MAX).finish().unwrap();
+        let frame = Frame::parse(&out[LENGTH_BYTES..], HANDSHAKE_VERSION).unwrap();
+        [&[kind][..], frame.header].concat()
+    }
+
+    fn encoded_refusal(refusal: Refusal) -> Vec<u8> {
+        encoded(REFUSED, &HandshakeRefusal { refusal, text: "no".to_owned() })
+    }
+
+    /// Decodes a message of any kind, and encodes it again. Returns `None` if it is malformed.
+    fn reencoded(bytes: &[u8]) -> Option<Vec<u8>> {
+        let (&kind, header) = bytes.split_first()?;
+        let frame = Frame { kind, header, payload: &[] };
+        match (HostOrClientGreeting::decode(&frame), decode_welcome::<ClientWelcome>(&frame)) {
+            (Ok(HostOrClientGreeting::Peer(greeting)), _) => Some(encoded(GREETING, &greeting)),
+            (Ok(HostOrClientGreeting::Client(greeting)), _) => Some(encoded(CLIENT_GREETING, &greeting)),
+            (Err(_), Ok(welcome)) => Some(encoded(WELCOME, &welcome)),
+            (Err(_), Err(HandshakeError::Refused(refusal))) => Some(encoded_refusal(refusal)),
+            (Err(_), Err(_)) => None,
+        }
+    }
+
+    #[test]
+    fn mutated_handshakes_are_refused_or_round_trip() {
+        let hello = Hello {
+            node: NodeId::new(1),
+            cluster: "shop".to_owned(),
+            incarnation: ClusterIncarnationId(u64::MAX),
+            directory: DirectoryId(1 << 40),
+            address: "host-1:7101".to_owned(),
+        };
+        let mut greeting = Greeting::new(hello.clone(), NodeId::new(2), ConnectionKind::Bulk);
+        greeting.credentials.labels.insert("zone".to_owned(), "north".to_owned());
+        let members = BTreeMap::from([(NodeId::new(2), "host-2:7101".to_owned())]);
+        let samples = [
+            encoded(GREETING, &greeting),
+            encoded(CLIENT_GREETING, &ClientGreeting::new("shop")),
+            encoded(WELCOME, &ClientWelcome { version: VERSION, hello, members }),
+            encoded_refusal(Refusal::Cluster { ours: "bank".to_owned() }),
+        ];
+        let mut accepted = 0;
+        for bytes in crate::fuzz::mutations(&samples.each_ref().map(Vec::as_slice)) {
+            let Some(again) = reencoded(&bytes) else { continue };
+            assert_eq!(reencoded(&again).as_ref(), Some(&again));
+            accepted += 1;
+        }
+        assert!(accepted > 0);
+    }
 }

@@ -343,4 +343,18 @@ mod tests {
         assert_eq!(warnings(0, 500), [3, 63, 183, 423]);
         assert!(warnings(500, 100_000).len() < 35, "an hour lies between them in the end");
     }
+
+    #[test]
+    fn mutated_announcements_yield_usable_addresses() {
+        let samples = ["10.0.0.1:7101", "db-1.local:7101", "0.0.0.0:7101", "[::]:7101"];
+        let (mut kept, mut replaced) = (0, 0);
+        for bytes in crate::fuzz::mutations(&samples.map(str::as_bytes)) {
+            let text = String::from_utf8_lossy(&bytes);
+            let (address, is_certain) = announced(&text, Some(7102), IpAddr::from([10_u8, 0, 0, 2])).unwrap();
+            assert!(is_usable(&address), "{address}");
+            kept += usize::from(is_certain);
+            replaced += usize::from(!is_certain);
+        }
+        assert!(kept > 0 && replaced > 0);
+    }
 }

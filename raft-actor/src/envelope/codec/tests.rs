@@ -306,6 +306,37 @@ fn decoded_entries_do_not_pin_read_buffer() {
     }
 }
 
+#[test]
+fn mutated_messages_are_refused_or_round_trip() {
+    let requests = vec![Bytes::from_static(b"first"), Bytes::new()];
+    let outcomes = vec![Ok(Bytes::from_static(b"done")), Err(ForwardError::NotLeader { leader: Some(NodeId::new(2)) })];
+    let term = Term::new(9);
+    let messages = [
+        sample_append(),
+        envelope(Body::Raft(Message::PreVote(PreVote { term, last: LogPosition::ZERO }))),
+        envelope(Body::Forward(Forward {
+            id: 1,
+            timeout_ms: 500,
+            kind: ForwardKind::Write,
+            term: Some(term),
+            requests,
+        })),
+        envelope(Body::ForwardReply(ForwardReply { id: 1, first: 0, outcomes })),
+        envelope(Body::Pulse(Pulse { run: 7, stops: 2, stopped: vec![GroupId::new(4), GroupId::new(400)] })),
+    ];
+    let frames = messages.each_ref().map(encoded);
+    let without_checksums: Vec<&[u8]> = frames.iter().map(|frame| &frame[LENGTH_BYTES..frame.len() - 4]).collect();
+    let mut accepted = 0;
+    for mut variant in crate::fuzz::mutations(&without_checksums) {
+        let crc = crc32fast::hash(&variant);
+        variant.extend_from_slice(&crc.to_be_bytes());
+        let Ok(decoded) = decode(&variant) else { continue };
+        assert_eq!(decode(body(&encoded(&decoded))).unwrap(), decoded);
+        accepted += 1;
+    }
+    assert!(accepted > 0);
+}
+
 fn position() -> impl Strategy<Value = LogPosition> {
     (any::<u64>(), any::<u64>()).prop_map(|(term, index)| LogPosition::new(Term::new(term), LogIndex::new(index)))
 }

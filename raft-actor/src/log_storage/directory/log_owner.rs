@@ -58,3 +58,23 @@ impl DataDirectory {
         Ok(names.into_iter().filter_map(|name| node_in_file_name(&name).map(|node| (name, node))).collect())
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::transport::{ClusterIncarnationId, DirectoryId};
+
+    #[test]
+    fn mutated_owner_names_are_ignored_or_round_trip() {
+        let name_of = |node| file_name(&Identity::new(node, "shop", ClusterIncarnationId(1), DirectoryId(0xc0ffee)));
+        let sample = name_of(NodeId::new(12));
+        let mut accepted = 0;
+        for bytes in crate::fuzz::mutations(&[sample.as_bytes()]) {
+            let Some(node) = node_in_file_name(&String::from_utf8_lossy(&bytes)) else { continue };
+            assert!(bytes.starts_with(PREFIX.as_bytes()));
+            assert_eq!(node_in_file_name(&name_of(node)), Some(node));
+            accepted += 1;
+        }
+        assert!(accepted > 0);
+    }
+}

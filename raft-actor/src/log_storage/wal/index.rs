@@ -324,3 +324,93 @@ impl WalIndex {
         found
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use std::fmt::Debug;
+    use std::path::Path;
+
+    use serde::Serialize;
+    use serde::de::DeserializeOwned;
+
+    use super::super::segment::SegmentHeader;
+    use super::*;
+    use crate::fuzz::mutations;
+    use crate::log_storage::sim_disk::SimDisk;
+
+    fn empty_segment(number: u32) -> Arc<Segment> {
+        let (disk, path) = (SimDisk::new(1).process(), Path::new("/wal/segment"));
+        disk.create_directory(Path::new("/wal")).unwrap();
+        Arc::new(Segment { number, path: path.to_owned(), file: disk.create(path).unwrap() })
+    }
+
+    fn header_of(kind: RecordKind, flags: u8, index: u64) -> RecordHeader {
+        RecordHeader { payload_crc: 0, length: 0, epoch: 1, batch: 0, kind, flags, group: 1, term: 2, index }
+    }
+
+    fn members() -> Configuration {
+        Configuration::of_voters([(NodeId::new(1), "host-1:7101"), (NodeId::new(2), "host-2:7101")])
+    }
+
+    /// Each variant follows five entries. Whether it is accepted or not, the index locates exactly the log's entries.
+    #[test]
+    fn mutated_records_leave_the_index_without_gaps() {
+        let sample =
+            |kind, flags, index, payload: &[u8]| [&header_of(kind, flags, index).encode(0)[..], payload].concat();
+        let samples = [
+            sample(RecordKind::HardState, VOTED | DAMAGED, 3, &[1; 8]),
+            sample(RecordKind::Command, MOVED, 3, b"command"),
+            sample(RecordKind::Configuration, 0, 6, &rmp_serde::to_vec_named(&members()).unwrap()),
+            sample(RecordKind::Truncate, 0, 3, &[]),
+            sample(RecordKind::Purge, 0, 3, &[]),
+            sample(RecordKind::Reset, 0, 9, &[]),
+        ];
+        let (older, newer) = (empty_segment(1), empty_segment(2));
+        let (mut accepted, mut refused) = (0, 0);
+        for bytes in mutations(&samples.each_ref().map(Vec::as_slice)) {
+            let Some(header) = RecordHeader::decode_trusted(&bytes) else { continue };
+            assert_eq!(RecordHeader::decode(&header.encode(8), 8), Some(header));
+            let mut index = WalIndex::default();
+            for number in 1..=5 {
+                index.apply(&older, 0, &header_of(RecordKind::Noop, 0, number), &[]).unwrap();
+            }
+            match index.apply(&newer, 0, &header, &bytes[record::HEADER_BYTES..]) {
+                Ok(()) => accepted += 1,
+                Err(_) => refused += 1,
+            }
+            for group in index.groups.values() {
+                let mut next = group.shape.base.index.next();
+                for run in &group.runs {
+                    assert_eq!(run.first, next, "{header:?}");
+                    next = run.end();
+                }
+                assert_eq!(next, group.shape.last.next(), "{header:?}");
+            }
+        }
+        assert!(accepted > 0 && refused > 0);
+    }
+
+    fn assert_variants_round_trip<T: Serialize + DeserializeOwned + PartialEq + Debug>(sample: &T) {
+        let sample = rmp_serde::to_vec_named(sample).unwrap();
+        let mut accepted = 0;
+        for bytes in mutations(&[sample.as_slice()]) {
+            let Ok(read) = decode_record::<T>(&bytes) else { continue };
+            assert_eq!(decode_record::<T>(&rmp_serde::to_vec_named(&read).unwrap()).unwrap(), read);
+            accepted += 1;
+        }
+        assert!(accepted > 0);
+    }
+
+    #[test]
+    fn mutated_segment_beginnings_are_refused_or_round_trip() {
+        assert_variants_round_trip(&SegmentHeader {
+            version: 1,
+            first_batch: 1 << 40,
+            previous_end: Some(4096),
+            groups: 2,
+        });
+        let mut shape = LogMetadata::default();
+        shape.append(LogPosition::new(Term::new(2), LogIndex::new(1)), Some(members())).unwrap();
+        assert_variants_round_trip(&shape);
+    }
+}

@@ -92,3 +92,25 @@ pub(super) fn spare_name(number: u32) -> String {
 pub(super) fn set_aside_name(number: u32) -> String {
     format!("{ASIDE_PREFIX}{number:010}{SUFFIX}")
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn mutated_names_are_foreign_or_exact() {
+        let samples = [segment_name(7), spare_name(u32::MAX), set_aside_name(40), NEXT_NAME.to_owned()];
+        let mut numbered = 0;
+        for bytes in crate::fuzz::mutations(&samples.each_ref().map(String::as_bytes)) {
+            let exact = match WalFileName::parse(&String::from_utf8_lossy(&bytes)) {
+                WalFileName::Segment(number) => segment_name(number),
+                WalFileName::Spare(number) => spare_name(number),
+                WalFileName::Aside(number) => set_aside_name(number),
+                WalFileName::Temporary | WalFileName::Foreign => continue,
+            };
+            assert_eq!(exact.into_bytes(), bytes);
+            numbered += 1;
+        }
+        assert!(numbered > 0);
+    }
+}

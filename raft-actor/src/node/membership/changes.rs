@@ -398,4 +398,18 @@ mod tests {
         assert!(decode_forwarded(&encode_wanted(&with_address(most), None, FORCED)).is_some());
         assert!(decode_forwarded(&encode_wanted(&with_address(512 << 10), None, FORCED)).is_none());
     }
+
+    #[test]
+    fn mutated_changes_are_refused_or_round_trip() {
+        let sample = DesiredMembership::of_voters([1, 2]).learners([3]).address(3, "host-3:7101");
+        let sample = encode_wanted(&sample, None, FORCED).remove(0);
+        let mut accepted = 0;
+        for item in crate::fuzz::mutations(&[&sample[..]]).map(Bytes::from) {
+            let Some((wanted, former, purpose)) = decode_forwarded(&[item.clone(), item]) else { continue };
+            let again = encode_wanted(&wanted, former.as_ref(), purpose);
+            assert_eq!(decode_forwarded(&again), Some((wanted, former, purpose)));
+            accepted += 1;
+        }
+        assert!(accepted > 0);
+    }
 }

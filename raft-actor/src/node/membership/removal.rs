@@ -193,4 +193,17 @@ mod tests {
             assert_eq!(removal_index(other), None);
         }
     }
+
+    #[test]
+    fn mutated_removal_answers_are_refused_or_round_trip() {
+        let answer_with = |index: u64| [&[REMOVED][..], &index.to_le_bytes()[..]].concat();
+        let sample = answer_with(7);
+        let mut accepted = 0;
+        for bytes in crate::fuzz::mutations(&[sample.as_slice()]) {
+            let Some(index) = removal_index(&bytes) else { continue };
+            assert_eq!(answer_with(index.get()), bytes);
+            accepted += 1;
+        }
+        assert!(accepted > 0);
+    }
 }

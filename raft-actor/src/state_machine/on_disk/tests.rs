@@ -330,3 +330,31 @@ fn machine_failure_names_the_operation() {
         assert_eq!(whole.stored, None);
     }
 }
+
+/// Each variant replaces one record, or adds one. It consists of the length of the key, the key and the value.
+#[test]
+fn mutated_records_are_refused_or_round_trip() {
+    let mut whole = MachineWithState::new();
+    whole.once("a", 1, 0, 5);
+    whole.sessions.raise_version(7);
+    whole.commit(2).expect("it works");
+    let mut records = whole.keeper.records;
+    records.insert(vec![4; 9], vec![9; 8]); // an evicted client
+    let joined: Vec<Vec<u8>> =
+        records.iter().map(|(key, value)| [&[key.len() as u8][..], &key[..], &value[..]].concat()).collect();
+    let samples: Vec<&[u8]> = joined.iter().map(Vec::as_slice).collect();
+    let mut accepted = 0;
+    for bytes in crate::fuzz::mutations(&samples) {
+        let Some((length, rest)) = bytes.split_first() else { continue };
+        let Some((key, value)) = rest.split_at_checked(usize::from(*length)) else { continue };
+        let mut keeper = MemoryRecords { records: records.clone(), ..MemoryRecords::default() };
+        keeper.records.insert(key.to_vec(), value.to_vec());
+        let Ok(Some(held)) = read_stored(&keeper, &owner()) else { continue };
+        let mut copy = MachineWithState { covered: held.covered, ..MachineWithState::new() };
+        copy.sessions.replace(held.sessions);
+        commit(&mut copy.keeper, &owner(), &copy.covered, &mut copy.sessions, &mut copy.stored).expect("it works");
+        copy.check();
+        accepted += 1;
+    }
+    assert!(accepted > 0);
+}

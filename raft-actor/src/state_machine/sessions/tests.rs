@@ -265,3 +265,24 @@ fn made_up_answer_size_does_not_overflow() {
     sessions.remember("a", 1, Bytes::from_static(b"\xc1\x01\xff\xff\xff\xff\xff\xff\xff\xff"));
     assert_eq!(reloaded(&sessions).usage(), (1, (1 << 40) + ANSWER_OVERHEAD_BYTES));
 }
+
+#[test]
+fn mutated_sessions_are_refused_or_round_trip() {
+    let mut sessions = Sessions::default();
+    for (time_ms, client) in [(1, "evicted"), (2, "a"), (3, "b")] {
+        apply(&mut sessions, client, 1, 1, time_ms);
+    }
+    sessions.remember("b", 2, Bytes::from_static(b"\xc1\x01\xc0\x01\0\0\0\0\0\0\0"));
+    sessions.evict_longest_idle();
+    sessions.raise_version(3);
+    let mut sample = Vec::new();
+    sessions.save(&mut sample).unwrap();
+    let mut accepted = 0;
+    for content in crate::fuzz::mutations(&[&sample[8..]]) {
+        let saved = [&(content.len() as u64).to_le_bytes()[..], &content[..]].concat();
+        let Ok(loaded) = Sessions::load(&mut saved.as_slice()) else { continue };
+        assert_eq!(reloaded(&loaded), loaded);
+        accepted += 1;
+    }
+    assert!(accepted > 0);
+}

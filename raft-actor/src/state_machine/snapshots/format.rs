@@ -300,3 +300,70 @@ fn fill_buffer(file: &dyn DiskFile, offset: u64, buffer: &mut Vec<u8>, length: u
 fn u32_at(bytes: &[u8], offset: usize) -> u32 {
     u32::from_le_bytes(bytes[offset..offset + 4].try_into().expect("the slice has four bytes"))
 }
+
+#[cfg(test)]
+mod tests {
+    use std::path::Path;
+
+    use raft_actor_core::{Configuration, LogPosition, NodeId};
+
+    use super::super::memory_disk::MemoryDisk;
+    use super::*;
+    use crate::fuzz::mutations;
+    use crate::log_storage::disk::Disk;
+    use crate::tests::sealed_header;
+
+    fn file_with(bytes: &[u8]) -> Box<dyn DiskFile> {
+        let file = MemoryDisk::default().create(Path::new("snapshot")).unwrap();
+        file.write_at(bytes, 0).unwrap();
+        file
+    }
+
+    /// Returns the bytes of a snapshot with this header and no state.
+    fn written(header: &SnapshotHeader) -> Vec<u8> {
+        let file = file_with(&[]);
+        let (id, _) = SnapshotWriter::begin(file.as_ref(), header.group, &header.meta, VERSION).unwrap().end().unwrap();
+        let mut bytes = vec![0; id.size_bytes as usize];
+        file.read_at(&mut bytes, 0).unwrap();
+        bytes
+    }
+
+    /// Returns a snapshot, and the offset of its only block.
+    fn sample_snapshot() -> (Vec<u8>, usize) {
+        let configuration = Configuration::of_voters([(NodeId::new(1), "host-1:7101")]);
+        let meta = SnapshotMeta { position: LogPosition::ZERO, configuration, configured_at: LogPosition::ZERO };
+        let bytes = written(&SnapshotHeader { group: GroupId::new(1), meta });
+        let block_at = bytes.len() - BLOCK_HEADER_BYTES - END_BYTES;
+        (bytes, block_at)
+    }
+
+    #[test]
+    fn mutated_headers_are_refused_or_round_trip() {
+        let (sample, block_at) = sample_snapshot();
+        let mut accepted = 0;
+        for content in mutations(&[&sample[PREAMBLE_BYTES..block_at - 4]]) {
+            let file = file_with(&sealed_header(&sample, &content));
+            let Ok(parser) = SnapshotParser::begin(file.as_ref()) else { continue };
+            let file = file_with(&written(parser.header()));
+            let again = SnapshotParser::begin(file.as_ref()).unwrap();
+            assert_eq!((again.header.group, again.header.meta), (parser.header.group, parser.header.meta));
+            accepted += 1;
+        }
+        assert!(accepted > 0);
+    }
+
+    /// Each variant has the right length and checksum of a block.
+    #[test]
+    fn mutated_last_block_is_refused() {
+        let (sample, block_at) = sample_snapshot();
+        let original = &sample[block_at + 8..];
+        for kind_and_content in mutations(&[original]).chain([original.to_vec()]) {
+            let length = u32::try_from(kind_and_content.len().saturating_sub(4)).unwrap().to_le_bytes();
+            let block = [&length[..], &kind_and_content[..]].concat();
+            let crc = block_crc(block_at as u64, &block).to_le_bytes();
+            let file = file_with(&[&sample[..block_at], &crc[..], &block[..]].concat());
+            let outcome = SnapshotParser::begin(file.as_ref()).unwrap().verify(file.as_ref());
+            assert_eq!(outcome.is_ok(), kind_and_content == original);
+        }
+    }
+}

@@ -68,3 +68,26 @@ impl SnapshotFileName {
 pub(super) fn name_while_writing(n: u64) -> String {
     format!("written-{n}.tmp")
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn mutated_names_are_foreign_or_exact() {
+        let position = LogPosition::new(Term::new(7), LogIndex::new(100_000));
+        let sample = SnapshotId { position, size_bytes: 51_234, checksum: 0x1a2b_3c4d };
+        let samples = [sample.final_name(), sample.name_while_receiving(), name_while_writing(3)];
+        let mut identified = 0;
+        for bytes in crate::fuzz::mutations(&samples.each_ref().map(String::as_bytes)) {
+            let exact = match SnapshotFileName::parse(&String::from_utf8_lossy(&bytes)) {
+                SnapshotFileName::Whole(id) => id.final_name(),
+                SnapshotFileName::Received(id) => id.name_while_receiving(),
+                SnapshotFileName::Written | SnapshotFileName::Foreign => continue,
+            };
+            assert_eq!(exact.into_bytes(), bytes);
+            identified += 1;
+        }
+        assert!(identified > 0);
+    }
+}

@@ -172,3 +172,15 @@ fn all_callers_are_answered_when_the_node_stops() {
         assert_eq!(caller_outcomes(std::slice::from_mut(&mut unknown)), ["unknown"]);
     }
 }
+
+#[test]
+fn mutated_read_indexes_are_refused_or_round_trip() {
+    let sample = encode_read_index(Term::new(3), LogIndex::new(70));
+    let mut accepted = 0;
+    for bytes in crate::fuzz::mutations(&[&sample[..]]) {
+        let Some((term, index)) = decode_read_index(&bytes) else { continue };
+        assert_eq!(encode_read_index(term, index).to_vec(), bytes);
+        accepted += 1;
+    }
+    assert!(accepted > 0);
+}
