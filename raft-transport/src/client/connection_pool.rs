@@ -85,6 +85,7 @@ pub(super) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 
 impl ConnectionPool {
     pub(super) fn new(cluster: String, options: ClientOptions, tls: Option<Tls>) -> Arc<Self> {
+        tls.iter().for_each(|tls| tls.use_for_client(&cluster));
         let _renewal =
             tls.clone().map(|tls| AbortOnDrop(tokio::spawn(tls.reload_certificates_forever()).abort_handle()));
         let (runtime, dialer, by_address, groups) =

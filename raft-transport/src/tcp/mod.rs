@@ -217,7 +217,7 @@ impl Tcp {
 impl Transport for Tcp {
     fn start(self: Box<Self>, mut hello: Hello, inbound: Arc<dyn Inbound>) -> io::Result<Rc<dyn Outbound>> {
         hello.address = self.announced_address(&hello);
-        if let Some(Err(problem)) = self.tls.as_ref().map(|tls| tls.check_own_identity(hello.node, &hello.cluster)) {
+        if let Some(Err(problem)) = self.tls.as_ref().map(|tls| tls.use_for_node(&hello.cluster, hello.node)) {
             return Err(io::Error::new(io::ErrorKind::InvalidInput, problem));
         }
         if !handshake::hello_fits_frame(&hello) {

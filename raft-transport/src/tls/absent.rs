@@ -38,7 +38,11 @@ impl Tls {
         match *self {}
     }
 
-    pub(crate) fn check_own_identity(&self, _: NodeId, _: &str) -> Result<(), TlsProblem> {
+    pub(crate) fn use_for_node(&self, _: &str, _: NodeId) -> Result<(), TlsProblem> {
+        match *self {}
+    }
+
+    pub(crate) fn use_for_client(&self, _: &str) {
         match *self {}
     }
 

@@ -1,25 +1,25 @@
-//! Loads the certificates and the key of a node or client from their files, and checks them.
+//! Loads the certificates and the key of a node or client from their files, and verifies them as others will.
 
-use std::fs;
-use std::io;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::{Duration, SystemTime};
+use std::time::SystemTime;
 
-use tokio_rustls::rustls::crypto::{CryptoProvider, ring};
-use tokio_rustls::rustls::pki_types::pem::PemObject;
-use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer, UnixTime};
+use raft_actor::NodeId;
+use tokio_rustls::rustls::client::danger::ServerCertVerifier;
+use tokio_rustls::rustls::crypto::CryptoProvider;
+use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName};
 use tokio_rustls::rustls::server::WebPkiClientVerifier;
 use tokio_rustls::rustls::server::danger::ClientCertVerifier;
 use tokio_rustls::rustls::sign::{CertifiedKey, SingleCertAndKey};
 use tokio_rustls::rustls::{CertificateError, ClientConfig, Error, RootCertStore, ServerConfig, version};
 
 use super::certificate_names::CertificateName;
+use super::error_text::describe_error;
 use super::handshake_errors::TlsProblem;
+use super::pem_files::{PemFile, crypto_provider};
+use super::validity::Validity;
 use super::verifier::NodeVerifier;
-
-/// A time after every date in a certificate: the end of the year 9999.
-const END_OF_TIME: Duration = Duration::from_secs(253_402_300_800);
+use super::{TlsError, server, stream};
 
 /// The paths of the three TLS files of a node or client.
 #[derive(Debug, Clone)]
@@ -32,65 +32,27 @@ pub(super) struct TlsFiles {
     pub(super) key: PathBuf,
 }
 
-/// Why the files of a certificate cannot be used. The text says what to do.
-#[derive(Debug, thiserror::Error)]
-#[non_exhaustive]
-pub enum TlsError {
-    /// A file cannot be read.
-    #[error("cannot read {path}: {source}")]
-    Unreadable {
-        /// Path of the file that cannot be read.
-        path: PathBuf,
-        /// The error of the operating system.
-        source: io::Error,
+/// What a certificate is used for. A new one has to be fit for the same.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) enum CertificateUse {
+    Node {
+        cluster: String,
+        node: NodeId,
     },
-    /// A file does not contain what it should.
-    #[error("{path} has no {wanted} in PEM format, or a damaged one")]
-    Malformed {
-        /// Path of the file whose content is missing or damaged.
-        path: PathBuf,
-        /// What the file should contain: "certificate" or "private key".
-        wanted: &'static str,
+    Client {
+        cluster: String,
     },
-    /// The private key belongs to another certificate.
-    #[error("the key in {key} does not belong to the certificate in {certificate}")]
-    OtherKey {
-        /// The file with the key.
-        key: PathBuf,
-        /// The file with the certificate.
-        certificate: PathBuf,
-    },
-    /// The CA of this side's own certificate is not in the CA file.
-    #[error("the certificate in {certificate} was not issued by a CA in {ca}: nodes would not trust each other")]
-    OtherCa {
-        /// The file with the certificate.
-        certificate: PathBuf,
-        /// The file with the CAs.
-        ca: PathBuf,
-    },
-    /// A file was replaced by the certificate of another node or client.
-    #[error("the new certificate in {certificate} lacks the name {name}, which the one in use has")]
-    OtherName {
-        /// The file with the certificate.
-        certificate: PathBuf,
-        /// The name that the certificate in use has, and the new one lacks.
-        name: CertificateName,
-    },
-    /// The TLS library refuses the certificate or its key.
-    #[error("the certificate in {certificate} cannot be used: {reason}")]
-    Unusable {
-        /// The file with the certificate.
-        certificate: PathBuf,
-        /// The error of the TLS library.
-        reason: String,
-    },
+    /// A server for another protocol presents it.
+    Server,
+    /// Clients of that server expect it to name this host.
+    Host(ServerName<'static>),
 }
 
 /// The contents of the certificate and key files, and the TLS settings that were built from them.
 #[derive(Debug)]
 pub(super) struct LoadedTls {
-    /// The bytes of the files, to notice when they change.
-    contents: [Vec<u8>; 3],
+    /// The files of the CAs, of the certificate and of the key, to notice when they change.
+    contents: [PemFile; 3],
     pub(super) server: Arc<ServerConfig>,
     pub(super) client: Arc<ClientConfig>,
     /// The certificate and its key.
@@ -98,101 +60,122 @@ pub(super) struct LoadedTls {
     /// Checks the certificates of clients.
     pub(super) clients: Arc<dyn ClientCertVerifier>,
     pub(super) names: Vec<CertificateName>,
-    pub(super) expires_at: SystemTime,
+    pub(super) validity: Validity,
+    /// When the CA expires that has issued the certificate.
+    pub(super) ca_expires_at: SystemTime,
+    /// Why those who connect to the holder would refuse the certificate. A client's may have such a reason.
+    refused_as_server: Option<Error>,
 }
 
 impl TlsFiles {
+    /// Loads the files. Accepts wrong dates, because the certificate can be replaced while the node runs.
     pub(super) fn load(&self) -> Result<LoadedTls, TlsError> {
-        self.build_from_contents(self.read()?)
+        LoadedTls::new(self.read()?)
     }
 
-    /// Loads the files again. Returns `None` if they are still the same.
-    pub(super) fn reload_if_changed(&self, before: &LoadedTls) -> Result<Option<LoadedTls>, TlsError> {
+    /// Loads the files again. Returns `None` if they are still the same. Fails unless others would accept the new
+    /// certificate now, for all `uses` of the old one.
+    pub(super) fn reload_if_changed(
+        &self,
+        before: &LoadedTls,
+        uses: &[CertificateUse],
+    ) -> Result<Option<LoadedTls>, TlsError> {
         let contents = self.read()?;
         if contents == before.contents {
             return Ok(None);
         }
-        let loaded = self.build_from_contents(contents)?;
-        match before.names.iter().find(|name| !loaded.names.contains(name)) {
-            Some(name) => Err(TlsError::OtherName { certificate: self.certificate.clone(), name: name.clone() }),
-            None => Ok(Some(loaded)),
+        let loaded = LoadedTls::new(contents)?;
+        if loaded.certified.cert != before.certified.cert {
+            loaded.validity.check_now().map_err(|error| loaded.unusable(describe_error(&error)))?;
         }
-    }
-
-    fn read(&self) -> Result<[Vec<u8>; 3], TlsError> {
-        let read =
-            |path: &Path| fs::read(path).map_err(|source| TlsError::Unreadable { path: path.to_owned(), source });
-        Ok([read(&self.ca)?, read(&self.certificate)?, read(&self.key)?])
-    }
-
-    fn build_from_contents(&self, contents: [Vec<u8>; 3]) -> Result<LoadedTls, TlsError> {
-        let [ca, certificate, key] = &contents;
-        let provider = Arc::new(crypto_provider());
-        let mut roots = RootCertStore::empty();
-        for trusted in parse_certificates(ca).ok_or_else(|| malformed_file_error(&self.ca, "certificate"))? {
-            roots.add(trusted).map_err(|_| malformed_file_error(&self.ca, "certificate"))?;
-        }
-        let chain =
-            parse_certificates(certificate).ok_or_else(|| malformed_file_error(&self.certificate, "certificate"))?;
-        let key = PrivateKeyDer::from_pem_slice(key).map_err(|_| malformed_file_error(&self.key, "private key"))?;
-        let names = names_in(&chain[0]).map_err(|error| self.unusable_files_error(&error))?;
-
-        let roots = Arc::new(roots);
-        let clients = WebPkiClientVerifier::builder_with_provider(Arc::clone(&roots), Arc::clone(&provider)).build();
-        let clients = clients.map_err(|error| self.unusable_files_error(&Error::General(error.to_string())))?;
-        self.verify_own_certificate(&*clients, &chain)?;
-        let expires_at = SystemTime::UNIX_EPOCH + expiry(&*clients, &chain);
-        let certified = CertifiedKey::from_der(chain, key, &provider).map_err(|error| match error {
-            Error::InconsistentKeys(_) => {
-                TlsError::OtherKey { key: self.key.clone(), certificate: self.certificate.clone() }
+        let needed = match uses {
+            // The holder is not known yet, so any of the old names may be its own.
+            [] => {
+                before.names.first().filter(|_| !before.names.iter().any(|name| loaded.names.contains(name))).cloned()
             }
-            error => self.unusable_files_error(&error),
-        })?;
-        let certified = Arc::new(certified);
-        let configs = server_and_client_configs(&provider, roots, Arc::clone(&clients), Arc::clone(&certified));
-        let (server, client) = configs.map_err(|error| self.unusable_files_error(&error))?;
-        let (server, client) = (Arc::new(server), Arc::new(client));
-        Ok(LoadedTls { contents, server, client, certified, clients, names, expires_at })
-    }
-
-    /// Verifies this side's certificate as the other side will. Ignores its dates, because an expired certificate can
-    /// be replaced while the node runs.
-    fn verify_own_certificate(
-        &self,
-        clients: &dyn ClientCertVerifier,
-        chain: &[CertificateDer<'_>],
-    ) -> Result<(), TlsError> {
-        match clients.verify_client_cert(&chain[0], &chain[1..], UnixTime::now()) {
-            Ok(_) => Ok(()),
-            Err(error) => match TlsProblem::from_rustls(&error) {
-                TlsProblem::Expired => Ok(()),
-                TlsProblem::ForeignCa => {
-                    Err(TlsError::OtherCa { certificate: self.certificate.clone(), ca: self.ca.clone() })
-                }
-                _ => Err(self.unusable_files_error(&error)),
-            },
+            uses => uses.iter().find_map(|used| loaded.missing_name(used, before)),
+        };
+        if let Some(name) = needed {
+            return Err(TlsError::OtherName { certificate: self.certificate.clone(), name });
         }
+        if uses.iter().any(|used| !matches!(used, CertificateUse::Client { .. })) {
+            loaded.check_as_server()?;
+        }
+        for used in uses {
+            if let CertificateUse::Host(host) = used {
+                server::check_keeps_host(&self.certificate, host, &before.certified, &loaded.certified)?;
+            }
+        }
+        if (loaded.ca_expires_at..before.ca_expires_at).contains(&SystemTime::now()) {
+            return Err(loaded.unusable(format!("its CA in {} has expired", self.ca.display())));
+        }
+        let (own, between) = (&loaded.certified.cert[0], &loaded.certified.cert[1..]);
+        // All holders may get a new CA at the same time, so this is no reason to refuse it.
+        if Validity::of_chain(|at| before.clients.verify_client_cert(own, between, at).map(drop)).is_err() {
+            tracing::warn!("the new certificate has a new CA; others refuse it until they have {}", self.ca.display());
+        }
+        Ok(Some(loaded))
     }
 
-    fn unusable_files_error(&self, error: &Error) -> TlsError {
-        TlsError::Unusable { certificate: self.certificate.clone(), reason: error.to_string() }
+    fn read(&self) -> Result<[PemFile; 3], TlsError> {
+        Ok([PemFile::read(&self.ca)?, PemFile::read(&self.certificate)?, PemFile::read(&self.key)?])
     }
 }
 
-/// Returns the algorithms to use.
-#[allow(deprecated, reason = "only for its lack of post-quantum algorithms; the alternative takes minutes to build")]
-pub(super) fn crypto_provider() -> CryptoProvider {
-    ring::default_provider()
-}
+impl LoadedTls {
+    fn new(contents: [PemFile; 3]) -> Result<Self, TlsError> {
+        let [ca, certificate, key] = &contents;
+        let refused = |error: Error| match TlsProblem::from_rustls(&error) {
+            TlsProblem::ForeignCa => TlsError::OtherCa { certificate: certificate.path().into(), ca: ca.path().into() },
+            _ => certificate.unusable(describe_error(&error)),
+        };
+        let (provider, cas, mut roots) = (Arc::new(crypto_provider()), ca.certificates()?, RootCertStore::empty());
+        for trusted in &cas {
+            roots.add(trusted.clone()).map_err(|_| ca.malformed("certificate"))?;
+        }
+        let (roots, certified) = (Arc::new(roots), Arc::new(certificate.with_key(key)?));
+        let (own, between) = (&certified.cert[0], &certified.cert[1..]);
 
-fn malformed_file_error(path: &Path, wanted: &'static str) -> TlsError {
-    TlsError::Malformed { path: path.to_owned(), wanted }
-}
+        let clients = WebPkiClientVerifier::builder_with_provider(Arc::clone(&roots), Arc::clone(&provider)).build();
+        let clients = clients.map_err(|_| ca.malformed("certificate"))?;
+        let as_client = |at| clients.verify_client_cert(own, between, at).map(drop);
+        let validity = Validity::of_chain(as_client).map_err(refused)?;
+        let servers = NodeVerifier::new(Arc::clone(&roots), &provider);
+        let unchecked_name = ServerName::from(std::net::IpAddr::from([0, 0, 0, 0]));
+        let as_server = |at| servers.verify_server_cert(own, between, &unchecked_name, &[], at).map(drop);
+        let refused_as_server = Validity::of_chain(as_server).err();
 
-/// Returns the certificates in a PEM file, or `None` if there is none, or a damaged one.
-fn parse_certificates(pem: &[u8]) -> Option<Vec<CertificateDer<'static>>> {
-    let certificates: Vec<_> = CertificateDer::pem_slice_iter(pem).collect::<Result<_, _>>().ok()?;
-    (!certificates.is_empty()).then_some(certificates)
+        let names = names_in(own).map_err(refused)?;
+        let ca_expires_at = issuer_expiry(&cas, &certified.cert).unwrap_or(validity.expires_at);
+        let configs = server_and_client_configs(&provider, roots, Arc::clone(&clients), Arc::clone(&certified));
+        let (server, client) = configs.map(|(server, client)| (Arc::new(server), Arc::new(client))).map_err(refused)?;
+        Ok(Self { contents, server, client, certified, clients, names, validity, ca_expires_at, refused_as_server })
+    }
+
+    /// Fails unless other nodes would accept this certificate as that of `node`, apart from its dates.
+    pub(super) fn check_as_node(&self, cluster: &str, node: NodeId) -> Result<(), TlsError> {
+        let is_node = stream::check_is_node(&self.names, node, cluster);
+        is_node.map_err(|mismatch| self.unusable(TlsProblem::from(mismatch).to_string()))?;
+        self.check_as_server()
+    }
+
+    fn check_as_server(&self) -> Result<(), TlsError> {
+        self.refused_as_server.as_ref().map_or(Ok(()), |error| Err(self.unusable(describe_error(error))))
+    }
+
+    /// Returns the name that this certificate would need for a use of the one `before` it.
+    fn missing_name(&self, used: &CertificateUse, before: &Self) -> Option<CertificateName> {
+        let fits = |name: &&CertificateName| match used {
+            CertificateUse::Node { cluster, node } => name.is_node(cluster, *node),
+            CertificateUse::Client { cluster } => name.is_client(cluster),
+            CertificateUse::Server | CertificateUse::Host(_) => false,
+        };
+        before.names.iter().find(fits).filter(|_| !self.names.iter().any(|name| fits(&name))).cloned()
+    }
+
+    fn unusable(&self, reason: String) -> TlsError {
+        self.contents[1].unusable(reason)
+    }
 }
 
 /// Returns the names of nodes and clients in a certificate.
@@ -202,18 +185,15 @@ pub(super) fn names_in(certificate: &CertificateDer<'_>) -> Result<Vec<Certifica
     Ok(parsed.valid_uri_names().filter_map(|uri| uri.parse().ok()).collect())
 }
 
-/// Returns when others begin to refuse a certificate, or one of those between it and the CA.
-fn expiry(clients: &dyn ClientCertVerifier, chain: &[CertificateDer<'_>]) -> Duration {
-    let mut at = END_OF_TIME;
-    // Each error names the expiry of one certificate in the chain. Verify again at that time, to find one that expires
-    // earlier.
-    while let Err(Error::InvalidCertificate(CertificateError::ExpiredContext { not_after, .. })) =
-        clients.verify_client_cert(&chain[0], &chain[1..], UnixTime::since_unix_epoch(at))
-        && not_after.as_secs() < at.as_secs()
-    {
-        at = Duration::from_secs(not_after.as_secs());
-    }
-    at
+/// Returns when the last of the `cas` expires that have issued a certificate of `chain`. Other CAs in the file do not
+/// matter to this holder.
+fn issuer_expiry(cas: &[CertificateDer<'_>], chain: &[CertificateDer<'_>]) -> Option<SystemTime> {
+    let chain: Vec<_> = chain.iter().filter_map(|link| webpki::EndEntityCert::try_from(link).ok()).collect();
+    let is_issuer = |ca: &&CertificateDer<'_>| {
+        webpki::EndEntityCert::try_from(*ca).is_ok_and(|ca| chain.iter().any(|link| link.issuer() == ca.subject()))
+    };
+    let dates = cas.iter().filter(is_issuer).filter_map(|ca| Validity::of_certificates(std::slice::from_ref(ca)).ok());
+    dates.map(|dates| dates.expires_at).max()
 }
 
 /// Returns the settings for accepting connections and for opening them. Both use TLS 1.3 only, and a certificate on each

@@ -149,6 +149,13 @@ mod tests {
     }
 
     #[test]
+    fn any_accepted_name_round_trips() {
+        let variants = crate::fuzz::mutations(&[b"raft:demo/node/3", b"raft:a%20b/client/%C3%A4", b"raft:node/1"]);
+        let names = variants.filter_map(|uri| String::from_utf8_lossy(&uri).parse::<CertificateName>().ok());
+        assert!(names.inspect(|name| assert_eq!(name.to_string().parse().as_ref(), Ok(name))).count() > 0);
+    }
+
+    #[test]
     fn foreign_uris_are_not_node_names() {
         let strange = [
             "",

@@ -3,8 +3,9 @@
 use std::io;
 
 use raft_actor::transport::Refusal;
-use tokio_rustls::rustls::{AlertDescription, CertificateError, Error, InvalidMessage};
+use tokio_rustls::rustls::{AlertDescription, CertificateError, Error};
 
+use super::error_text::describe_error;
 use crate::tcp::TcpCounterKind;
 
 /// Why TLS prevented a connection. The text says what to do.
@@ -119,12 +120,9 @@ impl TlsProblem {
                 | AlertDescription::CertificateUnknown
                 | AlertDescription::CertificateRequired
                 | AlertDescription::AccessDenied => Self::OwnRefused,
-                _ => Self::Failed { reason: error.to_string() },
+                _ => Self::Failed { reason: describe_error(error) },
             },
-            Error::InvalidMessage(InvalidMessage::InvalidContentType) => {
-                Self::Failed { reason: "the other side does not speak TLS".to_owned() }
-            }
-            _ => Self::Failed { reason: error.to_string() },
+            _ => Self::Failed { reason: describe_error(error) },
         }
     }
 

@@ -10,12 +10,15 @@
 //! | file | content |
 //! |---|---|
 //! | `certificate_names` | the names in certificates |
-//! | `certificate_files` | loads and checks certificates and keys |
+//! | `pem_files` | reads certificates and keys |
+//! | `certificate_files` | verifies them as others will |
+//! | `validity` | their dates |
 //! | `renewal` | loads changed files, and warns before a certificate expires |
 //! | `verifier` | checks the certificate of a node |
 //! | `stream` | an encrypted connection |
 //! | `server` | the certificate for other servers in the same process |
-//! | `handshake_errors` | why TLS prevented a connection |
+//! | `server_certificate` | a separate certificate for such a server |
+//! | `error`, `handshake_errors`, `error_text` | why files cannot be used, and why TLS prevented a connection |
 
 use std::fmt;
 use std::path::PathBuf;
@@ -31,21 +34,29 @@ use tokio_rustls::{TlsAcceptor, TlsConnector};
 
 mod certificate_files;
 mod certificate_names;
+mod error;
+mod error_text;
 mod handshake_errors;
+mod pem_files;
 mod renewal;
 mod server;
+mod server_certificate;
 mod stream;
+mod validity;
 mod verifier;
 
-pub use certificate_files::TlsError;
 pub use certificate_names::{CertificateName, NameError};
+pub use error::TlsError;
+pub use error_text::describe_error;
 pub use handshake_errors::TlsProblem;
+pub use pem_files::PemFile;
 pub use server::names_of;
+pub use server_certificate::ServerCertificate;
 pub(crate) use stream::{Session, TlsReadHalf, TlsStream};
 /// The TLS library.
 pub use tokio_rustls::rustls;
 
-use certificate_files::{LoadedTls, TlsFiles};
+use certificate_files::{CertificateUse, LoadedTls, TlsFiles};
 
 /// How long the connection stays open after a failed TLS handshake, so that the other side can read the reason.
 const LINGER_MAX: Duration = Duration::from_secs(1);
@@ -67,7 +78,7 @@ pub enum TlsMode {
 /// The certificate of a node or client, its key, and the CAs that it trusts. Clones share them.
 ///
 /// The files are checked for changes every 30 seconds while a node or client uses them. New connections then use the new
-/// certificate. If the new files cannot be used, the old certificate stays in use, and a warning is logged.
+/// certificate. If others would refuse that now, the old certificate stays in use, and a warning is logged.
 ///
 /// ```no_run
 /// use raft_transport::Tcp;
@@ -88,6 +99,8 @@ pub struct Tls {
 struct TlsState {
     files: TlsFiles,
     loaded: Mutex<Arc<LoadedTls>>,
+    /// What the certificate is used for so far. Locked during a reload, so that reloads happen one after the other.
+    uses: Mutex<Vec<CertificateUse>>,
 }
 
 impl Tls {
@@ -107,7 +120,7 @@ impl Tls {
     ) -> Result<Self, TlsError> {
         let files = TlsFiles { ca: ca.into(), certificate: certificate.into(), key: key.into() };
         let loaded = Mutex::new(Arc::new(files.load()?));
-        Ok(Self { shared: Arc::new(TlsState { files, loaded }), mode: TlsMode::default() })
+        Ok(Self { shared: Arc::new(TlsState { files, loaded, uses: Mutex::default() }), mode: TlsMode::default() })
     }
 
     /// Sets which connections to use. The default is [`TlsMode::Require`].
@@ -122,15 +135,24 @@ impl Tls {
     /// # Errors
     /// If the changed files cannot be used. The old certificate stays in use.
     pub fn reload(&self) -> Result<bool, TlsError> {
+        let uses = self.shared.uses.lock().unwrap_or_else(PoisonError::into_inner);
         let before = self.loaded();
-        let Some(loaded) = self.shared.files.reload_if_changed(&before)? else { return Ok(false) };
+        let Some(loaded) = self.shared.files.reload_if_changed(&before, &uses)? else { return Ok(false) };
+        if uses.contains(&CertificateUse::Server) {
+            server::warn_of_lost_hosts(&self.shared.files.certificate, &before.certified, &loaded.certified);
+        }
         *self.shared.loaded.lock().unwrap_or_else(PoisonError::into_inner) = Arc::new(loaded);
         Ok(true)
     }
 
     /// Returns when the certificate expires, or one of those between it and the CA.
     pub fn expires_at(&self) -> SystemTime {
-        self.loaded().expires_at
+        self.loaded().validity.expires_at
+    }
+
+    /// Returns when the CA expires that has issued the certificate. Nodes do not check that date, but most HTTPS clients do.
+    pub fn ca_expires_at(&self) -> SystemTime {
+        self.loaded().ca_expires_at
     }
 
     /// Returns the names in the certificate.
@@ -149,9 +171,27 @@ impl Tls {
         }
     }
 
-    /// Checks that the certificate is that of this node.
-    pub(crate) fn check_own_identity(&self, node: NodeId, cluster: &str) -> Result<(), TlsProblem> {
-        Ok(stream::check_is_node(&self.loaded().names, node, cluster)?)
+    /// Checks that others accept the certificate as that of this node. From now on, [`reload`](Self::reload) requires the
+    /// same of a new one. A transport calls this when it starts.
+    ///
+    /// # Errors
+    /// If the certificate lacks the node's name, or may not be used by a server.
+    pub fn use_for_node(&self, cluster: &str, node: NodeId) -> Result<(), TlsError> {
+        self.loaded().check_as_node(cluster, node)?;
+        self.record_use(CertificateUse::Node { cluster: cluster.to_owned(), node });
+        Ok(())
+    }
+
+    /// Lets a reload require a certificate for this cluster.
+    pub(crate) fn use_for_client(&self, cluster: &str) {
+        self.record_use(CertificateUse::Client { cluster: cluster.to_owned() });
+    }
+
+    fn record_use(&self, used: CertificateUse) {
+        let mut uses = self.shared.uses.lock().unwrap_or_else(PoisonError::into_inner);
+        if !uses.contains(&used) {
+            uses.push(used);
+        }
     }
 
     /// Answers the TLS handshake of the other side.

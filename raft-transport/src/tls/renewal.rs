@@ -1,11 +1,13 @@
 //! Loads changed certificates, and warns before one expires.
 
 use std::convert::Infallible;
+use std::path::Path;
 use std::time::{Duration, SystemTime};
 
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 
+use super::validity::Validity;
 use super::{Tls, TlsError};
 
 /// Time between two checks of the files.
@@ -51,40 +53,84 @@ impl CertificateWarningThrottle {
     }
 }
 
+/// A certificate in use, whose files may change.
+pub(super) trait Renewable: Clone + Send + 'static {
+    /// Loads the files again, and returns whether they have changed.
+    fn reload_files(&self) -> Result<bool, TlsError>;
+
+    /// Returns the file and the dates of the certificate.
+    fn certificate(&self) -> (&Path, Validity);
+
+    /// Returns the file of its CA, if that is known, and when the CA expires.
+    fn ca(&self) -> Option<(&Path, SystemTime)>;
+}
+
+impl Renewable for Tls {
+    fn reload_files(&self) -> Result<bool, TlsError> {
+        self.reload()
+    }
+
+    fn certificate(&self) -> (&Path, Validity) {
+        (&self.shared.files.certificate, self.loaded().validity)
+    }
+
+    fn ca(&self) -> Option<(&Path, SystemTime)> {
+        Some((&self.shared.files.ca, self.ca_expires_at()))
+    }
+}
+
 impl Tls {
     /// Keeps the certificate up to date, as long as the returned future is polled.
     pub(crate) async fn reload_certificates_forever(self) -> Infallible {
-        let mut watch = CertificateWarningThrottle::default();
-        loop {
-            let (expires_at, now) = (self.expires_at(), SystemTime::now());
-            if watch.should_warn_of_expiry(expires_at, now) {
-                self.warn_of_expiry(expires_at.duration_since(now).ok());
+        keep_current(self).await
+    }
+}
+
+/// Loads changed files, and logs what the operator has to know.
+pub(super) async fn keep_current(holder: impl Renewable) -> Infallible {
+    let (mut watch, mut ca_watch) = (CertificateWarningThrottle::default(), CertificateWarningThrottle::default());
+    if let (file, validity) = holder.certificate()
+        && validity.begins_at > SystemTime::now()
+    {
+        tracing::warn!("the certificate in {} is not valid yet, so others refuse it. Check the clocks", file.display());
+    }
+    loop {
+        let ((file, Validity { expires_at, .. }), now) = (holder.certificate(), SystemTime::now());
+        let file = file.display().to_string();
+        if watch.should_warn_of_expiry(expires_at, now) {
+            tracing::warn!(
+                "the certificate in {file} {}. Replace the file and that of its key. They are loaded within a minute, \
+                 without a restart",
+                describe_expiry(expires_at, now)
+            );
+        }
+        if let Some((file, expires_at)) = holder.ca()
+            && ca_watch.should_warn_of_expiry(expires_at, now)
+        {
+            let (file, end) = (file.display(), describe_expiry(expires_at, now));
+            tracing::warn!(
+                "the CA in {file} {end}. Change to a new one: docs/operate/SECURITY.md#replacing-certificates"
+            );
+        }
+        sleep(CHECK_EVERY).await;
+        let of_files = holder.clone();
+        // Reading a file can take long, for example from a network drive.
+        let Ok(checked) = spawn_blocking(move || of_files.reload_files()).await else { continue };
+        match (watch.is_warning_due(&checked), checked) {
+            (true, Err(error)) => {
+                tracing::warn!("the new certificate is not used, and the old one stays in use: {error}")
             }
-            sleep(CHECK_EVERY).await;
-            let of_files = self.clone();
-            // Reading a file can take long, for example from a network drive.
-            let Ok(checked) = spawn_blocking(move || of_files.reload()).await else { continue };
-            if watch.is_warning_due(&checked)
-                && let Err(error) = &checked
-            {
-                tracing::warn!("the new certificate is not used, and the old one stays in use: {error}");
-            }
-            if let Ok(true) = checked {
-                tracing::info!(
-                    "new connections use the new certificate in {}",
-                    self.shared.files.certificate.display()
-                );
-            }
+            (_, Ok(true)) => tracing::info!("new connections use the new certificate in {file}"),
+            (false, Err(_)) | (_, Ok(false)) => {}
         }
     }
+}
 
-    fn warn_of_expiry(&self, left: Option<Duration>) {
-        let file = self.shared.files.certificate.display();
-        let advice = "Replace the file and that of its key. They are loaded within a minute, without a restart";
-        match left.map(|left| left.as_secs() / (24 * 3600)) {
-            Some(days) => tracing::warn!("the certificate in {file} expires in {days} days. {advice}"),
-            None => tracing::warn!("the certificate in {file} has expired, and other nodes refuse it. {advice}"),
-        }
+fn describe_expiry(expires_at: SystemTime, now: SystemTime) -> String {
+    match expires_at.duration_since(now).map(|left| left.as_secs() / 3600) {
+        Ok(hours @ ..48) => format!("expires in {hours} hours"),
+        Ok(hours) => format!("expires in {} days", hours / 24),
+        Err(_) => "has expired, and others refuse it".to_owned(),
     }
 }
 

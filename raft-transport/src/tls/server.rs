@@ -1,36 +1,85 @@
 //! Lets other servers in the process of a node, such as an HTTPS server, use the node's certificate.
 
+use std::path::Path;
 use std::sync::Arc;
 
 use tokio_rustls::rustls::client::danger::HandshakeSignatureValid;
-use tokio_rustls::rustls::pki_types::{CertificateDer, UnixTime};
+use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use tokio_rustls::rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
-use tokio_rustls::rustls::server::{ClientHello, ResolvesServerCert};
+use tokio_rustls::rustls::server::{ClientHello, NoServerSessionStorage, ResolvesServerCert};
 use tokio_rustls::rustls::sign::CertifiedKey;
-use tokio_rustls::rustls::{DigitallySignedStruct, DistinguishedName, Error, ServerConfig, SignatureScheme, version};
+use tokio_rustls::rustls::{DigitallySignedStruct, DistinguishedName, Error, ServerConfig, SignatureScheme};
 
-use super::Tls;
-use super::certificate_files::{crypto_provider, names_in};
+use super::certificate_files::{CertificateUse, names_in};
 use super::certificate_names::CertificateName;
+use super::pem_files::crypto_provider;
+use super::{Tls, TlsError};
 
 impl Tls {
     /// Returns the settings of a server for another protocol, such as HTTPS. The server presents the current certificate,
     /// also after its files have changed.
     ///
     /// Clients may present a certificate of a trusted CA, or none. [`names_of`] returns their names.
-    ///
-    /// # Panics
-    /// Never in practice: this would panic only if the TLS library lacked TLS 1.3.
     pub fn server_config(&self) -> ServerConfig {
+        self.record_use(CertificateUse::Server);
         let current = Arc::new(CurrentTlsCredentials(self.clone()));
-        let mut config = ServerConfig::builder_with_provider(Arc::new(crypto_provider()))
-            .with_protocol_versions(&[&version::TLS13])
-            .expect("the library has TLS 1.3")
-            .with_client_cert_verifier(Arc::clone(&current) as _)
-            .with_cert_resolver(current);
-        // A resumed session would present no certificate.
-        config.send_tls13_tickets = 0;
-        config
+        server_config(Arc::clone(&current) as _, current)
+    }
+
+    /// Lets a reload refuse a certificate that does not name this host or IP address, if the one in use does.
+    pub fn keep_host(&self, host: &str) {
+        parse_host(host).into_iter().for_each(|host| self.record_use(CertificateUse::Host(host)));
+    }
+}
+
+pub(super) fn parse_host(host: &str) -> Option<ServerName<'static>> {
+    ServerName::try_from(host.trim_matches(['[', ']']).to_owned()).ok()
+}
+
+/// Fails if clients that ask for `host` accept the old certificate and not the new one.
+pub(super) fn check_keeps_host(
+    file: &Path,
+    host: &ServerName<'_>,
+    old: &CertifiedKey,
+    new: &CertifiedKey,
+) -> Result<(), TlsError> {
+    let names_host = |certified: &CertifiedKey| {
+        webpki::EndEntityCert::try_from(&certified.cert[0])
+            .is_ok_and(|own| own.verify_is_valid_for_subject_name(host).is_ok())
+    };
+    if names_host(new) || !names_host(old) {
+        return Ok(());
+    }
+    let reason =
+        format!("it does not name {}, where this server is reached; if that is meant, restart it", host.to_str());
+    Err(TlsError::Unusable { certificate: file.to_owned(), reason })
+}
+
+/// Returns the settings of a server for another protocol. It also speaks TLS 1.2, which is all that some proxies do.
+pub(super) fn server_config(clients: Arc<dyn ClientCertVerifier>, own: Arc<dyn ResolvesServerCert>) -> ServerConfig {
+    let mut config = ServerConfig::builder_with_provider(Arc::new(crypto_provider()))
+        .with_safe_default_protocol_versions()
+        .expect("the library has algorithms for its versions")
+        .with_client_cert_verifier(clients)
+        .with_cert_resolver(own);
+    // A resumed session would present no certificate.
+    (config.send_tls13_tickets, config.session_storage) = (0, Arc::new(NoServerSessionStorage {}));
+    config
+}
+
+/// Warns if a server's new certificate lacks host names of the old one. That may be intended, so it is used anyway.
+pub(super) fn warn_of_lost_hosts(file: &Path, old: &CertifiedKey, new: &CertifiedKey) {
+    let parse = |certified: &CertifiedKey| {
+        let parsed = webpki::EndEntityCert::try_from(&certified.cert[0]);
+        parsed.map(|parsed| parsed.valid_dns_names().map(str::to_owned).collect::<Vec<_>>()).unwrap_or_default()
+    };
+    let (mut lost, kept) = (parse(old), parse(new));
+    lost.retain(|host| !kept.contains(host));
+    if !lost.is_empty() {
+        let (file, lost) = (file.display(), lost.join(", "));
+        tracing::warn!(
+            "the new certificate in {file} does not name {lost}: HTTPS clients that use such a name refuse it"
+        );
     }
 }
 

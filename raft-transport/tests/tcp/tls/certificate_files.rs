@@ -5,7 +5,8 @@ use std::sync::Arc;
 use std::time::SystemTime;
 
 use raft_transport::TcpCounterKind;
-use raft_transport::tls::names_of;
+use raft_transport::tls::{ServerCertificate, names_of};
+use rcgen::{BasicConstraints, CertificateParams, ExtendedKeyUsagePurpose, IsCa};
 use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName};
 use tokio_rustls::rustls::{ClientConnection, ServerConfig, ServerConnection};
 
@@ -66,6 +67,98 @@ fn unusable_new_files_keep_old_certificate() {
         assert_eq!((certificate.names(), certificate.expires_at()), (names.clone(), expires_at), "{what}");
     }
     assert!(ca.load("missing").unwrap_err().to_string().contains("missing.pem"));
+}
+
+type Change = fn(&mut CertificateParams);
+
+const NODE_2: &[&str] = &["raft:test/node/2"];
+
+/// Changes that make others refuse the certificate of a server, and what the error says.
+const FLAWS: [(Change, &str); 3] = [
+    (|params| params.not_after = (SystemTime::now() - DAY).into(), "has expired"),
+    (|params| params.not_before = (SystemTime::now() + DAY).into(), "not valid yet"),
+    (|params| params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ClientAuth], "needs serverAuth"),
+];
+
+#[test]
+fn reload_takes_only_what_others_accept_now() {
+    let ca = Ca::new();
+    ca.write_changed("own", NODE_2, |_| ());
+    let node = ca.load("own").unwrap();
+    node.use_for_node("test", 2.into()).unwrap();
+    let https = ServerCertificate::from_files(ca.path("own.pem"), ca.path("own.key")).unwrap();
+    let before = node.expires_at();
+    assert_eq!(https.expires_at(), before);
+    for (flaw, says) in FLAWS {
+        ca.write_changed("own", NODE_2, flaw);
+        for error in [node.reload().unwrap_err().to_string(), https.reload().unwrap_err().to_string()] {
+            assert!(error.contains(says) && error.contains("own.pem"), "{error}");
+        }
+        assert_eq!([node.expires_at(), https.expires_at()], [before; 2]);
+    }
+    assert!(ca.load("own").unwrap().use_for_node("test", 2.into()).is_err(), "nor does a node start with the last one");
+    ca.write_changed("own", NODE_2, |params| params.not_after = (before + DAY).into());
+    assert!(node.reload().unwrap() && https.reload().unwrap());
+    assert_eq!([node.expires_at(), https.expires_at()], [before + DAY; 2]);
+}
+
+#[test]
+fn reload_keeps_the_host_of_a_server() {
+    let ca = Ca::new();
+    ca.write("own", &spec_valid_for(90), None);
+    let node = ca.load("own").unwrap();
+    node.keep_host("127.0.0.1");
+    let https = ServerCertificate::from_files(ca.path("own.pem"), ca.path("own.key")).unwrap().keep_host("127.0.0.1");
+    ca.write_changed("own", NODE_2, |_| ());
+    for error in [node.reload(), https.reload()] {
+        assert!(error.unwrap_err().to_string().contains("does not name 127.0.0.1"));
+    }
+}
+
+#[test]
+fn wrong_date_does_not_hide_foreign_ca() {
+    let (ca, other) = (Ca::new(), Ca::new());
+    other.write_file("ca.pem", &ca.read_file("ca.pem"));
+    for (flaw, _) in &FLAWS[..2] {
+        other.write_changed("own", NODE_2, flaw);
+        assert!(other.load("own").unwrap_err().to_string().contains("not issued by a CA"));
+    }
+}
+
+#[test]
+fn renewed_certificate_needs_only_the_nodes_own_name() {
+    let ca = Ca::new();
+    ca.write_changed("shared", &["raft:node/1", "raft:node/2", "raft:node/3"], |_| ());
+    let node = ca.load("shared").unwrap();
+    node.use_for_node("test", 2.into()).unwrap();
+    ca.write_changed("shared", &["raft:node/1", "raft:node/3"], |_| ());
+    assert!(node.reload().unwrap_err().to_string().contains("lacks the name raft:node/2"));
+    ca.write_changed("shared", NODE_2, |_| ());
+    assert!(node.reload().unwrap());
+}
+
+#[test]
+fn errors_of_files_name_their_cause() {
+    let ca = Ca::new();
+    ca.write_changed("of-ca", NODE_2, |params| params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained));
+    for file in ["reversed", "locked", "other-type"] {
+        ca.write_changed(file, NODE_2, |_| ());
+    }
+    ca.write_file("reversed.pem", &(ca.read_file("ca.pem") + &ca.read_file("reversed.pem")));
+    ca.write_file("locked.key", &ca.read_file("locked.key").replace("PRIVATE", "ENCRYPTED PRIVATE"));
+    ca.write_file("other-type.key", "-----BEGIN PRIVATE KEY-----\nMAA=\n-----END PRIVATE KEY-----\n");
+    for (file, says) in
+        [("of-ca", "CA:TRUE"), ("reversed", "wrong order"), ("locked", "passphrase"), ("other-type", "P-256 or P-384")]
+    {
+        let error = ca.load(file).unwrap_err().to_string();
+        assert!(error.contains(says) && error.contains(file), "{error}");
+    }
+}
+
+#[test]
+fn expiry_of_the_issuing_ca_is_known() {
+    let left = Ca::valid_for(2).issue(&spec_valid_for(90)).ca_expires_at().duration_since(SystemTime::now()).unwrap();
+    assert!(left > DAY && left <= 2 * DAY, "{left:?}");
 }
 
 #[test]

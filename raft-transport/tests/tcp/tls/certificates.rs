@@ -2,6 +2,7 @@
 
 use std::fs;
 use std::net::Ipv4Addr;
+use std::path::PathBuf;
 use std::time::{Duration, SystemTime};
 
 use raft_transport::tls::{Tls, TlsError};
@@ -38,7 +39,11 @@ fn ca_params(name: &str) -> CertificateParams {
 
 impl Ca {
     pub(crate) fn new() -> Self {
-        let (params, key) = (ca_params("the CA of a test"), KeyPair::generate().unwrap());
+        Self::valid_for(3650)
+    }
+
+    pub(crate) fn valid_for(days: i64) -> Self {
+        let (params, key) = (with_validity_days(ca_params("the CA of a test"), days), KeyPair::generate().unwrap());
         let pem = params.self_signed(&key).unwrap().pem();
         let directory = TempDir::new().unwrap();
         fs::write(directory.path().join("ca.pem"), &pem).unwrap();
@@ -82,6 +87,19 @@ impl Ca {
         };
         self.write_file(&format!("{file}.pem"), &chain);
         self.write_file(&format!("{file}.key"), &key.serialize_pem());
+    }
+
+    /// Like [`write`](Self::write), for a certificate with these names that `change` has changed.
+    pub(crate) fn write_changed(&self, file: &str, names: &[&str], change: impl FnOnce(&mut CertificateParams)) {
+        let (key, mut params) = (KeyPair::generate().unwrap(), with_validity_days(CertificateParams::default(), 90));
+        params.subject_alt_names = names.iter().map(|name| SanType::URI((*name).try_into().unwrap())).collect();
+        change(&mut params);
+        self.write_file(&format!("{file}.pem"), &params.signed_by(&key, &self.issuer).unwrap().pem());
+        self.write_file(&format!("{file}.key"), &key.serialize_pem());
+    }
+
+    pub(crate) fn path(&self, name: &str) -> PathBuf {
+        self.directory.path().join(name)
     }
 
     pub(crate) fn write_file(&self, name: &str, text: &str) {
