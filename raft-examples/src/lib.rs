@@ -11,10 +11,21 @@ pub mod accounts;
 #[cfg(feature = "bench")]
 pub mod bench;
 pub mod ctl;
+#[cfg(test)]
+#[path = "../../tests/src/fuzz.rs"]
+pub mod fuzz;
+mod input;
 pub mod kv;
+#[cfg(test)]
+#[path = "../../tests/src/length.rs"]
+pub mod length;
 pub mod output;
+mod private_files;
 #[doc(hidden)]
 pub mod rebuild;
+
+/// The version of the programs, and their commit if that is known: `0.1.1 (4f2a9c1e)`.
+const VERSION: &str = env!("VERSION_AND_COMMIT");
 
 /// Compiles and runs the programs of the README as doc-tests.
 #[cfg(doctest)]

@@ -13,7 +13,6 @@ use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use tracing_subscriber::filter::Targets;
 use tracing_subscriber::fmt::MakeWriter;
 use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::util::SubscriberInitExt;
@@ -75,17 +74,14 @@ pub fn log_to_stderr(default_filter: &str) -> Output {
     let output = Output::start("stderr", io::stderr(), true);
     let default = || (default_filter, default_filter.parse().expect("the programs know what a filter is"));
     let asked = std::env::var("RUST_LOG").ok().filter(|asked| !asked.trim().is_empty());
-    let filter = asked.as_ref().map(|asked| asked.parse::<Targets>());
+    let filter = asked.as_ref().map(|asked| log_filter::parse_variable(asked));
     let layer = tracing_subscriber::fmt::layer()
         .with_ansi(io::stderr().is_terminal())
         .with_writer(output.lines())
         .log_internal_errors(false);
     let lines = output.lines();
     if let (Some(asked), Some(Err(error))) = (&asked, &filter) {
-        lines.push_line(format_args!(
-            "RUST_LOG={asked} cannot be read ({error}); expected something like info or warn,raft_actor=debug. Logging \
-             {default_filter}"
-        ));
+        lines.push_line(format_args!("RUST_LOG={asked} cannot be read: {error}. Logging {default_filter}"));
     }
     let (level, targets) = asked.as_deref().zip(filter.and_then(Result::ok)).unwrap_or_else(default);
     let (filter, selects) = LogFilter::new(level, targets);

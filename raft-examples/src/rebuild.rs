@@ -40,15 +40,16 @@ impl Rebuild<'_> {
     fn build_and_run(self, program: &str) -> io::Result<ExitCode> {
         let Self { features, purpose, .. } = self;
         let manifest = Path::new(env!("CARGO_MANIFEST_DIR")).join("Cargo.toml");
-        if !manifest.exists() {
-            eprintln!("{program}: this program was installed without {purpose}; install it with --features {features}");
-            return Ok(ExitCode::FAILURE);
-        }
-        eprintln!("{program}: building it with {purpose} first, which takes some minutes once");
         // Cargo's target directory contains a directory for each profile. That of the profile `dev` is `debug`.
         let own = env::current_exe()?;
         let directory = own.parent().unwrap_or(Path::new("target/release"));
         let target = directory.parent().map_or_else(|| PathBuf::from("target"), Path::to_path_buf);
+        // The sources of an installed program may still exist, but it does not lie in such a directory.
+        if !manifest.exists() || !is_profile_directory(directory) {
+            eprintln!("{program}: this program was installed without {purpose}; install it with --features {features}");
+            return Ok(ExitCode::FAILURE);
+        }
+        eprintln!("{program}: building it with {purpose} first, which takes some minutes once");
         let profile = match self.profile {
             Some(profile) => profile.to_owned(),
             None => directory.file_name().unwrap_or_default().to_string_lossy().into_owned(),
@@ -71,6 +72,11 @@ impl Rebuild<'_> {
     }
 }
 
+/// Returns whether cargo builds into this directory. It keeps a lock there.
+fn is_profile_directory(directory: &Path) -> bool {
+    directory.join(".cargo-lock").exists()
+}
+
 /// Replaces this process, so that signals reach the new program.
 #[cfg(unix)]
 fn exec_program(command: &mut Command) -> io::Result<ExitCode> {
@@ -82,4 +88,16 @@ fn exec_program(command: &mut Command) -> io::Result<ExitCode> {
 fn exec_program(command: &mut Command) -> io::Result<ExitCode> {
     let status = command.status()?;
     Ok(status.code().and_then(|code| u8::try_from(code).ok()).map_or(ExitCode::FAILURE, ExitCode::from))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn directory_of_installed_programs_is_not_built_into() {
+        let test = env::current_exe().expect("a path");
+        assert!(test.ancestors().any(is_profile_directory), "cargo has built this test");
+        assert!(!is_profile_directory(tempfile::tempdir().expect("a temporary directory").path()));
+    }
 }

@@ -20,6 +20,13 @@ pub enum TakeBackupError {
     /// The node cannot learn which entries were committed before the backup was requested.
     #[error("{}", unconfirmed_message(.0))]
     Read(#[from] ReadError),
+    /// The node has no state, because it has no snapshot and no leader has told it what is committed.
+    #[error(
+        "this node has applied nothing since its start, so a backup would be empty. Ask another node, or stop this one and \
+         copy its data directory; raftctl recover can continue from the copy"
+    )]
+    #[non_exhaustive]
+    NothingApplied {},
     /// The node cannot take a snapshot of its state machine.
     #[error(transparent)]
     Snapshot(#[from] TakeSnapshotError),
@@ -31,8 +38,8 @@ fn unconfirmed_message(error: &ReadError) -> String {
         return error.to_string();
     }
     "no backup was made: a leader has to confirm that this node has every acknowledged write, and that did not happen \
-     in time. Check that a majority of the voters runs, and try again or ask another node. If the majority is lost, stop \
-     this node and copy its data directory; raftctl recover can continue from the copy"
+     in time. Check that a majority of the voters runs, and try again or ask another node. If the majority is lost, \
+     raftctl backup --possibly-old saves what this node has applied"
         .to_owned()
 }
 
@@ -86,6 +93,15 @@ pub enum BackupError {
     #[error("{path} exists already; choose another name, or have it replaced (--force)")]
     Exists {
         /// Path of the file that already exists.
+        path: PathBuf,
+    },
+    /// Something else than a plain file has this name. It is never replaced.
+    #[error(
+        "{path} is a link, a directory, a pipe or a device, and stays as it is. Name a plain file; or name -, and redirect \
+         standard output"
+    )]
+    NotAFile {
+        /// The path that was to be written.
         path: PathBuf,
     },
     /// Another process writes a backup with the same name.

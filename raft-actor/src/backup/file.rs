@@ -26,14 +26,18 @@ pub struct BackupInfo {
     pub written_by: String,
     /// Size of the file in bytes.
     pub size_bytes: u64,
+    /// Whether the backup was [made without a leader](crate::RaftAdmin::backup_local), so that it may lack writes that
+    /// had been acknowledged.
+    pub may_be_old: bool,
 }
 
 impl BackupInfo {
     /// Describes a backup by its header. `start` is the offset in the file at which the snapshot begins.
     pub(super) fn of(header: BackupHeader, start: u64) -> Self {
-        let BackupHeader { written_by, cluster, group, configuration, snapshot_format: _, snapshot } = header;
+        let BackupHeader { written_by, cluster, group, configuration, snapshot_format: _, snapshot, may_be_old } =
+            header;
         let size_bytes = start.saturating_add(snapshot.size_bytes);
-        Self { cluster, group, position: snapshot.position, configuration, written_by, size_bytes }
+        Self { cluster, group, position: snapshot.position, configuration, written_by, size_bytes, may_be_old }
     }
 }
 

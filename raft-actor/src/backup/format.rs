@@ -34,6 +34,9 @@ pub(super) struct BackupHeader {
     /// The format version of the snapshot.
     pub(super) snapshot_format: u32,
     pub(super) snapshot: SnapshotId,
+    /// Whether no leader has confirmed that the state contains every acknowledged write.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) may_be_old: bool,
 }
 
 /// The name of the program that wrote a backup. It is the only field that a header has in every version of the format.

@@ -25,7 +25,7 @@ pub struct Backup {
 }
 
 impl Backup {
-    pub(crate) fn new(cluster: &str, snapshot: SnapshotFile, turn: OwnedSemaphorePermit) -> Self {
+    pub(crate) fn new(cluster: &str, snapshot: SnapshotFile, may_be_old: bool, turn: OwnedSemaphorePermit) -> Self {
         let header = BackupHeader {
             written_by: concat!("raft-actor ", env!("CARGO_PKG_VERSION")).to_owned(),
             cluster: cluster.to_owned(),
@@ -34,6 +34,7 @@ impl Backup {
             // The default does no harm: if the snapshot file cannot be read, reading the backup fails, too.
             snapshot_format: snapshot.format().unwrap_or(SNAPSHOT_FORMAT),
             snapshot: snapshot.id(),
+            may_be_old,
         };
         let beginning = format::encode(&header);
         let info = BackupInfo::of(header, beginning.len() as u64);

@@ -48,7 +48,8 @@ impl BackupWriter {
     /// Begins a file that replaces an older one when it is complete. Until then, the older one stays.
     ///
     /// # Errors
-    /// [`BackupError::InUse`] if another process writes a file with this name, [`BackupError::Io`].
+    /// [`BackupError::NotAFile`] if a link, a pipe or a device has this name, [`BackupError::InUse`] if another process
+    /// writes a file with it, [`BackupError::Io`].
     pub fn replace(path: impl AsRef<Path>) -> Result<Self, BackupError> {
         Self::create_on(Arc::new(HostDisk::default()), path.as_ref(), true)
     }
@@ -63,6 +64,7 @@ impl BackupWriter {
         let mut partial = path.as_os_str().to_owned();
         partial.push(".partial");
         let partial = PathBuf::from(partial);
+        check_may_create_file(disk.as_ref(), &partial, true)?;
         let lock = match disk.lock(&partial) {
             Ok(None) => return Err(BackupError::InUse { path: path.to_owned() }),
             Ok(lock) => lock,
@@ -134,8 +136,11 @@ impl BackupWriter {
     }
 }
 
-/// Fails if there is a file with this name, unless it may be replaced.
+/// Fails if something has this name, unless it is a plain file that may be replaced.
 fn check_may_create_file(disk: &dyn Disk, path: &Path, replaces: bool) -> Result<(), BackupError> {
+    if disk.is_special(path) {
+        return Err(BackupError::NotAFile { path: path.to_owned() });
+    }
     if replaces {
         return Ok(());
     }

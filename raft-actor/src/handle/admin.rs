@@ -11,6 +11,7 @@ use actix::prelude::Recipient;
 use raft_actor_core::{ChangeOrigin, DesiredMembership, LogIndex, LogPosition, NodeId};
 use tokio::sync::{Semaphore, oneshot, watch};
 
+use super::HostDescription;
 use super::conflict::ConflictSource;
 use super::disk_check::{DiskCheck, DiskCheckError};
 use super::events::{RaftEvent, Subscriptions};
@@ -55,8 +56,8 @@ pub(crate) struct NodeChannels {
     pub(crate) waiting_for: Box<dyn Fn() -> Option<Vec<u64>> + Send + Sync>,
     /// The nodes that wait to be added to the group.
     pub(crate) joining: Box<dyn Fn() -> Vec<JoiningNode> + Send + Sync>,
-    /// The labels of all hosts that this one has met, and its own.
-    pub(crate) labels: Box<dyn Fn() -> BTreeMap<NodeId, BTreeMap<String, String>> + Send + Sync>,
+    /// The descriptions of all hosts that this one has met, and its own.
+    pub(crate) descriptions: Box<dyn Fn() -> BTreeMap<NodeId, HostDescription> + Send + Sync>,
     /// The host's conflicts with hosts of other clusters.
     pub(crate) conflicts: Arc<dyn ConflictSource>,
     /// The node's actor, for requests that do not go through the queue.
@@ -178,14 +179,6 @@ impl RaftAdmin {
     /// ```
     pub fn joining(&self) -> Vec<JoiningNode> {
         (self.node.joining)()
-    }
-
-    /// Returns the [labels](crate::HostBuilder::label) of the members, by their names. Members without labels are missing,
-    /// and so are those that have not connected to this node since it was started. Never waits.
-    pub fn labels(&self) -> BTreeMap<NodeId, BTreeMap<String, String>> {
-        let (mut labels, status) = ((self.node.labels)(), self.status());
-        labels.retain(|node, _| *node == status.node_id || status.addresses.contains_key(node));
-        labels
     }
 
     /// Returns how many entries, writes and syncs the host's log has made durable since the host started, for all

@@ -25,11 +25,29 @@ impl RaftAdmin {
     /// [`TakeBackupError::InProgress`] at once while another [`Backup`] of this node exists, and the errors of
     /// [`read_barrier`](Self::read_barrier) and [`snapshot`](Self::snapshot).
     pub fn backup(&self) -> impl Future<Output = Result<Backup, TakeBackupError>> + Send + use<> {
+        self.take_backup(false)
+    }
+
+    /// Like [`backup`](Self::backup), but needs no leader. The backup holds what this node has applied, and is
+    /// [marked](crate::backup::BackupInfo::may_be_old) as possibly old. A node that was restarted without a leader has
+    /// applied only its last snapshot.
+    ///
+    /// # Errors
+    /// [`TakeBackupError::InProgress`], [`TakeBackupError::NothingApplied`], and the errors of [`snapshot`](Self::snapshot).
+    pub fn backup_local(&self) -> impl Future<Output = Result<Backup, TakeBackupError>> + Send + use<> {
+        self.take_backup(true)
+    }
+
+    fn take_backup(&self, may_be_old: bool) -> impl Future<Output = Result<Backup, TakeBackupError>> + Send + use<> {
         let admin = self.clone();
         async move {
             let turn = Arc::clone(&admin.node.backups).try_acquire_owned();
             let turn = turn.map_err(|_| TakeBackupError::InProgress {})?;
-            admin.read_barrier().await?;
+            if !may_be_old {
+                admin.read_barrier().await?;
+            } else if admin.status().last_applied.get() == 0 {
+                return Err(TakeBackupError::NothingApplied {});
+            }
             let snapshot = match admin.new_snapshot_file().await {
                 // If that fails as well, the lack of space is the error that the caller can do something about.
                 Err(TakeSnapshotError::Failed(full)) if full.is_out_of_space() => {
@@ -37,7 +55,7 @@ impl RaftAdmin {
                 }
                 taken => taken?,
             };
-            Ok(Backup::new(&admin.status().cluster, snapshot, turn))
+            Ok(Backup::new(&admin.status().cluster, snapshot, may_be_old, turn))
         }
     }
 

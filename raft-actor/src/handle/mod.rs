@@ -13,6 +13,7 @@ mod backup;
 mod client;
 mod client_queue;
 mod conflict;
+mod descriptions;
 mod direct_request;
 pub(crate) mod disk_check;
 mod events;
@@ -52,6 +53,7 @@ pub(crate) use admin::EventStreamFactory;
 pub(crate) use admin::{HostShutdownHandle, NodeChannels, SubscribeWithStatus};
 pub(crate) use client_queue::{ClientBatch, ClientQueue, WriteBatch};
 pub(crate) use conflict::ConflictSource;
+pub(crate) use descriptions::HostDescription;
 pub(crate) use direct_request::DirectRequest;
 pub(crate) use events::Subscriptions;
 pub(crate) use membership::{

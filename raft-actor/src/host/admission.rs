@@ -378,7 +378,7 @@ impl AdmissionGate {
             .take(FoundingWithPeers::DIRECTORIES_MAX)
             .collect();
         let ancestry = Some(FoundingWithPeers { founding, peers });
-        MembershipClaims { configured, incarnation, joining, ancestry, labels: BTreeMap::new() }
+        MembershipClaims { configured, incarnation, joining, ancestry, labels: BTreeMap::new(), program: None }
     }
 
     /// Returns what a group has to know of a host that has connected with this directory.

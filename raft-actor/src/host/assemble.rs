@@ -17,6 +17,7 @@ use super::group_table::{GroupState, GroupTable};
 use super::inbound::HostInbound;
 use super::liveness::Liveness;
 use super::open_storage::HostStorage;
+use super::operator_labels::KnownLabels;
 use super::raft_host::{GroupDefaults, RaftHost};
 use super::threads::{OwnedThreads, spawn_arbiter};
 use super::{NodeThread, StartError};
@@ -52,7 +53,8 @@ pub(super) fn assemble(
         if opened.must_listen { transport.reconnect_delay_max().min(LISTEN_MAX) * 3 / 2 } else { Duration::ZERO };
     gate.set_listening_for_cluster(!listens_for.is_zero());
     let StoredGroups { states, addresses } = find_groups(&mut opened, only_group, &gate)?;
-    let inbound = Arc::new(HostInbound::new(gate, clock.clone(), std::mem::take(&mut builder.labels)));
+    let labels = KnownLabels::new(std::mem::take(&mut builder.labels), Some(builder.program.clone()));
+    let inbound = Arc::new(HostInbound::new(gate, clock.clone(), labels));
     let machine_thread = match placement.is_apply_inline() {
         true => None,
         false => Some(NodeThread::spawn(&format!("raft-{node}-state")).map_err(StartError::Thread)?),

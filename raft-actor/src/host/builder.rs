@@ -13,7 +13,7 @@ use crate::clock::Clock;
 use crate::log_storage::disk::{Disk, HostDisk};
 use crate::log_storage::{LogStorage, WalOptions};
 use crate::observer::Observer;
-use crate::transport::Transport;
+use crate::transport::{ProgramInfo, Transport};
 
 /// Where a host keeps its log.
 pub(super) enum LogLocation {
@@ -43,6 +43,7 @@ pub struct HostBuilder {
     /// Whether the host founds a cluster alone, also on a directory that has waited to join one.
     pub(super) founds_alone: bool,
     pub(super) labels: Labels,
+    pub(super) program: ProgramInfo,
     pub(super) member: MemberOptions,
     pub(super) placement: Placement,
     seed: Option<u64>,
@@ -65,6 +66,7 @@ impl Default for HostBuilder {
             join: false,
             founds_alone: false,
             labels: Labels::new(),
+            program: ProgramInfo { version: env!("CARGO_PKG_VERSION").to_owned(), http_url: None },
             member: MemberOptions::default(),
             placement: Placement::default(),
             seed: None,
@@ -174,6 +176,19 @@ impl HostBuilder {
     /// most 96 bytes.
     pub fn label(mut self, name: impl Into<String>, value: impl Into<String>) -> Self {
         self.labels.insert(name.into(), value.into());
+        self
+    }
+
+    /// Sets the version of this program, which other hosts read with [`RaftAdmin::programs`](crate::RaftAdmin::programs).
+    /// Default: that of this library. A text of more than 96 bytes is not sent.
+    pub fn program_version(mut self, version: impl Into<String>) -> Self {
+        self.program.version = version.into();
+        self
+    }
+
+    /// Tells other hosts where this program serves HTTP, in the same way as its [version](Self::program_version).
+    pub fn http_url(mut self, url: impl Into<String>) -> Self {
+        self.program.http_url = Some(url.into());
         self
     }
 

@@ -107,11 +107,11 @@ impl HostActor {
         let inbound = Arc::downgrade(&self.inbound);
         let (of_joining, of_labels) = (inbound.clone(), inbound.clone());
         let joining = move || of_joining.upgrade().map(|inbound| inbound.joining(group)).unwrap_or_default();
-        let labels = move || of_labels.upgrade().map(|inbound| inbound.labels()).unwrap_or_default();
+        let descriptions = move || of_labels.upgrade().map(|inbound| inbound.descriptions()).unwrap_or_default();
         let face = NodeChannels {
             waiting_for: Box::new(move || inbound.upgrade()?.gate.try_missing_founders()),
             joining: Box::new(joining),
-            labels: Box::new(labels),
+            descriptions: Box::new(descriptions),
             conflicts: Arc::clone(&self.inbound.conflicts) as _,
             status: started.status,
             stopped: has_stopped,

@@ -13,7 +13,7 @@ use super::admission::{AdmissionGate, GateActions, SenderRole};
 use super::cluster_conflicts::ClusterConflicts;
 use super::joining_hosts::{ForgetJoiner, JoiningHosts};
 use super::keep_alive::{PulseReceived, ReportLossAt};
-use super::operator_labels::{KnownLabels, Labels};
+use super::operator_labels::KnownLabels;
 use crate::clock::Clock;
 use crate::envelope::{Body, Envelope, ForwardError};
 use crate::handle::{JoiningNode, StopReason};
@@ -148,9 +148,9 @@ impl LossReportThrottle {
 }
 
 impl HostInbound {
-    pub(super) fn new(gate: AdmissionGate, clock: Clock, labels: Labels) -> Self {
+    pub(super) fn new(gate: AdmissionGate, clock: Clock, labels: KnownLabels) -> Self {
         let (refusing, refused) = (RefusalLogThrottles::new(), RefusalLogThrottles::new());
-        let (groups, joining_hosts, labels) = (Registry::default(), JoiningHosts::default(), KnownLabels::new(labels));
+        let (groups, joining_hosts) = (Registry::default(), JoiningHosts::default());
         let (losses, host) = (Mutex::default(), Mutex::default());
         let conflicts = Arc::new(ClusterConflicts::new(clock.clone()));
         Self { gate, groups, joining_hosts, conflicts, labels, refusing, refused, losses, host, clock }
@@ -202,8 +202,8 @@ impl HostInbound {
         joining
     }
 
-    /// Returns the labels of all hosts that this one has met, and its own.
-    pub(super) fn labels(&self) -> BTreeMap<NodeId, Labels> {
+    /// Returns the descriptions of all hosts that this one has met, and its own.
+    pub(super) fn descriptions(&self) -> BTreeMap<NodeId, crate::handle::HostDescription> {
         self.labels.all(self.gate.hello().node)
     }
 
@@ -252,7 +252,7 @@ impl HostInbound {
         let credentials = presented.unwrap_or(&none);
         self.conflicts.record_verdict(hello, credentials, &verdict, || (self.gate.hello(), self.gate.credentials()));
         if verdict.is_ok() {
-            self.labels.record_labels(hello.node, &credentials.labels, || self.gate.others());
+            self.labels.record(hello.node, credentials, || self.gate.others());
             for (group, node) in self.groups.entries() {
                 node.do_send(self.gate.peer_info(group, hello.node, hello.directory));
             }
@@ -277,7 +277,7 @@ impl Inbound for HostInbound {
     }
 
     fn credentials(&self) -> MembershipClaims {
-        MembershipClaims { labels: self.labels.own().clone(), ..self.gate.credentials() }
+        self.labels.add_to(self.gate.credentials())
     }
 
     fn admit_with(&self, hello: &Hello, credentials: &MembershipClaims) -> Result<(), Refusal> {

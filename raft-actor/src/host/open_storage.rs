@@ -1,7 +1,7 @@
 //! Opens the data directory, identity and log of a host, and founds its cluster on the first start.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use raft_actor_core::{
@@ -15,7 +15,7 @@ use super::StartError;
 use super::admission::incarnation;
 use super::builder::{HostBuilder, LogLocation};
 use crate::handle::disk_check::DiskCheck;
-use crate::log_storage::directory::DiskOrigin;
+use crate::log_storage::directory::{DiskOrigin, WAL_DIRECTORY};
 use crate::log_storage::disk::Disk;
 use crate::log_storage::{DataDirectory, GroupWrite, Identity, LogStorage, MemoryLog, RecoveredGroup, Wal, WalOptions};
 use crate::state_machine::snapshots::SnapshotStore;
@@ -57,23 +57,12 @@ pub(super) fn open(builder: &mut HostBuilder, only_group: Option<GroupId>) -> Re
     let founder_ids: BTreeSet<NodeId> = founders.keys().copied().collect();
     let OpenedLog { mut directory, mut identity, mut origin, mut storage } = open_log(builder, node, &founder_ids)?;
     let path = directory.as_ref().map(|directory| directory.path().to_owned());
-    if let Some(member) = origin.stopped_by {
-        return Err(StartError::SecondFounding { path: path.unwrap_or_default(), member });
-    }
+    check_identity(builder, &identity, &origin, path.as_deref().unwrap_or(Path::new("")))?;
     let stored = (identity.clone(), origin.clone());
     // An earlier build has created this directory. If it still waits, it belongs to no founding.
     let may_wait = !identity.confirmed || identity.incarnation == ClusterIncarnationId::default();
     if origin.founding == Founding::Unrecorded && may_wait && has_only_initial_configurations(storage.as_mut())? {
         origin.founding = Founding::Pending;
-    }
-    // Until all founders have met, all of them must be started with the same cluster name, first members and lease
-    // reads. Otherwise they would create different clusters.
-    let is_founding =
-        !founders.is_empty() && identity.incarnation != ClusterIncarnationId::default() && !identity.confirmed;
-    if is_founding
-        && identity.incarnation != incarnation(&builder.cluster, &founder_ids, builder.founding_lease_settings())
-    {
-        return Err(StartError::OtherFounders { node, peers: founders.keys().map(|peer| peer.get()).collect() });
     }
     let founded = only_group.filter(|_| !founders.is_empty());
     let has_waited = builder.founds_alone && identity.confirmed && origin.founding == Founding::Pending;
@@ -99,6 +88,51 @@ pub(super) fn open(builder: &mut HostBuilder, only_group: Option<GroupId>) -> Re
         StorageLocation { node, cluster: builder.cluster.as_str().into(), disk: Arc::clone(&builder.disk), path };
     let must_listen = origin.founded_alone && has_only_initial_configurations(storage.as_mut())?;
     Ok(HostStorage { identity, origin, must_listen, directory, storage, home })
+}
+
+/// Refuses to start with these options on a directory with this identity.
+fn check_identity(
+    builder: &HostBuilder,
+    identity: &Identity,
+    origin: &DiskOrigin,
+    path: &Path,
+) -> Result<(), StartError> {
+    if let Some(member) = origin.stopped_by {
+        return Err(StartError::SecondFounding { path: path.to_owned(), member });
+    }
+    let (node, founders) = (identity.node, builder.founders());
+    let founder_ids: BTreeSet<NodeId> = founders.keys().copied().collect();
+    // Until all founders have met, all of them must be started with the same cluster name, first members and lease
+    // reads. Otherwise they would create different clusters.
+    let is_founding =
+        !founders.is_empty() && identity.incarnation != ClusterIncarnationId::default() && !identity.confirmed;
+    if is_founding
+        && identity.incarnation != incarnation(&builder.cluster, &founder_ids, builder.founding_lease_settings())
+    {
+        return Err(StartError::OtherFounders { node, peers: founders.keys().map(|peer| peer.get()).collect() });
+    }
+    Ok(())
+}
+
+impl HostBuilder {
+    /// Checks the options and the data directory as a start does, but changes nothing and reads neither log nor snapshots.
+    /// Blocks while it reads the disk.
+    ///
+    /// # Errors
+    /// The error of a start. [`LogError::Locked`](crate::log_storage::LogError::Locked) means that all is right, and that
+    /// the node runs.
+    pub fn check(&self) -> Result<(), StartError> {
+        self.validate()?;
+        let (Some(LogLocation::Directory(path)), Some(node)) = (&self.log, self.node) else { return Ok(()) };
+        let disk = self.disk.as_ref();
+        let Some((identity, origin)) = DataDirectory::check(disk, path)? else { return Ok(()) };
+        identity.check_owner(path, node, &self.cluster)?;
+        check_identity(self, &identity, &origin, path)?;
+        if identity.has_log && disk.is_missing(&path.join(WAL_DIRECTORY)) {
+            return Err(StartError::LogMissing { path: path.clone(), node });
+        }
+        Ok(DataDirectory::check_unlocked(disk, path)?)
+    }
 }
 
 /// Returns whether the log has nothing but the first configurations of groups, which belong to term 1.

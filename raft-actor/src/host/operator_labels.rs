@@ -1,12 +1,16 @@
 //! Labels: a few short texts that an operator gives to a host, such as `zone=b`.
 //!
 //! A host sends its labels when it connects ([`MembershipClaims::labels`](crate::transport::MembershipClaims::labels)). They are in no
-//! log, so a host knows those of the hosts that have connected to it since it was started.
+//! log, so a host knows those of the hosts that have connected to it since it was started. The same holds for the
+//! version of its program.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use raft_actor_core::NodeId;
+
+use crate::handle::HostDescription;
+use crate::transport::{MembershipClaims, ProgramInfo};
 
 /// Maximum number of labels of one host.
 const LABELS_MAX: usize = 8;
@@ -38,49 +42,52 @@ pub(super) fn check(labels: &Labels) -> Result<(), String> {
     if labels.len() > LABELS_MAX { Err(format!("a node may have at most {LABELS_MAX} labels")) } else { Ok(()) }
 }
 
-/// The labels of this host, and those of the others that it has met. Any thread may use this.
+/// Returns what is fit to be sent and printed of a program's description.
+fn printable(program: ProgramInfo) -> ProgramInfo {
+    let is_fit = |text: &String| text.len() <= VALUE_BYTES_MAX && !text.chars().any(char::is_control);
+    let version = Some(program.version).filter(is_fit).unwrap_or_default();
+    ProgramInfo { version, http_url: program.http_url.filter(is_fit) }
+}
+
+/// The labels and programs of this host, and of the others that it has met. Any thread may use this.
 #[derive(Debug, Default)]
 pub(super) struct KnownLabels {
-    own: Labels,
-    others: Mutex<BTreeMap<NodeId, Labels>>,
+    own: HostDescription,
+    others: Mutex<BTreeMap<NodeId, HostDescription>>,
 }
 
 impl KnownLabels {
-    pub(super) fn new(own: Labels) -> Self {
-        Self { own, others: Mutex::default() }
+    pub(super) fn new(labels: Labels, program: Option<ProgramInfo>) -> Self {
+        Self { own: HostDescription { labels, program: program.map(printable) }, others: Mutex::default() }
     }
 
-    fn others(&self) -> MutexGuard<'_, BTreeMap<NodeId, Labels>> {
+    fn others(&self) -> MutexGuard<'_, BTreeMap<NodeId, HostDescription>> {
         // Every change is a single insertion or removal, so continue with a poisoned mutex.
         self.others.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Returns the labels of this host.
-    pub(super) fn own(&self) -> &Labels {
-        &self.own
+    /// Adds the description of this host to what it says when it connects.
+    pub(super) fn add_to(&self, claims: MembershipClaims) -> MembershipClaims {
+        let HostDescription { labels, program } = self.own.clone();
+        MembershipClaims { labels, program, ..claims }
     }
 
-    /// Records the labels of a host that was admitted. Invalid ones count as none. `members`: returns the members of all
-    /// groups, whose labels are kept if there are too many hosts.
-    pub(super) fn record_labels(&self, host: NodeId, labels: &Labels, members: impl FnOnce() -> BTreeSet<NodeId>) {
+    /// Records the description of a host that was admitted. Invalid labels count as none. `members`: returns the members
+    /// of all groups, whose descriptions are kept if there are too many hosts.
+    pub(super) fn record(&self, host: NodeId, claims: &MembershipClaims, members: impl FnOnce() -> BTreeSet<NodeId>) {
+        let labels = if check(&claims.labels).is_ok() { claims.labels.clone() } else { Labels::new() };
         let mut others = self.others();
-        if labels.is_empty() || check(labels).is_err() {
-            others.remove(&host);
-            return;
-        }
-        others.insert(host, labels.clone());
+        others.insert(host, HostDescription { labels, program: claims.program.clone().map(printable) });
         if others.len() > HOSTS_MAX {
             let members = members();
             others.retain(|other, _| members.contains(other));
         }
     }
 
-    /// Returns the labels of all hosts that have any. `own`: the id of this host.
-    pub(super) fn all(&self, own: NodeId) -> BTreeMap<NodeId, Labels> {
+    /// Returns the descriptions of all hosts. `own`: the id of this host.
+    pub(super) fn all(&self, own: NodeId) -> BTreeMap<NodeId, HostDescription> {
         let mut all = self.others().clone();
-        if !self.own.is_empty() {
-            all.insert(own, self.own.clone());
-        }
+        all.insert(own, self.own.clone());
         all
     }
 }
@@ -107,17 +114,21 @@ mod tests {
     }
 
     #[test]
-    fn latest_labels_win_and_memory_is_bounded() {
-        let known = KnownLabels::new(labels(&[("zone", "a")]));
-        let members = || BTreeSet::from([NodeId::new(2)]);
-        known.record_labels(2.into(), &labels(&[("zone", "b")]), members);
-        known.record_labels(3.into(), &labels(&[("zone", "c")]), members);
-        known.record_labels(3.into(), &labels(&[("zone", "\n")]), members);
-        let found = known.all(1.into());
-        assert_eq!(found, BTreeMap::from([(1.into(), labels(&[("zone", "a")])), (2.into(), labels(&[("zone", "b")]))]));
-        for host in 10..1_000 {
-            known.record_labels(host.into(), &labels(&[("zone", "d")]), members);
-        }
+    fn latest_description_wins_and_memory_is_bounded() {
+        let known = KnownLabels::new(labels(&[("zone", "a")]), None);
+        let record = |host: u64, text: &str| {
+            let program = Some(ProgramInfo { version: text.to_owned(), http_url: Some(text.to_owned()) });
+            let claims = MembershipClaims { labels: labels(&[("zone", text)]), program, ..MembershipClaims::default() };
+            known.record(host.into(), &claims, || BTreeSet::from([NodeId::new(2)]));
+        };
+        record(2, "b");
+        record(3, "c");
+        record(3, "\n");
+        let found: Vec<_> = known.all(1.into()).into_values().collect();
+        let zones: Vec<_> = found.iter().map(|host| host.labels.get("zone").map(String::as_str)).collect();
+        assert_eq!(zones, [Some("a"), Some("b"), None]);
+        assert_eq!(found[2].program, Some(ProgramInfo { version: String::new(), http_url: None }));
+        (10..1_000).for_each(|host| record(host, "d"));
         let found = known.all(1.into());
         assert!(found.len() <= HOSTS_MAX + 1 && found.contains_key(&2.into()), "{} hosts", found.len());
     }

@@ -62,16 +62,29 @@ impl DataDirectory {
         // machine could bring back the previous one.
         disk.sync_directory(&path).map_err(io_error("sync", &path))?;
         let (identity, origin) = read_identity_file(disk.as_ref(), &path)?.unzip();
-        if backup_restore::has_restore_marker(disk.as_ref(), &path)? {
-            if identity.is_none() {
-                return Err(LogError::HalfRestored { path });
-            }
+        if identity.is_none() {
+            refuse_unless_unused(disk.as_ref(), &path)?;
+        } else if backup_restore::has_restore_marker(disk.as_ref(), &path)? {
             backup_restore::remove_restore_marker(disk.as_ref(), &path);
         }
-        if identity.is_none() {
-            refuse_orphaned_log(disk.as_ref(), &path)?;
-        }
         Ok(Self { path, disk, identity, origin: origin.unwrap_or_default(), _lock: lock })
+    }
+
+    /// Checks that the directory could be opened, without a change. Returns its identity and origin, if it has them.
+    pub(crate) fn check(disk: &dyn Disk, path: &Path) -> Result<Option<(Identity, DiskOrigin)>, LogError> {
+        disk.check_writable(path).map_err(io_error("open the data directory", path))?;
+        let found = read_identity_file(disk, path)?;
+        match &found {
+            Some((identity, origin)) => log_owner::check(disk, path.join(WAL_DIRECTORY), identity, origin)?,
+            None if disk.is_missing(path) => {}
+            None => refuse_unless_unused(disk, path)?,
+        }
+        Ok(found)
+    }
+
+    /// Fails if a process uses the directory.
+    pub(crate) fn check_unlocked(disk: &dyn Disk, path: &Path) -> Result<(), LogError> {
+        if disk.is_missing(&path.join(LOCK_FILE)) { Ok(()) } else { Self::lock(disk, path).map(drop) }
     }
 
     fn lock(disk: &dyn Disk, path: &Path) -> Result<Box<dyn Lock>, LogError> {
@@ -163,8 +176,12 @@ pub(crate) fn read_identity_file(disk: &dyn Disk, path: &Path) -> Result<Option<
     file.map(|file| identity::decode(&file_path, &file)).transpose()
 }
 
-/// Refuses a directory that has a log but no identity. To treat it as new would let the node vote twice in a term.
-fn refuse_orphaned_log(disk: &dyn Disk, path: &Path) -> Result<(), LogError> {
+/// Refuses a directory without an identity that has a log, or a part of a backup. To treat it as new would let the node
+/// vote twice in a term.
+fn refuse_unless_unused(disk: &dyn Disk, path: &Path) -> Result<(), LogError> {
+    if backup_restore::has_restore_marker(disk, path)? {
+        return Err(LogError::HalfRestored { path: path.to_owned() });
+    }
     let names = disk.list(path).map_err(io_error("list", path))?;
     if !names.iter().any(|name| name == WAL_DIRECTORY) {
         return Ok(());

@@ -112,6 +112,22 @@ pub trait Disk: fmt::Debug + Send + Sync + 'static {
         Ok(None)
     }
 
+    /// Checks, without a change, that this process could create a directory and write into it. The default succeeds.
+    ///
+    /// # Errors
+    /// Fails as the attempt would.
+    fn check_writable(&self, directory: &Path) -> io::Result<()> {
+        let _ = directory;
+        Ok(())
+    }
+
+    /// Returns whether something else than a plain file has this name, such as a link, a pipe or a device. It is not
+    /// opened. The default returns `false`.
+    fn is_special(&self, path: &Path) -> bool {
+        let _ = path;
+        false
+    }
+
     /// Returns whether there is certainly no file with this name. A log asks after each sync, because a file that was
     /// deleted while it is open still accepts writes and syncs. The default returns `false`.
     fn is_missing(&self, path: &Path) -> bool {

@@ -250,6 +250,9 @@ pub struct MembershipClaims {
     /// The [labels](crate::HostBuilder::label) of the host. They do not prove that it is a member.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub labels: BTreeMap<String, String>,
+    /// The program that runs the host. Earlier builds send none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub program: Option<ProgramInfo>,
     /// The founding of the host's cluster. Builds of version 0.1.1 and earlier send none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) ancestry: Option<FoundingWithPeers>,
@@ -263,6 +266,17 @@ impl MembershipClaims {
     pub fn is_empty(&self) -> bool {
         *self == Self::default()
     }
+}
+
+/// What a host says about the program that runs it. It is meant for operators, and decides nothing.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct ProgramInfo {
+    /// The [version](crate::HostBuilder::program_version) of the program.
+    pub version: String,
+    /// Where the program [serves HTTP](crate::HostBuilder::http_url).
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub http_url: Option<String>,
 }
 
 /// Tells clusters with the same name apart. A hash of the first members, equal on all of them, or a random number if

@@ -8,12 +8,15 @@ use actix_web::http::StatusCode;
 use actix_web::http::header::ContentType;
 use actix_web::web::Bytes;
 use actix_web::{HttpRequest, HttpResponse, ResponseError};
+use futures_util::FutureExt;
 use futures_util::stream::{self, Stream};
 use serde_json::json;
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 
-use super::{TargetNode, request_timeout};
+use super::bad_request::BadRequest;
+use super::status::{Freshness, FreshnessQuery};
+use super::{TargetNode, is_foreign_page};
 use crate::backup::{Backup, TakeBackupError};
 use crate::tasks::start_blocking;
 use crate::{NodeId, ReadError, TakeSnapshotError};
@@ -30,9 +33,18 @@ const PIECE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// `GET /raft/backup`: the state of the group, as a file for `raftctl restore`.
 pub(super) async fn backup(http: HttpRequest, TargetNode(node): TargetNode) -> actix_web::Result<HttpResponse> {
-    let patience = request_timeout(&http, TIMEOUT_MS_DEFAULT)?;
+    // Such a page could not read the answer, but the node would save its whole state for it.
+    if is_foreign_page(&http) {
+        return Err(BadRequest::ForeignPage.into());
+    }
+    let FreshnessQuery { consistency, timeout_ms } = FreshnessQuery::of(&http)?;
+    let patience = super::timeout(timeout_ms.unwrap_or(TIMEOUT_MS_DEFAULT))?;
+    let backup = match consistency {
+        None | Some(Freshness::Linearizable) => node.with_timeout(patience).backup().left_future(),
+        Some(Freshness::Stale) => node.with_timeout(patience).backup_local().right_future(),
+    };
     let late = |_elapsed| TakeBackupError::Snapshot(TakeSnapshotError::TimedOut {});
-    let backup = timeout(patience + LATE_MARGIN, node.with_timeout(patience).backup()).await.map_err(late)??;
+    let backup = timeout(patience + LATE_MARGIN, backup).await.map_err(late)??;
     let size_bytes = backup.info().size_bytes;
     let mut response = HttpResponse::Ok();
     response.insert_header(ContentType::octet_stream());
@@ -41,7 +53,7 @@ pub(super) async fn backup(http: HttpRequest, TargetNode(node): TargetNode) -> a
 
 /// `HEAD /raft/backup`: only the headers. They do not say the size, because that would take a snapshot.
 pub(super) async fn head() -> HttpResponse {
-    HttpResponse::Ok().insert_header(ContentType::octet_stream()).finish()
+    HttpResponse::Ok().insert_header(ContentType::octet_stream()).body(actix_web::body::None::new())
 }
 
 /// Returns the bytes of a backup. Ends early if the client takes longer than `patience` for a piece. The client notices,
@@ -81,7 +93,7 @@ fn next_chunk(backup: &mut Backup) -> io::Result<Bytes> {
 impl ResponseError for TakeBackupError {
     fn status_code(&self) -> StatusCode {
         match self {
-            Self::InProgress {} => StatusCode::SERVICE_UNAVAILABLE,
+            Self::InProgress {} | Self::NothingApplied {} => StatusCode::SERVICE_UNAVAILABLE,
             Self::Read(error) => error.status_code(),
             Self::Snapshot(error) => error.status_code(),
         }
@@ -95,6 +107,7 @@ impl ResponseError for TakeBackupError {
         };
         match self {
             Self::InProgress {} => unavailable("overloaded", None),
+            Self::NothingApplied {} => unavailable("no_leader", None),
             Self::Read(ReadError::NoLeader { leader, .. }) => unavailable("no_leader", *leader),
             Self::Read(ReadError::TimedOut {}) => unavailable("timeout", None),
             Self::Read(error) => error.error_response(),
@@ -123,7 +136,7 @@ mod tests {
         let snapshot = store.write(&meta, |out| out.write_all(&vec![7; bytes])).expect("there is room");
         let turns = Arc::new(Semaphore::new(1));
         let turn = Arc::clone(&turns).try_acquire_owned().expect("it is free");
-        (Backup::new("shop", snapshot, turn), turns)
+        (Backup::new("shop", snapshot, false, turn), turns)
     }
 
     async fn length(pieces: impl Stream<Item = io::Result<Bytes>>) -> u64 {

@@ -3,6 +3,7 @@
 use std::fmt::Display;
 
 use actix_web::http::StatusCode;
+use actix_web::http::header::HeaderName;
 use actix_web::{HttpResponse, ResponseError};
 use serde_json::json;
 
@@ -21,6 +22,12 @@ pub(super) enum BadRequest {
     /// The body did not arrive within the request's timeout.
     #[error("the body did not arrive within {timeout_ms} ms; nothing was changed")]
     BodyTooSlow { timeout_ms: u128 },
+    /// A browser sends the request for a page of another site.
+    #[error("pages of other sites may not do that; use a program such as curl, or the page of this node")]
+    ForeignPage,
+    /// The request has a condition that the route cannot evaluate.
+    #[error("this path does not support the header {header}, so nothing was done")]
+    Precondition { header: HeaderName },
     /// The path exists, but not with this method.
     #[error("this path takes {allowed}")]
     WrongMethod { allowed: &'static str },
@@ -39,6 +46,8 @@ impl BadRequest {
             Self::Transfer { .. } => "bad_json",
             Self::Membership { .. } => "bad_membership",
             Self::BodyTooSlow { .. } => "body_too_slow",
+            Self::ForeignPage => "foreign_page",
+            Self::Precondition { .. } => "bad_precondition",
             Self::WrongMethod { .. } => "wrong_method",
         }
     }
@@ -47,7 +56,10 @@ impl BadRequest {
 impl ResponseError for BadRequest {
     fn status_code(&self) -> StatusCode {
         match self {
-            Self::Parameter { .. } | Self::Transfer { .. } | Self::Membership { .. } => StatusCode::BAD_REQUEST,
+            Self::Parameter { .. } | Self::Transfer { .. } | Self::Membership { .. } | Self::Precondition { .. } => {
+                StatusCode::BAD_REQUEST
+            }
+            Self::ForeignPage => StatusCode::FORBIDDEN,
             Self::BodyTooSlow { .. } => StatusCode::REQUEST_TIMEOUT,
             Self::WrongMethod { .. } => StatusCode::METHOD_NOT_ALLOWED,
         }

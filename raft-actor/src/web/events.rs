@@ -41,20 +41,22 @@ pub(super) async fn events(http: HttpRequest, TargetNode(node): TargetNode) -> a
     let known = "per_second=EVENTS";
     let parameters = parameters.map_err(|error| BadRequest::of_parameter(&error, known))?;
     let limit = parameters.per_second.map(|per_second| RateLimit::new(per_second.max(2)));
-    let http = http.app_data::<PageOptions>().map(|options| options.nodes().clone());
+    let page = http.app_data::<PageOptions>().cloned();
     // An open connection must not keep the node running. So the stream gets a listener, and no handle.
-    let source = EventStream { listener: node.event_stream_factory(), http, events: None, limit };
+    let source = EventStream { listener: node.event_stream_factory(), page, events: None, limit };
     Ok(headers().streaming(json_lines(source)))
 }
 
 /// `HEAD /raft/events`: only the headers.
 pub(super) async fn head() -> HttpResponse {
-    headers().finish()
+    headers().body(actix_web::body::None::new())
 }
 
 fn headers() -> HttpResponseBuilder {
     let mut response = HttpResponse::Ok();
     response.content_type("text/event-stream; charset=utf-8").insert_header((header::CACHE_CONTROL, "no-cache"));
+    // Without this header, nginx would collect the events in its buffer.
+    response.insert_header(("x-accel-buffering", "no"));
     response
 }
 
@@ -64,13 +66,13 @@ struct InitialStatus<'a> {
     event: &'static str,
     #[serde(flatten)]
     status: &'a Status,
-    http: Option<&'a BTreeMap<NodeId, String>>,
+    http: Option<BTreeMap<NodeId, String>>,
 }
 
 /// Produces the lines of one event stream.
 struct EventStream {
     listener: EventStreamFactory,
-    http: Option<BTreeMap<NodeId, String>>,
+    page: Option<PageOptions>,
     /// The subscription to the node's events. `None` before the first status is sent, and while the rate limit leaves
     /// out events. Without a subscription, the node does not even create events.
     events: Option<Events>,
@@ -108,7 +110,8 @@ impl EventStream {
             }
             let (status, events) = self.listener.listen().await;
             self.events = Some(events);
-            return Some(json_line(&InitialStatus { event: "status", status: &status, http: self.http.as_ref() }));
+            let http = self.page.as_ref().map(PageOptions::known_nodes);
+            return Some(json_line(&InitialStatus { event: "status", status: &status, http }));
         };
         let mut lines = match tokio::time::timeout(SILENCE_MAX, events.next()).await {
             Ok(Some(event)) => json_line(&*event),

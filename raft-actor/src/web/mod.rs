@@ -13,14 +13,15 @@
 //! | `GET /raft/can-stop?id=2` | 200 `{"id":2,"can_stop":true}` if the cluster keeps a majority while that node is stopped; otherwise 409 |
 //! | `POST /raft/transfer` `{"to":2}` | 200 `{"leader_id":2,"term":N}` once that node is the leader; `{}` selects any other voter |
 //! | `POST /raft/snapshot` | 200 `{"index":N}` once this node has a durable snapshot of everything that it had applied |
-//! | `GET /raft/backup` | 200 with a [backup](crate::backup): the state at one moment after the request |
+//! | `GET /raft/backup` | 200 with a [backup](crate::backup): the state at one moment after the request; with `?consistency=stale`, what this node has applied |
 //! | `GET /health/live` | 200 as long as the node runs |
 //! | `GET /health/ready` | 200 if this node can serve a write or a linearizable read now, and its disk confirms writes; otherwise 503 |
 //! | any request that cannot be served now | 503 `{"error":..,"maybe_applied":bool,"leader_id":..,"detail":..}` |
 //! | any invalid request | 4xx `{"error":..,"detail":..}` |
 //!
 //! Each path that accepts `GET` also accepts `HEAD`. Every request that has to wait for other nodes accepts
-//! `?timeout_ms=`. The default is 5 000, and 900 for `/health/ready`.
+//! `?timeout_ms=`. The default is 5 000, and 900 for `/health/ready`. Changes and backups are refused to
+//! [pages of other sites](is_foreign_page).
 //!
 //! [`page`] shows all of this to people: the cluster while it runs, in a browser.
 
@@ -44,6 +45,7 @@ mod membership;
 mod metrics;
 mod not_ready;
 mod page;
+mod request_checks;
 mod snapshot;
 mod status;
 mod transfer;
@@ -51,7 +53,8 @@ mod transfer;
 use bad_request::BadRequest;
 pub use metrics::Metrics;
 pub use not_ready::explained;
-pub use page::{PageOptions, page};
+pub use page::{PageOptions, allow_cross_origin, page};
+pub use request_checks::{is_foreign_page, precondition};
 
 const TIMEOUT_MS_DEFAULT: u64 = 5_000;
 const TIMEOUT_MS_MAX: u64 = 600_000;
@@ -116,7 +119,7 @@ type HandlerFuture = fn(HttpRequest, TargetNode, web::Payload) -> LocalBoxFuture
 #[derive(Clone, Copy)]
 struct NodeFinder(fn(&HttpRequest) -> Result<RaftAdmin, Error>);
 
-/// The Raft node that an HTTP request is for.
+/// The Raft node that an HTTP request is for. Every handler needs it, so this is where requests are refused.
 struct TargetNode(RaftAdmin);
 
 impl FromRequest for TargetNode {
@@ -125,7 +128,11 @@ impl FromRequest for TargetNode {
 
     fn from_request(request: &HttpRequest, _: &mut Payload) -> Self::Future {
         let NodeFinder(find) = request.app_data::<NodeFinder>().expect("each of these resources has one");
-        ready(find(request).map(Self))
+        let refusal = match precondition(request) {
+            _ if !request.method().is_safe() && is_foreign_page(request) => Some(BadRequest::ForeignPage),
+            header => header.map(|header| BadRequest::Precondition { header }),
+        };
+        ready(refusal.map_or_else(|| find(request).map(Self), |refusal| Err(refusal.into())))
     }
 }
 
@@ -183,5 +190,7 @@ async fn read_body(
 ) -> Result<web::Bytes, BadRequest> {
     let too_slow = |_elapsed| BadRequest::BodyTooSlow { timeout_ms: timeout.as_millis() };
     let body = tokio::time::timeout(timeout, body.to_bytes_limited(bytes_max)).await.map_err(too_slow)?;
-    body.map_err(|_| bad("the body is too long".to_owned()))?.map_err(|error| bad(error.to_string()))
+    let body = body.map_err(|_| bad("the body is too long".to_owned()))?.map_err(|error| bad(error.to_string()))?;
+    // Some editors begin a file with a byte order mark.
+    Ok(body.slice_ref(body.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&body)))
 }

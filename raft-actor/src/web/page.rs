@@ -1,6 +1,9 @@
 //! The page "Raft made visible", served by a node, and what it needs to show the whole cluster.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+use std::panic::{RefUnwindSafe, UnwindSafe};
+use std::sync::Arc;
 
 use actix_web::body::MessageBody;
 use actix_web::dev::{ServiceRequest, ServiceResponse};
@@ -53,6 +56,29 @@ pub struct PageOptions {
     nodes: BTreeMap<NodeId, String>,
     origins: BTreeSet<String>,
     actions: Option<&'static str>,
+    discovery: Option<Discovery>,
+}
+
+/// Returns the HTTP addresses of nodes that were not configured.
+#[derive(Clone)]
+struct Discovery(Arc<dyn Fn() -> BTreeMap<NodeId, String> + Send + Sync>);
+
+// The options hold no state that the function could leave half changed.
+impl UnwindSafe for Discovery {}
+impl RefUnwindSafe for Discovery {}
+
+impl PartialEq for Discovery {
+    fn eq(&self, other: &Self) -> bool {
+        Arc::ptr_eq(&self.0, &other.0)
+    }
+}
+
+impl Eq for Discovery {}
+
+impl fmt::Debug for Discovery {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Discovery")
+    }
 }
 
 impl PageOptions {
@@ -67,7 +93,15 @@ impl PageOptions {
         self
     }
 
-    /// Lets pages from this origin, for example `https://tools.example`, read the node: everything that
+    /// Finds the nodes that [`node`](Self::node) does not name whenever they are needed, for example in
+    /// [`RaftAdmin::programs`](crate::RaftAdmin::programs). Their pages may read this node.
+    #[must_use]
+    pub fn discover_nodes(mut self, find: impl Fn() -> BTreeMap<NodeId, String> + Send + Sync + 'static) -> Self {
+        self.discovery = Some(Discovery(Arc::new(find)));
+        self
+    }
+
+    /// Lets pages from this origin, for example `https://tools.example`, read the node: everything but backups that
     /// [`admin_routes`](super::admin_routes) answers to `GET`. By default, only pages of the cluster's own nodes can.
     #[must_use]
     pub fn allow_origin(mut self, origin: impl Into<String>) -> Self {
@@ -84,14 +118,26 @@ impl PageOptions {
         self
     }
 
-    /// Returns whether pages of this origin may read the node. Browsers send it as the header `DiskOrigin`.
+    /// Returns whether pages of this origin may read the node. Browsers send it as the header `Origin`.
     pub fn allows(&self, origin: &str) -> bool {
-        self.origins.contains(origin)
+        self.origins.contains(origin) || has_origin(&self.known_nodes(), origin)
     }
 
-    /// Returns where the nodes serve HTTP, as far as that is known.
+    /// Returns where the nodes serve HTTP, as far as that was configured.
     pub fn nodes(&self) -> &BTreeMap<NodeId, String> {
         &self.nodes
+    }
+
+    /// Returns whether this is the origin of a node that was configured.
+    pub(super) fn is_node_origin(&self, origin: &str) -> bool {
+        has_origin(&self.nodes, origin)
+    }
+
+    /// Returns where the nodes serve HTTP, as far as that was configured or is discovered now.
+    pub(super) fn known_nodes(&self) -> BTreeMap<NodeId, String> {
+        let mut nodes = self.discovery.as_ref().map(|Discovery(find)| find()).unwrap_or_default();
+        nodes.extend(self.nodes.clone());
+        nodes
     }
 
     /// Returns the content security policy for the page. It is the one in the file, changed so that the page can
@@ -99,7 +145,8 @@ impl PageOptions {
     fn security_policy(&self) -> String {
         let own = PAGE.split_once(POLICY.0).and_then(|(_, rest)| rest.split_once(POLICY.1)).map(|(policy, _)| policy);
         let own = own.unwrap_or("default-src 'none'").split("; ").filter(|rule| !rule.starts_with("connect-src"));
-        let nodes: String = self.nodes.values().filter_map(|url| origin_of(url)).map(|url| format!(" {url}")).collect();
+        let sources: BTreeSet<String> = self.known_nodes().values().filter_map(|url| policy_source(url)).collect();
+        let nodes: String = sources.iter().map(|source| format!(" {source}")).collect();
         let mut rules: Vec<&str> = own.collect();
         let connect = format!("connect-src 'self'{nodes}");
         // Do not let other sites show this page in a frame. They could hide it and trick people into clicking on its
@@ -129,13 +176,16 @@ async fn serve(request: HttpRequest) -> HttpResponse {
     if is_known { response.finish() } else { response.content_type("text/html; charset=utf-8").body(page) }
 }
 
-/// Lets pages of the allowed origins read what a route answers to `GET`. Browsers do not let pages of other origins
-/// read it.
-pub(super) async fn allow_cross_origin(
+/// Lets pages of the [allowed origins](PageOptions::allows) read what a route answers to `GET`. Browsers do not let pages
+/// of other origins read it. Wrap a route of your own in it with `actix_web::middleware::from_fn`.
+///
+/// # Errors
+/// Those of the route.
+pub async fn allow_cross_origin(
     request: ServiceRequest,
     next: Next<impl MessageBody>,
 ) -> Result<ServiceResponse<impl MessageBody>, Error> {
-    let options = request.app_data::<PageOptions>().filter(|options| !options.origins.is_empty());
+    let options = request.app_data::<PageOptions>().filter(|page| !page.origins.is_empty() || page.discovery.is_some());
     let varies = options.is_some();
     let is_read = [Method::GET, Method::HEAD].contains(request.method());
     let allowed = options.zip(request.headers().get(ORIGIN)).and_then(|(options, origin)| {
@@ -150,6 +200,20 @@ pub(super) async fn allow_cross_origin(
         response.headers_mut().append(VARY, HeaderValue::from_static("Origin"));
     }
     Ok(response)
+}
+
+fn has_origin(nodes: &BTreeMap<NodeId, String>, origin: &str) -> bool {
+    nodes.values().any(|url| origin_of(url).is_some_and(|own| own == origin))
+}
+
+/// Returns what a content security policy needs to allow a URL. Its grammar has no IPv6 addresses and no underscores, so
+/// it can only allow the port on all such hosts.
+fn policy_source(url: &str) -> Option<String> {
+    let origin = origin_of(url)?;
+    let parsed: Uri = origin.parse().ok()?;
+    let host = parsed.host()?;
+    let is_plain = host.bytes().all(|byte| byte.is_ascii_alphanumeric() || b".-".contains(&byte));
+    Some(if is_plain { origin } else { origin.replacen(host, "*", 1) })
 }
 
 /// Returns the origin of a URL as browsers write it: without a path, and without the usual port.
@@ -180,6 +244,16 @@ mod tests {
         assert_eq!(origins, ["http://a:8101", "http://b", "https://tools.example"]);
         assert_eq!(PageOptions::default().allow_origin("null").origins, ["null".to_owned()].into(), "of a file");
         assert_eq!(origin_of("http://[::1]:8101/"), Some("http://[::1]:8101".to_owned()));
+    }
+
+    #[test]
+    fn policy_allows_discovered_nodes_and_hosts_outside_its_grammar() {
+        let found =
+            BTreeMap::from([(1.into(), "http://wrong:1".to_owned()), (3.into(), "https://raft_3:3".to_owned())]);
+        let page = nodes().node(4, "http://[::1]:4").discover_nodes(move || found.clone());
+        let policy = page.security_policy();
+        assert!(policy.contains("'self' http://*:4 http://a:8101 http://b https://*:3; "), "{policy}");
+        assert!(page.allows("https://raft_3:3") && !page.allows("http://wrong:1"));
     }
 
     #[actix_rt::test]

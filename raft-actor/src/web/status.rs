@@ -11,24 +11,30 @@ use super::{PageOptions, TIMEOUT_MS_DEFAULT, TargetNode, explained, timeout};
 use crate::Status;
 use crate::handle::{Conflict, JoiningNode};
 
-/// The query parameters of `GET /raft/status`.
+/// The query parameters of `GET /raft/status` and of `GET /raft/backup`.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(super) struct StatusQuery {
-    #[serde(default)]
-    consistency: Freshness,
-    timeout_ms: Option<u64>,
+pub(super) struct FreshnessQuery {
+    pub(super) consistency: Option<Freshness>,
+    pub(super) timeout_ms: Option<u64>,
 }
 
-/// How up to date the status has to be.
-#[derive(Debug, Default, Deserialize)]
+impl FreshnessQuery {
+    pub(super) fn of(http: &HttpRequest) -> Result<Self, BadRequest> {
+        let parameters = web::Query::<Self>::from_query(http.query_string()).map(web::Query::into_inner);
+        let known = "consistency=stale|linearizable and timeout_ms=MILLISECONDS";
+        parameters.map_err(|error| BadRequest::of_parameter(&error, known))
+    }
+}
+
+/// How up to date the answer has to be.
+#[derive(Debug, Deserialize)]
 #[serde(rename_all = "lowercase")]
-enum Freshness {
-    /// The present status of the node, without waiting.
-    #[default]
+pub(super) enum Freshness {
+    /// What the node knows at present, without waiting.
     Stale,
-    /// The status reflects at least everything that was committed when the request arrived. So its membership can be
-    /// the basis of a membership change.
+    /// The answer reflects at least everything that was committed when the request arrived. So the membership in a status
+    /// can be the basis of a membership change.
     Linearizable,
 }
 
@@ -47,8 +53,10 @@ struct StatusResponse<'a> {
     conflicts: Vec<ExplainedConflict>,
     /// The labels of the members.
     labels: BTreeMap<NodeId, BTreeMap<String, String>>,
-    /// The HTTP addresses of the nodes, as far as the application has configured them.
-    http: Option<&'a BTreeMap<NodeId, String>>,
+    /// The versions of the members' programs.
+    versions: BTreeMap<NodeId, String>,
+    /// The HTTP addresses of the nodes, as far as the application knows them.
+    http: Option<BTreeMap<NodeId, String>>,
 }
 
 /// A conflict, and its sentence for people.
@@ -61,20 +69,28 @@ struct ExplainedConflict {
 
 /// `GET /raft/status`: the status of this node. It only waits, and can only fail, with `consistency=linearizable`.
 pub(super) async fn status(http: HttpRequest, TargetNode(node): TargetNode) -> actix_web::Result<HttpResponse> {
-    let parameters = web::Query::<StatusQuery>::from_query(http.query_string());
-    let known = "consistency=stale|linearizable and timeout_ms=MILLISECONDS";
-    let parameters = parameters.map_err(|error| BadRequest::of_parameter(&error, known))?;
+    let parameters = FreshnessQuery::of(&http)?;
     match parameters.consistency {
-        Freshness::Stale => {}
-        Freshness::Linearizable => {
+        None | Some(Freshness::Stale) => {}
+        Some(Freshness::Linearizable) => {
             let timeout = timeout(parameters.timeout_ms.unwrap_or(TIMEOUT_MS_DEFAULT))?;
             node.with_timeout(timeout).read_barrier().await.map_err(explained(&node))?;
         }
     }
-    let http = http.app_data::<PageOptions>().map(PageOptions::nodes);
+    let http = http.app_data::<PageOptions>().map(PageOptions::known_nodes);
+    let versions = node.programs().into_iter().map(|(id, program)| (id, program.version)).collect();
     let (status, labels) = (&node.status(), node.labels());
     let (waiting_for, joining) = (node.waiting_for(), node.joining());
     let explain = |conflict: Conflict| ExplainedConflict { detail: conflict.to_string(), conflict };
     let (wrong_cluster, conflicts) = (node.is_in_wrong_cluster(), node.conflicts().into_iter().map(explain).collect());
-    Ok(HttpResponse::Ok().json(StatusResponse { status, waiting_for, joining, wrong_cluster, conflicts, labels, http }))
+    Ok(HttpResponse::Ok().json(StatusResponse {
+        status,
+        waiting_for,
+        joining,
+        wrong_cluster,
+        conflicts,
+        labels,
+        versions,
+        http,
+    }))
 }

@@ -17,25 +17,19 @@ async fn main() -> ExitCode {
         Ok(start) => start,
         Err(error) => return ExitCode::from(error.print()),
     };
-    #[cfg(not(feature = "tls"))]
-    if let Command::Node(options) = &start.command
-        && (matches!(options.tls.files(), Ok(Some(_))) || matches!(options.https.files(&options.tls), Ok(Some(_))))
-    {
-        let _ = writeln!(stderr(), "raft-kv: this program was built without TLS; install it with --features tls");
-        return ExitCode::FAILURE;
-    }
     if start.is_check() {
+        let _warnings = log_to_stderr("warn");
         // Ignore a failure to write: the reader has exited, as in `raft-kv --check | head -1`.
         let (_, code) = match start.check_files() {
             Ok(()) => (writeln!(stdout(), "{}", start.overview()), ExitCode::SUCCESS),
-            Err(failure) => (writeln!(stderr(), "raft-kv: {failure}"), ExitCode::FAILURE),
+            Err(failure) => (writeln!(stderr(), "raft-kv: {failure}"), ExitCode::from(failure.exit_code())),
         };
         return code;
     }
     // `raft-kv dev` prints the important events itself, so it logs only warnings. `raft-kv node` also logs its role,
     // which members it waits for, and what administrators do.
     let default_filter = match start.command {
-        Command::Node(_) => "warn,raft_actor=info,raft_examples=info",
+        Command::Node(_) => "warn,raft_actor=info,raft_examples=info,raft_transport::tls=info",
         Command::Dev(_) => "warn",
     };
     let log = log_to_stderr(default_filter);
@@ -43,7 +37,7 @@ async fn main() -> ExitCode {
         Ok(()) => ExitCode::SUCCESS,
         Err(failure) => {
             log.lines().push_line(format_args!("raft-kv: {failure}"));
-            ExitCode::FAILURE
+            ExitCode::from(failure.exit_code())
         }
     }
 }

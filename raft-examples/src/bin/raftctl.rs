@@ -17,7 +17,7 @@ fn main() -> ExitCode {
         Err(failure) => {
             // Ignore a failure to write, because the exit code still reports the error. `eprintln!` would panic.
             let _ = writeln!(stderr(), "raftctl: {failure}");
-            ExitCode::FAILURE
+            ExitCode::from(failure.exit_code())
         }
     }
 }

@@ -4,22 +4,25 @@ use std::io::{self, ErrorKind, IsTerminal, Read, Write};
 use std::path::{Path, PathBuf};
 use std::sync::mpsc::{RecvTimeoutError, sync_channel};
 use std::thread;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use clap::Args;
-use raft_actor::backup::BackupWriter;
-use serde_json::json;
+use raft_actor::backup::{BackupInfo, BackupWriter};
+use serde_json::{Value, json};
 
 use super::backup_file::{file_error, is_stdio_name};
+use super::backup_series::BackupSeries;
 use super::node_client::NodeClient;
 use super::progress::{ProgressLine, format_size};
 use super::unfinished_file::UnfinishedFile;
 use super::{Failure, Printer};
+use crate::private_files::restrict_stdout;
 
 const EXAMPLE: &str = "\
 Example, from a follower, so that the leader has no work with it:
   raftctl --node http://127.0.0.1:8102 backup shop-monday.backup
   raftctl --node http://127.0.0.1:8102 backup - | gzip > shop-monday.backup.gz
+  raftctl --node http://127.0.0.1:8102 backup /var/backups/shop --keep 14
 The cluster serves meanwhile. raftctl restore begins a new cluster with the file. --timeout says how long the node may take
 to save its state before the first byte arrives.";
 
@@ -34,53 +37,115 @@ pub struct BackupOptions {
     pub force: bool,
 }
 
+/// The options of `raftctl backup` that [`BackupOptions`] has no fields for.
+#[derive(Debug, Default, Args)]
+pub(super) struct MoreBackupOptions {
+    /// Take FILE as a directory, and name the backup by cluster and time. When it is complete, remove the oldest, so that
+    /// this many remain
+    #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u16).range(1..))]
+    keep: Option<u16>,
+    /// Need no leader: save what this node has applied, and mark the backup as possibly old
+    #[arg(long, visible_alias = "stale", conflicts_with = "keep")]
+    possibly_old: bool,
+}
+
+/// What people are told about a backup that no leader has confirmed.
+pub(super) const MAY_BE_OLD: &str =
+    "The backup is possibly old: no leader has confirmed that it has all acknowledged writes.";
+
 /// Number of bytes that are written at once.
 const PIECE_BYTES: usize = 256 << 10;
 /// How long to wait for the next bytes.
 const SILENCE_MAX: Duration = Duration::from_secs(60);
 
-pub(super) fn backup(node: &NodeClient, out: Printer, options: &BackupOptions) -> Result<(), Failure> {
-    if is_stdio_name(&options.file) {
-        return stream_to_stdout(node);
-    }
-    let mut partial = options.file.clone().into_os_string();
+pub(super) fn backup(
+    node: &NodeClient,
+    out: Printer,
+    options: &BackupOptions,
+    more: &MoreBackupOptions,
+) -> Result<(), Failure> {
+    let Some(keep) = more.keep else {
+        if is_stdio_name(&options.file) {
+            return stream_to_stdout(node, more.possibly_old);
+        }
+        let info = save(node, out, &options.file, options.force, more.possibly_old)?;
+        return report(node, out, &options.file, &info, &[]);
+    };
+    options.file.read_dir().map_err(file_error("keep backups in the directory", &options.file))?;
+    let series = BackupSeries::new(&options.file, node.status()?["cluster"].as_str().unwrap_or_default());
+    let file = series.path_at(SystemTime::now());
+    let info = save(node, out, &file, options.force, false)?;
+    report(node, out, &file, &info, &series.prune(&file, keep.into())?)
+}
+
+fn save(
+    node: &NodeClient,
+    out: Printer,
+    file: &Path,
+    replaces: bool,
+    possibly_old: bool,
+) -> Result<BackupInfo, Failure> {
+    let mut partial = file.as_os_str().to_owned();
     partial.push(".partial");
     // Create the file first, so that a wrong name is noticed before the node saves its state.
     let (mut writer, _unfinished) = UnfinishedFile::create(partial.into(), || {
-        if options.force { BackupWriter::replace(&options.file) } else { BackupWriter::create(&options.file) }
+        if replaces { BackupWriter::replace(file) } else { BackupWriter::create(file) }
     })?;
-    download_backup(node, !out.json, |piece| Ok(writer.append(piece)?))?;
-    let info = writer.finish()?;
-    let (file, cluster, index) = (options.file.display(), &info.cluster, info.position.index.get());
+    download_backup(node, !out.json, possibly_old, |piece| Ok(writer.append(piece)?))?;
+    Ok(writer.finish()?)
+}
+
+fn report(node: &NodeClient, out: Printer, file: &Path, info: &BackupInfo, removed: &[PathBuf]) -> Result<(), Failure> {
+    let (cluster, index) = (&info.cluster, info.position.index.get());
     let sentence = || {
-        let size = format_size(info.size_bytes);
-        format!("{file} has the state of cluster {cluster:?} after entry {index} ({size}, checked)")
+        let (file, size) = (file.display(), format_size(info.size_bytes));
+        let mut lines =
+            vec![format!("{file} has the state of cluster {cluster:?} after entry {index} ({size}, checked)")];
+        lines.extend(info.may_be_old.then(|| describe_age(node)));
+        lines.extend(removed.iter().map(|path| format!("removed {}", path.display())));
+        lines.join("\n")
     };
-    let object = json!({ "file": options.file, "cluster": cluster, "index": index,
-        "term": info.position.term.get(), "bytes": info.size_bytes });
+    let object = json!({ "file": file, "cluster": cluster, "index": index, "term": info.position.term.get(),
+        "bytes": info.size_bytes, "may_be_old": info.may_be_old, "removed": removed });
     out.print(sentence, [object])
 }
 
+/// Says what a backup without a leader may lack.
+fn describe_age(node: &NodeClient) -> String {
+    let unapplied = |status: Value| status["last_log_index"].as_u64()?.checked_sub(status["last_applied"].as_u64()?);
+    match node.status().ok().and_then(unapplied) {
+        None | Some(0) => MAY_BE_OLD.to_owned(),
+        Some(entries) => format!(
+            "{MAY_BE_OLD} The node's log has {entries} later entries, which only its data directory keeps (raftctl recover)."
+        ),
+    }
+}
+
 /// Writes the backup to a pipe as it arrives, and nothing else. The node has checked it, and its length is checked here.
-fn stream_to_stdout(node: &NodeClient) -> Result<(), Failure> {
+fn stream_to_stdout(node: &NodeClient, possibly_old: bool) -> Result<(), Failure> {
     // This is not `Failure::Output`, because a reader that has exited early is a failure here.
     let failed = || file_error("write the backup to", Path::new("standard output"));
     let mut stdout = io::stdout().lock();
     if stdout.is_terminal() {
         return Err(failed()(io::Error::other("it is a terminal; name a file, or add a pipe")));
     }
-    download_backup(node, true, |piece| stdout.write_all(piece).map_err(failed()))?;
-    stdout.flush().map_err(failed())
+    let file = restrict_stdout();
+    download_backup(node, true, possibly_old, |piece| stdout.write_all(piece).map_err(failed()))?;
+    if possibly_old {
+        let _ = writeln!(io::stderr(), "raftctl: {}", describe_age(node));
+    }
+    stdout.flush().and_then(|()| file.map_or(Ok(()), |file| file.sync_all())).map_err(failed())
 }
 
 /// Asks a node for a backup, and passes each piece of it to `take`.
 fn download_backup(
     node: &NodeClient,
     shows_progress: bool,
+    possibly_old: bool,
     mut take: impl FnMut(&[u8]) -> Result<(), Failure>,
 ) -> Result<(), Failure> {
     let broke = |source| Failure::BackupBroke { url: node.url().to_owned(), source };
-    let (size_bytes, body) = node.backup()?;
+    let (size_bytes, body) = node.backup(possibly_old)?;
     let progress = ProgressLine::new("saved", size_bytes, shows_progress);
     let mut saved = 0;
     for piece in read_chunks(body) {

@@ -25,7 +25,7 @@ pub(super) fn open(path: &Path, scratch: &Path, out: Printer) -> Result<BackupFi
     } else {
         return open_file(path, out);
     };
-    fs::create_dir_all(scratch).map_err(file_error("create the directory", scratch))?;
+    crate::private_files::create_directory(scratch).map_err(file_error("create the directory", scratch))?;
     let copy = scratch.join(format!("backup-from-pipe-{}", std::process::id()));
     let mut options = File::options();
     #[cfg(unix)]

@@ -1,6 +1,6 @@
 //! The token and the certificates with which `raftctl` reaches nodes that restrict access.
 
-use std::{env, fs};
+use std::env;
 
 use ureq::config::ConfigBuilder;
 use ureq::http::HeaderValue;
@@ -18,6 +18,8 @@ const VARIABLE: &str = "RAFT_TOKEN";
 pub(super) struct Credentials {
     /// The value of the `Authorization` header, which contains the token.
     token: Option<HeaderValue>,
+    /// Whether requests must be encrypted.
+    pub(super) needs_https: bool,
     /// The CA that must have issued the nodes' certificates, and the client certificate of `raftctl`.
     #[cfg(feature = "tls")]
     tls: Option<ureq::tls::TlsConfig>,
@@ -29,7 +31,7 @@ impl Credentials {
         let token = match &options.token_file {
             Some(path) => {
                 let place = path.display().to_string();
-                let text = fs::read_to_string(path);
+                let text = crate::input::read_text_file(path);
                 let text =
                     text.map_err(|error| Failure::BadToken { place: place.clone(), reason: error.to_string() })?;
                 Some(authorization_header(&place, &text)?)
@@ -41,6 +43,7 @@ impl Credentials {
         };
         Ok(Self {
             token,
+            needs_https: options.ca.is_some() || options.cert.is_some(),
             #[cfg(feature = "tls")]
             tls: tls_config(options)?,
         })
@@ -55,6 +58,12 @@ impl Credentials {
         config
     }
 
+    /// Returns the credentials for other nodes that the one at `url` names. A token that goes there encrypted does so to
+    /// all of them.
+    pub(super) fn for_others_of(&self, url: &str) -> Self {
+        Self { needs_https: self.needs_https || (self.token.is_some() && url.starts_with("https:")), ..self.clone() }
+    }
+
     /// Adds the token to a request.
     pub(super) fn authorize(&self, request: Builder) -> Builder {
         match &self.token {
@@ -66,27 +75,25 @@ impl Credentials {
 
 #[cfg(feature = "tls")]
 fn tls_config(options: &RaftCtl) -> Result<Option<ureq::tls::TlsConfig>, Failure> {
-    use std::path::PathBuf;
+    use raft_transport::tls::PemFile;
+    use ureq::tls::{Certificate, ClientCert, PrivateKey, RootCerts, TlsConfig};
 
-    use ureq::tls::{Certificate, ClientCert, PemItem, PrivateKey, RootCerts, TlsConfig, parse_pem};
-
-    let bad = |path: &PathBuf, wanted| Failure::BadPem { path: path.clone(), wanted };
-    let certificates = |path: &PathBuf| {
-        let text = fs::read(path).unwrap_or_default();
-        let found = parse_pem(&text).filter_map(|item| match item {
-            Ok(PemItem::Certificate(certificate)) => Some(certificate),
-            _ => None,
-        });
-        let found: Vec<Certificate<'static>> = found.collect();
-        if found.is_empty() { Err(bad(path, "certificate")) } else { Ok(found) }
+    let read = |path| PemFile::read(path).map_err(Failure::TlsFile);
+    let certificates = |file: &PemFile| {
+        let found = file.certificates().map_err(Failure::TlsFile)?;
+        Ok::<Vec<_>, Failure>(found.iter().map(|found| Certificate::from_der(found).to_owned()).collect())
     };
     let mut config = TlsConfig::builder();
     if let Some(ca) = &options.ca {
-        config = config.root_certs(RootCerts::new_with_certs(&certificates(ca)?));
+        config = config.root_certs(RootCerts::new_with_certs(&certificates(&read(ca)?)?));
     }
-    if let (Some(certificate), Some(key)) = (&options.cert, &options.key) {
-        let own = PrivateKey::from_pem(&fs::read(key).unwrap_or_default()).map_err(|_| bad(key, "private key"))?;
-        config = config.client_cert(Some(ClientCert::new_with_certs(&certificates(certificate)?, own)));
+    if let (Some(certificate), Some(path)) = (&options.cert, &options.key) {
+        let (certificate, key) = (read(certificate)?, read(path)?);
+        // The HTTP client panics if the two do not belong together.
+        certificate.with_key(&key).map_err(Failure::TlsFile)?;
+        let key = PrivateKey::from_pem(key.text().as_bytes());
+        let key = key.map_err(|_| Failure::BadPem { path: path.clone(), wanted: "private key" })?;
+        config = config.client_cert(Some(ClientCert::new_with_certs(&certificates(&certificate)?, key)));
     }
     Ok((options.ca.is_some() || options.cert.is_some()).then(|| config.build()))
 }

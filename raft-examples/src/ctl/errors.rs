@@ -28,6 +28,24 @@ pub enum Failure {
         /// The error of the HTTP client.
         source: Box<ureq::Error>,
     },
+    /// The node runs, but only one side speaks TLS, or one refuses the certificate of the other.
+    #[error("{url} does not answer the request: {reason}")]
+    Tls {
+        /// The address of the node.
+        url: String,
+        /// The cause, and what to do.
+        reason: String,
+    },
+    /// The options ask for encryption, and the address of the node does not.
+    #[error("{url} would not be encrypted, so nothing was sent; write https://, or leave out --ca and --cert")]
+    Unencrypted {
+        /// The address of the node.
+        url: String,
+    },
+    /// The file of `--ca`, `--cert` or `--key` cannot be used.
+    #[cfg(feature = "tls")]
+    #[error(transparent)]
+    TlsFile(raft_transport::tls::TlsError),
     /// Something else than a node answers at this address.
     #[error(
         "what answers at {url} is not the HTTP port of a raft-kv node (HTTP {status}: {text:.200}); correct --node"
@@ -193,6 +211,13 @@ pub enum Failure {
     /// The result cannot be written.
     #[error("cannot write to standard output: {0}")]
     Output(io::Error),
+}
+
+impl Failure {
+    /// Returns the exit code of the program: 2 for a wrong command line, otherwise 1.
+    pub fn exit_code(&self) -> u8 {
+        if matches!(self, Self::BadNode { .. } | Self::Unencrypted { .. }) { 2 } else { 1 }
+    }
 }
 
 /// Returns advice for a file that cannot be written.

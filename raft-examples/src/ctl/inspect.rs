@@ -36,21 +36,22 @@ pub(super) fn run(options: &InspectOptions, out: Printer) -> Result<(), Failure>
 
 /// Describes a backup that was checked.
 fn describe_backup(path: &Path, info: &BackupInfo, out: Printer) -> Result<(), Failure> {
-    let BackupInfo { cluster, group, position, configuration, written_by, size_bytes, .. } = info;
+    let BackupInfo { cluster, group, position, configuration, written_by, size_bytes, may_be_old, .. } = info;
     let text = || {
         format!(
             "{} has the state of group {group} of cluster {cluster:?} after entry {} of term {} ({}).\n\
-             The voters were {}. It was written by {written_by}.\n\nNothing is damaged.",
+             The voters were {}. It was written by {written_by}.{}\n\nNothing is damaged.",
             path.display(),
             position.index,
             position.term,
             format_size(*size_bytes),
             tables::format_id_set(&configuration.voters),
+            if *may_be_old { format!("\n{}", super::backup::MAY_BE_OLD) } else { String::new() },
         )
     };
     let object = json!({ "file": path, "cluster": cluster, "group": group, "index": position.index,
         "term": position.term, "bytes": size_bytes, "voters": configuration.voters, "learners": configuration.learners,
-        "addresses": configuration.addresses, "written_by": written_by });
+        "addresses": configuration.addresses, "written_by": written_by, "may_be_old": may_be_old });
     out.print(text, [object])
 }
 

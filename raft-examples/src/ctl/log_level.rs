@@ -15,7 +15,7 @@ pub struct LogLevelOptions {
     /// is shown
     pub level: Option<String>,
     /// Go back to the usual level after this time, for example 10m
-    #[arg(long = "for", value_name = "TIME", value_parser = humantime::parse_duration, requires = "level")]
+    #[arg(long = "for", value_name = "TIME", value_parser = crate::input::parse_time, requires = "level")]
     pub time: Option<Duration>,
 }
 

@@ -18,6 +18,8 @@ pub(super) struct Member {
     pub(super) becomes: Option<&'static str>,
     pub(super) leads: bool,
     pub(super) address: Option<String>,
+    /// The version of the member's program, or null if the node does not know it.
+    pub(super) version: Value,
     /// The member's labels as a JSON object, or null if it has none.
     pub(super) labels: Value,
     /// The leader's view of this member, if the status is from the leader.
@@ -41,6 +43,7 @@ impl Member {
             "match_index": self.peer["match_index"],
             "state": self.peer["state"],
             "last_contact_ms": self.peer["last_contact_ms"],
+            "version": self.version,
             "labels": self.labels,
             "latest": is_latest,
         })
@@ -107,6 +110,7 @@ pub(super) fn members_in_status(status: &Value) -> Vec<Member> {
             becomes,
             leads: status["leader_id"].as_u64() == Some(id),
             address: status["addresses"][&key].as_str().map(str::to_owned),
+            version: status["versions"][&key].clone(),
             labels: status["labels"][&key].clone(),
             peer: status["peers"][&key].clone(),
         }

@@ -8,7 +8,8 @@
 //! - `members` computes the next membership from the present one.
 //! - `can_stop` asks whether a node can be stopped.
 //! - [`cert`] creates certificates for TLS.
-//! - `backup` and `restore` save the state of a cluster to a file, and begin a new cluster with it.
+//! - `backup` and `restore` save the state of a cluster to a file, and begin a new cluster with it. `backup_series`
+//!   keeps the newest of several.
 //! - `record_events` saves the events of all nodes to a file.
 //! - `inspect` and `recover` work on the data directory of a stopped node.
 //! - `tables` and `watch_events` print results for people. With `--json`, the program prints the node's answers, one
@@ -22,6 +23,7 @@ use serde_json::{Value, json};
 
 mod backup;
 mod backup_file;
+mod backup_series;
 mod can_stop;
 pub mod cert;
 mod command_line;
@@ -44,7 +46,7 @@ pub mod token;
 mod unfinished_file;
 mod watch_events;
 
-use can_stop::MajorityCheckOptions;
+use command_line::CommandExtras;
 pub use command_line::CommandLine;
 use credentials::Credentials;
 pub use errors::Failure;
@@ -65,30 +67,35 @@ const CONTACT_TIMEOUT: Duration = Duration::from_secs(3);
 /// # Errors
 /// The reason why the command failed, and what to do about it.
 pub fn run(options: &RaftCtl) -> Result<(), Failure> {
-    run_with(options, &restore::StartIndexOptions::default(), MajorityCheckOptions::default())
+    run_with(options, &CommandExtras::default())
 }
 
-fn run_with(
-    options: &RaftCtl,
-    indexes: &restore::StartIndexOptions,
-    majority: MajorityCheckOptions,
-) -> Result<(), Failure> {
-    match run_command(options, indexes, majority) {
+fn run_with(options: &RaftCtl, extras: &CommandExtras) -> Result<(), Failure> {
+    match run_command(options, extras) {
         // The reader has exited, as in `raftctl status | head -1`. The command itself has succeeded.
         Err(Failure::Output(error)) if error.kind() == ErrorKind::BrokenPipe => Ok(()),
         result => result,
     }
 }
 
-fn run_command(
-    options: &RaftCtl,
-    indexes: &restore::StartIndexOptions,
-    majority: MajorityCheckOptions,
-) -> Result<(), Failure> {
+fn run_command(options: &RaftCtl, extras: &CommandExtras) -> Result<(), Failure> {
     let out = Printer { json: options.json };
-    if let Command::Token(options) = &options.command {
-        return token::create(out, options);
+    match &options.command {
+        Command::Token(options) => token::create(out, options),
+        Command::Cert(cert) => cert::create(cert, out),
+        Command::Restore(options) => restore::restore(out, options, &extras.indexes),
+        Command::Inspect(inspecting) => inspect::run(inspecting, out),
+        Command::Recover(recovering) => recover::run(recovering, out),
+        _ => ask_node(options, extras, out),
     }
+}
+
+/// Runs a command that needs a node.
+fn ask_node(
+    options: &RaftCtl,
+    CommandExtras { backup, majority, .. }: &CommandExtras,
+    out: Printer,
+) -> Result<(), Failure> {
     let node = NodeClient::new(&options.node, options.timeout, Credentials::from_options(options)?)?;
     if let Some(id) = majority.can_stop {
         return can_stop::can_stop(&node, out, id);
@@ -125,13 +132,11 @@ fn run_command(
         }
         Command::Watch { only } => watch_events::watch(&node, out, only),
         Command::LogLevel(options) => log_level::log_level(&node, out, options),
-        Command::Token(_) => unreachable!("it needs no node"),
         Command::Record(recording) => record_events::record(node, out, recording),
-        Command::Cert(cert) => cert::create(cert, out),
-        Command::Backup(options) => backup::backup(&node, out, options),
-        Command::Restore(options) => restore::restore(out, options, indexes),
-        Command::Inspect(inspecting) => inspect::run(inspecting, out),
-        Command::Recover(recovering) => recover::run(recovering, out),
+        Command::Backup(options) => backup::backup(&node, out, options, backup),
+        Command::Token(_) | Command::Cert(_) | Command::Restore(_) | Command::Inspect(_) | Command::Recover(_) => {
+            unreachable!("they need no node")
+        }
     }
 }
 

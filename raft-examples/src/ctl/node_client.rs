@@ -19,6 +19,8 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 const LEADER_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long to wait for the leader's answer to a question. This is enough for an election and for asking all members.
 const QUESTION_TIMEOUT: Duration = Duration::from_secs(15);
+/// Maximum size of an event. A longer line ends the stream.
+const EVENT_BYTES_MAX: u64 = 4 << 20;
 
 /// The node that gets the requests of a command, and the time when the command has to end.
 pub(super) struct NodeClient {
@@ -30,7 +32,12 @@ pub(super) struct NodeClient {
 
 impl NodeClient {
     pub(super) fn new(url: &str, timeout: Duration, reach: Credentials) -> Result<Self, Failure> {
-        let (url, host) = base_url(url).ok_or_else(|| Failure::BadNode { url: url.to_owned() })?;
+        let with_scheme =
+            if reach.needs_https && !url.contains("://") { &format!("https://{}", url.trim()) } else { url };
+        let (url, host) = base_url(with_scheme).ok_or_else(|| Failure::BadNode { url: url.to_owned() })?;
+        if reach.needs_https && !url.starts_with("https:") {
+            return Err(Failure::Unencrypted { url });
+        }
         let mut config = Agent::config_builder().http_status_as_error(false).timeout_connect(Some(CONNECT_TIMEOUT));
         if is_loopback(&host) {
             // With HTTP_PROXY, the request would go to another machine, where the loopback address means that machine.
@@ -124,9 +131,10 @@ impl NodeClient {
     }
 
     /// Asks for a backup. Returns its size and its bytes, which arrive without a time limit.
-    pub(super) fn backup(&self) -> Result<(u64, impl Read + Send + 'static), Failure> {
+    pub(super) fn backup(&self, possibly_old: bool) -> Result<(u64, impl Read + Send + 'static), Failure> {
         let patience = Some(self.time_left() + ANSWER_MARGIN);
-        let request = Request::get(format!("{}/raft/backup?{}", self.url, self.timeout_ms()));
+        let consistency = if possibly_old { "&consistency=stale" } else { "" };
+        let request = Request::get(format!("{}/raft/backup?{}{consistency}", self.url, self.timeout_ms()));
         let request = self.reach.authorize(request).body(());
         let request = request.map_err(|_| Failure::BadNode { url: self.url.clone() })?;
         let request = self.agent.configure_request(request).timeout_recv_response(patience).build();
@@ -154,7 +162,12 @@ impl NodeClient {
             let text = response.into_body().read_to_string().unwrap_or_default();
             return Err(self.error_from_response(status.as_u16(), text));
         }
-        let lines = BufReader::new(response.into_body().into_reader()).lines().map_while(Result::ok);
+        let mut stream = BufReader::new(response.into_body().into_reader());
+        let lines = std::iter::from_fn(move || {
+            let mut line = String::new();
+            stream.by_ref().take(EVENT_BYTES_MAX).read_line(&mut line).ok()?;
+            Some(line.strip_suffix('\n')?.trim_end().to_owned())
+        });
         Ok(lines.filter_map(|line| line.strip_prefix("data: ").map(str::to_owned)))
     }
 
@@ -177,8 +190,36 @@ impl NodeClient {
     }
 
     fn connection_error(&self, error: ureq::Error) -> Failure {
-        Failure::Unreachable { url: self.url.clone(), source: Box::new(error) }
+        let url = self.url.clone();
+        match scheme_or_certificate_problem(&url, &error) {
+            Some(reason) => Failure::Tls { url, reason },
+            None => Failure::Unreachable { url, source: Box::new(error) },
+        }
     }
+}
+
+/// Returns the cause and what to do, if the node runs and a request has failed because of TLS.
+fn scheme_or_certificate_problem(url: &str, error: &ureq::Error) -> Option<String> {
+    #[cfg(feature = "tls")]
+    if let ureq::Error::Io(error) = error
+        && let Some(error) = error.get_ref().and_then(|error| error.downcast_ref())
+    {
+        use raft_transport::tls::rustls::{CertificateError, Error};
+        let advice = match error {
+            Error::InvalidCertificate(CertificateError::UnknownIssuer | CertificateError::BadSignature) => {
+                "Name the CA of the nodes with --ca FILE"
+            }
+            Error::InvalidCertificate(CertificateError::NotValidForNameContext { .. }) => {
+                "Ask the node by a name in its certificate, or give it a new one: raftctl cert node --host NAME"
+            }
+            Error::InvalidMessage(_) => "If the node runs without --https, write http:// and leave out --ca",
+            _ => "docs/operate/SECURITY.md says more",
+        };
+        return Some(format!("{}. {advice}", raft_transport::tls::describe_error(error)));
+    }
+    let is_garbled = url.starts_with("http:") && matches!(error, ureq::Error::Protocol(_));
+    is_garbled
+        .then(|| "what it sends is not HTTP. If the node runs with --https, write https://, with --ca FILE".to_owned())
 }
 
 /// Returns the address of a node as `http://HOST:PORT` or `https://HOST:PORT`, and its host. People omit `http://`, or copy a slash at the

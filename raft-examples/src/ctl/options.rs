@@ -16,7 +16,7 @@ use crate::kv::options::Peer;
 
 /// Operates a cluster of raft-kv nodes.
 #[derive(Debug, Parser)]
-#[command(name = "raftctl", version, about = "Operates a cluster of raft-kv nodes, through any of them", after_help = EXAMPLE)]
+#[command(name = "raftctl", version = crate::VERSION, about = "Operates a cluster of raft-kv nodes, through any of them", after_help = EXAMPLE)]
 pub struct RaftCtl {
     /// HTTP address of any node of the cluster
     #[arg(long, global = true, default_value = "http://127.0.0.1:8101", value_name = "URL")]
@@ -31,7 +31,8 @@ pub struct RaftCtl {
     /// File with the token that the nodes ask for, if they run with --tokens. Without it, the variable RAFT_TOKEN counts
     #[arg(long, global = true, value_name = "FILE")]
     pub token_file: Option<PathBuf>,
-    /// The CA of the nodes, if they serve HTTPS with a certificate that is not a public one
+    /// The CA of the nodes, if they serve HTTPS with a certificate that is not a public one. With it, --node means
+    /// https://
     #[arg(long, global = true, value_name = "FILE")]
     pub ca: Option<PathBuf>,
     /// A certificate to show to nodes that serve HTTPS, in place of a token. Needs --key
@@ -48,7 +49,10 @@ pub struct RaftCtl {
 impl RaftCtl {
     /// Returns whether the command needs a program that was built with TLS.
     pub fn needs_tls(&self) -> bool {
-        matches!(self.command, Command::Cert(_)) || self.ca.is_some() || self.node.trim().starts_with("https://")
+        matches!(self.command, Command::Cert(_))
+            || self.ca.is_some()
+            || self.cert.is_some()
+            || self.node.trim().starts_with("https://")
     }
 }
 
@@ -104,7 +108,7 @@ pub enum Command {
     /// Shows the events of the node given by --node, until that node stops or you press Ctrl-C
     Watch {
         /// Show only events with this name, for example role_changed; can be repeated (docs/reference/EVENTS.md lists the names)
-        #[arg(long, value_name = "EVENT")]
+        #[arg(long, value_name = "EVENT", value_delimiter = ',')]
         only: Vec<String>,
     },
     /// Saves the events of all nodes to a file, until you press Ctrl-C. The page at / of each node opens it
@@ -138,9 +142,9 @@ pub struct RecordOptions {
     /// Save about this many events a second of each node, and leave out what is more. By default, all are saved
     #[arg(long, value_name = "EVENTS", value_parser = clap::value_parser!(u32).range(2..))]
     pub per_second: Option<u32>,
-    /// HTTP address of another node that is to be recorded; can be repeated. Nodes that were started with --http-peer, and
-    /// those of raft-kv dev, are found without it
-    #[arg(long, value_name = "URL")]
+    /// HTTP address of another node that is to be recorded; can be repeated. Members that serve HTTP at an address that
+    /// others reach are found without it
+    #[arg(long, value_name = "URL", value_delimiter = ',')]
     pub also: Vec<String>,
 }
 
@@ -160,9 +164,7 @@ fn parse_size(text: &str) -> Result<u64, String> {
 
 /// Parses the timeout of a command. The limits are those that a node accepts for the timeout of a request.
 fn parse_timeout(text: &str) -> Result<Duration, String> {
-    let timeout = humantime::parse_duration(text).map_err(|error| error.to_string())?;
-    let allowed = Duration::from_millis(1)..=Duration::from_secs(600);
-    if allowed.contains(&timeout) { Ok(timeout) } else { Err("from 1ms to 10m are possible".into()) }
+    crate::input::parse_time_within(text, "1ms", "10m")
 }
 
 #[doc(hidden)]

@@ -14,7 +14,7 @@ use super::credentials::Credentials;
 use super::node_client::NodeClient;
 use super::options::RecordOptions;
 use super::{Failure, Printer, tables};
-use crate::kv::serve::shutdown_signal;
+use crate::kv::signals::Signals;
 
 /// Maximum number of events that wait to be written to the file. If the disk is slower than that, the nodes drop events
 /// and report how many.
@@ -37,11 +37,12 @@ enum RecorderMessage {
 /// Records until the user presses Ctrl-C, or until the file is full. Then prints what the file contains.
 pub(super) fn record(node: NodeClient, out: Printer, options: &RecordOptions) -> Result<(), Failure> {
     let (sender, heard) = sync_channel(WAITING_MAX);
-    let mut nodes = RecordedNodes { known: BTreeSet::new(), sender, options, reach: node.credentials().clone() };
-    let status = node.status()?;
+    let (status, reach) = (node.status()?, node.credentials().clone());
+    let of_others = reach.for_others_of(node.url());
+    let mut nodes = RecordedNodes { known: BTreeSet::new(), heard: BTreeSet::new(), sender, options, reach: of_others };
     nodes.start_recording(&status, node);
     for url in &options.also {
-        let node = NodeClient::new(url, RECONNECT_DELAY, nodes.reach.clone())?;
+        let node = NodeClient::new(url, RECONNECT_DELAY, reach.clone())?;
         let status = node.status()?;
         nodes.start_recording(&status, node);
     }
@@ -53,7 +54,11 @@ pub(super) fn record(node: NodeClient, out: Printer, options: &RecordOptions) ->
     thread::spawn(move || {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
         // This thread waits for Ctrl-C. If its runtime cannot be created, Ctrl-C ends the program at once, as usual.
-        if runtime.is_ok_and(|runtime| runtime.block_on(shutdown_signal()).is_ok()) {
+        let stopped = async {
+            Signals::new()?.stopping_with_terminal().stop().await;
+            Ok(())
+        };
+        if runtime.and_then(|runtime| runtime.block_on(stopped)).is_ok() {
             let _ = stop.send(RecorderMessage::Enough);
         }
     });
@@ -61,7 +66,7 @@ pub(super) fn record(node: NodeClient, out: Printer, options: &RecordOptions) ->
         let ids = nodes.format_ids();
         out.print(|| format!("recording node {ids} to {}; Ctrl-C ends it", options.file.display()), [])?;
         if nodes.known.len() < status["voters"].as_array().map_or(0, Vec::len) {
-            let advice = "start the nodes with --http-peer, or name the others with --also URL";
+            let advice = "name the others with --also URL";
             out.print(
                 || format!("node {} does not know where the others serve HTTP: {advice}", status["node_id"]),
                 [],
@@ -70,19 +75,21 @@ pub(super) fn record(node: NodeClient, out: Printer, options: &RecordOptions) ->
     }
     let is_full = tape.write_events(&heard, &mut nodes, options.max_bytes).map_err(failed)?;
     let RecordingFile { bytes, events, .. } = tape;
-    let (file, ids) = (options.file.display(), nodes.format_ids());
+    let (file, ids) = (options.file.display(), tables::format_ids(&json!(nodes.heard)).unwrap_or_default());
     let sentence = || {
         let end = if is_full { "it is full (--max-bytes)" } else { "open it on the page of a node" };
         format!("{file} has {events} events of node {ids} in {bytes} bytes; {end}")
     };
     let object = json!({ "file": options.file, "events": events, "bytes": bytes, "full": is_full,
-        "nodes": nodes.known });
+        "nodes": nodes.heard });
     out.print(sentence, [object])
 }
 
 /// The nodes that are being recorded. Each has its own thread.
 struct RecordedNodes<'a> {
     known: BTreeSet<u64>,
+    /// The nodes whose events have begun to arrive.
+    heard: BTreeSet<u64>,
     sender: SyncSender<RecorderMessage>,
     options: &'a RecordOptions,
     reach: Credentials,
@@ -96,7 +103,7 @@ impl RecordedNodes<'_> {
     /// Starts recording the events of the node that reported this status, unless they are recorded already.
     fn start_recording(&mut self, status: &Value, node: NodeClient) {
         if let Some(id) = status["node_id"].as_u64() {
-            self.start_listener(id, node);
+            self.start_listener(id, status["cluster"].clone(), node);
         }
     }
 
@@ -105,16 +112,35 @@ impl RecordedNodes<'_> {
         for (id, url) in status["http"].as_object().into_iter().flatten() {
             let node = url.as_str().and_then(|url| NodeClient::new(url, RECONNECT_DELAY, self.reach.clone()).ok());
             if let (Ok(id), Some(node)) = (id.parse(), node) {
-                self.start_listener(id, node);
+                self.start_listener(id, status["cluster"].clone(), node);
             }
         }
     }
 
-    fn start_listener(&mut self, id: u64, node: NodeClient) {
+    fn start_listener(&mut self, id: u64, cluster: Value, node: NodeClient) {
         if self.known.insert(id) {
             let (sender, per_second) = (self.sender.clone(), self.options.per_second);
-            thread::spawn(move || forward_events(id, &node, per_second, &sender));
+            thread::spawn(move || {
+                wait_for_node(id, &cluster, &node);
+                forward_events(id, &node, per_second, &sender);
+            });
         }
+    }
+}
+
+/// Waits until this node of this cluster answers, and says once why it does not. Behind a proxy or a
+/// tunnel, the address that a node has announced may lead elsewhere.
+fn wait_for_node(id: u64, cluster: &Value, node: &NodeClient) {
+    for attempt in 0_u64.. {
+        let reason = match node.status() {
+            Ok(status) if status["node_id"] == id && status["cluster"] == *cluster => return,
+            Ok(_) => format!("another node answers at {}", node.url()),
+            Err(failure) => failure.to_string(),
+        };
+        if attempt == 0 {
+            let _ = writeln!(std::io::stderr(), "raftctl: node {id} is not recorded until it answers: {reason}");
+        }
+        thread::sleep(RECONNECT_DELAY);
     }
 }
 
@@ -182,6 +208,7 @@ impl RecordingFile {
                     line
                 }
                 RecorderMessage::Begins(mut status) => {
+                    nodes.heard.extend(status["node_id"].as_u64());
                     nodes.discover_nodes(&status);
                     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
                     status["unix_ms"] = u64::try_from(now.as_millis()).unwrap_or(u64::MAX).into();

@@ -73,9 +73,11 @@ pub(super) fn restore(out: Printer, options: &RestoreOptions, indexes: &StartInd
         let cluster = if indexes.keep_indexes { cluster } else { cluster.at(SystemTime::now()) };
         Ok((backup.info().clone(), backup::restore(&[backup], &options.data_dir, &cluster)?))
     })?;
+    let note = if info.may_be_old { format!("{}\n{note}", super::backup::MAY_BE_OLD) } else { note };
     let others: Vec<(u64, &str)> = missing_members(&info, &restored);
     let object = json!({ "data_dir": options.data_dir, "cluster": restored.cluster, "node_id": restored.node,
         "address": restored.address, "index": info.position.index, "continues_above": restored.continues_above,
+        "may_be_old": info.may_be_old,
         "others": others.iter().map(|(id, address)| json!({ "id": id, "address": address })).collect::<Vec<_>>() });
     out.print(|| next_steps(options, &info, &restored, &others, &note), [object])
 }

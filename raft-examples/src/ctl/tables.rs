@@ -84,8 +84,8 @@ pub(super) fn format_members(status: &Value, members: &[Member], is_latest: bool
     }
     let has_labels = members.iter().any(|member| member.labels.is_object());
     let mut table = match has_labels {
-        true => new_table(["ID", "ROLE", "ADDRESS", "MATCH", "STATE", "LAST CONTACT", "LABELS"]),
-        false => new_table(["ID", "ROLE", "ADDRESS", "MATCH", "STATE", "LAST CONTACT"]),
+        true => new_table(["ID", "ROLE", "ADDRESS", "MATCH", "STATE", "LAST CONTACT", "VERSION", "LABELS"]),
+        false => new_table(["ID", "ROLE", "ADDRESS", "MATCH", "STATE", "LAST CONTACT", "VERSION"]),
     };
     for member in members {
         let mut role = member.role().to_owned();
@@ -99,7 +99,7 @@ pub(super) fn format_members(status: &Value, members: &[Member], is_latest: bool
         let address = member.address.clone().unwrap_or_else(|| "-".to_owned());
         let labels = has_labels.then(|| format_labels(&member.labels));
         let columns = [vec![member.id.to_string(), role, address], format_progress(&member.peer)].concat();
-        table.add_row(columns.into_iter().chain(labels));
+        table.add_row(columns.into_iter().chain([format_cell(&member.version)]).chain(labels));
     }
     let mut text = table.trim_fmt();
     if status["role"] != "leader" {

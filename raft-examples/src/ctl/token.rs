@@ -13,7 +13,8 @@ use crate::kv::access::{AccessList, Role};
 /// Options of `raftctl token`.
 #[derive(Debug, Args)]
 pub struct TokenOptions {
-    /// What the holder may do: read, write or administer. Each includes the ones before it
+    /// What the holder may do: read, write or administer. Each includes the ones before it. Roles count on
+    /// HTTP only: on the Raft port, every certificate of the CA may read and write
     pub role: Role,
     /// Name of the holder, for the log of the nodes
     pub name: String,
@@ -25,6 +26,7 @@ pub struct TokenOptions {
 /// Makes a token, adds its hash to the file, and prints the token.
 pub(super) fn create(out: Printer, options: &TokenOptions) -> Result<(), Failure> {
     let token = add_new_token(options)?;
+    crate::private_files::restrict_stdout();
     let TokenOptions { role, name, tokens } = options;
     let object = json!({ "token": token, "role": role.to_string(), "name": name, "file": tokens });
     out.print(|| token.clone(), [object])
@@ -36,6 +38,7 @@ fn add_new_token(TokenOptions { role, name, tokens: path }: &TokenOptions) -> Re
     let failed = |reason: String| Failure::TokenNotAdded { path: path.clone(), reason };
     let present = match fs::read_to_string(path) {
         Err(error) if error.kind() == ErrorKind::NotFound => String::new(),
+        Err(error) if error.kind() == ErrorKind::InvalidData => return Err(failed("it is not text in UTF-8".into())),
         present => present.map_err(|error| failed(error.to_string()))?,
     };
     let end = if present.is_empty() || present.ends_with('\n') { "" } else { "\n" };

@@ -1,10 +1,14 @@
 //! Options for the web page that a node serves at `/`: which nodes it shows, whether people can stop nodes there, and
 //! which other web pages may read the node.
 
+use std::collections::BTreeMap;
+use std::net::IpAddr;
 use std::str::FromStr;
 
 use actix_web::http::Uri;
 use clap::Args;
+use raft_actor::NodeId;
+use raft_actor::RaftAdmin;
 use raft_actor::web::PageOptions;
 
 /// Path to which the page sends its requests to stop, pause or cut off nodes, relative to the page.
@@ -13,9 +17,9 @@ const ACTIONS: &str = "raft/chaos";
 /// Which other pages may read a node.
 #[derive(Debug, Clone, Default, Args)]
 pub struct CorsOptions {
-    /// Let pages from this origin, such as https://HOST, read the status, the metrics and the events; can be repeated. The
-    /// pages of the cluster's own nodes always may
-    #[arg(long = "allow-origin", value_name = "URL", value_parser = parse_origin)]
+    /// Let pages from this origin, such as https://HOST, read the status, the metrics and the events; with commas for several.
+    /// The pages of the cluster's own nodes always may
+    #[arg(long = "allow-origin", value_name = "URL", value_delimiter = ',', value_parser = parse_origin)]
     pub allowed_origins: Vec<String>,
 }
 
@@ -45,7 +49,11 @@ impl FromStr for HttpPeer {
 
 /// Parses the origin of a page. A page that was opened from a file has the origin `null`.
 fn parse_origin(text: &str) -> Result<String, String> {
-    if text == "null" { Ok(text.to_owned()) } else { validate_url(text) }
+    match text.trim() {
+        "null" => Ok("null".to_owned()),
+        pattern if pattern.contains('*') => Err("there are no wildcards; name each origin, as in https://HOST".into()),
+        url => validate_url(url),
+    }
 }
 
 fn validate_url(url: &str) -> Result<String, String> {
@@ -64,6 +72,48 @@ impl CorsOptions {
     }
 }
 
+/// Returns where the members serve HTTP, as they have told this node.
+pub(super) fn announced_urls(node: &RaftAdmin) -> BTreeMap<NodeId, String> {
+    let status = node.status();
+    let urls = node
+        .programs()
+        .into_iter()
+        .filter_map(|(id, program)| Some((id, reachable_url(&program.http_url?, status.addresses.get(&id)?)?)));
+    urls.collect()
+}
+
+/// Returns the URL under which others reach the HTTP port of a member with this Raft address, if they can.
+fn reachable_url(announced: &str, raft_address: &str) -> Option<String> {
+    let url: Uri = announced.parse().ok()?;
+    let (host, raft_host) = (url.host()?, raft_address.rsplit_once(':')?.0);
+    let ip = |host: &str| host.trim_matches(['[', ']']).parse::<IpAddr>().ok();
+    let is_loopback = |host: &str| host == "localhost" || ip(host).is_some_and(|ip| ip.is_loopback());
+    if ip(host).is_some_and(|ip| ip.is_unspecified()) {
+        return validate_url(&announced.replacen(host, raft_host, 1)).ok();
+    }
+    // A loopback address means the same to all only if the cluster is on one machine.
+    validate_url(announced).ok().filter(|_| !is_loopback(host) || is_loopback(raft_host))
+}
+
 #[doc(hidden)]
 #[deprecated(note = "use `CorsOptions`")]
 pub type Readers = CorsOptions;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn announced_url_gets_the_host_that_others_reach() {
+        for (announced, raft, url) in [
+            ("http://0.0.0.0:8101", "db-2:7101", Some("http://db-2:8101")),
+            ("https://[::]:8101", "[fd00::2]:7101", Some("https://[fd00::2]:8101")),
+            ("https://web-2:8101", "10.0.0.2:7101", Some("https://web-2:8101")),
+            ("http://127.0.0.1:8102", "localhost:7102", Some("http://127.0.0.1:8102")),
+            ("http://127.0.0.1:8101", "10.0.0.2:7101", None),
+            ("javascript://x", "10.0.0.2:7101", None),
+        ] {
+            assert_eq!(reachable_url(announced, raft).as_deref(), url, "{announced}");
+        }
+    }
+}

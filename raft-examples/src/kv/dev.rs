@@ -9,12 +9,14 @@ use std::sync::Arc;
 use raft_actor::{HostBuilder, RaftHost};
 use serde_json::json;
 
+use super::access::ReloadableAccessList;
 use super::browsers::HttpPeer;
 use super::failure::Failure;
+use super::http::host_names::HostNames;
 use super::node_slot::NodeSlot;
 use super::options::Dev;
 use super::raft_transport_setup::TransportStatus;
-use super::serve::{ServedNode, listen, prepare_process, serve};
+use super::serve::{ServedNode, check_start, listen, prepare_process, serve};
 use super::snapshot_policy::SnapshotPolicy;
 use super::status_output::StatusPrinter;
 use crate::output::{LineSender, Output};
@@ -36,13 +38,26 @@ pub async fn run_with_log(options: Dev, log: Option<LineSender>) -> Result<(), F
     run_with(options, SnapshotPolicy::AsOrdered, log).await
 }
 
-pub(super) async fn run_with(options: Dev, snapshots: SnapshotPolicy, log: Option<LineSender>) -> Result<(), Failure> {
+/// Checks the options, and loads the files that they name.
+fn load_files(options: &Dev) -> Result<Option<Arc<ReloadableAccessList>>, Failure> {
     options.check()?;
-    let guard = options.access.load_access_list()?;
-    prepare_process();
+    check_node_count(&options.data_dir, options.nodes)?;
+    Ok(options.access.load_access_list()?)
+}
+
+/// Checks what [`run_with`] does before the nodes read their logs.
+pub(super) fn check(options: &Dev) -> Result<(), Failure> {
+    load_files(options)?;
+    options.members().into_iter().try_for_each(|(id, raft, http)| {
+        check_start(id, host_builder(id, options), [(http, "--http-base"), (raft, "--raft-base")])
+    })
+}
+
+pub(super) async fn run_with(options: Dev, snapshots: SnapshotPolicy, log: Option<LineSender>) -> Result<(), Failure> {
+    let guard = load_files(&options)?;
+    let signals = prepare_process()?.stopping_with_terminal();
     let out = Output::stdout();
     let report = StatusPrinter::new(&out, options.json);
-    check_node_count(&options.data_dir, options.nodes)?;
     report.print(
         &format!(
             "starting a key-value service of {} nodes, with its data in {}",
@@ -52,7 +67,6 @@ pub(super) async fn run_with(options: Dev, snapshots: SnapshotPolicy, log: Optio
         &json!({ "event": "starting", "nodes": options.nodes, "data_dir": options.data_dir }),
     );
     let members = options.members();
-    let peers: Vec<(u64, String)> = members.iter().map(|(id, raft, _)| (*id, raft.to_string())).collect();
     let http_peers = members.iter().map(|(id, _, http)| HttpPeer { id: *id, url: format!("http://{http}") });
     let page = options.readers.page(http_peers, true);
     // People may also open the page at `localhost`, which browsers treat as another origin.
@@ -68,10 +82,9 @@ pub(super) async fn run_with(options: Dev, snapshots: SnapshotPolicy, log: Optio
         let network = TransportStatus::default();
         let of_seat = network.clone();
         let bind = move || of_seat.listen(raft, "--raft-base");
-        let (options, peers) = (options.clone(), peers.clone());
-        let slot =
-            Arc::new(NodeSlot::new(id, true, bind, move || snapshots.apply_to(host_builder(id, &options, &peers))));
-        ports.push((slot.bind()?, ServedNode { slot, listener, page: page.clone(), https: None, network }, http));
+        let (host_names, options) = (HostNames::of_urls(options.readers.allowed_origins.clone()), options.clone());
+        let slot = Arc::new(NodeSlot::new(id, true, bind, move || snapshots.apply_to(host_builder(id, &options))));
+        ports.push((slot.bind()?, ServedNode { slot, listener, page: page.clone(), network, host_names }, http));
     }
     make_directories(&options.data_dir, options.nodes)?;
     let mut nodes = Vec::new();
@@ -86,7 +99,7 @@ pub(super) async fn run_with(options: Dev, snapshots: SnapshotPolicy, log: Optio
         nodes.push(node);
     }
     report.print_hint(&example_commands(&addresses));
-    serve(nodes, log, guard).await?;
+    serve(nodes, log, guard, signals).await?;
     report.print("stopped; the data is kept", &json!({ "event": "stopped" }));
     Ok(())
 }
@@ -101,12 +114,13 @@ fn example_commands(nodes: &[SocketAddr]) -> String {
 }
 
 /// Returns the settings of a node, except for its transport.
-fn host_builder(id: u64, options: &Dev, peers: &[(u64, String)]) -> HostBuilder {
+fn host_builder(id: u64, options: &Dev) -> HostBuilder {
     RaftHost::builder()
         .node(id)
         .cluster("dev")
         .data_dir(options.data_dir.join(id.to_string()))
-        .peers(peers.iter().cloned())
+        .program_version(crate::VERSION)
+        .peers(options.members().into_iter().map(|(id, raft, _)| (id, raft.to_string())))
         .settings(options.timing.settings())
         .lease_reads(options.timing.lease_reads)
         .snapshot_every(options.snapshot_every)
@@ -138,6 +152,6 @@ fn check_node_count(data_dir: &Path, asked: u16) -> Result<(), Failure> {
 /// of the cluster, even if this start fails.
 fn make_directories(data_dir: &Path, nodes: u16) -> Result<(), Failure> {
     (1..=nodes)
-        .try_for_each(|id| fs::create_dir_all(data_dir.join(id.to_string())))
+        .try_for_each(|id| crate::private_files::create_directory(&data_dir.join(id.to_string())))
         .map_err(|source| Failure::Directory { path: data_dir.to_owned(), source })
 }

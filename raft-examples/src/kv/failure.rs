@@ -89,6 +89,20 @@ pub enum Failure {
     System(#[from] io::Error),
 }
 
+impl Failure {
+    /// Returns the exit code of the program: 2 if the options are wrong, so that another start does not help, otherwise 1.
+    pub fn exit_code(&self) -> u8 {
+        let is_wrong_option = matches!(
+            self,
+            Self::Options(_)
+                | Self::NoTls
+                | Self::OtherSize { .. }
+                | Self::Start { source: StartError::Settings { .. } | StartError::NotAPeer { .. }, .. }
+        );
+        if is_wrong_option { 2 } else { 1 }
+    }
+}
+
 /// Returns advice for an address that cannot be opened.
 fn port_advice(error: &io::Error, option: &str) -> String {
     match error.kind() {

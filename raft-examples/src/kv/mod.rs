@@ -6,12 +6,15 @@
 //! - [`options`] defines the command lines, and [`config`] completes them from a file and the environment. [`dev`] and [`node`]
 //!   run them. [`browsers`] has the options for the page at `/`.
 //! - [`access`] knows who may use the HTTP interface.
-//! - `https` has the certificate of the HTTP port.
+//! - `certificates` has the certificates of both ports, and `https` the connections that use one.
+//! - `signals` stops the process, or lets it read its files again.
 //! - `raft_transport_setup` opens a node's port for the other nodes.
 //! - `node_slot` starts and stops a node. `fault_switch` cuts it off or lets it hang, if people may do that.
 
 pub mod access;
 pub mod browsers;
+#[cfg_attr(not(feature = "tls"), path = "certificates_absent.rs")]
+mod certificates;
 pub mod config;
 mod connection_limit;
 pub mod dev;
@@ -23,7 +26,8 @@ pub mod node;
 mod node_slot;
 pub mod options;
 mod raft_transport_setup;
-pub(crate) mod serve;
+mod serve;
+pub(crate) mod signals;
 mod snapshot_policy;
 pub mod state_machine;
 mod status_output;

@@ -1,22 +1,29 @@
 //! Runs the HTTP servers of the nodes in this process, and shuts everything down at the end.
 
+use std::io::ErrorKind;
 use std::net::{SocketAddr, TcpListener};
 use std::sync::Arc;
 
 use actix_web::middleware::from_fn;
 use actix_web::{App, HttpServer};
 use futures_util::future::{join_all, select_all};
+use raft_actor::log_storage::LogError;
 use raft_actor::web::PageOptions;
-use raft_transport::descriptors;
+use raft_actor::{HostBuilder, StartError};
+use raft_transport::{Tcp, descriptors};
 
 use super::access::ReloadableAccessList;
+use super::certificates::Certificates;
 use super::connection_limit::ConnectionLimiter;
 use super::failure::Failure;
+use super::http::body::BodyBudget;
 use super::http::current_node::CurrentNode;
+use super::http::host_names::HostNames;
 use super::http::{self, chaos};
 use super::https;
 use super::node_slot::NodeSlot;
 use super::raft_transport_setup::TransportStatus;
+use super::signals::{Request, Signals};
 use crate::output::LineSender;
 
 /// A node, and the socket for its HTTP requests.
@@ -25,12 +32,13 @@ pub(super) struct ServedNode {
     pub(super) listener: TcpListener,
     pub(super) page: PageOptions,
     pub(super) network: TransportStatus,
-    /// `None` for plain HTTP.
-    pub(super) https: Option<https::Config>,
+    pub(super) host_names: HostNames,
 }
 
-/// Raises the limit of open files. Also makes sure that the process survives if a file reaches the maximum size.
-pub(super) fn prepare_process() {
+/// Takes over the signals, and raises the limit of open files. Also makes sure that the process survives if a file reaches
+/// the maximum size.
+pub(super) fn prepare_process() -> Result<Signals, Failure> {
+    let signals = Signals::new()?;
     if let Err(error) = descriptors::raise_limit() {
         tracing::warn!(%error, "cannot raise the limit of open files; it stays as it is");
     }
@@ -43,11 +51,33 @@ pub(super) fn prepare_process() {
             tracing::warn!(%error, "a limit of the size of files will end this process without a word");
         }
     }
+    Ok(signals)
 }
 
 /// Opens an HTTP port. This is the first step of a start, so if it fails, nothing has to be undone.
 pub(super) fn listen(address: SocketAddr, option: &'static str) -> Result<TcpListener, Failure> {
     TcpListener::bind(address).map_err(|source| Failure::Port { address, option, source })
+}
+
+/// Checks a node's settings and data directory, and then its ports, as a start does. Ports may be in use if the node runs.
+pub(super) fn check_start(id: u64, host: HostBuilder, ports: [(SocketAddr, &'static str); 2]) -> Result<(), Failure> {
+    // The settings include a transport, and the node's own port may be in use.
+    let (raft, option) = ports[1];
+    let transport = Tcp::bind(SocketAddr::new(raft.ip(), 0));
+    let runs =
+        match host.transport(transport.map_err(|source| Failure::Port { address: raft, option, source })?).check() {
+            Ok(()) => false,
+            Err(StartError::Log(LogError::Locked { .. })) => true,
+            Err(source) => return Err(Failure::Start { id, source }),
+        };
+    let mut opened = Vec::new();
+    for (address, option) in ports {
+        match listen(address, option) {
+            Err(Failure::Port { source, .. }) if runs && source.kind() == ErrorKind::AddrInUse => {}
+            listener => opened.push(listener?),
+        }
+    }
+    Ok(())
 }
 
 /// Serves HTTP until the process is asked to stop, or a node stops by itself. If `guard` is set, clients need a token
@@ -56,6 +86,7 @@ pub(super) async fn serve(
     nodes: Vec<ServedNode>,
     log: Option<LineSender>,
     guard: Option<Arc<ReloadableAccessList>>,
+    signals: Signals,
 ) -> Result<(), Failure> {
     if let Some(guard) = guard.clone() {
         actix_web::rt::spawn(guard.reload_on_change());
@@ -64,14 +95,20 @@ pub(super) async fn serve(
         actix_web::rt::spawn(async move { filter.expire_temporary_levels().await });
     }
     let slots: Vec<Arc<NodeSlot>> = nodes.iter().map(|node| Arc::clone(&node.slot)).collect();
-    let mut servers = Vec::new();
-    for ServedNode { slot, listener, page, network, https } in nodes {
+    let certificates = nodes.iter().map(|node| node.network.certificates.clone()).collect();
+    let (mut servers, bodies) = (Vec::new(), BodyBudget::default());
+    for ServedNode { slot, listener, page, network, host_names } in nodes {
+        let (https, bodies) = (network.certificates.start_https(), bodies.clone());
+        // Tokens and certificates keep foreign pages out by themselves.
+        let is_open = guard.is_none() && https.is_none() && listener.local_addr()?.ip().to_canonical().is_loopback();
+        let host_names = host_names.checked_for_all_requests(is_open);
         let (slots, log) = (chaos::NodeSlots { own: slot, all: slots.clone() }, log.clone());
         let (limiter, guard) = (ConnectionLimiter::default(), guard.clone());
         let app = move || {
             let app = App::new().app_data(slots.clone()).app_data(page.clone()).app_data(log.clone());
             let app =
                 app.app_data(network.clone()).app_data(guard.clone()).app_data(CurrentNode::from_slot(&slots.own));
+            let app = app.app_data(host_names.clone()).app_data(bodies.clone());
             app.wrap(from_fn(http::middleware::check_request)).configure(http::store_routes)
         };
         let server = HttpServer::new(app)
@@ -96,7 +133,7 @@ pub(super) async fn serve(
 
     let stopped = slots.iter().map(|slot| Box::pin(slot.stopped()));
     let result = tokio::select! {
-        signal = shutdown_signal() => signal.map_err(Failure::from),
+        () = reload_until_stopped(signals, guard, certificates) => Ok(()),
         (failure, _, _) = select_all(stopped) => Err(failure),
     };
 
@@ -110,17 +147,19 @@ pub(super) async fn serve(
     result
 }
 
-/// Waits for Ctrl-C, or on Unix also for SIGTERM.
-pub(crate) async fn shutdown_signal() -> std::io::Result<()> {
-    #[cfg(unix)]
-    {
-        use tokio::signal::unix::{SignalKind, signal};
-        let mut terminate = signal(SignalKind::terminate())?;
-        tokio::select! {
-            result = tokio::signal::ctrl_c() => result,
-            _ = terminate.recv() => Ok(()),
-        }
+/// Reads the tokens and certificates again at each SIGHUP, until the process is asked to stop.
+async fn reload_until_stopped(
+    mut signals: Signals,
+    guard: Option<Arc<ReloadableAccessList>>,
+    certificates: Vec<Certificates>,
+) {
+    while signals.next().await == Request::Reload {
+        tracing::info!("SIGHUP: reading tokens and certificates again; other options need a restart");
+        let (guard, certificates) = (guard.clone(), certificates.clone());
+        // Reading can take long, for example from a network drive.
+        tokio::task::spawn_blocking(move || {
+            guard.iter().for_each(|guard| guard.reload());
+            certificates.iter().for_each(Certificates::reload);
+        });
     }
-    #[cfg(not(unix))]
-    tokio::signal::ctrl_c().await
 }

@@ -91,7 +91,7 @@ impl LogFilter {
     fn end_temporary_level(&self, now: Instant) {
         let mut levels = self.lock_levels();
         if levels.passing.take_if(|(_, end)| *end <= now).is_some()
-            && let Ok(usual) = levels.usual.parse()
+            && let Ok(usual) = parse_variable(&levels.usual)
         {
             self.apply(usual);
             tracing::info!("the time is over: logging {} again", levels.usual);
@@ -120,16 +120,32 @@ impl LevelState {
     }
 }
 
-/// Parses a level. Unlike `RUST_LOG`, this refuses a target without a level, because `debgu` would then be a target, and
-/// nothing else would be logged.
+/// Parses a level. Refuses a target without a level, because `debgu` would then be a target, and nothing else would be
+/// logged.
 fn parse_level(level: &str) -> Result<Targets, LogLevelError> {
-    let is_level = |part: &str| !part.is_empty() && part.parse::<LevelFilter>().is_ok();
-    let is_complete = |part: &&str| is_level(part.trim()) || (part.contains('=') && !part.contains('['));
-    if let Some(part) = level.split(',').find(|part| !is_complete(part)) {
-        let reason = format!("{:?} is neither error, warn, info, debug, trace nor off, nor TARGET=LEVEL", part.trim());
+    parse_parts(level, |_| false)
+}
+
+/// Parses `RUST_LOG`. As usual there, the name of a module alone means all its messages, if it cannot be a mistyped level.
+pub(super) fn parse_variable(level: &str) -> Result<Targets, LogLevelError> {
+    let has_level = level.split(',').any(|part| is_level(part.trim()));
+    parse_parts(level.trim().trim_end_matches(','), |part| {
+        has_level || part.contains('_') || part.contains("::") || ["raft", "actix", "rustls"].contains(&part)
+    })
+}
+
+fn is_level(part: &str) -> bool {
+    !part.is_empty() && part.parse::<LevelFilter>().is_ok()
+}
+
+fn parse_parts(level: &str, is_target: impl Fn(&str) -> bool) -> Result<Targets, LogLevelError> {
+    let is_complete = |part: &str| is_level(part) || ((part.contains('=') || is_target(part)) && !part.contains('['));
+    let parts: Vec<&str> = level.split(',').map(str::trim).collect();
+    if let Some(part) = parts.iter().find(|part| !is_complete(part)) {
+        let reason = format!("{part:?} is neither error, warn, info, debug, trace nor off, nor TARGET=LEVEL");
         return Err(LogLevelError { reason });
     }
-    level.parse().map_err(|error| LogLevelError { reason: format!("{level:?} cannot be read ({error})") })
+    parts.join(",").parse().map_err(|error| LogLevelError { reason: format!("{level:?} cannot be read ({error})") })
 }
 
 #[doc(hidden)]
@@ -163,6 +179,13 @@ mod tests {
             assert!(filter.set(bad, None).is_err(), "{bad}");
             assert_eq!(filter.current_level(), changed);
         }
+    }
+
+    #[test]
+    fn variable_takes_modules_but_no_mistyped_level() {
+        let targets = parse_variable("warn, raft_actor,").expect("a level and a module");
+        assert!(targets.would_enable("raft_actor::node", &tracing::Level::TRACE));
+        assert!(parse_variable("warning").is_err() && parse_variable("info,h2").is_ok());
     }
 
     #[actix_rt::test]

@@ -24,6 +24,7 @@ mod jobs;
 mod majority_loss_recovery;
 mod membership;
 mod nemesis;
+mod protections;
 mod published_packages;
 mod raftctl;
 mod released_api;

@@ -104,7 +104,7 @@ fn parts() -> HandleFixture {
         latencies: GroupLatencies::default(),
         waiting_for: Box::new(|| None),
         joining: Box::new(Vec::new),
-        labels: Box::new(BTreeMap::new),
+        descriptions: Box::new(BTreeMap::new),
         status: status_receiver,
         stopped: stopped_receiver,
         log: Arc::default(),

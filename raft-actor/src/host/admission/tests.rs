@@ -13,6 +13,7 @@ const NOTHING: MembershipClaims = MembershipClaims {
     incarnation: ClusterIncarnationId(0),
     joining: BTreeSet::new(),
     labels: BTreeMap::new(),
+    program: None,
     ancestry: None,
 };
 

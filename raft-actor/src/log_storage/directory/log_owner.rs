@@ -5,10 +5,12 @@
 //! a file can be damaged, and earlier builds ignore it.
 
 use std::io::{self, ErrorKind};
+use std::path::{Path, PathBuf};
 
 use raft_actor_core::NodeId;
 
-use super::DataDirectory;
+use super::{DataDirectory, DiskOrigin};
+use crate::log_storage::disk::Disk;
 use crate::log_storage::error::io_error;
 use crate::log_storage::{Identity, LogError};
 use crate::transport::Founding;
@@ -24,23 +26,28 @@ fn node_in_file_name(file_name: &str) -> Option<NodeId> {
     node.parse().ok().map(NodeId::new)
 }
 
+/// Fails if the log at `path` was written in another directory than the one with this identity.
+pub(super) fn check(disk: &dyn Disk, path: PathBuf, identity: &Identity, origin: &DiskOrigin) -> Result<(), LogError> {
+    // A recovery gives the directory a new id, and leaves its founding unrecorded.
+    let may_be_recovered = origin.founding == Founding::Unrecorded;
+    let is_own = |name: &str, node| name == file_name(identity) || (node == identity.node && may_be_recovered);
+    let owners = log_owners(disk, &path).map_err(io_error("list", &path))?;
+    match owners.into_iter().find(|(name, node)| !is_own(name, *node)) {
+        Some((_, node)) => Err(LogError::ForeignLog { path, node }),
+        None => Ok(()),
+    }
+}
+
 impl DataDirectory {
     /// Fails if the log was written in another directory. A log that names no owner is accepted.
     pub(crate) fn check_log_owner(&self, identity: &Identity) -> Result<(), LogError> {
-        let path = self.wal_path();
-        // A recovery gives the directory a new id, and leaves its founding unrecorded.
-        let may_be_recovered = self.origin.founding == Founding::Unrecorded;
-        let is_own = |name: &str, node| name == file_name(identity) || (node == identity.node && may_be_recovered);
-        let owners = self.log_owners().map_err(io_error("list", &path))?;
-        match owners.into_iter().find(|(name, node)| !is_own(name, *node)) {
-            Some((_, node)) => Err(LogError::ForeignLog { path, node }),
-            None => Ok(()),
-        }
+        check(self.disk.as_ref(), self.wal_path(), identity, &self.origin)
     }
 
     /// Records in the log, which must exist, that it belongs to this directory.
     pub(crate) fn set_log_owner(&self, identity: &Identity) -> io::Result<()> {
-        let (path, own, owners) = (self.wal_path(), file_name(identity), self.log_owners()?);
+        let (path, own, owners) =
+            (self.wal_path(), file_name(identity), log_owners(self.disk.as_ref(), &self.wal_path())?);
         if owners.iter().any(|(name, _)| *name == own) {
             return Ok(());
         }
@@ -49,14 +56,14 @@ impl DataDirectory {
         self.disk.create(&path.join(own))?;
         self.disk.sync_directory(&path)
     }
+}
 
-    fn log_owners(&self) -> io::Result<Vec<(String, NodeId)>> {
-        let names = match self.disk.list(&self.wal_path()) {
-            Err(error) if error.kind() == ErrorKind::NotFound => Vec::new(),
-            names => names?,
-        };
-        Ok(names.into_iter().filter_map(|name| node_in_file_name(&name).map(|node| (name, node))).collect())
-    }
+fn log_owners(disk: &dyn Disk, wal: &Path) -> io::Result<Vec<(String, NodeId)>> {
+    let names = match disk.list(wal) {
+        Err(error) if error.kind() == ErrorKind::NotFound => Vec::new(),
+        names => names?,
+    };
+    Ok(names.into_iter().filter_map(|name| node_in_file_name(&name).map(|node| (name, node))).collect())
 }
 
 #[cfg(test)]

@@ -169,6 +169,14 @@ impl Disk for HostDisk {
         RealDisk.free_bytes(directory)
     }
 
+    fn check_writable(&self, directory: &Path) -> io::Result<()> {
+        RealDisk.check_writable(directory)
+    }
+
+    fn is_special(&self, path: &Path) -> bool {
+        RealDisk.is_special(path)
+    }
+
     fn is_missing(&self, path: &Path) -> bool {
         RealDisk.is_missing(path)
     }

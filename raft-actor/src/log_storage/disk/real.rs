@@ -1,30 +1,24 @@
 //! The file system of a Unix machine.
 
-use std::fs::{self, File, OpenOptions, TryLockError};
+use std::fs::{self, DirBuilder, File, OpenOptions, Permissions, TryLockError};
 use std::io::{self, ErrorKind};
-use std::os::unix::fs::FileExt;
+use std::os::unix::fs::{DirBuilderExt, FileExt, OpenOptionsExt, PermissionsExt};
 use std::path::Path;
 use std::time::Duration;
 
+use rustix::fs::Access;
+
 use super::{Disk, DiskFile, Lock, copy};
 
-/// The file system of this machine.
+/// The permissions of new files: only their owner may read them.
+const FILE_MODE: u32 = 0o600;
+
+/// The file system of this machine. Only the user of the process can read the files and directories that it creates.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct RealDisk;
 
 impl RealDisk {
-    fn sync_parent(self, path: &Path) -> io::Result<()> {
-        let parent = path.parent().filter(|parent| !parent.as_os_str().is_empty());
-        self.sync_directory(parent.unwrap_or(Path::new(".")))
-    }
-}
-
-fn ignore_permission_denied(error: io::Error) -> io::Result<()> {
-    if error.kind() == ErrorKind::PermissionDenied { Ok(()) } else { Err(error) }
-}
-
-impl Disk for RealDisk {
-    fn create_directory(&self, path: &Path) -> io::Result<()> {
+    fn create_directory_with_mode(self, path: &Path, mode: u32) -> io::Result<()> {
         match fs::metadata(path) {
             // The directory exists, but its name may not be durable yet, so sync its parent. Skip this if the process
             // may not read the parent, because it cannot sync it then.
@@ -36,14 +30,37 @@ impl Disk for RealDisk {
         // A relative path such as `data` has an empty parent: the current directory, which exists.
         let parent = path.parent().filter(|parent| !parent.as_os_str().is_empty());
         if let Some(parent) = parent {
-            self.create_directory(parent)?;
+            // Others may need to pass through the directories above, unless these lie in a private one.
+            let above = parent.ancestors().find_map(|path| fs::metadata(path).ok());
+            let is_private = above.is_some_and(|above| above.permissions().mode() & 0o077 == 0);
+            self.create_directory_with_mode(parent, if is_private { 0o700 } else { 0o777 })?;
         }
-        match fs::create_dir(path) {
+        match DirBuilder::new().mode(mode).create(path) {
             // Another process has created this path first. If it is not a directory, using it will fail.
             Err(error) if error.kind() == ErrorKind::AlreadyExists => {}
             other => other?,
         }
         self.sync_parent(path)
+    }
+
+    fn sync_parent(self, path: &Path) -> io::Result<()> {
+        let parent = path.parent().filter(|parent| !parent.as_os_str().is_empty());
+        self.sync_directory(parent.unwrap_or(Path::new(".")))
+    }
+}
+
+/// Returns the free space of a file system. One that has no size, such as ramfs, reports zero for both numbers.
+fn available_bytes(blocks: u64, available_blocks: u64, block_bytes: u64) -> Option<u64> {
+    (blocks > 0).then(|| available_blocks.saturating_mul(block_bytes))
+}
+
+fn ignore_permission_denied(error: io::Error) -> io::Result<()> {
+    if error.kind() == ErrorKind::PermissionDenied { Ok(()) } else { Err(error) }
+}
+
+impl Disk for RealDisk {
+    fn create_directory(&self, path: &Path) -> io::Result<()> {
+        self.create_directory_with_mode(path, 0o700)
     }
 
     fn list(&self, directory: &Path) -> io::Result<Vec<String>> {
@@ -80,16 +97,36 @@ impl Disk for RealDisk {
 
     fn free_bytes(&self, directory: &Path) -> io::Result<Option<u64>> {
         let system = rustix::fs::statvfs(directory)?;
-        Ok(Some(system.f_bavail.saturating_mul(system.f_frsize)))
+        Ok(available_bytes(system.f_blocks, system.f_bavail, system.f_frsize))
+    }
+
+    fn check_writable(&self, directory: &Path) -> io::Result<()> {
+        let absolute = std::path::absolute(directory)?;
+        // A missing directory would be created in the nearest one above it.
+        for path in absolute.ancestors() {
+            match fs::metadata(path) {
+                Ok(found) if found.is_dir() => {
+                    return Ok(rustix::fs::access(path, Access::WRITE_OK | Access::EXEC_OK)?);
+                }
+                Ok(_) => return Err(ErrorKind::NotADirectory.into()),
+                Err(error) if error.kind() == ErrorKind::NotFound => {}
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(())
+    }
+
+    fn is_special(&self, path: &Path) -> bool {
+        fs::symlink_metadata(path).is_ok_and(|found| !found.is_file())
     }
 
     fn is_missing(&self, path: &Path) -> bool {
         // Do not use `stat`. After it, some file systems record the time of the next write, which slows down its sync.
-        rustix::fs::access(path, rustix::fs::Access::EXISTS) == Err(rustix::io::Errno::NOENT)
+        rustix::fs::access(path, Access::EXISTS) == Err(rustix::io::Errno::NOENT)
     }
 
     fn lock(&self, path: &Path) -> io::Result<Option<Box<dyn Lock>>> {
-        let file = OpenOptions::new().read(true).write(true).create(true).truncate(false).open(path)?;
+        let file = OpenOptions::new().read(true).write(true).create(true).truncate(false).mode(FILE_MODE).open(path)?;
         lock_file(file, File::try_lock, lock_retry_waiter())
     }
 
@@ -109,7 +146,10 @@ pub(super) struct RealFile(pub(super) File);
 
 impl RealFile {
     pub(super) fn create(path: &Path) -> io::Result<Self> {
-        OpenOptions::new().read(true).write(true).create(true).truncate(true).open(path).map(Self)
+        let file = OpenOptions::new().read(true).write(true).create(true).truncate(true).mode(FILE_MODE).open(path)?;
+        // The file may have existed with other permissions. Ignore an error, because some file systems have none.
+        let _ = file.set_permissions(Permissions::from_mode(FILE_MODE));
+        Ok(Self(file))
     }
 
     pub(super) fn open(path: &Path) -> io::Result<Self> {
@@ -224,6 +264,12 @@ mod tests {
     fn try_lock_file(path: &Path) -> Option<Box<dyn Lock>> {
         let file = File::options().write(true).create(true).truncate(false).open(path).expect("a file");
         lock_file(file, File::try_lock, || false).expect("it can be locked")
+    }
+
+    #[test]
+    fn file_system_without_size_is_not_full() {
+        assert_eq!([available_bytes(0, 0, 4096), available_bytes(9, 0, 4096)], [None, Some(0)]);
+        assert_eq!(available_bytes(9, 2, 4096), Some(8192));
     }
 
     /// A program that is being started has a copy of the lock's file descriptor.

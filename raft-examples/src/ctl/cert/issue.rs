@@ -126,8 +126,11 @@ fn with_validity_days(mut params: CertificateParams, days: u32) -> CertificatePa
 fn issue(terms: &IssueOptions, file: &str, params: CertificateParams) -> Result<IssuedCert, Failure> {
     let dir = &terms.place.dir;
     let (ca_file, ca_key) = (dir.join("ca.pem"), dir.join("ca.key"));
-    let ca_pem = fs::read_to_string(&ca_key).map_err(|source| Failure::NoCa { path: ca_key, source })?;
-    let ca_key = KeyPair::from_pem(&ca_pem).map_err(issue_error)?;
+    let ca_pem =
+        crate::input::read_text_file(&ca_key).map_err(|source| Failure::NoCa { path: ca_key.clone(), source })?;
+    let ca_key = KeyPair::from_pem(&ca_pem).map_err(|_| {
+        Failure::Unissued(format!("{} is no key of raftctl cert ca, or has a passphrase", ca_key.display()))
+    })?;
     let issuer = Issuer::new(ca_params(&ca_key), ca_key);
     let key = new_key()?;
     let certificate = with_validity_days(params, terms.days).signed_by(&key, &issuer).map_err(issue_error)?;
@@ -237,6 +240,9 @@ mod tests {
         assert!(said.contains("node-1.key") && said.contains("--out"), "{said}");
         assert!(run(dir.path(), "ca").is_err());
         assert_eq!(fs::read(dir.path().join("node-1.key")).expect("a key"), before);
+        for host in ["db-1:8101", "https://db-1", "db-1,"] {
+            assert!(run(dir.path(), &format!("node 2 --cluster demo --host {host}")).is_err(), "{host}");
+        }
         assert!(run(dir.path(), "client ../x --cluster demo").is_err());
         let elsewhere = dir.path().join("new").display().to_string();
         run(dir.path(), &format!("node 1 --cluster demo --out {elsewhere}")).expect("a new directory");

@@ -34,16 +34,18 @@ pub enum Kind {
     /// Creates a certificate for each of these nodes
     Node {
         /// Numbers of the nodes (--id of raft-kv node)
-        #[arg(required = true, value_name = "ID", value_parser = clap::value_parser!(u64).range(1..))]
+        #[arg(required = true, value_name = "ID", value_delimiter = ',', value_parser = clap::value_parser!(u64).range(1..))]
         ids: Vec<u64>,
-        /// Name or IP address under which programs reach these nodes over HTTPS, besides localhost; can be repeated
-        #[arg(long, value_name = "NAME")]
+        /// Name or IP address under which programs reach these nodes over HTTPS, besides localhost; with commas for
+        /// several
+        #[arg(long, value_name = "NAME", value_delimiter = ',', value_parser = parse_host)]
         host: Vec<String>,
         /// The cluster that the certificate is for, and how long it is valid.
         #[command(flatten)]
         terms: IssueOptions,
     },
-    /// Creates a certificate for a service that uses the cluster without a node
+    /// Creates a certificate for a service that uses the cluster without a node. On the Raft port, it may read and write
+    /// everything, whatever role a file of tokens gives it on HTTP
     Client {
         /// Name of the service: letters, digits, - and _
         #[arg(value_parser = parse_client_name)]
@@ -77,6 +79,18 @@ pub struct IssueOptions {
     /// Directory for the new files, if it is not that of the CA. Existing files are never overwritten
     #[arg(long, value_name = "DIR")]
     pub out: Option<PathBuf>,
+}
+
+/// Parses a host name or an IP address.
+fn parse_host(text: &str) -> Result<String, String> {
+    let host = text.trim().trim_matches(['[', ']']);
+    let is_label =
+        |label: &str| !label.is_empty() && label.bytes().all(|c| c.is_ascii_alphanumeric() || b"-_".contains(&c));
+    if host.parse::<std::net::IpAddr>().is_ok() || host.trim_start_matches("*.").split('.').all(is_label) {
+        Ok(host.to_owned())
+    } else {
+        Err("expected a name or an IP address alone, without https:// and without a port, as in db-1.example".into())
+    }
 }
 
 /// Parses the name of a client, which becomes the name of a file.

@@ -37,7 +37,8 @@ impl FromStr for Role {
 
     fn from_str(text: &str) -> Result<Self, String> {
         let found = [Self::Read, Self::Write, Self::Administer].into_iter().find(|role| role.keyword() == text);
-        found.ok_or_else(|| format!("{text:?} is not a role; there are read, write and administer"))
+        // The message must not repeat the text, because it may be a token.
+        found.ok_or_else(|| "expected a role; there are read, write and administer".to_owned())
     }
 }
 
@@ -90,6 +91,17 @@ impl AccessList {
         self.entries.is_empty()
     }
 
+    /// Returns this list without the tokens and certificates that `text` has only in comments.
+    pub(super) fn without_commented_out(&self, text: &str) -> Self {
+        let credentials = |in_comments: bool| -> Vec<Credential> {
+            let lines = text.lines().filter(|line| line.trim_start().starts_with('#') == in_comments);
+            lines.flat_map(str::split_whitespace).filter_map(|word| parse_credential(word).ok()).collect()
+        };
+        let (revoked, kept) = (credentials(true), credentials(false));
+        let entries = self.entries.iter().filter(|(proof, _)| !revoked.contains(proof) || kept.contains(proof));
+        Self { entries: entries.cloned().collect() }
+    }
+
     /// Returns the holder of this token. The duration of the look-up reveals nothing about the tokens in the list.
     pub fn holder_of_token(&self, token: &str) -> Option<&CredentialHolder> {
         let hash = Sha256::digest(token);
@@ -115,7 +127,8 @@ impl FromStr for AccessList {
     fn from_str(text: &str) -> Result<Self, AccessListError> {
         let mut entries: Vec<(Credential, CredentialHolder)> = Vec::new();
         for (at, line) in text.lines().enumerate() {
-            let line = line.trim();
+            // Files that were joined may each begin with a byte order mark.
+            let line = line.trim_start_matches('\u{feff}').trim();
             if line.is_empty() || line.starts_with('#') {
                 continue;
             }
@@ -132,7 +145,9 @@ impl FromStr for AccessList {
 
 fn parse_entry(line: &str) -> Result<(Credential, CredentialHolder), String> {
     let mut words = line.split_whitespace();
-    let role = words.next().unwrap_or_default().parse()?;
+    let role = words.next().unwrap_or_default().parse();
+    let role =
+        role.map_err(|why| format!("{why}. A line is ROLE sha256:HASH NAME, as raftctl token --tokens adds it"))?;
     let proof = parse_credential(words.next().unwrap_or_default())?;
     let name = words.collect::<Vec<_>>().join(" ");
     if name.is_empty() {
@@ -204,10 +219,28 @@ mod tests {
     }
 
     #[test]
+    fn no_damaged_list_grants_more_or_repeats_a_hash() {
+        let line = AccessList::line(Role::Read, "abc", "shop");
+        let mut accepted = 0;
+        for bytes in crate::fuzz::mutations(&[line.as_bytes(), b"# none\nwrite raft:demo/client/a a\n"]) {
+            match String::from_utf8_lossy(&bytes).parse::<AccessList>() {
+                Ok(list) => {
+                    accepted += usize::from(list.holder_of_token("abc").is_some() && list.holder_of_token("").is_none())
+                }
+                Err(error) => {
+                    assert!(!error.reason.contains("ba7816bf") || error.reason.contains("same token"), "{error}")
+                }
+            }
+        }
+        assert!(accepted > 0);
+    }
+
+    #[test]
     fn invalid_line_is_reported_without_token() {
         let good = AccessList::line(Role::Write, "secret", "shop");
         for (line, says) in [
             ("write secret shop".to_owned(), "not the token itself"),
+            ("secret".to_owned(), "A line is ROLE sha256:HASH NAME"),
             ("write".to_owned(), "not the token itself"),
             ("write sha256:12 shop".to_owned(), "64 hexadecimal digits"),
             (good.replacen("sha256:", "sha256:+", 1), "64 hexadecimal digits"),

@@ -4,10 +4,13 @@
 //! date while the node runs. [`http`](super::http) says which role a request needs.
 
 use std::convert::Infallible;
+use std::io;
+use std::panic::AssertUnwindSafe;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
-use std::{fs, io};
+
+use tokio::sync::watch;
 
 use super::options::AccessOptions;
 
@@ -54,6 +57,8 @@ pub enum AccessError {
 pub struct ReloadableAccessList {
     path: PathBuf,
     present: Mutex<CurrentList>,
+    /// Notifies long answers when the list has changed.
+    changed: AssertUnwindSafe<watch::Sender<()>>,
 }
 
 #[derive(Debug)]
@@ -73,7 +78,11 @@ impl ReloadableAccessList {
     pub fn open(path: &Path) -> Result<Self, AccessError> {
         let text = read_token_file(path)?;
         let list = Arc::new(parse_access_list(path, &text)?);
-        Ok(Self { path: path.to_owned(), present: Mutex::new(CurrentList { text, list, warning: None }) })
+        if list.is_empty() {
+            return Err(AccessError::Empty { path: path.to_owned() });
+        }
+        let present = Mutex::new(CurrentList { text, list, warning: None });
+        Ok(Self { path: path.to_owned(), present, changed: AssertUnwindSafe(watch::Sender::new(())) })
     }
 
     /// Returns the current access list.
@@ -91,27 +100,42 @@ impl ReloadableAccessList {
         }
     }
 
+    /// Returns a receiver that is notified of each change of the list.
+    pub(crate) fn changes(&self) -> watch::Receiver<()> {
+        self.changed.subscribe()
+    }
+
     /// Reads the token file again. If it cannot be used, keeps the old access list and logs a warning.
-    fn reload(&self) {
-        let read = read_token_file(&self.path).and_then(|text| {
-            let is_new = text != self.lock_list().text;
-            Ok(is_new.then_some((parse_access_list(&self.path, &text)?, text)))
-        });
+    pub(super) fn reload(&self) {
+        let (read, path) = (read_token_file(&self.path), self.path.display());
         let mut present = self.lock_list();
-        match read {
-            Ok(None) => present.warning = None,
-            Ok(Some((list, text))) => {
-                *present = CurrentList { text, list: Arc::new(list), warning: None };
-                tracing::info!("{} has changed, and counts from now on", self.path.display());
+        let warning = match read {
+            Err(error) => Some(error.to_string()),
+            // An editor may empty the file before it writes the new text.
+            Ok(text) if text.trim().is_empty() => {
+                Some(format!("{path} (--tokens) is empty; to shut everybody out, leave a comment in it"))
             }
-            Err(error) => {
-                let warning = error.to_string();
-                if present.warning.as_ref() != Some(&warning) {
-                    tracing::warn!("{warning}. The list that was read before stays in force");
-                    present.warning = Some(warning);
+            Ok(text) if text == present.text => None,
+            Ok(text) => match parse_access_list(&self.path, &text) {
+                Ok(list) => {
+                    let effect = if list.is_empty() { "names nobody any more" } else { "counts from now on" };
+                    tracing::info!("{path} has changed, and {effect}");
+                    (present.text, present.list) = (text, Arc::new(list));
+                    self.changed.send_replace(());
+                    None
                 }
-            }
+                // A mistake in another line must not keep a token alive.
+                Err(error) => {
+                    (present.text, present.list) = (String::new(), Arc::new(present.list.without_commented_out(&text)));
+                    self.changed.send_replace(());
+                    Some(error.to_string())
+                }
+            },
+        };
+        if let Some(warning) = warning.as_ref().filter(|_| warning != present.warning) {
+            tracing::warn!("{warning}. The list that was read before stays in force");
         }
+        present.warning = warning;
     }
 
     fn lock_list(&self) -> MutexGuard<'_, CurrentList> {
@@ -130,12 +154,11 @@ impl AccessOptions {
 }
 
 fn read_token_file(path: &Path) -> Result<String, AccessError> {
-    fs::read_to_string(path).map_err(|source| AccessError::Unreadable { path: path.to_owned(), source })
+    crate::input::read_text_file(path).map_err(|source| AccessError::Unreadable { path: path.to_owned(), source })
 }
 
 fn parse_access_list(path: &Path, text: &str) -> Result<AccessList, AccessError> {
-    let list: AccessList = text.parse().map_err(|source| AccessError::Invalid { path: path.to_owned(), source })?;
-    if list.is_empty() { Err(AccessError::Empty { path: path.to_owned() }) } else { Ok(list) }
+    text.parse().map_err(|source| AccessError::Invalid { path: path.to_owned(), source })
 }
 
 #[doc(hidden)]
@@ -164,6 +187,8 @@ impl AccessOptions {
 
 #[cfg(test)]
 mod tests {
+    use std::fs;
+
     use super::*;
 
     #[test]
@@ -190,5 +215,15 @@ mod tests {
         fs::remove_file(&path).expect("it is there");
         guard.reload();
         assert!(works("new"));
+
+        let line = AccessList::line(Role::Read, "new", "ada");
+        for revoked in [format!("# {line}"), format!("#{line}\nread")] {
+            write(&format!("\u{feff}{line}"));
+            guard.reload();
+            assert!(works("new"));
+            write(&revoked);
+            guard.reload();
+            assert!(!works("new"), "{revoked}");
+        }
     }
 }

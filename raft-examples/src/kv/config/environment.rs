@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::path::PathBuf;
 
-use super::option_catalog::{self, OptionValue, is_switch, to_arguments};
+use clap::Arg;
+
+use super::option_catalog::{self, OptionValue, is_protection, is_switch, to_arguments};
 use super::{ConfigError, OptionCatalog, OptionEntry, Origin};
 
 /// The prefix of the environment variables that set options.
@@ -41,32 +43,80 @@ pub(super) fn read(
         let Some(variable) = variable.to_str() else { continue };
         let Some(name) = variable.strip_prefix(PREFIX) else { continue };
         let (name, origin) = (name.to_lowercase().replace('_', "-"), Origin::Variable(variable.to_owned()));
+        let refused = |reason: String| ConfigError::Value { origin: origin.clone(), reason };
+        let text = value.to_string_lossy().to_lowercase();
         let Some(option) = known.option(&name) else {
-            if known.other_command_with(&name).is_some() {
-                continue;
+            match known.other_command_with(&name) {
+                Some(other) if is_protection(&name) => {
+                    return Err(refused(format!("only raft-kv {other} has this protection; unset it to run without")));
+                }
+                Some(_) => {}
+                None => {
+                    if !is_service_link(&name, &text) {
+                        refuse_mistyped(known, &name, variable)?;
+                    }
+                    found.unknown.push(variable.to_owned());
+                }
             }
-            let likely = known.closest_option(&name).filter(|option| is_mistyped(&name, option));
-            if let Some(option) = likely {
-                let option = variable_name(option);
-                return Err(ConfigError::MistypedVariable { variable: variable.to_owned(), option });
-            }
-            found.unknown.push(variable.to_owned());
             continue;
         };
+        check_value(option, &text).map_err(|reason| refused(reason.to_owned()))?;
         if name == option_catalog::CONFIG {
-            found.path = Some((PathBuf::from(&value), origin.clone()));
+            found.path = Some((known.parse_config_path(&value, &origin)?, origin.clone()));
         }
-        let value = match value.to_str().map(str::to_lowercase).as_deref() {
-            Some("true") if is_switch(option) => OptionValue::Switch(true),
-            Some("false") if is_switch(option) => OptionValue::Switch(false),
+        let value = match text.as_str() {
+            "true" | "yes" | "on" | "1" if is_switch(option) => OptionValue::Switch(true),
+            "false" | "no" | "off" | "0" if is_switch(option) => OptionValue::Switch(false),
             _ => OptionValue::One(value),
         };
-        let args =
-            to_arguments(option, value).map_err(|reason| ConfigError::Value { origin: origin.clone(), reason })?;
+        let args = to_arguments(option, value).map_err(refused)?;
         found.given.insert(name, OptionEntry { args, origin });
     }
     found.unknown.sort();
     Ok(found)
+}
+
+/// Refuses what a file of variables leaves in a value by mistake. The message does not repeat the value, which may be a
+/// secret.
+fn check_value(option: &Arg, value: &str) -> Result<(), &'static str> {
+    let is_quoted =
+        value.len() > 1 && ['"', '\''].iter().any(|quote| value.starts_with(*quote) && value.ends_with(*quote));
+    match value {
+        _ if value.ends_with('\r') => Err("it ends with a carriage return; save its file with Unix line ends"),
+        _ if value.contains(" #") || value.contains("\t#") => {
+            Err("a comment is part of it; give that a line of its own")
+        }
+        _ if option.get_long() == Some("cluster") && value != value.trim() => {
+            Err("a space or a line break is part of it")
+        }
+        _ if is_quoted => Err("quotes are part of it; remove them"),
+        "0" | "1" if option.get_long() == Some("lease-reads") => {
+            Err("this could be a switch or a percentage; write true, false, or a number with %")
+        }
+        _ => Ok(()),
+    }
+}
+
+/// Returns whether Kubernetes sets this variable for a service whose name begins with `raft-kv`.
+fn is_service_link(name: &str, value: &str) -> bool {
+    let words: Vec<&str> = name.split('-').collect();
+    let is_link = |pair: &[&str]| match pair {
+        ["service", "host" | "port"] => true,
+        ["port", number] => number.parse::<u16>().is_ok(),
+        _ => false,
+    };
+    words.windows(2).any(is_link) || (name.ends_with("port") && value.contains("://"))
+}
+
+/// Refuses a variable that is no option, but was probably meant as one.
+fn refuse_mistyped(known: &OptionCatalog, name: &str, variable: &str) -> Result<(), ConfigError> {
+    let is_important = is_protection(name) || ["config-file", "config-path"].contains(&name);
+    let option = match known.closest_option(name) {
+        Some(option) if is_important || is_mistyped(name, option) => variable_name(option),
+        None if is_important => "one of the options in --help".to_owned(),
+        Some(_) | None => return Ok(()),
+    };
+    Err(ConfigError::MistypedVariable { variable: variable.to_owned(), option })
 }
 
 /// Returns the variable for an option.

@@ -4,7 +4,7 @@ use std::io::{self, Write};
 use std::path::PathBuf;
 
 use super::Origin;
-use crate::kv::options::OptionsError;
+use crate::kv::options::{OptionsError, UNKNOWN_HOST};
 
 /// Why the program cannot start with a configuration, or a request for help. The text says what to change.
 #[derive(Debug, thiserror::Error)]
@@ -60,7 +60,8 @@ impl ConfigError {
         Self::Usage { error: Box::new(error), origins }
     }
 
-    /// Prints the error, or the help that was asked for. Returns the exit code of the program.
+    /// Prints the error, or the help that was asked for. Returns the exit code of the program: 2 for every wrong option,
+    /// wherever it comes from.
     pub fn print(&self) -> u8 {
         // Ignore a failure to write, because the exit code still reports the error. `eprintln!` would panic.
         let (_, code) = match self {
@@ -69,9 +70,10 @@ impl ConfigError {
                 (error.print().and_then(|()| writeln!(io::stderr(), "{}", origins.trim_start())), error.exit_code())
             }
             Self::Options { .. } | Self::Value { .. } | Self::MistypedVariable { .. } | Self::File { .. } => {
-                (writeln!(io::stderr(), "raft-kv: {self}"), 1)
+                (writeln!(io::stderr(), "raft-kv: {self}"), 2)
             }
         };
-        u8::try_from(code).unwrap_or(1)
+        // The name server may answer at the next start, and supervisors do not repeat a start that has ended with 2.
+        if self.to_string().contains(UNKNOWN_HOST) { 1 } else { u8::try_from(code).unwrap_or(1) }
     }
 }

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
-use std::fs;
 use std::ops::Range;
 use std::path::Path;
 
@@ -18,7 +17,7 @@ pub(super) fn read(
     path: &Path,
     named_by: &Origin,
 ) -> Result<BTreeMap<String, OptionEntry>, ConfigError> {
-    let text = fs::read_to_string(path).map_err(|source| ConfigError::File {
+    let text = crate::input::read_text_file(path).map_err(|source| ConfigError::File {
         path: path.to_owned(),
         named_by: named_by.clone(),
         source,
@@ -42,7 +41,16 @@ pub(super) fn parse(
     })?;
     let mut found = BTreeMap::new();
     for (name, value) in table.into_inner() {
+        let is_section = text.get(..name.span().start).is_some_and(|before| before.trim_end().ends_with('['));
         let (origin, name) = (at(name.span()), name.into_inner().into_owned());
+        if is_section && let Some(inner) = misplaced_option(known, value.get_ref()) {
+            let reason = format!(
+                "{inner} is an option, but all lines after [{name}] belong to that table; move this line above [{name}]. If \
+                 it is meant for the table, write all of that in one line: {name} = {{ {inner} = .. }}",
+                inner = inner.get_ref()
+            );
+            return Err(ConfigError::Value { origin: at(inner.span()), reason });
+        }
         let option = known.option(&name).filter(|_| name != option_catalog::CONFIG);
         let given = option.ok_or_else(|| unknown_option_error(known, &name)).and_then(|option| {
             let value =
@@ -53,6 +61,15 @@ pub(super) fn parse(
         found.insert(name, OptionEntry { args, origin });
     }
     Ok(found)
+}
+
+/// Returns a name in a table that is that of an option, or nearly that of one which switches a protection on.
+fn misplaced_option<'a>(known: &OptionCatalog, table: &'a DeValue<'a>) -> Option<&'a Spanned<DeString<'a>>> {
+    let DeValue::Table(table) = table else { return None };
+    table.keys().find(|name| {
+        let name = name.get_ref().to_lowercase().replace('_', "-");
+        known.option(&name).is_some() || option_catalog::is_protection(&name)
+    })
 }
 
 /// Returns the error for a name that is no option of the command.

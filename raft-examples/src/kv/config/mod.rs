@@ -6,8 +6,8 @@
 //!
 //! | file | content |
 //! |---|---|
-//! | `known` | the options of the command that runs, and how values become arguments |
-//! | `file`, `variables` | read the values |
+//! | `option_catalog` | the options of the command that runs, and how values become arguments |
+//! | `file`, `environment` | read the values |
 //! | `value_origins` | where each value comes from, for errors and for `--check` |
 //! | `check_output` | what `--check` prints |
 
@@ -15,10 +15,11 @@ use std::ffi::OsString;
 use std::path::PathBuf;
 
 use clap::parser::ValueSource;
-use clap::{ArgMatches, CommandFactory, FromArgMatches, Parser};
+use clap::{ArgMatches, FromArgMatches};
 
 use super::failure::Failure;
-use super::options::{COMMANDS_VERSION, Command, RaftKv};
+use super::node::NodeExtras;
+use super::options::{COMMANDS_VERSION, Command, OptionsError, RaftKv};
 use super::snapshot_policy::SnapshotPolicy;
 use super::{dev, node};
 use crate::output::LineSender;
@@ -70,7 +71,10 @@ impl ValidatedConfig {
         let all = lenient.clone().try_get_matches_from(&args).map_err(|error| {
             // Report the error of the parser that still has its required options, because its messages and its help
             // show the complete usage.
-            ConfigError::usage(RaftKv::try_parse_from(&args).err().unwrap_or(error), String::new())
+            ConfigError::usage(
+                option_catalog::parser().try_get_matches_from(&args).err().unwrap_or(error),
+                String::new(),
+            )
         })?;
         let (command, typed) = all.subcommand().unwrap_or(("dev", &all));
         let known = OptionCatalog::new(lenient, command);
@@ -106,12 +110,17 @@ impl ValidatedConfig {
             let origins = origins.describe_origins(&error.to_string());
             ConfigError::usage(error, origins)
         };
-        let all = RaftKv::command().try_get_matches_from(args).map_err(explained)?;
+        let all = option_catalog::parser().try_get_matches_from(args).map_err(explained)?;
         let settings = origins.settings(known, all.subcommand().map_or(&all, |(_, matches): (_, &ArgMatches)| matches));
         let RaftKv { command, dev } = RaftKv::from_arg_matches(&all).map_err(explained)?;
         let command = command.unwrap_or(Command::Dev(dev));
+        let has_tls_mode =
+            settings.iter().any(|setting| setting.name == "tls-mode" && setting.origin != Origin::Default);
         let checked = match &command {
             Command::Dev(dev) => dev.check(),
+            Command::Node(node) if has_tls_mode && node.tls.files() == Ok(None) => {
+                Err(OptionsError::TlsModeWithoutFiles)
+            }
             Command::Node(node) => node.check(),
         };
         checked.map_err(|error| {
@@ -126,12 +135,19 @@ impl ValidatedConfig {
     /// # Errors
     /// The reason why a node cannot start or continue.
     pub async fn run(self, log: Option<LineSender>) -> Result<(), Failure> {
-        let snapshots = self.snapshot_policy();
-        let version = self.settings.iter().find(|setting| setting.name == COMMANDS_VERSION);
-        let version_max = version.and_then(|setting| setting.values.first()?.parse().ok()).unwrap_or(u32::MAX);
+        let extras = self.node_extras();
         match self.command {
-            Command::Node(options) => node::run_with(options, snapshots, version_max, log).await,
-            Command::Dev(options) => dev::run_with(options, snapshots, log).await,
+            Command::Node(options) => node::run_with(options, extras, log).await,
+            Command::Dev(options) => dev::run_with(options, extras.snapshots, log).await,
+        }
+    }
+
+    fn node_extras(&self) -> NodeExtras {
+        let typed = |name: &str| self.settings.iter().find(|setting| setting.name == name)?.values.first();
+        NodeExtras {
+            snapshots: self.snapshot_policy(),
+            version_max: typed(COMMANDS_VERSION).and_then(|version| version.parse().ok()),
+            http_as_typed: typed("http").map(|address| address.trim().to_owned()),
         }
     }
 
@@ -140,17 +156,16 @@ impl ValidatedConfig {
         if self.settings.iter().any(is_default) { SnapshotPolicy::BySize } else { SnapshotPolicy::AsOrdered }
     }
 
-    /// Reads the files that the options name, as a start would.
+    /// Checks what a start does, up to reading the log: the files that the options name, the data directory and the ports.
+    /// Changes nothing. The node may be running meanwhile.
     ///
     /// # Errors
-    /// If a file that an option names cannot be used.
+    /// The error of a start.
     pub fn check_files(&self) -> Result<(), Failure> {
-        let access = match &self.command {
-            Command::Dev(dev) => &dev.access,
-            Command::Node(node) => &node.access,
-        };
-        access.load_access_list()?;
-        Ok(())
+        match &self.command {
+            Command::Dev(options) => dev::check(options),
+            Command::Node(options) => node::check(options, &self.node_extras()),
+        }
     }
 
     /// Returns whether `--check` was given: the program prints the configuration and starts nothing.

@@ -1,10 +1,11 @@
 //! The options of the command that runs, and how a value from a file or a variable becomes an argument.
 
 use std::ffi::{OsStr, OsString};
+use std::path::PathBuf;
 
 use clap::builder::Resettable;
 use clap::error::ErrorKind;
-use clap::{Arg, ArgAction, Command, CommandFactory};
+use clap::{Arg, ArgAction, ArgMatches, Command, CommandFactory};
 
 use super::{ConfigError, Origin};
 use crate::kv::options::RaftKv;
@@ -14,11 +15,16 @@ pub(super) const CONFIG: &str = "config";
 /// Options that only the command line can have.
 const TYPED_ONLY: [&str; 3] = ["check", "help", "version"];
 
+/// Returns the command-line parser.
+pub(super) fn parser() -> Command {
+    crate::input::with_path_parsers(RaftKv::command())
+}
+
 /// Returns the command-line parser with every option made optional, because a required option can also come from the
 /// configuration file or the environment.
 pub(super) fn without_required() -> Command {
     let optional = |option: Arg| option.required(false).requires(Resettable::<clap::Id>::Reset);
-    let command = RaftKv::command().mut_args(optional);
+    let command = parser().mut_args(optional);
     command.mut_subcommands(|command| command.mut_args(optional))
 }
 
@@ -81,11 +87,24 @@ impl OptionCatalog {
 
     /// Checks a value by itself, so that the error can say where it comes from.
     pub(super) fn validate_value(&self, given: &OptionEntry) -> Result<(), ConfigError> {
+        self.parse_alone(given).map(drop)
+    }
+
+    /// Parses the path of the configuration file as the command line does.
+    pub(super) fn parse_config_path(&self, value: &OsStr, origin: &Origin) -> Result<PathBuf, ConfigError> {
+        let mut argument = OsString::from(format!("--{CONFIG}="));
+        argument.push(value);
+        let parsed = self.parse_alone(&OptionEntry { args: vec![argument], origin: origin.clone() })?;
+        let path = parsed.as_ref().and_then(|all| all.subcommand()?.1.get_one::<PathBuf>(CONFIG));
+        Ok(path.cloned().unwrap_or_else(|| value.into()))
+    }
+
+    fn parse_alone(&self, given: &OptionEntry) -> Result<Option<ArgMatches>, ConfigError> {
         let args = ["raft-kv", &self.name].map(OsString::from).into_iter().chain(given.args.iter().cloned());
         match self.program.clone().try_get_matches_from(args) {
-            Ok(_) => Ok(()),
+            Ok(matches) => Ok(Some(matches)),
             // A conflict involves several options, so leave it to the later check of the complete command line.
-            Err(error) if error.kind() == ErrorKind::ArgumentConflict => Ok(()),
+            Err(error) if error.kind() == ErrorKind::ArgumentConflict => Ok(None),
             Err(error) => {
                 let text = error.to_string();
                 let reason = text.split("\n\n").next().unwrap_or_default().trim_start_matches("error: ").trim();
@@ -98,6 +117,12 @@ impl OptionCatalog {
 fn options_of<'a>(program: &'a Command, command: &str) -> impl Iterator<Item = &'a Arg> + use<'a> {
     let options = program.find_subcommand(command).into_iter().flat_map(Command::get_arguments);
     options.filter(|option| option.get_long().is_some_and(|name| !TYPED_ONLY.contains(&name)))
+}
+
+/// Returns whether a name is meant to switch a protection on, even if no option has it. It must not be ignored.
+pub(super) fn is_protection(name: &str) -> bool {
+    name.split('-').any(|word| ["tls", "ssl", "https", "tokens"].contains(&word))
+        || ["token", "token-file", "cert-file", "ca-file", "key-file", "auth"].contains(&name)
 }
 
 /// Returns whether an option can be given without a value.

@@ -1,5 +1,7 @@
 use std::path::Path;
 
+use clap::Parser;
+
 use super::*;
 use crate::kv::options::{Node, Peer};
 
@@ -149,4 +151,83 @@ fn explicit_snapshot_interval_is_exact() {
     assert_eq!(snapshots("raft-kv", None), SnapshotPolicy::BySize);
     assert_eq!(snapshots("raft-kv dev --snapshot-every 100000", None), SnapshotPolicy::AsOrdered);
     assert_eq!(snapshots("raft-kv dev", Some("0")), SnapshotPolicy::AsOrdered);
+}
+
+#[test]
+fn protection_that_would_be_off_is_refused() {
+    let rest = FILE.split("[peer]").next().expect("the first part");
+    let labelled = format!("{rest}join = true\n[label]\nzone = 'b'\n\ntokens = 'tokens'");
+    for (file, variables, says) in [
+        (labelled.as_str(), &[] as &[_], "line 13: tokens is an option, but all lines after [label]"),
+        (&format!("{FILE}https = true"), &[], "move this line above [peer]"),
+        (&format!("tls-mode = 'require'{FILE}"), &[], "--tls-mode needs --tls-ca"),
+        (FILE, &[("RAFT_KV_TLS_MODE", "prefer")], "--tls-mode comes from: variable RAFT_KV_TLS_MODE"),
+        (FILE, &[("RAFT_KV_TOKENS_FILE", "t")], "did you mean RAFT_KV_TOKENS?"),
+        (FILE, &[("RAFT_KV_TLS_CERT_FILE", "c")], "did you mean RAFT_KV_TLS_CERT?"),
+        (FILE, &[("RAFT_KV_REQUIRE_TLS", "true")], "there is no such option"),
+        (FILE, &[("RAFT_KV_SSL", "true")], "there is no such option"),
+    ] {
+        let error = read_config(file, variables, "node").expect_err(says);
+        assert!(error.contains(says), "{file} {variables:?}: {error}");
+    }
+    assert!(read_config("", &[("RAFT_KV_HTTPS", "true")], "dev").is_err_and(|why| why.contains("only raft-kv node")));
+    let meant =
+        node_options(read_config(&format!("label = {{ http = 'x' }}{FILE}"), &[], "node").expect("it is a label"));
+    assert_eq!(meant.labels[0].name, "http");
+}
+
+#[test]
+fn variables_of_kubernetes_services_are_no_typing_errors() {
+    let links = [
+        ("RAFT_KV_HTTPS_PORT", "tcp://10.0.0.1:443"),
+        ("RAFT_KV_TLS_PORT_443_TCP_ADDR", "10.0.0.1"),
+        ("RAFT_KV_TLS_SERVICE_HOST", "10.0.0.1"),
+        ("RAFT_KV_HTTPS_SERVICE_PORT_WEB", "443"),
+    ];
+    assert_eq!(read_config(FILE, &links, "node").expect("it is valid").unknown_variables.len(), 4);
+}
+
+#[test]
+fn values_mean_what_people_meant_or_are_refused() {
+    for (variable, value, says) in [
+        ("RAFT_KV_SESSION_TTL", "30M", "minutes or months"),
+        ("RAFT_KV_SESSION_TTL", "0s", "at least 1ms and at most 49d"),
+        ("RAFT_KV_SESSION_TTL", "50d", "at most 49d"),
+        ("RAFT_KV_REPLACE_AFTER", "30M", "minutes or months"),
+        ("RAFT_KV_ELECTION_TIMEOUT_MS", "1M", "minutes or months"),
+        ("RAFT_KV_LEASE_READS", "0", "a switch or a percentage"),
+        ("RAFT_KV_CLUSTER", "demo\r", "carriage return"),
+        ("RAFT_KV_CLUSTER", "demo # ours", "a comment"),
+        ("RAFT_KV_CLUSTER", "\"demo\"", "quotes"),
+        ("RAFT_KV_ALLOW_ORIGIN", "https://*.example", "no wildcards"),
+        ("RAFT_KV_DATA_DIR", "$HOME/data", "no shell has expanded"),
+        ("RAFT_KV_TLS_KEY", "-----BEGIN PRIVATE KEY-----\nsecret", "looks like its content"),
+    ] {
+        let error = read_config(FILE, &[(variable, value)], "node").expect_err(says);
+        assert!(error.contains(variable) && error.contains(says) && !error.contains("secret"), "{error}");
+    }
+    let variables = [
+        ("RAFT_KV_ALLOW_ORIGIN", "https://a.example, https://b.example"),
+        ("RAFT_KV_SESSION_TTL", "1H"),
+        ("RAFT_KV_LEASE_READS", "1%"),
+        ("RAFT_KV_AUTO", "1"),
+    ];
+    let node = node_options(read_config(&format!("\u{feff}{FILE}"), &variables, "node").expect("it is valid"));
+    assert_eq!(node.readers.allowed_origins, ["https://a.example", "https://b.example"]);
+    assert_eq!((node.timing.session_ttl.as_secs(), node.timing.lease_reads, node.joining.auto), (3600, Some(1), true));
+}
+
+#[test]
+fn any_file_gives_arguments_or_an_error_with_its_line() {
+    let known = OptionCatalog::new(option_catalog::without_required(), "node");
+    let mut accepted = 0;
+    for bytes in crate::fuzz::mutations(&[FILE.as_bytes(), b"join = ['a:1']\nid = 0x1\n[label]\nzone = 'b'"]) {
+        let text = String::from_utf8_lossy(&bytes);
+        match file::parse(&known, Path::new("f"), &text) {
+            Ok(_) => accepted += 1,
+            Err(error) => assert!(error.to_string().starts_with("f, line "), "{error}"),
+        }
+        assert!(text.parse::<Peer>().is_err() || text.contains('='));
+    }
+    assert!(accepted > 0);
 }

@@ -9,15 +9,19 @@ use actix_web::http::header::{
     AUTHORIZATION, HeaderValue, ORIGIN, VARY, WWW_AUTHENTICATE,
 };
 use actix_web::{HttpResponse, ResponseError};
+use futures_util::future::LocalBoxFuture;
 use raft_actor::web::PageOptions;
 
 use super::InvalidRequest;
-use crate::kv::access::{ReloadableAccessList, Role};
+use crate::kv::access::{AccessList, CredentialHolder, ReloadableAccessList, Role};
 
 /// Paths below `/raft/` that the role `read` may fetch. All other requests below `/raft/` need the role `administer`,
 /// including those to paths that are added later.
 const SHOWN: [&str; 6] =
     ["/raft/status", "/raft/can-stop", "/raft/metrics", "/raft/events", "/raft/chaos", "/raft/log-level"];
+
+/// Paths whose answers take long. They end when the sender loses its role.
+const STREAMED: [&str; 3] = ["/raft/events", "/watch", "/raft/backup"];
 
 /// The names in the certificate of the client on this connection.
 #[derive(Debug, Clone)]
@@ -58,8 +62,20 @@ fn authorize(guard: &ReloadableAccessList, request: &ServiceRequest) -> Result<(
     let path = request.match_info().as_str();
     let Some(needed) = required_role(request.method(), path) else { return Ok(()) };
     let list = guard.list();
-    let certificate = request.conn_data::<CertificateNames>();
-    let holder = match (bearer_token(request), certificate) {
+    let holder = holder_with_role(&list, bearer_token(request), request.conn_data(), needed)?;
+    if needed == Role::Administer {
+        tracing::info!("{} sends {} {path}", holder.name, request.method());
+    }
+    Ok(())
+}
+
+fn holder_with_role<'a>(
+    list: &'a AccessList,
+    token: Option<&str>,
+    certificate: Option<&CertificateNames>,
+    needed: Role,
+) -> Result<&'a CredentialHolder, InvalidRequest> {
+    let holder = match (token, certificate) {
         (Some(token), _) => list.holder_of_token(token).ok_or(InvalidRequest::UnknownToken)?,
         (None, Some(CertificateNames(names))) => list
             .holder_of_certificate(names)
@@ -69,10 +85,21 @@ fn authorize(guard: &ReloadableAccessList, request: &ServiceRequest) -> Result<(
     if holder.role < needed {
         return Err(InvalidRequest::RoleTooLow { name: holder.name.clone(), has: holder.role, needed });
     }
-    if needed == Role::Administer {
-        tracing::info!("{} sends {} {path}", holder.name, request.method());
-    }
-    Ok(())
+    Ok(holder)
+}
+
+/// For a request with a long answer, returns a future that is ready when the access list does not allow it any more.
+pub(super) fn revocation(request: &ServiceRequest) -> Option<LocalBoxFuture<'static, ()>> {
+    let guard = request.app_data::<Option<Arc<ReloadableAccessList>>>()?.as_ref()?;
+    let path = request.match_info().as_str();
+    let needed = required_role(request.method(), path).filter(|_| STREAMED.contains(&path.trim_end_matches('/')))?;
+    let (token, certificate) = (bearer_token(request).map(str::to_owned), request.conn_data().cloned());
+    let (guard, mut changes) = (Arc::clone(guard), guard.changes());
+    Some(Box::pin(async move {
+        while holder_with_role(&guard.list(), token.as_deref(), certificate.as_ref(), needed).is_ok() {
+            changes.changed().await.expect("the list that sends them is held here");
+        }
+    }))
 }
 
 /// Returns the token of a request, without `Bearer` in front of it.
@@ -86,7 +113,12 @@ fn bearer_token(request: &ServiceRequest) -> Option<&str> {
 fn refusal_response(problem: &InvalidRequest) -> HttpResponse {
     let mut answer = problem.error_response();
     if answer.status() == actix_web::http::StatusCode::UNAUTHORIZED {
-        answer.headers_mut().insert(WWW_AUTHENTICATE, HeaderValue::from_static("Bearer realm=\"raft-kv\""));
+        // RFC 6750, 3.1: only a request that had a token is told an error.
+        let challenge = match problem {
+            InvalidRequest::UnknownToken => r#"Bearer realm="raft-kv", error="invalid_token""#,
+            _ => r#"Bearer realm="raft-kv""#,
+        };
+        answer.headers_mut().insert(WWW_AUTHENTICATE, HeaderValue::from_static(challenge));
     }
     answer
 }
@@ -118,7 +150,6 @@ mod tests {
 
     use super::super::middleware;
     use super::*;
-    use crate::kv::access::AccessList;
 
     #[test]
     fn unknown_routes_need_administrator() {
@@ -167,7 +198,9 @@ mod tests {
         ] {
             let response = call_service(&app, request.to_request()).await;
             assert_eq!(response.status().as_u16(), status, "{error}");
-            assert_eq!(response.headers().contains_key(WWW_AUTHENTICATE), status == 401);
+            let challenge = response.headers().get(WWW_AUTHENTICATE).and_then(|value| value.to_str().ok());
+            let is_invalid = challenge.map(|challenge| challenge.contains("error=\"invalid_token\""));
+            assert_eq!(is_invalid, (status == 401).then_some(error == "token_unknown"));
             let body = read_body(response).await;
             assert!(std::str::from_utf8(&body).expect("text").contains(error), "{body:?}");
         }

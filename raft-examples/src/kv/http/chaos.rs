@@ -1,17 +1,16 @@
 //! `/raft/chaos`: people stop nodes, let them hang or cut them off on the page at `/`, to see what the others do.
 
-use std::net::{Ipv4Addr, Ipv6Addr};
 use std::sync::Arc;
 
 use actix_web::dev::ServiceRequest;
-use actix_web::http::header::{ACCESS_CONTROL_ALLOW_ORIGIN, CONTENT_TYPE, HOST, HeaderName, ORIGIN};
+use actix_web::http::header::{ACCESS_CONTROL_ALLOW_ORIGIN, CONTENT_TYPE, ORIGIN};
 use actix_web::{HttpRequest, HttpResponse, web};
 use raft_actor::web::PageOptions;
 use serde::Deserialize;
 use serde_json::json;
 
 use super::current_node::CurrentNode;
-use super::{InvalidRequest, body};
+use super::{InvalidRequest, body, host_names};
 use crate::kv::node_slot::{ChaosAction, NodeSlot};
 
 /// Paths that are served even while the node is stopped.
@@ -58,36 +57,16 @@ pub(super) async fn post_action(http: HttpRequest, body: web::Payload) -> actix_
     }
 }
 
-/// Refuses requests that the page of another site has made the operator's browser send.
+/// Refuses unknown host names, also on a node that accepts them elsewhere, and everything but JSON. A browser does not send
+/// that to another origin without asking that server for permission first.
 fn refuse_cross_site_request(http: &HttpRequest) -> Result<(), InvalidRequest> {
-    let header = |name: HeaderName| http.headers().get(name).and_then(|value| value.to_str().ok());
-    let host = header(HOST).unwrap_or_default();
-    let is_own_page = header(ORIGIN).is_none_or(|origin| origin.split_once("://").is_some_and(|(_, own)| own == host));
-    if !is_own_page || !is_same_origin(host, http.app_data::<PageOptions>()) {
-        return Err(InvalidRequest::ForeignPage);
-    }
-    // Accept only JSON. A browser does not send it to another origin without asking that server for permission first.
-    let is_json = header(CONTENT_TYPE).is_some_and(|kind| kind.to_lowercase().starts_with("application/json"));
-    if is_json {
+    host_names::check(http)?;
+    let kind = http.headers().get(CONTENT_TYPE).and_then(|kind| kind.to_str().ok());
+    if kind.is_some_and(|kind| kind.to_lowercase().starts_with("application/json")) {
         Ok(())
     } else {
         Err(InvalidRequest::BadAct { detail: "the header Content-Type: application/json is missing".into() })
     }
-}
-
-/// Returns whether this host is an address or a known name of a node. The owner of another site can let its domain name
-/// point to this machine. Its page would then have the same origin as the node, so unknown names are refused.
-fn is_same_origin(host: &str, page: Option<&PageOptions>) -> bool {
-    let name = match host.rsplit_once(':') {
-        Some((name, port)) if port.bytes().all(|digit| digit.is_ascii_digit()) => name,
-        _ => host,
-    };
-    let is_address = name.parse::<Ipv4Addr>().is_ok() || name.trim_matches(['[', ']']).parse::<Ipv6Addr>().is_ok();
-    let is_known = || {
-        let hosts = page.into_iter().flat_map(|page| page.nodes().values());
-        hosts.filter_map(|url| url.split_once("://")).any(|(_, rest)| rest.split('/').next() == Some(host))
-    };
-    is_address || name == "localhost" || name.ends_with(".localhost") || is_known()
 }
 
 /// Adds the handle of the running node to a request. If the node is stopped, returns an answer that says so.
@@ -112,40 +91,4 @@ pub(super) fn add_current_node(request: &mut ServiceRequest) -> Option<HttpRespo
 fn node_stopped(detail: &str) -> HttpResponse {
     HttpResponse::ServiceUnavailable()
         .json(json!({ "error": "node_stopped", "maybe_applied": false, "leader_id": null, "detail": detail }))
-}
-
-#[cfg(test)]
-mod tests {
-    use actix_web::test::TestRequest;
-
-    use super::*;
-
-    #[test]
-    fn chaos_accepts_only_nodes_own_origins() {
-        let page = PageOptions::default().node(1, "http://db-1:8101");
-        let check = |headers: &[(&'static str, &'static str)]| {
-            let request = headers.iter().fold(TestRequest::post(), |request, header| request.insert_header(*header));
-            refuse_cross_site_request(&request.app_data(page.clone()).to_http_request())
-        };
-        let json = ("content-type", "application/json");
-        for host in ["127.0.0.1:8101", "localhost:8101", "[::1]:8101", "db-1:8101", "10.0.0.1"] {
-            assert_eq!(check(&[("host", host), json]), Ok(()), "{host}, by a program");
-        }
-        assert_eq!(check(&[("host", "localhost:8101"), ("origin", "http://localhost:8101"), json]), Ok(()));
-        for (host, origin) in [
-            ("127.0.0.1:8101", "http://evil.example"),
-            ("127.0.0.1:8101", "http://127.0.0.1:8102"),
-            ("127.0.0.1:8101", "null"),
-            // The page of a foreign site whose domain name points to this machine.
-            ("evil.example:8101", "http://evil.example:8101"),
-        ] {
-            assert_eq!(
-                check(&[("host", host), ("origin", origin), json]),
-                Err(InvalidRequest::ForeignPage),
-                "{origin}"
-            );
-        }
-        let text = check(&[("host", "127.0.0.1:8101"), ("content-type", "text/plain")]);
-        assert!(matches!(text, Err(InvalidRequest::BadAct { .. })), "{text:?}");
-    }
 }

@@ -9,9 +9,6 @@ use serde_json::json;
 use super::{InvalidRequest, body};
 use crate::output::{LineSender, LogFilter, LogLevel};
 
-/// Maximum duration of a temporary log level.
-const TIME_MAX: Duration = Duration::from_secs(7 * 24 * 3600);
-
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct LogLevelQuery {
@@ -48,10 +45,8 @@ fn requested_duration(http: &HttpRequest) -> Result<Option<Duration>, InvalidReq
     let parameters = web::Query::<LogLevelQuery>::from_query(http.query_string());
     let parameters = parameters.map_err(|error| bad(format!("{error}; known here: for=TIME, such as for=10m")))?;
     let Some(text) = &parameters.time else { return Ok(None) };
-    match humantime::parse_duration(text) {
-        Ok(time) if (Duration::from_secs(1)..=TIME_MAX).contains(&time) => Ok(Some(time)),
-        Ok(_) | Err(_) => Err(bad(format!("for={text} is not a time from 1s to 7d, such as 10m"))),
-    }
+    let time = crate::input::parse_time_within(text, "1s", "7d");
+    time.map(Some).map_err(|_| bad(format!("for={text} is not a time from 1s to 7d, such as 10m")))
 }
 
 fn level_response(LogLevel { level, usual, left }: &LogLevel) -> HttpResponse {

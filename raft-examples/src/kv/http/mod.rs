@@ -6,6 +6,7 @@
 //! | `GET /kv/{key}?consistency=linearizable\|lease\|stale` | 200 value, 404 if the key is absent; `HEAD` returns the same without the value |
 //! | `DELETE /kv/{key}` | 200 `{"index":N,"previous":..}` |
 //! | `POST /kv/{key}/cas` `{"expect":"a"\|null,"value":"b"}` | 200 `{"index":N}`, 409 `{"current":..}` |
+//! | header `If-None-Match: *` on `PUT` | 412 if the key has a value; other preconditions are refused with 400 |
 //! | `?ttl=30s` on `PUT` and `cas` | the key is deleted after that much log time |
 //! | `GET /kv?prefix=P&after=KEY&limit=N` | 200 `{"index":N,"items":[{"key":..,"value":..}],"more":bool}` |
 //! | `GET /watch?prefix=P&after=INDEX` | each later change as a server-sent event; 410 `{"error":"compacted","oldest":N}` |
@@ -16,7 +17,7 @@
 //! | `POST /raft/chaos` `{"act":"stop","node":2}` | 200 when this was done to the node, 403 where it is not allowed |
 //! | `POST /raft/log-level?for=10m` body like `info,raft_actor=debug` | 200 when this process logs that; `GET` shows the present level |
 //! | any request that cannot be served now | 503 `{"error":..,"maybe_applied":bool,"leader_id":..}` |
-//! | any invalid request | 400 / 404 / 405 / 408 / 413 `{"error":..,"detail":..}` |
+//! | any invalid request | 400 / 403 / 404 / 405 / 408 / 413 `{"error":..,"detail":..}` |
 //!
 //! If the node has a list of tokens, `access` says which role each request needs.
 //!
@@ -26,16 +27,18 @@
 
 use actix_web::guard::{self, fn_guard};
 use actix_web::http::header::{ALLOW, HeaderValue};
+use actix_web::middleware::from_fn;
 use actix_web::{HttpRequest, HttpResponse, ResponseError, web};
-use raft_actor::web::{admin_routes, page};
+use raft_actor::web::{admin_routes, allow_cross_origin, page};
 
 use crate::kv::state_machine::Kv;
 use crate::kv::store::Store;
 
 pub(super) mod access;
-mod body;
+pub(super) mod body;
 pub(super) mod chaos;
 pub(super) mod current_node;
+pub(super) mod host_names;
 mod init;
 mod key_routes;
 mod key_value;
@@ -45,6 +48,7 @@ pub(super) mod middleware;
 mod read;
 mod request;
 mod request_errors;
+mod revocable_body;
 mod watch;
 mod write;
 
@@ -79,6 +83,7 @@ fn add_common_routes<S: KvStateMachine>(config: &mut web::ServiceConfig) {
         // This route replaces the one for the same path in `admin_routes`, because it is registered first.
         .service(
             web::resource(["/raft/metrics", "/raft/metrics/"])
+                .wrap(from_fn(allow_cross_origin))
                 .route(web::get().to(metrics::metrics::<S>))
                 .route(web::head().to(metrics::metrics::<S>))
                 .default_service(web::to(|| wrong_method("GET, HEAD"))),
@@ -86,6 +91,7 @@ fn add_common_routes<S: KvStateMachine>(config: &mut web::ServiceConfig) {
         .service(web::resource("/").route(page()).default_service(web::to(|| wrong_method("GET, HEAD"))))
         .service(
             web::resource(["/raft/chaos", "/raft/chaos/"])
+                .wrap(from_fn(allow_cross_origin))
                 .route(web::get().to(chaos::get_conditions))
                 .route(web::head().to(chaos::get_conditions))
                 .route(web::post().to(chaos::post_action))
@@ -93,6 +99,7 @@ fn add_common_routes<S: KvStateMachine>(config: &mut web::ServiceConfig) {
         )
         .service(
             web::resource(["/raft/log-level", "/raft/log-level/"])
+                .wrap(from_fn(allow_cross_origin))
                 .route(web::get().to(log_level::get_log_level))
                 .route(web::head().to(log_level::get_log_level))
                 .route(web::post().to(log_level::set_log_level))

@@ -5,15 +5,16 @@ use std::time::{Duration, Instant};
 use actix_web::http::Method;
 use actix_web::http::header::{self, HeaderName};
 use actix_web::{HttpRequest, web};
-use futures_util::StreamExt;
 use raft_actor::handle::PendingRead;
 use raft_actor::{RaftHandle, StateMachine, WriteError};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
-use serde_json::Value;
 
 use super::InvalidRequest;
+use super::body::join_chunks;
 use super::key_value::KvStateMachine;
+use super::middleware::refuse_foreign_or_conditional;
+use crate::input::{parse_time, strip_byte_order_mark};
 use crate::kv::state_machine::{Command, Outcome};
 
 /// Maximum length of a key, in bytes of UTF-8.
@@ -62,6 +63,8 @@ pub(super) struct KeyRequest {
     pub(super) consistency: Consistency,
     /// The time to live of the value that is written, in milliseconds.
     pub(super) ttl_ms: Option<u64>,
+    /// Whether this is a `PUT` with `If-None-Match: *`, which must not replace a value.
+    pub(super) only_if_absent: bool,
     timeout: Duration,
     deadline: Instant,
     /// The name of the client and the number of its write. With them, a write that is sent again is applied only once.
@@ -81,6 +84,15 @@ struct KeyQuery {
 impl KeyRequest {
     /// Parses the key and the other parts of an HTTP request, except for its body.
     pub(super) fn parse(request: &HttpRequest) -> Result<Self, InvalidRequest> {
+        let only_if_absent = match refuse_foreign_or_conditional(request) {
+            // This header is reported last, so there is no other one.
+            Err(InvalidRequest::BadPrecondition { header })
+                if header == "if-none-match" && is_put_if_absent(request) =>
+            {
+                true
+            }
+            checked => checked.map(|()| false)?,
+        };
         let key = key_from_path(request.uri().path())?;
         let parameters: KeyQuery =
             parse_query(request, "timeout_ms=MILLISECONDS, consistency=linearizable|lease|stale and ttl=30s")?;
@@ -89,7 +101,16 @@ impl KeyRequest {
         let consistency = parse_consistency(parameters.consistency.as_deref())?;
         let length = request.headers().get(header::CONTENT_LENGTH).and_then(|length| length.to_str().ok());
         let announced = length.and_then(|length| length.parse().ok());
-        Ok(Self { key, consistency, ttl_ms, timeout, deadline: Instant::now() + timeout, once: None, announced })
+        Ok(Self {
+            key,
+            consistency,
+            ttl_ms,
+            only_if_absent,
+            timeout,
+            deadline: Instant::now() + timeout,
+            once: None,
+            announced,
+        })
     }
 
     /// Like [`KeyRequest::parse`], for a write.
@@ -123,55 +144,29 @@ impl KeyRequest {
     }
 
     /// Reads the body as the new value.
-    pub(super) async fn read_value(&self, body: web::Payload) -> Result<String, InvalidRequest> {
-        String::from_utf8(self.read_body(body, VALUE_BYTES_MAX).await?).map_err(|_| InvalidRequest::BadValue)
+    pub(super) async fn read_value(&self, http: &HttpRequest, body: web::Payload) -> Result<String, InvalidRequest> {
+        String::from_utf8(self.read_body(http, body, VALUE_BYTES_MAX).await?).map_err(|_| InvalidRequest::BadValue)
     }
 
     /// Reads the body as the expected value and the new value.
     pub(super) async fn read_compare_and_swap(
         &self,
+        http: &HttpRequest,
         body: web::Payload,
     ) -> Result<(Option<String>, String), InvalidRequest> {
-        let bytes = self.read_body(body, JSON_BYTES_MAX).await?;
-        let swap: CompareAndSwap =
-            serde_json::from_slice(&bytes).map_err(|error| InvalidRequest::BadJson { detail: error.to_string() })?;
-        let expect = match swap.expect {
-            Value::Null => None,
-            Value::String(text) => Some(text),
-            Value::Bool(_) | Value::Number(_) | Value::Array(_) | Value::Object(_) => {
-                return Err(InvalidRequest::BadJson { detail: "\"expect\" is neither a string nor null".into() });
-            }
-        };
-        if swap.value.len() > VALUE_BYTES_MAX {
-            return Err(InvalidRequest::ValueTooLong);
-        }
-        Ok((expect, swap.value))
+        parse_compare_and_swap(&self.read_body(http, body, JSON_BYTES_MAX).await?)
     }
 
     /// Reads a body of at most `limit` bytes, within the timeout of the request.
-    async fn read_body(&self, body: web::Payload, limit: usize) -> Result<Vec<u8>, InvalidRequest> {
+    async fn read_body(&self, http: &HttpRequest, body: web::Payload, limit: usize) -> Result<Vec<u8>, InvalidRequest> {
         // Refuse a body that is too large before the client sends it.
         if self.announced.is_some_and(|bytes| bytes > limit as u64) {
             return Err(InvalidRequest::ValueTooLong);
         }
         let too_slow =
             InvalidRequest::BodyTooSlow { timeout_ms: self.timeout.as_millis().try_into().unwrap_or(u64::MAX) };
-        tokio::time::timeout(self.time_left(), join_chunks(body, limit)).await.unwrap_or(Err(too_slow))
+        tokio::time::timeout(self.time_left(), join_chunks(http, body, limit)).await.unwrap_or(Err(too_slow))
     }
-}
-
-/// Joins the chunks of a body. Most bodies arrive in one chunk, so the first one determines how much memory is
-/// allocated. `Payload::to_bytes_limited` would begin with 32 KiB.
-async fn join_chunks(mut body: web::Payload, limit: usize) -> Result<Vec<u8>, InvalidRequest> {
-    let mut bytes = Vec::new();
-    while let Some(chunk) = body.next().await {
-        let chunk = chunk.map_err(|error| InvalidRequest::BadBody { detail: error.to_string() })?;
-        if chunk.len() > limit - bytes.len() {
-            return Err(InvalidRequest::ValueTooLong);
-        }
-        bytes.extend_from_slice(&chunk);
-    }
-    Ok(bytes)
 }
 
 /// The body of a compare-and-swap. With `"expect": null`, the key must be absent. The field is required, so that
@@ -179,8 +174,28 @@ async fn join_chunks(mut body: web::Payload, limit: usize) -> Result<Vec<u8>, In
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct CompareAndSwap {
-    expect: Value,
+    #[serde(deserialize_with = "Option::deserialize")]
+    expect: Option<String>,
     value: String,
+}
+
+/// Returns the expected value and the new one. Both are read as text at once, so a list or an object is refused at its
+/// first byte, before it takes memory.
+fn parse_compare_and_swap(body: &[u8]) -> Result<(Option<String>, String), InvalidRequest> {
+    // The parser's error may quote a name or a text of any length.
+    let bad =
+        |error: serde_json::Error| InvalidRequest::BadJson { detail: error.to_string().chars().take(200).collect() };
+    let body = strip_byte_order_mark(body);
+    // The parser would quote all of this text, in up to six times its size.
+    if body.trim_ascii_start().starts_with(b"\"") {
+        return Err(InvalidRequest::BadJson { detail: "the body is a text".into() });
+    }
+    let CompareAndSwap { expect, value } = serde_json::from_slice(body).map_err(bad)?;
+    if value.len() > VALUE_BYTES_MAX { Err(InvalidRequest::ValueTooLong) } else { Ok((expect, value)) }
+}
+
+fn is_put_if_absent(request: &HttpRequest) -> bool {
+    request.method() == Method::PUT && request.headers().get_all(header::IF_NONE_MATCH).all(|value| value == "*")
 }
 
 /// Parses the query parameters. `known` lists the valid ones.
@@ -194,14 +209,14 @@ pub(super) fn parse_query<T: DeserializeOwned>(request: &HttpRequest, known: &st
 /// Parses a time to live. It is rounded up to whole milliseconds.
 fn parse_ttl_ms(ttl: &str, method: &Method) -> Result<u64, InvalidRequest> {
     let bad = |detail| Err(InvalidRequest::BadParameter { detail });
-    match humantime::parse_duration(ttl).map(|ttl| u64::try_from(ttl.as_nanos().div_ceil(1_000_000))) {
+    match parse_time(ttl).map(|ttl| u64::try_from(ttl.as_nanos().div_ceil(1_000_000))) {
         _ if ![Method::PUT, Method::POST].contains(method) => {
             bad("ttl is for PUT and cas, which write a value".to_owned())
         }
         Ok(Ok(ttl_ms @ 1..)) => Ok(ttl_ms),
-        Ok(_) | Err(_) => {
-            bad(format!("ttl={ttl} is not a time to live; write a time above zero with its unit, as 500ms, 30s or 2h"))
-        }
+        Ok(_) | Err(_) => bad(format!(
+            "ttl={ttl} is not a time to live; write a time above zero with its unit, as 500ms, 30s, 5m or 2h"
+        )),
     }
 }
 
@@ -288,6 +303,30 @@ mod tests {
         for bad in ["/kv/%", "/kv/%4", "/kv/%zz", "/kv/%ff"] {
             assert_eq!(key_from_path(bad), Err(InvalidRequest::BadKey), "{bad}");
         }
+    }
+
+    #[test]
+    fn any_accepted_key_survives_encoding() {
+        let paths = crate::fuzz::mutations(&[b"/kv/a%2Fb%20c/cas", b"/kv/%C3%A4"]);
+        let keys = paths.filter_map(|path| key_from_path(&String::from_utf8_lossy(&path)).ok());
+        let encoded = |key: &String| key.bytes().map(|byte| format!("%{byte:02x}")).collect::<String>();
+        assert!(
+            keys.inspect(|key| assert_eq!(key_from_path(&format!("/kv/{}", encoded(key))).as_ref(), Ok(key))).count()
+                > 0
+        );
+    }
+
+    /// The column shows how far the parser has read.
+    #[test]
+    fn swap_refuses_a_structure_at_its_first_byte() {
+        let refusal = |body: &str| parse_compare_and_swap(body.as_bytes()).expect_err("no swap").to_string();
+        let said = refusal(&format!(r#"{{"value":"a","expect":[{}0]}}"#, r#"{"":0},"#.repeat(1000)));
+        assert!(said.contains("expected a string at line 1 column 22"), "{said}");
+        assert!(refusal(r#"{"value":"a"}"#).contains("missing field `expect`"));
+        assert!(refusal(&format!(r#"{{"{}":1}}"#, "a".repeat(10_000))).len() < 300);
+        assert!(refusal(r#" "{}""#).starts_with("the body is a text"));
+        let marked = parse_compare_and_swap("\u{feff}{\"expect\":null,\"value\":\"a\"}".as_bytes());
+        assert_eq!(marked, Ok((None, "a".to_owned())));
     }
 
     #[test]

@@ -59,8 +59,35 @@ pub enum InvalidRequest {
     )]
     ChaosNotAllowed,
     /// The request comes from a page that this node does not serve.
-    #[error("only pages that this node serves may do that; open the page of the node itself, by its address")]
+    #[error(
+        "only pages that this node serves may do that; open the page of the node itself. If a proxy shows it under another \
+         address, name that in --http-peer"
+    )]
     ForeignPage,
+    /// The request names a host that the node does not know as its own, so it may come from a page of another site.
+    #[error(
+        "{host} is not known as a name of this node, and a page of another site could use it. Ask the node by its address, \
+         or start it with --allow-origin http://{host}"
+    )]
+    UnknownHost {
+        /// The value of the header `Host`.
+        host: String,
+    },
+    /// The request has a condition that the route cannot evaluate.
+    #[error(
+        "the header {header} is not supported here, so nothing was done. PUT takes If-None-Match: *, and POST \
+         /kv/{{key}}/cas changes a key only if it has a certain value"
+    )]
+    BadPrecondition {
+        /// The name of the header.
+        header: String,
+    },
+    /// A `PUT` with `If-None-Match: *` has found a value.
+    #[error("the key has a value already, so nothing was changed")]
+    KeyExists,
+    /// The large bodies that are arriving take all the memory that they may.
+    #[error("this node is receiving too many large values at once; ask another node, or try later")]
+    TooManyBodies,
     /// The body does not name a valid action on a node, such as `stop` or `pause`.
     #[error(
         "{detail}; expected {{\"act\":\"stop\",\"node\":2}}, with stop, resume, restart, pause, unpause, isolate or heal"
@@ -157,7 +184,10 @@ impl InvalidRequest {
             Self::BadJson { .. } | Self::BadTransfer { .. } => "bad_json",
             Self::BadMembership { .. } => "bad_membership",
             Self::ChaosNotAllowed => "chaos_not_allowed",
-            Self::ForeignPage => "foreign_page",
+            Self::ForeignPage | Self::UnknownHost { .. } => "foreign_page",
+            Self::BadPrecondition { .. } => "bad_precondition",
+            Self::KeyExists => "key_exists",
+            Self::TooManyBodies => "overloaded",
             Self::BadAct { .. } => "bad_act",
             Self::BadLogLevel { .. } => "bad_log_level",
             Self::NoToken => "token_missing",
@@ -188,9 +218,14 @@ impl ResponseError for InvalidRequest {
             | Self::BadAct { .. }
             | Self::BadLogLevel { .. }
             | Self::BadBody { .. }
+            | Self::BadPrecondition { .. }
             | Self::BadSession { .. } => StatusCode::BAD_REQUEST,
             Self::NoToken | Self::UnknownToken | Self::UnknownCertificate { .. } => StatusCode::UNAUTHORIZED,
-            Self::ChaosNotAllowed | Self::ForeignPage | Self::RoleTooLow { .. } => StatusCode::FORBIDDEN,
+            Self::ChaosNotAllowed | Self::ForeignPage | Self::UnknownHost { .. } | Self::RoleTooLow { .. } => {
+                StatusCode::FORBIDDEN
+            }
+            Self::KeyExists => StatusCode::PRECONDITION_FAILED,
+            Self::TooManyBodies => StatusCode::SERVICE_UNAVAILABLE,
             Self::NoSuchKey | Self::NoSuchRoute { .. } => StatusCode::NOT_FOUND,
             Self::WrongMethod { .. } => StatusCode::METHOD_NOT_ALLOWED,
             Self::CannotFound { .. } => StatusCode::CONFLICT,
@@ -200,6 +235,10 @@ impl ResponseError for InvalidRequest {
     }
 
     fn error_response(&self) -> HttpResponse {
-        HttpResponse::build(self.status_code()).json(json!({ "error": self.code(), "detail": self.to_string() }))
+        let mut body = json!({ "error": self.code(), "detail": self.to_string() });
+        if *self == Self::TooManyBodies {
+            (body["maybe_applied"], body["leader_id"]) = (json!(false), json!(null));
+        }
+        HttpResponse::build(self.status_code()).json(body)
     }
 }

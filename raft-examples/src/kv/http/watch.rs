@@ -61,7 +61,7 @@ pub(super) async fn watch(http: HttpRequest, raft: RaftHandle<Store>) -> actix_w
     // Without this header, nginx would collect the events in its buffer.
     response.insert_header(("x-accel-buffering", "no"));
     if http.method() == Method::HEAD {
-        return Ok(response.finish());
+        return Ok(response.body(actix_web::body::None::new()));
     }
     let batches = raft.follow(after.unwrap_or(now), query).ready_chunks(BATCH_MAX);
     let lines = unfold(batches, |mut batches| async move {

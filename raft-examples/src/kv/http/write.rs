@@ -20,9 +20,15 @@ pub(super) async fn put<S: KvStateMachine>(
     body: web::Payload,
 ) -> actix_web::Result<HttpResponse> {
     let mut request = KeyRequest::parse_write(&http)?;
-    let value = request.read_value(body).await?;
-    let command = Command::Put { key: request.take_key(), value };
-    Ok(write_response(&execute_write(&request, &raft, command).await?))
+    let (value, key) = (request.read_value(&http, body).await?, request.take_key());
+    let command = match request.only_if_absent {
+        true => Command::CompareAndSwap { key, expect: None, value },
+        false => Command::Put { key, value },
+    };
+    match execute_write(&request, &raft, command).await? {
+        Outcome::Mismatch { .. } if request.only_if_absent => Err(InvalidRequest::KeyExists.into()),
+        outcome => Ok(write_response(&outcome)),
+    }
 }
 
 /// `DELETE /kv/{key}`. Deleting an absent key succeeds as well.
@@ -42,7 +48,7 @@ pub(super) async fn compare_and_swap<S: KvStateMachine>(
     body: web::Payload,
 ) -> actix_web::Result<HttpResponse> {
     let mut request = KeyRequest::parse_write(&http)?;
-    let (expect, value) = request.read_compare_and_swap(body).await?;
+    let (expect, value) = request.read_compare_and_swap(&http, body).await?;
     let command = Command::CompareAndSwap { key: request.take_key(), expect, value };
     Ok(match execute_write(&request, &raft, command).await? {
         Outcome::Done { index, previous: _ } => json_response(StatusCode::OK, &SwapResponse { index }),

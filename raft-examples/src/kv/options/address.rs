@@ -2,6 +2,9 @@
 
 use std::net::{SocketAddr, ToSocketAddrs};
 
+/// What the error says if a host name cannot be resolved.
+pub(in crate::kv) const UNKNOWN_HOST: &str = "is not known here";
+
 /// Parses the address to listen on. Host names are resolved here. If there are several addresses, the first IPv4
 /// address is used.
 pub(super) fn parse_listen_address(text: &str) -> Result<SocketAddr, String> {
@@ -27,7 +30,7 @@ pub(super) fn parse_listen_address(text: &str) -> Result<SocketAddr, String> {
     }
     let found: Vec<SocketAddr> = match (host, port).to_socket_addrs() {
         Ok(found) => found.collect(),
-        Err(error) => return Err(format!("the host {host:?} is not known here: {error}")),
+        Err(error) => return Err(format!("the host {host:?} {UNKNOWN_HOST}: {error}")),
     };
     let first = found.iter().find(|address| address.is_ipv4()).or(found.first());
     first.copied().ok_or_else(|| format!("the host {host:?} has no address"))

@@ -60,6 +60,12 @@ pub enum OptionsError {
         /// The name of a TLS option that is missing.
         missing: &'static str,
     },
+    /// `--tls-mode` asks for TLS, and the node has no certificate.
+    #[error(
+        "--tls-mode needs --tls-ca, --tls-cert and --tls-key, and nothing would be encrypted without them; raftctl cert \
+         creates the files"
+    )]
+    TlsModeWithoutFiles,
     /// The name of the cluster is empty or too long.
     #[error("--cluster needs a name of 1 to 64 characters")]
     ClusterName,

@@ -23,12 +23,9 @@ pub struct JoinOptions {
     pub replace_after: Option<Duration>,
 }
 
-/// Minimum of `--replace-after`. A restart must not cost a node its vote.
-const REPLACE_AFTER_MIN: Duration = Duration::from_secs(10);
-
+/// Parses `--replace-after`. It has a minimum, because a restart must not cost a node its vote.
 fn replace_after(text: &str) -> Result<Duration, String> {
-    let time = humantime::parse_duration(text).map_err(|error| error.to_string())?;
-    if time >= REPLACE_AFTER_MIN { Ok(time) } else { Err("it has to be at least 10s, better 30m".into()) }
+    crate::input::parse_time_within(text, "10s", "365d")
 }
 
 /// Parses the address where a node listens for others.

@@ -15,6 +15,7 @@ mod timing;
 mod tls;
 
 pub use access::AccessOptions;
+pub(super) use address::UNKNOWN_HOST;
 pub use config_source::ConfigSourceOptions;
 pub use dev::Dev;
 pub use error::OptionsError;
@@ -27,7 +28,7 @@ pub use tls::{Tls, TlsMode};
 
 /// A replicated, durable key-value service.
 #[derive(Debug, Parser)]
-#[command(name = "raft-kv", version, about = "A replicated, durable key-value service", after_help = EXAMPLE, args_conflicts_with_subcommands = true)]
+#[command(name = "raft-kv", version = crate::VERSION, about = "A replicated, durable key-value service", after_help = EXAMPLE, args_conflicts_with_subcommands = true)]
 pub struct RaftKv {
     /// The command to run; `dev` by default.
     #[command(subcommand)]

@@ -52,7 +52,7 @@ pub struct Node {
     /// node also waits until the log is four times as large as the last snapshot, and never for more than 1 GiB of log
     #[arg(long, default_value_t = SNAPSHOT_EVERY, value_name = "ENTRIES")]
     pub snapshot_every: u64,
-    /// Where the nodes serve HTTP, so that the page at / and raftctl record find all of them: the same list on all nodes, as
+    /// Where the page at / and raftctl record reach the nodes, if that is not their --http, for example behind a proxy: as
     /// 1=http://HOST:PORT,2=http://HOST:PORT or with one --http-peer for each
     #[arg(long = "http-peer", value_name = "ID=URL", value_delimiter = ',', num_args = 1..)]
     pub http_peers: Vec<HttpPeer>,

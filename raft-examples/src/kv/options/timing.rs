@@ -5,6 +5,7 @@ use std::time::Duration;
 use clap::Args;
 
 use super::OptionsError;
+use crate::input::{parse_time, parse_time_within};
 
 /// Default number of entries between two snapshots.
 pub(super) const SNAPSHOT_EVERY: u64 = 100_000;
@@ -22,10 +23,10 @@ pub struct Timing {
     /// percentage of the election timeout. Give all first members the same value. Below 10, reads may be stale while
     /// chrony adjusts a clock at its default maximum speed. Without this option, such reads ask a majority like all
     /// others
-    #[arg(long, value_name = "PERCENT", num_args = 0..=1, require_equals = true, default_missing_value = "10", value_parser = clap::value_parser!(u8).range(0..=49))]
+    #[arg(long, value_name = "PERCENT", num_args = 0..=1, require_equals = true, default_missing_value = "10", value_parser = parse_drift_percent)]
     pub lease_reads: Option<u8>,
     /// How long the cluster remembers a client that numbers its writes after its last write, for example 90s, 30m or 1h
-    #[arg(long, default_value = "1h", value_name = "TIME", value_parser = humantime::parse_duration)]
+    #[arg(long, default_value = "1h", value_name = "TIME", value_parser = |text: &str| parse_time_within(text, "1ms", "49d"))]
     pub session_ttl: Duration,
 }
 
@@ -33,13 +34,17 @@ pub struct Timing {
 fn parse_milliseconds(text: &str) -> Result<u64, String> {
     let ms = match text.trim().parse() {
         Ok(ms) => ms,
-        Err(_) => {
-            let time =
-                humantime::parse_duration(text).map_err(|_| "expected milliseconds, as in 1000, 1000ms or 1s")?;
-            u64::try_from(time.as_millis()).unwrap_or(u64::MAX)
-        }
+        Err(_) if text.contains('M') => parse_time(text)?.as_millis(),
+        Err(_) => parse_time(text).map_err(|_| "expected milliseconds, as in 1000, 1000ms or 1s")?.as_millis(),
     };
-    if ms >= 1 { Ok(ms) } else { Err("it has to be at least 1 ms".into()) }
+    let ms = u64::try_from(ms).ok().filter(|ms| (1..=24 * 3_600_000).contains(ms));
+    ms.ok_or_else(|| "it has to be at least 1 ms, and at most a day".into())
+}
+
+/// Parses a percentage, with or without its sign.
+fn parse_drift_percent(text: &str) -> Result<u8, String> {
+    let percent = text.trim().trim_end_matches('%').parse().ok().filter(|percent| *percent <= 49);
+    percent.ok_or_else(|| format!("{text} is not in 0..=49"))
 }
 
 impl Timing {

@@ -1,0 +1,85 @@
+//! The names under which a node answers.
+//!
+//! The owner of another site can let its domain name point to this machine. Its page then has the same origin as the node,
+//! and only the header `Host` gives it away.
+
+use std::net::{Ipv4Addr, Ipv6Addr};
+use std::sync::Arc;
+
+use actix_web::HttpRequest;
+use actix_web::http::Uri;
+use actix_web::http::header::HOST;
+
+use super::InvalidRequest;
+
+/// The host names in a node's options.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct HostNames {
+    names: Arc<[String]>,
+    is_checked_for_all: bool,
+}
+
+impl HostNames {
+    pub(crate) fn of_urls(urls: impl IntoIterator<Item = String>) -> Self {
+        let names = urls.into_iter().filter_map(|url| Some(url.parse::<Uri>().ok()?.host()?.to_owned()));
+        Self { names: names.collect(), is_checked_for_all: false }
+    }
+
+    /// Sets whether all requests are checked, because nothing but its address protects the node.
+    pub(crate) fn checked_for_all_requests(self, is_checked_for_all: bool) -> Self {
+        Self { is_checked_for_all, ..self }
+    }
+
+    /// Returns whether no other site can own this name. A name without a dot is none of the internet; nginx sends that
+    /// of its `upstream` block.
+    fn is_own(&self, host: &str) -> bool {
+        let name = match host.rsplit_once(':') {
+            Some((name, port)) if port.bytes().all(|digit| digit.is_ascii_digit()) => name,
+            _ => host,
+        };
+        name.parse::<Ipv4Addr>().is_ok()
+            || !name.contains('.')
+            || name.trim_matches(['[', ']']).parse::<Ipv6Addr>().is_ok()
+            || name.to_ascii_lowercase().ends_with(".localhost")
+            || self.names.iter().any(|own| own.eq_ignore_ascii_case(name))
+    }
+}
+
+/// Refuses a request under an unknown name, if the node checks all requests. Health checks reveal and change nothing.
+pub(super) fn check_if_open(request: &HttpRequest) -> Result<(), InvalidRequest> {
+    match request.app_data::<HostNames>() {
+        Some(names) if names.is_checked_for_all && !request.path().starts_with("/health/") => check(request),
+        Some(_) | None => Ok(()),
+    }
+}
+
+/// Refuses a request under an unknown name.
+pub(super) fn check(request: &HttpRequest) -> Result<(), InvalidRequest> {
+    let header = request.headers().get(HOST).map(|host| String::from_utf8_lossy(host.as_bytes()));
+    let host = header.as_deref().or_else(|| request.uri().host()).unwrap_or_default();
+    let is_own = request.app_data::<HostNames>().is_none_or(|names| names.is_own(host));
+    if is_own { Ok(()) } else { Err(InvalidRequest::UnknownHost { host: host.chars().take(255).collect() }) }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_names_that_no_other_site_can_own_are_accepted() {
+        let names = HostNames::of_urls(["https://db-1.example".to_owned(), "null".to_owned()]);
+        for host in
+            ["127.0.0.1:8101", "localhost:8101", "a.localhost", "[::ffff:127.0.0.1]:1", "DB-1.example:443", "raft"]
+        {
+            assert!(names.is_own(host), "{host}");
+        }
+        for host in
+            ["other.example:8101", "127.0.0.1.other.example", "localhost.other.example", "other.", "x.db-1.example"]
+        {
+            assert!(!names.is_own(host), "{host}");
+        }
+        for host in crate::fuzz::mutations(&[b"127.0.0.1:8101", b"[::1]:1", b"a.localhost"]) {
+            assert!(!names.is_own(&format!("{}.other.example:8101", String::from_utf8_lossy(&host))));
+        }
+    }
+}
