@@ -18,7 +18,9 @@ groups:
           summary: "{{ $labels.instance }} does not answer. One more loss may stop the cluster."
           what_to_do: docs/reference/METRICS.md#node-down
       - alert: Member missing
-        expr: count without (peer) (raft_peer_last_contact_seconds < 10) + 1 < raft_voters + raft_learners
+        expr: >-
+          (sum without (peer) (raft_peer_last_contact_seconds < bool 10) or 0 * sum without (role) (raft_role{role="leader"} == 1))
+          + 1 < raft_voters + raft_learners
         for: 1m
         labels: {severity: page}
         annotations:
@@ -61,7 +63,7 @@ groups:
           what_to_do: docs/reference/METRICS.md#state-machine-behind
       - alert: Disk does not answer
         expr: raft_last_log_index > raft_durable_index and changes(raft_durable_index[1m]) == 0
-        for: 0s
+        for: 1m
         labels: {severity: ticket}
         annotations:
           summary: "Node {{ $labels.node }} of {{ $labels.cluster }} waits for its disk."
@@ -116,11 +118,14 @@ groups:
           summary: "The log of node {{ $labels.node }} of {{ $labels.cluster }} grows, because no snapshot is taken."
           what_to_do: docs/reference/METRICS.md#no-snapshots
       - alert: Certificate expires
-        expr: raft_tls_certificate_expiry_timestamp_seconds - time() < 14 * 86400
+        expr: >-
+          raft_tls_certificate_expiry_timestamp_seconds - time() < 14 * 86400
+          or raft_tls_ca_expiry_timestamp_seconds - time() < 14 * 86400
+          or raft_https_certificate_expiry_timestamp_seconds - time() < 14 * 86400
         for: 0s
         labels: {severity: ticket}
         annotations:
-          summary: "The certificate of node {{ $labels.node }} of {{ $labels.cluster }} ends within 14 days."
+          summary: "A certificate of node {{ $labels.node }} of {{ $labels.cluster }}, or its CA, ends within 14 days."
           what_to_do: docs/reference/METRICS.md#certificate-expires
       - alert: Frequent elections
         expr: max by (cluster) (changes(raft_term[15m])) > 3

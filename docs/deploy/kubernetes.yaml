@@ -25,7 +25,24 @@ spec:
   ports:
     - {name: http, port: 8101}
 ---
-# At most one node at a time is stopped for the maintenance of a machine.
+# Every pod that reaches the Raft port could join the cluster. Remote clients need the label raft-kv-client.
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: raft-kv
+spec:
+  podSelector:
+    matchLabels: {app: raft-kv}
+  ingress:
+    - ports: [{port: 8101}]
+    - ports: [{port: 7101}]
+      from:
+        - podSelector:
+            matchLabels: {app: raft-kv}
+        - podSelector:
+            matchLabels: {raft-kv-client: "true"}
+---
+# At most one node at a time is stopped, for an upgrade or for the maintenance of a machine.
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
@@ -45,6 +62,8 @@ spec:
   replicas: 3
   # No node is ready without a majority, so the pods must not wait for each other.
   podManagementPolicy: Parallel
+  # A rolling update ignores the budget, and would stop a pod while another one is not ready. upgrade.sh does not.
+  updateStrategy: {type: OnDelete, rollingUpdate: null}
   selector:
     matchLabels: {app: raft-kv}
   template:
@@ -54,7 +73,7 @@ spec:
       terminationGracePeriodSeconds: 30
       # Variables for services with names like raft-kv-tls would look like options.
       enableServiceLinks: false
-      securityContext: {runAsNonRoot: true, runAsUser: 10001, runAsGroup: 10001, fsGroup: 10001}
+      securityContext: {runAsNonRoot: true, runAsUser: 10001, runAsGroup: 10001, fsGroup: 10001, fsGroupChangePolicy: OnRootMismatch}
       affinity:
         podAntiAffinity:
           requiredDuringSchedulingIgnoredDuringExecution:
@@ -78,6 +97,11 @@ spec:
             - {name: http, containerPort: 8101}
           volumeMounts:
             - {name: data, mountPath: /data}
+          # A node answers only when it has loaded its state. That may take an hour.
+          startupProbe:
+            httpGet: {path: /health/live, port: http}
+            periodSeconds: 2
+            failureThreshold: 1800
           readinessProbe:
             httpGet: {path: /health/ready, port: http}
             periodSeconds: 5

@@ -177,3 +177,17 @@ fn every_alert_names_its_paragraph() {
         );
     }
 }
+
+#[test]
+fn deployment_files_keep_their_safeguards() {
+    for (file, line, reason) in [
+        ("kubernetes.yaml", "updateStrategy: {type: OnDelete", "a rolling update can take the majority away"),
+        ("kubernetes.yaml", "startupProbe:", "the liveness probe would kill a slow start"),
+        ("kubernetes.yaml", "enableServiceLinks: false", "the variables of services look like options"),
+        ("raft-kv.service", "Restart=always", "some signals count as a clean end"),
+        ("raft-kv.service", "User=raft-kv", "a dynamic user cannot read keys"),
+    ] {
+        let text = read(&format!("docs/deploy/{file}"));
+        assert!(text.lines().any(|found| found.trim().starts_with(line)), "{file} needs {line}, because {reason}");
+    }
+}
