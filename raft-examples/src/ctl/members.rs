@@ -291,7 +291,7 @@ mod tests {
         assert_eq!(
             lines[1],
             json!({ "id": 2, "role": "voter", "becomes": null, "leader": false, "address": "a:2", "match_index": 7,
-                "state": "replicate", "last_contact_ms": 12, "labels": null, "latest": true })
+                "state": "replicate", "last_contact_ms": 12, "version": null, "labels": null, "latest": true })
         );
         assert_eq!((&lines[0]["leader"], &lines[3]["role"]), (&json!(true), &json!("learner")));
     }
