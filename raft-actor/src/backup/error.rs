@@ -59,7 +59,7 @@ pub enum BackupError {
         source: io::Error,
     },
     /// The file is not a backup.
-    #[error("{path} is no backup; raftctl backup makes one")]
+    #[error("{path} is no backup; raftctl backup makes one. If it is compressed, unpack it first")]
     NoBackup {
         /// Path of the file that is not a backup.
         path: PathBuf,
@@ -98,7 +98,7 @@ pub enum BackupError {
     /// Something else than a plain file has this name. It is never replaced.
     #[error(
         "{path} is a link, a directory, a pipe or a device, and stays as it is. Name a plain file; or name -, and redirect \
-         standard output"
+         standard output. For a directory, raftctl backup takes --keep COUNT"
     )]
     NotAFile {
         /// The path that was to be written.

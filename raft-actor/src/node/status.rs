@@ -74,7 +74,8 @@ impl Part for StatusPublisher {
 /// Logs the node's new role, and tells the subscribers.
 pub(super) fn announce_role(node: &RaftNode, &RoleChange { role, term, leader, .. }: &RoleChange) {
     let (id, group) = (node.context.node, node.group);
-    tracing::info!(node = %id, %group, %term, ?role, leader = ?leader.map(NodeId::get), "role");
+    // Without a leader, the field is left out.
+    tracing::info!(node = %id, %group, %term, ?role, leader = leader.map(NodeId::get), "role");
     if node.raft.is_storage_stuck() {
         tracing::warn!(node = %id, %group,
             "the disk has not confirmed a write for too long: until it does, this node neither leads nor votes");

@@ -12,7 +12,9 @@ use crate::state_machine::SnapshotError;
 #[non_exhaustive]
 pub enum RecoveryError {
     /// There is no data directory of a node at this path.
-    #[error("{path} is no data directory of a node: it holds neither an identity nor a log; check the path")]
+    #[error(
+        "{path} is no data directory of a node: it is missing, or holds neither an identity nor a log; check the path"
+    )]
     NoData {
         /// The path that was given as the data directory.
         path: PathBuf,

@@ -16,7 +16,7 @@ use super::node_client::NodeClient;
 use super::progress::{ProgressLine, format_size};
 use super::unfinished_file::UnfinishedFile;
 use super::{Failure, Printer};
-use crate::private_files::restrict_stdout;
+use crate::private_files::{create_directory, restrict_stdout};
 
 const EXAMPLE: &str = "\
 Example, from a follower, so that the leader has no work with it:
@@ -44,7 +44,8 @@ pub(super) struct MoreBackupOptions {
     /// this many remain
     #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u16).range(1..))]
     keep: Option<u16>,
-    /// Need no leader: save what this node has applied, and mark the backup as possibly old
+    /// Need no leader: save what this node has applied, and mark the backup as possibly old. Not with --keep, because
+    /// such backups must not push out good ones
     #[arg(long, visible_alias = "stale", conflicts_with = "keep")]
     possibly_old: bool,
 }
@@ -71,9 +72,13 @@ pub(super) fn backup(
         let info = save(node, out, &options.file, options.force, more.possibly_old)?;
         return report(node, out, &options.file, &info, &[]);
     };
-    options.file.read_dir().map_err(file_error("keep backups in the directory", &options.file))?;
+    create_directory(&options.file).map_err(file_error("keep backups in the directory", &options.file))?;
     let series = BackupSeries::new(&options.file, node.status()?["cluster"].as_str().unwrap_or_default());
-    let file = series.path_at(SystemTime::now());
+    let mut file = series.path_at(SystemTime::now());
+    if file.exists() {
+        thread::sleep(Duration::from_secs(1));
+        file = series.path_at(SystemTime::now());
+    }
     let info = save(node, out, &file, options.force, false)?;
     report(node, out, &file, &info, &series.prune(&file, keep.into())?)
 }

@@ -1,7 +1,7 @@
 //! The errors of `raftctl`, which ends with an exit code other than 0.
 
 use std::io;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use raft_actor::backup::BackupError;
 
@@ -47,9 +47,7 @@ pub enum Failure {
     #[error(transparent)]
     TlsFile(raft_transport::tls::TlsError),
     /// Something else than a node answers at this address.
-    #[error(
-        "what answers at {url} is not the HTTP port of a raft-kv node (HTTP {status}: {text:.200}); correct --node"
-    )]
+    #[error("what answers at {url} is not the HTTP port of a raft-kv node {}", other_server_advice(*status, text))]
     NoNode {
         /// The address at which something other than a node answered.
         url: String,
@@ -123,7 +121,7 @@ pub enum Failure {
     },
     /// The stream of events has ended.
     #[error(
-        "{url} ended the stream of events: the node stopped, or the connection broke; run this again, or watch another node"
+        "{url} ended the stream of events: the node stopped, the connection broke, or the token was revoked; run this again, or watch another node"
     )]
     StreamEnded {
         /// The address of the node.
@@ -148,7 +146,7 @@ pub enum Failure {
         source: io::Error,
     },
     /// A new certificate cannot be written.
-    #[error("cannot create {path}: {source}{}", certificate_advice(source))]
+    #[error("cannot create {path}: {source}{}", certificate_advice(path, source))]
     CertificateFile {
         /// Path of the certificate or key file that cannot be created.
         path: PathBuf,
@@ -220,6 +218,17 @@ impl Failure {
     }
 }
 
+/// Says what another server has answered, and what to do.
+fn other_server_advice(status: u16, text: &str) -> String {
+    let title = text.split_once("<title>").and_then(|(_, rest)| rest.split_once("</title>"));
+    let advice = match status {
+        502..=504 => "if it is a proxy, check that its node runs, or ask another one",
+        400 if text.contains("HTTPS") => "write https://",
+        _ => "correct --node",
+    };
+    format!("(HTTP {status}: {:.200}); {advice}", title.map_or(text, |(title, _)| title))
+}
+
 /// Returns advice for a file that cannot be written.
 fn file_advice(error: &io::Error) -> &'static str {
     match error.kind() {
@@ -229,8 +238,11 @@ fn file_advice(error: &io::Error) -> &'static str {
 }
 
 /// Returns advice for a certificate that cannot be written.
-fn certificate_advice(error: &io::Error) -> &'static str {
+fn certificate_advice(path: &Path, error: &io::Error) -> &'static str {
     match error.kind() {
+        io::ErrorKind::AlreadyExists if path.file_stem().is_some_and(|name| name == "ca") => {
+            "; keep this CA, and create another one with --dir"
+        }
         io::ErrorKind::AlreadyExists => "; move it away, or choose another directory for the new files with --out",
         _ => "",
     }

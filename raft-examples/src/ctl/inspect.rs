@@ -41,7 +41,7 @@ fn describe_backup(path: &Path, info: &BackupInfo, out: Printer) -> Result<(), F
         format!(
             "{} has the state of group {group} of cluster {cluster:?} after entry {} of term {} ({}).\n\
              The voters were {}. It was written by {written_by}.{}\n\nNothing is damaged.",
-            path.display(),
+            if backup_file::is_stdio_name(path) { Path::new("The backup") } else { path }.display(),
             position.index,
             position.term,
             format_size(*size_bytes),

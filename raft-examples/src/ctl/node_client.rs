@@ -207,7 +207,7 @@ fn scheme_or_certificate_problem(url: &str, error: &ureq::Error) -> Option<Strin
         use raft_transport::tls::rustls::{CertificateError, Error};
         let advice = match error {
             Error::InvalidCertificate(CertificateError::UnknownIssuer | CertificateError::BadSignature) => {
-                "Name the CA of the nodes with --ca FILE"
+                "Name the CA of the node, or of a proxy in front of it, with --ca FILE"
             }
             Error::InvalidCertificate(CertificateError::NotValidForNameContext { .. }) => {
                 "Ask the node by a name in its certificate, or give it a new one: raftctl cert node --host NAME"

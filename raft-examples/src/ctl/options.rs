@@ -25,14 +25,14 @@ pub struct RaftCtl {
     #[arg(long, global = true)]
     pub json: bool,
     /// Maximum time for the whole command, for example 500ms, 90s or 10m. Adding a voter may take long, because it
-    /// first receives the whole state
+    /// first receives the whole state. For backup, it limits the wait for the first byte
     #[arg(long, global = true, default_value = "60s", value_name = "TIME", value_parser = parse_timeout)]
     pub timeout: Duration,
     /// File with the token that the nodes ask for, if they run with --tokens. Without it, the variable RAFT_TOKEN counts
     #[arg(long, global = true, value_name = "FILE")]
     pub token_file: Option<PathBuf>,
     /// The CA of the nodes, if they serve HTTPS with a certificate that is not a public one. With it, --node means
-    /// https://
+    /// https://. raftctl cert takes its CA from --dir
     #[arg(long, global = true, value_name = "FILE")]
     pub ca: Option<PathBuf>,
     /// A certificate to show to nodes that serve HTTPS, in place of a token. Needs --key

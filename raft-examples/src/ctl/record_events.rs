@@ -66,9 +66,14 @@ pub(super) fn record(node: NodeClient, out: Printer, options: &RecordOptions) ->
         let ids = nodes.format_ids();
         out.print(|| format!("recording node {ids} to {}; Ctrl-C ends it", options.file.display()), [])?;
         if nodes.known.len() < status["voters"].as_array().map_or(0, Vec::len) {
-            let advice = "name the others with --also URL";
+            let advice = "name them with --also URL, or give the nodes --http-peer";
             out.print(
-                || format!("node {} does not know where the others serve HTTP: {advice}", status["node_id"]),
+                || {
+                    format!(
+                        "node {} knows no address of the others that can be used from here: {advice}",
+                        status["node_id"]
+                    )
+                },
                 [],
             )?;
         }
@@ -120,10 +125,7 @@ impl RecordedNodes<'_> {
     fn start_listener(&mut self, id: u64, cluster: Value, node: NodeClient) {
         if self.known.insert(id) {
             let (sender, per_second) = (self.sender.clone(), self.options.per_second);
-            thread::spawn(move || {
-                wait_for_node(id, &cluster, &node);
-                forward_events(id, &node, per_second, &sender);
-            });
+            thread::spawn(move || forward_events(id, &cluster, &node, per_second, &sender));
         }
     }
 }
@@ -145,8 +147,15 @@ fn wait_for_node(id: u64, cluster: &Value, node: &NodeClient) {
 }
 
 /// Passes on the events of a node, also after the node restarts. Ends when the thread that writes the file has ended.
-fn forward_events(id: u64, node: &NodeClient, per_second: Option<u32>, sender: &SyncSender<RecorderMessage>) {
+fn forward_events(
+    id: u64,
+    cluster: &Value,
+    node: &NodeClient,
+    per_second: Option<u32>,
+    sender: &SyncSender<RecorderMessage>,
+) {
     loop {
+        wait_for_node(id, cluster, node);
         let mut has_begun = false;
         for line in node.event_lines(per_second).into_iter().flatten() {
             let heard = if line.starts_with(r#"{"event":"status""#) {

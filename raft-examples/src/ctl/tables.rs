@@ -26,7 +26,15 @@ pub(super) fn format_status(status: &Value) -> String {
     }
     row("committed", format_cell(&status["commit_index"]));
     row("applied", format_cell(&status["last_applied"]));
-    row("log", format!("{} to {}", format_cell(&status["first_log_index"]), format_cell(&status["last_log_index"])));
+    let (first, last) = (&status["first_log_index"], &status["last_log_index"]);
+    row(
+        "log",
+        if first.as_u64() > last.as_u64() {
+            "empty".into()
+        } else {
+            format!("{} to {}", format_cell(first), format_cell(last))
+        },
+    );
     row("snapshot", format_cell(&status["snapshot_index"]));
     if status["damaged"] == Value::Bool(true) {
         row("damaged", "yes: its peers repair its log, until then it has no vote".into());
@@ -102,7 +110,7 @@ pub(super) fn format_members(status: &Value, members: &[Member], is_latest: bool
         table.add_row(columns.into_iter().chain([format_cell(&member.version)]).chain(labels));
     }
     let mut text = table.trim_fmt();
-    if status["role"] != "leader" {
+    if status["role"] != "leader" && is_latest {
         let leader = status["leader_id"].as_u64();
         let leader = leader.map_or("no leader is known".to_owned(), |id| format!("ask node {id}"));
         text.push_str(&format!("\nOnly the leader knows how much of the log each member has; {leader}."));

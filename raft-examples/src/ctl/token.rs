@@ -1,7 +1,7 @@
 //! `raftctl token`: makes tokens for the HTTP interface of the nodes.
 
 use std::fs::{self, File};
-use std::io::{self, ErrorKind, Write};
+use std::io::{self, ErrorKind, IsTerminal, Write};
 use std::path::{Path, PathBuf};
 
 use clap::Args;
@@ -47,6 +47,15 @@ fn add_new_token(TokenOptions { role, name, tokens: path }: &TokenOptions) -> Re
     let is_line = line.trim().lines().count() == 1;
     let checked = format!("{present}{line}").parse::<AccessList>().map_err(|error| error.to_string());
     checked.and_then(|_| is_line.then_some(()).ok_or("the name has to be on one line".into())).map_err(failed)?;
+    // Scripts expect nothing but the token.
+    if io::stderr().is_terminal() {
+        let has_name = |old: &str| !old.starts_with('#') && old.ends_with(&format!(" {name}"));
+        if present.is_empty() {
+            eprintln!("raftctl: {} is a new file; give it to the nodes as --tokens", path.display());
+        } else if present.lines().any(has_name) {
+            eprintln!("raftctl: {name} has another token in {}, which keeps working", path.display());
+        }
+    }
     append_line(path, &line).map_err(|error| failed(error.to_string()))?;
     Ok(token)
 }

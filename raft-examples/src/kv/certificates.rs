@@ -76,13 +76,13 @@ impl Certificates {
     pub(super) fn reload(&self) {
         let log = |option: &str, reloaded: Option<Result<bool, TlsError>>| match reloaded {
             None => {}
-            Some(Ok(true)) => tracing::info!("new connections use the new certificate of {option}"),
-            Some(Ok(false)) => tracing::info!("the certificate of {option} is up to date"),
+            Some(Ok(true)) => tracing::info!("new connections use the new certificate files of {option}"),
+            Some(Ok(false)) => tracing::info!("the files of {option} have not changed"),
             Some(Err(error)) => {
                 tracing::warn!("the new certificate is not used, and the old one stays in use: {error}")
             }
         };
-        log("--tls-cert", self.of_node.as_ref().map(Tls::reload));
+        log("--tls-ca and --tls-cert", self.of_node.as_ref().map(Tls::reload));
         log("--https-cert", self.of_https.as_ref().map(ServerCertificate::reload));
     }
 

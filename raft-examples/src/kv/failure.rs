@@ -1,5 +1,6 @@
 //! The errors of `raft-kv`, which ends with an exit code other than 0.
 
+use std::error::Error;
 use std::io;
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -32,7 +33,7 @@ pub enum Failure {
     },
     /// The certificate of the node cannot be used.
     #[cfg(feature = "tls")]
-    #[error("{0}; raftctl cert creates certificates, and docs/operate/SECURITY.md says more")]
+    #[error("{0}{advice}", advice = owner_advice(.0).unwrap_or("; raftctl cert creates certificates, and docs/operate/SECURITY.md says more"))]
     Certificate(raft_transport::tls::TlsError),
     /// The certificate for HTTPS cannot be used.
     #[error("cannot serve HTTPS with {certificate} (--https-cert) and {key} (--https-key): {reason}")]
@@ -69,7 +70,7 @@ pub enum Failure {
         source: io::Error,
     },
     /// The node could not start.
-    #[error("node {id} cannot start: {source}")]
+    #[error("node {id} cannot start: {source}{}", owner_advice(source).unwrap_or_default())]
     Start {
         /// The id of the node that could not start.
         id: u64,
@@ -101,6 +102,15 @@ impl Failure {
         );
         if is_wrong_option { 2 } else { 1 }
     }
+}
+
+/// Returns advice if the cause of an error is that this user may not use a file.
+pub(super) fn owner_advice(error: &(dyn Error + 'static)) -> Option<&'static str> {
+    let mut causes = std::iter::successors(Some(error), |error| (*error).source())
+        .filter_map(|cause| cause.downcast_ref::<io::Error>());
+    causes
+        .any(|cause| cause.kind() == io::ErrorKind::PermissionDenied)
+        .then_some("; give it to the user of the node (chown)")
 }
 
 /// Returns advice for an address that cannot be opened.

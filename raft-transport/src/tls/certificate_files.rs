@@ -114,6 +114,10 @@ impl TlsFiles {
         if Validity::of_chain(|at| before.clients.verify_client_cert(own, between, at).map(drop)).is_err() {
             tracing::warn!("the new certificate has a new CA; others refuse it until they have {}", self.ca.display());
         }
+        if loaded.contents[0] != before.contents[0] {
+            let count = loaded.contents[0].certificates()?.len();
+            tracing::info!("the number of trusted CAs in {} is now {count}", self.ca.display());
+        }
         Ok(Some(loaded))
     }
 
@@ -132,6 +136,9 @@ impl LoadedTls {
         let (provider, cas, mut roots) = (Arc::new(crypto_provider()), ca.certificates()?, RootCertStore::empty());
         for trusted in &cas {
             roots.add(trusted.clone()).map_err(|_| ca.malformed("certificate"))?;
+        }
+        if ca.text().contains("PRIVATE KEY-----") && ca.path() != key.path() {
+            tracing::warn!("{} contains a private key, and should have certificates only", ca.path().display());
         }
         let (roots, certified) = (Arc::new(roots), Arc::new(certificate.with_key(key)?));
         let (own, between) = (&certified.cert[0], &certified.cert[1..]);

@@ -25,7 +25,7 @@ pub enum TlsProblem {
     )]
     ForeignCa,
     /// The certificate names another node or client.
-    #[error("the certificate is for {names}, not for {claimed}; give each node its own certificate")]
+    #[error("the certificate is for {names}, not for {claimed}; give each node its own certificate, for this cluster")]
     WrongName {
         /// The names in the certificate.
         names: String,

@@ -120,7 +120,7 @@ pub(super) async fn keep_current(holder: impl Renewable) -> Infallible {
             (true, Err(error)) => {
                 tracing::warn!("the new certificate is not used, and the old one stays in use: {error}")
             }
-            (_, Ok(true)) => tracing::info!("new connections use the new certificate in {file}"),
+            (_, Ok(true)) => tracing::info!("new connections use the new certificate files, {file} among them"),
             (false, Err(_)) | (_, Ok(false)) => {}
         }
     }

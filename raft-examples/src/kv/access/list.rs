@@ -102,6 +102,12 @@ impl AccessList {
         Self { entries: entries.cloned().collect() }
     }
 
+    /// Returns the names of those whose token or certificate `newer` does not have.
+    pub(super) fn holders_missing_in(&self, newer: &Self) -> impl Iterator<Item = &str> {
+        let is_gone = |proof: &Credential| newer.entries.iter().all(|(kept, _)| kept != proof);
+        self.entries.iter().filter(move |(proof, _)| is_gone(proof)).map(|(_, holder)| holder.name.as_str())
+    }
+
     /// Returns the holder of this token. The duration of the look-up reveals nothing about the tokens in the list.
     pub fn holder_of_token(&self, token: &str) -> Option<&CredentialHolder> {
         let hash = Sha256::digest(token);

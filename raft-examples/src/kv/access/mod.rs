@@ -26,7 +26,7 @@ const CHECK_EVERY: Duration = Duration::from_secs(5);
 #[non_exhaustive]
 pub enum AccessError {
     /// The token file cannot be read.
-    #[error("cannot read {path} (--tokens): {source}")]
+    #[error("cannot read {path} (--tokens): {source}{}", super::failure::owner_advice(source).unwrap_or_default())]
     Unreadable {
         /// Path of the token file that cannot be read.
         path: PathBuf,
@@ -109,33 +109,42 @@ impl ReloadableAccessList {
     pub(super) fn reload(&self) {
         let (read, path) = (read_token_file(&self.path), self.path.display());
         let mut present = self.lock_list();
+        let kept = "The list that was read before stays in force, with all its tokens";
         let warning = match read {
-            Err(error) => Some(error.to_string()),
+            Err(error) => Some(format!("{error}. {kept}")),
             // An editor may empty the file before it writes the new text.
             Ok(text) if text.trim().is_empty() => {
-                Some(format!("{path} (--tokens) is empty; to shut everybody out, leave a comment in it"))
+                Some(format!("{path} (--tokens) is empty; to shut everybody out, leave a comment in it. {kept}"))
             }
             Ok(text) if text == present.text => None,
             Ok(text) => match parse_access_list(&self.path, &text) {
                 Ok(list) => {
-                    let effect = if list.is_empty() { "names nobody any more" } else { "counts from now on" };
-                    tracing::info!("{path} has changed, and {effect}");
-                    (present.text, present.list) = (text, Arc::new(list));
-                    self.changed.send_replace(());
+                    tracing::info!("{path} has changed, and counts from now on");
+                    self.replace(&mut present, text, list);
                     None
                 }
                 // A mistake in another line must not keep a token alive.
                 Err(error) => {
-                    (present.text, present.list) = (String::new(), Arc::new(present.list.without_commented_out(&text)));
-                    self.changed.send_replace(());
-                    Some(error.to_string())
+                    let list = present.list.without_commented_out(&text);
+                    self.replace(&mut present, String::new(), list);
+                    Some(format!(
+                        "{error}. The list that was read before stays in force, but for what is commented out"
+                    ))
                 }
             },
         };
         if let Some(warning) = warning.as_ref().filter(|_| warning != present.warning) {
-            tracing::warn!("{warning}. The list that was read before stays in force");
+            tracing::warn!("{warning}");
         }
         present.warning = warning;
+    }
+
+    fn replace(&self, present: &mut CurrentList, text: String, list: AccessList) {
+        for name in present.list.holders_missing_in(&list) {
+            tracing::info!("a token or certificate of {name} is revoked, and its streams end");
+        }
+        (present.text, present.list) = (text, Arc::new(list));
+        self.changed.send_replace(());
     }
 
     fn lock_list(&self) -> MutexGuard<'_, CurrentList> {

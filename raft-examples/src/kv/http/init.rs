@@ -51,6 +51,7 @@ async fn found_cluster(slot: &NodeSlot) -> Result<Value, String> {
     }
     // The restart forgets them, and they take some seconds to connect again.
     let mut others = waiting.joining();
+    tracing::info!("this node restarts as the founder of a new cluster");
     slot.found_cluster_if(founding_obstacle).await?;
 
     let founder = running()?;

@@ -106,7 +106,7 @@ pub enum InvalidRequest {
     #[error("this node asks for a token; send it in the header Authorization: Bearer TOKEN")]
     NoToken,
     /// The token is not in the node's list.
-    #[error("this node does not know the token; it may have been replaced, or belong to another cluster")]
+    #[error("this node does not know the token; it may have been revoked or replaced, or belong to another cluster")]
     UnknownToken,
     /// The request has no token, and the client's certificate is not in the node's list.
     #[error("the certificate of this client ({names}) is not in the node's list; add it there, or send a token")]

@@ -40,6 +40,9 @@ fn scheduled_backup_keeps_the_newest() {
     site.succeed("mkdir kept; touch kept/test-20200101T000000Z.backup kept/test-20200102T000000Z.backup");
     site.fail("$CTL --node $NODE backup kept --keep 1", 1, "does not answer");
     let _node = site.start("");
+    site.succeed(
+        "for _ in 1 2; do $CTL --node $NODE backup new/place --keep 1; done; test $(ls new/place | wc -l) = 1",
+    );
     let saved: Value =
         serde_json::from_str(&site.succeed("$CTL --node $NODE backup kept --keep 2 --json")).expect("JSON");
     let file = saved["file"].as_str().expect("a name");
