@@ -47,7 +47,8 @@ pub(super) async fn backup(http: HttpRequest, TargetNode(node): TargetNode) -> a
     let backup = timeout(patience + LATE_MARGIN, backup).await.map_err(late)??;
     let size_bytes = backup.info().size_bytes;
     let mut response = HttpResponse::Ok();
-    response.insert_header(ContentType::octet_stream());
+    // If the body ends early, the client would otherwise wait for the rest.
+    response.insert_header(ContentType::octet_stream()).force_close();
     Ok(response.body(SizedStream::new(size_bytes, backup_chunks(backup, PIECE_TIMEOUT))))
 }
 

@@ -32,7 +32,6 @@ impl MessageBody for RevocableBody {
         if self.revoked.poll_unpin(context).is_pending() {
             return Pin::new(&mut self.body).poll_next(context);
         }
-        // The receiver of a body with a length waits for the rest, unless an error closes the connection.
-        Poll::Ready((self.body.size() != BodySize::Stream).then(|| Err("the token of the request was revoked".into())))
+        Poll::Ready(None)
     }
 }
