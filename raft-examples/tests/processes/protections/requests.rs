@@ -6,6 +6,7 @@ use super::Site;
 use crate::client::{PendingResponse, eventually};
 use crate::cluster::Cluster;
 use crate::raftctl::run_expecting_success;
+use crate::tab::Tab;
 
 #[test]
 fn foreign_pages_change_nothing() {
@@ -86,4 +87,9 @@ fn members_learn_each_others_versions_and_http_addresses() {
     let request =
         format!("GET /raft/status HTTP/1.1\r\nHost: localhost\r\nOrigin: {}\r\nConnection: close\r\n\r\n", urls[0]);
     assert!(PendingResponse::send(&cluster.clients[1], &request).answer().contains("access-control-allow-origin"));
+
+    let Some(mut tab) = Tab::navigate(&urls[restarted], 1280, 800) else { return };
+    tab.wait_for(
+        "document.querySelectorAll('[data-node][data-role=follower], [data-node][data-role=leader]').length >= 3",
+    );
 }
