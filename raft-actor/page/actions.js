@@ -1,9 +1,9 @@
 // What people can do to servers, messages and links, as the lab's actions. Menus and details offer the same.
 
-import { newestLeader } from "./logs.js";
+import { newestLeader } from "./members.js";
 import { serverName } from "./names.js";
 
-/** Everything that makes sense for a server now: `{label, action}`, the most frequent first. */
+/** Everything that makes sense for a server now: `{label, action}` or `{label, actions}`, the most frequent first. */
 export function serverActions(server, view) {
   const id = server.node_id;
   if (view.offers) return view.offers.includes(id) ? chaos(server) : [];
@@ -22,11 +22,26 @@ export function serverActions(server, view) {
     leader && !leads && { label: "Make it the leader", action: { act: "transfer", to: id } },
     { label: "Take a snapshot", action: { act: "snapshot", server: id } },
     stop(id),
+    view.servers.length > 1 && cutOff(id, view),
     { label: "Restart", action: { act: "restart", server: id } },
     { label: "Hang", action: { act: "pause", server: id } },
     { label: "Lose its disk", action: { act: "lose_disk", server: id }, harsh: true },
   ].filter(Boolean);
 }
+
+/** Cuts all links of a server, or mends them if they are cut. */
+function cutOff(id, view) {
+  const others = view.servers.map((server) => server.node_id).filter((other) => other !== id);
+  const links = [...others.map((other) => [id, other]), ...others.map((other) => [other, id])];
+  const cuts = switchLinks(links, view, true);
+  return cuts.length
+    ? { label: "Cut off", actions: cuts }
+    : { label: "Connect", actions: switchLinks(links, view, false) };
+}
+
+/** What can be done to a wall that cuts these links. */
+export const wallActions = (links, view) =>
+  view.offers ? [] : [{ label: "Mend the network", actions: switchLinks(links, view, false) }];
 
 /** What a cluster that runs allows people to do to its nodes. */
 function chaos(server) {

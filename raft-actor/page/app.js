@@ -1,10 +1,12 @@
 // Puts the page together.
 
-import { linkActions, messageActions, serverActions, switchLinks } from "./actions.js";
+import { linkActions, messageActions, serverActions, switchLinks, wallActions } from "./actions.js";
 import { createCommands } from "./commands.js";
 import { createControls } from "./controls.js";
 import { createDetails } from "./details.js";
+import { setText } from "./dom.js";
 import { placeBelow } from "./fields.js";
+import { createHealth } from "./health.js";
 import { createHelp } from "./help.js";
 import { listenToKeys } from "./keys.js";
 import { openLab } from "./lab.js";
@@ -16,7 +18,8 @@ import { createMenu } from "./menu.js";
 import { messageType, serverName } from "./names.js";
 import { createNews } from "./news.js";
 import { createPicture } from "./picture.js";
-import { createPlayer } from "./player.js";
+import { createPlayer, newRun } from "./player.js";
+import { createProgress } from "./progress.js";
 import { createRequests } from "./requests.js";
 import { createScenes } from "./scenes.js";
 import { createShare } from "./share.js";
@@ -28,6 +31,8 @@ import { createTour } from "./tour.js";
 
 const SEED = 395;
 const SERVERS = 5;
+/** While real nodes are played, the panels beside the ring are drawn no more often than this. */
+const PANELS_MS = 100;
 
 const at = new Proxy({}, { get: (_, id) => document.getElementById(id) });
 const news = createNews(at.news, at.notice);
@@ -44,7 +49,6 @@ const seek = (us) => {
 const story = createStory(at.story, at.every, {
   seek,
   main: (sentence) => tour.isLoading() || news.tell(sentence),
-  tour: () => at["tour-button"].click(),
 });
 const timeline = createTimeline(at.timeline, { seek });
 const player = createPlayer(lab, {
@@ -57,12 +61,13 @@ const player = createPlayer(lab, {
     story.forget(us, view);
     timeline.forget(us);
     tour.forked(us);
+    if (us < 0) at.welcome.hidden = true;
   },
   refused: news.refuse,
   paced: () => controls.drawPace(),
 });
-const start = (servers, seed = Math.floor(Math.random() * 1e6)) =>
-  player.load({ version: 1, seed, servers, settings: {}, actions: [] });
+const start = (servers, rules = player.view.rules ?? "production") =>
+  player.load(newRun(Math.floor(Math.random() * 1e6), servers, rules));
 
 // What people do.
 const help = createHelp(at.help);
@@ -76,14 +81,16 @@ const hold = (whether) => {
   player.held = whether;
 };
 const menu = createMenu(at.menu, { choose: act, hold });
-listenToKeys(commands, help.charactersAreKeys);
+listenToKeys(commands, help.charactersAreKeys, (by) => tour.turn(by));
 createTools(
   { servers: at.servers, network: at.network, clients: at.clients },
   { view: () => player.view, act: player.act, run: player.run, start, cutting },
 );
 createScenes(at.scenes, lab, { play: player.scene, start: () => start(player.view.servers.length) });
-const live = createLive({ bar: at.source, button: at["live-button"] }, { lab, player, refuse: news.refuse });
-createShare(at.share, player, { open: live.open });
+const live = createLive({ bar: at.source, button: at["live-button"] }, { lab, player, news });
+createShare(at.share, player, { open: live.open, task: () => tour.task() });
+at["start-tour"].addEventListener("click", () => at["tour-button"].click());
+at.welcome.querySelector(".close").addEventListener("click", () => (at.welcome.hidden = true));
 
 for (const panel of document.querySelectorAll("[popover]:not(#menu)")) placeBelow(panel);
 
@@ -94,12 +101,18 @@ const logs = createLogs(at.logs, {
     player.changed = true;
   },
 });
+const progress = createProgress(at.progress);
+const health = createHealth(at.health);
 const members = createMembers(at.members);
-const details = createDetails(at.details, { act: player.act });
+const details = createDetails(at.details, { act: player.act, choose: act });
 const requests = createRequests(at.requests, { request: commands.request });
 const picture = createPicture(at.ring, at.hint, {
   // In the tour, the text stays and a menu opens.
-  select: (thing) => (thing && tour.isOpen() ? openMenuOf(thing) : select(thing)),
+  select(thing) {
+    const keeps_text = thing && tabs.shown() === "tour";
+    if (keeps_text) openMenuOf(thing);
+    select(thing, keeps_text);
+  },
   menu: openMenu,
   cut(links) {
     if (!links.length) {
@@ -116,15 +129,17 @@ const picture = createPicture(at.ring, at.hint, {
 });
 
 const tour = createTour(
-  { panel: at.tour, button: at["tour-button"], tab: at["tab-tour"] },
-  { lab, player, tabs, refuse: news.refuse },
+  { panel: at.tour, bar: at["tour-bar"], button: at["tour-button"], tab: at["tab-tour"] },
+  { lab, player, tabs, refuse: news.refuse, toLab: live.toLab },
 );
 
 const serverOf = (id) => player.view.servers.find((server) => server.node_id === id);
 
-function openMenu({ server, message, link }, x, y) {
+function openMenu({ server, message, link, wall }, x, y) {
   const { view } = player;
-  if (server) menu.open(serverName(server), serverActions(serverOf(server), view), x, y);
+  const isOffered = (item) => tour.offers((item.action ?? item.actions[0]).act);
+  if (server) menu.open(serverName(server), serverActions(serverOf(server), view).filter(isOffered), x, y);
+  if (wall) menu.open("Partition", wallActions(picture.linksOf(wall), view), x, y);
   if (link) menu.open(link.map(serverName).join(" – "), linkActions(link, view), x, y);
   const flying = view.messages.find((one) => one.id === message);
   if (flying) menu.open(messageType(flying.message.kind).name, messageActions(flying), x, y);
@@ -138,13 +153,14 @@ function openMenuOf(thing) {
   openMenu(thing, left + width / 2, top + height / 2);
 }
 
-function select(thing) {
+function select(thing, keeps_tab = false) {
   if (thing?.message) {
-    player.pause();
+    if (!keeps_tab) player.pause();
     thing = { message: player.view.messages.find((message) => message.id === thing.message) };
   }
   details.select(thing);
   player.changed = true;
+  if (keeps_tab) return;
   if (thing || tabs.shown() === "details") tabs.show(thing ? "details" : tour.isOpen() ? "tour" : "story");
 }
 
@@ -155,32 +171,50 @@ document.addEventListener("click", ({ target }) => {
   if (entry) select({ entry: { index: Number(entry.dataset.index), term: Number(entry.dataset.entryTerm) } });
 });
 
-function draw() {
-  const { view } = player;
-  player.changed = false;
-  logs.update(view);
-  // The logs leave it the room that it measures.
-  picture.update(view, details.selected());
+// A panel that was hidden has not been drawn.
+at.tabs.addEventListener("click", () => (player.changed = true));
+
+function drawPanels(view) {
+  logs.update(view, tour.columns());
+  progress.update(view);
+  health.update(view);
   requests.update(view);
   details.draw(view);
-  story.draw(player.now_us);
+  story.draw(player.now_us, view);
   members.update(view);
-  tour.update(view);
+  at.caption.hidden = !view.scene;
+  setText(at.caption, view.scene?.title ?? "");
 }
 
 let last_ms = performance.now();
+// When the panels were drawn, and whether the view has changed since.
+let panels_ms = 0;
+let are_panels_old = true;
+
 function frame(now_ms) {
   requestAnimationFrame(frame);
   player.tick(now_ms - last_ms);
   last_ms = now_ms;
-  show();
+  show(player.playing && player.view.offers ? PANELS_MS : 0);
 }
 
-/** Brings everything that is seen up to date. */
-function show() {
-  if (player.changed || picture.isResized()) draw();
+/** Brings everything that is seen up to date; the panels only if they were drawn at least `spacing_ms` ago. */
+function show(spacing_ms = 0) {
+  const { view } = player;
+  const changed = player.changed || picture.isResized();
+  player.changed = false;
+  are_panels_old ||= changed;
+  if (are_panels_old && performance.now() - panels_ms >= spacing_ms) {
+    [panels_ms, are_panels_old] = [performance.now(), false];
+    drawPanels(view);
+  }
+  if (changed) {
+    // The panels leave it the room that it measures.
+    picture.update(tour.calm(view), details.selected());
+    tour.update(view);
+  }
   picture.animate(player.now_us);
-  timeline.draw(player.now_us, player.end_us);
+  timeline.draw(player.now_us, player.end_us, view.begins_us, document.body.dataset.source === "recording");
   controls.drawTime();
 }
 
@@ -190,12 +224,25 @@ for (const panel of document.querySelectorAll(":popover-open")) {
   panel.showPopover();
 }
 
-// A link brings its run; anybody else sees the first election.
-const linked = await fromLink(location.hash).catch(() => news.refuse("This link is damaged: a part of it is missing."));
-if (!linked || !player.load(linked.run, linked.at_us)) start(SERVERS, SEED);
-const touring = tour.follow(location.hash);
-if (!linked && !touring && !live.begin() && !matchMedia("(prefers-reduced-motion: reduce)").matches) player.play();
+/** Shows what the address names: a step or a task of the tour, a run, or nodes. Resolves to whether it names any. */
+async function followAddress() {
+  const { hash } = location;
+  const linked = await fromLink(hash).catch(() => news.refuse("This link is damaged: a part of it is missing."));
+  if (tour.follow(hash, linked)) return true;
+  if (/[#&]nodes=/.test(hash) && !linked) return live.begin();
+  if (!linked || !player.load(linked.run, linked.at_us)) return false;
+  player.pause();
+  return true;
+}
+addEventListener("hashchange", followAddress);
+
+// Without an address or a cluster, the page shows the first election.
+player.load(newRun(SEED, SERVERS));
+if (!(await followAddress()) && !live.begin()) {
+  at.welcome.hidden = false;
+  if (!matchMedia("(prefers-reduced-motion: reduce)").matches) player.play();
+}
 requestAnimationFrame(frame);
 
 /** For the console, and for tests. */
-window.raft = { player, call: lab.call, show };
+window.raft = { player, call: lab.call, show, story, followAddress, open: live.open };

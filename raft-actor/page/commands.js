@@ -1,6 +1,6 @@
 // What the keys and some buttons do. Letters as in RaftScope.
 
-import { newestLeader } from "./logs.js";
+import { newestLeader } from "./members.js";
 import { SLOWDOWN } from "./player.js";
 
 const BACK_US = 10_000;

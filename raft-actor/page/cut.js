@@ -1,7 +1,7 @@
 // Cuts links with a line that is drawn across them, with the mouse or a finger.
 
 import { set, svg } from "./dom.js";
-import { crossing } from "./geometry.js";
+import { crossing, pointIn } from "./geometry.js";
 
 /** A shorter line was a click. */
 const LENGTH_MIN = 16;
@@ -37,10 +37,7 @@ export function createCut(drawing, plan, on) {
 
   const oneWay = (event) => event.shiftKey || on.oneWay();
 
-  function point(event) {
-    const { left, top } = drawing.getBoundingClientRect();
-    return { x: event.clientX - left, y: event.clientY - top };
-  }
+  const point = (event) => pointIn(drawing, event);
 
   function show(end, one) {
     set(line, "d", `M${start.x} ${start.y}L${end.x} ${end.y}`);

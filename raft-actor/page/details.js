@@ -2,7 +2,7 @@
 
 import { isCut, messageActions, serverActions } from "./actions.js";
 import { html } from "./dom.js";
-import { newestLeader } from "./logs.js";
+import { newestLeader } from "./members.js";
 import { duration, list, messageType, moment, serverName, termClass } from "./names.js";
 
 /** How slow a link can be made. */
@@ -16,24 +16,34 @@ const CLOCK_RATES = [
   [2000, "twice as fast"],
 ];
 
-/** Draws into `element`. `on.act(action)` carries an action out. */
+/** Draws into `element`. `on.act(action)` carries an action out, and `on.choose(item)` an item of a menu. */
 export function createDetails(element, on) {
   let selection = null;
-  let drawn = "";
+  // The parts that are drawn, each with the text of its elements as they were made.
+  let drawn = [];
 
   function select(what) {
     selection = what;
-    drawn = "";
+    drawn = [];
+    element.replaceChildren();
   }
 
   function draw(view) {
-    const content = describe(selection, view, on);
-    // What is being used stays as it is until its content changes.
-    if (content.key === drawn) return;
+    if (!element.checkVisibility()) return;
     const focused = element.contains(document.activeElement) ? document.activeElement.dataset.focus : null;
-    drawn = content.key;
-    element.replaceChildren(...content.parts().filter(Boolean));
-    if (focused) element.querySelector(`[data-focus="${CSS.escape(focused)}"]`)?.focus();
+    const was_open = element.querySelector("details")?.open;
+    // A part that is being used stays as it is until its own content changes.
+    const parts = describe(selection, view, on).map((made) => made || html("div"));
+    const next = parts.map((part, at) =>
+      drawn[at]?.text === part.outerHTML ? drawn[at] : { part, text: part.outerHTML },
+    );
+    drawn.forEach(
+      ({ part }, at) => part !== next[at]?.part && (next[at] ? part.replaceWith(next[at].part) : part.remove()),
+    );
+    element.append(...next.slice(drawn.length).map(({ part }) => part));
+    drawn = next;
+    if (was_open) element.querySelector("details")?.setAttribute("open", "");
+    if (focused) element.querySelector(`[data-focus="${CSS.escape(focused)}"]`)?.focus({ preventScroll: true });
   }
 
   return { select, draw, selected: () => selection };
@@ -46,20 +56,16 @@ function describe(selection, view, on) {
   }
   if (selection?.message) return ofMessage(selection.message, view, on);
   if (selection?.entry) return ofEntry(selection.entry, view);
-  return {
-    key: "none",
-    parts: () => [html("p", { class: "nothing" }, "Choose a server, a message or an entry to see all about it.")],
-  };
+  return [html("p", { class: "nothing" }, "Choose a server, a message or an entry to see all about it.")];
 }
 
 function ofServer(server, view, on) {
-  const { timer, log, ...rest } = server;
-  const leader = newestLeader(view);
-  const key = JSON.stringify([rest, log?.length, leader?.node_id, view.links]);
-  const parts = () => [
+  const known = (field) => view.servers.map((one) => one[field]?.[server.node_id]).find(Boolean);
+  const labels = Object.entries(known("labels") ?? {}).map((pair) => pair.join("="));
+  return [
     heading(
       `${serverName(server.node_id)}`,
-      `${server.role}${server.pre_vote ? ", pre-vote" : ""}, term ${server.term}`,
+      `${server.role}${server.pre_vote ? ", pre-vote" : ""}${server.silent ? ", silent" : ""}, term ${server.term}`,
       server.term,
     ),
     buttons(serverActions(server, view), on),
@@ -77,21 +83,26 @@ function ofServer(server, view, on) {
           .map(([name, value]) => `${name}=${value}`)
           .join(", ") || "no values",
       ],
+      view.offers && known("addresses") && ["address", known("addresses")],
+      labels.length > 0 && ["labels", labels.join(", ")],
     ]),
     peers(server),
-    connections(server, view, on),
-    html(
-      "div",
-      { class: "knobs" },
-      choice("Disk", delays(view.settings.disk_us, DISK_DELAYS_US, server.disk_delay_us), server.disk_delay_us, (us) =>
-        on.act({ act: "disk_delay", server: server.node_id, us }),
+    !view.offers && connections(server, view, on),
+    !view.offers &&
+      html(
+        "div",
+        { class: "knobs" },
+        choice(
+          "Disk",
+          delays(view.settings.disk_us, DISK_DELAYS_US, server.disk_delay_us),
+          server.disk_delay_us,
+          (us) => on.act({ act: "disk_delay", server: server.node_id, us }),
+        ),
+        choice("Clock", CLOCK_RATES, server.clock_permille, (permille) =>
+          on.act({ act: "clock_rate", server: server.node_id, permille }),
+        ),
       ),
-      choice("Clock", CLOCK_RATES, server.clock_permille, (permille) =>
-        on.act({ act: "clock_rate", server: server.node_id, permille }),
-      ),
-    ),
   ];
-  return { key, parts };
 }
 
 const through = (index) => (index ? `through ${index}` : "nothing");
@@ -169,7 +180,7 @@ function connections(server, view, on) {
 function ofMessage(message, view, on) {
   const flies = view.messages.some((other) => other.id === message.id);
   const type = messageType(message.message.kind);
-  const parts = () => [
+  return [
     heading(type.name, `${serverName(message.from)} → ${serverName(message.to)}`, message.message.term),
     buttons(flies ? messageActions(message) : [], on),
     facts([
@@ -178,7 +189,6 @@ function ofMessage(message, view, on) {
       [flies ? "arrives" : "arrived", message.lost ? "never: it is lost" : moment(message.arrives_us)],
     ]),
   ];
-  return { key: `${message.id} ${flies}`, parts };
 }
 
 /** What a message says, as pairs of a name and a value. */
@@ -226,7 +236,7 @@ function ofEntry({ index, term }, view) {
     ["committed for", where((server) => server.commit_index >= index)],
     ["applied by", where((server) => server.last_applied >= index)],
   ];
-  return { key: JSON.stringify(rows), parts: () => [heading(`Entry ${index}`, `term ${term}`, term), facts(rows)] };
+  return [heading(`Entry ${index}`, `term ${term}`, term), facts(rows)];
 }
 
 /** The usual delay, longer ones, and the one that there is. */
@@ -241,11 +251,12 @@ const heading = (name, note, term) =>
 const buttons = (items, on) =>
   html(
     "div",
-    { class: "actions-row" },
+    // The buttons are made anew when their actions change.
+    { class: "actions-row", "data-actions": JSON.stringify(items) },
     items.map((item) =>
       html(
         "button",
-        { class: `plain${item.harsh ? " harsh" : ""}`, "data-focus": item.label, onclick: () => on.act(item.action) },
+        { class: `plain${item.harsh ? " harsh" : ""}`, "data-focus": item.label, onclick: () => on.choose(item) },
         item.label,
       ),
     ),

@@ -3,11 +3,13 @@
 //
 // Events that say the same of several servers have the same `key`, and `say(who)` makes one sentence of them.
 
-import { TELLERS } from "./sentences.js";
+import { follow, serverOf, unknownCluster } from "./follow.js";
+import { TELLERS, membersKey } from "./sentences.js";
 import { DETAIL } from "./weight.js";
 
 /** What the sections that sentences name are about. */
 export const SECTIONS = {
+  "§2": "Replicated state machines",
   "§5.1": "Raft basics: terms and the three roles",
   "§5.2": "Leader election",
   "§5.3": "Log replication",
@@ -18,10 +20,10 @@ export const SECTIONS = {
   "§6": "Cluster membership changes",
   "§7": "Log compaction",
   "§8": "Client interaction",
-  "D §3.10": "Dissertation: leadership transfer",
+  "D §3.10": "An addition to the paper, from the dissertation: leadership transfer",
   "D §4.2.1": "Dissertation: catching up new servers",
-  "D §6.2": "Dissertation: leaders that cannot reach a majority step down",
-  "D §9.6": "Dissertation: PreVote, against servers that disturb a leader",
+  "D §6.2": "An addition to the paper, from the dissertation: check-quorum",
+  "D §9.6": "An addition to the paper, from the dissertation: pre-vote",
 };
 
 /** Events of a write that goes as it should: told in full a few times, and then in short. */
@@ -38,61 +40,62 @@ const ROUTINE = new Set([
 /** After these, writes may go another way. */
 const UPSETS = new Set(["role_changed", "stopped", "disconnected", "started", "configuration_changed", "action"]);
 
-/** What is remembered of a server. `own`: the first entry of the latest term in its log. */
-const UNKNOWN = {
-  term: 0,
-  role: "follower",
-  role_term: 0,
-  voted_for: null,
-  leader_id: null,
-  last: { term: 0, index: 0 },
-  commit: 0,
-  own: { term: 0, index: 0 },
-};
+/** Requests for a vote that are remembered of each server until it answers. */
+const ASKED_MAX = 50;
 
 /**
- * Returns `explain(event)`: null, or `{key, weight, section, who, say, adjacent, routine, upsets, commits}`, the last
- * being the index that a leader commits. It remembers what the events said of each server, because an event tells what
- * happened and not why.
+ * `explain(event)` returns null, or `{key, weight, section, who, say, adjacent, routine, upsets, commits}`, the last being
+ * the index that a leader commits. It remembers what the events said of each server, because an event tells what happened
+ * and not why.
  */
 export function createExplainer() {
-  const known = new Map();
-  // How many answers each client has had: a new request begins a new sentence.
-  const answers = new Map();
-  const of = (id) => {
-    if (!known.has(id)) known.set(id, { ...UNKNOWN, asked: new Map() });
-    return known.get(id);
-  };
+  let cluster, known;
+  forgetAll();
 
-  /** Starts from what servers say of themselves: a VIEW, or the answers of `GET /raft/status`. */
-  function learn(servers) {
-    known.clear();
-    for (const server of servers) {
-      const log = server.log ?? [];
-      const last = log.at(-1) ?? server.snapshot ?? { term: 0, index: 0 };
-      Object.assign(of(server.node_id), {
-        term: server.term,
-        role: server.role,
-        role_term: server.term,
-        voted_for: server.voted_for ?? null,
-        leader_id: server.leader_id ?? null,
-        last: { term: last.term, index: last.index },
-        commit: server.commit_index ?? 0,
-        own: log.find((entry) => entry.term === last.term) ?? last,
-      });
+  function forgetAll() {
+    cluster = unknownCluster();
+    known = {
+      /** The highest index that any server has committed, and the one before that. */
+      commit: 0,
+      commit_before: 0,
+      /** The latest members that are known to be committed. */
+      members: null,
+      /** How many answers each client has had: a new request begins a new sentence. */
+      answers: new Map(),
+      faults: new Map(),
+      servers: new Map(),
+    };
+  }
+
+  /** What sentences need to know of a server, besides what the picture shows. */
+  function notesOf(id) {
+    if (!known.servers.has(id))
+      known.servers.set(id, { asked: new Map(), unanswered: new Map(), members: null, campaigns: 0, starts: 0 });
+    return known.servers.get(id);
+  }
+
+  /** Starts from what the servers of the lab's VIEW say of themselves. */
+  function learn(view) {
+    forgetAll();
+    if (view.offers) return;
+    for (const server of view.servers) {
+      const log_terms = server.log.filter((entry, at) => entry.term !== server.log[at - 1]?.term);
+      remember({ ...server, event: "status", at_us: view.now_us, log_terms });
+      notesOf(server.node_id).members = membersKey(server);
     }
+    known.commit = known.commit_before = Math.max(known.commit, view.committed.at(-1)?.[0] ?? 0);
   }
 
   function explain(event) {
-    const tell = TELLERS[event.event];
-    const server = of(event.node);
-    const sentence = tell ? tell(event, server, (client) => answers.get(client) ?? 0) : null;
-    const leads = server.role === "leader";
-    remember(event, server);
-    if (event.event === "client_answer") answers.set(event.client, (answers.get(event.client) ?? 0) + 1);
-    if (event.action?.act === "lose_disk") of(event.action.server).wiped = true;
+    if (event.action?.act === "scene") forgetAll();
+    const id = event.node ?? event.node_id ?? 0;
+    const is_of_server = !["action", "action_refused", "fault", "fault_ended", "verdict"].includes(event.event);
+    const server = is_of_server ? serverOf(cluster, id) : null;
+    const sentence = TELLERS[event.event]?.(event, server, { ...known, notes: notesOf(id), cluster }) ?? null;
+    const commits = event.event === "committed" && server.role === "leader" ? event.index : null;
+    remember(event);
     if (!sentence) return null;
-    const [weight, section, say, key = null, who = event.node] = sentence;
+    const [weight, section, say, key = null, who = id] = sentence;
     return {
       key: key && `${event.event} ${key}`,
       weight,
@@ -103,31 +106,86 @@ export function createExplainer() {
       adjacent: event.event === "action",
       routine: ROUTINE.has(event.event) && !event.error,
       upsets: weight > DETAIL && UPSETS.has(event.event),
-      commits: leads && event.event === "committed" ? event.index : null,
+      commits,
     };
+  }
+
+  function remember(event) {
+    const notes = notesOf(event.node ?? event.node_id ?? 0);
+    const before = cluster.servers[event.node ?? event.node_id];
+    NOTES[event.event]?.(event, notes, before, known, notesOf);
+    follow(cluster, event);
   }
 
   return { explain, learn };
 }
 
-function remember(event, server) {
-  if (event.term !== undefined && event.term > server.term) {
-    server.term = event.term;
-    server.voted_for = null;
+/** What each kind of event adds to what is known. `before` is its server as it was. */
+const NOTES = {
+  status(status, notes, before, known) {
+    if (before?.down) Object.assign(notes, { starts: notes.starts + 1, is_back: false });
+    notes.asked.clear();
+    notes.unanswered.clear();
+    // A status does not tell whether its members are two majorities.
+    notes.members = status.changing_to ? null : membersKey({ ...status, voters_outgoing: [] });
+    if (status.role === "leader" || known.members === null)
+      known.members = status.changing_to ? "changing" : status.voters.length ? notes.members : known.members;
+    known.commit = known.commit_before = Math.max(known.commit, status.commit_index);
+  },
+  started(_, notes) {
+    Object.assign(notes, { wiped: false, starts: notes.starts + 1 });
+    notes.asked.clear();
+  },
+  role_changed({ role, from }, notes) {
+    if (role === "candidate" && from !== "candidate") notes.campaigns += 1;
+    notes.unanswered.clear();
+  },
+  message_sent({ to, message }, { unanswered }) {
+    if (message.kind === "append_entries") unanswered.set(to, (unanswered.get(to) ?? 0) + 1);
+  },
+  message_received({ from, term, message }, { asked, unanswered }, before) {
+    if (message.kind === "append_entries_reply") unanswered.delete(from);
+    if (message.kind !== "pre_vote" && message.kind !== "request_vote") return;
+    const { role, voted_for, leader_id, last_log_index, log_terms, snapshot } = before;
+    const last_term = last_log_index ? (log_terms.at(-1) ?? snapshot)?.term : 0;
+    const own = { term: before.term, role, voted_for, leader_id, last: { term: last_term, index: last_log_index } };
+    asked.set(`${from} ${message.kind}_reply ${term}`, { request: message, own });
+    if (asked.size > ASKED_MAX) asked.delete(asked.keys().next().value);
+  },
+  committed({ index }, _, __, known) {
+    [known.commit_before, known.commit] = [known.commit, Math.max(known.commit, index)];
+  },
+  configuration_changed(event, notes, _, known) {
+    notes.members = membersKey(event);
+    if (event.committed && event.index > known.commit_before) known.members = notes.members;
+  },
+  client_answer: ({ client }, _, __, { answers }) => answers.set(client, (answers.get(client) ?? 0) + 1),
+  action({ action }, _, __, ___, notesOf) {
+    if (action.act === "lose_disk") notesOf(action.server).wiped = true;
+  },
+  fault: (fault, _, __, { faults }) => fault.lasts && faults.set(fault.number, fault),
+  fault_ended: ({ number }, _, __, { faults }) => faults.delete(number),
+};
+
+/**
+ * A node reports its new role after what it has done in that role in the same step, such as appending a leader's first
+ * entry. Returns the events with the role first.
+ */
+export function causesFirst(events) {
+  const ordered = [];
+  for (const event of events) {
+    let place = ordered.length;
+    while (event.event === "role_changed" && place && followsFrom(ordered[place - 1], event)) place -= 1;
+    ordered.splice(place, 0, event);
   }
-  if (event.event === "started") server.wiped = false;
-  if (event.event === "voted") server.voted_for = event.candidate;
-  if (event.event === "role_changed") {
-    Object.assign(server, { role: event.role, role_term: event.term, leader_id: event.leader_id });
-  }
-  if (event.event === "committed") server.commit = event.index;
-  if (event.event === "appended") {
-    server.last = event.last;
-    if (event.first.term > server.own.term) server.own = event.first;
-  }
-  if (event.event === "truncated") server.last = { term: 0, index: event.from_index - 1 };
-  if (event.event === "log_reset") server.last = event.to;
-  if (event.event === "message_received" && event.message.last) {
-    server.asked.set(event.from, { ...event.message, own: { ...server, asked: null } });
-  }
+  return ordered;
+}
+
+function followsFrom(event, change) {
+  if (event.node !== change.node || event.at_us !== change.at_us || event.term !== change.term) return false;
+  if (event.event === "voted") return event.candidate !== event.node;
+  if (!change.leader_id) return false;
+  return (
+    ["appended", "truncated"].includes(event.event) || (event.event === "message_sent" && "round" in event.message)
+  );
 }

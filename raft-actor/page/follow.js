@@ -2,34 +2,73 @@
 // `GET /raft/events` (docs/reference/EVENTS.md) into the servers of a VIEW. Contents of entries are not told, so entries have an
 // index and a term.
 
+import { faultNote } from "./faults.js";
+
 /** The last entries of each log that are drawn. */
-const ENTRIES_MAX = 100;
+const ENTRIES_MAX = 40;
+/** A node that says nothing for this long, although it is asked, is silent. */
+export const SILENT_US = 3_000_000;
+/** A message that arrives this soon after its sender has stopped was sent before. */
+export const IN_FLIGHT_US = 150_000;
+/** The rate of new entries is measured over this time, from samples that are this far apart. */
+const RATE_US = 3_000_000;
+const SAMPLE_US = 250_000;
+/** Terms of a log, and configurations, that are remembered. */
+const REMEMBERED_MAX = 100;
+
+/** Events that are about a node, but do not come from it. */
+const ABOUT = new Set(["disconnected", "silent", "restarted", "fault", "fault_ended", "verdict"]);
+
+/** Whether an event comes from its node, and so shows that the node lives. */
+export const isOwn = ({ event }) => !ABOUT.has(event);
 
 /** What is known of a cluster before anything was told. It is plain data, so that it can be copied. */
-export const unknownCluster = () => ({ name: "", servers: {}, configurations: {} });
+export const unknownCluster = () => ({ name: "", servers: {}, configurations: {}, faults: {}, growth: [], last: 0 });
 
 /** Takes in an event, or a status as an event. Events of one node have to come in their order. */
 export function follow(cluster, event) {
-  if (event.event === "status") {
-    begin(cluster, event);
-    return;
-  }
-  const server = serverOf(cluster, event.node);
-  if (event.event === "disconnected") {
-    server.told = false;
-    stop(server);
-    return;
-  }
+  if (event.event === "fault" && event.lasts) cluster.faults[event.number] = event;
+  if (event.event === "fault_ended") delete cluster.faults[event.number];
+  if (/^(fault|verdict|action)/.test(event.event)) return;
+  const server = serverOf(cluster, event.node ?? event.node_id);
+  if (isOwn(event)) Object.assign(server, { heard_us: event.at_us, asked_us: Infinity, silent: false });
+  // A recording whose beginning is cut off has no status.
+  if (!server.told && !server.down && event.term !== undefined && event.event !== "status")
+    Object.assign(server, { told: true, role: server.role === "stopped" ? "follower" : server.role });
   if (event.term > server.term) Object.assign(server, { term: event.term, voted_for: null });
   FOLLOWERS[event.event]?.(server, event, cluster);
+  if (server.role === "leader" && server.last_log_index !== cluster.last) sample(cluster, server, event.at_us);
 }
 
-/** The servers of a VIEW. */
-export function serversOf(cluster) {
+/** Notes how long the leader's log is. */
+function sample(cluster, { last_log_index }, at_us) {
+  const { growth } = cluster;
+  cluster.last = last_log_index;
+  if (!(at_us - growth.at(-1)?.at_us < SAMPLE_US)) growth.push({ at_us, index: last_log_index });
+  if (growth.length > RATE_US / SAMPLE_US + 1) growth.shift();
+}
+
+/** How many entries a second the leader has appended lately. */
+export function entriesPerSecond({ growth, last }, now_us) {
+  const first = growth.find(({ at_us }) => at_us >= now_us - RATE_US);
+  return first ? (Math.max(0, last - first.index) * 1e6) / Math.max(1e6, now_us - first.at_us) : 0;
+}
+
+/** The servers of a VIEW. Their logs are left empty unless `entries` is true. */
+export function serversOf(cluster, now_us, { entries, is_live }) {
   const servers = Object.values(cluster.servers).sort((a, b) => a.node_id - b.node_id);
   return servers.map((server) => {
-    const { terms, told, ...shown } = server;
-    return { ...shown, log: entriesOf(cluster, server) };
+    const faults = Object.values(cluster.faults).filter((fault) => fault.node === server.node_id);
+    // Of a node that does not tell what it does, only its messages show that it lives.
+    const is_unheard = !server.told && now_us - server.heard_us > SILENT_US;
+    return {
+      ...server,
+      silent: server.role === "stopped" ? is_live : server.silent || is_unheard,
+      paused: server.role !== "stopped" && faults.some(({ kind }) => kind === "pause"),
+      isolated: faults.some(({ kind }) => kind === "isolate"),
+      trouble: faults.map(faultNote).find(Boolean),
+      log: entries ? entriesOf(cluster, server) : [],
+    };
   });
 }
 
@@ -42,13 +81,15 @@ export function committedOf(servers) {
   return (most?.log ?? []).filter((entry) => entry.index <= most.commit_index).map(({ index, term }) => [index, term]);
 }
 
-function serverOf(cluster, id) {
+/** What is known of a server. One that nothing was told of counts as stopped. */
+export function serverOf(cluster, id) {
   cluster.servers[id] ??= {
     node_id: id,
     role: "stopped",
     pre_vote: false,
-    paused: false,
     term: 0,
+    // The term in which it took its role.
+    role_term: 0,
     voted_for: null,
     leader_id: null,
     timer: null,
@@ -65,14 +106,20 @@ function serverOf(cluster, id) {
     votes: null,
     peers: {},
     // The first entry of each term in the log, and whether the node itself tells what it does.
-    terms: [],
+    log_terms: [],
     told: false,
+    // Why it is known not to run, `stopped` or `disconnected`, and since when.
+    down: null,
+    down_us: 0,
+    // When it was heard last, when the first message was sent to it after that, and whether it is silent.
+    heard_us: 0,
+    asked_us: Infinity,
+    silent: false,
   };
   return cluster.servers[id];
 }
 
-function begin(cluster, status) {
-  const server = serverOf(cluster, status.node_id);
+function begin(server, status, cluster) {
   const same = [
     "role",
     "term",
@@ -86,32 +133,46 @@ function begin(cluster, status) {
     "voters",
     "learners",
     "changing_to",
+    "addresses",
+    "labels",
   ];
   for (const field of same) server[field] = status[field] ?? null;
-  const { role, log_terms = [], snapshot_index, changing_to } = status;
+  const { role, log_terms, snapshot_index, changing_to } = status;
   Object.assign(server, {
     told: true,
+    down: null,
+    role_term: status.term,
     pre_vote: role === "candidate" && status.voted_for !== status.node_id,
     votes: role === "candidate" ? [status.node_id] : null,
-    terms: log_terms.map(({ term, index }) => ({ term, index })),
-    voters_outgoing: changing_to ? server.voters_outgoing : [],
+    log_terms: (log_terms ?? []).map(({ term, index }) => ({ term, index })),
+    voters_outgoing: status.voters_outgoing ?? (changing_to ? server.voters_outgoing : []),
     peers: {},
   });
-  server.snapshot = snapshot_index ? { index: snapshot_index, term: termAt(server, snapshot_index) } : null;
+  const snapshot = snapshot_index ? { index: snapshot_index, term: termAt(server, snapshot_index) } : null;
+  server.snapshot = status.snapshot ?? snapshot;
   for (const [id, { match_index, state }] of Object.entries(status.peers ?? {})) {
     server.peers[id] = { match_index, next_index: match_index + 1, state };
   }
   cluster.name = status.cluster;
   for (const id of [...server.voters, ...server.learners]) serverOf(cluster, id);
-  if (role === "leader") for (const id of Object.keys(server.peers)) deduce(cluster, server, Number(id));
+  for (const [id, { last_contact_ms }] of Object.entries(status.peers ?? {})) {
+    const other = serverOf(cluster, Number(id));
+    const heard_us = status.at_us - 1000 * (last_contact_ms ?? Infinity);
+    if (other.told || heard_us === -Infinity || (other.down && heard_us < other.down_us + IN_FLIGHT_US)) continue;
+    other.heard_us = heard_us;
+    deduce(cluster, server, other.node_id);
+  }
 }
 
 const FOLLOWERS = {
-  role_changed(server, { role, leader_id }) {
+  status: begin,
+  role_changed(server, { role, leader_id, term }) {
     Object.assign(server, {
       role,
+      role_term: term,
       leader_id,
-      pre_vote: role === "candidate",
+      // A candidate that has voted for itself in a new term is past its pre-vote.
+      pre_vote: role === "candidate" && !(server.voted_for === server.node_id && term > server.role_term),
       votes: role === "candidate" ? [server.node_id] : null,
     });
     server.peers = {};
@@ -120,31 +181,39 @@ const FOLLOWERS = {
     server.voted_for = candidate;
     if (candidate === server.node_id) Object.assign(server, { pre_vote: false, votes: [candidate] });
   },
-  message_sent(server, { to, message }, cluster) {
-    serverOf(cluster, to);
-    if (message.kind !== "append_entries" || server.role !== "leader") return;
+  message_sent(server, { to, message, at_us }, cluster) {
+    const other = serverOf(cluster, to);
+    other.asked_us = Math.min(other.asked_us, at_us);
+    if (message.kind !== "append_entries" || message.term !== server.term) return;
+    // Without a status, only its messages show that a server leads.
+    if (!server.role_term) Object.assign(server, { role: "leader", leader_id: server.node_id });
+    if (server.role !== "leader") return;
     const peer = peerOf(server, to);
     if (message.entries) peer.next_index = message.last.index + 1;
   },
-  message_received(server, { from, message }, cluster) {
-    const { kind, granted, success, index } = message;
-    if (kind.endsWith("vote_reply") && granted && server.votes && !server.votes.includes(from)) server.votes.push(from);
-    if (kind === "append_entries_reply" && success && server.role === "leader") {
+  message_received(server, { from, message, at_us }, cluster) {
+    const { kind, granted, success, index, term } = message;
+    const is_awaited = server.pre_vote
+      ? kind === "pre_vote_reply"
+      : kind === "request_vote_reply" && term === server.term;
+    if (is_awaited && granted && server.votes && !server.votes.includes(from)) server.votes.push(from);
+    if (kind === "append_entries_reply" && success && server.role === "leader" && term === server.term) {
       const peer = peerOf(server, from);
       peer.match_index = Math.max(peer.match_index, index);
       peer.next_index = Math.max(peer.next_index, index + 1);
     }
-    hear(cluster, server, from, message);
+    hear(cluster, server, from, message, at_us);
   },
   appended(server, { first, last }, cluster) {
     cut(server, first.index - 1);
-    if (server.terms.at(-1)?.term !== first.term) server.terms.push({ ...first });
+    if (server.log_terms.at(-1)?.term !== first.term) server.log_terms.push({ ...first });
     // A range of several terms: another log shows where each of them begins.
     for (const { term, index } of first.term === last.term ? [] : known(cluster)) {
       if (term > first.term && term <= last.term && index > first.index && index <= last.index)
-        server.terms.push({ term, index });
+        server.log_terms.push({ term, index });
     }
-    if (server.terms.at(-1).term < last.term) server.terms.push({ ...last });
+    if (server.log_terms.at(-1).term < last.term) server.log_terms.push({ ...last });
+    if (server.log_terms.length > REMEMBERED_MAX) server.log_terms.shift();
     server.last_log_index = last.index;
   },
   truncated: (server, { from_index }) => cut(server, from_index - 1),
@@ -166,6 +235,8 @@ const FOLLOWERS = {
     });
     server.changing_to = joint ? { voters, learners } : null;
     cluster.configurations[index] = termAt(server, index);
+    const indexes = Object.keys(cluster.configurations);
+    if (indexes.length > REMEMBERED_MAX) delete cluster.configurations[indexes[0]];
     for (const id of [...server.voters, ...learners]) serverOf(cluster, id);
   },
   snapshot_taken: (server, { through }) => {
@@ -176,7 +247,7 @@ const FOLLOWERS = {
   },
   log_reset(server, { to }) {
     Object.assign(server, {
-      terms: [],
+      log_terms: [],
       first_log_index: to.index + 1,
       last_log_index: to.index,
       durable_index: to.index,
@@ -186,14 +257,31 @@ const FOLLOWERS = {
   purged(server, { through_index }) {
     const term = termAt(server, through_index + 1);
     server.first_log_index = through_index + 1;
-    server.terms = server.terms.filter((run) => run.index > through_index);
-    if (term && server.terms[0]?.term !== term) server.terms.unshift({ term, index: through_index + 1 });
+    server.log_terms = server.log_terms.filter((run) => run.index > through_index);
+    if (term && server.log_terms[0]?.term !== term) server.log_terms.unshift({ term, index: through_index + 1 });
   },
   peer_unreachable(server, { peer }, cluster) {
     const other = serverOf(cluster, peer);
     if (!other.told) stop(other);
   },
-  stopped: (server) => stop(server),
+  stopped(server, { at_us }) {
+    Object.assign(stop(server), { down: "stopped", down_us: at_us });
+  },
+  disconnected(server, { at_us, ended }) {
+    const down = ended ? "stopped" : (server.down ?? "disconnected");
+    // Unless its process is known to have ended, the others may still hear the node.
+    Object.assign(stop(server), { down, down_us: at_us, told: Boolean(ended) });
+  },
+  silent(server, { at_us, quiet_us }) {
+    Object.assign(server, { silent: true, heard_us: at_us - quiet_us });
+  },
+  // Only the lab tells this. What was not on the disk is gone.
+  started(server, { term }) {
+    cut(server, server.durable_index);
+    if (term < server.term) server.voted_for = null;
+    Object.assign(server, { role: "follower", term, role_term: term, leader_id: null, commit_index: 0 });
+    Object.assign(server, { told: true, down: null });
+  },
 };
 
 /** What a leader knows of another server. It begins as Figure 2 of the paper says. */
@@ -202,22 +290,24 @@ function peerOf(leader, id) {
 }
 
 function stop(server) {
-  Object.assign(server, { role: "stopped", votes: null, peers: {}, pre_vote: false, paused: false });
+  return Object.assign(server, { role: "stopped", votes: null, peers: {}, pre_vote: false, silent: false });
 }
 
 /** Removes the log behind an entry. */
 function cut(server, last_index) {
   server.last_log_index = Math.min(server.last_log_index, last_index);
   server.durable_index = Math.min(server.durable_index, last_index);
-  server.terms = server.terms.filter((run) => run.index <= last_index);
+  server.log_terms = server.log_terms.filter((run) => run.index <= last_index);
 }
 
 /** What a message says of a node that does not tell what it does. */
-function hear(cluster, server, from, { kind, term }) {
+function hear(cluster, server, from, { kind, term, granted }, at_us) {
   const other = serverOf(cluster, from);
-  if (other.told) return;
-  if (term > other.term) other.voted_for = null;
-  other.term = Math.max(other.term, term);
+  if (other.told || (other.down && at_us < other.down_us + IN_FLIGHT_US)) return;
+  other.heard_us = at_us;
+  // A PreVote and its granted reply name a term that has not begun.
+  const own_term = kind === "pre_vote" || (kind === "pre_vote_reply" && granted) ? term - 1 : term;
+  if (own_term > other.term) Object.assign(other, { term: own_term, voted_for: null });
   const role = {
     append_entries: "leader",
     install_snapshot: "leader",
@@ -226,7 +316,8 @@ function hear(cluster, server, from, { kind, term }) {
   }[kind];
   other.role = role ?? (server.learners.includes(from) ? "learner" : "follower");
   other.pre_vote = kind === "pre_vote";
-  if (server.role === "leader") deduce(cluster, server, from);
+  if (server.role === "leader" && kind === "append_entries_reply" && term === server.term)
+    deduce(cluster, server, from);
 }
 
 /** What a leader knows of the log of a node that does not tell it. */
@@ -247,26 +338,27 @@ function deduce(cluster, leader, id) {
     durable_index: match_index,
     commit_index,
     last_applied: commit_index,
-    terms: leader.terms.filter((run) => run.index <= match_index),
+    log_terms: leader.log_terms.filter((run) => run.index <= match_index),
   });
 }
 
 /** The first entry of each term, as all logs together show it. */
 function known(cluster) {
   const starts = new Map();
-  for (const { terms } of Object.values(cluster.servers)) {
-    for (const { term, index } of terms) if (!(starts.get(term) <= index)) starts.set(term, index);
+  for (const { log_terms } of Object.values(cluster.servers)) {
+    for (const { term, index } of log_terms) if (!(starts.get(term) <= index)) starts.set(term, index);
   }
   return [...starts].map(([term, index]) => ({ term, index })).sort((a, b) => a.term - b.term);
 }
 
-function termAt(server, index) {
-  return server.terms.findLast((run) => run.index <= index)?.term ?? 0;
+/** The term of an entry in the log of a server, or 0 if it is not known. */
+export function termAt(server, index) {
+  return server.log_terms.findLast((run) => run.index <= index)?.term ?? 0;
 }
 
 function entriesOf(cluster, server) {
   const entries = [];
-  const { first_log_index: begin, last_log_index: last, terms } = server;
+  const { first_log_index: begin, last_log_index: last, log_terms: terms } = server;
   let run = -1;
   for (let index = Math.max(begin, last - ENTRIES_MAX + 1); index <= last; index++) {
     while (terms[run + 1]?.index <= index) run += 1;

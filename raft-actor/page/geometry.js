@@ -7,17 +7,17 @@ const STRETCH = { usual: 1.4, crowded: 2.6 };
 /** Room between a server's disc and its election timer. */
 export const TIMER_GAP = 6;
 
-/** The places of servers `ids` in an area of `width` x `height` pixels. */
+/** The places of servers `ids` in an area of `width` x `height` units. */
 export function layout(ids, width, height) {
   const count = ids.length;
   // A live cluster of which nothing is known.
   if (!count) return { ...layout([0], width, height), places: new Map() };
   const angles = ids.map((_, at) => -Math.PI / 2 + (2 * Math.PI * at) / count);
   const room = Math.min(width, height * 1.05);
-  const disc = Math.round(Math.max(19, Math.min(46, room * (count > 7 ? 0.058 : count > 5 ? 0.068 : 0.08))));
+  const disc = Math.round(Math.max(19, Math.min(46, room * (count > 7 ? 0.058 : count > 5 ? 0.068 : 0.09))));
   const edge = disc + TIMER_GAP + 2;
-  // Many servers on a phone, or a phone on its side, leave no room for words beside them.
-  const crowded = height < 240 || (count > 5 && room < 380);
+  // Many servers on a phone, or a phone on its side, leave room for one word beside them at most.
+  const crowded = height < 310 || (count > 5 && room < 380);
   const label = crowded ? 0 : LABEL_HEIGHT;
   const margin = crowded ? MARGIN.crowded : MARGIN.usual;
   const tops = angles.map((angle) => Math.sin(angle));
@@ -34,16 +34,43 @@ export function layout(ids, width, height) {
   ids.forEach((id, at) => {
     const [cos, sin] = [Math.cos(angles[at]), Math.sin(angles[at])];
     places.set(id, {
-      x: center.x + rx * cos,
+      // A single server leaves the left half to its client.
+      x: center.x + (count === 1 ? Math.min(width / 4, 130) : rx * cos),
       y: center.y + ry * sin,
       // Labels stand on the outer side, where no messages pass.
       above: sin < 0.1,
       shift: cos * disc * 0.35,
+      // In a crowded ring, a label stands left or right of a server at the top or the bottom.
+      side: Math.abs(cos) > 0.8 ? 0 : cos < -0.01 ? -1 : 1,
     });
   });
   // Messages grow with the servers, and stay legible on phones.
   const scale = Math.max(0.92, Math.min(1.3, disc / 30)).toFixed(2);
-  return { center, rx, ry, disc, edge, scale, crowded, places };
+  return { width, height, center, rx, ry, disc, edge, scale, crowded, places, walls: [] };
+}
+
+/** Where the label of a server stands, seen from the server. */
+export function labelPlace({ x, above, shift, side }, { width, disc, crowded }) {
+  const near = disc + TIMER_GAP + 14;
+  if (!crowded) return [shift, above ? -near - 14 : near + 4];
+  if (!side) return [0, above ? -near + 5 : near + 2];
+  return [Math.max(32 - x, Math.min(width - 32 - x, side * (near + 24))), above ? 0 : 0.9 * disc];
+}
+
+/** How many pixels one unit of the drawing has. It grows with the type of the page. */
+export const unitOf = (drawing) => parseFloat(getComputedStyle(drawing).fontSize) / 14;
+
+/** Where in the drawing a pointer is. */
+export function pointIn(drawing, { clientX, clientY }) {
+  const { left, top } = drawing.getBoundingClientRect();
+  const unit = unitOf(drawing);
+  return { x: (clientX - left) / unit, y: (clientY - top) / unit };
+}
+
+/** The middle of some points. */
+export function centerOf(points) {
+  const mean = (axis) => points.reduce((sum, point) => sum + point[axis], 0) / points.length;
+  return { x: mean("x"), y: mean("y") };
 }
 
 /** The line on which messages go from one server to another. Each direction has its own, as on a road. */

@@ -14,7 +14,7 @@ export function createHelp(dialog) {
     html(
       "p",
       {},
-      "Each server runs the code that runs in production, in a simulated world. Choose a server to see all it knows, or open its menu with a right click, a long touch or the key M. Draw a line across the ring to cut connections.",
+      "Each server runs the code that runs in production, in a simulated world. Its additions to the paper are off at first; Servers switches them on. Choose a server to see all it knows, or open its menu with a right click, a long touch or the key M. Draw a line across the ring to cut connections.",
     ),
     html("div", { class: "legend" }, legend()),
     html("h2", {}, "Keys"),
@@ -43,7 +43,11 @@ export function createHelp(dialog) {
       ", D one of Diego Ongaro's dissertation.",
     ),
   );
-  return { open: () => dialog.open || dialog.showModal(), charactersAreKeys: () => check.checked };
+  function open() {
+    if (!dialog.open) dialog.showModal();
+    dialog.focus();
+  }
+  return { open, charactersAreKeys: () => check.checked };
 }
 
 function legend() {
@@ -79,20 +83,20 @@ function legend() {
     ),
   ];
   const rows = [
-    [sample("message vote", disc("P")), "Would you vote for me? (PreVote)"],
+    [sample("message vote", disc("P")), "Would you vote for me? (PreVote, an addition)"],
     [sample("message vote", disc("V")), "Vote for me! (RequestVote)"],
     [sample("message vote reply", tick), "yes"],
     [sample("message vote reply", cross), "no"],
-    [sample("message append", box), "new entries, with their term (AppendEntries)"],
+    [sample("message append", box), "new entries (AppendEntries)"],
     [sample("message append", svg("circle", { class: "shape", r: 5 })), "a heartbeat: no entries"],
     [sample("message snapshot", disc("S")), "a snapshot instead of old entries"],
-    [sample("message transfer", disc("T")), "take over at once (TimeoutNow)"],
+    [sample("message transfer", disc("T")), "take over at once (TimeoutNow, an addition)"],
     [entry(""), "an entry in memory"],
     [entry("durable"), "on disk"],
-    [entry("durable committed"), "committed: it can't be lost any more"],
+    [entry("durable committed"), "the server knows that it is committed"],
     [entry("durable committed applied"), "applied to the server's state"],
-    [sign("●"), "the leader knows that the server has the entry above"],
-    [sign("▲"), "the next entry that the leader will send"],
+    [sign("●"), "the leader knows that the server has this entry (matchIndex)"],
+    [sign("▲"), "the next entry that the leader will send (nextIndex)"],
     [sign("no-op"), "an empty entry: each leader begins its term with one"],
   ];
   return rows.map(([picture, text]) => html("div", {}, picture, html("span", {}, text)));

@@ -2,6 +2,7 @@
 
 import { html } from "./dom.js";
 import { messageFacts } from "./details.js";
+import { pointIn } from "./geometry.js";
 import { messageType, serverName } from "./names.js";
 
 const REACH = 16;
@@ -16,8 +17,7 @@ export function createHint(element, drawing, messages, hold) {
   drawing.addEventListener("pointermove", (event) => {
     clearTimeout(timer);
     if (event.pointerType !== "mouse" || event.buttons) return hide();
-    const { left, top } = drawing.getBoundingClientRect();
-    const [x, y] = [event.clientX - left, event.clientY - top];
+    const { x, y } = pointIn(drawing, event);
     if (shown && messages.nearest(x, y, REACH * 1.5) !== shown) hide();
     timer = setTimeout(() => show(messages.nearest(x, y, REACH), event), REST_MS);
   });

@@ -1,9 +1,11 @@
 // The ring under mouse, finger and keyboard: what is chosen, and for what a menu opens.
 
 const LONG_PRESS_MS = 500;
+/** What lies between the servers. */
+const BETWEEN = "[data-message], [data-link], [data-wall]";
 
 /**
- * Listens on `drawing`. A thing is `{server}`, `{message}` or `{link}` with its id. `on.select(thing)` is called for a click
+ * Listens on `drawing`. A thing is `{server}`, `{message}`, `{link}` or `{wall}` with its id. `on.select(thing)` is called for a click
  * or Enter, `on.menu(thing, x, y)` for a right click, a long touch or the menu key, `on.reach()` before messages get the
  * focus.
  */
@@ -15,7 +17,7 @@ export function createInteraction(drawing, on) {
   drawing.addEventListener("click", (event) => {
     const thing = thingAt(event.target);
     if (!thing || pressed) return;
-    if (thing.link) on.menu(thing, event.clientX, event.clientY);
+    if (thing.link || thing.wall) on.menu(thing, event.clientX, event.clientY);
     else on.select(thing);
   });
 
@@ -45,14 +47,15 @@ export function createInteraction(drawing, on) {
     const thing = thingAt(event.target);
     if (!thing) return;
     const { key } = event;
-    if (key === "Enter" || key === " ") on.select(thing);
-    else if (key === "ContextMenu" || key.toLowerCase() === "m" || (key === "F10" && event.shiftKey)) {
+    const chooses = key === "Enter" || key === " ";
+    if (chooses && (thing.server || thing.message)) on.select(thing);
+    else if (chooses || key === "ContextMenu" || key.toLowerCase() === "m" || (key === "F10" && event.shiftKey)) {
       const { left, top, width, height } = event.target.getBoundingClientRect();
       on.menu(thing, left + width / 2, top + height / 2);
     } else if (key === "ArrowRight" || key === "ArrowLeft") move(event.target, key === "ArrowRight" ? 1 : -1);
     else if (key === "ArrowDown" || key === "ArrowUp") {
       on.reach();
-      const others = thing.server ? "[data-message], [data-link]" : "[data-node]";
+      const others = thing.server ? BETWEEN : "[data-node]";
       drawing.querySelector(others)?.focus();
     } else return;
     event.preventDefault();
@@ -60,7 +63,7 @@ export function createInteraction(drawing, on) {
 
   /** From one thing to the next of its kind. */
   function move(element, step) {
-    const kind = element.matches("[data-node]") ? "[data-node]" : "[data-message], [data-link]";
+    const kind = element.matches("[data-node]") ? "[data-node]" : BETWEEN;
     const all = [...drawing.querySelectorAll(kind)];
     all.at((all.indexOf(element) + step) % all.length).focus();
   }
@@ -75,8 +78,9 @@ export function createInteraction(drawing, on) {
 }
 
 function thingAt(element) {
-  const { node, message, link } = element.closest("[role=button]")?.dataset ?? {};
+  const { node, message, link, wall } = element.closest("[role=button]")?.dataset ?? {};
   if (node) return { server: Number(node) };
   if (message) return { message: Number(message) };
+  if (wall) return { wall: wall.split("-").map(Number) };
   return link ? { link: link.split("-").map(Number) } : null;
 }

@@ -5,9 +5,9 @@ import { MAIN, NORMAL } from "./weight.js";
 
 /** By the action: what sentences.js has for an event. */
 export const INTERVENTIONS = {
-  cut: ({ from, to }, at_us) => [MAIN, "§5.5", (links) => ofLinks(links, CUT), `cut ${at_us}`, `${from}>${to}`],
+  cut: ({ from, to }, at_us) => [MAIN, "§5.5", ofCutLinks, `cut ${at_us}`, `${from}>${to}`],
   heal: ({ from, to }, at_us) => [MAIN, "§5.5", (links) => ofLinks(links, MENDED), `heal ${at_us}`, `${from}>${to}`],
-  heal_all: () => [MAIN, "§5.5", () => "All connections work again."],
+  heal_all: () => [MAIN, "§5.5", () => "No connection is cut any more."],
   partition: ({ groups }) => [
     MAIN,
     "§5.5",
@@ -44,14 +44,19 @@ const CUT = {
   both: ["is cut off from", "are cut off from"],
   one: ["no longer reaches", "no longer reach"],
   end: "",
-  single: "are cut",
+  single: ["is cut", "are cut"],
 };
 const MENDED = {
   both: ["is connected to", "are connected to"],
   one: ["reaches", "reach"],
   end: " again",
-  single: "work again",
+  single: ["works again", "work again"],
 };
+
+/** Says that these links, given as "1>3", are cut. */
+export function ofCutLinks(links) {
+  return ofLinks(links, CUT);
+}
 
 /** Says of links, given as "1>3", what has become of them: of two groups, if they are all between these. */
 function ofLinks(links, { both, one, end, single }) {
@@ -63,7 +68,7 @@ function ofLinks(links, { both, one, end, single }) {
   const there = servers.filter((id) => has(first, id));
   const directions = pairs.length / (here.length * there.length);
   const whole = here.every((a) => there.every((b) => has(a, b) && (directions < 2 || has(b, a))));
-  if (whole && Number.isInteger(directions))
+  if (whole && (directions === 1 || directions === 2))
     return `${list(here)} ${verb(here, ...(directions === 2 ? both : one))} ${list(there)}${end}.`;
-  return `${pairs.map((pair) => pair.map(S).join(" → ")).join(", ")} ${single}.`;
+  return `${pairs.map((pair) => pair.map(S).join(" → ")).join(", ")} ${verb(pairs, ...single)}.`;
 }

@@ -3,7 +3,8 @@
 /** All keys, as the help shows them. */
 export const KEYS = [
   [["Space", "."], "pause, or go on"],
-  [["→", "←"], "next event, or back by 10 ms"],
+  [["→", "←"], "next event, or back by 10 ms; in the tour, turn the page"],
+  [["PgDn", "PgUp"], "turn the page of the tour"],
   [["+", "−", "N"], "faster, slower, usual speed"],
   [["C"], "a client sends a request to the leader"],
   [["R"], "restart the leader"],
@@ -16,6 +17,7 @@ export const KEYS = [
 ];
 
 const ALWAYS = { " ": "toggle", ArrowRight: "next", ArrowLeft: "back" };
+const PAGES = { ArrowRight: 1, ArrowLeft: -1, PageDown: 1, PageUp: -1 };
 const CHARACTERS = {
   ".": "toggle",
   "?": "help",
@@ -34,18 +36,41 @@ const CHARACTERS = {
 
 /**
  * Calls `commands[name]()` for a key. `characters()` says whether keys that write a character count: people who speak to
- * their computer switch them off.
+ * their computer switch them off. `turn(by)` turns the page of the tour, and returns false if that is not open.
  */
-export function listenToKeys(commands, characters) {
-  document.addEventListener("keydown", (event) => {
-    const { target, key } = event;
-    if (event.ctrlKey || event.metaKey || event.altKey || event.defaultPrevented) return;
-    if (target.closest("input:not([type=range], [type=checkbox]), select, textarea, dialog")) return;
-    // Space presses a button, and arrows move a slider, a scrolled list or between servers.
-    if (key in ALWAYS && target !== document.body) return;
-    const name = ALWAYS[key] ?? (characters() ? CHARACTERS[key.toLowerCase()] : undefined);
-    if (!name) return;
-    event.preventDefault();
-    commands[name]();
+export function listenToKeys(commands, characters, turn) {
+  // The element to which the keyboard has moved the focus. Space presses it, and arrows move on from it. An element that
+  // has the focus only because it was clicked takes no keys from the page.
+  let reached = null;
+  let is_moving = false;
+  let has_taken_space = false;
+  document.addEventListener("focusin", ({ target }) => (reached = is_moving ? target : reached));
+  document.addEventListener("pointerdown", () => ([reached, is_moving] = [null, false]), true);
+  document.addEventListener("keyup", (event) => {
+    is_moving = false;
+    // Some browsers press a button when Space goes up.
+    if (event.key === " " && has_taken_space) event.preventDefault();
   });
+
+  function onKey(event) {
+    const { target, key } = event;
+    is_moving = key === "Tab" || key.startsWith("Arrow");
+    has_taken_space = false;
+    if (event.ctrlKey || event.metaKey || event.altKey) return;
+    if (target.closest("input:not([type=range], [type=checkbox]), select, textarea, dialog, #menu")) return;
+    const is_in_use = target === reached || target.closest("[popover]");
+    const has_arrows = target.matches("input") || (is_in_use && target.closest("#ring, #tabs, #logs, [popover]"));
+    if ((key === " " && is_in_use) || (key.startsWith("Arrow") && has_arrows)) return;
+    const name = ALWAYS[key] ?? (characters() ? CHARACTERS[key.toLowerCase()] : undefined);
+    if (!name && !(key in PAGES)) return;
+    is_moving = false;
+    if (!(key in PAGES && turn(PAGES[key]))) {
+      if (!name) return;
+      commands[name]();
+    }
+    has_taken_space = key === " ";
+    event.preventDefault();
+    event.stopPropagation();
+  }
+  document.addEventListener("keydown", onKey, true);
 }

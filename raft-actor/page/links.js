@@ -1,14 +1,17 @@
-// Connections that are not as usual: cut, in one or both directions, or slow.
+// Connections that are not as usual: cut, in one or both directions, or slow. Those of a partition are one wall.
 
 import { keyed, set, setText, svg } from "./dom.js";
-import { along, lane } from "./geometry.js";
-import { duration, serverName } from "./names.js";
+import { along, centerOf, lane } from "./geometry.js";
+import { duration, list, serverName } from "./names.js";
+import { wallBetween } from "./walls.js";
 
-/** Draws into `group`. `plan()` returns the places of the servers. */
+/** Draws into `group`. `plan()` returns the places of the servers and walls. */
 export function createLinks(group, plan) {
   function update(view) {
     const pairs = new Map();
+    const { walls } = plan();
     for (const { from, to, cut, delay_us } of view.links) {
+      if (wallBetween(walls, from, to)) continue;
       const key = `${Math.min(from, to)}-${Math.max(from, to)}`;
       if (!pairs.has(key)) pairs.set(key, { key, ends: [Math.min(from, to), Math.max(from, to)], cut: [], slow: [] });
       if (cut) pairs.get(key).cut.push([from, to]);
@@ -16,14 +19,25 @@ export function createLinks(group, plan) {
     }
     keyed(
       group,
-      [...pairs.values()],
-      (pair) => pair.key,
-      make,
-      (element, pair) => draw(element, pair, plan()),
+      [...pairs.values(), ...walls],
+      (item) => item.key ?? `wall ${item.group}`,
+      (item) => (item.group ? makeWall(item) : make(item)),
+      (element, item) => (item.group ? drawWall(element, item) : draw(element, item, plan())),
     );
   }
 
   return { update };
+}
+
+function makeWall({ group }) {
+  const attributes = { class: "wall", "data-wall": group.join("-"), role: "button", tabindex: "-1" };
+  const lines = ["reach", "stone", "joints"].map((name) => svg("path", { class: name }));
+  return svg("g", { ...attributes, "aria-label": `Partition: ${list(group)} apart from the others` }, lines);
+}
+
+function drawWall(element, { from, to }) {
+  const path = `M${from.x.toFixed(1)} ${from.y.toFixed(1)}L${to.x.toFixed(1)} ${to.y.toFixed(1)}`;
+  for (const line of element.children) set(line, "d", path);
 }
 
 function make({ key }) {
@@ -48,7 +62,7 @@ function draw(element, { ends, cut, slow }, plan) {
   const lanes = [lane(plan, from, to), lane(plan, to, from)];
   if (!lanes[0]) return;
   // What goes one way has its lane, what concerns both directions the middle.
-  const both = { from: middle(lanes[0].from, lanes[1].to), to: middle(lanes[0].to, lanes[1].from) };
+  const both = { from: centerOf([lanes[0].from, lanes[1].to]), to: centerOf([lanes[0].to, lanes[1].from]) };
   const path = one ? lanes[0] : both;
   for (const part of [line, reach]) {
     for (const [name, value] of [
@@ -72,5 +86,3 @@ function draw(element, { ends, cut, slow }, plan) {
   const names = `${serverName(from)} ${one ? "to" : "and"} ${serverName(to)}`;
   set(element, "aria-label", cut.length ? `Cut: ${names}` : `Slow: ${names}`);
 }
-
-const middle = (a, b) => ({ x: (a.x + b.x) / 2, y: (a.y + b.y) / 2 });

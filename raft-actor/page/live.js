@@ -1,40 +1,49 @@
 // Live mode and recordings: the page shows a cluster that runs, or what one has done, in place of the lab.
 
-import { html, setText } from "./dom.js";
+import { html, set, setText } from "./dom.js";
 import { fromFile } from "./link.js";
-import { list } from "./names.js";
-import { SLOWDOWN } from "./player.js";
+import { count, list } from "./names.js";
+import { SLOWDOWN, newRun } from "./player.js";
+import { readRecording } from "./recording.js";
 import { baseOf, connect } from "./streams.js";
 import { createTape } from "./tape.js";
 import { createToken } from "./token.js";
 
 const LOOK_MS = 500;
 /** How often nodes are asked what people have done to them. */
-const CONDITIONS_MS = 2000;
+const CONDITIONS_MS = 1000;
 /** Further behind the present, the page offers to come back to it. */
 const BEHIND_US = 2_000_000;
+
+/** While a file is read, the page draws after this time. */
+const READING_MS = 100;
 
 /** The actions of the page, and what nodes call them. */
 const ACTS = new Set(["stop", "resume", "restart", "pause", "unpause", "isolate", "rejoin"]);
 
 /**
  * Says in `bar` what is seen, and lets `player` play it. The answers of `lab.call` are replaced meanwhile. `button` changes
- * between the lab and the cluster. `refuse(sentence)` says why something was not done.
+ * between the lab and the cluster. `news` says why something was not done.
  */
-export function createLive({ bar, button }, { lab, player, refuse }) {
+export function createLive({ bar, button }, { lab, player, news }) {
+  const { refuse } = news;
   const ofLab = lab.call;
   const text = html("span", {});
   const now = html("button", { class: "plain", hidden: true, onclick: follow }, "Back to now");
-  bar.append(text, now);
+  const choices = html("div");
+  bar.append(text, choices, now);
   button.addEventListener("click", () => (shown ? toLab() : watch(home)));
-  const home = homeNodes();
+  let home = homeNodes();
   // What is shown in place of the lab: `{tape, says(), close()}`.
   let shown = null;
+  // The file that is being read. A later one takes its place.
+  let reading = null;
 
   function show(next) {
     shown?.close();
     shown = next;
     document.body.dataset.source = next.name;
+    choices.replaceChildren(...(next.choices ?? []));
     lab.call = (request) => {
       next.tape.slowdown = player.slowdown;
       return next.tape.call(request);
@@ -60,7 +69,7 @@ export function createLive({ bar, button }, { lab, player, refuse }) {
     return lab.call(request);
   }
 
-  const toLab = () => player.load({ version: 1, seed: 1, servers: 5, settings: {}, actions: [] }) && player.play();
+  const toLab = () => player.load(newRun(1, 5)) && player.play();
 
   /** Shows the cluster to which these nodes belong. */
   function watch(nodes) {
@@ -81,27 +90,37 @@ export function createLive({ bar, button }, { lab, player, refuse }) {
     show({ name: "live", slowdown: 1, tape, close, says: () => sayLive(tape, links) });
   }
 
-  /** Plays a recording. */
-  function replay(recording, name) {
+  /** Plays a recording. `which` may name its `group` and its `part`. Resolves to whether it is one. */
+  async function replay(file, which = {}) {
     const tape = createTape({ leave });
-    let begun = null;
-    for (const line of recording.split("\n")) {
-      const event = parse(line);
-      if (!event?.event) continue;
-      // Of several groups, the first is shown.
-      if ((event.group ?? 1) !== 1) continue;
-      begun ??= event.unix_ms;
-      tape.take(event);
-    }
-    if (!tape.edge()) {
-      refuse(`${name} has no events.`);
+    const mine = (reading = {});
+    let drawn_ms = performance.now();
+    const found = await readRecording(file, tape, which, (part) => {
+      if (reading !== mine) throw new Error("another file was opened");
+      if (performance.now() - drawn_ms < READING_MS) return null;
+      refuse(`Reading ${file.name}: ${Math.floor(100 * part)} %`, Infinity);
+      return new Promise((done) => setTimeout(done)).then(() => (drawn_ms = performance.now()));
+    }).catch((error) => void (reading === mine && refuse(`${file.name} cannot be read: ${error.message}.`)));
+    if (!found) return false;
+    news.clear();
+    const { head, lines, damaged } = found;
+    if (tape.isEmpty()) {
+      refuse(`${file.name} ${head.event ? "has no events" : "is neither a run that was saved here nor a recording"}.`);
       return false;
     }
-    const when = begun && new Date(begun).toLocaleString();
-    show({ name: "recording", slowdown: 1, tape, close() {}, says: () => [`Recording ${name}`, sampled(tape), when] });
-    // Once through it, so that all of it is on the timeline.
+    const warnings = [
+      damaged > 0 && `${count(damaged)} of ${count(lines)} lines ${damaged === 1 ? "is" : "are"} damaged and left out`,
+      head.version > 1 && `it has version ${head.version}, and this page knows version 1`,
+    ].filter(Boolean);
+    if (warnings.length) refuse(`${file.name}: ${warnings.join("; ")}. The picture may be wrong.`);
+    const day = () => player.view.epoch_ms && new Date(player.view.epoch_ms).toLocaleDateString();
+    const says = () => [...warnings, `Recording ${file.name}`, day(), sampled(tape)];
+    const choices = choicesOf(found, (other) => replay(file, other));
+    show({ name: "recording", slowdown: 1, tape, close() {}, says, choices });
+    // Once through it, so that all of it is on the timeline and has its sentences.
     player.seek(tape.edge());
     player.seek(0);
+    look();
     return true;
   }
 
@@ -116,6 +135,7 @@ export function createLive({ bar, button }, { lab, player, refuse }) {
     bar.hidden = !shown;
     if (shown?.name === "live" && !player.playing) shown.tape.following = false;
     setText(text, shown ? shown.says().filter(Boolean).join(" · ") : "");
+    set(text, "title", text.textContent);
     now.hidden = shown?.name !== "live" || shown.tape.edge() - player.now_us < BEHIND_US;
     button.hidden = !shown && !home;
     setText(button.querySelector("span"), shown ? "Lab" : "Live");
@@ -125,11 +145,10 @@ export function createLive({ bar, button }, { lab, player, refuse }) {
 
   /** Plays a file that was saved here, or a recording. Returns whether it is one. */
   async function open(file) {
-    const { recording, run, at_us } = await fromFile(file).catch(() => ({}));
-    if (recording) return replay(recording, file.name);
-    if (run) return player.load(run, at_us);
-    refuse(`${file.name} is neither a run that was saved here nor a recording.`);
-    return false;
+    const saved = await fromFile(file);
+    if (!saved) return replay(file);
+    player.pause();
+    return player.load(saved.run, saved.at_us);
   }
 
   // Files can also be dropped on the page.
@@ -144,10 +163,13 @@ export function createLive({ bar, button }, { lab, player, refuse }) {
   return {
     /** Begins with the cluster whose node serves the page, or that the address names. Returns whether there is one. */
     begin() {
+      home = homeNodes();
       if (home) watch(home);
       return Boolean(home);
     },
     open,
+    /** Lets the lab answer again, for a caller that then loads a run. */
+    toLab: () => shown && toTheLab(),
   };
 }
 
@@ -162,18 +184,28 @@ function homeNodes() {
   return served && { bases: [served.content], actions: served.dataset.actions ?? null };
 }
 
-function parse(line) {
-  try {
-    return JSON.parse(line);
-  } catch {
-    // The last line of a recorder that was killed.
-    return null;
-  }
+/** Lists from which the reader chooses a group and a part of a recording, if it has several. */
+function choicesOf({ group, groups, part, parts }, choose) {
+  const select = (name, values, chosen, label) =>
+    html(
+      "select",
+      {
+        "aria-label": name,
+        onchange: ({ target }) => choose({ group, part, [name.toLowerCase()]: Number(target.value) }),
+      },
+      values.map((value) => html("option", { value, selected: value === chosen }, label(value))),
+    );
+  const ids = [...groups].sort((a, b) => a - b);
+  return [
+    ids.length > 1 && select("Group", ids, group, (id) => `group ${id} (of ${ids.length})`),
+    parts > 1 && select("Part", [...Array(parts).keys()], part, (at) => `part ${at + 1} of ${parts}`),
+  ].filter(Boolean);
 }
 
 /** What people may do to the nodes of the process that serves the page, where they may. */
 function createChaos(path, tape, refuse, fetch) {
   let timer = null;
+  let closed = false;
 
   async function look() {
     clearTimeout(timer);
@@ -181,11 +213,20 @@ function createChaos(path, tape, refuse, fetch) {
       .then((response) => response.ok && response.json())
       .catch(() => null);
     if (answer) take(answer.nodes);
-    timer = setTimeout(look, CONDITIONS_MS);
+    if (!closed) timer = setTimeout(look, CONDITIONS_MS);
   }
 
   function take(conditions) {
-    for (const condition of conditions) tape.conditions.set(condition.node_id, condition);
+    for (const condition of conditions) {
+      const { node_id: node } = condition;
+      // What was done to a node goes on the tape, as the faults of a simulated run do.
+      for (const [field, kind] of Object.entries({ is_paused: "pause", is_isolated: "isolate" })) {
+        if (condition[field] === Boolean(tape.conditions.get(node)?.[field])) continue;
+        const number = `${kind} ${node}`;
+        tape.take({ event: condition[field] ? "fault" : "fault_ended", number, kind, node, lasts: true });
+      }
+      tape.conditions.set(node, condition);
+    }
   }
 
   async function send(action) {
@@ -210,7 +251,10 @@ function createChaos(path, tape, refuse, fetch) {
       send(action);
       return undefined;
     },
-    close: () => clearTimeout(timer),
+    close() {
+      closed = true;
+      clearTimeout(timer);
+    },
   };
 }
 
@@ -218,16 +262,21 @@ function sayLive(tape, links) {
   const heard = links.heard();
   const { name, servers } = tape.cluster();
   // Those that run, as the others say.
-  const silent = Object.values(servers)
+  const unread = Object.values(servers)
     .filter((server) => server.role !== "stopped")
     .map((server) => server.node_id)
     .filter((id) => !heard.includes(id));
-  if (!heard.length) return ["Waiting for the nodes to answer"];
-  return [`Live: cluster ${name}`, silent.length > 0 && `${list(silent)} cannot be read from here`, sampled(tape)];
+  const advice = links.isBlocked()
+    ? "reload the page to read nodes that have joined"
+    : links.isRefused() && `a node does not let this page read it: it needs --allow-origin ${window.origin}`;
+  if (!heard.length) return [advice ? `No node can be read; ${advice}` : "Waiting for the nodes to answer"];
+  return [
+    `Live: cluster ${name}`,
+    unread.length > 0 && `${list(unread)} cannot be read from here`,
+    advice,
+    sampled(tape),
+  ];
 }
 
 /** Says it if there are more messages than people can see. */
-function sampled(tape) {
-  const { seen, all } = tape.sampled ?? {};
-  return seen && all > seen ? `1 of ${Math.round(all / seen)} messages shown` : null;
-}
+const sampled = (tape) => tape.sampled && "not all messages are drawn";

@@ -1,10 +1,13 @@
 // The logs of all servers, one below the other, with the same index in the same column.
 
 import { html, keyed, set, setText } from "./dom.js";
+import { newestLeader } from "./members.js";
 import { serverName, termClass } from "./names.js";
 
 /** The newest columns that are drawn. Older ones are counted. */
 const COLUMNS_MAX = 80;
+/** The most columns that the width of a window asks for. */
+const REAL_COLUMNS_MAX = 30;
 
 /** Draws into `scroller`, an element that scrolls sideways. `on.resized()` asks for another `update`. */
 export function createLogs(scroller, on) {
@@ -19,9 +22,16 @@ export function createLogs(scroller, on) {
   );
   scroller.append(html("table", {}, caption, html("thead", {}, head), body));
 
-  function update(view) {
-    const last = Math.max(columns, ...view.servers.map((server) => (server.last_log_index ?? 0) + 1));
-    const first = Math.max(1, last - COLUMNS_MAX + 1);
+  /** `wanted`: the number of columns that share the room, for the tour. */
+  function update(view, wanted = null) {
+    scroller.hidden = Boolean(view.busy);
+    if (view.busy) return;
+    const longest = Math.max(0, ...view.servers.map((server) => server.last_log_index ?? 0));
+    const last = wanted ? Math.max(wanted, longest) : Math.max(columns, longest + 1);
+    // Real nodes may have millions of entries without contents: only those that fit are drawn.
+    const first = Math.max(1, last - (view.offers ? columns : COLUMNS_MAX) + 1);
+    scroller.style.setProperty("--rows", view.servers.length);
+    scroller.style.setProperty("--columns", wanted ? Math.min(last, Math.max(wanted, 8)) : 8);
     const leader = newestLeader(view);
     drawHead(first, last);
     keyed(
@@ -38,10 +48,9 @@ export function createLogs(scroller, on) {
 
   /** How many columns fit without scrolling. */
   function measure() {
-    const wide = parseFloat(getComputedStyle(scroller).getPropertyValue("--wide"));
-    const name = head.firstChild?.offsetWidth;
+    const [name, cell] = [...head.children].map((one) => one.offsetWidth);
     if (!name) return;
-    columns = Math.max(1, Math.floor((scroller.clientWidth - 18 - name) / (wide + 3)));
+    columns = Math.max(1, Math.min(REAL_COLUMNS_MAX, Math.floor((scroller.clientWidth - 1.4 * name) / (1.08 * cell))));
     on.resized();
   }
 
@@ -52,17 +61,11 @@ export function createLogs(scroller, on) {
       [0, ...indexes],
       (index) => index,
       (index) => (index ? html("th", { scope: "col" }) : html("td")),
-      (cell, index) => setText(cell, index || ""),
+      (cell, index) => setText(cell, index > 9999 ? `…${String(index).slice(-3)}` : index || ""),
     );
   }
 
   return { update };
-}
-
-/** The leader of the highest term: the only one whose knowledge of the others counts. */
-export function newestLeader(view) {
-  const leaders = view.servers.filter((server) => server.role === "leader");
-  return leaders.reduce((best, server) => (best && best.term >= server.term ? best : server), null);
 }
 
 function makeRow(server) {
@@ -73,13 +76,14 @@ function makeRow(server) {
 }
 
 function drawRow(row, server, first, last, leader) {
-  set(row, "class", `log ${server.role}`);
+  set(row, "class", `log ${server.silent ? "stopped" : server.role}`);
   const peer = leader && leader !== server ? leader.peers?.[server.node_id] : null;
   const cells = [{ key: "name" }];
   const begin = server.first_log_index ?? 1;
-  if (server.snapshot && begin > first) cells.push({ key: "snapshot", span: begin - first, snapshot: server.snapshot });
+  const covered = server.snapshot ? Math.min(begin, last + 1) - first : 0;
+  if (covered > 0) cells.push({ key: "snapshot", span: covered, snapshot: server.snapshot });
   const entries = new Map((server.log ?? []).map((entry) => [entry.index, entry]));
-  for (let index = Math.max(first, begin); index <= last; index++) {
+  for (let index = first + Math.max(0, covered); index <= last; index++) {
     cells.push({
       key: entries.has(index) ? `${index}@${entries.get(index).term}` : `${index}`,
       index,
@@ -138,7 +142,7 @@ function label(entry) {
   if (entry.kind === "configuration") return "config";
   if (entry.kind === "empty") return "no-op";
   // Of long commands, the value says most.
-  return entry.text.length > 4 ? entry.text.slice(entry.text.indexOf("=") + 1) : entry.text;
+  return entry.text.length > 5 ? entry.text.slice(entry.text.indexOf("=") + 1) : entry.text;
 }
 
 function explain(entry, classes) {

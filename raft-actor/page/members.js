@@ -3,10 +3,20 @@
 import { html, set } from "./dom.js";
 import { serverName } from "./names.js";
 
+/** The leader of the highest term that is not silent: the only one whose knowledge of the others counts. */
+export function newestLeader(view) {
+  const leaders = view.servers.filter((server) => server.role === "leader" && !server.silent);
+  return leaders.reduce((best, server) => (best && best.term >= server.term ? best : server), null);
+}
+
 /** The members as the newest leader knows them, or else the server that has heard most. */
 export function membersOf(view) {
   const known = view.servers.filter((server) => server.voters?.length);
-  const rank = (server) => [server.role === "leader" ? 1 : 0, server.term, server.last_log_index ?? 0];
+  const rank = (server) => [
+    Number(server.role === "leader" && !server.silent),
+    server.term,
+    server.last_log_index ?? 0,
+  ];
   known.sort((a, b) => rank(b).reduce((sum, part, at) => sum || part - rank(a)[at], 0));
   const { voters = [], voters_outgoing = [], learners = [], changing_to = null } = known[0] ?? {};
   return { voters, voters_outgoing, learners, changing_to };

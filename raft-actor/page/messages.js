@@ -3,11 +3,12 @@
 
 import { keyed, set, svg } from "./dom.js";
 import { along, lane } from "./geometry.js";
-import { messageType, serverName, termClass } from "./names.js";
+import { messageType, serverName, shortened, termClass } from "./names.js";
+import { distanceTo, wallBetween } from "./walls.js";
 
 const ENTRIES_SHOWN = 3;
-const BOX = 14;
-/** Where on its way a lost message is seen to vanish. */
+const BOX = 17;
+/** Where on its way a lost message is seen to vanish, unless a wall stops it. */
 const LOST_AT = 0.5;
 
 /** Draws into `group`. `plan()` returns the places of the servers. */
@@ -19,6 +20,7 @@ export function createMessages(group, plan) {
     messages = view.messages;
     keyed(group, messages, keyOf, make, (element, message) => {
       element.lane = lane(plan(), message.from, message.to);
+      element.lost_at = lostAt(element.lane, wallBetween(plan().walls, message.from, message.to));
       element.marks = `${message.lost ? " lost" : ""}${selected?.message?.id === message.id ? " selected" : ""}`;
     });
     animate(view.now_us);
@@ -29,9 +31,10 @@ export function createMessages(group, plan) {
       const element = group.elements_by_key.get(keyOf(message));
       if (!element?.lane) continue;
       const moved = position(message, now_us);
+      const stretch = message.lost ? element.lost_at / LOST_AT : 1;
       // Without motion, a message is seen at three places on its way.
       const part = still.matches ? 0.2 + 0.3 * Math.min(2, Math.floor(moved * 3)) : moved;
-      const at = along(element.lane, part);
+      const at = along(element.lane, Math.min(message.lost ? LOST_AT : 1, part) * stretch);
       set(element.body, "transform", `translate(${at.x.toFixed(1)} ${at.y.toFixed(1)}) scale(${plan().scale})`);
       const { from } = element.lane;
       for (const [name, value] of [
@@ -64,6 +67,13 @@ export function createMessages(group, plan) {
 
 /** Another run has other messages under the same numbers. */
 const keyOf = ({ id, sent_us, from, to, message }) => `${id} ${sent_us} ${from} ${to} ${message.kind}`;
+
+/** After which part of its lane a lost message ends. */
+function lostAt(line, wall) {
+  if (!line || !wall) return LOST_AT;
+  const [before, behind] = [line.from, line.to].map((point) => distanceTo(wall, point));
+  return Math.max(0, Math.min(1, (Math.abs(before) - 12) / Math.abs(before - behind)));
+}
 
 function position(message, now_us) {
   const part = (now_us - message.sent_us) / Math.max(1, message.arrives_us - message.sent_us);
@@ -98,28 +108,31 @@ function sign(message, type) {
   return parts;
 }
 
-/** The entries of an AppendEntries as boxes with the number and colour of their terms; a dot for a heartbeat. */
+/** The entries of an AppendEntries as boxes in the colour of their terms, with their term or a single command; a dot for a heartbeat. */
 function entries(message) {
   const carried = message.entries ?? [];
   const count = message.message.entries ?? carried.length;
   if (count === 0) return [svg("circle", { class: "shape heartbeat", r: 5 })];
   const shown = carried.slice(0, ENTRIES_SHOWN);
   const more = count - shown.length;
-  const width = shown.length * (BOX + 1) + (more ? 18 : 0) + 3;
+  const command = count === 1 && shown[0]?.kind === "command" ? shortened(shown[0].text.replace("=", " = "), 9) : "";
+  const box = command ? 8 + 7 * [...command].length : BOX;
+  const width = shown.length * (box + 1) + (more ? 12 + 6 * String(more).length : 0) + 3;
   const left = -width / 2;
   const parts = [svg("rect", { class: "shape", x: left, y: -BOX / 2 - 2, width, height: BOX + 4, rx: 4 })];
   shown.forEach((entry, at) => {
-    const x = left + 2 + at * (BOX + 1);
+    const x = left + 2 + at * (box + 1);
     parts.push(
       svg(
         "g",
         { class: `parcel ${termClass(entry.term)}` },
-        svg("rect", { x, y: -BOX / 2, width: BOX, height: BOX, rx: 2 }),
-        svg("text", { x: x + BOX / 2, y: 3.6 }, String(entry.term)),
+        svg("rect", { x, y: -BOX / 2, width: box, height: BOX, rx: 2 }),
+        svg("text", { x: x + box / 2, y: 4.2 }, command || String(entry.term)),
       ),
     );
   });
-  if (more) parts.push(svg("text", { class: "more", x: left + width - 10, y: 3.5 }, `+${more}`));
+  if (more)
+    parts.push(svg("text", { class: "more", x: left + width - 7 - 3 * String(more).length, y: 3.5 }, `+${more}`));
   return parts;
 }
 

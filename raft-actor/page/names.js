@@ -12,18 +12,28 @@ export function list(ids) {
 /** One of two words, for one or for several. */
 export const verb = (who, one, many) => (who.length === 1 ? one : many);
 
-/** The class that gives a term its colour. There are seven, so neighbouring terms never share one. */
-export const termClass = (term) => (term > 0 ? `term-${term % 7}` : "term-none");
+/** The class that gives a term its colour. There are eight, so that no two terms of the paper's Figure 7 share one. */
+export const termClass = (term) => (term > 0 ? `term-${term % 8}` : "term-none");
 
-/** A duration in microseconds, with its unit. */
-export function duration(us) {
-  if (us >= 10_000_000) return `${Math.round(us / 1_000_000)} s`;
-  if (us >= 1_000_000) return `${(us / 1_000_000).toFixed(1)} s`;
+/** A large number with its thousands apart: "12 345". */
+export const count = (number) =>
+  number < 10_000 ? String(number) : String(number).replace(/\B(?=(\d{3})+$)/g, "\u202f");
+
+/** A duration in microseconds, with its unit. Less than ten seconds have this many decimals. */
+export function duration(us, decimals = 1) {
+  if (us >= 600_000_000) return `${Math.round(us / 60_000_000)} min`;
+  if (us >= 1_000_000) return `${(us / 1_000_000).toFixed(us < 10_000_000 ? decimals : 0)} s`;
   return us >= 10_000 ? `${Math.round(us / 1000)} ms` : `${(us / 1000).toFixed(1)} ms`;
 }
 
 /** A moment of the run: "1.234 s". */
 export const moment = (us) => `${(us / 1_000_000).toFixed(3)} s`;
+
+/** The local time of day at a moment of a run that began at `epoch_ms`: "14:03:27.150". */
+export function timeOfDay(epoch_ms, us) {
+  const date = new Date(epoch_ms + us / 1000);
+  return `${date.toTimeString().slice(0, 8)}.${String(date.getMilliseconds()).padStart(3, "0")}`;
+}
 
 /** What a message is, in words and as a letter for the picture. */
 export const MESSAGES = {
@@ -40,10 +50,14 @@ export const MESSAGES = {
 /** The same for a message of a newer build, of which only the name is known. */
 export const messageType = (kind) => MESSAGES[kind] ?? { name: kind, letter: "?", family: "other", reply: false };
 
-/** A command as people write it: "x = 3", "x?". */
+/** A text that is cut to `length` characters. */
+export const shortened = (text, length) =>
+  [...text].length > length ? `${[...text].slice(0, length - 1).join("")}…` : text;
+
+/** A command as people write it: "x = 3", "read x". */
 export function commandText(command) {
   if (command?.set) return `${command.set[0]} = ${command.set[1]}`;
-  return command?.get === undefined ? String(command) : `${command.get}?`;
+  return command?.get === undefined ? String(command) : `read ${command.get}`;
 }
 
 /** What a client was told. */

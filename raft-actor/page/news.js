@@ -10,14 +10,14 @@ export function createNews(news, notice) {
   let silent_until = 0;
   let hiding = null;
 
-  /** Keeps the latest sentence until it is its turn. */
+  /** Keeps the latest sentence until it is its turn. `sentence()` returns its text. */
   function tell(sentence) {
     if (next === null) setTimeout(say, Math.max(0, silent_until - performance.now()));
     next = sentence;
   }
 
   function say() {
-    news.textContent = next;
+    news.textContent = next();
     next = null;
     silent_until = performance.now() + PAUSE_MS;
   }
@@ -32,5 +32,5 @@ export function createNews(news, notice) {
       }, ms);
   }
 
-  return { tell, refuse };
+  return { tell, refuse, clear: () => (notice.hidden = true) };
 }

@@ -1,13 +1,15 @@
 // The ring with everything on it. It draws a VIEW, wherever that comes from.
 
+import { createClients } from "./clients.js";
 import { createCut } from "./cut.js";
-import { svg } from "./dom.js";
-import { layout } from "./geometry.js";
+import { set, svg } from "./dom.js";
+import { layout, unitOf } from "./geometry.js";
 import { createHint } from "./hint.js";
 import { createInteraction } from "./interact.js";
 import { createLinks } from "./links.js";
 import { createMessages } from "./messages.js";
 import { createRing } from "./ring.js";
+import { wallsOf } from "./walls.js";
 
 /** How far from a message a click may be. */
 const REACH = 22;
@@ -17,15 +19,16 @@ const REACH = 22;
  * time while the mouse rests on a message.
  */
 export function createPicture(drawing, hint, on) {
-  const groups = ["links", "messages", "servers"].map((name) => svg("g", { class: name }));
+  const groups = ["links", "clients", "messages", "servers", "trips"].map((name) => svg("g", { class: name }));
   const orbit = svg("ellipse", { class: "orbit" });
   drawing.append(orbit, ...groups);
   let plan = null;
   let drawn = "";
   const places = () => plan;
   const links = createLinks(groups[0], places);
-  const messages = createMessages(groups[1], places);
-  const ring = createRing(groups[2], places);
+  const messages = createMessages(groups[2], places);
+  const ring = createRing(groups[3], places);
+  const clients = createClients(groups[1], groups[4], places);
   createInteraction(drawing, on);
   createCut(drawing, places, {
     ...on,
@@ -47,7 +50,9 @@ export function createPicture(drawing, hint, on) {
     const ids = view.servers.map((server) => server.node_id);
     if (resized || drawn !== String(ids)) {
       const { width, height } = drawing.getBoundingClientRect();
-      plan = layout(ids, width, height);
+      const unit = unitOf(drawing);
+      plan = layout(ids, width / unit, height / unit);
+      set(drawing, "viewBox", `0 0 ${plan.width} ${plan.height}`);
       for (const [name, value] of [
         ["cx", plan.center.x],
         ["cy", plan.center.y],
@@ -58,15 +63,24 @@ export function createPicture(drawing, hint, on) {
       drawn = String(ids);
       resized = false;
     }
+    plan.walls = wallsOf(view, plan);
     ring.update(view, selected);
+    clients.update(view);
     links.update(view);
     messages.update(view, selected);
   }
 
   function animate(now_us) {
     ring.animate(now_us);
+    clients.animate(now_us);
     messages.animate(now_us);
   }
 
-  return { update, animate, isResized: () => resized };
+  return {
+    update,
+    animate,
+    isResized: () => resized,
+    /** The directions that the wall around these servers cuts. */
+    linksOf: (group) => plan.walls.find((wall) => String(wall.group) === String(group))?.links ?? [],
+  };
 }

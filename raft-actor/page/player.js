@@ -12,6 +12,20 @@ const SCENE_SEED = 1;
 /** While all servers only wait for a timeout, time passes this many times faster. */
 const QUIET_FACTOR = 4;
 
+/** How long a command takes from its client to a server, so that it is seen to travel. */
+export const CLIENT_US = 8000;
+
+/** A run without actions. `rules` is "paper" or "production". */
+export const newRun = (seed, servers, rules = "paper") => ({
+  version: 1,
+  seed,
+  servers,
+  settings: {},
+  actions: [],
+  rules,
+  client_us: CLIENT_US,
+});
+
 /**
  * Plays what `lab` computes. `on.events(events)` gets each event of the run once, `on.forked(now_us)` says that everything
  * after that moment is void, `on.refused(sentence)` why an action made no sense, `on.paced()` that the speed is another.
@@ -27,6 +41,8 @@ export function createPlayer(lab, on) {
     slowdown: SLOWDOWN.usual,
     /** Where it pauses once. */
     halt_us: Infinity,
+    /** How long time still stands after it has begun to play. */
+    delay_ms: 0,
     view: lab.call({ do: "view" }),
     /** Whether `view` is another one than at the last frame. */
     changed: true,
@@ -82,9 +98,14 @@ export function createPlayer(lab, on) {
       return;
     }
     if (!player.playing || player.held) return;
-    const { messages, servers } = player.view;
-    const quiet = !messages.length && !servers.some((server) => server.role === "leader");
-    part_us += (Math.max(0, Math.min(real_ms, FRAME_MS_MAX)) * 1000 * (quiet ? QUIET_FACTOR : 1)) / player.slowdown;
+    const frame_ms = Math.max(0, Math.min(real_ms, FRAME_MS_MAX));
+    player.delay_ms = Math.max(0, player.delay_ms - frame_ms);
+    if (player.delay_ms) return;
+    const { messages, servers, offers } = player.view;
+    // What runs to a halt has its own pace, and real nodes have theirs.
+    const may_hurry = player.halt_us === Infinity && !offers;
+    const quiet = may_hurry && !messages.length && !servers.some((server) => server.role === "leader");
+    part_us += (frame_ms * 1000 * (quiet ? QUIET_FACTOR : 1)) / player.slowdown;
     const us = Math.floor(part_us);
     part_us -= us;
     if (!us) return;
@@ -97,8 +118,9 @@ export function createPlayer(lab, on) {
 
   /** Goes to any moment. One that has not been played yet is reached in a few frames, so that the page stays usable. */
   function race(to_us) {
-    goal_us = to_us > player.end_us ? to_us : -1;
-    seek(Math.min(to_us, player.end_us));
+    // Real nodes have told what they have: nothing needs to be computed, and nothing lies beyond it.
+    goal_us = to_us > player.end_us && !player.view.offers ? to_us : -1;
+    seek(player.view.offers ? to_us : Math.min(to_us, player.end_us));
   }
 
   function seek(to_us) {
@@ -127,7 +149,7 @@ export function createPlayer(lab, on) {
       return null;
     }
     // The view is still that of before the action: its events are explained by what the servers knew then.
-    void_future();
+    if (!player.view.offers) void_future();
     take(answer);
     refresh();
     return answer;
@@ -135,6 +157,7 @@ export function createPlayer(lab, on) {
 
   /** Forgets what was played after this moment, and the actions in it. */
   function fork() {
+    if (player.view.offers) return;
     const run = player.run();
     run.actions = run.actions.filter(([at_us]) => at_us <= player.now_us);
     const { now_us } = player;

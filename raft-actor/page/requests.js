@@ -1,4 +1,4 @@
-// The clients below the ring: what each wants of the cluster, and what it was told.
+// Below the ring: the button that sends a request, and for each client what it wants and what it was told.
 
 import { html, keyed, set, setText } from "./dom.js";
 import { answerText, commandText, serverName } from "./names.js";
@@ -19,15 +19,13 @@ export function createRequests(element, on) {
       active,
       (client) => client.id,
       make,
-      (item, client) => {
-        const { waiting, last } = client;
+      (item, { waiting, last }) => {
+        set(item, "title", !waiting && last.error);
         set(item, "class", waiting ? "waiting" : last.error ? "failed" : "answered");
         setText(item.command, commandText((waiting ?? last).command));
         setText(
           item.answer,
-          waiting
-            ? `asks ${waiting.server ? serverName(waiting.server) : "for a leader"}`
-            : (last.error ?? answerText(last.answer)),
+          waiting ? `waits for ${serverName(waiting.server)}` : last.error ? "failed" : `→ ${answerText(last.answer)}`,
         );
       },
     );
@@ -36,9 +34,9 @@ export function createRequests(element, on) {
   return { update };
 }
 
-function make(client) {
+function make() {
   const command = html("b");
   const answer = html("span");
-  const item = html("li", { "data-client": client.id }, command, " ", answer);
+  const item = html("li", {}, command, " ", answer);
   return Object.assign(item, { command, answer });
 }

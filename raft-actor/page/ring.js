@@ -1,9 +1,9 @@
-// The servers on their ring: role, term, vote, and the time that is left until an election timeout.
+// The servers on their ring: role, term, value, vote, and the time that is left until an election timeout.
 
 import { keyed, set, setText, svg } from "./dom.js";
-import { TIMER_GAP } from "./geometry.js";
+import { TIMER_GAP, labelPlace } from "./geometry.js";
 import { membersOf } from "./members.js";
-import { duration, serverName, termClass } from "./names.js";
+import { duration, serverName, shortened, termClass } from "./names.js";
 
 /** Draws into `group`. `plan()` returns the places of the servers. */
 export function createRing(group, plan) {
@@ -20,7 +20,7 @@ export function createRing(group, plan) {
       (server) => server.node_id,
       make,
       (element, server) => {
-        draw(element, server, members);
+        draw(element, server, members, view.now_us);
         element.classList.toggle("selected", selected?.server === server.node_id);
       },
     );
@@ -39,30 +39,41 @@ export function createRing(group, plan) {
     }
   }
 
-  function draw(element, server, members) {
+  function draw(element, server, members, now_us) {
     const { disc, places, crowded } = plan();
     const place = places.get(server.node_id);
     const { parts } = element;
-    const state = stateOf(server, members, settings);
+    const state = stateOf(server, members, settings, now_us);
+    // A small disc has no room for a third line.
+    const [value, stored] = disc < 21 ? ["", ""] : valuesOf(server);
     set(element, "transform", `translate(${place.x.toFixed(1)} ${place.y.toFixed(1)})`);
-    set(element, "class", `server ${termClass(server.term)} ${state.classes}`);
+    set(
+      element,
+      "class",
+      `server ${termClass(server.term)} ${state.classes}${value ? " has-value" : stored ? " stores" : ""}`,
+    );
     set(element, "data-node", server.node_id);
     set(element, "data-role", server.role);
     set(element, "data-term", server.term);
-    set(element, "aria-label", describe(server, state));
+    set(element, "data-silent", server.silent ? "true" : null);
+    set(element, "aria-label", describe(server, state, value));
     for (const circle of [parts.track, parts.timer]) set(circle, "r", disc + TIMER_GAP);
     set(parts.focus, "r", disc + TIMER_GAP + 5);
     set(parts.disc, "r", disc);
-    set(parts.name, "font-size", Math.max(12, disc * 0.48).toFixed(1));
-    set(parts.name, "y", (-disc * 0.1).toFixed(1));
-    set(parts.term, "y", (disc * 0.42).toFixed(1));
-    set(parts.term, "font-size", Math.max(9.5, disc * 0.33).toFixed(1));
+    // The texts in the disc have sizes and places that are parts of its radius.
+    set(parts.texts, "font-size", disc);
+    setText(parts.value, value);
+    set(parts.value, "class", `value${[...value].length > 5 ? " long" : ""}`);
+    setText(parts.stored, value ? "" : stored);
     setText(parts.term, disc < 24 ? `t${server.term}` : `term ${server.term}`);
 
-    const votes = server.role === "candidate" && server.votes ? server.votes : null;
-    const near = disc + TIMER_GAP + 14;
-    set(parts.label, "transform", `translate(${place.shift.toFixed(1)} ${place.above ? -near - 14 : near + 4})`);
-    setText(parts.role, crowded ? "" : state.word);
+    const has_room = !crowded || (place.side !== 0 && places.size <= 5);
+    const votes = has_room && server.role === "candidate" && !server.silent ? server.votes : null;
+    const [x, y] = labelPlace(place, plan());
+    set(parts.label, "transform", `translate(${x.toFixed(1)} ${y.toFixed(1)})`);
+    set(parts.label, "class", crowded ? "label small" : "label");
+    const short = state.word === "follower" || places.size > 5 ? "" : shortened(state.word.replace(/ for .*/, ""), 10);
+    setText(parts.role, crowded ? short : state.word);
     setText(parts.vote, votes || crowded ? "" : state.note);
     drawVotes(parts.votes, votes, server.voters ?? []);
   }
@@ -77,16 +88,30 @@ function make(server) {
     timer: svg("circle", { class: "timer", transform: "rotate(-90)" }),
     disc: svg("circle", { class: "disc" }),
     name: svg("text", { class: "name" }, serverName(server.node_id)),
+    value: svg("text"),
+    stored: svg("text", { class: "stored" }),
     term: svg("text", { class: "term" }),
     role: svg("text", { class: "role" }),
     vote: svg("text", { class: "vote", y: 14 }),
     votes: svg("g", { class: "votes", transform: "translate(0 11)" }),
   };
   parts.label = svg("g", { class: "label" }, parts.role, parts.vote, parts.votes);
-  const drawn = [parts.focus, parts.track, parts.timer, parts.disc, parts.name, parts.term, parts.label];
+  parts.texts = svg("g", {}, parts.name, parts.value, parts.stored, parts.term);
+  const drawn = [parts.focus, parts.track, parts.timer, parts.disc, parts.texts, parts.label];
   const element = svg("g", { role: "button", tabindex: "-1", "aria-haspopup": "menu" }, drawn);
   element.parts = parts;
   return element;
+}
+
+/** The value that a server has applied last, and the latest one that it has only stored. Each is empty if there is none. */
+function valuesOf({ role, data, log, last_applied }) {
+  if (!data || role === "stopped") return ["", ""];
+  const writes = log.filter((entry) => entry.kind === "command" && entry.text);
+  const applied = writes.findLast((entry) => entry.index <= last_applied)?.text;
+  const pairs = Object.entries(data).map((pair) => pair.join("="));
+  const stored = writes.at(-1)?.index > last_applied ? writes.at(-1).text : "";
+  const fitted = (text) => ([...text].length > 3 ? shortened(text, 8) : text.replace("=", " = "));
+  return [pairs.includes(applied) ? applied : (pairs[0] ?? ""), stored].map(fitted);
 }
 
 /** One dot for each voter, filled once its vote has arrived. */
@@ -105,11 +130,17 @@ function drawVotes(group, votes, voters) {
   );
 }
 
-function stateOf(server, { voters, voters_outgoing, learners, changing_to }, settings) {
+function stateOf(server, { voters, voters_outgoing, learners, changing_to }, settings, now_us) {
   const id = server.node_id;
   const stopped = server.role === "stopped";
   const classes = [server.role];
   if (server.paused) classes.push("paused");
+  if (stopped && server.down !== undefined && server.down !== "stopped")
+    return { classes: "stopped silent", word: server.down ? "no connection" : "not seen", note: "" };
+  if (server.silent && !stopped) {
+    const word = server.paused ? "hangs" : `silent for ${duration(now_us - server.heard_us, 0)}`;
+    return { classes: "silent", word, note: `was ${server.role}` };
+  }
   let word = server.role;
   let note = "";
   if (server.paused && !stopped) word = `${server.role}, hangs`;
@@ -126,23 +157,26 @@ function stateOf(server, { voters, voters_outgoing, learners, changing_to }, set
   if (trouble && !stopped) note = trouble;
   if (changing_to && (voters.includes(id) || learners.includes(id))) {
     const stays = changing_to.voters.includes(id) || changing_to.learners.includes(id);
-    if (!stays) note = "leaves";
-    else if (changing_to.voters.includes(id) !== (voters_outgoing.length ? voters_outgoing : voters).includes(id))
-      note = changing_to.voters.includes(id) ? "gets a vote" : "loses its vote";
+    const before = note;
+    const gains = changing_to.voters.includes(id);
+    if (!stays) note = "will leave";
+    else if (voters_outgoing.length && gains !== voters_outgoing.includes(id)) note = gains ? "new voter" : "old voter";
+    else if (!voters_outgoing.length && gains !== voters.includes(id)) note = gains ? "no vote yet" : "will only learn";
+    if (note !== before) classes.push("changes");
   }
   return { classes: classes.join(" "), word, note };
 }
 
 /** What is wrong with a server's hardware. */
-function troubleOf({ disk_delay_us, clock_permille }, settings) {
+function troubleOf({ trouble, disk_delay_us, clock_permille }, settings) {
+  if (trouble) return trouble;
   if (settings && disk_delay_us > settings.disk_us) return `disk takes ${duration(disk_delay_us)}`;
   if (clock_permille && clock_permille !== 1000) return `clock × ${clock_permille / 1000}`;
   return "";
 }
 
-function describe(server, state) {
-  const parts = [serverName(server.node_id), state.word, `term ${server.term}`];
-  if (state.note) parts.push(state.note);
+function describe(server, state, value) {
+  const parts = [serverName(server.node_id), value, `term ${server.term}`, state.word, state.note].filter(Boolean);
   if (server.votes && server.role === "candidate")
     parts.push(`${server.votes.length} of ${server.voters.length} votes`);
   if (server.last_log_index) parts.push(`${server.last_log_index} entries, committed through ${server.commit_index}`);

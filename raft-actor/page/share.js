@@ -2,14 +2,17 @@
 
 import { html } from "./dom.js";
 import { head } from "./fields.js";
-import { toFile, toLink } from "./link.js";
+import { copyLink, toFile, toLink } from "./link.js";
 
 const OF_A_RUN =
   "The link holds everything that happened here, and opens at this moment. It is computed again where it is opened.";
 const OF_REAL_NODES = "The file holds what the nodes have told. Every copy of this page can play it.";
 
-/** Fills `panel` when it opens. `open(file)` plays what was saved, and resolves to whether it can. */
-export function createShare(panel, player, { open }) {
+/**
+ * Fills `panel` when it opens. `open(file)` plays what was saved, and resolves to whether it can. `task()` names the
+ * task of the tour that is shown, if any.
+ */
+export function createShare(panel, player, { open, task }) {
   panel.addEventListener("beforetoggle", async (event) => {
     if (event.newState !== "open") return;
     const run = player.run();
@@ -31,21 +34,16 @@ export function createShare(panel, player, { open }) {
         "div",
         { class: "actions-row" },
         fits && copy,
-        html("button", { class: "plain", onclick: () => toFile(player.run()) }, "Save as a file"),
+        html("button", { class: "plain", onclick: () => toFile(player.run(), player.now_us) }, "Save as a file"),
         html("button", { class: "plain", onclick: () => file.click() }, "Open a file"),
         file,
       ),
     );
-    if (fits) address.value = await toLink(run, player.now_us);
+    if (fits) address.value = await toLink(run, player.now_us, task());
   });
 }
 
 async function copyFrom(address, button) {
-  try {
-    await navigator.clipboard.writeText(address.value);
-    button.textContent = "Copied";
-  } catch {
-    // Without the right to write there, people copy it themselves.
-    address.select();
-  }
+  // Without the right to write there, people copy it themselves.
+  if (!(await copyLink(address.value, button))) address.select();
 }

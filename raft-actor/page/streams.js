@@ -1,8 +1,14 @@
 // Keeps a stream of events to each node of a cluster that runs.
 
+import { SILENT_US } from "./follow.js";
+
 /** A node sends about this many events a second at most. It leaves out what is more, and says how things stand then. */
 const EVENTS_PER_SECOND = 200;
-const RETRY_MS = { min: 250, max: 4000 };
+const RETRY_MS = { min: 250, max: 1000 };
+/** How often the streams are looked at. A node whose stream has been quiet for half of `SILENT_US` is asked whether it lives. */
+const WATCH_MS = 250;
+/** A node writes a comment into its stream every ten seconds, so a stream that is quiet for longer is broken. */
+const BROKEN_MS = 13_000;
 /** A stream that ends sooner is that of a node that has stopped. */
 const STOPPED_MS = 100;
 
@@ -15,13 +21,18 @@ export const baseOf = (url) => `${url.includes("://") ? url : `http://${url}`}`.
  */
 export function connect(bases, tape, fetch) {
   const nodes = new Map();
-  let streams = new AbortController();
+  const watching = setInterval(() => nodes.forEach(watch), WATCH_MS);
   let closed = false;
+  // Whether the policy with which a node has served this page forbids the address of another node.
+  let is_blocked = false;
 
   /** A node is known by its number, or by its address until it has told that. */
   function add(base, id = base) {
-    if (nodes.has(id)) return;
-    const node = { id, base, heard: false };
+    const known = nodes.get(id);
+    if (known && !known.heard && !known.is_given) known.base = base;
+    if (known) return;
+    // `data_ms` is when its stream has last had data, and `alive_ms` when the node has last shown in any way that it lives.
+    const node = { id, base, is_given: id === base, heard: false, silent: false, data_ms: 0, alive_ms: 0 };
     nodes.set(id, node);
     listen(node);
   }
@@ -34,56 +45,118 @@ export function connect(bases, tape, fetch) {
         await sleep(RETRY_MS.min);
         continue;
       }
+      node.stream = new AbortController();
+      node.data_ms = node.alive_ms = performance.now();
       try {
         const address = `${node.base}events?per_second=${EVENTS_PER_SECOND}`;
-        const answer = await fetch(address, { signal: streams.signal, cache: "no-store" });
+        const answer = await fetch(address, { signal: node.stream.signal, cache: "no-store" });
+        node.refuses = false;
         if (answer.ok) {
-          for await (const event of lasting(eventsOf(answer.body))) {
+          for await (const event of lasting(eventsOf(answer.body, () => hear(node)))) {
             if (closed) return;
-            if (event.event === "status" && !meet(node, event)) return;
+            if (event.event === "status" && !meet(node, event)) return node.stream.abort();
             tape.take(event);
             wait_ms = RETRY_MS.min;
           }
         }
       } catch {
         // It does not run, does not let this page read it, or the page is not seen.
+        if (!node.heard && !node.stream.signal.aborted) findOutWhy(node);
       }
       if (closed) return;
-      if (node.heard && !document.hidden) tape.take({ event: "disconnected", node: node.id });
-      node.heard = false;
+      // A stream that this page has ended says nothing of its node.
+      if (node.stream.signal.aborted) continue;
+      if (node.heard) tape.take({ event: "disconnected", node: node.id });
+      Object.assign(node, { heard: false, silent: false });
       await sleep(wait_ms);
       wait_ms = Math.min(2 * wait_ms, RETRY_MS.max);
     }
   }
 
+  function hear(node) {
+    node.data_ms = node.alive_ms = performance.now();
+    node.silent = false;
+  }
+
+  /** Notices a node whose connection stays open although it says nothing, as that of a frozen process does. */
+  function watch(node) {
+    if (document.hidden || !node.stream) return;
+    const now_ms = performance.now();
+    if (!node.heard && now_ms - node.data_ms > BROKEN_MS) node.stream.abort();
+    if (!node.heard) return;
+    const half_ms = SILENT_US / 2000;
+    if (now_ms - node.alive_ms > half_ms && !node.probe) probe(node);
+    // Count from the question, not from the last word: the page itself may have been held up.
+    if (!node.silent && node.probe?.asked_ms > node.alive_ms && now_ms - node.probe.asked_ms > half_ms) {
+      node.silent = true;
+      tape.take({ event: "silent", node: node.id, quiet_us: Math.round((now_ms - node.alive_ms) * 1000) });
+    }
+  }
+
+  /**
+   * Asks a quiet node whether it lives: a quiescent one has nothing to tell. The first line of a new stream comes from the
+   * node itself, whereas its HTTP server would answer `status` even if the node hung.
+   */
+  async function probe(node) {
+    const request = new AbortController();
+    const timer = setTimeout(() => request.abort(), SILENT_US / 1000);
+    node.probe = { asked_ms: performance.now() };
+    try {
+      const answer = await fetch(`${node.base}events?per_second=2`, { signal: request.signal, cache: "no-store" });
+      if (answer.ok && (await answer.body.getReader().read()).value && !closed) {
+        if (node.silent) tape.take({ event: "answers", node: node.id });
+        Object.assign(node, { silent: false, alive_ms: performance.now() });
+        if (node.alive_ms - node.data_ms > BROKEN_MS) node.stream.abort();
+      }
+    } catch {
+      // No answer.
+    }
+    await sleep(node.alive_ms > node.probe.asked_ms ? 0 : SILENT_US / 2000 + WATCH_MS);
+    clearTimeout(timer);
+    request.abort();
+    node.probe = null;
+  }
+
+  /** A browser does not tell a page why it may not read an answer. But it tells whether there was one. */
+  async function findOutWhy(node) {
+    if (new URL(node.base, location.href).origin === location.origin) return;
+    const answer = await window.fetch(`${node.base}status`, { mode: "no-cors", cache: "no-store" }).catch(() => null);
+    node.refuses = answer !== null && !node.heard;
+  }
+
   /** Learns from a status who the node is, and where the others are. Returns false if another stream has this node. */
   function meet(node, status) {
     if (node.id !== status.node_id) {
-      if (nodes.has(status.node_id)) return false;
       nodes.delete(node.id);
+      if (nodes.has(status.node_id)) return false;
       node.id = status.node_id;
       nodes.set(node.id, node);
     }
     node.heard = true;
+    status.unix_ms = Date.now();
     for (const [id, url] of Object.entries(status.http ?? {})) add(baseOf(url), Number(id));
     return true;
   }
 
   // A page that nobody sees costs the cluster nothing.
-  function hide() {
-    if (!document.hidden) return;
-    streams.abort();
-    streams = new AbortController();
-  }
+  const abortAll = () => nodes.forEach((node) => node.stream?.abort());
+  const hide = () => document.hidden && abortAll();
+  const block = () => (is_blocked = true);
   document.addEventListener("visibilitychange", hide);
+  document.addEventListener("securitypolicyviolation", block);
 
   bases.forEach((base) => add(base));
   return {
     heard: () => [...nodes.values()].filter((node) => node.heard).map((node) => node.id),
+    /** Whether a node answers, but does not let this page read it. */
+    isRefused: () => [...nodes.values()].some((node) => node.refuses && !node.heard),
+    isBlocked: () => is_blocked,
     close() {
       closed = true;
-      streams.abort();
+      abortAll();
+      clearInterval(watching);
       document.removeEventListener("visibilitychange", hide);
+      document.removeEventListener("securitypolicyviolation", block);
     },
   };
 }
@@ -100,13 +173,14 @@ function whenSeen() {
   });
 }
 
-/** The events of a stream of server-sent events. */
-async function* eventsOf(body) {
+/** The events of a stream of server-sent events. `onData()` is also called for its comments. */
+async function* eventsOf(body, onData) {
   const reader = body.pipeThrough(new TextDecoderStream()).getReader();
   let rest = "";
   for (;;) {
     const { value, done } = await reader.read();
     if (done) return;
+    onData();
     const lines = (rest + value).split("\n");
     rest = lines.pop();
     for (const line of lines) if (line.startsWith("data: ")) yield JSON.parse(line.slice(6));

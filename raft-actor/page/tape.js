@@ -1,176 +1,197 @@
 // Plays what nodes have told: a recording, or a cluster that runs now. It answers the same requests as the lab (docs/internals/LAB.md),
 // so the same player shows both.
 
-import { createClocks } from "./clocks.js";
 import { createFlights } from "./flights.js";
-import { committedOf, follow, serversOf, unknownCluster } from "./follow.js";
-import { createGaps } from "./gaps.js";
+import { SILENT_US, committedOf, entriesPerSecond, follow, isOwn, serversOf, unknownCluster } from "./follow.js";
+import { createOrder } from "./order.js";
+import { countThrough } from "./sorted.js";
 
 /** After so many events, the cluster is kept as it is, so that time can go back to it. */
-const KEPT_EVERY = 500;
-/** A cluster that runs tells this many events before the oldest are forgotten. */
-const EVENTS_MAX = 100_000;
+const KEPT_EVERY = 2000;
+/** Events of a cluster that runs which are kept. Older ones are forgotten. */
+const EVENTS_MAX = 50_000;
 /** What happens in a cluster that runs is shown this much later, when all nodes have told it. */
-const DELAY_US = 200_000;
+const DELAY_US = 300_000;
+/** Entries per second on the screen above which single ones cannot be followed, and below which they can again. */
+const BUSY = { from: 10, until: 5 };
+/** How often the view changes although nothing happens, because it tells how long nodes have been silent. */
+const REFRESH_US = 250_000;
 
 /**
  * `clock()` is the present time of a cluster that runs, in microseconds; a recording has none. `act(action)` carries an action
  * out, and `leave(request)` is called when a run of the lab is loaded instead.
  */
 export function createTape({ clock = null, act = null, leave }) {
-  const place = createClocks();
+  const order = createOrder(append);
   const flights = createFlights();
-  const gaps = createGaps();
-  // What was told: `{at_us, event}` by time. `kept` has the cluster before some of them.
+  // The events in their order, each with its time on the tape. `kept` has the cluster before some of them.
   let told = [];
-  let kept = [{ next: 0, cluster: unknownCluster() }];
+  let kept = [{ next: 0, at_us: 0, cluster: unknownCluster() }];
+  // The cluster after all events, and after those that were played.
+  const newest = unknownCluster();
   let cluster = unknownCluster();
-  // The first event that has not been played.
+  // The first event that has not been played. Negative if it is forgotten.
   let next = 0;
   let now_us = 0;
-  let heard_us = 0;
-  let common = false;
+  // No new event is earlier than this.
+  let settled_us = 0;
+  let head = {};
+  let epoch_ms = null;
+  let busy = false;
   let drawn = "";
   const tape = {
     take,
     call,
     edge,
+    forget,
+    /** Says that a recording has no more events. */
+    finish: () => order.releaseThrough(Infinity),
+    isEmpty: () => !Object.keys(newest.servers).length,
     cluster: () => cluster,
     /** How many times slower than real time it is played. */
     slowdown: 1,
     /** Whether the present is shown. */
     following: clock !== null,
-    /** How many messages are drawn, and how many there were: `{seen, all}`. */
-    sampled: null,
+    /** Whether there are more messages than are drawn. */
+    sampled: false,
     /** What people have done to the nodes, by their numbers. */
     conditions: new Map(),
   };
 
-  /** Takes in an event or a status, as nodes tell them and as recordings have them. */
+  /** Takes in an event or a status, as nodes tell them and as recordings have them. The tape owns it from then on. */
   function take(event) {
     if (event.event === "recording") {
-      common = event.common_clock === true;
-      return;
+      head = event;
+    } else if (head.common_clock === true) {
+      // A simulation knows that the process has ended. The page only knows that it has lost the connection.
+      if (event.event === "disconnected" && head.by !== "the page") event.ended = true;
+      append(event, event.at_us ?? 0);
+    } else if (clock) {
+      order.take(event, clock());
+      settle();
+      if (told.length > EVENTS_MAX) forget(EVENTS_MAX * 0.8);
+    } else {
+      order.take(event);
     }
-    if (clock) heard_us = clock();
-    const at_us = Math.max(common ? event.at_us : place(event, heard_us), clock ? now_us : 0);
-    if (!clock) heard_us = at_us;
-    const item = { at_us, event };
-    let position = told.length;
-    while (position > next && told[position - 1].at_us > at_us) position -= 1;
-    told.splice(position, 0, item);
-    gaps.take(event, heard_us);
-    if (event.event.startsWith("message_")) flights.take(event, at_us, hasSender(event));
-    while (kept.at(-1).next > position) kept.pop();
   }
 
-  /** Whether the node that sent a message tells so itself. */
-  const senders = new Set();
-  function hasSender({ event, from }) {
-    if (event === "message_sent") senders.add(from);
-    return senders.has(from);
+  /** Puts what all nodes of a running cluster have told by now in its order. */
+  function settle() {
+    if (!clock) return;
+    const until_us = edge();
+    order.releaseThrough(until_us);
+    settled_us = Math.max(settled_us, until_us + 1);
+  }
+
+  function append(event, at_us) {
+    const id = event.node ?? event.node_id;
+    const server = newest.servers[id];
+    // It is a node of another group.
+    if (event.event === "disconnected" && !server) return;
+    if (server?.silent && isOwn(event) && event.event !== "answers") append({ event: "answers", node: id }, at_us);
+    event.at_us = settled_us = Math.max(at_us, settled_us);
+    if (told.length - kept.at(-1).next >= KEPT_EVERY)
+      kept.push({ next: told.length, at_us: told.at(-1).at_us, cluster: structuredClone(newest) });
+    told.push(event);
+    follow(newest, event);
+    if (event.unix_ms) epoch_ms ??= event.unix_ms - event.at_us / 1000;
+    if (event.event.startsWith("message_")) flights.take(event, newest.servers[event.from]?.told);
+    if (event.event === "message_sent" && !clock) noticeSilence(newest.servers[event.to], event.at_us);
+  }
+
+  /** Nobody can ask the nodes of a recording. One is silent if it tells nothing although messages are sent to it. */
+  function noticeSilence(server, at_us) {
+    if (server?.told && !server.silent && server.role !== "stopped" && at_us - server.asked_us > SILENT_US)
+      append({ event: "silent", node: server.node_id, quiet_us: at_us - server.heard_us }, at_us);
+  }
+
+  /** Forgets the oldest events, so that about `left` remain. */
+  function forget(left) {
+    const first = kept.findLastIndex((one) => one.next <= told.length - left);
+    if (first < 1) return;
+    const gone = kept[first].next;
+    told = told.slice(gone);
+    kept = kept.slice(first).map((one) => ({ ...one, next: one.next - gone }));
+    next -= gone;
+    flights.forget(kept[0].at_us);
   }
 
   /** How far time has come. */
   function edge() {
-    return clock ? Math.max(0, clock() - DELAY_US) : (told.at(-1)?.at_us ?? 0);
+    return clock ? Math.max(0, clock() - DELAY_US) : settled_us;
   }
 
   /** Plays through a moment, and returns what happened. */
   function advance(to_us) {
     const end_us = edge();
-    const target = tape.following && tape.slowdown === 1 ? end_us : Math.min(to_us, end_us);
+    settle();
     const events = [];
-    now_us = Math.max(now_us, target);
-    while (next < told.length && told[next].at_us <= now_us) {
-      const { at_us, event } = told[next];
-      if (next - kept.at(-1).next >= KEPT_EVERY) kept.push({ next, cluster: structuredClone(cluster) });
-      events.push(...retold(event, at_us));
-      follow(cluster, event);
-      next += 1;
+    if (next < 0) {
+      goBackTo(kept[0]);
+      // In place of the forgotten events, each node tells its status.
+      for (const server of Object.values(cluster.servers).filter((one) => one.told && one.role !== "stopped"))
+        events.push({ ...structuredClone(server), event: "status", at_us: now_us, cluster: cluster.name });
     }
-    if (clock && told.length > EVENTS_MAX) forget();
+    now_us = Math.max(now_us, tape.following && tape.slowdown === 1 ? end_us : Math.min(to_us, end_us));
+    for (; next < told.length && told[next].at_us <= now_us; next += 1) {
+      events.push(told[next]);
+      follow(cluster, told[next]);
+    }
     return { now_us, events, changed: hasMoved() };
   }
 
-  /** The event as the story and the timeline take it. A status tells what has changed since the last one. */
-  function retold(event, at_us) {
-    if (event.event === "disconnected") {
-      return cluster.servers[event.node]?.role === "stopped" ? [] : [{ ...event, at_us }];
-    }
-    if (event.event !== "status") return [{ ...event, at_us }];
-    const { node_id: node, term, role, leader_id } = event;
-    const before = cluster.servers[node];
-    const events = [];
-    if (before?.role === "stopped" && before.term) events.push({ event: "started", node, term, at_us });
-    if (before?.role !== role || before.term !== term || before.leader_id !== leader_id) {
-      events.push({ event: "role_changed", node, term, at_us, from: before?.role ?? "follower", role, leader_id });
-    }
-    return events;
+  function goBackTo(one) {
+    cluster = structuredClone(one.cluster);
+    ({ next, at_us: now_us } = one);
   }
 
   function seek(to_us) {
-    const target = Math.max(0, Math.min(to_us, edge()));
+    const target = Math.max(kept[0].at_us, Math.min(to_us, edge()));
     if (clock) tape.following = target >= edge() - DELAY_US;
-    if (target < now_us) {
-      const first = told.findIndex((item) => item.at_us > target);
-      const wanted = first < 0 ? told.length : first;
-      const from = kept.findLast((one) => one.next <= wanted) ?? kept[0];
-      cluster = structuredClone(from.cluster);
-      next = from.next;
-      now_us = target;
-    }
+    const from = kept[countThrough(kept, target) - 1];
+    if (target < now_us || from.next > next) goBackTo(from);
     return { ...advance(target), events: [] };
   }
 
   /** Begins from the beginning, before anything is told. */
   function rewind() {
-    [{ next, cluster }] = structuredClone(kept.slice(0, 1));
-    now_us = 0;
+    if (!kept[0].at_us) goBackTo(kept[0]);
+    else next = -1;
     return { now_us, events: [] };
   }
 
   /** Goes on to the next thing that happened. */
   function step() {
     tape.following = false;
-    const item = told[next];
-    return item && item.at_us <= edge() ? advance(item.at_us) : { now_us, events: [] };
+    return advance(told[Math.max(0, next)]?.at_us ?? now_us);
   }
 
-  function forget() {
-    const first = kept.findIndex((one) => one.next >= EVENTS_MAX / 4);
-    if (first < 1) return;
-    const gone = kept[first].next;
-    told = told.slice(gone);
-    kept = kept.slice(first).map((one) => ({ ...one, next: one.next - gone }));
-    next -= gone;
-  }
-
-  /** Whether other messages are drawn than before. */
+  /** Whether the view is another one than before, although no event may have been played. */
   function hasMoved() {
     const before = drawn;
-    drawn = flights
-      .at(now_us, tape.slowdown)
-      .messages.map((message) => message.id)
-      .join();
+    const { messages } = flights.at(now_us, tape.slowdown);
+    drawn = `${Math.floor(now_us / REFRESH_US)} ${messages.map((message) => message.id)}`;
     return before !== drawn;
   }
 
   function view() {
-    const { messages, seen, all } = flights.at(now_us, tape.slowdown);
-    tape.sampled = { seen, all: all + gaps.missing(now_us - 1e6 / tape.slowdown, now_us) };
-    const servers = serversOf(cluster);
-    for (const server of servers) {
-      const condition = tape.following ? tape.conditions.get(server.node_id) : null;
-      if (condition) Object.assign(server, { paused: condition.is_paused, isolated: condition.is_isolated });
-      if (condition?.is_running === false) server.role = "stopped";
-    }
+    const { messages, sampled } = flights.at(now_us, tape.slowdown);
+    const entries_per_second = entriesPerSecond(cluster, now_us);
+    busy = entries_per_second / tape.slowdown > (busy ? BUSY.until : BUSY.from);
+    tape.sampled = sampled || busy;
+    const servers = serversOf(cluster, now_us, { entries: !busy, is_live: clock !== null });
+    for (const server of servers)
+      if (tape.following && tape.conditions.get(server.node_id)?.is_running === false)
+        Object.assign(server, { role: "stopped", down: "stopped" });
+    const links = cutLinks(servers.map((server) => server.node_id));
+    for (const message of messages)
+      message.lost = message.unreceived && links.some(({ from, to }) => from === message.from && to === message.to);
     return {
       now_us,
       seed: 0,
       servers,
       messages,
-      links: cutLinks(servers),
+      links,
       clients: [],
       loss_permille: 0,
       settings: { one_way_us: 0, disk_us: 0 },
@@ -179,25 +200,40 @@ export function createTape({ clock = null, act = null, leave }) {
       scene: null,
       // The nodes to which people may do something now.
       offers: tape.following ? [...tape.conditions.keys()] : [],
+      // The earliest moment that is kept, and the time of day at 0, if it is known.
+      begins_us: kept[0].at_us,
+      epoch_ms,
+      is_past: clock !== null && !tape.following,
+      entries_per_second,
+      busy,
     };
   }
 
-  /** All connections of the nodes that people have cut off. */
-  function cutLinks(servers) {
-    const ids = servers.map((server) => server.node_id);
-    const alone = (id) => tape.following && tape.conditions.get(id)?.is_isolated;
-    const pairs = ids.flatMap((from) =>
-      ids.filter((to) => to !== from && (alone(from) || alone(to))).map((to) => ({ from, to })),
+  /** The directions of links that faults have cut. */
+  function cutLinks(ids) {
+    const faults = Object.values(cluster.faults);
+    const isCut = (from, to) =>
+      faults.some(
+        ({ kind, node, links = [] }) =>
+          (kind === "isolate" && (node === from || node === to)) || links.some(([a, b]) => a === from && b === to),
+      );
+    return ids.flatMap((from) =>
+      ids.filter((to) => to !== from && isCut(from, to)).map((to) => ({ from, to, cut: true, delay_us: 0 })),
     );
-    return pairs.map((pair) => ({ ...pair, cut: true, delay_us: 0 }));
   }
 
-  /** What was told, as a recording. */
+  /** What is kept, as the lines of a recording that begins at 0. */
   function recording() {
-    const head = { event: "recording", version: 1, by: "the page", common_clock: true };
-    return [head, ...told.map(({ at_us, event }) => ({ ...event, at_us }))]
-      .map((event) => `${JSON.stringify(event)}\n`)
-      .join("");
+    const [{ at_us: first_us, cluster: first }] = kept;
+    const running = Object.values(first.servers).filter((one) => one.told && one.role !== "stopped");
+    const statuses = running.map((server) => ({ ...server, event: "status", cluster: first.name }));
+    const lines = [...statuses, ...Object.values(first.faults), ...told].map((event) => {
+      const at_us = Math.max(first_us, event.at_us ?? 0);
+      const unix_ms = event.event === "status" && epoch_ms ? Math.round(epoch_ms + at_us / 1000) : undefined;
+      return { ...event, at_us: at_us - first_us, unix_ms };
+    });
+    const top = { event: "recording", version: 1, by: "the page", common_clock: true };
+    return [top, ...lines].map((line) => `${JSON.stringify(line)}\n`);
   }
 
   function call(request) {

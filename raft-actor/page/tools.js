@@ -6,7 +6,7 @@ import { membersOf } from "./members.js";
 import { answerText, commandText, duration, serverName } from "./names.js";
 
 /**
- * Fills each panel when it opens. `view()` is what the lab says now. `on.act(action)` carries an action out, `on.start(count)`
+ * Fills each panel when it opens. `view()` is what the lab says now. `on.act(action)` carries an action out, `on.start(count, rules)`
  * begins anew, `on.run()` returns the run, and `on.cutting` says how a line across the ring cuts.
  */
 export function createTools({ servers, network, clients }, { view, ...on }) {
@@ -87,6 +87,23 @@ function ofServers(panel, view, { act, start }) {
       change: (ms) => act({ act: "settings", heartbeat_ms: ms }),
     }),
     html("h3", {}, "Begin anew"),
+    segments({
+      label: "Rules",
+      options: [
+        ["paper", "as in the paper"],
+        ["production", "with additions"],
+      ],
+      value: view.rules ?? "production",
+      change(rules) {
+        start(view.servers.length, rules);
+        panel.hidePopover();
+      },
+    }),
+    html(
+      "p",
+      {},
+      "Production adds pre-vote and check-quorum to the paper's Figure 2, and ignores candidates while a leader is alive.",
+    ),
     html(
       "div",
       { class: "actions-row" },
@@ -171,25 +188,26 @@ function ofClients(panel, view, { act, run }) {
     const to = server.value ? { server: Number(server.value) } : {};
     if (act({ act: "request", command, ...to })) panel.hidePopover();
   };
+  const write = (event) => {
+    event.preventDefault();
+    send({ set: [key.value, value.value || String(Math.floor(Math.random() * 100))] });
+  };
   // The view does not tell which clients go on by themselves; the last action of this kind does.
   const asked = run().actions.findLast(([at_us, { act }]) => act === "clients" && at_us <= view.now_us);
   const rate = { count: asked?.[1].count ?? 0, every_us: asked?.[1].every_us ?? 200_000 };
   const answered = view.clients.filter((client) => client.last);
   return [
     head(panel, "Clients"),
-    html("div", { class: "request-form" }, key, " = ", value, " to ", server),
     html(
-      "div",
-      { class: "actions-row" },
+      "form",
+      { onsubmit: write },
+      html("div", { class: "request-form" }, key, " = ", value, " to ", server),
       html(
-        "button",
-        {
-          class: "plain primary",
-          onclick: () => send({ set: [key.value, value.value || String(Math.floor(Math.random() * 100))] }),
-        },
-        "Write",
+        "div",
+        { class: "actions-row" },
+        html("button", { class: "plain primary" }, "Write"),
+        html("button", { class: "plain", type: "button", onclick: () => send({ get: key.value }) }, "Read"),
       ),
-      html("button", { class: "plain", onclick: () => send({ get: key.value }) }, "Read"),
     ),
     html("h3", {}, "Clients that go on by themselves"),
     slider({

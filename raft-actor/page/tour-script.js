@@ -1,5 +1,7 @@
 // Computes the steps of a chapter in the lab before they are shown: which actions happen when, and where each step ends.
 
+import { CLIENT_US, newRun } from "./player.js";
+
 /** A chapter that no seed up to here can play is broken. */
 const SEEDS_MAX = 400;
 /** What a step waits for comes within this time. */
@@ -36,6 +38,8 @@ function playStep(lab, step, done, seed) {
   step.before?.(world);
   const from_us = world.now_us();
   world.never(step.never);
+  // The first picture of a step is still the last one of the step before.
+  if (step.play) world.wait(0.001);
   step.play?.(world);
   return { run: lab.call({ do: "run" }), from_us, to_us: world.now_us() };
 }
@@ -68,7 +72,8 @@ function createWorld(lab, seed) {
       lab.call({ do: "load", run });
       now_us = lab.call({ do: "advance", to_us: at_us }).now_us;
     },
-    begin: ({ servers = 5, settings = {} }) => world.load({ version: 1, seed, servers, settings, actions: [] }),
+    /** Begins anew, by the rules of the paper unless `more` says otherwise. */
+    begin: ({ servers = 5, ...more }) => world.load({ ...newRun(seed, servers), ...more }),
 
     /** Does something. Returns what happens at once. */
     act(act, fields = {}) {
@@ -89,6 +94,21 @@ function createWorld(lab, seed) {
       throw new Miss(`No ${JSON.stringify(fields)}`);
     },
 
+    /** Lets a client send "x = value", to the leader or to `server`. Goes on until that has arrived. */
+    send(value, server) {
+      world.act("request", { command: { set: ["x", String(value)] }, server });
+      world.until({ event: "client_request" });
+    },
+
+    /** Goes on until a client has its answer. */
+    answer() {
+      world.until({ event: "client_answer" });
+      world.returns();
+    },
+
+    /** Waits while an answer travels to its client. */
+    returns: () => world.wait(CLIENT_US / 1000),
+
     // ---- to prepare what is watched later ----
 
     /** Makes a server the leader, and lets all others know what it has committed. */
@@ -101,9 +121,12 @@ function createWorld(lab, seed) {
     lead(id) {
       for (let tries = 0; tries < 5; tries++) {
         world.act("time_out", { server: id });
-        for (const end_us = now_us + 60_000; now_us < end_us;) {
-          const events = take(lab.call({ do: "step" }));
+        for (const end_us = now_us + 70_000; now_us < end_us;) {
+          // Replies leave when a disk has the vote. If none does, the election is over.
+          const is_quiet = !world.view().messages.length;
+          const events = is_quiet ? world.wait(2) : take(lab.call({ do: "step" }));
           if (events.some((event) => event.node === id && event.role === "leader")) return;
+          if (is_quiet && !world.view().messages.length) break;
         }
       }
       throw new Miss(`S${id} does not lead`);
@@ -125,7 +148,7 @@ function createWorld(lab, seed) {
       world.act("partition", { groups: [[id], others] });
     },
 
-    /** Has a server write entries to its disk, whether or not they are ever committed. */
+    /** Has a server write entries to its disk, whether or not they are ever committed. The clients must take no time. */
     write(id, count) {
       for (let sent = 0; sent < count; sent++) world.act("request", { server: id });
       world.wait(2);

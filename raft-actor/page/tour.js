@@ -1,5 +1,19 @@
 // The guided tour: chapters of steps, each played by the lab, and a task at the end of each chapter.
+//
+// Besides its `text` and the scripts of tour-script.js, a step or a task may have these fields. A chapter may set them for
+// all of its steps.
+//
+// | field | |
+// |---|---|
+// | `section` | where the paper says it |
+// | `hides` | the parts of the picture that it does not need; tour.css has their names |
+// | `draws` | the kinds of messages that are drawn; by default all but heartbeats |
+// | `seconds` | how long its movement takes on the screen |
+// | `columns` | how many entries the logs have room for |
+// | `tools`, `acts` | of a task: the tools that it needs, and the actions in the menu of a server |
+// | `pace`, `waits` | of a task: its slowdown, and `waits(view, has_acted)`: whether time stands still for the reader |
 
+import { createAttempt, createSolved, judgeLink } from "./attempt.js";
 import { consensus } from "./chapters/consensus.js";
 import { election } from "./chapters/election.js";
 import { failover } from "./chapters/failover.js";
@@ -8,12 +22,14 @@ import { figure8 } from "./chapters/figure-8.js";
 import { membership } from "./chapters/membership.js";
 import { partition } from "./chapters/partition.js";
 import { replication } from "./chapters/replication.js";
+import { untilActed } from "./chapters/shared.js";
 import { snapshot } from "./chapters/snapshot.js";
 import { splitVote } from "./chapters/split-vote.js";
-import { html, icon, set, setText } from "./dom.js";
-import { head, placeBelow } from "./fields.js";
+import { set } from "./dom.js";
+import { copyLink, toLink } from "./link.js";
 import { SLOWDOWN } from "./player.js";
-import { createSpotlight, written } from "./spotlight.js";
+import { createSpotlight } from "./spotlight.js";
+import { createTourPanel } from "./tour-panel.js";
 import { plan } from "./tour-script.js";
 
 const CHAPTERS = [
@@ -29,61 +45,49 @@ const CHAPTERS = [
   snapshot,
 ];
 
-/** Draws into `panel`. `button` opens and closes the tour, `tab` shows its text again after something else was looked at. */
-export function createTour({ panel, button, tab }, { lab, player, tabs, refuse }) {
+/** The picture stands still this long after a page is turned, so that the reading comes before the movement. */
+const READING_MS = 1400;
+/** How long the movement of a step takes, unless it says so itself. */
+const SECONDS = 2.5;
+
+/**
+ * Draws into `panel` and `bar`. `button` opens the tour, `tab` shows its text again after something else was looked at.
+ * `toLab()` ends live mode, or a recording.
+ */
+export function createTour({ panel, bar, button, tab }, { lab, player, tabs, refuse, toLab }) {
   const spotlight = createSpotlight();
   const still = matchMedia("(prefers-reduced-motion: reduce)");
   /** The steps of a chapter as the lab plays them. */
   const plans = new Map();
-  /** Names of chapters whose task was solved. */
-  const solved = new Set();
+  const solved = createSolved();
   let chapter = null;
   /** The number of the step; one more than there are stands for the task. */
   let at = 0;
-  /** What has happened since the task began. */
-  let events = [];
-  let seen = {};
-  let hinted = 0;
+  /** The attempt at the task, until it is solved, and the last remark on it. */
+  let attempt = null;
+  let remarked = null;
+  /** The link to the reader's solution. */
+  let solution = null;
   let loading = false;
-  /** Whether the reader plays on alone. */
-  let away = false;
-  /** Whether time stands still until the reader does something. */
-  let waiting = false;
+  /** Whether the reader plays on alone, has acted in this task, and whether time stands still for that. */
+  let [away, has_acted, waiting] = [false, false, false];
   /** Where the tour goes on after it was left. */
   let place_left = [CHAPTERS[0], 0];
-  /** The speed that the last step asked for. */
-  let pace = SLOWDOWN.usual;
+  /** The heartbeats of the step and the replies to them, by the numbers of the messages; and the rounds of the former. */
+  const [heartbeats, rounds] = [new Set(), new Set()];
 
-  const title = html("button", { class: "chapter", popovertarget: "chapters" });
-  const text = html("div", { class: "told", "aria-live": "polite" });
-  const back = html("button", { class: "plain", onclick: () => go(-1) }, "Back");
-  const again = html("button", { class: "plain", onclick: () => show() }, icon("again"));
-  const hint = html("button", { class: "plain", onclick: showHint }, "Hint");
-  const place = html("span", { class: "place" });
-  const next = html("button", { class: "plain primary", id: "tour-next", onclick: () => go(1) });
-  panel.append(
-    html(
-      "div",
-      { class: "chapter-row" },
-      title,
-      html("button", { class: "close", "aria-label": "Leave the tour", onclick: leave }, icon("close")),
-    ),
-    text,
-    html("div", { class: "steps" }, back, again, hint, place, next),
-  );
-  const chapters = html("div", { id: "chapters", popover: true });
-  document.body.append(chapters);
-  placeBelow(chapters);
-  chapters.addEventListener("beforetoggle", listChapters);
+  const page = createTourPanel({ panel, bar }, CHAPTERS, solved, { go, open, again: () => show(), copy, leave });
   button.addEventListener("click", () => (chapter ? tabs.show("tour") : open(...place_left)));
-  addEventListener("hashchange", () => follow(location.hash));
   tab.hidden = true;
 
   const isTask = () => at === chapter.steps.length;
-  const current = () => (isTask() ? chapter.task : chapter.steps[at]);
+  const current = () => ({ ...chapter, ...(isTask() ? chapter.task : chapter.steps[at]) });
 
-  /** Opens the chapter or the task that an address names: `#tour=partition`, `#tour=partition.3`, `#task=partition`. */
-  function follow(hash) {
+  /**
+   * Opens the chapter or the task that an address names: `#tour=partition`, `#tour=partition.3`, `#task=partition`.
+   * `linked` is the run in that address, if it has one: somebody's attempt at the task.
+   */
+  function follow(hash, linked) {
     const fields = new URLSearchParams(hash.replace(/^#/, ""));
     const [name, step] = (fields.get("task") ?? fields.get("tour") ?? "").split(".");
     if (!name) return false;
@@ -92,10 +96,9 @@ export function createTour({ panel, button, tab }, { lab, player, tabs, refuse }
       refuse(`The tour has no chapter "${name}".`);
       return false;
     }
-    const number = fields.has("task")
-      ? found.steps.length
-      : Math.min(Math.max(Number(step) || 1, 1), found.steps.length) - 1;
-    if (found !== chapter || number !== at) open(found, number);
+    const number = Math.min(Math.max(Math.floor(step) || 1, 1), found.steps.length) - 1;
+    open(found, fields.has("task") ? found.steps.length : number);
+    if (linked && isTask()) showLinked(linked, hash);
     return true;
   }
 
@@ -104,172 +107,185 @@ export function createTour({ panel, button, tab }, { lab, player, tabs, refuse }
     tab.hidden = false;
     set(button, "aria-pressed", "true");
     show();
-    if (!panel.contains(document.activeElement)) next.focus({ preventScroll: true, focusVisible: false });
+    page.focus();
+  }
+
+  /** `is_replaced`: another run has taken the place of the tour's. */
+  function close(is_replaced) {
+    const over = isTask() && chapter === CHAPTERS.at(-1);
+    place_left = over ? [CHAPTERS[0], 0] : [chapter, at];
+    chapter = attempt = null;
+    tab.hidden = true;
+    set(button, "aria-pressed", "false");
+    for (const name of ["tour", "hides", "tools"]) delete document.body.dataset[name];
+    spotlight.on([]);
+    Object.assign(player, { halt_us: Infinity, delay_ms: 0, changed: true });
+    if (!document.body.dataset.source) player.setSlowdown(SLOWDOWN.usual);
+    tabs.show("story");
+    if (!is_replaced || !/^#(run|nodes)=/.test(location.hash)) history.replaceState(null, "", "#");
   }
 
   function leave() {
-    const over = isTask() && chapter === CHAPTERS.at(-1);
-    place_left = over ? [CHAPTERS[0], 0] : [chapter, at];
-    chapter = null;
-    tab.hidden = true;
-    set(button, "aria-pressed", "false");
-    for (const name of ["tour", "hides"]) delete document.body.dataset[name];
-    spotlight.on([]);
-    player.halt_us = Infinity;
-    tabs.show("story");
+    close(false);
+    player.play();
     button.focus({ focusVisible: false });
-    history.replaceState(null, "", "#");
-    player.changed = true;
   }
 
   function go(by) {
     const number = CHAPTERS.indexOf(chapter);
-    if (at + by < 0) open(CHAPTERS[number - 1], CHAPTERS[number - 1].steps.length);
-    else if (at + by <= chapter.steps.length) open(chapter, at + by);
-    else if (number + 1 < CHAPTERS.length) open(CHAPTERS[number + 1], 0);
-    else leave();
+    if (at + by >= 0 && at + by <= chapter.steps.length) open(chapter, at + by);
+    else if (CHAPTERS[number + by]) open(CHAPTERS[number + by], by > 0 ? 0 : CHAPTERS[number + by].steps.length);
+    else if (by > 0) leave();
+  }
+
+  /** Loads a run that belongs to the tour. */
+  function load(run, at_us) {
+    heartbeats.clear();
+    rounds.clear();
+    loading = true;
+    player.load(run, at_us);
+    loading = false;
   }
 
   /** Plays the current step from its beginning. */
   function show() {
+    toLab();
     const step = current();
     if (!plans.has(chapter)) plans.set(chapter, plan(lab, chapter));
     const { run, from_us, to_us } = plans.get(chapter)[at];
-    const waits = still.matches || from_us === to_us;
-    loading = true;
-    player.load(run, still.matches ? to_us : from_us);
-    player.setSlowdown(((step.pace ?? SLOWDOWN.usual) * player.slowdown) / pace);
-    pace = step.pace ?? SLOWDOWN.usual;
-    player.halt_us = waits ? Infinity : to_us;
-    waiting = isTask() && Boolean(step.paused) && !still.matches;
-    if (waiting || (isTask() ? still.matches : waits)) player.pause();
-    else player.play();
-    loading = false;
-    [events, seen, away] = [[], {}, false];
-    tell(step);
-  }
-
-  function tell(step) {
-    const { dataset } = document.body;
-    dataset.tour = isTask() ? "task" : "step";
-    dataset.hides = chapter.hides ?? "";
-    const number = CHAPTERS.indexOf(chapter) + 1;
-    title.replaceChildren(html("span", {}, `${number}`), ` ${chapter.title}`);
-    setText(place, isTask() ? "" : `${at + 1} of ${chapter.steps.length}`);
-    set(back, "disabled", number === 1 && at === 0);
-    for (const name of ["aria-label", "title"]) set(again, name, isTask() ? "Start again" : "Show it again");
-    const { parts, targets } = written(step.text);
-    text.dataset.place = `${chapter.name} ${isTask() ? "task" : at + 1}`;
-    text.replaceChildren(html("p", {}, isTask() && html("strong", {}, "Your turn. "), parts));
-    hint.hidden = !isTask();
-    hinted = 0;
-    spotlight.on(targets);
-    drawNext();
+    const moves = !isTask() && !still.matches && from_us < to_us;
+    load(run, moves ? from_us : to_us);
+    [away, has_acted, remarked, solution] = [false, false, null, null];
+    attempt = isTask() ? createAttempt(chapter.task) : null;
+    // With reduced motion, nothing moves before the reader acts.
+    waiting = isTask() && (Boolean(step.waits) || still.matches);
+    player.setSlowdown(moves ? ((step.seconds ?? SECONDS) * 1e6) / (to_us - from_us) : (step.pace ?? SLOWDOWN.usual));
+    Object.assign(player, { halt_us: moves ? to_us : Infinity, delay_ms: moves ? READING_MS : 0 });
+    if (moves || (isTask() && !waiting)) player.play();
+    else player.pause();
+    Object.assign(document.body.dataset, {
+      tour: isTask() ? "task" : "step",
+      hides: step.hides ?? "",
+      tools: step.tools ?? "",
+    });
+    spotlight.on(page.show(chapter, at));
+    page.setWaiting(waiting);
     tabs.show("tour");
-    history.replaceState(
-      null,
-      "",
-      `#${isTask() ? "task" : "tour"}=${chapter.name}${!isTask() && at > 0 ? `.${at + 1}` : ""}`,
-    );
-    player.changed = true;
+    const name = isTask() ? `task=${chapter.name}` : `tour=${chapter.name}${at > 0 ? `.${at + 1}` : ""}`;
+    history.replaceState(null, "", `#${name}`);
   }
 
-  function drawNext() {
-    const last = chapter === CHAPTERS.at(-1);
-    const done = solved.has(chapter);
-    setText(
-      next,
-      !isTask()
-        ? at + 1 === chapter.steps.length
-          ? "Try it yourself"
-          : "Next"
-        : last
-          ? "Play freely"
-          : done
-            ? "Next chapter"
-            : "Skip",
-    );
-    next.classList.toggle("primary", !isTask() || done);
-  }
-
-  /** Shows the next hint, and after the last one the first. */
-  function showHint() {
-    const { hints } = chapter.task;
-    hinted += 1;
-    text.querySelector(".hint")?.remove();
-    text.append(html("p", { class: "hint" }, hints[(hinted - 1) % hints.length]));
+  /** Shows the attempt that a link brings, and whether it solves the task. It does not count as the reader's own. */
+  function showLinked(linked, hash) {
+    const verdict = judgeLink(lab, chapter.task, plans.get(chapter)[at], linked);
+    if (!verdict) {
+      show();
+      page.remark("The run in this link does not begin as this task does, so it is no solution.");
+      return;
+    }
+    load(linked.run, linked.at_us);
+    player.pause();
+    [attempt, waiting] = [null, false];
+    history.replaceState(null, "", hash);
+    const actions = `${verdict.actions} ${verdict.actions === 1 ? "action" : "actions"}`;
+    if (verdict.solved) page.praise(`This link solves the task, with ${actions}.`, false);
+    else page.remark(`This link does not solve the task. ${verdict.why ?? ""}`);
   }
 
   /** Looks at another view of the servers. */
   function update(view) {
     if (!chapter) return;
-    if (isTask()) {
-      if (text.querySelector(".done")) return spotlight.draw();
-      const why = chapter.task.missed?.(view);
-      if (chapter.task.solved(view, seen, events)) praise();
-      else if (why && !text.querySelector(".away")) text.append(html("p", { class: "away" }, why));
-    } else if (!away && player.now_us > plans.get(chapter)[at].to_us) {
-      leaveAlone();
-    }
+    if (attempt) judge(view);
+    else if (!isTask() && !away && player.now_us > plans.get(chapter)[at].to_us) leaveAlone();
     spotlight.draw();
   }
 
-  function praise() {
-    solved.add(chapter);
-    hint.hidden = true;
-    text.replaceChildren(html("p", { class: "done" }, html("strong", {}, "Done. "), chapter.task.done));
-    drawNext();
+  function judge(view) {
+    if (waiting && (player.playing || !(chapter.task.waits ?? untilActed)(view, has_acted))) {
+      waiting = false;
+      page.setWaiting(false);
+      player.play();
+    }
+    const { solved: is_solved, why } = attempt.judge(view);
+    if (!is_solved) {
+      if (why !== remarked) page.remark(why);
+      remarked = why;
+      return;
+    }
+    attempt = null;
+    solved.add(chapter.name);
+    spotlight.on([]);
+    page.praise("Done.", true);
+    const link = (solution = toLink(player.run(), view.now_us, chapter.name));
+    link.then(
+      (address) => solution === link && chapter && history.replaceState(null, "", address.slice(address.indexOf("#"))),
+    );
+  }
+
+  async function copy(pressed) {
+    if (!(await copyLink(await solution, pressed))) refuse("The link to your solution is in the address bar.");
   }
 
   /** The reader goes another way than the step. */
   function leaveAlone() {
     away = true;
     spotlight.on([]);
-    text.append(html("p", { class: "away" }, "You play on by yourself. The tour waits here."));
+    Object.assign(document.body.dataset, { tour: "away", tools: "all" });
+    Object.assign(player, { halt_us: Infinity, delay_ms: 0, changed: true });
+    player.setSlowdown(SLOWDOWN.usual);
+    page.remark("You play on by yourself. The tour waits here.");
   }
 
-  function listChapters(event) {
-    if (event.newState !== "open") return;
-    const choose = (one, step) => () => {
-      chapters.hidePopover();
-      open(one, step);
-    };
-    chapters.replaceChildren(
-      head(chapters, "Chapters"),
-      html(
-        "ol",
-        { class: "choices" },
-        CHAPTERS.map((one) =>
-          html(
-            "li",
-            {},
-            html("button", { "aria-current": one === chapter && "true", onclick: choose(one, 0) }, one.title),
-            html(
-              "button",
-              { class: "to-task", "aria-label": `Task: ${one.title}`, onclick: choose(one, one.steps.length) },
-              solved.has(one) ? "task ✓" : "task",
-            ),
-          ),
-        ),
-      ),
-    );
+  function tell(events) {
+    if (!chapter) return;
+    if (!loading) attempt?.tell(events);
+    if (isTask() || away) return;
+    for (const { event, from, to, message, message_id } of events) {
+      if (event !== "message_sent") continue;
+      if (message.entries === 0) rounds.add(`${from}>${to} ${message.term} ${message.round}`);
+      if (message.entries === 0 || (message.success && rounds.has(`${to}>${from} ${message.term} ${message.round}`)))
+        heartbeats.add(message_id);
+    }
+  }
+
+  /** The view without the messages that a step does not speak of. */
+  function calm(view) {
+    if (!chapter || isTask() || away) return view;
+    const draws = current().draws?.split(" ");
+    const kindOf = ({ id, message: { kind } }) =>
+      heartbeats.has(id) ? kind.replace("append_entries", "heartbeat") : kind;
+    const isDrawn = (message) => (draws ? draws.includes(kindOf(message)) : !heartbeats.has(message.id));
+    return { ...view, messages: view.messages.filter(isDrawn) };
   }
 
   return {
     follow,
     update,
+    tell,
+    calm,
     isOpen: () => chapter !== null,
     /** Whether the past of a step is being told: it is no news. */
     isLoading: () => loading,
-    tell: (news) => {
-      if (!loading) events.push(...news);
+    /** The name of the task that is shown, or null. */
+    task: () => (chapter && isTask() ? chapter.name : null),
+    /** How many entries the logs need room for, or null. */
+    columns: () => (chapter ? (current().columns ?? null) : null),
+    /** Whether the menu of a server offers this action. */
+    offers: (name) => !attempt || current().acts.split(" ").includes(name),
+    /** Turns the page. Returns whether the tour is open. */
+    turn(by) {
+      if (!chapter) return false;
+      go(by);
+      return true;
     },
     forked(after_us) {
       if (!chapter || loading) return;
-      events = events.filter((event) => event.at_us <= after_us);
-      if (waiting) player.play();
-      waiting = false;
-      if (!isTask() && !away) leaveAlone();
+      if (after_us < 0) return close(true);
+      attempt?.forget(after_us);
+      has_acted = true;
+      if (isTask() || away) return;
+      leaveAlone();
+      if (!still.matches) player.play();
     },
   };
 }

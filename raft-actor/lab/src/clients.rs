@@ -57,10 +57,10 @@ pub(crate) struct PendingCommand {
     /// Whether the user has chosen this server, so that the client asks no other one.
     is_bound: bool,
     /// Whether the command was sent and the server has not replied.
-    is_asked: bool,
+    pub(crate) is_asked: bool,
     /// When the client acts next. If the command is not sent yet, the client sends it. Otherwise it tries the next
     /// server, or gives up if the user has chosen the server.
-    next_us: u64,
+    pub(crate) next_us: u64,
 }
 
 /// A client's last finished command, and its outcome.
@@ -68,6 +68,8 @@ pub(crate) struct PendingCommand {
 pub(crate) struct LastCommand {
     pub(crate) command: Command,
     pub(crate) outcome: Result<Answer, String>,
+    /// The server that has replied.
+    pub(crate) server: NodeId,
     pub(crate) at_us: u64,
 }
 
@@ -81,9 +83,15 @@ pub(crate) enum ClientAction {
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Clients {
     pub(crate) all: SmallMap<u64, Client>,
+    /// How long a new command takes to reach its server, in microseconds.
+    delay_us: u64,
 }
 
 impl Clients {
+    pub(crate) fn new(delay_us: u64) -> Self {
+        Self { all: SmallMap::default(), delay_us }
+    }
+
     /// Returns the first client that waits for no answer, or a new one.
     pub(crate) fn idle_client(&self) -> Result<u64, String> {
         let new = (1..=CLIENTS_MAX).find(|id| self.all.get(id).is_none_or(|client| client.waiting.is_none()));
@@ -105,7 +113,7 @@ impl Clients {
     pub(crate) fn begin_command(&mut self, now_us: u64, id: u64, command: Command, server: NodeId, is_bound: bool) {
         let client = self.all.entry(id);
         client.sequence += 1;
-        client.waiting = Some(PendingCommand::new(now_us, command, server, is_bound));
+        client.waiting = Some(PendingCommand::new(now_us, self.delay_us, command, server, is_bound));
     }
 
     /// Lets the first `count` clients send commands by themselves, and stops the others.
@@ -135,10 +143,10 @@ impl Clients {
     ) -> Option<ClientAction> {
         let (id, client) = self.all.iter_mut().find(|(_, client)| client.due_us().is_some_and(|due| due <= now_us))?;
         if client.waiting.is_none() {
-            client.begin_automatic_command(now_us, random, servers);
+            client.begin_automatic_command(now_us, self.delay_us, random, servers);
         }
         let request = RequestId { client: *id, sequence: client.sequence };
-        let waiting = client.waiting.as_mut()?;
+        let waiting = client.waiting.as_mut().filter(|waiting| waiting.next_us <= now_us)?;
         if waiting.is_asked && waiting.is_bound {
             return Some(ClientAction::GiveUp(request, waiting.server));
         }
@@ -178,15 +186,15 @@ impl Clients {
                 return None;
             }
         };
-        let last = LastCommand { command: client.waiting.take()?.command, outcome, at_us: now_us };
+        let last = LastCommand { command: client.waiting.take()?.command, outcome, server: from, at_us: now_us };
         client.last = Some(last.clone());
         Some(last)
     }
 }
 
 impl PendingCommand {
-    fn new(now_us: u64, command: Command, server: NodeId, is_bound: bool) -> Self {
-        Self { command, server, since_us: now_us, is_bound, is_asked: false, next_us: now_us }
+    fn new(now_us: u64, delay_us: u64, command: Command, server: NodeId, is_bound: bool) -> Self {
+        Self { command, server, since_us: now_us, is_bound, is_asked: false, next_us: now_us + delay_us }
     }
 }
 
@@ -198,7 +206,7 @@ impl Client {
         }
     }
 
-    fn begin_automatic_command(&mut self, now_us: u64, random: &mut Random, servers: &[NodeId]) {
+    fn begin_automatic_command(&mut self, now_us: u64, delay_us: u64, random: &mut Random, servers: &[NodeId]) {
         let Some((every_us, next_us)) = &mut self.busy else { return };
         *next_us = now_us + *every_us;
         let Some(server) = self.prefers.or_else(|| servers.first().copied()) else { return };
@@ -207,7 +215,7 @@ impl Client {
         self.sequence += 1;
         let is_read = random.chance_permille(300);
         let command = if is_read { Command::Get(key) } else { Command::Set(key, self.sequence.to_string()) };
-        self.waiting = Some(PendingCommand::new(now_us, command, server, false));
+        self.waiting = Some(PendingCommand::new(now_us, delay_us, command, server, false));
     }
 }
 

@@ -56,6 +56,11 @@ impl Clock {
         *self = Self { set_at_us: now_us, shown_us: self.read(now_us).as_micros(), permille: permille.max(1) };
     }
 
+    /// Stops the clock for this many microseconds of virtual time.
+    pub(crate) fn stop_for(&mut self, now_us: u64, us: u64) {
+        *self = Self { set_at_us: now_us + us, shown_us: self.read(now_us).as_micros(), permille: self.permille };
+    }
+
     /// Sets the clock to `time`, unless the clock already shows a later time.
     pub(crate) fn set_forward(&mut self, now_us: u64, time: Time) {
         let shown_us = self.read(now_us).as_micros().max(time.as_micros());

@@ -17,14 +17,16 @@ use crate::events::from_core_step::{StateBeforeStep, input_event, role_event, wr
 use crate::events::{EventKind, EventLog};
 use crate::kv_machine::{Answer, Snapshot};
 use crate::network::Network;
+use crate::paper_rules;
 use crate::random::Random;
-use crate::run_config::Settings;
+use crate::run_config::{Rules, Settings};
 use crate::server::{CoreInput, Server};
 
 /// The parts of the world that a server uses during a step.
 pub(crate) struct ServerEnvironment<'a> {
     pub(crate) now_us: u64,
     pub(crate) settings: &'a Settings,
+    pub(crate) rules: Rules,
     pub(crate) network: &'a mut Network,
     pub(crate) random: &'a mut Random,
     pub(crate) judge: &'a mut SafetyChecker,
@@ -54,18 +56,25 @@ impl Server {
     fn step(
         &mut self,
         core: &mut Raft,
-        CoreInput { input, message_id }: CoreInput,
+        CoreInput { mut input, message_id }: CoreInput,
         waiting: &mut VecDeque<CoreInput>,
         env: &mut ServerEnvironment<'_>,
     ) {
+        let are_events_on = env.events.is_collecting();
+        let mut received = if are_events_on { input_event(self.id, &input, message_id) } else { None };
+        if env.rules == Rules::Paper {
+            if matches!(input, Input::Deadline) && paper_rules::would_step_down(core, self.clock.read(env.now_us)) {
+                return self.repeat_heartbeats(core, env);
+            }
+            received = received.filter(|_| !paper_rules::is_granted_pre_vote(&input));
+            paper_rules::force_vote_request(&mut input);
+        }
         let before = StateBeforeStep::capture(core);
         if let Input::Received { from, message } = &input
             && let Some(reason) = core.vote_refusal(*from, message)
         {
             self.refusals.insert(*from, reason);
         }
-        let are_events_on = env.events.is_collecting();
-        let mut received = if are_events_on { input_event(self.id, &input, message_id) } else { None };
         let mut effects = Effects::new();
         core.step(self.clock.read(env.now_us), input, &mut effects);
         if let Some(EventKind::MessageReceived { ignored, .. }) = &mut received {
@@ -80,6 +89,15 @@ impl Server {
         }
         if are_events_on {
             before.state_change_events(core).into_iter().for_each(|event| env.emit(core, event));
+        }
+    }
+
+    /// Lets a leader go on for another heartbeat interval without handling its deadline. A network may repeat any message,
+    /// so this is safe. As soon as enough peers reply, the leader passes its next check.
+    fn repeat_heartbeats(&mut self, core: &Raft, env: &mut ServerEnvironment<'_>) {
+        self.clock.stop_for(env.now_us, env.settings.heartbeat_ms * 1_000);
+        for (peer, heartbeat) in self.heartbeats.clone().iter().filter(|(_, message)| message.term() == core.term()) {
+            self.send(core, *peer, heartbeat.clone(), env);
         }
     }
 
@@ -99,7 +117,16 @@ impl Server {
                 self.refuse_overwritten_writes(log.as_ref(), env);
                 self.disk.write(seq, hard_state, log);
             }
-            Effect::Send { to, message } => self.send(core, to, message, env),
+            Effect::Send { to, message } => {
+                match paper_rules::grant_pre_vote(to, &message).filter(|_| env.rules == Rules::Paper) {
+                    Some(reply) => {
+                        // The first real message of the peer tells its real disk.
+                        let meeting = paper_rules::meet(core, to).filter(|_| self.met.get(&to).is_none());
+                        waiting.extend(meeting.into_iter().chain([reply]).map(CoreInput::from));
+                    }
+                    None => self.send(core, to, message, env),
+                }
+            }
             Effect::Replicate(SendEntriesOrder { peer, term, prev, through, commit, round }) => {
                 let entries = self.disk.read(prev.index, through.index);
                 let message = AppendEntries { term, prev, entries, commit, round, rest: false, repair: None };
@@ -178,6 +205,10 @@ impl Server {
             | Message::InstallSnapshot(_)
             | Message::TimeoutNow(_) => false,
         };
+        if env.rules == Rules::Paper && matches!(&message, Message::AppendEntries(append) if append.entries.is_empty())
+        {
+            self.heartbeats.insert(to, message.clone());
+        }
         let reason = self.refusals.get(&to).filter(|_| is_refusal).map(|reason| reason.name());
         let summary = env.events.is_collecting().then(|| (&message).into());
         let message_id = env.send((self.id, to), message, None);

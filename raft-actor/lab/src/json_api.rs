@@ -5,6 +5,7 @@ use serde::Serialize;
 use crate::Run;
 use crate::events::Event;
 use crate::json::{FromJson, ObjectFields};
+use crate::run_config::{RunOptions, RunWithOptions};
 use crate::scenes;
 use crate::timeline::Timeline;
 use crate::view_model::{SceneView, View};
@@ -29,7 +30,7 @@ enum Answer<'a> {
         scene: Option<SceneView>,
     },
     View(Box<View<'a>>),
-    Run(&'a Run),
+    Run(Box<RunWithOptions>),
     Scenes {
         scenes: Vec<SceneName>,
     },
@@ -51,7 +52,8 @@ struct SceneName {
 impl Default for Lab {
     /// Returns a lab at the beginning of a run with five servers.
     fn default() -> Self {
-        Self { timeline: Timeline::new(Run::new(1, 5)).expect("five servers are possible").0 }
+        let run = RunWithOptions { run: Run::new(1, 5), options: RunOptions::default() };
+        Self { timeline: Timeline::new(run).expect("five servers are possible").0 }
     }
 }
 
@@ -97,7 +99,7 @@ impl Lab {
             }
             "run" => {
                 fields.reject_unknown_fields()?;
-                return Ok(Answer::Run(timeline.run()));
+                return Ok(Answer::Run(Box::new(timeline.run())));
             }
             "scenes" => {
                 fields.reject_unknown_fields()?;

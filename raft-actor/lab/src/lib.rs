@@ -20,6 +20,7 @@
 //! | what a picture shows | `view_model`, `events` |
 //! | the order of events | `simulation` |
 //! | how a core is driven | `core_driver` and `server` |
+//! | how a core runs without its additions to the paper | `paper_rules` |
 //! | how time moves back | `timeline` |
 //! | what must never happen | `checker` |
 //! | the prepared scenes | `scenes` |
@@ -39,6 +40,7 @@ mod json;
 mod json_api;
 mod kv_machine;
 mod network;
+mod paper_rules;
 mod random;
 mod run_config;
 mod scenes;

@@ -60,19 +60,72 @@ impl Run {
     }
 }
 
-impl FromJson for Run {
+/// The rules that the servers follow.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum Rules {
+    /// All rules of the core.
+    #[default]
+    Production,
+    /// Those of Figure 2 of the paper; see `paper_rules`.
+    Paper,
+}
+
+impl FromJson for Rules {
+    const WHAT: &'static str = "\"production\" or \"paper\"";
+
+    fn from_json(value: Value) -> Result<Self, String> {
+        match value {
+            Value::Text(name) if name == "production" => Ok(Self::Production),
+            Value::Text(name) if name == "paper" => Ok(Self::Paper),
+            _ => Err(format!("The rules are {}.", Self::WHAT)),
+        }
+    }
+}
+
+/// The fields that a run has in JSON besides those of [`Run`]. They hold for the whole run.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize)]
+pub(crate) struct RunOptions {
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) rules: Rules,
+    /// How long a command takes from its client to a server, in microseconds.
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) client_us: u64,
+}
+
+fn is_default<T: Default + PartialEq>(value: &T) -> bool {
+    *value == T::default()
+}
+
+/// A run as requests and answers contain it.
+#[derive(Debug, Clone, Serialize)]
+pub(crate) struct RunWithOptions {
+    #[serde(flatten)]
+    pub(crate) run: Run,
+    #[serde(flatten)]
+    pub(crate) options: RunOptions,
+}
+
+impl FromJson for RunWithOptions {
     const WHAT: &'static str = "a run";
 
     fn from_json(value: Value) -> Result<Self, String> {
         let mut fields = ObjectFields::from_json(value)?;
-        let run = Self {
+        let run = Run {
             version: fields.take("version")?,
             seed: fields.take("seed")?,
             servers: fields.take("servers")?,
             settings: fields.take("settings")?,
             actions: fields.take("actions")?,
         };
-        fields.reject_unknown_fields().map(|()| run)
+        let rules = fields.take::<Option<Rules>>("rules")?.unwrap_or_default();
+        let client_us = fields.take::<Option<u64>>("client_us")?.unwrap_or_default();
+        if client_us > 0 {
+            check_delay(client_us)?;
+        }
+        // The page saves the moment at which it opens the run again.
+        fields.take::<Option<u64>>("at_us")?;
+        fields.reject_unknown_fields().map(|()| Self { run, options: RunOptions { rules, client_us } })
     }
 }
 

@@ -3,7 +3,8 @@
 use std::sync::Arc;
 
 use raft_actor_core::{
-    Configuration, DirectoryId, Input, LogIndex, LogPosition, NodeId, PeerState, Raft, StartState, Term, VoteRefusal,
+    Configuration, DirectoryId, Input, LogIndex, LogPosition, Message, NodeId, PeerState, Raft, StartState, Term,
+    VoteRefusal,
 };
 
 use crate::clients::RequestId;
@@ -42,6 +43,8 @@ pub(crate) struct Server {
     pub(crate) met: SmallMap<NodeId, DirectoryId>,
     /// For each candidate, why this server last refused it a vote. The reply may be sent later, after a write.
     pub(crate) refusals: SmallMap<NodeId, VoteRefusal>,
+    /// The last heartbeat that this server has sent to each peer. Kept only under the rules of the paper.
+    pub(crate) heartbeats: SmallMap<NodeId, Message>,
     /// Snapshots that were received and neither installed nor dropped.
     pub(crate) received: SmallMap<LogPosition, Arc<Snapshot>>,
     /// The snapshot that is being taken, and when it is durable.
@@ -77,6 +80,7 @@ impl Server {
             paused_inputs: None,
             met: SmallMap::default(),
             refusals: SmallMap::default(),
+            heartbeats: SmallMap::default(),
             received: SmallMap::default(),
             saving: None,
             installing: None,
@@ -113,6 +117,7 @@ impl Server {
         self.paused_inputs = None;
         self.met.clear();
         self.refusals.clear();
+        self.heartbeats.clear();
         self.received.clear();
         (self.saving, self.installing) = (None, None);
         self.requests = PendingRequests::default();

@@ -13,7 +13,7 @@ use crate::events::{EventKind, EventLog};
 use crate::kv_machine::{Command, LoggedCommand};
 use crate::network::{LossReason, Network, Packet};
 use crate::random::Random;
-use crate::run_config::{Run, Settings};
+use crate::run_config::{Run, RunOptions, Settings};
 use crate::scenes::ScenePlayback;
 use crate::server::{CoreInput, Server, disk_id};
 use crate::small_map::SmallMap;
@@ -24,6 +24,7 @@ pub(crate) struct Simulation {
     pub(crate) now_us: u64,
     pub(crate) seed: u64,
     pub(crate) settings: Settings,
+    pub(crate) options: RunOptions,
     pub(crate) servers: SmallMap<NodeId, Server>,
     pub(crate) network: Network,
     pub(crate) clients: Clients,
@@ -49,12 +50,13 @@ enum EventSource {
 
 impl Simulation {
     /// Returns the world at the beginning of a run.
-    pub(crate) fn new(run: &Run) -> Result<Self, String> {
+    pub(crate) fn new(run: &Run, options: RunOptions) -> Result<Self, String> {
         let settings = Settings::default().changed(&run.settings)?;
         let mut world = Self {
             now_us: 0,
             seed: run.seed,
             settings,
+            options,
             servers: SmallMap::default(),
             network: Network::default(),
             clients: Clients::default(),
@@ -81,7 +83,7 @@ impl Simulation {
             self.servers.insert(id, Server::new(id, first.clone(), image(id)));
         }
         (self.network, self.clients, self.judge) =
-            (self.network.without_packets(), Clients::default(), SafetyChecker::default());
+            (self.network.without_packets(), Clients::new(self.options.client_us), SafetyChecker::default());
         ids().for_each(|id| self.start(id));
     }
 
@@ -203,6 +205,7 @@ impl Simulation {
         let mut env = ServerEnvironment {
             now_us: self.now_us,
             settings: &self.settings,
+            rules: self.options.rules,
             network: &mut self.network,
             random: &mut self.random,
             judge: &mut self.judge,

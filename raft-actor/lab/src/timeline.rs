@@ -4,7 +4,7 @@
 use crate::Action;
 use crate::events::{self, Event};
 use crate::random::HASH_START;
-use crate::run_config::{RUN_US_MAX, Run};
+use crate::run_config::{RUN_US_MAX, Run, RunWithOptions};
 use crate::simulation::Simulation;
 use crate::small_map::SmallMap;
 use crate::view_model::SceneView;
@@ -30,9 +30,9 @@ pub(crate) struct Timeline {
 
 impl Timeline {
     /// Returns the beginning of a run, and the events of its actions at time 0.
-    pub(crate) fn new(run: Run) -> Result<(Self, Vec<Event>), String> {
+    pub(crate) fn new(RunWithOptions { run, options }: RunWithOptions) -> Result<(Self, Vec<Event>), String> {
         run.check()?;
-        let world = Simulation::new(&run)?;
+        let world = Simulation::new(&run, options)?;
         let mut copies = SmallMap::default();
         copies.insert(0, world.clone());
         let mut timeline = Self { run, world, copies, spacing_us: FIRST_SPACING_US };
@@ -40,8 +40,8 @@ impl Timeline {
         Ok((timeline, events))
     }
 
-    pub(crate) fn run(&self) -> &Run {
-        &self.run
+    pub(crate) fn run(&self) -> RunWithOptions {
+        RunWithOptions { run: self.run.clone(), options: self.world.options }
     }
 
     pub(crate) fn world(&self) -> &Simulation {
@@ -105,7 +105,7 @@ impl Timeline {
 
     /// Returns a hash of the JSON of all events up to `to_us`, and the number of events.
     pub(crate) fn hash(&self, to_us: u64) -> Result<(u64, usize), String> {
-        let (mut timeline, events) = Self::new(self.run.clone())?;
+        let (mut timeline, events) = Self::new(self.run())?;
         let (mut hash, mut count) = (events::hash(HASH_START, &events), events.len());
         while timeline.world.now_us < to_us.min(RUN_US_MAX) {
             let events = timeline.advance((timeline.world.now_us + 1_000_000).min(to_us));

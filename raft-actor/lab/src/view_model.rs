@@ -15,7 +15,7 @@ use serde::Serialize;
 use crate::clients::Client;
 use crate::kv_machine::{Answer, Command, LoggedCommand};
 use crate::network::{LinkState, Packet};
-use crate::run_config::Settings;
+use crate::run_config::{RunOptions, Settings};
 use crate::server::Server;
 use crate::simulation::Simulation;
 use crate::small_map::SmallMap;
@@ -32,6 +32,9 @@ pub(crate) struct View<'a> {
     clients: Vec<ClientView<'a>>,
     loss_permille: u64,
     settings: Settings,
+    /// `rules` and `client_us`, if the run has them.
+    #[serde(flatten)]
+    options: RunOptions,
     /// Index and term of all entries that any server has committed.
     committed: Vec<(LogIndex, Term)>,
     /// Violations of the safety properties of Raft. This list is empty unless the core has a bug.
@@ -145,6 +148,8 @@ struct PendingCommandView<'a> {
     command: &'a Command,
     server: NodeId,
     since_us: u64,
+    /// When the command reaches the server. Null once it has.
+    arrives_us: Option<u64>,
 }
 
 #[derive(Debug, Serialize)]
@@ -154,6 +159,8 @@ struct LastCommandView<'a> {
     answer: Option<&'a Answer>,
     #[serde(skip_serializing_if = "Option::is_none")]
     error: Option<&'a str>,
+    /// The server that has replied.
+    server: NodeId,
     at_us: u64,
 }
 
@@ -184,6 +191,7 @@ impl Simulation {
             clients: self.clients.all.iter().map(|(id, client)| client_view(*id, client)).collect(),
             loss_permille: self.network.loss_permille,
             settings: self.settings,
+            options: self.options,
             committed: committed.filter_map(|index| Some((index, self.judge.committed_term(index)?))).collect(),
             violations: self.judge.violations(),
             scene: self.scene_view(),
@@ -327,11 +335,13 @@ fn client_view(id: u64, client: &Client) -> ClientView<'_> {
             command: &it.command,
             server: it.server,
             since_us: it.since_us,
+            arrives_us: (!it.is_asked).then_some(it.next_us),
         }),
         last: last.map(|last| LastCommandView {
             command: &last.command,
             answer: last.outcome.as_ref().ok(),
             error: last.outcome.as_ref().err().map(String::as_str),
+            server: last.server,
             at_us: last.at_us,
         }),
     }

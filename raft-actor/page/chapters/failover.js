@@ -1,62 +1,87 @@
-// Losing the leader.
+// Losing the leader, and who may be the next one.
 
-const rivals =
-  (...ids) =>
-  (event) =>
-    event.role === "candidate" && !ids.includes(event.node);
+import { CALM, elected, electAndWrite, leads, rivals } from "./shared.js";
 
 export const failover = {
   name: "failover",
-  title: "Losing the leader",
+  title: "Who may lead",
+  hides: "clients indexes",
+  columns: 5,
   steps: [
     {
-      text: "[S3] leads. [S5] is switched off, so it lacks [entry 3|entry 3]. The other four have this entry, and it is committed.",
-      begin: { servers: 5, settings: { election_ms_max: 600 } },
+      text: "S3 leads. [S5] is stopped, so it lacks [entry 3|entry 3]. The other four have this entry, and it is committed.",
+      begin: { servers: 5, settings: CALM },
       before(world) {
-        world.elect(3);
-        world.act("request", { command: { set: ["x", "1"] } });
-        world.settle();
+        electAndWrite(world, 3);
         world.act("stop", { server: 5 });
-        world.act("request", { command: { set: ["x", "2"] } });
+        world.send(2);
         world.settle();
       },
     },
     {
-      text: "Now [S3] fails, and S5 comes back. No heartbeats arrive any more, so [the timers|timers] run down.",
+      text: "Now [S3] fails, and S5 comes back. No heartbeats arrive, so the timeouts run down.",
       never: rivals(),
-      pace: 50,
       play(world) {
         world.act("stop", { server: 3 });
         world.act("resume", { server: 5 });
-        world.wait(150);
+        world.wait(130);
       },
     },
     {
-      text: "[S5] is the first to ask for votes. But the logs of the others are longer, so [they refuse|message pre_vote_reply]. With S5 as the leader, entry 3 would be lost.",
+      text: "[S5] is the first candidate. If it won, entry 3 would be lost. But its [RequestVote|message request_vote] has to name [its last entry|entry 2 5].",
+      section: "§5.4.1",
+      seconds: 2,
       never: rivals(5),
       play(world) {
         world.act("time_out", { server: 5 });
-        world.until({ event: "message_sent", reason: "log_outdated" }, 3);
-        world.wait(2);
+        world.wait(8);
       },
     },
     {
-      text: "Next, [S1] asks. It has everything that was committed, so the others vote for it, and it leads term 2.",
+      text: "The others compare that with [their own last entries|entry 3 1, entry 3 2, entry 3 4]. Their logs are more *up-to-date*, so [they refuse|message request_vote_reply].",
+      section: "§5.4.1",
+      draws: "request_vote request_vote_reply",
+      never: rivals(5),
+      play(world) {
+        world.until({ event: "message_sent", reason: "log_outdated" }, 3);
+        world.wait(4);
+      },
+    },
+    {
+      text: "Of two logs, the one whose last entry has the later term is more up-to-date. If these terms are equal, as here, the longer log is.",
+      section: "§5.4.1",
+      draws: "",
+      never: rivals(5),
+      before: (world) => world.wait(12),
+    },
+    {
+      text: "Next, [S1] asks. No log is more up-to-date than its own, so it gets the votes, and leads term 3.",
+      section: "§5.4.1",
+      draws: "request_vote request_vote_reply",
+      seconds: 3.5,
       never: rivals(1, 5),
       play(world) {
-        world.wait(10);
         world.act("time_out", { server: 1 });
-        world.until({ event: "role_changed", role: "leader", node: 1 });
+        world.until(leads(1));
       },
     },
     {
-      text: "S1 sends S5 [the entry that it lacks|entry 3 5]. Nothing that was committed is lost.",
-      pace: 50,
+      text: "So who may lead? A candidate with the votes of a majority. Each server votes once a term, and only for a log at least as up-to-date as its own.",
+      section: "§5.4.1",
+      draws: "",
+    },
+    {
+      text: "A committed entry is on a majority, and any two majorities share a server. So every new leader has it. S1 sends S5 [entry 3|entry 3 5].",
+      section: "§5.4.1",
+      draws: "append_entries",
+      seconds: 5,
       play: (world) => world.settle(),
     },
     {
-      text: "When [S3] comes back, it hears from a leader with a higher term. So it follows S1, and gets [what it has missed|entry 4 3].",
-      pace: 50,
+      text: "[S3] comes back, and hears of a later term. Any server that does so becomes a follower. It gets [what it has missed|entry 4 3].",
+      section: "§5.1",
+      draws: "append_entries heartbeat",
+      seconds: 4,
       play(world) {
         world.act("resume", { server: 3 });
         world.until({ event: "durable", node: 3, index: 4 });
@@ -64,21 +89,34 @@ export const failover = {
     },
   ],
   task: {
-    text: "Let a server refuse its vote because its log is longer.",
+    text: "Let a server refuse its vote because its log is more up-to-date.",
     hints: [
-      "Stop a server, and send a request. Now its log is shorter.",
-      "Stop the leader, and resume the first one.",
-      "When the timers are halfway down, let it time out.",
+      "Click on S5, and choose Stop. Press Send a request, and wait until the new entry is dark.",
+      "Press Pause below, so that S5 cannot catch up. Click on S5, and choose Resume.",
+      "Click on S5, and choose Time out. Then press Play.",
     ],
+    hides: "indexes",
+    tools: "request",
+    acts: "stop resume time_out",
     pace: 50,
     begin: { servers: 5 },
-    before(world) {
-      world.elect(3);
-      world.act("request");
-      world.settle();
+    before: (world) => electAndWrite(world, 3),
+    solved: (_, { events }) => events.some((event) => event.reason === "log_outdated"),
+    missed({ servers }, { events }) {
+      const last = events.findLast((event) => event.event === "stopped" || event === elected(events));
+      if (last?.role)
+        return `S${last.node} got its votes, because its log lacked nothing. The candidate has to miss an entry.`;
+      const back = events.findLast((event) => event.event === "started");
+      const all_run = servers.every((server) => server.role !== "stopped");
+      const has_caught_up = events.some(
+        ({ event, node, at_us }) => event === "appended" && node === back?.node && at_us > back.at_us,
+      );
+      return (
+        all_run &&
+        has_caught_up &&
+        `S${back.node} has caught up before it asked for votes. Try again, and pause before you resume it.`
+      );
     },
-    solved: (view, seen, events) =>
-      events.some((event) => event.event === "message_sent" && event.reason === "log_outdated"),
-    done: "A committed entry is on a majority of the servers, and a leader needs the votes of a majority. At least one server is in both, and it refuses a candidate that lacks the entry.",
+    done: "A candidate that lacks a committed entry is refused by every server that has it, and these are a majority.",
   },
 };

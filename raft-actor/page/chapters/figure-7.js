@@ -1,6 +1,6 @@
 // The logs of Figure 7 of the paper, made by the failures that lead to them.
 
-const leads = (node) => ({ event: "role_changed", role: "leader", node });
+import { CALM, START_AGAIN, elected, leads, sent, untilActed } from "./shared.js";
 
 /** The story of Figure 7: eight terms of seven servers. Its leader is S1, and its followers a to f are S2 to S7. */
 function prehistory(world) {
@@ -57,40 +57,70 @@ function prehistory(world) {
 export const figure7 = {
   name: "figure-7",
   title: "Logs that differ",
-  hides: "clients",
+  hides: "clients contents voted indexes",
+  columns: 12,
   steps: [
     {
-      text: "After many failures, [the logs|logs] of seven servers can look like this. Some lack entries, and some have entries that no other server has. This is Figure 7 of the Raft paper.",
-      begin: { servers: 7 },
+      text: "After many failures, [the logs|logs] can look like this: Figure 7 of the paper. Each entry shows its term. Some logs lack entries, some have extra ones.",
+      section: "§5.3",
+      begin: { servers: 7, settings: CALM, client_us: 0 },
       before: prehistory,
     },
     {
-      text: "[S1] gets four of the seven votes, and leads term 8. From now on, its log counts. It begins with [a no-op|entry 11 1], as always.",
+      text: "S1 asks for votes. [Its log ends|entry 10 1] with term 6. S4 refuses, because [its log is longer|entry 11 4]. S5 refuses, because [its last term is later|entry 12 5].",
+      section: "§5.4.1",
+      seconds: 3.5,
       play(world) {
         world.act("time_out", { server: 1 });
-        world.until(leads(1));
-      },
-    },
-    {
-      text: "S1 does not know what the others have. So it says which entry comes before the new one. A server that has another entry there, or none, [refuses|message append_entries_reply].",
-      play(world) {
-        world.until({ event: "message_sent", message: { kind: "append_entries_reply", success: false } }, 4);
+        world.until(sent("request_vote_reply"), 6);
         world.wait(2);
       },
     },
     {
-      text: "S1 goes back to where their logs agree, and sends all that follows. The others remove what is different. Soon, [all logs|logs] are the same.",
-      pace: 50,
+      text: "S7 has a longer log, too, but [it ends with term 3|entry 11 7], so S7 votes for S1. So do S2, S3 and S6. [S1] leads term 8.",
+      section: "§5.4.1",
+      hides: "clients contents indexes",
+      draws: "request_vote_reply",
+      seconds: 2,
+      play(world) {
+        world.until(leads(1));
+        world.wait(5);
+      },
+    },
+    {
+      text: "AppendEntries names [the entry before the new ones|entry 10 1]. A follower that lacks it [rejects the message|message append_entries_reply]. This is the *consistency check*.",
+      section: "§5.3",
+      play(world) {
+        world.until(sent("append_entries_reply", { success: false }), 4);
+        world.wait(3);
+      },
+    },
+    {
+      text: "The leader moves each follower's *nextIndex* ▲ back until the logs match, and sends all that follows. Entries that conflict are replaced.",
+      section: "§5.3",
+      hides: "clients contents voted",
+      seconds: 7,
       play: (world) => world.settle(),
     },
   ],
   task: {
-    text: "Here are the same logs once more. [S5] has [two entries of term 7|entry 11 5, entry 12 5] that no other server has. See to it that they are committed.",
-    hints: ["Only the log of a leader counts.", "Let S5 time out, and press Play."],
-    pace: 50,
-    paused: true,
+    text: "Only S5 has [the two entries of term 7|entry 11 5, entry 12 5]. Get them committed.",
+    hints: ["Only a leader's entries are copied to others. Click on S5, and choose Time out."],
+    acts: "time_out stop resume",
+    columns: 13,
+    pace: 40,
+    waits: untilActed,
     after: 0,
     solved: ({ committed }) => committed.some(([index, term]) => index === 12 && term === 7),
-    done: "Until an entry is committed, it may get lost, or it may stay. Raft promises only what is committed.",
+    missed({ servers }, { events }) {
+      const leader = elected(events)?.node;
+      const lacks = leader && !servers[leader - 1].log.some((entry) => entry.term === 7);
+      if (lacks) return `S${leader} was elected, and its log replaces these entries. ${START_AGAIN}`;
+      const refused = events.findLast((event) => event.reason === "log_outdated");
+      return (
+        !leader && refused && `S${refused.to} does not have these entries. Which server has to lead? ${START_AGAIN}`
+      );
+    },
+    done: "Until an entry is committed, it may be lost, or it may stay. Raft promises only what is committed.",
   },
 };

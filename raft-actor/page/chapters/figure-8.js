@@ -1,22 +1,31 @@
 // Figure 8 of the paper: why a leader commits only entries of its own term by counting.
 
-const leads = (node) => ({ event: "role_changed", role: "leader", node });
-const rivals =
-  (...ids) =>
-  (event) =>
-    event.role === "candidate" && !ids.includes(event.node);
+import { CALM, START_AGAIN, elected, rivals, untilActed } from "./shared.js";
+
 const carries =
   (index, ...to) =>
   (message) =>
     to.includes(message.to) && message.entries.some((entry) => entry.index === index);
 
+/** S1 fails with all that it has sent, and S5 comes back. */
+function swapS1ForS5(world) {
+  world.act("stop", { server: 1 });
+  world.lose(() => true);
+  world.act("resume", { server: 5 });
+  world.wait(8);
+}
+
 export const figure8 = {
   name: "figure-8",
   title: "Counting is not enough",
+  hides: "clients timers votes indexes",
+  columns: 4,
   steps: [
     {
-      text: "S1 leads term 1, and a client wants x to be 1. But [this entry|entry 2 2] gets only to S2. The other messages are lost, and S1 fails.",
-      begin: { servers: 5, settings: { append_batch_bytes_max: 1, election_ms_max: 1000 } },
+      text: "This is the story of the paper's Figure 8. S1 leads term 1. Its entry [x = 1|entry 2 1, entry 2 2] reaches only S2, and then S1 fails.",
+      section: "§5.4.2",
+      draws: "append_entries",
+      begin: { servers: 5, settings: { ...CALM, append_batch_bytes_max: 1 }, client_us: 0 },
       before: (world) => world.elect(1),
       play(world) {
         world.act("request", { command: { set: ["x", "1"] }, server: 1 });
@@ -26,73 +35,83 @@ export const figure8 = {
       },
     },
     {
-      text: "S3 and S4 vote for [S5], so it leads term 2. It writes [an entry of its own|entry 2 5], and fails before another server has it.",
-      pace: 50,
+      text: "S3 and S4 elect S5 for term 2. It appends [another entry|entry 2 5] at index 2, and fails before any other server has it.",
+      draws: "request_vote request_vote_reply",
+      seconds: 4,
       never: rivals(5),
       play(world) {
-        world.wait(154);
-        world.act("time_out", { server: 5 });
-        world.until(leads(5));
+        world.lead(5);
         world.lose(({ from }) => from === 5);
-        world.wait(1);
+        world.wait(8);
         world.act("stop", { server: 5 });
       },
     },
     {
-      text: "S1 is back, and leads term 3. It sends the old entry to S3 and S4. Now [x = 1|entry 2 1, entry 2 2, entry 2 3, entry 2 4] is on four of five disks. But S1 does not commit it yet. Why not?",
-      never: rivals(1),
-      pace: 50,
-      play(world) {
+      text: "S1 is back, and leads term 3. It copies [x = 1|entry 2 1, entry 2 2, entry 2 3, entry 2 4] to S3 and S4. Four of five have it now. But S1 does not commit it. Why not?",
+      draws: "append_entries",
+      seconds: 4,
+      before(world) {
+        world.never(rivals(1));
         world.act("resume", { server: 1 });
-        world.act("time_out", { server: 1 });
-        world.wait(28);
-        world.act("time_out", { server: 1 });
-        world.until(leads(1));
-        world.until(
-          { event: "message_received", node: 1, message: { kind: "append_entries_reply", success: true, index: 2 } },
-          2,
-        );
+        world.lead(1);
+      },
+      never: rivals(1),
+      play(world) {
+        const reply = { kind: "append_entries_reply", success: true, index: 2 };
+        world.until({ event: "message_received", node: 1, message: reply }, 2);
+        world.insist([3, 4].every((id) => world.server(id).log.length === 2) && world.server(2).log.length === 3);
       },
     },
     {
-      text: "Because it can still get lost. S1 fails, and [S5] comes back. Its last entry has a higher term than those of S3 and S4. So they vote for S5, and it replaces x = 1 [in their logs|entry 2 2, entry 2 3, entry 2 4].",
-      pace: 25,
+      text: "Suppose S1 fails now, and S5 comes back. [Its last entry|entry 2 5] has a later term than [those of S3 and S4|entry 2 3, entry 2 4], so they elect it.",
+      section: "§5.4.1",
+      draws: "request_vote request_vote_reply",
+      seconds: 5,
       never: rivals(5),
       play(world) {
-        world.act("stop", { server: 1 });
-        world.lose(() => true);
-        world.act("resume", { server: 5 });
-        world.wait(154);
-        world.act("time_out", { server: 5 });
-        world.wait(28);
-        world.act("time_out", { server: 5 });
-        world.until(leads(5));
-        world.settle();
+        swapS1ForS5(world);
+        world.lead(5);
       },
     },
     {
-      text: "Back to the moment before. This time, S1 does not fail, and [its own entry, of term 3|entry 3], gets to a majority. Now S5 can't win any more. So S1 commits this entry, and x = 1 with it.",
+      text: "S5 replaces x = 1 [in their logs|entry 2 2, entry 2 3, entry 2 4]. It was on a majority, and is lost. That is why S1 could not tell its client that it was safe.",
+      section: "§5.4.2",
+      draws: "append_entries",
+      seconds: 5,
+      play: (world) => world.settle(),
+    },
+    {
+      text: "Back to before. This time [S1's own entry, of term 3|entry 3], reaches a majority. Now S5 cannot win, so S1 commits that entry, and x = 1 with it.",
+      section: "§5.4.2",
+      seconds: 3.5,
       after: 2,
       play: (world) => world.until({ event: "committed", node: 1 }),
     },
     {
-      text: "This is the rule: a leader counts disks only for entries of its own term. Older entries are committed together with them.",
+      text: "So when is a write safe? When a majority has stored an entry of the leader's *current term*. That commits the entry, and all before it.",
+      section: "§5.4.2",
+      draws: "",
     },
   ],
   task: {
-    text: "Once more, S1 has failed before x = 1 was committed, and [S5] is back. Save [x = 1|entry 2 2, entry 2 3, entry 2 4]: see to it that it is committed.",
-    hints: ["Who could win against S5?", "S2 has the newest entry of all. Let it time out, and press Play."],
-    pace: 50,
-    paused: true,
+    text: "S1 has failed, and [S5] is back. Save [x = 1|entry 2 2, entry 2 3, entry 2 4]: get it committed.",
+    hints: [
+      "A server that has x = 1 must be elected before S5 is. Whose log is most up-to-date?",
+      "Click on S2, and choose Time out.",
+    ],
+    hides: "clients votes indexes",
+    acts: "time_out stop resume",
+    pace: 40,
+    waits: untilActed,
     after: 2,
-    never: rivals(),
-    play(world) {
-      world.act("stop", { server: 1 });
-      world.lose(() => true);
-      world.wait(140);
-      world.act("resume", { server: 5 });
-    },
+    before: swapS1ForS5,
     solved: ({ committed }) => committed.some(([index, term]) => index === 2 && term === 1),
-    done: "The new leader has the old entry in its log. As soon as an entry of its own term is committed, the old one is, too.",
+    missed(_, { events }) {
+      if (elected(events)?.node === 5) return `S5 was elected, and replaces x = 1 with its own entry. ${START_AGAIN}`;
+      const refused = events.findLast((event) => event.reason === "log_outdated" && event.to !== 5);
+      const why = refused && `S${refused.node} refuses S${refused.to}, because its own last entry has a later term.`;
+      return !elected(events) && why && `${why} Try another server.`;
+    },
+    done: "The new leader has x = 1 in its log. When an entry of its own term is committed, that older one is, too.",
   },
 };

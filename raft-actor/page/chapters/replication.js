@@ -1,51 +1,57 @@
 // Replicating an entry.
 
-const sent = (kind, more) => ({ event: "message_sent", message: { kind, ...more } });
-
 export const replication = {
   name: "replication",
   title: "Replicating an entry",
+  hides: "timers votes indexes",
+  columns: 5,
   steps: [
     {
-      text: "Each server keeps [a log|logs]: a list of what it was told to do. [The first entry|entry 1], a no-op, does nothing. Each new leader begins with one.",
+      text: "Each server keeps [a *log*|logs]: a row of *entries*, numbered by their *index*. A new leader begins with an empty entry, a no-op.",
+      section: "§5.3",
       begin: { servers: 5 },
       before: (world) => world.elect(3),
     },
     {
-      text: "A client wants x to be 1. [The leader|leader] writes this into its own log as [entry 2|entry 2 3], and [sends it|message append_entries] to the others. The number on top of an entry is its term.",
-      pace: 200,
-      play(world) {
-        world.act("request", { command: { set: ["x", "1"] } });
-        world.wait(6);
-      },
+      text: "The client sends x = 1. The leader appends it to its log, as [entry 2|entry 2 3]. The entry also notes the leader's term: 1.",
+      section: "§5.3",
+      draws: "",
+      seconds: 2,
+      play: (world) => world.send(1),
     },
     {
-      text: "The others write [the entry|entry 2] to their disks, too. When it is safe there, they [say so|message append_entries_reply].",
-      pace: 200,
-      play(world) {
-        world.until(sent("append_entries_reply", { success: true, index: 2 }), 4);
-        world.wait(2);
-      },
+      text: "AppendEntries carries [the entry|entry 2] to the followers, and they write it to their disks. It is still pale: it could yet be lost.",
+      section: "§5.3",
+      draws: "append_entries",
+      play: (world) => world.until({ event: "durable", index: 2 }, 5),
     },
     {
-      text: "Now the leader knows of three disks that have it: a majority. So [entry 2|entry 2 3] is committed: it can't get lost any more. Its frame is solid now, and the client gets [its answer|client].",
-      play: (world) => world.until({ event: "client_answer" }),
+      text: "The followers confirm. Once the leader knows that a majority has [its entry|entry 2 3], it *commits* it: the entry turns dark.",
+      section: "§5.3",
+      draws: "append_entries_reply",
+      play: (world) => world.until({ event: "committed", node: 3, index: 2 }),
     },
     {
-      text: "With the next heartbeat, the others hear that entry 2 is committed. They carry it out, and x is 1 [everywhere|entry 2]. The dot marks what was carried out.",
+      text: "A committed entry is never lost: the write is safe. The leader *applies* it to its *state machine*, where x is now 1, and answers [the client|client].",
+      section: "§5.3",
+      draws: "",
+      seconds: 2,
+      play: (world) => world.returns(),
+    },
+    {
+      text: "The next heartbeat tells the followers that [entry 2|entry 2] is committed. Now it turns dark in their logs, and they apply it, too.",
+      section: "§5.3",
+      draws: "heartbeat",
       play: (world) => world.until({ event: "applied", index: 2 }, 4),
     },
     {
-      text: "It is the same with every request. All servers carry out [the same entries|logs] in the same order, so they all end up with the same values.",
-      pace: 50,
+      text: "So it goes with every write. All servers apply [the same entries|logs] in the same order, and so reach the same value.",
+      section: "§2",
+      seconds: 8,
       play(world) {
-        for (const command of [
-          ["y", "5"],
-          ["x", "2"],
-          ["y", "6"],
-        ]) {
-          world.act("request", { command: { set: command } });
-          world.until({ event: "client_answer" });
+        for (const value of [2, 3]) {
+          world.send(value);
+          world.answer();
         }
         world.settle();
       },
@@ -53,17 +59,27 @@ export const replication = {
   ],
   task: {
     text: "Let a server miss three committed entries. Then help it to catch up.",
-    hints: ["Stop a server that does not lead.", "Press Send a request three times, and resume the server."],
-    pace: 50,
+    hints: [
+      "Click on S1, and choose Stop.",
+      "Press Send a request three times, and wait until the three entries are dark.",
+      "Click on S1, and choose Resume.",
+    ],
+    tools: "request",
+    acts: "stop resume",
+    pace: 40,
     begin: { servers: 5 },
     before: (world) => world.elect(3),
-    solved({ servers }, seen) {
-      const committed = Math.max(...servers.map((server) => server.commit_index));
-      seen.behind ??= new Set();
-      for (const server of servers) if (server.last_log_index + 3 <= committed) seen.behind.add(server.node_id);
-      return servers.some(
-        (server) => seen.behind.has(server.node_id) && server.role !== "stopped" && server.commit_index === committed,
-      );
+    solved({ servers, committed }, { ever }) {
+      const [last] = committed.at(-1) ?? [0];
+      const missed = servers.filter((server) => ever(`behind ${server.node_id}`, server.last_log_index + 3 <= last));
+      return missed.some((server) => server.role !== "stopped" && server.commit_index === last);
+    },
+    missed({ servers }, { events, ever }) {
+      const stopped = servers.filter((server) => server.role === "stopped");
+      if (stopped.length >= 3) return "Three servers are stopped, so nothing can be committed. Resume two of them.";
+      const back = events.findLast((event) => event.event === "started");
+      if (!back || stopped.length || ever(`behind ${back.node}`, false)) return null;
+      return `S${back.node} was back before it had missed three committed entries. Stop it again, and send three more.`;
     },
     done: "The leader still had what the server had missed, and sent it. Meanwhile, no client had to wait.",
   },

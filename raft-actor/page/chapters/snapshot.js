@@ -1,79 +1,97 @@
 // A snapshot for a slow follower.
 
-const write = (world, value) => {
-  world.act("request", { command: { set: ["x", String(value)] } });
-  world.until({ event: "client_answer" });
-};
+import { START_AGAIN, electAndWrite, sent } from "./shared.js";
+
+function write(world, value) {
+  world.send(value);
+  world.answer();
+}
 
 export const snapshot = {
   name: "snapshot",
-  title: "A snapshot for a slow server",
+  title: "Snapshots",
+  hides: "timers votes indexes",
+  columns: 6,
   steps: [
     {
-      text: "With each request, [the logs|logs] grow. [S5] is switched off, and misses more and more.",
-      pace: 25,
-      begin: { servers: 5, settings: { snapshot_entries: 6, log_tail_entries: 1 } },
+      text: "With each write, [the logs|logs] grow. [S5] is stopped, and misses more and more.",
+      section: "§7",
+      draws: "append_entries",
+      seconds: 6,
+      begin: { servers: 5, settings: { snapshot_entries: 5, log_tail_entries: 0 } },
       before(world) {
-        world.elect(1);
-        write(world, 1);
-        world.settle();
+        electAndWrite(world, 1);
         world.act("stop", { server: 5 });
+        world.wait(200);
       },
       play(world) {
-        for (const value of [2, 3, 4]) write(world, value);
+        for (const value of [2, 3]) write(world, value);
         world.settle();
       },
     },
     {
-      text: "To know that x is 5, a server does not need to know what it was before. So each server stores its values in [a snapshot|snapshots], and removes the old entries.",
-      pace: 50,
+      text: "To know that x is 4, a server need not know what it was before. So each saves its state in [a *snapshot*|snapshots], and removes the entries.",
+      section: "§7",
+      draws: "append_entries",
+      seconds: 5,
       play(world) {
-        write(world, 5);
+        world.send(4);
         world.until({ event: "purged" }, 4);
-        world.settle();
       },
     },
     {
       text: "[S5] is back, and needs entry 3. But [the leader|log 1] has removed it.",
-      pace: 50,
+      section: "§7",
+      draws: "",
+      seconds: 0.5,
       play(world) {
         world.act("resume", { server: 5 });
-        world.until({ event: "message_sent", node: 5, message: { kind: "append_entries_reply", success: false } });
-        world.wait(5);
+        world.wait(1);
       },
     },
     {
-      text: "So the leader sends [its snapshot|message install_snapshot]: the values themselves, instead of all the entries that led to them.",
-      pace: 50,
-      play(world) {
-        world.until({ event: "snapshot_sent" });
-        world.wait(15);
-      },
+      text: "So the leader sends its snapshot instead, in a third kind of message: [*InstallSnapshot*|message install_snapshot].",
+      section: "§7",
+      draws: "install_snapshot",
+      before: (world) => world.until({ event: "snapshot_sent" }),
+      play: (world) => world.wait(20),
     },
     {
-      text: "S5 starts from [this snapshot|log 5], and gets new entries as all others do.",
-      pace: 50,
+      text: "S5 takes over [this state|log 5], and then gets new entries as all others do.",
+      section: "§7",
+      draws: "install_snapshot append_entries",
+      seconds: 6,
       play(world) {
         world.until({ event: "snapshot_installed", node: 5 });
-        write(world, 6);
+        world.until({ ...sent("append_entries_reply"), node: 5 });
+        write(world, 5);
         world.settle();
       },
     },
   ],
   task: {
-    text: "Let the leader send a snapshot.",
+    text: "[S5] has been stopped for a while. Make the leader send it a snapshot.",
     hints: [
-      "Stop a server, and send two requests.",
-      "After a while, click on the leader and take a snapshot. Then resume the server.",
+      "Press Send a request, and wait until the new entry is dark. S5 has missed it.",
+      "Click on S1, and choose Take a snapshot. That removes the entry from its log.",
+      "Click on S5, and choose Resume.",
     ],
-    pace: 25,
+    tools: "request",
+    acts: "snapshot stop resume",
+    pace: 30,
     begin: { servers: 5, settings: { log_tail_entries: 0 } },
     before(world) {
-      world.elect(1);
-      write(world, 1);
-      world.settle();
+      electAndWrite(world, 1);
+      world.act("stop", { server: 5 });
+      world.wait(400);
     },
-    solved: (view, seen, events) => events.some((event) => event.event === "snapshot_installed"),
-    done: "A snapshot is larger than a few entries, so a leader sends one only when it has to. This was the last chapter: now play on with these servers, or with one of the Scenes.",
+    solved: (_, { events }) => events.some((event) => event.event === "snapshot_installed"),
+    missed({ servers }, { events }) {
+      const is_level =
+        servers[4].role !== "stopped" && servers.every((one) => one.last_log_index <= servers[4].last_log_index);
+      if (!is_level || events.some((event) => event.event === "snapshot_sent")) return null;
+      return `S5 needed no snapshot: the leader had removed no entry that S5 lacked. ${START_AGAIN}`;
+    },
+    done: "A leader sends a snapshot only when it has to. This was the last chapter: now play on, or try the Scenes.",
   },
 };

@@ -95,7 +95,7 @@ fn take_styles(folder: &Path) -> io::Result<(String, String)> {
     for line in read(folder, "index.html")?.split_inclusive('\n') {
         let name = line.strip_prefix("<link rel=\"stylesheet\" href=\"").and_then(|rest| rest.strip_suffix("\">\n"));
         match name {
-            Some(name) => styles += &read(folder, name)?,
+            Some(name) => styles.extend(code_lines(&read(folder, name)?).flat_map(|line| [line, "\n"])),
             None => page += line,
         }
     }
@@ -109,12 +109,14 @@ fn add_module(folder: &Path, name: &str, done: &mut BTreeSet<String>, script: &m
         return Ok(());
     }
     let (mut body, mut exports) = (String::new(), Vec::new());
-    for line in read(folder, name)?.lines() {
+    for line in code_lines(&read(folder, name)?) {
         if let Some(import) = line.strip_prefix("import ") {
             let (names, from) =
                 import.strip_suffix("\";").and_then(|import| import.split_once(" from \"./")).ok_or_else(|| {
                     io::Error::other(format!("{name}: write imports as `import {{ a }} from \"./b.js\";`"))
                 })?;
+            // An import is relative to the directory of its module.
+            let from = &format!("{}{from}", name.rfind('/').map_or("", |end| &name[..=end]));
             add_module(folder, from, done, script)?;
             body.push_str(&format!("const {} = {};\n", names.replace(" as ", ": "), module_variable(from)));
         } else if let Some(declaration) = line.strip_prefix("export ") {
@@ -142,6 +144,17 @@ fn add_module(folder: &Path, name: &str, done: &mut BTreeSet<String>, script: &m
         ));
     }
     Ok(())
+}
+
+/// Returns the lines of a script or a style sheet without their indentation, and without those that are empty or only a
+/// comment. That saves a sixth of the page. So no string of a script may span lines.
+fn code_lines(text: &str) -> impl Iterator<Item = &str> {
+    let mut is_in_comment = false;
+    text.lines().map(str::trim_start).filter(move |line| {
+        let is_comment = is_in_comment || line.starts_with("/*");
+        is_in_comment = is_comment && !line.ends_with("*/");
+        !(is_comment || line.is_empty() || line.starts_with("//"))
+    })
 }
 
 /// Returns the name of a module in the combined script: `ring_js` for `ring.js`.

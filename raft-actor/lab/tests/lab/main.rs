@@ -5,6 +5,7 @@ mod docs_match_code;
 mod event_hashes;
 #[path = "../../../../tests/src/length.rs"]
 pub mod length;
+mod paper_rules;
 mod random_actions;
 mod scenes;
 mod support;

@@ -51,7 +51,9 @@ fn random_runs_break_no_safety_rule() {
     let (mut committed, seeds) = (0, crate::length::scaled(300));
     for seed in 0..seeds {
         let mut random = Random(seed);
-        let mut lab = JsonLab::with(seed, 1 + seed % 6);
+        let (rules, client_us) = if seed / 2 % 2 == 0 { ("production", 0) } else { ("paper", 8_000) };
+        let run = json!({"version": 1, "seed": seed, "servers": 1 + seed % 6, "rules": rules, "client_us": client_us});
+        let mut lab = JsonLab::of(&run);
         lab.act(json!({"act": "clients", "count": 3, "every_us": 60_000}));
         let mut now_us = 0;
         for _ in 0..40 {

@@ -67,13 +67,14 @@ fn toolbar_panels_match_their_labels() {
     // The panel of the clients: write a value.
     tab.click("[popovertarget=clients]");
     let _: bool = tab.get("document.querySelector('#clients input').value = 'colour', document.querySelectorAll('#clients input')[1].value = 'red', true");
-    tab.click_text("#clients button", "Write");
+    tab.run("document.querySelectorAll('#clients input')[1].focus();");
+    tab.press("Enter");
     assert_soon(&mut tab, "view().servers.every((one) => one.data.colour === 'red')");
     tab.click("[popovertarget=clients]");
     let _: bool = tab.get("document.querySelector('#clients input').value = 'colour', true");
     tab.click_text("#clients button", "Read");
     assert_soon(&mut tab, "view().clients.some((client) => client.last?.answer?.value === 'red')");
-    assert!(tab.get::<String>("document.querySelector('#requests').textContent").contains("colour? red"));
+    assert!(tab.get::<String>("document.querySelector('#requests').textContent").contains("read colour → red"));
 
     // Members: remove the last server, then add a new one.
     tab.click("[popovertarget=servers]");
@@ -182,4 +183,56 @@ fn shared_link_opens_same_run() {
     drop(other);
     let mut other = Tab::open(&hash[..hash.len() / 2]).expect("the browser is there");
     other.wait_for("!document.querySelector('#notice').hidden && raft.player.view.servers.length === 5");
+}
+
+#[test]
+fn pasted_link_and_saved_file_open_at_their_moment() {
+    let Some(mut tab) = open_page() else { return };
+    tab.click("[popovertarget=share]");
+    tab.wait_for("document.querySelector('#share input').value");
+    let address: String = tab.get("document.querySelector('#share input').value");
+    tab.run("URL.createObjectURL = (blob) => ((window.saved = blob), 'data:,'); HTMLAnchorElement.prototype.click = () => {};");
+    tab.click_text("#share button", "Save as a file");
+    tab.press("Escape");
+    let view = tab.call(&json!({ "do": "view" }));
+    tab.go_to("#tour=election");
+    tab.run(&format!("location.href = {};", json!(address)));
+    tab.wait_for(&format!("raft.player.now_us === {STARTED_US}"));
+    assert_eq!((tab.call(&json!({ "do": "view" })), tab.count("#tour")), (view.clone(), 0));
+    tab.seek(0);
+    tab.open_file("run.json", "saved");
+    assert_eq!(tab.call(&json!({ "do": "view" })), view);
+    // Earlier builds saved no moment.
+    tab.open_file("run.json", &json!(STARTED).to_string());
+    assert_eq!(tab.get::<u64>("raft.player.now_us"), 400_000);
+}
+
+#[test]
+fn panels_keep_their_state() {
+    let Some(mut tab) = open_page() else { return };
+    tab.click("[data-node='1'] .disc");
+    tab.click(".connections summary");
+    tab.click_text(".connections button", "to S2");
+    assert_eq!(tab.count(".connections[open] [aria-pressed=false]"), 1, "the list stays open after a change");
+    tab.click("[popovertarget=scenes]");
+    tab.click_text("#scenes button", "The servers elect a leader");
+    assert_eq!((tab.text("#caption"), tab.count("#caption")), ("The servers elect a leader".to_owned(), 1));
+    tab.click("[popovertarget=servers]");
+    tab.click_text("#servers button", "as in the paper");
+    assert_eq!(tab.get::<String>("view().rules"), "paper");
+}
+
+#[test]
+fn space_pauses_unless_the_keyboard_has_reached_a_button() {
+    let Some(mut tab) = open_page() else { return };
+    tab.take_over_frames();
+    let requests = "raft.player.run().actions.length";
+    tab.click("#request");
+    let sent: u64 = tab.get(requests);
+    tab.press(" ");
+    assert_eq!((tab.get::<u64>(requests), tab.get::<bool>("raft.player.playing")), (sent, true));
+    tab.run("document.querySelector('[data-node][tabindex=\"0\"]').focus();");
+    tab.press("Tab");
+    tab.press(" ");
+    assert_eq!((tab.get::<u64>(requests), tab.get::<bool>("raft.player.playing")), (sent + 1, true));
 }

@@ -40,3 +40,38 @@ fn every_control_has_an_accessible_name() {
         .collect();
     assert_eq!(nameless, Vec::<Value>::new());
 }
+
+#[test]
+fn invitation_to_the_tour_stays_in_sight() {
+    let Some(mut tab) = Tab::open_with("", 800, 580) else { return };
+    let place = tab.middle("#start-tour");
+    tab.run("raft.player.act({act: 'clients', count: 2, every_us: 100000});");
+    tab.seek(3_000_000);
+    let seen: String = tab.get(&format!("document.elementFromPoint({}, {}).textContent", place.0, place.1));
+    assert_eq!(seen, "Start the tour");
+}
+
+#[test]
+fn projector_gets_large_type_and_clear_entries() {
+    let Some(mut tab) = Tab::open_with("#tour=partition.2", 1920, 1080) else { return };
+    tab.draw();
+    tab.run("window.style = (selector) => getComputedStyle(document.querySelector(selector));");
+    for (selector, least) in [("#tour .told", 30.0), ("#logs .entry b", 24.0), ("#logs .entry span", 22.0)] {
+        let size: f64 = tab.get(&format!("parseFloat(style('{selector}').fontSize)"));
+        assert!(size >= least, "{selector}: {size} px");
+    }
+    // The text marks entries that are not committed. They must look like it.
+    let look = |tab: &mut Tab, selector: &str| -> (String, String, String) {
+        tab.get(&format!(
+            "(({{backgroundColor: a, borderTopStyle: b, outlineStyle: c}}) => [a, b, c])(style('{selector} > div'))"
+        ))
+    };
+    let (marked, committed) = (look(&mut tab, "#logs [data-marked]"), look(&mut tab, "#logs [data-committed=true]"));
+    assert_eq!((&*marked.1, &*marked.2, &*committed.1), ("dashed", "none", "solid"));
+    assert_eq!((&*marked.0, &*committed.0), ("rgb(205, 225, 248)", "rgb(31, 90, 158)"));
+    assert_eq!((tab.count("[data-wall]"), tab.count("[data-link]")), (1, 0), "a partition is one wall");
+    tab.go_to("#tour=figure-7.3");
+    let colours: u64 =
+        tab.get("new Set([...document.querySelectorAll('#logs .entry > div')].map((one) => getComputedStyle(one).borderTopColor)).size");
+    assert_eq!(colours, 8, "each term of Figure 7 has its own colour");
+}

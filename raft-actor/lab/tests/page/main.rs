@@ -3,6 +3,12 @@
 mod actions;
 mod browser;
 mod layout;
+#[path = "../../../../tests/src/length.rs"]
+pub mod length;
+mod live;
+mod recordings;
 mod rendering;
+mod sentences;
 mod tab;
+mod tasks;
 mod tour;

@@ -72,7 +72,11 @@ fn first_election_shown_has_one_candidate() {
     let told: Vec<String> =
         tab.get("[...document.querySelectorAll('.sentences li > span')].map((one) => one.textContent)");
     let has = |part: &str| told.iter().filter(|sentence| sentence.contains(part)).count();
-    assert_eq!((has("votes for itself"), has("refuse"), has("and leads term")), (1, 0, 1), "{told:?}");
+    assert_eq!(
+        (has("votes for itself"), has("refuse"), has("and leads term"), has("would vote")),
+        (1, 0, 1, 0),
+        "{told:?}"
+    );
 }
 
 #[test]

@@ -36,10 +36,7 @@ impl Tab {
         for domain in ["Page", "Runtime", "Log", "Network"] {
             tab.ask(&format!("{domain}.enable"), json!({}));
         }
-        tab.ask(
-            "Emulation.setDeviceMetricsOverride",
-            json!({ "width": width, "height": height, "deviceScaleFactor": 1, "mobile": false }),
-        );
+        tab.resize(width, height);
         // If the user prefers reduced motion, the page does not start to play by itself.
         tab.forbid_motion();
         tab.ask("Page.navigate", json!({ "url": address }));
@@ -91,6 +88,67 @@ impl Tab {
         let _: bool = self.get("raft.show(), true");
     }
 
+    /// Runs JavaScript statements in the page. They may use `await`.
+    pub(crate) fn run(&mut self, script: &str) {
+        let _: bool = self.get(&format!("(async () => {{ {script}\n return true; }})()"));
+    }
+
+    /// Returns the text of an element, with plain spaces.
+    pub(crate) fn text(&mut self, selector: &str) -> String {
+        let text: String = self.get(&format!("raft.show(), document.querySelector({}).textContent", json!(selector)));
+        text.replace(['\u{a0}', '\u{202f}'], " ")
+    }
+
+    /// Returns how many elements that can be seen match a selector.
+    pub(crate) fn count(&mut self, selector: &str) -> u64 {
+        let all = format!("[...document.querySelectorAll({})]", json!(selector));
+        self.get(&format!(
+            "raft.show(), {all}.filter((one) => one.checkVisibility({{visibilityProperty: true}})).length"
+        ))
+    }
+
+    /// Lets the page move as for most users, but only during [`watch`](Self::watch). So the test decides how much time
+    /// passes between two actions, however busy the machine is.
+    pub(crate) fn take_over_frames(&mut self) {
+        self.run("window.requestAnimationFrame = ((frame) => { window.lastFrame = new Promise((done) => frame(done)); return () => {}; })(requestAnimationFrame); await lastFrame;");
+        self.allow_motion();
+    }
+
+    /// Plays the frames of this many milliseconds on the screen.
+    pub(crate) fn watch(&mut self, ms: u64) {
+        self.run(&format!(
+            "for (let ms = 100; ms <= {ms}; ms += 100) {{ raft.player.tick(100); if (ms % 1000 === 100) raft.show(); }} raft.show();"
+        ));
+    }
+
+    /// Changes the end of the address, as a link that is pasted into the tab does, and waits until the page has followed.
+    pub(crate) fn go_to(&mut self, hash: &str) {
+        self.run(&format!("history.replaceState(null, '', {}); await raft.followAddress(); raft.show();", json!(hash)));
+    }
+
+    /// Loads the page anew in this tab, with `hash` at the end of its address.
+    pub(crate) fn reload(&mut self, hash: &str) {
+        let page: String = self.get("location.href.split('#')[0]");
+        for url in ["about:blank".to_owned(), format!("{page}{hash}")] {
+            self.ask("Page.navigate", json!({ "url": url }));
+        }
+        self.wait_for("window.raft");
+    }
+
+    /// Opens a file in the page, whose content is the value of a JavaScript expression. Waits until the page has read it.
+    pub(crate) fn open_file(&mut self, name: &str, content: &str) {
+        self.run(&format!(
+            "await raft.open(new File([{content}].flat(), {})); raft.player.pause(); raft.show();",
+            json!(name)
+        ));
+    }
+
+    /// Gives the window another size.
+    pub(crate) fn resize(&mut self, width: u64, height: u64) {
+        let size = json!({ "width": width, "height": height, "deviceScaleFactor": 1, "mobile": false });
+        self.ask("Emulation.setDeviceMetricsOverride", size);
+    }
+
     /// Moves the run to this virtual time.
     pub(crate) fn seek(&mut self, us: u64) {
         let _: bool = self.get(&format!("raft.player.seek({us}), true"));
@@ -135,13 +193,10 @@ impl Tab {
     /// Drags the mouse from one point to another. `modifiers` says which keys are held down: 8 is Shift.
     pub(crate) fn drag(&mut self, from: (f64, f64), to: (f64, f64), modifiers: u64) {
         let middle = (f64::midpoint(from.0, to.0), f64::midpoint(from.1, to.1));
-        for (kind, (x, y)) in [
-            ("mouseMoved", from),
-            ("mousePressed", from),
-            ("mouseMoved", middle),
-            ("mouseMoved", to),
-            ("mouseReleased", to),
-        ] {
+        let way = [("mouseMoved", middle), ("mouseMoved", to)].into_iter().filter(|_| from != to);
+        for (kind, (x, y)) in
+            [("mouseMoved", from), ("mousePressed", from)].into_iter().chain(way).chain([("mouseReleased", to)])
+        {
             let held = if kind == "mouseMoved" && (x, y) == from { 0 } else { 1 };
             let event = json!({ "type": kind, "x": x, "y": y, "button": if held == 1 { "left" } else { "none" }, "buttons": held, "clickCount": 1, "modifiers": modifiers });
             self.ask("Input.dispatchMouseEvent", event);
@@ -154,6 +209,11 @@ impl Tab {
         let (code, text) = match key {
             "Enter" => (13, "\r"),
             "Escape" => (27, ""),
+            "Tab" => (9, ""),
+            " " => (32, " "),
+            "PageUp" => (33, ""),
+            "PageDown" => (34, ""),
+            "ArrowLeft" => (37, ""),
             "ArrowRight" => (39, ""),
             "ArrowDown" => (40, ""),
             character => (0, character),

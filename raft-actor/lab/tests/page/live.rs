@@ -1,0 +1,113 @@
+//! Tests live mode with nodes that the test plays itself. The tests of `raft-examples` show real ones.
+
+use crate::sentences::open_with_runs;
+use crate::tab::Tab;
+
+const HEALTHY: &str = "Leader S1, term 2 · majority: 3 of 3 voters · no lag";
+
+/// Opens the page with the functions of `nodes.js`.
+fn open_with_nodes() -> Option<Tab> {
+    let mut tab = open_with_runs()?;
+    tab.take_over_frames();
+    tab.run(include_str!("nodes.js"));
+    Some(tab)
+}
+
+/// Opens the page, and waits until it shows the three nodes.
+fn open_live() -> Option<Tab> {
+    let mut tab = open_with_nodes()?;
+    tab.go_to("#nodes=http://n1");
+    tab.run("await passUntil(() => raft.player.view.servers.filter((one) => one.told).length === 3);");
+    assert_eq!(tab.text("#health"), HEALTHY);
+    Some(tab)
+}
+
+fn silent_nodes(tab: &mut Tab) -> Vec<String> {
+    tab.get("[...document.querySelectorAll('[data-silent=true]')].map((one) => one.dataset.node)")
+}
+
+#[test]
+fn frozen_leader_is_silent_and_quiet_nodes_are_not() {
+    let Some(mut tab) = open_live() else { return };
+    tab.run("nodes[1].frozen = true; await passUntil(() => document.querySelector('[data-silent]'), 100);");
+    assert_eq!(silent_nodes(&mut tab), ["1"], "the others tell nothing either, but they answer");
+    assert!(tab.text("#health").starts_with("No leader · majority: 2 of 3 voters answer · S1 silent for "));
+    assert_eq!(tab.count("#health[data-health=bad]"), 1);
+    tab.run(
+        "tell(2, 'role_changed', {term: 3, from: 'candidate', role: 'leader', leader_id: 2}); \
+         tell(3, 'role_changed', {term: 3, from: 'follower', role: 'follower', leader_id: 2}); \
+         await passUntil(() => raft.player.view.servers[2].leader_id === 2);",
+    );
+    assert!(tab.text("#health").starts_with("Leader S2, term 3 · majority: 2 of 3 voters · no lag · S1 silent for "));
+    assert_eq!((tab.count(".server.leader"), tab.text("[data-node='1'] .vote")), (1, "was leader".to_owned()));
+    tab.run(
+        "nodes[1].frozen = false; tell(1, 'role_changed', {term: 3, from: 'leader', role: 'follower', leader_id: 2}); \
+         await passUntil(() => raft.player.view.servers[0].leader_id === 2);",
+    );
+    assert_eq!(silent_nodes(&mut tab), [""; 0]);
+    assert_eq!(tab.text("#health"), "Leader S2, term 3 · majority: 3 of 3 voters · no lag");
+    assert_eq!(tab.console_errors(), Vec::<String>::new());
+}
+
+#[test]
+fn only_news_is_told_and_every_restart() {
+    let Some(mut tab) = open_live() else { return };
+    tab.run(
+        "const message = {kind: 'timeout_now', term: 2}; \
+         for (let times = 0; times < 10; times++) tell(1, 'message_sent', {from: 1, to: 2, message}); \
+         tell(3, 'durable', {index: 5}); await passUntil(() => sentences().length === 3); \
+         Object.assign(nodes[3], {born_ms: performance.now()}).status.commit_index = 0; hangUp(3); \
+         await passUntil(() => sentences().length === 5); \
+         tell(3, 'committed', {index: 5}); \
+         tell(3, 'configuration_changed', {index: 4, committed: true, voters: [1, 2, 3], voters_outgoing: [], learners: []}); \
+         tell(3, 'applied', {index: 6}); await passUntil(() => raft.player.view.servers[2].last_applied === 6);",
+    );
+    let expected = [
+        "S1 already leads term 2.",
+        "S1 asks S2 to take over at once.",
+        "Entry 5 is on the disk of S3.",
+        "The connection to S3 has ended.",
+        "S3 answers again.",
+        "S3 has started from what is on its disk.",
+        "S3 learns that entry 5 is committed.",
+    ];
+    assert_eq!(tab.get::<Vec<String>>("sentences()"), expected);
+    assert!(tab.get::<bool>(r"/^\d\d:\d\d:\d\d\.\d{3}$/.test(document.querySelector('.when').textContent)"));
+    tab.click("[data-node='1'] .disc");
+    assert!(tab.text("#details").contains("labelszone=<b>a</b>"));
+}
+
+/// Under load, a node tells a hundred events and a status every half second.
+#[test]
+fn load_is_drawn_as_progress_and_old_events_are_forgotten() {
+    let Some(mut tab) = open_live() else { return };
+    tab.run(
+        "window.load = async (halves, events) => { for (let half = 0; half < halves; half++) { \
+             const last = nodes[1].status.commit_index + 5000; \
+             const at = (index) => ({last_log_index: index, durable_index: index, commit_index: index, last_applied: index}); \
+             tell(1, 'status', {...at(last), peers: {2: {match_index: last}, 3: {match_index: last - 12345}}}); \
+             tell(2, 'status', at(last)); tell(3, 'status', at(Math.max(5, last - 12345))); \
+             for (let count = 0; count < events; count++) tell(2, 'applied', {index: last}); \
+             await pass(0); await pass(500); } }; \
+         await load(10, 100);",
+    );
+    assert_eq!(tab.text("#health"), "Leader S1, term 2 · majority: 3 of 3 voters · lag: S3 by 12 345 entries");
+    assert_eq!((tab.count("[data-index]"), tab.count("[data-progress='3'][data-lag='12345']")), (0, 1));
+    let rate: f64 = tab.get("raft.player.view.entries_per_second");
+    assert!((8_000.0..=12_000.0).contains(&rate), "{rate}");
+    // The page is paused while more events arrive than it keeps.
+    tab.run("raft.player.pause(); await load(12, 4500); raft.player.play(); await passUntil(() => raft.player.view.begins_us > 0);");
+    let kept: u64 = tab.get("raft.player.run().recording().length");
+    assert!((38_000..=52_000).contains(&kept), "{kept} events are kept");
+    tab.run("raft.player.seek(1e12); await passUntil(() => !raft.player.view.busy, 500);");
+    assert!(tab.count("[data-index]") > 0, "the entries are back when the load has ended");
+    assert_eq!(tab.console_errors(), Vec::<String>::new());
+}
+
+#[test]
+fn refused_origin_is_explained() {
+    let Some(mut tab) = open_with_nodes() else { return };
+    tab.run("nodes[1].refuses = true;");
+    tab.go_to("#nodes=http://n1");
+    tab.wait_for("document.querySelector('#source').textContent.includes('--allow-origin null')");
+}

@@ -1,0 +1,50 @@
+// The logs of a busy cluster: in place of entries that nobody could follow, how far each server is.
+
+import { html, keyed, set, setText } from "./dom.js";
+import { lagOf } from "./health.js";
+import { newestLeader } from "./members.js";
+import { count, serverName, termClass } from "./names.js";
+
+/** A bar stands for the entries of the last second, for the largest lag, or for this many, whichever is most. */
+const SPAN_MIN = 20;
+
+/** Draws into `element`, while the view is `busy`. */
+export function createProgress(element) {
+  const title = html("p");
+  const rows = html("div");
+  element.append(title, rows);
+
+  function update(view) {
+    element.hidden = !view.busy;
+    if (!view.busy) return;
+    const leader = newestLeader(view);
+    const most = Math.max(...view.servers.map((server) => server.commit_index));
+    const committed = leader?.commit_index ?? most;
+    const lag = (server) => (leader ? lagOf(server, leader) : Math.max(0, committed - server.durable_index));
+    const span = Math.max(SPAN_MIN, view.entries_per_second, ...view.servers.map(lag));
+    setText(title, `${count(Math.round(view.entries_per_second))} entries a second · committed: ${count(committed)}`);
+    keyed(
+      rows,
+      view.servers,
+      (server) => server.node_id,
+      make,
+      (row, server) => {
+        const is_absent = server.role === "stopped" || server.silent;
+        set(row, "class", `${termClass(server.term)} ${server === leader ? "leads" : ""} ${is_absent ? "absent" : ""}`);
+        set(row, "data-lag", lag(server));
+        row.bar.style.width = `${(100 * (1 - lag(server) / span)).toFixed(1)}%`;
+        setText(row.has, count(committed - lag(server)));
+        setText(row.lag, server === leader ? "leader" : `lag ${count(lag(server))}`);
+      },
+    );
+  }
+
+  return { update };
+}
+
+function make({ node_id }) {
+  const parts = { bar: html("i"), has: html("span"), lag: html("span") };
+  const name = html("b", { "data-select": node_id }, serverName(node_id));
+  const row = html("div", { "data-progress": node_id }, name, html("div", {}, parts.bar), parts.has, parts.lag);
+  return Object.assign(row, parts);
+}
