@@ -8,6 +8,7 @@ use raft_actor::events::Event;
 use raft_actor::{StateMachine, Status};
 
 use super::event_loop::{Sim, node_index};
+use super::faults::Fault;
 
 /// A notification that the simulator passes to a [listener](super::SimCluster::listener).
 #[derive(Debug, Clone, Copy)]
@@ -19,12 +20,33 @@ pub enum Notification<'a> {
     Event(&'a Event),
     /// The process of this node has ended.
     Gone(NodeId),
+    /// The simulator has begun a fault. One that does not last may have no effect, for example on a server that is down.
+    #[non_exhaustive]
+    FaultBegins {
+        /// The fault as it was planned.
+        fault: &'a Fault,
+        /// The server that the fault is aimed at, if there is one.
+        node: Option<NodeId>,
+        /// The directions of links that the fault cuts, each as sender and receiver.
+        links: &'a [(NodeId, NodeId)],
+        /// Whether the fault lasts until a [`FaultEnds`](Self::FaultEnds).
+        lasts: bool,
+    },
+    /// The fault with this [number](Fault::number) has ended.
+    FaultEnds(usize),
 }
 
 /// A callback that receives each notification, with the virtual time since the beginning of the run.
 pub(super) type Listener = Arc<dyn Fn(Duration, Notification<'_>) + Send + Sync>;
 
 impl<S: StateMachine> Sim<S> {
+    /// Passes a notification to the listener, if there is one.
+    pub(super) fn notify_listener(&self, notification: Notification<'_>) {
+        if let Some(listener) = &self.setup.listener {
+            listener(self.now(), notification);
+        }
+    }
+
     /// Begins to listen to a member that has just started.
     pub(super) fn listen(&mut self, node: NodeId, group: GroupId) {
         let Some(listener) = self.setup.listener.clone() else { return };

@@ -4,6 +4,7 @@ use raft_actor::StateMachine;
 use raft_actor::consensus::{NodeId, Role};
 
 use super::active_faults::{ActiveFaults, ServerFaults};
+use super::event_listener::Notification;
 use super::event_loop::{Event, Node, Sim};
 use super::faults::{DELAY_US, Fault, FaultKind, NetworkFaultRates};
 use super::group_lifecycle::Group;
@@ -73,6 +74,15 @@ impl FaultUndo {
         }
     }
 
+    /// Returns the links that the fault has cut.
+    fn links(&self) -> &[Link] {
+        match self {
+            Self::Links(cut) => &cut.links,
+            Self::Both(both) => both.0.links(),
+            _ => &[],
+        }
+    }
+
     /// Handles a message that was dropped on this link. If it is the first message that this cut has dropped, returns
     /// the kind of fault to add to the statistics.
     fn on_dropped(&mut self, link: Link) -> Option<FaultKind> {
@@ -97,7 +107,15 @@ impl<S: StateMachine> Sim<S> {
 
     /// Begins a fault, and schedules its end if it lasts.
     pub(super) fn begin_fault(&mut self, fault: Fault) {
-        if let Some(repair) = self.inject(&fault) {
+        let victim = self.pick_victim(fault.rng[0]);
+        let repair = self.inject(&fault, victim);
+        self.notify_listener(Notification::FaultBegins {
+            fault: &fault,
+            node: fault.kind.has_victim().then_some(victim),
+            links: repair.as_ref().map_or(&[], FaultUndo::links),
+            lasts: repair.is_some(),
+        });
+        if let Some(repair) = repair {
             let lasts_us = repair.delay_us(fault.duration_us);
             self.repairs.insert(fault.number, repair);
             self.schedule_in(lasts_us, Event::Mend(fault));
@@ -106,6 +124,7 @@ impl<S: StateMachine> Sim<S> {
 
     pub(super) fn end_fault(&mut self, fault: Fault) {
         if let Some(repair) = self.repairs.remove(&fault.number) {
+            self.notify_listener(Notification::FaultEnds(fault.number));
             self.undo_fault(fault.number, repair);
         }
     }
@@ -139,9 +158,8 @@ impl<S: StateMachine> Sim<S> {
         if die.is_multiple_of(2) { self.leader().unwrap_or(any) } else { any }
     }
 
-    fn inject(&mut self, fault: &Fault) -> Option<FaultUndo> {
-        let [who, how, more] = fault.rng;
-        let victim = self.pick_victim(who);
+    fn inject(&mut self, fault: &Fault, victim: NodeId) -> Option<FaultUndo> {
+        let [_, how, more] = fault.rng;
         match fault.kind {
             FaultKind::Loss => self.activate_network_noise(
                 fault,
@@ -467,6 +485,7 @@ impl<S: StateMachine> Sim<S> {
     pub fn heal_all(&mut self) {
         self.schedule.retain(|event| !matches!(event, Event::Break(_) | Event::Mend(_)));
         for (fault, repair) in std::mem::take(&mut self.repairs) {
+            self.notify_listener(Notification::FaultEnds(fault));
             if !matches!(repair, FaultUndo::Restarts | FaultUndo::Power(_)) {
                 self.undo_fault(fault, repair);
             }

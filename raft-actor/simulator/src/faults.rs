@@ -387,6 +387,16 @@ impl FaultKind {
     pub(super) const fn loses_server_data(self) -> bool {
         matches!(self, Self::BitFlip | Self::WipedDisk)
     }
+
+    /// Returns whether a fault of this kind is aimed at one server.
+    pub(super) const fn has_victim(self) -> bool {
+        match self.family() {
+            FaultFamily::Network => matches!(self, Self::OneWayPartition | Self::Bridge | Self::LeaderIsolation),
+            FaultFamily::Crash => !matches!(self, Self::RestartStorm | Self::RetryStorm),
+            FaultFamily::Disk | FaultFamily::Clock => true,
+            FaultFamily::Membership | FaultFamily::Leadership => matches!(self, Self::CleanShutdown),
+        }
+    }
 }
 
 /// How often the network disturbs messages. The probabilities are in parts per million.

@@ -70,6 +70,7 @@ fn live_picture_matches_node_status() {
     assert_eq!(nodes[0].put("x", "1", 20_000).expect("an answer").status, 200);
     assert_shows(&mut tab, &nodes);
     tab.wait_for("document.querySelector('#source').textContent.includes('cluster dev')");
+    tab.wait_for("document.querySelector('#health').textContent.includes('majority: 3 of 3 voters · no lag')");
 
     let leader = nodes[0].status().expect("an answer")["leader_id"].clone();
     tab.click(&format!("[data-node='{leader}'] .disc"));
@@ -116,6 +117,8 @@ fn simulation_recording_plays_forward_and_back() {
     drop_recording(&mut tab, &text);
     let events: Vec<Value> = text.lines().map(|line| serde_json::from_str(line).expect("an object")).collect();
     let end_us = events.last().and_then(|event| event["at_us"].as_u64()).expect("a time");
+    assert_eq!(events.last().map(|event| &event["event"]), Some(&json!("verdict")));
+    assert!(events.iter().any(|event| event["event"] == "fault") && tab.count("[data-mark=fault]") > 0);
     for at_us in [end_us / 2, end_us, end_us / 3, end_us] {
         tab.seek(at_us);
         for node in 1..=3 {
@@ -150,4 +153,5 @@ fn counterexample_opens_as_a_recording() {
     let terms_of_leaders: Vec<u64> =
         tab.get("raft.player.view.servers.filter((one) => one.role === 'leader').map((one) => one.term).sort()");
     assert_eq!(terms_of_leaders, [2, 3], "the wiped server has helped to elect a second leader");
+    assert_eq!(tab.count("[data-mark=failed]"), 1);
 }

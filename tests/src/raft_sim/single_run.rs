@@ -72,7 +72,7 @@ pub fn attempt<S: Machine>(run: &RunConfig, traced: bool) -> RunResult {
     attempt_recorded::<S>(run, traced, None)
 }
 
-/// Runs a simulation like [`attempt`], and saves the events that the nodes report.
+/// Runs a simulation like [`attempt`], and saves the events that the nodes report, the faults and the verdict.
 pub fn attempt_recorded<S: Machine>(run: &RunConfig, traced: bool, recording: Option<Arc<EventLogFile>>) -> RunResult {
     let (clients, judged) = RegisterClients::new();
     let attempt = |report, failed| RunResult { run: run.clone(), report, failed, judged };
@@ -80,15 +80,15 @@ pub fn attempt_recorded<S: Machine>(run: &RunConfig, traced: bool, recording: Op
     let simulate = || {
         if run.actors {
             let cluster = run.configure(replicated_actor::cluster(run.nodes));
-            return with_output(cluster, traced, recording).run(run.seed, replicated_actor::request);
+            return with_output(cluster, traced, recording.clone()).run(run.seed, replicated_actor::request);
         }
-        let mut report = with_output(run.cluster::<S>(), traced, recording).run(run.seed, clients)?;
+        let mut report = with_output(run.cluster::<S>(), traced, recording.clone()).run(run.seed, clients)?;
         if member_replacement::runs_for_seed(run) {
             report.situations.add(&member_replacement::run(run.seed, traced)?.situations);
         }
         Ok::<_, Box<Failure>>(report)
     };
-    match catch_unwind(AssertUnwindSafe(simulate)) {
+    let result = match catch_unwind(AssertUnwindSafe(simulate)) {
         Ok(Ok(report)) => attempt(Some(report), None),
         Ok(Err(failure)) => {
             let Failure { at, violation, trace, report, .. } = *failure;
@@ -100,7 +100,11 @@ pub fn attempt_recorded<S: Machine>(run: &RunConfig, traced: bool, recording: Op
             let failed = RunFailure { invariant: "panic".to_owned(), what: panic_message(&*panic), at, trace };
             attempt(None, Some(Box::new(failed)))
         }
+    };
+    if let Some(recording) = recording {
+        recording.record_verdict(result.failed.as_deref());
     }
+    result
 }
 
 fn with_output<S: StateMachine>(
