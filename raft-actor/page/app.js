@@ -61,7 +61,9 @@ const player = createPlayer(lab, {
     story.forget(us, view);
     timeline.forget(us);
     tour.forked(us);
-    if (us < 0) at.welcome.hidden = true;
+    if (us >= 0) return;
+    at.welcome.hidden = true;
+    details.select(null);
   },
   refused: news.refuse,
   paced: () => controls.drawPace(),

@@ -43,6 +43,12 @@ export function faultText({ kind, node, links, lasts }) {
   return [words, cut].filter(Boolean).join(", and ") || kind.replaceAll("_", " ");
 }
 
+/** The sentence for the end of a fault. */
+export function endText(fault) {
+  const words = { pause: "no longer hangs", isolate: "is no longer cut off" }[fault.kind];
+  return words ? `${serverName(fault.node)} ${words}.` : `A fault ends (${faultText(fault)}).`;
+}
+
 /** A few words for the server of a fault, or undefined. */
 export const faultNote = ({ kind }) => WORDS.get(kind)?.[1];
 

@@ -7,7 +7,7 @@ import { countThrough } from "./sorted.js";
 /** How long people see a message at least, in milliseconds on the screen. */
 const SEEN_MS = 450;
 /** How many messages with entries, heartbeats and replies are drawn, per second on the screen. */
-const DRAWN_PER_SECOND = 60;
+const DRAWN_PER_SECOND = { usual: 90, busy: 24 };
 /** Maximum number of messages that are looked at for one picture, and of those that are drawn. */
 const LOOKED_AT_MAX = 4000;
 const DRAWN_MAX = 80;
@@ -51,14 +51,14 @@ export function createFlights() {
     return flight;
   }
 
-  /** The messages of a VIEW, and whether some are left out: `{messages, sampled}`. */
-  function at(now_us, slowdown) {
+  /** The messages of a VIEW, and whether some are left out: `{messages, sampled}`. A `busy` one gets few. */
+  function at(now_us, slowdown, busy) {
     const second_us = 1e6 / slowdown;
     const least_us = (SEEN_MS / 1000) * second_us;
     const end = countThrough(flights, now_us);
     const recent = end - countThrough(flights, now_us - second_us);
     let step = 1;
-    while (recent / step > DRAWN_PER_SECOND) step *= 2;
+    while (recent / step > DRAWN_PER_SECOND[busy ? "busy" : "usual"]) step *= 2;
     // Nothing that was sent long before is still seen, unless it was really under way for so long.
     const begin = Math.max(end - LOOKED_AT_MAX, countThrough(flights, now_us - 3 * second_us));
     const messages = [];
@@ -69,7 +69,7 @@ export function createFlights() {
       if (flight.order % step !== 0 && message.kind.startsWith("append_entries")) continue;
       const [sent_us, arrives_us] = drawn(flight, least_us);
       if (sent_us > now_us || arrives_us <= now_us) continue;
-      const [entries, unreceived] = [entriesOf(message), flight.received_us === null];
+      const [entries, unreceived] = [busy ? [] : entriesOf(message), flight.received_us === null];
       messages.push({ id: flight.id, from, to, message, entries, sent_us, arrives_us, unreceived, real: true });
     }
     return { messages, sampled: step > 1 };

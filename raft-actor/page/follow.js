@@ -115,6 +115,8 @@ export function serverOf(cluster, id) {
     heard_us: 0,
     asked_us: Infinity,
     silent: false,
+    // When another node has last received a message from it.
+    reached_us: -Infinity,
   };
   return cluster.servers[id];
 }
@@ -303,6 +305,7 @@ function cut(server, last_index) {
 /** What a message says of a node that does not tell what it does. */
 function hear(cluster, server, from, { kind, term, granted }, at_us) {
   const other = serverOf(cluster, from);
+  other.reached_us = at_us;
   if (other.told || (other.down && at_us < other.down_us + IN_FLIGHT_US)) return;
   other.heard_us = at_us;
   // A PreVote and its granted reply name a term that has not begun.

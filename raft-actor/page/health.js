@@ -1,11 +1,14 @@
 // One line that tells how a real cluster is: its leader, its majority, and who lags or is silent.
 
+import { isCut } from "./actions.js";
 import { set, setText } from "./dom.js";
 import { membersOf, newestLeader } from "./members.js";
 import { count, duration, list, moment, serverName, timeOfDay, verb } from "./names.js";
 
 /** A follower is this many entries behind in the usual course of things, or what is written in a second if that is more. */
 const USUAL_LAG = 100;
+/** A leader whose message has arrived within this time is heard by the others. */
+const HEARD_US = 1_000_000;
 
 /** Draws into `element`, for views of a recording or a running cluster. */
 export function createHealth(element) {
@@ -42,16 +45,24 @@ function healthOf(view) {
   const verdict = (servers) =>
     isMajority(servers) ? "majority" : isMajority([...servers, ...unseen]) ? "majority not known" : "no majority";
   const absent = troubles(members, view.now_us);
+  if (!answering.length) return { state: "bad", parts: ["No node answers", ...absent] };
+  // Only the way from this page to the leader may be broken.
+  const heard = members.find((one) => one.role === "leader" && one.silent && view.now_us - one.reached_us < HEARD_US);
+  if (!leader && heard)
+    return { state: "warning", parts: [`The others still hear the leader ${serverName(heard.node_id)}`, ...absent] };
   if (!leader || leader.paused) {
     const state = unseen.length && answering.some((server) => server.leader_id) ? "warning" : "bad";
     const first = state === "bad" ? "No leader" : "No leader in sight";
     return { state, parts: [first, `${verdict(answering)}: ${share(answering)} answer`, ...absent] };
   }
-  const following = answering.filter(
-    (server) =>
-      server === leader ||
-      (server.term === leader.term && server.role !== "candidate" && server.leader_id === leader.node_id),
-  );
+  const isApart = ({ node_id: id }) => isCut(view, id, leader.node_id) || isCut(view, leader.node_id, id);
+  const following = answering
+    .filter((server) => !isApart(server))
+    .filter(
+      (server) =>
+        server === leader ||
+        (server.term === leader.term && server.role !== "candidate" && server.leader_id === leader.node_id),
+    );
   const seen = members.filter((server) => !unseen.includes(server));
   const last = seen.reduce((worst, server) => (lagOf(server, leader) > lagOf(worst, leader) ? server : worst), leader);
   const lag = lagOf(last, leader);

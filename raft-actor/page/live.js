@@ -65,8 +65,9 @@ export function createLive({ bar, button }, { lab, player, news }) {
   }
 
   function leave(request) {
-    toTheLab();
-    return lab.call(request);
+    const answer = ofLab(request);
+    if (!answer.error) toTheLab();
+    return answer;
   }
 
   const toLab = () => player.load(newRun(1, 5)) && player.play();
@@ -216,14 +217,14 @@ function createChaos(path, tape, refuse, fetch) {
     if (!closed) timer = setTimeout(look, CONDITIONS_MS);
   }
 
-  function take(conditions) {
+  function take(conditions, ago_us = 0) {
     for (const condition of conditions) {
       const { node_id: node } = condition;
       // What was done to a node goes on the tape, as the faults of a simulated run do.
       for (const [field, kind] of Object.entries({ is_paused: "pause", is_isolated: "isolate" })) {
         if (condition[field] === Boolean(tape.conditions.get(node)?.[field])) continue;
         const number = `${kind} ${node}`;
-        tape.take({ event: condition[field] ? "fault" : "fault_ended", number, kind, node, lasts: true });
+        tape.take({ event: condition[field] ? "fault" : "fault_ended", number, kind, node, lasts: true }, ago_us);
       }
       tape.conditions.set(node, condition);
     }
@@ -232,10 +233,11 @@ function createChaos(path, tape, refuse, fetch) {
   async function send(action) {
     const body = JSON.stringify({ act: action.act === "rejoin" ? "heal" : action.act, node: action.server });
     const headers = { "content-type": "application/json" };
+    const sent_ms = performance.now();
     try {
       const response = await fetch(path, { method: "POST", headers, body });
       const answer = await response.json();
-      if (response.ok) take([answer]);
+      if (response.ok) take([answer], Math.round((performance.now() - sent_ms) * 1000));
       else refuse(`${answer.detail}.`);
     } catch {
       refuse("The node that serves this page does not answer.");

@@ -85,7 +85,8 @@ function drawRow(row, server, first, last, leader) {
   const entries = new Map((server.log ?? []).map((entry) => [entry.index, entry]));
   for (let index = first + Math.max(0, covered); index <= last; index++) {
     cells.push({
-      key: entries.has(index) ? `${index}@${entries.get(index).term}` : `${index}`,
+      // Another run may have another entry with the same index and term.
+      key: entries.has(index) ? `${index}@${entries.get(index).term} ${label(entries.get(index))}` : `${index}`,
       index,
       entry: entries.get(index),
     });

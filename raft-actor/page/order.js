@@ -13,7 +13,7 @@ const REMEMBERED_MAX = 5000;
 const DRIFT = 0.0005;
 /** Messages of these kinds are repeated word for word, so a later one looks like the one that was received. */
 const REPEATED = /^(pre_vote|timeout_now)/;
-/** A repeated message is taken for the same one only within this time. */
+/** Where a cause cannot be told for certain, one is accepted only within this time. */
 const SAME_US = 100_000;
 /** Maximum delay of a stream that is not taken for a restart of its node. */
 const DELAY_US_MAX = 2_000_000;
@@ -28,6 +28,9 @@ export function createOrder(emit) {
   // Sent messages that wait, and those that were emitted and have not arrived.
   const waiting = new Map();
   const emitted = new Set();
+  // The highest commit index that was emitted, and the node that has last sent AppendEntries.
+  let committed = 0;
+  let leader = null;
   let number = 0;
   // The latest time that a recording has reached, and the time of day at its beginning.
   let reached_us = 0;
@@ -35,7 +38,8 @@ export function createOrder(emit) {
 
   /** Takes in an event. `now_us` is when it was heard; a recording does not tell that. */
   function take(event, now_us) {
-    const id = event.node ?? event.node_id;
+    // What people do to a node does not wait for the events of that node.
+    const id = event.event.startsWith("fault") ? "faults" : (event.node ?? event.node_id);
     if (!nodes.has(id)) nodes.set(id, { queue: [], clock: null, resumed: false, down: false });
     const node = nodes.get(id);
     if (event.unix_ms) {
@@ -89,14 +93,28 @@ export function createOrder(emit) {
       if (!queue || !isDue(queue[0], headTime(queue))) return;
       const at_us = Math.round(headTime(queue));
       const item = queue.shift();
-      noteMessage(item);
+      note(item);
       emit(item.event, at_us);
     }
   }
 
-  /** The waiting event that has sent the message which `item` receives. Sets the receiver's clock to after it. */
+  /** The waiting event that has to come before `item`, if there is one. */
   function causeOf(item) {
-    if (item.event.event !== "message_received" || !item.clock) return null;
+    if (!item.clock) return null;
+    if (item.event.event === "committed") return commitOf(item);
+    return item.event.event === "message_received" ? sendingOf(item) : null;
+  }
+
+  /** A follower may learn of a commit by a notice that no event tells of. */
+  function commitOf(item) {
+    const { node, index } = item.event;
+    if (index <= committed || node === leader) return null;
+    const cause = nodes.get(leader)?.queue.find(({ event }) => event.event === "committed" && event.index >= index);
+    return cause && timeOf(cause) - timeOf(item) < SAME_US ? cause : null;
+  }
+
+  /** Also sets the clock of the receiver to after the sending. */
+  function sendingOf(item) {
     const key = (item.key ??= messageKey(item.event));
     const sent = emitted.has(key) ? null : waiting.get(key);
     if (!sent) return null;
@@ -106,10 +124,12 @@ export function createOrder(emit) {
     return sent;
   }
 
-  function noteMessage(item) {
+  function note(item) {
     const { event } = item;
+    if (event.event === "committed") committed = Math.max(committed, event.index);
     if (event.event === "message_received") emitted.delete(item.key ?? messageKey(event));
     if (event.event !== "message_sent") return;
+    if (event.message.kind === "append_entries") leader = event.node;
     const key = messageKey(event);
     if (waiting.get(key) === item) waiting.delete(key);
     emitted.add(key);

@@ -2,7 +2,7 @@
 
 import { html, keyed, set, setText } from "./dom.js";
 import { lagOf } from "./health.js";
-import { newestLeader } from "./members.js";
+import { membersOf, newestLeader } from "./members.js";
 import { count, serverName, termClass } from "./names.js";
 
 /** A bar stands for the entries of the last second, for the largest lag, or for this many, whichever is most. */
@@ -18,14 +18,16 @@ export function createProgress(element) {
     element.hidden = !view.busy;
     if (!view.busy) return;
     const leader = newestLeader(view);
+    const { voters, learners } = membersOf(view);
+    const members = view.servers.filter(({ node_id }) => voters.includes(node_id) || learners.includes(node_id));
     const most = Math.max(...view.servers.map((server) => server.commit_index));
     const committed = leader?.commit_index ?? most;
     const lag = (server) => (leader ? lagOf(server, leader) : Math.max(0, committed - server.durable_index));
-    const span = Math.max(SPAN_MIN, view.entries_per_second, ...view.servers.map(lag));
+    const span = Math.max(SPAN_MIN, view.entries_per_second, ...members.map(lag));
     setText(title, `${count(Math.round(view.entries_per_second))} entries a second · committed: ${count(committed)}`);
     keyed(
       rows,
-      view.servers,
+      members,
       (server) => server.node_id,
       make,
       (row, server) => {

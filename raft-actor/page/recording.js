@@ -15,6 +15,7 @@ const isIds = listOf(isCount);
 const optional = (isOne) => (value) => value === undefined || value === null || isOne(value);
 const isMessage = (message) =>
   isText(message?.kind) &&
+  !(message.kind in Object.prototype) &&
   isCount(message.term) &&
   (message.kind !== "append_entries" || (isPosition(message.prev) && isPosition(message.last))) &&
   (!["pre_vote", "request_vote"].includes(message.kind) || isPosition(message.last));

@@ -5,6 +5,9 @@ import { TIMER_GAP, labelPlace } from "./geometry.js";
 import { membersOf } from "./members.js";
 import { duration, serverName, shortened, termClass } from "./names.js";
 
+/** Labels for a crowded ring. */
+const SHORT = { "not a member": "out", "no connection": "gone", "has no vote": "no vote" };
+
 /** Draws into `group`. `plan()` returns the places of the servers. */
 export function createRing(group, plan) {
   let servers = [];
@@ -72,7 +75,8 @@ export function createRing(group, plan) {
     const [x, y] = labelPlace(place, plan());
     set(parts.label, "transform", `translate(${x.toFixed(1)} ${y.toFixed(1)})`);
     set(parts.label, "class", crowded ? "label small" : "label");
-    const short = state.word === "follower" || places.size > 5 ? "" : shortened(state.word.replace(/ for .*/, ""), 10);
+    const short =
+      state.word === "follower" || places.size > 5 ? "" : (SHORT[state.word] ?? state.word.replace(/ for .*|.*, /, ""));
     setText(parts.role, crowded ? short : state.word);
     setText(parts.vote, votes || crowded ? "" : state.note);
     drawVotes(parts.votes, votes, server.voters ?? []);

@@ -1,7 +1,7 @@
 // A sentence for each kind of event. Each is made of values that are read at the moment of its event, so that it stays
 // true when the servers go on.
 
-import { faultText, verdictText } from "./faults.js";
+import { endText, faultText, verdictText } from "./faults.js";
 import { IN_FLIGHT_US, termAt } from "./follow.js";
 import { INTERVENTIONS } from "./interventions.js";
 import { answerText, commandText, duration, list, messageType, serverName as S, verb } from "./names.js";
@@ -181,7 +181,7 @@ export const TELLERS = {
     // The end of these two is when they strike.
     const fault = faults.get(number);
     if (!fault || ["power_loss", "restart_storm"].includes(fault.kind)) return null;
-    return said(NORMAL, null, `This fault is over: ${faultText(fault)}.`);
+    return said(NORMAL, null, endText(fault));
   },
   verdict: (verdict) => said(MAIN, null, verdictText(verdict)),
 

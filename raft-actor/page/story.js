@@ -78,9 +78,8 @@ export function createStory(element, every, on) {
     }
     if (place !== told.sentences) return;
     commits = item.upsets ? 0 : commits + Number(Boolean(item.commits));
-    if (item.weight !== MAIN) return;
-    last_main = item.number;
-    on.main(() => item.say([item.who[0][0]]));
+    if (item.weight === MAIN || item.upsets) last_main = item.number;
+    if (item.weight === MAIN) on.main(() => item.say([item.who[0][0]]));
   }
 
   /** Tells a commit in the one sentence for all that follow each other. */

@@ -58,8 +58,11 @@ export function createTape({ clock = null, act = null, leave }) {
     conditions: new Map(),
   };
 
-  /** Takes in an event or a status, as nodes tell them and as recordings have them. The tape owns it from then on. */
-  function take(event) {
+  /**
+   * Takes in an event or a status, as nodes tell them and as recordings have them. The tape owns it from then on. Of a running
+   * cluster, it may be known to have happened `ago_us` earlier.
+   */
+  function take(event, ago_us = 0) {
     if (event.event === "recording") {
       head = event;
     } else if (head.common_clock === true) {
@@ -67,7 +70,7 @@ export function createTape({ clock = null, act = null, leave }) {
       if (event.event === "disconnected" && head.by !== "the page") event.ended = true;
       append(event, event.at_us ?? 0);
     } else if (clock) {
-      order.take(event, clock());
+      order.take(event, clock() - ago_us);
       settle();
       if (told.length > EVENTS_MAX) forget(EVENTS_MAX * 0.8);
     } else {
@@ -169,15 +172,15 @@ export function createTape({ clock = null, act = null, leave }) {
   /** Whether the view is another one than before, although no event may have been played. */
   function hasMoved() {
     const before = drawn;
-    const { messages } = flights.at(now_us, tape.slowdown);
+    const { messages } = flights.at(now_us, tape.slowdown, busy);
     drawn = `${Math.floor(now_us / REFRESH_US)} ${messages.map((message) => message.id)}`;
     return before !== drawn;
   }
 
   function view() {
-    const { messages, sampled } = flights.at(now_us, tape.slowdown);
     const entries_per_second = entriesPerSecond(cluster, now_us);
     busy = entries_per_second / tape.slowdown > (busy ? BUSY.until : BUSY.from);
+    const { messages, sampled } = flights.at(now_us, tape.slowdown, busy);
     tape.sampled = sampled || busy;
     const servers = serversOf(cluster, now_us, { entries: !busy, is_live: clock !== null });
     for (const server of servers)
@@ -185,12 +188,13 @@ export function createTape({ clock = null, act = null, leave }) {
         Object.assign(server, { role: "stopped", down: "stopped" });
     const links = cutLinks(servers.map((server) => server.node_id));
     for (const message of messages)
-      message.lost = message.unreceived && links.some(({ from, to }) => from === message.from && to === message.to);
+      message.lost = links.some(({ from, to }) => from === message.from && to === message.to);
     return {
       now_us,
       seed: 0,
       servers,
-      messages,
+      // A message is drawn for longer than it took, so one that has arrived would be seen to cross a later cut.
+      messages: messages.filter(({ lost, unreceived }) => unreceived || !lost),
       links,
       clients: [],
       loss_permille: 0,

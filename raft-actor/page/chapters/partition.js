@@ -127,7 +127,8 @@ export const partition = {
       const last = events.findLast((event) => event.event.startsWith("client_"));
       if (last?.answer)
         return "That entry reached a majority, and was committed. Send one to a leader that is cut off.";
-      return last?.error && `${last.error} Only a leader appends entries: ask one that is cut off.`;
+      const is_refused = /does not (lead|run)/.test(last?.error);
+      return is_refused && `S${last.node} appended nothing: only a running leader does. Ask one that is cut off.`;
     },
     done: "Another entry was committed at its index, so this one never will be. Its client was never told that it is done.",
   },

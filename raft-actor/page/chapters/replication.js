@@ -13,7 +13,7 @@ export const replication = {
       before: (world) => world.elect(3),
     },
     {
-      text: "The client sends x = 1. The leader appends it to its log, as [entry 2|entry 2 3]. The entry also notes the leader's term: 1.",
+      text: "The client sends x = 1. The leader appends it to its log, as [entry 2|entry 2 3]. The entry also notes that this is term 1.",
       section: "§5.3",
       draws: "",
       seconds: 2,
@@ -28,6 +28,7 @@ export const replication = {
     {
       text: "The followers confirm. Once the leader knows that a majority has [its entry|entry 2 3], it *commits* it: the entry turns dark.",
       section: "§5.3",
+      hides: "timers votes indexes trips",
       draws: "append_entries_reply",
       play: (world) => world.until({ event: "committed", node: 3, index: 2 }),
     },

@@ -34,6 +34,11 @@ fn frozen_leader_is_silent_and_quiet_nodes_are_not() {
     assert!(tab.text("#health").starts_with("No leader · majority: 2 of 3 voters answer · S1 silent for "));
     assert_eq!(tab.count("#health[data-health=bad]"), 1);
     tab.run(
+        "tell(2, 'message_received', {from: 1, to: 2, message: {kind: 'timeout_now', term: 2}}); \
+         await passUntil(() => document.querySelector('#health').dataset.health === 'warning');",
+    );
+    assert!(tab.text("#health").starts_with("The others still hear the leader S1 · S1 silent for "));
+    tab.run(
         "tell(2, 'role_changed', {term: 3, from: 'candidate', role: 'leader', leader_id: 2}); \
          tell(3, 'role_changed', {term: 3, from: 'follower', role: 'follower', leader_id: 2}); \
          await passUntil(() => raft.player.view.servers[2].leader_id === 2);",
@@ -54,7 +59,7 @@ fn only_news_is_told_and_every_restart() {
     let Some(mut tab) = open_live() else { return };
     tab.run(
         "const message = {kind: 'timeout_now', term: 2}; \
-         for (let times = 0; times < 10; times++) tell(1, 'message_sent', {from: 1, to: 2, message}); \
+         tell(1, 'message_sent', {from: 1, to: 2, message}, 10); \
          tell(3, 'durable', {index: 5}); await passUntil(() => sentences().length === 3); \
          Object.assign(nodes[3], {born_ms: performance.now()}).status.commit_index = 0; hangUp(3); \
          await passUntil(() => sentences().length === 5); \
@@ -75,6 +80,23 @@ fn only_news_is_told_and_every_restart() {
     assert!(tab.get::<bool>(r"/^\d\d:\d\d:\d\d\.\d{3}$/.test(document.querySelector('.when').textContent)"));
     tab.click("[data-node='1'] .disc");
     assert!(tab.text("#details").contains("labelszone=<b>a</b>"));
+    tab.open_file("saved.jsonl", "raft.player.run().recording()");
+    tab.seek(1_000_000_000);
+    assert_eq!(tab.get::<Vec<String>>("sentences()"), expected, "the file that the page saves tells the same");
+}
+
+#[test]
+fn commit_is_told_before_a_follower_learns_of_it() {
+    let Some(mut tab) = open_live() else { return };
+    tab.run(
+        "const last = {term: 2, index: 6}; tell(1, 'appended', {first: last, last}); \
+         tell(1, 'message_sent', {from: 1, to: 2, message: {kind: 'append_entries', term: 2, prev: last, last, entries: 1, round: 1}}); \
+         await passUntil(() => sentences().length === 2); \
+         tell(2, 'committed', {index: 6}); await pass(0); await pass(20); tell(1, 'committed', {index: 6}); \
+         await pass(0); await passUntil(() => sentences().length === 4);",
+    );
+    let expected = ["Entry 6 is on a majority of the disks: S1 commits it.", "S2 learns that entry 6 is committed."];
+    assert_eq!(tab.get::<Vec<String>>("sentences().slice(2)"), expected);
 }
 
 /// Under load, a node tells a hundred events and a status every half second.
@@ -87,7 +109,7 @@ fn load_is_drawn_as_progress_and_old_events_are_forgotten() {
              const at = (index) => ({last_log_index: index, durable_index: index, commit_index: index, last_applied: index}); \
              tell(1, 'status', {...at(last), peers: {2: {match_index: last}, 3: {match_index: last - 12345}}}); \
              tell(2, 'status', at(last)); tell(3, 'status', at(Math.max(5, last - 12345))); \
-             for (let count = 0; count < events; count++) tell(2, 'applied', {index: last}); \
+             tell(2, 'applied', {index: last}, events); \
              await pass(0); await pass(500); } }; \
          await load(10, 100);",
     );

@@ -31,7 +31,8 @@ window.nodes = Object.fromEntries(
   }),
 );
 
-const write = (stream, event) => stream.enqueue(new TextEncoder().encode(`data: ${JSON.stringify(event)}\n\n`));
+const write = (stream, event, times = 1) =>
+  stream.enqueue(new TextEncoder().encode(`data: ${JSON.stringify(event)}\n\n`.repeat(times)));
 
 window.fetch = async (address, { signal, mode } = {}) => {
   const node = nodes[address[8]];
@@ -45,13 +46,17 @@ window.fetch = async (address, { signal, mode } = {}) => {
   return new Response(new ReadableStream({ start }));
 };
 
-/** Lets a node tell an event. */
-window.tell = (id, event, fields) => {
+/** Lets a node tell an event, or the same one several `times`. */
+window.tell = (id, event, fields, times) => {
   const { status, streams, born_ms } = nodes[id];
   if (event === "status") Object.assign(status, fields);
   const at_us = Math.round((now_ms - born_ms) * 1000);
   for (const stream of streams)
-    write(stream, event === "status" ? status : { event, node: id, group: 1, term: status.term, at_us, ...fields });
+    write(
+      stream,
+      event === "status" ? status : { event, node: id, group: 1, term: status.term, at_us, ...fields },
+      times,
+    );
 };
 
 /** Ends the streams of a node. */

@@ -66,7 +66,7 @@ fn timeline_shows_faults_and_the_failed_check() {
     let expected = [
         "Fault: S1 is cut off from S2, S3, S4 and S5.",
         "Fault: the disk of S2 is almost full.",
-        "This fault is over: S1 is cut off from S2, S3, S4 and S5.",
+        "A fault ends (S1 is cut off from S2, S3, S4 and S5).",
         "A check has failed: log_matching: <b>entry 3</b> differs",
     ];
     assert_eq!((told, tab.count("[data-wall]")), (expected.map(str::to_owned).to_vec(), 0));

@@ -29,6 +29,14 @@ fn every_sentence_matches_the_events() {
         ));
         assert_eq!(untrue, Vec::<String>::new(), "seed {seed}");
     }
+    // The check itself must notice sentences that name the wrong servers.
+    let (noticed, all): (u64, u64) = tab.get(
+        "(() => { const run = randomRun(1, 2e6); raft.player.load(run, 2e6); \
+         const wrong = raft.story.linesAt(2e6, false, Infinity).filter(({ text }) => /^S\\d [a-z]+s /.test(text)) \
+             .map((line) => ({ ...line, text: line.text.replace(/^S(\\d)/, (_, id) => `S${(id % 5) + 1}`) })); \
+         return [untrueSentences(run, 2e6, wrong, new Set()).length, wrong.length]; })()",
+    );
+    assert!(all > 20 && 10 * noticed >= 8 * all, "{noticed} of {all}");
     assert!(tab.get::<u64>("used.size") > 35, "{:?}", tab.get::<Vec<String>>("[...used]"));
     assert_eq!(tab.console_errors(), Vec::<String>::new());
 }

@@ -262,13 +262,22 @@ fn keys_turn_pages_and_space_pauses() {
     assert_eq!(tab.text("#details h2"), "S2follower, term 1");
 }
 
+#[test]
+fn entries_of_another_chapter_do_not_stay_in_the_logs() {
+    let Some(mut tab) = Tab::open("#tour=partition.2") else { return };
+    let entry = "[data-log='1'] [data-index='3'] span";
+    assert_eq!(tab.text(entry), "x=7");
+    tab.go_to("#tour=replication.7");
+    assert_eq!(tab.text(entry), "x=2");
+}
+
 /// During a partition, both sides have an entry 3. The sentences must not say that all five servers have the same one.
 #[test]
 fn captions_distinguish_entries_by_term() {
     let Some(mut tab) = Tab::open("#tour=partition.5") else { return };
     tab.draw();
     let story: String = tab.get("document.querySelector('#story').textContent");
-    for sentence in ["Entry 3 is on the disks of S1 and S2.", "Entry 3 is on the disks of S3, S4 and S5."] {
+    for sentence in ["Entry 3 is on the disks of S1 and S2.", "Entry 3 is on the disks of S3 and S5."] {
         assert!(story.replace('\u{a0}', " ").contains(sentence), "{sentence} {story}");
     }
 }
