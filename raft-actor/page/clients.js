@@ -2,8 +2,8 @@
 // a wall, and it shows the latest request of the clients on that side.
 
 import { keyed, set, setText, svg } from "./dom.js";
-import { along } from "./geometry.js";
-import { commandText, serverName, shortened } from "./names.js";
+import { along, labelPlace } from "./geometry.js";
+import { commandText, serverName, shortened, writeText } from "./names.js";
 import { distanceTo } from "./walls.js";
 
 /** Half the size of a figure with its words. */
@@ -77,7 +77,7 @@ export function createClients(figures, parcels, plan) {
 /** The latest request of a client. `travels` is on its way until `until_us`. */
 function requestOf(id, waiting, last, takes_us) {
   const { command, server } = waiting ?? last;
-  const asks = shortened(commandText(command), 12);
+  const asks = command.set ? writeText(command.set.join("="), 8) : shortened(commandText(command), 11);
   const request = { id, server, asks, takes_us };
   if (waiting) {
     const until_us = takes_us ? (waiting.arrives_us ?? 0) : 0;
@@ -103,7 +103,8 @@ function lineOf(place, server, { places, edge, scale }) {
 }
 
 /** The middle of the ring if no wall is in the way; otherwise the place on this side that has most room. */
-function freePlace({ center, rx, ry, width, height, places, walls, edge, scale, crowded }, side) {
+function freePlace(plan, side) {
+  const { center, rx, ry, width, height, places, walls, edge, scale } = plan;
   if (places.size === 1) return { x: width - [...places.values()][0].x, y: center.y };
   if (!walls.length) return center;
   const radius = RADIUS * scale;
@@ -111,10 +112,10 @@ function freePlace({ center, rx, ry, width, height, places, walls, edge, scale, 
     Math.min(
       ...[point.x, width - point.x, point.y, height - point.y].map((distance) => distance - 1.3 * radius),
       ...[...places.values()].map(({ x, y }) => Math.hypot(x - point.x, y - point.y) - edge - 1.3 * radius),
-      // The labels of the servers.
-      ...[...(crowded ? [] : places.values())].map(
-        ({ x, y, above }) => Math.hypot(x - point.x, y + (above ? -1 : 1) * (edge + 18) - point.y) - 34 - radius,
-      ),
+      ...[...places.values()].map((place) => {
+        const [x, y] = labelPlace(place, plan);
+        return Math.hypot(place.x + x - point.x, place.y + y - point.y) - (plan.crowded ? 8 : 34) - radius;
+      }),
       ...walls.map((wall, at) => {
         const behind = Math.sign(distanceTo(wall, places.get(wall.group[0])));
         return (at === side ? behind : -behind) * distanceTo(wall, point) - 1.4 * radius;

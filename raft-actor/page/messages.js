@@ -3,7 +3,7 @@
 
 import { keyed, set, svg } from "./dom.js";
 import { along, lane } from "./geometry.js";
-import { messageType, serverName, shortened, termClass } from "./names.js";
+import { messageType, serverName, termClass, writeText } from "./names.js";
 import { distanceTo, wallBetween } from "./walls.js";
 
 const ENTRIES_SHOWN = 3;
@@ -115,7 +115,7 @@ function entries(message) {
   if (count === 0) return [svg("circle", { class: "shape heartbeat", r: 5 })];
   const shown = carried.slice(0, ENTRIES_SHOWN);
   const more = count - shown.length;
-  const command = count === 1 && shown[0]?.kind === "command" ? shortened(shown[0].text.replace("=", " = "), 9) : "";
+  const command = count === 1 && shown[0]?.kind === "command" ? writeText(shown[0].text, 8) : "";
   const box = command ? 8 + 7 * [...command].length : BOX;
   const width = shown.length * (box + 1) + (more ? 12 + 6 * String(more).length : 0) + 3;
   const left = -width / 2;

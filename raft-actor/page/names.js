@@ -54,6 +54,12 @@ export const messageType = (kind) => MESSAGES[kind] ?? { name: kind, letter: "?"
 export const shortened = (text, length) =>
   [...text].length > length ? `${[...text].slice(0, length - 1).join("")}…` : text;
 
+/** A write such as "x=3" in `length` characters: with spaces if they fit. Of a long one, the value says most. */
+export function writeText(text, length) {
+  const fitting = [text.replace("=", " = "), text].find((one) => [...one].length <= length);
+  return fitting ?? shortened(text.slice(text.indexOf("=") + 1), length);
+}
+
 /** A command as people write it: "x = 3", "read x". */
 export function commandText(command) {
   if (command?.set) return `${command.set[0]} = ${command.set[1]}`;

@@ -3,7 +3,7 @@
 import { keyed, set, setText, svg } from "./dom.js";
 import { TIMER_GAP, labelPlace } from "./geometry.js";
 import { membersOf } from "./members.js";
-import { duration, serverName, shortened, termClass } from "./names.js";
+import { duration, serverName, termClass, writeText } from "./names.js";
 
 /** Labels for a crowded ring. */
 const SHORT = { "not a member": "out", "no connection": "gone", "has no vote": "no vote" };
@@ -114,8 +114,7 @@ function valuesOf({ role, data, log, last_applied }) {
   const applied = writes.findLast((entry) => entry.index <= last_applied)?.text;
   const pairs = Object.entries(data).map((pair) => pair.join("="));
   const stored = writes.at(-1)?.index > last_applied ? writes.at(-1).text : "";
-  const fitted = (text) => ([...text].length > 3 ? shortened(text, 8) : text.replace("=", " = "));
-  return [pairs.includes(applied) ? applied : (pairs[0] ?? ""), stored].map(fitted);
+  return [pairs.includes(applied) ? applied : (pairs[0] ?? ""), stored].map((text) => writeText(text, 6));
 }
 
 /** One dot for each voter, filled once its vote has arrived. */
