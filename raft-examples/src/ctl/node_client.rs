@@ -23,6 +23,7 @@ const QUESTION_TIMEOUT: Duration = Duration::from_secs(15);
 const EVENT_BYTES_MAX: u64 = 4 << 20;
 
 /// The node that gets the requests of a command, and the time when the command has to end.
+#[derive(Clone)]
 pub(super) struct NodeClient {
     agent: Agent,
     url: String,

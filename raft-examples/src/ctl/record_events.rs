@@ -125,6 +125,8 @@ impl RecordedNodes<'_> {
     fn start_listener(&mut self, id: u64, cluster: Value, node: NodeClient) {
         if self.known.insert(id) {
             let (sender, per_second) = (self.sender.clone(), self.options.per_second);
+            let (of_faults, faults) = ((cluster.clone(), node.clone()), sender.clone());
+            thread::spawn(move || forward_faults(id, &of_faults.0, &of_faults.1, &faults));
             thread::spawn(move || forward_events(id, &cluster, &node, per_second, &sender));
         }
     }
@@ -135,7 +137,7 @@ impl RecordedNodes<'_> {
 fn wait_for_node(id: u64, cluster: &Value, node: &NodeClient) {
     for attempt in 0_u64.. {
         let reason = match node.status() {
-            Ok(status) if status["node_id"] == id && status["cluster"] == *cluster => return,
+            Ok(status) if is_member(&status, id, cluster) => return,
             Ok(_) => format!("another node answers at {}", node.url()),
             Err(failure) => failure.to_string(),
         };
@@ -144,6 +146,39 @@ fn wait_for_node(id: u64, cluster: &Value, node: &NodeClient) {
         }
         thread::sleep(RECONNECT_DELAY);
     }
+}
+
+/// Passes on when people let a node hang or cut it off. The node has no event for that, because it does not notice. Ends
+/// if the node does not allow such faults.
+fn forward_faults(id: u64, cluster: &Value, node: &NodeClient, sender: &SyncSender<RecorderMessage>) {
+    while !node.status().is_ok_and(|status| is_member(&status, id, cluster)) {
+        thread::sleep(RECONNECT_DELAY);
+    }
+    let mut faults = [("is_paused", "pause", false), ("is_isolated", "isolate", false)];
+    loop {
+        let conditions = match node.get("/raft/chaos") {
+            Ok(answer) if answer["allowed"] == true => answer,
+            Err(Failure::Unreachable { .. }) => Value::Null,
+            Ok(_) | Err(_) => return,
+        };
+        let own = conditions["nodes"].as_array().into_iter().flatten().find(|condition| condition["node_id"] == id);
+        for (field, kind, lasts) in &mut faults {
+            if own.is_some_and(|own| own[*field] == true) == *lasts {
+                continue;
+            }
+            *lasts = !*lasts;
+            let (event, number) = (if *lasts { "fault" } else { "fault_ended" }, format!("{kind} {id}"));
+            let line = json!({ "event": event, "number": number, "kind": kind, "node": id, "lasts": true });
+            if sender.send(RecorderMessage::Line(line.to_string())).is_err() {
+                return;
+            }
+        }
+        thread::sleep(RECONNECT_DELAY);
+    }
+}
+
+fn is_member(status: &Value, id: u64, cluster: &Value) -> bool {
+    status["node_id"] == id && status["cluster"] == *cluster
 }
 
 /// Passes on the events of a node, also after the node restarts. Ends when the thread that writes the file has ended.

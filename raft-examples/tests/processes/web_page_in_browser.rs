@@ -102,6 +102,29 @@ fn drop_recording(tab: &mut Tab, text: &str) {
 }
 
 #[test]
+fn recording_of_a_cluster_shows_that_a_node_was_cut_off() {
+    let (dir, ports) = (TempDir::new().expect("a temporary directory"), PortBlock::reserve());
+    let (_process, nodes) = dev_cluster::start_dev_cluster(&dir, &ports, 3);
+    let file = dir.path().join("incident.jsonl");
+    let mut recorder = crate::raftctl::start(&nodes[0], &["record", file.to_str().expect("text")]);
+    let recorded =
+        |part: &str| eventually(part, || std::fs::read_to_string(&file).ok().filter(|text| text.contains(part)));
+    recorded(r#""event":"status""#);
+    for (act, event) in [("isolate", r#""event":"fault""#), ("heal", r#""event":"fault_ended""#)] {
+        let body = json!({ "act": act, "node": 2 }).to_string();
+        let answer =
+            nodes[0].send_with("POST", "/raft/chaos", body.as_bytes(), &[("Content-Type", "application/json")]);
+        assert_eq!(answer.expect("an answer").status, 200);
+        recorded(event);
+    }
+    recorder.kill().and_then(|()| recorder.wait()).expect("a child of ours");
+
+    let Some(mut tab) = Tab::navigate(nodes[0].base(), 1280, 800) else { return };
+    drop_recording(&mut tab, &recorded(r#""kind":"isolate""#));
+    tab.wait_for("document.querySelectorAll('[data-mark=fault]').length === 1");
+}
+
+#[test]
 fn simulation_recording_plays_forward_and_back() {
     let (dir, ports) = (TempDir::new().expect("a temporary directory"), PortBlock::reserve());
     let (_process, nodes) = dev_cluster::start_dev_cluster(&dir, &ports, 1);
