@@ -148,7 +148,10 @@ function stateOf(server, { voters, voters_outgoing, learners, changing_to }, set
   let note = "";
   if (server.paused && !stopped) word = `${server.role}, hangs`;
   else if (server.role === "candidate" && server.pre_vote) word = "pre-vote";
-  if (!stopped && voters.length && !voters.includes(id) && !learners.includes(id)) {
+  const is_outside = !stopped && voters.length && !voters.includes(id) && !learners.includes(id);
+  if (is_outside && server.role === "leader") {
+    note = "leaves";
+  } else if (is_outside) {
     classes.push("outsider");
     word = "not a member";
   } else if (!stopped && server.has_vote === false && voters.includes(id) && !voters_outgoing.length) {

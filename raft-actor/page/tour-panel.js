@@ -106,7 +106,7 @@ export function createTourPanel({ panel, bar }, chapters, solved, on) {
 
   /** Says whether time stands still for the reader. */
   function setWaiting(whether) {
-    if (whether) showBelow("note", "Time stands still until you have acted.");
+    if (whether) showBelow("note", "Time stands still, so take your time.");
     else if (below.matches(".note")) below.hidden = true;
   }
 

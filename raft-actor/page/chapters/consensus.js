@@ -51,7 +51,7 @@ export const consensus = {
       play: (world) => world.until({ event: "durable", index: 2 }, 5),
     },
     {
-      text: "They confirm. When three of the five have it, a *majority*, the write is safe. Only then [the client|client] gets its answer.",
+      text: "They confirm. When three of the five have it, a *majority*, this write is safe. Only then [the client|client] gets its answer.",
       draws: "append_entries_reply",
       seconds: 3.5,
       play: (world) => world.answer(),

@@ -32,7 +32,7 @@ export const election = {
       },
     },
     {
-      text: "The candidate asks the others for their votes. This is the first of Raft's two messages: [*RequestVote*|message request_vote].",
+      text: "The candidate asks the others for their votes. This is the first of Raft's two main messages: [*RequestVote*|message request_vote].",
       section: "§5.2",
       seconds: 2,
       never: rivals(3),

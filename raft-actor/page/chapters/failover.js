@@ -19,7 +19,7 @@ export const failover = {
       },
     },
     {
-      text: "Now [S3] fails, and S5 comes back. No heartbeats arrive, so the timeouts run down.",
+      text: "Now [S3] fails, and the timeouts run down. S5 comes back. Its entries are pale until a leader tells it again what is committed.",
       never: rivals(),
       play(world) {
         world.act("stop", { server: 3 });
@@ -29,6 +29,7 @@ export const failover = {
     },
     {
       text: "[S5] is the first candidate. If it won, entry 3 would be lost. But its [RequestVote|message request_vote] has to name [its last entry|entry 2 5].",
+      hides: "clients indexes timers",
       section: "§5.4.1",
       seconds: 2,
       never: rivals(5),
@@ -39,6 +40,7 @@ export const failover = {
     },
     {
       text: "The others compare that with [their own last entries|entry 3 1, entry 3 2, entry 3 4]. Their logs are more *up-to-date*, so [they refuse|message request_vote_reply].",
+      hides: "clients indexes timers",
       section: "§5.4.1",
       draws: "request_vote request_vote_reply",
       never: rivals(5),
@@ -49,6 +51,7 @@ export const failover = {
     },
     {
       text: "Of two logs, the one whose last entry has the later term is more up-to-date. If these terms are equal, as here, the longer log is.",
+      hides: "clients indexes timers",
       section: "§5.4.1",
       draws: "",
       never: rivals(5),
@@ -56,6 +59,7 @@ export const failover = {
     },
     {
       text: "Next, [S1] asks. No log is more up-to-date than its own, so it gets the votes, and leads term 3.",
+      hides: "clients indexes timers",
       section: "§5.4.1",
       draws: "request_vote request_vote_reply",
       seconds: 3.5,
@@ -92,7 +96,7 @@ export const failover = {
     text: "Let a server refuse its vote because its log is more up-to-date.",
     hints: [
       "Click on S5, and choose Stop. Press Send a request, and wait until the new entry is dark.",
-      "Press Pause below, so that S5 cannot catch up. Click on S5, and choose Resume.",
+      "Press the pause button below, so that S5 cannot catch up. Click on S5, and choose Resume.",
       "Click on S5, and choose Time out. Then press Play.",
     ],
     hides: "indexes",

@@ -77,7 +77,7 @@ export const figure7 = {
       },
     },
     {
-      text: "S7 has a longer log, too, but [it ends with term 3|entry 11 7], so S7 votes for S1. So do S2, S3 and S6. [S1] leads term 8.",
+      text: "S7 had a longer log, too, but [it ends with term 3|entry 11 7], so S7 votes for S1. So do S2, S3 and S6. Four of seven suffice: [S1] leads term 8.",
       section: "§5.4.1",
       hides: "clients contents indexes",
       draws: "request_vote_reply",

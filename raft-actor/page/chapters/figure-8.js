@@ -15,6 +15,15 @@ function swapS1ForS5(world) {
   world.wait(8);
 }
 
+const isSaved = ({ committed }) => committed.some(([index, term]) => index === 2 && term === 1);
+
+/** Whether the reader has decided the election: by letting the winner time out, or by stopping S5. */
+const wasChosen = (events) =>
+  events.some(
+    ({ event, action }) =>
+      event === "action" && action.server === { time_out: elected(events)?.node, stop: 5 }[action.act],
+  );
+
 export const figure8 = {
   name: "figure-8",
   title: "Counting is not enough",
@@ -74,7 +83,7 @@ export const figure8 = {
       },
     },
     {
-      text: "S5 replaces x = 1 [in their logs|entry 2 2, entry 2 3, entry 2 4]. It was on a majority, and is lost. That is why S1 could not tell its client that it was safe.",
+      text: "S5 replaces x = 1 [in their logs|entry 2 2, entry 2 3, entry 2 4]. It was on a majority, and is lost. That is why S1 could not call it committed.",
       section: "§5.4.2",
       draws: "append_entries",
       seconds: 5,
@@ -105,8 +114,9 @@ export const figure8 = {
     waits: untilActed,
     after: 2,
     before: swapS1ForS5,
-    solved: ({ committed }) => committed.some(([index, term]) => index === 2 && term === 1),
-    missed(_, { events }) {
+    solved: (view, { events }) => isSaved(view) && wasChosen(events),
+    missed(view, { events }) {
+      if (isSaved(view)) return `S${elected(events).node} won by chance, and S5 could have won as well. ${START_AGAIN}`;
       if (elected(events)?.node === 5) return `S5 was elected, and replaces x = 1 with its own entry. ${START_AGAIN}`;
       const refused = events.findLast((event) => event.reason === "log_outdated" && event.to !== 5);
       const why = refused && `S${refused.node} refuses S${refused.to}, because its own last entry has a later term.`;

@@ -53,7 +53,7 @@ export const membership = {
     begin: { servers: 5 },
     before: (world) => world.elect(1),
     solved: ({ servers }) =>
-      servers.some(
+      servers.slice(1).some(
         ({ role, voters, learners, changing_to }) =>
           role === "leader" && !changing_to && ![...voters, ...learners].includes(1),
       ),

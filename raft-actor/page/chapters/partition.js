@@ -58,7 +58,7 @@ export const partition = {
       },
     },
     {
-      text: "Why can a minority not decide? To commit or to elect takes three of five, and only one side can have three. So the sides never contradict each other.",
+      text: "Why can a minority not decide? To commit or to elect takes three of five, and only one side can have three. So they never commit different entries.",
       section: "§5.2",
       draws: "",
     },
@@ -82,7 +82,7 @@ export const partition = {
       },
     },
     {
-      text: "Real systems add two rules to the paper. With *check-quorum*, a leader that hears from no majority steps down, as [S1] does here.",
+      text: "The wall again, with two additions from the dissertation (D). With *check-quorum*, a leader that hears from no majority steps down, as [S1] does here.",
       section: "D §6.2",
       hides: "votes indexes clients",
       draws: "heartbeat",

@@ -70,7 +70,7 @@ export const snapshot = {
     },
   ],
   task: {
-    text: "[S5] has been stopped for a while. Make the leader send it a snapshot.",
+    text: "[S5] is stopped. Make the leader send it a snapshot.",
     hints: [
       "Press Send a request, and wait until the new entry is dark. S5 has missed it.",
       "Click on S1, and choose Take a snapshot. That removes the entry from its log.",

@@ -60,7 +60,7 @@ const HINTS: [(&str, &[Hint]); 10] = [
                 &[Menu(5, "Stop"), REQUEST, Until("[data-index='3'][data-committed=true]")],
             ),
             (
-                "Press Pause below, so that S5 cannot catch up. Click on S5, and choose Resume.",
+                "Press the pause button below, so that S5 cannot catch up. Click on S5, and choose Resume.",
                 &[Click("[aria-label=Pause]"), Menu(5, "Resume")],
             ),
             ("Click on S5, and choose Time out. Then press Play.", &[Menu(5, "Time out"), Click("[aria-label=Play]")]),
@@ -223,6 +223,20 @@ fn task_of_figure_8_opens_as_its_text_says() {
     tab.watch(10_000);
     let roles: String = tab.get("[...document.querySelectorAll('[data-node]')].map((one) => one.dataset.role).join()");
     assert_eq!(roles, "stopped,follower,follower,follower,follower");
+}
+
+#[test]
+fn tasks_are_not_done_by_chance_or_too_early() {
+    let Some(mut tab) = Tab::open("") else { return };
+    tab.take_over_frames();
+    tab.go_to("#task=figure-8");
+    perform(&mut tab, Menu(3, "Time out"), 0);
+    perform(&mut tab, Until("[data-role=leader]"), 0);
+    tab.watch(10_000);
+    assert_eq!((tab.count("#tour .done"), tab.count("#tour .remark")), (0, 1), "{}", tab.text("#tour .told"));
+    let (chapter, hints) = HINTS[8];
+    solve(&mut tab, chapter, hints, 500);
+    assert_eq!(tab.count("[data-role=leader]:not([data-node='1'])"), 1);
 }
 
 #[test]
