@@ -7,6 +7,7 @@
 
 use std::collections::VecDeque;
 use std::future::poll_fn;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::task::{Context, Poll, Wake, Waker};
 
@@ -65,6 +66,9 @@ struct NodeWaker {
     queue: Weak<Mutex<WakeQueue>>,
     /// The waker of the node's task.
     task: Mutex<Option<Waker>>,
+    /// Whether the node waits in the queue. It only changes under the queue's lock. A node that a message wakes takes
+    /// its requests before its turn. With a second place for its next request, it would get two turns from then on.
+    is_queued: AtomicBool,
 }
 
 /// One node's access to the host's queue of nodes that wait to be woken.
@@ -77,8 +81,18 @@ pub(crate) struct WakeHandle {
 impl WakeScheduler {
     /// Returns a handle with which one more node can wait in this queue until it is woken.
     pub(crate) fn register(&self) -> WakeHandle {
-        let node = Arc::new(NodeWaker { queue: Arc::downgrade(&self.queue), task: Mutex::default() });
+        let node = Arc::new(NodeWaker {
+            queue: Arc::downgrade(&self.queue),
+            task: Mutex::default(),
+            is_queued: AtomicBool::new(false),
+        });
         WakeHandle { waker: Waker::from(Arc::clone(&node)), node }
+    }
+
+    /// Returns whether more nodes wait than the next round will wake.
+    pub(crate) fn is_behind(&self) -> bool {
+        let queue = lock(&self.queue);
+        queue.confirmations.len() + queue.waiting.len() > WOKEN_PER_ROUND
     }
 
     /// Tells the nodes that one sync has made their writes durable. The thread of the log calls this. It only has to
@@ -122,6 +136,7 @@ impl WakeScheduler {
         let woken = queue.waiting.len().min(WOKEN_PER_ROUND - confirmed);
         queue.woken = confirmed + woken;
         let first: Vec<Arc<NodeWaker>> = queue.waiting.drain(..woken).collect();
+        first.iter().for_each(|node| node.is_queued.store(false, Ordering::Relaxed));
         let is_done = queue.is_empty();
         if is_done {
             queue.asleep = Some(cx.waker().clone());
@@ -206,6 +221,9 @@ impl Wake for NodeWaker {
             drop(queue);
             return self.wake_now();
         }
+        if self.is_queued.swap(true, Ordering::Relaxed) {
+            return;
+        }
         queue.waiting.push_back(Arc::clone(&self));
         let asleep = queue.asleep.take();
         drop(queue);
@@ -256,6 +274,19 @@ mod tests {
         assert!(queue.as_mut().poll(&mut cx).is_pending());
         assert_eq!(wake_count(&nodes), nodes.len());
         assert_eq!(host.count(), 2, "the line is empty");
+    }
+
+    #[test]
+    fn waiting_node_gets_no_second_place() {
+        let scheduler = WakeScheduler::default();
+        let mut cx = Context::from_waker(Waker::noop());
+        let (node, waker) = nodes(&scheduler, 1).remove(0);
+        for turns in 1..=2 {
+            lock(&scheduler.queue).woken = WOKEN_PER_ROUND;
+            (0..3).for_each(|_| waker.wake_by_ref());
+            assert!(scheduler.wake_next_round(&mut cx).is_pending());
+            assert_eq!(node.count(), turns);
+        }
     }
 
     /// A node or a log that records what it is told.

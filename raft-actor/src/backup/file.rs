@@ -8,7 +8,7 @@ use super::error::{BackupError, io_error};
 use super::file_slice::{FileSlice, from_snapshot_error};
 use super::format::{self, BackupHeader};
 use crate::log_storage::disk::{Disk, HostDisk};
-use crate::state_machine::snapshots::{IncrementalVerifier, SnapshotFile};
+use crate::state_machine::snapshots::{IncrementalVerifier, SnapshotFile, SnapshotId};
 
 /// A description of a backup: its cluster, group, log position, members and size.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -33,9 +33,8 @@ pub struct BackupInfo {
 
 impl BackupInfo {
     /// Describes a backup by its header. `start` is the offset in the file at which the snapshot begins.
-    pub(super) fn of(header: BackupHeader, start: u64) -> Self {
-        let BackupHeader { written_by, cluster, group, configuration, snapshot_format: _, snapshot, may_be_old } =
-            header;
+    pub(super) fn of(header: BackupHeader, snapshot: SnapshotId, start: u64) -> Self {
+        let BackupHeader { written_by, cluster, group, configuration, may_be_old, .. } = header;
         let size_bytes = start.saturating_add(snapshot.size_bytes);
         Self { cluster, group, position: snapshot.position, configuration, written_by, size_bytes, may_be_old }
     }
@@ -83,9 +82,10 @@ impl BackupFile {
         let (header, start) = format::read(file.as_ref(), path)?;
         let part = FileSlice { file, start, progress: Box::new(progress) };
         let (group, id) = (header.group, header.snapshot);
-        let meta = IncrementalVerifier::default().finish(&part, path, group, id).map_err(from_snapshot_error(start))?;
+        let (id, meta) =
+            IncrementalVerifier::default().finish(&part, path, group, id).map_err(from_snapshot_error(start))?;
         let snapshot = SnapshotFile::new(id, meta, path.to_owned(), group, Box::new(part));
-        Ok(Self { info: BackupInfo::of(header, start), snapshot })
+        Ok(Self { info: BackupInfo::of(header, id, start), snapshot })
     }
 
     /// Returns what the backup contains.

@@ -13,10 +13,13 @@ use crate::log_storage::disk::DiskFile;
 use crate::state_machine::snapshots::{SNAPSHOT_FORMAT, SnapshotId};
 
 const MAGIC: &[u8; 8] = b"raft-bk\n";
-/// The format version that this build writes. It is also the newest that this build can read.
-pub(super) const VERSION: u32 = 1;
+/// The newest format version that this build can read. Its header does not identify the snapshot, so that it can be sent
+/// before the snapshot is written.
+pub(super) const VERSION: u32 = 2;
+/// The format version of backups whose header identifies the snapshot. All builds with backups can read it.
+const VERSION_WITH_ID: u32 = 1;
 /// Size of the magic bytes, the version and the length of the header.
-const PREAMBLE_BYTES: usize = 16;
+pub(super) const PREAMBLE_BYTES: usize = 16;
 /// Maximum size of the header, which holds the members and their addresses. A longer one is corrupt.
 const HEADER_BYTES_MAX: usize = 16 << 20;
 /// Maximum size of everything before the snapshot.
@@ -33,7 +36,8 @@ pub(super) struct BackupHeader {
     pub(super) configuration: Configuration,
     /// The format version of the snapshot.
     pub(super) snapshot_format: u32,
-    pub(super) snapshot: SnapshotId,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) snapshot: Option<SnapshotId>,
     /// Whether no leader has confirmed that the state contains every acknowledged write.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(super) may_be_old: bool,
@@ -48,10 +52,11 @@ struct WrittenBy {
 
 /// Encodes everything before the snapshot.
 pub(super) fn encode(header: &BackupHeader) -> Vec<u8> {
+    let version = if header.snapshot.is_some() { VERSION_WITH_ID } else { VERSION };
     let header = rmp_serde::to_vec_named(header).expect("a header has only fields that MessagePack can hold");
     let mut start = Vec::with_capacity(PREAMBLE_BYTES + header.len() + 4);
     start.extend_from_slice(MAGIC);
-    start.extend_from_slice(&VERSION.to_le_bytes());
+    start.extend_from_slice(&version.to_le_bytes());
     start.extend_from_slice(&u32::try_from(header.len()).expect("a header is small").to_le_bytes());
     start.extend_from_slice(&header);
     start.extend_from_slice(&crc32fast::hash(&start).to_le_bytes());
@@ -90,7 +95,7 @@ pub(super) fn read(file: &dyn DiskFile, path: &Path) -> Result<(BackupHeader, u6
     let (version, header) = (u32_at(&start, 8), &start[PREAMBLE_BYTES..end]);
     let newer =
         |found, supported, written_by| BackupError::Version { path: path.to_owned(), found, supported, written_by };
-    if version != VERSION {
+    if !(VERSION_WITH_ID..=VERSION).contains(&version) {
         let author = decode_record(header).map_or_else(|_| String::new(), |WrittenBy { written_by }| written_by);
         let author = if author.is_empty() { "a newer build".to_owned() } else { author };
         return Err(newer(version, VERSION, author));
@@ -101,6 +106,11 @@ pub(super) fn read(file: &dyn DiskFile, path: &Path) -> Result<(BackupHeader, u6
         return Err(newer(header.snapshot_format, SNAPSHOT_FORMAT, header.written_by));
     }
     Ok((header, (end + 4) as u64))
+}
+
+/// Returns the offset at which the snapshot begins, given the first bytes of a backup.
+pub(super) fn snapshot_offset(preamble: &[u8; PREAMBLE_BYTES]) -> u64 {
+    PREAMBLE_BYTES as u64 + u64::from(u32_at(preamble, 12)) + 4
 }
 
 fn u32_at(bytes: &[u8], offset: usize) -> u32 {

@@ -1,6 +1,6 @@
 //! Backups of a group: made while the group serves, and restored as a new cluster.
 //!
-//! [`RaftAdmin::backup`](crate::RaftAdmin::backup) returns a [`Backup`], which is a [`Read`](std::io::Read). It holds
+//! [`RaftAdmin::stream_backup`](crate::RaftAdmin::stream_backup) returns a [`BackupStream`], which is a [`Read`](std::io::Read). It holds
 //! the state at one moment after the call, with the sessions of clients. [`BackupWriter`] stores it in a file and checks
 //! every byte. [`restore`] turns the file into the data directory of a node that begins a new cluster alone.
 //! `docs/operate/RECOVERY.md` says when to do what, and `docs/internals/DISK_FORMAT.md` describes the file. `raftctl backup` and
@@ -18,7 +18,7 @@
 //! cluster.node(1).write(5).await?;
 //!
 //! // Any node can make a backup. Reading and writing may block, so a server does this on a thread for such work.
-//! let mut backup = cluster.node(2).admin().backup().await?;
+//! let mut backup = cluster.node(2).admin().stream_backup().await?;
 //! let mut writer = BackupWriter::create(&file)?;
 //! std::io::copy(&mut backup, &mut writer)?;
 //! writer.finish()?;
@@ -37,10 +37,12 @@
 //! |---|---|
 //! | `stream` | a backup of a running node |
 //! | `writer` | stores a backup in a file |
+//! | `end_check` | notices a backup that was cut short, without storing it |
 //! | `file` | a backup file that was checked |
 //! | `format` | the beginning of the file; a snapshot follows |
 //! | `restore` | the data directory of a new cluster |
 
+mod end_check;
 mod error;
 mod file;
 mod file_slice;
@@ -51,10 +53,11 @@ mod stream;
 mod tests;
 mod writer;
 
+pub use end_check::BackupEndCheck;
 pub use error::{BackupError, TakeBackupError};
 pub use file::{BackupFile, BackupInfo};
 pub use restore::{NewCluster, RestoreReport, restore, restore_on};
-pub use stream::Backup;
+pub use stream::{Backup, BackupStream};
 pub use writer::BackupWriter;
 
 #[doc(hidden)]

@@ -7,7 +7,10 @@ use tokio::sync::OwnedSemaphorePermit;
 
 use super::file::BackupInfo;
 use super::format::{self, BackupHeader};
+use crate::state_machine::StreamedSnapshot;
 use crate::state_machine::snapshots::{SNAPSHOT_FORMAT, SnapshotFile};
+
+const WRITTEN_BY: &str = concat!("raft-actor ", env!("CARGO_PKG_VERSION"));
 
 /// The content of a backup file, as a stream of bytes. Reading it may wait for the disk of the node.
 ///
@@ -27,17 +30,17 @@ pub struct Backup {
 impl Backup {
     pub(crate) fn new(cluster: &str, snapshot: SnapshotFile, may_be_old: bool, turn: OwnedSemaphorePermit) -> Self {
         let header = BackupHeader {
-            written_by: concat!("raft-actor ", env!("CARGO_PKG_VERSION")).to_owned(),
+            written_by: WRITTEN_BY.to_owned(),
             cluster: cluster.to_owned(),
             group: snapshot.group(),
             configuration: snapshot.meta().configuration.clone(),
             // The default does no harm: if the snapshot file cannot be read, reading the backup fails, too.
             snapshot_format: snapshot.format().unwrap_or(SNAPSHOT_FORMAT),
-            snapshot: snapshot.id(),
+            snapshot: Some(snapshot.id()),
             may_be_old,
         };
         let beginning = format::encode(&header);
-        let info = BackupInfo::of(header, beginning.len() as u64);
+        let info = BackupInfo::of(header, snapshot.id(), beginning.len() as u64);
         Self { info, beginning, snapshot, offset: 0, _turn: turn }
     }
 
@@ -69,5 +72,43 @@ impl Read for Backup {
 impl fmt::Debug for Backup {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Backup").field("info", &self.info).field("offset", &self.offset).finish_non_exhaustive()
+    }
+}
+
+/// The content of a backup file, [encoded while it is read](crate::RaftAdmin::stream_backup). Reading it waits for that.
+///
+/// Until it is read to its end or dropped, the node keeps the frozen state, and makes no other backup.
+pub struct BackupStream(Box<dyn Read + Send>);
+
+impl BackupStream {
+    pub(crate) fn new(cluster: &str, snapshot: StreamedSnapshot, may_be_old: bool) -> Self {
+        let header = BackupHeader {
+            written_by: WRITTEN_BY.to_owned(),
+            cluster: cluster.to_owned(),
+            group: snapshot.group,
+            configuration: snapshot.meta.configuration,
+            snapshot_format: snapshot.format,
+            snapshot: None,
+            may_be_old,
+        };
+        Self(Box::new(io::Cursor::new(format::encode(&header)).chain(snapshot.bytes)))
+    }
+}
+
+impl From<Backup> for BackupStream {
+    fn from(backup: Backup) -> Self {
+        Self(Box::new(backup))
+    }
+}
+
+impl Read for BackupStream {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        self.0.read(buffer)
+    }
+}
+
+impl fmt::Debug for BackupStream {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("BackupStream").finish_non_exhaustive()
     }
 }

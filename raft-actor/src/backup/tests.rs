@@ -103,10 +103,10 @@ fn backup_that_is_cut_short_or_longer_is_refused() {
 fn backup_of_newer_build_is_refused_by_version() {
     let mut newer = backup(10);
     let end = 16 + u32::from_le_bytes(newer[12..16].try_into().expect("four bytes")) as usize;
-    newer[8] = 2;
+    newer[8] = 3;
     let crc = crc32fast::hash(&newer[..end]);
     newer[end..end + 4].copy_from_slice(&crc.to_le_bytes());
-    let error = open(SimDisk::new(1).process().as_ref(), &newer).expect_err("it has version 2").to_string();
+    let error = open(SimDisk::new(1).process().as_ref(), &newer).expect_err("it has version 3").to_string();
     assert!(error.contains("written by raft-actor ") && error.contains("use that build"), "{error}");
 }
 

@@ -126,13 +126,14 @@ impl BackupWriter {
         let (header, start) = (self.header.take().expect("it was just read"), self.file.start);
         self.sync.end(self.file.file.as_ref()).map_err(io_error("sync", &self.path))?;
         let checked = std::mem::take(&mut self.checked);
-        checked.finish(&self.file, &self.path, header.group, header.snapshot).map_err(from_snapshot_error(start))?;
+        let checked = checked.finish(&self.file, &self.path, header.group, header.snapshot);
+        let (id, _) = checked.map_err(from_snapshot_error(start))?;
         check_may_create_file(self.disk.as_ref(), &self.path, self.replaces)?;
         self.disk.rename(&self.partial, &self.path).map_err(io_error("rename", &self.partial))?;
         self.is_complete = true;
         let directory = self.path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."));
         self.disk.sync_directory(directory).map_err(io_error("sync", directory))?;
-        Ok(BackupInfo::of(header, start))
+        Ok(BackupInfo::of(header, id, start))
     }
 }
 

@@ -19,8 +19,8 @@ use super::membership::{ChangeMembership, ChangePurpose, check_addresses};
 use super::responder::Responder;
 use super::transfer::{Leadership, TransferLeadership};
 use super::{
-    DirectRequest, JoiningNode, MembershipError, ReadError, RequestSnapshot, RequestSnapshotFile, Status, StatusWatch,
-    StopReason, TakeSnapshotError, TransferError,
+    DirectRequest, JoiningNode, MembershipError, ReadError, RequestSnapshot, RequestSnapshotFile,
+    RequestSnapshotStream, Status, StatusWatch, StopReason, TakeSnapshotError, TransferError,
 };
 use crate::callers::DEFAULT_TIMEOUT;
 use crate::events::{EventPublisher, Events};
@@ -64,6 +64,8 @@ pub(crate) struct NodeChannels {
     pub(crate) change_membership: WeakRecipient<ChangeMembership>,
     pub(crate) take_snapshot: WeakRecipient<RequestSnapshot>,
     pub(crate) read_snapshot: WeakRecipient<RequestSnapshotFile>,
+    /// `None` if the host may start no thread that could write the stream.
+    pub(crate) stream_snapshot: Option<WeakRecipient<RequestSnapshotStream>>,
     pub(crate) transfer_leadership: WeakRecipient<TransferLeadership>,
     pub(crate) requests: WeakRecipient<DirectRequest>,
     pub(crate) listen_from_status: WeakRecipient<SubscribeWithStatus>,

@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
-use tokio::sync::oneshot;
+use tokio::sync::{OwnedSemaphorePermit, oneshot};
 
 use super::admin::{RaftAdmin, wait_for_answer};
-use super::{RequestSnapshotFile, TakeSnapshotError};
-use crate::backup::{Backup, TakeBackupError};
+use super::{RequestSnapshotFile, RequestSnapshotStream, TakeSnapshotError};
+use crate::backup::{Backup, BackupStream, TakeBackupError};
 use crate::state_machine::SnapshotError;
 use crate::state_machine::snapshots::SnapshotFile;
 
@@ -41,13 +41,7 @@ impl RaftAdmin {
     fn take_backup(&self, may_be_old: bool) -> impl Future<Output = Result<Backup, TakeBackupError>> + Send + use<> {
         let admin = self.clone();
         async move {
-            let turn = Arc::clone(&admin.node.backups).try_acquire_owned();
-            let turn = turn.map_err(|_| TakeBackupError::InProgress {})?;
-            if !may_be_old {
-                admin.read_barrier().await?;
-            } else if admin.status().last_applied.get() == 0 {
-                return Err(TakeBackupError::NothingApplied {});
-            }
+            let turn = admin.prepare_backup(may_be_old).await?;
             let snapshot = match admin.new_snapshot_file().await {
                 // If that fails as well, the lack of space is the error that the caller can do something about.
                 Err(TakeSnapshotError::Failed(full)) if full.is_out_of_space() => {
@@ -57,6 +51,48 @@ impl RaftAdmin {
             };
             Ok(Backup::new(&admin.status().cluster, snapshot, may_be_old, turn))
         }
+    }
+
+    /// Like [`backup`](Self::backup), but the state is frozen and then encoded while you read it. So the backup needs no
+    /// room on the node's disk, and its first bytes come at once. Its size is not known in advance, it breaks off if the
+    /// node stops, and builds before this one cannot restore it.
+    ///
+    /// # Errors
+    /// As for [`backup`](Self::backup). Later errors, such as a state that cannot be saved, are errors of reading.
+    pub fn stream_backup(&self) -> impl Future<Output = Result<BackupStream, TakeBackupError>> + Send + use<> {
+        self.clone().take_backup_stream(false)
+    }
+
+    /// Like [`stream_backup`](Self::stream_backup), but needs no leader; see [`backup_local`](Self::backup_local).
+    ///
+    /// # Errors
+    /// As for [`backup_local`](Self::backup_local).
+    pub fn stream_backup_local(&self) -> impl Future<Output = Result<BackupStream, TakeBackupError>> + Send + use<> {
+        self.clone().take_backup_stream(true)
+    }
+
+    async fn take_backup_stream(self, may_be_old: bool) -> Result<BackupStream, TakeBackupError> {
+        let Some(node) = &self.node.stream_snapshot else { return Ok(self.take_backup(may_be_old).await?.into()) };
+        let guard = Box::new(self.prepare_backup(may_be_old).await?);
+        let (answer, answered) = oneshot::channel();
+        if let Some(node) = node.upgrade() {
+            node.do_send(RequestSnapshotStream { guard, answer });
+        }
+        let answer = wait_for_answer(answered, &mut self.node.stopped.clone()).await;
+        let snapshot = answer.map_err(|reason| TakeSnapshotError::NodeStopped { reason })?;
+        let snapshot = snapshot.map_err(|error| TakeSnapshotError::Failed(Arc::new(error)))?;
+        Ok(BackupStream::new(&self.status().cluster, snapshot, may_be_old))
+    }
+
+    /// Takes the right to make the next backup, and waits until the state is recent enough for it.
+    async fn prepare_backup(&self, may_be_old: bool) -> Result<OwnedSemaphorePermit, TakeBackupError> {
+        let turn = Arc::clone(&self.node.backups).try_acquire_owned().map_err(|_| TakeBackupError::InProgress {})?;
+        if !may_be_old {
+            self.read_barrier().await?;
+        } else if self.status().last_applied.get() == 0 {
+            return Err(TakeBackupError::NothingApplied {});
+        }
+        Ok(turn)
     }
 
     /// Takes a snapshot on the disk, and returns it.

@@ -63,7 +63,7 @@ pub(crate) use queue::RequestQueue;
 pub(crate) use raft_handle::HandleParts;
 pub(crate) use responder::Responder;
 pub(crate) use session::{DEFAULT_LIFETIME, SessionState};
-pub(crate) use snapshot::{RequestSnapshot, RequestSnapshotFile};
+pub(crate) use snapshot::{RequestSnapshot, RequestSnapshotFile, RequestSnapshotStream};
 pub(crate) use transfer::{
     TransferLeadership, decode_request as decode_transfer, encode as encode_transfer, from_wire as transfer_from_wire,
 };

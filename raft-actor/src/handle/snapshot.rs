@@ -8,6 +8,7 @@ use raft_actor_core::LogIndex;
 use tokio::sync::oneshot;
 
 use crate::callers::TakeSnapshotError;
+use crate::state_machine::StreamedSnapshot;
 use crate::state_machine::snapshots::{SnapshotError, SnapshotFile};
 
 /// Asks the node to take a snapshot of everything that has been applied, and to answer with the last index that it
@@ -27,4 +28,12 @@ pub(crate) struct RequestSnapshotFile {
     /// Whether to write a new snapshot into memory instead, because the disk has no space for one.
     pub(crate) in_memory: bool,
     pub(crate) answer: oneshot::Sender<Result<SnapshotFile, Arc<SnapshotError>>>,
+}
+
+/// Asks the node for the present state as a stream. `guard` is dropped when the state is no longer needed for it.
+#[derive(Message)]
+#[rtype(result = "()")]
+pub(crate) struct RequestSnapshotStream {
+    pub(crate) guard: Box<dyn Send>,
+    pub(crate) answer: oneshot::Sender<Result<StreamedSnapshot, SnapshotError>>,
 }

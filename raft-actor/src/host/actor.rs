@@ -12,16 +12,17 @@ use tokio::sync::watch;
 
 use super::connect::UnstartedTransport;
 use super::group_table::GroupTable;
+use super::group_threads::GroupThreads;
 use super::inbound::HostInbound;
 use super::liveness::Liveness;
+use super::outbound::Relay;
 use super::threads::{JOIN_MAX, OwnedThreads};
 use crate::clock::Clock;
 use crate::handle::disk_check::DiskCheck;
 use crate::handle::{HostShutdownHandle, StopReason};
-use crate::log_storage::{CloseLog, ForgetLogReplyRecipients, LogCounters, LogReader, LogStorageActor, LogWriter};
-use crate::node::{Alarm, GroupStopped, MembersChanged, RaftNode, StopNode, Timer};
+use crate::log_storage::{CloseLog, ForgetLogReplyRecipients, LogCounters, LogReader, LogStorageActor};
+use crate::node::{Alarm, GroupStopped, MembersChanged, RaftNode, StopNode};
 use crate::observer::Observer;
-use crate::scheduler::WakeScheduler;
 use crate::state_machine::snapshots::SnapshotStore;
 use crate::transport::{AddressRule, Outbound};
 
@@ -57,13 +58,9 @@ pub(super) struct SharedHostResources {
     pub(super) cluster: Arc<str>,
     pub(super) clock: Clock,
     pub(super) observer: Option<Arc<dyn Observer>>,
-    pub(super) timer: Timer,
-    pub(super) scheduler: WakeScheduler,
     pub(super) log: LogAccess,
     /// Whether the host runs entirely on the caller's thread, and may start no other.
     pub(super) is_on_one_thread: bool,
-    /// The thread of the state machines. `None` if they run on the nodes' thread.
-    pub(super) machine_arbiter: Option<ArbiterHandle>,
     /// The addresses of other hosts that the operator has configured.
     pub(super) peers: BTreeMap<NodeId, String>,
     pub(super) snapshot_message_bytes_max: u64,
@@ -72,10 +69,9 @@ pub(super) struct SharedHostResources {
     pub(super) groups: Arc<GroupTable>,
 }
 
-/// What nodes and replication streams need to read the host's log and to write to it.
+/// What nodes and replication streams need to read the host's log.
 pub(super) struct LogAccess {
     pub(super) reader: Arc<dyn LogReader>,
-    pub(super) orders: LogWriter,
     pub(super) counters: Arc<LogCounters>,
     /// Whether the log runs on the nodes' thread, because it needs no disk or because no thread may be started.
     pub(super) is_inline: bool,
@@ -84,6 +80,8 @@ pub(super) struct LogAccess {
 /// A group that runs on this host.
 pub(super) struct RunningGroup {
     pub(super) node: Addr<RaftNode>,
+    /// The number of the thread that the node runs on.
+    pub(super) thread: usize,
     /// The group's snapshot store. It is closed when the group stops, which cancels snapshots that are being written or
     /// loaded.
     pub(super) snapshots: SnapshotStore,
@@ -96,13 +94,14 @@ pub(super) struct RunningGroup {
 
 /// Owns the parts of a host.
 pub(super) struct HostActor {
-    pub(super) resources: SharedHostResources,
+    pub(super) resources: Arc<SharedHostResources>,
     pub(super) inbound: Arc<HostInbound>,
     /// The transport, until it is started. `None` after that.
     pub(super) transport: Option<UnstartedTransport>,
     /// The started transport. `None` once the host winds down. The transport stops when the last reference is dropped.
     /// Nodes and streams have references, too, so they must end first.
     pub(super) outbound: Option<Rc<dyn Outbound>>,
+    pub(super) relay: Relay,
     pub(super) storage: Addr<LogStorageActor>,
     pub(super) groups: BTreeMap<GroupId, RunningGroup>,
     /// Sends and receives signs of life on behalf of quiescent groups.
@@ -112,8 +111,7 @@ pub(super) struct HostActor {
     pub(super) is_ending: bool,
     /// Set when the last group has stopped.
     pub(super) is_winding_down: bool,
-    /// The task that runs the host's timer, and the task that wakes groups with pending work, a few at a time.
-    pub(super) tasks: [actix_rt::task::JoinHandle<()>; 2],
+    pub(super) group_threads: GroupThreads,
     pub(super) threads: OwnedThreads,
     /// Tells the handles that the host has stopped. Another host may then use its data directory.
     pub(super) stopped: watch::Sender<Option<StopReason>>,
@@ -213,6 +211,7 @@ impl HostActor {
     fn notify_group_stopped(&mut self, group: GroupId, reason: StopReason, ctx: &mut Context<Self>) {
         let Some(running) = self.groups.remove(&group) else { return };
         self.resources.groups.mark_stopped(group);
+        self.group_threads.record_stop(running.thread);
         let log_is_lost = matches!(reason, StopReason::Log(_) | StopReason::Lost { part: LOG });
         match running.stopped {
             Some(stopped) => {
@@ -279,7 +278,6 @@ impl HostActor {
 /// Also runs after a panic. Joins the host's threads on another thread, because this may be one of them.
 impl Drop for HostActor {
     fn drop(&mut self) {
-        self.tasks.iter().for_each(actix_rt::task::JoinHandle::abort);
         (self.transport, self.outbound) = (None, None);
         // Close the snapshots before the handles learn that this host has stopped, because another host may then use
         // the data directory.

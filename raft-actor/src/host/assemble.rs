@@ -14,17 +14,18 @@ use super::admission::AdmissionGate;
 use super::builder::HostBuilder;
 use super::connect::UnstartedTransport;
 use super::group_table::{GroupState, GroupTable};
+use super::group_threads::{GroupThreads, PlannedThread};
 use super::inbound::HostInbound;
 use super::liveness::Liveness;
 use super::open_storage::HostStorage;
 use super::operator_labels::KnownLabels;
+use super::outbound::Relay;
 use super::raft_host::{GroupDefaults, RaftHost};
 use super::threads::{OwnedThreads, spawn_arbiter};
 use super::{NodeThread, StartError};
-use crate::busy_poll::busy_poll;
 use crate::clock::Clock;
-use crate::log_storage::{LogStorage, LogStorageActor, SharedLogState};
-use crate::node::{MembersChanged, Timer};
+use crate::log_storage::{LogStorage, LogStorageActor, LogWriter, SharedLogState};
+use crate::node::MembersChanged;
 use crate::scheduler::WakeScheduler;
 use crate::transport::Hello;
 
@@ -44,9 +45,6 @@ pub(super) fn assemble(
     let transport = builder.transport.take().expect("validated before");
     let clock = builder.clock.take().unwrap_or_else(Clock::start);
     let (seed, placement) = (builder.draw_seed(), builder.placement.clone());
-    if !placement.busy_poll_limit().is_zero() {
-        actix_rt::spawn(busy_poll(placement.busy_poll_limit()));
-    }
     let gate = new_gate(&builder, &founders, transport.address(), &mut opened);
     // Half as much again leaves time for the connection itself.
     let listens_for =
@@ -55,15 +53,15 @@ pub(super) fn assemble(
     let StoredGroups { states, addresses } = find_groups(&mut opened, only_group, &gate)?;
     let labels = KnownLabels::new(std::mem::take(&mut builder.labels), Some(builder.program.clone()));
     let inbound = Arc::new(HostInbound::new(gate, clock.clone(), labels));
-    let machine_thread = match placement.is_apply_inline() {
-        true => None,
-        false => Some(NodeThread::spawn(&format!("raft-{node}-state")).map_err(StartError::Thread)?),
-    };
+    let mut threads = OwnedThreads::default();
+    let planned = PlannedThread::start_all(&placement, node, &mut threads)?;
+    threads.others.extend(own_thread);
     let log_is_inline = opened.storage.is_volatile() || placement.is_current_thread();
-    let log_arbiter = (!log_is_inline).then(spawn_arbiter);
-    let (timer, scheduler) = (Timer::new(clock.clone()), WakeScheduler::default());
-    let (storage, log) = start_log(opened.storage, log_arbiter.as_ref(), clock.clone(), scheduler.clone());
-    let tasks = [actix_rt::spawn(timer.clone().run()), actix_rt::spawn(scheduler.clone().run())];
+    threads.log = (!log_is_inline).then(spawn_arbiter);
+    let schedulers: Vec<_> = planned.iter().map(|thread| thread.scheduler.clone()).collect();
+    let (storage, log, writers) = start_log(opened.storage, threads.log.as_ref(), clock.clone(), &schedulers);
+    let group_threads = GroupThreads::new(planned, writers, &clock, placement.busy_poll_limit());
+
     let message_bytes_max = transport.message_bytes_max();
     let defaults = GroupDefaults { member: builder.member, founders, message_bytes_max, seed };
     let resources = SharedHostResources {
@@ -71,11 +69,8 @@ pub(super) fn assemble(
         cluster: builder.cluster.into(),
         clock,
         observer: builder.observer,
-        timer,
-        scheduler,
         log,
         is_on_one_thread: placement.is_current_thread(),
-        machine_arbiter: machine_thread.as_ref().map(NodeThread::arbiter),
         peers: builder.peers,
         snapshot_message_bytes_max: transport.snapshot_message_bytes_max(),
         address_rule: transport.address_rule(),
@@ -87,8 +82,9 @@ pub(super) fn assemble(
         let address = ctx.address();
         inbound.set_host(address.clone());
         let host = HostActor {
-            alarm: resources.timer.alarm(address.clone().recipient()),
-            resources,
+            alarm: group_threads.own.timer.alarm(address.clone().recipient()),
+            resources: Arc::new(resources),
+            relay: Relay::new(&address, Arc::clone(&inbound)),
             inbound,
             transport: Some(UnstartedTransport { transport, addresses, listens_for }),
             outbound: None,
@@ -97,8 +93,8 @@ pub(super) fn assemble(
             liveness: Liveness::new(seed),
             is_ending: false,
             is_winding_down: false,
-            tasks,
-            threads: OwnedThreads { log: log_arbiter, machines: machine_thread, nodes: own_thread },
+            group_threads,
+            threads,
             stopped: watch::Sender::new(None),
             reason: None,
         };
@@ -169,23 +165,23 @@ fn find_groups(
     Ok(StoredGroups { states, addresses })
 }
 
-/// Starts the log's actor, on its own thread if there is one for it.
+/// Starts the log's actor, on its own thread if there is one for it. Also returns a writer for each thread of groups.
 fn start_log(
     storage: Box<dyn LogStorage>,
     thread: Option<&Arbiter>,
     clock: Clock,
-    scheduler: WakeScheduler,
-) -> (Addr<LogStorageActor>, LogAccess) {
+    schedulers: &[WakeScheduler],
+) -> (Addr<LogStorageActor>, LogAccess, Vec<LogWriter>) {
     let reader = storage.reader();
-    let share = SharedLogState::new(scheduler);
+    let share = SharedLogState::new(schedulers);
     let counters = share.counters();
-    let (actor, orders) = match thread {
+    let (actor, writers) = match thread {
         Some(arbiter) => {
             let actor = LogStorageActor::start_on_own_thread(&arbiter.handle(), storage, clock, share.clone());
-            let orders = share.new_writer(actor.clone().recipient());
-            (actor, orders)
+            let writers = share.queueing_writers(&actor.clone().recipient());
+            (actor, writers)
         }
         None => LogStorageActor::new(storage, clock, share).start_on_node_thread(),
     };
-    (actor, LogAccess { reader, orders, counters, is_inline: thread.is_none() })
+    (actor, LogAccess { reader, counters, is_inline: thread.is_none() }, writers)
 }

@@ -1,4 +1,4 @@
-//! Runs the groups of a host: starts a group on the node's thread, stops it, and forgets a destroyed one.
+//! Runs the groups of a host: starts a group on one of its threads, stops it, and forgets a destroyed one.
 
 use std::cell::RefCell;
 use std::pin::Pin;
@@ -6,12 +6,14 @@ use std::rc::Rc;
 use std::sync::{Arc, Mutex};
 
 use actix::WeakRecipient;
+use actix::dev::channel::channel;
 use actix::prelude::*;
 use raft_actor_core::{GroupId, LogPosition, NodeId, Raft, StartState};
 use tokio::sync::{Semaphore, oneshot, watch};
 
-use super::actor::{HostActor, HostLifetimeGuard, RunningGroup};
+use super::actor::{HostActor, HostLifetimeGuard, RunningGroup, SharedHostResources};
 use super::cluster_conflicts::ClusterConflicts;
+use super::group_threads::GroupThread;
 use super::member_options::MemberConfig;
 use super::open_storage::StorageLocation;
 use super::outbound::GroupOutbound;
@@ -32,6 +34,10 @@ use crate::state_machine::waiters::WaiterLimit;
 use crate::state_machine::{
     MachineActorSetup, MachineReportRecipients, SharedSessions, StateMachine, StateMachineActor,
 };
+use crate::transport::Outbound;
+
+/// The default capacity of a mailbox in actix. It limits nothing here, because nodes get their messages by `do_send`.
+const MAILBOX_CAPACITY: usize = 16;
 
 /// A group that is about to run.
 pub(super) struct GroupToStart<S> {
@@ -56,6 +62,7 @@ struct MachineToStart {
 /// A node that was just started, and what its handles need.
 struct StartedNode {
     node: Addr<RaftNode>,
+    thread: usize,
     status: watch::Receiver<Arc<Status>>,
     subscriptions: Subscriptions,
     events: EventPublisher,
@@ -66,7 +73,7 @@ struct StartedNode {
 }
 
 impl HostActor {
-    /// Starts a group on the node's thread, and returns its handle.
+    /// Starts a group, and returns its handle.
     pub(super) fn add_group<S: StateMachine>(&mut self, host: &Addr<Self>, new: GroupToStart<S>) -> RaftHandle<S> {
         let GroupToStart { group, opened, loaded, config, seed, lifetime, hold } = new;
         let OpenedGroup { machine, owner, recovered, snapshots } = opened;
@@ -121,6 +128,7 @@ impl HostActor {
             transfer_leadership: node.downgrade().recipient(),
             take_snapshot: node.downgrade().recipient(),
             read_snapshot: node.downgrade().recipient(),
+            stream_snapshot: (!self.resources.is_on_one_thread).then(|| node.downgrade().recipient()),
             backups: Arc::new(Semaphore::new(1)),
             listen_from_status: node.downgrade().recipient(),
             requests: node.downgrade().recipient(),
@@ -131,17 +139,18 @@ impl HostActor {
             events: started.events,
             host: control,
         };
-        self.groups.insert(group, RunningGroup { node, snapshots, machine: started.machine, stopped });
+        self.groups
+            .insert(group, RunningGroup { node, thread: started.thread, snapshots, machine: started.machine, stopped });
         self.update_pulse_peers();
         self.send_pulse_if_due();
         Arc::new(face)
     }
 
     /// Starts the actors of a group's node and its state machine.
-    fn start_node(&self, host: &Addr<Self>, new: GroupToStart<MachineToStart>) -> StartedNode {
+    fn start_node(&mut self, host: &Addr<Self>, new: GroupToStart<MachineToStart>) -> StartedNode {
         let GroupToStart { group, opened, loaded, config, seed, .. } = new;
         let OpenedGroup { machine, owner, recovered, snapshots } = opened;
-        let (resources, gate) = (&self.resources, &self.inbound.gate);
+        let (resources, gate) = (Arc::clone(&self.resources), &self.inbound.gate);
         let clock = resources.clock.clone();
         if recovered.log.last() == LogPosition::ZERO && recovered.hard_state.damage.is_none() {
             gate.record_group_join(group);
@@ -149,7 +158,7 @@ impl HostActor {
         let suffrage = gate.voting_permission(group);
         let mut raft = Raft::new(StartState {
             id: resources.node,
-            settings: config.settings,
+            settings: config.settings.clone(),
             hard_state: recovered.hard_state,
             log: recovered.log,
             snapshot: snapshots.newest().map(|file| file.meta().clone()),
@@ -176,12 +185,18 @@ impl HostActor {
         let sessions = SharedSessions::from(loaded.sessions);
         let (latencies, waiter_limit) = (GroupLatencies::default(), WaiterLimit::new(config.waiters_max));
         let (exists, machine_exists) = watch::channel(());
-        let inbound = Arc::clone(&self.inbound);
-        let joining = move || inbound.joining(group);
         snapshots.set_log_on_same_disk(self.storage.downgrade().recipient());
-        let node = RaftNode::create(|ctx| {
-            let node = ctx.address();
-            let context = self.stream_context(group, &node, &raft, snapshots.clone(), config.log_cache_bytes);
+
+        // Messages wait in this mailbox until the node's thread has started it.
+        let (sender, mailbox) = channel(MAILBOX_CAPACITY);
+        let address = Addr::<RaftNode>::new(sender);
+        let (node, host, storage) = (address.clone(), host.clone(), self.storage.clone());
+        let (inbound, configured) = (Arc::clone(&self.inbound), gate.configuration_index(group));
+        let (apply_times, commit_times) = (Arc::clone(&latencies.apply), Arc::clone(&latencies.commit));
+        let limit = waiter_limit.clone();
+        let start = move |thread: &GroupThread, outbound: Rc<dyn Outbound>| {
+            let outbound = Rc::new(GroupOutbound::new(group, outbound, Arc::clone(&inbound)));
+            let context = stream_context(&resources, group, &node, outbound, snapshots.clone(), &config);
             let (applied, stopped) = (node.clone().recipient(), node.clone().recipient());
             let parts = MachineActorSetup {
                 owner,
@@ -192,65 +207,43 @@ impl HostActor {
                 snapshots,
                 saves_here: resources.is_on_one_thread,
                 clock,
-                apply_times: Arc::clone(&latencies.apply),
+                apply_times,
                 exists,
             };
-            let machine = Box::new(|| (machine.into_actor)(parts));
-            let machine = start_machine(machine, resources.machine_arbiter.as_ref());
+            let machine = start_machine(Box::new(|| (machine.into_actor)(parts)), thread.machines.as_ref());
             let persisted = Arc::new(node.clone().recipient());
             let (failed, space_notices) = (node.clone().recipient(), node.recipient());
-            self.storage.do_send(LogReplyRecipients { group, persisted, failed, space_notices });
-            RaftNode::new(NodeSetup {
+            storage.do_send(LogReplyRecipients { group, thread: thread.number, persisted, failed, space_notices });
+            Context::with_receiver(mailbox).run(RaftNode::new(NodeSetup {
                 raft,
                 observer: resources.observer.clone(),
                 context,
-                storage: resources.log.orders.clone(),
+                storage: thread.log.clone(),
                 machine,
                 client_side,
-                timer: resources.timer.clone(),
-                scheduler: resources.scheduler.clone(),
+                timer: thread.timer.clone(),
+                scheduler: thread.scheduler.clone(),
                 host: host.clone().recipient(),
-                members: host.clone().recipient(),
+                members: host.recipient(),
                 addresses: resources.peers.clone(),
-                configured: gate.configuration_index(group),
-                commit_times: Arc::clone(&latencies.commit),
+                configured,
+                commit_times,
                 upkeep: config.upkeep,
-                joining: Rc::new(joining),
+                joining: Rc::new(move || inbound.joining(group)),
                 commands_version_max: versions.1.min(config.commands_version_max),
                 sessions,
-                waiter_limit: waiter_limit.clone(),
+                waiter_limit: limit,
                 session_lifetime: config.session_lifetime,
                 snapshot_expansion: config.snapshot_expansion,
+                staggers_snapshots_from_bytes: config.staggers_snapshots_from_bytes,
+                spreads_leaders: config.spreads_leaders,
                 run: seed,
-            })
-        });
-        StartedNode { node, status, subscriptions, events, latencies, waiter_limit, machine: machine_exists }
-    }
-
-    /// Returns the context that the replication streams to the group's other members need.
-    fn stream_context(
-        &self,
-        group: GroupId,
-        node: &Addr<RaftNode>,
-        raft: &Raft,
-        snapshots: SnapshotStore,
-        log_cache_bytes: u64,
-    ) -> StreamContext {
-        let resources = &self.resources;
+            }));
+        };
         let outbound = self.outbound.clone().expect("no group starts while the host is stopping");
-        StreamContext {
-            node: resources.node,
-            group,
-            cache: Rc::new(RefCell::new(LogCache::new(log_cache_bytes))),
-            reader: Arc::clone(&resources.log.reader),
-            reader_is_fast: resources.log.is_inline,
-            outbound: Rc::new(GroupOutbound::new(group, outbound, Arc::clone(&self.inbound))),
-            unreadable: node.downgrade().recipient(),
-            unreachable: node.downgrade().recipient(),
-            snapshots,
-            snapshot_limits: SnapshotSendLimits::of(raft.settings(), resources.snapshot_message_bytes_max),
-            clock: resources.clock.clone(),
-        }
+        let thread = self.group_threads.start_node(Box::new(start), outbound, &self.relay);
+        let (node, machine) = (address, machine_exists);
+        StartedNode { node, thread, status, subscriptions, events, latencies, waiter_limit, machine }
     }
 
     /// Tells a group to stop. Returns a receiver that learns when it has stopped. `None` if the group does not run.
@@ -285,6 +278,30 @@ impl HostActor {
             }
             forget(host);
         }));
+    }
+}
+
+/// Returns the context that the replication streams to the group's other members need.
+fn stream_context(
+    resources: &SharedHostResources,
+    group: GroupId,
+    node: &Addr<RaftNode>,
+    outbound: Rc<dyn Outbound>,
+    snapshots: SnapshotStore,
+    config: &MemberConfig,
+) -> StreamContext {
+    StreamContext {
+        node: resources.node,
+        group,
+        cache: Rc::new(RefCell::new(LogCache::new(config.log_cache_bytes))),
+        reader: Arc::clone(&resources.log.reader),
+        reader_is_fast: resources.log.is_inline,
+        outbound,
+        unreadable: node.downgrade().recipient(),
+        unreachable: node.downgrade().recipient(),
+        snapshots,
+        snapshot_limits: SnapshotSendLimits::of(&config.settings, resources.snapshot_message_bytes_max),
+        clock: resources.clock.clone(),
     }
 }
 

@@ -21,6 +21,9 @@ const GROUP_CACHE_BYTES: u64 = 1 << 20;
 /// Size that a message needs in addition to its largest command or batch of entries.
 const MESSAGE_OVERHEAD_BYTES: u64 = 1 << 20;
 
+/// Default size from which members take turns with their snapshots. A smaller one takes less time than a heartbeat.
+const STAGGERED_BYTES_MIN: u64 = 4 << 20;
+
 /// Options of this host's member of a group. An option that was not set has a default that depends on the builder.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct MemberOptions {
@@ -29,6 +32,8 @@ pub(crate) struct MemberOptions {
     pub(crate) snapshot_entries: Option<u64>,
     pub(crate) snapshot_bytes: Option<u64>,
     pub(crate) snapshot_expansion: Option<u32>,
+    pub(crate) staggers_snapshots_from_bytes: Option<u64>,
+    pub(crate) spreads_leaders: Option<bool>,
     pub(crate) log_tail_entries: Option<u64>,
     pub(crate) quiesce_after: Option<Duration>,
     /// Maximum drift of clocks for lease reads, in percent. `Some(None)`: the group has no lease reads.
@@ -54,6 +59,8 @@ pub(super) struct MemberConfig {
     /// Before the number of new entries triggers a snapshot, they must be this many times as large as the last
     /// snapshot.
     pub(super) snapshot_expansion: u32,
+    pub(super) staggers_snapshots_from_bytes: u64,
+    pub(super) spreads_leaders: bool,
     pub(super) queue_limits: QueueLimits,
     pub(super) commands_version_max: u32,
     pub(super) waiters_max: u32,
@@ -81,6 +88,8 @@ impl MemberOptions {
             lease_drift_percent_max: self.lease_drift_percent_max.or(host.lease_drift_percent_max),
             log_cache_bytes: self.log_cache_bytes.or(host.log_cache_bytes),
             snapshot_expansion: self.snapshot_expansion.or(host.snapshot_expansion),
+            staggers_snapshots_from_bytes: self.staggers_snapshots_from_bytes.or(host.staggers_snapshots_from_bytes),
+            spreads_leaders: self.spreads_leaders.or(host.spreads_leaders),
             commands_version_max: self.commands_version_max.or(host.commands_version_max),
             waiters_max: self.waiters_max.or(host.waiters_max),
             adds_nodes: self.adds_nodes.or(host.adds_nodes),
@@ -111,6 +120,8 @@ impl MemberOptions {
             lease_reads: self.lease_drift_percent_max.flatten().map(lease_reads),
             log_cache_bytes: self.log_cache_bytes.unwrap_or(log_cache_bytes),
             snapshot_expansion: self.snapshot_expansion.unwrap_or(0),
+            staggers_snapshots_from_bytes: self.staggers_snapshots_from_bytes.unwrap_or(STAGGERED_BYTES_MIN),
+            spreads_leaders: self.spreads_leaders.unwrap_or(false),
             queue_limits: self.queue_limits,
             commands_version_max: self.commands_version_max.unwrap_or(u32::MAX),
             waiters_max: self.waiters_max.unwrap_or(DEFAULT_WAITERS_MAX),
@@ -212,6 +223,24 @@ macro_rules! member_option_setters {
         /// of the state (dissertation 5.1.3).
         pub fn snapshot_expansion(mut self, factor: u32) -> Self {
             self.member.snapshot_expansion = Some(factor);
+            self
+        }
+
+        /// Lets the members take turns with automatic snapshots of at least this many bytes, so that a majority is free
+        /// for requests. A member waits for its turn only until its log has doubled. Default: 4 MiB.
+        pub fn stagger_snapshots_from(mut self, bytes: u64) -> Self {
+            self.member.staggers_snapshots_from_bytes = Some(bytes);
+            self
+        }
+
+        /// Sets whether the leaders of many groups spread evenly over their hosts. Set the same value on all members.
+        /// Default: false.
+        ///
+        /// The id of a group selects one of its voters. Any other leader hands over to that voter after a few election
+        /// timeouts, if it is up to date. This also undoes a transfer of yours, and overrides
+        /// [priorities](Self::election_priority).
+        pub fn spread_leaders(mut self, spreads: bool) -> Self {
+            self.member.spreads_leaders = Some(spreads);
             self
         }
 

@@ -10,6 +10,7 @@
 //! | `raft_host`, `group_table` | [`RaftHost`], and which groups a host has |
 //! | `start_group`, `reconcile_group`, `group_lifecycle` | starts a group: restores its state, runs its node |
 //! | `discarded_entries` | starts a group whose damaged log was given up |
+//! | `group_threads` | the threads that run groups, and what the groups of one thread share |
 //! | `actor`, `threads` | owns the parts of a host, and takes them down |
 //! | `admission` | which other hosts may connect, and whether this one may vote |
 //! | `inbound`, `outbound` | pass messages between the transport and the groups |
@@ -29,6 +30,7 @@ mod group_error;
 mod group_lifecycle;
 mod group_options;
 mod group_table;
+mod group_threads;
 mod inbound;
 mod joining_hosts;
 mod keep_alive;

@@ -10,6 +10,8 @@ use super::NodeThread;
 /// How long a node thread looks for more work before it sleeps. Waking a sleeping thread takes about as long.
 const BUSY_POLL: Duration = Duration::from_micros(20);
 
+const GROUP_THREADS_MAX: usize = 256;
+
 /// On which threads the parts of a host run.
 ///
 /// The default, [`own_threads`](Placement::own_threads), suits one node per process. The node, with its streams and its
@@ -24,6 +26,9 @@ const BUSY_POLL: Duration = Duration::from_micros(20);
 #[must_use]
 pub struct Placement {
     node: NodePlacement,
+    /// Threads for groups that the caller has given, besides the node's.
+    more_threads: Vec<NodeThread>,
+    group_threads: usize,
     apply_inline: bool,
     busy_poll: Duration,
 }
@@ -38,19 +43,41 @@ enum NodePlacement {
 impl Placement {
     /// Runs every part that may block or take long on a thread of its own.
     pub fn own_threads() -> Self {
-        Self { node: NodePlacement::Own, apply_inline: false, busy_poll: BUSY_POLL }
+        let more_threads = Vec::new();
+        Self { node: NodePlacement::Own, more_threads, group_threads: 1, apply_inline: false, busy_poll: BUSY_POLL }
     }
 
     /// Runs the node on `thread`, which other nodes may share. Their messages to each other then wake no thread. The
     /// log and the state machine have threads of their own.
     pub fn on_thread(thread: &NodeThread) -> Self {
-        Self { node: NodePlacement::On(thread.clone()), apply_inline: false, busy_poll: BUSY_POLL }
+        Self { node: NodePlacement::On(thread.clone()), ..Self::own_threads() }
+    }
+
+    /// Like [`on_thread`](Self::on_thread) with the first of `threads`, and [spreads](Self::group_threads) the groups
+    /// over all of them. Without any, it is [`own_threads`](Self::own_threads).
+    pub fn on_threads(threads: &[NodeThread]) -> Self {
+        let Some((first, more)) = threads.split_first() else { return Self::own_threads() };
+        Self { more_threads: more.to_vec(), group_threads: threads.len(), ..Self::on_thread(first) }
     }
 
     /// Runs everything on the calling thread, including the log, and starts no other thread. The calling thread must be
     /// in an actix System. Use this in simulations. Everything that blocks this thread also blocks the node.
     pub fn current_thread() -> Self {
-        Self { node: NodePlacement::Current, apply_inline: true, busy_poll: Duration::ZERO }
+        Self { node: NodePlacement::Current, apply_inline: true, busy_poll: Duration::ZERO, ..Self::own_threads() }
+    }
+
+    /// Spreads the groups of a [host](super::HostBuilder::start_host) over this many threads, from 1, the default, to
+    /// 256. A group starts on the thread that has the fewest, and stays there. Each of these threads has another one for
+    /// its state machines, unless they [run inline](Self::apply_inline).
+    ///
+    /// There is still one log, and one connection to each peer. The first thread runs the transport for all, so a
+    /// message of another thread takes some microseconds longer. Use this when the groups keep one processor busy, and
+    /// others are idle.
+    ///
+    /// On the [current thread](Self::current_thread), no thread is started, but messages take the same paths.
+    pub fn group_threads(mut self, threads: usize) -> Self {
+        self.group_threads = threads.clamp(1, GROUP_THREADS_MAX);
+        self
     }
 
     /// Runs the state machine on its node's thread. That saves a message between threads, and suits state machines
@@ -94,6 +121,15 @@ impl Placement {
             NodePlacement::On(thread) => Ok(Some(thread.clone())),
             NodePlacement::Current => Ok(None),
         }
+    }
+
+    pub(super) fn group_thread_count(&self) -> usize {
+        self.group_threads
+    }
+
+    /// Returns the thread with this number, from 1 on, if the caller has given one.
+    pub(super) fn given_group_thread(&self, number: usize) -> Option<&NodeThread> {
+        self.more_threads.get(number - 1)
     }
 
     /// Returns whether the node's thread ends with the host.

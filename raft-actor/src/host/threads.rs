@@ -93,18 +93,25 @@ impl Drop for ThreadState {
     }
 }
 
-/// The threads that a host owns, and that end with it. A field is `None` if that part of the host runs on another
-/// thread.
+/// The threads that a host owns, and that end with it.
 #[derive(Default)]
 pub(super) struct OwnedThreads {
     pub(super) log: Option<Arbiter>,
-    pub(super) machines: Option<NodeThread>,
-    pub(super) nodes: Option<NodeThread>,
+    /// The threads of state machines and of nodes, in the order in which they end.
+    pub(super) others: Vec<NodeThread>,
 }
 
 impl OwnedThreads {
+    /// Starts another thread, and returns the arbiter that starts actors on it.
+    pub(super) fn spawn(&mut self, name: &str) -> Result<ArbiterHandle, StartError> {
+        let thread = NodeThread::spawn(name).map_err(StartError::Thread)?;
+        let arbiter = thread.arbiter();
+        self.others.push(thread);
+        Ok(arbiter)
+    }
+
     pub(super) fn is_empty(&self) -> bool {
-        self.log.is_none() && self.machines.is_none() && self.nodes.is_none()
+        self.log.is_none() && self.others.is_empty()
     }
 
     /// Stops the threads, and waits until they have ended. Must not run on one of them.
@@ -116,7 +123,7 @@ impl OwnedThreads {
                 let _ = arbiter.join();
             }));
         }
-        for thread in [self.machines, self.nodes].into_iter().flatten() {
+        for thread in self.others {
             wait_for(Box::new(move || thread.stop_and_join()));
         }
     }

@@ -1,23 +1,24 @@
 //! The actor that owns a host's log.
 
-use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
-use std::rc::Rc;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use actix::prelude::*;
-use raft_actor_core::{GroupId, HardState, LogWrite, Time, WriteSeq};
+use raft_actor_core::{GroupId, Time, WriteSeq};
 
-use super::{GroupWrite, LogCounters, LogCounts, LogError, LogStorage};
+use super::{GroupWrite, LogCounts, LogError, LogStorage};
 use crate::busy_poll::CpuYielder;
 use crate::clock::{Clock, SimulatedWork};
-use crate::scheduler::{Flush, Persisted, WakeScheduler};
+use crate::scheduler::{Flush, Persisted};
 
 mod disk_space;
+mod writer;
 
 use disk_space::DiskSpaceMonitor;
 pub(crate) use disk_space::{DiskSpaceNotice, GroupSpaceUsage};
+pub(crate) use writer::{LogWriter, Persist, SharedLogState};
+use writer::{SharedStorage, WriteRefused};
 
 /// How long the log must receive no writes before it does work that can wait, such as preparing a file for later
 /// entries.
@@ -27,15 +28,6 @@ const IDLE_AFTER: Duration = Duration::from_millis(20);
 const GROUP_COMMIT_DELAY: Duration = Duration::from_micros(100);
 /// Maximum number of times that a waiting log looks for more writes, in case the clock stands still.
 const POLLS_MAX: usize = 10_000;
-
-/// A write that a node orders from the log. The log confirms it with [`Persisted`], sent to the group's [`LogReplyRecipients`].
-#[derive(Debug)]
-pub(crate) struct Persist {
-    pub(crate) group: GroupId,
-    pub(crate) seq: WriteSeq,
-    pub(crate) hard_state: Option<HardState>,
-    pub(crate) log: Option<LogWrite>,
-}
 
 /// Tells a node that the log has failed or that its actor has ended. The content of the disk is unknown until the log
 /// is opened again.
@@ -51,6 +43,8 @@ pub(crate) struct StorageFailed {
 #[rtype(result = "()")]
 pub(crate) struct LogReplyRecipients {
     pub(crate) group: GroupId,
+    /// The number of the thread that the node runs on.
+    pub(crate) thread: usize,
     pub(crate) persisted: Arc<Recipient<Persisted>>,
     pub(crate) failed: Recipient<StorageFailed>,
     pub(crate) space_notices: Recipient<DiskSpaceNotice>,
@@ -69,11 +63,6 @@ pub(crate) struct RunOnLog(pub(crate) LogTask);
 
 type LogTask = Box<dyn FnOnce(&mut dyn LogStorage) + Send>;
 
-/// Tells the log's actor that the log refused a write. The node had made it with a function call, without the actor.
-#[derive(Debug, Message)]
-#[rtype(result = "()")]
-struct WriteRefused(LogError);
-
 /// Closes the log, after performing all writes that were ordered before.
 #[derive(Debug, Message)]
 #[rtype(result = "()")]
@@ -84,109 +73,13 @@ pub(crate) struct CloseLog;
 #[rtype(result = "()")]
 pub(crate) struct ReleaseSpace;
 
-/// Data that a host's log shares with the nodes, which may run on other threads. Clones refer to the same data.
-#[derive(Clone, Default)]
-pub(crate) struct SharedLogState {
-    /// Writes that the nodes have ordered and the log has not taken yet. One `Flush` makes the log take all of them.
-    orders: Arc<Mutex<Vec<Persist>>>,
-    /// Tells the nodes which writes are durable.
-    scheduler: WakeScheduler,
-    counters: Arc<LogCounters>,
-}
-
-impl SharedLogState {
-    pub(crate) fn new(scheduler: WakeScheduler) -> Self {
-        Self { scheduler, ..Self::default() }
-    }
-
-    /// Returns the counters of the log.
-    pub(crate) fn counters(&self) -> Arc<LogCounters> {
-        Arc::clone(&self.counters)
-    }
-
-    /// Returns what a node needs to queue writes for the log's actor. `flush` is the address of that actor.
-    pub(crate) fn new_writer(&self, flush: Recipient<Flush>) -> LogWriter {
-        LogWriter::Sent { share: self.clone(), flush }
-    }
-
-    fn writer(&self) -> MutexGuard<'_, Vec<Persist>> {
-        // No panic can leave the list half changed, so continue with a poisoned mutex.
-        self.orders.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
-/// The way in which a node writes to its log: through the log's actor, or with a function call.
-#[derive(Clone)]
-pub(crate) enum LogWriter {
-    /// The node queues its writes for the log's actor, which performs the writes of all nodes together.
-    Sent {
-        /// The data that the log shares with the nodes, including the queue of writes.
-        share: SharedLogState,
-        /// The log's actor. It is notified when a write is added to the empty queue.
-        flush: Recipient<Flush>,
-    },
-    /// The node calls the log directly, because both are on the same thread. This log is volatile, so its writes need
-    /// no sync.
-    Here {
-        /// The log storage that the node writes to directly.
-        storage: Rc<RefCell<Box<dyn LogStorage>>>,
-        /// The log's actor, which stops the host if the log fails.
-        refused: FailureRecipient,
-        /// Whether the log has failed. After that, no write may be confirmed, because a confirmation also covers all
-        /// earlier writes, and some of them are missing.
-        has_failed: Rc<Cell<bool>>,
-    },
-}
-
-/// The log's actor, which must be told that the log has failed.
-#[derive(Clone)]
-pub(crate) struct FailureRecipient(Recipient<WriteRefused>);
-
-impl LogWriter {
-    /// Returns the free space of the log's disk in bytes, as measured during the last second. `None` if it is unknown.
-    pub(crate) fn disk_free_bytes(&self) -> Option<u64> {
-        match self {
-            Self::Sent { share, .. } => share.counters.read().disk_free_bytes,
-            Self::Here { .. } => None,
-        }
-    }
-
-    /// Orders a write. Returns its confirmation if it is durable at once. Otherwise [`Persisted`] follows later.
-    pub(crate) fn submit(&self, Persist { group, seq, hard_state, log }: Persist) -> Option<Persisted> {
-        match self {
-            Self::Sent { share, flush } => {
-                let mut orders = share.writer();
-                orders.push(Persist { group, seq, hard_state, log });
-                let is_first = orders.len() == 1;
-                drop(orders);
-                if is_first {
-                    share.scheduler.request_flush(flush);
-                }
-                None
-            }
-            Self::Here { has_failed, .. } if has_failed.get() => None,
-            Self::Here { storage, refused, has_failed } => {
-                let mut storage = storage.borrow_mut();
-                match storage.write(&[GroupWrite { group, hard_state, log }]).and_then(|()| storage.sync()) {
-                    Ok(()) => Some(Persisted { seq }),
-                    Err(error) => {
-                        has_failed.set(true);
-                        refused.0.do_send(WriteRefused(error));
-                        None
-                    }
-                }
-            }
-        }
-    }
-}
-
 /// Owns a [`LogStorage`]. Performs one write and one sync for all writes that nodes have queued since the last sync
 /// (group commit).
 ///
 /// The actor runs on a thread of its own, or on the node's thread if the log is volatile. It ends after a failed write
 /// or sync, and is never restarted.
 pub(crate) struct LogStorageActor {
-    storage: Rc<RefCell<Box<dyn LogStorage>>>,
+    storage: SharedStorage,
     clients: BTreeMap<GroupId, LogReplyRecipients>,
     clock: Clock,
     /// Writes of groups whose [`LogReplyRecipients`] has not arrived yet. Writes do not go through the actor's mailbox, so they
@@ -220,7 +113,7 @@ struct UnsyncedWrites {
 impl LogStorageActor {
     pub(crate) fn new(storage: Box<dyn LogStorage>, clock: Clock, share: SharedLogState) -> Self {
         Self {
-            storage: Rc::new(RefCell::new(storage)),
+            storage: SharedStorage::new(storage),
             clock,
             clients: BTreeMap::new(),
             early: Vec::new(),
@@ -251,22 +144,19 @@ impl LogStorageActor {
         })
     }
 
-    /// Starts the log on the nodes' thread. If the log needs no disk, nodes write to it with a function call.
-    pub(crate) fn start_on_node_thread(self) -> (Addr<Self>, LogWriter) {
-        let is_immediate = self.storage.borrow().is_volatile() && self.clock.takes_no_time();
+    /// Starts the log on the host's thread. Also returns a writer for each thread of groups. If the log needs no disk,
+    /// these write to it with a function call.
+    pub(crate) fn start_on_node_thread(self) -> (Addr<Self>, Vec<LogWriter>) {
+        let is_immediate = self.storage.lock().is_volatile() && self.clock.takes_no_time();
         // Only the actor watches the free space, so it has to see the writes to a log whose space is limited.
-        let here =
-            (is_immediate && self.storage.borrow_mut().measure_room().is_none()).then(|| Rc::clone(&self.storage));
+        let here = (is_immediate && self.storage.lock().measure_room().is_none()).then(|| self.storage.clone());
         let share = self.share.clone();
         let actor = self.start();
-        let orders = match here {
-            Some(storage) => {
-                let refused = FailureRecipient(actor.clone().recipient());
-                LogWriter::Here { storage, refused, has_failed: Rc::default() }
-            }
-            None => share.new_writer(actor.clone().recipient()),
+        let writers = match here {
+            Some(storage) => share.direct_writers(storage, actor.clone().recipient()),
+            None => share.queueing_writers(&actor.clone().recipient()),
         };
-        (actor, orders)
+        (actor, writers)
     }
 
     /// Waits briefly for more writes if the queued ones have less than half as many entries as the previous write.
@@ -275,7 +165,7 @@ impl LogStorageActor {
     fn wait_for_more_writes(&mut self) {
         let until = self.clock.now().after(GROUP_COMMIT_DELAY);
         let is_little = || {
-            let ordered = LogCounts::entries(self.share.writer().iter().map(|order| order.log.as_ref()));
+            let ordered = self.share.queued_entries();
             0 < ordered && 2 * ordered < self.entries_before
         };
         for _ in 0..POLLS_MAX {
@@ -287,7 +177,7 @@ impl LogStorageActor {
 
     /// Takes all writes that the nodes have queued.
     fn take_writes(&mut self) {
-        let orders = std::mem::take(&mut *self.share.writer());
+        let orders = self.share.take_writes();
         for order in std::mem::take(&mut self.early).into_iter().chain(orders) {
             if !self.clients.contains_key(&order.group) {
                 self.early.push(order);
@@ -313,7 +203,7 @@ impl LogStorageActor {
         }
         self.wrote_lately = true;
         let began = self.clock.now();
-        self.storage.borrow_mut().write(&self.queue)?;
+        self.storage.lock().write(&self.queue)?;
         self.report_space();
         self.watch.unmeasured_bytes += self.queue.iter().map(GroupWrite::entry_bytes).sum::<u64>();
         let counts = LogCounts::for_one_sync(&self.queue);
@@ -336,13 +226,12 @@ impl LogStorageActor {
     /// Syncs what was written, and tells the nodes.
     fn sync(&mut self) -> Result<(), LogError> {
         let Some(UnsyncedWrites { began, newest, counts }) = self.syncing.take() else { return Ok(()) };
-        self.storage.borrow_mut().sync()?;
+        self.storage.lock().sync()?;
         self.share.counters.record_sync(counts, self.clock.now().since(began));
-        let answers = newest.into_iter().filter_map(|(group, seq)| {
+        self.share.confirm(newest.into_iter().filter_map(|(group, seq)| {
             let client = self.clients.get(&group)?;
-            Some((Arc::clone(&client.persisted), Persisted { seq }))
-        });
-        self.share.scheduler.confirm(answers.collect());
+            Some((client.thread, (Arc::clone(&client.persisted), Persisted { seq })))
+        }));
         Ok(())
     }
 
@@ -376,7 +265,7 @@ impl LogStorageActor {
     }
 
     fn schedule_idle_work(&mut self, ctx: &mut Context<Self>) {
-        if self.storage.borrow().is_volatile() || self.idle_timer.is_some() {
+        if self.storage.lock().is_volatile() || self.idle_timer.is_some() {
             return;
         }
         let clock = self.clock.clone();
@@ -385,11 +274,11 @@ impl LogStorageActor {
             actor.idle_timer = None;
             // Do no deferred work in a short pause between two writes, because the next write would have to wait for
             // it.
-            let has_orders = !actor.share.writer().is_empty();
+            let has_orders = actor.share.has_writes();
             if std::mem::take(&mut actor.wrote_lately) || has_orders || actor.syncing.is_some() {
                 return actor.schedule_idle_work(ctx);
             }
-            let idle = actor.storage.borrow_mut().idle();
+            let idle = actor.storage.lock().idle();
             match idle {
                 Ok(true) => actor.schedule_idle_work(ctx),
                 Ok(false) => {}
@@ -446,7 +335,7 @@ impl Handler<RunOnLog> for LogStorageActor {
             // The log has failed, so drop `work` without running it. Its sender notices that.
             return self.fail(error, ctx);
         }
-        work(self.storage.borrow_mut().as_mut());
+        work(self.storage.lock().as_mut());
         self.wrote_lately = true;
         self.schedule_idle_work(ctx);
     }
@@ -473,7 +362,7 @@ impl Handler<ReleaseSpace> for LogStorageActor {
     type Result = ();
 
     fn handle(&mut self, _: ReleaseSpace, ctx: &mut Context<Self>) {
-        let outcome = self.storage.borrow_mut().make_room();
+        let outcome = self.storage.lock().make_room();
         if let Err(error) = outcome {
             self.fail(error, ctx);
         }
@@ -486,7 +375,7 @@ impl Handler<CloseLog> for LogStorageActor {
     fn handle(&mut self, _: CloseLog, ctx: &mut Context<Self>) {
         match self.flush_now(ctx) {
             Ok(()) => {
-                let closed = self.storage.borrow_mut().close();
+                let closed = self.storage.lock().close();
                 if let Err(error) = closed {
                     tracing::warn!(%error, "the log is not sealed; all that was acknowledged is in it");
                 }

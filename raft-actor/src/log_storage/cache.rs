@@ -65,6 +65,9 @@ impl LogCache {
     /// last few, so search from the end in steps that double. A binary search over all pieces would touch memory that
     /// is not in the processor's caches.
     fn find_chunk(&self, from: LogIndex) -> usize {
+        if self.pieces.back().and_then(Entries::first_index) == Some(from) {
+            return self.pieces.len() - 1;
+        }
         let ends_before = |at: usize| last_index(&self.pieces[at]) < from;
         let (mut end, mut step) = (self.pieces.len(), 1);
         let mut start = loop {

@@ -7,7 +7,7 @@
 //! For a client that writes one command after another, notices would add half as many messages again, just before its
 //! next command says the same. So they wait a moment in a busy group. If a follower has waiting reads, the first few commits
 //! of a burst are exempt, and so are the next few whenever a waiter arrives. Waiters whose answers stay the same thus cost
-//! a long burst almost nothing.
+//! a long burst almost nothing. A thread that is behind with many groups sends notices only for waiting reads.
 
 use std::time::Duration;
 
@@ -45,6 +45,8 @@ pub(super) struct CommitNoticeSchedule {
     asked: (LogIndex, u64),
     /// Whether a notice was sent in this leadership. The first one also goes to peers that have not answered yet.
     has_sent: bool,
+    /// Whether the last notice was left out, because the thread was behind.
+    is_withheld: bool,
 }
 
 impl Part for CommitNoticeSchedule {
@@ -57,6 +59,7 @@ impl Part for CommitNoticeSchedule {
             ask_at: Time::ZERO,
             asked: (LogIndex::ZERO, 0),
             has_sent: false,
+            is_withheld: false,
         }
     }
 
@@ -107,6 +110,10 @@ fn send_if_due(node: &mut RaftNode, now: Time) {
     }
     notices.send_at = Time::NEVER;
     let is_first = !std::mem::replace(&mut notices.has_sent, true);
+    notices.is_withheld = !is_first && now >= notices.urgent_until && node.scheduler.is_behind();
+    if notices.is_withheld {
+        return;
+    }
     let notice = Bytes::from([node.raft.term().get(), commit.get()].map(u64::to_le_bytes).concat());
     for (peer, _) in node.raft.peers().filter(|(_, status)| is_first || status.state == PeerState::Replicate) {
         node.send(
@@ -126,6 +133,9 @@ pub(super) fn receive_notice(node: &mut RaftNode, from: NodeId, reply: &ForwardR
 }
 
 pub(super) fn record_follower_waiters(node: &mut RaftNode) {
-    let notices = &mut node.parts.commit_notices;
-    (notices.urgent_until, notices.burst) = (node.clock.now().after(3 * ASK_INTERVAL), 0);
+    let (notices, now) = (&mut node.parts.commit_notices, node.clock.now());
+    (notices.urgent_until, notices.burst) = (now.after(3 * ASK_INTERVAL), 0);
+    if std::mem::take(&mut notices.is_withheld) && node.raft.role() == Role::Leader {
+        notices.send_at = now;
+    }
 }

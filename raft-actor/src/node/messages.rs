@@ -28,6 +28,14 @@ pub(crate) struct RemoteClientRequest {
     pub(crate) credit: FlowControlCredit,
 }
 
+/// The transport has refused the request with this id, which the node had forwarded. Only a node on another thread than
+/// the transport's needs to be told so.
+#[derive(Debug, Clone, Copy, Message)]
+#[rtype(result = "()")]
+pub(crate) struct ForwardNotSent {
+    pub(crate) id: u64,
+}
+
 /// The process of the host with this id has probably ended.
 #[derive(Debug, Clone, Copy, Message)]
 #[rtype(result = "()")]

@@ -60,12 +60,12 @@ use membership::{changes, leadership, peer_addresses, removal};
 use parts::{Part, Parts, RoleChange};
 use questions::PeerQuestion;
 use requests::{RequestIds, forwarding, incoming, proposals, reads};
-use snapshots::transfers;
+use snapshots::{transfers, turns};
 use time::{lease, log_time};
 
 pub(crate) use client_side::HandleChannels;
 pub(crate) use messages::{
-    EnvelopeReceived, GroupStopped, HostSilent, MembersChanged, PeerExited, PeerIntroduced, PeerMoved,
+    EnvelopeReceived, ForwardNotSent, GroupStopped, HostSilent, MembersChanged, PeerExited, PeerIntroduced, PeerMoved,
     RemoteClientRequest, StopNode, VotingPermission,
 };
 pub(crate) use setup::{MachineAddresses, NodeSetup};
@@ -358,6 +358,9 @@ impl Handler<EnvelopeReceived> for RaftNode {
             Body::ForwardReply(reply) => match PeerQuestion::open_question_for_reply(self, from, reply.id) {
                 Some(PeerQuestion::Version) => self.parts.versions.receive_answer(from, &reply),
                 Some(PeerQuestion::Membership) => removal::receive_answer(self, from, &reply),
+                Some(PeerQuestion::SnapshotTurn | PeerQuestion::KeepSnapshotTurn) => {
+                    turns::receive_answer(self, &reply)
+                }
                 None if reply.id == log_time::READING_ID => log_time::receive_log_time_reading(self, from, &reply),
                 None if reply.id == commit_notices::NOTICE_ID => {
                     commit_notices::receive_notice(self, from, &reply, ctx)

@@ -134,6 +134,8 @@ parts! {
     machine_alarm: time::alarm::MachineAlarm,
     waiting_reads: requests::waiting_reads::WaitingReads,
     commit_notices: commit_notices::CommitNoticeSchedule,
+    snapshot_turns: snapshots::turns::SnapshotTurns,
+    leader_spread: membership::leader_spread::LeaderSpread,
     shutdown: shutdown::Shutdown,
     status: status::StatusPublisher,
 }

@@ -10,6 +10,7 @@ use raft_actor_core::NodeId;
 
 use super::RaftNode;
 use super::membership::removal;
+use super::snapshots::turns;
 use crate::envelope::{Body, Forward, ForwardKind, ForwardReply};
 
 /// A question of one member to another.
@@ -19,6 +20,10 @@ pub(super) enum PeerQuestion {
     Version,
     /// Am I still a member, or was I [removed](super::membership::removal)?
     Membership,
+    /// May I [write my snapshot](super::snapshots::turns) now?
+    SnapshotTurn,
+    /// I am still writing my snapshot. Will you let the others wait?
+    KeepSnapshotTurn,
 }
 
 impl PeerQuestion {
@@ -26,6 +31,8 @@ impl PeerQuestion {
         match self {
             Self::Version => b"version",
             Self::Membership => b"member",
+            Self::SnapshotTurn => b"turn",
+            Self::KeepSnapshotTurn => b"keep turn",
         }
     }
 
@@ -39,14 +46,17 @@ impl PeerQuestion {
     /// Returns the question that a message asks. `None` for requests of clients.
     pub(super) fn decode(forward: &Forward) -> Option<Self> {
         let (ForwardKind::ReadIndex, [request]) = (forward.kind, &forward.requests[..]) else { return None };
-        [Self::Version, Self::Membership].into_iter().find(|question| question.bytes() == request)
+        [Self::Version, Self::Membership, Self::SnapshotTurn, Self::KeepSnapshotTurn]
+            .into_iter()
+            .find(|question| question.bytes() == request)
     }
 
     /// Sends the answer to the member that has asked, in the message with this `id`.
-    pub(super) fn answer(self, node: &RaftNode, from: NodeId, id: u64) {
+    pub(super) fn answer(self, node: &mut RaftNode, from: NodeId, id: u64) {
         let answer = match self {
             Self::Version => node.parts.versions.answer(),
             Self::Membership => removal::answer_whether_removed(&node.raft, from),
+            Self::SnapshotTurn | Self::KeepSnapshotTurn => vec![turns::answer(node, from, self)],
         };
         node.send(from, Body::ForwardReply(ForwardReply { id, first: 0, outcomes: vec![Ok(answer.into())] }));
     }
@@ -55,6 +65,8 @@ impl PeerQuestion {
     pub(super) fn open_question_for_reply(node: &RaftNode, from: NodeId, id: u64) -> Option<Self> {
         if node.parts.versions.has_asked(from, id) {
             Some(Self::Version)
+        } else if node.parts.snapshot_turns.has_asked(id) {
+            Some(Self::SnapshotTurn)
         } else {
             node.parts.removal.has_asked(id).then_some(Self::Membership)
         }

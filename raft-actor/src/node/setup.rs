@@ -64,6 +64,10 @@ pub(crate) struct NodeSetup {
     /// The factor that makes snapshots rarer as the state grows; see
     /// [`HostBuilder::snapshot_expansion`](crate::HostBuilder::snapshot_expansion).
     pub(crate) snapshot_expansion: u32,
+    /// See [`HostBuilder::stagger_snapshots_from`](crate::HostBuilder::stagger_snapshots_from).
+    pub(crate) staggers_snapshots_from_bytes: u64,
+    /// See [`HostBuilder::spread_leaders`](crate::HostBuilder::spread_leaders).
+    pub(crate) spreads_leaders: bool,
     /// A number that differs each time the node starts.
     pub(crate) run: u64,
 }

@@ -11,14 +11,19 @@ use super::{MembersChanged, NodeSetup, RaftNode};
 use crate::events::EventKind;
 use crate::handle::{BecameCandidate, BecameFollower, Status, SubscribeWithStatus};
 
-/// Minimum interval between two updates of a busy node's status.
+/// Maximum age of a status that is outdated, and the minimum interval between two updates for a watcher.
 const STATUS_EVERY: Duration = Duration::from_millis(10);
+/// Number of updates within [`STATUS_EVERY`] if there is no watcher. They cover the steps of a single write. So a group
+/// with few writes publishes while its data is in the processor's caches, and is not woken for that later.
+const UNWATCHED_UPDATES_MAX: u8 = 6;
 
 /// Decides when the handles get a new status.
 pub(super) struct StatusPublisher {
     is_stale: bool,
     /// The earliest time for the next status. A host's clock may begin at zero, so no time counts as "long ago".
     next_at: Time,
+    /// How many more updates may be published before `next_at`.
+    updates_left: u8,
     /// The log positions of the configuration in the status, and of the beginning of the log. `None` before the first
     /// status was published. The beginning matters because a snapshot may bring another founding configuration, in
     /// which the addresses differ.
@@ -38,18 +43,26 @@ impl StatusPublisher {
         (self.is_stale, self.next_at) = (true, Time::ZERO);
     }
 
-    fn record_published(&mut self, now: Time) {
-        (self.is_stale, self.next_at) = (false, now.after(STATUS_EVERY));
+    fn record_published(&mut self, now: Time, is_watched: bool) {
+        if now >= self.next_at || is_watched {
+            (self.next_at, self.updates_left) = (now.after(STATUS_EVERY), UNWATCHED_UPDATES_MAX);
+        }
+        self.is_stale = false;
+        self.updates_left = if is_watched { 0 } else { self.updates_left.saturating_sub(1) };
     }
 
     fn due_at(&self) -> Time {
-        if self.is_stale { self.next_at } else { Time::NEVER }
+        match (self.is_stale, self.updates_left) {
+            (false, _) => Time::NEVER,
+            (true, 0) => self.next_at,
+            (true, _) => Time::ZERO,
+        }
     }
 }
 
 impl Part for StatusPublisher {
     fn from_setup(_: &NodeSetup) -> Self {
-        Self { is_stale: true, next_at: Time::ZERO, published_for: None, losses_reported: 0 }
+        Self { is_stale: true, next_at: Time::ZERO, updates_left: 0, published_for: None, losses_reported: 0 }
     }
 
     fn next_deadline(&self, _: &RaftNode) -> Time {
@@ -109,7 +122,6 @@ pub(super) fn warn_of_data_loss(node: &mut RaftNode, now: Time) {
 pub(super) fn publish(node: &mut RaftNode) {
     let RaftNode { raft, parts, client_side, clock, .. } = node;
     let now = clock.now();
-    parts.status.record_published(now);
     let positions = Some((raft.log().configured_at(), raft.log().base()));
     let has_same_members = std::mem::replace(&mut parts.status.published_for, positions) == positions;
     let versions = (parts.versions.in_use(), parts.versions.own());
@@ -122,7 +134,7 @@ pub(super) fn publish(node: &mut RaftNode) {
         refresh(&mut status);
         status
     };
-    client_side.status.send_modify(|status| match Arc::get_mut(status) {
+    let update = |status: &mut Arc<Status>| match Arc::get_mut(status) {
         // Usually no handle holds the last status and the members are the same, so update it in place.
         Some(status) if has_same_members => {
             refresh(status);
@@ -133,7 +145,14 @@ pub(super) fn publish(node: &mut RaftNode) {
             }
         }
         Some(_) | None => *status = Arc::new(fresh()),
+    };
+    // The handles share one receiver, which never waits. A new watcher reads the status before it waits, so it either
+    // sees this update or is counted here, under the channel's lock.
+    let is_watched = client_side.status.send_if_modified(|status| {
+        update(status);
+        client_side.status.receiver_count() > 1
     });
+    parts.status.record_published(now, is_watched);
 }
 
 /// Returns the status and all events after it. The node does this between two steps of the core. So the status contains
@@ -154,11 +173,31 @@ impl Handler<SubscribeWithStatus> for RaftNode {
 mod tests {
     use super::*;
 
+    fn publisher() -> StatusPublisher {
+        StatusPublisher {
+            is_stale: true,
+            next_at: Time::ZERO,
+            updates_left: 0,
+            published_for: None,
+            losses_reported: 0,
+        }
+    }
+
+    #[test]
+    fn unwatched_status_is_due_at_once_for_a_few_updates() {
+        let mut status = publisher();
+        for _ in 0..UNWATCHED_UPDATES_MAX {
+            assert_eq!(status.due_at(), Time::ZERO);
+            status.record_published(Time::from_millis(1), false);
+            status.mark_stale();
+        }
+        assert_eq!(status.due_at(), Time::from_millis(11));
+    }
+
     #[test]
     fn urgent_status_is_due_at_once_on_a_new_host() {
-        let mut status =
-            StatusPublisher { is_stale: true, next_at: Time::ZERO, published_for: None, losses_reported: 0 };
-        status.record_published(Time::from_millis(1));
+        let mut status = publisher();
+        status.record_published(Time::from_millis(1), true);
         status.mark_stale();
         assert_eq!(status.due_at(), Time::from_millis(11));
         status.mark_urgent();

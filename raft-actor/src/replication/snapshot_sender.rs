@@ -8,7 +8,7 @@ use super::blocking_io::run_blocking;
 use super::send_window::SendWindow;
 use super::{DataForPeerUnreadable, StreamContext};
 use crate::envelope::{Body, Envelope, SnapshotChunk, SnapshotOutcome, SnapshotReply};
-use crate::state_machine::snapshots::{SnapshotError, SnapshotFile};
+use crate::state_machine::snapshots::{IncrementalVerifier, SnapshotError, SnapshotFile};
 
 /// The peer has replied to a chunk.
 #[derive(Debug, Message)]
@@ -54,10 +54,8 @@ struct SnapshotSender {
     window: SendWindow,
     /// When the peer last replied.
     heard_at: Time,
-    /// Whether the file is being verified or read on another thread.
-    is_reading: bool,
-    /// Whether the whole file was verified.
-    is_verified: bool,
+    /// Knows how much of the file was verified. `None` while the file is being read on another thread.
+    verifier: Option<IncrementalVerifier>,
     /// Whether the peer has the complete file. It may still have to install it.
     is_complete: bool,
     /// Whether to give up, because the peer cannot take the snapshot or this node cannot read it.
@@ -74,8 +72,7 @@ impl SnapshotSender {
             file,
             window,
             heard_at,
-            is_reading: false,
-            is_verified: false,
+            verifier: Some(IncrementalVerifier::default()),
             is_complete: false,
             has_failed: false,
         }
@@ -95,25 +92,6 @@ impl SnapshotSender {
         self.send(self.window.next(), Bytes::new());
     }
 
-    /// Verifies the whole file. It was intact when it was written or opened, but that may be long ago, and a peer must
-    /// never receive damaged bytes.
-    fn verify_file(&mut self, ctx: &mut Context<Self>) {
-        self.is_reading = true;
-        let file = self.file.clone();
-        let verified = run_blocking(self.context.reader_is_fast, move || file.verify());
-        ctx.spawn(verified.into_actor(self).map(|verified, sender, ctx| {
-            sender.is_reading = false;
-            match verified {
-                Some(Ok(())) => {
-                    sender.is_verified = true;
-                    sender.send_window(ctx);
-                }
-                Some(Err(error)) => sender.cannot_read(error),
-                None => ctx.stop(),
-            }
-        }));
-    }
-
     /// Tells the node that the snapshot is damaged, so that it takes a new one. That takes time, so this transfer gives
     /// up only when its timer next expires.
     fn cannot_read(&mut self, error: SnapshotError) {
@@ -121,28 +99,30 @@ impl SnapshotSender {
         self.context.cannot_read(DataForPeerUnreadable::Snapshot { id: self.file.id(), error });
     }
 
-    /// Reads and sends as many bytes as the window allows, once the file is verified.
+    /// Verifies, reads and sends as many bytes as the window allows. The file was intact when it was written or opened,
+    /// but that may be long ago, and a peer must never receive damaged bytes.
     fn send_window(&mut self, ctx: &mut Context<Self>) {
         let sendable = self.window.sendable_range();
-        if self.is_reading || self.is_complete || self.has_failed || sendable.is_empty() {
+        if self.is_complete || self.has_failed || sendable.is_empty() {
             return;
         }
-        if !self.is_verified {
-            return self.verify_file(ctx);
-        }
-        self.is_reading = true;
+        let Some(mut verifier) = self.verifier.take() else { return };
         let (file, offset) = (self.file.clone(), sendable.start);
         let length = usize::try_from(sendable.end - sendable.start).unwrap_or(usize::MAX);
-        let read = run_blocking(self.context.reader_is_fast, move || file.read_at(offset, length));
-        ctx.spawn(read.into_actor(self).map(move |read, sender, ctx| sender.read_done(offset, read, ctx)));
+        let read = run_blocking(self.context.reader_is_fast, move || {
+            (file.verify_through(&mut verifier, sendable.end).and_then(|()| file.read_at(offset, length)), verifier)
+        });
+        ctx.spawn(read.into_actor(self).map(move |done, sender, ctx| {
+            let Some((read, verifier)) = done else { return ctx.stop() };
+            sender.verifier = Some(verifier);
+            sender.read_done(offset, read, ctx);
+        }));
     }
 
-    fn read_done(&mut self, offset: u64, read: Option<Result<Bytes, SnapshotError>>, ctx: &mut Context<Self>) {
-        self.is_reading = false;
+    fn read_done(&mut self, offset: u64, read: Result<Bytes, SnapshotError>, ctx: &mut Context<Self>) {
         let bytes = match read {
-            Some(Ok(bytes)) => bytes,
-            Some(Err(error)) => return self.cannot_read(error),
-            None => return ctx.stop(),
+            Ok(bytes) => bytes,
+            Err(error) => return self.cannot_read(error),
         };
         // If the offsets differ, the peer has asked for another part of the file while this one was being read. Do not
         // send it then.

@@ -14,6 +14,7 @@ use super::runner::MachineRunner;
 use super::saving::SnapshotFuture;
 use super::sessions::SharedSessions;
 use super::snapshots::{ReceivedSnapshot, SnapshotError, SnapshotStore};
+use super::streaming::StreamedSnapshot;
 use super::waiters::Waiters;
 use super::{DueAlarm, StateMachine};
 use crate::callers::{AnswerSink, Failure, StopReason};
@@ -80,6 +81,8 @@ pub(crate) enum TakeSnapshot {
     /// The snapshot goes into this store in memory, for a backup that has no space on the disk. A state that is not in
     /// memory itself is refused, because it may be far too large.
     InMemory(SnapshotStore, oneshot::Sender<Result<SnapshotMeta, SnapshotError>>),
+    /// The snapshot goes into a pipe, for a backup. The first value is dropped when the frozen state has been.
+    Stream(Box<dyn Send>, oneshot::Sender<Result<StreamedSnapshot, SnapshotError>>),
 }
 
 /// Adopts a received snapshot and loads it into the state machine, after every `Apply` that was sent before.
@@ -180,6 +183,9 @@ pub(super) trait TypeErasedMachine: Send {
     /// Takes a read-only copy of the current state for a snapshot. Entries that are applied later are not part of it.
     /// The snapshot goes into the group's store, unless one `in_memory` is given.
     fn begin_snapshot(&mut self, in_memory: Option<SnapshotStore>) -> Result<SnapshotFuture, SnapshotError>;
+
+    /// Like [`begin_snapshot`](Self::begin_snapshot), for [`TakeSnapshot::Stream`].
+    fn stream_snapshot(&mut self, guard: Box<dyn Send>) -> Result<StreamedSnapshot, SnapshotError>;
 
     /// Makes a received snapshot the newest one of this member, and loads it into the state machine. This takes longer
     /// for a larger state, but ends early if the group stops.

@@ -26,6 +26,7 @@ mod saving;
 pub(crate) mod sessions;
 mod snapshot;
 pub(crate) mod snapshots;
+mod streaming;
 mod view;
 pub(crate) mod views;
 pub(crate) mod waiters;
@@ -46,6 +47,7 @@ pub(crate) use saving::{freeze, load, save};
 pub(crate) use sessions::{Sessions, SharedSessions};
 pub use snapshot::Snapshot;
 pub use snapshots::{SnapshotError, SnapshotId};
+pub(crate) use streaming::StreamedSnapshot;
 pub use view::View;
 
 /// A deterministic state machine that the cluster keeps identical on all members.
@@ -196,6 +198,14 @@ pub trait StateMachine: Snapshot + Send + 'static {
     fn frees_space(command: &Self::Command) -> bool {
         let _ = command;
         false
+    }
+
+    /// Returns whether each new snapshot is [read back](Snapshot::check_saved) before the log is purged, which is the
+    /// default. That finds serde attributes that lose data, but builds a second copy of the state in memory, and takes
+    /// longer than writing the snapshot. Return `false` for a large state whose tests show that it is loaded as it was
+    /// saved. Checksums protect the file either way.
+    fn checks_snapshots() -> bool {
+        true
     }
 
     /// Returns the present state in a form that other threads can read while later commands are applied. Queries then run

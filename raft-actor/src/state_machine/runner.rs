@@ -17,6 +17,7 @@ use super::replies::{BatchReplies, CommandOutcome};
 use super::saving::SnapshotFuture;
 use super::sessions::{DuplicateCheck, SharedSessions};
 use super::snapshots::{ReceivedSnapshot, SnapshotError, SnapshotStore};
+use super::streaming::StreamedSnapshot;
 use super::waiters::Waiters;
 use super::{ApplyContext, DueAlarm, QueryContext, ReadRequests, StateMachine, alarm};
 use crate::callers::observation::{ObservedAnswer, ObservedReads, fingerprint};
@@ -83,6 +84,11 @@ impl<S: StateMachine> MachineRunner<S> {
 
     fn applied(&self) -> LogIndex {
         self.covered.position.index
+    }
+
+    /// Returns a value that makes a group that stops wait until it is dropped, as for the state machine itself.
+    pub(super) fn existence_guard(&self) -> impl Send + use<S> {
+        self.publisher.existence_guard()
     }
 
     fn query_context(&self) -> QueryContext {
@@ -329,6 +335,10 @@ impl<S: StateMachine> TypeErasedMachine for MachineRunner<S> {
 
     fn begin_snapshot(&mut self, in_memory: Option<SnapshotStore>) -> Result<SnapshotFuture, SnapshotError> {
         self.start_saving(in_memory)
+    }
+
+    fn stream_snapshot(&mut self, guard: Box<dyn Send>) -> Result<StreamedSnapshot, SnapshotError> {
+        self.start_streaming(guard)
     }
 
     fn restore(&mut self, received: ReceivedSnapshot) -> Result<LogPosition, StopReason> {

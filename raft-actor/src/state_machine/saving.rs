@@ -36,14 +36,18 @@ impl<S: StateMachine> MachineRunner<S> {
         {
             self.fail(error);
         }
-        if self.halted.is_some() {
-            return Err(SnapshotError::Over { reason: "the state machine applies nothing any more" });
-        }
-        let frozen = freeze(&self.machine)?;
+        let frozen = self.freeze_unless_halted()?;
         let snapshots = in_memory.unwrap_or_else(|| self.snapshots.clone());
         let (meta, sessions) = (self.covered.clone(), self.sessions.frozen());
         let save = Box::new(move || save::<S>(&snapshots, meta, &sessions, frozen));
         Ok(if self.saves_here { save_inline(save, self.clock.clone()) } else { save_in_background(save) })
+    }
+
+    pub(super) fn freeze_unless_halted(&self) -> Result<S::Frozen, SnapshotError> {
+        if self.halted.is_some() {
+            return Err(SnapshotError::Over { reason: "the state machine applies nothing any more" });
+        }
+        freeze(&self.machine)
     }
 
     /// Makes a received snapshot the newest one of this member, and loads it into the state machine. This takes longer
@@ -112,7 +116,10 @@ pub(crate) fn save<S: StateMachine>(
 }
 
 /// Verifies what [`save`] wrote by reading it back. Does not use the running state machine.
-fn check<S: Snapshot>(saved: &mut dyn io::Read) -> Result<(), SnapshotError> {
+pub(super) fn check<S: StateMachine>(saved: &mut dyn io::Read) -> Result<(), SnapshotError> {
+    if !S::checks_snapshots() {
+        return Ok(());
+    }
     let action = "read back";
     let checked = AssertUnwindSafe(|| Sessions::load(saved).and_then(|_| S::check_saved(saved)));
     match catch_unwind(checked) {
@@ -141,7 +148,7 @@ pub(crate) fn load<S: Snapshot>(
     }
 }
 
-fn panicked(action: &'static str, panic: &(dyn Any + Send)) -> SnapshotError {
+pub(super) fn panicked(action: &'static str, panic: &(dyn Any + Send)) -> SnapshotError {
     let source = io::Error::other(format!("it panicked: {}", panic_message(panic)));
     SnapshotError::Machine { action, source }
 }
@@ -187,6 +194,8 @@ impl Handler<TakeSnapshot> for StateMachineActor {
                 }
                 Err(error) => self.feedback.report_snapshot_outcome(Err(error)),
             },
+            // The caller may have given up. Ignore the error.
+            TakeSnapshot::Stream(guard, answer) => drop(answer.send(owned.stream_snapshot(guard))),
             TakeSnapshot::InMemory(store, answer) => {
                 let saving = owned.begin_snapshot(Some(store));
                 let saved = async move { saving?.await }.into_actor(self);

@@ -65,7 +65,7 @@ pub trait Snapshot: Sized {
 
     /// Reads back what [`save`](Snapshot::save) has just written, to verify that [`load`](Snapshot::load) would restore
     /// the same state. After that, the log is purged through the snapshot. Runs on another thread than the state
-    /// machine's actor, and without a machine.
+    /// machine's actor, and without a machine. A state machine can [turn this off](super::StateMachine::checks_snapshots).
     ///
     /// The automatic implementation loads a second copy of the state, and compares what this copy would write with what
     /// was written. If you implement the trait yourself, load `saved` into another machine or into a transaction that

@@ -8,7 +8,6 @@ use actix_web::http::StatusCode;
 use actix_web::http::header::ContentType;
 use actix_web::web::Bytes;
 use actix_web::{HttpRequest, HttpResponse, ResponseError};
-use futures_util::FutureExt;
 use futures_util::stream::{self, Stream};
 use serde_json::json;
 use tokio::sync::mpsc;
@@ -17,7 +16,7 @@ use tokio::time::timeout;
 use super::bad_request::BadRequest;
 use super::status::{Freshness, FreshnessQuery};
 use super::{TargetNode, is_foreign_page};
-use crate::backup::{Backup, TakeBackupError};
+use crate::backup::{BackupStream, TakeBackupError};
 use crate::tasks::start_blocking;
 use crate::{NodeId, ReadError, TakeSnapshotError};
 
@@ -31,6 +30,9 @@ const PIECE_BYTES: usize = 256 << 10;
 /// backup nor keeps the space of an old snapshot in use.
 const PIECE_TIMEOUT: Duration = Duration::from_secs(60);
 
+/// The header in which a client names the newest format of backups that it reads. Earlier builds ignore it.
+const FORMAT_HEADER: &str = "Raft-Backup-Format";
+
 /// `GET /raft/backup`: the state of the group, as a file for `raftctl restore`.
 pub(super) async fn backup(http: HttpRequest, TargetNode(node): TargetNode) -> actix_web::Result<HttpResponse> {
     // Such a page could not read the answer, but the node would save its whole state for it.
@@ -39,17 +41,28 @@ pub(super) async fn backup(http: HttpRequest, TargetNode(node): TargetNode) -> a
     }
     let FreshnessQuery { consistency, timeout_ms } = FreshnessQuery::of(&http)?;
     let patience = super::timeout(timeout_ms.unwrap_or(TIMEOUT_MS_DEFAULT))?;
-    let backup = match consistency {
-        None | Some(Freshness::Linearizable) => node.with_timeout(patience).backup().left_future(),
-        Some(Freshness::Stale) => node.with_timeout(patience).backup_local().right_future(),
+    let (node, is_stale) = (node.with_timeout(patience), matches!(consistency, Some(Freshness::Stale)));
+    let may_stream =
+        http.headers().get(FORMAT_HEADER).and_then(|newest| newest.to_str().ok()?.parse::<u32>().ok()) >= Some(2);
+    let backup = async {
+        if may_stream {
+            let backup = if is_stale { node.stream_backup_local().await } else { node.stream_backup().await };
+            return backup.map(|backup| (None, backup));
+        }
+        let backup = if is_stale { node.backup_local().await } else { node.backup().await };
+        backup.map(|backup| (Some(backup.info().size_bytes), backup.into()))
     };
     let late = |_elapsed| TakeBackupError::Snapshot(TakeSnapshotError::TimedOut {});
-    let backup = timeout(patience + LATE_MARGIN, backup).await.map_err(late)??;
-    let size_bytes = backup.info().size_bytes;
+    let (size_bytes, backup) = timeout(patience + LATE_MARGIN, backup).await.map_err(late)??;
     let mut response = HttpResponse::Ok();
     // If the body ends early, the client would otherwise wait for the rest.
     response.insert_header(ContentType::octet_stream()).force_close();
-    Ok(response.body(SizedStream::new(size_bytes, backup_chunks(backup, PIECE_TIMEOUT))))
+    let chunks = backup_chunks(backup, PIECE_TIMEOUT);
+    Ok(match size_bytes {
+        Some(size_bytes) => response.body(SizedStream::new(size_bytes, chunks)),
+        // A proxy need not keep a copy on its disk either.
+        None => response.insert_header(("X-Accel-Buffering", "no")).streaming(chunks),
+    })
 }
 
 /// `HEAD /raft/backup`: only the headers. They do not say the size, because that would take a snapshot.
@@ -57,9 +70,8 @@ pub(super) async fn head() -> HttpResponse {
     HttpResponse::Ok().insert_header(ContentType::octet_stream()).body(actix_web::body::None::new())
 }
 
-/// Returns the bytes of a backup. Ends early if the client takes longer than `patience` for a piece. The client notices,
-/// because the response is shorter than its header says.
-fn backup_chunks(backup: Backup, patience: Duration) -> impl Stream<Item = io::Result<Bytes>> {
+/// Returns the bytes of a backup. Ends with an error if the client takes longer than `patience` for a piece.
+fn backup_chunks(backup: BackupStream, patience: Duration) -> impl Stream<Item = io::Result<Bytes>> {
     let (sender, receiver) = mpsc::channel(1);
     actix_rt::spawn(async move {
         let mut rest = Some(backup);
@@ -68,8 +80,7 @@ fn backup_chunks(backup: Backup, patience: Duration) -> impl Stream<Item = io::R
             // The read has no result if the server is shutting down.
             let Some((piece, backup)) = read.await else { return };
             // Drop the backup before its last piece is sent, so that the client can ask for another one at once.
-            let is_last = piece.as_ref().map_or(true, |piece| piece.len() < PIECE_BYTES);
-            rest = (!is_last).then_some(backup);
+            rest = (!is_last(&piece)).then_some(backup);
             match timeout(patience, sender.send(piece)).await {
                 Ok(Ok(())) => {}
                 // The client has closed the connection.
@@ -81,10 +92,19 @@ fn backup_chunks(backup: Backup, patience: Duration) -> impl Stream<Item = io::R
             }
         }
     });
-    stream::unfold(receiver, |mut receiver| async move { Some((receiver.recv().await?, receiver)) })
+    stream::unfold(Some(receiver), |receiver| async move {
+        let mut receiver = receiver?;
+        let piece = receiver.recv().await.unwrap_or_else(|| Err(io::Error::other("the backup was cut off")));
+        let rest = (!is_last(&piece)).then_some(receiver);
+        Some((piece, rest))
+    })
 }
 
-fn next_chunk(backup: &mut Backup) -> io::Result<Bytes> {
+fn is_last(piece: &io::Result<Bytes>) -> bool {
+    piece.as_ref().map_or(true, |piece| piece.len() < PIECE_BYTES)
+}
+
+fn next_chunk(backup: &mut BackupStream) -> io::Result<Bytes> {
     let mut piece = Vec::with_capacity(PIECE_BYTES);
     backup.take(PIECE_BYTES as u64).read_to_end(&mut piece)?;
     Ok(piece.into())
@@ -126,6 +146,7 @@ mod tests {
     use tokio::sync::Semaphore;
 
     use super::*;
+    use crate::backup::Backup;
     use crate::state_machine::snapshots::SnapshotStore;
 
     /// Returns a backup with a state of this size, and the semaphore that lets a node make one at a time.
@@ -149,16 +170,18 @@ mod tests {
         for bytes in [10, PIECE_BYTES * 5] {
             let (backup, _) = backup(bytes);
             let size_bytes = backup.info().size_bytes;
-            assert_eq!(length(backup_chunks(backup, PIECE_TIMEOUT)).await, size_bytes);
+            assert_eq!(length(backup_chunks(backup.into(), PIECE_TIMEOUT)).await, size_bytes);
         }
     }
 
     #[actix_rt::test]
     async fn stalled_client_blocks_no_other_backup() {
         let (backup, turns) = backup(PIECE_BYTES * 5);
-        let size_bytes = backup.info().size_bytes;
-        let pieces = backup_chunks(backup, Duration::from_millis(1));
+        let pieces = backup_chunks(backup.into(), Duration::from_millis(1));
         let _next = turns.acquire().await.expect("it is never closed");
-        assert!(length(pieces).await < size_bytes, "the client notices that the rest is missing");
+        assert!(
+            pieces.collect::<Vec<_>>().await.last().is_some_and(Result::is_err),
+            "the client notices that the rest is missing"
+        );
     }
 }

@@ -8,11 +8,12 @@ use raft_actor::test_counter::Counter;
 use raft_actor::transport::LocalNetwork;
 use raft_actor::{
     ApplyContext, DesiredMembership, GroupError, GroupId, GroupOptions, LeaseReadSettings, LeaseReadsChange,
-    NodeThread, Placement, RaftHandle, RaftHost, Settings, StateMachine,
+    NodeThread, Placement, RaftHandle, RaftHost, Role, Settings, StateMachine,
 };
 use serde::{Deserialize, Serialize};
 
 use crate::length::scaled;
+use crate::support::{LONG_TIMEOUT, wait_until};
 
 /// A second type of state machine besides [`Counter`]. It remembers the last word.
 #[derive(Clone, Default, Serialize, Deserialize)]
@@ -33,10 +34,10 @@ impl StateMachine for LastWordMachine {
     }
 }
 
-/// Three hosts, with their network, thread and directory.
+/// Three hosts, with their network, threads and directory. Each host spreads its groups over the same two threads.
 struct MultiGroupCluster {
     network: LocalNetwork,
-    thread: NodeThread,
+    threads: [NodeThread; 2],
     place: tempfile::TempDir,
     is_durable: bool,
     hosts: BTreeMap<u64, RaftHost>,
@@ -52,10 +53,10 @@ impl MultiGroupCluster {
     }
 
     async fn start_hosts(is_durable: bool) -> Self {
-        let thread = NodeThread::spawn("raft-hosts").expect("a thread");
+        let threads = ["raft-hosts", "raft-groups"].map(|name| NodeThread::spawn(name).expect("a thread"));
         let place = tempfile::tempdir().expect("a directory");
         let network = LocalNetwork::default();
-        let mut hosts = Self { network, thread, place, is_durable, hosts: BTreeMap::new() };
+        let mut hosts = Self { network, threads, place, is_durable, hosts: BTreeMap::new() };
         for id in 1..=3 {
             hosts.restart(id).await;
         }
@@ -71,7 +72,7 @@ impl MultiGroupCluster {
             .transport(self.network.transport(id))
             .peers((1..=3).map(|peer| (peer, format!("local:{peer}"))))
             .settings(Settings { election_timeout_ms_min: 300, heartbeat_ms: 50, ..Settings::default() })
-            .placement(Placement::on_thread(&self.thread));
+            .placement(Placement::on_threads(&self.threads));
         let builder = if id > 3 { builder.join() } else { builder };
         let builder = if self.is_durable {
             builder.data_dir(self.place.path().join(id.to_string())).log_segment_bytes(256 << 10)
@@ -331,6 +332,26 @@ async fn quiescent_group_replaces_stopped_leader() {
     }
     assert_eq!(rest[0].read(()).await.expect("two of three are there"), 5);
     wait_until_quiescent(&words).await;
+}
+
+/// The ids are all multiples of the number of hosts. A host that was away gets its share back.
+#[actix_rt::test]
+async fn leaders_spread_evenly_on_request() {
+    let hosts = MultiGroupCluster::in_memory().await;
+    let mut groups = Vec::new();
+    for group in 1..=12 {
+        groups.push(hosts.create_with::<Counter>(3 * group, GroupOptions::default().spread_leaders(true)).await);
+    }
+    let led_by = |host: usize| groups.iter().filter(|members| members[host].status().role == Role::Leader).count();
+    let is_even = || (0..3).all(|host| (3..=5).contains(&led_by(host)));
+    wait_until(is_even).await;
+    hosts.network.isolate(1);
+    wait_until(|| led_by(0) == 0 && led_by(1) + led_by(2) == 12).await;
+    hosts.network.rejoin(1);
+    wait_until(is_even).await;
+    for members in &groups {
+        assert_eq!(members[0].with_timeout(LONG_TIMEOUT).session().write(1).await.expect("all hosts run"), 1);
+    }
 }
 
 /// A state machine that is slow.

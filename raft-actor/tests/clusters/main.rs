@@ -5,6 +5,7 @@ mod deposed_leader;
 mod events;
 mod follower_reads;
 mod full_disk;
+mod group_threads;
 mod groups;
 mod leadership_transfer;
 #[path = "../../../tests/src/length.rs"]
@@ -19,7 +20,9 @@ mod restart;
 mod rolling_upgrades;
 mod sessions;
 mod shutdown;
+mod snapshot_turns;
 mod snapshots;
+mod streamed_backups;
 mod support;
 mod undecodable_command;
 mod value_encoding;

@@ -33,3 +33,13 @@ pub(crate) async fn restart_all<S: StateMachine>(cluster: &mut LocalCluster<S>) 
         cluster.restart(id).await.expect("its directory is free and readable");
     }
 }
+
+/// Waits until a condition holds, of which no event tells.
+pub(crate) async fn wait_until(mut holds: impl FnMut() -> bool) {
+    let clock = raft_actor::clock::Clock::start();
+    let give_up = clock.now().after(LONG_TIMEOUT);
+    while !holds() {
+        assert!(clock.now() < give_up, "the condition never held");
+        clock.sleep(Duration::from_millis(10)).await;
+    }
+}

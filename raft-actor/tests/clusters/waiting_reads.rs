@@ -3,12 +3,14 @@
 use std::time::Duration;
 
 use futures_util::StreamExt;
+use futures_util::future::try_join_all;
 use raft_actor::test_counter::Counter;
-use raft_actor::{LocalCluster, RaftClient, RaftHandle, ReadError};
+use raft_actor::transport::LocalNetwork;
+use raft_actor::{GroupOptions, LocalCluster, Placement, RaftClient, RaftHandle, RaftHost, ReadError, Role};
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 
-use crate::support::LONG_TIMEOUT;
+use crate::support::{LONG_TIMEOUT, local_peers};
 
 /// Starts a waiter for a sum, and returns when it has seen its first answer.
 async fn spawn_waiter(raft: &RaftHandle<Counter>, sum: u64) -> JoinHandle<Result<u64, ReadError>> {
@@ -71,4 +73,41 @@ async fn waiter_beyond_limit_is_refused_until_one_leaves() {
     raft.write(1).await.expect("waiters leave the queue to writers");
     assert_eq!(next.await.expect("no panic").expect("admitted"), 1);
     cluster.shutdown().await;
+}
+
+/// A thread that is behind leaves out commit notices, except for waiters. In virtual time, so no heartbeat interferes.
+#[test]
+fn busy_thread_tells_only_followers_with_waiters_at_once() {
+    let paused = || tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build();
+    actix_rt::System::with_tokio_rt(|| paused().expect("a runtime")).block_on(async {
+        let (network, mut hosts) = (LocalNetwork::default(), Vec::new());
+        for id in 1..=2 {
+            let host = RaftHost::builder().node(id).in_memory().transport(network.transport(id));
+            let host = host.peers(local_peers(1..=2)).placement(Placement::current_thread());
+            hosts.push(host.start_host().await.expect("starts"));
+        }
+        let (mut leaders, mut followers, mut waiters) = (Vec::new(), Vec::new(), Vec::new());
+        for group in 0..100 {
+            let create = |host| RaftHost::create_group(host, group + 1, Counter::default(), GroupOptions::default());
+            let mut members = try_join_all(hosts.iter().map(create)).await.expect("a new group");
+            members[0].with_timeout(LONG_TIMEOUT).read(()).await.expect("served");
+            members.sort_by_key(|member| member.status().role == Role::Leader);
+            if group % 2 == 0 {
+                waiters.push(spawn_waiter(&members[0], 1).await);
+            }
+            leaders.extend(members.pop());
+            followers.extend(members.pop());
+        }
+        // The groups become quiescent, so the leaders only learn of the waiters while they commit.
+        tokio::time::sleep(Duration::from_secs(10)).await;
+        try_join_all(leaders.iter().map(|leader| leader.write(1))).await.expect("served");
+        let informed = async |after_ms| {
+            tokio::time::sleep(Duration::from_millis(after_ms)).await;
+            let sums = try_join_all(followers.iter().map(|follower| follower.read_local(()))).await;
+            sums.expect("they run").iter().sum::<u64>()
+        };
+        assert!(informed(20).await < 100, "no notice was left out");
+        assert!(waiters.iter().all(JoinHandle::is_finished));
+        assert_eq!(informed(200).await, 100, "heartbeats tell the others");
+    });
 }

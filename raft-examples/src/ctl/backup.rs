@@ -7,7 +7,7 @@ use std::thread;
 use std::time::{Duration, SystemTime};
 
 use clap::Args;
-use raft_actor::backup::{BackupInfo, BackupWriter};
+use raft_actor::backup::{BackupEndCheck, BackupInfo, BackupWriter};
 use serde_json::{Value, json};
 
 use super::backup_file::{file_error, is_stdio_name};
@@ -24,7 +24,7 @@ Example, from a follower, so that the leader has no work with it:
   raftctl --node http://127.0.0.1:8102 backup - | gzip > shop-monday.backup.gz
   raftctl --node http://127.0.0.1:8102 backup /var/backups/shop --keep 14
 The cluster serves meanwhile. raftctl restore begins a new cluster with the file. --timeout says how long the node may take
-to save its state before the first byte arrives.";
+before the first byte arrives.";
 
 /// Options of `raftctl backup`.
 #[derive(Debug, Args)]
@@ -135,7 +135,14 @@ fn stream_to_stdout(node: &NodeClient, possibly_old: bool) -> Result<(), Failure
         return Err(failed()(io::Error::other("it is a terminal; name a file, or add a pipe")));
     }
     let file = restrict_stdout();
-    download_backup(node, true, possibly_old, |piece| stdout.write_all(piece).map_err(failed()))?;
+    let mut end = BackupEndCheck::default();
+    download_backup(node, true, possibly_old, |piece| {
+        end.append(piece);
+        stdout.write_all(piece).map_err(failed())
+    })?;
+    if !end.is_complete() {
+        return Err(Failure::BackupBroke { url: node.url().to_owned(), source: ErrorKind::UnexpectedEof.into() });
+    }
     if possibly_old {
         let _ = writeln!(io::stderr(), "raftctl: {}", describe_age(node));
     }
@@ -151,7 +158,7 @@ fn download_backup(
 ) -> Result<(), Failure> {
     let broke = |source| Failure::BackupBroke { url: node.url().to_owned(), source };
     let (size_bytes, body) = node.backup(possibly_old)?;
-    let progress = ProgressLine::new("saved", size_bytes, shows_progress);
+    let progress = ProgressLine::new("saved", size_bytes.unwrap_or(0), shows_progress);
     let mut saved = 0;
     for piece in read_chunks(body) {
         let piece = piece.map_err(broke)?;
@@ -159,7 +166,11 @@ fn download_backup(
         saved += piece.len() as u64;
         progress.update(saved);
     }
-    if saved == size_bytes { Ok(()) } else { Err(broke(ErrorKind::UnexpectedEof.into())) }
+    if size_bytes.is_none_or(|size_bytes| saved == size_bytes) {
+        Ok(())
+    } else {
+        Err(broke(ErrorKind::UnexpectedEof.into()))
+    }
 }
 
 /// Reads on a thread of its own, so that a node that falls silent is noticed.

@@ -131,17 +131,20 @@ impl NodeClient {
         }
     }
 
-    /// Asks for a backup. Returns its size and its bytes, which arrive without a time limit.
-    pub(super) fn backup(&self, possibly_old: bool) -> Result<(u64, impl Read + Send + 'static), Failure> {
+    /// Asks for a backup. Returns its size, if the node knows it, and its bytes, which arrive without a time limit.
+    pub(super) fn backup(&self, possibly_old: bool) -> Result<(Option<u64>, impl Read + Send + 'static), Failure> {
         let patience = Some(self.time_left() + ANSWER_MARGIN);
         let consistency = if possibly_old { "&consistency=stale" } else { "" };
         let request = Request::get(format!("{}/raft/backup?{}{consistency}", self.url, self.timeout_ms()));
-        let request = self.reach.authorize(request).body(());
+        let request = self.reach.authorize(request).header("Raft-Backup-Format", "2").body(());
         let request = request.map_err(|_| Failure::BadNode { url: self.url.clone() })?;
         let request = self.agent.configure_request(request).timeout_recv_response(patience).build();
         let response = self.agent.run(request).map_err(|error| self.connection_error(error))?;
         let status = response.status();
-        if let Some(size_bytes) = response.body().content_length().filter(|_| status.is_success()) {
+        let size_bytes = response.body().content_length();
+        if status.is_success()
+            && (size_bytes.is_some() || response.body().mime_type() == Some("application/octet-stream"))
+        {
             return Ok((size_bytes, response.into_body().into_reader()));
         }
         let answer = self.parse_response(response)?;

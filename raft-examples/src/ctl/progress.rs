@@ -12,6 +12,7 @@ const SHOWN_FOR: Duration = Duration::from_millis(100);
 pub(super) struct ProgressLine {
     /// The verb that the progress line uses for the bytes, for example `saved`.
     done: &'static str,
+    /// Zero if it is unknown.
     total_bytes: u64,
     /// When the progress line may be updated next. `None` if no progress is shown at all.
     next: Mutex<Option<Instant>>,
@@ -36,6 +37,9 @@ impl ProgressLine {
     }
 
     fn format_line(&self, bytes: u64) -> String {
+        if self.total_bytes == 0 {
+            return format!("{} {}", format_size(bytes), self.done);
+        }
         let percent = u128::from(bytes) * 100 / u128::from(self.total_bytes.max(1));
         let bar: String = (0..20).map(|at| if at * 5 < percent { '#' } else { '.' }).collect();
         format!("{bar} {percent:3} %  {} of {} {}", format_size(bytes), format_size(self.total_bytes), self.done)

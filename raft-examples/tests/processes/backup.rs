@@ -144,7 +144,12 @@ fn failed_backup_is_reported_and_leaves_no_file() {
 /// Every build restores the backups of all earlier ones. A client of that time may still repeat its last write.
 #[test]
 fn released_backup_restores_with_sessions() {
-    let file = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/released/1.backup");
+    restore_and_repeat_write(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/released/1.backup"), 5);
+    restore_and_repeat_write(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/released/2.backup"), 6);
+}
+
+/// `index` is that of the write which the backup's session remembers.
+fn restore_and_repeat_write(file: &str, index: u64) {
     let mut cluster = Cluster::start(1);
     cluster.terminate(0);
     let (new, output) = (cluster.dir.path().join("new"), cluster.dir.path().join("new.txt"));
@@ -158,6 +163,6 @@ fn released_backup_restores_with_sessions() {
     assert_eq!(node.get("colour", 30_000).expect("it leads").text, "red");
     let headers = [("Raft-Client-Id", "till-7"), ("Raft-Sequence", "1")];
     let repeated = node.send_with("PUT", "/kv/shape", b"square", &headers).expect("it leads");
-    assert_eq!(repeated.json(), json!({ "index": 5, "previous": null }), "the answer of that time");
+    assert_eq!(repeated.json(), json!({ "index": index, "previous": null }), "the answer of that time");
     assert_eq!(node.get("shape", 30_000).expect("it leads").text, "round");
 }

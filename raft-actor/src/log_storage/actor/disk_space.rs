@@ -100,7 +100,7 @@ impl LogStorageActor {
     /// Measures the free space if much was written since the last time, or if a write has found too little.
     pub(super) fn watch_space_if_due(&mut self, ctx: &mut Context<Self>) {
         let is_due = match self.watch.timer {
-            Some(_) => self.watch.unmeasured_bytes > self.storage.borrow().reserve_bytes() / MEASUREMENTS_PER_RESERVE,
+            Some(_) => self.watch.unmeasured_bytes > self.storage.lock().reserve_bytes() / MEASUREMENTS_PER_RESERVE,
             None => self.watch.level != DiskSpace::Enough,
         };
         if is_due {
@@ -123,7 +123,7 @@ impl LogStorageActor {
         self.watch.timer = Some(ctx.spawn(later.map(|(), actor, ctx| {
             actor.watch.timer = None;
             // A sync also notices a deleted log. Without this one, an idle node would go on counting as a voter.
-            let synced = if actor.syncing.is_none() { actor.storage.borrow_mut().sync() } else { Ok(()) };
+            let synced = if actor.syncing.is_none() { actor.storage.lock().sync() } else { Ok(()) };
             match synced {
                 Ok(()) => actor.watch_space(ctx),
                 Err(error) => actor.fail(error, ctx),
@@ -133,7 +133,7 @@ impl LogStorageActor {
 
     /// Returns `None` if the log knows of no limit to its space.
     fn measure_space(&mut self) -> Option<MeasuredSpace> {
-        let mut storage = self.storage.borrow_mut();
+        let mut storage = self.storage.lock();
         let (free_bytes, level) = (storage.measure_room(), storage.room());
         self.share.counters.record_free_bytes(free_bytes);
         self.watch.unmeasured_bytes = 0;
@@ -147,13 +147,13 @@ impl LogStorageActor {
         self.watch.usages.retain(|group, _| runs(group));
         let groups: Vec<GroupSpace> = self.watch.usages.iter().map(|(group, usage)| usage.read(*group)).collect();
         let mut steps = 0;
-        while steps < SHRINK_STEPS_MAX && disk.is_short(&groups) && self.storage.borrow_mut().shrink()? {
+        while steps < SHRINK_STEPS_MAX && disk.is_short(&groups) && self.storage.lock().shrink()? {
             disk = self.measure_space().unwrap_or(disk);
             steps += 1;
         }
         let was_under_way = self.watch.reclaimer.is_in_progress();
         let plan = self.watch.reclaimer.plan(self.clock.now(), &disk, &groups);
-        self.storage.borrow_mut().lend_reserve(plan.lends_reserve)?;
+        self.storage.lock().lend_reserve(plan.lends_reserve)?;
         self.report_space();
         for group in plan.groups {
             tracing::info!(%group, free_bytes = disk.free_bytes, "the disk is short of space; a snapshot frees the log");
@@ -168,7 +168,7 @@ impl LogStorageActor {
 
     /// Tells the nodes if the log's space for more entries has changed since they were last told.
     pub(super) fn report_space(&mut self) {
-        let level = self.storage.borrow().room();
+        let level = self.storage.lock().room();
         if std::mem::replace(&mut self.watch.level, level) == level {
             return;
         }
@@ -198,7 +198,7 @@ impl LogStorageActor {
         }
         // A snapshot that is being written may take the free space.
         let free_bytes = if self.watch.reclaimer.is_in_progress() { 0 } else { free_bytes };
-        let storage = self.storage.borrow();
+        let storage = self.storage.lock();
         let left_bytes = storage.reserve_left_bytes().saturating_add(free_bytes);
         let bytes = allowance_bytes(left_bytes, storage.reserve_bytes(), self.clients.len());
         if self.watch.allowance_bytes.replace(bytes) != Some(bytes) {

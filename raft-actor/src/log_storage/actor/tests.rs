@@ -3,7 +3,7 @@
 use std::sync::Mutex;
 use std::task::Waker;
 
-use raft_actor_core::{Entry, LogIndex, LogPosition, Payload, Term, Time};
+use raft_actor_core::{Entry, HardState, LogIndex, LogPosition, LogWrite, Payload, Term, Time};
 
 use super::*;
 use crate::clock::TimeSource;
@@ -45,11 +45,15 @@ impl LogStorage for RecordingLog {
     }
 }
 
+fn one_queue() -> SharedLogState {
+    SharedLogState::new(&[crate::scheduler::WakeScheduler::default()])
+}
+
 /// Returns where the log sends its answers to the node of group 1.
 fn reply_recipients_for(member: &Addr<UnresponsiveNode>) -> LogReplyRecipients {
     let (persisted, failed, space_notices) =
         (member.clone().recipient(), member.clone().recipient(), member.clone().recipient());
-    LogReplyRecipients { group: 1.into(), persisted: Arc::new(persisted), failed, space_notices }
+    LogReplyRecipients { group: 1.into(), thread: 0, persisted: Arc::new(persisted), failed, space_notices }
 }
 
 /// Returns a write of group 1 that stores this term. Its sequence number is the term.
@@ -61,8 +65,8 @@ fn persist_term(term: u64) -> Persist {
 #[actix_rt::test]
 async fn failed_log_confirms_no_further_writes() {
     let storage = RecordingLog { is_volatile: true, refuses_next_write: true, ..RecordingLog::default() };
-    let (_, orders) =
-        LogStorageActor::new(Box::new(storage), Clock::start(), SharedLogState::default()).start_on_node_thread();
+    let orders =
+        LogStorageActor::new(Box::new(storage), Clock::start(), one_queue()).start_on_node_thread().1.remove(0);
     assert!(orders.submit(persist_term(1)).is_none());
     assert!(orders.submit(persist_term(2)).is_none(), "it would confirm the one before");
 }
@@ -72,22 +76,24 @@ async fn only_diskless_log_is_written_synchronously() {
     let seq = WriteSeq::new(1);
     let hard_state = HardState { term: Term::new(4), vote: None, damage: None };
     let write = || Persist { group: 1.into(), seq, hard_state: Some(hard_state), log: None };
-    let (_, orders) = LogStorageActor::new(Box::new(MemoryLog::new()), Clock::start(), SharedLogState::default())
-        .start_on_node_thread();
+    let orders = LogStorageActor::new(Box::new(MemoryLog::new()), Clock::start(), one_queue())
+        .start_on_node_thread()
+        .1
+        .remove(0);
     assert!(orders.submit(write()).is_some_and(|persisted| persisted.seq == seq));
     let LogWriter::Here { storage, .. } = &orders else { panic!("it is volatile") };
-    assert_eq!(storage.borrow_mut().recover(1.into()).unwrap().hard_state, hard_state);
+    assert_eq!(storage.lock().recover(1.into()).unwrap().hard_state, hard_state);
     let durable = RecordingLog::default();
-    let (_, orders) =
-        LogStorageActor::new(Box::new(durable), Clock::start(), SharedLogState::default()).start_on_node_thread();
+    let orders =
+        LogStorageActor::new(Box::new(durable), Clock::start(), one_queue()).start_on_node_thread().1.remove(0);
     assert!(orders.submit(write()).is_none());
 }
 
 #[actix_rt::test]
 async fn write_before_group_registration_is_executed() {
-    let share = SharedLogState::default();
+    let share = one_queue();
     let addr = LogStorageActor::new(Box::<RecordingLog>::default(), Clock::start(), share.clone()).start();
-    let orders = share.new_writer(addr.clone().recipient());
+    let orders = share.queueing_writers(&addr.clone().recipient()).remove(0);
     orders.submit(persist_term(1));
     // The log's actor does not perform this write yet, because it does not know where to send the confirmation.
     addr.send(Flush).await.expect("it runs");
@@ -102,11 +108,11 @@ async fn write_before_group_registration_is_executed() {
 fn background_work_does_not_delay_writes() {
     in_virtual_time(async {
         let clock = Clock::start();
-        let (log, share) = (RecordingLog::default(), SharedLogState::default());
+        let (log, share) = (RecordingLog::default(), one_queue());
         let calls = Arc::clone(&log.calls);
         let addr = LogStorageActor::new(Box::new(log), clock.clone(), share.clone()).start();
         let client = UnresponsiveNode.start();
-        let orders = share.new_writer(addr.clone().recipient());
+        let orders = share.queueing_writers(&addr.clone().recipient()).remove(0);
         addr.do_send(reply_recipients_for(&client));
         for seq in 1..=200 {
             orders.submit(persist_term(seq));
@@ -140,12 +146,12 @@ impl TimeSource for HookedClock {
 
 #[actix_rt::test]
 async fn log_thread_waits_briefly_to_batch_writes() {
-    let (watched, share, arbiter) = (Arc::<HookedClock>::default(), SharedLogState::default(), Arbiter::new());
+    let (watched, share, arbiter) = (Arc::<HookedClock>::default(), one_queue(), Arbiter::new());
     let clock = Clock::of(watched.clone());
     let log = LogStorageActor::start_on_own_thread(&arbiter.handle(), Box::new(MemoryLog::new()), clock, share.clone());
     let client = UnresponsiveNode.start();
     log.send(reply_recipients_for(&client)).await.expect("it runs");
-    let orders = share.new_writer(log.clone().recipient());
+    let orders = share.queueing_writers(&log.clone().recipient()).remove(0);
     let append = |indices: std::ops::RangeInclusive<u64>| {
         let seq = WriteSeq::new(*indices.end());
         let noops = indices.map(|index| Entry {
@@ -158,7 +164,7 @@ async fn log_thread_waits_briefly_to_batch_writes() {
     log.send(Flush).await.expect("it runs");
     assert_eq!(share.counters.read(), LogCounts { syncs: 1, writes: 1, entries: 8, ..LogCounts::default() });
     let (same, late) = (share.clone(), append(10..=12));
-    *watched.then.lock().unwrap() = Some(Box::new(move || same.writer().push(late)));
+    *watched.then.lock().unwrap() = Some(Box::new(move || same.queues[0].lock().push(late)));
     orders.submit(append(9..=9));
     log.send(Flush).await.expect("it runs");
     assert_eq!(share.counters.read(), LogCounts { syncs: 2, writes: 3, entries: 12, ..LogCounts::default() });

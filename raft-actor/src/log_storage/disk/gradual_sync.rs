@@ -6,25 +6,39 @@ use super::DiskFile;
 
 /// Number of bytes that are written before the next sync.
 const SYNC_EVERY_BYTES: usize = 1 << 20;
+/// The same for a file on the disk of a log that requests wait for. A sync of the log waits for one such piece at most.
+const BESIDE_LOG_BYTES: usize = 256 << 10;
 
 /// Syncs a large file repeatedly while it is written. A single sync at the end would keep the disk busy with the whole
 /// file at once, and the syncs of the log would wait for that: for 100 ms and more with a few dozen megabytes.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(crate) struct GradualSync {
+    every_bytes: usize,
     unsynced: usize,
     /// Set when a sync has failed. The system may then have dropped any part of the file, and later syncs would succeed all
     /// the same.
     has_failed: bool,
 }
 
+impl Default for GradualSync {
+    fn default() -> Self {
+        Self { every_bytes: SYNC_EVERY_BYTES, unsynced: 0, has_failed: false }
+    }
+}
+
 impl GradualSync {
+    /// Syncs in smaller pieces, because requests wait for a log on the same disk.
+    pub(crate) fn beside_log() -> Self {
+        Self { every_bytes: BESIDE_LOG_BYTES, ..Self::default() }
+    }
+
     /// Call this after each write. Syncs the file if enough bytes were written since the last time.
     ///
     /// # Errors
     /// If the file cannot be synced, now or earlier. It then has to be written again from the beginning.
     pub(crate) fn record_write(&mut self, file: &dyn DiskFile, bytes: usize) -> io::Result<()> {
         self.unsynced += bytes;
-        if self.unsynced < SYNC_EVERY_BYTES && !self.has_failed {
+        if self.unsynced < self.every_bytes && !self.has_failed {
             return Ok(());
         }
         self.end(file)

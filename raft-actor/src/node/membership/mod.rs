@@ -6,6 +6,7 @@
 
 pub(super) mod autopilot;
 pub(super) mod changes;
+pub(super) mod leader_spread;
 pub(super) mod leadership;
 pub(super) mod peer_addresses;
 pub(super) mod removal;

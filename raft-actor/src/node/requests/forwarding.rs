@@ -22,7 +22,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
 use std::time::Duration;
 
-use actix::Context;
+use actix::{Context, Handler};
 use bytes::Bytes;
 use raft_actor_core::{Commands, Configuration, Input, NodeId, Role, Term, Time};
 
@@ -37,7 +37,7 @@ use crate::node::membership::leadership::Transfer;
 use crate::node::membership::{changes, removal};
 use crate::node::parts::{Part, RoleChange};
 use crate::node::snapshots::disk_space;
-use crate::node::{NodeSetup, RaftNode, requests};
+use crate::node::{ForwardNotSent, NodeSetup, RaftNode, requests};
 use crate::state_machine::command;
 
 /// How long a request waits before it is tried again after the leader has sent it back. Doubles with each attempt that
@@ -311,6 +311,17 @@ fn send_to_leader(node: &mut RaftNode, leader: NodeId, mut request: LeaderReques
         node.parts.forwarding.keep_forwarded(id, forwarded);
     } else {
         park_for_retry(node, request);
+    }
+}
+
+impl Handler<ForwardNotSent> for RaftNode {
+    type Result = ();
+
+    fn handle(&mut self, ForwardNotSent { id }: ForwardNotSent, ctx: &mut Context<Self>) {
+        if let Some(forwarded) = self.parts.forwarding.forwarded.remove(&id) {
+            park_for_retry(self, forwarded.request);
+        }
+        self.run_timers(ctx);
     }
 }
 

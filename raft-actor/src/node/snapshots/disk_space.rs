@@ -33,6 +33,10 @@ pub(crate) struct NodeDiskSpaceState {
 }
 
 impl NodeDiskSpaceState {
+    pub(super) fn is_freeing(&self) -> bool {
+        self.is_freeing
+    }
+
     pub(super) fn set_snapshot_bytes(&self, bytes: u64) {
         self.usage.snapshot_bytes.store(bytes, Ordering::Relaxed);
     }

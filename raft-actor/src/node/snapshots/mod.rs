@@ -9,7 +9,7 @@ use tokio::sync::oneshot;
 
 use super::parts::Part;
 use super::{NodeSetup, RaftNode, status};
-use crate::handle::{RequestSnapshot, RequestSnapshotFile, StopReason, TakeSnapshotError};
+use crate::handle::{RequestSnapshot, RequestSnapshotFile, RequestSnapshotStream, StopReason, TakeSnapshotError};
 use crate::replication::run_blocking;
 use crate::state_machine::snapshots::{ReceivedSnapshot, SnapshotError, SnapshotFile, SnapshotId, SnapshotStore};
 use crate::state_machine::{Applied, RestoreSnapshot, SharedSessions, SnapshotDone, TakeSnapshot};
@@ -17,6 +17,7 @@ use crate::tasks::start_blocking;
 
 pub(super) mod disk_space;
 pub(super) mod transfers;
+pub(super) mod turns;
 
 type SnapshotFileReplySender = oneshot::Sender<Result<SnapshotFile, Arc<SnapshotError>>>;
 
@@ -80,10 +81,10 @@ pub(crate) fn report_snapshot_size(node: &mut RaftNode) {
     node.raft.postpone_snapshots(bytes.saturating_mul(node.parts.snapshots.expansion.into()));
 }
 
-/// Asks the state machine for a snapshot. The state machine first applies the entries that it has been given.
+/// Asks the state machine for a snapshot, when it is this member's turn. The state machine first applies the entries that it has been given.
 pub(crate) fn take(node: &mut RaftNode) {
     node.parts.snapshots.is_taking = true;
-    node.machine.take_snapshot.do_send(TakeSnapshot::ForLog);
+    turns::take_in_turn(node);
 }
 
 /// Asks the state machine for a snapshot in memory, which purges no log. There is one at a time, even if its caller
@@ -111,6 +112,7 @@ pub(crate) fn replace_damaged(node: &mut RaftNode, id: SnapshotId, error: &Snaps
         tracing::error!(node = %node.context.node, group = %node.group, %error,
             "a snapshot cannot be read any more; another one is taken in its place");
         node.step(Input::SnapshotLost, ctx);
+        turns::begin(node);
     }
     node.run_timers(ctx);
 }
@@ -130,6 +132,8 @@ pub(crate) fn install(node: &mut RaftNode, position: LogPosition, ctx: &mut Cont
     // Give the state machine no entries until the snapshot is loaded. The snapshot covers the next ones, which may
     // be gone from the log by then.
     node.parts.feed.pause_for_snapshot();
+    // The state machine gets orders in the sequence in which the core has given them.
+    turns::begin(node);
     node.machine.restore.do_send(RestoreSnapshot { snapshot });
 }
 
@@ -204,11 +208,13 @@ impl Handler<SnapshotDone> for RaftNode {
             SnapshotDone::Taken(meta) => {
                 let through = meta.position.index;
                 self.parts.snapshots.is_taking = false;
+                self.parts.snapshot_turns.end();
                 self.step(Input::SnapshotTaken(*meta), ctx);
                 on_snapshot_ended(self, Ok(through), ctx);
             }
             SnapshotDone::Failed(error) => {
                 self.parts.snapshots.is_taking = false;
+                self.parts.snapshot_turns.end();
                 self.step(Input::SnapshotFailed, ctx);
                 on_snapshot_ended(self, Err(TakeSnapshotError::Failed(Arc::clone(&error))), ctx);
             }
@@ -232,6 +238,14 @@ impl Handler<RequestSnapshot> for RaftNode {
         request_snapshot_for_callers(self, ctx);
         self.parts.status.mark_stale();
         self.run_timers(ctx);
+    }
+}
+
+impl Handler<RequestSnapshotStream> for RaftNode {
+    type Result = ();
+
+    fn handle(&mut self, RequestSnapshotStream { guard, answer }: RequestSnapshotStream, _: &mut Context<Self>) {
+        self.machine.take_snapshot.do_send(TakeSnapshot::Stream(guard, answer));
     }
 }
 

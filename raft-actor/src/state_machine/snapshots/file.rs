@@ -10,6 +10,7 @@ use raft_actor_core::{GroupId, SnapshotMeta};
 
 use super::format::{FormatError, SnapshotParser, VERSION, VERSION_AT, VerifiedBlock};
 use super::id::SnapshotId;
+use super::verifier::IncrementalVerifier;
 use crate::log_storage::disk::{Disk, DiskFile};
 use crate::machine_errors::snapshot::{SnapshotError, io_error};
 
@@ -98,14 +99,18 @@ impl SnapshotFile {
     /// # Errors
     /// [`SnapshotError::Damaged`] if the content has changed, [`SnapshotError::Io`].
     pub(crate) fn verify(&self) -> Result<(), SnapshotError> {
+        self.verify_through(&mut IncrementalVerifier::default(), self.id().size_bytes)
+    }
+
+    /// Like [`verify`](Self::verify), for the bytes before `end` that `verifier` has not seen yet.
+    pub(crate) fn verify_through(&self, verifier: &mut IncrementalVerifier, end: u64) -> Result<(), SnapshotError> {
         let OpenSnapshot { id, meta: _, path, group, file } = &*self.inner;
-        match verify(file.as_ref(), path, *group, *id) {
-            Ok(_) => Ok(()),
-            Err(SnapshotError::Damaged { path, offset, what, advice: _ }) => {
-                Err(SnapshotError::Damaged { path, offset, what, advice: IS_REPLACED })
+        verifier.verify_complete_file_through(file.as_ref(), path, (*group, *id), end).map_err(|error| match error {
+            SnapshotError::Damaged { path, offset, what, advice: _ } => {
+                SnapshotError::Damaged { path, offset, what, advice: IS_REPLACED }
             }
-            Err(error) => Err(error),
-        }
+            error => error,
+        })
     }
 
     /// Reads raw bytes of the file, to send them: at most `length` bytes from `offset` on, and fewer at the end of the
@@ -203,25 +208,26 @@ pub(super) fn verify(
     id: SnapshotId,
 ) -> Result<SnapshotMeta, SnapshotError> {
     let parser = SnapshotParser::begin(file).map_err(|flaw| from_format_error(flaw, path))?;
-    verify_rest(parser, file, path, group, id)
+    verify_rest(parser, file, path, group, Some(id)).map(|(_, meta)| meta)
 }
 
-/// Like [`verify`], for a file whose first parts were verified by this parser.
+/// Like [`verify`], for a file whose first parts were verified by this parser. Without an expected `id`, any snapshot of
+/// the group will do.
 pub(super) fn verify_rest(
     mut parser: SnapshotParser,
     file: &dyn DiskFile,
     path: &Path,
     group: GroupId,
-    id: SnapshotId,
-) -> Result<SnapshotMeta, SnapshotError> {
+    id: Option<SnapshotId>,
+) -> Result<(SnapshotId, SnapshotMeta), SnapshotError> {
     let found = parser.verify(file).map_err(|flaw| from_format_error(flaw, path))?;
     if parser.header().group != group {
         return Err(damaged(path, 0, "it is the snapshot of another group"));
     }
-    if found != id {
+    if id.is_some_and(|id| id != found) {
         return Err(damaged(path, 0, "it is another snapshot than its name says"));
     }
-    Ok(parser.header().meta.clone())
+    Ok((found, parser.header().meta.clone()))
 }
 
 fn damaged(path: &Path, offset: u64, what: &'static str) -> SnapshotError {

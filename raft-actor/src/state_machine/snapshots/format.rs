@@ -35,6 +35,8 @@ const BLOCK_BYTES_MAX: usize = 1 << 20;
 /// Size of the last block's content, which holds the size and the CRC of the whole file.
 const END_BYTES: usize = 12;
 
+/// Size of the last block.
+pub(crate) const END_BLOCK_BYTES: usize = BLOCK_HEADER_BYTES + END_BYTES;
 /// Maximum size of one part of a snapshot file, the header or a block, including its length and CRC.
 pub(super) const PART_BYTES_MAX: u64 = (PREAMBLE_BYTES + HEADER_BYTES_MAX + 4) as u64;
 
@@ -93,7 +95,7 @@ impl<'a> SnapshotWriter<'a> {
         start.extend_from_slice(&header);
         start.extend_from_slice(&crc32fast::hash(&start).to_le_bytes());
         let block = vec![0; BLOCK_HEADER_BYTES];
-        let (meta, sync, whole) = (meta.clone(), GradualSync::default(), Hasher::new());
+        let (meta, sync, whole) = (meta.clone(), GradualSync::beside_log(), Hasher::new());
         let mut writer = Self { file, meta, offset: 0, sync, whole, block, failed: None };
         writer.write_bytes(&start)?;
         Ok(writer)
@@ -132,7 +134,7 @@ impl<'a> SnapshotWriter<'a> {
         if self.block.len() > BLOCK_HEADER_BYTES {
             self.write_block(KIND_MACHINE)?;
         }
-        let size_bytes = self.offset + (BLOCK_HEADER_BYTES + END_BYTES) as u64;
+        let size_bytes = self.offset + END_BLOCK_BYTES as u64;
         let checksum = self.whole.clone().finalize();
         self.block.extend_from_slice(&size_bytes.to_le_bytes());
         self.block.extend_from_slice(&checksum.to_le_bytes());
@@ -164,6 +166,13 @@ fn block_crc(offset: u64, length_kind_and_content: &[u8]) -> u32 {
     hasher.update(&offset.to_le_bytes());
     hasher.update(length_kind_and_content);
     hasher.finalize()
+}
+
+/// Returns the size of a snapshot file, if these are its last bytes.
+pub(crate) fn size_in_end_block(block: &[u8; END_BLOCK_BYTES]) -> Option<u64> {
+    let size_bytes = u64::from_le_bytes(*block[BLOCK_HEADER_BYTES..].first_chunk()?);
+    let crc = block_crc(size_bytes.checked_sub(END_BLOCK_BYTES as u64)?, &block[4..]);
+    (u32_at(block, 0) == crc && u32_at(block, 8) == KIND_END).then_some(size_bytes)
 }
 
 /// A block with a valid CRC.

@@ -14,7 +14,8 @@
 //! | `store` | the snapshots of one group: open, write, receive, adopt |
 //! | `file` | a complete snapshot, to be sent or loaded |
 //! | `partial` | a snapshot that is being received |
-//! | `verifier` | verifies a snapshot while it is still being written |
+//! | `verifier` | verifies a snapshot while it is being written or sent |
+//! | `pipe` | a snapshot that goes to another thread instead of a file |
 //! | `format` | the format of the file |
 //! | `id` | file names |
 //! | `inspect` | which snapshots there are, for a node that does not run |
@@ -25,6 +26,7 @@ mod id;
 mod inspect;
 mod memory_disk;
 mod partial;
+mod pipe;
 mod space_margin;
 mod store;
 #[cfg(test)]
@@ -33,9 +35,10 @@ mod verifier;
 
 pub use crate::machine_errors::snapshot::SnapshotError;
 pub(crate) use file::SnapshotFile;
-pub(crate) use format::{VERSION as SNAPSHOT_FORMAT, format_version_for};
+pub(crate) use format::{END_BLOCK_BYTES, VERSION as SNAPSHOT_FORMAT, format_version_for, size_in_end_block};
 pub use id::SnapshotId;
 pub(crate) use inspect::{FoundSnapshot, list_snapshots};
 pub(crate) use partial::{PartialSnapshot, ReceivedSnapshot};
+pub(crate) use pipe::{PipeReader, pipe};
 pub(crate) use store::SnapshotStore;
 pub(crate) use verifier::IncrementalVerifier;

@@ -7,10 +7,10 @@ use std::sync::Arc;
 use raft_actor_core::SnapshotMeta;
 
 use super::SnapshotError;
-use super::file::verify;
 use super::format::{FormatError, SnapshotParser, VerifiedBlock};
 use super::id::SnapshotId;
 use super::store::StoreState;
+use super::verifier::IncrementalVerifier;
 use crate::log_storage::disk::{DiskFile, GradualSync};
 use crate::machine_errors::snapshot::{io_error, remove_obsolete_file};
 
@@ -77,8 +77,8 @@ pub(super) fn receive(shared: &Arc<StoreState>, id: SnapshotId) -> Result<Partia
     let owner = receptions.last_owner;
     receptions.current = Some(IncomingSnapshot { id, received, owner });
     drop(receptions);
-    let sync = GradualSync::default();
-    Ok(PartialSnapshot { shared: Arc::clone(shared), id, path, file, sync, received, owner })
+    let (sync, verifier) = (GradualSync::default(), IncrementalVerifier::default());
+    Ok(PartialSnapshot { shared: Arc::clone(shared), id, path, file, sync, verifier, received, owner })
 }
 
 /// Determines how much of a file from an earlier process is valid. A crash may have damaged its end, so only complete
@@ -120,6 +120,7 @@ pub(crate) struct PartialSnapshot {
     path: PathBuf,
     file: Box<dyn DiskFile>,
     sync: GradualSync,
+    verifier: IncrementalVerifier,
     received: u64,
     owner: u64,
 }
@@ -144,7 +145,7 @@ impl PartialSnapshot {
     /// # Errors
     /// [`SnapshotError::Gap`] if the chunk starts after the received bytes or ends after the end of the file.
     /// [`SnapshotError::Over`] if another reception has begun. [`SnapshotError::Io`], after which no byte of the chunk
-    /// counts, and after a failed sync none at all.
+    /// counts, and after a failed sync none at all. [`SnapshotError::Damaged`], after which none counts either.
     pub(crate) fn append(&mut self, offset: u64, bytes: &[u8]) -> Result<(), SnapshotError> {
         let end = offset.saturating_add(bytes.len() as u64);
         if offset > self.received || end > self.id.size_bytes {
@@ -163,6 +164,7 @@ impl PartialSnapshot {
             self.restart();
             return Err(io_error("sync", &self.path)(error));
         }
+        self.verifier.verify_up_to(self.file.as_ref(), &self.path, end).inspect_err(|_| self.restart())?;
         self.received = end;
         if let Some(current) =
             self.shared.lock_incoming().current.as_mut().filter(|current| current.owner == self.owner)
@@ -172,7 +174,7 @@ impl PartialSnapshot {
         Ok(())
     }
 
-    /// Removes the file after a failed sync, because any part of it may be lost. The next reception begins at its start.
+    /// Removes the file, because any part of it may be lost or damaged. The next reception begins at its start.
     fn restart(&self) {
         let mut receptions = self.shared.lock_incoming();
         if receptions.is_owned_by(self.owner) && !self.shared.is_closed() {
@@ -181,7 +183,7 @@ impl PartialSnapshot {
         }
     }
 
-    /// Verifies the whole file and makes it durable, under its temporary name.
+    /// Verifies the rest of the file and makes it durable, under its temporary name.
     ///
     /// # Errors
     /// [`SnapshotError::Gap`] if bytes are missing. After any other error the file is removed.
@@ -190,8 +192,11 @@ impl PartialSnapshot {
             let (received, size_bytes) = (self.received, self.id.size_bytes);
             return Err(SnapshotError::Gap { offset: size_bytes, received, size_bytes });
         }
-        let outcome = verify(self.file.as_ref(), &self.path, self.shared.group, self.id)
-            .and_then(|meta| self.sync.end(self.file.as_ref()).map_err(io_error("sync", &self.path)).map(|()| meta));
+        let outcome = std::mem::take(&mut self.verifier)
+            .finish(self.file.as_ref(), &self.path, self.shared.group, Some(self.id))
+            .and_then(|(_, meta)| {
+                self.sync.end(self.file.as_ref()).map_err(io_error("sync", &self.path)).map(|()| meta)
+            });
         let mut receptions = self.shared.lock_incoming();
         if !receptions.is_owned_by(self.owner) {
             return Err(REPLACED);

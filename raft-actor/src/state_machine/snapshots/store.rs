@@ -185,6 +185,14 @@ impl SnapshotStore {
         *lock(&self.shared.log) = Some(log);
     }
 
+    pub(crate) fn group(&self) -> GroupId {
+        self.shared.group
+    }
+
+    pub(super) fn is_closed(&self) -> bool {
+        self.shared.is_closed()
+    }
+
     /// Returns the newest durable snapshot. Never waits for the disk.
     pub(crate) fn newest(&self) -> Option<SnapshotFile> {
         lock(&self.shared.newest).clone()

@@ -1,4 +1,4 @@
-//! Verifies a snapshot outside of a store, while it is still being written.
+//! Verifies a snapshot piece by piece, while it is being written or sent.
 
 use std::path::Path;
 
@@ -15,7 +15,9 @@ use crate::log_storage::disk::DiskFile;
 #[derive(Debug, Default)]
 pub(crate) struct IncrementalVerifier {
     /// The parser that verifies the file. `None` until the header was verified.
-    parser: Option<SnapshotParser>,
+    parser: Option<Box<SnapshotParser>>,
+    /// Whether a complete file was verified to its end.
+    is_done: bool,
 }
 
 impl IncrementalVerifier {
@@ -25,22 +27,42 @@ impl IncrementalVerifier {
     /// # Errors
     /// [`SnapshotError::Damaged`], [`SnapshotError::Version`], [`SnapshotError::Io`].
     pub(crate) fn verify_up_to(&mut self, file: &dyn DiskFile, path: &Path, length: u64) -> Result<(), SnapshotError> {
-        let failed = |flaw| from_format_error(flaw, path);
-        loop {
-            let verified = self.parser.as_ref().map_or(0, |parser| parser.raw().1);
-            if length.saturating_sub(verified) < PART_BYTES_MAX {
-                return Ok(());
-            }
-            match &mut self.parser {
-                Some(parser) => {
-                    parser.next(file).map_err(failed)?;
-                }
-                None => self.parser = Some(SnapshotParser::begin(file).map_err(failed)?),
-            }
-        }
+        self.verify_parts_before(file, path, (length + 1).saturating_sub(PART_BYTES_MAX))
     }
 
-    /// Verifies the rest of a complete file, and that it is the expected snapshot. Returns what it covers.
+    /// Verifies all parts that begin before `end`.
+    fn verify_parts_before(&mut self, file: &dyn DiskFile, path: &Path, end: u64) -> Result<(), SnapshotError> {
+        let failed = |flaw| from_format_error(flaw, path);
+        while self.parser.as_ref().map_or(0, |parser| parser.raw().1) < end {
+            match &mut self.parser {
+                Some(parser) => parser.next(file).map(|_| ()).map_err(failed)?,
+                None => self.parser = Some(Box::new(SnapshotParser::begin(file).map_err(failed)?)),
+            }
+        }
+        Ok(())
+    }
+
+    /// Verifies the bytes of a complete file before `end`. Near its end, also verifies that it is the expected snapshot.
+    pub(super) fn verify_complete_file_through(
+        &mut self,
+        file: &dyn DiskFile,
+        path: &Path,
+        (group, id): (GroupId, SnapshotId),
+        end: u64,
+    ) -> Result<(), SnapshotError> {
+        if self.is_done {
+            return Ok(());
+        }
+        if end.saturating_add(PART_BYTES_MAX) < id.size_bytes {
+            return self.verify_parts_before(file, path, end);
+        }
+        std::mem::take(self).finish(file, path, group, Some(id))?;
+        self.is_done = true;
+        Ok(())
+    }
+
+    /// Verifies the rest of a complete file, and that it is the snapshot `id`, if one is expected. Returns which
+    /// one it is, and what it covers.
     ///
     /// # Errors
     /// As for [`verify_up_to`](Self::verify_up_to).
@@ -49,11 +71,11 @@ impl IncrementalVerifier {
         file: &dyn DiskFile,
         path: &Path,
         group: GroupId,
-        id: SnapshotId,
-    ) -> Result<SnapshotMeta, SnapshotError> {
+        id: Option<SnapshotId>,
+    ) -> Result<(SnapshotId, SnapshotMeta), SnapshotError> {
         let parser = self
             .parser
-            .map_or_else(|| SnapshotParser::begin(file), Ok)
+            .map_or_else(|| SnapshotParser::begin(file), |parser| Ok(*parser))
             .map_err(|flaw| from_format_error(flaw, path))?;
         verify_rest(parser, file, path, group, id)
     }

@@ -44,6 +44,10 @@ impl<S: StateMachine> ViewPublisher<S> {
         self.has_view
     }
 
+    pub(crate) fn existence_guard(&self) -> Arc<watch::Sender<()>> {
+        Arc::clone(&self.exists)
+    }
+
     /// Lets the next caller answer its confirmed read from the view, if that is possible. Returns whether it is.
     pub(crate) fn return_query(&mut self, callers: &mut AnswerSink) -> bool {
         self.has_view && callers.return_query::<ReadRequests<S>>(&mut self.returned)

@@ -90,3 +90,28 @@ fn earlier_commands_queries_and_answers_have_the_same_bytes() {
         assert_eq!(encode_answer(&mut Answer::Value(value.clone())), encode_answer(&mut value));
     }
 }
+
+/// Nodes do not read the snapshots of a store back, so this test does.
+#[test]
+fn every_store_is_loaded_as_it_was_saved() {
+    use raft_actor::Snapshot;
+    use rand::{RngExt, SeedableRng};
+
+    let (mut store, mut random) = (Store::default(), rand::rngs::StdRng::seed_from_u64(1));
+    for index in 1..=300 {
+        let key: Arc<str> = ["", "a", "ä\0", "long key"][random.random_range(0..4)].into();
+        let ttl_ms = [None, Some(0), Some(50), Some(u64::from(u32::MAX))][random.random_range(0..4)];
+        let command = match random.random_range(0..5) {
+            0 => Command::Delete { key },
+            1 => Command::Expire,
+            2 => Command::CompareAndSwap { key, expect: None, value: "".into(), ttl_ms },
+            _ => put(&key, ttl_ms),
+        };
+        store.apply(&mut context_at(index, 10 * index).with_version(u32::from(index > 20)), command);
+        let (mut saved, mut loaded) = (Vec::new(), Store::default());
+        Store::save(store.freeze(), &mut saved).expect("it can be encoded");
+        Store::check_saved(&mut saved.as_slice()).expect("it is written again as it was");
+        Snapshot::load(&mut loaded, &mut saved.as_slice()).expect("it was just saved");
+        assert_eq!(loaded, store, "after entry {index}");
+    }
+}

@@ -1,0 +1,109 @@
+//! Streams a frozen state as the file of a snapshot, for a backup. No disk is involved, and the log stays as it is.
+
+use std::io::{self, Write};
+use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
+use std::thread::{Builder, scope};
+
+use raft_actor_core::{GroupId, SnapshotMeta};
+
+use super::StateMachine;
+use super::background::run_at_low_priority;
+use super::runner::MachineRunner;
+use super::saving::{check, panicked};
+use super::snapshots::{PipeReader, SnapshotError, SnapshotStore, format_version_for, pipe};
+use crate::tasks::start_blocking;
+
+/// A snapshot that is being written to a pipe.
+pub(crate) struct StreamedSnapshot {
+    pub(crate) group: GroupId,
+    pub(crate) meta: SnapshotMeta,
+    /// The version of the file's format.
+    pub(crate) format: u32,
+    pub(crate) bytes: PipeReader,
+}
+
+/// Writes the sessions and the state.
+type WriteState<'a> = Box<dyn FnOnce(&mut dyn Write) -> io::Result<()> + Send + 'a>;
+/// Reads back what a [`WriteState`] has written.
+type CheckState = fn(&mut dyn io::Read) -> Result<(), SnapshotError>;
+
+impl<S: StateMachine> MachineRunner<S> {
+    /// Freezes the state, and begins to write it on another thread. That thread drops `guard` when it has dropped the
+    /// state.
+    pub(super) fn start_streaming(&mut self, guard: Box<dyn Send>) -> Result<StreamedSnapshot, SnapshotError> {
+        let (frozen, sessions) = (self.freeze_unless_halted()?, self.sessions.frozen());
+        let format = format_version_for(sessions.version());
+        let write = Box::new(move |out: &mut dyn Write| sessions.save(out).and_then(|()| S::save(frozen, out)));
+        let check = S::checks_snapshots().then_some(check::<S> as CheckState);
+        // A frozen state may keep a database open that the next state machine needs.
+        let guard = Box::new((guard, self.existence_guard()));
+        let bytes = stream(self.snapshots.clone(), (self.covered.clone(), format), write, check, guard);
+        Ok(StreamedSnapshot { group: self.snapshots.group(), meta: self.covered.clone(), format, bytes })
+    }
+}
+
+fn stream(
+    store: SnapshotStore,
+    (meta, format): (SnapshotMeta, u32),
+    write: WriteState<'static>,
+    check: Option<CheckState>,
+    guard: Box<dyn Send>,
+) -> PipeReader {
+    let (mut writer, reader) = pipe(&store);
+    let work = move || {
+        let mut write = Some(write);
+        let mut fill = |out: &mut dyn Write| match (write.take().expect("a snapshot is filled once"), check) {
+            (write, Some(check)) => write_and_check(&store, write, check, out),
+            (write, None) => write(out),
+        };
+        let written = catch_unwind(AssertUnwindSafe(|| writer.write_snapshot(&meta, format, &mut fill)));
+        let written = written.unwrap_or_else(|panic| Err(io::Error::other(panicked("save", &*panic))));
+        if let Err(error) = &written {
+            tracing::warn!(%error, "a backup was not written to its end");
+        }
+        // A reader that has seen the end may ask for the next backup at once.
+        drop((write, guard));
+        writer.end(written);
+    };
+    drop(start_blocking(move || run_at_low_priority(work)));
+    reader
+}
+
+/// Writes a state to `out`, while another thread checks the same bytes.
+fn write_and_check(
+    store: &SnapshotStore,
+    write: WriteState<'_>,
+    check: CheckState,
+    out: &mut dyn Write,
+) -> io::Result<()> {
+    let (mut copy, mut copied) = pipe(store);
+    let runtime = tokio::runtime::Handle::try_current().ok();
+    scope(|scope| {
+        let checker = Builder::new().name("raft-check".to_owned()).spawn_scoped(scope, move || {
+            let _runtime = runtime.as_ref().map(tokio::runtime::Handle::enter);
+            check(&mut copied)
+        })?;
+        let written = write(&mut Tee { out, copy: &mut copy });
+        copy.end(Ok(()));
+        let checked = checker.join().unwrap_or_else(|panic| resume_unwind(panic));
+        written.and(checked.map_err(io::Error::other))
+    })
+}
+
+/// Writes everything twice.
+struct Tee<'a> {
+    out: &'a mut dyn Write,
+    copy: &'a mut dyn Write,
+}
+
+impl Write for Tee<'_> {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        // This fails if the check has ended early. Its result says whether that is an error.
+        drop(self.copy.write_all(bytes));
+        self.out.write_all(bytes).map(|()| bytes.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        self.out.flush()
+    }
+}
