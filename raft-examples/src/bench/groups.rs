@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use futures_util::future::join_all;
+use futures_util::future::{join_all, try_join_all};
 use raft_actor::transport::{LocalNetwork, Transport as _};
 use raft_actor::{GroupOptions, NodeThread, Placement, RaftHandle, RaftHost, Role};
 use raft_transport::Tcp;
@@ -11,6 +11,7 @@ use tempfile::TempDir;
 
 use super::cluster::SLOW_TIMING;
 use super::heartbeat_gaps::{HeartbeatGaps, LeaderContact};
+use super::load::LoadResult;
 use super::options::{LogStorageKind, RaftBench, ThreadLayout, Transport};
 use super::report::Report;
 use super::resource_usage::ResourceMeter;
@@ -42,7 +43,8 @@ pub(super) struct IdleRow {
 
 /// The measured hosts, each with a node of every Raft group, and their data directory.
 struct Hosts {
-    thread: Option<NodeThread>,
+    /// The threads that all hosts share, if they do.
+    threads: Vec<NodeThread>,
     hosts: Vec<RaftHost>,
     /// For each Raft group, the handles of its nodes.
     groups: Vec<Vec<RaftHandle<WriteCounter>>>,
@@ -50,9 +52,14 @@ struct Hosts {
 }
 
 /// Creates the groups, measures them while they are idle, and then lets clients write to all of them.
-pub(super) async fn run(options: &RaftBench, groups: u64, report: &mut Report) -> Result<(), BenchError> {
+pub(super) async fn run(
+    options: &RaftBench,
+    groups: u64,
+    threads: usize,
+    report: &mut Report,
+) -> Result<(), BenchError> {
     report.show_progress(&format!("creating {groups} groups"));
-    let mut hosts = Hosts::start(options).await?;
+    let mut hosts = Hosts::start(options, threads).await?;
     let (before, begun) = (resource_usage::resident_bytes(), Instant::now());
     for group in 1..=groups {
         hosts.create_group(group, options).await?;
@@ -85,9 +92,9 @@ pub(super) async fn run(options: &RaftBench, groups: u64, report: &mut Report) -
             let log = leaders[0].log_counts();
             let log_of = leaders[0].clone();
             let before = hosts.leader_contacts();
-            let result = match hosts.thread.as_ref().filter(|_| options.threads() == ThreadLayout::One) {
-                Some(thread) => load::run_on_node_thread(thread, leaders, options.clone(), *clients).await?,
-                None => load::run(&leaders, options, *clients, &ResourceMeter::default()).await?,
+            let result = match options.threads() {
+                ThreadLayout::One => hosts.run_clients_beside_leaders(&leaders, options, *clients).await?,
+                _ => load::run(&leaders, options, *clients, &ResourceMeter::default()).await?,
             };
             let row =
                 Row::new(options, MeasuredSystem::raft_actor(options), *clients, &result, memory.read_peak(), None);
@@ -106,12 +113,14 @@ pub(super) async fn run(options: &RaftBench, groups: u64, report: &mut Report) -
 }
 
 impl Hosts {
-    async fn start(options: &RaftBench) -> Result<Self, BenchError> {
+    async fn start(options: &RaftBench, group_threads: usize) -> Result<Self, BenchError> {
         let parent = options.data_dir.clone().unwrap_or_else(std::env::temp_dir);
         let directory = tempfile::Builder::new().prefix("raft-bench-").tempdir_in(parent)?;
-        let thread = match options.threads() {
-            ThreadLayout::Separate | ThreadLayout::Processes => None,
-            ThreadLayout::Nodes | ThreadLayout::One => Some(NodeThread::spawn("raft-nodes")?),
+        let threads = match options.threads() {
+            ThreadLayout::Separate | ThreadLayout::Processes => Vec::new(),
+            ThreadLayout::Nodes | ThreadLayout::One => {
+                (0..group_threads).map(|_| NodeThread::spawn("raft-nodes")).collect::<Result<_, _>>()?
+            }
         };
         let network = LocalNetwork::default();
         // Open all ports first, because every host has to know all addresses.
@@ -129,7 +138,7 @@ impl Hosts {
         let peers: Vec<(u64, String)> = (1..).zip(builders.iter().map(|(address, _)| address.clone())).collect();
         let mut hosts = Vec::new();
         for (id, (_, builder)) in (1..).zip(builders) {
-            let placement = thread.as_ref().map_or_else(Placement::own_threads, Placement::on_thread);
+            let placement = Placement::on_threads(&threads).group_threads(group_threads);
             let builder = builder.peers(peers.clone()).settings(options.settings(SLOW_TIMING));
             let builder = builder.placement(placement.apply_inline());
             let builder = match options.store {
@@ -138,7 +147,7 @@ impl Hosts {
             };
             hosts.push(builder.start_host().await.map_err(|source| BenchError::Start { node: id, source })?);
         }
-        Ok(Self { thread, hosts, groups: Vec::new(), _directory: directory })
+        Ok(Self { threads, hosts, groups: Vec::new(), _directory: directory })
     }
 
     async fn create_group(&mut self, group: u64, options: &RaftBench) -> Result<(), BenchError> {
@@ -151,6 +160,21 @@ impl Hosts {
         }
         self.groups.push(members);
         Ok(())
+    }
+
+    /// Runs each client on the thread of its group. The hosts have given the groups to their threads in turn.
+    async fn run_clients_beside_leaders(
+        &self,
+        leaders: &[RaftHandle<WriteCounter>],
+        options: &RaftBench,
+        clients: usize,
+    ) -> Result<LoadResult, BenchError> {
+        let used = self.threads.len().min(leaders.len()).min(clients);
+        let runs = self.threads[..used].iter().enumerate().map(|(number, thread)| {
+            let own = leaders.iter().skip(number).step_by(self.threads.len()).cloned().collect();
+            load::run_on_node_thread(thread, own, options.for_one_of(used), (clients + number) / used)
+        });
+        Ok(try_join_all(runs).await?.into_iter().reduce(LoadResult::add).expect("there is a thread"))
     }
 
     /// Returns what the members of each group report about their leader.

@@ -51,6 +51,15 @@ pub(super) struct LoadResult {
     pub(super) parts: Vec<IntervalResults>,
 }
 
+impl LoadResult {
+    /// Adds the results of clients that ran at the same time, on another thread of this process.
+    pub(super) fn add(mut self, other: Self) -> Self {
+        self.latencies_ns += other.latencies_ns;
+        self.errors += other.errors;
+        Self { seconds: self.seconds.max(other.seconds), cpu_seconds: self.cpu_seconds.max(other.cpu_seconds), ..self }
+    }
+}
+
 /// The measurements that all clients record. The clients run on one thread, so they can share them.
 struct Measurements {
     latencies_ns: Histogram<u64>,

@@ -20,6 +20,7 @@ mod groups;
 mod heartbeat_gaps;
 mod http_client;
 mod key_sequence;
+pub mod large_state;
 mod load;
 mod log_throughput;
 pub mod options;
@@ -196,7 +197,15 @@ fn profile_of(program: &Path) -> &str {
 ///
 /// # Errors
 /// The reason why there are no results, or why the printed results are not reliable.
-pub async fn run(mut options: RaftBench) -> Result<(), BenchError> {
+pub async fn run(options: RaftBench) -> Result<(), BenchError> {
+    run_with_group_threads(options, 1).await
+}
+
+/// Like [`run`]. If there are many groups, each node spreads them over this many threads.
+///
+/// # Errors
+/// As for [`run`].
+pub async fn run_with_group_threads(mut options: RaftBench, group_threads: usize) -> Result<(), BenchError> {
     match &options.command {
         None => {}
         Some(Command::Plot { files, to, x }) => {
@@ -236,20 +245,20 @@ pub async fn run(mut options: RaftBench) -> Result<(), BenchError> {
     }
     let mut report = Report::new(options.json);
     for options in options.combinations() {
-        measure_all(options, &mut report).await?;
+        measure_all(options, group_threads, &mut report).await?;
     }
     report.check_reliable()
 }
 
 /// Does the requested measurements, and prints a row of results for each.
-async fn measure_all(options: RaftBench, report: &mut Report) -> Result<(), BenchError> {
+async fn measure_all(options: RaftBench, group_threads: usize, report: &mut Report) -> Result<(), BenchError> {
     if let Some(kills) = options.failover {
         let row = failover::measure(&options, kills, report).await?;
         report.print_failover(&row);
         return Ok(());
     }
     if let Some(groups) = options.groups {
-        return groups::run(&options, groups, report).await;
+        return groups::run(&options, groups, group_threads, report).await;
     }
     if let Some(peer) = options.peer {
         return comparison::compare(&options, peer, report).await;

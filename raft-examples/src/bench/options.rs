@@ -179,6 +179,7 @@ Examples:
   raft-bench --peer etcd --payload 256 --repeat 3        # side by side, processes; needs the cargo feature etcd
   raft-bench --peer openraft --json > rows.jsonl && raft-bench plot rows.jsonl
   raft-bench actors                                      # waiting reads and timers; see raft-bench actors --help
+  raft-bench state                                       # snapshots and backups of a large state; see raft-bench state --help
   raft-bench storage --batch 256 --data-dir .            # the log alone, on the disk of this directory
   raft-bench --clients 256 --rate 70%                    # latencies at 70 % of the peak, none of them hidden
   raft-bench --nodes 1,3,5,7,9 --json > rows.jsonl && raft-bench plot rows.jsonl --x nodes
@@ -349,6 +350,11 @@ impl RaftBench {
             }
         }
         all
+    }
+
+    /// Returns the options for one of several threads of clients, which share the requests.
+    pub(super) fn for_one_of(&self, threads: usize) -> Self {
+        Self { entries: self.entries.map(|entries| entries.div_ceil(threads as u64)), ..self.clone() }
     }
 
     /// Returns the number of nodes. Call it on options that `combinations` has returned, which have only one such

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::net::TcpListener;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 use std::{env, io};
@@ -37,6 +37,8 @@ pub(super) struct ProcessCluster {
     lease_reads: bool,
     /// The Raft address and the HTTP address of each node.
     addresses: BTreeMap<u64, (String, String)>,
+    /// Nodes with higher ids join the cluster.
+    founders: u64,
     running: BTreeMap<u64, ChildGuard>,
     directory: TempDir,
     /// The directory with the nodes' certificates, or `None` without TLS.
@@ -82,6 +84,7 @@ impl ProcessCluster {
             snapshot_every: options.snapshot_every,
             lease_reads: options.read_kind == ReadKind::Lease,
             addresses,
+            founders: options.nodes(),
             running: BTreeMap::new(),
             directory,
             certificates,
@@ -110,7 +113,10 @@ impl ProcessCluster {
         if env::var_os("RUST_LOG").is_none() {
             command.env("RUST_LOG", "error");
         }
-        for (peer, (raft, _)) in &self.addresses {
+        if id > self.founders {
+            command.arg("--join");
+        }
+        for (peer, (raft, _)) in self.addresses.range(..=self.founders.max(id)) {
             command.args(["--peer", &format!("{peer}={raft}")]);
         }
         if let Some(dir) = &self.certificates {
@@ -121,6 +127,31 @@ impl ProcessCluster {
         let child = command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::inherit()).spawn()?;
         self.running.insert(id, ChildGuard(child));
         Ok(())
+    }
+
+    /// Starts one more node, and returns the command that asks node `through` to add it.
+    pub(super) async fn start_new_node(&mut self, through: u64) -> Result<Command, BenchError> {
+        let ports = [TcpListener::bind("127.0.0.1:0")?, TcpListener::bind("127.0.0.1:0")?];
+        let [raft, http] = ports.map(|port| port.local_addr().map(|address| address.to_string()));
+        let (id, raft, http) = (self.addresses.len() as u64 + 1, raft?, http?);
+        self.addresses.insert(id, (raft.clone(), http.clone()));
+        self.restart(id)?;
+        let give_up = Instant::now() + ANSWER_TIMEOUT;
+        while fetch_status(&http).is_none() && Instant::now() < give_up {
+            sleep(POLL_INTERVAL).await;
+        }
+        Ok(self.raftctl(through, &["add", &format!("{id}={raft}")]))
+    }
+
+    /// Returns a command that runs the `raftctl` beside the nodes' program.
+    pub(super) fn raftctl(&self, id: u64, arguments: &[&str]) -> Command {
+        let mut command = Command::new(self.program.with_file_name(format!("raftctl{}", env::consts::EXE_SUFFIX)));
+        command.args(["--node", &format!("http://{}", self.addresses[&id].1), "--timeout", "10m"]).args(arguments);
+        command
+    }
+
+    pub(super) fn directory(&self) -> &Path {
+        self.directory.path()
     }
 
     /// Kills a node with SIGKILL.
@@ -209,6 +240,10 @@ pub(super) struct KvClient {
 }
 
 impl KvClient {
+    pub(super) fn into_inner(self) -> RemoteClient<Kv> {
+        self.kv
+    }
+
     fn put_command(&self, data: &Payload) -> state_machine::Command {
         let value = str::from_utf8(&data.0).expect("the payload is letters").to_owned();
         state_machine::Command::Put { key: self.keys.next(), value }

@@ -33,6 +33,11 @@ impl ResourceMeter {
         resident_bytes() + self.nodes.iter().map(|id| resident_bytes_of(&id.to_string())).sum::<u64>()
     }
 
+    /// Returns the present memory of the largest node, or `None` if the nodes are not processes.
+    pub(super) fn node_resident_bytes(&self) -> Option<u64> {
+        self.nodes.iter().map(|id| resident_bytes_of(&id.to_string())).max()
+    }
+
     /// Returns the maximum memory that a node has ever used, or `None` if the nodes are not processes.
     pub(super) fn node_peak_rss_bytes(&self) -> Option<u64> {
         self.nodes.iter().filter_map(|id| peak_rss_bytes_of(&id.to_string())).max()

@@ -24,7 +24,7 @@ fn main() -> ExitCode {
 fn rebuild() -> ExitCode {
     raft_examples::rebuild::Rebuild {
         // Some of the measured nodes are processes of raft-kv. This program looks for that binary in its own directory.
-        programs: &["raft-bench", "raft-kv"],
+        programs: &["raft-bench", "raft-kv", "raftctl"],
         features: "bench",
         profile: Some(if cfg!(debug_assertions) { "dev" } else { "full" }),
         purpose: "the packages for measuring",
@@ -37,18 +37,35 @@ mod measure {
     use std::process::ExitCode;
 
     use clap::Parser;
+    use raft_examples::bench::large_state::{self, StateBench};
     use raft_examples::bench::options::RaftBench;
-    use raft_examples::bench::run;
+    use raft_examples::bench::run_with_group_threads;
     use raft_examples::bench::waiters_and_timers::{self, ActorsBench};
     use raft_examples::output::log_to_stderr;
     use tokio::task::LocalSet;
 
-    /// `actors` is no variant of the other commands' enum, because programs match all variants of that.
+    // Programs name all fields of `RaftBench`, so further options stand beside it.
+    #[derive(Parser)]
+    #[command(name = "raft-bench")]
+    struct CommandLine {
+        #[command(flatten)]
+        bench: RaftBench,
+        /// Number of threads over which each node spreads its groups
+        #[arg(long, default_value_t = 1, value_name = "N", requires = "groups", conflicts_with_all = ["rate", "every"], value_parser = clap::value_parser!(u16).range(1..=256))]
+        group_threads: u16,
+    }
+
+    /// `actors` and `state` are no variants of the other commands' enum, because programs match all variants of that.
     async fn run_command() -> Result<(), Box<dyn std::error::Error>> {
-        if std::env::args_os().nth(1).is_some_and(|command| command == "actors") {
-            return waiters_and_timers::run(ActorsBench::parse_from(std::env::args_os().skip(1))).await;
+        let rest = || std::env::args_os().skip(1);
+        match rest().next().as_ref().and_then(|command| command.to_str()) {
+            Some("actors") => waiters_and_timers::run(ActorsBench::parse_from(rest())).await,
+            Some("state") => large_state::run(StateBench::parse_from(rest())).await,
+            _ => {
+                let CommandLine { bench, group_threads } = CommandLine::parse();
+                Ok(run_with_group_threads(bench, group_threads.into()).await?)
+            }
         }
-        Ok(run(RaftBench::parse()).await?)
     }
 
     /// The clients run on this thread, and the nodes on threads of their own.

@@ -4,13 +4,27 @@ use std::process::Command;
 
 use serde_json::Value;
 
+/// Runs `raft-bench` with these arguments, and returns its rows.
+fn rows_of(arguments: &str) -> Vec<Value> {
+    let mut bench = Command::new(env!("CARGO_BIN_EXE_raft-bench"));
+    let bench = bench.args(arguments.split(' ')).arg("--json").stdout(std::process::Stdio::piped());
+    let output = crate::process::spawn(bench).wait_with_output().expect("a child of ours");
+    let text = String::from_utf8_lossy(&output.stdout);
+    assert!(output.status.success(), "{text}");
+    text.lines().map(|line| serde_json::from_str(line).expect("an object")).collect()
+}
+
 #[test]
 fn actors_benchmark_prints_its_rows() {
-    let arguments = "actors --clients 2 --waiters 30 --timers 100 --run-ms 20 --repeat 1 --json".split(' ');
-    let mut bench = Command::new(env!("CARGO_BIN_EXE_raft-bench"));
-    let output = crate::process::spawn(bench.args(arguments).stdout(std::process::Stdio::piped())).wait_with_output();
-    let output = output.expect("a child of ours");
-    let text = String::from_utf8_lossy(&output.stdout);
-    let rows: Vec<Value> = text.lines().map(|line| serde_json::from_str(line).expect("an object")).collect();
-    assert!(output.status.success() && rows.len() == 3, "wake-up, waiters and timers: {text}");
+    let rows = rows_of("actors --clients 2 --waiters 30 --timers 100 --run-ms 20 --repeat 1");
+    assert_eq!(rows.len(), 3, "wake-up, waiters and timers: {rows:?}");
+}
+
+#[test]
+fn state_benchmark_times_each_step() {
+    let row = rows_of("state --keys 2000 --payload 100").remove(0);
+    assert!(row["state_bytes"].as_u64() > Some(2000 * 100), "{row}");
+    for step in ["copy", "snapshot", "backup", "new_member"] {
+        assert!(row["steps"][step]["seconds"].is_f64(), "{row}");
+    }
 }
