@@ -13,7 +13,7 @@ use crate::counter::Counter;
 /// the same rate.
 const BEATS_PER_S: f64 = 10.0;
 /// Memory of an idle member of a group, without its state machine, in bytes, as `raft-bench --groups` measures it.
-const MEMBER_BYTES: f64 = 26_000.0;
+const MEMBER_BYTES: f64 = 28_000.0;
 
 /// How long simulated groups are left alone until they are quiescent, and how long they are then observed.
 const CALM: Duration = Duration::from_secs(10);
