@@ -382,7 +382,7 @@ mod tests {
         assert_eq!(told().await, 2, "all have begun");
         scheduler.request_flush(&flush);
         assert_eq!(told().await, 3);
-        for (_, handle) in nodes.iter().cycle().take(WOKEN_PER_ROUND * (ROUNDS_BEFORE_SYNC + 3)) {
+        for (_, handle) in self::nodes(&scheduler, WOKEN_PER_ROUND * (ROUNDS_BEFORE_SYNC + 3)) {
             handle.wake_by_ref();
         }
         scheduler.request_flush(&flush);

@@ -56,7 +56,6 @@ const HEARTBEAT: Duration = Duration::from_millis(500);
 
 /// Starts three nodes, makes their snapshots due, and waits until `expected` of them have begun and no further one does.
 /// Then runs `meanwhile`, while none can be completed. All must be completed afterwards.
-#[expect(clippy::await_holding_lock, reason = "only the threads that write snapshots wait for it")]
 async fn hold_snapshots(from_bytes: u64, expected: u64, meanwhile: impl AsyncFnOnce(&LocalCluster<Gated>, &Saves)) {
     let saves = Arc::new(Saves::default());
     let (shared, gate) = (Arc::clone(&saves), saves.gate.write());

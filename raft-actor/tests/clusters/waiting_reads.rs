@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use futures_util::StreamExt;
 use futures_util::future::try_join_all;
+use raft_actor::clock::Clock;
 use raft_actor::test_counter::Counter;
 use raft_actor::transport::LocalNetwork;
 use raft_actor::{GroupOptions, LocalCluster, Placement, RaftClient, RaftHandle, RaftHost, ReadError, Role};
@@ -80,7 +81,7 @@ async fn waiter_beyond_limit_is_refused_until_one_leaves() {
 fn busy_thread_tells_only_followers_with_waiters_at_once() {
     let paused = || tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build();
     actix_rt::System::with_tokio_rt(|| paused().expect("a runtime")).block_on(async {
-        let (network, mut hosts) = (LocalNetwork::default(), Vec::new());
+        let (network, clock, mut hosts) = (LocalNetwork::default(), Clock::start(), Vec::new());
         for id in 1..=2 {
             let host = RaftHost::builder().node(id).in_memory().transport(network.transport(id));
             let host = host.peers(local_peers(1..=2)).placement(Placement::current_thread());
@@ -99,10 +100,10 @@ fn busy_thread_tells_only_followers_with_waiters_at_once() {
             followers.extend(members.pop());
         }
         // The groups become quiescent, so the leaders only learn of the waiters while they commit.
-        tokio::time::sleep(Duration::from_secs(10)).await;
+        clock.sleep(Duration::from_secs(10)).await;
         try_join_all(leaders.iter().map(|leader| leader.write(1))).await.expect("served");
         let informed = async |after_ms| {
-            tokio::time::sleep(Duration::from_millis(after_ms)).await;
+            clock.sleep(Duration::from_millis(after_ms)).await;
             let sums = try_join_all(followers.iter().map(|follower| follower.read_local(()))).await;
             sums.expect("they run").iter().sum::<u64>()
         };
