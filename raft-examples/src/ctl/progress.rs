@@ -40,7 +40,7 @@ impl ProgressLine {
         if self.total_bytes == 0 {
             return format!("{} {}", format_size(bytes), self.done);
         }
-        let percent = u128::from(bytes) * 100 / u128::from(self.total_bytes.max(1));
+        let percent = u128::from(bytes) * 100 / u128::from(self.total_bytes);
         let bar: String = (0..20).map(|at| if at * 5 < percent { '#' } else { '.' }).collect();
         format!("{bar} {percent:3} %  {} of {} {}", format_size(bytes), format_size(self.total_bytes), self.done)
     }

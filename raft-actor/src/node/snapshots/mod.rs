@@ -81,7 +81,8 @@ pub(crate) fn report_snapshot_size(node: &mut RaftNode) {
     node.raft.postpone_snapshots(bytes.saturating_mul(node.parts.snapshots.expansion.into()));
 }
 
-/// Asks the state machine for a snapshot, when it is this member's turn. The state machine first applies the entries that it has been given.
+/// Asks the state machine for a snapshot, when it is this member's turn. The state machine first applies the entries
+/// that it has been given.
 pub(crate) fn take(node: &mut RaftNode) {
     node.parts.snapshots.is_taking = true;
     turns::take_in_turn(node);
