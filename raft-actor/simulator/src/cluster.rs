@@ -331,6 +331,7 @@ impl<S: StateMachine> SimCluster<S> {
         let drawn = *chance.pick(if clocks_leap { &LONG_LIFETIMES } else { &LIFETIMES });
         let session_lifetime = self.session_lifetime.unwrap_or(drawn);
         let is_short = session_lifetime < LONG_LIFETIMES[0];
+        let (mut scale, has_groups) = (SimRng::for_purpose(seed, 8), is_drawn && self.groups > 1);
         SimSetup {
             seed,
             groups: self.groups,
@@ -350,7 +351,10 @@ impl<S: StateMachine> SimCluster<S> {
                 &LOG_CACHE_BYTES[..1]
             }),
             piece_bytes_max: *SimRng::for_purpose(seed, 3).pick(&PIECE_BYTES_MAX),
-            staggers_snapshots: is_drawn && *SimRng::for_purpose(seed, 8).pick(&[false, false, true]),
+            group_threads: if has_groups { *scale.pick(&[1, 2, 3]) } else { 1 },
+            staggers_snapshots: is_drawn && *scale.pick(&[false, false, true]),
+            spreads_leaders: has_groups && *scale.pick(&[false, false, true]),
+            streams_backups: is_drawn && *scale.pick(&[false, true]),
             machine: self.machine,
             saves_alike: self.saves_alike,
             request_timeout: Duration::from_secs(2),

@@ -127,8 +127,12 @@ pub(super) struct SimSetup<S> {
     pub(super) log_cache_bytes: u64,
     /// Maximum size of the messages that carry snapshots.
     pub(super) piece_bytes_max: u64,
+    /// Number of threads that each server pretends to spread its groups over.
+    pub(super) group_threads: usize,
     /// Whether the members take turns with their snapshots, however small these are.
     pub(super) staggers_snapshots: bool,
+    pub(super) spreads_leaders: bool,
+    pub(super) streams_backups: bool,
     pub(super) machine: MachineFactory<S>,
     pub(super) saves_alike: bool,
     pub(super) request_timeout: Duration,

@@ -374,14 +374,8 @@ impl ClusterChecks {
         state.cases.first().map(|case| case.disks.earlier_records(node)).unwrap_or_default()
     }
 
-    pub(super) fn on_send(&self, envelope: &Envelope) {
+    pub(super) fn on_departure(&self, envelope: &Envelope) {
         let state = &mut *self.lock_state();
-        if !matches!(envelope.body, Body::Pulse(_)) {
-            state.follow(envelope.group, envelope.from);
-            let case = state.group_checks(envelope.group);
-            let verdict = case.checker.check_sent_message(envelope, &case.disks);
-            state.record_result(verdict);
-        }
         state.trace.set_group(envelope.group);
         state.trace.record_message(state.now, DeliveryStage::Leaves, envelope);
     }

@@ -135,8 +135,8 @@ impl<S: StateMachine> Sim<S> {
         Ok(())
     }
 
-    /// Returns the term and the leader if all healthy members are in that term, none campaigns, and the leader is not
-    /// leaving.
+    /// Returns the term and the leader if all healthy members are in that term, none campaigns, and the leader is neither
+    /// leaving nor has to hand over.
     fn agreed_leader(&self) -> Option<(Term, NodeId)> {
         let sound = self.intact_servers();
         let leader = self.leader()?;
@@ -146,7 +146,16 @@ impl<S: StateMachine> Sim<S> {
         let is_whole = seen.len() == sound.len();
         let is_whole = is_whole && self.nodes.iter().all(|node| !node.is_leaving);
         let is_calm = seen.iter().all(|seen| seen.term == term && (seen.node == leader || follows(seen.role)));
-        (is_whole && is_calm).then_some((term, leader))
+        let must_move = self.selected_leader().is_some_and(|selected| selected != leader && sound.contains(&selected));
+        (is_whole && is_calm && !must_move).then_some((term, leader))
+    }
+
+    /// Returns the voter that has to lead in the end, if the leaders are spread. Its rank is the fractional part of the
+    /// group's id times the golden ratio, as a share of the voters.
+    fn selected_leader(&self) -> Option<NodeId> {
+        let voters = self.setup.spreads_leaders.then(|| self.voters())?;
+        let share = (self.group().id.get() as f64 * (1.0 + 5_f64.sqrt()) / 2.0).fract();
+        voters.iter().copied().nth((share * voters.len() as f64) as usize)
     }
 
     fn election_timeout_max(&self) -> Duration {

@@ -238,7 +238,7 @@ struct SimOutbound {
 
 impl Outbound for SimOutbound {
     fn send(&self, envelope: Envelope) -> bool {
-        self.network.checks.on_send(&envelope);
+        self.network.checks.on_departure(&envelope);
         let link = (self.node, envelope.to);
         let mut wire = self.network.lock_state();
         if wire.connected.contains(&link) {

@@ -116,7 +116,8 @@ impl<S: StateMachine> Sim<S> {
             .add_nodes(self.setup.autopilot.adds_nodes)
             .replace_after(self.setup.autopilot.replaces_after)
             .stagger_snapshots_from(if self.setup.staggers_snapshots { 0 } else { u64::MAX })
-            .placement(Placement::current_thread())
+            .spread_leaders(self.setup.spreads_leaders)
+            .placement(Placement::current_thread().group_threads(self.setup.group_threads))
             .seed(seed);
         let builder = if joins { builder.join() } else { builder };
         node.process = Some(match machine {

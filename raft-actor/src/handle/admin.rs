@@ -64,8 +64,7 @@ pub(crate) struct NodeChannels {
     pub(crate) change_membership: WeakRecipient<ChangeMembership>,
     pub(crate) take_snapshot: WeakRecipient<RequestSnapshot>,
     pub(crate) read_snapshot: WeakRecipient<RequestSnapshotFile>,
-    /// `None` if the host may start no thread that could write the stream.
-    pub(crate) stream_snapshot: Option<WeakRecipient<RequestSnapshotStream>>,
+    pub(crate) stream_snapshot: WeakRecipient<RequestSnapshotStream>,
     pub(crate) transfer_leadership: WeakRecipient<TransferLeadership>,
     pub(crate) requests: WeakRecipient<DirectRequest>,
     pub(crate) listen_from_status: WeakRecipient<SubscribeWithStatus>,

@@ -55,7 +55,8 @@ impl RaftAdmin {
 
     /// Like [`backup`](Self::backup), but the state is frozen and then encoded while you read it. So the backup needs no
     /// room on the node's disk, and its first bytes come at once. Its size is not known in advance, it breaks off if the
-    /// node stops, and builds before this one cannot restore it.
+    /// node stops, and builds before this one cannot restore it. With
+    /// [`Placement::current_thread`](crate::Placement::current_thread), all of it is encoded into memory first.
     ///
     /// # Errors
     /// As for [`backup`](Self::backup). Later errors, such as a state that cannot be saved, are errors of reading.
@@ -72,10 +73,9 @@ impl RaftAdmin {
     }
 
     async fn take_backup_stream(self, may_be_old: bool) -> Result<BackupStream, TakeBackupError> {
-        let Some(node) = &self.node.stream_snapshot else { return Ok(self.take_backup(may_be_old).await?.into()) };
         let guard = Box::new(self.prepare_backup(may_be_old).await?);
         let (answer, answered) = oneshot::channel();
-        if let Some(node) = node.upgrade() {
+        if let Some(node) = self.node.stream_snapshot.upgrade() {
             node.do_send(RequestSnapshotStream { guard, answer });
         }
         let answer = wait_for_answer(answered, &mut self.node.stopped.clone()).await;

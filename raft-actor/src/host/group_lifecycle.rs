@@ -128,7 +128,7 @@ impl HostActor {
             transfer_leadership: node.downgrade().recipient(),
             take_snapshot: node.downgrade().recipient(),
             read_snapshot: node.downgrade().recipient(),
-            stream_snapshot: (!self.resources.is_on_one_thread).then(|| node.downgrade().recipient()),
+            stream_snapshot: node.downgrade().recipient(),
             backups: Arc::new(Semaphore::new(1)),
             listen_from_status: node.downgrade().recipient(),
             requests: node.downgrade().recipient(),
@@ -195,7 +195,8 @@ impl HostActor {
         let (apply_times, commit_times) = (Arc::clone(&latencies.apply), Arc::clone(&latencies.commit));
         let limit = waiter_limit.clone();
         let start = move |thread: &GroupThread, outbound: Rc<dyn Outbound>| {
-            let outbound = Rc::new(GroupOutbound::new(group, outbound, Arc::clone(&inbound)));
+            let observer = resources.observer.clone();
+            let outbound = Rc::new(GroupOutbound { group, outbound, inbound: Arc::clone(&inbound), observer });
             let context = stream_context(&resources, group, &node, outbound, snapshots.clone(), &config);
             let (applied, stopped) = (node.clone().recipient(), node.clone().recipient());
             let parts = MachineActorSetup {

@@ -12,6 +12,7 @@ use super::inbound::HostInbound;
 use crate::busy_poll;
 use crate::envelope::{Body, Envelope};
 use crate::node::ForwardNotSent;
+use crate::observer::Observer;
 use crate::transport::{Inbound, Outbound};
 
 /// Maximum number of messages that wait for the host's thread. Their senders limit the bytes, by their windows.
@@ -19,19 +20,17 @@ const RELAYED_MAX: usize = 1 << 18;
 
 /// The host's transport, as one group sees it.
 pub(super) struct GroupOutbound {
-    group: GroupId,
-    outbound: Rc<dyn Outbound>,
-    inbound: Arc<HostInbound>,
-}
-
-impl GroupOutbound {
-    pub(super) fn new(group: GroupId, outbound: Rc<dyn Outbound>, inbound: Arc<HostInbound>) -> Self {
-        Self { group, outbound, inbound }
-    }
+    pub(super) group: GroupId,
+    pub(super) outbound: Rc<dyn Outbound>,
+    pub(super) inbound: Arc<HostInbound>,
+    pub(super) observer: Option<Arc<dyn Observer>>,
 }
 
 impl Outbound for GroupOutbound {
     fn send(&self, envelope: Envelope) -> bool {
+        if let Some(observer) = &self.observer {
+            observer.on_send(&envelope);
+        }
         self.outbound.send(envelope)
     }
 

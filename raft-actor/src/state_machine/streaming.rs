@@ -10,7 +10,7 @@ use super::StateMachine;
 use super::background::run_at_low_priority;
 use super::runner::MachineRunner;
 use super::saving::{check, panicked};
-use super::snapshots::{PipeReader, SnapshotError, SnapshotStore, format_version_for, pipe};
+use super::snapshots::{PipeReader, SnapshotError, SnapshotStore, format_version_for, pipe, write_snapshot};
 use crate::tasks::start_blocking;
 
 /// A snapshot that is being written to a pipe.
@@ -19,7 +19,7 @@ pub(crate) struct StreamedSnapshot {
     pub(crate) meta: SnapshotMeta,
     /// The version of the file's format.
     pub(crate) format: u32,
-    pub(crate) bytes: PipeReader,
+    pub(crate) bytes: Box<dyn io::Read + Send>,
 }
 
 /// Writes the sessions and the state.
@@ -37,9 +37,28 @@ impl<S: StateMachine> MachineRunner<S> {
         let check = S::checks_snapshots().then_some(check::<S> as CheckState);
         // A frozen state may keep a database open that the next state machine needs.
         let guard = Box::new((guard, self.existence_guard()));
-        let bytes = stream(self.snapshots.clone(), (self.covered.clone(), format), write, check, guard);
-        Ok(StreamedSnapshot { group: self.snapshots.group(), meta: self.covered.clone(), format, bytes })
+        let (group, meta) = (self.snapshots.group(), self.covered.clone());
+        let bytes: Box<dyn io::Read + Send> = if self.saves_here {
+            Box::new(io::Cursor::new(write_to_memory((group, &meta, format), write, check)?))
+        } else {
+            Box::new(stream(self.snapshots.clone(), (meta.clone(), format), write, check, guard))
+        };
+        Ok(StreamedSnapshot { group, meta, format, bytes })
     }
+}
+
+/// Returns the whole file. This is for a host that may start no thread to write it while the caller reads.
+fn write_to_memory(
+    header: (GroupId, &SnapshotMeta, u32),
+    write: WriteState<'_>,
+    check: Option<CheckState>,
+) -> Result<Vec<u8>, SnapshotError> {
+    let (mut state, mut file) = (Vec::new(), Vec::new());
+    catch_unwind(AssertUnwindSafe(|| write(&mut state)))
+        .map_err(|panic| panicked("save", &*panic))?
+        .and_then(|()| write_snapshot(&mut file, header, &mut |out| out.write_all(&state)))
+        .map_err(|source| SnapshotError::Machine { action: "save", source })?;
+    check.map_or(Ok(()), |check| check(&mut state.as_slice())).map(|()| file)
 }
 
 fn stream(
@@ -56,7 +75,8 @@ fn stream(
             (write, Some(check)) => write_and_check(&store, write, check, out),
             (write, None) => write(out),
         };
-        let written = catch_unwind(AssertUnwindSafe(|| writer.write_snapshot(&meta, format, &mut fill)));
+        let header = (store.group(), &meta, format);
+        let written = catch_unwind(AssertUnwindSafe(|| write_snapshot(&mut writer, header, &mut fill)));
         let written = written.unwrap_or_else(|panic| Err(io::Error::other(panicked("save", &*panic))));
         if let Err(error) = &written {
             tracing::warn!(%error, "a backup was not written to its end");

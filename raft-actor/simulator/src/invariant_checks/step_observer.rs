@@ -1,10 +1,11 @@
-//! Passes each step of a core to the checks.
+//! Passes each step of a core, and each message of its node, to the checks.
 
 use std::sync::Arc;
 
 use raft_actor::clock::TimeSource as _;
 use raft_actor::consensus::notation::TracedMemberState;
 use raft_actor::consensus::{Effect, GroupId, Input, NodeId, Raft, Role};
+use raft_actor::envelope::Envelope;
 use raft_actor::observer::Observer;
 
 use super::{ClusterChecks, ObservedState, unreadable_log_violation};
@@ -24,6 +25,16 @@ struct StepObserver {
 }
 
 impl Observer for StepObserver {
+    /// Checks a message against the state that its node has when it sends it. Any later wait, also in a queue of the
+    /// same host, is a delay of the network.
+    fn on_send(&self, envelope: &Envelope) {
+        let state = &mut *self.checks.lock_state();
+        state.follow(envelope.group, envelope.from);
+        let case = state.group_checks(envelope.group);
+        let verdict = case.checker.check_sent_message(envelope, &case.disks);
+        state.record_result(verdict);
+    }
+
     fn before(&self, group: GroupId, raft: &Raft, input: &Input) {
         let state = &mut *self.checks.lock_state();
         let case = state.group_checks(group);

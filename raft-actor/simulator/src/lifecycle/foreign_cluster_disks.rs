@@ -101,6 +101,10 @@ impl Observer for ForeignMessageCheck {
     fn after(&self, group: GroupId, raft: &Raft, effects: &[Effect]) {
         self.next.after(group, raft, effects);
     }
+
+    fn on_send(&self, envelope: &Envelope) {
+        self.next.on_send(envelope);
+    }
 }
 
 impl<S: StateMachine> Sim<S> {

@@ -7,7 +7,7 @@ use std::path::Path;
 use std::task::Poll;
 
 use raft_actor::StateMachine;
-use raft_actor::backup::{Backup, BackupFile, BackupWriter, NewCluster, restore_on};
+use raft_actor::backup::{BackupFile, BackupStream, BackupWriter, NewCluster, restore_on};
 use raft_actor::consensus::{LogIndex, NodeId};
 use raft_actor::log_storage::sim_disk::SimDisk;
 
@@ -39,7 +39,7 @@ pub(super) struct RestoreOrRecovery {
 
 enum RestoreOrRecoveryStep {
     /// Make a backup. A request for it may be in progress, with the last index that was committed before it.
-    BackUp(Option<(LogIndex, OperatorRequest<Backup>)>),
+    BackUp(Option<(LogIndex, OperatorRequest<BackupStream>)>),
     Restore(Box<BackupFile>),
     Recover,
     /// Empty the disks of the old members. This one is forgotten at first, and added with its old disk.
@@ -90,14 +90,16 @@ impl<S: StateMachine> Sim<S> {
     /// Asks any server for a backup, or looks at its answer.
     fn advance_backup(
         &mut self,
-        pending: Option<(LogIndex, OperatorRequest<Backup>)>,
+        pending: Option<(LogIndex, OperatorRequest<BackupStream>)>,
     ) -> Result<RestoreOrRecoveryStep, Violation> {
         let now_us = self.now_us();
         let Some((committed, mut pending)) = pending else {
             let ids = self.ids();
             let id = *self.life.chance.pick(&ids);
-            let Some(backup) = self.handle(id).map(|handle| handle.admin().backup()) else {
-                return Ok(RestoreOrRecoveryStep::BackUp(None));
+            let Some(handle) = self.handle(id) else { return Ok(RestoreOrRecoveryStep::BackUp(None)) };
+            let (admin, is_streamed) = (handle.admin().clone(), self.setup.streams_backups);
+            let backup = async move {
+                if is_streamed { admin.stream_backup().await } else { admin.backup().await.map(BackupStream::from) }
             };
             let committed = self.running().iter().map(|seen| seen.applied).max().unwrap_or_default();
             return Ok(RestoreOrRecoveryStep::BackUp(Some((
@@ -108,7 +110,15 @@ impl<S: StateMachine> Sim<S> {
         let Poll::Ready(answer) = pending.poll(now_us) else {
             return Ok(RestoreOrRecoveryStep::BackUp(Some((committed, pending))));
         };
-        let Some(file) = answer.and_then(store_backup) else { return Ok(RestoreOrRecoveryStep::BackUp(None)) };
+        let file = match answer.map(store_backup) {
+            Some(Some(file)) => file,
+            // Only a backup that is read from the node's disk can be damaged.
+            Some(None) if self.setup.streams_backups => {
+                let what = "a streamed backup does not pass its own checks".to_owned();
+                return Err(Violation { invariant: "backup_is_complete", node: None, what });
+            }
+            Some(None) | None => return Ok(RestoreOrRecoveryStep::BackUp(None)),
+        };
         let end = file.info().position;
         if end.index < committed {
             let what = format!("a backup ends at {end}, but {committed} was applied before it was requested");
@@ -194,7 +204,7 @@ impl<S: StateMachine> Sim<S> {
 }
 
 /// Stores a backup in a file. Returns `None` if it cannot be read, or is damaged.
-fn store_backup(mut backup: Backup) -> Option<BackupFile> {
+fn store_backup(mut backup: BackupStream) -> Option<BackupFile> {
     let (disk, mut bytes) = (SimDisk::new(0).process(), Vec::new());
     backup.read_to_end(&mut bytes).ok()?;
     disk.create_directory(Path::new(BACKUPS)).expect("the disk is empty");

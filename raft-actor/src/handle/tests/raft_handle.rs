@@ -111,7 +111,7 @@ fn parts() -> HandleFixture {
         change_membership: deaf.downgrade().recipient(),
         take_snapshot: deaf.downgrade().recipient(),
         read_snapshot: deaf.downgrade().recipient(),
-        stream_snapshot: None,
+        stream_snapshot: deaf.downgrade().recipient(),
         backups: Arc::new(Semaphore::new(1)),
         transfer_leadership: deaf.downgrade().recipient(),
         listen_from_status: deaf.downgrade().recipient(),

@@ -39,6 +39,6 @@ pub(crate) use format::{END_BLOCK_BYTES, VERSION as SNAPSHOT_FORMAT, format_vers
 pub use id::SnapshotId;
 pub(crate) use inspect::{FoundSnapshot, list_snapshots};
 pub(crate) use partial::{PartialSnapshot, ReceivedSnapshot};
-pub(crate) use pipe::{PipeReader, pipe};
+pub(crate) use pipe::{PipeReader, pipe, write_snapshot};
 pub(crate) use store::SnapshotStore;
 pub(crate) use verifier::IncrementalVerifier;

@@ -1,11 +1,12 @@
 //! Passes a snapshot from the thread that writes it to a thread that reads it, without a file.
 
+use std::fmt::Debug;
 use std::io::{self, ErrorKind, Read, Write};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender, sync_channel};
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
-use raft_actor_core::SnapshotMeta;
+use raft_actor_core::{GroupId, SnapshotMeta};
 
 use super::SnapshotStore;
 use super::format::SnapshotWriter;
@@ -48,21 +49,6 @@ pub(crate) fn pipe(store: &SnapshotStore) -> (PipeWriter, PipeReader) {
 }
 
 impl PipeWriter {
-    /// Writes the file of a snapshot. `fill` writes the state machine's part. If it fails, the file gets no end.
-    pub(crate) fn write_snapshot(
-        &mut self,
-        meta: &SnapshotMeta,
-        format: u32,
-        fill: &mut dyn FnMut(&mut dyn Write) -> io::Result<()>,
-    ) -> io::Result<()> {
-        let group = self.store.group();
-        let file = PipeAsFile(Mutex::new(self));
-        let mut writer = SnapshotWriter::begin(&file, group, meta, format)?;
-        let filled = fill(&mut writer);
-        writer.failed.take().map_or(filled, Err)?;
-        writer.end().map(drop)
-    }
-
     /// Tells the reader that all bytes were written, or why not.
     pub(crate) fn end(mut self, outcome: io::Result<()>) {
         let outcome = outcome.and_then(|()| self.flush());
@@ -120,11 +106,24 @@ impl Read for PipeReader {
     }
 }
 
-/// A pipe, for a [`SnapshotWriter`], which writes its file from the beginning to the end.
-#[derive(Debug)]
-struct PipeAsFile<'a>(Mutex<&'a mut PipeWriter>);
+/// Writes the file of a snapshot to `out`. `fill` writes the state machine's part. If it fails, the file gets no end.
+pub(crate) fn write_snapshot(
+    out: &mut (impl Write + Send + Debug),
+    (group, meta, format): (GroupId, &SnapshotMeta, u32),
+    fill: &mut dyn FnMut(&mut dyn Write) -> io::Result<()>,
+) -> io::Result<()> {
+    let file = StreamAsFile(Mutex::new(out));
+    let mut writer = SnapshotWriter::begin(&file, group, meta, format)?;
+    let filled = fill(&mut writer);
+    writer.failed.take().map_or(filled, Err)?;
+    writer.end().map(drop)
+}
 
-impl DiskFile for PipeAsFile<'_> {
+/// A stream, for a [`SnapshotWriter`], which writes its file from the beginning to the end.
+#[derive(Debug)]
+struct StreamAsFile<W>(Mutex<W>);
+
+impl<W: Write + Send + Debug> DiskFile for StreamAsFile<W> {
     fn length(&self) -> io::Result<u64> {
         Err(ErrorKind::Unsupported.into())
     }

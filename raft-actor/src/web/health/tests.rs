@@ -4,6 +4,7 @@ use std::io;
 use std::path::Path;
 use std::sync::{Arc, Barrier};
 
+use actix_rt::task::spawn_blocking;
 use actix_web::{App, test};
 use raft_actor_core::DiskSpace;
 use serde::{Deserialize, Serialize};
@@ -15,7 +16,7 @@ use crate::transport::LocalNetwork;
 use crate::web::admin_routes;
 use crate::{ApplyContext, HostBuilder, LocalCluster, RaftHandle, RaftHost, StateMachine, Status};
 
-/// A state machine that adds numbers. Applying a zero blocks until the test releases it.
+/// A state machine that adds numbers. Applying a zero meets the test twice: to say that it has begun, and to go on.
 #[derive(Clone, Default, Serialize, Deserialize)]
 struct Sum {
     sum: u64,
@@ -31,6 +32,7 @@ impl StateMachine for Sum {
 
     fn apply(&mut self, _: &mut ApplyContext<'_>, add: u64) -> u64 {
         if let Some(go_on) = self.go_on.as_ref().filter(|_| add == 0) {
+            go_on.wait();
             go_on.wait();
         }
         self.sum += add;
@@ -88,14 +90,12 @@ async fn joining_node_explains_how_to_add_it() {
 #[actix_rt::test]
 async fn node_behind_commit_index_is_not_ready() {
     let go_on = Arc::new(Barrier::new(2));
-    let machine = Sum { sum: 0, go_on: Some(Arc::clone(&go_on)) };
+    let (machine, has_begun) = (Sum { sum: 0, go_on: Some(Arc::clone(&go_on)) }, Arc::clone(&go_on));
     let raft = builder().in_memory().peers([(1, "local:1")]).start(machine).await.expect("it starts");
     raft.write(1).await.expect("it leads");
-    // The status may still be that of the moment before the first write was applied.
-    let is_applied = |status: &Status| status.last_applied.get() >= 2 && status.last_applied == status.commit_index;
-    raft.watch().wait_for(is_applied).await.expect("it runs");
     let slow = actix_rt::spawn(raft.write(0));
-    raft.watch().wait_for(|status| status.commit_index > status.last_applied).await.expect("it runs");
+    // The status cannot tell this: it may still show the moment before the first write was applied.
+    spawn_blocking(move || has_begun.wait()).await.expect("no panic");
     let [live, ready] = health(&raft, 50).await;
     assert_eq!((live.0, ready.0), (200, 503), "{ready:?}");
     go_on.wait();
