@@ -66,8 +66,7 @@ struct NodeWaker {
     queue: Weak<Mutex<WakeQueue>>,
     /// The waker of the node's task.
     task: Mutex<Option<Waker>>,
-    /// Whether the node waits in the queue. It only changes under the queue's lock. A node that a message wakes takes
-    /// its requests before its turn. With a second place for its next request, it would get two turns from then on.
+    /// Whether the node waits in the queue. It only changes under the queue's lock.
     is_queued: AtomicBool,
 }
 
@@ -182,6 +181,7 @@ impl Drop for CloseOnDrop {
         queue.is_closed = true;
         std::mem::take(&mut queue.confirmations).into_iter().for_each(send_confirmation);
         let (waiting, log) = (std::mem::take(&mut queue.waiting), queue.log.take());
+        waiting.iter().for_each(|node| node.is_queued.store(false, Ordering::Relaxed));
         drop(queue);
         if let Some((log, _)) = log {
             log.do_send(Flush);
@@ -191,6 +191,11 @@ impl Drop for CloseOnDrop {
 }
 
 impl WakeHandle {
+    /// Returns whether the node still waits for its turn. It is then woken without another request.
+    pub(crate) fn is_queued(&self) -> bool {
+        self.node.is_queued.load(Ordering::Relaxed)
+    }
+
     /// Returns a waker for the task of `cx` that may queue the task behind other nodes instead of waking it at once. It
     /// is the same waker each time.
     pub(crate) fn waker(&self, cx: &Context<'_>) -> &Waker {

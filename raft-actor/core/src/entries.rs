@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use serde::de::{Deserialize, Deserializer};
 use serde::ser::{Serialize, Serializer};
+use smallvec::SmallVec;
 
 use crate::commands::{CommandPacker, CommandRun, Commands, to_u64};
 use crate::{Configuration, Entry, LogIndex, LogPosition, Payload};
@@ -17,7 +18,8 @@ use crate::{Configuration, Entry, LogIndex, LogPosition, Payload};
 /// piece, not per entry. A slice keeps its whole piece alive.
 #[derive(Clone, Default)]
 pub struct Entries {
-    pieces: Vec<EntryChunk>,
+    /// Nearly always there is one piece. It needs no allocation, and a log finds it without another cache miss.
+    pieces: SmallVec<[EntryChunk; 1]>,
 }
 
 /// Entries of one term, without gaps. A piece is never empty.
@@ -134,7 +136,7 @@ impl Hash for Entries {
 impl Entries {
     /// Returns an empty sequence.
     pub const fn new() -> Self {
-        Self { pieces: Vec::new() }
+        Self { pieces: SmallVec::new_const() }
     }
 
     /// Returns entries with these commands. `first` is the term and index of the first one, and the others follow in

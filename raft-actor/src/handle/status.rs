@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use raft_actor_core::{Configuration, DiskSpace, LogIndex, LogPosition, NodeId, PeerState, Raft, Role, Term, Time};
+use raft_actor_core::{
+    Configuration, DiskSpace, Log, LogIndex, LogPosition, NodeId, PeerState, Raft, Role, Term, Time,
+};
 use serde::ser::SerializeStruct;
 use serde::{Serialize, Serializer};
 
@@ -166,8 +168,9 @@ impl Serialize for PeerStatus {
 
 impl Status {
     /// Returns the status that the core reports at `now`. The core does not report damaged peers, the vote, the terms
-    /// in the log, the free space on the disk, and entries that cannot be applied; [`refresh`](Self::refresh) adds
-    /// these. `versions`: the version of commands that the group uses, and the one that this node understands.
+    /// in the log, the free space on the disk, and entries that cannot be applied; [`refresh`](Self::refresh) and
+    /// [`set_log_terms`](Self::set_log_terms) add these.
+    /// `versions`: the version of commands that the group uses, and the one that this node understands.
     pub(crate) fn new(cluster: Arc<str>, core: &raft_actor_core::Status, versions: (u32, u32), now: Time) -> Self {
         let configuration = &core.configuration;
         let voters = configuration.members().into_iter().filter(|id| configuration.is_voter(*id));
@@ -203,7 +206,12 @@ impl Status {
         }
     }
 
-    /// Updates all fields that can change while the configuration stays the same.
+    /// Copies the terms of the log's entries.
+    pub(crate) fn set_log_terms(&mut self, log: &Log) {
+        self.log_terms = log.terms().skip(log.terms().len().saturating_sub(LOG_TERMS_MAX)).collect();
+    }
+
+    /// Updates all fields that can change while the configuration and the terms in the log stay the same.
     pub(crate) fn refresh(
         &mut self,
         raft: &Raft,
@@ -227,10 +235,6 @@ impl Status {
         self.snapshot_index = raft.snapshot().map_or(LogIndex::ZERO, |snapshot| snapshot.position.index);
         self.snapshot_postponed = raft.is_snapshot_postponed();
         self.first_log_index = raft.log().base().index.next();
-        let log_terms = || raft.log().terms().skip(raft.log().terms().len().saturating_sub(LOG_TERMS_MAX));
-        if !log_terms().eq(self.log_terms.iter().copied()) {
-            self.log_terms = log_terms().collect();
-        }
         let seen = |(id, peer)| (id, PeerStatus::new(&peer, raft.is_repairing(id), now));
         if self.peers.keys().copied().eq(raft.peers().map(|(id, _)| id)) {
             let places = self.peers.values_mut().zip(raft.peers().map(seen));

@@ -185,7 +185,7 @@ impl HostActor {
         let sessions = SharedSessions::from(loaded.sessions);
         let (latencies, waiter_limit) = (GroupLatencies::default(), WaiterLimit::new(config.waiters_max));
         let (exists, machine_exists) = watch::channel(());
-        snapshots.set_log_on_same_disk(self.storage.downgrade().recipient());
+        snapshots.set_log_on_same_disk(self.storage.downgrade().recipient(), Arc::clone(&resources.log.counters));
 
         // Messages wait in this mailbox until the node's thread has started it.
         let (sender, mailbox) = channel(MAILBOX_CAPACITY);
@@ -222,6 +222,7 @@ impl HostActor {
                 storage: thread.log.clone(),
                 machine,
                 client_side,
+                effects: Rc::clone(&thread.effects),
                 timer: thread.timer.clone(),
                 scheduler: thread.scheduler.clone(),
                 host: host.clone().recipient(),

@@ -1,11 +1,12 @@
 //! The threads on which the groups of a host run. Thread 0 is the host's own, and runs its transport.
 
+use std::cell::Cell;
 use std::rc::Rc;
 use std::time::Duration;
 
 use actix::prelude::*;
 use actix_rt::task::JoinHandle;
-use raft_actor_core::NodeId;
+use raft_actor_core::{Effects, NodeId};
 
 use super::outbound::Relay;
 use super::threads::OwnedThreads;
@@ -20,6 +21,7 @@ use crate::transport::Outbound;
 /// What the groups on one thread share. As an actor, it starts the nodes of a thread other than the host's.
 pub(super) struct GroupThread {
     pub(super) number: usize,
+    pub(super) effects: Rc<Cell<Effects>>,
     pub(super) timer: Timer,
     pub(super) scheduler: WakeScheduler,
     pub(super) log: LogWriter,
@@ -93,9 +95,9 @@ impl GroupThreads {
                 if !poll_for.is_zero() {
                     actix_rt::spawn(busy_poll(poll_for));
                 }
-                let timer = Timer::new(clock);
+                let timer = Timer::new(clock, scheduler.clone());
                 let tasks = [actix_rt::spawn(timer.clone().run()), actix_rt::spawn(scheduler.clone().run())];
-                GroupThread { number, timer, scheduler, log, machines, tasks }
+                GroupThread { number, effects: Rc::default(), timer, scheduler, log, machines, tasks }
             };
             let actor = match arbiter {
                 None if number == 0 => {

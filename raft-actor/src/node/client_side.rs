@@ -60,6 +60,11 @@ impl Stream for ClientBatches {
             self.has_taken = false;
             return Poll::Pending;
         }
+        if self.wake_handle.is_queued() {
+            // A message has woken the actor before its turn. Taking requests now would delay those of the other groups.
+            self.has_taken = false;
+            return Poll::Pending;
+        }
         let waker = self.wake_handle.waker(cx).clone();
         let mut scheduled = Context::from_waker(&waker);
         if std::mem::take(&mut self.has_taken) {

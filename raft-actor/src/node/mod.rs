@@ -14,12 +14,14 @@
 //! | `apply`, `versions` | feed the state machine, and agree on the version of its commands |
 //! | `membership` | changes of the members and of the leader, and the addresses of peers |
 //! | `snapshots` | takes, sends and installs snapshots, and frees disk space with them |
-//! | `time` | the timer, the log time, the state machine's alarm, and leases |
+//! | `time` | the timer, late heartbeats, the log time, the state machine's alarm, and leases |
 //! | `commit_notices` | tell followers of a commit before the next heartbeat |
 //! | `status`, `shutdown` | what the node reports, and how it stops in order |
 //! | `setup`, `client_side`, `messages`, `connections` | what it shares with its host and its handles |
 //! | `questions` | what members ask each other outside of Raft |
 
+use std::cell::Cell;
+use std::rc::Rc;
 use std::sync::Arc;
 
 use actix::WeakAddr;
@@ -61,7 +63,7 @@ use parts::{Part, Parts, RoleChange};
 use questions::PeerQuestion;
 use requests::{RequestIds, forwarding, incoming, proposals, reads};
 use snapshots::{transfers, turns};
-use time::{lease, log_time};
+use time::{late_heartbeats, lease, log_time};
 
 pub(crate) use client_side::HandleChannels;
 pub(crate) use messages::{
@@ -76,10 +78,13 @@ pub(crate) struct RaftNode {
     group: GroupId,
     clock: Clock,
     raft: Raft,
-    effects: Effects,
+    /// The buffer for the effects of a step. All nodes on the thread share it, so that it stays in the processor's cache.
+    effects: Rc<Cell<Effects>>,
     completions: ImmediateEffectResults,
     /// When the last step of the core began.
     stepped_at: Time,
+    /// Whether the group had lease reads after the last step.
+    had_leases: bool,
     ids: RequestIds,
     observer: Option<Arc<dyn Observer>>,
     context: StreamContext,
@@ -115,9 +120,10 @@ impl RaftNode {
             group: setup.context.group,
             clock: setup.context.clock.clone(),
             raft: setup.raft,
-            effects: Effects::new(),
+            effects: setup.effects,
             completions: ImmediateEffectResults::default(),
             stepped_at: Time::ZERO,
+            had_leases: false,
             ids: RequestIds::new(setup.run),
             observer: setup.observer,
             context: setup.context,
@@ -151,7 +157,7 @@ impl RaftNode {
         if self.stopped.is_some() {
             return;
         }
-        let mut effects = std::mem::take(&mut self.effects);
+        let mut effects = self.effects.take();
         if let Some(observer) = &self.observer {
             observer.before(self.group, &self.raft, &input);
         }
@@ -172,7 +178,7 @@ impl RaftNode {
         for effect in effects.drain() {
             self.execute_effect(effect, ctx);
         }
-        self.effects = effects;
+        self.effects.set(effects);
         self.drain_completions(ctx);
         changes::answer_finished_changes(self);
         leadership::transfer_if_being_removed(self, ctx);
@@ -264,13 +270,15 @@ impl RaftNode {
             return;
         }
         let now = self.clock.now();
-        if now >= self.raft.next_deadline() {
+        if late_heartbeats::is_deadline_due(self, now) {
             self.step(Input::Deadline, ctx);
         }
         Parts::expire(self, now);
         Parts::poll(self, now, ctx);
         if let Some(alarm) = &self.alarm {
-            alarm.set(self.raft.next_deadline().min(self.parts.next_deadline(self)));
+            let parts = self.parts.next_deadline(self);
+            alarm.set(self.raft.next_deadline().min(parts));
+            alarm.allow_delay_until(late_heartbeats::latest_deadline(&self.raft).min(parts));
         }
     }
 

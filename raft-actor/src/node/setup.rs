@@ -1,12 +1,13 @@
 //! What the host passes to a new node.
 
+use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
 use actix::prelude::*;
-use raft_actor_core::{AutopilotRules, LogIndex, NodeId, Raft};
+use raft_actor_core::{AutopilotRules, Effects, LogIndex, NodeId, Raft};
 
 use super::{GroupStopped, HandleChannels, MembersChanged, Timer};
 use crate::handle::JoiningNode;
@@ -39,6 +40,7 @@ pub(crate) struct NodeSetup {
     pub(crate) storage: LogWriter,
     pub(crate) machine: MachineAddresses,
     pub(crate) client_side: HandleChannels,
+    pub(crate) effects: Rc<Cell<Effects>>,
     pub(crate) timer: Timer,
     pub(crate) scheduler: WakeScheduler,
     pub(crate) host: Recipient<GroupStopped>,

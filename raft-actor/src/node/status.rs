@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use actix::prelude::*;
-use raft_actor_core::{LogPosition, NodeId, Role, Time};
+use raft_actor_core::{LogPosition, NodeId, Role, Term, Time};
 
 use super::parts::{Part, RoleChange};
 use super::{MembersChanged, NodeSetup, RaftNode};
@@ -26,8 +26,8 @@ pub(super) struct StatusPublisher {
     updates_left: u8,
     /// The log positions of the configuration in the status, and of the beginning of the log. `None` before the first
     /// status was published. The beginning matters because a snapshot may bring another founding configuration, in
-    /// which the addresses differ.
-    published_for: Option<(LogPosition, LogPosition)>,
+    /// which the addresses differ. Last comes the term of the last entry, which determines all earlier terms (§5.3).
+    published_for: Option<(LogPosition, LogPosition, Term)>,
     /// The core numbers each case in which another member has lost entries. This is the last one that was reported.
     losses_reported: u64,
 }
@@ -122,8 +122,8 @@ pub(super) fn warn_of_data_loss(node: &mut RaftNode, now: Time) {
 pub(super) fn publish(node: &mut RaftNode) {
     let RaftNode { raft, parts, client_side, clock, .. } = node;
     let now = clock.now();
-    let positions = Some((raft.log().configured_at(), raft.log().base()));
-    let has_same_members = std::mem::replace(&mut parts.status.published_for, positions) == positions;
+    let positions = Some((raft.log().configured_at(), raft.log().base(), raft.log().last().term));
+    let has_same_lists = std::mem::replace(&mut parts.status.published_for, positions) == positions;
     let versions = (parts.versions.in_use(), parts.versions.own());
     let refresh = |status: &mut Status| {
         status.refresh(raft, parts.feed.cannot_apply(), versions.0, now);
@@ -131,12 +131,13 @@ pub(super) fn publish(node: &mut RaftNode) {
     };
     let fresh = || {
         let mut status = Status::new(Arc::clone(&client_side.cluster), &raft.status(), versions, now);
+        status.set_log_terms(raft.log());
         refresh(&mut status);
         status
     };
     let update = |status: &mut Arc<Status>| match Arc::get_mut(status) {
-        // Usually no handle holds the last status and the members are the same, so update it in place.
-        Some(status) if has_same_members => {
+        // Usually no handle holds the last status and the members and terms are the same, so update it in place.
+        Some(status) if has_same_lists => {
             refresh(status);
             // In debug builds, check the updated status against a newly built one, but only at some steps. At every
             // step, this would take a tenth of a simulation's time.

@@ -1,6 +1,7 @@
 //! Tests of whole clusters in one process, through the public interface.
 
 mod bootstrap;
+mod busy_threads;
 mod deposed_leader;
 mod events;
 mod follower_reads;

@@ -1,27 +1,48 @@
 //! The members of a group take turns with their snapshots.
 
 use std::io::{self, Read, Write};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, RwLock};
+use std::task::Waker;
 use std::time::Duration;
 
-use raft_actor::clock::Clock;
-use raft_actor::{ApplyContext, LocalCluster, Settings, Snapshot, StateMachine};
+use raft_actor::clock::{Clock, SimulatedWork, TimeSource};
+use raft_actor::consensus::Time;
+use raft_actor::transport::LocalNetwork;
+use raft_actor::{ApplyContext, RaftHandle, Snapshot, StateMachine};
 
-use crate::support::{LONG_TIMEOUT, wait_until};
+use crate::support::{LONG_TIMEOUT, host_on_this_thread, in_virtual_time};
 
-/// What the state machines of all members share.
-#[derive(Default)]
-struct Saves {
-    begun: AtomicU64,
-    /// No snapshot is completed while a test holds this for writing.
-    gate: RwLock<()>,
+/// A command of this size makes a snapshot due.
+const DUE_BYTES: usize = 10_000;
+/// How long writing a snapshot takes.
+const SAVE_TIME: Duration = Duration::from_secs(10);
+
+/// A clock by which snapshots are slow.
+struct SlowSaves(Clock);
+
+impl TimeSource for SlowSaves {
+    fn now(&self) -> Time {
+        self.0.now()
+    }
+
+    fn wake_at(&self, time: Time, waker: &Waker) {
+        let (clock, waker) = (self.0.clone(), waker.clone());
+        actix_rt::spawn(async move {
+            clock.sleep_until(time).await;
+            waker.wake();
+        });
+    }
+
+    fn duration_of(&self, work: SimulatedWork) -> Duration {
+        if work == SimulatedWork::Save { SAVE_TIME } else { Duration::ZERO }
+    }
 }
 
-/// A state machine without a state.
-struct Gated(Arc<Saves>);
+/// A state machine without a state. It counts the snapshots that all members have begun.
+struct Counted(Arc<AtomicU64>);
 
-impl StateMachine for Gated {
+impl StateMachine for Counted {
     type Command = String;
     type Response = ();
     type Query = ();
@@ -32,16 +53,14 @@ impl StateMachine for Gated {
     fn query(&self, (): ()) {}
 }
 
-impl Snapshot for Gated {
-    type Frozen = Arc<Saves>;
+impl Snapshot for Counted {
+    type Frozen = ();
 
-    fn freeze(&self) -> Arc<Saves> {
-        Arc::clone(&self.0)
+    fn freeze(&self) {
+        self.0.fetch_add(1, Ordering::Relaxed);
     }
 
-    fn save(saves: Arc<Saves>, _: &mut dyn Write) -> io::Result<()> {
-        saves.begun.fetch_add(1, Ordering::Relaxed);
-        drop(saves.gate.read());
+    fn save((): (), _: &mut dyn Write) -> io::Result<()> {
         Ok(())
     }
 
@@ -50,54 +69,50 @@ impl Snapshot for Gated {
     }
 }
 
-/// A command of this size makes a snapshot due.
-const DUE_BYTES: usize = 10_000;
-const HEARTBEAT: Duration = Duration::from_millis(500);
-
-/// Starts three nodes, makes their snapshots due, and waits until `expected` of them have begun and no further one does.
-/// Then runs `meanwhile`, while none can be completed. All must be completed afterwards.
-async fn hold_snapshots(from_bytes: u64, expected: u64, meanwhile: impl AsyncFnOnce(&LocalCluster<Gated>, &Saves)) {
-    let saves = Arc::new(Saves::default());
-    let (shared, gate) = (Arc::clone(&saves), saves.gate.write());
-    let settings = Settings { heartbeat_ms: 500, election_timeout_ms_min: 2_000, ..Settings::default() };
-    let builder = LocalCluster::<Gated>::builder(3).settings(settings).snapshot_every_bytes(DUE_BYTES as u64);
-    let cluster = builder.stagger_snapshots_from(from_bytes).start(move || Gated(Arc::clone(&shared))).await;
-    let cluster = cluster.expect("starts");
-    cluster.node(1).with_timeout(LONG_TIMEOUT).write("x".repeat(DUE_BYTES)).await.expect("all nodes run");
-    wait_until(|| saves.begun.load(Ordering::Relaxed) >= expected).await;
-    Clock::start().sleep(3 * HEARTBEAT).await;
-    assert_eq!(saves.begun.load(Ordering::Relaxed), expected);
-    meanwhile(&cluster, &saves).await;
-    drop(gate);
-    wait_until(|| (1..=3).all(|id| cluster.node(id).status().snapshot_index.get() > 0)).await;
-    cluster.shutdown().await;
+/// Starts three nodes, makes their snapshots due, and runs `meanwhile`. `expected` is how many snapshots have begun in the
+/// middle of each of the next three [`SAVE_TIME`]s. All members must have a snapshot afterwards.
+fn check_turns(from_bytes: u64, expected: [u64; 3], meanwhile: impl AsyncFnOnce(&[RaftHandle<Counted>])) {
+    in_virtual_time(async {
+        let (network, clock, mut nodes) = (LocalNetwork::default(), Clock::start(), Vec::new());
+        let begun = Arc::<AtomicU64>::default();
+        for id in 1..=3 {
+            let host = host_on_this_thread(&network, id, 3).clock(Clock::of(Arc::new(SlowSaves(clock.clone()))));
+            let host = host.snapshot_every_bytes(DUE_BYTES as u64).stagger_snapshots_from(from_bytes);
+            nodes.push(host.start(Counted(Arc::clone(&begun))).await.expect("starts").with_timeout(LONG_TIMEOUT));
+        }
+        nodes[0].write("x".repeat(DUE_BYTES)).await.expect("all nodes run");
+        clock.sleep(SAVE_TIME / 4).await;
+        meanwhile(&nodes).await;
+        clock.sleep(SAVE_TIME / 4).await;
+        let mut counts = [0; 3];
+        for count in &mut counts {
+            *count = begun.load(Ordering::Relaxed);
+            clock.sleep(SAVE_TIME).await;
+        }
+        assert_eq!(counts, expected);
+        assert!(nodes.iter().all(|node| node.status().snapshot_index.get() > 0));
+    });
 }
 
-#[actix_rt::test]
-async fn one_of_three_members_writes_at_a_time() {
-    hold_snapshots(0, 1, async |_, _| {}).await;
+#[test]
+fn one_of_three_members_writes_at_a_time() {
+    check_turns(0, [1, 2, 3], async |_| {});
 }
 
-#[actix_rt::test]
-async fn small_snapshots_wait_for_no_turn() {
-    hold_snapshots(10 * DUE_BYTES as u64, 3, async |_, _| {}).await;
+#[test]
+fn small_snapshots_wait_for_no_turn() {
+    check_turns(10 * DUE_BYTES as u64, [3, 3, 3], async |_| {});
 }
 
-#[actix_rt::test]
-async fn member_stops_waiting_when_its_log_has_doubled() {
-    hold_snapshots(0, 1, async |cluster, saves| {
-        cluster.node(1).with_timeout(LONG_TIMEOUT).write("x".repeat(2 * DUE_BYTES)).await.expect("all nodes run");
-        wait_until(|| saves.begun.load(Ordering::Relaxed) == 3).await;
-    })
-    .await;
+/// The member that had the first turn needs a second snapshot for the later command.
+#[test]
+fn member_stops_waiting_when_its_log_has_doubled() {
+    check_turns(0, [3, 4, 4], async |nodes| nodes[0].write("x".repeat(2 * DUE_BYTES)).await.expect("all nodes run"));
 }
 
-#[actix_rt::test]
-async fn requested_snapshot_waits_for_no_turn() {
-    hold_snapshots(0, 1, async |cluster, saves| {
-        let requested = (1..=3).map(|id| actix_rt::spawn(cluster.node(id).admin().snapshot())).collect::<Vec<_>>();
-        wait_until(|| saves.begun.load(Ordering::Relaxed) == 3).await;
-        drop(requested);
-    })
-    .await;
+#[test]
+fn requested_snapshot_waits_for_no_turn() {
+    check_turns(0, [3, 3, 3], async |nodes| {
+        nodes.iter().for_each(|node| drop(actix_rt::spawn(node.admin().snapshot())));
+    });
 }

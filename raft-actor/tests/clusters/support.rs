@@ -4,7 +4,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use raft_actor::transport::LocalNetwork;
-use raft_actor::{HostBuilder, LocalCluster, RaftHost, StateMachine};
+use raft_actor::{HostBuilder, LocalCluster, Placement, RaftHost, StateMachine};
 
 /// Long enough for the slowest machine. No test waits until this time has passed.
 pub(crate) const LONG_TIMEOUT: Duration = Duration::from_secs(60);
@@ -42,4 +42,16 @@ pub(crate) async fn wait_until(mut holds: impl FnMut() -> bool) {
         assert!(clock.now() < give_up, "the condition never held");
         clock.sleep(Duration::from_millis(10)).await;
     }
+}
+
+/// Runs a test in which time passes only while all tasks wait. Its hosts must use `Placement::current_thread`.
+pub(crate) fn in_virtual_time(test: impl Future<Output = ()>) {
+    let paused = || tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build();
+    actix_rt::System::with_tokio_rt(|| paused().expect("a runtime")).block_on(test);
+}
+
+/// Builds host `id` of `hosts`, in memory and on this thread.
+pub(crate) fn host_on_this_thread(network: &LocalNetwork, id: u64, hosts: u64) -> HostBuilder {
+    let host = RaftHost::builder().node(id).in_memory().transport(network.transport(id));
+    host.peers(local_peers(1..=hosts)).placement(Placement::current_thread())
 }

@@ -7,11 +7,11 @@ use futures_util::future::try_join_all;
 use raft_actor::clock::Clock;
 use raft_actor::test_counter::Counter;
 use raft_actor::transport::LocalNetwork;
-use raft_actor::{GroupOptions, LocalCluster, Placement, RaftClient, RaftHandle, RaftHost, ReadError, Role};
+use raft_actor::{GroupOptions, LocalCluster, RaftClient, RaftHandle, RaftHost, ReadError, Role};
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 
-use crate::support::{LONG_TIMEOUT, local_peers};
+use crate::support::{LONG_TIMEOUT, host_on_this_thread, in_virtual_time};
 
 /// Starts a waiter for a sum, and returns when it has seen its first answer.
 async fn spawn_waiter(raft: &RaftHandle<Counter>, sum: u64) -> JoinHandle<Result<u64, ReadError>> {
@@ -79,13 +79,10 @@ async fn waiter_beyond_limit_is_refused_until_one_leaves() {
 /// A thread that is behind leaves out commit notices, except for waiters. In virtual time, so no heartbeat interferes.
 #[test]
 fn busy_thread_tells_only_followers_with_waiters_at_once() {
-    let paused = || tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build();
-    actix_rt::System::with_tokio_rt(|| paused().expect("a runtime")).block_on(async {
+    in_virtual_time(async {
         let (network, clock, mut hosts) = (LocalNetwork::default(), Clock::start(), Vec::new());
         for id in 1..=2 {
-            let host = RaftHost::builder().node(id).in_memory().transport(network.transport(id));
-            let host = host.peers(local_peers(1..=2)).placement(Placement::current_thread());
-            hosts.push(host.start_host().await.expect("starts"));
+            hosts.push(host_on_this_thread(&network, id, 2).start_host().await.expect("starts"));
         }
         let (mut leaders, mut followers, mut waiters) = (Vec::new(), Vec::new(), Vec::new());
         for group in 0..100 {

@@ -1,13 +1,19 @@
 //! Makes a large file durable while it is written.
 
 use std::io;
+use std::sync::Arc;
 
 use super::DiskFile;
+use crate::log_storage::LogCounters;
 
 /// Number of bytes that are written before the next sync.
 const SYNC_EVERY_BYTES: usize = 1 << 20;
-/// The same for a file on the disk of a log that requests wait for. A sync of the log waits for one such piece at most.
-const BESIDE_LOG_BYTES: usize = 256 << 10;
+/// The same for a file on the disk of a busy log. A sync of the log waits for one such piece at most.
+const BESIDE_BUSY_LOG_BYTES: usize = 256 << 10;
+/// The same beside a quiet log. Few requests wait then, and the file is complete sooner.
+const BESIDE_QUIET_LOG_BYTES: usize = 4 << 20;
+/// A log is busy if it has taken this many entries while [`BESIDE_QUIET_LOG_BYTES`] of the file were written.
+const BUSY_ENTRIES_MIN: u64 = 32;
 
 /// Syncs a large file repeatedly while it is written. A single sync at the end would keep the disk busy with the whole
 /// file at once, and the syncs of the log would wait for that: for 100 ms and more with a few dozen megabytes.
@@ -18,18 +24,42 @@ pub(crate) struct GradualSync {
     /// Set when a sync has failed. The system may then have dropped any part of the file, and later syncs would succeed all
     /// the same.
     has_failed: bool,
+    log: Option<LogActivity>,
+}
+
+/// How much a log and the file beside it have grown since the size of the pieces was last chosen.
+#[derive(Debug)]
+struct LogActivity {
+    counters: Arc<LogCounters>,
+    entries_before: u64,
+    file_bytes: usize,
+}
+
+impl LogActivity {
+    /// Records a write to the file. From time to time, returns the size of the next pieces.
+    fn record_write(&mut self, bytes: usize) -> Option<usize> {
+        self.file_bytes += bytes;
+        if self.file_bytes < BESIDE_QUIET_LOG_BYTES {
+            return None;
+        }
+        let entries = self.counters.read().entries;
+        let is_busy = entries - self.entries_before >= BUSY_ENTRIES_MIN;
+        (self.entries_before, self.file_bytes) = (entries, 0);
+        Some(if is_busy { BESIDE_BUSY_LOG_BYTES } else { BESIDE_QUIET_LOG_BYTES })
+    }
 }
 
 impl Default for GradualSync {
     fn default() -> Self {
-        Self { every_bytes: SYNC_EVERY_BYTES, unsynced: 0, has_failed: false }
+        Self { every_bytes: SYNC_EVERY_BYTES, unsynced: 0, has_failed: false, log: None }
     }
 }
 
 impl GradualSync {
-    /// Syncs in smaller pieces, because requests wait for a log on the same disk.
-    pub(crate) fn beside_log() -> Self {
-        Self { every_bytes: BESIDE_LOG_BYTES, ..Self::default() }
+    /// Syncs in small pieces while many requests wait for the log on the same disk, and in large ones otherwise.
+    pub(crate) fn beside_log(counters: Arc<LogCounters>) -> Self {
+        let log = LogActivity { entries_before: counters.read().entries, counters, file_bytes: 0 };
+        Self { every_bytes: BESIDE_BUSY_LOG_BYTES, log: Some(log), ..Self::default() }
     }
 
     /// Call this after each write. Syncs the file if enough bytes were written since the last time.
@@ -38,6 +68,7 @@ impl GradualSync {
     /// If the file cannot be synced, now or earlier. It then has to be written again from the beginning.
     pub(crate) fn record_write(&mut self, file: &dyn DiskFile, bytes: usize) -> io::Result<()> {
         self.unsynced += bytes;
+        self.every_bytes = self.log.as_mut().and_then(|log| log.record_write(bytes)).unwrap_or(self.every_bytes);
         if self.unsynced < self.every_bytes && !self.has_failed {
             return Ok(());
         }
@@ -60,9 +91,28 @@ impl GradualSync {
 #[cfg(test)]
 mod tests {
     use std::path::Path;
+    use std::time::Duration;
 
     use super::*;
+    use crate::log_storage::LogCounts;
     use crate::log_storage::sim_disk::SimDisk;
+
+    #[test]
+    fn pieces_are_small_only_while_the_log_is_busy() {
+        let (process, counters) = (SimDisk::new(1).process(), Arc::<LogCounters>::default());
+        process.create_directory(Path::new("/data")).unwrap();
+        let file = process.create(Path::new("/data/large")).unwrap();
+        let mut sync = GradualSync::beside_log(Arc::clone(&counters));
+        let mut count_syncs = |entries| {
+            counters.record_sync(LogCounts { entries, ..LogCounts::default() }, Duration::ZERO);
+            let is_synced = |_: &usize| {
+                sync.record_write(file.as_ref(), BESIDE_BUSY_LOG_BYTES).unwrap();
+                sync.unsynced == 0
+            };
+            (0..16).filter(is_synced).count()
+        };
+        assert_eq!([0, 0, 31, 32, 32, 0, 0].map(&mut count_syncs), [15, 1, 1, 1, 16, 15, 1]);
+    }
 
     /// A file is durable except for its last megabyte, and a failed sync is not forgotten.
     #[test]

@@ -4,11 +4,11 @@
 //! until the earliest deadline. If that was moved to a later time meanwhile, the timer finds out when it wakes.
 
 use std::cell::{Cell, RefCell};
-use std::cmp::Reverse;
-use std::collections::{BTreeMap, BinaryHeap};
+use std::cmp::{Ordering, Reverse};
+use std::collections::BinaryHeap;
 use std::future::poll_fn;
 use std::pin::pin;
-use std::rc::Rc;
+use std::rc::{Rc, Weak};
 use std::task::Poll;
 use std::time::Duration;
 
@@ -17,6 +17,7 @@ use raft_actor_core::Time;
 use tokio::sync::Notify;
 
 use crate::clock::Clock;
+use crate::scheduler::WakeScheduler;
 
 /// Wakes a node at the time that it has set its [`Alarm`] to.
 #[derive(Debug, Message)]
@@ -34,32 +35,46 @@ pub(crate) struct Timer {
 
 struct TimerState {
     clock: Clock,
-    alarms: RefCell<AlarmQueue>,
+    scheduler: WakeScheduler,
+    /// The times at which to check an alarm. A host may have a thousand groups, so the timer does not search all of them
+    /// for the ones that are due. If an alarm was moved to a later time or dropped, the timer finds out when it checks.
+    queue: RefCell<BinaryHeap<Reverse<(Time, AlarmRef)>>>,
+    next_id: Cell<u64>,
     /// The time until which the timer currently sleeps.
     asleep_until: Cell<Time>,
     /// Wakes the timer because an alarm was set to an earlier time.
     earlier: Notify,
 }
 
-/// The nodes that the timer wakes. A host may have a thousand groups, so the timer does not search all of them for the
-/// ones that are due.
-#[derive(Default)]
-struct AlarmQueue {
-    by_id: BTreeMap<u64, AlarmEntry>,
-    /// The times at which to check an alarm, with its id. If the alarm was moved to a later time or dropped, the timer
-    /// finds out when it checks.
-    queue: BinaryHeap<Reverse<(Time, u64)>>,
-    next_id: u64,
+/// An alarm in the queue. Alarms with the same time are ordered by their ids, so that a simulation repeats itself.
+struct AlarmRef {
+    id: u64,
+    alarm: Weak<AlarmState>,
 }
 
-struct AlarmEntry {
-    times: Rc<AlarmTimes>,
+impl PartialEq for AlarmRef {
+    fn eq(&self, other: &Self) -> bool {
+        self.id == other.id
+    }
+}
+impl Eq for AlarmRef {}
+impl PartialOrd for AlarmRef {
+    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
+}
+impl Ord for AlarmRef {
+    fn cmp(&self, other: &Self) -> Ordering {
+        self.id.cmp(&other.id)
+    }
+}
+
+struct AlarmState {
     wake: Recipient<Wake>,
-}
-
-struct AlarmTimes {
     /// The time that the alarm is set to.
     at: Cell<Time>,
+    /// The alarm moves to this time if the thread is behind when the alarm is due.
+    latest: Cell<Time>,
     /// The timer's queue may contain several times for this alarm. This is the earliest of them.
     queued: Cell<Time>,
 }
@@ -67,15 +82,17 @@ struct AlarmTimes {
 /// The alarm of one node. Dropping it removes the node from the timer.
 pub(crate) struct Alarm {
     id: u64,
-    times: Rc<AlarmTimes>,
+    times: Rc<AlarmState>,
     state: Rc<TimerState>,
 }
 
 impl Timer {
-    pub(crate) fn new(clock: Clock) -> Self {
+    pub(crate) fn new(clock: Clock, scheduler: WakeScheduler) -> Self {
         let state = TimerState {
             clock,
-            alarms: RefCell::default(),
+            scheduler,
+            queue: RefCell::default(),
+            next_id: Cell::new(0),
             asleep_until: Cell::new(Time::ZERO),
             earlier: Notify::new(),
         };
@@ -84,11 +101,9 @@ impl Timer {
 
     /// Adds a node, and returns its alarm.
     pub(crate) fn alarm(&self, wake: Recipient<Wake>) -> Alarm {
-        let times = Rc::new(AlarmTimes { at: Cell::new(Time::NEVER), queued: Cell::new(Time::NEVER) });
-        let mut alarms = self.state.alarms.borrow_mut();
-        let id = alarms.next_id;
-        alarms.next_id += 1;
-        alarms.by_id.insert(id, AlarmEntry { times: Rc::clone(&times), wake });
+        let never = || Cell::new(Time::NEVER);
+        let times = Rc::new(AlarmState { wake, at: never(), latest: never(), queued: never() });
+        let id = self.state.next_id.replace(self.state.next_id.get() + 1);
         Alarm { id, times, state: Rc::clone(&self.state) }
     }
 
@@ -112,26 +127,29 @@ impl Timer {
 
 impl TimerState {
     fn earliest(&self) -> Time {
-        let first = self.alarms.borrow().queue.peek().map_or(Time::NEVER, |Reverse((at, _))| *at);
+        let first = self.queue.borrow().peek().map_or(Time::NEVER, |Reverse((at, _))| *at);
         first.min(self.clock.now().after(SLEEP_MAX))
     }
 
     fn wake_due(&self) {
-        let now = self.clock.now();
-        let mut alarms = self.alarms.borrow_mut();
-        let AlarmQueue { by_id, queue, .. } = &mut *alarms;
-        while let Some(Reverse((queued, id))) = queue.peek().copied().filter(|Reverse((at, _))| *at <= now) {
-            queue.pop();
-            let Some(AlarmEntry { times, wake }) = by_id.get(&id) else { continue };
+        let (now, is_behind) = (self.clock.now(), self.scheduler.is_behind());
+        let mut queue = self.queue.borrow_mut();
+        while queue.peek().is_some_and(|Reverse((at, _))| *at <= now)
+            && let Some(Reverse((queued, id))) = queue.pop()
+        {
+            let Some(times) = id.alarm.upgrade() else { continue };
             if queued != times.queued.get() {
                 // The alarm was set to an earlier time since, and has another entry in the queue.
                 continue;
             }
             times.queued.set(Time::NEVER);
+            if times.at.get() <= now && is_behind {
+                times.at.set(times.latest.get());
+            }
             if times.at.get() <= now {
                 // The node sets its next alarm when it has handled this message.
                 times.at.set(Time::NEVER);
-                wake.do_send(Wake);
+                times.wake.do_send(Wake);
             } else if times.at.get() < Time::NEVER {
                 times.queued.set(times.at.get());
                 queue.push(Reverse((times.at.get(), id)));
@@ -141,27 +159,25 @@ impl TimerState {
 }
 
 impl Alarm {
+    /// Allows the timer to wake the node only at `latest` if the thread is behind. Call this after [`set`](Self::set).
+    pub(crate) fn allow_delay_until(&self, latest: Time) {
+        self.times.latest.set(latest);
+    }
+
     /// Sets the time at which to wake the node. Replaces the previous time.
     pub(crate) fn set(&self, at: Time) {
         self.times.at.set(at);
+        self.times.latest.set(at);
         if at >= self.times.queued.get() {
             // The timer wakes at the earlier time and then finds the later one. Most alarms are moved to a later time
             // before they are due, so this saves an entry in the queue.
             return;
         }
         self.times.queued.set(at);
-        self.state.alarms.borrow_mut().queue.push(Reverse((at, self.id)));
+        self.state.queue.borrow_mut().push(Reverse((at, AlarmRef { id: self.id, alarm: Rc::downgrade(&self.times) })));
         if at < self.state.asleep_until.get() {
             self.state.asleep_until.set(at);
             self.state.earlier.notify_one();
-        }
-    }
-}
-
-impl Drop for Alarm {
-    fn drop(&mut self) {
-        if let Ok(mut alarms) = self.state.alarms.try_borrow_mut() {
-            alarms.by_id.remove(&self.id);
         }
     }
 }
@@ -193,7 +209,7 @@ mod tests {
     fn with_timer<F: Future<Output = ()>>(test: impl FnOnce(Clock, Timer) -> F) {
         in_virtual_time(async move {
             let clock = Clock::start();
-            let timer = Timer::new(clock.clone());
+            let timer = Timer::new(clock.clone(), WakeScheduler::default());
             let task = actix_rt::spawn(timer.clone().run());
             test(clock, timer).await;
             task.abort();
@@ -257,7 +273,7 @@ mod tests {
                 alarm.set(Time::from_millis(ms));
             }
             alarm.set(Time::from_millis(300));
-            assert_eq!(timer.state.alarms.borrow().queue.len(), 1);
+            assert_eq!(timer.state.queue.borrow().len(), 1);
             until(&clock, 2_000).await;
             assert!(matches!(woken.borrow()[..], [300..=302]), "{woken:?}");
         });

@@ -76,7 +76,7 @@ pub(super) struct SnapshotWriter<'a> {
     meta: SnapshotMeta,
     /// Number of bytes written so far.
     offset: u64,
-    sync: GradualSync,
+    pub(super) sync: GradualSync,
     whole: Hasher,
     /// The block being filled: space for its header, then its content.
     block: Vec<u8>,
@@ -95,7 +95,7 @@ impl<'a> SnapshotWriter<'a> {
         start.extend_from_slice(&header);
         start.extend_from_slice(&crc32fast::hash(&start).to_le_bytes());
         let block = vec![0; BLOCK_HEADER_BYTES];
-        let (meta, sync, whole) = (meta.clone(), GradualSync::beside_log(), Hasher::new());
+        let (meta, sync, whole) = (meta.clone(), GradualSync::default(), Hasher::new());
         let mut writer = Self { file, meta, offset: 0, sync, whole, block, failed: None };
         writer.write_bytes(&start)?;
         Ok(writer)

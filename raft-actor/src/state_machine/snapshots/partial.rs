@@ -77,7 +77,7 @@ pub(super) fn receive(shared: &Arc<StoreState>, id: SnapshotId) -> Result<Partia
     let owner = receptions.last_owner;
     receptions.current = Some(IncomingSnapshot { id, received, owner });
     drop(receptions);
-    let (sync, verifier) = (GradualSync::default(), IncrementalVerifier::default());
+    let (sync, verifier) = (shared.gradual_sync(), IncrementalVerifier::default());
     Ok(PartialSnapshot { shared: Arc::clone(shared), id, path, file, sync, verifier, received, owner })
 }
 

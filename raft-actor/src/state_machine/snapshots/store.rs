@@ -3,7 +3,7 @@
 use std::io::{self, Read, Write};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 use actix::WeakRecipient;
 use raft_actor_core::{GroupId, SnapshotMeta};
@@ -17,8 +17,8 @@ use super::id::{SnapshotFileName, SnapshotId, name_while_writing};
 use super::memory_disk::MemoryDisk;
 use super::partial::{IncomingSnapshots, PartialSnapshot, ReceivedSnapshot, receive};
 use super::space_margin::FileWithFreeSpaceMargin;
-use crate::log_storage::ReleaseSpace;
-use crate::log_storage::disk::{Disk, DiskFile};
+use crate::log_storage::disk::{Disk, DiskFile, GradualSync};
+use crate::log_storage::{LogCounters, ReleaseSpace};
 use crate::machine_errors::snapshot::{io_error, remove_obsolete_file};
 
 /// Keeps the newest snapshot of a group, writes newer ones, and receives those of other members. Clones refer to the
@@ -42,7 +42,7 @@ pub(super) struct StoreState {
     /// held.
     is_closed: AtomicBool,
     /// The log on the same disk. It is asked to free reserved space when the disk is too full for a snapshot.
-    log: Mutex<Option<WeakRecipient<ReleaseSpace>>>,
+    log: OnceLock<(WeakRecipient<ReleaseSpace>, Arc<LogCounters>)>,
 }
 
 /// The error of operations on a closed store. Another host may use the directory by then.
@@ -67,10 +67,15 @@ impl StoreState {
         self.is_closed.load(Ordering::Acquire)
     }
 
+    /// Returns how to sync a snapshot while it is written or received.
+    pub(super) fn gradual_sync(&self) -> GradualSync {
+        self.log.get().map_or_else(GradualSync::default, |(_, counters)| GradualSync::beside_log(Arc::clone(counters)))
+    }
+
     /// Reacts to a failed write. If the disk was full, asks the log to free space for the next snapshot.
     pub(super) fn on_write_failure(&self, error: &SnapshotError) {
         if error.is_out_of_space()
-            && let Some(log) = lock(&self.log).as_ref().and_then(WeakRecipient::upgrade)
+            && let Some(log) = self.log.get().and_then(|(log, _)| log.upgrade())
         {
             log.do_send(ReleaseSpace);
         }
@@ -175,14 +180,15 @@ impl SnapshotStore {
             receptions: Mutex::new(receptions),
             publishing: Mutex::new(0),
             is_closed: AtomicBool::new(false),
-            log: Mutex::default(),
+            log: OnceLock::new(),
         };
         Self { shared: Arc::new(shared) }
     }
 
-    /// Sets the log that is asked to free space when the disk is too full for a snapshot.
-    pub(crate) fn set_log_on_same_disk(&self, log: WeakRecipient<ReleaseSpace>) {
-        *lock(&self.shared.log) = Some(log);
+    /// Sets the log that is asked to free space when the disk is too full for a snapshot, and whose syncs snapshots
+    /// should not delay.
+    pub(crate) fn set_log_on_same_disk(&self, log: WeakRecipient<ReleaseSpace>, counters: Arc<LogCounters>) {
+        self.shared.log.get_or_init(|| (log, counters));
     }
 
     pub(crate) fn group(&self) -> GroupId {
@@ -246,6 +252,7 @@ impl SnapshotStore {
         let with_margin = FileWithFreeSpaceMargin::new(file.as_ref(), shared.disk.as_ref(), &shared.directory);
         let writer = SnapshotWriter::begin(&with_margin, shared.group, meta, format);
         let mut writer = writer.map_err(io_error("write to", path))?;
+        writer.sync = shared.gradual_sync();
         if let Err(source) = fill(&mut CancellableIo { shared, inner: &mut writer }) {
             shared.check_open()?;
             return Err(match writer.failed {

@@ -2,8 +2,8 @@
 //!
 //! While callers read, the state machine's actor publishes a view after each batch of commands, and after it has loaded a
 //! snapshot. It answers the callers of a batch only after that. So a caller that has the answer to its write, or to a
-//! query, finds at least that state in the view, and reads at one node never go back in time. If nobody has read for a
-//! while, there is no view, because each one makes the next changes of the state more expensive. The node then answers the
+//! query, finds at least that state in the view, and reads at one node never go back in time. If no caller has read yet, or
+//! for a while, there is no view, because each one makes the next changes of the state more expensive. The node then answers the
 //! first read, and the actor publishes views again.
 //!
 //! A stale read needs nothing else. A lease read needs a moment between its call and its answer at which (1) this leader
@@ -78,7 +78,7 @@ struct PublishedView<S: StateMachine> {
 impl<S: StateMachine> Views<S> {
     pub(crate) fn new() -> Self {
         let (latest, lease) = (ArcSwapOption::empty(), SharedLease::default());
-        Self { latest, is_read: AtomicBool::new(true), is_open: AtomicBool::new(true), lease }
+        Self { latest, is_read: AtomicBool::new(false), is_open: AtomicBool::new(true), lease }
     }
 
     /// Returns whether a caller has looked for a view since the last call.

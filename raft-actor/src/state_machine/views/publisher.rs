@@ -33,7 +33,7 @@ impl<S: StateMachine> ViewPublisher<S> {
             views,
             exists: Arc::new(exists),
             has_view: false,
-            unread: 0,
+            unread: UNREAD_MAX,
             returned: PagesWithReturnedQueries::default(),
         }
     }

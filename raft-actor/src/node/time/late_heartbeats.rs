@@ -1,0 +1,28 @@
+//! Lets leaders send heartbeats less often while their thread is behind with many groups.
+//!
+//! Entries count as heartbeats. But once a group waits for its turn longer than a heartbeat interval, it also sends real
+//! ones. They cost as much as its writes, so all groups wait even longer, and the throughput of the thread falls by half.
+//!
+//! A late deadline is always safe, because a pause of the thread has the same effect. In particular, a lease ends by the
+//! time, and not at a deadline.
+
+use raft_actor_core::{Raft, Role, Time};
+
+use crate::node::RaftNode;
+
+/// Minimum number of heartbeats within a minimum election timeout. One of them may be lost, and the next one late.
+const HEARTBEATS_MIN: u32 = 3;
+
+/// Returns whether the node has to pass its deadline to the core now.
+pub(crate) fn is_deadline_due(node: &RaftNode, now: Time) -> bool {
+    now >= node.raft.next_deadline() && (now >= latest_deadline(&node.raft) || !node.scheduler.is_behind())
+}
+
+/// Returns the core's next deadline for the case that the thread is behind.
+pub(crate) fn latest_deadline(raft: &Raft) -> Time {
+    let (deadline, settings) = (raft.next_deadline(), raft.settings());
+    if raft.role() != Role::Leader {
+        return deadline;
+    }
+    deadline.after((settings.election_timeout_min() / HEARTBEATS_MIN).saturating_sub(settings.heartbeat()))
+}
