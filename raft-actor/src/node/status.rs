@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use actix::prelude::*;
-use raft_actor_core::{LogPosition, NodeId, Role, Term, Time};
+use raft_actor_core::{LogPosition, NodeId, Role, Time};
 
 use super::parts::{Part, RoleChange};
 use super::{MembersChanged, NodeSetup, RaftNode};
@@ -26,8 +26,8 @@ pub(super) struct StatusPublisher {
     updates_left: u8,
     /// The log positions of the configuration in the status, and of the beginning of the log. `None` before the first
     /// status was published. The beginning matters because a snapshot may bring another founding configuration, in
-    /// which the addresses differ. Last comes the term of the last entry, which determines all earlier terms (§5.3).
-    published_for: Option<(LogPosition, LogPosition, Term)>,
+    /// which the addresses differ. Last comes the first entry of the latest term, which determines all earlier terms (§5.3).
+    published_for: Option<(LogPosition, LogPosition, Option<LogPosition>)>,
     /// The core numbers each case in which another member has lost entries. This is the last one that was reported.
     losses_reported: u64,
 }
@@ -122,7 +122,7 @@ pub(super) fn warn_of_data_loss(node: &mut RaftNode, now: Time) {
 pub(super) fn publish(node: &mut RaftNode) {
     let RaftNode { raft, parts, client_side, clock, .. } = node;
     let now = clock.now();
-    let positions = Some((raft.log().configured_at(), raft.log().base(), raft.log().last().term));
+    let positions = Some((raft.log().configured_at(), raft.log().base(), raft.log().terms().last()));
     let has_same_lists = std::mem::replace(&mut parts.status.published_for, positions) == positions;
     let versions = (parts.versions.in_use(), parts.versions.own());
     let refresh = |status: &mut Status| {

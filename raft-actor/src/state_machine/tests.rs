@@ -204,6 +204,8 @@ fn start(machine: FailingList) -> Fixture {
     let node = FakeNode::default().start();
     let snapshots = SnapshotStore::in_memory(GroupId::new(1));
     let parts = parts(&node, machine.durable.unwrap_or(LogIndex::ZERO), snapshots.clone());
+    // A caller has looked for a view, so the machine publishes its views from the start.
+    assert!(queue.views().answer(0, Consistency::Local, &Clock::start()).is_err());
     let machine = StateMachineActor::new(machine, Arc::clone(queue.views()), parts).start();
     Fixture { queue, clients, machine, node, snapshots }
 }

@@ -86,7 +86,7 @@ fn check_turns(from_bytes: u64, expected: [u64; 3], meanwhile: impl AsyncFnOnce(
         clock.sleep(SAVE_TIME / 4).await;
         let mut counts = [0; 3];
         for count in &mut counts {
-            *count = begun.load(Ordering::Relaxed);
+            *count = AtomicU64::load(&begun, Ordering::Relaxed);
             clock.sleep(SAVE_TIME).await;
         }
         assert_eq!(counts, expected);

@@ -111,7 +111,8 @@ mod tests {
             };
             (0..16).filter(is_synced).count()
         };
-        assert_eq!([0, 0, 31, 32, 32, 0, 0].map(&mut count_syncs), [15, 1, 1, 1, 16, 15, 1]);
+        // The size for a round of 4 MiB is chosen with the last write of the round before it.
+        assert_eq!([0, 0, 31, 32, 32, 0, 0].map(&mut count_syncs), [15, 1, 1, 2, 16, 15, 1]);
     }
 
     /// A file is durable except for its last megabyte, and a failed sync is not forgotten.

@@ -17,14 +17,15 @@ use crate::transport::ClientRequest;
 
 /// Serves requests that another node has forwarded, or sends them back. They are never forwarded again.
 pub(crate) fn receive(node: &mut RaftNode, origin: NodeId, forward: Forward, ctx: &mut Context<RaftNode>) {
+    // A member may repeat a question with the same id, and needs an answer each time.
+    if let Some(question) = PeerQuestion::decode(&forward) {
+        return question.answer(node, origin, forward.id);
+    }
     if !node.parts.recent_forwards.is_new(origin, forward.id) {
         // A transport may deliver a message twice. The first copy was answered, or will be. Serving the second one
         // could apply its commands twice.
         tracing::debug!(%origin, id = forward.id, "a Forward came again");
         return;
-    }
-    if let Some(question) = PeerQuestion::decode(&forward) {
-        return question.answer(node, origin, forward.id);
     }
     let may_repeat = match forward.kind {
         ForwardKind::Write | ForwardKind::Membership | ForwardKind::Transfer => false,

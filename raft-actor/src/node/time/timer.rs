@@ -27,6 +27,9 @@ pub(crate) struct Wake;
 /// Maximum time for which the timer sleeps, even if no deadline is near.
 const SLEEP_MAX: Duration = Duration::from_secs(3600);
 
+/// How often the timer checks whether the thread is still behind, for an alarm that it has delayed.
+const DELAY_STEP: Duration = Duration::from_millis(50);
+
 /// The timer of a host. Clones share one timer.
 #[derive(Clone)]
 pub(crate) struct Timer {
@@ -73,7 +76,7 @@ struct AlarmState {
     wake: Recipient<Wake>,
     /// The time that the alarm is set to.
     at: Cell<Time>,
-    /// The alarm moves to this time if the thread is behind when the alarm is due.
+    /// While the thread is behind, the alarm is delayed until this time at most.
     latest: Cell<Time>,
     /// The timer's queue may contain several times for this alarm. This is the earliest of them.
     queued: Cell<Time>,
@@ -144,7 +147,7 @@ impl TimerState {
             }
             times.queued.set(Time::NEVER);
             if times.at.get() <= now && is_behind {
-                times.at.set(times.latest.get());
+                times.at.set(times.latest.get().min(now.after(DELAY_STEP)));
             }
             if times.at.get() <= now {
                 // The node sets its next alarm when it has handled this message.

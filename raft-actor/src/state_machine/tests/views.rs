@@ -145,6 +145,15 @@ async fn views_pause_without_readers_and_resume_on_read() {
 }
 
 #[actix_rt::test]
+async fn machine_has_no_view_before_the_first_read() {
+    let (queue, _clients) = RequestQueue::new(QueueLimits::default(), Clock::start());
+    let parts = parts(&FakeNode::default().start(), LogIndex::ZERO, SnapshotStore::in_memory(GroupId::new(1)));
+    let machine = FailingList { has_views: true, ..FailingList::default() };
+    let _machine = StateMachineActor::new(machine, Arc::clone(queue.views()), parts).start();
+    assert!(read_from_view(&queue, 0).is_none());
+}
+
+#[actix_rt::test]
 async fn halted_machine_has_no_view() {
     let bench = start_with_views();
     let callers = ["a", "panic"].map(|word| bench.queue.write(item(word), SECOND));
