@@ -14,6 +14,9 @@
 //! their votes to a voter that lacks the entries (§5.4.1), even if it could apply them. If they did not campaign
 //! either, the group would never have a leader. So a member that received a pre-vote request from a voter with an
 //! outdated log does campaign. As the leader it accepts no commands, brings that voter up to date and hands over to it.
+//!
+//! **A limit.** A learner asks for no pre-vote. So if the only member that can apply the log has not received the
+//! configuration that makes it a voter, the group has no leader until a voter gets a build that can apply the log.
 
 use std::time::Duration;
 

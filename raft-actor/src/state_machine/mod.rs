@@ -215,9 +215,9 @@ pub trait StateMachine: Snapshot + Send + 'static {
     /// This is worth it for states that are cheap to share: in persistent maps, behind an `Arc`, or in a database with
     /// read transactions. If a clone of the machine is cheap, `Some(View::of(self.clone()))` is enough; see [`View`].
     ///
-    /// Called when the machine starts, after a snapshot was loaded, and, while callers read, after each batch of commands
-    /// (for a machine [on disk](Self::on_disk): after its commit). While there is no view, it is also called after each
-    /// batch of queries. A view must contain everything that was applied before. It may also show later commands, but none
+    /// Called only while callers read: after a snapshot was loaded, and after each batch of commands (for a machine
+    /// [on disk](Self::on_disk): after its commit). While there is no view, it is also called after each batch of
+    /// queries. A view must contain everything that was applied before. It may also show later commands, but none
     /// of them in part.
     fn view(&self) -> Option<View<Self>> {
         None

@@ -93,6 +93,8 @@ fn view_serves_lease_reads_only_during_lease() {
             sim.expect("n1 leads", |sim| sim.leader() == Some(1.into()))?;
         }
         write(sim, 1, "new")?;
+        // Views are published from the first read on.
+        read_lease(sim, 1);
         sim.run_for(ms(100))?;
         sim.pause(1);
         let is_answered = is_answered_at_once(sim, 1)?;

@@ -482,10 +482,6 @@ impl Handle<AppendEntriesReply> for Leader {
             }
             AppendOutcome::Stale => {}
         }
-        if self.heartbeat_at > now {
-            // A leader that sends entries often enough then has no deadline at which it would only find that out.
-            self.heartbeat_at = self.heartbeat_at.max(self.next_heartbeat_at(common));
-        }
         self.probe_if_overdue(common, from, effects);
         self.become_quiescent_if_all_are(common);
         NextRole::Stay

@@ -3,7 +3,7 @@
 use std::io::{self, Read, Write};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use actix::WeakRecipient;
 use raft_actor_core::{GroupId, SnapshotMeta};
@@ -42,7 +42,7 @@ pub(super) struct StoreState {
     /// held.
     is_closed: AtomicBool,
     /// The log on the same disk. It is asked to free reserved space when the disk is too full for a snapshot.
-    log: OnceLock<(WeakRecipient<ReleaseSpace>, Arc<LogCounters>)>,
+    log: Mutex<Option<(WeakRecipient<ReleaseSpace>, Arc<LogCounters>)>>,
 }
 
 /// The error of operations on a closed store. Another host may use the directory by then.
@@ -69,13 +69,15 @@ impl StoreState {
 
     /// Returns how to sync a snapshot while it is written or received.
     pub(super) fn gradual_sync(&self) -> GradualSync {
-        self.log.get().map_or_else(GradualSync::default, |(_, counters)| GradualSync::beside_log(Arc::clone(counters)))
+        lock(&self.log)
+            .as_ref()
+            .map_or_else(GradualSync::default, |(_, counters)| GradualSync::beside_log(Arc::clone(counters)))
     }
 
     /// Reacts to a failed write. If the disk was full, asks the log to free space for the next snapshot.
     pub(super) fn on_write_failure(&self, error: &SnapshotError) {
         if error.is_out_of_space()
-            && let Some(log) = self.log.get().and_then(|(log, _)| log.upgrade())
+            && let Some(log) = lock(&self.log).as_ref().and_then(|(log, _)| log.upgrade())
         {
             log.do_send(ReleaseSpace);
         }
@@ -180,7 +182,7 @@ impl SnapshotStore {
             receptions: Mutex::new(receptions),
             publishing: Mutex::new(0),
             is_closed: AtomicBool::new(false),
-            log: OnceLock::new(),
+            log: Mutex::default(),
         };
         Self { shared: Arc::new(shared) }
     }
@@ -188,7 +190,7 @@ impl SnapshotStore {
     /// Sets the log that is asked to free space when the disk is too full for a snapshot, and whose syncs snapshots
     /// should not delay.
     pub(crate) fn set_log_on_same_disk(&self, log: WeakRecipient<ReleaseSpace>, counters: Arc<LogCounters>) {
-        self.shared.log.get_or_init(|| (log, counters));
+        *lock(&self.shared.log) = Some((log, counters));
     }
 
     pub(crate) fn group(&self) -> GroupId {

@@ -116,7 +116,7 @@ fn follower_that_just_acked_needs_no_heartbeat() {
     let heartbeats = sent(&step(&mut deaf, at(heartbeat), Input::Deadline)).len();
     assert_eq!(heartbeats, 2, "one follower has not echoed the entries");
     step(&mut raft, at(half), received(3, matched(of_3, 1)));
-    assert_eq!(raft.next_deadline(), at(half + heartbeat), "the interval counts from when the entries were sent");
     assert!(sent(&step(&mut raft, at(heartbeat), Input::Deadline)).is_empty());
+    assert_eq!(raft.next_deadline(), at(half + heartbeat), "the interval counts from when the entries were sent");
     assert_eq!(sent(&step(&mut raft, at(half + heartbeat), Input::Deadline)).len(), 2);
 }
