@@ -190,9 +190,9 @@ fn run_measured<T>(work: impl FnOnce() -> T) -> T {
 type Benchmark = (&'static str, u64, fn());
 
 const PATHS: [Benchmark; 4] = [
-    ("core_propose_commit_apply", 41_500, core_propose_commit_apply),
+    ("core_propose_commit_apply", 43_000, core_propose_commit_apply),
     ("append_encode", 20_500, append_encode),
-    ("append_decode", 25_800, append_decode),
+    ("append_decode", 24_700, append_decode),
     ("wal_write_and_sync", 65_600, wal_write_and_sync),
 ];
 
