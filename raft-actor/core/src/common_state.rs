@@ -391,19 +391,20 @@ impl CommonState {
         leader_eligibility::may_lead(self.can_apply, waited, self.settings.election_timeout_max())
     }
 
-    /// Records a candidate whose log ends at `last`, if this member cannot apply the log and the candidate's log is
-    /// outdated.
+    /// Records a candidate whose log ends at `last`, if this member cannot apply the log and the candidate is a voter
+    /// whose log is outdated.
     pub(crate) fn note_outdated_candidate(&mut self, candidate: NodeId, last: LogPosition) {
-        if !self.can_apply && !election::is_up_to_date(last, self.log.last()) {
+        let is_voter = self.log.configuration().voters.contains(&candidate);
+        if !self.can_apply && is_voter && !election::is_up_to_date(last, self.log.last()) {
             self.outdated_candidate = Some((candidate, self.now));
         }
     }
 
-    /// Returns whether this member needs a leader to repair its log, and could lead itself after that. It then has to
-    /// ask for votes, because members that cannot apply the log campaign only if such a voter asks (see
-    /// `leader_eligibility`).
-    pub(crate) fn waits_for_repair(&self) -> bool {
-        self.damage().is_some() && self.can_apply && self.has_suffrage() && self.quorum.contains(self.id)
+    /// Returns whether this member may not campaign, but might lead once a leader has sent it entries: its log is
+    /// damaged, or it is a learner, which may have missed its promotion. See `leader_eligibility`.
+    pub(crate) fn may_lead_after_catch_up(&self) -> bool {
+        let may_lack_entries = self.damage().is_some() || !self.quorum.contains(self.id);
+        may_lack_entries && self.can_apply && self.has_suffrage() && self.log.configuration().is_member(self.id)
     }
 
     /// Returns whether this member may start an election now. It may not while a leader can rely on it for a lease.

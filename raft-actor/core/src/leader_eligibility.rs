@@ -15,8 +15,9 @@
 //! either, the group would never have a leader. So a member that received a pre-vote request from a voter with an
 //! outdated log does campaign. As the leader it accepts no commands, brings that voter up to date and hands over to it.
 //!
-//! **A limit.** A learner asks for no pre-vote. So if the only member that can apply the log has not received the
-//! configuration that makes it a voter, the group has no leader until a voter gets a build that can apply the log.
+//! That voter may be unable to campaign: its log is damaged, or it lacks the configuration that promotes it. So damaged
+//! members and learners also send a pre-vote request when they hear no leader, one that no voter grants
+//! (`role/candidate.rs:signal_need_for_leader`).
 
 use std::time::Duration;
 

@@ -146,11 +146,16 @@ impl Candidate {
     }
 }
 
-/// Asks for a pre-vote although this voter may not campaign, so that other members know that it needs a leader. The
-/// request claims an empty log, so no voter grants it, and the answers do not matter.
+/// Asks for a pre-vote although this member may not campaign, so that the others know that it needs a leader. The
+/// request claims an empty log, so no voter grants it, and the answers do not matter. It also goes to learners, which may
+/// be the only voters by now.
 pub(super) fn signal_need_for_leader(common: &mut CommonState, effects: &mut Effects) {
     let request = PreVote { term: common.term().next(), last: LogPosition::ZERO };
-    request_votes(common, &Message::PreVote(request), effects);
+    let mut others = common.log().configuration().members();
+    others.remove(&common.id);
+    for member in others {
+        common.send(member, Message::PreVote(request.clone()), effects);
+    }
 }
 
 fn request_votes(common: &mut CommonState, message: &Message, effects: &mut Effects) {

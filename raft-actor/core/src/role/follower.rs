@@ -93,7 +93,7 @@ impl Follower {
         // This member may not campaign now. For example, it is a learner, its storage is stuck, or its leader may still
         // rely on it for a lease.
         common.election_timer.restart(common.now);
-        if common.waits_for_repair() && !common.withholds_vote() {
+        if common.may_lead_after_catch_up() && !common.withholds_vote() {
             signal_need_for_leader(common, effects);
         }
         NextRole::Stay

@@ -191,6 +191,8 @@ fn learner_votes_when_asked() {
     assert_eq!(learner.status().role, Role::Learner);
     learner.deadline();
     assert_eq!((learner.status().role, learner.status().term), (Role::Learner, term(0)), "a learner does not campaign");
+    let needs_leader = pre_vote(1, at(0, 0));
+    assert_eq!(learner.take_sent(), [(2, needs_leader.clone()), (3, needs_leader)]);
     learner.receive(2, request_vote(1, at(0, 0)));
     assert_eq!(learner.take_sent(), [(2, crate::support::single_node::vote(1, true))]);
 }

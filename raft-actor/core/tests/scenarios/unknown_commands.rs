@@ -4,7 +4,7 @@
 use raft_actor_core::{Role, TransferOutcome, TransferRefusal};
 
 use crate::led_by_node_1;
-use crate::support::{ClusterSetup, node};
+use crate::support::{Cluster, ClusterSetup, node};
 
 #[test]
 fn leader_unable_to_apply_transfers_leadership() {
@@ -141,4 +141,45 @@ fn quiescent_leader_unable_to_apply_hands_over() {
     cluster.cannot_apply(1);
     cluster.run(300);
     assert!(cluster.leader().is_some_and(|leader| leader != 1), "{:?}", cluster.leader());
+}
+
+/// Returns a cluster in which the learners n4 to `count` became the only voters while n4 was cut off.
+fn cluster_with_unaware_voter_4(count: u64) -> Cluster {
+    let mut cluster = (4..=count).fold(ClusterSetup::of(3), ClusterSetup::joining).start_led_by_1();
+    let learners = Vec::from_iter(4..=count);
+    cluster.change_membership(1, &[1, 2, 3], &learners);
+    cluster.run(200);
+    cluster.partition(&[4]);
+    cluster.change_membership(1, &learners, &[]);
+    cluster.run(2_000);
+    assert_eq!(cluster.role(4), Role::Learner);
+    assert_eq!(cluster.role(1), Role::Learner, "the change is complete");
+    cluster
+}
+
+/// Only n4 can apply the log, but it does not know that it is a voter, so it may not campaign. And the members that it
+/// knows as voters are gone.
+#[test]
+fn unaware_promoted_learner_leads_if_only_it_can_apply() {
+    let mut cluster = cluster_with_unaware_voter_4(6);
+    (1..=3).for_each(|n| cluster.crash(n));
+    (5..=6).for_each(|n| cluster.cannot_apply(n));
+    cluster.run(5_000);
+    assert_eq!(cluster.leader(), None);
+    cluster.heal();
+    cluster.run(10_000);
+    assert_eq!(cluster.leader(), Some(4));
+}
+
+/// A leader could not hand over to a learner, so the requests of one are no reason to campaign.
+#[test]
+fn learner_causes_no_election_among_members_unable_to_apply() {
+    let mut cluster = ClusterSetup::of(3).joining(4).start_led_by_1();
+    cluster.change_membership(1, &[1, 2, 3], &[4]);
+    cluster.run(200);
+    let term = cluster.term(1);
+    (1..=3).for_each(|n| cluster.cannot_apply(n));
+    cluster.run(30_000);
+    assert_eq!(cluster.leader(), None);
+    assert!((1..=4).all(|n| cluster.term(n) == term), "no member campaigns");
 }
