@@ -3,8 +3,9 @@
 //! Entries count as heartbeats. But once a group waits for its turn longer than a heartbeat interval, it also sends real
 //! ones. They cost as much as its writes, so all groups wait even longer, and the throughput of the thread falls by half.
 //!
-//! A late deadline is always safe, because a pause of the thread has the same effect. In particular, a lease ends by the
-//! time, and not at a deadline.
+//! The core has a single deadline, so the leader's check of its quorum and the end of a transfer are late, too. A late
+//! deadline is always safe, because a pause of the thread has the same effect. In particular, a lease ends by the time,
+//! and not at a deadline.
 
 use raft_actor_core::{Raft, Role, Time};
 

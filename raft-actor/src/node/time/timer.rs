@@ -4,8 +4,7 @@
 //! until the earliest deadline. If that was moved to a later time meanwhile, the timer finds out when it wakes.
 
 use std::cell::{Cell, RefCell};
-use std::cmp::{Ordering, Reverse};
-use std::collections::BinaryHeap;
+use std::collections::BTreeMap;
 use std::future::poll_fn;
 use std::pin::pin;
 use std::rc::{Rc, Weak};
@@ -41,35 +40,13 @@ struct TimerState {
     scheduler: WakeScheduler,
     /// The times at which to check an alarm. A host may have a thousand groups, so the timer does not search all of them
     /// for the ones that are due. If an alarm was moved to a later time or dropped, the timer finds out when it checks.
-    queue: RefCell<BinaryHeap<Reverse<(Time, AlarmRef)>>>,
+    /// Alarms with the same time are ordered by their ids, so that a simulation repeats itself.
+    queue: RefCell<BTreeMap<(Time, u64), Weak<AlarmState>>>,
     next_id: Cell<u64>,
     /// The time until which the timer currently sleeps.
     asleep_until: Cell<Time>,
     /// Wakes the timer because an alarm was set to an earlier time.
     earlier: Notify,
-}
-
-/// An alarm in the queue. Alarms with the same time are ordered by their ids, so that a simulation repeats itself.
-struct AlarmRef {
-    id: u64,
-    alarm: Weak<AlarmState>,
-}
-
-impl PartialEq for AlarmRef {
-    fn eq(&self, other: &Self) -> bool {
-        self.id == other.id
-    }
-}
-impl Eq for AlarmRef {}
-impl PartialOrd for AlarmRef {
-    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
-        Some(self.cmp(other))
-    }
-}
-impl Ord for AlarmRef {
-    fn cmp(&self, other: &Self) -> Ordering {
-        self.id.cmp(&other.id)
-    }
 }
 
 struct AlarmState {
@@ -130,17 +107,16 @@ impl Timer {
 
 impl TimerState {
     fn earliest(&self) -> Time {
-        let first = self.queue.borrow().peek().map_or(Time::NEVER, |Reverse((at, _))| *at);
+        let first = self.queue.borrow().first_key_value().map_or(Time::NEVER, |((at, _), _)| *at);
         first.min(self.clock.now().after(SLEEP_MAX))
     }
 
     fn wake_due(&self) {
         let (now, is_behind) = (self.clock.now(), self.scheduler.is_behind());
         let mut queue = self.queue.borrow_mut();
-        while queue.peek().is_some_and(|Reverse((at, _))| *at <= now)
-            && let Some(Reverse((queued, id))) = queue.pop()
-        {
-            let Some(times) = id.alarm.upgrade() else { continue };
+        while let Some(due) = queue.first_entry().filter(|first| first.key().0 <= now) {
+            let ((queued, id), alarm) = due.remove_entry();
+            let Some(times) = alarm.upgrade() else { continue };
             if queued != times.queued.get() {
                 // The alarm was set to an earlier time since, and has another entry in the queue.
                 continue;
@@ -155,7 +131,7 @@ impl TimerState {
                 times.wake.do_send(Wake);
             } else if times.at.get() < Time::NEVER {
                 times.queued.set(times.at.get());
-                queue.push(Reverse((times.at.get(), id)));
+                queue.insert((times.at.get(), id), alarm);
             }
         }
     }
@@ -177,7 +153,7 @@ impl Alarm {
             return;
         }
         self.times.queued.set(at);
-        self.state.queue.borrow_mut().push(Reverse((at, AlarmRef { id: self.id, alarm: Rc::downgrade(&self.times) })));
+        self.state.queue.borrow_mut().insert((at, self.id), Rc::downgrade(&self.times));
         if at < self.state.asleep_until.get() {
             self.state.asleep_until.set(at);
             self.state.earlier.notify_one();
