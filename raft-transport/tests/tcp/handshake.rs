@@ -141,7 +141,8 @@ fn trickled_bytes_do_not_extend_handshake_timeout() {
         }
     }
     assert!(closed, "a byte from time to time keeps a connection open");
-    assert_eq!(pair.target.count(TcpCounterKind::HandshakeTimedOut), 1);
+    // The timeout closes the socket first, and is counted afterwards.
+    pair.target.eventually("the timeout is counted", |target| target.count(TcpCounterKind::HandshakeTimedOut) == 1);
     pair.assert_serves_only_peer();
 }
 
