@@ -267,6 +267,10 @@ impl Wal {
             self.active.sync()?;
             self.is_unsynced = false;
         }
+        self.check_not_deleted()
+    }
+
+    fn check_not_deleted(&self) -> Result<(), LogError> {
         let path = &self.active.segment.path;
         if self.files.disk().is_missing(path) {
             return Err(LogError::Deleted { path: path.clone() });
@@ -355,7 +359,9 @@ impl LogStorage for Wal {
     /// Writes everything as one batch. Syncs the previous batch first, if that has not happened.
     fn write(&mut self, writes: &[GroupWrite]) -> Result<(), LogError> {
         self.run_and_stop_on_failure(|wal| {
-            wal.sync_batch()?;
+            if wal.is_unsynced {
+                wal.sync_batch()?;
+            }
             check(&wal.shared.index(), writes);
             let moves = wal.next_entries_to_move(writes)?;
             let limits = RESTATED_AFTER_BYTES;

@@ -149,3 +149,22 @@ fn damage_while_open_is_detected_on_read() {
     let error = read(1, 9).unwrap_err();
     assert!(matches!(error, LogError::Damaged { offset, .. } if offset == damaged.offset as u64), "{error}");
 }
+
+/// The log is deleted after each number of writes, so that one of the next writes would begin a new segment.
+#[test]
+fn no_write_is_confirmed_after_the_log_was_deleted() {
+    let batch = |number: u64| [append(1, commands(1, 10 * number + 1..=10 * number + 10))];
+    for count in 0.. {
+        let directory = temp_dir();
+        let mut wal = Wal::open(directory.path(), options(SMALL)).expect("the log opens");
+        let first = segments(directory.path());
+        (0..count).for_each(|number| write_and_sync(&mut wal, &batch(number)));
+        let found = segments(directory.path());
+        found.iter().for_each(|path| fs::remove_file(path).expect("a segment can be removed"));
+        let outcome = wal.write(&batch(count)).and_then(|()| wal.sync());
+        assert!(matches!(outcome, Err(LogError::Deleted { .. })), "after {count} writes: {outcome:?}");
+        if found != first {
+            break;
+        }
+    }
+}
