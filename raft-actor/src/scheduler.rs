@@ -19,7 +19,11 @@ const WOKEN_PER_ROUND: usize = 8;
 
 /// Maximum number of rounds for which the log waits for more writes before it syncs. A sync takes as much processor
 /// time as a handful of writes, so the groups that are about to write should share it.
-const ROUNDS_BEFORE_SYNC: usize = 4;
+const ROUNDS_BEFORE_SYNC: usize = 16;
+
+/// While at most this many groups wait, one that is woken by a message takes its requests before its turn, because its
+/// data is in the cache then. In a longer queue, some groups would get turn after turn in this way, and delay the others.
+const SHORT_QUEUE_MAX: usize = 64;
 
 /// Asks the log to perform all writes that the nodes have queued.
 #[derive(Debug, Message)]
@@ -191,9 +195,11 @@ impl Drop for CloseOnDrop {
 }
 
 impl WakeHandle {
-    /// Returns whether the node still waits for its turn. It is then woken without another request.
-    pub(crate) fn is_queued(&self) -> bool {
+    /// Returns whether the node has to wait for its turn before it takes requests. It is then woken without another
+    /// request.
+    pub(crate) fn must_wait(&self) -> bool {
         self.node.is_queued.load(Ordering::Relaxed)
+            && self.node.queue.upgrade().is_some_and(|queue| lock(&queue).waiting.len() > SHORT_QUEUE_MAX)
     }
 
     /// Returns a waker for the task of `cx` that may queue the task behind other nodes instead of waking it at once. It
@@ -292,6 +298,19 @@ mod tests {
             assert!(scheduler.wake_next_round(&mut cx).is_pending());
             assert_eq!(node.count(), turns);
         }
+    }
+
+    #[test]
+    fn node_must_wait_only_in_long_queue() {
+        let (scheduler, cx) = (WakeScheduler::default(), Context::from_waker(Waker::noop()));
+        let (queued, idle) = (scheduler.register(), scheduler.register());
+        lock(&scheduler.queue).woken = WOKEN_PER_ROUND;
+        queued.waker(&cx).wake_by_ref();
+        for (_, waker) in nodes(&scheduler, SHORT_QUEUE_MAX) {
+            assert!(!queued.must_wait());
+            waker.wake();
+        }
+        assert!(queued.must_wait() && !idle.must_wait());
     }
 
     /// A node or a log that records what it is told.

@@ -60,7 +60,7 @@ impl Stream for ClientBatches {
             self.has_taken = false;
             return Poll::Pending;
         }
-        if self.wake_handle.is_queued() {
+        if self.wake_handle.must_wait() {
             // A message has woken the actor before its turn. Taking requests now would delay those of the other groups.
             self.has_taken = false;
             return Poll::Pending;
