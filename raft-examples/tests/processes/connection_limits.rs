@@ -2,6 +2,7 @@
 
 use std::io::{Read, Write};
 use std::net::TcpStream;
+use std::sync::mpsc::{self, RecvTimeoutError};
 use std::time::Duration;
 
 use rustix::process::{Pid, Resource, Rlimit, prlimit};
@@ -33,6 +34,18 @@ fn node_out_of_descriptors_refuses_new_clients() {
     limit_open_files(&cluster.nodes[at]);
     let leader = cluster.clients[at].clone();
     assert_eq!(leader.put("x", "before", 5_000).expect("it leads").status, 200);
+    // The server closes a connection that is idle for five seconds, and this client would then be a newcomer.
+    let (regular, (stop, stopped)) = (leader.clone(), mpsc::channel::<()>());
+    let regular = std::thread::spawn(move || {
+        loop {
+            let is_last = stopped.recv_timeout(Duration::from_millis(200)) != Err(RecvTimeoutError::Timeout);
+            let answer = regular.put("x", "by a client that was there", 5_000).expect("it is still served");
+            assert_eq!(answer.status, 200, "{answer:?}");
+            if is_last {
+                return;
+            }
+        }
+    });
     let listeners: Vec<PendingResponse> =
         (0..LISTENERS).map(|_| PendingResponse::get(&leader, "/raft/events")).collect();
 
@@ -42,7 +55,8 @@ fn node_out_of_descriptors_refuses_new_clients() {
     assert!(!refused.maybe_applied());
     let live = eventually("a supervisor is answered", || newcomer().send("GET", "/health/live", b"").ok());
     assert_eq!(live.status, 200, "{live:?}");
-    assert_eq!(leader.put("x", "by a client that was there", 5_000).expect("it is still served").status, 200);
+    drop(stop);
+    regular.join().expect("the client that was there is served all the time");
     let other = &cluster.clients[(at + 1) % 3];
     assert_eq!(other.put("x", "by another node", 5_000).expect("it forwards the write").status, 200);
 
