@@ -73,6 +73,8 @@ struct GroupChecks {
     looks_at_every_state: bool,
     /// The index of the last command of an alarm, and how long after its deadline it was written.
     last_alarm: (LogIndex, Duration),
+    /// The index after which the history has begun with a restore or a recovery, or 0.
+    history_begins_after: LogIndex,
     /// The answers that waiting reads have got, with the last command of their states.
     waited_answers: Vec<(LogIndex, RecordedAnswer)>,
 }

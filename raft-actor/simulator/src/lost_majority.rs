@@ -8,7 +8,7 @@
 use std::time::Duration;
 
 use raft_actor::StateMachine;
-use raft_actor::consensus::{LogPosition, NodeId, Role};
+use raft_actor::consensus::{LogIndex, LogPosition, NodeId, Role};
 use raft_actor::recovery::{RecoveryError, recover_on};
 use raft_actor::transport::Refusal;
 
@@ -29,6 +29,9 @@ const MEMBERS_MIN: usize = 3;
 /// crash.
 const CRASHES_MAX: u64 = 3;
 const CHANGES_MAX: u64 = 60;
+/// Minimum and maximum number of unused indexes that a new history skips. The checks need memory for each. The minimum
+/// covers entries that a recovery finds although they were not durable.
+const SKIPS: std::ops::RangeInclusive<u64> = 500..=800;
 /// Probability that a machine loses its power when the majority is lost, in parts per million.
 const POWER_LOSS_PARTS: u32 = 300_000;
 
@@ -41,8 +44,8 @@ pub(super) struct RecoveredCluster {
 /// The data with which a new history begins.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum RecoverySource {
-    /// The server's own disk, which was recovered.
-    OwnDisk,
+    /// The server's own disk, which was recovered. Its log continues above this index.
+    OwnDisk { above: LogIndex },
     /// A backup that ends with this entry.
     Backup(LogPosition),
 }
@@ -63,12 +66,18 @@ impl<S: StateMachine> Sim<S> {
         let keeps_its_disk = |id: &&NodeId| self.node(**id).is_intact() && self.checks.is_voter(**id);
         let old: Vec<NodeId> = others.iter().filter(keeps_its_disk).copied().collect();
         let old_member = if old.is_empty() { None } else { Some(*chance.pick(&old)) };
-        self.begin_new_history(survivor, RecoverySource::OwnDisk, old_member.as_slice());
+        let above = self.index_above_history(&mut chance);
+        self.begin_new_history(survivor, RecoverySource::OwnDisk { above }, old_member.as_slice());
         self.recovered = Some(RecoveredCluster { old_member });
         while self.intact_servers().len() < MEMBERS_MIN {
             self.add_node();
         }
         Ok(())
+    }
+
+    /// Returns an index above all that the cluster has used. It stands for the one that the clock chooses in production.
+    pub(super) fn index_above_history(&self, chance: &mut SimRng) -> LogIndex {
+        LogIndex::new(self.checks.highest_index(&self.ids()).get() + chance.between(SKIPS))
     }
 
     /// Crashes all servers, and ends all requests.

@@ -118,6 +118,7 @@ impl<S: StateMachine> Sim<S> {
             .stagger_snapshots_from(if self.setup.staggers_snapshots { 0 } else { u64::MAX })
             .spread_leaders(self.setup.spreads_leaders)
             .placement(Placement::current_thread().group_threads(self.setup.group_threads))
+            .index_after_recovery(Some(self.checks.history_begins_after(GROUP)).filter(|index| index.get() > 0))
             .seed(seed);
         let builder = if joins { builder.join() } else { builder };
         node.process = Some(match machine {

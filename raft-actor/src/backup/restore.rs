@@ -12,9 +12,9 @@ use super::file::BackupFile;
 use crate::log_storage::disk::{Disk, HostDisk};
 use crate::log_storage::{DataDirectory, GroupWrite, Identity, LogStorage, Wal, WalOptions};
 use crate::recovery::identity::new_cluster_identity;
-use crate::recovery::new_term_and_index::{restore_index_at, term_above};
-use crate::state_machine::SnapshotError;
+use crate::recovery::new_term_and_index::{index_above, restore_index_at, term_above};
 use crate::state_machine::snapshots::SnapshotStore;
+use crate::state_machine::{Sessions, SnapshotError};
 
 /// Maximum index above which a cluster can continue. It leaves room for more entries than any cluster writes.
 const ABOVE_MAX: u64 = 1 << 59;
@@ -29,12 +29,13 @@ pub struct NewCluster {
     seed: Option<u64>,
     now: Option<SystemTime>,
     above: Option<LogIndex>,
+    keeps_indexes: bool,
 }
 
 impl NewCluster {
     /// Creates the settings for a new cluster whose only member is this node.
     pub fn of(node: impl Into<NodeId>) -> Self {
-        Self { node: node.into(), name: None, address: None, seed: None, now: None, above: None }
+        Self { node: node.into(), name: None, address: None, seed: None, now: None, above: None, keeps_indexes: false }
     }
 
     /// Sets the name of the cluster. Default: the one in the backup.
@@ -50,9 +51,10 @@ impl NewCluster {
         self
     }
 
-    /// Lets indexes and terms continue above all that the cluster has ever used, so that fencing tokens never fall. Pass
-    /// `SystemTime::now()`. `raftctl restore` does this. Default: the indexes continue after the backup's last entry, so
-    /// those of the writes that came after it are used again.
+    /// Sets the time by which indexes and terms continue above all that the cluster has ever used, so that fencing tokens
+    /// never fall and no position in a feed has two meanings. Pass `SystemTime::now()`, as `raftctl restore` does, to be
+    /// told if the clock is behind the backup. By default, [`restore`] reads the clock itself, and continues far above
+    /// the backup if the clock is behind.
     ///
     /// The numbers are derived from the time, so this also holds if a backup is restored twice, or an older one after a
     /// newer one. It needs a clock that is right, and groups that have written fewer than four million entries a
@@ -65,6 +67,13 @@ impl NewCluster {
     /// Lets the indexes continue above this one, whatever the backup and the [time](Self::at) say.
     pub fn above(mut self, index: LogIndex) -> Self {
         self.above = Some(index);
+        self
+    }
+
+    /// Lets the indexes continue after the backup's last entry, so that those of later writes are **used again**. The
+    /// cluster then cannot tell an old position in a feed from a new one: all consumers have to read the state again.
+    pub fn keep_indexes(mut self) -> Self {
+        self.keeps_indexes = true;
         self
     }
 
@@ -109,15 +118,17 @@ pub struct RestoreReport {
 /// # Errors
 /// [`BackupError::Directory`] if the directory is not empty or cannot be written, [`BackupError::NoAddress`],
 /// [`BackupError::Together`], [`BackupError::ClockBehind`], and the errors of [`BackupFile::open`] if a file was damaged since it was opened.
+#[expect(clippy::disallowed_methods, reason = "the new indexes and terms must be above all others")]
 pub fn restore(
     backups: &[BackupFile],
     data_dir: impl AsRef<Path>,
     cluster: &NewCluster,
 ) -> Result<RestoreReport, BackupError> {
-    restore_on(&(Arc::new(HostDisk::default()) as Arc<dyn Disk>), backups, data_dir.as_ref(), cluster)
+    let disk: Arc<dyn Disk> = Arc::new(HostDisk::default());
+    restore_at(&disk, backups, data_dir.as_ref(), cluster, cluster.now.or(Some(SystemTime::now())))
 }
 
-/// Like [`restore`], on a given disk instead of the machine's file system.
+/// Like [`restore`], on a given disk instead of the machine's file system, and without its clock.
 ///
 /// # Errors
 /// As for [`restore`].
@@ -127,9 +138,19 @@ pub fn restore_on(
     data_dir: &Path,
     cluster: &NewCluster,
 ) -> Result<RestoreReport, BackupError> {
-    let plan = plan_new_cluster(backups, cluster)?;
+    restore_at(disk, backups, data_dir, cluster, cluster.now)
+}
+
+fn restore_at(
+    disk: &Arc<dyn Disk>,
+    backups: &[BackupFile],
+    data_dir: &Path,
+    cluster: &NewCluster,
+    now: Option<SystemTime>,
+) -> Result<RestoreReport, BackupError> {
+    let plan = plan_new_cluster(backups, cluster, now)?;
     let mut directory = DataDirectory::begin_restore(Arc::clone(disk), data_dir)?;
-    let filled = write_logs_and_snapshots(disk, backups, &directory, &plan, cluster.now).and_then(|()| {
+    let filled = write_logs_and_snapshots(disk, backups, &directory, &plan, now).and_then(|()| {
         // Writing the node's identity makes the directory valid, in one step.
         Ok(directory.finish_restore(&cluster.identity(&plan.cluster))?)
     });
@@ -143,7 +164,11 @@ pub fn restore_on(
 }
 
 /// Determines the new cluster, before anything is written.
-fn plan_new_cluster(backups: &[BackupFile], cluster: &NewCluster) -> Result<RestoreReport, BackupError> {
+fn plan_new_cluster(
+    backups: &[BackupFile],
+    cluster: &NewCluster,
+    now: Option<SystemTime>,
+) -> Result<RestoreReport, BackupError> {
     let together = |what| BackupError::Together { what };
     let first = backups.first().ok_or_else(|| together("there is no backup to restore"))?.info();
     for (at, backup) in backups.iter().enumerate() {
@@ -163,11 +188,14 @@ fn plan_new_cluster(backups: &[BackupFile], cluster: &NewCluster) -> Result<Rest
     let address = cluster.address.as_ref().or_else(known).cloned();
     let address = address.ok_or(BackupError::NoAddress { node: cluster.node })?;
     let indexes = || backups.iter().map(|backup| backup.info().position.index);
-    let (by_clock, index) = (cluster.now.map(restore_index_at), indexes().max().unwrap_or_default());
-    if cluster.above.is_none() && by_clock.is_some_and(|by_clock| by_clock <= index) {
-        return Err(BackupError::ClockBehind { index });
-    }
-    let continues_above = by_clock.max(cluster.above).max(indexes().min()).unwrap_or_default();
+    let index = indexes().max().unwrap_or_default();
+    let chosen = match (cluster.now.map(restore_index_at), cluster.above) {
+        (_, above) if cluster.keeps_indexes => above,
+        (Some(by_clock), None) if by_clock <= index => return Err(BackupError::ClockBehind { index }),
+        (None, None) => Some(index_above(term_above(first.position.term, now), index)),
+        (by_clock, above) => by_clock.max(above),
+    };
+    let continues_above = chosen.max(indexes().min()).unwrap_or_default();
     if continues_above.get() > ABOVE_MAX {
         return Err(together("the index to continue above must not be higher than 2^59"));
     }
@@ -194,7 +222,13 @@ fn write_logs_and_snapshots(
     for (backup, covered) in backups.iter().zip(&covered) {
         let (group, snapshot) = (backup.info().group, backup.snapshot());
         let store = SnapshotStore::open(Arc::clone(disk), &directory.snapshots_path(group), group);
-        let copy = |out: &mut dyn io::Write| io::copy(&mut snapshot.body(), out).map(drop);
+        let copy = |out: &mut dyn io::Write| {
+            let mut body = snapshot.body();
+            let mut sessions = Sessions::load(&mut body)?;
+            sessions.gaps.add(backup.info().position.index, covered.position.index);
+            sessions.save(out)?;
+            io::copy(&mut body, out).map(drop)
+        };
         let check = |saved: &mut dyn io::Read| {
             let checked = io::copy(saved, &mut io::sink());
             checked.map(drop).map_err(|source| SnapshotError::Machine { action: "read back", source })

@@ -10,7 +10,7 @@ use bytes::{Buf, Bytes};
 use raft_actor_core::LogIndex;
 use serde::{Deserialize, Serialize};
 
-use super::{ReadError, RequestKind};
+use super::{IndexGaps, ReadError, RequestKind};
 use crate::clock::millis;
 
 /// A query follows. It is answered at once.
@@ -25,6 +25,9 @@ pub struct ObservedAnswer {
     index: LogIndex,
     time_ms: u64,
     fingerprint: u64,
+    /// Only a group that was restored or recovered has any. Clients of earlier builds skip them.
+    #[serde(default, skip_serializing_if = "IndexGaps::is_empty")]
+    pub(crate) gaps: IndexGaps,
 }
 
 /// What the caller of a waiting read has seen. It waits for another answer, from a state that is not older.
@@ -39,7 +42,11 @@ pub struct LastSeenAnswer {
 impl ObservedAnswer {
     /// Returns the answer of the state at this index and log time.
     pub fn new(answer: Bytes, index: LogIndex, time: Duration) -> Self {
-        Self { fingerprint: fingerprint(&answer), answer, index, time_ms: millis(time) }
+        Self { fingerprint: fingerprint(&answer), answer, index, time_ms: millis(time), gaps: IndexGaps::default() }
+    }
+
+    pub(crate) fn with_gaps(self, gaps: &IndexGaps) -> Self {
+        Self { gaps: gaps.clone(), ..self }
     }
 
     /// Returns the answer of a node that tells neither index nor time. Both are zero.
@@ -155,7 +162,8 @@ mod tests {
         let read = encode_observation(b"\xc0", None);
         assert_eq!((&read[..], decode_read(&read)), (&b"\xc1\x80\xc0"[..], Some(Bytes::from_static(b"\xc0"))));
         assert!(decode::<()>(&read).is_err(), "a build without waiting reads refuses it");
-        let observed = ObservedAnswer { answer: "a".into(), index: seen.index, time_ms: 8, fingerprint: 9 };
+        let time = Duration::from_millis(8);
+        let observed = ObservedAnswer { fingerprint: 9, ..ObservedAnswer::new("a".into(), seen.index, time) };
         let bytes = b"\x84\xa6answer\xc4\x01a\xa5index\x07\xa7time_ms\x08\xabfingerprint\x09";
         assert_eq!(encode_to_bytes(&observed).unwrap(), bytes[..]);
     }

@@ -2,23 +2,26 @@
 //!
 //! Each query names the index up to which the consumer has all events, and each page says how far it goes. So no event is
 //! missed or repeated, whichever state answers: one that lags only has an empty page.
+//!
+//! That only holds within one history. So the consumer's position is checked against the first answer, which is
+//! linearizable, and again whenever an answer comes from another history; see [`IndexGaps`].
 
 use actix::Message;
 use futures_core::stream::BoxStream;
-use futures_util::TryStreamExt;
-use futures_util::stream::{iter, try_unfold};
+use futures_util::stream::try_unfold;
 use raft_actor_core::LogIndex;
 
 use super::RaftClient;
-use super::waiting_read::{decode_answer, encode_query, next_answer};
-use crate::callers::observation::LastSeenAnswer;
+use super::waiting_read::{decode_answer, encode_query};
+use crate::callers::IndexGaps;
+use crate::callers::observation::{LastSeenAnswer, ObservedAnswer};
 use crate::collections::{Compacted, FeedEvent, FeedPage};
 use crate::messages::HandlesQuery;
 
 /// Why the events of a feed have ended.
 #[derive(Debug, Clone, thiserror::Error)]
 pub enum FollowError<E> {
-    /// The feed has forgotten the next events.
+    /// The feed has forgotten the next events, or the index belongs to another history.
     #[error(transparent)]
     Compacted(Compacted),
     /// The read has failed. Follow again from the last index.
@@ -26,34 +29,68 @@ pub enum FollowError<E> {
     Read(E),
 }
 
-pub(super) fn events<S, C, Q, E>(
+/// The next events of a feed, and the position of the consumer after them.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct FeedBatch<E> {
+    /// The events, with all wanted ones of each of their commands. There are none if only the position has moved.
+    pub events: Vec<FeedEvent<E>>,
+    /// The index from which to follow again, once these events are handled.
+    pub position: LogIndex,
+}
+
+/// What a stream knows of its consumer.
+struct Cursor {
+    /// The index that the next query names.
+    after: LogIndex,
+    /// The index through which the consumer has all events. It is later than `after` if an empty page has reached the
+    /// end of the feed.
+    position: LogIndex,
+    /// The last answer, and the gaps of its history.
+    seen: Option<(LastSeenAnswer, IndexGaps)>,
+}
+
+impl Cursor {
+    /// Moves past a page. Returns `None` if the consumer has nothing to learn from it.
+    fn advance<E>(&mut self, observed: ObservedAnswer, page: FeedPage<E>) -> Result<Option<FeedBatch<E>>, Compacted> {
+        let is_other_history = self.seen.as_ref().is_none_or(|(_, gaps)| *gaps != observed.gaps);
+        let is_lost = self.position > observed.index() || (is_other_history && observed.gaps.contains(self.position));
+        // A node of a build without waiting reads does not tell its index.
+        if is_lost && observed.index() > LogIndex::ZERO {
+            return Err(Compacted { oldest: observed.index().next() });
+        }
+        let (through, is_at_end) = (page.through(), page.through() <= self.after);
+        let events = page.into_events()?;
+        let position = self.position.max(if is_at_end { observed.index() } else { through });
+        let is_news = self.seen.is_none() || position > self.position || !events.is_empty();
+        let seen = if is_at_end { observed.seen() } else { observed.seen().without_answer() };
+        *self = Self { after: self.after.max(through), position, seen: Some((seen, observed.gaps)) };
+        Ok(is_news.then_some(FeedBatch { events, position }))
+    }
+}
+
+pub(super) fn batches<S, C, Q, E>(
     client: C,
     after: LogIndex,
-    mut query: impl FnMut(LogIndex) -> Q + Send + 'static,
-) -> BoxStream<'static, Result<FeedEvent<E>, FollowError<C::ReadError>>>
+    query: impl FnMut(LogIndex) -> Q + Send + 'static,
+) -> BoxStream<'static, Result<FeedBatch<E>, FollowError<C::ReadError>>>
 where
     S: HandlesQuery<Q>,
     C: RaftClient<S>,
     Q: Message<Result = FeedPage<E>> + 'static,
     E: Send + 'static,
 {
-    let pages = try_unfold((after, None), move |(after, mut seen): (LogIndex, Option<LastSeenAnswer>)| {
-        let (client, query) = (client.clone(), encode_query::<S, C::ReadError>(S::wrap_query(query(after))));
-        async move {
-            let query = query.map_err(FollowError::Read)?;
-            loop {
-                let observed = next_answer(&client, &query, seen).await.map_err(FollowError::Read)?;
-                let page =
-                    decode_answer::<S, FeedPage<E>, _>(&observed, S::unwrap_answer).map_err(FollowError::Read)?;
-                let through = page.through();
-                let events = page.into_events().map_err(FollowError::Compacted)?;
-                if through > after {
-                    let next = (through, Some(observed.seen().without_answer()));
-                    return Ok::<_, FollowError<C::ReadError>>(Some((iter(events.into_iter().map(Ok)), next)));
-                }
-                seen = Some(observed.seen());
+    let cursor = Cursor { after, position: after, seen: None };
+    Box::pin(try_unfold((client, query, cursor), |(client, mut query, mut cursor)| async move {
+        loop {
+            let asked =
+                encode_query::<S, C::ReadError>(S::wrap_query(query(cursor.after))).map_err(FollowError::Read)?;
+            let seen = cursor.seen.as_ref().map(|(seen, _)| *seen);
+            let observed = client.observe(asked, seen).await.map_err(FollowError::Read)?;
+            let page = decode_answer::<S, FeedPage<E>, _>(&observed, S::unwrap_answer).map_err(FollowError::Read)?;
+            if let Some(batch) = cursor.advance(observed, page).map_err(FollowError::Compacted)? {
+                return Ok(Some((batch, (client, query, cursor))));
             }
         }
-    });
-    Box::pin(pages.try_flatten())
+    }))
 }

@@ -7,6 +7,8 @@ use actix::{Message, Recipient};
 use bytes::Bytes;
 use futures_core::future::BoxFuture;
 use futures_core::stream::BoxStream;
+use futures_util::TryStreamExt;
+use futures_util::stream::iter;
 use raft_actor_core::LogIndex;
 
 use crate::callers::observation::{LastSeenAnswer, ObservedAnswer};
@@ -20,7 +22,7 @@ mod follow;
 mod waiting_read;
 
 pub use delivery::DeliveryOptions;
-pub use follow::FollowError;
+pub use follow::{FeedBatch, FollowError};
 
 /// Uses a replicated state machine: through a [`RaftHandle`](crate::RaftHandle) of any member, or through the
 /// `RemoteClient` of the crate `raft-transport`. Code that takes an `impl RaftClient<S>` works with both, and in the
@@ -150,8 +152,11 @@ pub trait RaftClient<S: StateMachine>: Clone + Send + Sync + 'static {
     /// [`Feed::after`](crate::collections::Feed::after).
     ///
     /// The stream asks for a page of events when the consumer has taken the one before. It ends after an error: one of
-    /// [`wait_for`](Self::wait_for), or because the feed has forgotten the next events. After the first kind, follow
-    /// again from the last index, at any node.
+    /// [`wait_for`](Self::wait_for), or [`Compacted`](crate::collections::Compacted). After the first kind, follow again
+    /// from the last index, at any node. A consumer that filters should use [`follow_batches`](Self::follow_batches) for
+    /// that, because its last event may be old.
+    ///
+    /// An index that the cluster never had, or that a restore or a recovery has cut off, is refused as compacted.
     fn follow<Q, E>(
         &self,
         after: LogIndex,
@@ -162,7 +167,24 @@ pub trait RaftClient<S: StateMachine>: Clone + Send + Sync + 'static {
         Q: Message<Result = FeedPage<E>> + 'static,
         E: Send + 'static,
     {
-        follow::events(self.clone(), after, query)
+        let batches = self.follow_batches(after, query);
+        Box::pin(batches.map_ok(|batch| iter(batch.events.into_iter().map(Ok))).try_flatten())
+    }
+
+    /// Like [`follow`](Self::follow), and always tells the consumer its position: the first batch comes at once, also
+    /// without events, and further empty ones come while unwanted events pass. After a read error, follow again from the
+    /// last [`position`](FeedBatch::position).
+    fn follow_batches<Q, E>(
+        &self,
+        after: LogIndex,
+        query: impl FnMut(LogIndex) -> Q + Send + 'static,
+    ) -> BoxStream<'static, Result<FeedBatch<E>, FollowError<Self::ReadError>>>
+    where
+        S: HandlesQuery<Q>,
+        Q: Message<Result = FeedPage<E>> + 'static,
+        E: Send + 'static,
+    {
+        follow::batches(self.clone(), after, query)
     }
 
     /// Passes the messages of an [`Outbox`](crate::collections::Outbox) to a worker, one at a time, while the future

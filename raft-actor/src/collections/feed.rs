@@ -1,11 +1,19 @@
 //! The latest events of a state machine, by the index of their commands.
 
+use std::ops::ControlFlow;
+use std::time::Duration;
+
 use imbl::Vector;
 use raft_actor_core::LogIndex;
 use serde::{Deserialize, Serialize};
 
+use crate::clock::millis;
 use crate::encoding::encoded_size;
 use crate::state_machine::ApplyContext;
+
+mod reserve;
+
+use reserve::Reserve;
 
 const DEFAULT_EVENTS_MAX: u64 = 32_768;
 const DEFAULT_BYTES_MAX: u64 = 32 << 20;
@@ -20,8 +28,8 @@ const SKIPPED_MAX: u64 = 256;
 /// The latest events that commands have pushed. [`RaftClient::follow`](crate::RaftClient::follow) gives a consumer each of
 /// them **once and in order**, from any index on and at any node.
 ///
-/// The feed knows no consumers, so a slow one delays nothing. It forgets its oldest events when it is full, and a consumer
-/// that still needs them gets [`Compacted`].
+/// A slow consumer delays nothing. The feed forgets its oldest events when it is full, and a consumer that still needs
+/// them gets [`Compacted`]. A burst of events that a connected consumer does not want does not cause that.
 ///
 /// ```
 /// use std::time::Duration;
@@ -38,11 +46,30 @@ const SKIPPED_MAX: u64 = 256;
 pub struct Feed<E: Clone> {
     events_max: u64,
     bytes_max: u64,
-    /// The events with the indexes of their commands and their encoded sizes, oldest first.
-    events: Vector<(LogIndex, u64, E)>,
+    /// The events, oldest first.
+    events: Vector<KeptEvent<E>>,
     bytes: u64,
     /// Events up to this index may be missing.
     compacted: LogIndex,
+    /// `None` if events stay at any age.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    aging: Option<Aging>,
+    #[serde(skip, default = "Reserve::new")]
+    reserve: Reserve<E>,
+}
+
+/// An event with the index of its command and its encoded size.
+type KeptEvent<E> = (LogIndex, u64, E);
+
+/// Events age in two generations, so that they need no times of their own. After each half of the maximum age, the old
+/// generation is forgotten, and the young one becomes the old one.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+struct Aging {
+    age_max_ms: u64,
+    /// The events through this index are the old generation.
+    old_through: LogIndex,
+    /// The log time at which the young generation began.
+    young_since_ms: u64,
 }
 
 /// An event of a [`Feed`].
@@ -58,13 +85,13 @@ pub struct FeedEvent<E> {
     pub event: E,
 }
 
-/// The error for a consumer that needs events which the feed has forgotten. It has to read the state, and then follow the
-/// feed from the index of that answer.
+/// The error for a consumer that needs events which the feed has forgotten, or whose index belongs to another history,
+/// such as the one before a restore. It has to read the state, and then follow the feed from the index of that answer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 #[error("the events before index {oldest} are compacted; read the present state, and follow the feed from its index")]
 #[non_exhaustive]
 pub struct Compacted {
-    /// The lowest index from which on the feed has all events.
+    /// The lowest index from which on the feed has all events. For a consumer from another history, the next index.
     pub oldest: LogIndex,
 }
 
@@ -73,6 +100,10 @@ pub struct Compacted {
 pub struct FeedPage<E> {
     events: Result<Vec<FeedEvent<E>>, Compacted>,
     through: LogIndex,
+    /// Whether the page needs the member's [`Reserve`]. Another member may have answered [`Compacted`], and the simulator
+    /// knows that by the name of this field.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    is_from_feed_reserve: bool,
 }
 
 impl<E> FeedPage<E> {
@@ -94,22 +125,83 @@ impl<E: Clone + Serialize> Feed<E> {
     /// Creates a feed that keeps this many events, with at most this many encoded bytes in total. The defaults are 32 768
     /// events and 32 MiB. The limits are part of the state. The events of the latest command are kept in any case.
     pub fn with_limits(events_max: u64, bytes_max: u64) -> Self {
-        Self { events_max, bytes_max, events: Vector::new(), bytes: 0, compacted: LogIndex::ZERO }
+        let (events, reserve) = (Vector::new(), Reserve::new());
+        Self { events_max, bytes_max, events, bytes: 0, compacted: LogIndex::ZERO, aging: None, reserve }
+    }
+
+    /// Returns the maximum number of events, and of their encoded bytes.
+    pub fn limits(&self) -> (u64, u64) {
+        (self.events_max, self.bytes_max)
+    }
+
+    /// Changes the limits, and forgets the events beyond them. A new build cannot do that with
+    /// [`with_limits`](Self::with_limits), because snapshots contain the old ones.
+    pub fn set_limits(&mut self, events_max: u64, bytes_max: u64, ctx: &ApplyContext<'_>) {
+        (self.events_max, self.bytes_max) = (events_max, bytes_max);
+        self.push_out_oldest(ctx);
+    }
+
+    /// Returns the [maximum age](Self::set_age_max) of events.
+    pub fn age_max(&self) -> Option<Duration> {
+        self.aging.map(|aging| Duration::from_millis(aging.age_max_ms))
+    }
+
+    /// Lets each event stay for at least half of this log time, and at most for all of it, so that deleted data leaves
+    /// the feed. Events that exist count as new. By default, and with `None`, events stay at any age.
+    ///
+    /// List the field under `feeds` in [`replicated_actor!`](crate::replicated_actor). Another state machine lets its
+    /// [alarm](crate::StateMachine::alarm) call [`forget_due`](Self::forget_due) at [`next_deadline`](Self::next_deadline).
+    pub fn set_age_max(&mut self, age_max: Option<Duration>, ctx: &ApplyContext<'_>) {
+        if age_max != self.age_max() {
+            let (old_through, young_since_ms) = (self.compacted, millis(ctx.time()));
+            self.aging = age_max.map(|age| Aging { age_max_ms: millis(age), old_through, young_since_ms });
+        }
+    }
+
+    /// Returns the log time at which events become older, if there are any and they have a maximum age.
+    pub fn next_deadline(&self) -> Option<Duration> {
+        let aging = self.aging.filter(|_| !self.events.is_empty())?;
+        Some(Duration::from_millis(aging.young_since_ms.saturating_add(aging.age_max_ms.div_ceil(2))))
+    }
+
+    /// Forgets the events that are too old at the time of this command.
+    pub fn forget_due(&mut self, ctx: &ApplyContext<'_>) {
+        let is_due = self.next_deadline().is_some_and(|deadline| deadline <= ctx.time());
+        let Some(aging) = self.aging.as_mut().filter(|_| is_due) else { return };
+        let last = self.events.back().map_or(self.compacted, |(index, ..)| *index);
+        let old_through = std::mem::replace(&mut aging.old_through, last);
+        aging.young_since_ms = millis(ctx.time());
+        while self.pop_oldest_if(|index| index <= old_through).is_some() {}
+        self.reserve.forget_through(old_through);
     }
 
     /// Adds an event of this command.
     pub fn push(&mut self, event: E, ctx: &ApplyContext<'_>) {
+        self.forget_due(ctx);
+        if let Some(aging) = self.aging.as_mut().filter(|_| self.events.is_empty()) {
+            aging.young_since_ms = millis(ctx.time());
+        }
         let bytes = encoded_size(&event);
         self.bytes += bytes;
         self.events.push_back((ctx.index(), bytes, event));
-        while let Some(&(index, bytes, _)) = self.events.front()
-            && index < ctx.index()
-            && (self.events.len() as u64 > self.events_max || self.bytes > self.bytes_max)
-        {
-            self.events.pop_front();
-            self.bytes -= bytes;
-            self.compacted = index;
+        self.push_out_oldest(ctx);
+    }
+
+    /// Removes the oldest events until the feed is within its limits. The events of the latest command stay.
+    fn push_out_oldest(&mut self, ctx: &ApplyContext<'_>) {
+        let latest = self.events.back().map_or(LogIndex::ZERO, |(index, ..)| *index);
+        while self.events.len() as u64 > self.events_max || self.bytes > self.bytes_max {
+            let compacted = self.compacted;
+            let Some(event) = self.pop_oldest_if(|index| index < latest) else { return };
+            self.reserve.take(event, compacted, ctx.time());
         }
+    }
+
+    fn pop_oldest_if(&mut self, is_removed: impl Fn(LogIndex) -> bool) -> Option<KeptEvent<E>> {
+        self.events.front().filter(|(index, ..)| is_removed(*index))?;
+        let event = self.events.pop_front()?;
+        (self.bytes, self.compacted) = (self.bytes - event.1, event.0);
+        Some(event)
     }
 
     /// Forgets all events, so that consumers from before this command get [`Compacted`]. Call it when a feed begins to
@@ -117,45 +209,104 @@ impl<E: Clone + Serialize> Feed<E> {
     pub fn clear(&mut self, ctx: &ApplyContext<'_>) {
         let has_own_events = self.events.back().is_some_and(|(index, ..)| *index == ctx.index());
         let compacted = if has_own_events { ctx.index() } else { ctx.index().prev() };
-        *self = Self { compacted, ..Self::with_limits(self.events_max, self.bytes_max) };
+        *self = Self { compacted, aging: self.aging, ..Self::with_limits(self.events_max, self.bytes_max) };
     }
 
     /// Returns the next events after the command at `after` for which `is_wanted` holds. Answer the query of a consumer
-    /// with this.
+    /// with this. The consumer should use [`follow`](crate::RaftClient::follow), which also refuses an index of another
+    /// history.
     ///
     /// An empty page stays the same while a few unwanted events arrive, so its consumer is not woken for each. It moves
     /// the consumer on long before the feed would forget them.
     pub fn after(&self, after: LogIndex, mut is_wanted: impl FnMut(&E) -> bool) -> FeedPage<E> {
-        if after < self.compacted {
-            return FeedPage { events: Err(Compacted { oldest: self.compacted.next() }), through: after };
+        let is_from_feed_reserve = after < self.compacted;
+        let mut page = PageBuilder { events: Vec::new(), through: after, bytes: 0, searched: 0, searched_bytes: 0 };
+        if !is_from_feed_reserve {
+            let _ = visit_after(&self.events, after, |event| page.add(event, &mut is_wanted, PAGE_SEARCH_MAX));
+        } else if let Some(reserve) = self.reserve.covering(after)
+            && self.could_hold([reserve, &self.events], after, &mut is_wanted)
+        {
+            let mut add = |event: &KeptEvent<E>| page.add(event, &mut is_wanted, u64::MAX);
+            let _ = [reserve, &self.events].into_iter().try_for_each(|events| visit_after(events, after, &mut add));
+        } else {
+            let events = Err(Compacted { oldest: self.compacted.next() });
+            return FeedPage { events, through: after, is_from_feed_reserve: false };
         }
-        let mut events: Vec<FeedEvent<E>> = Vec::new();
-        let (mut through, mut bytes, mut searched, mut searched_bytes) = (after, 0, 0, 0);
-        let mut kept = self.events.focus();
-        let mut position = self.first_after(after);
-        while let Some((index, size, event)) = kept.get(position) {
-            let is_full = events.len() >= PAGE_EVENTS_MAX || bytes >= PAGE_BYTES_MAX || searched >= PAGE_SEARCH_MAX;
-            if is_full && *index > through {
-                break;
-            }
-            if is_wanted(event) {
-                if let Some(last) = events.last_mut() {
-                    last.ends_command = last.index < *index;
-                }
-                events.push(FeedEvent { index: *index, ends_command: true, event: event.clone() });
-                bytes += size;
-            }
-            (through, position, searched, searched_bytes) = (*index, position + 1, searched + 1, searched_bytes + size);
-        }
-        let has_skipped_much = searched >= SKIPPED_MAX.min(self.events_max / 4) || searched_bytes >= self.bytes_max / 4;
-        FeedPage { through: if events.is_empty() && !has_skipped_much { after } else { through }, events: Ok(events) }
+        self.reserve.hold_after(after);
+        let moves_on = !page.events.is_empty()
+            || page.searched >= SKIPPED_MAX.min(self.events_max / 4)
+            || page.searched_bytes >= self.bytes_max / 4
+            || self.aging.is_some_and(|aging| after < aging.old_through)
+            || is_from_feed_reserve;
+        FeedPage { through: if moves_on { page.through } else { after }, events: Ok(page.events), is_from_feed_reserve }
     }
 
-    /// Returns the position of the first event whose command is later than `after`.
-    fn first_after(&self, after: LogIndex) -> usize {
-        // No two values compare as equal, so the search ends at the boundary.
-        let compare = |(index, ..): &(LogIndex, u64, E)| index.cmp(&after).then(std::cmp::Ordering::Less);
-        self.events.binary_search_by(compare).unwrap_or_else(|position| position)
+    /// Returns whether the wanted events after this index fit into the feed's limits. If not, the consumer has fallen
+    /// behind its own events.
+    fn could_hold(
+        &self,
+        all: [&Vector<KeptEvent<E>>; 2],
+        after: LogIndex,
+        mut is_wanted: impl FnMut(&E) -> bool,
+    ) -> bool {
+        let (mut count, mut bytes) = (0, 0);
+        let mut add = |(_, size, event): &KeptEvent<E>| {
+            if is_wanted(event) {
+                (count, bytes) = (count + 1, bytes + size);
+            }
+            if count > self.events_max || bytes > self.bytes_max {
+                ControlFlow::Break(())
+            } else {
+                ControlFlow::Continue(())
+            }
+        };
+        all.into_iter().try_for_each(|events| visit_after(events, after, &mut add)).is_continue()
+    }
+}
+
+/// Shows the events whose commands are later than `after`, oldest first.
+fn visit_after<E: Clone>(
+    events: &Vector<KeptEvent<E>>,
+    after: LogIndex,
+    mut visit: impl FnMut(&KeptEvent<E>) -> ControlFlow<()>,
+) -> ControlFlow<()> {
+    // No two values compare as equal, so the search ends at the boundary.
+    let compare = |(index, ..): &KeptEvent<E>| index.cmp(&after).then(std::cmp::Ordering::Less);
+    let (first, mut focus) = (events.binary_search_by(compare).unwrap_or_else(|position| position), events.focus());
+    (first..events.len()).try_for_each(|position| visit(focus.index(position)))
+}
+
+/// A page while its events are searched.
+struct PageBuilder<E> {
+    events: Vec<FeedEvent<E>>,
+    through: LogIndex,
+    bytes: u64,
+    searched: u64,
+    searched_bytes: u64,
+}
+
+impl<E: Clone> PageBuilder<E> {
+    /// Looks at the next event, unless the page is full and this event begins a command.
+    fn add(
+        &mut self,
+        (index, size, event): &KeptEvent<E>,
+        mut is_wanted: impl FnMut(&E) -> bool,
+        searched_max: u64,
+    ) -> ControlFlow<()> {
+        let is_full =
+            self.events.len() >= PAGE_EVENTS_MAX || self.bytes >= PAGE_BYTES_MAX || self.searched >= searched_max;
+        if is_full && *index > self.through {
+            return ControlFlow::Break(());
+        }
+        if is_wanted(event) {
+            if let Some(last) = self.events.last_mut() {
+                last.ends_command = last.index < *index;
+            }
+            self.events.push(FeedEvent { index: *index, ends_command: true, event: event.clone() });
+            self.bytes += size;
+        }
+        (self.through, self.searched, self.searched_bytes) = (*index, self.searched + 1, self.searched_bytes + size);
+        ControlFlow::Continue(())
     }
 }
 

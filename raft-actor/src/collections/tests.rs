@@ -144,6 +144,47 @@ fn feed_and_pages_are_bounded_in_bytes() {
     assert_eq!([28, 29].map(|after| feed.after(LogIndex::new(after), |_| true).into_events().is_ok()), [false, true]);
 }
 
+#[test]
+fn reserve_serves_only_consumers_that_keep_up_with_their_own_events() {
+    let (mut feed, first) = (Feed::with_limits(10, 1 << 20), LogIndex::new(1));
+    feed.push(1, &at(1, 0));
+    assert!(feed.after(first, |_| true).into_events().is_ok());
+    (2..=100).for_each(|index| feed.push(index, &at(index, 0)));
+    let count = |feed: &Feed<u64>, after, every| {
+        feed.after(after, |event| event % every == 0).into_events().ok().map(|events| events.len())
+    };
+    assert_eq!(
+        [count(&feed, first, 10), count(&feed, first, 5), count(&feed, LogIndex::ZERO, 10)],
+        [Some(10), None, None]
+    );
+    assert_eq!(count(&snapshot_round_trip(&feed), first, 10), None, "the reserve is no part of the state");
+    (1..=3).for_each(|minute| feed.push(1, &at(100 + minute, minute * 60_000)));
+    assert_eq!(count(&feed, first, 10), None, "the consumer has left");
+}
+
+#[test]
+fn events_leave_between_half_of_their_age_and_all_of_it() {
+    let mut feed = Feed::default();
+    feed.set_age_max(Some(Duration::from_secs(10)), &at(1, 0));
+    assert_eq!(feed.next_deadline(), None);
+    let (mut cursor, mut left_at) = (LogIndex::ZERO, Vec::new());
+    for second in 100..130 {
+        let ctx = at(second, second * 1_000);
+        if [100, 104, 106].contains(&second) {
+            feed.push(second, &ctx);
+        } else if feed.next_deadline().is_some_and(|deadline| deadline <= ctx.time()) {
+            feed.forget_due(&ctx);
+        }
+        let page = feed.after(cursor, |_| false);
+        cursor = page.through();
+        assert_eq!(page.into_events(), Ok(Vec::new()), "a quiet consumer moves on in time");
+        let is_gone = |pushed: &u64| feed.after(LogIndex::new(pushed - 1), |_| true).into_events().is_err();
+        left_at.resize([100, 104, 106].into_iter().filter(is_gone).count(), second);
+        feed = snapshot_round_trip(&feed);
+    }
+    assert_eq!((left_at, feed.next_deadline()), (vec![110, 110, 115], None));
+}
+
 /// Users' snapshots and logs contain these values, so later builds must read them.
 #[test]
 fn stored_values_keep_their_form() {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use raft_actor_core::{LeaseReadSettings, NodeId};
+use raft_actor_core::{LeaseReadSettings, LogIndex, NodeId};
 
 use super::member_options::{MemberOptions, member_option_setters};
 use super::operator_labels::{self, Labels};
@@ -50,6 +50,7 @@ pub struct HostBuilder {
     pub(super) clock: Option<Clock>,
     pub(super) disk: Arc<dyn Disk>,
     pub(super) observer: Option<Arc<dyn Observer>>,
+    pub(super) index_after_recovery: Option<LogIndex>,
 }
 
 impl Default for HostBuilder {
@@ -73,11 +74,21 @@ impl Default for HostBuilder {
             clock: None,
             disk: Arc::new(HostDisk::default()),
             observer: None,
+            index_after_recovery: None,
         }
     }
 }
 
 impl HostBuilder {
+    /// Lets a recovered group continue above this index, instead of one that follows from the clock. The checks of the
+    /// simulator need memory for each index.
+    #[cfg(feature = "sim")]
+    #[doc(hidden)]
+    pub fn index_after_recovery(mut self, index: Option<LogIndex>) -> Self {
+        self.index_after_recovery = index;
+        self
+    }
+
     /// Sets the id of this server. Never give the same id to another server of the cluster.
     pub fn node(mut self, id: impl Into<NodeId>) -> Self {
         self.node = Some(id.into());

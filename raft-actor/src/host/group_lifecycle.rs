@@ -17,7 +17,7 @@ use super::group_threads::GroupThread;
 use super::member_options::MemberConfig;
 use super::open_storage::StorageLocation;
 use super::outbound::GroupOutbound;
-use super::reconcile_group::{LoadedMachineProgress, OpenedGroup};
+use super::reconcile_group::OpenedGroup;
 use super::start_group::GroupLifetime;
 use super::threads::run_on_new_thread;
 use crate::events::EventPublisher;
@@ -32,7 +32,7 @@ use crate::replication::{SnapshotSendLimits, StreamContext};
 use crate::state_machine::snapshots::SnapshotStore;
 use crate::state_machine::waiters::WaiterLimit;
 use crate::state_machine::{
-    MachineActorSetup, MachineReportRecipients, SharedSessions, StateMachine, StateMachineActor,
+    LoadedMachineProgress, MachineActorSetup, MachineReportRecipients, SharedSessions, StateMachine, StateMachineActor,
 };
 use crate::transport::Outbound;
 

@@ -45,6 +45,10 @@ pub(super) struct StorageLocation {
     disk: Arc<dyn Disk>,
     /// Path of the data directory. `None` if the host keeps its data in memory.
     pub(super) path: Option<PathBuf>,
+    /// The id of the data directory.
+    pub(super) directory: DirectoryId,
+    /// The index above which a recovered group continues, if a simulation has chosen one.
+    pub(super) index_after_recovery: Option<LogIndex>,
 }
 
 /// Opens a host's log, and founds the cluster if this is the host's first start. Blocks while it reads the disk.
@@ -84,8 +88,14 @@ pub(super) fn open(builder: &mut HostBuilder, only_group: Option<GroupId>) -> Re
     {
         return Err(StartError::LogMissing { path: path.unwrap_or_default(), node });
     }
-    let home =
-        StorageLocation { node, cluster: builder.cluster.as_str().into(), disk: Arc::clone(&builder.disk), path };
+    let home = StorageLocation {
+        node,
+        cluster: builder.cluster.as_str().into(),
+        disk: Arc::clone(&builder.disk),
+        path,
+        directory: identity.directory,
+        index_after_recovery: builder.index_after_recovery,
+    };
     let must_listen = origin.founded_alone && has_only_initial_configurations(storage.as_mut())?;
     Ok(HostStorage { identity, origin, must_listen, directory, storage, home })
 }

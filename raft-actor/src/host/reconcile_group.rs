@@ -16,7 +16,9 @@ use super::open_storage::StorageLocation;
 use crate::log_storage::{GroupWrite, LogStorage, RecoveredGroup, is_configured_in_snapshot};
 use crate::state_machine::on_disk::{self, StoredRecordTracker, StoredState};
 use crate::state_machine::snapshots::{SnapshotFile, SnapshotStore};
-use crate::state_machine::{MachineError, Sessions, StateMachine, StateOwner, check_version, freeze, load, save};
+use crate::state_machine::{
+    LoadedMachineProgress, MachineError, StateMachine, StateOwner, check_version, freeze, load, save,
+};
 
 /// Reads a group's log. If a crash prevented the log from being reset to the newest snapshot, resets it first.
 pub(super) fn recover(
@@ -87,25 +89,12 @@ pub(super) struct OpenedGroup<S> {
     pub(super) snapshots: SnapshotStore,
 }
 
-/// How far a loaded state machine has applied the log, and what else belongs to its state.
-pub(super) struct LoadedMachineProgress {
-    /// The last entry that the state machine has applied, and the configuration at that entry.
-    pub(super) covered: SnapshotMeta,
-    /// The sessions of clients at that entry, with the answers that are remembered for them.
-    pub(super) sessions: Sessions,
-    /// Which position and configuration a state machine on disk has already stored. `None` if it has stored none.
-    pub(super) stored: Option<StoredRecordTracker>,
-}
-
 impl<S: StateMachine> OpenedGroup<S> {
     /// Saves a snapshot of a state machine on disk, if that has applied entries that a damaged log has lost. The log
     /// can then continue from this snapshot, as if the leader had sent it.
     ///
     /// Returns whether it saved one. If so, [`recover`] the log again.
     pub(super) fn snapshot_lost_entries(&mut self) -> Result<bool, StartError> {
-        if self.has_discarded_entries() {
-            return self.snapshot_discarded_entries();
-        }
         let Self { machine, owner, recovered, snapshots } = self;
         if recovered.hard_state.damage.is_none() {
             return Ok(false);
@@ -175,7 +164,7 @@ impl<S: StateMachine> OpenedGroup<S> {
 
 impl LoadedMachineProgress {
     /// Makes a loaded snapshot durable in a state machine on disk. Does nothing for a state machine in memory.
-    fn persist_loaded_snapshot<S: StateMachine>(
+    pub(super) fn persist_loaded_snapshot<S: StateMachine>(
         &mut self,
         machine: &mut S,
         owner: &StateOwner,

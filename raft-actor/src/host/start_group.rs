@@ -7,10 +7,10 @@ use actix::prelude::*;
 use raft_actor_core::GroupId;
 
 use super::actor::HostActor;
-use super::discarded_entries::clear_discarded_mark;
 use super::group_lifecycle::GroupToStart;
 use super::group_table::GroupClaim;
 use super::member_options::MemberConfig;
+use super::new_history::clear_discarded_mark;
 use super::raft_host::RaftHost;
 use super::reconcile_group::{OpenedGroup, recover};
 use super::threads::run_on_new_thread;
@@ -48,16 +48,25 @@ impl RaftHost {
         };
         let recovered = self.recover(group, &snapshots).await?;
         let mut opened = OpenedGroup { machine, owner: home.owner(group), recovered, snapshots };
-        if opened.recovered.hard_state.damage.is_some() {
-            let is_saved;
-            let save = move || opened.snapshot_lost_entries().map(|is_saved| (opened, claim, is_saved));
-            (opened, claim, is_saved) = self.run_blocking(may_block, save).await??;
-            if is_saved {
-                opened.recovered = self.recover(group, &opened.snapshots).await?;
+        let (mut opened, claim, loaded) = if opened.is_just_recovered(home) {
+            let (home, reader) = (home.clone(), self.run_on_log(|log| log.reader()).await?);
+            let clock = self.run_on_host(|host, _| host.resources.clock.clone()).await?;
+            let begin = move || opened.begin_new_history(&home, &*reader, clock).map(|begun| (begun, claim));
+            let ((mut opened, loaded), claim) = self.run_blocking(may_block, begin).await??;
+            opened.recovered = self.recover(group, &opened.snapshots).await?;
+            (opened, claim, loaded)
+        } else {
+            if opened.recovered.hard_state.damage.is_some() && !opened.has_discarded_entries() {
+                let is_saved;
+                let save = move || opened.snapshot_lost_entries().map(|is_saved| (opened, claim, is_saved));
+                (opened, claim, is_saved) = self.run_blocking(may_block, save).await??;
+                if is_saved {
+                    opened.recovered = self.recover(group, &opened.snapshots).await?;
+                }
             }
-        }
-        let load = move || opened.load().map(|loaded| (opened, claim, loaded));
-        let (mut opened, claim, loaded) = self.run_blocking(may_block, load).await??;
+            let load = move || opened.load().map(|loaded| (opened, claim, loaded));
+            self.run_blocking(may_block, load).await??
+        };
         if opened.has_discarded_entries() {
             let hard_state = opened.recovered.hard_state;
             opened.recovered.hard_state =

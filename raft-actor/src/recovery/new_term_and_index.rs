@@ -1,6 +1,6 @@
 //! Chooses the indexes and terms with which a cluster begins anew, so that they are above all that it has used.
 //!
-//! Applications use both as fencing tokens. A backup does not show how far the cluster went after it, nor whether it
+//! Applications use both as fencing tokens, and indexes as positions in feeds. A backup does not show how far the cluster went after it, nor whether it
 //! was restored before. Nothing but the time is shared by all these clusters, so the time chooses the numbers.
 //!
 //! **The rule:** a cluster that begins anew at time *t* begins at index *t* × [`INDEXES_PER_MS`] and at term *t* /
@@ -34,6 +34,15 @@ fn unix_millis(now: SystemTime) -> u64 {
 /// Returns the index after which a cluster continues that is restored at this time.
 pub(crate) fn restore_index_at(now: SystemTime) -> LogIndex {
     LogIndex::new(unix_millis(now) * INDEXES_PER_MS)
+}
+
+/// Returns the index above which a cluster continues that begins anew in this term, after its entry `last`. The term
+/// stands for the time of the beginning. If no clock has chosen it, or the cluster is ahead of the clock, the index is
+/// only known to be above those of the cluster that the data comes from.
+pub(crate) fn index_above(term: Term, last: LogIndex) -> LogIndex {
+    let indexes_per_term = MS_PER_TERM * INDEXES_PER_MS;
+    let by_clock = Some(term.get().min(MS_MAX / MS_PER_TERM) * indexes_per_term).filter(|index| *index > last.get());
+    LogIndex::new(by_clock.unwrap_or(last.get().saturating_add(TERMS_APART * indexes_per_term)))
 }
 
 /// Returns the first term of a cluster that begins anew with data of the term `old`. Without a clock, or with one that

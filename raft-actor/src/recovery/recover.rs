@@ -53,9 +53,9 @@ pub fn plan(path: impl AsRef<Path>) -> Result<RecoveryReport, RecoveryError> {
 /// happened. If several nodes are left, recover only one: the one whose last entry has the highest term, and among
 /// those the highest index. All others, and those that return later, must join with empty directories.
 ///
-/// The new terms are above all old ones; this relies on the machine's clock if the cluster was restored or recovered
-/// before. The indexes continue after the last entry that is kept, so those of lost entries are used again. To continue
-/// above them, make a backup of the recovered node and [restore](crate::backup::NewCluster::at) it.
+/// The new terms and indexes are above all old ones; this relies on the machine's clock if the cluster was restored or
+/// recovered before. For that, the node's next start applies the log and takes a snapshot. A consumer that resumes a feed
+/// from an index that may be lost gets [`Compacted`](crate::collections::Compacted).
 ///
 /// If the process or the machine crashes, call this again. On a node that is the only member of its groups already, it
 /// does nothing.

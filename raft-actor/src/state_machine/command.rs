@@ -12,7 +12,8 @@
 //!
 //! Commands outside of sessions have no time stamp. When enough time has passed since the last stamp, the leader
 //! inserts a *tick* before them. A tick has the form of a session extension by a client that does not exist, so that
-//! members of all builds take the time from it.
+//! members of all builds take the time from it. In place of the acknowledged sequence number it has the leader's commit
+//! index, which tells a recovery how much of its log is certainly committed.
 //!
 //! An entry with a version says which version of commands the group uses from there on. A build that does not know this
 //! kind of entry stops applying at it, so it cannot apply later commands in another way than the others do.
@@ -22,6 +23,7 @@
 //! leader also clears the first flag if the client may have been known before.
 
 use bytes::{Buf, BufMut};
+use raft_actor_core::LogIndex;
 
 /// Maximum length of a client's name, in bytes.
 pub(crate) const CLIENT_BYTES_MAX: usize = 128;
@@ -81,12 +83,18 @@ impl SessionHeader<'_> {
 /// The client's name in a tick, which is an entry that only carries the log time.
 const CLOCK: &str = "\0clock";
 
-/// Creates an entry that only carries the log time.
-pub(crate) fn tick(given: LeaderStamp) -> Vec<u8> {
+/// Creates an entry that only carries the log time and the leader's commit index.
+pub(crate) fn tick(given: LeaderStamp, commit: LogIndex) -> Vec<u8> {
     let mut framed = Vec::with_capacity(SESSION_HEAD_BYTES + CLOCK.len());
-    keep_alive(CLOCK, 0, &mut framed).expect("the name is short");
+    keep_alive(CLOCK, commit.get(), &mut framed).expect("the name is short");
     stamp(&mut framed, given);
     framed
+}
+
+/// Returns the commit index of the leader that has written this entry, if it is a tick. It is 0 in ticks of version 0.1.1.
+pub(crate) fn commit_in_tick(framed: &[u8]) -> Option<LogIndex> {
+    let FramedCommand { once: Some((once, _)), command: None } = parse(framed)? else { return None };
+    (once.client == CLOCK).then(|| LogIndex::new(once.acknowledged))
 }
 
 /// Creates an entry from which on the group uses this version of commands.
@@ -303,7 +311,12 @@ mod tests {
 
     #[test]
     fn mutated_commands_are_refused_or_round_trip() {
-        let samples = [framed(), tick(LeaderStamp { time_ms: 5, lifetime_ms: 6 }), version_entry(3), vec![PLAIN, 7]];
+        let samples = [
+            framed(),
+            tick(LeaderStamp { time_ms: 5, lifetime_ms: 6 }, LogIndex::new(4)),
+            version_entry(3),
+            vec![PLAIN, 7],
+        ];
         let mut accepted = 0;
         for bytes in crate::fuzz::mutations(&samples.each_ref().map(Vec::as_slice)) {
             assert!(version_in_entry(&bytes).is_none_or(|version| version_entry(version) == bytes));

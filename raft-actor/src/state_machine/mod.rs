@@ -19,6 +19,7 @@ mod background;
 pub(crate) mod command;
 mod context;
 pub(crate) mod on_disk;
+mod replay;
 mod replies;
 mod requests;
 mod runner;
@@ -41,6 +42,7 @@ pub(crate) use actor::{
 pub(crate) use alarm::{DueAlarm, GetDueAlarm};
 pub use context::{QueryContext, Stamped};
 pub use on_disk::{MachineError, OnDisk, Records, StateOwner};
+pub(crate) use replay::{LoadedMachineProgress, Replay};
 pub(crate) use requests::{ReadRequests, WriteRequests};
 pub(crate) use runner::{check_version, panic_message, run_query};
 pub(crate) use saving::{freeze, load, save};
@@ -284,9 +286,9 @@ impl ApplyContext<'_> {
 
     /// Returns the index of the command in the log. It is higher for every later command, with gaps.
     ///
-    /// The indexes of lost commands are used again after a [recovery](crate::recovery::recover), and after a restore
-    /// unless it [continues above them](crate::backup::NewCluster::at), which `raftctl restore` does. The pair of
-    /// [`term`](Self::term) and index grows across a recovery, too.
+    /// After a [recovery](crate::recovery::recover) or a restore, the indexes continue above those of the lost commands,
+    /// unless the restore was told to [keep them](crate::backup::NewCluster::keep_indexes). The pair of
+    /// [`term`](Self::term) and index grows in every case.
     pub const fn index(&self) -> LogIndex {
         self.position.index
     }

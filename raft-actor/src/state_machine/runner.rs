@@ -21,7 +21,7 @@ use super::streaming::StreamedSnapshot;
 use super::waiters::Waiters;
 use super::{ApplyContext, DueAlarm, QueryContext, ReadRequests, StateMachine, alarm};
 use crate::callers::observation::{ObservedAnswer, ObservedReads, fingerprint};
-use crate::callers::{AnswerSink, Failure, StopReason};
+use crate::callers::{AnswerSink, Failure, IndexGaps, StopReason};
 use crate::clock::Clock;
 use crate::encoding::{bytes_to_remember, decode, encode_answer, with_encoded_answer};
 use crate::latency::Histogram;
@@ -46,6 +46,8 @@ pub(super) struct MachineRunner<S: StateMachine> {
     version: u32,
     /// The applied entry and the configuration that a state machine on disk has last stored.
     pub(super) stored: Option<StoredRecordTracker>,
+    /// The gaps in the group's indexes. Copied from `sessions`, like `time_ms`.
+    gaps: IndexGaps,
     pub(super) snapshots: SnapshotStore,
     pub(super) saves_here: bool,
     /// Set when the state machine must not be used any more. Every later caller gets this error.
@@ -63,6 +65,7 @@ impl<S: StateMachine> MachineRunner<S> {
     pub(super) fn new(machine: S, views: Arc<Views<S>>, parts: MachineActorSetup) -> Self {
         let MachineActorSetup { owner, covered, sessions, stored, snapshots, saves_here, feedback, clock, .. } = parts;
         let (time_ms, version) = sessions.time_and_version();
+        let gaps = sessions.lock().gaps.clone();
         Self {
             owner,
             machine,
@@ -71,6 +74,7 @@ impl<S: StateMachine> MachineRunner<S> {
             time_ms,
             version,
             stored,
+            gaps,
             snapshots,
             saves_here,
             halted: None,
@@ -244,7 +248,9 @@ impl<S: StateMachine> TypeErasedMachine for MachineRunner<S> {
 
     fn check_waiters(&mut self) -> Time {
         let ctx = self.query_context();
-        self.waiters.check(ctx.index(), &self.clock, &|query, seen| run_encoded_query(&self.machine, &ctx, query, seen))
+        self.waiters.check(ctx.index(), &self.clock, &|query, seen| {
+            run_encoded_query(&self.machine, (&ctx, &self.gaps), query, seen)
+        })
     }
 
     fn due_alarm(&self, time: Duration) -> Option<DueAlarm> {
@@ -314,7 +320,7 @@ impl<S: StateMachine> TypeErasedMachine for MachineRunner<S> {
                 continue;
             }
             if let Some(query) = callers.next_observed_query() {
-                match run_encoded_query(&self.machine, &ctx, &query, 0)
+                match run_encoded_query(&self.machine, (&ctx, &self.gaps), &query, 0)
                     .and_then(|observed| observed.ok_or(Failure::Unknown))
                 {
                     Ok(observed) => callers.answer::<ObservedReads>(observed),
@@ -350,6 +356,7 @@ impl<S: StateMachine> TypeErasedMachine for MachineRunner<S> {
             Ok(position) => {
                 self.halted = None;
                 (self.time_ms, self.version) = self.sessions.time_and_version();
+                self.gaps = self.sessions.lock().gaps.clone();
                 self.waiters.state_replaced();
                 self.publish_view();
                 self.feedback.restored(position);
@@ -366,13 +373,13 @@ impl<S: StateMachine> TypeErasedMachine for MachineRunner<S> {
 /// Runs an encoded query. Returns its encoded answer, unless that has the fingerprint `seen`.
 fn run_encoded_query<S: StateMachine>(
     machine: &S,
-    ctx: &QueryContext,
+    (ctx, gaps): (&QueryContext, &IndexGaps),
     query: &[u8],
     seen: u64,
 ) -> Result<Option<ObservedAnswer>, Failure> {
     let if_changed = |answer: &[u8]| {
         (fingerprint(answer) != seen)
-            .then(|| ObservedAnswer::new(Bytes::copy_from_slice(answer), ctx.index(), ctx.time()))
+            .then(|| ObservedAnswer::new(Bytes::copy_from_slice(answer), ctx.index(), ctx.time()).with_gaps(gaps))
     };
     run_query(|| with_encoded_answer(&mut machine.query_at(ctx, decode(query).ok()?), if_changed).ok())?
         .ok_or(Failure::BadRequest)

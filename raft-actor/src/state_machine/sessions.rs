@@ -15,6 +15,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::command::{LeaderStamp, SessionHeader};
+use crate::callers::IndexGaps;
 use crate::encoding::{accounted_answer_size, decode_record};
 
 mod evicted;
@@ -52,6 +53,9 @@ pub(crate) struct Sessions {
     /// The keys of the records that a state machine on disk has to store again. `None` if the state machine is not on
     /// disk.
     changed: Option<BTreeSet<SessionKey>>,
+    /// The indexes that restores and recoveries have left behind. No command depends on them, so a build that skips
+    /// them applies the log in the same way.
+    pub(crate) gaps: IndexGaps,
 }
 
 /// The key of one record, if a state machine on disk stores the sessions.
@@ -116,6 +120,8 @@ struct SessionsToSave<'a> {
     /// The evicted clients. Earlier builds do not know this field, and skip it when they read a snapshot.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     evicted: &'a BTreeMap<u64, u64>,
+    #[serde(skip_serializing_if = "IndexGaps::is_empty")]
+    gaps: &'a IndexGaps,
 }
 
 /// The sessions, as they are read from a snapshot.
@@ -127,6 +133,8 @@ struct SavedSessions {
     clients: BTreeMap<String, Arc<ClientSession>>,
     #[serde(default)]
     evicted: BTreeMap<u64, u64>,
+    #[serde(default)]
+    gaps: IndexGaps,
 }
 
 impl Sessions {
@@ -392,21 +400,21 @@ impl Sessions {
     fn from_clients(time_ms: u64, clients: BTreeMap<String, Arc<ClientSession>>, evicted: BTreeMap<u64, u64>) -> Self {
         let ends = clients.iter().map(|(name, client)| (client.ends_ms, name.clone())).collect();
         let bytes = clients.values().map(|client| client.size()).sum();
-        Self { time_ms, version: 0, clients, ends, bytes, evicted: Arc::new(evicted.into()), changed: None }
+        Self { time_ms, clients, ends, bytes, evicted: Arc::new(evicted.into()), ..Self::default() }
     }
 
     /// Copies what a snapshot needs. Clients and answers are shared, not copied.
     pub(crate) fn frozen(&self) -> Self {
         let Self { time_ms, version, bytes, .. } = *self;
         let (ends, changed, evicted) = (BTreeSet::new(), None, Arc::clone(&self.evicted));
-        Self { time_ms, version, clients: self.clients.clone(), ends, bytes, evicted, changed }
+        Self { time_ms, version, clients: self.clients.clone(), ends, bytes, evicted, changed, gaps: self.gaps.clone() }
     }
 
     /// Writes the sessions to a snapshot, before the state machine's part: their length (u64, little-endian), then
     /// MessagePack.
     pub(crate) fn save(&self, out: &mut dyn Write) -> io::Result<()> {
         let (time_ms, version, evicted) = (self.time_ms, self.version, self.evicted.all());
-        let saving = SessionsToSave { time_ms, version, clients: &self.clients, evicted };
+        let saving = SessionsToSave { time_ms, version, clients: &self.clients, evicted, gaps: &self.gaps };
         let saved = rmp_serde::to_vec_named(&saving);
         let saved = saved.map_err(io::Error::other)?;
         out.write_all(&(saved.len() as u64).to_le_bytes())?;
@@ -419,8 +427,9 @@ impl Sessions {
         input.read_exact(&mut length)?;
         let mut saved = Vec::new();
         input.take(u64::from_le_bytes(length)).read_to_end(&mut saved)?;
-        let SavedSessions { time_ms, version, clients, evicted } = decode_record(&saved).map_err(io::Error::other)?;
-        Ok(Self { version, ..Self::from_clients(time_ms, clients, evicted) })
+        let SavedSessions { time_ms, version, clients, evicted, gaps } =
+            decode_record(&saved).map_err(io::Error::other)?;
+        Ok(Self { version, gaps, ..Self::from_clients(time_ms, clients, evicted) })
     }
 }
 

@@ -4,6 +4,7 @@ mod bootstrap;
 mod busy_threads;
 mod deposed_leader;
 mod events;
+mod feed_positions;
 mod follower_reads;
 mod full_disk;
 mod group_threads;

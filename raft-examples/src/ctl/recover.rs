@@ -125,7 +125,9 @@ fn describe_result(recovery: &RecoveryReport, path: &Path, note: &str) -> String
         text.push_str(&describe_losses(group));
     }
     text.push_str(&describe_damage(recovery));
-    text.push_str("The indexes of entries that it lacks will be used again. Recover no other node of this cluster.\n");
+    text.push_str(
+        "Its indexes will continue above all that the cluster has used. Recover no other node of this cluster.\n",
+    );
     text.push_str(note);
     if let Some(copy) = copy {
         text.push_str(&format!("The data directory as it was before: {}\n", copy.display()));

@@ -19,6 +19,10 @@ Example, on the machine of node 1, after all nodes of the old cluster were stopp
 Restore on one node only: each restore begins a cluster of its own. The command prints how to start the node, and how the
 others join it with empty directories. Indexes and terms continue above all that the old cluster has used.";
 
+const INDEXES_USED_AGAIN: &str = "\
+The indexes of later writes are used again, so the cluster cannot refuse a watch that resumes from one of them.
+Let every client that watches list the keys again.";
+
 /// Options of `raftctl restore`.
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLE)]
@@ -70,10 +74,11 @@ pub(super) fn restore(out: Printer, options: &RestoreOptions, indexes: &StartInd
     }
     let ((info, restored), note) = run_preserving_owner(&options.data_dir, || {
         let backup = backup_file::open(&options.file, &options.data_dir, out)?;
-        let cluster = if indexes.keep_indexes { cluster } else { cluster.at(SystemTime::now()) };
+        let cluster = if indexes.keep_indexes { cluster.keep_indexes() } else { cluster.at(SystemTime::now()) };
         Ok((backup.info().clone(), backup::restore(&[backup], &options.data_dir, &cluster)?))
     })?;
     let note = if info.may_be_old { format!("{}\n{note}", super::backup::MAY_BE_OLD) } else { note };
+    let note = if indexes.keep_indexes { format!("{INDEXES_USED_AGAIN}\n{note}") } else { note };
     let others: Vec<(u64, &str)> = missing_members(&info, &restored);
     let object = json!({ "data_dir": options.data_dir, "cluster": restored.cluster, "node_id": restored.node,
         "address": restored.address, "index": info.position.index, "continues_above": restored.continues_above,

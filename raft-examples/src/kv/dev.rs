@@ -120,6 +120,7 @@ fn host_builder(id: u64, options: &Dev) -> HostBuilder {
         .cluster("dev")
         .data_dir(options.data_dir.join(id.to_string()))
         .program_version(crate::VERSION)
+        .commands_version_max(super::store::VERSION)
         .peers(options.members().into_iter().map(|(id, raft, _)| (id, raft.to_string())))
         .settings(options.timing.settings())
         .lease_reads(options.timing.lease_reads)

@@ -20,6 +20,7 @@ mod connection_limit;
 pub mod dev;
 pub mod failure;
 mod fault_switch;
+mod history;
 pub mod http;
 mod https;
 pub mod node;

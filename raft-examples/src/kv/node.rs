@@ -10,6 +10,7 @@ use super::access::ReloadableAccessList;
 use super::browsers::announced_urls;
 use super::certificates::Certificates;
 use super::failure::Failure;
+use super::history::HistoryOptions;
 use super::http::host_names::HostNames;
 use super::node_slot::NodeSlot;
 use super::options::{Node, Timing};
@@ -33,8 +34,8 @@ pub async fn run(options: Node) -> Result<(), Failure> {
 /// # Errors
 /// The same errors as [`run`].
 pub async fn run_with_log(options: Node, log: Option<LineSender>) -> Result<(), Failure> {
-    run_with(options, NodeExtras { snapshots: SnapshotPolicy::AsOrdered, version_max: None, http_as_typed: None }, log)
-        .await
+    let (snapshots, history) = (SnapshotPolicy::AsOrdered, HistoryOptions::default());
+    run_with(options, NodeExtras { snapshots, version_max: None, history, http_as_typed: None }, log).await
 }
 
 /// What the command line says beyond [`Node`], which cannot get new fields.
@@ -43,6 +44,7 @@ pub(super) struct NodeExtras {
     pub(super) snapshots: SnapshotPolicy,
     /// The value of `--commands-version`.
     pub(super) version_max: Option<u32>,
+    pub(super) history: HistoryOptions,
     /// The value of `--http`, which may have a host name.
     pub(super) http_as_typed: Option<String>,
 }
@@ -76,6 +78,7 @@ pub(super) async fn run_with(options: Node, extras: NodeExtras, log: Option<Line
     let (tls, scheme) = (if options.tls.tls_cert.is_some() { ", with TLS" } else { "" }, http_scheme(&options));
     let urls = options.http_peers.iter().map(|peer| peer.url.clone()).chain(options.readers.allowed_origins.clone());
     let host_names = HostNames::of_urls(urls.chain([http_url(&options, &extras)]));
+    let history = extras.history;
     let bind = move || of_seat.transport(&of_transport);
     let slot = NodeSlot::new(id, options.allow_chaos, bind, move || host_builder(&of_host, &extras));
     let running = slot.watch_node();
@@ -102,6 +105,7 @@ pub(super) async fn run_with(options: Node, extras: NodeExtras, log: Option<Line
             "whoever reaches {http} can read and change all data, and remove nodes; --tokens FILE asks for a token"
         );
     }
+    actix_web::rt::spawn(history.enforce(slot.watch_node()));
     actix_web::rt::spawn(report.report_leaders(slot.watch_node()));
     serve(vec![ServedNode { slot: Arc::new(slot), listener, page, network, host_names }], log, guard, signals).await
 }
@@ -124,7 +128,7 @@ fn host_builder(options: &Node, extras: &NodeExtras) -> HostBuilder {
         .cluster(&options.cluster)
         .program_version(crate::VERSION)
         .http_url(http_url(options, extras))
-        .commands_version_max(extras.version_max.unwrap_or(u32::MAX))
+        .commands_version_max(extras.version_max.unwrap_or(extras.history.version_needed()))
         .data_dir(&options.data_dir)
         .placement(Placement::own_threads().apply_inline())
         .settings(options.timing.settings())

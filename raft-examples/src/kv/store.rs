@@ -20,6 +20,8 @@ mod tests;
 
 /// The version of commands that has brought times to live and the feed.
 pub const VERSION: u32 = 1;
+/// The version of commands that has brought [`Command::LimitHistory`].
+pub(super) const HISTORY_VERSION: u32 = 2;
 /// How far the log time of a command may lag behind the moment in which the leader got it. A time to live is longer by
 /// that, so that a key lives long enough by its writer's clock, too.
 const LOG_TIME_LAG_MAX: Duration = Duration::from_millis(11);
@@ -74,8 +76,23 @@ pub enum Command {
         #[serde(default, skip_serializing_if = "Option::is_none")]
         ttl_ms: Option<u64>,
     },
-    /// Removes one key whose time is over, so that each change has an index of its own. The leader writes it.
+    /// Removes one key whose time is over, so that each change has an index of its own, and forgets the changes that are
+    /// too old. The leader writes it.
     Expire,
+    /// Sets how many changes are kept for watches. Write it only when the group uses version 2 of the commands.
+    LimitHistory(HistoryLimits),
+}
+
+/// How many changes are kept for watches, and for how long.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct HistoryLimits {
+    /// Maximum number of changes.
+    pub changes: u64,
+    /// Maximum size of the changes, in bytes.
+    pub bytes: u64,
+    /// Maximum age of a change, in log time. `None` keeps changes at any age.
+    pub age: Option<Duration>,
 }
 
 /// A query of the [`Store`].
@@ -100,6 +117,8 @@ pub enum Query {
     Watch(Watch),
     /// Asks from which index a watch gets the changes that happen from now on.
     Now,
+    /// Asks for the limits of the history.
+    HistoryLimits,
 }
 
 /// The changes of the keys with a prefix, for [`RaftClient::follow`](raft_actor::RaftClient::follow).
@@ -125,6 +144,8 @@ pub enum Answer {
     Changes(FeedPage<Change>),
     /// The index of the state, and whether the feed records the changes after it.
     Now(LogIndex, bool),
+    /// The limits of the history.
+    HistoryLimits(HistoryLimits),
 }
 
 /// Keys with their values, at one index.
@@ -181,7 +202,15 @@ impl StateMachine for Store {
                 }
                 self.put(key, value, ttl_ms, ctx)
             }
-            Command::Expire => self.ends.pop_due(ctx).and_then(|key| self.remove(key, true, ctx)),
+            Command::Expire => {
+                self.changes.forget_due(ctx);
+                self.ends.pop_due(ctx).and_then(|key| self.remove(key, true, ctx))
+            }
+            Command::LimitHistory(HistoryLimits { changes, bytes, age }) => {
+                self.changes.set_limits(changes, bytes, ctx);
+                self.changes.set_age_max(age, ctx);
+                None
+            }
         };
         Outcome::Done { index: ctx.index().get(), previous }
     }
@@ -198,6 +227,10 @@ impl StateMachine for Store {
                 Answer::Changes(self.changes.after(after, |change| change.key.starts_with(&prefix)))
             }
             Query::Now => Answer::Now(ctx.index(), ctx.version() >= VERSION && !self.has_unrecorded_changes),
+            Query::HistoryLimits => {
+                let (changes, bytes) = self.changes.limits();
+                Answer::HistoryLimits(HistoryLimits { changes, bytes, age: self.changes.age_max() })
+            }
         }
     }
 
@@ -205,7 +238,9 @@ impl StateMachine for Store {
     /// would find it compacted.
     fn alarm(&self, ctx: &QueryContext) -> Option<(Duration, Command)> {
         let begins_feed = ctx.version() >= VERSION && self.has_unrecorded_changes;
-        Some((if begins_feed { Duration::ZERO } else { self.ends.next_deadline()? }, Command::Expire))
+        let deadlines =
+            [begins_feed.then_some(Duration::ZERO), self.ends.next_deadline(), self.changes.next_deadline()];
+        Some((deadlines.into_iter().flatten().min()?, Command::Expire))
     }
 
     fn alarms_due(&self, time: Duration) -> usize {
@@ -213,11 +248,11 @@ impl StateMachine for Store {
     }
 
     fn version(&self) -> u32 {
-        VERSION
+        HISTORY_VERSION
     }
 
     fn frees_space(command: &Command) -> bool {
-        matches!(command, Command::Delete { .. } | Command::Expire)
+        matches!(command, Command::Delete { .. } | Command::Expire | Command::LimitHistory(_))
     }
 
     /// The check would double the memory, and the tests show that every store is loaded as it was saved.

@@ -74,6 +74,61 @@ fn watch_of_forgotten_changes_is_gone() {
     assert_eq!(watch(node, &format!("after={}", oldest - 1)).next().expect("a change")["index"], indexes[2]);
 }
 
+/// Returns the lines of a watch, as a browser asks for it.
+fn lines(node: &Client, query: &str) -> impl Iterator<Item = String> + use<> {
+    let request = ureq::get(format!("{}/watch?{query}", node.base())).header("Accept", "text/event-stream");
+    BufReader::new(request.call().expect("status 200").into_body().into_reader()).lines().map_while(Result::ok)
+}
+
+#[test]
+fn watch_tells_its_position_first_while_it_skips_and_last() {
+    let mut cluster = Cluster::start_with(1, &["--history-changes", "8"]);
+    let node = cluster.clients[0].clone();
+    let put = || send(&node, "PUT", "/kv/busy", "x").json()["index"].as_u64().expect("an index");
+    let is_limited = || put() > 0 && node.send("HEAD", "/watch?after=0", b"").is_ok_and(|answer| answer.status == 410);
+    eventually("the limit holds", || is_limited().then_some(()));
+    assert_eq!(send(&node, "GET", "/watch?after=99999", "").status, 410);
+    let before = put();
+    let mut ids = lines(&node, "prefix=quiet").filter(|line| !line.is_empty());
+    let id = |line: String| line.strip_prefix("id: ").map(|id| id.parse::<u64>().expect("an index"));
+    assert!(ids.next().and_then(id).expect("the first line") >= before);
+    let last = (0..40).map(|_| put()).last().expect("there were writes");
+    assert!(ids.by_ref().any(|line| id(line).expect("only positions") + 8 > last));
+    cluster.terminate(0);
+    let rest: Vec<String> = ids.collect();
+    let [.., position, reason] = &rest[..] else { panic!("{rest:?}") };
+    assert!(reason.starts_with(": "), "{rest:?}");
+    cluster.nodes[0].restart();
+    cluster.await_leader();
+    let resumed = lines(&node, &format!("prefix=quiet&after={}", id(position.clone()).expect("a position"))).next();
+    assert_eq!(resumed.as_ref(), Some(position));
+    assert_eq!(send(&node, "GET", &format!("/watch?after={before}"), "").status, 410);
+}
+
+#[test]
+fn browser_is_told_to_retry_while_there_is_no_leader() {
+    let mut cluster = Cluster::start(3);
+    cluster.await_leader();
+    cluster.nodes[1..].iter_mut().for_each(|node| node.kill());
+    let node = &cluster.clients[0];
+    assert_eq!(send(node, "GET", "/watch?timeout_ms=200", "").status, 503);
+    let lines: Vec<String> = lines(node, "timeout_ms=200").collect();
+    assert!(lines[0] == "retry: 1000" && lines[1].starts_with(": "), "{lines:?}");
+}
+
+#[test]
+fn deleted_value_leaves_an_idle_history_at_its_age() {
+    let cluster = Cluster::start_with(1, &["--history-age", "1s"]);
+    let node = &cluster.clients[0];
+    cluster.write_until_accepted("password", "hunter2-hunter2");
+    send(node, "DELETE", "/kv/password", "");
+    eventually("the history is empty", || {
+        let backup = ureq::get(format!("{}/raft/backup", node.base())).call().ok()?.into_body().read_to_vec().ok()?;
+        (!backup.windows(15).any(|bytes| bytes == b"hunter2-hunter2")).then_some(())
+    });
+    assert_eq!(send(node, "GET", "/watch?after=0", "").status, 410);
+}
+
 #[test]
 fn held_back_version_refuses_ttl_and_watch() {
     let mut cluster = Cluster::start_with(1, &["--commands-version", "0"]);

@@ -13,9 +13,8 @@ use tokio::sync::Notify;
 
 use crate::invariant_checks::ClusterChecks;
 use crate::observed_machine::{CommandWithRequestId, IndexedValue, ObservedQuery, UNREQUESTED};
-use crate::replay::RecordedAnswer;
+use crate::replay::{RecordedAnswer, hash_of_answer};
 use crate::server_process::Handle;
-use crate::stable_hash::hash_of;
 
 /// The [`RaftClient`] of an [application](crate::SimCluster::server_task) on a simulated server.
 ///
@@ -113,7 +112,8 @@ impl<S: StateMachine> RaftClient<S> for SimClient<S> {
             let mut answer: IndexedValue<S::Answer> = remote::decode_answer(observed.answer()).map_err(malformed)?;
             let ctx = QueryContext::for_test(observed.index().get(), observed.time())
                 .with_version(answer.context().version());
-            let recorded = RecordedAnswer { request: UNREQUESTED, query: plain, ctx, answer: hash_of(&answer.value) };
+            let recorded =
+                RecordedAnswer { request: UNREQUESTED, query: plain, ctx, answer: hash_of_answer(&answer.value) };
             client.checks.on_waiting_read_answer(client.member, floor, recorded);
             Ok(observed.with_answer(remote::encode_answer(&mut answer.value).map_err(malformed)?))
         })

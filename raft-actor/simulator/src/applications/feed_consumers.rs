@@ -6,10 +6,10 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use actix::Message;
-use futures_util::StreamExt;
 use futures_util::future::LocalBoxFuture;
+use futures_util::{StreamExt, TryStreamExt};
 use raft_actor::client::FollowError;
-use raft_actor::collections::FeedPage;
+use raft_actor::collections::{FeedEvent, FeedPage};
 use raft_actor::consensus::{LogIndex, NodeId};
 use raft_actor::messages::HandlesQuery;
 use raft_actor::{QueryContext, RaftClient};
@@ -18,7 +18,7 @@ use serde::Serialize;
 use super::{ApplicationTasks, SimClient};
 use crate::checker::{RareSituationCounts, Verdict, Violation};
 use crate::oracle::Oracle;
-use crate::replay::ReplayChecker;
+use crate::replay::{ReplayChecker, hash_of_answer};
 use crate::seeded_rng::SimRng;
 use crate::stable_hash::hash_of;
 
@@ -26,7 +26,8 @@ use crate::stable_hash::hash_of;
 const PAUSES: (u32, u64) = (10_000, 4_000);
 const PAUSE_AFTER_ERROR: Duration = Duration::from_millis(300);
 
-/// The consumers of one feed. Each server has one, which remembers its index across restarts.
+/// The consumers of one feed. Each server has one, which remembers its position across restarts, restores and
+/// recoveries.
 pub(super) struct FeedConsumers<Q> {
     query: fn(LogIndex) -> Q,
     consumers: Rc<RefCell<BTreeMap<NodeId, Consumer>>>,
@@ -38,7 +39,35 @@ struct Consumer {
     events: Vec<(LogIndex, u64)>,
     /// The ranges that were compacted when it needed them: after the first index, through the second.
     gaps: Vec<(LogIndex, LogIndex)>,
+    /// The same for earlier histories.
+    skipped_before: Vec<(LogIndex, LogIndex)>,
     cursor: LogIndex,
+    /// Whether the cluster has begun a new history, and has not answered this consumer since.
+    is_from_old_history: bool,
+    /// How often its position was compacted, how often it was lost with a history, and how often it outlasted one.
+    counts: [u64; 3],
+}
+
+impl Consumer {
+    fn receive<E: Serialize>(&mut self, events: &[FeedEvent<E>], position: Option<LogIndex>) {
+        self.counts[2] += u64::from(std::mem::take(&mut self.is_from_old_history));
+        self.events.extend(events.iter().map(|event| (event.index, hash_of(&event.event))));
+        self.cursor = position.unwrap_or(self.cursor);
+    }
+
+    /// Continues with the events from `oldest` on. `history_begins_after`: the last index that an older history may have.
+    fn skip_to(&mut self, oldest: LogIndex, history_begins_after: LogIndex) {
+        if history_begins_after > LogIndex::ZERO && self.cursor <= history_begins_after {
+            // A real consumer reads the state again, and forgets what it has seen.
+            self.counts[1] += u64::from(std::mem::take(&mut self.is_from_old_history));
+            (self.events, self.gaps, self.skipped_before) =
+                (Vec::new(), Vec::new(), vec![(LogIndex::ZERO, oldest.prev())]);
+        } else {
+            self.counts[0] += 1;
+            self.gaps.push((self.cursor, oldest.prev()));
+        }
+        self.cursor = oldest.prev();
+    }
 }
 
 impl<Q> FeedConsumers<Q> {
@@ -54,6 +83,7 @@ impl<Q> FeedConsumers<Q> {
         E: Serialize,
     {
         let page = S::unwrap_answer(state.query_at(ctx, S::wrap_query((self.query)(after))))?;
+        hash_of_answer(&page)?;
         Some(page.into_events().ok()?.iter().map(|event| (event.index, hash_of(&event.event))).collect())
     }
 }
@@ -68,21 +98,26 @@ where
         let (query, consumers, node) = (self.query, Rc::clone(&self.consumers), client.node());
         Box::pin(async move {
             loop {
-                let mut events = client.follow(consumers.borrow_mut().entry(node).or_default().cursor, query);
-                while let Some(next) = events.next().await {
+                let cursor = consumers.borrow_mut().entry(node).or_default().cursor;
+                // Half of the consumers are told their positions, and the others take those of their events.
+                let mut batches = if node.get().is_multiple_of(2) {
+                    client.follow_batches(cursor, query).map_ok(|batch| (Some(batch.position), batch.events)).boxed()
+                } else {
+                    let as_batch = |event: FeedEvent<E>| (event.ends_command.then_some(event.index), vec![event]);
+                    client.follow(cursor, query).map_ok(as_batch).boxed()
+                };
+                while let Some(next) = batches.next().await {
                     let pause = {
                         let mut consumers = consumers.borrow_mut();
                         let consumer = consumers.entry(node).or_default();
                         match next {
-                            Ok(event) => {
-                                consumer.events.push((event.index, hash_of(&event.event)));
-                                consumer.cursor = if event.ends_command { event.index } else { consumer.cursor };
-                                (event.ends_command && chance.happens(PAUSES.0))
+                            Ok((position, events)) => {
+                                consumer.receive(&events, position);
+                                (position.is_some() && chance.happens(PAUSES.0))
                                     .then(|| Duration::from_millis(chance.between(0..=PAUSES.1)))
                             }
                             Err(FollowError::Compacted(compacted)) => {
-                                consumer.gaps.push((consumer.cursor, compacted.oldest.prev()));
-                                consumer.cursor = compacted.oldest.prev();
+                                consumer.skip_to(compacted.oldest, client.checks.history_begins_after(client.group()));
                                 Some(Duration::from_millis(1))
                             }
                             Err(FollowError::Read(_)) => Some(PAUSE_AFTER_ERROR),
@@ -116,7 +151,9 @@ where
         replay.for_each_state(oracle, |state, ctx| {
             all.extend(self.page(state, &ctx, ctx.index().prev()).into_iter().flatten())
         });
-        for (node, Consumer { events, gaps, .. }) in &*self.consumers.borrow() {
+        let consumers = self.consumers.borrow();
+        let resumed = consumers.iter().filter(|(_, consumer)| !consumer.is_from_old_history);
+        for (node, Consumer { events, gaps, skipped_before, .. }) in resumed {
             let violation = |invariant, what| Err(Violation { invariant, node: Some(*node), what });
             if let Some((after, _)) = gaps.iter().find(|(after, _)| self.page(last_state, &last_ctx, *after).is_some())
             {
@@ -125,8 +162,10 @@ where
                     format!("n{node} is told that the events after {after} are compacted"),
                 );
             }
-            let mut wanted =
-                all.iter().filter(|(index, _)| !gaps.iter().any(|(after, through)| after < index && index <= through));
+            let is_skipped = |index: &LogIndex| {
+                gaps.iter().chain(skipped_before).any(|(after, through)| after < index && index <= through)
+            };
+            let mut wanted = all.iter().filter(|(index, _)| !is_skipped(index));
             if let Some((got, wanted)) =
                 events.iter().map(|got| (got, wanted.next())).find(|(got, wanted)| Some(*got) != *wanted)
             {
@@ -141,11 +180,18 @@ where
     }
 
     fn on_history_lost(&self) {
-        self.consumers.borrow_mut().clear();
+        for consumer in self.consumers.borrow_mut().values_mut() {
+            consumer.is_from_old_history = true;
+            // The restored feed may still have the events that this consumer has skipped.
+            consumer.skipped_before.append(&mut consumer.gaps);
+        }
     }
 
     fn count(&self, situations: &mut RareSituationCounts) {
-        situations.feed_compacted +=
-            self.consumers.borrow().values().map(|consumer| consumer.gaps.len() as u64).sum::<u64>();
+        for Consumer { counts: [compacted, lost, kept], .. } in self.consumers.borrow().values() {
+            situations.feed_compacted += compacted;
+            situations.feed_position_lost += lost;
+            situations.feed_position_kept += kept;
+        }
     }
 }

@@ -95,6 +95,32 @@ impl Checker {
         Ok(())
     }
 
+    /// Records that the node which was just recovered commits its whole log at its next start, and continues from a
+    /// snapshot at the index `above`. The indexes before that count as no-ops.
+    pub(crate) fn continue_above(&mut self, node: NodeId, disk: &dyn DurableData, above: LogIndex) -> Verdict {
+        let (known, end) = (&mut self.known, disk.last());
+        let kept = known.written.retain_log_ending_at(end.max(known.commits.last())).unwrap_or_default();
+        let committed = known.commits.last();
+        let entries = known.kept_state.take().map(|state| state.entries).unwrap_or_default();
+        for position in kept.into_iter().filter(|position| position.index > committed.index) {
+            known.commits.push(CommitRecord { position, in_term: end.term });
+        }
+        while known.commits.last().index < above {
+            let prev = known.commits.last();
+            let position = LogPosition::new(end.term, prev.index.next());
+            known.written.record_stored_entry(node, &StoredEntry::of(position, &Payload::Noop), 0, prev)?;
+            known.commits.push(CommitRecord { position, in_term: end.term });
+        }
+        known.sessions.process_commits(&known.commits);
+        known.kept_state = Some(RecoveredMachineState { node, entries, snapshot: LogPosition::new(end.term, above) });
+        Ok(())
+    }
+
+    /// Returns the index of the last committed entry.
+    pub(crate) fn last_committed(&self) -> LogIndex {
+        self.known.commits.last().index
+    }
+
     /// Begins a new history with a backup that ends at `end`. It was restored as a snapshot at `snapshot`, with this
     /// configuration. No server may run, and all others begin with empty disks.
     pub(crate) fn begin_from_backup(
@@ -188,7 +214,7 @@ impl ClusterRecords {
         Ok(())
     }
 
-    /// Checks that a recovered server starts with a snapshot of the state that its log has lost.
+    /// Checks that a recovered or restored server starts with the snapshot with which the new history begins.
     pub(super) fn check_recovered_state(&mut self, id: NodeId, disk: &dyn DurableData) -> Verdict {
         let Some(RecoveredMachineState { snapshot: due, .. }) = self.kept_state.take_if(|state| state.node == id)
         else {
@@ -199,8 +225,7 @@ impl ClusterRecords {
             "recovery_keeps_the_state",
             id,
             (snapshot, base) == (due, due),
-            "n{id} starts with a snapshot through {snapshot} and a log after {base}, but its state machine has applied \
-             entries that its log has lost, so both should be {due}"
+            "n{id} starts with a snapshot through {snapshot} and a log after {base}, but its new history begins at {due}"
         );
         Ok(())
     }

@@ -146,6 +146,10 @@ situations! {
     message_delivered_again,
     /// A consumer of a feed was told that its next events are compacted.
     feed_compacted,
+    /// A consumer resumed a feed after a restore or a recovery, and was told that its position is lost.
+    feed_position_lost,
+    /// A consumer resumed a feed after a restore or a recovery, from a position that both histories share.
+    feed_position_kept,
 }
 
 /// The counts of rare situations, and the state that the checker needs to detect them.

@@ -34,14 +34,16 @@ impl ClusterChecks {
         disks.for_each(|(id, disk)| case.disks.add(id, disk));
         let read = case.disks.follow(node).map(|_| ()).map_err(|damage| unreadable_log_violation(node, &damage));
         let verdict = read.and_then(|()| match (case.disks.reader(node), source) {
-            (Some(disk), RecoverySource::OwnDisk) => {
-                case.checker.begin_new_history_with_state(node, disk, is_damaged, applied)
+            (Some(disk), RecoverySource::OwnDisk { above }) => {
+                case.checker.begin_new_history_with_state(node, disk, is_damaged, applied)?;
+                case.checker.continue_above(node, disk, above)
             }
             (Some(disk), RecoverySource::Backup(end)) => {
                 case.checker.begin_from_backup(node, end, disk.snapshot(), disk.snapshot_configuration())
             }
             (None, _) => Ok(()),
         });
+        case.history_begins_after = case.checker.last_committed();
         case.oracle.begin_new_history(|position| case.checker.is_committed(position));
         case.oracle.stamps.forget_lost(|position| case.checker.is_committed(position));
         let end = case.oracle.end();
@@ -53,6 +55,19 @@ impl ClusterChecks {
         case.responses.roll_back_to(end);
         state.record_result(verdict);
         end
+    }
+
+    /// Returns the highest index that the first group has committed, or that one of its disks holds.
+    pub(crate) fn highest_index(&self, nodes: &[NodeId]) -> LogIndex {
+        let state = &mut *self.lock_state();
+        let case = state.group_checks(GroupId::new(1));
+        let stored = nodes.iter().filter_map(|node| case.disks.reader(*node).map(|disk| disk.last().index)).max();
+        stored.unwrap_or_default().max(case.checker.last_committed())
+    }
+
+    /// Returns the index after which the group's history has begun with a restore or a recovery, or 0.
+    pub(crate) fn history_begins_after(&self, group: GroupId) -> LogIndex {
+        self.lock_state().group_checks(group).history_begins_after
     }
 
     /// Returns whether the log of the first group on this server's disk contains or has contained an entry.

@@ -23,8 +23,6 @@ use crate::server_lifecycle::DATA_DIRECTORY;
 const BEGINS_US: RangeInclusive<u64> = 3_000_000..=12_000_000;
 /// Time between a backup and its restore, and how long old members keep running, in microseconds.
 const WAITS_US: RangeInclusive<u64> = 500_000..=5_000_000;
-/// Maximum number of indexes that a restore skips. The checks need memory for each.
-const SKIPS_MAX: u64 = 300;
 /// The directory and the path of the backup, on a disk of its own.
 const BACKUPS: &str = "/backups";
 const BACKUP: &str = "/backups/latest";
@@ -133,10 +131,10 @@ impl<S: StateMachine> Sim<S> {
         // An old member that needs others to be elected cannot send its log to the empty disks that join.
         let needs_others = self.checks.voters_min(GROUP) >= VOTERS_MIN;
         self.crash_all_servers(&mut chance)?;
-        let ids = self.ids();
+        let (ids, above) = (self.ids(), self.index_above_history(&mut chance));
         let (first, source) = match backup {
             Some(backup) => (Some(*chance.pick(&ids)), RecoverySource::Backup(backup.info().position)),
-            None => (self.recover_any_server(&mut chance)?, RecoverySource::OwnDisk),
+            None => (self.recover_any_server(&mut chance)?, RecoverySource::OwnDisk { above }),
         };
         let Some(first) = first else {
             ids.into_iter().for_each(|id| self.schedule_restart(id));
@@ -148,7 +146,7 @@ impl<S: StateMachine> Sim<S> {
         let may_stay = |id: &NodeId| needs_others && self.node(*id).is_intact() && self.checks.is_voter(*id);
         let stays = Some(*chance.pick(&ids)).filter(|id| old.contains(id) && may_stay(id));
         match backup {
-            Some(backup) => self.restore(first, backup)?,
+            Some(backup) => self.restore(first, backup, above)?,
             None => self.situations.recovered_amid_faults += 1,
         }
         self.begin_new_history(first, source, &old);
@@ -161,14 +159,15 @@ impl<S: StateMachine> Sim<S> {
     }
 
     /// Restores a backup on an empty disk. The machine loses its power right afterwards.
-    fn restore(&mut self, id: NodeId, backup: &BackupFile) -> Result<(), Violation> {
+    fn restore(&mut self, id: NodeId, backup: &BackupFile, above: LogIndex) -> Result<(), Violation> {
         self.wipe(id);
         let disk = self.node(id).disk.clone();
         disk.cancel_pending_faults();
         disk.set_room(None);
         let cluster = NewCluster::of(id).address(format!("sim:{id}")).seed(self.life.chance.number());
-        let above = LogIndex::new(backup.info().position.index.get() + self.life.chance.between(1..=SKIPS_MAX));
-        let cluster = if self.life.chance.happens(500_000) { cluster.above(above) } else { cluster };
+        // Positions in feeds and ids of messages are only unique if the indexes are.
+        let keeps_indexes = self.life.chance.happens(500_000) && self.groups[0].applications.all.is_empty();
+        let cluster = if keeps_indexes { cluster.keep_indexes() } else { cluster.above(above) };
         let restored = restore_on(&disk.process(), std::slice::from_ref(backup), Path::new(DATA_DIRECTORY), &cluster);
         restored.map_err(|error| {
             let what = format!("a backup cannot be restored on n{id}: {error}");

@@ -78,7 +78,7 @@ pub(super) fn propose(node: &mut RaftNode, batch: WriteBatch, ctx: &mut Context<
     node.parts.log_time.stamp(&mut commands, now, |framed, time_ms| {
         new_sessions.check(framed, time_ms, is_applying);
     });
-    let has_tick = node.parts.log_time.tick(&mut commands, now);
+    let has_tick = node.parts.log_time.tick(&mut commands, now, node.raft.commit());
     node.parts.proposals.proposing = Some(ProposalInFlight { waiting, has_tick, at: now });
     node.step(Input::Propose { id: ProposalId(0), commands }, ctx);
     // The core appends or refuses commands within the same step. If it has done neither, it has stopped.

@@ -122,7 +122,7 @@ impl LogTime {
 
     /// Inserts an entry with the present log time before the commands, if the last time stamp in the log is too old.
     /// Returns whether it did.
-    pub(crate) fn tick(&mut self, commands: &mut Commands, now: Time) -> bool {
+    pub(crate) fn tick(&mut self, commands: &mut Commands, now: Time, commit: LogIndex) -> bool {
         let stamp = self.stamp_at(now);
         let is_recent = |stamped_ms: u64| stamp.time_ms < stamped_ms.saturating_add(RESOLUTION_MS);
         if self.stamped_ms.is_some_and(is_recent) {
@@ -133,7 +133,7 @@ impl LogTime {
         if commands.iter().next().is_none_or(command::needs_time_stamp) {
             return false;
         }
-        let mut all = Commands::from(vec![command::tick(stamp).into()]);
+        let mut all = Commands::from(vec![command::tick(stamp, commit).into()]);
         all.append(std::mem::take(commands));
         *commands = all;
         true
@@ -204,7 +204,7 @@ pub(crate) fn append_time_entry_if_idle(node: &mut RaftNode, now: Time, ctx: &mu
     }
     node.wake_group(ctx);
     let stamp = node.parts.log_time.stamp_at(now);
-    if proposals::propose_internal(node, Commands::from(vec![command::tick(stamp).into()]), ctx) {
+    if proposals::propose_internal(node, Commands::from(vec![command::tick(stamp, node.raft.commit()).into()]), ctx) {
         node.parts.log_time.clock.recorded(Duration::from_millis(stamp.time_ms));
     }
 }
@@ -248,7 +248,7 @@ mod tests {
     /// Returns the time in the entry that is inserted before a command without a session, if one is inserted.
     fn tick(time: &mut LogTime, now: Time) -> Option<u64> {
         let mut commands = Commands::from(vec![plain().into()]);
-        let has_tick = time.tick(&mut commands, now);
+        let has_tick = time.tick(&mut commands, now, LogIndex::ZERO);
         let commands: Vec<&[u8]> = commands.iter().collect();
         assert_eq!(commands.len(), 1 + usize::from(has_tick));
         assert_eq!(commands.last(), Some(&&*plain()));
@@ -289,7 +289,7 @@ mod tests {
     fn session_command_carries_its_own_timestamp() {
         let mut time = leader();
         let mut commands = Commands::from(vec![session_command().into(), plain().into()]);
-        assert!(!time.tick(&mut commands, at_ms(30)));
+        assert!(!time.tick(&mut commands, at_ms(30), LogIndex::ZERO));
         assert_eq!(tick(&mut time, at_ms(31)), None);
     }
 }

@@ -4,7 +4,7 @@
 //! | key | value |
 //! |---|---|
 //! | 0 | version (u8): 3 if the group uses a version of its commands, otherwise 2 if there are records of kind 4, otherwise 1; group, term and index of the last applied entry, log time in ms, number of clients, bytes of answers (u64 each); with version 3, the version of commands (u32); name of the cluster |
-//! | 1 | MessagePack map: `configuration`, the one in force at that entry; `configured_at`, its position in the log |
+//! | 1 | MessagePack map: `configuration`, the one in force at that entry; `configured_at`, its position in the log; `gaps`, after a restore or a recovery |
 //! | 2, name | a client: end of its lifetime in ms of log time, the sequence number through which it has its answers (u64 each) |
 //! | 3, length of the name (u8), name, sequence number (u64) | an answer that the client received |
 //! | 4, hash of the name (u64) | an evicted client: end of its lifetime in ms of log time (u64) |
@@ -21,6 +21,7 @@ use serde::{Deserialize, Serialize};
 
 use super::super::sessions::{SessionKey, SessionValue, Sessions};
 use super::{MachineError, RecordChanges, StateOwner, StoredState};
+use crate::callers::IndexGaps;
 use crate::encoding::decode_record;
 
 /// The newest format version of the records that this build writes and reads. It is written for groups that use a
@@ -68,12 +69,17 @@ struct HeadRecord {
 struct MembersToStore<'a> {
     configuration: &'a Configuration,
     configured_at: LogPosition,
+    /// They change only together with the members.
+    #[serde(skip_serializing_if = "IndexGaps::is_empty")]
+    gaps: &'a IndexGaps,
 }
 
 #[derive(Deserialize)]
 struct StoredMembers {
     configuration: Configuration,
     configured_at: LogPosition,
+    #[serde(default)]
+    gaps: IndexGaps,
 }
 
 /// Returns the records that have to be written with the entries applied since `stored`.
@@ -94,7 +100,11 @@ pub(super) fn changed_records(
     let head = HeadRecord { owner, position, time_ms, extent, version, commands_version };
     let mut changes = vec![(vec![HEAD], Some(head.encode()))];
     if stored.is_none_or(|stored| stored.configured_at != *configured_at) {
-        let members = rmp_serde::to_vec_named(&MembersToStore { configuration, configured_at: *configured_at });
+        let members = rmp_serde::to_vec_named(&MembersToStore {
+            configuration,
+            configured_at: *configured_at,
+            gaps: &sessions.gaps,
+        });
         let members = members.map_err(|error| MachineError::Failed {
             action: "be given the list of the members",
             source: std::io::Error::other(error),
@@ -140,8 +150,9 @@ pub(super) fn read(records: Vec<(Vec<u8>, Vec<u8>)>, owner: &StateOwner) -> Resu
     if sessions.usage() != head.extent {
         return Err(damaged("there are more or fewer sessions than there were"));
     }
-    let StoredMembers { configuration, configured_at } =
+    let StoredMembers { configuration, configured_at, gaps } =
         members.ok_or(damaged("the list of the members is missing"))?;
+    sessions.gaps = gaps;
     let covered = SnapshotMeta { position: head.position, configuration, configured_at };
     if configured_at > covered.position || covered.position == LogPosition::ZERO {
         return Err(damaged("they contradict each other"));

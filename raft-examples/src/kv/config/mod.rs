@@ -18,6 +18,7 @@ use clap::parser::ValueSource;
 use clap::{ArgMatches, FromArgMatches};
 
 use super::failure::Failure;
+use super::history::HistoryOptions;
 use super::node::NodeExtras;
 use super::options::{COMMANDS_VERSION, Command, OptionsError, RaftKv};
 use super::snapshot_policy::SnapshotPolicy;
@@ -147,6 +148,7 @@ impl ValidatedConfig {
         NodeExtras {
             snapshots: self.snapshot_policy(),
             version_max: typed(COMMANDS_VERSION).and_then(|version| version.parse().ok()),
+            history: HistoryOptions::from_values(typed),
             http_as_typed: typed("http").map(|address| address.trim().to_owned()),
         }
     }

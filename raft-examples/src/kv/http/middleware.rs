@@ -11,7 +11,7 @@ use actix_web::{Error, HttpRequest, ResponseError};
 use raft_actor::web::{is_foreign_page, precondition};
 
 use super::revocable_body::RevocableBody;
-use super::{InvalidRequest, access, chaos, host_names};
+use super::{InvalidRequest, access, chaos, host_names, watch};
 use crate::kv::connection_limit;
 
 /// Lets a request pass, or answers it: if the process runs out of file descriptors, if a foreign page has sent it, if the
@@ -26,7 +26,10 @@ pub(crate) async fn check_request(
         .or_else(|| access::denial_response(&request))
         .or_else(|| chaos::add_current_node(&mut request));
     let mut answer = match refusal {
-        Some(refusal) => request.into_response(refusal).map_into_right_body(),
+        Some(refusal) => {
+            let refusal = watch::retry_if_unavailable(request.request(), refusal);
+            request.into_response(refusal).map_into_right_body()
+        }
         None => match access::revocation(&request) {
             None => next.call(request).await?.map_into_left_body(),
             Some(revoked) => next

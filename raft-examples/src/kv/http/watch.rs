@@ -1,14 +1,18 @@
 //! `GET /watch`: the changes of keys, as server-sent events.
+//!
+//! The stream always tells its position in an `id:` line: first of all, while it skips the changes of other keys, and
+//! last of all. Such a line without data fires no event in a browser, but becomes its `Last-Event-ID`.
 
 use std::convert::Infallible;
 use std::time::Duration;
 
 use actix_web::error::InternalError;
-use actix_web::http::{Method, header};
+use actix_web::http::{Method, StatusCode, header};
 use actix_web::web::Bytes;
-use actix_web::{HttpRequest, HttpResponse};
+use actix_web::{HttpRequest, HttpResponse, HttpResponseBuilder};
 use futures_util::StreamExt;
-use futures_util::stream::{once, unfold};
+use futures_util::stream::{iter, unfold};
+use raft_actor::client::FeedBatch;
 use raft_actor::prelude::{Compacted, FeedEvent, FollowError, LogIndex, RaftClient, RaftHandle};
 use raft_actor::web::explained;
 use raft_actor::{ReadError, StateMachine};
@@ -19,10 +23,12 @@ use super::InvalidRequest;
 use super::request::{check_key_length, parse_query, parse_timeout};
 use crate::kv::store::{self, Answer, Change, Query, Store, Watch};
 
-/// Maximum time without data. After that, a comment is sent, which shows whether the connection still exists.
+/// Maximum time without data. After that, the position is sent again, which shows whether the connection still exists.
 const SILENCE_MAX: Duration = Duration::from_secs(10);
 /// Maximum number of changes that are sent together.
 const BATCH_MAX: usize = 64;
+/// After how many milliseconds a browser resumes a watch that could not begin.
+const RETRY_MS: u32 = 1000;
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -40,38 +46,85 @@ struct ChangeData<'a> {
     change: &'a Change,
 }
 
+/// What a watch sends.
+enum WatchItem {
+    Change(FeedEvent<Change>),
+    /// The client has all changes through this index.
+    Position(LogIndex),
+    /// The stream ends for this reason.
+    End(String),
+}
+
 /// `GET /watch?prefix=P&after=INDEX`. The stream ends if this node cannot continue it; the client then resumes at any node.
-pub(super) async fn watch(http: HttpRequest, raft: RaftHandle<Store>) -> actix_web::Result<HttpResponse> {
+pub(super) async fn watch(http: HttpRequest, raft: actix_web::Result<RaftHandle<Store>>) -> HttpResponse {
+    let begun = async { begin(&http, raft?).await };
+    retry_if_unavailable(&http, begun.await.unwrap_or_else(HttpResponse::from_error))
+}
+
+/// A browser's `EventSource` never reconnects after a status other than 200. So it gets an empty stream in place of a 503.
+pub(super) fn retry_if_unavailable(http: &HttpRequest, response: HttpResponse) -> HttpResponse {
+    let accepts = |types: &header::HeaderValue| types.to_str().is_ok_and(|types| types.contains("text/event-stream"));
+    let is_event_source =
+        http.path().trim_end_matches('/') == "/watch" && http.headers().get_all(header::ACCEPT).any(accepts);
+    if response.status() != StatusCode::SERVICE_UNAVAILABLE || !is_event_source {
+        return response;
+    }
+    let why = response.error().map_or_else(|| "this node cannot serve a watch now".to_owned(), ToString::to_string);
+    let mut stream = event_stream();
+    if !response.head().keep_alive() {
+        stream.force_close();
+    }
+    stream.body(format!("retry: {RETRY_MS}\n{}\n", comment(&why)))
+}
+
+async fn begin(http: &HttpRequest, raft: RaftHandle<Store>) -> actix_web::Result<HttpResponse> {
     let WatchParameters { prefix, after, timeout_ms } =
-        parse_query(&http, "prefix=TEXT, after=INDEX and timeout_ms=MILLISECONDS")?;
+        parse_query(http, "prefix=TEXT, after=INDEX and timeout_ms=MILLISECONDS")?;
     check_key_length(&prefix)?;
     // A browser resumes with its first URL and this header.
-    let after = last_event_id(&http)?.or(after).map(LogIndex::new);
+    let after = last_event_id(http)?.or(after).map(LogIndex::new);
     let timeout = parse_timeout(timeout_ms)?;
     let raft = raft.with_timeout(timeout);
     let now = feed_position(&raft, timeout).await?;
-    let query = move |after| Watch { prefix: prefix.clone(), after };
-    if let Some(after) = after
-        && let Err(compacted) = raft.ask(query(after)).await.map_err(explained(&raft.admin()))?.into_events()
-    {
-        return Ok(compacted_response(compacted));
+    let after = after.unwrap_or(now);
+    let mut batches = raft.follow_batches(after, move |after| Watch { prefix: prefix.clone(), after });
+    let first = match batches.next().await {
+        Some(Err(FollowError::Compacted(compacted))) => return Ok(compacted_response(compacted)),
+        Some(Err(FollowError::Read(error))) => return Err(explained(&raft.admin())(error)),
+        first => first,
+    };
+    if http.method() == Method::HEAD {
+        return Ok(event_stream().body(actix_web::body::None::new()));
     }
+    let items =
+        iter([WatchItem::Position(after)]).chain(iter(first).chain(batches).flat_map(|batch| iter(items_of(batch))));
+    let lines = unfold((items.ready_chunks(BATCH_MAX), after), |(mut items, mut position)| async move {
+        let next = tokio::time::timeout(SILENCE_MAX, items.next()).await;
+        let mut lines = Vec::new();
+        for item in next.unwrap_or_else(|_silence| Some(vec![WatchItem::Position(position)]))? {
+            position = write_item(&item, position, &mut lines);
+        }
+        Some((Ok::<_, Infallible>(Bytes::from(lines)), (items, position)))
+    });
+    Ok(event_stream().streaming(lines))
+}
+
+fn event_stream() -> HttpResponseBuilder {
     let mut response = HttpResponse::Ok();
     response.content_type("text/event-stream; charset=utf-8").insert_header((header::CACHE_CONTROL, "no-cache"));
     // Without this header, nginx would collect the events in its buffer.
     response.insert_header(("x-accel-buffering", "no"));
-    if http.method() == Method::HEAD {
-        return Ok(response.body(actix_web::body::None::new()));
+    response
+}
+
+fn items_of(batch: Result<FeedBatch<Change>, FollowError<ReadError>>) -> Vec<WatchItem> {
+    match batch {
+        Ok(FeedBatch { events, position, .. }) => {
+            let skips = events.last().is_none_or(|last| last.index < position);
+            events.into_iter().map(WatchItem::Change).chain(skips.then_some(WatchItem::Position(position))).collect()
+        }
+        Err(error) => vec![WatchItem::End(error.to_string())],
     }
-    let batches = raft.follow(after.unwrap_or(now), query).ready_chunks(BATCH_MAX);
-    let lines = unfold(batches, |mut batches| async move {
-        let lines = match tokio::time::timeout(SILENCE_MAX, batches.next()).await {
-            Ok(batch) => batch?.iter().flat_map(event_lines).collect(),
-            Err(_silence) => Bytes::from_static(b":\n\n"),
-        };
-        Some((lines, batches))
-    });
-    Ok(response.streaming(once(async { Bytes::from_static(b":\n\n") }).chain(lines).map(Ok::<_, Infallible>)))
 }
 
 fn last_event_id(http: &HttpRequest) -> Result<Option<u64>, InvalidRequest> {
@@ -117,19 +170,34 @@ fn upgrade_pending<S: StateMachine>(raft: &RaftHandle<S>) -> actix_web::Error {
 
 fn compacted_response(Compacted { oldest, .. }: Compacted) -> HttpResponse {
     let detail = format!(
-        "the changes before index {oldest} are forgotten; list the keys again, and watch from the listing's index"
+        "the changes before index {oldest} are forgotten, or the index is not of this cluster's history, as after a restore; \
+         list the keys again, and watch from the listing's index"
     );
     HttpResponse::Gone().json(json!({ "error": "compacted", "oldest": oldest, "detail": detail }))
 }
 
-/// An error becomes a comment, because every `data` line is a change. The client learns the rest when it resumes.
-fn event_lines(event: &Result<FeedEvent<Change>, FollowError<ReadError>>) -> Vec<u8> {
-    let FeedEvent { index, event: change, .. } = match event {
-        Ok(event) => event,
-        Err(error) => return format!(": {}\n\n", error.to_string().replace(['\r', '\n'], " ")).into_bytes(),
+/// Writes the lines of an item, and returns the client's position after them. An error becomes a comment, because every
+/// `data` line is a change. The client learns the rest when it resumes.
+fn write_item(item: &WatchItem, before: LogIndex, lines: &mut Vec<u8>) -> LogIndex {
+    let position = match item {
+        WatchItem::Change(FeedEvent { index, .. }) | WatchItem::Position(index) => *index,
+        WatchItem::End(_) => before,
     };
-    let mut lines = format!("id: {index}\ndata: ").into_bytes();
-    serde_json::to_writer(&mut lines, &ChangeData { index: *index, change }).expect("a list in memory takes JSON");
-    lines.extend(b"\n\n");
-    lines
+    lines.extend(format!("id: {position}\n").bytes());
+    match item {
+        WatchItem::Change(FeedEvent { event: change, .. }) => {
+            lines.extend(b"data: ");
+            serde_json::to_writer(&mut *lines, &ChangeData { index: position, change })
+                .expect("a list in memory takes JSON");
+            lines.push(b'\n');
+        }
+        WatchItem::Position(_) => {}
+        WatchItem::End(why) => lines.extend(comment(why).bytes()),
+    }
+    lines.push(b'\n');
+    position
+}
+
+fn comment(text: &str) -> String {
+    format!(": {}\n", text.replace(['\r', '\n'], " "))
 }

@@ -1,0 +1,172 @@
+//! A position in a feed, and the id of a message, belong to one history.
+
+use std::path::Path;
+use std::time::Duration;
+
+use actix::Message;
+use futures_util::{StreamExt, TryStreamExt};
+use raft_actor::backup::{BackupFile, NewCluster, restore};
+use raft_actor::prelude::*;
+use raft_actor::transport::LocalNetwork;
+use raft_actor::{DesiredMembership, HostBuilder};
+use serde::{Deserialize, Serialize};
+
+use crate::support::{LONG_TIMEOUT, host_on_disk, local_peers, single_host};
+
+/// Each note becomes an event and a message.
+#[derive(Clone, Serialize, Deserialize)]
+struct Notes {
+    events: Feed<u64>,
+    messages: Outbox<u64>,
+}
+
+/// Returns the id of its message.
+#[derive(Message, Serialize, Deserialize)]
+#[rtype(result = "u64")]
+struct Note(u64);
+
+/// Pushes so many zeros as events.
+#[derive(Message, Serialize, Deserialize)]
+#[rtype(result = "()")]
+struct Noise(u64);
+
+/// The notes that are not zero.
+#[derive(Message, Serialize, Deserialize)]
+#[rtype(result = "FeedPage<u64>")]
+struct After(LogIndex);
+
+impl Update<Note> for Notes {
+    fn update(&mut self, Note(note): Note, ctx: &mut ApplyContext<'_>) -> u64 {
+        self.events.push(note, ctx);
+        self.messages.push(note, ctx).expect("these tests write few notes")
+    }
+}
+
+impl Update<Noise> for Notes {
+    fn update(&mut self, Noise(count): Noise, ctx: &mut ApplyContext<'_>) {
+        (0..count).for_each(|_| self.events.push(0, ctx));
+    }
+}
+
+impl Answer<After> for Notes {
+    fn answer(&self, After(after): After, _: &QueryContext) -> FeedPage<u64> {
+        self.events.after(after, |note| *note > 0)
+    }
+}
+
+replicated_actor!(Notes { commands { note: Note, noise: Noise } queries { after: After } });
+
+async fn start(host: HostBuilder) -> RaftHandle<Notes> {
+    let notes = Notes { events: Feed::with_limits(100, 1 << 20), messages: Outbox::default() };
+    host.start(notes).await.expect("starts").with_timeout(LONG_TIMEOUT)
+}
+
+/// Returns the index of the note, and the id of its message.
+async fn write(raft: &RaftHandle<Notes>, note: u64) -> (LogIndex, u64) {
+    // After this pause, the leader writes its time and its commit index before the note.
+    raft.sleep(Duration::from_millis(20)).await;
+    let written = raft.call_stamped(Note(note)).await.expect("served");
+    (written.index, written.value)
+}
+
+/// Returns the notes that a consumer gets at once when it resumes, or `None` if it is told "compacted".
+async fn resume(raft: &RaftHandle<Notes>, after: LogIndex) -> Option<Vec<u64>> {
+    match raft.follow_batches(after, After).next().await.expect("a batch or an error") {
+        Ok(batch) => Some(batch.events.iter().map(|event| event.event).collect()),
+        Err(FollowError::Compacted(_)) => None,
+        Err(FollowError::Read(error)) => panic!("{error}"),
+    }
+}
+
+/// Adds node 9 to the cluster of node 1. It gets the state by a snapshot.
+async fn add_node(first: &RaftHandle<Notes>, network: &LocalNetwork, place: &Path) -> RaftHandle<Notes> {
+    let added = start(host_on_disk(network, place, 9).join()).await;
+    first.change_membership(DesiredMembership::of_voters([1, 9]).address(9, "local:9")).await.expect("grows");
+    added
+}
+
+#[tokio::test]
+async fn index_that_the_cluster_never_had_is_compacted() {
+    let raft = start(single_host(&LocalNetwork::default()).in_memory()).await;
+    let (index, _) = write(&raft, 1).await;
+    assert_eq!(resume(&raft, index).await, Some(Vec::new()));
+    assert_eq!(resume(&raft, LogIndex::new(index.get() + 100)).await, None);
+    assert_eq!(resume(&raft, LogIndex::new(u64::MAX)).await, None);
+    raft.shutdown().await;
+}
+
+#[tokio::test]
+async fn restore_refuses_the_positions_that_it_cuts_off() {
+    let (network, place) = (LocalNetwork::default(), tempfile::tempdir().expect("a directory"));
+    let old = start(single_host(&network).data_dir(place.path().join("old"))).await;
+    let (kept, _) = write(&old, 1).await;
+    let (mut backup, file) = (old.admin().backup().await.expect("saved"), place.path().join("backup"));
+    std::io::copy(&mut backup, &mut std::fs::File::create(&file).expect("a file")).expect("written");
+    drop(backup);
+    let (lost, lost_id) = write(&old, 2).await;
+    old.shutdown().await;
+    restore(&[BackupFile::open(&file).expect("intact")], place.path().join("1"), &NewCluster::of(1)).expect("restored");
+
+    let first = start(host_on_disk(&network, place.path(), 1).peers(local_peers([1]))).await;
+    let (new, new_id) = write(&first, 3).await;
+    assert!(new_id > lost_id, "{new_id} after {lost_id}");
+    first.snapshot().await.expect("saved");
+    let added = add_node(&first, &network, place.path()).await;
+    for raft in [&first, &added] {
+        assert_eq!(resume(raft, lost).await, None);
+        assert_eq!([resume(raft, kept).await, resume(raft, new).await], [Some(vec![3]), Some(Vec::new())]);
+    }
+    tokio::join!(first.shutdown(), added.shutdown());
+}
+
+/// The node that is recovered has led, and was cut off with a write that the others have replaced.
+#[tokio::test]
+async fn recovery_refuses_the_positions_that_it_cannot_vouch_for() {
+    let (network, place) = (LocalNetwork::default(), tempfile::tempdir().expect("a directory"));
+    let host = |id| host_on_disk(&network, place.path(), id).peers(local_peers(1..=3));
+    let (one, two, three) = tokio::join!(start(host(1)), start(host(2)), start(host(3)));
+    let (kept, _) = write(&one, 1).await;
+    while one.transfer_leadership(raft_actor::NodeId::new(1)).await.is_err() {}
+    write(&one, 2).await;
+    network.isolate(1);
+    let unheard: Vec<_> = (10..30).map(|note| one.with_timeout(Duration::from_millis(300)).call(Note(note))).collect();
+    assert!(futures_util::future::join_all(unheard).await.iter().all(Result::is_err));
+    one.shutdown().await;
+    let (replaced, _) = write(&two, 3).await;
+    for note in 4..=20 {
+        write(&two, note).await;
+    }
+    let (lost, lost_id) = write(&two, 21).await;
+    tokio::join!(two.shutdown(), three.shutdown());
+    network.rejoin(1);
+    raft_actor::recovery::recover(place.path().join("1")).expect("recovers");
+
+    // The second start finds the snapshot of the first.
+    start(host(1)).await.shutdown().await;
+    let first = start(host(1)).await;
+    let (new, new_id) = write(&first, 99).await;
+    assert!(new > lost && new_id > lost_id, "{new} after {lost}, {new_id} after {lost_id}");
+    let added = add_node(&first, &network, place.path()).await;
+    for raft in [&first, &added] {
+        assert_eq!([resume(raft, replaced).await, resume(raft, lost).await], [None, None]);
+        let notes = resume(raft, kept).await.expect("it was committed before the node was cut off");
+        assert_eq!((notes.first(), notes.last()), (Some(&2), Some(&99)));
+    }
+    tokio::join!(first.shutdown(), added.shutdown());
+}
+
+/// The consumer is not even polled during the burst, which is fifty times as long as the feed.
+#[tokio::test]
+async fn burst_of_unwanted_events_compacts_no_connected_consumer() {
+    let raft = start(single_host(&LocalNetwork::default()).in_memory()).await;
+    let mut batches = raft.follow_batches(LogIndex::ZERO, After);
+    assert_eq!(batches.try_next().await.expect("served").expect("a first batch").events, []);
+    write(&raft, 7).await;
+    for _ in 0..50 {
+        raft.call(Noise(100)).await.expect("served");
+    }
+    let last = raft.call_stamped(Noise(1)).await.expect("served").index;
+    let batch = batches.try_next().await.expect("it has kept up").expect("a batch");
+    assert_eq!((batch.events.len(), batch.events[0].event, batch.position), (1, 7, last));
+    raft.shutdown().await;
+}
