@@ -116,11 +116,6 @@ impl Checker {
         Ok(())
     }
 
-    /// Returns the index of the last committed entry.
-    pub(crate) fn last_committed(&self) -> LogIndex {
-        self.known.commits.last().index
-    }
-
     /// Begins a new history with a backup that ends at `end`. It was restored as a snapshot at `snapshot`, with this
     /// configuration. No server may run, and all others begin with empty disks.
     pub(crate) fn begin_from_backup(
@@ -182,6 +177,11 @@ impl Checker {
 }
 
 impl ClusterRecords {
+    /// Returns the index at which the new history begins, if this server was recovered and has not started since.
+    pub(super) fn beginning_of_history(&self, node: NodeId) -> Option<LogIndex> {
+        self.kept_state.as_ref().filter(|state| state.node == node).map(|state| state.snapshot.index)
+    }
+
     /// Begins a new history from the state machine's state after entry `applied`, because the log has lost some of the
     /// applied entries. The recovered log ends with the entry `before`, followed by the new configuration at `end`.
     fn adopt_state(&mut self, node: NodeId, applied: LogIndex, (before, end): (LogPosition, LogPosition)) -> Verdict {

@@ -302,12 +302,17 @@ impl Checker {
     /// machine has skipped earlier commands.
     pub fn applied(&mut self, node: NodeId, position: LogPosition, command: u64, response: u64) -> Verdict {
         self.known.watches_machines = true;
-        let run = self.members.get_mut(&node).and_then(|member| member.run.as_mut());
-        let Some(run) = run else {
-            ensure!("applied_in_order", node, false, "n{node} applies {position}, but does not run");
-            return Ok(());
+        let member = self.members.entry(node).or_default();
+        let progress = match (&mut member.run, self.known.beginning_of_history(node)) {
+            (Some(run), _) => (&mut run.machine_applied, run.apply_ordered),
+            // A recovered server applies its log before its core exists.
+            (None, Some(beginning)) => (member.loaded.get_or_insert_default(), beginning),
+            (None, None) => {
+                ensure!("applied_in_order", node, false, "n{node} applies {position}, but does not run");
+                return Ok(());
+            }
         };
-        self.known.check_applied(node, run, position, command, response)
+        self.known.check_applied(node, progress, position, command, response)
     }
 
     /// Records the answer of the state machine to the command at `index`. `bytes` returns its size, and is called only

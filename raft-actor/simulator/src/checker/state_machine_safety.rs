@@ -17,31 +17,30 @@ pub(super) struct AppliedResult {
 
 impl ClusterRecords {
     /// Checks State Machine Safety: all members apply the same commands in the same order, with the same results.
+    /// `applied` is the last command that this state machine has applied, and `ordered` the last one that it may apply.
     pub(super) fn check_applied(
         &mut self,
         id: NodeId,
-        run: &mut ProcessRunRecord,
+        (applied, ordered): (&mut LogIndex, LogIndex),
         position: LogPosition,
         command: u64,
         response: u64,
     ) -> Verdict {
         let index = position.index;
-        let is_next = index > run.machine_applied;
-        ensure!("applied_in_order", id, is_next, "n{id} applies {position} after {}", run.machine_applied);
-        let is_ordered = index <= run.apply_ordered;
+        ensure!("applied_in_order", id, index > *applied, "n{id} applies {position} after {applied}");
+        let is_ordered = index <= ordered;
         ensure!(
             "applied_in_order",
             id,
             is_ordered,
-            "n{id} applies {position}, but was told to apply through {}",
-            run.apply_ordered
+            "n{id} applies {position}, but was told to apply through {ordered}"
         );
         let is_committed = self.commits.contains(position);
         ensure!("state_machine_safety", id, is_committed, "n{id} applies {position}, which is not committed");
         self.sessions.advance_to(index, &mut self.situations.seen);
         self.check_applied_once(id, position)?;
-        self.check_no_command_skipped(id, run.machine_applied, index.prev())?;
-        run.machine_applied = index;
+        self.check_no_command_skipped(id, *applied, index.prev())?;
+        *applied = index;
         let new = AppliedResult { position, command, response };
         let Ok(place) = usize::try_from(index.get()) else { return Ok(()) };
         if self.applied.len() <= place {

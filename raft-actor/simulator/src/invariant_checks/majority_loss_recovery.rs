@@ -43,7 +43,7 @@ impl ClusterChecks {
             }
             (None, _) => Ok(()),
         });
-        case.history_begins_after = case.checker.last_committed();
+        case.history_begins_after = case.checker.committed().index;
         case.oracle.begin_new_history(|position| case.checker.is_committed(position));
         case.oracle.stamps.forget_lost(|position| case.checker.is_committed(position));
         let end = case.oracle.end();
@@ -62,7 +62,7 @@ impl ClusterChecks {
         let state = &mut *self.lock_state();
         let case = state.group_checks(GroupId::new(1));
         let stored = nodes.iter().filter_map(|node| case.disks.reader(*node).map(|disk| disk.last().index)).max();
-        stored.unwrap_or_default().max(case.checker.last_committed())
+        stored.unwrap_or_default().max(case.checker.committed().index)
     }
 
     /// Returns the index after which the group's history has begun with a restore or a recovery, or 0.
