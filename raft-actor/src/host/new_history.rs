@@ -136,9 +136,10 @@ impl<S: StateMachine> OpenedGroup<S> {
                 return Err(MachineError::Failed { action: "apply its log", source }.into());
             }
             for entry in entries.iter() {
-                if let Payload::Command(framed) = &entry.payload {
-                    committed = committed
-                        .max(command::commit_in_tick(framed).filter(|commit| *commit < next).unwrap_or_default());
+                if let Payload::Command(framed) = &entry.payload
+                    && let Some(lag) = command::commit_lag(framed)
+                {
+                    committed = committed.max(LogIndex::new(next.get().saturating_sub(lag)));
                 }
                 next = next.next();
             }

@@ -8,12 +8,11 @@
 //! | 2 | a version (u32), and no command |
 //!
 //! Flags: 1 means that the client may be new. 2 means that no command follows, because the client only extends its
-//! session.
+//! session. The other six bits say how far the leader had committed; see [`note_commit_lag`].
 //!
 //! Commands outside of sessions have no time stamp. When enough time has passed since the last stamp, the leader
 //! inserts a *tick* before them. A tick has the form of a session extension by a client that does not exist, so that
-//! members of all builds take the time from it. In place of the acknowledged sequence number it has the leader's commit
-//! index, which tells a recovery how much of its log is certainly committed.
+//! members of all builds take the time from it.
 //!
 //! An entry with a version says which version of commands the group uses from there on. A build that does not know this
 //! kind of entry stops applying at it, so it cannot apply later commands in another way than the others do.
@@ -23,7 +22,6 @@
 //! leader also clears the first flag if the client may have been known before.
 
 use bytes::{Buf, BufMut};
-use raft_actor_core::LogIndex;
 
 /// Maximum length of a client's name, in bytes.
 pub(crate) const CLIENT_BYTES_MAX: usize = 128;
@@ -41,6 +39,8 @@ const FLAGS_AT: usize = 1 + STAMP_BYTES;
 const MAY_OPEN: u8 = 1;
 /// Flag: no command follows. The client only extends its session.
 const KEEP_ALIVE: u8 = 2;
+/// Number of flags. The bits above them hold the commit lag.
+const FLAG_BITS: u32 = 2;
 
 /// Identifies a command of a session (dissertation 6.3).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -83,18 +83,12 @@ impl SessionHeader<'_> {
 /// The client's name in a tick, which is an entry that only carries the log time.
 const CLOCK: &str = "\0clock";
 
-/// Creates an entry that only carries the log time and the leader's commit index.
-pub(crate) fn tick(given: LeaderStamp, commit: LogIndex) -> Vec<u8> {
+/// Creates an entry that only carries the log time.
+pub(crate) fn tick(given: LeaderStamp) -> Vec<u8> {
     let mut framed = Vec::with_capacity(SESSION_HEAD_BYTES + CLOCK.len());
-    keep_alive(CLOCK, commit.get(), &mut framed).expect("the name is short");
+    keep_alive(CLOCK, 0, &mut framed).expect("the name is short");
     stamp(&mut framed, given);
     framed
-}
-
-/// Returns the commit index of the leader that has written this entry, if it is a tick. It is 0 in ticks of version 0.1.1.
-pub(crate) fn commit_in_tick(framed: &[u8]) -> Option<LogIndex> {
-    let FramedCommand { once: Some((once, _)), command: None } = parse(framed)? else { return None };
-    (once.client == CLOCK).then(|| LogIndex::new(once.acknowledged))
 }
 
 /// Creates an entry from which on the group uses this version of commands.
@@ -181,6 +175,22 @@ pub(crate) fn stamp(framed: &mut [u8], stamp: LeaderStamp) {
     place.put_u32_le(stamp.lifetime_ms);
 }
 
+/// Notes in an entry with a time stamp that the leader has committed the entry `lag` places before it. That tells a
+/// recovery how much of its log is certainly committed. The lag is rounded up to a power of two, so that it fits beside
+/// the flags, where earlier builds ignore it.
+pub(crate) fn note_commit_lag(framed: &mut [u8], lag: u64) {
+    let exponent = lag.checked_next_power_of_two().map(u64::ilog2).filter(|exponent| *exponent < 63);
+    if let Some(flags) = framed.get_mut(FLAGS_AT) {
+        *flags = *flags & (MAY_OPEN | KEEP_ALIVE) | exponent.map_or(0, |exponent| exponent as u8 + 1) << FLAG_BITS;
+    }
+}
+
+/// Returns the lag that was [noted](note_commit_lag) in an entry, if one was.
+pub(crate) fn commit_lag(framed: &[u8]) -> Option<u64> {
+    let flags = framed.get(FLAGS_AT).filter(|_| needs_time_stamp(framed))?;
+    Some(1 << (flags >> FLAG_BITS).checked_sub(1)?)
+}
+
 /// Returns the client that wants to open a session with this command, if there is one.
 pub(crate) fn client_opening_session(framed: &[u8]) -> Option<&str> {
     if !needs_time_stamp(framed) || framed.get(FLAGS_AT)? & MAY_OPEN == 0 {
@@ -261,6 +271,16 @@ mod tests {
     }
 
     #[test]
+    fn commit_lag_is_rounded_up_and_changes_no_flag() {
+        assert_eq!(commit_lag(&framed()), None);
+        for (lag, noted) in [(1, Some(1)), (2, Some(2)), (3, Some(4)), (1 << 62, Some(1 << 62)), (u64::MAX, None)] {
+            let mut command = framed();
+            note_commit_lag(&mut command, lag);
+            assert_eq!((commit_lag(&command), parse(&command)), (noted, parse(&framed())));
+        }
+    }
+
+    #[test]
     fn keep_alive_is_stamped_and_has_no_command() {
         let mut out = Vec::new();
         keep_alive("till-7", 9, &mut out).unwrap();
@@ -311,12 +331,7 @@ mod tests {
 
     #[test]
     fn mutated_commands_are_refused_or_round_trip() {
-        let samples = [
-            framed(),
-            tick(LeaderStamp { time_ms: 5, lifetime_ms: 6 }, LogIndex::new(4)),
-            version_entry(3),
-            vec![PLAIN, 7],
-        ];
+        let samples = [framed(), tick(LeaderStamp { time_ms: 5, lifetime_ms: 6 }), version_entry(3), vec![PLAIN, 7]];
         let mut accepted = 0;
         for bytes in crate::fuzz::mutations(&samples.each_ref().map(Vec::as_slice)) {
             assert!(version_in_entry(&bytes).is_none_or(|version| version_entry(version) == bytes));

@@ -63,8 +63,6 @@ async fn start(host: HostBuilder) -> RaftHandle<Notes> {
 
 /// Returns the index of the note, and the id of its message.
 async fn write(raft: &RaftHandle<Notes>, note: u64) -> (LogIndex, u64) {
-    // After this pause, the leader writes its time and its commit index before the note.
-    raft.sleep(Duration::from_millis(20)).await;
     let written = raft.call_stamped(Note(note)).await.expect("served");
     (written.index, written.value)
 }

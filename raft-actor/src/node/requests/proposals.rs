@@ -13,7 +13,7 @@ use crate::handle::{BecameLeader, WriteBatch};
 use crate::node::parts::{Part, RoleChange};
 use crate::node::snapshots::disk_space;
 use crate::node::{NodeSetup, RaftNode};
-use crate::state_machine::Applied;
+use crate::state_machine::{Applied, command};
 
 /// What a leader remembers of the commands that it proposes. Their callers wait in [`pending`](super::pending).
 pub(crate) struct Proposals {
@@ -73,12 +73,17 @@ pub(super) fn propose(node: &mut RaftNode, batch: WriteBatch, ctx: &mut Context<
         return node.parts.forwarding.park(LeaderRequest::Write(batch));
     }
     let Some(WriteBatch { mut commands, waiting }) = disk_space::refuse_if_full(node, batch) else { return };
+    let uncommitted = uncommitted(node);
     let (new_sessions, is_applying) = (&mut node.parts.proposals.new_sessions, !node.parts.feed.is_halted());
     let now = node.clock.now();
+    // A tick may precede the commands, unless the first one has a stamp itself.
+    let may_tick = commands.iter().next().is_some_and(|first| !command::needs_time_stamp(first));
+    let lag = uncommitted + commands.len() as u64 + u64::from(may_tick);
     node.parts.log_time.stamp(&mut commands, now, |framed, time_ms| {
         new_sessions.check(framed, time_ms, is_applying);
+        command::note_commit_lag(framed, lag);
     });
-    let has_tick = node.parts.log_time.tick(&mut commands, now, node.raft.commit());
+    let has_tick = node.parts.log_time.tick(&mut commands, now, uncommitted);
     node.parts.proposals.proposing = Some(ProposalInFlight { waiting, has_tick, at: now });
     node.step(Input::Propose { id: ProposalId(0), commands }, ctx);
     // The core appends or refuses commands within the same step. If it has done neither, it has stopped.
@@ -135,6 +140,11 @@ pub(crate) fn propose_internal(node: &mut RaftNode, commands: Commands, ctx: &mu
     let last = node.raft.log().last();
     node.step(Input::Propose { id: ProposalId(0), commands }, ctx);
     node.raft.log().last() != last
+}
+
+/// Returns the number of entries in the log that are not known to be committed.
+pub(crate) fn uncommitted(node: &RaftNode) -> u64 {
+    node.raft.log().last().index.get().saturating_sub(node.raft.commit().get())
 }
 
 /// Tells the subscribers that this node leads, once its no-op is applied here (§8).

@@ -142,7 +142,8 @@ fn try_propose_alarm_command(node: &mut RaftNode, due: &DueAlarm, now: Time, ctx
     node.wake_group(ctx);
     let mut commands = Commands::from(vec![due.command.clone(); due.copies]);
     node.parts.log_time.forget_last_stamp();
-    node.parts.log_time.tick(&mut commands, now, node.raft.commit());
+    let uncommitted = proposals::uncommitted(node);
+    node.parts.log_time.tick(&mut commands, now, uncommitted);
     let is_appended = proposals::propose_internal(node, commands, ctx);
     if !is_appended {
         node.parts.log_time.forget_last_stamp();

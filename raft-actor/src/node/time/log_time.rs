@@ -121,8 +121,8 @@ impl LogTime {
     }
 
     /// Inserts an entry with the present log time before the commands, if the last time stamp in the log is too old.
-    /// Returns whether it did.
-    pub(crate) fn tick(&mut self, commands: &mut Commands, now: Time, commit: LogIndex) -> bool {
+    /// Returns whether it did. `uncommitted`: the number of entries in the log that are not committed yet.
+    pub(crate) fn tick(&mut self, commands: &mut Commands, now: Time, uncommitted: u64) -> bool {
         let stamp = self.stamp_at(now);
         let is_recent = |stamped_ms: u64| stamp.time_ms < stamped_ms.saturating_add(RESOLUTION_MS);
         if self.stamped_ms.is_some_and(is_recent) {
@@ -133,7 +133,7 @@ impl LogTime {
         if commands.iter().next().is_none_or(command::needs_time_stamp) {
             return false;
         }
-        let mut all = Commands::from(vec![command::tick(stamp, commit).into()]);
+        let mut all = tick_entry(stamp, uncommitted);
         all.append(std::mem::take(commands));
         *commands = all;
         true
@@ -143,6 +143,12 @@ impl LogTime {
     pub(crate) fn forget_last_stamp(&mut self) {
         self.stamped_ms = None;
     }
+}
+
+fn tick_entry(stamp: LeaderStamp, uncommitted: u64) -> Commands {
+    let mut tick = command::tick(stamp);
+    command::note_commit_lag(&mut tick, uncommitted + 1);
+    Commands::from(vec![tick.into()])
 }
 
 impl Part for LogTime {
@@ -204,7 +210,7 @@ pub(crate) fn append_time_entry_if_idle(node: &mut RaftNode, now: Time, ctx: &mu
     }
     node.wake_group(ctx);
     let stamp = node.parts.log_time.stamp_at(now);
-    if proposals::propose_internal(node, Commands::from(vec![command::tick(stamp, node.raft.commit()).into()]), ctx) {
+    if proposals::propose_internal(node, tick_entry(stamp, proposals::uncommitted(node)), ctx) {
         node.parts.log_time.clock.recorded(Duration::from_millis(stamp.time_ms));
     }
 }
@@ -248,7 +254,7 @@ mod tests {
     /// Returns the time in the entry that is inserted before a command without a session, if one is inserted.
     fn tick(time: &mut LogTime, now: Time) -> Option<u64> {
         let mut commands = Commands::from(vec![plain().into()]);
-        let has_tick = time.tick(&mut commands, now, LogIndex::ZERO);
+        let has_tick = time.tick(&mut commands, now, 0);
         let commands: Vec<&[u8]> = commands.iter().collect();
         assert_eq!(commands.len(), 1 + usize::from(has_tick));
         assert_eq!(commands.last(), Some(&&*plain()));
@@ -289,7 +295,7 @@ mod tests {
     fn session_command_carries_its_own_timestamp() {
         let mut time = leader();
         let mut commands = Commands::from(vec![session_command().into(), plain().into()]);
-        assert!(!time.tick(&mut commands, at_ms(30), LogIndex::ZERO));
+        assert!(!time.tick(&mut commands, at_ms(30), 0));
         assert_eq!(tick(&mut time, at_ms(31)), None);
     }
 }
