@@ -20,7 +20,7 @@ mod connection_limit;
 pub mod dev;
 pub mod failure;
 mod fault_switch;
-mod history;
+mod history_limits;
 pub mod http;
 mod https;
 pub mod node;

@@ -10,7 +10,7 @@ use super::access::ReloadableAccessList;
 use super::browsers::announced_urls;
 use super::certificates::Certificates;
 use super::failure::Failure;
-use super::history::HistoryOptions;
+use super::history_limits::HistoryOptions;
 use super::http::host_names::HostNames;
 use super::node_slot::NodeSlot;
 use super::options::{Node, Timing};

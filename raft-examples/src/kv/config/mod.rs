@@ -18,7 +18,7 @@ use clap::parser::ValueSource;
 use clap::{ArgMatches, FromArgMatches};
 
 use super::failure::Failure;
-use super::history::HistoryOptions;
+use super::history_limits::HistoryOptions;
 use super::node::NodeExtras;
 use super::options::{COMMANDS_VERSION, Command, OptionsError, RaftKv};
 use super::snapshot_policy::SnapshotPolicy;

@@ -79,7 +79,7 @@ pub enum Command {
     #[command(after_help = EXAMPLE)]
     Dev(Dev),
     /// One node of a cluster
-    #[command(after_help = NODE_EXAMPLE, arg = commands_version(), args = super::history::arguments())]
+    #[command(after_help = NODE_EXAMPLE, arg = commands_version(), args = super::history_limits::arguments())]
     Node(Node),
 }
 
