@@ -337,6 +337,12 @@ impl ApplyContext<'_> {
         self.version
     }
 
+    /// Returns whether the group applies this command by this revision of the library's own rules, or by a later one.
+    /// Revision 0 has the rules of version 0.1.1.
+    pub(crate) fn uses_revision(&self, revision: u32) -> bool {
+        revision <= 1
+    }
+
     /// Returns a result together with the index and the time of this command. A command that a session repeats gets the
     /// same ones again.
     pub const fn stamp<T>(&self, value: T) -> Stamped<T> {
