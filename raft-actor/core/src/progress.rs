@@ -113,6 +113,10 @@ const APPENDS_UNPACED: usize = 2;
 /// A message may be lost if it has been in flight for longer than this many round trips (and a heartbeat).
 const LOSS_ROUND_TRIPS: u32 = 4;
 
+/// Maximum time that counts as a round trip. Otherwise one pause of a process or a disk would make the leader wait
+/// several times as long before it asks for a lost message.
+const ROUND_TRIP_MAX: Duration = Duration::from_secs(1);
+
 impl Progress {
     /// Returns the state of a new peer, when the leader is elected or the peer is added. The first guess is that the
     /// peer's log ends like the leader's, at `last` (§5.3). `last_round` is the number of the last message sent to any
@@ -324,7 +328,7 @@ impl Progress {
         while self.inflight.front().is_some_and(|oldest| oldest.through <= self.matched) {
             let done = self.inflight.pop_front().expect("just seen");
             self.inflight_bytes -= done.bytes;
-            self.record_round_trip(now.since(done.sent_at));
+            self.record_round_trip(now.since(done.sent_at).min(ROUND_TRIP_MAX));
         }
         has_moved
     }

@@ -175,6 +175,18 @@ fn overdue_entries_are_probed_once_per_heartbeat() {
 }
 
 #[test]
+fn long_pause_delays_the_next_probe_by_four_seconds_at_most() {
+    let mut peer = Peer::streaming(&[1]);
+    peer.append(1);
+    peer.send();
+    peer.now = peer.now.after(600_000 * MS);
+    peer.acknowledge(3, 2);
+    peer.append(1);
+    peer.send();
+    assert!(peer.progress.should_probe(&peer.settings, peer.now.after(4_000 * MS)));
+}
+
+#[test]
 fn peer_with_slow_disk_is_not_sent_entries_again() {
     let mut peer = Peer::of(&[1, 1]);
     peer.append(1);

@@ -9,6 +9,8 @@ use std::time::Duration;
 const LATENCY_FACTOR: u32 = 4;
 /// While no answer comes, the timeout grows to at most this many times the shortest one.
 const BACKOFF_FACTOR_MAX: u32 = 8;
+/// Maximum timeout that a slow answer sets. The answer may only seem slow, because this process was paused.
+const MEASURED_MAX: Duration = Duration::from_secs(20);
 
 #[derive(Debug)]
 pub(super) struct ReplyTimeouts {
@@ -29,7 +31,7 @@ impl ReplyTimeouts {
 
     /// Adapts the timeout to `after`, the time that the leader took to answer.
     pub(super) fn record_reply_time(&mut self, is_read: bool, after: Duration) {
-        *self.timeout_mut(is_read) = after.saturating_mul(LATENCY_FACTOR).max(self.shortest);
+        *self.timeout_mut(is_read) = after.saturating_mul(LATENCY_FACTOR).min(MEASURED_MAX).max(self.shortest);
     }
 
     /// No answer has come in time. Doubles the timeout.
@@ -60,6 +62,8 @@ mod tests {
         assert_eq!(timeout.of(false), ms(4_000));
         timeout.record_reply_time(false, ms(900));
         assert_eq!(timeout.of(false), ms(3_600));
+        timeout.record_reply_time(false, ms(600_000));
+        assert_eq!(timeout.of(false), ms(20_000), "a pause does not set a timeout of 40 minutes");
         timeout.record_reply_time(false, ms(1));
         assert_eq!(timeout.of(false), ms(500));
     }
