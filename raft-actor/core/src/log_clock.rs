@@ -21,7 +21,7 @@
 //! **What is lost.** The count runs only while the group is known to have a leader, so that nothing expires because the
 //! group was down. A restart forgets the time since the last stamp. So leaders send readings to their followers, and
 //! voters to candidates. In case all of them restart, an idle leader also [records](LogClock::must_record) the time in
-//! the log, at growing intervals.
+//! the log, at growing intervals and at a shutdown.
 
 use std::time::Duration;
 
@@ -32,8 +32,6 @@ use crate::{LogIndex, Message, Time};
 const SEND_READING_AFTER: Duration = Duration::from_secs(1);
 /// Minimum time since the last stamp that an idle leader records in the log.
 const RECORD_AFTER: Duration = Duration::from_secs(60);
-/// Minimum time since the last stamp that a leader records in the log before it shuts down.
-const RECORD_AT_SHUTDOWN_AFTER: Duration = Duration::from_secs(10);
 
 /// A member's count of the log time, as it tells it to another member.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -144,11 +142,11 @@ impl LogClock {
 
     /// Returns whether this leader has to append an entry that only holds the time. The interval is as long as the idle
     /// time that is recorded already. So a restart of all members loses at most half of a long idle time, and an idle
-    /// year takes 20 entries.
+    /// year takes 20 entries. If a member `shuts_down`, the time is recorded at once, because short times between restarts
+    /// would add up. Pass that only until the entry is appended.
     pub fn must_record(&self, shuts_down: bool, now: Time) -> bool {
         let idle = self.recorded.saturating_sub(self.idle_since);
-        let interval = if shuts_down { RECORD_AT_SHUTDOWN_AFTER } else { RECORD_AFTER.max(idle) };
-        self.may_stamp() && self.unrecorded_time(now) >= interval
+        self.may_stamp() && (shuts_down || self.unrecorded_time(now) >= RECORD_AFTER.max(idle))
     }
 
     /// This leader has appended an entry that only holds this time.
@@ -237,7 +235,7 @@ mod tests {
         let mut clock = LogClock::new(index(0), secs(0), at(0));
         clock.leader_changed(Some(index(1)), at(0));
         clock.applied(index(1), index(0), secs(0), at(0));
-        assert!(!clock.must_record(true, at(9)) && clock.must_record(true, at(10)));
+        assert!(clock.must_record(true, at(0)), "a shutdown records any time");
         let mut records = Vec::new();
         for second in 0..1_000 {
             if clock.must_record(false, at(second)) {

@@ -57,9 +57,11 @@ impl Part for Shutdown {
 
     /// Stops the node if its shutdown is complete or has timed out.
     fn poll(node: &mut RaftNode, now: Time, ctx: &mut Context<RaftNode>) {
+        let awaits_record = log_time::awaits_record(node, now);
         let Some(shutdown) = &mut node.parts.shutdown.0 else { return };
         let heartbeat = node.raft.settings().heartbeat();
-        if node.parts.forwarding.is_empty() && node.parts.pending.is_empty() && shutdown.transfer.is_none() {
+        let is_answered = node.parts.forwarding.is_empty() && node.parts.pending.is_empty();
+        if is_answered && shutdown.transfer.is_none() && !awaits_record {
             shutdown.done_at.get_or_insert(if shutdown.has_led { now.after(heartbeat) } else { now });
         } else {
             shutdown.done_at = None;
@@ -85,8 +87,8 @@ fn begin(node: &mut RaftNode, ctx: &mut Context<RaftNode>) {
     let id = ProposalId(node.ids.next_id());
     let transfer = has_led.then_some(id);
     node.parts.shutdown.0 = Some(ShutdownProgress { until, transfer, has_led, done_at: None, check_at: Time::NEVER });
+    log_time::record_before_shutdown(node, node.clock.now(), ctx);
     if has_led {
-        log_time::append_time_entry_if_idle(node, node.clock.now(), ctx);
         node.step(Input::TransferLeadership { id, to: None }, ctx);
     }
     node.run_timers(ctx);

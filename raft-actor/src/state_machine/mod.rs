@@ -298,8 +298,8 @@ impl ApplyContext<'_> {
 
     /// Returns the group's time, for everything that expires. It counts how long the group has had a leader since it
     /// was created. The leader stamps it when it accepts the command, so all members see the same time, and it never
-    /// goes back. It is accurate to 10 ms. It stands still while there is no leader, so nothing expires because the
-    /// cluster was down. Between two commands it advances no more than the members' clocks do.
+    /// goes back. It is accurate to 10 ms. It stands still while there is no leader, so nothing expires while all nodes
+    /// are stopped. A pause of the leader's process counts. Between two commands it advances no more than the members' clocks do.
     ///
     /// It is not a date. If the state needs one, the caller has to send it in the command.
     ///

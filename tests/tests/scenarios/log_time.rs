@@ -3,13 +3,13 @@
 use std::time::Duration;
 
 use raft_actor::consensus::Settings;
-use raft_actor::{ApplyContext, StateMachine};
+use raft_actor::{ApplyContext, QueryContext, StateMachine};
 use raft_simulator::{Outcome, Sim, SimCluster, Violation};
 use serde::{Deserialize, Serialize};
 
 use crate::support::{ScriptResult, ms, settings};
 
-/// Responds with the log time.
+/// Responds with the log time. Its alarm never rings.
 #[derive(Clone, Default, Serialize, Deserialize)]
 struct LogTimeMachine {}
 
@@ -24,6 +24,10 @@ impl StateMachine for LogTimeMachine {
     }
 
     fn query(&self, (): ()) {}
+
+    fn alarm(&self, _: &QueryContext) -> Option<(Duration, ())> {
+        Some((Duration::from_secs(86_400), ()))
+    }
 }
 
 fn log_time(sim: &mut Sim<LogTimeMachine>) -> Result<Duration, Violation> {
@@ -81,6 +85,33 @@ fn single_member_records_idle_time_when_it_shuts_down() {
         sim.shut_down(1);
         sim.expect("it has stopped", |sim| !sim.is_up(1))
     });
+}
+
+/// The leader is the last one to shut down, or all get the signal at once. Without the records, 40 s would be lost.
+#[test]
+fn frequent_clean_restarts_of_all_members_keep_the_time() {
+    for (nodes, is_one_by_one) in [(1, true), (3, true), (3, false)] {
+        let played = SimCluster::<LogTimeMachine>::of(nodes).settings(settings()).run_script(7, |sim| {
+            let first = log_time(sim)?;
+            for _ in 0..8 {
+                let (leader, mut ids) = (sim.await_leader()?, sim.ids());
+                sim.run_for(ms(5_000))?;
+                ids.sort_by_key(|id| *id == leader);
+                for &id in &ids {
+                    sim.shut_down(id);
+                    sim.expect("it has stopped", |sim| !is_one_by_one || !sim.is_up(id))?;
+                }
+                sim.expect("all have stopped", |sim| ids.iter().all(|id| !sim.is_up(*id)))?;
+                // The old leader is late, so that the others elect one of themselves.
+                ids.iter().filter(|id| **id != leader || nodes == 1).for_each(|id| sim.start(*id));
+                sim.await_leader()?;
+                sim.start(leader);
+            }
+            let counted = log_time(sim)? - first;
+            sim.require(counted >= ms(39_900), &format!("{counted:?} includes the 40 s in which there was a leader"))
+        });
+        played.unwrap_or_else(|failure| panic!("{failure}"));
+    }
 }
 
 /// The follower has counted the whole idle time, and the last leader only the recorded part.

@@ -23,6 +23,7 @@ const RESOLUTION_MS: u64 = 10;
 
 /// A reading travels as a reply with this id, which no request has. So builds that know no readings ignore it. Its one
 /// outcome is the time in milliseconds and the index up to which it is valid, both as `u64` in little-endian.
+/// Without an outcome, the reply asks the leader to record the time, because its sender shuts down.
 pub(crate) const READING_ID: u64 = u64::MAX;
 
 /// This member's count of the log time, and what it has told the log and other members about it.
@@ -36,6 +37,12 @@ pub(crate) struct LogTime {
     /// When each member was last sent a reading, on its present connection.
     readings_sent: LiteMap<NodeId, Time>,
     lifetime_ms: u32,
+    /// Whether the state machine has an alarm, so that something waits for the log time to pass.
+    has_alarm: bool,
+    /// Whether this leader has to record the time at once, because a member shuts down.
+    is_record_requested: bool,
+    /// The index of the entry that this follower waits for before it shuts down, and until when it waits.
+    awaited_record: (LogIndex, Time),
 }
 
 impl LogTime {
@@ -48,6 +55,9 @@ impl LogTime {
             stamped_ms: None,
             readings_sent: LiteMap::new(),
             lifetime_ms: u32::try_from(lifetime.as_millis()).unwrap_or(u32::MAX),
+            has_alarm: false,
+            is_record_requested: false,
+            awaited_record: (LogIndex::ZERO, Time::ZERO),
         }
     }
 
@@ -56,6 +66,7 @@ impl LogTime {
         self.clock.leader_changed(noop, now);
         self.stamped_ms = None;
         self.readings_sent.clear();
+        self.is_record_requested = false;
     }
 
     /// Counts the time until now if this member is quiescent. Its leader sends no heartbeats, but the keep-alive
@@ -152,7 +163,7 @@ impl Part for LogTime {
     }
 
     fn poll(node: &mut RaftNode, now: Time, ctx: &mut Context<RaftNode>) {
-        append_time_entry_if_idle(node, now, ctx);
+        append_time_entry_if_due(node, now, ctx);
     }
 
     fn on_role_change(&mut self, change: &RoleChange) {
@@ -164,6 +175,7 @@ impl Part for LogTime {
     }
 
     fn on_applied(&mut self, applied: &Applied, now: Time) {
+        self.has_alarm = applied.alarm_ms.is_some();
         self.applied(applied.through, applied.time_ms, now);
     }
 
@@ -186,6 +198,7 @@ pub(crate) fn send_log_time_reading(node: &mut RaftNode, to: NodeId, message: &R
 /// Handles another member's reading of the log time.
 pub(crate) fn receive_log_time_reading(node: &mut RaftNode, from: NodeId, reply: &ForwardReply) {
     let is_member = node.raft.leader() == Some(from) || node.raft.log().configuration().is_member(from);
+    node.parts.log_time.is_record_requested |= is_member && reply.outcomes.is_empty();
     if let Some(Ok(bytes)) = reply.outcomes.first()
         && let Some(mut bytes) = bytes.get(..16).filter(|_| is_member)
     {
@@ -195,13 +208,37 @@ pub(crate) fn receive_log_time_reading(node: &mut RaftNode, from: NodeId, reply:
     }
 }
 
-/// Appends an entry that only holds the time, if this leader has been idle for long.
-pub(crate) fn append_time_entry_if_idle(node: &mut RaftNode, now: Time, ctx: &mut Context<RaftNode>) {
-    if !node.parts.log_time.clock.must_record(node.parts.shutdown.has_begun(), now)
+/// Gets the present time into the log, because this member begins to shut down.
+///
+/// If all members shut down, the leader may be the last one, and the next leader may lack its entry. So while an alarm
+/// is set, a follower asks for an entry too, and waits for it for one heartbeat interval at most.
+pub(crate) fn record_before_shutdown(node: &mut RaftNode, now: Time, ctx: &mut Context<RaftNode>) {
+    let Some(leader) = node.raft.leader() else { return };
+    if leader == node.raft.id() {
+        node.parts.log_time.is_record_requested = true;
+        append_time_entry_if_due(node, now, ctx);
+    } else if node.parts.log_time.has_alarm
+        && node.send(leader, Body::ForwardReply(ForwardReply { id: READING_ID, first: 0, outcomes: Vec::new() }))
+    {
+        let until = now.after(node.raft.settings().heartbeat());
+        node.parts.log_time.awaited_record = (node.raft.log().last().index.next(), until);
+    }
+}
+
+/// Returns whether this follower still waits for the entry that it has [asked for](record_before_shutdown).
+pub(crate) fn awaits_record(node: &RaftNode, now: Time) -> bool {
+    let (index, until) = node.parts.log_time.awaited_record;
+    node.raft.durable() < index && now < until
+}
+
+/// Appends an entry that only holds the time, if this leader has been idle for long, or a member shuts down.
+fn append_time_entry_if_due(node: &mut RaftNode, now: Time, ctx: &mut Context<RaftNode>) {
+    if !node.parts.log_time.clock.must_record(node.parts.log_time.is_record_requested, now)
         || !proposals::may_propose_internal(node)
     {
         return;
     }
+    node.parts.log_time.is_record_requested = false;
     node.wake_group(ctx);
     let stamp = node.parts.log_time.stamp_at(now);
     if proposals::propose_internal(node, Commands::from(vec![command::tick(stamp).into()]), ctx) {
