@@ -194,6 +194,11 @@ impl RaftAdmin {
         Latencies { commit: commit.read(), sync: self.node.log.sync_times.read(), apply: apply.read() }
     }
 
+    /// Returns how many [waiting reads](crate::RaftClient::wait_for) this member holds, including those of remote clients.
+    pub fn waiters(&self) -> u64 {
+        self.node.waiter_limit.count()
+    }
+
     /// Returns a watch for changes of the status. It begins with the present one.
     pub fn watch(&self) -> StatusWatch {
         let mut receiver = self.node.status.clone();

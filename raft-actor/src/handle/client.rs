@@ -1,10 +1,12 @@
 //! The handle as a [`RaftClient`], and writes that only a leader may make.
 
+use std::pin::pin;
 use std::time::Duration;
 
 use actix::Message;
 use bytes::Bytes;
 use futures_core::future::BoxFuture;
+use futures_util::future::{Either, select};
 use raft_actor_core::{Commands, Term};
 use tokio::sync::oneshot;
 
@@ -40,13 +42,14 @@ impl<S: StateMachine> RaftClient<S> for RaftHandle<S> {
         Box::pin(async move {
             if let Some(seen) = seen {
                 let _permit = raft.node().waiter_limit.admit(&query)?;
+                let interrupted = pin!(raft.node().waiter_limit.interruption.notified());
                 let (caller, changed) = oneshot::channel();
                 raft.send(DirectRequest::Wait(Waiter {
                     query: query.clone(),
                     seen,
                     caller: WaitingCaller::Local(caller),
                 }));
-                if let Ok(observed) = changed.await {
+                if let Either::Left((Ok(observed), _)) = select(changed, interrupted).await {
                     return Ok(observed);
                 }
             }

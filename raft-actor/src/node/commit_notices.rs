@@ -8,12 +8,15 @@
 //! next command says the same. So they wait a moment in a busy group. If a follower has waiting reads, the first few commits
 //! of a burst are exempt, and so are the next few whenever a waiter arrives. Waiters whose answers stay the same thus cost
 //! a long burst almost nothing. A thread that is behind with many groups sends notices only for waiting reads.
+//!
+//! Heartbeats do not tell a follower that it lacks committed entries. So if a follower with waiting reads lacks some, the
+//! leader answers its request with a notice. The follower then ends its waiting reads unless it applies entries.
 
 use std::time::Duration;
 
 use actix::Context;
 use bytes::{Buf, Bytes};
-use raft_actor_core::{Input, LogIndex, NodeId, PeerState, Role, Term, Time};
+use raft_actor_core::{Input, LogIndex, NodeId, PeerState, PeerStatus, Role, Term, Time};
 
 use super::parts::{Part, RoleChange};
 use super::{NodeSetup, RaftNode};
@@ -114,8 +117,13 @@ fn send_if_due(node: &mut RaftNode, now: Time) {
     if notices.is_withheld {
         return;
     }
-    let notice = Bytes::from([node.raft.term().get(), commit.get()].map(u64::to_le_bytes).concat());
-    for (peer, _) in node.raft.peers().filter(|(_, status)| is_first || status.state == PeerState::Replicate) {
+    send_notice(node, |_, status| is_first || status.state == PeerState::Replicate);
+}
+
+/// Sends this leader's commit index to the peers for which `needs_it` holds.
+fn send_notice(node: &RaftNode, needs_it: impl Fn(NodeId, &PeerStatus) -> bool) {
+    let notice = Bytes::from([node.raft.term().get(), node.raft.commit().get()].map(u64::to_le_bytes).concat());
+    for (peer, _) in node.raft.peers().filter(|(peer, status)| needs_it(*peer, status)) {
         node.send(
             peer,
             Body::ForwardReply(ForwardReply { id: NOTICE_ID, first: 0, outcomes: vec![Ok(notice.clone())] }),
@@ -127,12 +135,14 @@ pub(super) fn receive_notice(node: &mut RaftNode, from: NodeId, reply: &ForwardR
     if let Some(Ok(bytes)) = reply.outcomes.first()
         && let Some(mut bytes) = bytes.get(..16).filter(|_| node.raft.leader() == Some(from))
     {
-        let term = Term::new(bytes.get_u64_le());
-        node.step(Input::Committed { term, through: LogIndex::new(bytes.get_u64_le()) }, ctx);
+        let (term, through) = (Term::new(bytes.get_u64_le()), LogIndex::new(bytes.get_u64_le()));
+        node.parts.waiting_reads.note_leader_entry(through);
+        node.step(Input::Committed { term, through }, ctx);
     }
 }
 
-pub(super) fn record_follower_waiters(node: &mut RaftNode) {
+pub(super) fn record_follower_waiters(node: &mut RaftNode, from: NodeId) {
+    send_notice(node, |peer, status| peer == from && status.matched < node.raft.commit());
     let (notices, now) = (&mut node.parts.commit_notices, node.clock.now());
     (notices.urgent_until, notices.burst) = (now.after(3 * ASK_INTERVAL), 0);
     if std::mem::take(&mut notices.is_withheld) && node.raft.role() == Role::Leader {

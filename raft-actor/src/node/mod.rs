@@ -147,6 +147,9 @@ impl RaftNode {
         self.parts.log_time.count_time_if_quiescent(&self.raft, now);
         // Send the reading first, so that a candidate has it before the vote.
         log_time::send_log_time_reading(self, from, &message, now);
+        if self.raft.leader() == Some(from) {
+            self.parts.waiting_reads.note_leader_message(&message);
+        }
         self.step(Input::Received { from, message }, ctx);
         self.parts.log_time.on_message_from(from, &self.raft, now);
         versions::ask_for_version(self, from);
@@ -373,13 +376,16 @@ impl Handler<EnvelopeReceived> for RaftNode {
                 None if reply.id == commit_notices::NOTICE_ID => {
                     commit_notices::receive_notice(self, from, &reply, ctx)
                 }
-                None if reply.id == commit_notices::HAS_WAITERS_ID => commit_notices::record_follower_waiters(self),
+                None if reply.id == commit_notices::HAS_WAITERS_ID => {
+                    commit_notices::record_follower_waiters(self, from)
+                }
                 None => forwarding::on_forward_reply(self, from, reply, ctx),
             },
             Body::SnapshotReply(reply) => transfers::on_snapshot_reply(self, from, reply),
             // The host handles the keep-alive messages between hosts itself.
             Body::Pulse(_) => {}
             Body::SnapshotChunk(chunk) => {
+                self.parts.waiting_reads.note_leader_entry(chunk.id.position.index);
                 // The sender of the snapshot may send more once its flow control credit is released. So keep the credit
                 // until the chunk is written.
                 transfers::receive_chunk(self, from, chunk, credit, ctx);

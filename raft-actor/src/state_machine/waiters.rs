@@ -7,13 +7,15 @@
 //! error or a fresh answer from which it waits again. So there is one way to end waiters, whatever has happened.
 //!
 //! **Writers come first.** Checks run in short slices, and each one earns a pause in proportion to its time. While there
-//! are more waiters than fit into that share of the thread, they take turns, and wake later.
+//! are more waiters than fit into that share of the thread, they take turns, and wake later. No pause is longer than
+//! [`PAUSE_MAX`].
 
 use std::cell::RefCell;
 use std::collections::VecDeque;
 use std::pin::pin;
 use std::rc::{Rc, Weak};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use actix::prelude::{Handler, Message};
@@ -44,33 +46,55 @@ const UNCHANGED_SHARE: u32 = 40;
 const CHANGED_SHARE: u32 = 4;
 /// The pauses that checks may have earned before one is taken. So a group that was idle checks thousands of waiters at once.
 const BURST: Duration = Duration::from_millis(200);
+/// Maximum pause between two checks. A check may only seem slow, because the process was paused during it.
+const PAUSE_MAX: Duration = Duration::from_secs(1);
 /// Maximum time for checks before other work gets the thread.
 const SLICE: Duration = Duration::from_micros(200);
 /// Minimum time between two searches for remote waiters whose time is over.
 const PURGE_INTERVAL: Duration = Duration::from_millis(500);
 
-/// Limits the number and the size of a member's waiting reads. Clones share the limit.
+/// Limits and counts a member's waiting reads. The node and its handles have clones, which share everything.
 #[derive(Debug, Clone)]
 pub(crate) struct WaiterLimit {
     permits: Arc<Semaphore>,
     max: u32,
+    count: Arc<AtomicU64>,
+    /// Ends the waits of local callers without the state machine's thread, which may hang.
+    pub(crate) interruption: Arc<Notify>,
+}
+
+/// The place of one waiter within the [`WaiterLimit`].
+#[derive(Debug)]
+pub(crate) struct WaiterPermit {
+    _permits: OwnedSemaphorePermit,
+    count: Arc<AtomicU64>,
 }
 
 impl WaiterLimit {
     pub(crate) fn new(max: u32) -> Self {
         let max = max.min(u32::try_from(Semaphore::MAX_PERMITS).unwrap_or(u32::MAX));
-        Self { permits: Arc::new(Semaphore::new(max as usize)), max }
+        let permits = Arc::new(Semaphore::new(max as usize));
+        Self { permits, max, count: Arc::default(), interruption: Arc::default() }
     }
 
-    /// Admits a waiter until the permit is dropped. It counts once for each KiB of its query.
-    pub(crate) fn admit(&self, query: &[u8]) -> Result<OwnedSemaphorePermit, ReadError> {
-        let count = u32::try_from(query.len().div_ceil(1024).max(1)).unwrap_or(u32::MAX);
-        let permit = (count <= self.max).then(|| Arc::clone(&self.permits).try_acquire_many_owned(count).ok());
-        permit.flatten().ok_or(ReadError::TooManyWaiters { max: self.max })
+    /// Admits a waiter until the permit is dropped. It counts towards the limit once for each KiB of its query.
+    pub(crate) fn admit(&self, query: &[u8]) -> Result<WaiterPermit, ReadError> {
+        let kib = u32::try_from(query.len().div_ceil(1024).max(1)).unwrap_or(u32::MAX);
+        let permits = (kib <= self.max).then(|| Arc::clone(&self.permits).try_acquire_many_owned(kib).ok());
+        let permits = permits.flatten().ok_or(ReadError::TooManyWaiters { max: self.max })?;
+        self.count.fetch_add(1, Ordering::Relaxed);
+        Ok(WaiterPermit { _permits: permits, count: Arc::clone(&self.count) })
     }
 
-    pub(crate) fn has_waiters(&self) -> bool {
-        self.permits.available_permits() < self.max as usize
+    /// Returns the number of waiters.
+    pub(crate) fn count(&self) -> u64 {
+        self.count.load(Ordering::Relaxed)
+    }
+}
+
+impl Drop for WaiterPermit {
+    fn drop(&mut self) {
+        self.count.fetch_sub(1, Ordering::Relaxed);
     }
 }
 
@@ -93,7 +117,7 @@ pub(crate) struct RemoteWaiter {
     pub(crate) request: (u64, u32),
     pub(crate) until: Time,
     pub(crate) outcome: Result<Bytes, ForwardError>,
-    pub(crate) _permit: Option<OwnedSemaphorePermit>,
+    pub(crate) _permit: Option<WaiterPermit>,
 }
 
 impl RemoteWaiter {
@@ -213,7 +237,8 @@ impl Waiters {
             let share = if waits_on.is_some() { UNCHANGED_SHARE } else { CHANGED_SHARE };
             self.checked.extend(waits_on);
             let began = std::mem::replace(&mut now, clock.now());
-            self.paused_until = self.paused_until.max(began).after(now.since(began) * share);
+            let earned = self.paused_until.max(began).after(now.since(began) * share);
+            self.paused_until = earned.min(now.after(BURST + PAUSE_MAX));
         }
         let pause = self.paused_until.since(now).saturating_sub(BURST);
         if self.unchecked.is_empty() { self.purge_at.0 } else { now.after(pause).min(self.purge_at.0) }
@@ -279,7 +304,7 @@ async fn check_in_background(slot: Weak<RefCell<MachineSlot>>, wake: Arc<Notify>
 #[rtype(result = "()")]
 pub(crate) enum WaitingReadsNotice {
     Add(Vec<Waiter>),
-    /// The node has lost its leader or shuts down, so its state may not change any more.
+    /// The node has lost its leader, applies nothing or shuts down, so its state may not change any more.
     Interrupt,
 }
 

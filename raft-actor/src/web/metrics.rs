@@ -52,6 +52,7 @@ impl Metrics {
         metrics.gauge("raft_wrong_cluster", help, node.is_in_wrong_cluster().into());
         let help = "Nodes that refuse this one or are refused by it, because they belong to another cluster.";
         metrics.gauge("raft_nodes_of_other_clusters", help, node.conflicts().len() as u64);
+        metrics.gauge("raft_waiters", "Reads that wait at this node until their answers change.", node.waiters());
         let latencies = node.latencies();
         for (name, help, latency) in [
             (

@@ -66,10 +66,12 @@ async fn waiter_beyond_limit_is_refused_until_one_leaves() {
     let cluster = LocalCluster::<Counter>::builder(1).waiters_max(1).start(Counter::default).await.expect("starts");
     let raft = cluster.node(1).with_timeout(LONG_TIMEOUT);
     let first = spawn_waiter(&raft, 1).await;
+    assert_eq!(raft.admin().waiters(), 1);
     let refused = spawn_waiter(&raft, 1).await.await.expect("no panic");
     assert!(matches!(refused, Err(ReadError::TooManyWaiters { max: 1, .. })), "{refused:?}");
     first.abort();
     first.await.expect_err("it was dropped");
+    assert_eq!(raft.admin().waiters(), 0);
     let next = spawn_waiter(&raft, 1).await;
     raft.write(1).await.expect("waiters leave the queue to writers");
     assert_eq!(next.await.expect("no panic").expect("admitted"), 1);

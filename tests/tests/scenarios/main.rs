@@ -24,3 +24,4 @@ mod sessions;
 mod snapshot_transfers;
 mod snapshots;
 mod support;
+mod waiters;

@@ -2,7 +2,6 @@
 
 use std::cell::Cell;
 use std::sync::Mutex;
-use std::sync::atomic::Ordering;
 
 use super::*;
 use crate::callers::observation::fingerprint;
@@ -78,6 +77,20 @@ fn waiter_checks_share_the_thread_and_miss_no_waiter() {
 }
 
 #[test]
+fn pause_of_the_process_in_a_check_delays_waiters_by_one_second() {
+    let mut fixture = Fixture::new();
+    let (mut caller, clock) = (fixture.add_local(1), Clock::of(Arc::clone(&fixture.clock) as _));
+    fixture.waiters.check(LogIndex::new(2), &clock, &|_, _| {
+        fixture.clock.now_us.store(60_000_000, Ordering::Relaxed);
+        Ok(None)
+    });
+    assert_eq!(fixture.check(3, "new"), Time::from_millis(61_000));
+    fixture.clock.now_us.store(61_000_000, Ordering::Relaxed);
+    fixture.check(3, "new");
+    assert!(caller.try_recv().is_ok());
+}
+
+#[test]
 fn abandoned_waiters_use_bounded_memory_in_idle_group() {
     let mut fixture = Fixture::new();
     let clock = Clock::of(Arc::clone(&fixture.clock) as _);
@@ -116,7 +129,8 @@ fn large_queries_count_for_each_kib() {
     let limit = WaiterLimit::new(3);
     assert!(matches!(limit.admit(&[0; 4_000]), Err(ReadError::TooManyWaiters { max: 3 })));
     let permits = (limit.admit(&[0; 2_048]).unwrap(), limit.admit(&[]).unwrap());
-    assert!(limit.admit(&[0]).is_err() && limit.has_waiters());
+    assert!(limit.admit(&[0]).is_err());
+    assert_eq!(limit.count(), 2);
     drop(permits);
-    assert!(!limit.has_waiters());
+    assert_eq!(limit.count(), 0);
 }
