@@ -4,7 +4,7 @@ pub use raft_actor_core::LogIndex;
 
 pub use crate::client::{DeliveryOptions, FollowError, RaftClient};
 pub use crate::collections::{
-    AskOutbox, Compacted, Delivery, Feed, FeedEvent, FeedPage, Outbox, OutboxFull, Retry, Timers,
+    AskOutbox, Compacted, Delivery, Feed, FeedEvent, FeedPage, Outbox, OutboxFull, OutboxStep, Retry, Timers,
 };
 pub use crate::handle::{Ask, Call, RaftHandle};
 pub use crate::local_cluster::LocalCluster;

@@ -1,8 +1,8 @@
-//! A job queue that calls a worker actor on every node. Each job is done at least once, even if a worker or its node fails.
+//! A job queue that has a worker on every node. Each job is done at least once, even if a worker or its node fails.
 //!
 //! Run it with: cargo run -p raft-examples --example job_queue
 
-use actix::prelude::*;
+use actix::Message;
 use raft_actor::prelude::*;
 use serde::{Deserialize, Serialize};
 
@@ -23,37 +23,37 @@ impl Update<SendMail> for Jobs {
 
 replicated_actor!(Jobs { commands { send_mail: SendMail } outboxes { mail: SendMail } });
 
-/// An ordinary actor. It may wait, read clocks and use the network.
-struct Mailer(u64);
-
-impl Actor for Mailer {
-    type Context = Context<Self>;
-}
-
-impl Handler<Delivery<SendMail>> for Mailer {
-    type Result = Result<(), Retry>;
-
-    fn handle(&mut self, job: Delivery<SendMail>, _: &mut Context<Self>) -> Result<(), Retry> {
-        let SendMail(to) = job.message;
-        if to == "bob" && job.attempt < 3 {
-            println!("worker {}: job {} fails in attempt {}", self.0, job.id, job.attempt);
-            return Err(Retry);
-        }
-        println!("worker {}: job {} has sent mail to {to}", self.0, job.id);
-        Ok(())
+/// The worker. Unlike a handler of the state, it may wait, read clocks and use the network.
+async fn send_mail(node: u64, job: Delivery<SendMail>) -> Result<(), Retry> {
+    let SendMail(to) = job.message;
+    if to == "nobody" {
+        return Err(Retry);
     }
+    if to == "bob" && job.attempt < 3 {
+        println!("worker {node}: job {} fails in attempt {}", job.id, job.attempt);
+        return Err(Retry);
+    }
+    println!("worker {node}: job {} has sent mail to {to}", job.id);
+    Ok(())
 }
 
 #[actix::main]
 async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let cluster = LocalCluster::<Jobs>::start(3).await?;
     for node in 1..=3 {
-        actix::spawn(cluster.node(node).deliver(Mailer(node).start().recipient()));
+        actix::spawn(cluster.node(node).deliver_to(DeliveryOptions::default(), move |job| send_mail(node, job)));
     }
-    for to in ["ann", "bob", "cleo"] {
+    for to in ["nobody", "ann", "bob", "cleo"] {
         cluster.node(1).call(SendMail(to.into())).await??;
     }
-    let outbox = cluster.node(2).ask_until(AskOutbox::<SendMail>::default(), |outbox| outbox.pending == 0).await?;
-    println!("all {} jobs are done", outbox.pushed);
+    // The first job never succeeds, and holds up no other.
+    let raft = cluster.node(2);
+    let outbox = raft.ask_until(AskOutbox::<SendMail>::default(), |now| now.pending == 1 && now.failing == 1).await?;
+    if let Some(id) = outbox.oldest_failing
+        && let Some(job) = raft.call(OutboxStep::<SendMail>::drop_message(id)).await?
+    {
+        println!("job {id} for {} is dropped after {} attempts", job.message.0, job.attempt);
+    }
+    println!("the other {} jobs are done", outbox.pushed - 1);
     Ok(())
 }

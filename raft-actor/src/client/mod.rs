@@ -11,16 +11,18 @@ use raft_actor_core::LogIndex;
 
 use crate::callers::observation::{LastSeenAnswer, ObservedAnswer};
 use crate::callers::{ReadError, WriteError};
-use crate::collections::{AskOutbox, Delivery, FeedEvent, FeedPage, OutboxStep};
+use crate::collections::{AskOutbox, Delivery, FeedEvent, FeedPage, OutboxStep, Retry};
 use crate::messages::{HandlesCommand, HandlesQuery};
 use crate::state_machine::{Stamped, StateMachine};
 
 mod delivery;
 mod follow;
 mod waiting_read;
+mod worker;
 
 pub use delivery::DeliveryOptions;
 pub use follow::FollowError;
+use worker::Worker;
 
 /// Uses a replicated state machine: through a [`RaftHandle`](crate::RaftHandle) of any member, or through the
 /// `RemoteClient` of the crate `raft-transport`. Code that takes an `impl RaftClient<S>` works with both, and in the
@@ -109,8 +111,9 @@ pub trait RaftClient<S: StateMachine>: Clone + Send + Sync + 'static {
     /// caller only if the answer has changed. Answers never go back, also not across a failover. They may skip states, so
     /// wait for something that stays true, or follow a [`Feed`](crate::collections::Feed).
     ///
-    /// The wait has no time limit, and dropping the future ends it. It fails like a read: if the node stops, or no leader
-    /// is found within the timeout. It also fails if the node has [too many waiters](crate::HostBuilder::waiters_max).
+    /// The wait has no time limit, and dropping the future ends it. It fails like a read: if the node stops, or within
+    /// the timeout finds no leader or does not apply the committed entries. Then wait at another node. It also fails if the
+    /// node has [too many waiters](crate::HostBuilder::waiters_max).
     ///
     /// ```
     /// use raft_actor::RaftClient;
@@ -165,12 +168,52 @@ pub trait RaftClient<S: StateMachine>: Clone + Send + Sync + 'static {
         follow::events(self.clone(), after, query)
     }
 
-    /// Passes the messages of an [`Outbox`](crate::collections::Outbox) to a worker, one at a time, while the future
-    /// runs. Spawn it on every node, or in any number of remote clients: each message is claimed through the log, so one
-    /// worker has it at a time, unless that takes longer than its [claim](DeliveryOptions::claim_for).
+    /// Passes the messages of an [`Outbox`](crate::collections::Outbox) to an async function, while the future runs. Spawn
+    /// it on every node, or in any number of remote clients: each message is claimed through the log, so one worker has
+    /// it at a time, unless that takes longer than its [claim](DeliveryOptions::claim_for).
     ///
-    /// It continues through elections and outages. It returns `Ok` when the worker has stopped, and an error when this
-    /// client is of no further use, for example because its node was shut down.
+    /// An attempt fails if `work` returns [`Retry`], panics, or outlasts its claim. The message is then delivered again
+    /// after a delay, and the other messages go on. A success still counts after the claim has ended.
+    ///
+    /// The futures of `work` run within this one, so they must not block the thread. It needs a tokio runtime with timers.
+    /// It continues through elections and outages, and only ends with an error when this client is of no further use,
+    /// for example because its node was shut down.
+    ///
+    /// ```
+    /// use raft_actor::prelude::*;
+    ///
+    /// #[derive(Clone, Default, serde::Serialize, serde::Deserialize)]
+    /// struct Shop {
+    ///     mail: Outbox<String>,
+    /// }
+    /// replicated_actor!(Shop { outboxes { mail: String } });
+    ///
+    /// fn send_mail(raft: &RaftHandle<Shop>) {
+    ///     tokio::spawn(raft.deliver_to(DeliveryOptions::default(), |mail: Delivery<String>| async move {
+    ///         println!("mail {}: {}", mail.id, mail.message);
+    ///         Ok(())
+    ///     }));
+    /// }
+    /// # fn main() {}
+    /// ```
+    fn deliver_to<M, F>(
+        &self,
+        options: DeliveryOptions,
+        work: impl Fn(Delivery<M>) -> F + Send + Sync + 'static,
+    ) -> BoxFuture<'static, Result<(), Self::ReadError>>
+    where
+        S: HandlesCommand<OutboxStep<M>> + HandlesQuery<AskOutbox<M>>,
+        M: Send + 'static,
+        F: Future<Output = Result<(), Retry>> + Send + 'static,
+    {
+        Box::pin(delivery::run(self.clone(), Worker::function(work), options))
+    }
+
+    /// Like [`deliver_to`](Self::deliver_to) with the default options, for a worker that is an actor.
+    ///
+    /// It returns `Ok` when the actor has stopped. **actix stops an actor whose handler panics**, so one message can stop
+    /// the actors on all nodes in turn. Start a new actor and deliver again, or use `deliver_to`:
+    /// `while raft.deliver(Mailer.start().recipient()).await.is_ok() {}`.
     fn deliver<M>(&self, worker: Recipient<Delivery<M>>) -> BoxFuture<'static, Result<(), Self::ReadError>>
     where
         S: HandlesCommand<OutboxStep<M>> + HandlesQuery<AskOutbox<M>>,
@@ -189,7 +232,7 @@ pub trait RaftClient<S: StateMachine>: Clone + Send + Sync + 'static {
         S: HandlesCommand<OutboxStep<M>> + HandlesQuery<AskOutbox<M>>,
         M: Send + 'static,
     {
-        Box::pin(delivery::run(self.clone(), worker, options))
+        Box::pin(delivery::run(self.clone(), Worker::Actor(worker), options))
     }
 }
 

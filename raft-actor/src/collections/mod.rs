@@ -11,6 +11,6 @@ mod timers;
 mod tests;
 
 pub use feed::{Compacted, Feed, FeedEvent, FeedPage};
-pub(crate) use outbox::FinishedAttempt;
 pub use outbox::{AskOutbox, Delivery, Outbox, OutboxFull, OutboxStatus, OutboxStep, Retry};
+pub(crate) use outbox::{FinishedAttempt, RetryDelays};
 pub use timers::Timers;

@@ -2,6 +2,10 @@
 //!
 //! A message is always in one of two places: it is *ready*, or it has a timer. A claim moves it from the first to the
 //! second, and only a worker's success removes it. So whatever fails, it becomes ready again.
+//!
+//! Members of two builds apply the same log, so there are two sets of rules. Under revision 0, a message is ready as soon
+//! as its claim ends, and the lowest id is claimed first. From revision 1 on, [`Retries`] gives each failed attempt its
+//! delay, and shares the workers between first attempts and repetitions. It stays empty and is not stored until then.
 
 use std::marker::PhantomData;
 use std::time::Duration;
@@ -11,13 +15,23 @@ use imbl::{OrdMap, OrdSet};
 use serde::{Deserialize, Serialize};
 
 use super::Timers;
+use crate::clock::millis;
 use crate::state_machine::ApplyContext;
+
+mod retries;
+#[cfg(test)]
+mod tests;
+
+use retries::Retries;
+pub(crate) use retries::RetryDelays;
 
 /// Maximum number of messages in an outbox, unless it is created with another one.
 const DEFAULT_CAPACITY: u64 = 65_536;
+/// A success with this number, which no attempt has, drops the message. So builds that know no dropping remove it too.
+const NO_ATTEMPT: u32 = 0;
 
-/// Messages from the state machine to the world outside. [`RaftClient::deliver`](crate::RaftClient::deliver) passes each
-/// of them to an actor **at least once**, and tries again until the actor has succeeded.
+/// Messages from the state machine to the world outside. [`deliver_to`](crate::RaftClient::deliver_to) passes each
+/// of them to a worker **at least once**, and tries again until the worker has succeeded or the message is dropped.
 ///
 /// List the field under `outboxes` in [`replicated_actor!`](crate::replicated_actor). Another state machine passes the
 /// messages [`OutboxStep`] and [`AskOutbox`] to [`step`](Self::step) and [`status`](Self::status), and lets its
@@ -30,9 +44,12 @@ pub struct Outbox<M: Clone> {
     last_id: u64,
     /// Each message by its id, with the number of its claims.
     messages: OrdMap<u64, (M, u32)>,
+    /// The messages that a worker can claim, except for those in the queue of `retries`.
     ready: OrdSet<u64>,
     /// The messages that are claimed, or wait for their next attempt.
     delayed: Timers<u64>,
+    #[serde(default, skip_serializing_if = "Retries::is_unused")]
+    retries: Retries,
 }
 
 /// The error of an outbox that is full, because its workers are too slow or gone.
@@ -66,12 +83,16 @@ impl<M> Message for Delivery<M> {
 }
 
 /// The command with which [`deliver`](crate::RaftClient::deliver) reports an attempt, and claims the next message.
+/// Applications use it to [drop a message](Self::drop_message).
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(bound = "")]
 pub struct OutboxStep<M> {
     finished: Option<FinishedAttempt>,
     /// For how long to claim the next message. `None` claims none.
     claim_ms: Option<u64>,
+    /// The delays if the claim ends without a report. Workers of version 0.1.1 name none, and get the default ones.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    delays: Option<RetryDelays>,
     #[serde(skip)]
     outbox: PhantomData<fn() -> M>,
 }
@@ -87,7 +108,20 @@ pub(crate) struct FinishedAttempt {
 
 impl<M> OutboxStep<M> {
     pub(crate) fn new(finished: Option<FinishedAttempt>, claim_ms: Option<u64>) -> Self {
-        Self { finished, claim_ms, outbox: PhantomData }
+        Self { finished, claim_ms, delays: None, outbox: PhantomData }
+    }
+
+    pub(crate) fn with_delays(self, delays: RetryDelays) -> Self {
+        Self { delays: self.claim_ms.and(Some(delays)), ..self }
+    }
+
+    /// Returns the command that removes a message without delivering it: `raft.call(OutboxStep::<Mail>::drop_message(id))`.
+    /// A worker that has the message at that moment may still finish it.
+    ///
+    /// The result is the message with the number of its attempts, or `None` if the outbox has no such message. While the
+    /// group still follows the rules of version 0.1.1, the message is removed too, but the result is always `None`.
+    pub fn drop_message(id: u64) -> Self {
+        Self::new(Some(FinishedAttempt { id, attempt: NO_ATTEMPT, retry_ms: None }), None)
     }
 }
 
@@ -123,10 +157,20 @@ pub struct OutboxStatus {
     pub pending: u64,
     /// Number of pending messages that a worker can claim now.
     pub ready: u64,
+    /// Number of pending messages of which an attempt has failed, or has outlasted its claim.
+    #[serde(default)]
+    pub failing: u64,
+    /// The lowest [id](Delivery::id) among the failing messages. If it stays the same, that message keeps failing.
+    #[serde(default)]
+    pub oldest_failing: Option<u64>,
+    /// Number of messages that were ever [dropped](OutboxStep::drop_message).
+    #[serde(default)]
+    pub dropped: u64,
 }
 
 impl<M: Clone> Outbox<M> {
-    /// Creates an outbox for at most this many messages. The default is 65 536. The capacity is part of the state.
+    /// Creates an outbox for at most this many messages. The default is 65 536. The capacity is part of the state, so
+    /// change that of an existing outbox with [`set_capacity`](Self::set_capacity).
     pub fn with_capacity(capacity: u64) -> Self {
         Self {
             capacity,
@@ -135,7 +179,19 @@ impl<M: Clone> Outbox<M> {
             messages: OrdMap::new(),
             ready: OrdSet::new(),
             delayed: Timers::default(),
+            retries: Retries::default(),
         }
+    }
+
+    /// Returns the maximum number of pending messages.
+    pub fn capacity(&self) -> u64 {
+        self.capacity
+    }
+
+    /// Changes the maximum number of pending messages. Call it in the handler of a command, so that all members change it
+    /// at the same entry. Messages beyond the new capacity stay, and [`push`](Self::push) fails until enough have left.
+    pub fn set_capacity(&mut self, capacity: u64) {
+        self.capacity = capacity;
     }
 
     /// Adds a message, and returns its [id](Delivery::id). First attempts begin in the order of the ids.
@@ -143,6 +199,8 @@ impl<M: Clone> Outbox<M> {
     /// # Errors
     /// If the outbox is full. Return the error to the caller, and leave the rest of the state as it is.
     pub fn push(&mut self, message: M, ctx: &ApplyContext<'_>) -> Result<u64, OutboxFull> {
+        // Asking lets the leader raise the revision, so that the first claim already follows the new rules.
+        ctx.uses_revision(1);
         if self.messages.len() as u64 >= self.capacity {
             return Err(OutboxFull { capacity: self.capacity });
         }
@@ -156,38 +214,78 @@ impl<M: Clone> Outbox<M> {
 
     /// Returns how many messages there are.
     pub fn status(&self) -> OutboxStatus {
-        OutboxStatus { pushed: self.pushed, pending: self.messages.len() as u64, ready: self.ready.len() as u64 }
+        OutboxStatus {
+            pushed: self.pushed,
+            pending: self.messages.len() as u64,
+            ready: (self.ready.len() + self.retries.ready_count()) as u64,
+            failing: self.retries.failing().len() as u64,
+            oldest_failing: self.retries.failing().next(),
+            dropped: self.retries.dropped,
+        }
     }
 
-    /// Applies the command of a worker. Returns the message that it has claimed.
+    /// Returns the [failing](OutboxStatus::failing) messages by ascending id, each with the number of its latest attempt.
+    /// A query of the application can list them with it.
+    pub fn failing(&self) -> impl Iterator<Item = Delivery<&M>> {
+        self.retries.failing().filter_map(|id| {
+            let (message, attempt) = self.messages.get(&id)?;
+            Some(Delivery { id, attempt: *attempt, message })
+        })
+    }
+
+    /// Applies the command of a worker. Returns the message that it has claimed or dropped.
     pub fn step(&mut self, step: OutboxStep<M>, ctx: &ApplyContext<'_>) -> Option<Delivery<M>> {
-        if let Some(finished) = step.finished {
-            self.finish_attempt(finished, ctx);
+        self.step_by_rules(step, ctx.uses_revision(1), ctx)
+    }
+
+    /// `has_retries`: whether the rules of revision 1 hold.
+    fn step_by_rules(&mut self, step: OutboxStep<M>, has_retries: bool, ctx: &ApplyContext<'_>) -> Option<Delivery<M>> {
+        match step.finished {
+            Some(FinishedAttempt { id, attempt: NO_ATTEMPT, retry_ms: None }) if has_retries => {
+                let (message, attempt) = self.remove(id, ctx)?;
+                self.retries.dropped += 1;
+                return Some(Delivery { id, attempt, message });
+            }
+            Some(finished) => self.finish_attempt(finished, has_retries, ctx),
+            None => {}
         }
         let claim = Duration::from_millis(step.claim_ms?);
-        let id = self.ready.remove_min()?;
+        let now_ms = millis(ctx.time());
+        let id = self.retries.take_turn(!self.ready.is_empty(), now_ms).or_else(|| self.ready.remove_min())?;
         let (message, attempts) = self.messages.get_mut(&id)?;
         *attempts = attempts.saturating_add(1);
         self.delayed.set(id, claim, ctx);
+        if has_retries {
+            self.retries.begin_attempt(id, step.delays.unwrap_or_default().after(*attempts), now_ms);
+        }
         Some(Delivery { id, attempt: *attempts, message: message.clone() })
     }
 
-    fn finish_attempt(&mut self, FinishedAttempt { id, attempt, retry_ms }: FinishedAttempt, ctx: &ApplyContext<'_>) {
+    fn finish_attempt(&mut self, finished: FinishedAttempt, has_retries: bool, ctx: &ApplyContext<'_>) {
+        let FinishedAttempt { id, attempt, retry_ms } = finished;
         let Some(&(_, attempts)) = self.messages.get(&id) else { return };
         match retry_ms {
             // A success counts even if its claim is over. An attempt that this state never began was made for another
             // message, in a history that a recovery has lost.
-            None if attempt <= attempts => {
-                self.messages.remove(&id);
-                self.ready.remove(&id);
-                self.delayed.cancel(&id);
-            }
-            // A late failure must not end the claim of a later attempt.
-            Some(delay_ms) if attempt == attempts && !self.ready.contains(&id) => {
+            None if attempt <= attempts => drop(self.remove(id, ctx)),
+            // A late failure must not end the claim of a later attempt. Until one begins, its delay counts.
+            Some(delay_ms) if attempt == attempts && (has_retries || !self.ready.contains(&id)) => {
+                if has_retries {
+                    self.ready.remove(&id);
+                    self.retries.fail_attempt(id, millis(ctx.time()));
+                }
                 self.delayed.set(id, Duration::from_millis(delay_ms), ctx);
             }
             None | Some(_) => {}
         }
+    }
+
+    /// Removes a message. Returns it with the number of its claims.
+    fn remove(&mut self, id: u64, ctx: &ApplyContext<'_>) -> Option<(M, u32)> {
+        self.ready.remove(&id);
+        self.delayed.cancel(&id);
+        self.retries.forget(id, millis(ctx.time()));
+        self.messages.remove(&id)
     }
 
     /// Returns when the next claim or delay ends, in log time.
@@ -195,10 +293,15 @@ impl<M: Clone> Outbox<M> {
         self.delayed.next_deadline()
     }
 
-    /// Makes the messages ready whose claims or delays have ended.
+    /// Counts the claims that have ended as failed attempts, and makes the messages ready whose delays have ended.
     pub fn release_due(&mut self, ctx: &ApplyContext<'_>) {
+        // `retries` knows no message that was claimed under revision 0, so such a message follows the old rule.
         while let Some(id) = self.delayed.pop_due(ctx) {
-            self.ready.insert(id);
+            if let Some(delay) = self.retries.end_claim(id, millis(ctx.time())) {
+                self.delayed.set(id, delay, ctx);
+            } else if !self.retries.enqueue(id) {
+                self.ready.insert(id);
+            }
         }
     }
 }

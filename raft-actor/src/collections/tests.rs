@@ -57,34 +57,6 @@ fn deadlines_round_up_and_do_not_overflow() {
     assert_eq!([1, 2].map(|key| timers.deadline(&key)), [6, u64::MAX].map(|ms| Some(Duration::from_millis(ms))));
 }
 
-fn step(outbox: &mut Outbox<char>, finished: Option<(u64, u32, Option<u64>)>, now: u64) -> Option<(u64, u32, char)> {
-    let finished = finished.map(|(id, attempt, retry_ms)| FinishedAttempt { id, attempt, retry_ms });
-    outbox.release_due(&at(1, now));
-    let claimed = outbox.step(OutboxStep::new(finished, Some(100)), &at(1, now));
-    claimed.map(|delivery| (delivery.id, delivery.attempt, delivery.message))
-}
-
-#[test]
-fn outbox_repeats_a_message_until_it_has_succeeded() {
-    let mut outbox = Outbox::with_capacity(2);
-    assert_eq!(
-        ['a', 'b', 'c'].map(|message| outbox.push(message, &at(7, 0))),
-        [Ok(7), Ok(8), Err(OutboxFull { capacity: 2 })]
-    );
-    assert_eq!(step(&mut outbox, None, 0), Some((7, 1, 'a')));
-    assert_eq!(step(&mut outbox, Some((7, 1, Some(500))), 0), Some((8, 1, 'b')));
-    assert_eq!(step(&mut outbox, None, 99), None);
-    outbox = snapshot_round_trip(&outbox);
-    assert_eq!(step(&mut outbox, None, 100), Some((8, 2, 'b')), "its claim is over");
-    assert_eq!(step(&mut outbox, Some((8, 1, Some(0))), 101), None);
-    assert_eq!(step(&mut outbox, Some((8, 3, None)), 102), None, "neither the late failure nor this success counts");
-    assert_eq!(outbox.status(), OutboxStatus { pushed: 2, pending: 2, ready: 0 });
-    assert_eq!(step(&mut outbox, Some((8, 1, None)), 499), None, "a late success counts");
-    assert_eq!(step(&mut outbox, None, 500), Some((7, 2, 'a')));
-    assert_eq!(step(&mut outbox, Some((7, 2, None)), 500), None);
-    assert_eq!((outbox.status().pending, outbox.next_deadline()), (0, None));
-}
-
 /// Consumers read at random moments. Each gets exactly the events after its index, or an error if some are forgotten.
 #[test]
 fn feed_gives_each_event_once_or_says_compacted() {
@@ -150,12 +122,14 @@ fn stored_values_keep_their_form() {
     let (mut timers, mut outbox, mut feed) = (Timers::default(), Outbox::default(), Feed::default());
     timers.set('t', Duration::from_secs(1), &at(3, 20));
     assert_eq!(['a', 'b'].map(|message| outbox.push(message, &at(3, 20))), [Ok(3), Ok(4)]);
-    step(&mut outbox, None, 20);
+    outbox.step(OutboxStep::new(None, Some(100)), &at(3, 20));
     feed.push('e', &at(3, 20));
     let step = OutboxStep::<char>::new(Some(FinishedAttempt { id: 3, attempt: 1, retry_ms: None }), Some(5));
     let stored = concat!(
         r#"[[["t",1020]],"#,
-        r#"{"capacity":65536,"pushed":2,"last_id":4,"messages":{"3":["a",1],"4":["b",0]},"ready":[4],"delayed":[[3,120]]},"#,
+        r#"{"capacity":65536,"pushed":2,"last_id":4,"messages":{"3":["a",1],"4":["b",0]},"ready":[4],"delayed":[[3,120]],"#,
+        r#""retries":{"claims":{"3":[20,100]},"failing":{},"queue":[],"last_place":0,"first_attempts_until_ms":0,"#,
+        r#""was_last_a_repetition":false,"dropped":0}},"#,
         r#"{"events_max":32768,"bytes_max":33554432,"events":[[3,2,"e"]],"bytes":2,"compacted":0},"#,
         r#"{"finished":{"id":3,"attempt":1,"retry_ms":null},"claim_ms":5},[3,20,"r"]]"#
     );

@@ -16,6 +16,7 @@ mod log_repair;
 mod log_time;
 mod lost_disks;
 mod membership;
+mod outbox_workers;
 mod replicated_actors;
 mod restart;
 mod rolling_upgrades;

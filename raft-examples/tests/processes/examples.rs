@@ -66,6 +66,7 @@ fn lock_passes_to_waiter_when_lease_ends() {
 fn job_queue_retries_until_all_are_done() {
     let printed = run_example("job_queue", &[]);
     assert_eq!((printed.matches("fails in").count(), printed.matches("has sent mail").count()), (2, 3), "{printed}");
+    assert!(printed.contains("for nobody is dropped"), "{printed}");
 }
 
 #[test]

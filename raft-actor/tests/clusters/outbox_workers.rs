@@ -1,0 +1,194 @@
+//! Workers that fail slowly, hang, panic or stop. The tests run in virtual time, with the default options.
+
+use std::cell::RefCell;
+use std::future::pending;
+use std::panic::resume_unwind;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+use actix::prelude::*;
+use raft_actor::clock::Clock;
+use raft_actor::collections::OutboxStatus;
+use raft_actor::prelude::*;
+use raft_actor::transport::LocalNetwork;
+use serde::{Deserialize, Serialize};
+
+use crate::support::{host_on_this_thread, in_virtual_time};
+
+/// Three times the default claim.
+const SLOW: Duration = Duration::from_secs(30);
+
+#[derive(Clone, Default, Serialize, Deserialize)]
+struct Jobs {
+    jobs: Outbox<Job>,
+}
+
+/// What the worker does in every attempt.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Message, Serialize, Deserialize)]
+#[rtype(result = "u64")]
+enum Job {
+    Succeed,
+    SucceedSlowly,
+    FailSlowly,
+    Hang,
+    PanicAtOnce,
+    PanicLater,
+}
+
+impl Update<Job> for Jobs {
+    fn update(&mut self, job: Job, ctx: &mut ApplyContext<'_>) -> u64 {
+        self.jobs.push(job, ctx).expect("these tests have few jobs")
+    }
+}
+
+replicated_actor!(Jobs { commands { push: Job } outboxes { jobs: Job } });
+
+fn work(delivery: Delivery<Job>) -> impl Future<Output = Result<(), Retry>> {
+    if delivery.message == Job::PanicAtOnce {
+        resume_unwind(Box::new("a bad message"));
+    }
+    async move {
+        match delivery.message {
+            Job::Succeed => {}
+            Job::SucceedSlowly | Job::FailSlowly => Clock::start().sleep(SLOW).await,
+            Job::Hang => pending().await,
+            Job::PanicAtOnce | Job::PanicLater => resume_unwind(Box::new("a bad message")),
+        }
+        if delivery.message == Job::FailSlowly { Err(Retry) } else { Ok(()) }
+    }
+}
+
+struct Worker;
+
+impl Actor for Worker {
+    type Context = Context<Self>;
+}
+
+impl Handler<Delivery<Job>> for Worker {
+    type Result = ResponseFuture<Result<(), Retry>>;
+
+    fn handle(&mut self, delivery: Delivery<Job>, _: &mut Context<Self>) -> Self::Result {
+        Box::pin(work(delivery))
+    }
+}
+
+/// Starts a cluster of one node with these jobs. Returns the node and their ids.
+async fn node_with(jobs: &[Job]) -> (RaftHandle<Jobs>, Vec<u64>) {
+    let raft = host_on_this_thread(&LocalNetwork::default(), 1, 1).start(Jobs::default()).await.expect("starts");
+    let mut ids = Vec::new();
+    for job in jobs {
+        ids.push(raft.call(*job).await.expect("served"));
+    }
+    (raft, ids)
+}
+
+/// Fails instead of hanging if the future takes an hour of virtual time.
+async fn within_an_hour<T>(future: impl Future<Output = T>) -> T {
+    let clock = Clock::start();
+    tokio::select! {
+        biased;
+        output = future => output,
+        () = clock.sleep(Duration::from_secs(3_600)) => panic!("nothing happens"),
+    }
+}
+
+async fn await_status(raft: &RaftHandle<Jobs>, is_done: impl FnMut(&OutboxStatus) -> bool + Send) -> OutboxStatus {
+    within_an_hour(raft.ask_until(AskOutbox::<Job>::default(), is_done)).await.expect("served")
+}
+
+/// Requires that the good jobs behind many bad ones are done, and that the bad ones are counted and can be dropped.
+fn assert_bad_jobs_stop_no_others(deliver: fn(RaftHandle<Jobs>)) {
+    in_virtual_time(async {
+        let bad = [Job::FailSlowly, Job::Hang, Job::PanicAtOnce, Job::PanicLater].repeat(4);
+        let (raft, ids) = node_with(&[&bad[..], &[Job::Succeed, Job::SucceedSlowly, Job::Succeed]].concat()).await;
+        deliver(raft.clone());
+        let status = await_status(&raft, |status| status.pending == 16).await;
+        assert_eq!((status.failing, status.oldest_failing), (16, Some(ids[0])));
+        for (id, job) in ids.into_iter().zip(bad) {
+            let dropped = raft.call(OutboxStep::<Job>::drop_message(id)).await.expect("served");
+            assert_eq!(dropped.map(|dropped| dropped.message), Some(job));
+        }
+        let status = await_status(&raft, |_| true).await;
+        assert_eq!((status.pending, status.failing, status.dropped), (0, 0, 16));
+    });
+}
+
+#[test]
+fn bad_messages_stop_no_function() {
+    assert_bad_jobs_stop_no_others(|raft| drop(actix::spawn(raft.deliver_to(DeliveryOptions::default(), work))));
+}
+
+#[test]
+fn bad_messages_stop_no_actor_that_is_started_again() {
+    assert_bad_jobs_stop_no_others(|raft| {
+        actix::spawn(async move { while raft.deliver(Worker.start().recipient()).await.is_ok() {} });
+    });
+}
+
+#[test]
+fn panic_that_stops_the_actor_is_a_failed_attempt() {
+    in_virtual_time(async {
+        let (raft, _) = node_with(&[Job::PanicAtOnce, Job::Succeed]).await;
+        within_an_hour(raft.deliver(Worker.start().recipient())).await.expect("only the worker has stopped");
+        let status = await_status(&raft, |_| true).await;
+        assert_eq!((status.pending, status.failing, status.ready), (2, 1, 1));
+    });
+}
+
+#[test]
+fn delivery_ends_when_its_worker_stops_while_the_outbox_is_empty() {
+    in_virtual_time(async {
+        let (raft, _) = node_with(&[]).await;
+        let worker = Worker::create(|ctx| {
+            let later = async { Clock::start().sleep(SLOW).await };
+            ctx.spawn(later.into_actor(&Worker).map(|(), _, ctx| ctx.stop()));
+            Worker
+        });
+        let delivery = raft.deliver_with(worker.recipient(), DeliveryOptions::default().concurrency(3));
+        within_an_hour(delivery).await.expect("only the worker has stopped");
+    });
+}
+
+/// Takes its messages in turn, and needs three claims for each. Records their ids.
+struct BlockingWorker(Rc<RefCell<Vec<u64>>>);
+
+impl Actor for BlockingWorker {
+    type Context = Context<Self>;
+}
+
+impl Handler<Delivery<Job>> for BlockingWorker {
+    type Result = AtomicResponse<Self, Result<(), Retry>>;
+
+    fn handle(&mut self, delivery: Delivery<Job>, _: &mut Context<Self>) -> Self::Result {
+        self.0.borrow_mut().push(delivery.id);
+        AtomicResponse::new(Box::pin(work(delivery).into_actor(self)))
+    }
+}
+
+/// The backlog is larger than the number of overdue attempts that a delivery keeps.
+#[test]
+fn worker_that_always_outlasts_its_claim_finishes_a_backlog() {
+    in_virtual_time(async {
+        let ((raft, _), begun) = (node_with(&[Job::SucceedSlowly; 60]).await, Rc::default());
+        actix::spawn(raft.deliver(BlockingWorker(Rc::clone(&begun)).start().recipient()));
+        await_status(&raft, |status| status.pending == 0).await;
+        assert!(begun.borrow().len() < 90, "most repetitions in its mailbox are cancelled: {begun:?}");
+    });
+}
+
+#[test]
+fn attempts_that_hang_use_bounded_memory() {
+    in_virtual_time(async {
+        let ((raft, _), alive) = (node_with(&[Job::Hang; 100]).await, Arc::new(()));
+        let weak = Arc::downgrade(&alive);
+        actix::spawn(raft.deliver_to(DeliveryOptions::default(), move |delivery| {
+            let alive = weak.upgrade();
+            async move { work(delivery).await.map(|()| drop(alive)) }
+        }));
+        await_status(&raft, |status| status.failing == 100).await;
+        raft.call(Job::SucceedSlowly).await.expect("served");
+        await_status(&raft, |status| status.pending == 100).await;
+        assert!(Arc::strong_count(&alive) <= 1 + 32 + 1, "{} attempts run", Arc::strong_count(&alive) - 1);
+    });
+}
