@@ -75,6 +75,7 @@ struct GroupChecks {
     last_alarm: (LogIndex, Duration),
     /// The answers that waiting reads have got, with the last command of their states.
     waited_answers: Vec<(LogIndex, RecordedAnswer)>,
+    pauses: alarms_and_waiters::PausesInChecks,
 }
 
 impl Default for ClusterChecksState {
@@ -211,6 +212,7 @@ impl ClusterChecks {
     pub(super) fn situations(&self) -> RareSituationCounts {
         let mut all = RareSituationCounts::default();
         self.lock_state().cases.iter().for_each(|case| all.add(case.checker.situations()));
+        all.pause_in_check_of_waiters = self.lock_state().cases.iter().map(|case| case.pauses.count).sum();
         all
     }
 

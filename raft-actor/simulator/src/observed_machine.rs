@@ -204,6 +204,9 @@ impl<S: StateMachine> StateMachine for ObservedMachine<S> {
     }
 
     fn query_at(&self, ctx: &QueryContext, query: Self::Query) -> Self::Answer {
+        if matches!(query, ObservedQuery::Waiting(_)) {
+            self.checks.on_waiting_query(self.whose);
+        }
         IndexedValue::answer(self.applied, ctx, query, |query| self.machine.query_at(ctx, query))
     }
 

@@ -69,6 +69,7 @@ impl<S: StateMachine> Sim<S> {
         self.check(limit, "a last write is applied after the faults", |sim| {
             sim.stop_clients() || !sim.group().acked_at.is_empty()
         })?;
+        self.check_applications_progress(&sound, limit)?;
         self.stop_new_requests();
         self.check(limit, "every request ends after the faults", |sim| {
             let mut clients = sim.clients.of(sim.selected);

@@ -116,4 +116,11 @@ fn seeds_with_replicated_actors_pass() {
     for situation in ["message_delivered_again", "feed_compacted", "snapshot_installed"] {
         assert!(summary["situations"][situation].as_u64() >= Some(20), "{situation}: {summary}");
     }
+    for situation in ["worker_failed_slowly", "worker_hung", "worker_panicked", "message_dropped"].into_iter().chain([
+        "waiter_on_full_disk",
+        "waiter_on_hanging_disk",
+        "waiter_on_hanging_machine",
+    ]) {
+        assert!(summary["situations"][situation].as_u64() >= Some(1), "{situation}: {summary}");
+    }
 }

@@ -1,6 +1,7 @@
 //! The client that applications use on a simulated server. It checks their waiting reads.
 
-use std::sync::Arc;
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -35,6 +36,19 @@ pub(super) struct LostWakeUpAudit {
     pub(super) begin: Notify,
     /// Each read that has found a difference holds a clone until it ends.
     pub(super) outdated: Arc<()>,
+    /// Each read holds a clone of its server's value until it ends.
+    waits: Mutex<BTreeMap<NodeId, Arc<()>>>,
+}
+
+impl LostWakeUpAudit {
+    fn begin_wait(&self, node: NodeId) -> Arc<()> {
+        Arc::clone(self.waits.lock().unwrap_or_else(PoisonError::into_inner).entry(node).or_default())
+    }
+
+    /// Returns a value of which only the reads that wait at this server now hold clones.
+    pub(super) fn take_waits_of(&self, node: NodeId) -> Arc<()> {
+        self.waits.lock().unwrap_or_else(PoisonError::into_inner).remove(&node).unwrap_or_default()
+    }
 }
 
 impl<S: StateMachine> SimClient<S> {
@@ -102,6 +116,7 @@ impl<S: StateMachine> RaftClient<S> for SimClient<S> {
         let floor = seen.map_or_else(|| self.checks.min_linearizable_index(self.member.0), |seen| seen.index());
         let malformed = |_| ReadError::malformed(false);
         Box::pin(async move {
+            let _waits = client.audit.begin_wait(client.node());
             let query: S::Query = remote::decode_answer(&query).map_err(malformed)?;
             let plain = rmp_serde::to_vec_named(&query).unwrap_or_default();
             let query = remote::encode_request(ObservedQuery::Waiting(query)).map_err(malformed)?;

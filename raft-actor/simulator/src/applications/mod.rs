@@ -24,6 +24,7 @@ use super::seeded_rng::SimRng;
 mod client;
 mod feed_consumers;
 mod outbox_workers;
+mod progress;
 
 use client::LostWakeUpAudit;
 pub use client::SimClient;
@@ -32,6 +33,18 @@ pub use client::SimClient;
 const ALARM_LATENESS_MAX: Duration = Duration::from_millis(20);
 /// After the faults, the simulation waits for alarms that are this near, and for this many of them.
 const AWAITED_ALARMS: (Duration, usize) = (Duration::from_secs(10), 120);
+
+/// Whether an outbox has messages that fail in every attempt.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(super) enum BadMessages {
+    /// Attempts fail by chance, and workers drop the bad messages that are left.
+    #[default]
+    None,
+    /// New messages are bad.
+    Arrive,
+    /// The bad messages keep failing, and all others succeed.
+    Stay,
+}
 
 /// The tasks of one kind in one group, and what they have seen.
 pub(super) trait ApplicationTasks<S> {
@@ -44,6 +57,8 @@ pub(super) trait ApplicationTasks<S> {
     fn backlog(&self, _state: &S, _ctx: &QueryContext, _nodes: &[NodeId]) -> Option<&'static str> {
         None
     }
+
+    fn set_bad_messages(&self, _phase: BadMessages) {}
 
     /// Compares what the tasks have seen with the log.
     fn check(&self, _replay: &ReplayChecker<S>, _oracle: &Oracle) -> Verdict
@@ -97,8 +112,9 @@ impl<S: StateMachine> SimCluster<S> {
         self
     }
 
-    /// Delivers the outbox with messages of type `M` on every server, to a worker that is sometimes slow and sometimes
-    /// fails. Checks that each message is delivered, that its id is stable, and that no attempt is made twice.
+    /// Delivers the outbox with messages of type `M` on every server, to a worker that sometimes is slow, fails,
+    /// hangs or panics. After the faults, some messages may fail in every attempt until the workers drop them. Checks that
+    /// each other message is delivered meanwhile, that ids are stable, and that no attempt is made twice.
     #[must_use]
     pub fn outbox<M: Serialize + Send + 'static>(mut self) -> Self
     where

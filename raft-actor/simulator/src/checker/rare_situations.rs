@@ -144,6 +144,24 @@ situations! {
     full_disk_freed,
     /// A worker got a message of an outbox in its second or a later attempt.
     message_delivered_again,
+    /// A worker failed after its claim had ended.
+    worker_failed_slowly,
+    /// A worker never answered.
+    worker_hung,
+    /// A worker panicked.
+    worker_panicked,
+    /// An outbox had to deliver its good messages while others failed in every attempt.
+    outbox_amid_bad_messages,
+    /// A message that kept failing was dropped.
+    message_dropped,
+    /// Waiting reads had to leave a follower whose disk was full.
+    waiter_on_full_disk,
+    /// Waiting reads had to leave a follower whose disk hung.
+    waiter_on_hanging_disk,
+    /// Waiting reads had to leave a follower whose state machine hung.
+    waiter_on_hanging_machine,
+    /// A process was paused while it ran the query of a waiting read.
+    pause_in_check_of_waiters,
     /// A consumer of a feed was told that its next events are compacted.
     feed_compacted,
 }

@@ -1,15 +1,43 @@
 //! Checks the commands of alarms and the answers of waiting reads, as they occur.
 
+use std::sync::Arc;
 use std::time::Duration;
 
-use raft_actor::consensus::{GroupId, LogIndex, LogPosition};
+use raft_actor::consensus::{GroupId, LogIndex, LogPosition, NodeId};
 use serde::Serialize;
 
-use super::{ClusterChecks, GroupMemberKey};
+use super::{ClusterChecks, GroupMemberKey, group_index};
 use crate::checker::Violation;
 use crate::replay::RecordedAnswer;
+use crate::virtual_time::NodeClock;
+
+/// Pauses of a process in the middle of a waiter's query.
+#[derive(Default)]
+pub(super) struct PausesInChecks {
+    /// The server that is paused in its next such query, its clock, and the length of the pause.
+    planned: Option<(NodeId, Arc<NodeClock>, Duration)>,
+    pub(super) count: u64,
+}
 
 impl ClusterChecks {
+    pub(crate) fn plan_pause_in_check(&self, (group, node): GroupMemberKey, clock: Arc<NodeClock>, pause: Duration) {
+        self.lock_state().group_checks(group).pauses.planned = Some((node, clock, pause));
+    }
+
+    pub(crate) fn cancel_pause_in_check(&self, group: GroupId) {
+        self.lock_state().group_checks(group).pauses.planned = None;
+    }
+
+    /// A state machine runs the query of a waiting read.
+    pub(crate) fn on_waiting_query(&self, (group, node): GroupMemberKey) {
+        let state = &mut *self.lock_state();
+        let pauses = &mut state.cases[group_index(group)].pauses;
+        if let Some((_, clock, pause)) = pauses.planned.take_if(|(planned, ..)| *planned == node) {
+            clock.jump(pause);
+            pauses.count += 1;
+        }
+    }
+
     /// Records a command that no client has sent, and returns a number for its request. `alarm`: the deadline of the alarm
     /// that has written it, and the log time that it has got.
     pub(crate) fn on_internal_command(
