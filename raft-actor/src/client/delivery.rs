@@ -10,6 +10,7 @@
 use std::any::type_name;
 use std::marker::PhantomData;
 use std::pin::pin;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -26,6 +27,9 @@ use crate::messages::{HandlesCommand, HandlesQuery};
 
 /// How long to wait after a request has failed.
 const PAUSE_AFTER_ERROR: Duration = Duration::from_millis(200);
+/// How long an idle delivery leaves a ready message to other workers, if its own has not answered the last one. Otherwise a
+/// worker that hangs for good, and learns of commits first, would get every attempt.
+const YIELD_TO_OTHERS: Duration = Duration::from_millis(500);
 /// How often an idle delivery looks whether its actor has stopped. actix has no way to wait for that.
 const WORKER_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 /// Minimum and maximum time to wait for a worker, whatever the claim is. Without a minimum, a claim of zero would let the
@@ -89,6 +93,8 @@ struct Deliverer<S, C, M: Send> {
     idle_turn: tokio::sync::Mutex<()>,
     /// Cancels each overdue attempt. The oldest one comes first.
     overdue: Mutex<Vec<(AttemptId, AbortHandle)>>,
+    /// Whether the last attempt that a loop has waited for has outlasted its claim.
+    is_worker_silent: AtomicBool,
     machine: PhantomData<fn() -> S>,
 }
 
@@ -98,8 +104,8 @@ where
     C: RaftClient<S>,
     M: Send + 'static,
 {
-    let (idle_turn, overdue) = Default::default();
-    let this = &Deliverer { client, worker, options, idle_turn, overdue, machine: PhantomData };
+    let (idle_turn, overdue, is_worker_silent) = Default::default();
+    let this = &Deliverer { client, worker, options, idle_turn, overdue, is_worker_silent, machine: PhantomData };
     let (sender, mut overdue) = mpsc::channel(this.options.concurrency);
     let mut loops = Vec::new();
     for _ in 0..this.options.concurrency {
@@ -179,6 +185,9 @@ where
             }
             self.client.sleep(PAUSE_AFTER_ERROR).await;
         }
+        if self.is_worker_silent.load(Ordering::Relaxed) {
+            self.client.sleep(YIELD_TO_OTHERS.min(self.options.wait_max())).await;
+        }
         Ok(())
     }
 
@@ -215,7 +224,9 @@ where
                 "a message of the outbox keeps failing. Repair its receiver, or remove it with OutboxStep::drop_message"
             );
         }
-        let unanswered = match select(self.worker.attempt(delivery), self.client.sleep(self.options.wait_max())).await {
+        let first = select(self.worker.attempt(delivery), self.client.sleep(self.options.wait_max())).await;
+        self.is_worker_silent.store(matches!(first, Either::Right(_)), Ordering::Relaxed);
+        let unanswered = match first {
             Either::Left((answer, _)) => return self.finish((id, attempt), answer),
             Either::Right(((), unanswered)) => unanswered,
         };

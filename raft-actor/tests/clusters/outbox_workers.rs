@@ -8,6 +8,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use actix::prelude::*;
+use futures_util::future::try_join_all;
+use raft_actor::Role;
 use raft_actor::clock::Clock;
 use raft_actor::collections::OutboxStatus;
 use raft_actor::prelude::*;
@@ -147,6 +149,22 @@ fn delivery_ends_when_its_worker_stops_while_the_outbox_is_empty() {
         });
         let delivery = raft.deliver_with(worker.recipient(), DeliveryOptions::default().concurrency(3));
         within_an_hour(delivery).await.expect("only the worker has stopped");
+    });
+}
+
+/// The leader's worker learns first that a message is ready.
+#[test]
+fn worker_that_hangs_for_good_leaves_messages_to_others() {
+    in_virtual_time(async {
+        let network = LocalNetwork::default();
+        let starts = [1, 2].map(|id| host_on_this_thread(&network, id, 2).start(Jobs::default()));
+        let mut nodes = try_join_all(starts).await.expect("they start");
+        nodes[0].with_timeout(SLOW).call(Job::Succeed).await.expect("served");
+        nodes.sort_by_key(|node| node.status().role != Role::Leader);
+        actix::spawn(nodes[0].deliver_to(DeliveryOptions::default(), |_: Delivery<Job>| pending()));
+        await_status(&nodes[0], |status| status.ready == 0).await;
+        actix::spawn(nodes[1].deliver_to(DeliveryOptions::default(), work));
+        await_status(&nodes[0], |status| status.pending == 0).await;
     });
 }
 
