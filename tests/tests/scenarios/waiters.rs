@@ -31,6 +31,7 @@ fn run_with_waiters(
     };
     let cluster = SimCluster::<Journal>::of(3).settings(Settings { rest_after_ms: 3_000, ..settings() });
     run_script_on(&cluster.server_task(wait), |sim| {
+        sim.ids().into_iter().for_each(|id| sim.set_disk_size(id, Some(1 << 30)));
         let leader = sim.await_leader()?;
         sim.run_for(ms(1_000))?;
         let outcome_at = |node| outcomes.lock().expect("no panic").get(&node).copied();

@@ -40,9 +40,9 @@ pub(super) enum BadMessages {
     /// Attempts fail by chance, and workers drop the bad messages that are left.
     #[default]
     None,
-    /// New messages are bad.
+    /// Most new messages are bad, and the others succeed.
     Arrive,
-    /// The bad messages keep failing, and all others succeed.
+    /// The same holds, and each message that is bad by now has to be attempted again.
     Stay,
 }
 

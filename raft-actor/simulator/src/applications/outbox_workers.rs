@@ -32,6 +32,8 @@ const SLOW_PARTS: u32 = 25_000;
 const TROUBLE_PARTS: u32 = 25_000;
 /// Maximum number of messages that fail in every attempt. They are enough to keep all workers busy.
 const BAD_MAX: usize = 30;
+/// Probability that a new message is one of them, while there are such messages, in parts per million.
+const BAD_PARTS: u32 = 750_000;
 
 /// What a worker does in one attempt.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -65,6 +67,8 @@ struct SeenDeliveries {
     attempts: BTreeSet<(u64, u32)>,
     /// The messages with which a worker has succeeded, or whose dropping the outbox may not have counted.
     done: BTreeSet<u64>,
+    /// All servers have the same kind of worker, so that one kind cannot hide a fault of the other.
+    are_workers_actors: Option<bool>,
     phase: BadMessages,
     /// The messages that fail in every attempt, and how.
     bad: BTreeMap<u64, Behaviour>,
@@ -93,9 +97,9 @@ where
     M: Serialize + Send + 'static,
 {
     fn start(&self, client: SimClient<S>, mut chance: SimRng) -> LocalBoxFuture<'static, Verdict> {
-        let options = DeliveryOptions::default().concurrency(*chance.pick(&[1, 3])).claim_for(CLAIM);
-        let options = options.retry_delays(Duration::from_millis(20), Duration::from_millis(500));
-        let is_actor = *chance.pick(&[false, true]);
+        let options = DeliveryOptions::default().concurrency(*chance.pick(&[1, 1, 3])).claim_for(CLAIM);
+        let options = options.retry_delays(Duration::from_millis(20), Duration::from_millis(250));
+        let is_actor = *lock(&self.seen).are_workers_actors.get_or_insert(*chance.pick(&[false, true]));
         // An actor that holds the client would keep the group running, so the worker only has a weak reference.
         let (seen, client, chance) = (Arc::clone(&self.seen), Arc::new(client), Mutex::new(chance));
         let weak = Arc::downgrade(&client);
@@ -229,7 +233,8 @@ fn attempt<S: HandlesCommand<OutboxStep<M>>, M: Serialize + 'static>(
 
 impl SeenDeliveries {
     fn choose_behaviour(&mut self, id: u64, chance: &mut SimRng) -> Behaviour {
-        if self.phase == BadMessages::Arrive && self.bad.len() < BAD_MAX && !self.messages.contains_key(&id) {
+        let may_be_bad = self.phase != BadMessages::None && !self.messages.contains_key(&id);
+        if may_be_bad && self.bad.len() < BAD_MAX && chance.happens(BAD_PARTS) {
             self.bad.insert(id, *chance.pick(&TROUBLES));
         }
         self.unrepeated.remove(&id);
@@ -240,7 +245,7 @@ impl SeenDeliveries {
             (BadMessages::None, None) if chance.happens(FAILURE_PARTS) => Behaviour::Fails,
             (BadMessages::Arrive | BadMessages::Stay, Some(trouble)) => *trouble,
             // Each good message needs one attempt, so that its wait has a bound. Some outlast every claim.
-            (BadMessages::Arrive | BadMessages::Stay, None) if hash_of(&id).is_multiple_of(4) => {
+            (BadMessages::Arrive | BadMessages::Stay, None) if hash_of(&id).is_multiple_of(2) => {
                 Behaviour::SucceedsSlowly
             }
             (BadMessages::None | BadMessages::Arrive | BadMessages::Stay, None) => Behaviour::Succeeds,

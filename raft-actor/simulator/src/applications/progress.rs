@@ -12,7 +12,7 @@ use raft_actor::StateMachine;
 use raft_actor::consensus::{DiskSpace, NodeId};
 
 use super::BadMessages;
-use crate::checker::Verdict;
+use crate::checker::{Verdict, Violation};
 use crate::event_loop::Sim;
 use crate::faults::FaultKind;
 use crate::seeded_rng::SimRng;
@@ -23,7 +23,7 @@ const PURPOSE: u64 = 4_000;
 /// Probabilities of bad messages, and of a pause where clocks may jump, in parts per million.
 const BAD_MESSAGES_PARTS: u32 = 500_000;
 const PAUSE_PARTS: u32 = 800_000;
-/// For how long new messages are bad.
+/// For how long the clients go on writing once messages are bad.
 const BAD_MESSAGES_FOR: Duration = Duration::from_millis(2_500);
 /// How long a disk or a state machine hangs. A restart ends that.
 const HANG: Duration = Duration::from_secs(3_600);
@@ -48,7 +48,7 @@ impl<S: StateMachine> Sim<S> {
             return Ok(());
         }
         let mut chance = SimRng::for_purpose(self.setup.seed, PURPOSE + self.selected as u64);
-        self.maybe_pause_in_check(nodes, &mut chance);
+        let has_paused = self.maybe_pause_in_check(nodes, &mut chance)?;
         let has_bad_messages = chance.happens(BAD_MESSAGES_PARTS);
         if has_bad_messages {
             self.set_bad_messages(BadMessages::Arrive);
@@ -61,8 +61,12 @@ impl<S: StateMachine> Sim<S> {
             let stall = *chance.pick(&[Stall::FullDisk, Stall::HangingDisk, Stall::HangingMachine]);
             self.check_waiters_leave(*chance.pick(&followers), stall)?;
         }
-        self.checks.cancel_pause_in_check(self.group().id);
         self.stop_new_requests();
+        if has_paused {
+            // By the manual, waiters pause for one second at most.
+            self.run_for(Duration::from_secs(2))?;
+            self.check_no_wake_up_is_lost()?;
+        }
         if has_bad_messages {
             self.await_no_backlog(nodes, limit)?;
             self.set_bad_messages(BadMessages::None);
@@ -74,18 +78,28 @@ impl<S: StateMachine> Sim<S> {
         self.group().applications.all.iter().for_each(|tasks| tasks.set_bad_messages(phase));
     }
 
-    /// To the process, a pause is a jump of its clock. So it needs a run in which clocks may jump without a limit.
-    fn maybe_pause_in_check(&mut self, nodes: &[NodeId], chance: &mut SimRng) {
-        if self.setup.clock_bound.is_none() && self.tally.of(FaultKind::ClockJump) > 0 && chance.happens(PAUSE_PARTS) {
-            let (node, pause) = (*chance.pick(nodes), Duration::from_millis(chance.between(500..=10_000)));
-            self.checks.plan_pause_in_check((self.group().id, node), Arc::clone(&self.node(node).clock), pause);
+    /// Returns whether it has planned a pause. To the process, a pause is a jump of its clock. So it needs a run in which
+    /// clocks may jump without a limit.
+    fn maybe_pause_in_check(&mut self, nodes: &[NodeId], chance: &mut SimRng) -> Result<bool, Violation> {
+        let may_jump = self.setup.clock_bound.is_none() && self.tally.of(FaultKind::ClockJump) > 0;
+        if !may_jump || !chance.happens(PAUSE_PARTS) {
+            return Ok(false);
         }
+        let (node, pause) = (*chance.pick(nodes), Duration::from_millis(chance.between(500..=5_000)));
+        self.checks.plan_pause_in_check((self.group().id, node), Arc::clone(&self.node(node).clock), pause);
+        self.run_for(Duration::from_millis(300))?;
+        self.checks.cancel_pause_in_check(self.group().id);
+        Ok(true)
     }
 
     /// Makes a follower stuck while the others commit, and checks that its waiting reads end. Then restarts it.
     fn check_waiters_leave(&mut self, node: NodeId, stall: Stall) -> Verdict {
         match stall {
             Stall::FullDisk => {
+                // A server only watches its free space if its disk has a size when it starts.
+                self.set_disk_size(node, Some(LARGE_BYTES));
+                self.crash_and_start(node)?;
+                self.run_for(self.setup.settings.election_timeout_min())?;
                 self.set_disk_size(node, Some(0));
                 self.run_until(FULL_WITHIN, |sim| sim.status(node).is_none_or(|now| now.disk_room == DiskSpace::Full))?;
             }
@@ -118,6 +132,10 @@ impl<S: StateMachine> Sim<S> {
             self.set_disk_size(node, Some(LARGE_BYTES));
         }
         self.node(node).apply_slowdowns();
+        self.crash_and_start(node)
+    }
+
+    fn crash_and_start(&mut self, node: NodeId) -> Verdict {
         self.crash(node);
         self.start(node);
         self.run_until_idle()
