@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use raft_actor::consensus::Settings;
+use raft_actor::consensus::{NodeId, Settings};
 use raft_actor::{ApplyContext, QueryContext, StateMachine};
 use raft_simulator::{Outcome, Sim, SimCluster, Violation};
 use serde::{Deserialize, Serialize};
@@ -97,14 +97,22 @@ fn frequent_clean_restarts_of_all_members_keep_the_time() {
                 let (leader, mut ids) = (sim.await_leader()?, sim.ids());
                 sim.run_for(ms(5_000))?;
                 ids.sort_by_key(|id| *id == leader);
-                for &id in &ids {
-                    sim.shut_down(id);
-                    sim.expect("it has stopped", |sim| !is_one_by_one || !sim.is_up(id))?;
+                let mut stopped: Vec<NodeId> = Vec::new();
+                for together in ids.chunks(if is_one_by_one { 1 } else { 3 }) {
+                    together.iter().for_each(|id| assert!(sim.shut_down(*id)));
+                    sim.expect("they have stopped", |sim| {
+                        // The simulated supervisor would start them again.
+                        stopped.iter().for_each(|id| sim.crash(*id));
+                        stopped = ids.iter().copied().filter(|id| !sim.is_up(*id)).collect();
+                        together.iter().all(|id| stopped.contains(id))
+                    })?;
                 }
-                sim.expect("all have stopped", |sim| ids.iter().all(|id| !sim.is_up(*id)))?;
                 // The old leader is late, so that the others elect one of themselves.
-                ids.iter().filter(|id| **id != leader || nodes == 1).for_each(|id| sim.start(*id));
-                sim.await_leader()?;
+                ids.iter().filter(|id| **id != leader).for_each(|id| sim.start(*id));
+                sim.expect("another server leads", |sim| {
+                    sim.crash(leader);
+                    nodes == 1 || sim.leader().is_some()
+                })?;
                 sim.start(leader);
             }
             let counted = log_time(sim)? - first;
