@@ -300,8 +300,8 @@ impl ApplyContext<'_> {
 
     /// Returns the group's time, for everything that expires. It counts how long the group has had a leader since it
     /// was created. The leader stamps it when it accepts the command, so all members see the same time, and it never
-    /// goes back. It is accurate to 10 ms. It stands still while there is no leader, so nothing expires because the
-    /// cluster was down. Between two commands it advances no more than the members' clocks do.
+    /// goes back. It is accurate to 10 ms. It stands still while there is no leader, so nothing expires while all nodes
+    /// are stopped. A pause of the leader's process counts. Between two commands it advances no more than the members' clocks do.
     ///
     /// It is not a date. If the state needs one, the caller has to send it in the command.
     ///
@@ -337,6 +337,12 @@ impl ApplyContext<'_> {
     /// ```
     pub const fn version(&self) -> u32 {
         self.version
+    }
+
+    /// Returns whether the group applies this command by this revision of the library's own rules, or by a later one.
+    /// Revision 0 has the rules of version 0.1.1.
+    pub(crate) fn uses_revision(&self, revision: u32) -> bool {
+        revision <= 1
     }
 
     /// Returns a result together with the index and the time of this command. A command that a session repeats gets the
