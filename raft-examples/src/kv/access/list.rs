@@ -1,9 +1,14 @@
 //! The access list: the tokens and certificates that may use the HTTP interface.
 
+use std::collections::hash_map::Entry;
+use std::collections::{HashMap, HashSet};
 use std::fmt;
 use std::str::FromStr;
 
 use sha2::{Digest, Sha256};
+
+/// The SHA-256 of an empty text.
+const HASH_OF_NOTHING: &str = "e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855";
 
 /// The permissions of an HTTP client. Each role includes the ones before it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -58,10 +63,10 @@ pub struct CredentialHolder {
 /// such as those of `raftctl token`.
 #[derive(Debug, Clone)]
 pub struct AccessList {
-    entries: Vec<(Credential, CredentialHolder)>,
+    entries: HashMap<Credential, CredentialHolder>,
 }
 
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
 enum Credential {
     /// The SHA-256 of a token.
     Token([u8; 32]),
@@ -93,36 +98,30 @@ impl AccessList {
 
     /// Returns this list without the tokens and certificates that `text` has only in comments.
     pub(super) fn without_commented_out(&self, text: &str) -> Self {
-        let credentials = |in_comments: bool| -> Vec<Credential> {
+        let credentials = |in_comments: bool| -> HashSet<Credential> {
             let lines = text.lines().filter(|line| line.trim_start().starts_with('#') == in_comments);
             lines.flat_map(str::split_whitespace).filter_map(|word| parse_credential(word).ok()).collect()
         };
         let (revoked, kept) = (credentials(true), credentials(false));
         let entries = self.entries.iter().filter(|(proof, _)| !revoked.contains(proof) || kept.contains(proof));
-        Self { entries: entries.cloned().collect() }
+        Self { entries: entries.map(|(proof, holder)| (proof.clone(), holder.clone())).collect() }
     }
 
     /// Returns the names of those whose token or certificate `newer` does not have.
     pub(super) fn holders_missing_in(&self, newer: &Self) -> impl Iterator<Item = &str> {
-        let is_gone = |proof: &Credential| newer.entries.iter().all(|(kept, _)| kept != proof);
-        self.entries.iter().filter(move |(proof, _)| is_gone(proof)).map(|(_, holder)| holder.name.as_str())
+        let gone = self.entries.iter().filter(|(proof, _)| !newer.entries.contains_key(proof));
+        gone.map(|(_, holder)| holder.name.as_str())
     }
 
-    /// Returns the holder of this token. The duration of the look-up reveals nothing about the tokens in the list.
+    /// Returns the holder of this token. Only hashes are compared, so the duration of the look-up reveals no token.
     pub fn holder_of_token(&self, token: &str) -> Option<&CredentialHolder> {
-        let hash = Sha256::digest(token);
-        let is_hash = |expected: &[u8]| hash.iter().zip(expected).fold(0, |differs, (a, b)| differs | (a ^ b)) == 0;
-        self.entries.iter().fold(None, |found, (proof, holder)| match proof {
-            Credential::Token(expected) if is_hash(expected) => Some(holder),
-            Credential::Token(_) | Credential::Certificate(_) => found,
-        })
+        self.entries.get(&Credential::Token(Sha256::digest(token).into()))
     }
 
     /// Returns the holder of the certificate with these names. If several holders match, returns the one with the
     /// highest role.
     pub fn holder_of_certificate(&self, names: &[String]) -> Option<&CredentialHolder> {
-        let is_named = |proof: &Credential| matches!(proof, Credential::Certificate(name) if names.contains(name));
-        let holders = self.entries.iter().filter(|(proof, _)| is_named(proof)).map(|(_, holder)| holder);
+        let holders = names.iter().filter_map(|name| self.entries.get(&Credential::Certificate(name.clone())));
         holders.max_by_key(|holder| holder.role)
     }
 }
@@ -131,7 +130,7 @@ impl FromStr for AccessList {
     type Err = AccessListError;
 
     fn from_str(text: &str) -> Result<Self, AccessListError> {
-        let mut entries: Vec<(Credential, CredentialHolder)> = Vec::new();
+        let mut entries = HashMap::<Credential, CredentialHolder>::new();
         for (at, line) in text.lines().enumerate() {
             // Files that were joined may each begin with a byte order mark.
             let line = line.trim_start_matches('\u{feff}').trim();
@@ -139,11 +138,13 @@ impl FromStr for AccessList {
                 continue;
             }
             let (proof, holder) = parse_entry(line).map_err(|reason| AccessListError { line: at + 1, reason })?;
-            if let Some((_, other)) = entries.iter().find(|(known, _)| *known == proof) {
-                let reason = format!("{} has the same token or certificate as {}", holder.name, other.name);
-                return Err(AccessListError { line: at + 1, reason });
-            }
-            entries.push((proof, holder));
+            match entries.entry(proof) {
+                Entry::Vacant(place) => place.insert(holder),
+                Entry::Occupied(other) => {
+                    let reason = format!("{} has the same token or certificate as {}", holder.name, other.get().name);
+                    return Err(AccessListError { line: at + 1, reason });
+                }
+            };
         }
         Ok(Self { entries })
     }
@@ -168,15 +169,12 @@ fn parse_credential(word: &str) -> Result<Credential, String> {
     if word.starts_with("raft:") {
         return Ok(Credential::Certificate(word.to_owned()));
     }
-    let hash = word.strip_prefix("sha256:").and_then(|hex| {
-        let byte = |at: usize| u8::from_str_radix(hex.get(2 * at..2 * at + 2)?, 16).ok();
-        let mut hash = [0; 32];
-        for (at, place) in hash.iter_mut().enumerate() {
-            *place = byte(at)?;
-        }
-        (hex.len() == 64 && !hex.contains('+')).then_some(hash)
+    let hex = word.strip_prefix("sha256:").filter(|hex| hex.len() == 64 && !hex.contains('+'));
+    let hash = hex.and_then(|hex| {
+        let half = |digits| u128::from_str_radix(hex.get(digits)?, 16).ok().map(u128::to_be_bytes);
+        [half(0..32)?, half(32..64)?].as_flattened().try_into().ok()
     });
-    if hash == Some(Sha256::digest("").into()) {
+    if hex.is_some_and(|hex| hex.eq_ignore_ascii_case(HASH_OF_NOTHING)) {
         return Err("this is the SHA-256 of an empty token: the program that made it got nothing".into());
     }
     hash.map(Credential::Token).ok_or_else(|| {

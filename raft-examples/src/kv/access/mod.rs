@@ -20,6 +20,8 @@ pub use list::{AccessList, AccessListError, CredentialHolder, Role};
 
 /// How often the token file is read. A token that was removed from it works for at most this time.
 const CHECK_EVERY: Duration = Duration::from_secs(5);
+/// Maximum number of revoked holders that one reload names, so that it does not push other lines out of the log.
+const LOGGED_NAMES_MAX: usize = 100;
 
 /// Why the token file cannot be used.
 #[derive(Debug, thiserror::Error)]
@@ -56,16 +58,16 @@ pub enum AccessError {
 #[derive(Debug)]
 pub struct ReloadableAccessList {
     path: PathBuf,
-    present: Mutex<CurrentList>,
-    /// Notifies long answers when the list has changed.
-    changed: AssertUnwindSafe<watch::Sender<()>>,
+    /// The list in force. Requests wait only while a complete list takes its place. Long answers are notified of that.
+    list: AssertUnwindSafe<watch::Sender<Arc<AccessList>>>,
+    /// Locked during a reload, so that reloads happen one after the other. No request needs it.
+    last_read: Mutex<LastRead>,
 }
 
 #[derive(Debug)]
-struct CurrentList {
+struct LastRead {
     /// The content of the token file, to notice when it changes.
     text: String,
-    list: Arc<AccessList>,
     /// The last warning, so that it is not repeated every few seconds.
     warning: Option<String>,
 }
@@ -81,13 +83,13 @@ impl ReloadableAccessList {
         if list.is_empty() {
             return Err(AccessError::Empty { path: path.to_owned() });
         }
-        let present = Mutex::new(CurrentList { text, list, warning: None });
-        Ok(Self { path: path.to_owned(), present, changed: AssertUnwindSafe(watch::Sender::new(())) })
+        let last_read = Mutex::new(LastRead { text, warning: None });
+        Ok(Self { path: path.to_owned(), list: AssertUnwindSafe(watch::Sender::new(list)), last_read })
     }
 
     /// Returns the current access list.
     pub fn list(&self) -> Arc<AccessList> {
-        Arc::clone(&self.lock_list().list)
+        Arc::clone(&self.list.borrow())
     }
 
     /// Reads the token file again whenever it changes. Run this as long as the node runs.
@@ -101,14 +103,14 @@ impl ReloadableAccessList {
     }
 
     /// Returns a receiver that is notified of each change of the list.
-    pub(crate) fn changes(&self) -> watch::Receiver<()> {
-        self.changed.subscribe()
+    pub(crate) fn changes(&self) -> watch::Receiver<Arc<AccessList>> {
+        self.list.subscribe()
     }
 
     /// Reads the token file again. If it cannot be used, keeps the old access list and logs a warning.
     pub(super) fn reload(&self) {
+        let mut present = self.lock_last_read();
         let (read, path) = (read_token_file(&self.path), self.path.display());
-        let mut present = self.lock_list();
         let kept = "The list that was read before stays in force, with all its tokens";
         let warning = match read {
             Err(error) => Some(format!("{error}. {kept}")),
@@ -120,13 +122,14 @@ impl ReloadableAccessList {
             Ok(text) => match parse_access_list(&self.path, &text) {
                 Ok(list) => {
                     tracing::info!("{path} has changed, and counts from now on");
-                    self.replace(&mut present, text, list);
+                    self.replace(list);
+                    present.text = text;
                     None
                 }
                 // A mistake in another line must not keep a token alive.
                 Err(error) => {
-                    let list = present.list.without_commented_out(&text);
-                    self.replace(&mut present, String::new(), list);
+                    self.replace(self.list().without_commented_out(&text));
+                    present.text.clear();
                     Some(format!(
                         "{error}. The list that was read before stays in force, but for what is commented out"
                     ))
@@ -139,16 +142,20 @@ impl ReloadableAccessList {
         present.warning = warning;
     }
 
-    fn replace(&self, present: &mut CurrentList, text: String, list: AccessList) {
-        for name in present.list.holders_missing_in(&list) {
+    fn replace(&self, list: AccessList) {
+        let list = Arc::new(list);
+        let before = self.list.send_replace(Arc::clone(&list));
+        let mut revoked = before.holders_missing_in(&list);
+        for name in revoked.by_ref().take(LOGGED_NAMES_MAX) {
             tracing::info!("a token or certificate of {name} is revoked, and its streams end");
         }
-        (present.text, present.list) = (text, Arc::new(list));
-        self.changed.send_replace(());
+        if let more @ 1.. = revoked.count() {
+            tracing::info!("{more} more tokens or certificates are revoked");
+        }
     }
 
-    fn lock_list(&self) -> MutexGuard<'_, CurrentList> {
-        self.present.lock().unwrap_or_else(PoisonError::into_inner)
+    fn lock_last_read(&self) -> MutexGuard<'_, LastRead> {
+        self.last_read.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -200,6 +207,23 @@ mod tests {
 
     use super::*;
 
+    /// With a search through the list for each line, this test would take many minutes.
+    #[test]
+    fn large_list_reloads_and_requests_need_no_lock_of_a_reload() {
+        let dir = tempfile::tempdir().expect("a temporary directory");
+        let path = dir.path().join("tokens");
+        let others: String = (0..100_000).map(|number| format!("read sha256:{number:064x} user\n")).collect();
+        let ada = AccessList::line(Role::Read, "a", "ada");
+        fs::write(&path, format!("{ada}\n{others}")).expect("a temporary directory");
+        let guard = ReloadableAccessList::open(&path).expect("a list");
+        let (reload, before) = (guard.lock_last_read(), guard.list());
+        assert!(before.holder_of_token("a").is_some());
+        drop(reload);
+        fs::write(&path, format!("# {ada}\nwrong\n{others}")).expect("a temporary directory");
+        guard.reload();
+        assert_eq!(before.holders_missing_in(&guard.list()).collect::<Vec<_>>(), ["ada"]);
+    }
+
     #[test]
     fn access_file_reloads_unless_broken() {
         let dir = tempfile::tempdir().expect("a temporary directory");
@@ -214,13 +238,15 @@ mod tests {
 
         write("read old ada");
         guard.reload();
-        assert!(works("old") && guard.lock_list().warning.as_ref().is_some_and(|warning| warning.contains("line 1")));
+        assert!(
+            works("old") && guard.lock_last_read().warning.as_ref().is_some_and(|warning| warning.contains("line 1"))
+        );
         write("");
         guard.reload();
         assert!(works("old"), "an editor may empty the file before it writes the new text");
         write(&AccessList::line(Role::Read, "new", "ada"));
         guard.reload();
-        assert!(works("new") && !works("old") && guard.lock_list().warning.is_none());
+        assert!(works("new") && !works("old") && guard.lock_last_read().warning.is_none());
         fs::remove_file(&path).expect("it is there");
         guard.reload();
         assert!(works("new"));
