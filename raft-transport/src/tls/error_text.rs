@@ -20,6 +20,9 @@ pub fn describe_error(error: &Error) -> String {
         Error::AlertReceived(AlertDescription::CertificateExpired) => {
             "the other side says that this side's certificate has expired or is not valid yet"
         }
+        Error::AlertReceived(AlertDescription::CertificateRequired) => {
+            "the other side requires a certificate, and this side has shown none"
+        }
         Error::AlertReceived(AlertDescription::ProtocolVersion | AlertDescription::HandshakeFailure)
         | Error::PeerIncompatible(_) => "the two sides have no version of TLS or no algorithm in common",
         Error::AlertReceived(alert) => {

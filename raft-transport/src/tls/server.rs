@@ -1,5 +1,7 @@
 //! Lets other servers in the process of a node, such as an HTTPS server, use the node's certificate.
 
+use std::collections::BTreeSet;
+use std::net::IpAddr;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -15,6 +17,9 @@ use super::certificate_names::CertificateName;
 use super::pem_files::crypto_provider;
 use super::{Tls, TlsError};
 
+/// Maximum number of host names in a warning.
+const LOGGED_HOSTS_MAX: usize = 20;
+
 impl Tls {
     /// Returns the settings of a server for another protocol, such as HTTPS. The server presents the current certificate,
     /// also after its files have changed.
@@ -26,7 +31,8 @@ impl Tls {
         server_config(Arc::clone(&current) as _, current)
     }
 
-    /// Lets a reload refuse a certificate that does not name this host or IP address, if the one in use does.
+    /// Lets a reload refuse a certificate that does not name this host or IP address, if the one in use does. With
+    /// `0.0.0.0` or `::`, that holds for all hosts and addresses that the certificate in use names.
     pub fn keep_host(&self, host: &str) {
         parse_host(host).into_iter().for_each(|host| self.record_use(CertificateUse::Host(host)));
     }
@@ -36,23 +42,51 @@ pub(super) fn parse_host(host: &str) -> Option<ServerName<'static>> {
     ServerName::try_from(host.trim_matches(['[', ']']).to_owned()).ok()
 }
 
-/// Fails if clients that ask for `host` accept the old certificate and not the new one.
+/// Fails if clients that ask for `host` accept the old certificate and not the new one. A server that listens on all
+/// addresses may be reached under every name in its certificate.
 pub(super) fn check_keeps_host(
     file: &Path,
     host: &ServerName<'_>,
     old: &CertifiedKey,
     new: &CertifiedKey,
 ) -> Result<(), TlsError> {
-    let names_host = |certified: &CertifiedKey| {
-        webpki::EndEntityCert::try_from(&certified.cert[0])
-            .is_ok_and(|own| own.verify_is_valid_for_subject_name(host).is_ok())
+    let lost = match host {
+        ServerName::IpAddress(address) if IpAddr::from(*address).is_unspecified() => lost_hosts(old, new).next(),
+        host => (names_host(old, host) && !names_host(new, host)).then(|| host.to_str().into_owned()),
     };
-    if names_host(new) || !names_host(old) {
-        return Ok(());
-    }
-    let reason =
-        format!("it does not name {}, where this server is reached; if that is meant, restart it", host.to_str());
+    let Some(lost) = lost else { return Ok(()) };
+    let reason = format!("it does not name {lost}, where this server is reached; if that is meant, restart it");
     Err(TlsError::Unusable { certificate: file.to_owned(), reason })
+}
+
+fn names_host(certified: &CertifiedKey, host: &ServerName<'_>) -> bool {
+    webpki::EndEntityCert::try_from(&certified.cert[0])
+        .is_ok_and(|own| own.verify_is_valid_for_subject_name(host).is_ok())
+}
+
+/// Returns the host names and IP addresses for which the old certificate is valid and the new one is not.
+fn lost_hosts<'a>(old: &'a CertifiedKey, new: &'a CertifiedKey) -> impl Iterator<Item = String> + 'a {
+    let kept = possible_hosts(new);
+    possible_hosts(old).into_iter().filter(move |host| !kept.contains(host)).filter(|host| {
+        // A wildcard is no name of a server, and only the same wildcard replaces it.
+        parse_host(host).is_none_or(|host| names_host(old, &host) && !names_host(new, &host))
+    })
+}
+
+/// Returns the host names in a certificate, and all bytes in it that look like an IP address among its names. The library
+/// lists no addresses, but [`names_host`] tells which of these are some.
+fn possible_hosts(certified: &CertifiedKey) -> BTreeSet<String> {
+    let der = &certified.cert[0];
+    let names = webpki::EndEntityCert::try_from(der).map(|own| own.valid_dns_names().map(str::to_owned).collect());
+    // RFC 5280, 4.2.1.6: an `iPAddress` has the tag 7, which its length and its bytes follow.
+    let addresses = (0..der.len()).filter_map(|at| match &der[at..] {
+        [0x87, 4, rest @ ..] => rest.first_chunk::<4>().copied().map(IpAddr::from),
+        [0x87, 16, rest @ ..] => rest.first_chunk::<16>().copied().map(IpAddr::from),
+        _ => None,
+    });
+    let mut hosts: BTreeSet<String> = names.unwrap_or_default();
+    hosts.extend(addresses.map(|address| address.to_string()));
+    hosts
 }
 
 /// Returns the settings of a server for another protocol. It also speaks TLS 1.2, which is all that some proxies do.
@@ -69,12 +103,7 @@ pub(super) fn server_config(clients: Arc<dyn ClientCertVerifier>, own: Arc<dyn R
 
 /// Warns if a server's new certificate lacks host names of the old one. That may be intended, so it is used anyway.
 pub(super) fn warn_of_lost_hosts(file: &Path, old: &CertifiedKey, new: &CertifiedKey) {
-    let parse = |certified: &CertifiedKey| {
-        let parsed = webpki::EndEntityCert::try_from(&certified.cert[0]);
-        parsed.map(|parsed| parsed.valid_dns_names().map(str::to_owned).collect::<Vec<_>>()).unwrap_or_default()
-    };
-    let (mut lost, kept) = (parse(old), parse(new));
-    lost.retain(|host| !kept.contains(host));
+    let lost: Vec<String> = lost_hosts(old, new).take(LOGGED_HOSTS_MAX).collect();
     if !lost.is_empty() {
         let (file, lost) = (file.display(), lost.join(", "));
         tracing::warn!(

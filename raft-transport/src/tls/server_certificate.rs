@@ -24,6 +24,8 @@ pub struct ServerCertificate {
     /// The host that a new certificate has to name.
     host: Option<ServerName<'static>>,
     loaded: Arc<Mutex<LoadedCertificate>>,
+    /// Locked during a reload, so that reloads happen one after the other while handshakes go on.
+    reloading: Arc<Mutex<()>>,
 }
 
 #[derive(Debug)]
@@ -41,10 +43,11 @@ impl ServerCertificate {
     pub fn from_files(certificate: impl Into<PathBuf>, key: impl Into<PathBuf>) -> Result<Self, TlsError> {
         let (certificate, key) = (certificate.into(), key.into());
         let loaded = Arc::new(Mutex::new(LoadedCertificate::read(&certificate, &key)?));
-        Ok(Self { certificate, key, host: None, loaded })
+        Ok(Self { certificate, key, host: None, loaded, reloading: Arc::default() })
     }
 
-    /// Lets a reload refuse a certificate that does not name this host or IP address, if the one in use does.
+    /// Lets a reload refuse a certificate that does not name this host or IP address, if the one in use does. With
+    /// `0.0.0.0` or `::`, that holds for all hosts and addresses that the certificate in use names.
     #[must_use]
     pub fn keep_host(self, host: &str) -> Self {
         Self { host: server::parse_host(host), ..self }
@@ -60,17 +63,18 @@ impl ServerCertificate {
     /// # Errors
     /// If the changed files cannot be used now. The old certificate stays in use.
     pub fn reload(&self) -> Result<bool, TlsError> {
+        let _turn = self.reloading.lock().unwrap_or_else(PoisonError::into_inner);
         let new = LoadedCertificate::read(&self.certificate, &self.key)?;
-        let mut loaded = self.loaded();
-        if new.certified.cert == loaded.certified.cert {
+        let old = Arc::clone(&self.loaded().certified);
+        if new.certified.cert == old.cert {
             return Ok(false);
         }
         new.validity.check_now().map_err(|error| unusable(&self.certificate, &error))?;
         if let Some(host) = &self.host {
-            server::check_keeps_host(&self.certificate, host, &loaded.certified, &new.certified)?;
+            server::check_keeps_host(&self.certificate, host, &old, &new.certified)?;
         }
-        server::warn_of_lost_hosts(&self.certificate, &loaded.certified, &new.certified);
-        *loaded = new;
+        server::warn_of_lost_hosts(&self.certificate, &old, &new.certified);
+        *self.loaded() = new;
         Ok(true)
     }
 

@@ -116,6 +116,31 @@ fn reload_keeps_the_host_of_a_server() {
 }
 
 #[test]
+fn reload_keeps_all_hosts_of_a_server_on_all_addresses() {
+    let ca = Ca::new();
+    let write = |hosts: &str| {
+        let names = CertificateParams::new(hosts.split(' ').map(str::to_owned).collect::<Vec<_>>()).unwrap();
+        ca.write_changed("own", NODE_2, |params| params.subject_alt_names.extend(names.subject_alt_names));
+    };
+    write("db-1.example.com 10.0.0.5 fd00::5");
+    let node = ca.load("own").unwrap();
+    node.keep_host("0.0.0.0");
+    let https = ServerCertificate::from_files(ca.path("own.pem"), ca.path("own.key")).unwrap().keep_host("[::]");
+    for (hosts, lost) in [
+        ("10.0.0.5 fd00::5", "db-1.example.com"),
+        ("db-1.example.com fd00::5", "10.0.0.5"),
+        ("db-1.example.com 10.0.0.5", "fd00::5"),
+    ] {
+        write(hosts);
+        for error in [node.reload(), https.reload()] {
+            assert!(error.unwrap_err().to_string().contains(&format!("does not name {lost},")), "{lost}");
+        }
+    }
+    write("*.example.com 10.0.0.5 fd00::5 db-2");
+    assert!(node.reload().unwrap() && https.reload().unwrap());
+}
+
+#[test]
 fn wrong_date_does_not_hide_foreign_ca() {
     let (ca, other) = (Ca::new(), Ca::new());
     other.write_file("ca.pem", &ca.read_file("ca.pem"));
