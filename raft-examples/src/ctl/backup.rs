@@ -21,7 +21,7 @@ use crate::private_files::{create_directory, restrict_stdout};
 const EXAMPLE: &str = "\
 Example, from a follower, so that the leader has no work with it:
   raftctl --node http://127.0.0.1:8102 backup shop-monday.backup
-  raftctl --node http://127.0.0.1:8102 backup - | gzip > shop-monday.backup.gz
+  (umask 077; raftctl --node http://127.0.0.1:8102 backup - | gzip > shop-monday.backup.gz)
   raftctl --node http://127.0.0.1:8102 backup /var/backups/shop --keep 14
 The cluster serves meanwhile. raftctl restore begins a new cluster with the file. --timeout says how long the node may take
 before the first byte arrives.";
@@ -72,6 +72,9 @@ pub(super) fn backup(
         let info = save(node, out, &options.file, options.force, more.possibly_old)?;
         return report(node, out, &options.file, &info, &[]);
     };
+    if is_stdio_name(&options.file) {
+        return Err(Failure::KeepWithoutDirectory);
+    }
     create_directory(&options.file).map_err(file_error("keep backups in the directory", &options.file))?;
     let series = BackupSeries::new(&options.file, node.status()?["cluster"].as_str().unwrap_or_default());
     let mut file = series.path_at(SystemTime::now());

@@ -35,10 +35,26 @@ pub(super) fn open(path: &Path, scratch: &Path, out: Printer) -> Result<BackupFi
     let copied = io::copy(&mut pipe, &mut file).map_err(file_error("copy the backup to", &copy));
     let opened = copied.and_then(|_| open_file(&copy, out));
     fs::remove_file(&copy).map_err(file_error("remove", &copy))?;
-    opened
+    let name = if is_stdio_name(path) { Path::new("standard input") } else { path };
+    opened.map_err(|failure| name_source(failure, name))
+}
+
+/// Lets an error about the content of a copy name the pipe that it came from. People have never seen the copy.
+fn name_source(mut failure: Failure, source: &Path) -> Failure {
+    if let Failure::EmptyBackup { path }
+    | Failure::Backup(
+        BackupError::NoBackup { path } | BackupError::Damaged { path, .. } | BackupError::Version { path, .. },
+    ) = &mut failure
+    {
+        source.clone_into(path);
+    }
+    failure
 }
 
 fn open_file(path: &Path, out: Printer) -> Result<BackupFile, Failure> {
+    if path.metadata().is_ok_and(|found| found.is_file() && found.len() == 0) {
+        return Err(Failure::EmptyBackup { path: path.to_owned() });
+    }
     let progress = ProgressLine::new("read", path.metadata().map_or(0, |found| found.len()), !out.json);
     Ok(BackupFile::open_with(path, move |position| progress.update(position))?)
 }

@@ -168,6 +168,26 @@ pub enum Failure {
     /// A backup cannot be written, read or restored. The text says what to do.
     #[error(transparent)]
     Backup(#[from] BackupError),
+    /// `raftctl backup` was asked to keep several backups on standard output.
+    #[error("--keep needs a directory, and - is standard output; name a directory, or leave out --keep")]
+    KeepWithoutDirectory,
+    /// A file or a pipe that should contain a backup has no bytes.
+    #[error("{path} is empty, so it is no backup; check the command that should have filled it")]
+    EmptyBackup {
+        /// Path of the file or pipe, or "standard input".
+        path: PathBuf,
+    },
+    /// The node that is to be restored was no member, and has no address.
+    #[error(
+        "the backup has no address for node {id}, because its members are {members}. Restore one of them with --id, or \
+         say where node {id} will listen for other nodes with --address HOST:PORT"
+    )]
+    NotInBackup {
+        /// The id of the node that was to be restored.
+        id: u64,
+        /// The ids of the members in the backup, as text.
+        members: String,
+    },
     /// The connection broke before the backup was complete.
     #[error(
         "the backup from {url} broke off: {source}. Nothing is left of it; run this again, and look into the log of the \
@@ -214,7 +234,7 @@ pub enum Failure {
 impl Failure {
     /// Returns the exit code of the program: 2 for a wrong command line, otherwise 1.
     pub fn exit_code(&self) -> u8 {
-        if matches!(self, Self::BadNode { .. } | Self::Unencrypted { .. }) { 2 } else { 1 }
+        if matches!(self, Self::BadNode { .. } | Self::Unencrypted { .. } | Self::KeepWithoutDirectory) { 2 } else { 1 }
     }
 }
 

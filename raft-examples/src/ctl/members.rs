@@ -108,7 +108,8 @@ pub(super) fn members_in_status(status: &Value) -> Vec<Member> {
             id,
             is_voter,
             becomes,
-            leads: status["leader_id"].as_u64() == Some(id),
+            // A removed node hears of no later election.
+            leads: status["leader_id"].as_u64() == Some(id) && status["was_removed"] != true,
             address: status["addresses"][&key].as_str().map(str::to_owned),
             version: status["versions"][&key].clone(),
             labels: status["labels"][&key].clone(),

@@ -208,13 +208,17 @@ fn scheme_or_certificate_problem(url: &str, error: &ureq::Error) -> Option<Strin
     if let ureq::Error::Io(error) = error
         && let Some(error) = error.get_ref().and_then(|error| error.downcast_ref())
     {
-        use raft_transport::tls::rustls::{CertificateError, Error};
+        use raft_transport::tls::rustls::{AlertDescription, CertificateError, Error};
         let advice = match error {
             Error::InvalidCertificate(CertificateError::UnknownIssuer | CertificateError::BadSignature) => {
                 "Name the CA of the node, or of a proxy in front of it, with --ca FILE"
             }
             Error::InvalidCertificate(CertificateError::NotValidForNameContext { .. }) => {
                 "Ask the node by a name in its certificate, or give it a new one: raftctl cert node --host NAME"
+            }
+            Error::AlertReceived(AlertDescription::CertificateRequired) => {
+                "Is this the HTTP port of the node (--http), and not its Raft port (--listen)? If so, a proxy in front \
+                 of it wants --cert FILE and --key FILE"
             }
             Error::InvalidMessage(_) => "If the node runs without --https, write http:// and leave out --ca",
             _ => "docs/operate/SECURITY.md says more",

@@ -5,13 +5,13 @@ use std::time::SystemTime;
 
 use clap::Args;
 use raft_actor::LogIndex;
-use raft_actor::backup::{self, BackupInfo, NewCluster, RestoreReport};
+use raft_actor::backup::{self, BackupError, BackupInfo, NewCluster, RestoreReport};
 use raft_transport::tcp::{AddressError, NodeAddress};
 use serde_json::json;
 
 use super::file_owner::run_preserving_owner;
 use super::new_cluster_commands::{NewClusterPlan, shell_quote};
-use super::{Failure, Printer, backup_file};
+use super::{Failure, Printer, backup_file, tables};
 
 const EXAMPLE: &str = "\
 Example, on the machine of node 1, after all nodes of the old cluster were stopped:
@@ -71,7 +71,14 @@ pub(super) fn restore(out: Printer, options: &RestoreOptions, indexes: &StartInd
     let ((info, restored), note) = run_preserving_owner(&options.data_dir, || {
         let backup = backup_file::open(&options.file, &options.data_dir, out)?;
         let cluster = if indexes.keep_indexes { cluster } else { cluster.at(SystemTime::now()) };
-        Ok((backup.info().clone(), backup::restore(&[backup], &options.data_dir, &cluster)?))
+        let info = backup.info().clone();
+        match backup::restore(&[backup], &options.data_dir, &cluster) {
+            Err(BackupError::NoAddress { node }) if !info.configuration.addresses.is_empty() => {
+                let members = info.configuration.addresses.keys().copied().collect();
+                Err(Failure::NotInBackup { id: node.get(), members: tables::format_id_set(&members) })
+            }
+            restored => Ok((info, restored?)),
+        }
     })?;
     let note = if info.may_be_old { format!("{}\n{note}", super::backup::MAY_BE_OLD) } else { note };
     let others: Vec<(u64, &str)> = missing_members(&info, &restored);

@@ -110,6 +110,13 @@ pub(super) fn format_members(status: &Value, members: &[Member], is_latest: bool
         table.add_row(columns.into_iter().chain([format_cell(&member.version)]).chain(labels));
     }
     let mut text = table.trim_fmt();
+    if status["was_removed"] == Value::Bool(true) {
+        return format!(
+            "{text}\nNode {} was removed from the cluster. These are the last members that it knew; ask another node for \
+             the present ones.",
+            status["node_id"]
+        );
+    }
     if status["role"] != "leader" && is_latest {
         let leader = status["leader_id"].as_u64();
         let leader = leader.map_or("no leader is known".to_owned(), |id| format!("ask node {id}"));
