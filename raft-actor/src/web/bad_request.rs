@@ -1,10 +1,10 @@
 //! Errors for invalid requests.
 
-use std::fmt::Display;
-
 use actix_web::http::StatusCode;
 use actix_web::http::header::HeaderName;
-use actix_web::{HttpResponse, ResponseError};
+use actix_web::web::Query;
+use actix_web::{HttpRequest, HttpResponse, ResponseError};
+use serde::de::DeserializeOwned;
 use serde_json::json;
 
 /// A request that is not valid. The text says what to change.
@@ -34,9 +34,18 @@ pub(super) enum BadRequest {
 }
 
 impl BadRequest {
-    /// Returns the error for invalid query parameters. `known` lists the valid ones.
-    pub(super) fn of_parameter(error: &impl Display, known: &str) -> Self {
-        Self::Parameter { detail: format!("{error}; known here: {known}") }
+    /// Parses the query parameters of a request. `known` lists the valid ones.
+    pub(super) fn parse_query<T: DeserializeOwned>(http: &HttpRequest, known: &str) -> Result<T, Self> {
+        let parse =
+            |query: &str| Query::<T>::from_query(query).map(Query::into_inner).map_err(|error| error.to_string());
+        parse(http.query_string()).map_err(|error| {
+            // The parser does not say which value it cannot read. That parameter alone gives the same error.
+            let is_cause = |pair: &&str| !error.contains("missing field") && parse(pair).is_err_and(|own| own == error);
+            let cause = http.query_string().split('&').find(is_cause);
+            let cause = cause.map(|pair| format!("{pair:.100} is not valid: ")).unwrap_or_default();
+            let reason = error.trim_start_matches("Query deserialize error: ");
+            Self::Parameter { detail: format!("{cause}{reason}; known here: {known}") }
+        })
     }
 
     /// Returns a short error code that programs can check. The error's text is for people.

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use actix_web::http::header;
 use actix_web::web::Bytes;
-use actix_web::{HttpRequest, HttpResponse, HttpResponseBuilder, web};
+use actix_web::{HttpRequest, HttpResponse, HttpResponseBuilder};
 use futures_util::stream::{self, Stream};
 use raft_actor_core::NodeId;
 use serde::{Deserialize, Serialize};
@@ -37,9 +37,7 @@ pub(super) struct EventsQuery {
 
 /// `GET /raft/events`: the present status of this node, and then everything that happens in it until it stops.
 pub(super) async fn events(http: HttpRequest, TargetNode(node): TargetNode) -> actix_web::Result<HttpResponse> {
-    let parameters = web::Query::<EventsQuery>::from_query(http.query_string());
-    let known = "per_second=EVENTS";
-    let parameters = parameters.map_err(|error| BadRequest::of_parameter(&error, known))?;
+    let parameters: EventsQuery = BadRequest::parse_query(&http, "per_second=EVENTS")?;
     let limit = parameters.per_second.map(|per_second| RateLimit::new(per_second.max(2)));
     let page = http.app_data::<PageOptions>().cloned();
     // An open connection must not keep the node running. So the stream gets a listener, and no handle.

@@ -100,9 +100,7 @@ pub(super) async fn can_stop(http: HttpRequest, TargetNode(node): TargetNode) ->
         id: u64,
         timeout_ms: Option<u64>,
     }
-    let parameters = web::Query::<MembershipQuery>::from_query(http.query_string());
-    let parameters =
-        parameters.map_err(|error| BadRequest::of_parameter(&error, "id=NUMBER, timeout_ms=MILLISECONDS"))?;
+    let parameters: MembershipQuery = BadRequest::parse_query(&http, "id=NUMBER, timeout_ms=MILLISECONDS")?;
     let in_time = node.with_timeout(timeout(parameters.timeout_ms.unwrap_or(TIMEOUT_MS_DEFAULT))?);
     in_time.can_stop(parameters.id.into()).await.map_err(explained(&node))?;
     Ok(HttpResponse::Ok().json(json!({ "id": parameters.id, "can_stop": true })))

@@ -169,8 +169,7 @@ fn request_timeout(request: &HttpRequest, default_ms: u64) -> Result<Duration, B
     struct TimeoutQuery {
         timeout_ms: Option<u64>,
     }
-    let parameters = web::Query::<TimeoutQuery>::from_query(request.query_string());
-    let parameters = parameters.map_err(|error| BadRequest::of_parameter(&error, "timeout_ms=MILLISECONDS"))?;
+    let parameters: TimeoutQuery = BadRequest::parse_query(request, "timeout_ms=MILLISECONDS")?;
     timeout(parameters.timeout_ms.unwrap_or(default_ms))
 }
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use actix_web::{HttpRequest, HttpResponse, web};
+use actix_web::{HttpRequest, HttpResponse};
 use raft_actor_core::NodeId;
 use serde::{Deserialize, Serialize};
 
@@ -21,9 +21,7 @@ pub(super) struct FreshnessQuery {
 
 impl FreshnessQuery {
     pub(super) fn of(http: &HttpRequest) -> Result<Self, BadRequest> {
-        let parameters = web::Query::<Self>::from_query(http.query_string()).map(web::Query::into_inner);
-        let known = "consistency=stale|linearizable and timeout_ms=MILLISECONDS";
-        parameters.map_err(|error| BadRequest::of_parameter(&error, known))
+        BadRequest::parse_query(http, "consistency=stale|linearizable and timeout_ms=MILLISECONDS")
     }
 }
 
