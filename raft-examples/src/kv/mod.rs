@@ -7,6 +7,7 @@
 //!   run them. [`browsers`] has the options for the page at `/`.
 //! - [`access`] knows who may use the HTTP interface.
 //! - `certificates` has the certificates of both ports, and `https` the connections that use one.
+//! - `server` accepts HTTP connections, and closes those whose readers have stopped.
 //! - `signals` stops the process, or lets it read its files again.
 //! - `raft_transport_setup` opens a node's port for the other nodes.
 //! - `node_slot` starts and stops a node. `fault_switch` cuts it off or lets it hang, if people may do that.
@@ -22,11 +23,13 @@ pub mod failure;
 mod fault_switch;
 pub mod http;
 mod https;
+mod json_text;
 pub mod node;
 mod node_slot;
 pub mod options;
 mod raft_transport_setup;
 mod serve;
+mod server;
 pub(crate) mod signals;
 mod snapshot_policy;
 pub mod state_machine;

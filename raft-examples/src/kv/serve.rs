@@ -4,8 +4,8 @@ use std::io::ErrorKind;
 use std::net::{SocketAddr, TcpListener};
 use std::sync::Arc;
 
+use actix_web::App;
 use actix_web::middleware::from_fn;
-use actix_web::{App, HttpServer};
 use futures_util::future::{join_all, select_all};
 use raft_actor::log_storage::LogError;
 use raft_actor::web::PageOptions;
@@ -14,15 +14,15 @@ use raft_transport::{Tcp, descriptors};
 
 use super::access::ReloadableAccessList;
 use super::certificates::Certificates;
-use super::connection_limit::ConnectionLimiter;
 use super::failure::Failure;
+use super::http::answers::AnswerBudget;
 use super::http::body::BodyBudget;
 use super::http::current_node::CurrentNode;
 use super::http::host_names::HostNames;
 use super::http::{self, chaos};
-use super::https;
 use super::node_slot::NodeSlot;
 use super::raft_transport_setup::TransportStatus;
+use super::server::{StalledReaders, http_server};
 use super::signals::{Request, Signals};
 use crate::output::LineSender;
 
@@ -103,31 +103,17 @@ pub(super) async fn serve(
         let is_open = guard.is_none() && https.is_none() && listener.local_addr()?.ip().to_canonical().is_loopback();
         let host_names = host_names.checked_for_all_requests(is_open);
         let (slots, log) = (chaos::NodeSlots { own: slot, all: slots.clone() }, log.clone());
-        let (limiter, guard) = (ConnectionLimiter::default(), guard.clone());
+        let (guard, answers, stalled) = (guard.clone(), AnswerBudget::default(), StalledReaders::default());
+        let of_server = stalled.clone();
         let app = move || {
             let app = App::new().app_data(slots.clone()).app_data(page.clone()).app_data(log.clone());
             let app =
                 app.app_data(network.clone()).app_data(guard.clone()).app_data(CurrentNode::from_slot(&slots.own));
             let app = app.app_data(host_names.clone()).app_data(bodies.clone());
+            let app = app.app_data(answers.clone()).app_data(stalled.clone());
             app.wrap(from_fn(http::middleware::check_request)).configure(http::store_routes)
         };
-        let server = HttpServer::new(app)
-            .on_connect(move |connection, data| {
-                if let Some(socket) = https::socket(connection, data) {
-                    limiter.check_connection(socket, data);
-                }
-            })
-            .workers(1)
-            .shutdown_timeout(2)
-            .disable_signals();
-        let server = match https {
-            None => server.listen(listener)?,
-            #[cfg(feature = "tls")]
-            Some(config) => server.listen_rustls_0_23(listener, config)?,
-            #[cfg(not(feature = "tls"))]
-            Some(never) => match never {},
-        };
-        let server = server.run();
+        let server = http_server(listener, https, of_server, app)?;
         servers.push((server.handle(), actix_web::rt::spawn(server)));
     }
 

@@ -23,7 +23,7 @@ pub const VERSION: u32 = 1;
 /// How far the log time of a command may lag behind the moment in which the leader got it. A time to live is longer by
 /// that, so that a key lives long enough by its writer's clock, too.
 const LOG_TIME_LAG_MAX: Duration = Duration::from_millis(11);
-/// A listing ends after the item with which it has this many bytes.
+/// Maximum size of the items of a listing as JSON, unless it has only one.
 const LISTING_BYTES_MAX: usize = 4 << 20;
 
 /// The keys with their values, their ends and their latest changes. A clone shares all data with the original.
@@ -268,17 +268,17 @@ impl Store {
 
     fn list(&self, prefix: &str, after: Option<&str>, limit: usize, ctx: &QueryContext) -> Listing {
         let from = after.filter(|after| *after >= prefix).map_or(Bound::Included(prefix), Bound::Excluded);
-        let mut rest =
-            self.values.range::<_, str>((from, Bound::Unbounded)).take_while(|(key, _)| key.starts_with(prefix));
+        let rest = self.values.range::<_, str>((from, Bound::Unbounded)).take_while(|(key, _)| key.starts_with(prefix));
         let (mut items, mut bytes) = (Vec::new(), 0);
-        while items.len() < limit
-            && bytes < LISTING_BYTES_MAX
-            && let Some((key, value)) = rest.next()
-        {
-            bytes += key.len() + value.len();
+        for (key, value) in rest {
+            if items.len() < limit {
+                bytes += super::json_text::item_len(key, value);
+            }
+            if items.len() == limit || (bytes > LISTING_BYTES_MAX && !items.is_empty()) {
+                return Listing { index: ctx.index(), items, more: true };
+            }
             items.push(Item { key: Arc::clone(key), value: Arc::clone(value) });
         }
-        let is_full = items.len() == limit || bytes >= LISTING_BYTES_MAX;
-        Listing { index: ctx.index(), more: is_full && rest.next().is_some(), items }
+        Listing { index: ctx.index(), items, more: false }
     }
 }

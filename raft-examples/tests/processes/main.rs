@@ -30,6 +30,7 @@ mod raftctl;
 mod released_api;
 mod remote_client;
 mod rolling_restart;
+mod stalled_readers;
 #[allow(dead_code, reason = "other tests use the rest of it")]
 #[path = "../../../raft-actor/lab/tests/page/tab.rs"]
 mod tab;

@@ -6,6 +6,7 @@ use actix_web::{HttpRequest, HttpResponse, web};
 use serde::Deserialize;
 use serde_json::json;
 
+use super::request::parse_query;
 use super::{InvalidRequest, body};
 use crate::output::{LineSender, LogFilter, LogLevel};
 
@@ -42,8 +43,7 @@ fn log_filter(http: &HttpRequest) -> Result<LogFilter, InvalidRequest> {
 
 fn requested_duration(http: &HttpRequest) -> Result<Option<Duration>, InvalidRequest> {
     let bad = |detail: String| InvalidRequest::BadParameter { detail };
-    let parameters = web::Query::<LogLevelQuery>::from_query(http.query_string());
-    let parameters = parameters.map_err(|error| bad(format!("{error}; known here: for=TIME, such as for=10m")))?;
+    let parameters: LogLevelQuery = parse_query(http, "for=TIME, such as for=10m")?;
     let Some(text) = &parameters.time else { return Ok(None) };
     let time = crate::input::parse_time_within(text, "1s", "7d");
     time.map(Some).map_err(|_| bad(format!("for={text} is not a time from 1s to 7d, such as 10m")))

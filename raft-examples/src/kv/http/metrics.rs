@@ -1,11 +1,13 @@
-//! `GET /raft/metrics`: the metrics that `raft-actor` provides for every node, those of the transport, and the number of
-//! log lines that this program has dropped.
+//! `GET /raft/metrics`: the metrics that `raft-actor` provides for every node, those of the transport and of the HTTP
+//! port, and the number of log lines that this program has dropped.
 
 use actix_web::HttpRequest;
 use raft_actor::web::Metrics;
 use raft_actor::{RaftHandle, StateMachine};
 
+use super::answers::AnswerBudget;
 use crate::kv::raft_transport_setup::TransportStatus;
+use crate::kv::server::StalledReaders;
 use crate::output::LineSender;
 
 /// Answers `GET /raft/metrics` with the node's status as numbers. It never waits for other nodes.
@@ -20,6 +22,12 @@ pub(super) async fn metrics<S: StateMachine>(http: HttpRequest, raft: RaftHandle
     }
     if let Some(network) = http.app_data::<TransportStatus>() {
         network.add_metrics(&mut metrics);
+    }
+    if let Some(answers) = http.app_data::<AnswerBudget>() {
+        answers.add_metrics(&mut metrics);
+    }
+    if let Some(stalled) = http.app_data::<StalledReaders>() {
+        stalled.add_metrics(&mut metrics);
     }
     metrics
 }

@@ -11,11 +11,11 @@ use actix_web::{Error, HttpRequest, ResponseError};
 use raft_actor::web::{is_foreign_page, precondition};
 
 use super::revocable_body::RevocableBody;
-use super::{InvalidRequest, access, chaos, host_names};
+use super::{InvalidRequest, access, answers, chaos, host_names};
 use crate::kv::connection_limit;
 
 /// Lets a request pass, or answers it: if the process runs out of file descriptors, if a foreign page has sent it, if the
-/// sender lacks the role that it needs, or if the node was stopped on its page.
+/// sender lacks the role that it needs, or if the node was stopped on its page. Long answers are sent in pieces.
 pub(crate) async fn check_request(
     mut request: ServiceRequest,
     next: Next<impl MessageBody + 'static>,
@@ -27,14 +27,20 @@ pub(crate) async fn check_request(
         .or_else(|| chaos::add_current_node(&mut request));
     let mut answer = match refusal {
         Some(refusal) => request.into_response(refusal).map_into_right_body(),
-        None => match access::revocation(&request) {
-            None => next.call(request).await?.map_into_left_body(),
-            Some(revoked) => next
-                .call(request)
-                .await?
-                .map_body(|_, body| RevocableBody::wrap(body.boxed(), revoked))
-                .map_into_right_body(),
-        },
+        None => {
+            let revocation = access::revocation(&request);
+            let answer = next.call(request).await?;
+            if answers::is_long(answer.response().body()) {
+                let answer = answer.map_into_boxed_body();
+                let answer = match revocation {
+                    None => answer,
+                    Some(revoked) => answer.map_body(|head, body| RevocableBody::wrap(head, body, revoked)),
+                };
+                answers::pace(answer).map_into_right_body()
+            } else {
+                answer.map_into_left_body()
+            }
+        }
     };
     if closes {
         answer.response_mut().head_mut().set_connection_type(ConnectionType::Close);

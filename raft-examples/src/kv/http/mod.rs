@@ -35,6 +35,7 @@ use crate::kv::state_machine::Kv;
 use crate::kv::store::Store;
 
 pub(super) mod access;
+pub(super) mod answers;
 pub(super) mod body;
 pub(super) mod chaos;
 pub(super) mod current_node;

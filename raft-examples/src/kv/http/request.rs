@@ -198,12 +198,36 @@ fn is_put_if_absent(request: &HttpRequest) -> bool {
     request.method() == Method::PUT && request.headers().get_all(header::IF_NONE_MATCH).all(|value| value == "*")
 }
 
-/// Parses the query parameters. `known` lists the valid ones.
+/// Parses the query parameters, all of which are optional. `known` lists the valid ones. As in forms, `+` is a space.
 pub(super) fn parse_query<T: DeserializeOwned>(request: &HttpRequest, known: &str) -> Result<T, InvalidRequest> {
-    let parsed = web::Query::<T>::from_query(request.query_string());
-    parsed
-        .map(web::Query::into_inner)
-        .map_err(|error| InvalidRequest::BadParameter { detail: format!("{error}; known here: {known}") })
+    let query = request.query_string();
+    // The parser replaces such bytes, and would look for another key than the one that was asked for.
+    if let Some(pair) = query.split('&').find(|pair| pair.contains('%') && !decodes_to_text(pair)) {
+        let detail = format!("{pair:.100} is not percent-encoded UTF-8; encode it byte by byte as %XX");
+        return Err(InvalidRequest::BadParameter { detail });
+    }
+    let parse = |query| web::Query::<T>::from_query(query).map(web::Query::into_inner);
+    parse(query).map_err(|error| {
+        // The parser does not say which value it cannot read.
+        let (pair, error) =
+            query.split('&').find_map(|pair| Some((pair, parse(pair).err()?))).unwrap_or((query, error));
+        let reason = error.to_string();
+        let reason = reason.trim_start_matches("Query deserialize error: ");
+        InvalidRequest::BadParameter { detail: format!("{pair:.100} is not valid: {reason}; known here: {known}") }
+    })
+}
+
+/// Returns whether a part of a query is UTF-8 when it is decoded. A `%` without two digits stands for itself there.
+fn decodes_to_text(encoded: &str) -> bool {
+    let mut parts = encoded.split('%').map(str::as_bytes);
+    let mut decoded = parts.next().unwrap_or_default().to_vec();
+    for part in parts {
+        match [0, 1].map(|at| parse_hex_digit(part.get(at).copied())) {
+            [Ok(high), Ok(low)] => decoded.extend([high << 4 | low].iter().chain(&part[2..])),
+            _ => decoded.extend(b"%".iter().chain(part)),
+        }
+    }
+    str::from_utf8(&decoded).is_ok()
 }
 
 /// Parses a time to live. It is rounded up to whole milliseconds.

@@ -88,6 +88,12 @@ pub enum InvalidRequest {
     /// The large bodies that are arriving take all the memory that they may.
     #[error("this node is receiving too many large values at once; ask another node, or try later")]
     TooManyBodies,
+    /// The large answers that wait for their readers take all the memory that they may.
+    #[error("too many large answers of this node wait for their readers; ask another node, or try later")]
+    TooManyAnswers {
+        /// Whether the request was a write that may have been applied.
+        maybe_applied: bool,
+    },
     /// The body does not name a valid action on a node, such as `stop` or `pause`.
     #[error(
         "{detail}; expected {{\"act\":\"stop\",\"node\":2}}, with stop, resume, restart, pause, unpause, isolate or heal"
@@ -149,10 +155,7 @@ pub enum InvalidRequest {
     #[error("the key has no value")]
     NoSuchKey,
     /// There is no such path.
-    #[error(
-        "nothing is served at {path}; try /kv/{{key}}, /kv/{{key}}/cas, /kv?prefix=, /watch, /raft/status, /raft/events, /raft/metrics or \
-         /health/ready"
-    )]
+    #[error("nothing is served at {path}; {}", route_advice(path))]
     NoSuchRoute {
         /// The requested path.
         path: String,
@@ -171,6 +174,19 @@ pub enum InvalidRequest {
     },
 }
 
+/// Says what to ask for in place of a path that does not exist.
+fn route_advice(path: &str) -> String {
+    match path.strip_prefix("/kv/").filter(|key| key.contains('/')) {
+        Some(key) => {
+            let (key, route) = key.strip_suffix("/cas").map_or((key, ""), |key| (key, "/cas"));
+            format!("write a slash in a key as %2F: /kv/{}{route}", key.replace('/', "%2F"))
+        }
+        None => "try /kv/{key}, /kv/{key}/cas, /kv?prefix=, /watch, /raft/status, /raft/events, /raft/metrics or \
+                 /health/ready"
+            .to_owned(),
+    }
+}
+
 #[allow(deprecated)]
 impl InvalidRequest {
     /// Returns a short error code for programs. The `Display` text is for people.
@@ -187,7 +203,7 @@ impl InvalidRequest {
             Self::ForeignPage | Self::UnknownHost { .. } => "foreign_page",
             Self::BadPrecondition { .. } => "bad_precondition",
             Self::KeyExists => "key_exists",
-            Self::TooManyBodies => "overloaded",
+            Self::TooManyBodies | Self::TooManyAnswers { .. } => "overloaded",
             Self::BadAct { .. } => "bad_act",
             Self::BadLogLevel { .. } => "bad_log_level",
             Self::NoToken => "token_missing",
@@ -225,7 +241,7 @@ impl ResponseError for InvalidRequest {
                 StatusCode::FORBIDDEN
             }
             Self::KeyExists => StatusCode::PRECONDITION_FAILED,
-            Self::TooManyBodies => StatusCode::SERVICE_UNAVAILABLE,
+            Self::TooManyBodies | Self::TooManyAnswers { .. } => StatusCode::SERVICE_UNAVAILABLE,
             Self::NoSuchKey | Self::NoSuchRoute { .. } => StatusCode::NOT_FOUND,
             Self::WrongMethod { .. } => StatusCode::METHOD_NOT_ALLOWED,
             Self::CannotFound { .. } => StatusCode::CONFLICT,
@@ -236,8 +252,9 @@ impl ResponseError for InvalidRequest {
 
     fn error_response(&self) -> HttpResponse {
         let mut body = json!({ "error": self.code(), "detail": self.to_string() });
-        if *self == Self::TooManyBodies {
-            (body["maybe_applied"], body["leader_id"]) = (json!(false), json!(null));
+        if self.status_code() == StatusCode::SERVICE_UNAVAILABLE {
+            let maybe_applied = *self == Self::TooManyAnswers { maybe_applied: true };
+            (body["maybe_applied"], body["leader_id"]) = (json!(maybe_applied), json!(null));
         }
         HttpResponse::build(self.status_code()).json(body)
     }

@@ -1,6 +1,5 @@
 //! `GET /watch`: the changes of keys, as server-sent events.
 
-use std::convert::Infallible;
 use std::time::Duration;
 
 use actix_web::error::InternalError;
@@ -16,6 +15,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use super::InvalidRequest;
+use super::answers::watch_body;
 use super::request::{check_key_length, parse_query, parse_timeout};
 use crate::kv::store::{self, Answer, Change, Query, Store, Watch};
 
@@ -63,15 +63,18 @@ pub(super) async fn watch(http: HttpRequest, raft: RaftHandle<Store>) -> actix_w
     if http.method() == Method::HEAD {
         return Ok(response.body(actix_web::body::None::new()));
     }
-    let batches = raft.follow(after.unwrap_or(now), query).ready_chunks(BATCH_MAX);
-    let lines = unfold(batches, |mut batches| async move {
-        let lines = match tokio::time::timeout(SILENCE_MAX, batches.next()).await {
-            Ok(batch) => batch?.iter().flat_map(event_lines).collect(),
-            Err(_silence) => Bytes::from_static(b":\n\n"),
-        };
-        Some((lines, batches))
-    });
-    Ok(response.streaming(once(async { Bytes::from_static(b":\n\n") }).chain(lines).map(Ok::<_, Infallible>)))
+    let open = move |after| {
+        let batches = raft.follow(after, query.clone()).ready_chunks(BATCH_MAX);
+        let lines = unfold(batches, |mut batches| async move {
+            let lines = match tokio::time::timeout(SILENCE_MAX, batches.next()).await {
+                Ok(batch) => batch?.iter().flat_map(event_lines).collect(),
+                Err(_silence) => Bytes::from_static(b":\n\n"),
+            };
+            Some((lines, batches))
+        });
+        once(async { Bytes::from_static(b":\n\n") }).chain(lines)
+    };
+    Ok(response.streaming(watch_body(&http, after.unwrap_or(now), open)))
 }
 
 fn last_event_id(http: &HttpRequest) -> Result<Option<u64>, InvalidRequest> {

@@ -1,5 +1,8 @@
 //! `PUT`, `DELETE` and compare-and-swap.
 
+use std::sync::Arc;
+use std::time::Duration;
+
 use actix_web::http::StatusCode;
 use actix_web::http::header::{CONTENT_TYPE, HeaderValue};
 use actix_web::{HttpRequest, HttpResponse, web};
@@ -7,11 +10,22 @@ use raft_actor::RaftHandle;
 use raft_actor::web::explained;
 use serde::Serialize;
 
-use super::InvalidRequest;
+use super::answers::{AnswerBudget, Claim, Share, UNCOUNTED_BYTES, json_in_pieces, with_claim};
 use super::key_value::KvStateMachine;
-use super::request::KeyRequest;
+use super::read::read_value;
+use super::request::{Consistency, KeyRequest};
 use super::watch::await_feed_version;
+use super::{InvalidRequest, VALUE_BYTES_MAX};
+use crate::kv::json_text::{escaped_len, escaped_pieces};
 use crate::kv::state_machine::{Command, Outcome};
+
+/// Maximum size of an answer without its value.
+const FIELDS_BYTES_MAX: usize = 64;
+/// Maximum size of an answer. JSON may escape each byte of the value as `\uXXXX`.
+const ANSWER_BYTES_MAX: usize = 6 * VALUE_BYTES_MAX + FIELDS_BYTES_MAX;
+/// How long the answer to an applied write waits for room in the budget. It cannot be read again, so it holds its value
+/// meanwhile, and the client must not choose this time.
+const ROOM_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// `PUT /kv/{key}` with the value as the body.
 pub(super) async fn put<S: KvStateMachine>(
@@ -20,14 +34,17 @@ pub(super) async fn put<S: KvStateMachine>(
     body: web::Payload,
 ) -> actix_web::Result<HttpResponse> {
     let mut request = KeyRequest::parse_write(&http)?;
-    let (value, key) = (request.read_value(&http, body).await?, request.take_key());
+    let value = request.read_value(&http, body).await?;
+    // With `If-None-Match`, the answer contains no value.
+    let claim = if request.only_if_absent { None } else { claim_before_write(&http, &raft, &request).await? };
+    let key = request.take_key();
     let command = match request.only_if_absent {
         true => Command::CompareAndSwap { key, expect: None, value },
         false => Command::Put { key, value },
     };
     match execute_write(&request, &raft, command).await? {
         Outcome::Mismatch { .. } if request.only_if_absent => Err(InvalidRequest::KeyExists.into()),
-        outcome => Ok(write_response(&outcome)),
+        outcome => respond(&http, outcome, claim).await,
     }
 }
 
@@ -37,8 +54,9 @@ pub(super) async fn delete<S: KvStateMachine>(
     raft: RaftHandle<S>,
 ) -> actix_web::Result<HttpResponse> {
     let mut request = KeyRequest::parse_write(&http)?;
+    let claim = claim_before_write(&http, &raft, &request).await?;
     let command = Command::Delete { key: request.take_key() };
-    Ok(write_response(&execute_write(&request, &raft, command).await?))
+    respond(&http, execute_write(&request, &raft, command).await?, claim).await
 }
 
 /// `POST /kv/{key}/cas`.
@@ -52,7 +70,7 @@ pub(super) async fn compare_and_swap<S: KvStateMachine>(
     let command = Command::CompareAndSwap { key: request.take_key(), expect, value };
     Ok(match execute_write(&request, &raft, command).await? {
         Outcome::Done { index, previous: _ } => json_response(StatusCode::OK, &SwapResponse { index }),
-        mismatch @ Outcome::Mismatch { .. } => write_response(&mismatch),
+        mismatch @ Outcome::Mismatch { .. } => respond(&http, mismatch, None).await?,
     })
 }
 
@@ -73,6 +91,47 @@ async fn execute_write<S: KvStateMachine>(
     request.write(raft, command).await.map_err(|error| explained(&raft.admin())(error))
 }
 
+/// If the budget for answers is nearly used up, claims room for the key's present value. So a write whose answer finds no
+/// room is usually refused before it changes anything, and a write to a small value passes.
+async fn claim_before_write<S: KvStateMachine>(
+    http: &HttpRequest,
+    raft: &RaftHandle<S>,
+    request: &KeyRequest,
+) -> actix_web::Result<Option<Claim>> {
+    if http.app_data::<AnswerBudget>().is_none_or(|budget| budget.has_room(Share::Values, ANSWER_BYTES_MAX)) {
+        return Ok(None);
+    }
+    Ok(Box::pin(read_value(http, raft, request, Consistency::Stale, answer_size)).await?.1)
+}
+
+/// Returns an upper bound for the size of an answer with this value.
+fn answer_size(value: &str) -> usize {
+    escaped_len(value) + FIELDS_BYTES_MAX
+}
+
+/// Returns the response to a write that was committed and applied. One with a large value needs room in the budget.
+async fn respond(http: &HttpRequest, outcome: Outcome, earlier: Option<Claim>) -> actix_web::Result<HttpResponse> {
+    let (Outcome::Done { previous: value, .. } | Outcome::Mismatch { current: value }) = &outcome;
+    let bytes = value.as_deref().map_or(0, answer_size);
+    let Some(value) = value.as_ref().filter(|_| bytes > UNCOUNTED_BYTES) else {
+        return Ok(write_response(&outcome));
+    };
+    let (status, start) = match &outcome {
+        Outcome::Done { index, .. } => (StatusCode::OK, format!(r#"{{"index":{index},"previous":""#)),
+        Outcome::Mismatch { .. } => (StatusCode::CONFLICT, r#"{"current":""#.to_owned()),
+    };
+    let budget = AnswerBudget::of(http);
+    let claim = match budget.try_claim(Share::Values, bytes, earlier) {
+        Some(claim) => claim,
+        None => Box::pin(tokio::time::timeout(ROOM_TIMEOUT, budget.claim(Share::Values, bytes)))
+            .await
+            .map_err(|_elapsed| InvalidRequest::TooManyAnswers { maybe_applied: status.is_success() })?,
+    };
+    let end = r#""}"#;
+    let bytes = start.len() + bytes - FIELDS_BYTES_MAX + end.len();
+    Ok(with_claim(json_in_pieces(status, bytes, escaped_pieces(start, Arc::clone(value), end)), Some(claim)))
+}
+
 #[derive(Serialize)]
 struct WriteResponse<'a> {
     index: u64,
@@ -89,7 +148,7 @@ struct MismatchResponse<'a> {
     current: Option<&'a str>,
 }
 
-/// Returns the response to a write that was committed and applied.
+/// Returns the response to a write with a small value, or with none.
 fn write_response(outcome: &Outcome) -> HttpResponse {
     match outcome {
         Outcome::Done { index, previous } => {

@@ -1,5 +1,6 @@
 //! What protects a node from web pages, from old tokens and certificates, and from mistakes of its operator.
 
+mod advice;
 mod backups;
 mod options;
 mod reloads;

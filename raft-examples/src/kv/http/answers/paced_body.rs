@@ -1,0 +1,91 @@
+//! Hands a long answer to its connection in small pieces.
+//!
+//! The HTTP server copies each chunk of a body into the buffer of the connection. With a large chunk, that copy would
+//! outlive the body and its claim.
+
+use std::error::Error;
+use std::pin::Pin;
+use std::rc::Rc;
+use std::task::{Context, Poll, ready};
+
+use actix_web::ResponseError;
+use actix_web::body::{BodySize, BoxBody, MessageBody};
+use actix_web::dev::ServiceResponse;
+use actix_web::http::Method;
+use actix_web::web::Bytes;
+
+use super::{AnswerBudget, Claim, PIECE_BYTES, Share, UNCOUNTED_BYTES};
+use crate::kv::http::InvalidRequest;
+use crate::kv::server::ConnectionState;
+
+/// Returns whether a body needs [`pace`].
+pub(in crate::kv::http) fn is_long(body: &impl MessageBody) -> bool {
+    match body.size() {
+        BodySize::None => false,
+        BodySize::Sized(bytes) => bytes > PIECE_BYTES as u64,
+        BodySize::Stream => true,
+    }
+}
+
+/// Returns the response with a body that is sent in pieces. If it is large and its route has made no claim, this makes
+/// one, or returns a refusal.
+pub(in crate::kv::http) fn pace(mut answer: ServiceResponse) -> ServiceResponse {
+    let mut claim = answer.response_mut().extensions_mut().remove::<Claim>();
+    let (http, size) = (answer.request(), answer.response().body().size());
+    if let BodySize::Sized(bytes) = size
+        && bytes > UNCOUNTED_BYTES as u64
+        && claim.is_none()
+        && http.method() != Method::HEAD
+    {
+        claim = AnswerBudget::of(http).try_claim(Share::Others, bytes.try_into().unwrap_or(usize::MAX), None);
+        if claim.is_none() {
+            let refusal = InvalidRequest::TooManyAnswers { maybe_applied: !http.method().is_safe() };
+            return answer.into_response(refusal.error_response());
+        }
+    }
+    let connection = http.conn_data::<Rc<ConnectionState>>().cloned().unwrap_or_default();
+    answer.map_body(|_, body| PacedBody { size, body: Some(body), rest: Bytes::new(), claim, connection }.boxed())
+}
+
+struct PacedBody {
+    size: BodySize,
+    /// `None` once the body has ended.
+    body: Option<BoxBody>,
+    /// What is left of the body's last chunk.
+    rest: Bytes,
+    claim: Option<Claim>,
+    connection: Rc<ConnectionState>,
+}
+
+impl MessageBody for PacedBody {
+    type Error = Box<dyn Error>;
+
+    fn size(&self) -> BodySize {
+        self.size
+    }
+
+    fn poll_next(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Result<Bytes, Self::Error>>> {
+        while self.rest.is_empty() {
+            // After the end of a body, the server takes the connection as idle and soon closes it, even with bytes in
+            // its buffer. So a slow reader has to get them first. The connection wakes this task when it has.
+            let Some(body) = &mut self.body else {
+                return if self.connection.is_blocked() { Poll::Pending } else { Poll::Ready(None) };
+            };
+            match ready!(Pin::new(body).poll_next(context)) {
+                Some(Ok(chunk)) => self.rest = chunk,
+                Some(Err(error)) => {
+                    self.connection.reset_on_close();
+                    return Poll::Ready(Some(Err(error)));
+                }
+                None => {
+                    (self.body, self.rest, self.claim) = (None, Bytes::new(), None);
+                    // Let the server try to send its buffer, which shows whether the connection is blocked.
+                    context.waker().wake_by_ref();
+                    return Poll::Pending;
+                }
+            }
+        }
+        let bytes = self.rest.len().min(PIECE_BYTES);
+        Poll::Ready(Some(Ok(self.rest.split_to(bytes))))
+    }
+}

@@ -1,0 +1,88 @@
+//! The HTTP server of a node.
+//!
+//! It is put together from the parts of `actix_web::HttpServer`, with the same settings. That type offers no way to
+//! notice or close a connection whose reader has stopped, which [`Connection`] does.
+
+use std::fmt::Debug;
+use std::future::ready;
+use std::io;
+use std::net::TcpListener;
+use std::time::Duration;
+
+use actix_http::{HttpService, Protocol, Request};
+use actix_server::Server;
+use actix_service::{IntoServiceFactory, ServiceFactory, ServiceFactoryExt, boxed, fn_service, map_config};
+use actix_web::body::MessageBody;
+use actix_web::dev::{AppConfig, ServiceResponse};
+use actix_web::rt::net::TcpStream;
+
+use super::connection_limit::ConnectionLimiter;
+use super::https;
+
+mod connection;
+#[cfg(test)]
+mod tests;
+
+use connection::Connection;
+pub(crate) use connection::{ConnectionState, StalledReaders};
+
+/// How long a connection that is being closed may take for that.
+const DISCONNECT_TIMEOUT: Duration = Duration::from_secs(1);
+/// How long the requests in progress may take when the server stops, in seconds.
+const SHUTDOWN_TIMEOUT_SECONDS: u64 = 2;
+
+/// Returns a server that answers with `app` on one thread. It runs when it is polled.
+pub(super) fn http_server<App, Factory, Body>(
+    listener: TcpListener,
+    https: Option<https::Config>,
+    stalled: StalledReaders,
+    app: impl Fn() -> App + Clone + Send + 'static,
+) -> io::Result<Server>
+where
+    App: IntoServiceFactory<Factory, Request>,
+    Factory: ServiceFactory<Request, Config = AppConfig, Response = ServiceResponse<Body>, Error = actix_web::Error>,
+    Factory: 'static,
+    Factory::InitError: Debug,
+    Body: MessageBody + 'static,
+{
+    let server = Server::build().workers(1).shutdown_timeout(SHUTDOWN_TIMEOUT_SECONDS).disable_signals();
+    let shutdown = server.graceful_shutdown_signal();
+    let server = server.listen("http", listener, move || {
+        let (shutdown, limiter) = (shutdown.clone(), ConnectionLimiter::default());
+        let http = HttpService::build()
+            .client_disconnect_timeout(DISCONNECT_TIMEOUT)
+            .graceful_shutdown_signal(move || {
+                let shutdown = shutdown.clone();
+                async move { shutdown.notified().await }
+            })
+            .on_connect_ext(move |connection: &Connection, data| {
+                data.insert(connection.state());
+                if let Some(socket) = https::socket(connection.stream(), data) {
+                    limiter.check_connection(socket, data);
+                }
+            })
+            .finish(map_config(app().into_factory(), |()| AppConfig::default()));
+        let with_protocol = |connection| (connection, Protocol::Http1, None);
+        acceptor(https.clone(), stalled.clone()).map(with_protocol).and_then(http.map_err(drop))
+    })?;
+    Ok(server.run())
+}
+
+/// Returns the service that makes a [`Connection`] of a socket, with the handshake of TLS if there is one.
+fn acceptor(
+    https: Option<https::Config>,
+    stalled: StalledReaders,
+) -> boxed::BoxServiceFactory<(), TcpStream, Connection, (), ()> {
+    match https {
+        None => boxed::factory(fn_service(move |socket: TcpStream| ready(Ok(Connection::new(socket, &stalled))))),
+        #[cfg(feature = "tls")]
+        Some(mut config) => {
+            config.alpn_protocols = vec![b"http/1.1".to_vec()];
+            let handshake = actix_tls::accept::rustls_0_23::Acceptor::new(config);
+            let handshake = ServiceFactoryExt::<TcpStream>::map_err(handshake, drop);
+            boxed::factory(handshake.map(move |stream| Connection::new(stream, &stalled)))
+        }
+        #[cfg(not(feature = "tls"))]
+        Some(never) => match never {},
+    }
+}
