@@ -1,7 +1,6 @@
 //! Clients that stop reading, and what they cost the others.
 
-use std::io::{BufRead, BufReader, Write};
-use std::net::TcpStream;
+use std::io::{BufRead, BufReader};
 
 use serde_json::{Value, json};
 
@@ -82,16 +81,16 @@ fn write_whose_answer_finds_no_room_changes_nothing() {
 fn stalled_watch_gives_its_memory_back_and_then_misses_nothing() {
     let cluster = Cluster::start(1);
     let node = &cluster.clients[0];
-    let mut socket = TcpStream::connect(node.base().trim_start_matches("http://")).expect("the node listens");
-    socket.write_all(b"GET /watch?timeout_ms=30000 HTTP/1.0\r\nHost: node\r\n\r\n").expect("a socket");
-    eventually("the watch is open", || (metric(node, "raft_http_watches") == 1).then_some(()));
+    let agent = ureq::Agent::config_builder().proxy(None).build().new_agent();
+    let watch = agent.get(format!("{}/watch?timeout_ms=30000", node.base())).call().expect("a watch");
+    assert_eq!(metric(node, "raft_http_watches"), 1);
     let changes = [("a", large_value()), ("b", "small".to_owned()), ("c", large_value())];
     for (key, value) in &changes {
         assert_eq!(node.put(key, value, 30_000).expect("an answer").status, 200);
     }
     eventually("the watch holds nothing", || (metric(node, WAITING_BYTES) == 0).then_some(()));
 
-    let lines = BufReader::new(socket).lines().map(|line| line.expect("the watch goes on"));
+    let lines = BufReader::new(watch.into_body().into_reader()).lines().map(|line| line.expect("the watch goes on"));
     let events =
         lines.filter_map(|line| Some(serde_json::from_str::<Value>(line.strip_prefix("data: ")?).expect("JSON")));
     for ((key, value), event) in changes.iter().zip(events.chain([Value::Null])) {

@@ -88,6 +88,11 @@ impl ConnectionState {
         self.is_blocked.get()
     }
 
+    #[cfg(test)]
+    pub(crate) fn set_blocked(&self, is_blocked: bool) {
+        self.is_blocked.set(is_blocked);
+    }
+
     /// Lets the connection end with a reset. The kernel then frees its buffers at once, and no client can take an answer
     /// that was cut short for a complete one.
     pub(crate) fn reset_on_close(&self) {

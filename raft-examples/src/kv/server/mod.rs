@@ -32,6 +32,7 @@ const DISCONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 const SHUTDOWN_TIMEOUT_SECONDS: u64 = 2;
 
 /// Returns a server that answers with `app` on one thread. It runs when it is polled.
+#[cfg_attr(not(feature = "tls"), allow(clippy::clone_on_copy, reason = "the settings for TLS are not `Copy`"))]
 pub(super) fn http_server<App, Factory, Body>(
     listener: TcpListener,
     https: Option<https::Config>,

@@ -41,6 +41,7 @@ impl Share {
 #[derive(Clone)]
 pub(crate) struct AnswerBudget {
     shares: [Arc<Semaphore>; Share::ALL.len()],
+    watch_turn: Arc<Semaphore>,
     waiting_bytes: Arc<AtomicU64>,
     open_watches: Arc<AtomicU64>,
 }
@@ -48,7 +49,12 @@ pub(crate) struct AnswerBudget {
 impl Default for AnswerBudget {
     fn default() -> Self {
         let shares = Share::ALL.map(|share| Arc::new(Semaphore::new(share.bytes() as usize)));
-        Self { shares, waiting_bytes: Arc::default(), open_watches: Arc::default() }
+        Self {
+            shares,
+            watch_turn: Arc::new(Semaphore::new(1)),
+            waiting_bytes: Arc::default(),
+            open_watches: Arc::default(),
+        }
     }
 }
 
@@ -102,6 +108,11 @@ impl AnswerBudget {
 
     fn count(&self, permit: OwnedSemaphorePermit) -> Claim {
         Claim { _counted: Counted::new(&self.waiting_bytes, permit.num_permits() as u64), permit }
+    }
+
+    /// Waits for the turn to encode changes. Only the watch that has it may hold changes without a claim.
+    pub(super) async fn watch_turn(&self) -> OwnedSemaphorePermit {
+        Arc::clone(&self.watch_turn).acquire_owned().await.expect("the semaphore is never closed")
     }
 
     /// Counts a watch as open.

@@ -89,3 +89,41 @@ impl MessageBody for PacedBody {
         Poll::Ready(Some(Ok(self.rest.split_to(bytes))))
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use std::task::Waker;
+
+    use actix_web::HttpResponse;
+    use actix_web::test::TestRequest;
+
+    use super::*;
+
+    #[test]
+    fn body_comes_in_pieces_and_ends_when_its_reader_has_them() {
+        let (connection, body) = (Rc::<ConnectionState>::default(), vec![7; PIECE_BYTES + 1].boxed());
+        let (size, rest) = (body.size(), Bytes::new());
+        let mut body = PacedBody { size, body: Some(body), rest, claim: None, connection: Rc::clone(&connection) };
+        let mut next = || {
+            let piece = Pin::new(&mut body).poll_next(&mut Context::from_waker(Waker::noop()));
+            piece.map(|piece| piece.map(|piece| piece.expect("it is in memory").len()))
+        };
+        assert_eq!([next(), next(), next()], [Poll::Ready(Some(PIECE_BYTES)), Poll::Ready(Some(1)), Poll::Pending]);
+        connection.set_blocked(true);
+        assert_eq!(next(), Poll::Pending);
+        connection.set_blocked(false);
+        assert_eq!(next(), Poll::Ready(None));
+    }
+
+    #[test]
+    fn large_answer_of_any_route_needs_room() {
+        let budget = AnswerBudget::default();
+        let answer = |bytes: usize| {
+            pace(TestRequest::get().app_data(budget.clone()).to_srv_response(HttpResponse::Ok().body(vec![7; bytes])))
+        };
+        let waiting = answer(16 << 20);
+        assert_eq!([&waiting, &answer(1 << 20), &answer(UNCOUNTED_BYTES)].map(|sent| sent.status()), [200, 503, 200]);
+        drop(waiting);
+        assert_eq!(answer(1 << 20).status(), 200);
+    }
+}

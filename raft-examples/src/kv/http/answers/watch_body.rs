@@ -3,18 +3,23 @@
 //! A watch can be read again from any position. So one that has to wait for its reader keeps its events only for a moment,
 //! and only if the budget has room. Otherwise it drops them, and reads them again when the reader is ready. A watch is
 //! therefore never refused or ended for lack of memory, and one that is stalled costs two pieces.
+//!
+//! Watches take turns to encode their changes. So other requests, such as health checks, are answered in between when many
+//! watches get a large value at once.
 
 use std::collections::VecDeque;
+use std::future::poll_fn;
 use std::io;
 use std::ops::Range;
-use std::pin::pin;
+use std::pin::{Pin, pin};
+use std::task::Poll;
 use std::time::Duration;
 
 use actix_web::HttpRequest;
 use actix_web::web::Bytes;
-use futures_util::{Stream, StreamExt, stream};
+use futures_util::{Stream, stream};
 use raft_actor::LogIndex;
-use tokio::sync::mpsc;
+use tokio::sync::{OwnedSemaphorePermit, mpsc};
 use tokio::time::timeout;
 
 use super::{AnswerBudget, Claim, PIECE_BYTES, Share};
@@ -93,12 +98,18 @@ impl WatchSender<'_> {
 
     async fn send_chunks(&mut self, chunks: impl Stream<Item = Bytes>) -> Interruption {
         let (mut chunks, mut expects_changes) = (pin!(chunks), self.claim.is_some());
-        while let Some(chunk) = chunks.next().await {
+        while let Some((chunk, turn)) = self.next_in_turn(chunks.as_mut()).await {
+            let mut turn = Some(turn);
             let Some(mut batch) = Batch::resume(chunk, &self.position) else { break };
             let needed = batch.chunk.len() + PAGE_BYTES;
             expects_changes &= !batch.has_changes();
             while !batch.events.is_empty() {
+                if turn.is_some() && self.sender.capacity() == 0 {
+                    // The turn lasts for as long as the connection takes the pieces at once.
+                    tokio::task::yield_now().await;
+                }
                 let Ok(slot) = self.sender.try_reserve() else {
+                    turn = None;
                     self.claim = self.budget.try_claim(Share::Watches, needed, self.claim.take());
                     if self.claim.is_some() && matches!(timeout(WAIT_MAX, self.sender.reserve()).await, Ok(Ok(_))) {
                         continue;
@@ -113,6 +124,23 @@ impl WatchSender<'_> {
             }
         }
         Interruption::Ended
+    }
+
+    /// Returns the next chunk, and the turn in which it was encoded. While there is none, other watches have the turn.
+    async fn next_in_turn(
+        &self,
+        mut chunks: Pin<&mut impl Stream<Item = Bytes>>,
+    ) -> Option<(Bytes, OwnedSemaphorePermit)> {
+        loop {
+            let turn = self.budget.watch_turn().await;
+            if let Poll::Ready(chunk) = poll_fn(|context| Poll::Ready(chunks.as_mut().poll_next(context))).await {
+                return Some((chunk?, turn));
+            }
+            drop(turn);
+            // Sleep until the stream wakes this task.
+            let mut is_woken = false;
+            poll_fn(|_| if std::mem::replace(&mut is_woken, true) { Poll::Ready(()) } else { Poll::Pending }).await;
+        }
     }
 }
 
@@ -183,6 +211,7 @@ mod tests {
     use std::rc::Rc;
 
     use actix_web::test::TestRequest;
+    use futures_util::StreamExt;
 
     use super::*;
 
@@ -195,6 +224,13 @@ mod tests {
     fn changes_after(after: LogIndex) -> impl Stream<Item = Bytes> {
         let changes: String = (after.get() + 1..=4).map(change).collect();
         stream::iter([format!("id: {after}\n\n").into(), changes.into()])
+    }
+
+    async fn after_other_tasks<T>(piece: T) -> T {
+        for _ in 0..5 {
+            tokio::task::yield_now().await;
+        }
+        piece
     }
 
     /// Returns the changes that a body contains, and whether it has ended in order.
@@ -218,6 +254,8 @@ mod tests {
             count.update(|count| count + 1);
             changes_after(after)
         });
+        // The reader is slower than the watch.
+        let body = body.then(after_other_tasks);
         assert_eq!(read(body).await, ((1..=4).map(change).collect(), true));
         assert!(opened.get() > 1, "it has dropped its events instead of waiting with them");
     }
@@ -243,7 +281,7 @@ mod tests {
         let _others = budget.try_claim(Share::Watches, usize::MAX, None).expect("all of the share");
         let (http, has_leader) = (TestRequest::get().app_data(budget).to_http_request(), Cell::new(true));
         let open = move |after| changes_after(after).take(if has_leader.replace(false) { 2 } else { 1 });
-        let (text, is_in_order) = read(watch_body(&http, LogIndex::new(2), open)).await;
+        let (text, is_in_order) = read(watch_body(&http, LogIndex::new(2), open).then(after_other_tasks)).await;
         assert!(!is_in_order && !text.ends_with('\n'));
     }
 }
