@@ -27,24 +27,22 @@ pub(in crate::kv::http) fn is_long(body: &impl MessageBody) -> bool {
     }
 }
 
-/// Returns the response with a body that is sent in pieces. If it is large and its route has made no claim, this makes
-/// one, or returns a refusal.
-pub(in crate::kv::http) fn pace(mut answer: ServiceResponse) -> ServiceResponse {
-    let mut claim = answer.response_mut().extensions_mut().remove::<Claim>();
-    let (http, size) = (answer.request(), answer.response().body().size());
-    if let BodySize::Sized(bytes) = size
-        && bytes > UNCOUNTED_BYTES as u64
-        && claim.is_none()
-        && http.method() != Method::HEAD
-    {
-        claim = AnswerBudget::of(http).try_claim(Share::Others, bytes.try_into().unwrap_or(usize::MAX), None);
+/// Returns the response with a body that is sent in pieces. If a large body is in memory and its route has made no claim,
+/// this makes one, or returns a refusal. A stream, such as a backup, holds only a few pieces whatever its size.
+pub(in crate::kv::http) fn pace(answer: ServiceResponse) -> ServiceResponse {
+    let (http, response) = answer.into_parts();
+    let (mut head, body) = response.into_parts();
+    let (size, mut claim) = (body.size(), head.extensions_mut().remove::<Claim>());
+    let (rest, body) = body.try_into_bytes().map_or_else(|stream| (Bytes::new(), stream), |all| (all, ().boxed()));
+    if rest.len() > UNCOUNTED_BYTES && claim.is_none() && http.method() != Method::HEAD {
+        claim = AnswerBudget::of(&http).try_claim(Share::Others, rest.len(), None);
         if claim.is_none() {
             let refusal = InvalidRequest::TooManyAnswers { maybe_applied: !http.method().is_safe() };
-            return answer.into_response(refusal.error_response());
+            return ServiceResponse::new(http, refusal.error_response());
         }
     }
     let connection = http.conn_data::<Rc<ConnectionState>>().cloned().unwrap_or_default();
-    answer.map_body(|_, body| PacedBody { size, body: Some(body), rest: Bytes::new(), claim, connection }.boxed())
+    ServiceResponse::new(http, head.set_body(PacedBody { size, body: Some(body), rest, claim, connection }.boxed()))
 }
 
 struct PacedBody {
@@ -92,10 +90,13 @@ impl MessageBody for PacedBody {
 
 #[cfg(test)]
 mod tests {
+    use std::io;
     use std::task::Waker;
 
     use actix_web::HttpResponse;
+    use actix_web::body::SizedStream;
     use actix_web::test::TestRequest;
+    use futures_util::stream;
 
     use super::*;
 
@@ -123,6 +124,9 @@ mod tests {
         };
         let waiting = answer(16 << 20);
         assert_eq!([&waiting, &answer(1 << 20), &answer(UNCOUNTED_BYTES)].map(|sent| sent.status()), [200, 503, 200]);
+        let backup = SizedStream::new(1 << 30, stream::pending::<io::Result<Bytes>>());
+        let backup = TestRequest::get().app_data(budget.clone()).to_srv_response(HttpResponse::Ok().body(backup));
+        assert_eq!(pace(backup).status(), 200, "a stream is not in memory");
         drop(waiting);
         assert_eq!(answer(1 << 20).status(), 200);
     }
