@@ -3,15 +3,14 @@
 //! The stream always tells its position in an `id:` line: first of all, while it skips the changes of other keys, and
 //! last of all. Such a line without data fires no event in a browser, but becomes its `Last-Event-ID`.
 
-use std::convert::Infallible;
 use std::time::Duration;
 
 use actix_web::error::InternalError;
 use actix_web::http::{Method, StatusCode, header};
 use actix_web::web::Bytes;
 use actix_web::{HttpRequest, HttpResponse, HttpResponseBuilder};
-use futures_util::StreamExt;
-use futures_util::stream::{iter, unfold};
+use futures_util::stream::{BoxStream, iter, unfold};
+use futures_util::{Stream, StreamExt};
 use raft_actor::client::FeedBatch;
 use raft_actor::prelude::{Compacted, FeedEvent, FollowError, LogIndex, RaftClient, RaftHandle};
 use raft_actor::web::explained;
@@ -20,6 +19,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use super::InvalidRequest;
+use super::answers::watch_body;
 use super::request::{check_key_length, parse_query, parse_timeout};
 use crate::kv::store::{self, Answer, Change, Query, Store, Watch};
 
@@ -87,26 +87,33 @@ async fn begin(http: &HttpRequest, raft: RaftHandle<Store>) -> actix_web::Result
     let raft = raft.with_timeout(timeout);
     let now = feed_position(&raft, timeout).await?;
     let after = after.unwrap_or(now);
-    let mut batches = raft.follow_batches(after, move |after| Watch { prefix: prefix.clone(), after });
-    let first = match batches.next().await {
+    let query = move |after| Watch { prefix: prefix.clone(), after };
+    match raft.follow_batches(after, query.clone()).next().await {
         Some(Err(FollowError::Compacted(compacted))) => return Ok(compacted_response(compacted)),
         Some(Err(FollowError::Read(error))) => return Err(explained(&raft.admin())(error)),
-        first => first,
-    };
+        Some(Ok(_)) | None => {}
+    }
     if http.method() == Method::HEAD {
         return Ok(event_stream().body(actix_web::body::None::new()));
     }
-    let items =
-        iter([WatchItem::Position(after)]).chain(iter(first).chain(batches).flat_map(|batch| iter(items_of(batch))));
-    let lines = unfold((items.ready_chunks(BATCH_MAX), after), |(mut items, mut position)| async move {
+    let open = move |after| lines(after, raft.follow_batches(after, query.clone()));
+    Ok(event_stream().streaming(watch_body(http, after, open)))
+}
+
+/// Returns the server-sent events of the batches that follow an index, in chunks of whole events.
+fn lines(
+    after: LogIndex,
+    batches: BoxStream<'static, Result<FeedBatch<Change>, FollowError<ReadError>>>,
+) -> impl Stream<Item = Bytes> {
+    let items = iter([WatchItem::Position(after)]).chain(batches.flat_map(|batch| iter(items_of(batch))));
+    unfold((items.ready_chunks(BATCH_MAX), after), |(mut items, mut position)| async move {
         let next = tokio::time::timeout(SILENCE_MAX, items.next()).await;
         let mut lines = Vec::new();
         for item in next.unwrap_or_else(|_silence| Some(vec![WatchItem::Position(position)]))? {
             position = write_item(&item, position, &mut lines);
         }
-        Some((Ok::<_, Infallible>(Bytes::from(lines)), (items, position)))
-    });
-    Ok(event_stream().streaming(lines))
+        Some((Bytes::from(lines), (items, position)))
+    })
 }
 
 fn event_stream() -> HttpResponseBuilder {
