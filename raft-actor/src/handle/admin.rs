@@ -120,9 +120,16 @@ pub(crate) struct EventStreamFactory {
     node: WeakRecipient<SubscribeWithStatus>,
     status: watch::Receiver<Arc<Status>>,
     events: EventPublisher,
+    channels: std::sync::Weak<NodeChannels>,
 }
 
 impl EventStreamFactory {
+    /// Returns a handle of the node, unless all handles were dropped.
+    #[cfg_attr(not(feature = "actix-web"), allow(dead_code))]
+    pub(crate) fn admin(&self) -> Option<RaftAdmin> {
+        self.channels.upgrade().map(RaftAdmin::new)
+    }
+
     /// See [`RaftAdmin::status_and_events`].
     pub(crate) fn listen(&self) -> impl Future<Output = (Arc<Status>, Events)> + Send + use<> {
         let (answer, answered) = oneshot::channel();
@@ -242,7 +249,8 @@ impl RaftAdmin {
     /// Returns a value that opens event streams of this node, but does not keep the node running.
     pub(crate) fn event_stream_factory(&self) -> EventStreamFactory {
         let NodeChannels { listen_from_status, status, events, .. } = &*self.node;
-        EventStreamFactory { node: listen_from_status.clone(), status: status.clone(), events: events.clone() }
+        let (node, channels) = (listen_from_status.clone(), Arc::downgrade(&self.node));
+        EventStreamFactory { node, status: status.clone(), events: events.clone(), channels }
     }
 
     /// Changes the members of the cluster while it serves requests (§6). Any number of members can change at once, and

@@ -1,19 +1,17 @@
 //! `GET /raft/events`.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use actix_web::http::header;
 use actix_web::web::Bytes;
 use actix_web::{HttpRequest, HttpResponse, HttpResponseBuilder, web};
 use futures_util::stream::{self, Stream};
-use raft_actor_core::NodeId;
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
 use super::bad_request::BadRequest;
+use super::status::StatusResponse;
 use super::{PageOptions, TargetNode};
-use crate::Status;
 use crate::events::Events;
 use crate::handle::EventStreamFactory;
 
@@ -65,8 +63,7 @@ fn headers() -> HttpResponseBuilder {
 struct InitialStatus<'a> {
     event: &'static str,
     #[serde(flatten)]
-    status: &'a Status,
-    http: Option<BTreeMap<NodeId, String>>,
+    status: StatusResponse<'a>,
 }
 
 /// Produces the lines of one event stream.
@@ -110,8 +107,8 @@ impl EventStream {
             }
             let (status, events) = self.listener.listen().await;
             self.events = Some(events);
-            let http = self.page.as_ref().map(PageOptions::known_nodes);
-            return Some(json_line(&InitialStatus { event: "status", status: &status, http }));
+            let status = StatusResponse::of(&self.listener.admin()?, &status, self.page.as_ref());
+            return Some(json_line(&InitialStatus { event: "status", status }));
         };
         let mut lines = match tokio::time::timeout(SILENCE_MAX, events.next()).await {
             Ok(Some(event)) => json_line(&*event),

@@ -24,7 +24,8 @@ const POLICY: (&str, &str) = ("http-equiv=\"Content-Security-Policy\" content=\"
 const HEAD: &str = "<meta charset=\"utf-8\">";
 
 /// Serves the page "Raft made visible", which shows the cluster while it runs. Mount it at any path, beside
-/// [`admin_routes`](super::admin_routes): the page reads `raft/status` and `raft/events`, relative to its own path.
+/// [`admin_routes`](super::admin_routes): the page reads `raft/status`, `raft/events`, `raft/metrics` and
+/// `health/ready`, relative to its own path.
 ///
 /// To show more than this node, the page has to know the others: see [`PageOptions`].
 ///
@@ -57,6 +58,7 @@ pub struct PageOptions {
     origins: BTreeSet<String>,
     actions: Option<&'static str>,
     discovery: Option<Discovery>,
+    removed: Option<Discovery>,
 }
 
 /// Returns the HTTP addresses of nodes that were not configured.
@@ -101,6 +103,17 @@ impl PageOptions {
         self
     }
 
+    /// Finds the nodes that were removed from the cluster, so that the page can warn of one that still runs.
+    /// `GET /raft/status` returns their addresses in its field `removed_http`. This does not let their pages read this node.
+    #[must_use]
+    pub fn discover_removed_nodes(
+        mut self,
+        find: impl Fn() -> BTreeMap<NodeId, String> + Send + Sync + 'static,
+    ) -> Self {
+        self.removed = Some(Discovery(Arc::new(find)));
+        self
+    }
+
     /// Lets pages from this origin, for example `https://tools.example`, read the node: everything but backups that
     /// [`admin_routes`](super::admin_routes) answers to `GET`. By default, only pages of the cluster's own nodes can.
     #[must_use]
@@ -140,12 +153,18 @@ impl PageOptions {
         nodes
     }
 
+    /// Returns where removed nodes served HTTP, as far as the application remembers that.
+    pub(super) fn removed_nodes(&self) -> BTreeMap<NodeId, String> {
+        self.removed.as_ref().map(|Discovery(find)| find()).unwrap_or_default()
+    }
+
     /// Returns the content security policy for the page. It is the one in the file, changed so that the page can
     /// connect only to the nodes.
     fn security_policy(&self) -> String {
         let own = PAGE.split_once(POLICY.0).and_then(|(_, rest)| rest.split_once(POLICY.1)).map(|(policy, _)| policy);
         let own = own.unwrap_or("default-src 'none'").split("; ").filter(|rule| !rule.starts_with("connect-src"));
-        let sources: BTreeSet<String> = self.known_nodes().values().filter_map(|url| policy_source(url)).collect();
+        let urls = self.known_nodes().into_values().chain(self.removed_nodes().into_values());
+        let sources: BTreeSet<String> = urls.filter_map(|url| policy_source(&url)).collect();
         let nodes: String = sources.iter().map(|source| format!(" {source}")).collect();
         let mut rules: Vec<&str> = own.collect();
         let connect = format!("connect-src 'self'{nodes}");
@@ -254,6 +273,13 @@ mod tests {
         let policy = page.security_policy();
         assert!(policy.contains("'self' http://*:4 http://a:8101 http://b https://*:3; "), "{policy}");
         assert!(page.allows("https://raft_3:3") && !page.allows("http://wrong:1"));
+    }
+
+    #[test]
+    fn page_may_read_a_removed_node_but_not_the_reverse() {
+        let page = nodes().discover_removed_nodes(|| BTreeMap::from([(3.into(), "http://c:3".to_owned())]));
+        assert!(page.security_policy().contains(" http://b http://c:3; "));
+        assert!(!page.allows("http://c:3"));
     }
 
     #[actix_rt::test]

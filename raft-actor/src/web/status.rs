@@ -8,8 +8,8 @@ use serde::{Deserialize, Serialize};
 
 use super::bad_request::BadRequest;
 use super::{PageOptions, TIMEOUT_MS_DEFAULT, TargetNode, explained, timeout};
-use crate::Status;
 use crate::handle::{Conflict, JoiningNode};
+use crate::{RaftAdmin, Status};
 
 /// The query parameters of `GET /raft/status` and of `GET /raft/backup`.
 #[derive(Debug, Deserialize)]
@@ -38,9 +38,9 @@ pub(super) enum Freshness {
     Linearizable,
 }
 
-/// The body of the response to `GET /raft/status`.
+/// The body of the response to `GET /raft/status`, and the status in a stream of events.
 #[derive(Serialize)]
-struct StatusResponse<'a> {
+pub(super) struct StatusResponse<'a> {
     #[serde(flatten)]
     status: &'a Status,
     /// The first members that this node has not met yet. A new cluster begins only after the node has met all of them.
@@ -57,6 +57,27 @@ struct StatusResponse<'a> {
     versions: BTreeMap<NodeId, String>,
     /// The HTTP addresses of the nodes, as far as the application knows them.
     http: Option<BTreeMap<NodeId, String>>,
+    /// The HTTP addresses of removed nodes, as far as the application remembers them.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    removed_http: BTreeMap<NodeId, String>,
+}
+
+impl<'a> StatusResponse<'a> {
+    /// Adds to a status of a node what its host and its application know.
+    pub(super) fn of(node: &RaftAdmin, status: &'a Status, page: Option<&PageOptions>) -> Self {
+        let explain = |conflict: Conflict| ExplainedConflict { detail: conflict.to_string(), conflict };
+        Self {
+            status,
+            waiting_for: node.waiting_for(),
+            joining: node.joining(),
+            wrong_cluster: node.is_in_wrong_cluster(),
+            conflicts: node.conflicts().into_iter().map(explain).collect(),
+            labels: node.labels(),
+            versions: node.programs().into_iter().map(|(id, program)| (id, program.version)).collect(),
+            http: page.map(PageOptions::known_nodes),
+            removed_http: page.map(PageOptions::removed_nodes).unwrap_or_default(),
+        }
+    }
 }
 
 /// A conflict, and its sentence for people.
@@ -77,20 +98,5 @@ pub(super) async fn status(http: HttpRequest, TargetNode(node): TargetNode) -> a
             node.with_timeout(timeout).read_barrier().await.map_err(explained(&node))?;
         }
     }
-    let http = http.app_data::<PageOptions>().map(PageOptions::known_nodes);
-    let versions = node.programs().into_iter().map(|(id, program)| (id, program.version)).collect();
-    let (status, labels) = (&node.status(), node.labels());
-    let (waiting_for, joining) = (node.waiting_for(), node.joining());
-    let explain = |conflict: Conflict| ExplainedConflict { detail: conflict.to_string(), conflict };
-    let (wrong_cluster, conflicts) = (node.is_in_wrong_cluster(), node.conflicts().into_iter().map(explain).collect());
-    Ok(HttpResponse::Ok().json(StatusResponse {
-        status,
-        waiting_for,
-        joining,
-        wrong_cluster,
-        conflicts,
-        labels,
-        versions,
-        http,
-    }))
+    Ok(HttpResponse::Ok().json(StatusResponse::of(&node, &node.status(), http.app_data())))
 }

@@ -10,6 +10,7 @@
 //! - `signals` stops the process, or lets it read its files again.
 //! - `raft_transport_setup` opens a node's port for the other nodes.
 //! - `node_slot` starts and stops a node. `fault_switch` cuts it off or lets it hang, if people may do that.
+//! - `history` remembers what the page needs to know of the time before it was opened.
 
 pub mod access;
 pub mod browsers;
@@ -20,6 +21,7 @@ mod connection_limit;
 pub mod dev;
 pub mod failure;
 mod fault_switch;
+mod history;
 pub mod http;
 mod https;
 pub mod node;

@@ -12,6 +12,7 @@ use tokio::sync::{Mutex, watch};
 
 use super::failure::Failure;
 use super::fault_switch::FaultSwitch;
+use super::history::History;
 use super::store::Store;
 
 /// A fault that a user can cause or undo on a node, for demonstrations and tests.
@@ -60,6 +61,8 @@ pub(super) struct NodeSlot {
     port_without_host: AtomicU16,
     /// Held while the node is being started or stopped. Has the reason if it could not start again, and has to.
     turn: Mutex<Option<Failure>>,
+    /// The past of the node, also across its restarts within this process.
+    pub(super) history: Arc<History>,
 }
 
 impl NodeSlot {
@@ -79,6 +82,7 @@ impl NodeSlot {
             node: watch::Sender::new(None),
             port_without_host: AtomicU16::new(0),
             turn: Mutex::default(),
+            history: Arc::default(),
         }
     }
 

@@ -98,6 +98,9 @@ pub(super) async fn serve(
     let certificates = nodes.iter().map(|node| node.network.certificates.clone()).collect();
     let (mut servers, bodies) = (Vec::new(), BodyBudget::default());
     for ServedNode { slot, listener, page, network, host_names } in nodes {
+        actix_web::rt::spawn(super::history::record(Arc::clone(&slot), log.clone()));
+        let history = Arc::clone(&slot.history);
+        let page = page.discover_removed_nodes(move || history.removed_urls());
         let (https, bodies) = (network.certificates.start_https(), bodies.clone());
         // Tokens and certificates keep foreign pages out by themselves.
         let is_open = guard.is_none() && https.is_none() && listener.local_addr()?.ip().to_canonical().is_loopback();

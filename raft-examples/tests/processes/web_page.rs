@@ -1,6 +1,7 @@
 //! Tests the web page at `/` of every node: which other pages may read the node, who may stop it, and the recordings
 //! that the page shows.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 use std::process::Command;
 
@@ -95,6 +96,33 @@ fn page_can_stop_pause_and_isolate_dev_nodes() {
     // A node that hangs does not keep the process from ending.
     apply_chaos(&nodes[0], "pause", 1);
     assert!(process.terminate().success(), "{}", process.printed());
+}
+
+#[test]
+fn stream_begins_with_the_whole_status() {
+    let cluster = Cluster::start_with(1, &["--label", "zone=b"]);
+    let node = &cluster.clients[0];
+    let text = PendingResponse::get(node, "/raft/events").read_response("}\n\n");
+    let line = text.lines().find_map(|line| line.strip_prefix("data: ")).expect("an event");
+    let (first, mut status): (Value, _) =
+        (serde_json::from_str(line).expect("JSON"), node.status().expect("an answer"));
+    status["event"] = json!("status");
+    let fields = |status: &Value| status.as_object().expect("an object").keys().cloned().collect::<BTreeSet<_>>();
+    assert_eq!(fields(&first), fields(&status));
+    assert_eq!((&first["labels"], &first["versions"]), (&json!({ "1": { "zone": "b" } }), &status["versions"]));
+}
+
+#[test]
+fn stopped_leader_tells_no_more_than_a_killed_one() {
+    let (dir, ports) = (TempDir::new().expect("a temporary directory"), PortBlock::reserve());
+    let (_process, nodes) = dev_cluster::start_dev_cluster(&dir, &ports, 3);
+    let leader = await_leader_among(&nodes, &[1, 2, 3], 0);
+    let node = &nodes[usize::try_from(leader).expect("small") - 1];
+    let mut events = PendingResponse::get(node, "/raft/events");
+    events.read_response("append_entries_reply");
+    apply_chaos(node, "stop", leader);
+    let told = events.answer();
+    assert!(!told.contains("timeout_now") && !told.contains(r#""event":"stopped""#), "{told}");
 }
 
 #[test]

@@ -17,8 +17,15 @@ use crate::kv::access::{AccessList, CredentialHolder, ReloadableAccessList, Role
 
 /// Paths below `/raft/` that the role `read` may fetch. All other requests below `/raft/` need the role `administer`,
 /// including those to paths that are added later.
-const SHOWN: [&str; 6] =
-    ["/raft/status", "/raft/can-stop", "/raft/metrics", "/raft/events", "/raft/chaos", "/raft/log-level"];
+const SHOWN: [&str; 7] = [
+    "/raft/status",
+    "/raft/can-stop",
+    "/raft/metrics",
+    "/raft/metrics/history",
+    "/raft/events",
+    "/raft/chaos",
+    "/raft/log-level",
+];
 
 /// Paths whose answers take long. They end when the sender loses its role.
 const STREAMED: [&str; 3] = ["/raft/events", "/watch", "/raft/backup"];

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use actix_web::dev::ServiceRequest;
 use actix_web::http::header::{ACCESS_CONTROL_ALLOW_ORIGIN, CONTENT_TYPE, ORIGIN};
 use actix_web::{HttpRequest, HttpResponse, web};
+use futures_util::future::{FutureExt, LocalBoxFuture, pending, select};
 use raft_actor::web::PageOptions;
 use serde::Deserialize;
 use serde_json::json;
@@ -86,6 +87,21 @@ pub(super) fn add_current_node(request: &mut ServiceRequest) -> Option<HttpRespo
         answer.headers_mut().insert(ACCESS_CONTROL_ALLOW_ORIGIN, origin.clone());
     }
     Some(answer)
+}
+
+/// `end` is ready when the answer to a request has to end. For a stream of events, returns a future that is also ready when
+/// people stop the node. The node then shuts down behind a cut link, and its events would tell of a handover and of a lost
+/// majority. A killed process tells nothing more.
+pub(super) fn or_killed(
+    end: Option<LocalBoxFuture<'static, ()>>,
+    request: &ServiceRequest,
+) -> Option<LocalBoxFuture<'static, ()>> {
+    let is_stream = request.path().trim_end_matches('/') == "/raft/events";
+    let slots = is_stream.then(|| request.app_data::<NodeSlots>()).flatten();
+    let Some(slots) = slots.filter(|slots| slots.own.allows_chaos()) else { return end };
+    let mut node = slots.own.watch_node();
+    let killed = async move { node.changed().await.unwrap_or_default() }.boxed_local();
+    Some(select(killed, end.unwrap_or_else(|| pending().boxed_local())).map(drop).boxed_local())
 }
 
 fn node_stopped(detail: &str) -> HttpResponse {

@@ -27,7 +27,7 @@ pub(crate) async fn check_request(
         .or_else(|| chaos::add_current_node(&mut request));
     let mut answer = match refusal {
         Some(refusal) => request.into_response(refusal).map_into_right_body(),
-        None => match access::revocation(&request) {
+        None => match chaos::or_killed(access::revocation(&request), &request) {
             None => next.call(request).await?.map_into_left_body(),
             Some(revoked) => next
                 .call(request)

@@ -13,6 +13,7 @@
 //! | headers `Raft-Client-Id`, `Raft-Sequence` on a write | a write with the same pair is applied once, and each repetition gets the first answer; 409 `{"error":"session_expired","maybe_applied":true}` if the cluster has forgotten the client |
 //! | every path below `/raft/` and `/health/` | the routes of [`raft_actor::web`], which any application can have |
 //! | `GET /` | the page "Raft made visible", which shows the cluster |
+//! | `GET /raft/metrics/history` | the past of the metrics whose trend has an alert, for that page |
 //! | `POST /raft/init` | 200 when this node, which waited with `--join`, has founded a cluster; 409 if it knows of one |
 //! | `POST /raft/chaos` `{"act":"stop","node":2}` | 200 when this was done to the node, 403 where it is not allowed |
 //! | `POST /raft/log-level?for=10m` body like `info,raft_actor=debug` | 200 when this process logs that; `GET` shows the present level |
@@ -44,6 +45,7 @@ mod key_routes;
 mod key_value;
 mod log_level;
 mod metrics;
+mod metrics_history;
 pub(super) mod middleware;
 mod read;
 mod request;
@@ -86,6 +88,13 @@ fn add_common_routes<S: KvStateMachine>(config: &mut web::ServiceConfig) {
                 .wrap(from_fn(allow_cross_origin))
                 .route(web::get().to(metrics::metrics::<S>))
                 .route(web::head().to(metrics::metrics::<S>))
+                .default_service(web::to(|| wrong_method("GET, HEAD"))),
+        )
+        .service(
+            web::resource(["/raft/metrics/history", "/raft/metrics/history/"])
+                .wrap(from_fn(allow_cross_origin))
+                .route(web::get().to(metrics_history::history))
+                .route(web::head().to(metrics_history::history))
                 .default_service(web::to(|| wrong_method("GET, HEAD"))),
         )
         .service(web::resource("/").route(page()).default_service(web::to(|| wrong_method("GET, HEAD"))))
