@@ -1,6 +1,7 @@
 // Puts the page together.
 
 import { linkActions, messageActions, serverActions, switchLinks, wallActions } from "./actions.js";
+import { createCandidates } from "./candidates.js";
 import { createCommands } from "./commands.js";
 import { createControls } from "./controls.js";
 import { createDetails } from "./details.js";
@@ -13,6 +14,7 @@ import { openLab } from "./lab.js";
 import { fromLink } from "./link.js";
 import { createLive } from "./live.js";
 import { createLogs } from "./logs.js";
+import { createMemberTable } from "./member-table.js";
 import { createMembers } from "./members.js";
 import { createMenu } from "./menu.js";
 import { messageType, serverName } from "./names.js";
@@ -51,19 +53,24 @@ const story = createStory(at.story, at.every, {
   main: (sentence) => tour.isLoading() || news.tell(sentence),
 });
 const timeline = createTimeline(at.timeline, { seek });
+const candidates = createCandidates();
 const player = createPlayer(lab, {
   events(events) {
+    candidates.tell(events);
     story.tell(events);
     timeline.tell(events);
     tour.tell(events);
   },
   forked(us, view) {
+    candidates.forget(us);
     story.forget(us, view);
     timeline.forget(us);
     tour.forked(us);
     if (us >= 0) return;
     at.welcome.hidden = true;
     details.select(null);
+    if (!view.offers && tabs.shown() === "member-table") tabs.show("story");
+    if (view.is_live && at["tab-members"].checkVisibility()) tabs.show("member-table");
   },
   refused: news.refuse,
   paced: () => controls.drawPace(),
@@ -106,6 +113,7 @@ const logs = createLogs(at.logs, {
 const progress = createProgress(at.progress);
 const health = createHealth(at.health);
 const members = createMembers(at.members);
+const memberTable = createMemberTable(at["member-table"]);
 const details = createDetails(at.details, { act: player.act, choose: act });
 const requests = createRequests(at.requests, { request: commands.request });
 const picture = createPicture(at.ring, at.hint, {
@@ -180,6 +188,7 @@ function drawPanels(view) {
   logs.update(view, tour.columns());
   progress.update(view);
   health.update(view);
+  memberTable.update(view);
   requests.update(view);
   details.draw(view);
   story.draw(player.now_us, view);
@@ -202,7 +211,7 @@ function frame(now_ms) {
 
 /** Brings everything that is seen up to date; the panels only if they were drawn at least `spacing_ms` ago. */
 function show(spacing_ms = 0) {
-  const { view } = player;
+  const view = candidates.shown(player.view);
   const changed = player.changed || picture.isResized();
   player.changed = false;
   are_panels_old ||= changed;

@@ -2,7 +2,7 @@
 
 import { isCut, messageActions, serverActions } from "./actions.js";
 import { html } from "./dom.js";
-import { newestLeader } from "./members.js";
+import { describedIn } from "./member-table.js";
 import { duration, list, messageType, moment, serverName, termClass } from "./names.js";
 
 /** How slow a link can be made. */
@@ -60,12 +60,17 @@ function describe(selection, view, on) {
 }
 
 function ofServer(server, view, on) {
-  const known = (field) => view.servers.map((one) => one[field]?.[server.node_id]).find(Boolean);
+  if (server.standing === "waiting") {
+    const rows = [server.waits?.address && ["address", server.waits.address], ["log", "empty"]];
+    return [heading(serverName(server.node_id), "waits to be added", 0), facts(rows)];
+  }
+  const known = (field) => describedIn(view, server, field);
+  const role = server.standing === "removed" ? "removed" : server.role;
   const labels = Object.entries(known("labels") ?? {}).map((pair) => pair.join("="));
   return [
     heading(
       `${serverName(server.node_id)}`,
-      `${server.role}${server.pre_vote ? ", pre-vote" : ""}${server.silent ? ", silent" : ""}, term ${server.term}`,
+      `${role}${server.pre_vote ? ", pre-vote" : ""}${server.silent ? ", silent" : ""}, term ${server.term}`,
       server.term,
     ),
     buttons(serverActions(server, view), on),
@@ -84,6 +89,7 @@ function ofServer(server, view, on) {
           .join(", ") || "no values",
       ],
       view.offers && known("addresses") && ["address", known("addresses")],
+      known("versions") && ["version", known("versions")],
       labels.length > 0 && ["labels", labels.join(", ")],
     ]),
     peers(server),

@@ -19,7 +19,7 @@ export const SECTIONS = {
   "§5.6": "Timing and availability",
   "§6": "Cluster membership changes",
   "§7": "Log compaction",
-  "§8": "Client interaction",
+  "§8": "Client interaction, and the no-op with which a leader begins its term",
   "D §3.10": "An addition to the paper, from the dissertation: leadership transfer",
   "D §4.2.1": "Dissertation: catching up new servers",
   "D §6.2": "An addition to the paper, from the dissertation: check-quorum",

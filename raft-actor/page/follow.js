@@ -2,6 +2,7 @@
 // `GET /raft/events` (docs/reference/EVENTS.md) into the servers of a VIEW. Contents of entries are not told, so entries have an
 // index and a term.
 
+import { alertsOfStatus } from "./alerts.js";
 import { faultNote } from "./faults.js";
 
 /** The last entries of each log that are drawn. */
@@ -17,13 +18,34 @@ const SAMPLE_US = 250_000;
 const REMEMBERED_MAX = 100;
 
 /** Events that are about a node, but do not come from it. */
-const ABOUT = new Set(["disconnected", "silent", "restarted", "fault", "fault_ended", "verdict"]);
+const ABOUT = new Set(["disconnected", "silent", "restarted", "checked", "fault", "fault_ended", "verdict"]);
+
+/** The fields of a status that change without an event. Each check of a node tells them again. */
+export const HOST_FIELDS = [
+  "addresses",
+  "labels",
+  "versions",
+  "joining",
+  "waiting_for",
+  "conflicts",
+  "disk_room",
+  "http",
+];
 
 /** Whether an event comes from its node, and so shows that the node lives. */
 export const isOwn = ({ event }) => !ABOUT.has(event);
 
 /** What is known of a cluster before anything was told. It is plain data, so that it can be copied. */
-export const unknownCluster = () => ({ name: "", servers: {}, configurations: {}, faults: {}, growth: [], last: 0 });
+export const unknownCluster = () => ({
+  name: "",
+  servers: {},
+  configurations: {},
+  faults: {},
+  growth: [],
+  last: 0,
+  // The highest index that any server has known to be committed. Servers forget that when they restart.
+  commit_index: 0,
+});
 
 /** Takes in an event, or a status as an event. Events of one node have to come in their order. */
 export function follow(cluster, event) {
@@ -36,8 +58,20 @@ export function follow(cluster, event) {
   if (!server.told && !server.down && event.term !== undefined && event.event !== "status")
     Object.assign(server, { told: true, role: server.role === "stopped" ? "follower" : server.role });
   if (event.term > server.term) Object.assign(server, { term: event.term, voted_for: null });
+  const committed = server.commit_index;
   FOLLOWERS[event.event]?.(server, event, cluster);
+  if (server.role !== "leader" || server.commit_index >= server.last_log_index) server.waits_us = null;
+  else if (server.waits_us === null || server.commit_index !== committed) server.waits_us = event.at_us;
+  if (server.commit_index !== committed) noteCommit(cluster, server);
   if (server.role === "leader" && server.last_log_index !== cluster.last) sample(cluster, server, event.at_us);
+}
+
+/** The newest leader knows the commit index once it is in its own term. After a restore, that may be lower than before. */
+function noteCommit(cluster, server) {
+  const isOlder = ({ role, term }) => role === "stopped" || term <= server.term;
+  const is_sure = server.role === "leader" && termAt(server, server.commit_index) === server.term;
+  const is_newest = is_sure && Object.values(cluster.servers).every(isOlder);
+  cluster.commit_index = Math.max(server.commit_index, is_newest ? 0 : cluster.commit_index);
 }
 
 /** Notes how long the leader's log is. */
@@ -117,6 +151,14 @@ export function serverOf(cluster, id) {
     silent: false,
     // When another node has last received a message from it.
     reached_us: -Infinity,
+    // Since when this leader has had uncommitted entries and the same commit index.
+    waits_us: null,
+    was_member: false,
+    // What the latest check has found. `is_checked` is null before the first one, and false if it has failed.
+    is_checked: null,
+    alerts: [],
+    ready: null,
+    free_bytes: null,
   };
   return cluster.servers[id];
 }
@@ -135,10 +177,11 @@ function begin(server, status, cluster) {
     "voters",
     "learners",
     "changing_to",
-    "addresses",
-    "labels",
   ];
   for (const field of same) server[field] = status[field] ?? null;
+  describe(server, status);
+  // A check knows all alerts, and a status only some.
+  if (server.is_checked === null) server.alerts = alertsOfStatus(status);
   const { role, log_terms, snapshot_index, changing_to } = status;
   Object.assign(server, {
     told: true,
@@ -156,7 +199,7 @@ function begin(server, status, cluster) {
     server.peers[id] = { match_index, next_index: match_index + 1, state };
   }
   cluster.name = status.cluster;
-  for (const id of [...server.voters, ...server.learners]) serverOf(cluster, id);
+  for (const id of [...server.voters, ...server.learners]) serverOf(cluster, id).was_member = true;
   for (const [id, { last_contact_ms }] of Object.entries(status.peers ?? {})) {
     const other = serverOf(cluster, Number(id));
     const heard_us = status.at_us - 1000 * (last_contact_ms ?? Infinity);
@@ -166,8 +209,22 @@ function begin(server, status, cluster) {
   }
 }
 
+/** The streams of earlier builds lack some of these fields. */
+function describe(server, event) {
+  for (const field of HOST_FIELDS) server[field] = event[field] ?? server[field] ?? null;
+}
+
 const FOLLOWERS = {
   status: begin,
+  checked(server, event) {
+    // The answer may have been on its way when the node stopped.
+    if (server.role === "stopped" || !server.told) return;
+    const { is_complete, alerts, ready, free_bytes } = event;
+    describe(Object.assign(server, { is_checked: is_complete, alerts, ready, free_bytes }), event);
+  },
+  cannot_apply(server) {
+    server.alerts = [...server.alerts, ["Cannot apply", server.node_id]];
+  },
   role_changed(server, { role, leader_id, term }) {
     Object.assign(server, {
       role,
@@ -230,6 +287,9 @@ const FOLLOWERS = {
   },
   configuration_changed(server, { index, voters, voters_outgoing, learners }, cluster) {
     const joint = voters_outgoing.length > 0;
+    const isAdded = (id) =>
+      [...voters, ...learners].includes(id) && ![...server.voters, ...server.learners].includes(id);
+    server.joining = server.joining?.filter(({ node_id }) => !isAdded(node_id));
     Object.assign(server, {
       voters: [...new Set([...voters, ...voters_outgoing])].sort((a, b) => a - b),
       voters_outgoing,
@@ -239,7 +299,7 @@ const FOLLOWERS = {
     cluster.configurations[index] = termAt(server, index);
     const indexes = Object.keys(cluster.configurations);
     if (indexes.length > REMEMBERED_MAX) delete cluster.configurations[indexes[0]];
-    for (const id of [...server.voters, ...learners]) serverOf(cluster, id);
+    for (const id of [...server.voters, ...learners]) serverOf(cluster, id).was_member = true;
   },
   snapshot_taken: (server, { through }) => {
     server.snapshot = through;
@@ -292,6 +352,7 @@ function peerOf(leader, id) {
 }
 
 function stop(server) {
+  Object.assign(server, { is_checked: null, alerts: [], ready: null, joining: null, waits_us: null });
   return Object.assign(server, { role: "stopped", votes: null, peers: {}, pre_vote: false, silent: false });
 }
 

@@ -1,14 +1,22 @@
-// One line that tells how a real cluster is: its leader, its majority, and who lags or is silent.
+// One line that tells how a real cluster is: its leader, its majority, its lag, and each of its problems.
 
 import { isCut } from "./actions.js";
 import { set, setText } from "./dom.js";
+import { termAt } from "./follow.js";
 import { membersOf, newestLeader } from "./members.js";
-import { count, duration, list, moment, serverName, timeOfDay, verb } from "./names.js";
+import { count, moment, serverName, timeOfDay } from "./names.js";
+import { alertProblem, isAnswering, problemsOf, stallOf } from "./problems.js";
 
 /** A follower is this many entries behind in the usual course of things, or what is written in a second if that is more. */
 const USUAL_LAG = 100;
 /** A leader whose message has arrived within this time is heard by the others. */
 const HEARD_US = 1_000_000;
+/** The states, from the best to the worst, with their signs. A cluster is `unknown` until each member has been checked. */
+const SIGNS = { good: "✓", unknown: "…", warning: "▲", bad: "✗" };
+
+const rank = ({ state }) => Object.keys(SIGNS).indexOf(state);
+const good = (text) => ({ state: "good", text });
+const warning = (text) => ({ state: "warning", text });
 
 /** Draws into `element`, for views of a recording or a running cluster. */
 export function createHealth(element) {
@@ -18,25 +26,53 @@ export function createHealth(element) {
     const { state, parts } = healthOf(view);
     const when = view.epoch_ms ? timeOfDay(view.epoch_ms, view.now_us) : moment(view.now_us);
     set(element, "data-health", state);
-    setText(element, `${view.is_past ? `At ${when}: ` : ""}${parts.filter(Boolean).join(" · ")}`);
+    set(element, "data-alerts", parts.flatMap((part) => part.alert ?? []).join(", "));
+    setText(element, `${view.is_past ? `At ${when}: ` : ""}${parts.map((part) => part.text).join(" · ")}`);
   }
 
   return { update };
 }
 
-/** How many committed entries a server lacks. Only the leader's numbers are all of one moment, so they count first. */
-export function lagOf(server, leader) {
-  if (server === leader) return 0;
-  return Math.max(0, leader.commit_index - (leader.peers[server.node_id]?.match_index || server.durable_index));
+/** The state in a few words, for the title of the tab. */
+export function headlineOf(view) {
+  if (!view.servers.length) return `${SIGNS.unknown} No node has answered`;
+  const { state, parts } = healthOf(view);
+  return `${SIGNS[state]} ${parts.find((part) => part.state === state).text}`;
 }
 
-/** `{state, parts}`. The state is `good`, `warning` or `bad`. */
-function healthOf(view) {
-  const { voters, voters_outgoing, learners, changing_to } = membersOf(view);
-  const members = view.servers.filter(({ node_id }) => voters.includes(node_id) || learners.includes(node_id));
-  const answering = members.filter((server) => server.role !== "stopped" && !server.silent && !server.paused);
+/** How far the log is committed. A new leader does not know that until it commits an entry of its own term (§8). */
+export function commitIndexOf(view, leader) {
+  const knows = leader && termAt(leader, leader.commit_index) === leader.term;
+  return knows ? leader.commit_index : view.commit_index;
+}
+
+/** The last entry on the disk of a follower. Only the leader's numbers are all of one moment, so they count first. */
+export const storedBy = (server, leader) => leader?.peers[server.node_id]?.match_index || server.durable_index;
+
+/** How many committed entries a server lacks, or how many of the leader's entries while nothing commits. */
+export function lagOf(server, leader, view) {
+  if (server === leader) return 0;
+  const last = leader && stallOf(leader) ? leader.last_log_index : commitIndexOf(view, leader);
+  return Math.max(0, last - storedBy(server, leader));
+}
+
+/** `{state, parts}`. The parts are like those of `problemsOf`, and the worst one decides the state. */
+export function healthOf(view) {
+  const newest = newestLeader(view);
+  const leader = newest?.paused ? null : newest;
+  const [summary, problems] = [summaryOf(view, leader), problemsOf(view, leader)];
+  // A leader and its majority must not be the first thing that is read while writes fail.
+  const first = summary[0].state === "bad" ? [] : problems.filter(({ state }) => state === "bad");
+  const parts = [...first, ...summary, ...problems.filter((problem) => !first.includes(problem))];
+  return { state: parts.reduce((worst, part) => (rank(part) > rank(worst) ? part : worst)).state, parts };
+}
+
+/** The leader, the majority and the lag. */
+function summaryOf(view, leader) {
+  const { voters, voters_outgoing, changing_to } = membersOf(view);
+  const members = view.servers.filter((server) => server.standing === "member");
+  const answering = members.filter(isAnswering);
   const unseen = members.filter((server) => server.role === "stopped" && !server.down);
-  const leader = newestLeader(view);
   const majorities = voters_outgoing.length && changing_to ? [voters_outgoing, changing_to.voters] : [voters];
   const among = (servers, ids) => servers.filter((server) => ids.includes(server.node_id)).length;
   const isMajority = (servers) => majorities.every((ids) => 2 * among(servers, ids) > ids.length);
@@ -44,16 +80,17 @@ function healthOf(view) {
   // Of servers that this page has never seen, nothing is claimed.
   const verdict = (servers) =>
     isMajority(servers) ? "majority" : isMajority([...servers, ...unseen]) ? "majority not known" : "no majority";
-  const absent = troubles(members, view.now_us);
-  if (!answering.length) return { state: "bad", parts: ["No node answers", ...absent] };
+  if (!answering.length) {
+    const is_outside = unseen.length === members.length && view.servers.some(isAnswering);
+    return [is_outside ? warning("No member in sight") : { state: "bad", text: "No node answers" }];
+  }
   // Only the way from this page to the leader may be broken.
   const heard = members.find((one) => one.role === "leader" && one.silent && view.now_us - one.reached_us < HEARD_US);
-  if (!leader && heard)
-    return { state: "warning", parts: [`The others still hear the leader ${serverName(heard.node_id)}`, ...absent] };
-  if (!leader || leader.paused) {
-    const state = unseen.length && answering.some((server) => server.leader_id) ? "warning" : "bad";
-    const first = state === "bad" ? "No leader" : "No leader in sight";
-    return { state, parts: [first, `${verdict(answering)}: ${share(answering)} answer`, ...absent] };
+  if (!leader && heard) return [warning(`The others still hear the leader ${serverName(heard.node_id)}`)];
+  if (!leader) {
+    const may_have_one = unseen.length && answering.some((server) => server.leader_id);
+    const first = may_have_one ? warning("No leader in sight") : alertProblem("No leader", "No leader");
+    return [first, good(`${verdict(answering)}: ${share(answering)} answer`)];
   }
   const isApart = ({ node_id: id }) => isCut(view, id, leader.node_id) || isCut(view, leader.node_id, id);
   const following = answering
@@ -64,34 +101,14 @@ function healthOf(view) {
         (server.term === leader.term && server.role !== "candidate" && server.leader_id === leader.node_id),
     );
   const seen = members.filter((server) => !unseen.includes(server));
-  const last = seen.reduce((worst, server) => (lagOf(server, leader) > lagOf(worst, leader) ? server : worst), leader);
-  const lag = lagOf(last, leader);
-  const is_good = following.length === members.length && lag <= Math.max(USUAL_LAG, view.entries_per_second);
-  return {
-    state: verdict(following) === "no majority" ? "bad" : is_good ? "good" : "warning",
-    parts: [
-      `Leader ${serverName(leader.node_id)}, term ${leader.term}`,
-      `${verdict(following)}: ${share(following)}`,
-      lag ? `lag: ${serverName(last.node_id)} by ${count(lag)} ${lag === 1 ? "entry" : "entries"}` : "no lag",
-      ...absent,
-    ],
-  };
-}
-
-/** Names the members that do not take part, by what is wrong with them. */
-function troubles(members, now_us) {
-  const groups = new Map();
-  for (const server of members) {
-    const words = troubleOf(server, now_us);
-    if (words) groups.set(words, [...(groups.get(words) ?? []), server.node_id]);
-  }
-  return [...groups].map(([words, ids]) => `${list(ids)} ${words === "hangs" ? verb(ids, "hangs", "hang") : words}`);
-}
-
-function troubleOf(server, now_us) {
-  if (server.role === "stopped")
-    return { stopped: "stopped", disconnected: "not connected" }[server.down] ?? "not seen";
-  if (server.paused) return "hangs";
-  if (server.silent) return `silent for ${duration(now_us - server.heard_us, 0)}`;
-  return server.isolated ? "cut off" : null;
+  const lags = seen.map((server) => [lagOf(server, leader, view), server.node_id]);
+  const [lag, last] = lags.reduce((worst, one) => (one[0] > worst[0] ? one : worst), [0]);
+  // A member that does not answer is a problem of its own, which says more.
+  const state = verdict(following) === "no majority" ? "bad" : following.length < answering.length ? "warning" : "good";
+  const behind = lag ? `lag: ${serverName(last)} by ${count(lag)} ${lag === 1 ? "entry" : "entries"}` : "no lag";
+  return [
+    good(`Leader ${serverName(leader.node_id)}, term ${leader.term}`),
+    { state, text: `${verdict(following)}: ${share(following)}` },
+    (lag > Math.max(USUAL_LAG, view.entries_per_second) ? warning : good)(behind),
+  ];
 }

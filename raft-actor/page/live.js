@@ -1,9 +1,11 @@
 // Live mode and recordings: the page shows a cluster that runs, or what one has done, in place of the lab.
 
 import { html, set, setText } from "./dom.js";
+import { headlineOf } from "./health.js";
 import { fromFile } from "./link.js";
-import { count, list } from "./names.js";
+import { count, list, verb } from "./names.js";
 import { SLOWDOWN, newRun } from "./player.js";
+import { isAnswering } from "./problems.js";
 import { readRecording } from "./recording.js";
 import { baseOf, connect } from "./streams.js";
 import { createTape } from "./tape.js";
@@ -28,6 +30,7 @@ const ACTS = new Set(["stop", "resume", "restart", "pause", "unpause", "isolate"
 export function createLive({ bar, button }, { lab, player, news }) {
   const { refuse } = news;
   const ofLab = lab.call;
+  const { title } = document;
   const text = html("span", {});
   const now = html("button", { class: "plain", hidden: true, onclick: follow }, "Back to now");
   const choices = html("div");
@@ -88,7 +91,7 @@ export function createLive({ bar, button }, { lab, player, news }) {
       chaos.close();
       token.close();
     }
-    show({ name: "live", slowdown: 1, tape, close, says: () => sayLive(tape, links) });
+    show({ name: "live", slowdown: 1, tape, links, close, says: () => sayLive(tape, links) });
   }
 
   /** Plays a recording. `which` may name its `group` and its `part`. Resolves to whether it is one. */
@@ -135,6 +138,11 @@ export function createLive({ bar, button }, { lab, player, news }) {
   function look() {
     bar.hidden = !shown;
     if (shown?.name === "live" && !player.playing) shown.tape.following = false;
+    const present = shown?.name === "live" && shown.tape.present();
+    const headline = present ? [headlineOf(present), present.name].filter(Boolean).join(" · ") : title;
+    if (document.title !== headline) document.title = headline;
+    // A reader who studies the past would lose it.
+    if (present && shown.tape.following) reloadForNewMembers(shown.links);
     setText(text, shown ? shown.says().filter(Boolean).join(" · ") : "");
     set(text, "title", text.textContent);
     now.hidden = shown?.name !== "live" || shown.tape.edge() - player.now_us < BEHIND_US;
@@ -262,22 +270,45 @@ function createChaos(path, tape, refuse, fetch) {
 
 function sayLive(tape, links) {
   const heard = links.heard();
-  const { name, servers } = tape.cluster();
+  const { name, servers } = tape.present();
+  const needs = `--allow-origin ${window.origin}`;
+  if (!heard.length) {
+    const refusing = links.refusing().map((base) => String(base).replace(/\/raft\/$/, ""));
+    if (!refusing.length) return ["Waiting for the nodes to answer"];
+    return [`No node can be read: start ${refusing.join(", ")} with ${needs}`];
+  }
+  const members = servers.filter((server) => server.standing === "member");
+  const among = (ids) => members.map((server) => server.node_id).filter((id) => ids.includes(id));
+  // The members do not let the page of a node that waits, or that was removed, read them.
+  if (servers.length && !among(heard).length && servers.some(({ standing }) => standing !== "member"))
+    return [
+      `Live: cluster ${name}`,
+      `${list(heard)} ${verb(heard, "is no member", "are no members")}: open the page of one`,
+    ];
   // Those that run, as the others say.
-  const unread = Object.values(servers)
-    .filter((server) => server.role !== "stopped")
-    .map((server) => server.node_id)
-    .filter((id) => !heard.includes(id));
-  const advice = links.isBlocked()
-    ? "reload the page to read nodes that have joined"
-    : links.isRefused() && `a node does not let this page read it: it needs --allow-origin ${window.origin}`;
-  if (!heard.length) return [advice ? `No node can be read; ${advice}` : "Waiting for the nodes to answer"];
+  const unread = among(members.filter(isAnswering).map(({ node_id }) => node_id)).filter((id) => !heard.includes(id));
+  // A node that the members refuse does not know their pages. The health line says what is wrong with it.
+  const refused = members.flatMap((server) => server.conflicts ?? []).map(({ node_id }) => node_id);
+  const refusing = among(links.refusing()).filter((id) => !refused.includes(id));
+  const blocked = among(links.blocked().map(({ id }) => id));
   return [
     `Live: cluster ${name}`,
     unread.length > 0 && `${list(unread)} cannot be read from here`,
-    advice,
+    refusing.length > 0 && `start ${list(refusing)} with ${needs}`,
+    blocked.length > 0 && `reload the page to read ${list(blocked)}`,
     sampled(tape),
   ];
+}
+
+/**
+ * A node lets its page connect only to the nodes that it knows when it serves the page, so a new member needs a new page. This
+ * loads it once for each address, because a proxy may set a policy of its own.
+ */
+function reloadForNewMembers(links) {
+  const keys = links.blocked().flatMap((node) => (node.is_named_by_home ? [`raft-reloaded ${node.base}`] : []));
+  if (!links.isHomeHeard() || keys.every((key) => sessionStorage.getItem(key))) return;
+  for (const key of keys) sessionStorage.setItem(key, "yes");
+  location.reload();
 }
 
 /** Says it if there are more messages than people can see. */

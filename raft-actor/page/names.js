@@ -19,6 +19,13 @@ export const termClass = (term) => (term > 0 ? `term-${term % 8}` : "term-none")
 export const count = (number) =>
   number < 10_000 ? String(number) : String(number).replace(/\B(?=(\d{3})+$)/g, "\u202f");
 
+/** A size with its unit: "20 MB", "1.5 GB". */
+export function bytes(number) {
+  const power = Math.min(4, Math.floor(Math.log10(Math.max(1, number)) / 3));
+  const value = number / 1000 ** power;
+  return `${value.toFixed(power && value < 10 ? 1 : 0)} ${["B", "kB", "MB", "GB", "TB"][power]}`;
+}
+
 /** A duration in microseconds, with its unit. Less than ten seconds have this many decimals. */
 export function duration(us, decimals = 1) {
   if (us >= 600_000_000) return `${Math.round(us / 60_000_000)} min`;

@@ -15,6 +15,8 @@ const DRIFT = 0.0005;
 const REPEATED = /^(pre_vote|timeout_now)/;
 /** Where a cause cannot be told for certain, one is accepted only within this time. */
 const SAME_US = 100_000;
+/** Maximum time for which a follower's news of a commit waits for the stream of a running leader. */
+const AWAITED_US = 1_000_000;
 /** Maximum delay of a stream that is not taken for a restart of its node. */
 const DELAY_US_MAX = 2_000_000;
 
@@ -80,12 +82,13 @@ export function createOrder(emit) {
     reached_us = Math.max(reached_us, timeOf(item));
   }
 
-  /** Emits events, the earliest first, as long as `isDue(item, at_us)`. */
-  function release(isDue) {
+  /** Emits events, the earliest first, as long as `isDue(item, at_us)`. Of a running cluster, more may come after `until_us`. */
+  function release(isDue, until_us = Infinity) {
     for (;;) {
       const heads = [...nodes.values()].filter(({ queue }) => queue.length).map(({ queue }) => queue);
       // Only a damaged recording lets all nodes wait for each other.
-      const free = heads.filter((queue) => !causeOf(queue[0]));
+      const free = heads.filter((queue) => !causeOf(queue[0]) && !awaitsCommit(queue[0], until_us));
+      if (!free.length && heads.some((queue) => awaitsCommit(queue[0], until_us))) return;
       const queue = (free.length ? free : heads).reduce(
         (best, one) => (best && headTime(best) <= headTime(one) ? best : one),
         null,
@@ -113,6 +116,13 @@ export function createOrder(emit) {
     return cause && timeOf(cause) - timeOf(item) < SAME_US ? cause : null;
   }
 
+  /** Whether a follower tells of a commit that its leader has not told yet, because the leader's stream is late. */
+  function awaitsCommit(item, until_us) {
+    const { event, node, index } = item.event;
+    if (event !== "committed" || index <= committed || node === leader) return false;
+    return nodes.get(leader)?.down === false && until_us - timeOf(item) < AWAITED_US;
+  }
+
   /** Also sets the clock of the receiver to after the sending. */
   function sendingOf(item) {
     const key = (item.key ??= messageKey(item.event));
@@ -127,6 +137,8 @@ export function createOrder(emit) {
   function note(item) {
     const { event } = item;
     if (event.event === "committed") committed = Math.max(committed, event.index);
+    if (event.event === "status" && event.role === "leader") [leader, committed] = [event.node_id, event.commit_index];
+    if (event.event === "message_received" && event.message.kind === "append_entries") leader = event.from;
     if (event.event === "message_received") emitted.delete(item.key ?? messageKey(event));
     if (event.event !== "message_sent") return;
     if (event.message.kind === "append_entries") leader = event.node;
@@ -136,7 +148,7 @@ export function createOrder(emit) {
     if (emitted.size > REMEMBERED_MAX) emitted.delete(emitted.values().next().value);
   }
 
-  return { take, releaseThrough: (until_us) => release((_, at_us) => at_us <= until_us) };
+  return { take, releaseThrough: (until_us) => release((_, at_us) => at_us <= until_us, until_us) };
 }
 
 const timeOf = ({ event, clock, heard_us }) => (clock ? event.at_us + clock.behind_us : heard_us);

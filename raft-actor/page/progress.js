@@ -1,8 +1,8 @@
 // The logs of a busy cluster: in place of entries that nobody could follow, how far each server is.
 
 import { html, keyed, set, setText } from "./dom.js";
-import { lagOf } from "./health.js";
-import { membersOf, newestLeader } from "./members.js";
+import { commitIndexOf, lagOf, storedBy } from "./health.js";
+import { newestLeader } from "./members.js";
 import { count, serverName, termClass } from "./names.js";
 
 /** A bar stands for the entries of the last second, for the largest lag, or for this many, whichever is most. */
@@ -18,11 +18,9 @@ export function createProgress(element) {
     element.hidden = !view.busy;
     if (!view.busy) return;
     const leader = newestLeader(view);
-    const { voters, learners } = membersOf(view);
-    const members = view.servers.filter(({ node_id }) => voters.includes(node_id) || learners.includes(node_id));
-    const most = Math.max(...view.servers.map((server) => server.commit_index));
-    const committed = leader?.commit_index ?? most;
-    const lag = (server) => (leader ? lagOf(server, leader) : Math.max(0, committed - server.durable_index));
+    const members = view.servers.filter((server) => server.standing === "member");
+    const committed = commitIndexOf(view, leader);
+    const lag = (server) => lagOf(server, leader, view);
     const span = Math.max(SPAN_MIN, view.entries_per_second, ...members.map(lag));
     setText(title, `${count(Math.round(view.entries_per_second))} entries a second · committed: ${count(committed)}`);
     keyed(
@@ -35,7 +33,7 @@ export function createProgress(element) {
         set(row, "class", `${termClass(server.term)} ${server === leader ? "leads" : ""} ${is_absent ? "absent" : ""}`);
         set(row, "data-lag", lag(server));
         row.bar.style.width = `${(100 * (1 - lag(server) / span)).toFixed(1)}%`;
-        setText(row.has, count(committed - lag(server)));
+        setText(row.has, count(server === leader ? committed : Math.min(committed, storedBy(server, leader))));
         setText(row.lag, server === leader ? "leader" : `lag ${count(lag(server))}`);
       },
     );

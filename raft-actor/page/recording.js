@@ -20,6 +20,14 @@ const isMessage = (message) =>
   (message.kind !== "append_entries" || (isPosition(message.prev) && isPosition(message.last))) &&
   (!["pre_vote", "request_vote"].includes(message.kind) || isPosition(message.last));
 
+const isAlert = (alert) => Array.isArray(alert) && isText(alert[0]) && isText(alert[0][0]) && isCount(alert[1]);
+const isReadiness = (ready) => ready === true || (isText(ready.error) && optional(isText)(ready.detail));
+
+const OF_HOST = {
+  joining: optional(listOf((node) => isCount(node?.node_id))),
+  waiting_for: optional(isIds),
+  conflicts: optional(listOf((conflict) => isText(conflict?.detail))),
+};
 const OF_NODE = { node: isCount, term: isCount, at_us: isCount };
 const OF_MESSAGE = { ...OF_NODE, from: isCount, to: isCount, message: isMessage };
 const OF_INDEX = { ...OF_NODE, index: isCount };
@@ -30,6 +38,7 @@ const FIELDS = new Map(
   Object.entries({
     recording: {},
     status: {
+      ...OF_HOST,
       node_id: isCount,
       term: isCount,
       role: isText,
@@ -70,6 +79,7 @@ const FIELDS = new Map(
     fault_ended: { at_us: optional(isCount) },
     verdict: { failed: optional(isText), at_us: isCount },
     silent: { node: isCount, quiet_us: isCount, at_us: isCount },
+    checked: { ...OF_HOST, node: isCount, alerts: listOf(isAlert), ready: optional(isReadiness), at_us: isCount },
     answers: { node: isCount, at_us: isCount },
     restarted: { node: isCount, at_us: isCount },
   }).map(([name, fields]) => [name, Object.entries(fields)]),

@@ -6,7 +6,12 @@ import { membersOf } from "./members.js";
 import { duration, serverName, termClass, writeText } from "./names.js";
 
 /** Labels for a crowded ring. */
-const SHORT = { "not a member": "out", "no connection": "gone", "has no vote": "no vote" };
+const SHORT = {
+  "not a member": "out",
+  "no connection": "gone",
+  "has no vote": "no vote",
+  "waits to be added": "waits",
+};
 
 /** Draws into `group`. `plan()` returns the places of the servers. */
 export function createRing(group, plan) {
@@ -59,7 +64,9 @@ export function createRing(group, plan) {
     set(element, "data-role", server.role);
     set(element, "data-term", server.term);
     set(element, "data-silent", server.silent ? "true" : null);
-    set(element, "aria-label", describe(server, state, value));
+    set(element, "data-standing", server.standing);
+    // Its name is the text that it shows, which is what users of voice control say.
+    set(element, "aria-description", describe(server, state, value));
     for (const circle of [parts.track, parts.timer]) set(circle, "r", disc + TIMER_GAP);
     set(parts.focus, "r", disc + TIMER_GAP + 5);
     set(parts.disc, "r", disc);
@@ -68,7 +75,7 @@ export function createRing(group, plan) {
     setText(parts.value, value);
     set(parts.value, "class", `value${[...value].length > 5 ? " long" : ""}`);
     setText(parts.stored, value ? "" : stored);
-    setText(parts.term, disc < 24 ? `t${server.term}` : `term ${server.term}`);
+    setText(parts.term, server.waits ? "" : disc < 24 ? `t${server.term}` : `term ${server.term}`);
 
     const has_room = !crowded || (place.side !== 0 && places.size <= 5);
     const votes = has_room && server.role === "candidate" && !server.silent ? server.votes : null;
@@ -138,6 +145,14 @@ function stateOf(server, { voters, voters_outgoing, learners, changing_to }, set
   const stopped = server.role === "stopped";
   const classes = [server.role];
   if (server.paused) classes.push("paused");
+  if (server.standing === "waiting")
+    return {
+      classes: "outsider",
+      word: "waiting",
+      note: server.waits?.has_other_disk ? "has a new disk" : "to be added",
+    };
+  if (server.standing === "removed")
+    return { classes: stopped ? "stopped" : "outsider", word: "removed", note: stopped ? "" : "still runs" };
   if (stopped && server.down !== undefined && server.down !== "stopped")
     return { classes: "stopped silent", word: server.down ? "no connection" : "not seen", note: "" };
   if (server.silent && !stopped) {

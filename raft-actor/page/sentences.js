@@ -69,10 +69,11 @@ export const TELLERS = {
 
   message_lost: ({ from, to }) => said(DETAIL, "§5.5", `A message from ${S(from)} to ${S(to)} is lost.`),
 
-  appended({ node, first, last }, { role }) {
+  appended({ node, first, last }, { role, log_terms }) {
     const what = entries(first.index, last.index);
+    const is_no_op = first.index === last.index && log_terms.at(-1)?.term !== first.term;
     return role === "leader"
-      ? said(NORMAL, "§5.3", `${S(node)} appends ${what} to its log.`)
+      ? said(NORMAL, is_no_op ? "§8" : "§5.3", `${S(node)} appends ${what} to its log.`)
       : ofAll(DETAIL, "§5.3", ["appends", "append"], what, `${what} ${last.term}`);
   },
 

@@ -1,5 +1,6 @@
-// Keeps a stream of events to each node of a cluster that runs.
+// Keeps a stream of events to each node of a cluster that runs, and lets each node be checked.
 
+import { createCheck } from "./checks.js";
 import { SILENT_US } from "./follow.js";
 
 /** A node sends about this many events a second at most. It leaves out what is more, and says how things stand then. */
@@ -11,6 +12,10 @@ const WATCH_MS = 250;
 const BROKEN_MS = 13_000;
 /** A stream that ends sooner is that of a node that has stopped. */
 const STOPPED_MS = 100;
+/** The pause between two checks of a node, by whether it was ready. */
+const CHECK_MS = { ready: 2000, unready: 500 };
+/** The pause between two requests to a node while the page is hidden, and to a removed node that does not answer. */
+const SELDOM_MS = 5000;
 
 /** The address of a node's routes, from what people write. */
 export const baseOf = (url) => `${url.includes("://") ? url : `http://${url}`}`.replace(/\/*$/, "/raft/");
@@ -23,30 +28,33 @@ export function connect(bases, tape, fetch) {
   const nodes = new Map();
   const watching = setInterval(() => nodes.forEach(watch), WATCH_MS);
   let closed = false;
-  // Whether the policy with which a node has served this page forbids the address of another node.
-  let is_blocked = false;
 
   /** A node is known by its number, or by its address until it has told that. */
   function add(base, id = base) {
     const known = nodes.get(id);
-    if (known && !known.heard && !known.is_given) known.base = base;
-    if (known) return;
+    if (known && !known.heard && !known.is_given && known.base !== base)
+      Object.assign(known, { base, check: null, is_blocked: false, is_named_by_home: false });
+    // Another node may have taken over the address.
+    if (known || [...nodes.values()].some((node) => node.heard && node.base === base)) return known;
     // `data_ms` is when its stream has last had data, and `alive_ms` when the node has last shown in any way that it lives.
     const node = { id, base, is_given: id === base, heard: false, silent: false, data_ms: 0, alive_ms: 0 };
     nodes.set(id, node);
     listen(node);
+    return node;
   }
 
   async function listen(node) {
     let wait_ms = RETRY_MS.min;
     while (!closed) {
-      await whenSeen();
       if (tape.conditions.get(node.id)?.is_running === false) {
         await sleep(RETRY_MS.min);
         continue;
       }
       node.stream = new AbortController();
-      node.data_ms = node.alive_ms = performance.now();
+      node.data_ms = performance.now();
+      // A hidden page only takes the status, for the title of its tab. A browser has six connections to a node for all tabs.
+      const glance = document.hidden && setTimeout(() => giveUp(node), SILENT_US / 1000);
+      if (!glance) node.alive_ms = node.data_ms;
       try {
         const address = `${node.base}events?per_second=${EVENTS_PER_SECOND}`;
         const answer = await fetch(address, { signal: node.stream.signal, cache: "no-store" });
@@ -54,23 +62,55 @@ export function connect(bases, tape, fetch) {
         if (answer.ok) {
           for await (const event of lasting(eventsOf(answer.body, () => hear(node)))) {
             if (closed) return;
+            if (event.event === "status" && node.removed_from && event.cluster !== node.removed_from) break;
             if (event.event === "status" && !meet(node, event)) return node.stream.abort();
             tape.take(event);
+            if (event.event === "status") check(node);
             wait_ms = RETRY_MS.min;
+            if (!glance) continue;
+            node.stream.abort();
+            break;
           }
         }
       } catch {
         // It does not run, does not let this page read it, or the page is not seen.
-        if (!node.heard && !node.stream.signal.aborted) findOutWhy(node);
+        if (!node.heard && !node.stream.signal.aborted && !node.removed_from) findOutWhy(node);
       }
+      clearTimeout(glance);
       if (closed) return;
       // A stream that this page has ended says nothing of its node.
-      if (node.stream.signal.aborted) continue;
-      if (node.heard) tape.take({ event: "disconnected", node: node.id });
-      Object.assign(node, { heard: false, silent: false });
-      await sleep(wait_ms);
-      wait_ms = Math.min(2 * wait_ms, RETRY_MS.max);
+      if (!node.stream.signal.aborted) {
+        node.stream.abort();
+        if (node.heard) tape.take({ event: "disconnected", node: node.id });
+        Object.assign(node, { heard: false, silent: false, check_ms: 0 });
+        await sleep(node.removed_from ? SELDOM_MS : wait_ms);
+        wait_ms = Math.min(2 * wait_ms, RETRY_MS.max);
+      }
+      if (glance) await whileHidden(SELDOM_MS);
     }
+  }
+
+  /** Ends a request of a hidden page that a node does not answer. */
+  function giveUp(node) {
+    if (node.heard && !node.silent) fallSilent(node);
+    node.stream.abort();
+  }
+
+  function fallSilent(node) {
+    node.silent = true;
+    tape.take({ event: "silent", node: node.id, quiet_us: Math.round((performance.now() - node.alive_ms) * 1000) });
+  }
+
+  /** Checks a node if that is due. */
+  async function check(node) {
+    if (!node.heard || node.silent || node.is_checking || performance.now() < node.check_ms) return;
+    node.is_checking = true;
+    node.check ??= createCheck(node.id, node.base, fetch);
+    const { event, status } = await node.check().finally(() => (node.is_checking = false));
+    if (closed || !node.heard || event.node !== node.id) return;
+    node.check_ms = performance.now() + (event.ready?.error ? CHECK_MS.unready : CHECK_MS.ready);
+    tape.take(event);
+    if (status) findOthers(node, status);
   }
 
   function hear(node) {
@@ -84,13 +124,12 @@ export function connect(bases, tape, fetch) {
     const now_ms = performance.now();
     if (!node.heard && now_ms - node.data_ms > BROKEN_MS) node.stream.abort();
     if (!node.heard) return;
+    check(node);
     const half_ms = SILENT_US / 2000;
     if (now_ms - node.alive_ms > half_ms && !node.probe) probe(node);
     // Count from the question, not from the last word: the page itself may have been held up.
-    if (!node.silent && node.probe?.asked_ms > node.alive_ms && now_ms - node.probe.asked_ms > half_ms) {
-      node.silent = true;
-      tape.take({ event: "silent", node: node.id, quiet_us: Math.round((now_ms - node.alive_ms) * 1000) });
-    }
+    if (!node.silent && node.probe?.asked_ms > node.alive_ms && now_ms - node.probe.asked_ms > half_ms)
+      fallSilent(node);
   }
 
   /**
@@ -129,28 +168,46 @@ export function connect(bases, tape, fetch) {
     if (node.id !== status.node_id) {
       nodes.delete(node.id);
       if (nodes.has(status.node_id)) return false;
-      node.id = status.node_id;
+      Object.assign(node, { id: status.node_id, check: null });
       nodes.set(node.id, node);
     }
     node.heard = true;
     status.unix_ms = Date.now();
-    for (const [id, url] of Object.entries(status.http ?? {})) add(baseOf(url), Number(id));
+    findOthers(node, status);
     return true;
   }
 
-  // A page that nobody sees costs the cluster nothing.
+  function findOthers(node, { cluster, http, removed_http, was_removed }) {
+    for (const [id, url] of Object.entries({ ...removed_http, ...http })) {
+      // A node that was away when it was removed knows only old addresses.
+      if (was_removed && nodes.has(Number(id))) continue;
+      const other = add(baseOf(url), Number(id));
+      if (!other || other.is_given) continue;
+      // A node of another cluster may have the address of a removed one by now.
+      other.removed_from = http?.[id] ? null : cluster;
+      other.is_named_by_home ||= node.is_given && other.base === baseOf(url);
+    }
+  }
+
+  /** Notes that the policy with which a node has served this page forbids the address of another node. */
+  function block({ blockedURI }) {
+    const origin = `${URL.canParse(blockedURI) && new URL(blockedURI).origin}/`;
+    for (const node of nodes.values()) node.is_blocked ||= new URL(node.base, location.href).href.startsWith(origin);
+  }
+
   const abortAll = () => nodes.forEach((node) => node.stream?.abort());
   const hide = () => document.hidden && abortAll();
-  const block = () => (is_blocked = true);
   document.addEventListener("visibilitychange", hide);
   document.addEventListener("securitypolicyviolation", block);
 
   bases.forEach((base) => add(base));
   return {
     heard: () => [...nodes.values()].filter((node) => node.heard).map((node) => node.id),
-    /** Whether a node answers, but does not let this page read it. */
-    isRefused: () => [...nodes.values()].some((node) => node.refuses && !node.heard),
-    isBlocked: () => is_blocked,
+    /** The nodes that answer, but do not let this page read them: their numbers, or their addresses. */
+    refusing: () => [...nodes.values()].filter((node) => node.refuses && !node.heard).map((node) => node.id),
+    /** The nodes that the page's policy forbids. A new page would have another policy if `is_named_by_home`. */
+    blocked: () => [...nodes.values()].filter((node) => node.is_blocked && !node.heard && !node.removed_from),
+    isHomeHeard: () => [...nodes.values()].some((node) => node.is_given && node.heard && !node.silent),
     close() {
       closed = true;
       abortAll();
@@ -166,10 +223,13 @@ const sleep = (ms) =>
     setTimeout(done, ms);
   });
 
-function whenSeen() {
+/** Waits for this long, or until the page is seen. */
+function whileHidden(ms) {
   if (!document.hidden) return null;
   return new Promise((done) => {
-    document.addEventListener("visibilitychange", done, { once: true });
+    const end = () => done(document.removeEventListener("visibilitychange", end));
+    document.addEventListener("visibilitychange", end);
+    setTimeout(end, ms);
   });
 }
 

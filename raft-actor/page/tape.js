@@ -5,6 +5,7 @@ import { createFlights } from "./flights.js";
 import { SILENT_US, committedOf, entriesPerSecond, follow, isOwn, serversOf, unknownCluster } from "./follow.js";
 import { createOrder } from "./order.js";
 import { countThrough } from "./sorted.js";
+import { withStanding } from "./standing.js";
 
 /** After so many events, the cluster is kept as it is, so that time can go back to it. */
 const KEPT_EVERY = 2000;
@@ -44,10 +45,10 @@ export function createTape({ clock = null, act = null, leave }) {
     call,
     edge,
     forget,
+    present,
     /** Says that a recording has no more events. */
     finish: () => order.releaseThrough(Infinity),
     isEmpty: () => !Object.keys(newest.servers).length,
-    cluster: () => cluster,
     /** How many times slower than real time it is played. */
     slowdown: 1,
     /** Whether the present is shown. */
@@ -90,7 +91,7 @@ export function createTape({ clock = null, act = null, leave }) {
     const id = event.node ?? event.node_id;
     const server = newest.servers[id];
     // It is a node of another group.
-    if (event.event === "disconnected" && !server) return;
+    if (["disconnected", "checked"].includes(event.event) && !server) return;
     if (server?.silent && isOwn(event) && event.event !== "answers") append({ event: "answers", node: id }, at_us);
     event.at_us = settled_us = Math.max(at_us, settled_us);
     if (told.length - kept.at(-1).next >= KEPT_EVERY)
@@ -182,20 +183,15 @@ export function createTape({ clock = null, act = null, leave }) {
     busy = entries_per_second / tape.slowdown > (busy ? BUSY.until : BUSY.from);
     const { messages, sampled } = flights.at(now_us, tape.slowdown, busy);
     tape.sampled = sampled || busy;
-    const servers = serversOf(cluster, now_us, { entries: !busy, is_live: clock !== null });
-    for (const server of servers)
-      if (tape.following && tape.conditions.get(server.node_id)?.is_running === false)
-        Object.assign(server, { role: "stopped", down: "stopped" });
-    const links = cutLinks(servers.map((server) => server.node_id));
+    const state = stateOf(cluster, now_us, { entries: !busy, is_present: tape.following });
+    const { servers, links } = state;
     for (const message of messages)
       message.lost = links.some(({ from, to }) => from === message.from && to === message.to);
     return {
-      now_us,
+      ...state,
       seed: 0,
-      servers,
       // A message is drawn for longer than it took, so one that has arrived would be seen to cross a later cut.
       messages: messages.filter(({ lost, unreceived }) => unreceived || !lost),
-      links,
       clients: [],
       loss_permille: 0,
       settings: { one_way_us: 0, disk_us: 0 },
@@ -208,14 +204,35 @@ export function createTape({ clock = null, act = null, leave }) {
       begins_us: kept[0].at_us,
       epoch_ms,
       is_past: clock !== null && !tape.following,
-      entries_per_second,
       busy,
     };
   }
 
+  /** The part of a view that the health of the cluster depends on. */
+  function stateOf(of, at_us, { entries, is_present }) {
+    const is_live = clock !== null;
+    const all = serversOf(of, at_us, { entries, is_live });
+    for (const server of all)
+      if (is_present && tape.conditions.get(server.node_id)?.is_running === false)
+        Object.assign(server, { role: "stopped", down: "stopped" });
+    const servers = withStanding(all, at_us, is_live);
+    const links = cutLinks(
+      of,
+      servers.map((server) => server.node_id),
+    );
+    const entries_per_second = entriesPerSecond(of, at_us);
+    return { now_us: at_us, servers, links, is_live, entries_per_second, commit_index: of.commit_index };
+  }
+
+  /** The same for the present of a running cluster, and its `name`, whatever is played. */
+  function present() {
+    settle();
+    return { ...stateOf(newest, edge(), { entries: false, is_present: true }), name: newest.name };
+  }
+
   /** The directions of links that faults have cut. */
-  function cutLinks(ids) {
-    const faults = Object.values(cluster.faults);
+  function cutLinks(of, ids) {
+    const faults = Object.values(of.faults);
     const isCut = (from, to) =>
       faults.some(
         ({ kind, node, links = [] }) =>

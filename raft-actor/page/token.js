@@ -12,6 +12,8 @@ export function createToken(bar, bases) {
   const form = html("form", { hidden: true, onsubmit: take }, "The nodes ask for a token ", field);
   form.append(html("button", { class: "plain" }, "Send it"));
   bar.append(form);
+  // The nodes that have asked for a token, by their origins.
+  const asking = new Set();
 
   function take(event) {
     event.preventDefault();
@@ -23,11 +25,14 @@ export function createToken(bar, bases) {
   return {
     /** Like `fetch`. The token is only sent to nodes that ask for it, because others do not let pages send one. */
     async fetch(address, options = {}) {
-      const answer = await fetch(address, options);
+      const { origin } = new URL(address, location.href);
       const token = sessionStorage.getItem(key);
-      if (answer.status !== 401) return answer;
+      const answer = token && asking.delete(origin) ? null : await fetch(address, options);
+      if (answer && answer.status !== 401) return answer;
       const headers = { ...options.headers, authorization: `Bearer ${token}` };
       const second = token ? await fetch(address, { ...options, headers }) : answer;
+      // If the request has failed, the node may have been restarted without tokens, so the next one asks without.
+      asking.add(origin);
       // Another one may have been given meanwhile.
       if (second.status === 401 && sessionStorage.getItem(key) === token) form.hidden = false;
       return second;

@@ -57,7 +57,7 @@ export function createTourPanel({ panel, bar }, chapters, solved, on) {
     words.replaceChildren(
       is_task ? html("strong", {}, "Your turn. ") : "",
       ...nodes,
-      step.section ? section(step.section) : "",
+      ...(step.section?.split(", ").map(section) ?? []),
     );
     [hint.hidden, copy.hidden, below.hidden, hinted] = [!is_task, true, true, 0];
     setText(hint, "Hint");

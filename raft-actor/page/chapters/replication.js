@@ -8,7 +8,7 @@ export const replication = {
   steps: [
     {
       text: "Each server keeps [a *log*|logs]: a row of *entries*, numbered by their *index*. A new leader begins with an empty entry, a no-op.",
-      section: "§5.3",
+      section: "§5.3, §8",
       begin: { servers: 5 },
       before: (world) => world.elect(3),
     },

@@ -10,9 +10,10 @@ use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use crate::client::{Client, eventually};
-use crate::dev_cluster;
+use crate::cluster::Cluster;
 use crate::process::PortBlock;
 use crate::tab::Tab;
+use crate::{dev_cluster, raftctl};
 
 /// What the page draws of each server: its role and term, the last entry of its log, and the last committed one.
 const READ_PICTURE_JS: &str = r#"[...document.querySelectorAll("[data-node]")].map((server) => {
@@ -88,6 +89,53 @@ fn live_picture_matches_node_status() {
     tab.wait_for("raft.player.view.servers.length === 5 && !document.body.dataset.source");
     tab.click("#live-button");
     assert_shows(&mut tab, &nodes);
+}
+
+/// Waits until an element of the page contains a text. The page may be loading.
+fn await_text(tab: &mut Tab, selector: &str, part: &str) {
+    tab.wait_for(&format!("document.querySelector({})?.textContent.includes({})", json!(selector), json!(part)));
+}
+
+#[test]
+fn page_follows_the_replacement_of_members() {
+    let mut cluster = Cluster::start_with(3, &["--label", "zone=b"]);
+    let Some(mut tab) = Tab::navigate(cluster.clients[0].base(), 1280, 800) else { return };
+    await_text(&mut tab, "[data-member='3'] [data-column=ready]", "yes");
+    await_text(&mut tab, "[data-member='3']", &format!("{}{}", cluster.raft_address(2), env!("CARGO_PKG_VERSION")));
+    await_text(&mut tab, "[data-member='3'] [data-column=labels]", "zone=b");
+
+    cluster.nodes[2].kill();
+    std::fs::remove_dir_all(cluster.data_dir(2)).expect("the directory of the killed node");
+    let joining = [cluster.args(2), vec!["--join".to_owned()]].concat();
+    cluster.nodes[2].restart_with(joining);
+    await_text(&mut tab, "#health", "S3 waits to be added again, with a new disk");
+    await_text(&mut tab, "#member-table ul", &format!("add 3={}", cluster.raft_address(2)));
+
+    let address = cluster.start_joining_nodes(1).remove(0);
+    await_text(&mut tab, "[data-member='4']", &format!("waiting{address}"));
+    raftctl::expect_success_on(&cluster.clients[0], &["remove", "3"]);
+    raftctl::expect_success_on(&cluster.clients[0], &["add", &format!("4={address}")]);
+    await_text(&mut tab, "[data-member='4'] [data-column=ready]", "yes");
+    assert!(!tab.text("#source").contains("--allow-origin"));
+}
+
+/// The page is opened after the elections and after the removal, so it knows of both only from the nodes' histories.
+#[test]
+fn new_page_knows_alerts_that_began_before_it() {
+    let mut cluster = Cluster::start(3);
+    eventually("node 1 has seen four more terms", || {
+        cluster.clients[0].send("POST", "/raft/transfer", b"{}").ok()?;
+        let history = cluster.clients[0].send("GET", "/raft/metrics/history", b"").ok()?.json();
+        (history["raft_term"].as_array()?.len() > 4).then_some(())
+    });
+    cluster.await_leader();
+    raftctl::expect_success_on(&cluster.clients[0], &["remove", "3"]);
+    let removed = json!({ "3": cluster.clients[2].base() });
+    eventually("node 1 remembers it", || (cluster.clients[0].status().ok()?["removed_http"] == removed).then_some(()));
+    let Some(mut tab) = Tab::navigate(cluster.clients[0].base(), 1280, 800) else { return };
+    await_text(&mut tab, "#health", "frequent elections");
+    await_text(&mut tab, "#health", "S3: node removed");
+    await_text(&mut tab, "[data-member='3']", "removed");
 }
 
 /// Drops a recording on the page, and pauses it.

@@ -42,6 +42,28 @@ fn every_control_has_an_accessible_name() {
 }
 
 #[test]
+fn phone_shows_no_text_below_ten_pixels() {
+    for step in ["figure-7.5", "figure-8.6", "snapshot", "membership.3"] {
+        let Some(mut tab) = Tab::open_with(&format!("#tour={step}"), 390, 750) else { return };
+        tab.draw();
+        let small: Vec<String> = tab.get(
+            "[...document.querySelectorAll('main *')].filter((one) => !one.children.length && one.textContent \
+             && one.checkVisibility() && parseFloat(getComputedStyle(one).fontSize) < 10).map((one) => one.textContent)",
+        );
+        assert_eq!(small, [""; 0], "{step}");
+    }
+}
+
+/// A user of voice control says what the page shows.
+#[test]
+fn name_of_a_server_is_its_visible_text() {
+    let Some(mut tab) = Tab::open("#tour=failover.5") else { return };
+    tab.draw();
+    let names: Vec<Value> = tab.accessibility().into_iter().map(|mut node| node["name"]["value"].take()).collect();
+    assert!(names.contains(&"S5 term 2 candidate".into()), "{names:?}");
+}
+
+#[test]
 fn invitation_to_the_tour_stays_in_sight() {
     let Some(mut tab) = Tab::open_with("", 800, 580) else { return };
     let place = tab.middle("#start-tour");

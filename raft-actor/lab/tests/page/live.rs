@@ -6,7 +6,7 @@ use crate::tab::Tab;
 const HEALTHY: &str = "Leader S1, term 2 · majority: 3 of 3 voters · no lag";
 
 /// Opens the page with the functions of `nodes.js`.
-fn open_with_nodes() -> Option<Tab> {
+pub(crate) fn open_with_nodes() -> Option<Tab> {
     let mut tab = open_with_runs()?;
     tab.take_over_frames();
     tab.run(include_str!("nodes.js"));
@@ -14,10 +14,10 @@ fn open_with_nodes() -> Option<Tab> {
 }
 
 /// Opens the page, and waits until it shows the three nodes.
-fn open_live() -> Option<Tab> {
+pub(crate) fn open_live() -> Option<Tab> {
     let mut tab = open_with_nodes()?;
     tab.go_to("#nodes=http://n1");
-    tab.run("await passUntil(() => raft.player.view.servers.filter((one) => one.told).length === 3);");
+    tab.run("await passUntil(() => health().startsWith('good'), 10);");
     assert_eq!(tab.text("#health"), HEALTHY);
     Some(tab)
 }
@@ -131,5 +131,43 @@ fn refused_origin_is_explained() {
     let Some(mut tab) = open_with_nodes() else { return };
     tab.run("nodes[1].refuses = true;");
     tab.go_to("#nodes=http://n1");
-    tab.wait_for("document.querySelector('#source').textContent.includes('--allow-origin null')");
+    tab.wait_for("document.querySelector('#source').textContent.includes('start http://n1 with --allow-origin null')");
+    tab.run("nodes[1].refuses = false; nodes[3].refuses = true;");
+    tab.run("await passUntil(() => health().endsWith('no lag · S3 not checked'));");
+    assert_eq!(tab.get::<String>("health()"), format!("warning: {HEALTHY} · S3 not checked"));
+    tab.wait_for(
+        "document.querySelector('#source').textContent.includes('S3 cannot be read from here · start S3 with --allow-origin null')",
+    );
+}
+
+/// The leader's stream is later than the time for which the page holds all events back.
+#[test]
+fn follower_waits_for_a_late_leader_to_tell_its_commit() {
+    let Some(mut tab) = open_live() else { return };
+    tab.run(
+        "const last = {term: 2, index: 6}; tell(1, 'appended', {first: last, last}); \
+         await passUntil(() => sentences().length === 2); \
+         tell(2, 'committed', {index: 6}); await pass(0); await pass(600); tell(1, 'committed', {index: 6}); \
+         await pass(0); await passUntil(() => sentences().length === 4);",
+    );
+    let expected = ["Entry 6 is on a majority of the disks: S1 commits it.", "S2 learns that entry 6 is committed."];
+    assert_eq!(tab.get::<Vec<String>>("sentences().slice(2)"), expected);
+}
+
+#[test]
+fn restart_of_all_nodes_takes_no_commit_back() {
+    let Some(mut tab) = open_with_nodes() else { return };
+    tab.run(
+        "const status = (id, at_us, index, more) => statusOf(id, {at_us, term: 1, voters: [1, 2], log_terms: [{term: 1, index: 1}], \
+             last_log_index: index, durable_index: index, ...more}); \
+         window.lines = [{event: 'recording', version: 1, common_clock: true}, \
+             status(1, 0, 500, {role: 'leader', commit_index: 500}), status(1, 1e6, 1000, {role: 'leader', commit_index: 1000}), \
+             status(1, 1.5e6, 1000), status(2, 1.5e6, 990), status(1, 2e6, 1000, {role: 'leader', term: 2})];",
+    );
+    tab.open_file("run.jsonl", "asLines(lines)");
+    for at_us in [1_600_000, 2_000_000] {
+        tab.seek(at_us);
+        assert!(tab.text("#progress p").ends_with("committed: 1000"), "at {at_us} us");
+        assert_eq!(tab.text("[data-progress='2']"), "S2990lag 10");
+    }
 }

@@ -40,7 +40,7 @@ const CLAIMS: &[(&str, &[&str])] = &[
     (
         "replication",
         &[
-            "servers.every((one) => one.log.length === 1 && one.log[0].kind === 'empty')",
+            "servers.every((one) => one.log.length === 1 && one.log[0].kind === 'empty') && drawn('.told .section') === '§5.3,§8'",
             "terms(2) === '--1--' && s3.log[1].text === 'x=1'",
             "have(2) === 5 && s3.commit_index === 1",
             "s3.commit_index === 2",
@@ -56,7 +56,7 @@ const CLAIMS: &[(&str, &[&str])] = &[
             "s3.role === 'stopped' && [s1, s2, s4, s5].every((one) => one.role === 'follower')",
             "s5.role === 'candidate' && flying('request_vote') === 4",
             "messages.filter((one) => one.to === 5 && one.message.granted === false).length === 3",
-            "terms(2) === '11111' && terms(3) === '1111-'",
+            "terms(2) === '11111' && terms(3) === '1111-' && shown('[data-node=\"5\"][data-role=candidate]') === 1",
             "s1.role === 'leader' && s1.term === 3",
             "s1.role === 'leader'",
             "s5.commit_index === 4 && terms(3) === '11111'",

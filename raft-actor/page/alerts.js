@@ -1,0 +1,104 @@
+// The alerts of docs/deploy/alerts.yml, as rules for the metrics of one node. Tests compare the two files.
+//
+// The page warns as soon as a condition holds, and does not wait for the time in `for`. So it is not green while an alert
+// fires, nor while one is pending.
+
+import { createSeries } from "./series.js";
+
+const MINUTE = 60;
+const DAY = 86_400;
+/** Syncs that took longer than 100 ms. Nodes keep the history of this difference, under the same name. */
+const SLOW_SYNCS = "slow_syncs";
+const SYNCS = "raft_log_sync_duration_seconds_count";
+const FAST_SYNCS = 'raft_log_sync_duration_seconds_bucket{le="0.1"}';
+const EXPIRIES = [
+  "raft_tls_certificate_expiry_timestamp_seconds",
+  "raft_tls_ca_expiry_timestamp_seconds",
+  "raft_https_certificate_expiry_timestamp_seconds",
+];
+/** The rule of an alert that is about several nodes, or about one that does not answer: health.js knows those. */
+const OF_CLUSTER = () => false;
+
+/**
+ * By the name of an alert: its rule, what the operator has to know, and the state of the cluster if that is worse than
+ * `warning`. A rule gets the `m` of series.js. It returns whether the alert holds for its node, or the peers for which it does.
+ */
+export const ALERTS = new Map(
+  Object.entries({
+    "No leader": [OF_CLUSTER, "Writes fail. A majority of the voters has to run, and reach each other.", "bad"],
+    "Node down": [OF_CLUSTER, "Start the node again. The last line of its log says why it stopped."],
+    "Member missing": [missingPeers, "The leader does not hear it. Check the network and the address."],
+    "Wrong cluster": [(m) => m("raft_wrong_cluster") === 1, "Clients may be writing to two clusters.", "bad"],
+    "Another cluster": [(m) => m("raft_nodes_of_other_clusters") > 0, "A node of another cluster connects. Stop it."],
+    "Node removed": [(m) => m("raft_removed") === 1, "It still runs, and serves nothing. Stop it."],
+    "Follower far behind": [peersFarBehind, "Its disk or its network does not keep up with the leader."],
+    "State machine behind": [(m) => m("raft_commit_index") - m("raft_last_applied") > 10_000, "It applies too slowly."],
+    "Disk does not answer": [waitsForDisk, "Entries do not become durable. Check the disk."],
+    "Slow disk": [hasSlowSyncs, "More than one sync in a hundred takes longer than 100 ms."],
+    "Disks full": [OF_CLUSTER, "The voters with free space are no majority. Free some space.", "bad"],
+    "Disk full": [(m) => m("raft_disk_full") === 1, "It takes no commands. Free some space."],
+    "Disk filling up": [(m) => m.predict("raft_disk_free_bytes", DAY / 4, DAY) < 0, "It is full within a day."],
+    "Log damaged": [(m) => m("raft_log_damaged") === 1, "It has no vote until the others have repaired its log."],
+    "Cannot apply": [(m) => m("raft_cannot_apply") === 1, "Its build does not know a committed command. Upgrade it."],
+    "No snapshots": [lacksSnapshot, "Its log grows. Check its free space, and try raftctl snapshot."],
+    "Certificate expires": [expiresSoon, "A certificate or its CA ends within 14 days. Replace it."],
+    "Frequent elections": [(m) => m.changes("raft_term", 15 * MINUTE) > 3, "More than three in 15 minutes."],
+    "Log lines lost": [
+      (m) => m.increase("raft_stderr_lines_dropped_total", 10 * MINUTE) > 0,
+      "Its stderr is not read.",
+    ],
+  }),
+);
+
+function missingPeers(m) {
+  return m.peers("raft_peer_match_index").filter((id) => !(m.ofPeer("raft_peer_last_contact_seconds", id) < 10));
+}
+
+function peersFarBehind(m) {
+  const name = "raft_peer_match_index";
+  return m.peers(name).filter((id) => m("raft_commit_index") - m.ofPeer(name, id) > 100_000);
+}
+
+/** An entry that was in the log three seconds ago is still not durable, and no other has become so. */
+function waitsForDisk(m) {
+  const last = Math.min(m("raft_last_log_index"), m.ago("raft_last_log_index", 3));
+  return last > m("raft_durable_index") && m.changes("raft_durable_index", 3) === 0;
+}
+
+/** One slow sync of an idle node is no trend. The alert needs one in every 5 of 15 minutes, so at least three. */
+function hasSlowSyncs(m) {
+  const is_often = m.increase(SLOW_SYNCS, 5 * MINUTE) > 0.01 * m.increase(SYNCS, 5 * MINUTE);
+  return is_often && m.increase(SLOW_SYNCS, 20 * MINUTE) >= 3;
+}
+
+function lacksSnapshot(m) {
+  return m("raft_last_applied") - m("raft_snapshot_index") > 500_000 && m("raft_snapshot_postponed") !== 1;
+}
+
+function expiresSoon(m) {
+  return EXPIRIES.some((name) => m(name) - Date.now() / 1000 < 14 * DAY);
+}
+
+/** Adds the metrics of a node to its `series`, and returns the alerts that hold, each as `[name, id of the node]`. */
+export function alertsOf(id, series, values, now) {
+  if (values.has(FAST_SYNCS)) values.set(SLOW_SYNCS, values.get(SYNCS) - values.get(FAST_SYNCS));
+  const m = series.take(values, now);
+  return [...ALERTS].flatMap(([name, [rule]]) => {
+    const found = rule(m);
+    return (found === true ? [id] : found || []).map((about) => [name, about]);
+  });
+}
+
+/** The alerts that a status alone shows. A recording has no metrics. */
+export function alertsOfStatus(status) {
+  const flags = {
+    raft_wrong_cluster: status.wrong_cluster,
+    raft_nodes_of_other_clusters: status.conflicts?.length,
+    raft_removed: status.was_removed,
+    raft_disk_full: ["low", "full"].includes(status.disk_room),
+    raft_log_damaged: status.damaged,
+    raft_cannot_apply: status.cannot_apply,
+  };
+  const set = Object.keys(flags).filter((name) => flags[name]);
+  return set.length ? alertsOf(status.node_id, createSeries(), new Map(set.map((name) => [name, 1])), 0) : [];
+}
