@@ -15,7 +15,9 @@ export function withStanding(servers, now_us, is_live) {
   const joining = servers
     .filter((server) => isMember(server.node_id) && server.role !== "stopped" && !server.silent)
     .flatMap((server) => server.joining ?? [])
-    .filter((node) => node.has_other_disk || !isMember(node.node_id));
+    .filter((node) => node.has_other_disk || !isMember(node.node_id))
+    // Once the member with the old disk is removed, the node is a spare like any other.
+    .map((node) => ({ ...node, has_other_disk: isMember(node.node_id) }));
   const ids = new Set([...servers, ...joining].map((node) => node.node_id));
 
   function place(id) {

@@ -22,7 +22,7 @@ fn table_describes_each_member() {
         "S3 | follower | n3:7101 | 0.1.1 | – | full: 2.5 MB free | 3 | no",
     ];
     assert_eq!((rows(&mut tab), tab.count("[data-member]")), (expected.map(str::to_owned).to_vec(), 3));
-    assert_eq!(tab.text("#member-table li"), "S3: disk full. It takes no commands. Free some space.");
+    assert_eq!(tab.text("#member-table li"), "S3: disk full. Such a node takes no commands. Free some space.");
     for (width, height) in [(360, 640), (800, 580)] {
         tab.resize(width, height);
         tab.click("#tab-members");
