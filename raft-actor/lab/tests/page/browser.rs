@@ -87,6 +87,11 @@ impl Browser {
 
     /// Sends a request to the browser and returns its answer.
     pub(crate) fn ask(&mut self, session: Option<&str>, method: &str, params: Value) -> Value {
+        self.try_ask(session, method, params).unwrap_or_else(|error| panic!("{method}: {error}"))
+    }
+
+    /// Like [`ask`](Self::ask), but returns the browser's error.
+    pub(crate) fn try_ask(&mut self, session: Option<&str>, method: &str, params: Value) -> Result<Value, Value> {
         self.last_id += 1;
         let id = self.last_id;
         let mut request = json!({ "id": id, "method": method, "params": params });
@@ -97,8 +102,7 @@ impl Browser {
         loop {
             let mut message = self.messages.recv_timeout(TIMEOUT).unwrap_or_else(|_| panic!("no answer to {method}"));
             if message["id"] == id {
-                assert!(message.get("error").is_none(), "{method}: {}", message["error"]);
-                return message["result"].take();
+                return message.get("error").cloned().map_or_else(|| Ok(message["result"].take()), Err);
             }
             self.events.push(message);
         }

@@ -77,10 +77,18 @@ impl Tab {
         let poll = format!(
             "new Promise((done) => {{ const look = () => ({expression}) ? done(true) : setTimeout(look, 5); look(); }})"
         );
-        // If the page loads another document, this script ends without a result. Start it again then.
-        while self.ask("Runtime.evaluate", json!({ "expression": poll, "awaitPromise": true }))["result"]["value"]
-            != true
-        {}
+        let request = json!({ "expression": poll, "awaitPromise": true });
+        loop {
+            // If the page loads another document, this script ends with an error or without a result. Start it again then.
+            match self.browser.try_ask(Some(&self.session), "Runtime.evaluate", request.clone()) {
+                Ok(answer) if answer["result"]["value"] == true => return,
+                Ok(_) => {}
+                Err(error) => {
+                    let has_left = ["navigated", "context"].iter().any(|word| error.to_string().contains(word));
+                    assert!(has_left, "{expression}: {error}");
+                }
+            }
+        }
     }
 
     /// Makes the page draw its current state.
