@@ -31,7 +31,7 @@ pub(crate) async fn check_request(
             request.into_response(refusal).map_into_right_body()
         }
         None => {
-            let revocation = access::revocation(&request);
+            let revocation = chaos::or_killed(access::revocation(&request), &request);
             let answer = next.call(request).await?;
             if answers::is_long(answer.response().body()) {
                 let answer = answer.map_into_boxed_body();
