@@ -197,20 +197,41 @@ pub trait DiskFile: fmt::Debug + Send + Sync {
         let _ = length;
         Ok(())
     }
+
+    /// Returns whether `path` still names this file, and not a copy of it or nothing. A log asks after each sync. The
+    /// default returns `None`, which means that this is unknown. The log then asks [`Disk::is_missing`].
+    fn is_named(&self, path: &Path) -> Option<bool> {
+        let _ = path;
+        None
+    }
 }
 
 /// A held lock. Dropping it releases the lock.
 pub trait Lock: fmt::Debug + Send + Sync {}
 
-/// Replaces the file `name` in `directory` atomically: after a crash, it has either the old or the new content.
+/// Replaces the file `name` in `directory` atomically: after a crash, it has either the old or the new content. If the
+/// temporary file exists, its space is used.
 pub(super) fn replace(disk: &dyn Disk, directory: &Path, name: &str, content: &[u8]) -> io::Result<()> {
-    let temporary = directory.join(temporary_name(name));
-    let file = disk.create(&temporary)?;
+    let file = open_temporary(disk, directory, name)?;
     file.write_at(content, 0)?;
+    file.truncate(content.len() as u64)?;
     file.sync_data()?;
     drop(file);
-    disk.rename(&temporary, &directory.join(name))?;
+    disk.rename(&directory.join(temporary_name(name)), &directory.join(name))?;
     disk.sync_directory(directory)
+}
+
+/// Opens the temporary file for `name` with the space that it has, or creates it.
+pub(super) fn open_temporary(disk: &dyn Disk, directory: &Path, name: &str) -> io::Result<Box<dyn DiskFile>> {
+    let temporary = directory.join(temporary_name(name));
+    match disk.open(&temporary) {
+        Err(error) if error.kind() == ErrorKind::NotFound => disk.create(&temporary),
+        // Another user has left it.
+        Err(error) if error.kind() == ErrorKind::PermissionDenied => {
+            disk.remove(&temporary).and_then(|()| disk.create(&temporary))
+        }
+        opened => opened,
+    }
 }
 
 /// Number of bytes that are copied at once.

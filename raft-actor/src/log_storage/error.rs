@@ -64,7 +64,8 @@ pub enum LogError {
     /// A file of the log was deleted or moved while the node ran.
     #[error(
         "{path} was deleted or moved while this node ran, so nothing that it writes would survive a restart. If the \
-         directory was moved, move it back. Otherwise remove this node from the cluster, let it join with an empty \
+         directory was moved, move it back. A copy in its place may lack what this node has promised. \
+         Otherwise remove this node from the cluster, let it join with an empty \
          directory (--join) and add it again"
     )]
     #[non_exhaustive]

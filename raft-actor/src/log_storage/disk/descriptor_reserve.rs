@@ -236,6 +236,10 @@ impl DiskFile for HostFile {
     fn truncate(&self, length: u64) -> io::Result<()> {
         self.file().truncate(length)
     }
+
+    fn is_named(&self, path: &Path) -> Option<bool> {
+        self.file().is_named(path)
+    }
 }
 
 #[cfg(test)]

@@ -2,7 +2,7 @@
 
 use std::fs::{self, DirBuilder, File, OpenOptions, Permissions, TryLockError};
 use std::io::{self, ErrorKind};
-use std::os::unix::fs::{DirBuilderExt, FileExt, OpenOptionsExt, PermissionsExt};
+use std::os::unix::fs::{DirBuilderExt, FileExt, MetadataExt, OpenOptionsExt, PermissionsExt};
 use std::path::Path;
 use std::time::Duration;
 
@@ -200,6 +200,28 @@ impl DiskFile for RealFile {
     fn truncate(&self, length: u64) -> io::Result<()> {
         self.0.set_len(length)
     }
+
+    fn is_named(&self, path: &Path) -> Option<bool> {
+        match is_same_file(&self.0, path) {
+            Err(error) if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory) => Some(false),
+            answer => answer.ok(),
+        }
+    }
+}
+
+/// Returns whether `path` has the device and the inode of an open file.
+fn is_same_file(file: &File, path: &Path) -> io::Result<bool> {
+    // Ask for no timestamps. After that, some file systems record the time of the next write, which slows down its sync.
+    #[cfg(target_os = "linux")]
+    {
+        use rustix::fs::{AtFlags, CWD, Statx, StatxFlags, statx};
+        let id = |found: Statx| (found.stx_dev_major, found.stx_dev_minor, found.stx_ino);
+        if let Ok(open) = statx(file, "", AtFlags::EMPTY_PATH, StatxFlags::INO) {
+            return Ok(id(open) == id(statx(CWD, path, AtFlags::empty(), StatxFlags::INO)?));
+        }
+    }
+    let id = |found: fs::Metadata| (found.dev(), found.ino());
+    Ok(id(file.metadata()?) == id(fs::metadata(path)?))
 }
 
 /// How long to wait before the next attempt to take a lock that is held, and the maximum number of attempts.

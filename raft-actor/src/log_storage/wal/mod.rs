@@ -272,7 +272,7 @@ impl Wal {
 
     fn check_not_deleted(&self) -> Result<(), LogError> {
         let path = &self.active.segment.path;
-        if self.files.disk().is_missing(path) {
+        if !self.active.segment.file.is_named(path).unwrap_or_else(|| !self.files.disk().is_missing(path)) {
             return Err(LogError::Deleted { path: path.clone() });
         }
         Ok(())
