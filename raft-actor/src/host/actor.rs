@@ -1,6 +1,6 @@
 //! The actor that owns the parts of a host, and takes them down in order.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::pin::{Pin, pin};
 use std::rc::Rc;
 use std::sync::Arc;
@@ -189,23 +189,25 @@ impl Handler<MembersChanged> for HostActor {
     fn handle(&mut self, changed: MembersChanged, _: &mut Context<Self>) {
         let replaced = self.inbound.gate.on_members_changed(&changed);
         self.inbound.joining_hosts.on_members_changed(changed.group, &changed.members, &changed.placed);
-        if let Some(outbound) = &self.outbound {
-            for peer in replaced {
-                // This node id was used with two disks. The host that is connected may have the wrong disk, and the
-                // host with the right one may have been refused. Disconnect, so that both introduce themselves again.
-                outbound.forget(peer);
-                for addresses in [&changed.addresses, &self.resources.peers] {
-                    if let Some(address) = addresses.get(&peer) {
-                        outbound.set_address(peer, address);
-                    }
-                }
-            }
-        }
+        self.reconnect(replaced, &changed.addresses);
         self.update_pulse_peers();
     }
 }
 
 impl HostActor {
+    /// Disconnects from nodes whose ids were used with two disks, so that both introduce themselves again. The host that is
+    /// connected may have the wrong disk, and the host with the right one may have been refused.
+    pub(super) fn reconnect(&self, peers: BTreeSet<NodeId>, addresses: &BTreeMap<NodeId, String>) {
+        let Some(outbound) = &self.outbound else { return };
+        for peer in peers {
+            outbound.forget(peer);
+            self.inbound.joining_hosts.record_forgotten(peer);
+            for address in [addresses, &self.resources.peers].into_iter().filter_map(|known| known.get(&peer)) {
+                outbound.set_address(peer, address);
+            }
+        }
+    }
+
     /// Tells the handles that a group has stopped. Their owner may open the group again at once, so its snapshots and
     /// its state machine must no longer be in use.
     fn notify_group_stopped(&mut self, group: GroupId, reason: StopReason, ctx: &mut Context<Self>) {

@@ -1,14 +1,15 @@
 //! Decides which other hosts may connect, and whether this host may vote. Stores what these decisions rely on.
 //!
-//! Two rules decide: [`founding`] keeps the hosts of other foundings out, and [`bindings`] ties each voter of each group
-//! to one disk. This file applies them to hosts that connect and to members that change. [`entry`] applies them to this
-//! host itself, until it belongs to a founding.
+//! Two rules decide: [`founding`] keeps the hosts of other foundings out, and [`disk_bindings`] ties each voter of each
+//! group to one disk. This file applies them to hosts that connect and to members that change. [`founding_progress`]
+//! applies them to this host itself, until it belongs to a founding. [`remembered_disks`] says how long a disk counts.
 
 mod disk_bindings;
 #[cfg(feature = "explore")]
 pub(super) mod explored;
 mod founding;
 mod founding_progress;
+mod remembered_disks;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -24,7 +25,7 @@ use crate::node::{MembersChanged, PeerIntroduced};
 use crate::transport::{
     ClusterIncarnationId, DirectoryId, Founding, FoundingWithPeers, Hello, MembershipClaims, Refusal,
 };
-use disk_bindings::{DiskBindings, GroupMembers};
+use disk_bindings::{DiskBindings, GroupMembers, PresentedDisk};
 use founding::{ClaimedLogHistory, FoundingEvidence, UNKNOWN};
 
 pub(super) use founding_progress::SenderRole;
@@ -61,6 +62,12 @@ struct AdmittedHost {
     joining: BTreeSet<GroupId>,
 }
 
+impl AdmittedHost {
+    fn disk(&self) -> PresentedDisk<'_> {
+        PresentedDisk { directory: self.history.directory, configured: &self.configured, joining: &self.joining }
+    }
+}
+
 struct AdmissionState {
     identity: Identity,
     origin: DiskOrigin,
@@ -82,11 +89,6 @@ struct AdmissionState {
 impl AdmissionState {
     fn bindings(&self) -> DiskBindings<'_> {
         DiskBindings { groups: &self.groups, identity: &self.identity, origin: &self.origin }
-    }
-
-    /// Returns whether a host is a member of any group. While no group is known, every host may be a member.
-    fn is_member(&self, node: NodeId) -> bool {
-        self.groups.is_empty() || self.groups.values().any(|members| members.all.contains(&node))
     }
 
     /// Returns whether a host is a member of another group than this one.
@@ -118,15 +120,6 @@ impl AdmissionState {
         let ours =
             ClaimedLogHistory { directory: self.identity.directory, incarnation: self.identity.incarnation, evidence };
         founding::may_be_same_founding(&self.identity.cluster, &ours, node, theirs)
-    }
-
-    /// Sets the directory with which this host knows another one. The groups keep the one that they have bound.
-    fn set_peer_directory(&mut self, node: NodeId, directory: DirectoryId) {
-        if let Some(before) = self.identity.peers.insert(node, directory).filter(|before| *before != directory) {
-            for group in self.bindings().bindings_to_keep(node) {
-                self.origin.bound.entry(group).or_default().entry(node).or_insert(before);
-            }
-        }
     }
 
     /// Makes a change durable. Undoes it if that fails, and logs that this host therefore `cannot` do something.
@@ -233,7 +226,7 @@ impl AdmissionGate {
         answers: Option<DirectoryId>,
     ) -> Result<(), Refusal> {
         let directory = admitted.history.directory;
-        if let Some(known) = state.bindings().conflicting_disk((node, directory), &admitted.configured, answers) {
+        if let Some(known) = self.conflicting_disk(state, node, admitted.disk(), answers) {
             state.refused.insert(node, directory);
             return Err(Refusal::Wiped { node, known });
         }
@@ -243,19 +236,26 @@ impl AdmissionGate {
         }
         // Only the directories of members are remembered, because no other votes count. So a node with a wiped disk is
         // admitted once it was removed.
-        let is_recorded =
-            (is_known || state.is_member(node)) && self.may_record_directory(state, node, &admitted.history);
+        let is_member = state.is_member(node) || self.may_be_unnamed_member(state, node);
+        let is_recorded = is_member && self.may_record_directory(state, node, &admitted.history);
+        let is_binding = is_recorded && (!state.identity.confirmed || state.bindings().is_first_binding(node));
         let record = |state: &mut AdmissionState| {
             if is_recorded {
                 state.set_peer_directory(node, directory);
             }
+            state.mark_met(node, directory);
             // This host has lost the record of its founding, because it has run an earlier build in between.
             if state.origin.founding == Founding::Unrecorded && *admitted.history.founding() != Founding::Pending {
                 state.origin.founding = admitted.history.founding().clone();
             }
         };
-        if !state.store_change("record a peer on its disk, so the peer is not let in", record) {
-            return Err(Refusal::Busy);
+        if !state.store_change("record a peer on its disk", record) {
+            if is_binding || state.closed {
+                return Err(Refusal::Busy);
+            }
+            // No vote depends on this record. A learner is tied to no disk, a configuration records the disk of a new
+            // voter, and the file still has the disks that the groups have bound. So a full disk keeps no new member out.
+            record(state);
         }
         state.admitted.insert(node, admitted);
         state.entry.record_admitted(node);
@@ -264,10 +264,34 @@ impl AdmissionGate {
         Ok(())
     }
 
+    /// Returns the disk because of which `node` may not connect with `theirs`. `None` if it may.
+    fn conflicting_disk(
+        &self,
+        state: &AdmissionState,
+        node: NodeId,
+        theirs: PresentedDisk<'_>,
+        answers: Option<DirectoryId>,
+    ) -> Option<DirectoryId> {
+        state.bindings().conflicting_disk(node, theirs, answers, || self.may_be_unnamed_member(state, node))
+    }
+
     /// Returns the index of the last committed configuration of a group that this host has processed, in this run or an
     /// earlier one. The index may be too low if no member has left since then, which does no harm.
     pub(crate) fn configuration_index(&self, group: GroupId) -> LogIndex {
         self.state().identity.configured.get(&group).copied().unwrap_or(LogIndex::ZERO)
+    }
+
+    /// Processes the members of all groups in this host's log, when the host starts.
+    pub(crate) fn load_groups(&self, groups: &[MembersChanged]) {
+        // Whether a node is a member depends on all groups, so enter them before any disk is forgotten.
+        self.state().groups.extend(groups.iter().map(|changed| (changed.group, GroupMembers::of(changed))));
+        for changed in groups {
+            self.on_members_changed(changed);
+        }
+        let mut state = self.state();
+        if self.forget_non_members(&mut state) {
+            state.store_members();
+        }
     }
 
     /// Processes a change of a group's members. Forgets the hosts that have left, unless they are members of another
@@ -276,26 +300,16 @@ impl AdmissionGate {
     /// Returns the hosts that must introduce themselves again: those whose disk would now be judged differently, and
     /// those that have left and returned, because they may still use their old connection.
     pub(crate) fn on_members_changed(&self, changed: &MembersChanged) -> BTreeSet<NodeId> {
-        let MembersChanged {
-            group,
-            committed,
-            left,
-            members,
-            latest,
-            voters,
-            learners,
-            placed,
-            directories,
-            addresses: _,
-        } = changed;
+        let MembersChanged { group, committed, left, members, placed, directories, .. } = changed;
         let (own, mut state) = (self.hello.node, self.state());
-        let (voters, learners, is_committed) = (voters.clone(), learners.clone(), committed >= latest);
-        let all = members.clone();
-        state.groups.insert(
-            *group,
-            GroupMembers { all, latest: *latest, is_committed, voters, learners, directories: directories.clone() },
-        );
         let before = state.identity.peers.clone();
+        for node in members {
+            // A disk that was not forgotten yet does not count again when its node becomes a member.
+            if !state.is_member(*node) && !self.may_be_unnamed_member(&state, *node) {
+                state.identity.peers.remove(node);
+            }
+        }
+        state.groups.insert(*group, GroupMembers::of(changed));
         let gone: BTreeSet<NodeId> =
             left.iter().copied().filter(|node| !state.is_member_of_other_group(*group, *node)).collect();
         for node in &gone {
@@ -311,21 +325,19 @@ impl AdmissionGate {
         }
         let mut to_introduce: BTreeSet<NodeId> = state.departed.extract_if(.., |peer| members.contains(peer)).collect();
         for member in members.iter().copied().filter(|member| *member != own) {
-            let bindings = state.bindings();
-            let is_refused = |disk, configured| bindings.conflicting_disk((member, disk), configured, None).is_some();
             let admitted = state.admitted.get(&member);
-            let is_wrong = admitted.is_some_and(|peer| is_refused(peer.history.directory, &peer.configured));
-            let unproven = BTreeMap::new();
-            let is_right_now = state.refused.get(&member).is_some_and(|disk| !is_refused(*disk, &unproven));
+            let is_wrong =
+                admitted.is_some_and(|peer| self.conflicting_disk(&state, member, peer.disk(), None).is_some());
             let met = admitted.filter(|peer| !is_wrong && self.may_record_directory(&state, member, &peer.history));
             if let Some(directory) = met.map(|peer| peer.history.directory).or(directories.get(&member).copied()) {
                 state.identity.peers.entry(member).or_insert(directory);
             }
-            if is_wrong || is_right_now {
+            if is_wrong {
                 state.refused.remove(&member);
                 to_introduce.insert(member);
             }
         }
+        to_introduce.extend(self.take_disks_no_longer_refused(&mut state));
         if let Some(directory) =
             state.bindings().disk_of_voter(*group, own).filter(|disk| *disk != self.hello.directory)
         {
@@ -336,12 +348,23 @@ impl AdmissionGate {
         }
         let is_ours = !changed.voters.contains(&own) || directories.get(&own) == Some(&self.hello.directory);
         let has_got_place = placed.contains(&own) && is_ours && state.origin.waiting.remove(group);
-        if (state.identity.peers != before || has_got_place || !gone.is_empty()) && !state.closed {
-            // Continue despite an error: the membership change applies in memory, and after a restart the host reads it
-            // from the log again.
-            state.store_or_log("record the members on its disk");
+        let has_forgotten = state.forget_former_members(*group) | self.forget_non_members(&mut state);
+        if state.identity.peers != before || has_got_place || has_forgotten || !gone.is_empty() {
+            state.store_members();
         }
+        self.must_check_senders.store(state.must_check_senders(), Ordering::Release);
         to_introduce
+    }
+
+    /// Returns the nodes whose disks were refused, and would be admitted now. They have to introduce themselves again.
+    fn take_disks_no_longer_refused(&self, state: &mut AdmissionState) -> BTreeSet<NodeId> {
+        let (configured, joining) = (&BTreeMap::new(), &BTreeSet::new());
+        let is_right = |&(node, &directory): &(&NodeId, &DirectoryId)| {
+            self.conflicting_disk(state, *node, PresentedDisk { directory, configured, joining }, None).is_none()
+        };
+        let right: BTreeSet<NodeId> = state.refused.iter().filter(is_right).map(|(node, _)| *node).collect();
+        state.refused.retain(|node, _| !right.contains(node));
+        right
     }
 
     /// Returns what this host says about its founding and its groups when it connects, without its labels.
@@ -406,8 +429,9 @@ impl AdmissionGate {
         replaced.map(|(node, peer)| JoiningNode::new(*node, &peer.address, true, true)).collect()
     }
 
-    /// Forgets a group that was destroyed on this host.
-    pub(crate) fn forget_group(&self, group: GroupId) {
+    /// Forgets a group that was destroyed on this host, and the disks of the nodes that were members of no other.
+    /// Returns the hosts that must introduce themselves again.
+    pub(crate) fn forget_group(&self, group: GroupId) -> BTreeSet<NodeId> {
         let mut state = self.state();
         state.groups.remove(&group);
         // This change need not be written to the disk now. A destroyed group never returns, so an outdated record of it
@@ -416,6 +440,12 @@ impl AdmissionGate {
         state.origin.joined.remove(&group);
         state.origin.waiting.remove(&group);
         state.origin.bound.remove(&group);
+        state.retain_unmet(group, |_| false);
+        if self.forget_non_members(&mut state) {
+            state.store_members();
+        }
+        self.must_check_senders.store(state.must_check_senders(), Ordering::Release);
+        self.take_disks_no_longer_refused(&mut state)
     }
 
     /// Returns the other members of all groups on this host.

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use actix::prelude::*;
 use litemap::LiteMap;
-use raft_actor_core::{GroupId, LogIndex, NodeId};
+use raft_actor_core::{GroupId, NodeId};
 use tokio::sync::watch;
 
 use super::actor::{HostActor, LogAccess, SharedHostResources};
@@ -143,7 +143,7 @@ fn find_groups(
     only_group: Option<GroupId>,
     gate: &AdmissionGate,
 ) -> Result<StoredGroups, StartError> {
-    let (mut states, mut addresses) = (LiteMap::new_vec(), BTreeMap::new());
+    let (mut states, mut addresses, mut groups) = (LiteMap::new_vec(), BTreeMap::new(), Vec::new());
     // If this host joins its only group, the log does not contain that group before the group's leader has sent
     // something. So add it here.
     states.extend(opened.storage.groups().into_iter().chain(only_group).map(|group| (group, GroupState::Closed)));
@@ -154,14 +154,15 @@ fn find_groups(
             *state = GroupState::Destroyed;
             continue;
         }
-        // It is not known yet which configurations are committed. So include the members of all of them.
-        let members = recovered.log.members_from(LogIndex::ZERO);
-        let mut change =
-            MembersChanged::new(*group, &recovered.log, gate.configuration_index(*group), members, BTreeSet::new());
+        // Only an earlier run may have shown which configurations are committed. So include the members of all later ones.
+        let (committed, is_damaged) = (gate.configuration_index(*group), recovered.hard_state.damage.is_some());
+        let members = recovered.log.members_from(committed);
+        let mut change = MembersChanged::new(*group, &recovered.log, committed, members, BTreeSet::new(), is_damaged);
         // The transport gets the addresses later, when it starts.
         addresses.append(&mut change.addresses);
-        gate.on_members_changed(&change);
+        groups.push(change);
     }
+    gate.load_groups(&groups);
     Ok(StoredGroups { states, addresses })
 }
 

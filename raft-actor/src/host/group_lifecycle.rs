@@ -1,6 +1,7 @@
 //! Runs the groups of a host: starts a group on one of its threads, stops it, and forgets a destroyed one.
 
 use std::cell::RefCell;
+use std::collections::BTreeMap;
 use std::pin::Pin;
 use std::rc::Rc;
 use std::sync::{Arc, Mutex};
@@ -266,7 +267,7 @@ impl HostActor {
         let may_block = !home.is_memory() && !self.resources.is_on_one_thread;
         let remove = move || home.remove_snapshots(group);
         let forget = move |host: &mut Self| {
-            host.inbound.gate.forget_group(group);
+            host.reconnect(host.inbound.gate.forget_group(group), &BTreeMap::new());
             // Sending fails only if the caller no longer waits, so ignore the error.
             let _ = done.send(());
         };

@@ -38,6 +38,8 @@ struct JoiningHostsState {
     waiting: LiteMap<NodeId, PendingJoin>,
     /// The hosts that this one is connected to, each with the id of its data directory.
     reached: BTreeMap<NodeId, DirectoryId>,
+    /// Those of the reached hosts to which this one has closed its connection. The transport no longer reports their end.
+    forgotten: BTreeSet<NodeId>,
     /// The members of each group, each with whether it has got its place.
     members: LiteMap<GroupId, BTreeMap<NodeId, bool>>,
 }
@@ -95,7 +97,28 @@ impl JoiningHosts {
 
     /// Records that this host has connected to another one.
     pub(super) fn record_connected(&self, by: &Hello) {
-        self.state().reached.insert(by.node, by.directory);
+        let mut state = self.state();
+        state.reached.insert(by.node, by.directory);
+        state.forgotten.remove(&by.node);
+    }
+
+    /// Records that this host has closed its connection to another one.
+    pub(super) fn record_forgotten(&self, peer: NodeId) {
+        let mut state = self.state();
+        if state.reached.contains_key(&peer) {
+            state.forgotten.insert(peer);
+        }
+    }
+
+    /// Returns the hosts to which this one has an open connection, with their directories.
+    pub(super) fn answering(&self) -> BTreeMap<NodeId, DirectoryId> {
+        let state = self.state();
+        state
+            .reached
+            .iter()
+            .filter(|(peer, _)| !state.forgotten.contains(peer))
+            .map(|(peer, disk)| (*peer, *disk))
+            .collect()
     }
 
     /// Returns the directory with which another host answers this one at present.

@@ -1,6 +1,7 @@
 //! Opens the data directory, identity and log of a host, and founds its cluster on the first start.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -58,6 +59,12 @@ pub(super) fn open(builder: &mut HostBuilder, only_group: Option<GroupId>) -> Re
     let OpenedLog { mut directory, mut identity, mut origin, mut storage } = open_log(builder, node, &founder_ids)?;
     let path = directory.as_ref().map(|directory| directory.path().to_owned());
     check_identity(builder, &identity, &origin, path.as_deref().unwrap_or(Path::new("")))?;
+    let home =
+        StorageLocation { node, cluster: builder.cluster.as_str().into(), disk: Arc::clone(&builder.disk), path };
+    let may_leave = (founders.is_empty() || builder.founds_alone) && origin.founding != Founding::Pending;
+    if may_leave && has_only_waited(&identity, &origin, storage.as_mut(), &home)? {
+        leave_founding(&mut identity, &mut origin, directory.as_mut());
+    }
     let stored = (identity.clone(), origin.clone());
     // An earlier build has created this directory. If it still waits, it belongs to no founding.
     let may_wait = !identity.confirmed || identity.incarnation == ClusterIncarnationId::default();
@@ -79,15 +86,48 @@ pub(super) fn open(builder: &mut HostBuilder, only_group: Option<GroupId>) -> Re
     if let Some(directory) = directory.as_mut().filter(|_| (&identity, &origin) != (&stored.0, &stored.1)) {
         directory.store_with_origin(&identity, &origin)?;
     }
-    if let Some(group) = founded
+    // A directory that waits to be added has never had a log, so it has lost none.
+    if let Some(group) = founded.filter(|group| !origin.waiting.contains(group))
         && is_lost(&storage.recover(group)?)
     {
-        return Err(StartError::LogMissing { path: path.unwrap_or_default(), node });
+        return Err(StartError::LogMissing { path: home.path.unwrap_or_default(), node });
     }
-    let home =
-        StorageLocation { node, cluster: builder.cluster.as_str().into(), disk: Arc::clone(&builder.disk), path };
     let must_listen = origin.founded_alone && has_only_initial_configurations(storage.as_mut())?;
     Ok(HostStorage { identity, origin, must_listen, directory, storage, home })
+}
+
+/// Returns whether a directory has joined groups, and has got nothing from them but heartbeats: no entry, no part of a
+/// snapshot, and no place among the members.
+fn has_only_waited(
+    identity: &Identity,
+    origin: &DiskOrigin,
+    storage: &mut dyn LogStorage,
+    home: &StorageLocation,
+) -> Result<bool, StartError> {
+    let is_founder = matches!(&origin.founding, Founding::Directories(first) if first.contains(&identity.directory));
+    if is_founder || origin.waiting.is_empty() || !origin.joined.is_subset(&origin.waiting) {
+        return Ok(false);
+    }
+    for group in storage.groups().into_iter().chain(origin.waiting.iter().copied()) {
+        let recovered = storage.recover(group)?;
+        let is_blank = is_lost(&recovered) && recovered.hard_state.vote.is_none() && !home.may_have_snapshots(group);
+        if !is_blank || !origin.waiting.contains(&group) {
+            return Ok(false);
+        }
+    }
+    Ok(true)
+}
+
+/// Frees a directory without entries from the founding of the leader that it has heard, because that cluster may be gone
+/// for good. If it still runs, its next heartbeat brings the founding back.
+fn leave_founding(identity: &mut Identity, origin: &mut DiskOrigin, directory: Option<&mut DataDirectory>) {
+    let blank = Identity { incarnation: ClusterIncarnationId::default(), peers: BTreeMap::new(), ..identity.clone() };
+    let pending = DiskOrigin { founding: Founding::Pending, ..origin.clone() };
+    // This has to be durable before the log gets an entry of another founding.
+    match directory.map_or(Ok(()), |directory| directory.store_with_origin(&blank, &pending)) {
+        Ok(()) => (*identity, *origin) = (blank, pending),
+        Err(error) => tracing::warn!(%error, "this node can only join the cluster that it has heard before"),
+    }
 }
 
 /// Refuses to start with these options on a directory with this identity.
@@ -178,6 +218,14 @@ impl StorageLocation {
         }
     }
 
+    /// Returns whether a group has a snapshot or a part of one, or whether that is unknown.
+    fn may_have_snapshots(&self, group: GroupId) -> bool {
+        self.path.as_ref().is_some_and(|path| match self.disk.list(&DataDirectory::snapshot_directory(path, group)) {
+            Ok(names) => !names.is_empty(),
+            Err(error) => error.kind() != ErrorKind::NotFound,
+        })
+    }
+
     /// Removes the snapshots of a destroyed group. A file that cannot be removed does no harm.
     pub(super) fn remove_snapshots(&self, group: GroupId) {
         let Some(path) = self.path.as_ref().map(|path| DataDirectory::snapshot_directory(path, group)) else { return };
@@ -233,14 +281,12 @@ fn open_directory(
         }
     };
     directory.check_log_owner(&identity)?;
+    directory.reserve_space_for_identity();
     // Only the first start may create the log. If it is missing later, it was lost.
     let (segment_bytes, repair) = (builder.log_segment_bytes, builder.repair_log);
     let options = WalOptions { segment_bytes, create: !identity.has_log, repair };
     let wal = Wal::open_on(Arc::clone(&builder.disk), directory.wal_path(), options)?;
-    if let Err(error) = directory.set_log_owner(&identity) {
-        // A full disk must not keep the node from starting. The next start tries again.
-        tracing::warn!(%error, "cannot record in the log which data directory it belongs to");
-    }
+    directory.claim_log(&identity);
     let origin = directory.origin().clone();
     Ok(OpenedLog { directory: Some(directory), identity, origin, storage: Box::new(wal) })
 }
@@ -290,9 +336,12 @@ pub(super) fn found_group(
 ) -> Result<(), StartError> {
     // If a crash interrupted the founding, the entry may already exist. No other entry can follow it yet, because the
     // group has not started.
-    if storage.recover(group)?.log.last() != LogPosition::ZERO {
+    let RecoveredGroup { log, hard_state, .. } = storage.recover(group)?;
+    if log.last() != LogPosition::ZERO {
         return Ok(());
     }
+    // A directory that has waited may have heard of a later term, and a term never falls.
+    let term = hard_state.term.max(Term::new(1));
     let members = founders.iter().map(|(id, address)| (*id, address.clone()));
     let first = Entry {
         position: LogPosition::new(Term::new(1), LogIndex::new(1)),
@@ -300,7 +349,7 @@ pub(super) fn found_group(
     };
     storage.write(&[GroupWrite {
         group,
-        hard_state: Some(HardState { term: Term::new(1), vote: None, damage: None }),
+        hard_state: Some(HardState { term, vote: None, damage: None }),
         log: Some(LogWrite::Append(Entries::from(vec![first]))),
     }])?;
     Ok(storage.sync()?)

@@ -144,6 +144,13 @@ impl RaftHost {
         let claim = self.claim(group, GroupTable::claim_to_create).await?;
         let (founders, config) = (self.founders(&options)?, self.resolve_config(&options)?);
         config.check_lease_reads()?;
+        if let Some(members) = founders.as_ref().map(|founders| founders.keys().copied().collect()) {
+            // This comes before the log has the group, so that a crash in between binds no outdated disk.
+            self.run_on_host(move |host, _| {
+                host.inbound.gate.record_group_founding(group, &members, &host.inbound.joining_hosts.answering());
+            })
+            .await?;
+        }
         let lease_reads = config.lease_reads;
         let create = move |log: &mut dyn LogStorage, claim: &mut GroupClaim| {
             match founders {

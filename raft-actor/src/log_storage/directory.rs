@@ -2,10 +2,11 @@
 //!
 //! ```text
 //! data-dir/
-//!   lock        locked while the directory is in use
-//!   identity    the owner; replaced atomically, so that a crash leaves the old or the new file
-//!   wal/        the write-ahead log
-//!   snapshots/  one directory per group
+//!   lock          locked while the directory is in use
+//!   identity      the owner; replaced atomically, so that a crash leaves the old or the new file
+//!   identity.tmp  reserved space for the next identity
+//!   wal/          the write-ahead log
+//!   snapshots/    one directory per group
 //! ```
 
 use std::path::{Path, PathBuf};
@@ -26,6 +27,8 @@ pub(crate) const WAL_DIRECTORY: &str = "wal";
 pub(crate) const SNAPSHOTS_DIRECTORY: &str = "snapshots";
 /// Maximum size of an identity file in bytes. It holds a few bytes per peer, so a larger file is not valid.
 const IDENTITY_BYTES_MAX: usize = 16 << 20;
+/// Number of bytes that are reserved for the next identity beyond twice the present one, for a founding and its members.
+const IDENTITY_GROWTH_BYTES: u64 = 512;
 
 /// An open data directory. It stays locked until this is dropped.
 #[derive(Debug)]
@@ -34,6 +37,8 @@ pub struct DataDirectory {
     disk: Arc<dyn Disk>,
     identity: Option<Identity>,
     origin: DiskOrigin,
+    /// Whether the space for the next identity is kept in reserve.
+    has_reserve: bool,
     _lock: Box<dyn Lock>,
 }
 
@@ -56,18 +61,18 @@ impl DataDirectory {
         let path = path.into();
         disk.create_directory(&path).map_err(io_error("open the data directory", &path))?;
         let lock = Self::lock(disk.as_ref(), &path)?;
-        remove_temporary_identity(disk.as_ref(), &path)?;
         // The previous process may have crashed right after it renamed the identity file, so the new name may not be
         // durable. Sync the directory before this host tells others about that identity. Otherwise a crash of the
         // machine could bring back the previous one.
         disk.sync_directory(&path).map_err(io_error("sync", &path))?;
         let (identity, origin) = read_identity_file(disk.as_ref(), &path)?.unzip();
         if identity.is_none() {
+            remove_temporary_identity(disk.as_ref(), &path)?;
             refuse_unless_unused(disk.as_ref(), &path)?;
         } else if backup_restore::has_restore_marker(disk.as_ref(), &path)? {
             backup_restore::remove_restore_marker(disk.as_ref(), &path);
         }
-        Ok(Self { path, disk, identity, origin: origin.unwrap_or_default(), _lock: lock })
+        Ok(Self { path, disk, identity, origin: origin.unwrap_or_default(), has_reserve: false, _lock: lock })
     }
 
     /// Checks that the directory could be opened, without a change. Returns its identity and origin, if it has them.
@@ -75,7 +80,7 @@ impl DataDirectory {
         disk.check_writable(path).map_err(io_error("open the data directory", path))?;
         let found = read_identity_file(disk, path)?;
         match &found {
-            Some((identity, origin)) => log_owner::check(disk, path.join(WAL_DIRECTORY), identity, origin)?,
+            Some((identity, _)) => log_owner::check(disk, path.join(WAL_DIRECTORY), identity)?,
             None if disk.is_missing(path) => {}
             None => refuse_unless_unused(disk, path)?,
         }
@@ -133,7 +138,24 @@ impl DataDirectory {
         disk::replace(self.disk.as_ref(), &self.path, IDENTITY_FILE, &content)
             .map_err(io_error("write the identity into", &self.path))?;
         (self.identity, self.origin) = (Some(identity), origin.clone());
+        if self.has_reserve {
+            self.reserve_space_for_identity();
+        }
         Ok(())
+    }
+
+    /// Allocates the space for the next identity, now and after each write. A change of the members has to work on a full
+    /// disk, because it may be the way out. Each write frees the space of the previous identity, which becomes the reserve.
+    pub(crate) fn reserve_space_for_identity(&mut self) {
+        self.has_reserve = true;
+        let bytes = self.identity.as_ref().map_or(0, |identity| identity::encode(identity, &self.origin).len() as u64);
+        let reserved = disk::open_temporary(self.disk.as_ref(), &self.path, IDENTITY_FILE).and_then(|file| {
+            // On a full disk, only the smaller size may fit.
+            [bytes, 2 * bytes + IDENTITY_GROWTH_BYTES].into_iter().try_for_each(|bytes| file.allocate(bytes))
+        });
+        if let Err(error) = reserved {
+            tracing::debug!(%error, "not all space for the next identity is reserved");
+        }
     }
 
     /// Returns the directory of the write-ahead log. Store an identity before you create the log, and set

@@ -78,7 +78,7 @@ impl Identity {
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct DiskOrigin {
-    /// The founding that the directory belongs to. Once it is no longer pending, it never becomes another founding.
+    /// The founding that the directory belongs to. It never changes once the directory has an entry or a vote.
     pub(crate) founding: Founding,
     /// Whether the node has founded its cluster alone on this directory.
     pub(crate) founded_alone: bool,
@@ -93,6 +93,10 @@ pub(crate) struct DiskOrigin {
     /// For each group, the directories to which it has bound members whose directory in [`Identity::peers`] has been
     /// replaced since.
     pub(crate) bound: BTreeMap<GroupId, BTreeMap<NodeId, DirectoryId>>,
+    /// For each node, the groups with it as a first member that were founded here since this host has last met it. They
+    /// bind the directory with which it is met next, whichever one [`Identity::peers`] has.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) unmet: BTreeMap<NodeId, BTreeSet<GroupId>>,
 }
 
 /// The content of the identity file.

@@ -114,6 +114,8 @@ pub(crate) struct MembersChanged {
     pub(crate) directories: BTreeMap<NodeId, DirectoryId>,
     /// The addresses of the members in the latest configuration.
     pub(crate) addresses: BTreeMap<NodeId, String>,
+    /// Whether the log has lost entries, and is not repaired yet.
+    pub(crate) is_damaged: bool,
 }
 
 impl MembersChanged {
@@ -130,6 +132,7 @@ impl MembersChanged {
         committed: LogIndex,
         members: BTreeSet<NodeId>,
         left: BTreeSet<NodeId>,
+        is_damaged: bool,
     ) -> Self {
         let latest = log.configuration();
         Self {
@@ -143,6 +146,7 @@ impl MembersChanged {
             placed: latest.members_except_future_voters(),
             directories: latest.directories.clone(),
             addresses: latest.addresses.clone(),
+            is_damaged,
         }
     }
 }

@@ -114,6 +114,7 @@ fn recover_at(
         append(disk, &directory, &plan, next.directory)?;
     }
     directory.store(&next)?;
+    directory.claim_log(&next);
     Ok(recovery)
 }
 

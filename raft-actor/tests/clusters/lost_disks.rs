@@ -6,7 +6,7 @@ use raft_actor::test_counter::Counter;
 use raft_actor::transport::LocalNetwork;
 use raft_actor::{DesiredMembership, GroupOptions, HostBuilder, RaftHandle, RaftHost, Role, StartError, StopReason};
 
-use crate::support::{LONG_TIMEOUT, host_on_disk, local_peers};
+use crate::support::{LONG_TIMEOUT, host_on_disk, local_peers, wait_until};
 
 async fn start_counter(host: HostBuilder) -> RaftHandle<Counter> {
     host.start(Counter::default()).await.expect("starts").with_timeout(LONG_TIMEOUT)
@@ -143,4 +143,82 @@ async fn new_disk_that_founds_a_group_again_gets_no_entries() {
     one[0].change_membership(DesiredMembership::of_voters(1..=3).address(3, "local:3")).await.expect("adds");
     assert_eq!((two[0].write(1).await.expect("1 and 2 run"), joined.write(1).await.expect("all run")), (1, 1));
     assert_eq!(founded.status().last_log_index.get(), 1, "with the entries, it could be elected");
+}
+
+#[tokio::test]
+async fn node_stops_when_a_copy_takes_the_place_of_its_log() {
+    let (network, place) = (LocalNetwork::default(), tempfile::tempdir().expect("a directory"));
+    let raft = start_counter(host_on_disk(&network, place.path(), 1).log_segment_bytes(1 << 20).found()).await;
+    assert_eq!(raft.write(1).await.expect("it leads"), 1);
+    let (segment, copy) = (place.path().join("1/wal/segment-0000000001.wal"), place.path().join("copy"));
+    std::fs::copy(&segment, &copy).and_then(|_| std::fs::rename(&copy, &segment)).expect("replaces the file");
+    assert!(raft.write(1).await.is_err(), "a restart would lose this write");
+    let reason = raft.stopped().await;
+    assert!(reason.to_string().contains("was deleted or moved while this node ran"), "{reason}");
+}
+
+/// Node 2 has lost its disk, and hears the leader of a cluster that is then gone for good.
+#[tokio::test]
+async fn directory_that_has_only_heard_heartbeats_enters_another_founding() {
+    for founds_itself in [true, false] {
+        let (network, place) = (LocalNetwork::default(), tempfile::tempdir().expect("a directory"));
+        let joining = |id| host_on_disk(&network, place.path(), id).join();
+        let wipe = |id: &str| std::fs::remove_dir_all(place.path().join(id)).expect("removes");
+        let all = || DesiredMembership::of_voters([1, 2, 3]).address(2, "local:2").address(3, "local:3");
+        let first = start_counter(joining(1).found()).await;
+        let (second, third) = (start_counter(joining(2)).await, start_counter(joining(3)).await);
+        first.change_membership(all()).await.expect("grows");
+        second.shutdown().await;
+        wipe("2");
+        let second = start_counter(joining(2)).await;
+        wait_until(|| second.status().leader_id.is_some()).await;
+        for raft in [first, second, third] {
+            raft.shutdown().await;
+        }
+        wipe("3");
+
+        let (founder, other) = if founds_itself { (2, 3) } else { (3, 2) };
+        let (founder, _other) = (start_counter(joining(founder).found()).await, start_counter(joining(other)).await);
+        let both = DesiredMembership::of_voters([2, 3]).address(other, format!("local:{other}"));
+        founder.change_membership(both).await.expect("both belong to the new cluster");
+        assert_eq!(founder.write(7).await.expect("both run"), 7);
+    }
+}
+
+/// Group 1 has hosts 1 to 3, and group 2 has hosts 1, 4 and 5.
+#[tokio::test]
+async fn replaced_host_takes_part_in_a_new_group() {
+    let (network, place) = (LocalNetwork::default(), tempfile::tempdir().expect("a directory"));
+    let joining = |id| host_on_disk(&network, place.path(), id).log_segment_bytes(1 << 20).join();
+    let of = |ids: &[u64]| {
+        ids.iter()
+            .fold(DesiredMembership::of_voters(ids.iter().copied()), |of, id| of.address(*id, format!("local:{id}")))
+    };
+    let mut hosts = vec![joining(1).found().start_host().await.expect("starts")];
+    for id in 2..=5 {
+        hosts.push(joining(id).start_host().await.expect("starts"));
+    }
+    let mut members = Vec::new();
+    for (group, others) in [(1, [2, 3]), (2, [4, 5])] {
+        let first = create_counter_group(&hosts[0], group, GroupOptions::default().members(local_peers([1]))).await;
+        for id in others {
+            members.push(create_counter_group(&hosts[id as usize - 1], group, GroupOptions::default().join()).await);
+        }
+        first.change_membership(of(&[1, others[0], others[1]])).await.expect("grows");
+        members.push(first);
+    }
+    hosts[4].shutdown().await;
+    std::fs::remove_dir_all(place.path().join("5")).expect("removes");
+    hosts[4] = joining(5).start_host().await.expect("starts");
+    let _joined = create_counter_group(&hosts[4], 2, GroupOptions::default().join()).await;
+    members[5].change_membership(of(&[1, 4])).await.expect("removes");
+    members[5].change_membership(of(&[1, 4, 5])).await.expect("adds");
+
+    let mut new = Vec::new();
+    for at in [1, 2, 4] {
+        new.push(create_counter_group(&hosts[at], 3, GroupOptions::default().members(local_peers([2, 3, 5]))).await);
+    }
+    hosts[1].shutdown().await;
+    new[2].read(()).await.expect("hosts 3 and 5 are a majority");
+    assert_eq!(new[2].write(7).await.expect("both run"), 7);
 }

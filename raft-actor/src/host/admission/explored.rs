@@ -108,6 +108,7 @@ impl ExploredGate {
             placed,
             directories,
             addresses,
+            is_damaged: false,
         };
         self.run(|gate| gate.on_members_changed(&changed));
     }

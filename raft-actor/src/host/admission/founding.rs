@@ -15,7 +15,7 @@
 //! # Why this is safe
 //!
 //! A directory takes part in one founding only, because it stores that founding before it votes or takes an entry, and
-//! never changes it. So the directories of two foundings are disjoint, and a single common one proves that two hosts
+//! never changes it after that. So the directories of two foundings are disjoint, and a single common one proves that two hosts
 //! belong to the same. The sets need not be equal, because a founder may have been wiped while the others met.
 //!
 //! # A second founding by mistake

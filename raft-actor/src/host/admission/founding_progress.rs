@@ -55,9 +55,12 @@ impl AdmissionState {
         self.origin.founding == Founding::Pending
     }
 
-    /// Returns whether each incoming message must be checked, because its sender may belong to another founding.
+    /// Returns whether each incoming message must be checked, because its sender may belong to another founding, or may
+    /// be a member whose disk a new group has yet to bind.
     pub(super) fn must_check_senders(&self) -> bool {
-        self.is_pending() || self.identity.incarnation == UNKNOWN || !self.entry.foreign_hosts.is_empty()
+        let may_be_foreign =
+            self.is_pending() || self.identity.incarnation == UNKNOWN || !self.entry.foreign_hosts.is_empty();
+        may_be_foreign || self.awaits_admitted_member()
     }
 
     /// Returns whether this directory is one of those on which the cluster was founded. It then has replaced no other.
@@ -100,7 +103,8 @@ impl AdmissionState {
     pub(super) fn on_membership_claim(&mut self, by: NodeId, claim: Option<usize>) -> GateActions {
         // A member of both clusters may be on an old volume, as after a new installation. So several founders count only
         // hosts that were added to the other cluster.
-        let is_founder = self.origin.founded_alone || (self.is_first_directory() && !self.is_member(by));
+        let may_be_member = self.groups.is_empty() || self.is_member(by);
+        let is_founder = self.origin.founded_alone || (self.is_first_directory() && !may_be_member);
         let may_stop = is_founder && self.origin.stopped_by.is_none() && !self.closed;
         let Some(members) = claim.filter(|_| may_stop && self.entry.claims.len() < PEERS_MAX) else {
             return GateActions::default();
@@ -160,6 +164,10 @@ impl AdmissionGate {
     /// Processes the message that another host has recorded our directory.
     pub(crate) fn on_admitted_by(&self, by: &Hello) -> GateActions {
         let mut state = self.state();
+        if state.admitted.get(&by.node).is_some_and(|peer| peer.history.directory == by.directory) {
+            state.on_sign_of_life(by.node);
+            self.must_check_senders.store(state.must_check_senders(), Ordering::Release);
+        }
         if state.identity.confirmed || !self.founders.contains(&by.node) {
             return GateActions::default();
         }
@@ -265,6 +273,7 @@ impl AdmissionGate {
     /// own founding.
     pub(crate) fn accepts_message_from(&self, peer: NodeId, sender: SenderRole) -> (bool, GateActions) {
         let mut state = self.state();
+        state.on_sign_of_life(peer);
         let verdict = match state.admitted.get(&peer) {
             Some(_) if state.is_pending() || state.identity.incarnation == UNKNOWN => {
                 Self::learn_founding(&mut state, peer, sender)
@@ -304,6 +313,7 @@ impl AdmissionGate {
         let enter = |state: &mut AdmissionState| {
             state.adopt_founding(&theirs);
             state.set_peer_directory(peer, theirs.directory);
+            state.record_admitted_members();
         };
         if !state.store_change("record on its disk to which cluster it belongs, so it takes no entries", enter) {
             return (false, nothing);

@@ -4,6 +4,7 @@ use super::*;
 
 mod foundings;
 mod groups;
+mod remembered_disks;
 
 const CLUSTER: &str = "c";
 const GROUP: GroupId = GroupId::new(1);
@@ -214,6 +215,7 @@ fn members(committed: u64, left: &[u64], members: &[u64]) -> MembersChanged {
         placed: ids(members),
         directories: BTreeMap::new(),
         addresses: BTreeMap::new(),
+        is_damaged: false,
     }
 }
 
@@ -234,7 +236,7 @@ fn readded_wiped_node_is_bound_to_new_disk() {
     drop(gate);
     let gate = new_gate_in(place.path());
     assert_eq!(gate.configuration_index(GROUP), LogIndex::new(7));
-    gate.on_members_changed(&members(7, &[], &[1, 2, 3]));
+    gate.load_groups(&[members(7, &[], &[1, 2, 3])]);
     let is_refused = matches!(gate.verdict(&hello(3, 33), &NOTHING), Err(Refusal::Wiped { .. }));
     assert!(is_refused, "it is remembered over a restart");
 }
@@ -306,7 +308,7 @@ fn recorded_disk_wins_over_observed_disk() {
     };
     lets_in_those_only(gate);
     let restarted = new_gate_in(place.path());
-    restarted.on_members_changed(&recorded);
+    restarted.load_groups(&[recorded]);
     lets_in_those_only(restarted);
 }
 
@@ -329,6 +331,7 @@ fn group_gets_observed_disks_not_recorded_ones() {
 #[test]
 fn founder_that_confirms_this_host_counts_as_known() {
     let gate = new_gate();
+    gate.load_groups(&[members(1, &[], &[1, 2, 3])]);
     gate.is_confirmed_by(&hello(2, 22));
     assert!(gate.is_confirmed_by(&hello(3, 33)));
     assert_eq!(gate.known_directories().len(), 2);

@@ -126,3 +126,22 @@ fn log_of_another_directory_is_refused() {
     std::fs::rename(place.path().join("aside"), own.join("wal")).expect("moves");
     assert!(is_founded_once(&open_in(&own).expect("opens with its own log")));
 }
+
+#[test]
+fn recovered_directory_accepts_only_its_own_log() {
+    let place = tempfile::tempdir().expect("a directory");
+    let [own, earlier] = ["own", "earlier"].map(|name| place.path().join(name));
+    let former = open_in(&own).expect("opens").identity.directory;
+    drop(open_in(&earlier));
+    crate::recovery::recover(&own).expect("recovers");
+    let recovered = DataDirectory::open(&own).expect("opens").identity().expect("it has one").directory;
+    let owner = |directory: DirectoryId| own.join(format!("wal/owner-1-{:016x}", directory.0));
+    // Earlier builds leave the former name.
+    std::fs::rename(owner(recovered), owner(former)).expect("the recovery has renamed the file");
+    drop(open_in(&own).expect("its log names the new id"));
+
+    std::fs::remove_dir_all(own.join("wal")).expect("removes");
+    std::fs::rename(earlier.join("wal"), own.join("wal")).expect("moves");
+    let error = open_in(&own).err().expect("refused").to_string();
+    assert!(error.contains("was written by node 1 in another data directory"), "{error}");
+}

@@ -33,7 +33,14 @@ impl DataDirectory {
         let marker = path.join(MARKER_FILE);
         disk.create(&marker).map_err(io_error("create", &marker))?;
         disk.sync_directory(path).map_err(io_error("sync", path))?;
-        Ok(Self { path: path.to_owned(), disk, identity: None, origin: super::DiskOrigin::default(), _lock: lock })
+        Ok(Self {
+            path: path.to_owned(),
+            disk,
+            identity: None,
+            origin: super::DiskOrigin::default(),
+            has_reserve: false,
+            _lock: lock,
+        })
     }
 
     /// Completes a restore by storing the identity file. A crash leaves a complete directory, or one that no node

@@ -9,11 +9,10 @@ use std::path::{Path, PathBuf};
 
 use raft_actor_core::NodeId;
 
-use super::{DataDirectory, DiskOrigin};
+use super::DataDirectory;
 use crate::log_storage::disk::Disk;
 use crate::log_storage::error::io_error;
-use crate::log_storage::{Identity, LogError};
-use crate::transport::Founding;
+use crate::log_storage::{Identity, LogError, SalvagedGroup, SalvagedLog};
 
 const PREFIX: &str = "owner-";
 
@@ -27,25 +26,40 @@ fn node_in_file_name(file_name: &str) -> Option<NodeId> {
 }
 
 /// Fails if the log at `path` was written in another directory than the one with this identity.
-pub(super) fn check(disk: &dyn Disk, path: PathBuf, identity: &Identity, origin: &DiskOrigin) -> Result<(), LogError> {
-    // A recovery gives the directory a new id, and leaves its founding unrecorded.
-    let may_be_recovered = origin.founding == Founding::Unrecorded;
-    let is_own = |name: &str, node| name == file_name(identity) || (node == identity.node && may_be_recovered);
+pub(super) fn check(disk: &dyn Disk, path: PathBuf, identity: &Identity) -> Result<(), LogError> {
     let owners = log_owners(disk, &path).map_err(io_error("list", &path))?;
-    match owners.into_iter().find(|(name, node)| !is_own(name, *node)) {
-        Some((_, node)) => Err(LogError::ForeignLog { path, node }),
-        None => Ok(()),
+    for (name, node) in owners {
+        if name != file_name(identity) && !(node == identity.node && is_recovered_into(disk, &path, identity)?) {
+            return Err(LogError::ForeignLog { path, node });
+        }
     }
+    Ok(())
+}
+
+/// Returns whether the log itself names this directory. A recovery gives the directory a new id, and records that in the
+/// log. The file with the owner still has the old id if a crash or an earlier build has kept the recovery from renaming it.
+fn is_recovered_into(disk: &dyn Disk, wal: &Path, identity: &Identity) -> Result<bool, LogError> {
+    let names_it = |group: &SalvagedGroup| {
+        group.configuration(group.last_index()).directories.get(&identity.node) == Some(&identity.directory)
+    };
+    Ok(SalvagedLog::read(disk, wal)?.groups.values().any(names_it))
 }
 
 impl DataDirectory {
     /// Fails if the log was written in another directory. A log that names no owner is accepted.
     pub(crate) fn check_log_owner(&self, identity: &Identity) -> Result<(), LogError> {
-        check(self.disk.as_ref(), self.wal_path(), identity, &self.origin)
+        check(self.disk.as_ref(), self.wal_path(), identity)
     }
 
-    /// Records in the log, which must exist, that it belongs to this directory.
-    pub(crate) fn set_log_owner(&self, identity: &Identity) -> io::Result<()> {
+    /// Records in the log, which must exist, that it belongs to this directory. A full disk must not keep the node from
+    /// starting, so an error is only logged. The next start tries again.
+    pub(crate) fn claim_log(&self, identity: &Identity) {
+        if let Err(error) = self.set_log_owner(identity) {
+            tracing::warn!(%error, "cannot record in the log which data directory it belongs to");
+        }
+    }
+
+    fn set_log_owner(&self, identity: &Identity) -> io::Result<()> {
         let (path, own, owners) =
             (self.wal_path(), file_name(identity), log_owners(self.disk.as_ref(), &self.wal_path())?);
         if owners.iter().any(|(name, _)| *name == own) {

@@ -25,8 +25,9 @@ pub(crate) struct PeerAddresses {
     /// Removed members, and when to close the connections to them. Not at once, because the last messages to them are
     /// still in flight.
     leaving: LiteMap<NodeId, Time>,
-    /// The term and index of the configuration that `members` comes from, and whether it was committed.
-    followed: Option<(LogPosition, bool)>,
+    /// The term and index of the configuration that `members` comes from, whether it was committed, and whether the
+    /// log was damaged.
+    followed: Option<(LogPosition, bool, bool)>,
     /// The index of the last committed configuration that was handled, in this run of the node or an earlier one.
     committed: LogIndex,
 }
@@ -43,7 +44,8 @@ impl PeerAddresses {
     fn follow(&mut self, group: GroupId, raft: &Raft, now: Time, outbound: &dyn Outbound) -> Option<MembersChanged> {
         let (log, commit) = (raft.log(), raft.commit());
         let configured_at = log.configured_at();
-        let followed = Some((configured_at, commit >= configured_at.index));
+        let is_damaged = raft.damage().is_some();
+        let followed = Some((configured_at, commit >= configured_at.index, is_damaged));
         if self.followed == followed {
             return None;
         }
@@ -59,7 +61,7 @@ impl PeerAddresses {
             }
         }
         self.update_addresses(raft.id(), log.configuration(), outbound);
-        Some(MembersChanged::new(group, log, self.committed, members, left))
+        Some(MembersChanged::new(group, log, self.committed, members, left, is_damaged))
     }
 
     /// Returns the members that were removed by configurations committed since the last call. They may have been added

@@ -7,8 +7,7 @@ const OTHER: GroupId = GroupId::new(2);
 /// Returns the gate of a host on which node 3, with disk 33, is a first member of two groups.
 fn gate_in_two_groups(path: &std::path::Path) -> AdmissionGate {
     let gate = new_gate_in(path);
-    gate.on_members_changed(&members(1, &[], &[1, 2, 3]));
-    gate.on_members_changed(&MembersChanged { group: OTHER, ..members(1, &[], &[1, 2, 3]) });
+    gate.load_groups(&[members(1, &[], &[1, 2, 3]), MembersChanged { group: OTHER, ..members(1, &[], &[1, 2, 3]) }]);
     gate
 }
 
