@@ -7,10 +7,10 @@ use raft_actor::log_storage::DiskSpace;
 use raft_actor::log_storage::sim_disk::SimDisk;
 use raft_actor::transport::LocalNetwork;
 use raft_actor::{ApplyContext, RaftHost, StateMachine, TakeSnapshotError};
-use raft_simulator::{Outcome, Report, Sim, SimCluster, Violation};
+use raft_simulator::{InterceptAction, Outcome, Report, Sim, SimCluster, Violation};
 use serde::{Deserialize, Serialize};
 
-use crate::support::{ScriptResult, restart, settings};
+use crate::support::{ScriptResult, as_append, intercept_if, restart, settings};
 
 /// The size of a segment of the log in simulations, and so of its reserve.
 const SEGMENT: u64 = 64 << 10;
@@ -210,4 +210,28 @@ async fn backup_needs_no_space_on_the_disk() {
     assert!(bytes.len() > 500_000 && bytes.len() as u64 == backup.info().size_bytes);
     assert_eq!(raft.status().snapshot_index.get(), 0, "the log is kept");
     raft.shutdown().await;
+}
+
+/// A new leader knows the log time only when it has applied its no-op.
+#[test]
+fn deletion_on_a_nearly_full_leader_waits_for_its_noop() {
+    run_on_disks(&[100, 100, 100], 1, |sim| {
+        overwrite(sim, 1)?;
+        (1..=3).for_each(|node: u64| sim.set_disk_size(node, Some(0)));
+        sim.expect("all are nearly full", |sim| (1..=3).all(|node| has_space(sim, node, DiskSpace::Low)))?;
+        let old = sim.await_leader()?;
+        intercept_if(sim, InterceptAction::Lost, |sent| {
+            as_append(sent).is_some_and(|append| !append.entries.is_empty())
+        });
+        sim.crash(old);
+        let new = sim.await_leader()?;
+        // Its attempt to hand over ends meanwhile.
+        sim.run_for(settings().election_timeout_min() * 2)?;
+        let last = |sim: &Script| sim.observed_state(new).map(|seen| seen.last);
+        let (noop, ticket) = (last(sim), sim.write(new, Edit::Clear).expect("it runs"));
+        sim.run_for(Duration::from_millis(100))?;
+        sim.require(last(sim) == noop, "the deletion is not appended yet")?;
+        sim.intercept_nothing();
+        sim.expect("the deletion is applied", |sim| matches!(sim.outcome(ticket), Some(Outcome::Applied(_))))
+    });
 }

@@ -39,7 +39,7 @@ impl Part for WritesHeldAtLeader {
             let Some(batch) = batch.remove_expired(now, &Failure::TimedOut { maybe_applied: false }) else { continue };
             if (node.raft.role(), node.raft.term()) != (Role::Leader, term) {
                 batch.waiting.fail(Failure::NotLeading { term });
-            } else if proposals::must_wait(node) {
+            } else if proposals::must_wait(node, &batch) {
                 node.parts.leader_only.push(term, batch);
             } else {
                 proposals::propose(node, batch, ctx);

@@ -69,7 +69,7 @@ impl Part for Proposals {
 
 /// Proposes the commands of callers, or parks or refuses them if this leader cannot take them now.
 pub(super) fn propose(node: &mut RaftNode, batch: WriteBatch, ctx: &mut Context<RaftNode>) {
-    if must_wait(node) {
+    if must_wait(node, &batch) {
         return node.parts.forwarding.park(LeaderRequest::Write(batch));
     }
     let Some(WriteBatch { mut commands, waiting }) = disk_space::refuse_if_full(node, batch) else { return };
@@ -88,19 +88,22 @@ pub(super) fn propose(node: &mut RaftNode, batch: WriteBatch, ctx: &mut Context<
     }
 }
 
-/// Returns whether this leader cannot take commands at the moment.
-pub(super) fn must_wait(node: &RaftNode) -> bool {
+/// Returns whether this leader cannot take these commands at the moment.
+pub(super) fn must_wait(node: &RaftNode, batch: &WriteBatch) -> bool {
     // While leadership is transferred, commands wait until the next leader is known (dissertation 3.10). That takes
     // a minimum election timeout at most.
-    node.raft.transfer_target().is_some() || must_wait_for_noop(node) || node.parts.versions.delays_first_command()
+    node.raft.transfer_target().is_some()
+        || must_wait_for_noop(node, batch)
+        || node.parts.versions.delays_first_command()
 }
 
 /// Returns whether commands have to wait until this leader has applied the entries of its predecessors. Before
 /// that, it knows neither the log time nor all sessions. Commands that it would refuse anyway do not wait.
-fn must_wait_for_noop(node: &RaftNode) -> bool {
+fn must_wait_for_noop(node: &RaftNode, batch: &WriteBatch) -> bool {
+    let frees_space = |command: &[u8]| disk_space::is_accepted_when_full(node, command);
     node.parts.proposals.unapplied_noop.is_some()
         && !node.parts.feed.is_halted()
-        && disk_space::disk_full_failure(node).is_none()
+        && (disk_space::disk_full_failure(node).is_none() || batch.commands.iter().any(frees_space))
 }
 
 /// Handles the consensus core's decision to append or refuse the commands that were just proposed.
