@@ -82,6 +82,8 @@ pub enum AbsenceReason {
     New,
     /// It is the member that is to be stopped.
     Stopped,
+    /// Its state machine cannot apply the log, and neither can that of another voter that would be left.
+    CannotApply,
 }
 
 /// A set of voters of which too few are present for a majority.
@@ -107,6 +109,7 @@ impl fmt::Display for QuorumShortfall {
             AbsenceReason::Behind => write!(f, "; node {id} has not caught up"),
             AbsenceReason::New => write!(f, "; node {id} has no vote yet"),
             AbsenceReason::Stopped => Ok(()),
+            AbsenceReason::CannotApply => write!(f, "; node {id} cannot apply the log, so it cannot lead"),
         })
     }
 }
@@ -191,6 +194,30 @@ impl PresenceFindings {
             false => has_majority(voters, |id| self.absence(id).filter(|absence| *absence == AbsenceReason::Silent)),
         };
         self.outcome_if_final(in_force.into_iter().flat_map(Configuration::voter_sets).try_for_each(keeps_majority))
+    }
+
+    /// Returns whether one of `voters` could lead while `stopped` does not run, or `None` while that depends on answers
+    /// that may still arrive. `can_apply` says whether a member applies the log, if it has answered that.
+    ///
+    /// A voter that cannot apply the log counts for a majority, but does not lead (`leader_eligibility`).
+    pub fn leaves_a_leader(
+        &self,
+        voters: &BTreeSet<NodeId>,
+        stopped: NodeId,
+        can_apply: impl Fn(NodeId) -> Option<bool>,
+    ) -> Option<Result<(), QuorumShortfall>> {
+        let absence = |id: NodeId| match can_apply(id) {
+            _ if id == stopped => Some(AbsenceReason::Stopped),
+            Some(true) => self.absence(id),
+            Some(false) => Some(AbsenceReason::CannotApply),
+            None => Some(AbsenceReason::Silent),
+        };
+        let is_needless = !voters.contains(&stopped) || can_apply(stopped) == Some(false);
+        if is_needless || voters.iter().any(|id| absence(*id).is_none()) {
+            return Some(Ok(()));
+        }
+        let is_final = self.is_over || (self.is_complete() && voters.iter().all(|id| can_apply(*id).is_some()));
+        is_final.then(|| has_majority(voters, absence))
     }
 
     /// Returns whether a member has had all the time to answer, and has not.

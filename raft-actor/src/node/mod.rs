@@ -366,6 +366,7 @@ impl Handler<EnvelopeReceived> for RaftNode {
             Body::ForwardReply(reply) => match PeerQuestion::open_question_for_reply(self, from, reply.id) {
                 Some(PeerQuestion::Version) => self.parts.versions.receive_answer(from, &reply),
                 Some(PeerQuestion::Membership) => removal::receive_answer(self, from, &reply),
+                Some(PeerQuestion::CanApply) => membership::successors::receive_answer(self, from, &reply),
                 Some(PeerQuestion::SnapshotTurn | PeerQuestion::KeepSnapshotTurn) => {
                     turns::receive_answer(self, &reply)
                 }

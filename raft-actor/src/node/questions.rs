@@ -9,7 +9,7 @@ use bytes::Bytes;
 use raft_actor_core::NodeId;
 
 use super::RaftNode;
-use super::membership::removal;
+use super::membership::{removal, successors};
 use super::snapshots::turns;
 use crate::envelope::{Body, Forward, ForwardKind, ForwardReply};
 
@@ -24,6 +24,8 @@ pub(super) enum PeerQuestion {
     SnapshotTurn,
     /// I am still writing my snapshot. Will you let the others wait?
     KeepSnapshotTurn,
+    /// Does your state machine apply the log, so that you [could lead](super::membership::successors)?
+    CanApply,
 }
 
 impl PeerQuestion {
@@ -33,6 +35,7 @@ impl PeerQuestion {
             Self::Membership => b"member",
             Self::SnapshotTurn => b"turn",
             Self::KeepSnapshotTurn => b"keep turn",
+            Self::CanApply => b"can apply",
         }
     }
 
@@ -46,7 +49,7 @@ impl PeerQuestion {
     /// Returns the question that a message asks. `None` for requests of clients.
     pub(super) fn decode(forward: &Forward) -> Option<Self> {
         let (ForwardKind::ReadIndex, [request]) = (forward.kind, &forward.requests[..]) else { return None };
-        [Self::Version, Self::Membership, Self::SnapshotTurn, Self::KeepSnapshotTurn]
+        [Self::Version, Self::Membership, Self::SnapshotTurn, Self::KeepSnapshotTurn, Self::CanApply]
             .into_iter()
             .find(|question| question.bytes() == request)
     }
@@ -57,6 +60,7 @@ impl PeerQuestion {
             Self::Version => node.parts.versions.answer(),
             Self::Membership => removal::answer_whether_removed(&node.raft, from),
             Self::SnapshotTurn | Self::KeepSnapshotTurn => vec![turns::answer(node, from, self)],
+            Self::CanApply => successors::answer(node),
         };
         node.send(from, Body::ForwardReply(ForwardReply { id, first: 0, outcomes: vec![Ok(answer.into())] }));
     }
@@ -67,6 +71,8 @@ impl PeerQuestion {
             Some(Self::Version)
         } else if node.parts.snapshot_turns.has_asked(id) {
             Some(Self::SnapshotTurn)
+        } else if successors::has_asked(node, id) {
+            Some(Self::CanApply)
         } else {
             node.parts.removal.has_asked(id).then_some(Self::Membership)
         }

@@ -131,6 +131,28 @@ async fn node_that_decodes_all_commands_leads() {
 }
 
 #[actix_rt::test]
+async fn only_node_that_can_lead_must_not_be_stopped() {
+    let servers = Servers::new();
+    let (first, second) = (servers.start::<OldCommand>(1).await, servers.start::<OldCommand>(2).await);
+    let third = servers.start::<NewCommand>(3).await;
+    transfer_leadership_to(&third, 3).await;
+    third.write(NewCommand::Double).await.expect("its build knows it");
+    wait_until_unable_to_apply(&first).await;
+    wait_until_unable_to_apply(&second).await;
+    // On a busy machine, a voter may answer too late.
+    let ask = async |id: u64| loop {
+        match third.admin().can_stop(NodeId::from(id)).await.map_err(|error| error.to_string()) {
+            Err(error) if !error.contains("node 1 cannot apply the log, so it cannot lead") => {}
+            answer => break answer.is_ok(),
+        }
+    };
+    assert!(!ask(3).await && ask(2).await);
+    second.shutdown().await;
+    let _second = servers.start::<NewCommand>(2).await;
+    while !ask(3).await {}
+}
+
+#[actix_rt::test]
 async fn node_unable_to_read_log_is_no_transfer_target() {
     let servers = Servers::new();
     let mut first = servers.start::<OldCommand>(1).await;

@@ -15,7 +15,7 @@ use raft_actor_core::{
     NodeId, PresenceCheck, PresenceFindings, ProposalId, QuorumShortfall, ReadId, Term, Time,
 };
 
-use super::removal;
+use super::{removal, successors};
 use crate::callers::Failure;
 use crate::envelope::codec::CONFIGURATION_BYTES_MAX;
 use crate::envelope::{Forward, ForwardError};
@@ -76,6 +76,8 @@ pub(crate) struct Changes {
     in_doubt: Vec<(Term, Box<Change>)>,
     /// Changes in progress, with the term and index of the first configuration that each of them has added to the log.
     begun: Vec<(LogPosition, Box<Change>)>,
+    /// Which voters could lead in place of one that is to be stopped.
+    pub(super) successors: successors::Successors,
 }
 
 impl Changes {
@@ -149,6 +151,9 @@ pub(crate) fn begin(node: &mut RaftNode, change: Box<Change>, ctx: &mut Context<
     if let Some(change) = answer_or_propose(node, change, None, ctx)
         && let Some(check) = node.raft.begin_presence_check(node.clock.now())
     {
+        if matches!(change.purpose, ChangePurpose::AskToStop(_)) {
+            successors::ask_voters(node);
+        }
         node.parts.changes.checking.push((check, change));
         // No caller waits for this read. It makes the core ask all members at once.
         let id = ReadId(node.ids.next_id());
@@ -174,7 +179,10 @@ fn answer_or_propose(
     }
     let outcome: Option<Result<(), QuorumShortfall>> = match change.purpose {
         ChangePurpose::AskToStop(id) => {
-            presence.and_then(|presence| presence.allows_stop(log.configurations_from(commit), id))
+            presence.and_then(|presence| match presence.allows_stop(log.configurations_from(commit), id)? {
+                Ok(()) => presence.leaves_a_leader(&latest.voters, id, |voter| successors::can_apply(node, voter)),
+                Err(shortfall) => Some(Err(shortfall)),
+            })
         }
         ChangePurpose::Change(origin) if !origin.needs_check(latest, &change.wanted.voters) => Some(Ok(())),
         ChangePurpose::Change(origin) => {

@@ -10,3 +10,4 @@ pub(super) mod leader_spread;
 pub(super) mod leadership;
 pub(super) mod peer_addresses;
 pub(super) mod removal;
+pub(super) mod successors;
