@@ -4,7 +4,7 @@ use clap::{Arg, ArgAction, ArgMatches, value_parser};
 use serde_json::json;
 
 use super::node_client::NodeClient;
-use super::{Failure, Printer};
+use super::{Failure, Printer, can_stop_by_status};
 
 /// The name of the subcommand.
 pub(super) const CAN_STOP: &str = "can-stop";
@@ -46,8 +46,17 @@ impl MajorityCheckOptions {
 
 /// Asks whether node `id` can be stopped. With `--json`, a refusal is printed as an object, too.
 pub(super) fn can_stop(node: &NodeClient, out: Printer, id: u64) -> Result<(), Failure> {
-    match node.get(&format!("/raft/can-stop?id={id}&{}", node.leader_timeout_ms())) {
-        Ok(answer) => out.print(|| format!("node {id} can be stopped: the others keep a majority"), [answer]),
+    let answer = match node.get(&format!("/raft/can-stop?id={id}&{}", node.leader_timeout_ms())) {
+        Err(Failure::Refused { error, .. }) if can_stop_by_status::is_unknown_question(node, &error) => {
+            can_stop_by_status::can_stop(node, id).map(|detail| json!({ "id": id, "can_stop": true, "detail": detail }))
+        }
+        answer => answer,
+    };
+    match answer {
+        Ok(answer) => {
+            let detail = answer["detail"].as_str().map(|detail| format!(" ({detail})")).unwrap_or_default();
+            out.print(|| format!("node {id} can be stopped: the others keep a majority{detail}"), [answer])
+        }
         Err(Failure::Refused { error, detail }) => {
             if out.json {
                 // Ignore a closed output, because the exit code has to report the refusal in any case.

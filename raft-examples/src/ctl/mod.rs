@@ -25,6 +25,7 @@ mod backup;
 mod backup_file;
 mod backup_series;
 mod can_stop;
+mod can_stop_by_status;
 pub mod cert;
 mod command_line;
 mod credentials;

@@ -1,0 +1,171 @@
+//! `raftctl can-stop` for clusters whose build does not know that question, as during an upgrade from commit f00ddb2.
+//!
+//! The leader's status shows which voters answer and have caught up. A follower of such a build often does not know where
+//! the leader serves HTTP. It then vouches for itself and the leader, and another voter counts if it listens at its Raft
+//! address.
+
+use std::collections::BTreeSet;
+use std::net::{TcpStream, ToSocketAddrs};
+use std::time::{Duration, Instant};
+
+use serde_json::Value;
+
+use super::Failure;
+use super::node_client::NodeClient;
+
+/// How long the voters have to answer the leader, or to accept a connection.
+const ANSWERS_WITHIN: Duration = Duration::from_secs(2);
+/// Time between two looks at the leader's status.
+const ASK_EVERY: Duration = Duration::from_millis(50);
+
+/// Returns whether a node has refused `can-stop` only because its own build or its leader's does not know the question.
+pub(super) fn is_unknown_question(node: &NodeClient, error: &str) -> bool {
+    // Builds that know the question also tell the others their version.
+    let has_old_leader = |status: Value| {
+        status["leader_id"].as_u64().is_some_and(|leader| status["versions"][leader.to_string()].is_null())
+    };
+    error == "no_such_route" || (error == "timeout" && node.status().is_ok_and(has_old_leader))
+}
+
+/// Decides whether node `id` can be stopped. Returns what the permission relies on.
+pub(super) fn can_stop(node: &NodeClient, id: u64) -> Result<&'static str, Failure> {
+    let asked_at = Instant::now();
+    let status = current_status(node)?;
+    let voters = ids(&status["voters"]);
+    if !voters.contains(&id) && !ids(&status["learners"]).contains(&id) {
+        let detail = format!(
+            "node {id} is no member of the cluster; check the number. A node that was removed can always be stopped"
+        );
+        return Err(refusal("not_member", detail));
+    }
+    if !status["changing_to"].is_null() {
+        let detail = format!("do not stop node {id} now: the members are being changed; ask again when that has ended");
+        return Err(refusal("majority_at_risk", detail));
+    }
+    let Some(leader) = leader_client(node, &status) else {
+        check_majority(&voters, id, &present_for_follower(&status, id, is_listening))?;
+        return Ok("the leader runs an older build, so this relies on one follower's status and on which nodes listen");
+    };
+    let (committed, until) = (status["commit_index"].as_u64().unwrap_or(0), Instant::now() + ANSWERS_WITHIN);
+    loop {
+        // Only an answer that is younger than the question shows that a voter is still there.
+        let waited = asked_at.elapsed();
+        match check_majority(&voters, id, &present_for_leader(&current_status(&leader)?, committed, waited)) {
+            Ok(()) => return Ok("a node runs an older build, so this relies on the leader's status"),
+            Err(failure) if Instant::now() >= until => return Err(failure),
+            Err(_) => std::thread::sleep(ASK_EVERY),
+        }
+    }
+}
+
+/// Returns the status of a node that has applied everything that is committed. Its leader asks all members for that.
+fn current_status(node: &NodeClient) -> Result<Value, Failure> {
+    node.get(&format!("/raft/status?consistency=linearizable&{}", node.leader_timeout_ms()))
+}
+
+/// Returns a client of the leader, if the node with this status leads or knows where the leader answers.
+fn leader_client(node: &NodeClient, status: &Value) -> Option<NodeClient> {
+    if status["role"] == "leader" {
+        return Some(node.clone());
+    }
+    let url = status["http"][status["leader_id"].to_string()].as_str()?;
+    let leader = NodeClient::new(url, node.time_left(), node.credentials().clone()).ok()?;
+    let theirs = leader.status().ok()?;
+    (theirs["node_id"] == status["leader_id"] && theirs["cluster"] == status["cluster"]).then_some(leader)
+}
+
+/// Returns the leader, and the members that have answered it within `waited` and hold the log through `committed`.
+fn present_for_leader(status: &Value, committed: u64, waited: Duration) -> BTreeSet<u64> {
+    let is_present = |peer: &Value| {
+        let has_answered = peer["last_contact_ms"].as_u64().is_some_and(|ms| Duration::from_millis(ms) < waited);
+        has_answered && peer["state"] != "repair" && peer["match_index"].as_u64() >= Some(committed)
+    };
+    let peers = status["peers"].as_object().into_iter().flatten();
+    peers
+        .filter(|(_, peer)| is_present(peer))
+        .filter_map(|(id, _)| id.parse().ok())
+        .chain(own_id_if_sound(status))
+        .collect()
+}
+
+/// Returns the follower with this status, its leader, and the other voters except `stopped` that listen.
+fn present_for_follower(status: &Value, stopped: u64, listens: impl Fn(&str) -> bool) -> BTreeSet<u64> {
+    let is_present = |id: &u64| match *id {
+        id if status["node_id"] == id => own_id_if_sound(status).is_some(),
+        id => status["leader_id"] == id || status["addresses"][id.to_string()].as_str().is_some_and(&listens),
+    };
+    ids(&status["voters"]).into_iter().filter(|id| *id != stopped).filter(is_present).collect()
+}
+
+fn own_id_if_sound(status: &Value) -> Option<u64> {
+    status["node_id"].as_u64().filter(|_| status["damaged"] != true && status["disk_room"] != "full")
+}
+
+fn is_listening(address: &str) -> bool {
+    let mut addresses = address.to_socket_addrs().into_iter().flatten();
+    addresses.any(|address| TcpStream::connect_timeout(&address, ANSWERS_WITHIN).is_ok())
+}
+
+/// Fails unless the voters that are present are a majority without `stopped`.
+fn check_majority(voters: &BTreeSet<u64>, stopped: u64, present: &BTreeSet<u64>) -> Result<(), Failure> {
+    let (left, absent): (Vec<u64>, Vec<u64>) =
+        voters.iter().filter(|id| **id != stopped).partition(|id| present.contains(id));
+    let (left, needed) = (left.len(), voters.len() / 2 + 1);
+    if left >= needed || !voters.contains(&stopped) {
+        return Ok(());
+    }
+    let voters = voters.iter().map(u64::to_string).collect::<Vec<_>>().join(", ");
+    let mut parts = vec![format!(
+        "do not stop node {stopped} now: {left} of the voters {voters} would be left, and a majority is {needed}"
+    )];
+    parts.extend(absent.iter().map(|id| format!("node {id} does not answer or has not caught up")));
+    Err(refusal("majority_at_risk", parts.join("; ")))
+}
+
+fn ids(list: &Value) -> BTreeSet<u64> {
+    list.as_array().into_iter().flatten().filter_map(Value::as_u64).collect()
+}
+
+fn refusal(error: &str, detail: String) -> Failure {
+    Failure::Refused { error: error.to_owned(), detail }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn leader_status_counts_voters_that_answered_and_caught_up() {
+        let peer = |index: u64, state: &str, ms: Option<u64>| json!({ "match_index": index, "state": state, "last_contact_ms": ms });
+        let peers = json!({
+            "2": peer(9, "replicate", Some(5)),
+            "3": peer(9, "replicate", Some(60)),
+            "4": peer(8, "replicate", Some(5)),
+            "5": peer(9, "repair", Some(5)),
+            "6": peer(0, "probe", None),
+        });
+        let status = json!({ "node_id": 1, "damaged": false, "disk_room": "enough", "peers": peers });
+        assert_eq!(present_for_leader(&status, 9, Duration::from_millis(50)), [1, 2].into());
+    }
+
+    #[test]
+    fn follower_status_counts_itself_its_leader_and_listeners() {
+        let addresses = json!({ "1": "a", "2": "b", "3": "c", "4": "d", "5": "e" });
+        let status = json!({ "node_id": 1, "leader_id": 2, "voters": [1, 2, 3, 4, 5], "addresses": addresses });
+        assert_eq!(present_for_follower(&status, 5, |address| ["c", "e"].contains(&address)), [1, 2, 3].into());
+    }
+
+    #[test]
+    fn stop_is_refused_without_a_majority_of_other_voters() {
+        let (voters, present) = ([1, 2, 3].into(), [1, 2].into());
+        assert!(check_majority(&voters, 3, &present).is_ok() && check_majority(&voters, 4, &present).is_ok());
+        let Err(Failure::Refused { detail, .. }) = check_majority(&voters, 2, &present) else {
+            panic!("it is allowed")
+        };
+        let expected = "do not stop node 2 now: 1 of the voters 1, 2, 3 would be left, and a majority is 2; node 3 does not \
+                        answer or has not caught up";
+        assert_eq!(detail, expected);
+    }
+}
