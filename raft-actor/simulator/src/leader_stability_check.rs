@@ -15,6 +15,8 @@ const TIMEOUTS_ALONE: u32 = 2;
 /// Maximum time without a leader, in maximum election timeouts. Some elections may end in split votes, but not one
 /// after another, because the timeouts are random (§5.2).
 const TIMEOUTS_TO_ELECT: u32 = 6;
+/// Maximum number of elections, and of transfers that time out for each group, until the selected voter leads.
+const HAND_OVERS_MAX: u64 = 2;
 
 const CALM: &str = "all members follow one leader after the faults";
 
@@ -35,13 +37,14 @@ impl<S: StateMachine> Sim<S> {
     /// Checks that heartbeats preserve the leadership: no member campaigns while it hears a leader (§5.2).
     pub(super) fn check_stable_leader(&mut self, limit: Duration) -> Result<(), Violation> {
         let timeout = self.election_timeout_max();
-        let follow = |sim: &mut Self| sim.check(limit, CALM, |sim| sim.agreed_leader().is_some());
+        let follow = |sim: &mut Self| sim.check(limit, CALM, |sim| sim.followed_leader().is_some());
         follow(self)?;
         // After this time, a leader that has missed some messages knows which members are reachable again.
         self.run_for(timeout)?;
         follow(self)?;
         self.await_machines_caught_up(limit)?;
         follow(self)?;
+        self.await_selected_leader(limit)?;
         let leadership = self.agreed_leader();
         self.begin_fault_free_period();
         let peace = timeout * STABLE_TIMEOUTS;
@@ -53,6 +56,22 @@ impl<S: StateMachine> Sim<S> {
         }
         self.end_fault_free_period()?;
         self.check_harmless_rejoin(limit)
+    }
+
+    /// Waits until the leader that all members follow has handed over to the selected voter, if there is one. Nothing is
+    /// broken, so that takes few attempts.
+    fn await_selected_leader(&mut self, limit: Duration) -> Result<(), Violation> {
+        let (before, timed_out) = (self.followed_leader(), self.checks.situations().transfer_timed_out);
+        self.check(limit, CALM, |sim| sim.agreed_leader().is_some())?;
+        let elections = before.zip(self.agreed_leader()).map_or(0, |(before, after)| after.0.get() - before.0.get());
+        let timed_out = self.checks.situations().transfer_timed_out - timed_out;
+        if elections > HAND_OVERS_MAX || timed_out > HAND_OVERS_MAX * self.groups.len() as u64 {
+            let what = format!(
+                "{before:?} took {elections} terms to hand over to the selected voter, and {timed_out} transfers timed out"
+            );
+            return Err(Violation { invariant: "leads_in_peace", node: None, what });
+        }
+        Ok(())
     }
 
     /// Cuts off a follower for a while. It campaigns in vain, and when it returns, it disturbs no other member and the
@@ -135,9 +154,14 @@ impl<S: StateMachine> Sim<S> {
         Ok(())
     }
 
-    /// Returns the term and the leader if all healthy members are in that term, none campaigns, and the leader is neither
-    /// leaving nor has to hand over.
+    /// Returns the [followed leader](Self::followed_leader), unless it has to hand over.
     fn agreed_leader(&self) -> Option<(Term, NodeId)> {
+        let selected = self.selected_leader().filter(|selected| self.intact_servers().contains(selected));
+        self.followed_leader().filter(|(_, leader)| selected.is_none_or(|selected| selected == *leader))
+    }
+
+    /// Returns the term and the leader if all healthy members are in that term, none campaigns, and none is leaving.
+    fn followed_leader(&self) -> Option<(Term, NodeId)> {
         let sound = self.intact_servers();
         let leader = self.leader()?;
         let seen: Vec<_> = self.running().into_iter().filter(|seen| sound.contains(&seen.node)).collect();
@@ -146,8 +170,7 @@ impl<S: StateMachine> Sim<S> {
         let is_whole = seen.len() == sound.len();
         let is_whole = is_whole && self.nodes.iter().all(|node| !node.is_leaving);
         let is_calm = seen.iter().all(|seen| seen.term == term && (seen.node == leader || follows(seen.role)));
-        let must_move = self.selected_leader().is_some_and(|selected| selected != leader && sound.contains(&selected));
-        (is_whole && is_calm && !must_move).then_some((term, leader))
+        (is_whole && is_calm).then_some((term, leader))
     }
 
     /// Returns the voter that has to lead in the end, if the leaders are spread. Its rank is the fractional part of the

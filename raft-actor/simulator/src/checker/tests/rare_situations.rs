@@ -75,3 +75,13 @@ fn late_confirmation_after_overwrite_is_recognized() {
     let seen = world.checker.situations();
     assert_eq!((seen.late_persisted, seen.suffix_truncated), (1, 1), "{seen:?}");
 }
+
+#[test]
+fn removal_of_the_leader_is_recognized() {
+    let mut world = ModelCluster::led_by_1();
+    world.change_members(1, &[2, 3], &[]).unwrap();
+    assert_eq!(world.checker.situations().leader_removed, 0, "it leads until the change is committed");
+    world.deliver_all().unwrap();
+    assert_ne!(world.raft(1).role(), Role::Leader);
+    assert_eq!(world.checker.situations().leader_removed, 1);
+}
