@@ -5,6 +5,7 @@ mod event_recording;
 mod member_replacement;
 mod options;
 mod replicated_actor;
+mod returning_hosts;
 mod run_config;
 mod seed_range;
 mod shrink;

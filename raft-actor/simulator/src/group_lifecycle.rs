@@ -32,6 +32,8 @@ const SLEEP_US: std::ops::RangeInclusive<u64> = 300_000..=6_000_000;
 pub(super) struct Group<S: StateMachine> {
     pub(super) id: GroupId,
     pub(super) founders: BTreeSet<NodeId>,
+    /// The founders that still have the disk which they had when the group was created while the hosts ran.
+    first_disks: BTreeSet<NodeId>,
     /// The servers that do not host the group until the faults end.
     pub(super) elsewhere: BTreeSet<NodeId>,
     /// A separate state machine that applies the same log. The servers' answers must equal its answers.
@@ -115,6 +117,7 @@ impl<S: StateMachine> Sim<S> {
         self.groups.push(Group {
             id,
             founders,
+            first_disks: BTreeSet::new(),
             elsewhere: BTreeSet::new(),
             replay: ReplayChecker::with_factory(self.setup.machine),
             applications: Applications::new(&self.setup.applications),
@@ -137,6 +140,7 @@ impl<S: StateMachine> Sim<S> {
     pub fn create_group(&mut self, founders: impl IntoIterator<Item = NodeId>) -> GroupId {
         let id = self.register_group(founders.into_iter().collect());
         self.with_group(self.groups.len() - 1, |sim| {
+            sim.group_mut().first_disks = sim.group().founders.clone();
             for node in sim.ids() {
                 sim.start_hosting_group(node);
             }
@@ -229,14 +233,17 @@ impl<S: StateMachine> Sim<S> {
     }
 
     /// Returns the options with which a server creates the group. A server that has lost its disk does not found the
-    /// group again, except by a mistake of the operator.
+    /// group again, except by a mistake of the operator. That mistake is left out for groups that were created later: a
+    /// founder that has not met the lost disk since then cannot tell it from a new group on a replaced host.
     fn group_options(&self, node: NodeId) -> GroupOptions {
-        let Group { founders, .. } = self.group();
+        let Group { founders, first_disks, .. } = self.group();
         let options = GroupOptions::default()
             .members(founders.iter().map(|id| (*id, format!("sim:{id}"))))
             .session_lifetime(self.setup.session_lifetime)
             .quiesce_after(self.setup.settings.quiesce_after().unwrap_or(Duration::ZERO));
-        let may_found = !self.node(node).is_wiped || self.recreates_groups(node);
+        let is_initial = (self.selected as u64) < self.setup.groups;
+        let is_mistake = self.recreates_groups(node) && is_initial;
+        let may_found = !self.node(node).is_wiped || first_disks.contains(&node) || is_mistake;
         if founders.contains(&node) && may_found { options } else { options.join() }
     }
 
@@ -355,8 +362,12 @@ impl<S: StateMachine> Sim<S> {
         self.checks.flag_violation("destroyed_for_good", Some(node), what);
     }
 
-    /// Records that a server no longer remembers its destroyed groups, because its disk was emptied.
+    /// Records that a server no longer remembers its destroyed groups, nor those that it has founded, because its disk was
+    /// emptied.
     pub(super) fn forget_tombstones(&mut self, node: NodeId) {
+        for group in &mut self.groups {
+            group.first_disks.remove(&node);
+        }
         self.groups
             .iter_mut()
             .filter_map(|group| group.ends.get_mut(&node))

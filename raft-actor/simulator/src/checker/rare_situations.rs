@@ -120,6 +120,14 @@ situations! {
     new_disk_in_only_some_groups,
     /// A new disk got its vote in all its groups.
     new_disk_got_its_votes,
+    /// A removed node returned with an empty disk, after other members had restarted.
+    removed_node_returned_after_restarts,
+    /// A host with a new disk became a first member of a new group.
+    replaced_host_in_new_group,
+    /// Another first member of such a group had been down while the disk was replaced.
+    new_group_on_outdated_host,
+    /// A host was added while the disks of all voters were full.
+    host_added_to_full_disks,
     /// A server with a new disk created its groups again, instead of joining them.
     groups_created_again,
     /// The server that had begun a cluster alone was started with an empty disk and its founding options.
