@@ -22,6 +22,7 @@ use std::sync::atomic::Ordering;
 use raft_actor_core::{DirectoryId, GroupId, NodeId};
 
 use super::{AdmissionGate, AdmissionState};
+use crate::log_storage::Identity;
 
 impl AdmissionState {
     /// Returns whether a node is a member of any group on this host.
@@ -99,9 +100,10 @@ impl AdmissionState {
 
 impl AdmissionGate {
     /// Returns whether the disk of a node counts although no group names the node. Founders notice each other's new
-    /// disks until all of them have met, and a log that damage has emptied may have named any node.
+    /// disks until all of them have met or a member was removed. A log that damage has emptied may have named any node.
     pub(super) fn may_be_unnamed_member(&self, state: &AdmissionState, node: NodeId) -> bool {
-        let is_founding = !state.identity.confirmed && self.founders.contains(&node);
+        let Identity { confirmed, configured, .. } = &state.identity;
+        let is_founding = !confirmed && configured.is_empty() && self.founders.contains(&node);
         is_founding || state.groups.values().any(|members| members.is_damaged && members.all.is_empty())
     }
 
