@@ -15,6 +15,7 @@ pub use crate::state_machine::command::Sequence;
 use crate::state_machine::command::{self, SessionHeader};
 use crate::state_machine::sessions;
 pub use crate::state_machine::waiters::HOLD_MAX;
+pub use crate::transport::client_notice::ClientNotice;
 
 /// The id of the group in a cluster that has only one group.
 pub const GROUP: GroupId = crate::host::GROUP;

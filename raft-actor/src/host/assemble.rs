@@ -52,7 +52,8 @@ pub(super) fn assemble(
     gate.set_listening_for_cluster(!listens_for.is_zero());
     let StoredGroups { states, addresses } = find_groups(&mut opened, only_group, &gate)?;
     let labels = KnownLabels::new(std::mem::take(&mut builder.labels), Some(builder.program.clone()));
-    let inbound = Arc::new(HostInbound::new(gate, clock.clone(), labels));
+    let groups = Arc::new(GroupTable::new(states));
+    let inbound = Arc::new(HostInbound::new(gate, clock.clone(), labels, Arc::clone(&groups)));
     let mut threads = OwnedThreads::default();
     let planned = PlannedThread::start_all(&placement, node, &mut threads)?;
     threads.others.extend(own_thread);
@@ -75,7 +76,7 @@ pub(super) fn assemble(
         snapshot_message_bytes_max: transport.snapshot_message_bytes_max(),
         address_rule: transport.address_rule(),
         disk_check: opened.home.disk_check(),
-        groups: Arc::new(GroupTable::new(states)),
+        groups,
     };
     let mut handle = None;
     HostActor::create(|ctx| {

@@ -8,6 +8,8 @@ use raft_actor_core::GroupId;
 use tokio::sync::watch;
 
 use super::GroupError;
+use crate::transport::ClientRequest;
+use crate::transport::client_notice::ClientNotice;
 
 /// The state of a group on this host.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -103,6 +105,16 @@ impl GroupTable {
     /// Returns whether a group was told to stop and still runs.
     pub(super) fn is_stopping(&self, group: GroupId) -> bool {
         self.lock().get(&group) == Some(&GroupState::Stopping)
+    }
+
+    /// Tells a remote client whose group does not run here whether it is of no use to wait for it on this host.
+    pub(super) fn explain_absence(&self, request: &ClientRequest) {
+        let state = self.lock().get(&request.group).copied();
+        match state {
+            None => request.notify(ClientNotice::GroupUnknown),
+            Some(GroupState::Destroyed) => request.notify(ClientNotice::GroupDestroyed),
+            Some(GroupState::Closed | GroupState::Busy { .. } | GroupState::Running | GroupState::Stopping) => {}
+        }
     }
 
     /// Returns a guard for a thread that prepares a group. A stopping host keeps its directory until the guard is

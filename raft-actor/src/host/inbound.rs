@@ -11,6 +11,7 @@ use raft_actor_core::{GroupId, Message, MovedServer, NodeId, Time};
 use super::actor::{Disconnect, HostActor, Shutdown};
 use super::admission::{AdmissionGate, GateActions, SenderRole};
 use super::cluster_conflicts::ClusterConflicts;
+use super::group_table::GroupTable;
 use super::joining_hosts::{ForgetJoiner, JoiningHosts};
 use super::keep_alive::{PulseReceived, ReportLossAt};
 use super::operator_labels::KnownLabels;
@@ -87,6 +88,7 @@ pub(crate) struct HostInbound {
     pub(super) joining_hosts: JoiningHosts,
     pub(super) conflicts: Arc<ClusterConflicts>,
     labels: KnownLabels,
+    group_table: Arc<GroupTable>,
     /// Limits log messages about other hosts that this one refuses.
     refusing: RefusalLogThrottles,
     /// Limits log messages about other hosts that refuse this one.
@@ -148,12 +150,12 @@ impl LossReportThrottle {
 }
 
 impl HostInbound {
-    pub(super) fn new(gate: AdmissionGate, clock: Clock, labels: KnownLabels) -> Self {
+    pub(super) fn new(gate: AdmissionGate, clock: Clock, labels: KnownLabels, group_table: Arc<GroupTable>) -> Self {
         let (refusing, refused) = (RefusalLogThrottles::new(), RefusalLogThrottles::new());
         let (groups, joining_hosts) = (Registry::default(), JoiningHosts::default());
         let (losses, host) = (Mutex::default(), Mutex::default());
         let conflicts = Arc::new(ClusterConflicts::new(clock.clone()));
-        Self { gate, groups, joining_hosts, conflicts, labels, refusing, refused, losses, host, clock }
+        Self { gate, groups, joining_hosts, conflicts, labels, group_table, refusing, refused, losses, host, clock }
     }
 
     /// Sets the host's actor.
@@ -345,7 +347,10 @@ impl Inbound for HostInbound {
         match self.groups.get(&request.group) {
             Some(node) => node.do_send(RemoteClientRequest { request, credit }),
             // The group may be starting or stopping here, so the client should try another host.
-            None => request.refuse(ForwardError::ShuttingDown),
+            None => {
+                self.group_table.explain_absence(&request);
+                request.refuse(ForwardError::ShuttingDown);
+            }
         }
     }
 }

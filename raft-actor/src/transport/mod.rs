@@ -5,6 +5,7 @@
 //! repeat and reorder messages, because Raft tolerates all of these. It must never block, never queue without bound,
 //! and never look into a message's body.
 
+pub(crate) mod client_notice;
 mod founding;
 mod local;
 

@@ -12,8 +12,10 @@ use crate::envelope::{Body, Envelope, Forward, ForwardError, ForwardKind, Forwar
 use crate::node::membership::{changes, leadership};
 use crate::node::messages::SendEnvelope;
 use crate::node::questions::PeerQuestion;
+use crate::node::snapshots::disk_space::disk_full_failure;
 use crate::node::{RaftNode, RemoteClientRequest};
 use crate::transport::ClientRequest;
+use crate::transport::client_notice::ClientNotice;
 
 /// Serves requests that another node has forwarded, or sends them back. They are never forwarded again.
 pub(crate) fn receive(node: &mut RaftNode, origin: NodeId, forward: Forward, ctx: &mut Context<RaftNode>) {
@@ -58,7 +60,17 @@ pub(crate) fn receive(node: &mut RaftNode, origin: NodeId, forward: Forward, ctx
 /// Serves a remote client's request, or refuses it with the leader's id. The request is never forwarded: the client
 /// connects to the leader itself, so its next requests take no detour.
 fn serve_remote_client(node: &mut RaftNode, request: ClientRequest, ctx: &mut Context<RaftNode>) {
+    if request.forward.kind == ForwardKind::Write && disk_full_failure(node).is_some() {
+        request.notify(ClientNotice::DiskFull);
+    }
     match (request.forward.kind, node.raft.role()) {
+        // A node that was removed or is cut off learns of no new members, so an idle client has to move on.
+        (ForwardKind::ReadLocal, Role::Follower | Role::Candidate | Role::Learner)
+            if request.forward.requests == [observation::encode_ping()]
+                && !(node.raft.is_quiescent() || node.raft.hears_leader(node.clock.now())) =>
+        {
+            request.refuse(ForwardError::NotLeader { leader: None });
+        }
         (ForwardKind::ReadLocal, _)
             if request.forward.requests.first().is_some_and(|first| observation::is_wait(first)) =>
         {
