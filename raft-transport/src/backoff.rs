@@ -30,9 +30,14 @@ impl Backoff {
     }
 
     pub(crate) fn next(&mut self) -> Duration {
+        self.next_with(rand::random())
+    }
+
+    /// Returns the next delay, whose random half is determined by `random`.
+    pub(crate) fn next_with(&mut self, random: u64) -> Duration {
         let now = self.next.min(self.max);
         self.next = (now * 2).min(self.max);
-        now.mul_f64(rand::random_range(0.5..=1.0))
+        now - now / 2_048 * u32::try_from(random % 1_024).unwrap_or(0)
     }
 }
 

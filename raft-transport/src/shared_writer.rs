@@ -2,13 +2,14 @@
 
 use std::convert::Infallible;
 use std::io;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use raft_actor::envelope::Envelope;
 use raft_actor::envelope::codec::{self, EncodeError};
+use socket2::SockRef;
 use tokio::sync::Notify;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
 use crate::stream::WriteHalf;
 
@@ -16,17 +17,16 @@ use crate::stream::WriteHalf;
 const KEPT_BUFFER_BYTES_MAX: usize = 1 << 20;
 /// Size at which gathered messages are written at once. A system call costs little compared with so many bytes.
 const GATHERED_BYTES_MAX: usize = 8 << 10;
+/// Maximum time between two attempts to write to a full socket. The kernel reports a socket as writable only when a third
+/// of its buffer is free, which takes a slow reader many seconds.
+const RETRY_INTERVAL_MAX: Duration = Duration::from_millis(250);
 
 /// The writing half of a connection. If no earlier data waits, the caller writes to the socket itself, which avoids a
 /// switch to another thread. [`run`](SharedWriter::run) writes the data that the kernel did not accept at once.
 pub(crate) struct SharedWriter {
-    writer: WriteHalf,
     waiting: Mutex<WriteBuffer>,
     /// Notified when there is data for [`run`](SharedWriter::run).
     filled: Notify,
-    /// Notified when less data waits than before.
-    drained: Notify,
-    bytes_max: usize,
     frame_bytes_max: u32,
 }
 
@@ -40,8 +40,8 @@ struct WriteBuffer {
     is_gathered: bool,
     /// Number of bytes that `run` is writing.
     writing: usize,
-    /// Whether the other end has closed the connection or reads too slowly.
-    closed: bool,
+    /// `None` once the pipe is closed, so that those who still hold the pipe do not keep the socket open.
+    socket: Option<Arc<WriteHalf>>,
 }
 
 /// Why a message was not accepted.
@@ -49,17 +49,15 @@ struct WriteBuffer {
 pub(crate) enum PushError {
     /// The connection is closed.
     Closed,
-    /// Too much data waits already. The pipe is closed now.
-    Full,
     /// The message cannot be encoded, or is too large.
     Unsendable(EncodeError),
 }
 
 impl SharedWriter {
-    /// Creates a pipe that holds at most `bytes_max` unsent bytes, or one larger message.
-    pub(crate) fn new(writer: WriteHalf, bytes_max: usize, frame_bytes_max: u32) -> Self {
-        let (filled, drained) = (Notify::new(), Notify::new());
-        Self { writer, waiting: Mutex::default(), filled, drained, bytes_max, frame_bytes_max }
+    /// Creates a pipe. Its users have to limit the [`bytes`](Self::bytes) that wait in it.
+    pub(crate) fn new(writer: WriteHalf, frame_bytes_max: u32) -> Self {
+        let waiting = Mutex::new(WriteBuffer { socket: Some(Arc::new(writer)), ..WriteBuffer::default() });
+        Self { waiting, filled: Notify::new(), frame_bytes_max }
     }
 
     /// Writes a message, at once or after the earlier ones. Never blocks.
@@ -75,20 +73,12 @@ impl SharedWriter {
 
     fn enqueue(&self, envelope: &Envelope, is_urgent: bool) -> Result<(), PushError> {
         let mut waiting = self.lock_buffer();
-        if waiting.closed {
-            return Err(PushError::Closed);
-        }
         let idle = waiting.writing == 0 && (waiting.bytes.is_empty() || waiting.is_gathered);
         self.encode(envelope, &mut waiting)?;
-        if !idle && waiting.bytes.len() + waiting.writing > self.bytes_max {
-            *waiting = WriteBuffer { closed: true, ..WriteBuffer::default() };
-            self.filled.notify_one();
-            return Err(PushError::Full);
-        }
         if idle {
             waiting.is_gathered = true;
-            if is_urgent || waiting.bytes.len() >= GATHERED_BYTES_MAX.min(self.bytes_max) {
-                self.write_gathered(&mut waiting);
+            if is_urgent || waiting.bytes.len() >= GATHERED_BYTES_MAX {
+                waiting.write_gathered();
             }
             if !waiting.bytes.is_empty() {
                 self.filled.notify_one();
@@ -97,19 +87,10 @@ impl SharedWriter {
         Ok(())
     }
 
-    /// Writes as much of the gathered data as the kernel accepts at once.
-    fn write_gathered(&self, waiting: &mut WriteBuffer) {
-        if std::mem::take(&mut waiting.is_gathered) {
-            // This fails if the connection is broken. Ignore that, because `run` will report it.
-            let written = self.writer.half.try_write(&waiting.bytes).unwrap_or(0);
-            waiting.bytes.drain(..written);
-        }
-    }
-
     /// Appends a message to the waiting data.
     fn encode(&self, envelope: &Envelope, waiting: &mut WriteBuffer) -> Result<(), PushError> {
-        let WriteBuffer { bytes, plain, .. } = waiting;
-        let Some(session) = &self.writer.session else {
+        let WriteBuffer { bytes, plain, socket, .. } = waiting;
+        let Some(session) = &socket.as_ref().ok_or(PushError::Closed)?.session else {
             return codec::encode(envelope, self.frame_bytes_max, bytes).map_err(PushError::Unsendable);
         };
         let encoded = codec::encode(envelope, self.frame_bytes_max, plain).map_err(PushError::Unsendable);
@@ -120,69 +101,101 @@ impl SharedWriter {
         sealed
     }
 
-    /// Writes the data that could not be written at once. Ends when the connection breaks, when the other end reads
-    /// nothing for `stall_timeout`, or when too much data waits.
-    pub(crate) async fn run(&self, stall_timeout: Duration) -> io::Result<Infallible> {
+    /// Writes the data that could not be written at once. Reports each part to `on_written`, with its size and the time
+    /// that it had to wait. Ends when the connection breaks, or when the other end reads nothing for `stall_timeout`.
+    pub(crate) async fn run(
+        &self,
+        stall_timeout: Duration,
+        on_written: impl Fn(usize, Duration),
+    ) -> io::Result<Infallible> {
         let mut buffer = Vec::new();
         loop {
-            if !self.take(&mut buffer)? {
+            let socket = self.take(&mut buffer)?;
+            if buffer.is_empty() {
                 self.filled.notified().await;
-                continue;
             }
             let mut left = &buffer[..];
             while !left.is_empty() {
-                let stalled = |_| io::Error::new(io::ErrorKind::TimedOut, "the other end accepts no more data");
-                timeout(stall_timeout, self.writer.half.writable()).await.map_err(stalled)??;
-                match self.writer.half.try_write(left) {
-                    Ok(0) => return Err(io::ErrorKind::WriteZero.into()),
-                    Ok(written) => left = &left[written..],
-                    Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
-                    Err(error) => return Err(error),
+                let began = Instant::now();
+                let written = write_some(&socket, left, stall_timeout).await?;
+                left = &left[written..];
+                if left.is_empty() {
+                    self.lock_buffer().writing = 0;
                 }
+                on_written(written, began.elapsed());
             }
         }
     }
 
-    /// Takes all waiting data. Returns whether there is any.
-    fn take(&self, buffer: &mut Vec<u8>) -> io::Result<bool> {
+    /// Takes all waiting data, and returns the socket for it.
+    fn take(&self, buffer: &mut Vec<u8>) -> io::Result<Arc<WriteHalf>> {
         buffer.clear();
         buffer.shrink_to(KEPT_BUFFER_BYTES_MAX);
         let mut waiting = self.lock_buffer();
-        if waiting.closed {
-            return Err(io::Error::new(io::ErrorKind::TimedOut, "the other end reads too slowly"));
-        }
-        self.write_gathered(&mut waiting);
+        waiting.write_gathered();
         std::mem::swap(&mut waiting.bytes, buffer);
         waiting.writing = buffer.len();
-        drop(waiting);
-        self.drained.notify_one();
-        Ok(!buffer.is_empty())
-    }
-
-    /// Waits until at most half of the capacity is used.
-    pub(crate) async fn wait_for_capacity(&self) {
-        while self.bytes() > self.bytes_max / 2 {
-            self.drained.notified().await;
-        }
+        waiting.socket.clone().ok_or_else(|| io::ErrorKind::NotConnected.into())
     }
 
     /// Returns the number of bytes that wait or are being written.
-    fn bytes(&self) -> usize {
+    pub(crate) fn bytes(&self) -> usize {
         let waiting = self.lock_buffer();
         waiting.bytes.len() + waiting.writing
     }
 
-    /// Closes the pipe: drops the data that the kernel does not accept at once, and accepts no more messages.
+    /// Closes the pipe: drops the data that the kernel does not accept at once, and accepts no more messages. The socket
+    /// closes as soon as [`run`](Self::run) and the reading half are dropped.
     pub(crate) fn close(&self) {
         let mut waiting = self.lock_buffer();
-        self.write_gathered(&mut waiting);
-        *waiting = WriteBuffer { closed: true, ..WriteBuffer::default() };
+        waiting.write_gathered();
+        *waiting = WriteBuffer::default();
+    }
+
+    /// Closes the pipe, and lets the kernel drop its data, too. Otherwise the end of the connection would wait behind data
+    /// that the other end never reads.
+    pub(crate) fn reset(&self) {
+        if let Some(socket) = &self.lock_buffer().socket {
+            // This fails only if the connection has ended already.
+            let _ = SockRef::from(socket.half.as_ref()).set_linger(Some(Duration::ZERO));
+        }
+        self.close();
     }
 
     fn lock_buffer(&self) -> MutexGuard<'_, WriteBuffer> {
         // If a thread has panicked while it held this lock, the state is still consistent, because no code of the user
         // runs under the lock.
         self.waiting.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl WriteBuffer {
+    /// Writes as much of the gathered data as the kernel accepts at once.
+    fn write_gathered(&mut self) {
+        if let (true, Some(socket)) = (std::mem::take(&mut self.is_gathered), &self.socket) {
+            // This fails if the connection is broken. Ignore that, because `run` will report it.
+            let written = socket.half.try_write(&self.bytes).unwrap_or(0);
+            self.bytes.drain(..written);
+        }
+    }
+}
+
+/// Waits until the kernel accepts some of these bytes, and returns their number.
+async fn write_some(socket: &WriteHalf, bytes: &[u8], stall_timeout: Duration) -> io::Result<usize> {
+    let began = Instant::now();
+    loop {
+        let written = match timeout(RETRY_INTERVAL_MAX.min(stall_timeout / 4), socket.half.writable()).await {
+            Ok(ready) => ready.and_then(|()| socket.half.try_write(bytes)),
+            Err(_) => SockRef::from(socket.half.as_ref()).send(bytes),
+        };
+        match written {
+            Ok(0) => return Err(io::ErrorKind::WriteZero.into()),
+            Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
+            written => return written,
+        }
+        if began.elapsed() >= stall_timeout {
+            return Err(io::Error::new(io::ErrorKind::TimedOut, "the other end accepts no more data"));
+        }
     }
 }
 
@@ -205,11 +218,11 @@ mod tests {
 
     const FRAME_BYTES_MAX: u32 = 32 << 20;
 
-    async fn connected_writer(bytes_max: usize) -> (SharedWriter, TcpStream) {
+    async fn connected_writer() -> (SharedWriter, TcpStream) {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let here = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
         let (_, writer) = Stream::Plain(here).into_split().unwrap();
-        (SharedWriter::new(writer, bytes_max, FRAME_BYTES_MAX), listener.accept().await.unwrap().0)
+        (SharedWriter::new(writer, FRAME_BYTES_MAX), listener.accept().await.unwrap().0)
     }
 
     /// Returns an answer of this size, and appends its frame to `sent`.
@@ -222,7 +235,7 @@ mod tests {
 
     #[tokio::test]
     async fn deferred_messages_are_flushed_on_close() {
-        let ((pipe, mut there), mut sent, mut received) = (connected_writer(500).await, Vec::new(), Vec::new());
+        let ((pipe, mut there), mut sent, mut received) = (connected_writer().await, Vec::new(), Vec::new());
         while sent.len() < 2_000 || pipe.bytes() == 0 {
             pipe.push_deferred(&reply_of_size(10, &mut sent)).unwrap();
         }
@@ -232,8 +245,16 @@ mod tests {
     }
 
     #[tokio::test]
+    async fn socket_closes_while_the_pipe_is_still_held() {
+        let (pipe, mut there) = connected_writer().await;
+        pipe.close();
+        assert_eq!(there.read(&mut [0]).await.unwrap(), 0);
+        assert_eq!(pipe.push(&reply_of_size(10, &mut Vec::new())), Err(PushError::Closed));
+    }
+
+    #[tokio::test]
     async fn partial_writes_keep_message_order() {
-        let ((pipe, mut there), mut sent) = (connected_writer(usize::MAX).await, Vec::new());
+        let ((pipe, mut there), mut sent) = (connected_writer().await, Vec::new());
         for bytes in [10, 16 << 20, 10] {
             pipe.push_deferred(&reply_of_size(bytes, &mut sent)).unwrap();
             pipe.push(&reply_of_size(10, &mut sent)).unwrap();
@@ -241,7 +262,7 @@ mod tests {
         let mut received = vec![0; sent.len()];
         tokio::select! {
             read = there.read_exact(&mut received) => assert_eq!(read.unwrap(), sent.len()),
-            Err(error) = pipe.run(Duration::from_secs(60)) => panic!("{error}"),
+            Err(error) = pipe.run(Duration::from_secs(60), |_, _| {}) => panic!("{error}"),
         }
         assert!(received == sent);
     }

@@ -11,6 +11,7 @@
 //! | what scripts can measure | `script_measurements` |
 //! | what a server consists of | `server_process`, `observed_machine`, `disk_readers`, `virtual_time`, `network`, `handshakes` |
 //! | what clients do | `clients`, `client_behaviour`, `client_sessions`, `workload` |
+//! | how clients without a node are tested | `remote_clients` |
 //! | what runs beside each node: waiting reads, workers of outboxes, consumers of feeds | `applications` |
 //! | which faults there are, and how they are carried out | `faults`, `fault_injection`, `bit_rot`, `delayed_election_messages`, `clock_faults`, `small_disks` |
 //! | how an operator grows a cluster, replaces disks and restores backups | `lifecycle` |
@@ -25,6 +26,8 @@ pub mod durable;
 pub mod history;
 pub mod linearizable;
 pub mod oracle;
+#[doc(hidden)]
+pub mod remote_clients;
 pub mod replay;
 pub mod trace;
 

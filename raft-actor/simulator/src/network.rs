@@ -32,6 +32,8 @@ struct NetworkState {
     connecting: BTreeSet<Link>,
     /// Links whose sender has [forgotten](Outbound::forget) the receiver.
     forgotten: BTreeSet<Link>,
+    /// Links whose sender has been given the address of the receiver, and names it to remote clients.
+    addressed: BTreeSet<Link>,
     /// The messages that wait until their link is connected. The first of them has caused the sender to connect.
     waiting: BTreeMap<Link, Vec<Envelope>>,
     /// The reason of the last refusal on each link.
@@ -82,6 +84,11 @@ impl Network {
 
     pub(super) fn listening_host(&self, node: NodeId) -> Option<ListeningHost> {
         self.lock_state().hosts.get(&node).cloned()
+    }
+
+    /// Returns the hosts whose addresses a node has.
+    pub(super) fn known_hosts(&self, node: NodeId) -> Vec<NodeId> {
+        self.lock_state().addressed.iter().filter(|link| link.0 == node).map(|link| link.1).collect()
     }
 
     /// Moves everything that nodes have sent to `taken`, which must be empty.
@@ -197,6 +204,7 @@ impl Network {
         wire.connected.retain(|link| !is_of(link));
         wire.connecting.retain(|link| !is_of(link));
         wire.forgotten.retain(|link| link.0 != node);
+        wire.addressed.retain(|link| link.0 != node);
         wire.waiting.retain(|link, _| link.0 != node);
         drop(wire);
         for peer in peers {
@@ -266,6 +274,7 @@ impl Outbound for SimOutbound {
     fn set_address(&self, peer: NodeId, _: &str) {
         let mut wire = self.network.lock_state();
         wire.forgotten.remove(&(self.node, peer));
+        wire.addressed.insert((self.node, peer));
         wire.outgoing.push(OutgoingPacket::Hello((self.node, peer)));
     }
 
@@ -276,6 +285,7 @@ impl Outbound for SimOutbound {
             wire.connecting.remove(&link);
         }
         wire.forgotten.insert((self.node, peer));
+        wire.addressed.remove(&(self.node, peer));
         wire.waiting.remove(&(self.node, peer));
     }
 }

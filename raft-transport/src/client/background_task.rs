@@ -6,10 +6,11 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use tokio::sync::{Notify, watch};
-use tokio::time::{Instant, sleep, sleep_until, timeout};
+use tokio::time::Instant;
 
-use super::address_book::AddressBook;
-use super::connection_pool::{Connection, ConnectionPool};
+use super::connection::Connection;
+use super::connection_pool::ConnectionPool;
+use super::deadline_after;
 use super::options::ClientOptions;
 use super::requests::PendingRequests;
 use crate::backoff::Backoff;
@@ -31,10 +32,10 @@ pub(super) struct SharedClientState {
 }
 
 impl SharedClientState {
-    pub(super) fn new(pool: Arc<ConnectionPool>, options: ClientOptions, book: AddressBook) -> Self {
+    pub(super) fn new(pool: Arc<ConnectionPool>, options: ClientOptions) -> Self {
         let (news, alarm, attempts) = (Notify::new(), Notify::new(), watch::Sender::new(false));
         let options = Arc::new(options);
-        let requests = Mutex::new(PendingRequests::new(Arc::clone(&options), book));
+        let requests = Mutex::new(PendingRequests::new(Arc::clone(&options), Arc::clone(&pool)));
         Self { requests, news, alarm, attempts, options, pool }
     }
 
@@ -76,8 +77,12 @@ impl SharedClientState {
         self.requests.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    pub(super) fn now(&self) -> Instant {
+        self.pool.environment.now()
+    }
+
     fn close(&self) {
-        self.with_requests(|requests| requests.close(Instant::now()));
+        self.with_requests(|requests| requests.close(self.now()));
     }
 }
 
@@ -91,12 +96,16 @@ impl Drop for AnswerCallersOnExit {
 }
 
 /// Processes the requests until the task is aborted.
-pub(super) async fn run(shared: Arc<SharedClientState>) {
+pub(super) fn run(shared: Arc<SharedClientState>) -> impl Future<Output = ()> {
+    // The task may be dropped before its first turn.
     let sentinel = AnswerCallersOnExit(shared);
-    tokio::select! {
-        biased;
-        () = connect_loop(&sentinel.0) => {}
-        _ = run_timers(&sentinel.0) => {}
+    async move {
+        let sentinel = sentinel;
+        tokio::select! {
+            biased;
+            () = connect_loop(&sentinel.0) => {}
+            _ = run_timers(&sentinel.0) => {}
+        }
     }
 }
 
@@ -104,15 +113,12 @@ async fn run_timers(shared: &SharedClientState) -> Infallible {
     loop {
         let alarm = shared.lock().next_deadline();
         match alarm {
-            Some(at) if at <= Instant::now() => shared.with_requests(|requests| {
-                let now = Instant::now();
+            Some(at) if at <= shared.now() => shared.with_requests(|requests| {
+                let now = shared.now();
                 requests.on_timer(now);
                 requests.flush(now);
             }),
-            Some(at) => tokio::select! {
-                () = sleep_until(at) => {}
-                () = shared.alarm.notified() => {}
-            },
+            Some(at) => _ = shared.pool.environment.until(at, shared.alarm.notified()).await,
             None => shared.alarm.notified().await,
         }
     }
@@ -125,13 +131,12 @@ async fn connect_loop(shared: &Arc<SharedClientState>) {
     while let Some(address) = shared.with_requests(PendingRequests::next_address) {
         match shared.pool.connect(&address).await {
             Ok(connection) => {
-                let node = connection.welcome.hello.node;
-                shared.with_requests(|requests| requests.book.record_members(&address, &connection.welcome));
+                let node = connection.node;
                 tracing::debug!(%node, address, "connected");
-                let since = Instant::now();
+                let since = shared.now();
                 let why = serve_connection(shared, connection).await;
                 tracing::debug!(%node, address, why = why.as_ref().map(tracing::field::display), "disconnected");
-                if since.elapsed() >= retry_delay_max {
+                if shared.now() - since >= retry_delay_max {
                     wait.reset();
                 }
                 if why.is_none() {
@@ -142,27 +147,24 @@ async fn connect_loop(shared: &Arc<SharedClientState>) {
             }
             Err(error) => {
                 tracing::debug!(address, %error, "cannot connect");
-                shared.with_requests(|requests| requests.book.record_failure(&address, Instant::now(), error));
                 shared.attempts.send_replace(false);
             }
         }
-        sleep(wait.next()).await;
+        shared.pool.environment.sleep(wait.next_with(shared.pool.environment.random())).await;
     }
 }
 
 /// Sends requests to this node until there is a better one to use. Returns an error if the connection breaks first.
 async fn serve_connection(shared: &Arc<SharedClientState>, connection: Arc<Connection>) -> Option<Arc<io::Error>> {
     let _route = connection.route_replies_to(shared);
-    shared.with_requests(|requests| {
-        requests.on_connected(connection.welcome.hello.node, Arc::clone(&connection.pipe), Instant::now())
-    });
+    shared.with_requests(|requests| requests.on_connected(Arc::clone(&connection), shared.now()));
     shared.attempts.send_replace(true);
     let why = tokio::select! {
         biased;
-        error = connection.wait_until_broken() => Some(error),
         () = send_until_node_switch(shared) => None,
+        error = connection.wait_until_broken() => Some(error),
     };
-    shared.with_requests(|requests| requests.on_disconnected(Instant::now()));
+    shared.with_requests(|requests| requests.on_disconnected(shared.now()));
     why
 }
 
@@ -171,7 +173,7 @@ async fn serve_connection(shared: &Arc<SharedClientState>, connection: Arc<Conne
 async fn send_until_node_switch(shared: &SharedClientState) {
     loop {
         shared.news.notified().await;
-        shared.with_requests(|requests| requests.flush(Instant::now()));
+        shared.with_requests(|requests| requests.flush(shared.now()));
         if shared.lock().is_leaving() {
             break;
         }
@@ -182,5 +184,5 @@ async fn send_until_node_switch(shared: &SharedClientState) {
         }
     };
     // If no answers come in time, the client repeats the requests at the next node.
-    let _ = timeout(DRAIN_TIMEOUT, answered).await;
+    shared.pool.environment.until(deadline_after(DRAIN_TIMEOUT, shared.now()), answered).await;
 }

@@ -2,9 +2,11 @@
 
 use std::fmt;
 use std::marker::PhantomData;
+use std::sync::Arc;
 
 use raft_actor::StateMachine;
 
+use super::environment::Environment;
 use super::{ClientOptions, ConnectError, RemoteClient};
 use crate::tls::Tls;
 
@@ -14,12 +16,21 @@ pub struct ClientBuilder<S> {
     pub(super) addresses: Vec<String>,
     pub(super) options: ClientOptions,
     pub(super) tls: Option<Tls>,
+    /// `None` outside of simulations.
+    pub(super) environment: Option<Arc<dyn Environment>>,
     machine: PhantomData<fn() -> S>,
 }
 
 impl<S: StateMachine> ClientBuilder<S> {
     pub(super) fn new(cluster: String, addresses: Vec<String>) -> Self {
-        Self { cluster, addresses, options: ClientOptions::default(), tls: None, machine: PhantomData }
+        Self {
+            cluster,
+            addresses,
+            options: ClientOptions::default(),
+            tls: None,
+            environment: None,
+            machine: PhantomData,
+        }
     }
 
     /// Sets other limits than the default ones.
@@ -35,6 +46,15 @@ impl<S: StateMachine> ClientBuilder<S> {
     #[must_use]
     pub fn tls(mut self, tls: Tls) -> Self {
         self.tls = Some(tls);
+        self
+    }
+
+    /// Runs the client on the clock and the network of a simulated machine. It is no part of the API.
+    #[cfg(feature = "sim")]
+    #[doc(hidden)]
+    #[must_use]
+    pub fn simulated(mut self, machine: raft_simulator::remote_clients::ClientMachine) -> Self {
+        self.environment = Some(Arc::new(super::simulated::Simulated::new(machine)));
         self
     }
 

@@ -76,6 +76,13 @@ pub enum RemoteError {
     #[error("too many reads are waiting; end some, or raise waiters_max of the nodes and requests_max of this client")]
     #[non_exhaustive]
     TooManyWaiters {},
+    /// The group was destroyed: some hosts say so, and none of the others has it.
+    #[error("the group was destroyed, and no host has it any more; stop using it")]
+    #[non_exhaustive]
+    GroupDestroyed {
+        /// Whether the command may have been applied before the group was destroyed.
+        maybe_applied: bool,
+    },
 }
 
 impl RequestError for RemoteError {
@@ -90,7 +97,11 @@ impl RequestError for RemoteError {
             | Self::SessionExpired { .. }
             | Self::Unknown { .. }
             | Self::TooManyWaiters {} => true,
-            Self::BadRequest {} | Self::TooLarge { .. } | Self::BadAnswer { .. } | Self::Closed { .. } => false,
+            Self::BadRequest {}
+            | Self::TooLarge { .. }
+            | Self::BadAnswer { .. }
+            | Self::Closed { .. }
+            | Self::GroupDestroyed { .. } => false,
         }
     }
 
@@ -108,6 +119,7 @@ impl RemoteError {
             | Self::SessionExpired { maybe_applied }
             | Self::Unknown { maybe_applied }
             | Self::BadAnswer { maybe_applied }
+            | Self::GroupDestroyed { maybe_applied }
             | Self::Closed { maybe_applied } => *maybe_applied,
             Self::Overloaded {} | Self::BadRequest {} | Self::TooLarge { .. } | Self::TooManyWaiters {} => false,
         }
@@ -146,6 +158,9 @@ pub enum WaitingFor {
         "no node that was asked serves the group; check its id, and that the nodes have started it and keep running"
     )]
     NoSuchGroup,
+    /// The leader refused the command, because its disk or those of too many followers are nearly full.
+    #[error("the disks of the members are nearly full; delete data, or give them more space")]
+    DiskFull,
 }
 
 /// Why a client could not connect: the result of the last attempt at each address.

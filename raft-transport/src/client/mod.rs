@@ -9,16 +9,18 @@
 //! |---|---|
 //! | `background_task` | follows the leader, and handles deadlines |
 //! | `connection_pool` | the connections, which the clients of several groups share |
+//! | `connection` | one connection, and whether it is silent |
+//! | `environment` | time, chance, tasks and connections, which come from `system`, or in the simulator from `simulated` |
 //! | `raft_client` | typed messages and waiting reads |
 //! | `requests` | all unanswered requests, and what happens to them |
 //! | `session` | sequence numbers for commands, so that each is applied once |
-//! | `book` | the addresses of nodes |
+//! | `address_book` | the addresses of nodes |
 //! | `response_future` | the futures that callers wait for |
 //! | `builder` | options of a connection |
 
 use std::fmt;
 use std::marker::PhantomData;
-use std::sync::{Arc, Weak};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 
 use raft_actor::envelope::ForwardKind;
@@ -26,18 +28,23 @@ use raft_actor::{GroupId, NodeId, StateMachine, remote};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::sync::oneshot;
-use tokio::time::{Instant, timeout_at};
+use tokio::time::Instant;
 
 mod address_book;
 mod background_task;
 mod builder;
+mod connection;
 mod connection_pool;
+mod environment;
 mod error;
 mod options;
 mod raft_client;
 mod requests;
 mod response_future;
 mod session;
+#[cfg(feature = "sim")]
+mod simulated;
+mod system;
 
 pub use builder::ClientBuilder;
 pub use response_future::{RemoteAnswer, RemoteAnswers};
@@ -47,10 +54,11 @@ pub use error::WaitingFor as Trouble;
 pub use error::{AttemptError, ConnectError, RemoteError, WaitingFor};
 pub use options::ClientOptions;
 
-use address_book::AddressBook;
 use background_task::SharedClientState;
-use connection_pool::{AbortOnDrop, ConnectionPool};
+use connection_pool::ConnectionPool;
+use environment::AbortOnDrop;
 use requests::{Outcome, OutcomeRecipient, PendingRequest, PendingRequests};
+use system::System;
 
 /// Maximum duration until a deadline. It is so long that it makes no difference, and cannot overflow the clock.
 const LONGEST: Duration = Duration::from_secs(30 * 365 * 24 * 3_600);
@@ -58,6 +66,11 @@ const LONGEST: Duration = Duration::from_secs(30 * 365 * 24 * 3_600);
 /// Returns the time after this duration. `Duration::MAX` from the user means that there is no deadline.
 fn deadline_after(duration: Duration, since: Instant) -> Instant {
     since + duration.min(LONGEST)
+}
+
+/// No code of the user runs under the locks of a client, so their data is consistent even after a panic.
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// Maximum size of everything in a frame that is not the request itself, such as headers.
@@ -102,12 +115,12 @@ struct GroupClient {
 
 impl GroupClient {
     /// Returns the client of the group that `options` names, and starts it unless it runs.
-    fn get_or_start(pool: &Arc<ConnectionPool>, options: ClientOptions, book: AddressBook) -> Arc<Self> {
-        let (mut groups, group) = (connection_pool::lock(&pool.groups), options.group);
+    fn get_or_start(pool: &Arc<ConnectionPool>, options: ClientOptions) -> Arc<Self> {
+        let (mut groups, group) = (lock(&pool.groups), options.group);
         groups.get(&group).and_then(Weak::upgrade).unwrap_or_else(|| {
-            let shared = Arc::new(SharedClientState::new(Arc::clone(pool), options, book));
-            let task = pool.runtime.spawn(background_task::run(Arc::clone(&shared)));
-            let client = Arc::new(Self { shared, _task: AbortOnDrop(task.abort_handle()) });
+            let shared = Arc::new(SharedClientState::new(Arc::clone(pool), options));
+            let _task = pool.environment.spawn(background_task::run(Arc::clone(&shared)));
+            let client = Arc::new(Self { shared, _task });
             groups.retain(|_, client| client.strong_count() > 0);
             groups.insert(group, Arc::downgrade(&client));
             client
@@ -130,7 +143,7 @@ impl SessionGuard {
 
 impl Drop for SessionGuard {
     fn drop(&mut self) {
-        self.shared.with_requests(|requests| requests.close_session(self.id, Instant::now()));
+        self.shared.with_requests(|requests| requests.close_session(self.id, self.shared.now()));
     }
 }
 
@@ -174,19 +187,17 @@ impl<S: StateMachine> RemoteClient<S> {
     }
 
     async fn connect_from_builder(builder: ClientBuilder<S>) -> Result<Self, ConnectError> {
-        let ClientBuilder { cluster, addresses, options, tls, .. } = builder;
-        let deadline = deadline_after(options.timeout, Instant::now());
-        let core = GroupClient::get_or_start(
-            &ConnectionPool::new(cluster, options.clone(), tls),
-            options,
-            AddressBook::new(addresses),
-        );
+        let ClientBuilder { cluster, addresses, options, tls, environment, .. } = builder;
+        let environment = environment.unwrap_or_else(|| Arc::new(System::new(cluster, tls)));
+        let deadline = deadline_after(options.timeout, environment.now());
+        let pool = ConnectionPool::new(environment, addresses, options.clone());
+        let core = GroupClient::get_or_start(&pool, options);
         let mut attempts = core.shared.watch_attempts();
         while !*attempts.borrow_and_update() {
-            if core.shared.lock().book.all_failed_permanently()
-                || !matches!(timeout_at(deadline, attempts.changed()).await, Ok(Ok(())))
+            if lock(&pool.book).all_failed_permanently()
+                || !matches!(pool.environment.until(deadline, attempts.changed()).await, Some(Ok(())))
             {
-                return Err(ConnectError::new(core.shared.lock().book.failures()));
+                return Err(ConnectError::new(lock(&pool.book).failures()));
             }
         }
         let (session, timeout) = (Some(SessionGuard::new(&core.shared)), core.shared.options.timeout);
@@ -255,13 +266,13 @@ impl<S: StateMachine> RemoteClient<S> {
 
     /// Returns a client of another group of the same cluster, with a session of its own and the same options. The clients of
     /// all groups share one connection to each node that leads some of them. Keep the client, because each new one opens
-    /// a session. If no node has the group, its requests fail with [`WaitingFor::NoSuchGroup`].
+    /// a session. If no node has the group, its requests fail with [`WaitingFor::NoSuchGroup`], or with
+    /// [`RemoteError::GroupDestroyed`] if it was destroyed.
     #[must_use]
     pub fn group<T: StateMachine>(&self, group: impl Into<GroupId>) -> RemoteClient<T> {
         let shared = &self.core.shared;
-        let (options, book) =
-            (ClientOptions { group: group.into(), ..(*shared.options).clone() }, shared.lock().book.clone());
-        let core = GroupClient::get_or_start(&shared.pool, options, book);
+        let options = ClientOptions { group: group.into(), ..(*shared.options).clone() };
+        let core = GroupClient::get_or_start(&shared.pool, options);
         RemoteClient {
             session: Some(SessionGuard::new(&core.shared)),
             core,
@@ -312,7 +323,7 @@ impl<S: StateMachine> RemoteClient<S> {
         let is_write = kind == ForwardKind::Write;
         let session = self.session.as_ref().filter(|_| is_write).map(|session| session.id);
         let (answers, is_sent) = shared.with_requests(|requests| {
-            let now = Instant::now();
+            let now = shared.now();
             let is_idle = requests.is_idle();
             let mut push = |bytes| {
                 let (sender, receiver): (oneshot::Sender<Outcome>, _) = oneshot::channel();

@@ -26,8 +26,9 @@ pub struct ClientOptions {
     pub retry_delay_min: Duration,
     /// Maximum delay between attempts. Half of each delay is random. Default: 500 ms.
     pub retry_delay_max: Duration,
-    /// How long the client waits for any answer from a node before it changes to another one. The time doubles with
-    /// each change until a node answers. Commands are repeated only within their session. Default: 1 s.
+    /// How long the client waits for any answer from a node before it changes to another one. The wait goes on when
+    /// requests time out, so it may be longer than `timeout`. The time doubles with each change until a node answers, up
+    /// to the timeout of the waiting requests. Commands are repeated only within their session. Default: 1 s.
     pub patience: Duration,
     /// How long a connection may make no progress, although there is data to send, before it is closed. Default: 5 s.
     pub stall_timeout: Duration,

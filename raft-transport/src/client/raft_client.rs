@@ -8,7 +8,6 @@ use raft_actor::envelope::ForwardKind;
 use raft_actor::remote::{self, LastSeenAnswer, ObservedAnswer};
 use raft_actor::{RaftClient, StateMachine};
 use serde::de::DeserializeOwned;
-use tokio::time::Instant;
 
 use super::{RemoteAnswer, RemoteClient, RemoteError};
 
@@ -52,8 +51,7 @@ impl<S: StateMachine> RaftClient<S> for RemoteClient<S> {
     }
 
     fn sleep(&self, duration: Duration) -> BoxFuture<'static, ()> {
-        let _runtime = self.core.shared.pool.runtime.enter();
-        Box::pin(tokio::time::sleep(duration))
+        self.core.shared.pool.environment.sleep(duration)
     }
 }
 
@@ -62,7 +60,8 @@ impl<S: StateMachine> RemoteClient<S> {
     async fn wait_for_change(&self, request: Bytes) -> Result<Option<ObservedAnswer>, RemoteError> {
         loop {
             let request = self.check_size(request.clone())?;
-            let sent = self.core.shared.with_requests(|requests| requests.send_waiting_read(request, Instant::now()));
+            let sent =
+                self.core.shared.with_requests(|requests| requests.send_waiting_read(request, self.core.shared.now()));
             match RemoteAnswer::<Option<ObservedAnswer>>::new(self.core.clone(), None, false, sent).await {
                 Ok(Some(changed)) => return Ok(Some(changed)),
                 // The node has held the request for as long as it does.

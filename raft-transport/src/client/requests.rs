@@ -8,20 +8,23 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use raft_actor::NodeId;
 use raft_actor::envelope::{Body, Envelope, Forward, ForwardError, ForwardKind, ForwardReply};
-use raft_actor::{NodeId, remote};
+use raft_actor::remote::{self, ClientNotice};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
-use super::address_book::AddressBook;
-use super::deadline_after;
+use super::connection::{Connection, WaitStart};
+use super::connection_pool::ConnectionPool;
 use super::error::{RemoteError, WaitingFor};
 use super::options::ClientOptions;
 use super::session::{SequenceNumber, Session};
 use crate::backoff::Backoff;
-use crate::shared_writer::{PushError, SharedWriter};
+use crate::shared_writer::PushError;
 use crate::tcp::CLIENT_NODE_ID;
 
+mod search;
+mod silence;
 mod timers;
 mod waiting_reads;
 
@@ -32,16 +35,11 @@ const MESSAGE_REQUESTS_MAX: usize = 4_096;
 /// How often a request is repeated after its outcome became unknown. Each time, the command may be appended to the log
 /// again. It is applied only once, but takes up space in the log.
 const UNKNOWN_OUTCOMES_MAX: u32 = 16;
-/// How long an unreachable node is avoided, even if another node names it as the leader.
-const AVOID_FOR: Duration = Duration::from_secs(1);
 
 /// How long after its first attempt a command may still open its session. Without this limit, a command could be
 /// applied twice: an attempt opens the session and is applied, its answer is lost, the cluster forgets the idle
 /// session, and a later attempt opens the session again. So the limit is half of the default lifetime of sessions.
 const BEGINS_WITHIN: Duration = Duration::from_secs(1_800);
-
-/// Maximum number of consecutive redirects without a delay. Two nodes may each consider the other one the leader.
-const REDIRECTS_MAX: u32 = 3;
 
 pub(super) type Outcome = Result<Bytes, RemoteError>;
 
@@ -91,7 +89,8 @@ impl PendingRequest {
 
 /// Requests that were sent in one message.
 struct InflightBatch {
-    sent_at: Instant,
+    /// What the node has said about this message.
+    notice: Option<ClientNotice>,
     /// The requests. Answered ones are `None`.
     requests: Vec<Option<PendingRequest>>,
     left: usize,
@@ -99,12 +98,13 @@ struct InflightBatch {
 
 /// The connection that requests are sent over.
 struct ActiveConnection {
-    node: NodeId,
-    pipe: Arc<SharedWriter>,
+    connection: Arc<Connection>,
     /// Whether the client will leave this node once the requests in progress are answered.
     leaving: bool,
     /// When the node last answered, or when the connection was opened.
     heard_at: Instant,
+    /// Since when the node owes an answer and has given none. Requests that expire do not end this wait.
+    silent_since: Option<WaitStart>,
 }
 
 /// Where the client's background task should connect next.
@@ -119,7 +119,8 @@ pub(super) enum NextConnectTarget {
 /// All unanswered requests. Each is in exactly one place; see the module documentation.
 pub(super) struct PendingRequests {
     options: Arc<ClientOptions>,
-    pub(super) book: AddressBook,
+    pool: Arc<ConnectionPool>,
+    search: search::Search,
     pub(super) sessions: BTreeMap<u64, Session>,
     next_session: u64,
     next_flight: u64,
@@ -150,16 +151,17 @@ pub(super) struct PendingRequests {
 }
 
 impl PendingRequests {
-    pub(super) fn new(options: Arc<ClientOptions>, book: AddressBook) -> Self {
+    pub(super) fn new(options: Arc<ClientOptions>, pool: Arc<ConnectionPool>) -> Self {
         Self {
             retry: Backoff::new(options.retry_delay_min, options.retry_delay_max),
             patience: options.patience,
             options,
-            book,
+            search: search::Search::default(),
             sessions: BTreeMap::new(),
             next_session: 0,
             // The connection may still carry replies to an earlier client of the same group.
-            next_flight: rand::random::<u32>().into(),
+            next_flight: pool.environment.random() >> 32,
+            pool,
             queues: Default::default(),
             parked: Vec::new(),
             retry_at: None,
@@ -180,7 +182,7 @@ impl PendingRequests {
     /// Opens another session.
     pub(super) fn open_session(&mut self) -> u64 {
         self.next_session += 1;
-        self.sessions.insert(self.next_session, Session::new());
+        self.sessions.insert(self.next_session, Session::new(self.pool.environment.session_name()));
         self.next_session
     }
 
@@ -252,14 +254,14 @@ impl PendingRequests {
         let Some(Some(first)) = requests.first() else { return };
         let sent = self.send_forward(first.kind, framed, latest - now);
         let left = requests.len();
-        let flight = InflightBatch { sent_at: now, requests, left };
+        let flight = InflightBatch { notice: None, requests, left };
         match sent {
             Ok(id) => {
                 self.flights.insert(id, flight);
-                self.wake_at(deadline_after(self.patience, now));
+                self.expect_answer(now);
             }
-            // The connection is closed or its buffer is full. The background task notices that too, and connects again.
-            Err(PushError::Closed | PushError::Full) => {
+            // The connection is closed. The background task notices that too, and connects again.
+            Err(PushError::Closed) => {
                 self.line = None;
                 for mut request in flight.requests.into_iter().flatten() {
                     request.doubts -= 1;
@@ -282,7 +284,10 @@ impl PendingRequests {
         self.next_flight += 1;
         let (id, timeout_ms) = (self.next_flight, u32::try_from(timeout.as_millis()).unwrap_or(u32::MAX));
         let body = Body::Forward(Forward { id, timeout_ms, kind, term: None, requests });
-        line.pipe.push(&Envelope { from: CLIENT_NODE_ID, to: line.node, group: self.options.group, body }).map(|()| id)
+        line.connection
+            .link
+            .send(&Envelope { from: CLIENT_NODE_ID, to: line.connection.node, group: self.options.group, body })
+            .map(|()| id)
     }
 
     /// Returns the encoded request with its header, or `None` if its session has ended.
@@ -300,31 +305,46 @@ impl PendingRequests {
 
     /// Processes an answer from the node that the client is connected to.
     pub(super) fn on_reply(&mut self, mut reply: ForwardReply, now: Instant) {
-        if let Some(line) = &mut self.line {
-            line.heard_at = now;
-        }
         self.on_wait_reply(&mut reply);
         let ForwardReply { id, first, outcomes } = reply;
         let first = usize::try_from(first).unwrap_or(usize::MAX);
         for (at, outcome) in outcomes.into_iter().enumerate() {
-            let Some(flight) = self.flights.get_mut(&id) else { return };
+            let Some(flight) = self.flights.get_mut(&id) else { break };
             // The message's list no longer contains a request whose deadline has passed, so skip its answer.
             let place = flight.requests.get_mut(first.saturating_add(at));
             let Some(request) = place.and_then(Option::take) else { continue };
+            let notice = flight.notice.clone();
             flight.left -= 1;
             if flight.left == 0 {
                 self.flights.remove(&id);
             }
-            self.handle_outcome(request, outcome, now);
+            self.handle_outcome(request, outcome, notice.as_ref(), now);
+        }
+        self.end_silence(now);
+    }
+
+    /// Keeps a notice about a message until the outcomes of its requests arrive.
+    pub(super) fn on_notice(&mut self, notice: ClientNotice) {
+        if let ClientNotice::DiskFull(id) | ClientNotice::GroupDestroyed(id) | ClientNotice::GroupUnknown(id) = &notice
+            && let Some(flight) = self.flights.get_mut(id)
+        {
+            flight.notice = Some(notice);
         }
     }
 
-    fn handle_outcome(&mut self, mut request: PendingRequest, outcome: Result<Bytes, ForwardError>, now: Instant) {
+    fn handle_outcome(
+        &mut self,
+        mut request: PendingRequest,
+        outcome: Result<Bytes, ForwardError>,
+        notice: Option<&ClientNotice>,
+        now: Instant,
+    ) {
         match outcome {
             Ok(answer) => {
-                self.retry.reset();
-                self.leaderless = false;
-                self.redirects = 0;
+                // Any node answers a local read, so that does not end the search for the leader.
+                if request.kind != ForwardKind::ReadLocal {
+                    self.on_leader_found();
+                }
                 self.patience = self.options.patience;
                 self.complete_request(request, Ok(answer), now);
             }
@@ -334,17 +354,12 @@ impl PendingRequests {
             }
             Err(ForwardError::ShuttingDown) => {
                 request.doubts -= 1;
-                self.leaderless = true;
-                // A node gives this answer for a group that it does not have, too.
-                let trouble = request
-                    .trouble
-                    .filter(|trouble| *trouble == WaitingFor::NoLeader)
-                    .unwrap_or(WaitingFor::NoSuchGroup);
-                self.retry_later(request, trouble, now);
+                self.on_group_missing(request, notice, now);
             }
             Err(ForwardError::Overloaded) => {
                 request.doubts -= 1;
-                self.retry_later(request, WaitingFor::Overloaded, now);
+                let is_full = matches!(notice, Some(ClientNotice::DiskFull(_)));
+                self.retry_later(request, if is_full { WaitingFor::DiskFull } else { WaitingFor::Overloaded }, now);
             }
             Err(ForwardError::BadRequest) => self.complete_request(request, Err(RemoteError::BadRequest {}), now),
             Err(ForwardError::SessionExpired) => {
@@ -354,26 +369,6 @@ impl PendingRequests {
                 self.complete_request(request, Err(error), now);
             }
             Err(ForwardError::Unknown | ForwardError::Forgotten) => self.retry_if_safe(request, now),
-        }
-    }
-
-    /// Handles the answer of a node that is not the leader. The answer may name the leader.
-    fn follow_redirect(&mut self, leader: Option<NodeId>, request: PendingRequest, now: Instant) {
-        let here = self.line.as_ref().map(|line| line.node);
-        let since = now.checked_sub(AVOID_FOR).unwrap_or(now);
-        let leader = leader.filter(|leader| Some(*leader) != here && self.redirects < REDIRECTS_MAX);
-        match leader.and_then(|leader| self.book.address_of(leader, since)).cloned() {
-            Some(address) => {
-                if self.destination.replace(NextConnectTarget::Address(address)).is_none() {
-                    self.redirects += 1;
-                }
-                self.leave_node();
-                self.enqueue(request);
-            }
-            None => {
-                self.leaderless = true;
-                self.retry_later(request, WaitingFor::NoLeader, now);
-            }
         }
     }
 
@@ -392,7 +387,7 @@ impl PendingRequests {
         request.trouble = Some(trouble);
         self.parked.push(request);
         if self.retry_at.is_none() {
-            let at = now + self.retry.next();
+            let at = now + self.retry.next_with(self.pool.environment.random());
             self.retry_at = Some(at);
             self.wake_at(at);
         }
@@ -416,7 +411,7 @@ impl PendingRequests {
         let answered_at = outcome.is_ok().then_some(now);
         session.mark_done(number, answered_at);
         if matches!(outcome, Err(RemoteError::SessionExpired { .. })) {
-            session.replace_expired(number.client());
+            session.replace_expired(number.client(), self.pool.environment.session_name());
         }
         let due = session.next_keep_alive_time();
         let released = session.release_held(number.session);
@@ -431,7 +426,7 @@ impl PendingRequests {
         let lifetime_ms = outcome.as_ref().ok().and_then(|answer| remote::decode::<u32>(answer).ok());
         session.keep_alive_answered(client, now, lifetime_ms.map(|ms| Duration::from_millis(ms.into())));
         if matches!(outcome, Err(RemoteError::SessionExpired { .. })) {
-            session.replace_expired(client);
+            session.replace_expired(client, self.pool.environment.session_name());
         }
         if let Some(due) = session.next_keep_alive_time() {
             self.wake_at(due);
@@ -439,9 +434,10 @@ impl PendingRequests {
     }
 
     /// Sends the waiting requests over a new connection.
-    pub(super) fn on_connected(&mut self, node: NodeId, pipe: Arc<SharedWriter>, now: Instant) {
-        self.line = Some(ActiveConnection { node, pipe, leaving: false, heard_at: now });
+    pub(super) fn on_connected(&mut self, connection: Arc<Connection>, now: Instant) {
+        self.line = Some(ActiveConnection { connection, leaving: false, heard_at: now, silent_since: None });
         self.destination = None;
+        self.schedule_ping();
         self.flush(now);
     }
 
@@ -463,20 +459,12 @@ impl PendingRequests {
 
     /// Returns the node that the client is connected to.
     pub(super) fn connected_node(&self) -> Option<NodeId> {
-        self.line.as_ref().map(|line| line.node)
+        self.line.as_ref().map(|line| line.connection.node)
     }
 
     /// Returns whether the client should change to another node.
     pub(super) fn is_leaving(&self) -> bool {
         self.destination.is_some()
-    }
-
-    /// Returns the address that the client should connect to next, or `None` if there is no address.
-    pub(super) fn next_address(&mut self) -> Option<String> {
-        match self.destination.take() {
-            Some(NextConnectTarget::Address(address)) => Some(address),
-            Some(NextConnectTarget::Elsewhere) | None => self.book.next(),
-        }
     }
 
     /// Closes a session that is no longer used.

@@ -55,9 +55,9 @@ impl SequenceNumber {
 }
 
 impl Session {
-    pub(super) fn new() -> Self {
+    pub(super) fn new(name: Arc<str>) -> Self {
         Self {
-            name: random_session_name(),
+            name,
             next: 1,
             outstanding: BTreeSet::new(),
             held: VecDeque::new(),
@@ -126,10 +126,10 @@ impl Session {
     }
 
     /// Replaces an expired session with a new one for later commands. The commands in progress belong to the old one.
-    pub(super) fn replace_expired(&mut self, client: &str) {
+    pub(super) fn replace_expired(&mut self, client: &str, name: Arc<str>) {
         if *client == *self.name {
             let held = std::mem::take(&mut self.held);
-            *self = Self { held, ..Self::new() };
+            *self = Self { held, ..Self::new(name) };
         }
     }
 
@@ -171,11 +171,6 @@ impl Session {
     }
 }
 
-/// Returns a random name, so that no two sessions have the same one.
-fn random_session_name() -> Arc<str> {
-    format!("{:032x}", rand::random::<u128>()).into()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -187,7 +182,7 @@ mod tests {
 
     #[test]
     fn command_acks_received_responses() {
-        let mut session = Session::new();
+        let mut session = Session::new("first".into());
         let numbers: Vec<SequenceNumber> = (0..3).map(|_| session.next_sequence_number(0).unwrap()).collect();
         assert_eq!(acknowledged(&session, &numbers[2]), (3, 0, true));
         session.mark_done(&numbers[1], Some(Instant::now()));
@@ -200,7 +195,7 @@ mod tests {
     /// open the session, the cluster would report that it has expired, although it never began.
     #[test]
     fn next_command_opens_session_if_first_ones_fail() {
-        let mut session = Session::new();
+        let mut session = Session::new("first".into());
         let first = session.next_sequence_number(0).unwrap();
         session.mark_done(&first, None);
         let second = session.next_sequence_number(0).unwrap();
@@ -209,7 +204,7 @@ mod tests {
 
     #[test]
     fn commands_in_flight_are_limited_by_response_cache() {
-        let mut session = Session::new();
+        let mut session = Session::new("first".into());
         let numbers: Vec<SequenceNumber> = std::iter::from_fn(|| session.next_sequence_number(0)).take(5_000).collect();
         assert_eq!(numbers.len() as u64, SESSION_WINDOW);
         session.mark_done(&numbers[1], None);
@@ -220,20 +215,20 @@ mod tests {
 
     #[test]
     fn commands_of_expired_session_are_not_resent() {
-        let mut session = Session::new();
+        let mut session = Session::new("first".into());
         let old = session.next_sequence_number(0).unwrap();
         let name = Arc::clone(&session.name);
-        session.replace_expired(&name);
+        session.replace_expired(&name, "second".into());
         assert!(session.sequence(&old).is_none());
         let new = session.next_sequence_number(0).unwrap();
-        session.replace_expired(&name);
+        session.replace_expired(&name, "second".into());
         let header = acknowledged(&session, &new);
         assert_eq!(header, (1, 0, true), "the expiry is reported for each command of the old one");
     }
 
     #[test]
     fn idle_session_sends_keep_alives_by_lifetime() {
-        let mut session = Session::new();
+        let mut session = Session::new("first".into());
         let start = Instant::now();
         assert_eq!(session.next_keep_alive_time(), None, "the cluster does not know it");
         let first = session.next_sequence_number(0).unwrap();

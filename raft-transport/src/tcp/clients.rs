@@ -4,24 +4,27 @@
 //! like those that other hosts forward, and also limits how many bytes of them it has not processed yet. Any other
 //! kind of message closes the connection.
 
+use std::collections::BTreeMap;
+use std::convert::Infallible;
 use std::io;
 use std::net::SocketAddr;
 use std::rc::Rc;
 use std::sync::Arc;
-use std::thread::{self, ThreadId};
 
 use raft_actor::envelope::codec;
 use raft_actor::envelope::codec::frame::{Frame, LENGTH_BYTES};
-use raft_actor::envelope::{Body, Envelope, Forward, ForwardError, ForwardReply};
-use raft_actor::transport::{ClientRequest, FlowControlCredit};
+use raft_actor::envelope::{Body, Envelope};
+use raft_actor::remote::ClientNotice;
+use raft_actor::transport::FlowControlCredit;
 use raft_actor::{GroupId, NodeId};
 use tokio::time::timeout;
 
+use super::client_answers::ClientAnswers;
 use super::client_frames::ClientFrameReader;
 use super::frames::FrameDecoder;
 use super::receive::{self, CloseReason};
-use super::{TcpCounterKind, TcpCounters, TransportState, handshake};
-use crate::shared_writer::{PushError, SharedWriter};
+use super::{TcpCounterKind, TransportState, complain, handshake};
+use crate::shared_writer::SharedWriter;
 use crate::stream::{ReadHalf, Stream};
 
 /// The node id that stands for a client in messages.
@@ -36,39 +39,74 @@ const FORWARD: u8 = 32;
 pub(super) async fn serve(shared: &Rc<TransportState>, mut stream: Stream, address: SocketAddr) {
     let members = shared.outgoing.borrow().known_addresses().into_iter();
     let welcome = handshake::send_client_welcome(&mut stream, &shared.hello, members);
-    if !matches!(timeout(shared.options.handshake_timeout, welcome).await, Ok(Ok(()))) {
+    let Ok(Ok(told)) = timeout(shared.options.handshake_timeout, welcome).await else {
         return shared.counters.increment(TcpCounterKind::HandshakeCutOff);
-    }
+    };
     shared.counters.increment(TcpCounterKind::ClientsAdmitted);
     tracing::debug!(%address, "accepted a client");
     let (reader, writer) = match stream.into_split() {
         Ok(halves) => halves,
         Err(error) => return tracing::debug!(%address, %error, "closed the connection of a client"),
     };
-    let pipe =
-        Arc::new(SharedWriter::new(writer, shared.options.client_queue_bytes_max, shared.options.frame_bytes_max));
+    let answers = ClientAnswers::new(shared, SharedWriter::new(writer, shared.options.frame_bytes_max));
     let reason = tokio::select! {
         biased;
-        Err(error) = pipe.run(shared.options.stall_timeout) => match error.kind() {
-            io::ErrorKind::TimedOut => CloseReason::SlowClient,
-            _ => CloseReason::ByPeer(Some(error)),
-        },
-        reason = read_requests(shared, reader, &pipe) => reason,
+        Err(error) = answers.pipe.run(shared.options.stall_timeout, |bytes, _| answers.on_written(bytes)) => {
+            match error.kind() {
+                io::ErrorKind::TimedOut => CloseReason::SlowClient,
+                _ => CloseReason::ByPeer(Some(error)),
+            }
+        }
+        never = tell_members(shared, &answers, told) => match never {},
+        never = ask_postponed_reads(shared, &answers) => match never {},
+        reason = read_requests(shared, reader, &answers) => reason,
     };
+    if matches!(reason, CloseReason::SlowClient) {
+        answers.pipe.reset();
+        complain!(shared, %address, %reason, "closed the connection of a client");
+    } else {
+        tracing::debug!(%address, %reason, "closed the connection of a client");
+    }
     // No client is left to receive the remaining answers.
-    pipe.close();
+    answers.close();
     shared.counters.increment(reason.count());
-    tracing::debug!(%address, %reason, "closed the connection of a client");
+}
+
+/// Sends the addresses of the other hosts whenever they differ from those that the client was `told`.
+async fn tell_members(
+    shared: &TransportState,
+    answers: &ClientAnswers,
+    mut told: BTreeMap<NodeId, String>,
+) -> Infallible {
+    loop {
+        let changed = shared.addresses_changed.notified();
+        let members: BTreeMap<_, _> = shared.outgoing.borrow().known_addresses().into_iter().collect();
+        if members != told {
+            let notice = ClientNotice::Members(members.clone()).to_reply();
+            answers.wait_for_room(&notice).await;
+            answers.send_or_refuse(GroupId::new(0), notice);
+            told = members;
+        }
+        changed.await;
+    }
+}
+
+/// Puts reads to the host again when there is room for their answers. That room limits them, so they need no credit.
+async fn ask_postponed_reads(shared: &TransportState, answers: &Arc<ClientAnswers>) -> Infallible {
+    loop {
+        shared.inbound.asked(answers.next_postponed().await, FlowControlCredit::none());
+        tokio::task::yield_now().await;
+    }
 }
 
 /// Passes the client's requests to the host until the connection ends.
-async fn read_requests(shared: &TransportState, reader: ReadHalf, pipe: &Arc<SharedWriter>) -> CloseReason {
+async fn read_requests(shared: &TransportState, reader: ReadHalf, answers: &Arc<ClientAnswers>) -> CloseReason {
     let frames = FrameDecoder::new(shared.options.frame_bytes_max);
     let mut reader = ClientFrameReader::new(reader, frames, Rc::clone(&shared.clients_frames));
     loop {
         // While a client does not read its answers, no further request is read from it, and no memory is reserved for
         // one.
-        pipe.wait_for_capacity().await;
+        answers.wait_for_turn_to_read().await;
         let (frame, _claim) = match reader.next().await {
             Ok(frame) => frame,
             Err(reason) => return reason,
@@ -93,7 +131,7 @@ async fn read_requests(shared: &TransportState, reader: ReadHalf, pipe: &Arc<Sha
                 };
                 let credit = Arc::clone(&shared.clients_credit).acquire_many_owned(cost).await;
                 shared.counters.increment(TcpCounterKind::MessagesIn);
-                let request = pass_to_host(shared, group, forward, pipe);
+                let request = answers.accept(group, forward);
                 shared.inbound.asked(request, FlowControlCredit::new(credit.expect("a credit is never closed")));
             }
             Err(error) => {
@@ -103,38 +141,5 @@ async fn read_requests(shared: &TransportState, reader: ReadHalf, pipe: &Arc<Sha
                 tokio::task::yield_now().await;
             }
         }
-    }
-}
-
-fn pass_to_host(shared: &TransportState, group: GroupId, forward: Forward, pipe: &Arc<SharedWriter>) -> ClientRequest {
-    let (node, pipe, counters) = (shared.hello.node, Arc::clone(pipe), Arc::clone(&shared.counters));
-    let home = thread::current().id();
-    let replies = move |reply| write_reply((&pipe, home), &counters, (node, group), reply);
-    ClientRequest { group, forward, replies: Arc::new(replies) }
-}
-
-/// Writes an answer to the client. Called on the thread that has the answer. `home` is the thread of the connection.
-fn write_reply(
-    (pipe, home): (&SharedWriter, ThreadId),
-    counters: &TcpCounters,
-    (from, group): (NodeId, GroupId),
-    reply: ForwardReply,
-) {
-    let envelope = |reply| Envelope { from, to: CLIENT_NODE_ID, group, body: Body::ForwardReply(reply) };
-    let (id, first, count) = (reply.id, reply.first, reply.outcomes.len());
-    // One batch of entries often answers many messages of a client. Collect the answers for one write to the socket,
-    // unless that would wake another thread.
-    let write = if thread::current().id() == home { SharedWriter::push_deferred } else { SharedWriter::push };
-    match write(pipe, &envelope(reply)) {
-        Ok(()) => counters.increment(TcpCounterKind::MessagesOut),
-        Err(PushError::Unsendable(error)) => {
-            tracing::warn!(%error, "an answer to a client cannot be sent");
-            counters.increment(TcpCounterKind::DroppedUnsendable);
-            let outcomes = vec![Err(ForwardError::Unknown); count];
-            // If the connection does not accept this short answer either, it is closed, and the client notices that.
-            let _ = pipe.push(&envelope(ForwardReply { id, first, outcomes }));
-        }
-        // The client repeats the request over another connection.
-        Err(PushError::Closed | PushError::Full) => {}
     }
 }

@@ -240,12 +240,12 @@ pub(super) async fn send_welcome(stream: &mut Stream, hello: &Hello) -> Result<(
     write_frame(stream, WELCOME, &Welcome { version: VERSION, hello: hello.clone() }).await
 }
 
-/// Accepts a client, and sends it as many addresses of the other members as fit.
+/// Accepts a client, and sends it as many addresses of the other members as fit. Returns those.
 pub(super) async fn send_client_welcome(
     stream: &mut Stream,
     hello: &Hello,
     members: impl Iterator<Item = (NodeId, String)>,
-) -> Result<(), HandshakeError> {
+) -> Result<BTreeMap<NodeId, String>, HandshakeError> {
     let mut bytes = 0;
     let fit = members.take_while(|(_, address)| {
         bytes += address.len() + size_of::<NodeId>();
@@ -253,7 +253,8 @@ pub(super) async fn send_client_welcome(
     });
     let mut welcome = ClientWelcome { version: VERSION, hello: hello.clone(), members: BTreeMap::new() };
     welcome.members.extend(fit);
-    write_frame(stream, WELCOME, &welcome).await
+    write_frame(stream, WELCOME, &welcome).await?;
+    Ok(welcome.members)
 }
 
 /// Sends the reason of a refusal. The caller closes the connection.

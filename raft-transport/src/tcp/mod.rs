@@ -17,6 +17,7 @@
 //! | `frames` | splitting a stream into frames |
 //! | `clients` | serving clients without a node |
 //! | `client_frames` | memory for their large requests |
+//! | `client_answers` | memory for their answers |
 //! | `snapshot_connection` | a second connection to the same peer for snapshots, opened and closed as needed |
 //! | `send_queue` | messages that wait to be written |
 //! | `moved_peers` | noticing that a peer has moved for good |
@@ -35,6 +36,7 @@ use std::net::{SocketAddr, ToSocketAddrs};
 use std::pin::Pin;
 use std::rc::Rc;
 use std::sync::Arc;
+use std::sync::atomic::AtomicUsize;
 use std::time::Duration;
 
 use raft_actor::NodeId;
@@ -46,6 +48,7 @@ use tokio::task::AbortHandle;
 use tokio::time::Instant;
 
 mod address;
+mod client_answers;
 mod client_frames;
 mod clients;
 mod counters;
@@ -242,6 +245,8 @@ impl Transport for Tcp {
             last_warning: Cell::new(None),
             clients_credit,
             clients_frames: ClientFrameBudget::new(2 * frame_bytes_max, client_frames::FRAME_TIMEOUT),
+            clients_answer_bytes: Arc::default(),
+            addresses_changed: Notify::new(),
             dialer: self.dialer,
             port,
             tls: self.tls,
@@ -295,6 +300,10 @@ struct TransportState {
     /// priority.
     clients_credit: Arc<Semaphore>,
     clients_frames: Rc<ClientFrameBudget>,
+    /// The bytes of answers that wait for all clients together.
+    clients_answer_bytes: Arc<AtomicUsize>,
+    /// Notified when the addresses that clients get may have changed.
+    addresses_changed: Notify,
     dialer: Dialer,
     /// The listening port that this host sends to peers if it does not know its own address; see
     /// [`Greeting`](handshake::Greeting).
@@ -336,6 +345,7 @@ impl Outbound for TcpOutbound {
         let forgotten = self.shared.outgoing.borrow_mut().forget(peer);
         self.shared.incoming.borrow_mut().forget(peer);
         drop(forgotten);
+        self.shared.addresses_changed.notify_waiters();
     }
 }
 

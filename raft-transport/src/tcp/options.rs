@@ -32,9 +32,9 @@ pub struct TcpOptions {
     /// Maximum number of connections of clients that run no node. Further ones are refused with a reason. Default:
     /// 1024.
     pub client_connections_max: usize,
-    /// Maximum number of bytes of answers that wait for one client. When half of it is reached, its requests are not
-    /// read. Beyond the limit, its connection is closed. A single answer is always accepted if nothing waits. Default:
-    /// 16 MiB.
+    /// Maximum number of bytes of answers that wait for one client. All clients together get four times as much. Reads
+    /// whose answers find no room wait for it. Responses to commands cannot wait, and may take four times these limits.
+    /// A single answer is always accepted if nothing waits. Default: 16 MiB.
     pub client_queue_bytes_max: usize,
     /// How long a connection may take to open. Default: 2 s.
     pub connect_timeout: Duration,

@@ -130,6 +130,7 @@ impl TransportState {
         let mut outgoing = self.outgoing.borrow_mut();
         let known = outgoing.peers.entry(peer).or_default();
         let is_new = known.peer_addresses.borrow_mut().add_configured(address);
+        self.addresses_changed.notify_waiters();
         // The peer has moved or will move, so the messages for the old address are dropped.
         let closed = if is_new { std::mem::take(&mut known.links) } else { LiteMap::new() };
         drop(outgoing);
@@ -153,6 +154,7 @@ impl TransportState {
         let announced = address.map_or(AnnouncedAddressChange::Same, |(address, is_certain)| {
             known.peer_addresses.borrow_mut().record_announced(address, is_certain)
         });
+        self.addresses_changed.notify_waiters();
         let must_reconnect = match announced {
             AnnouncedAddressChange::Same => false,
             AnnouncedAddressChange::First => !is_connected,

@@ -248,6 +248,7 @@ async fn try_all_addresses(
         match introduced {
             Ok((stream, hello)) => {
                 link.peer_addresses.borrow_mut().record_reached(&place);
+                shared.addresses_changed.notify_waiters();
                 return Some((stream, hello, place));
             }
             Err(error) => {

@@ -5,10 +5,13 @@
 #[allow(dead_code, reason = "other tests use the rest of it")]
 #[path = "../tcp/tls/certificates.rs"]
 mod certificates;
+mod changing_members;
 mod fake_node;
 mod faulty_nodes;
+mod large_answers;
 mod multiple_groups;
 mod real_clusters;
+mod silent_nodes;
 mod sum_hosts;
 mod test_cluster;
 mod tls;

@@ -1,6 +1,7 @@
 //! Clients that run no node: which are accepted, what they may send, and what they cost.
 
 use std::collections::BTreeMap;
+use std::io::Read;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -8,11 +9,14 @@ use raft_actor::NodeId;
 use raft_actor::consensus::GroupId;
 use raft_actor::envelope::codec::frame::FrameWriter;
 use raft_actor::envelope::{Body, Envelope, Forward, ForwardKind, codec};
+use raft_actor::remote::ClientNotice;
 use raft_actor::transport::{Hello, Refusal};
 use raft_transport::{TcpCounterKind, TcpOptions};
 use serde::{Deserialize, Serialize};
 
-use crate::support::{HostAndPeer, Node, RawSocket, WELCOME, frame, handshake_frame, hello, message, node, options};
+use crate::support::{
+    HostAndPeer, Node, RawSocket, WELCOME, frame, handshake_frame, hello, is_closed, message, node, options,
+};
 
 const CLIENT_GREETING: u8 = 4;
 const CLIENT_NODE_ID: NodeId = NodeId::new(0);
@@ -78,6 +82,20 @@ fn client_gets_member_addresses_and_replies() {
 }
 
 #[test]
+fn connected_client_is_told_when_the_members_change() {
+    let (host, peer) = (Node::start(1), Node::start(2));
+    let (mut client, _) = connect_client(&host);
+    let mut next_notice = || match codec::decode(&client.read_frame()).unwrap().body {
+        Body::ForwardReply(reply) => ClientNotice::from_reply(&reply).unwrap(),
+        other => panic!("no notice: {other:?}"),
+    };
+    host.connect(&peer);
+    assert_eq!(next_notice(), ClientNotice::Members([(peer.id, peer.address.clone())].into()));
+    host.forget(peer.id);
+    assert_eq!(next_notice(), ClientNotice::Members(BTreeMap::new()));
+}
+
+#[test]
 fn foreign_client_is_refused_with_cluster_name() {
     let host = Node::start(1);
     let other = ClientGreeting { cluster: "other".to_owned(), ..greeting() };
@@ -139,4 +157,6 @@ fn client_that_never_reads_is_disconnected() {
     pair.target.eventually("its connection is closed", |host| host.count(TcpCounterKind::ClosedSlowClient) == 1);
     let asked = pair.target.count(TcpCounterKind::MessagesIn);
     assert!(asked < 500, "{asked} of 1000 requests with answers of 100 kB were accepted from a client that reads none");
+    let end = client.0.read_to_end(&mut Vec::new());
+    assert!(end.as_ref().err().is_none_or(is_closed), "the socket is still open: {end:?}");
 }

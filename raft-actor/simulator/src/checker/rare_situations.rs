@@ -44,6 +44,14 @@ situations! {
     leader_changed_in_automatic_change,
     /// An operator asked for a change after which the running voters would be no majority.
     change_that_needs_a_dead_voter,
+    /// A leader hung while a remote client used it whose timeout is not above its patience.
+    impatient_client_at_hung_leader,
+    /// A connection of a remote client died without a sign, and several groups then sent requests over it.
+    dead_connection_shared_by_groups,
+    /// A remote client was served although none of the hosts that it had first met was a member any more.
+    client_outlived_its_members,
+    /// A new remote client found a group none of whose members it had been given.
+    group_found_on_other_hosts,
     /// Figure 8: a leader found an entry of an older term on a majority, and committed it only together with an entry
     /// of its own term.
     figure_8,

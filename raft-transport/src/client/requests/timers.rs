@@ -20,7 +20,8 @@ impl PendingRequests {
         self.fail_expired(now);
         self.switch_node_if_silent(now);
         self.send_keep_alives(now);
-        self.check_waiting_reads(now);
+        self.end_lost_waiting_reads(now);
+        self.ping_if_due(now);
         self.schedule_next_wake();
     }
 
@@ -75,20 +76,6 @@ impl PendingRequests {
         }
     }
 
-    /// Changes the node if it has not answered for a while. A node that is stopped or cut off from the others keeps its
-    /// connections open and says nothing.
-    fn switch_node_if_silent(&mut self, now: Instant) {
-        let Some(line) = &self.line else { return };
-        let Some(flight) = self.flights.values().next() else { return };
-        if deadline_after(self.patience, flight.sent_at.max(line.heard_at)) <= now && self.destination.is_none() {
-            self.patience = self.patience.saturating_mul(2);
-            self.destination = Some(NextConnectTarget::Elsewhere);
-            tracing::info!(node = %line.node, "no answer for a while; asking another node");
-            // The node has stopped answering, so do not wait for the requests in progress.
-            self.on_disconnected(now);
-        }
-    }
-
     fn send_keep_alives(&mut self, now: Instant) {
         let mut signs = Vec::new();
         for (id, session) in &mut self.sessions {
@@ -120,9 +107,7 @@ impl PendingRequests {
         earliest.extend(self.parked.iter().map(|request| request.deadline).min());
         let flying = self.flights.values().flat_map(|flight| flight.requests.iter().flatten());
         earliest.extend(flying.map(|request| request.deadline).min());
-        if let (Some(line), Some(flight)) = (&self.line, self.flights.values().next()) {
-            earliest.push(deadline_after(self.patience, flight.sent_at.max(line.heard_at)));
-        }
+        earliest.extend(self.end_of_patience());
         earliest.extend(self.retry_at);
         earliest.into_iter().for_each(|at| self.wake_at(at));
     }

@@ -10,8 +10,8 @@ use raft_actor::remote;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
-use super::{Outcome, OutcomeRecipient, PendingRequest, PendingRequests};
-use crate::client::deadline_after;
+use super::{Outcome, PendingRequests};
+use crate::client::connection::WaitStart;
 use crate::client::error::RemoteError;
 
 /// The outcome of a waiting read that has ended without an answer.
@@ -19,8 +19,7 @@ const INTERRUPTED: Outcome = Err(RemoteError::Unknown { maybe_applied: false });
 
 /// A waiting read that a node holds.
 pub(super) struct WaitingRead {
-    /// When the request counts as lost, because the node would have returned it long before.
-    lost_at: Instant,
+    sent: WaitStart,
     caller: oneshot::Sender<Outcome>,
 }
 
@@ -34,12 +33,13 @@ impl PendingRequests {
         if self.waits.len() >= self.options.requests_max {
             return Err(RemoteError::TooManyWaiters {});
         }
-        let is_connected = self.line.as_ref().is_some_and(|line| !line.leaving);
-        let sent =
-            is_connected.then(|| self.send_forward(ForwardKind::ReadLocal, vec![request], remote::HOLD_MAX).ok());
-        let id = sent.flatten().ok_or(RemoteError::Unknown { maybe_applied: false })?;
+        let line = self.line.as_ref().filter(|line| !line.leaving);
+        let sent = line.ok_or(RemoteError::Unknown { maybe_applied: false })?.connection.begin_wait(now);
+        let id = self.send_forward(ForwardKind::ReadLocal, vec![request], remote::HOLD_MAX);
+        let id = id.map_err(|_| RemoteError::Unknown { maybe_applied: false })?;
         let (caller, outcome) = oneshot::channel();
-        self.waits.insert(id, WaitingRead { lost_at: now + 2 * remote::HOLD_MAX, caller });
+        self.waits.insert(id, WaitingRead { sent, caller });
+        self.wake_at(now + 2 * remote::HOLD_MAX);
         self.schedule_ping();
         Ok(outcome)
     }
@@ -60,36 +60,14 @@ impl PendingRequests {
         self.settled.extend(std::mem::take(&mut self.waits).into_values().map(|wait| (wait.caller, INTERRUPTED)));
     }
 
-    /// Ends the waiting reads that are lost, and asks a node that has been silent whether it is alive.
-    pub(super) fn check_waiting_reads(&mut self, now: Instant) {
-        while let Some(oldest) = self.waits.first_entry().filter(|oldest| oldest.get().lost_at <= now) {
+    /// Ends the waiting reads that are lost, because the node would have returned them long ago.
+    pub(super) fn end_lost_waiting_reads(&mut self, now: Instant) {
+        while let (Some(line), Some(oldest)) = (&self.line, self.waits.first_entry()) {
+            let lost_at = line.connection.end_of_wait(oldest.get().sent, 2 * remote::HOLD_MAX);
+            if lost_at > now {
+                return self.wake_at(lost_at);
+            }
             self.settled.push((oldest.remove().caller, INTERRUPTED));
-        }
-        if self.count == 0 && self.next_ping_time().is_some_and(|due| due <= now) {
-            let (deadline, nobody) = (deadline_after(self.patience.saturating_mul(2), now), oneshot::channel().0);
-            let ping = PendingRequest::new(
-                ForwardKind::ReadLocal,
-                remote::encode_ping(),
-                deadline,
-                OutcomeRecipient::Caller(nobody),
-            );
-            // Only a closed client refuses it.
-            let _ = self.push(ping, None);
-        }
-        if !self.waits.is_empty() {
-            let later = deadline_after(self.options.patience, now);
-            self.wake_at(self.next_ping_time().filter(|due| *due > now).unwrap_or(later));
-        }
-    }
-
-    fn next_ping_time(&self) -> Option<Instant> {
-        let line = self.line.as_ref().filter(|_| !self.waits.is_empty())?;
-        Some(deadline_after(self.options.patience, line.heard_at))
-    }
-
-    fn schedule_ping(&mut self) {
-        if let Some(due) = self.next_ping_time() {
-            self.wake_at(due);
         }
     }
 }

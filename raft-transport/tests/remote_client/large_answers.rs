@@ -1,0 +1,65 @@
+//! Clients whose answers are far larger than the memory that a node has for them.
+
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use raft_actor::transport::Transport;
+use raft_actor::{ApplyContext, RaftClient, StateMachine};
+use raft_transport::client::ClientOptions;
+use raft_transport::{RemoteClient, Tcp, TcpCounterKind, TcpOptions};
+use serde::{Deserialize, Serialize};
+use tokio::sync::mpsc;
+
+use super::sum_hosts::host_builder;
+
+/// Answers a query with its number, and a text of the length that the last command has set.
+#[derive(Clone, Default, Serialize, Deserialize)]
+struct Pages(usize);
+
+impl StateMachine for Pages {
+    type Command = usize;
+    type Response = ();
+    type Query = u64;
+    type Answer = (u64, String);
+
+    fn apply(&mut self, _: &mut ApplyContext<'_>, bytes: usize) {
+        self.0 = bytes;
+    }
+
+    fn query(&self, number: u64) -> (u64, String) {
+        (number, "x".repeat(self.0))
+    }
+}
+
+#[tokio::test]
+async fn reads_wait_for_room_and_each_gets_its_own_answer() {
+    const READS: u64 = 80;
+    const PAGE_BYTES: usize = 400_000;
+    let long = Duration::from_secs(120);
+    let options = TcpOptions { client_queue_bytes_max: 256 << 10, ..TcpOptions::default() };
+    let tcp = Tcp::bind("127.0.0.1:0").unwrap().options(options);
+    let (address, counters) = (tcp.address(), tcp.counters());
+    let raft = host_builder(1, tcp).in_memory().peers([(1, address.clone())]).start(Pages::default()).await.unwrap();
+    let options = ClientOptions { timeout: long, patience: long, ..ClientOptions::default() };
+    let client = RemoteClient::<Pages>::connect_with("sum", [address], options).await.unwrap();
+    client.write(0).await.unwrap();
+    let connections = counters.get(TcpCounterKind::ClientsAdmitted);
+
+    let (seen, mut answers) = mpsc::unbounded_channel();
+    let wait = |number| {
+        let seen = seen.clone();
+        client.wait_for(number, move |(_, text)| seen.send(()).is_ok() && !text.is_empty())
+    };
+    let waiters = tokio::spawn(join_all((0..READS).map(wait).collect::<Vec<_>>()));
+    for _ in 0..READS {
+        answers.recv().await;
+    }
+    client.write(PAGE_BYTES).await.unwrap();
+    let reads = join_all((0..READS).map(|number| client.read(number))).await;
+    for pages in [reads, waiters.await.unwrap()] {
+        let sizes = pages.into_iter().map(Result::unwrap).map(|(number, text)| (number, text.len()));
+        assert!(sizes.eq((0..READS).map(|number| (number, PAGE_BYTES))));
+    }
+    assert_eq!(counters.get(TcpCounterKind::ClientsAdmitted), connections);
+    raft.shutdown().await;
+}
