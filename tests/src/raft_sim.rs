@@ -4,6 +4,7 @@ mod command;
 mod event_recording;
 mod member_replacement;
 mod options;
+mod remote_clients;
 mod replicated_actor;
 mod run_config;
 mod seed_range;

@@ -46,7 +46,7 @@ fn mutations_change_product_code_not_checkers() {
     for mutation in mutations(&workspace()).expect("the list can be read") {
         for file in mutation.replacements.iter().map(|replacement| &replacement.file) {
             let judges = ["/sim_disk/", "/simulator/", "/tests"].iter().any(|part| file.contains(part));
-            let is_ours = file.starts_with("raft-actor/") && !judges;
+            let is_ours = (file.starts_with("raft-actor/") || file.starts_with("raft-transport/")) && !judges;
             assert!(is_ours, "{} changes {file}", mutation.name);
         }
     }

@@ -11,7 +11,7 @@ use raft_simulator::{Failure, Report, SimCluster};
 
 use super::event_recording::EventLogFile;
 use super::run_config::{Machine, RunConfig};
-use super::{member_replacement, replicated_actor};
+use super::{member_replacement, remote_clients, replicated_actor};
 use crate::register::{CheckCounts, RegisterClients};
 
 /// The result of a simulated run.
@@ -85,6 +85,9 @@ pub fn attempt_recorded<S: Machine>(run: &RunConfig, traced: bool, recording: Op
         let mut report = with_output(run.cluster::<S>(), traced, recording.clone()).run(run.seed, clients)?;
         if member_replacement::runs_for_seed(run) {
             report.situations.add(&member_replacement::run(run.seed, traced)?.situations);
+        }
+        if remote_clients::runs_for_seed(run) {
+            report.situations.add(&remote_clients::run(run.seed, traced)?.situations);
         }
         Ok::<_, Box<Failure>>(report)
     };
