@@ -82,7 +82,7 @@ impl Inbox {
         };
         match (ClientNotice::from_reply(&reply), client) {
             (Some(ClientNotice::Members(members)), _) => lock(&self.book).record_members(&self.address, from, &members),
-            (Some(notice), Some(client)) => client.with_requests(|requests| requests.on_notice(notice)),
+            (Some(notice), Some(client)) => client.with_requests(|requests| requests.on_notice(notice, now)),
             (None, Some(client)) => client.with_requests(|requests| {
                 requests.on_reply(reply, now);
                 requests.flush(now);

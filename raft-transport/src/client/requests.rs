@@ -124,6 +124,8 @@ pub(super) struct PendingRequests {
     pub(super) sessions: BTreeMap<u64, Session>,
     next_session: u64,
     next_flight: u64,
+    /// The id of the last message with requests that had waited for the present connection.
+    last_repeated_flight: u64,
     /// Requests to send: commands, linearizable reads, local reads.
     queues: [VecDeque<PendingRequest>; 3],
     parked: Vec<PendingRequest>,
@@ -161,6 +163,7 @@ impl PendingRequests {
             next_session: 0,
             // The connection may still carry replies to an earlier client of the same group.
             next_flight: pool.environment.random() >> 32,
+            last_repeated_flight: 0,
             pool,
             queues: Default::default(),
             parked: Vec::new(),
@@ -324,7 +327,8 @@ impl PendingRequests {
     }
 
     /// Keeps a notice about a message until the outcomes of its requests arrive.
-    pub(super) fn on_notice(&mut self, notice: ClientNotice) {
+    pub(super) fn on_notice(&mut self, notice: ClientNotice, now: Instant) {
+        self.end_silence(now);
         if let ClientNotice::DiskFull(id) | ClientNotice::GroupDestroyed(id) | ClientNotice::GroupUnknown(id) = &notice
             && let Some(flight) = self.flights.get_mut(id)
         {
@@ -345,7 +349,7 @@ impl PendingRequests {
                 if request.kind != ForwardKind::ReadLocal {
                     self.on_leader_found();
                 }
-                self.patience = self.options.patience;
+                self.reset_patience();
                 self.complete_request(request, Ok(answer), now);
             }
             Err(ForwardError::NotLeader { leader }) => {
@@ -439,6 +443,7 @@ impl PendingRequests {
         self.destination = None;
         self.schedule_ping();
         self.flush(now);
+        self.last_repeated_flight = self.next_flight;
     }
 
     /// Handles the loss of the connection. The answers to all requests in progress are lost with it.

@@ -17,6 +17,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use raft_actor::envelope::{Body, Envelope, Forward, ForwardError, ForwardKind, ForwardReply};
+use raft_actor::remote::ClientNotice;
 use raft_actor::transport::ClientRequest;
 use raft_actor::{GroupId, NodeId};
 use tokio::sync::Notify;
@@ -141,6 +142,8 @@ impl ClientAnswers {
         if has_room {
             return self.send(&mut backlog, reads.group, reply);
         }
+        // Computing answers that are dropped may take long. The client must not take that for silence, and ask again.
+        self.send(&mut backlog, reads.group, ClientNotice::Postponed(reply.id).to_reply());
         let first = reply.first as usize;
         let postponed = PostponedReads { reads: Arc::clone(reads), range: first..first + reply.outcomes.len(), bytes };
         if was_postponed {

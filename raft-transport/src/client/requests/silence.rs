@@ -36,6 +36,14 @@ impl PendingRequests {
         self.schedule_ping();
     }
 
+    /// Returns to the configured patience once the repeated requests are answered. The first answers alone do not show that
+    /// the node can do all that work within it.
+    pub(super) fn reset_patience(&mut self) {
+        if self.flights.first_key_value().is_none_or(|(id, _)| *id > self.last_repeated_flight) {
+            self.patience = self.options.patience;
+        }
+    }
+
     /// Returns when the client gives up on a node that owes an answer.
     pub(super) fn end_of_patience(&self) -> Option<Instant> {
         let line = self.line.as_ref()?;
