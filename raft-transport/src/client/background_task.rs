@@ -100,7 +100,6 @@ pub(super) fn run(shared: Arc<SharedClientState>) -> impl Future<Output = ()> {
     // The task may be dropped before its first turn.
     let sentinel = AnswerCallersOnExit(shared);
     async move {
-        let sentinel = sentinel;
         tokio::select! {
             biased;
             () = connect_loop(&sentinel.0) => {}

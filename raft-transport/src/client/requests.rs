@@ -365,7 +365,11 @@ impl PendingRequests {
                 let is_full = matches!(notice, Some(ClientNotice::DiskFull(_)));
                 self.retry_later(request, if is_full { WaitingFor::DiskFull } else { WaitingFor::Overloaded }, now);
             }
-            Err(ForwardError::BadRequest) => self.complete_request(request, Err(RemoteError::BadRequest {}), now),
+            // This is also the answer of a healthy node to a ping.
+            Err(ForwardError::BadRequest) => {
+                self.reset_patience();
+                self.complete_request(request, Err(RemoteError::BadRequest {}), now);
+            }
             Err(ForwardError::SessionExpired) => {
                 // The leader refused this attempt, so this attempt did not apply the command. An earlier one may have.
                 request.doubts -= 1;

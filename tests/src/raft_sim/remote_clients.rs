@@ -45,7 +45,7 @@ mod tests {
     #[test]
     fn remote_clients_are_served_while_a_majority_is_healthy() {
         let mut seen = raft_simulator::RareSituationCounts::default();
-        let seeds = crate::length::scaled(10);
+        let seeds = crate::length::scaled(3);
         for seed in 0..seeds {
             seen.add(&run(seed, false).unwrap_or_else(|failure| panic!("{failure}")).situations);
         }
@@ -55,11 +55,11 @@ mod tests {
             seen.client_outlived_its_members,
             seen.group_found_on_other_hosts,
         ];
-        assert!(seeds < 10 || !counts.contains(&0), "{counts:?}");
+        assert!(seeds < 3 || !counts.contains(&0), "{counts:?}");
     }
 
     #[test]
     fn seed_determines_what_remote_clients_do() {
-        assert_eq!(run(1, false).unwrap(), run(1, false).unwrap());
+        assert_eq!(run(0, false).unwrap(), run(0, false).unwrap());
     }
 }

@@ -36,7 +36,7 @@ const STEPS: u64 = 6;
 const BOUND: Duration = Duration::from_secs(45);
 /// A time in which an idle client finds a member after its host has failed. No client can follow members that are all
 /// replaced while it is in contact with none.
-const IDLE_CLIENTS_FOLLOW: Duration = Duration::from_secs(20);
+const IDLE_CLIENTS_FOLLOW: Duration = Duration::from_secs(30);
 /// The timeouts and the patience of clients, in milliseconds.
 const TIMEOUTS_MS: [(u64, u64); 5] = [(5_000, 1_000), (800, 1_000), (100, 1_000), (2_000, 3_000), (5_000, 200)];
 
@@ -188,7 +188,8 @@ impl<'a> Scenario<'a> {
             members.remove(&id);
             removed.push(id);
         }
-        self.run_until(IDLE_CLIENTS_FOLLOW, |_| false)?;
+        // Members that are replaced one by one leave the clients that much time in total.
+        self.run_until(if members.is_empty() { IDLE_CLIENTS_FOLLOW } else { IDLE_CLIENTS_FOLLOW / 3 }, |_| false)?;
         for id in self.spares.drain(..count) {
             members.insert(id);
             self.sim.groups[group].elsewhere.remove(&id);
