@@ -35,6 +35,8 @@ const MESSAGE_REQUESTS_MAX: usize = 4_096;
 /// How often a request is repeated after its outcome became unknown. Each time, the command may be appended to the log
 /// again. It is applied only once, but takes up space in the log.
 const UNKNOWN_OUTCOMES_MAX: u32 = 16;
+/// The time that must be left for another attempt after a refusal, unless that is more than a third of the timeout.
+const LAST_ATTEMPT_NEEDS: Duration = Duration::from_millis(200);
 
 /// How long after its first attempt a command may still open its session. Without this limit, a command could be
 /// applied twice: an attempt opens the session and is applied, its answer is lost, the cluster forgets the idle
@@ -77,6 +79,13 @@ impl PendingRequest {
     /// Returns whether the command may have been applied.
     fn maybe_applied(&self) -> bool {
         self.kind == ForwardKind::Write && self.doubts > 0
+    }
+
+    /// Returns whether a request that was only refused so far is near its deadline. If that passed in the middle of another
+    /// attempt, the caller would be told "may have been applied" instead of the reason for the refusals.
+    fn is_too_late_to_retry(&self, now: Instant) -> bool {
+        let refused_since = self.first_sent_at.filter(|_| self.trouble.is_some() && self.doubts == 0);
+        refused_since.is_some_and(|at| self.deadline - now < ((self.deadline - at) / 3).min(LAST_ATTEMPT_NEEDS))
     }
 
     /// Returns whether the request can safely be repeated although an earlier attempt may have been applied.
@@ -242,6 +251,10 @@ impl PendingRequests {
             && (requests.is_empty() || bytes + request.bytes.len() <= MESSAGE_BYTES_MAX)
             && let Some(mut request) = self.queues[at].pop_front()
         {
+            if request.is_too_late_to_retry(now) {
+                self.parked.push(request);
+                continue;
+            }
             let Some(frame) = self.encode_request(&request, now) else {
                 let error = RemoteError::SessionExpired { maybe_applied: request.maybe_applied() };
                 self.complete_request(request, Err(error), now);

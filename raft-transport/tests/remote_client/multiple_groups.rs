@@ -48,7 +48,7 @@ async fn client_reaches_only_its_named_group() {
     assert_eq!(seven.write(5).await.unwrap(), 5);
     assert_eq!(nine.write(1).await.unwrap(), 1);
     assert_eq!(seven.read(()).await.unwrap(), 5);
-    let nobodys = hosts.client(8, Duration::from_millis(300)).await;
+    let nobodys = hosts.client(8, Duration::from_secs(1)).await;
     let error = nobodys.write(1).await.expect_err("there is no such group");
     assert!(!error.maybe_applied(), "{error}");
     assert_eq!((seven.read(()).await.unwrap(), nine.read(()).await.unwrap()), (5, 1));
