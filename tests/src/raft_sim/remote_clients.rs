@@ -9,7 +9,7 @@ use raft_transport::client::ClientOptions;
 use super::run_config::RunConfig;
 
 /// Probability that a seed has such a run, in parts per million.
-const CHOSEN_PARTS: u32 = 300_000;
+const CHOSEN_PARTS: u32 = 450_000;
 
 /// Returns whether this run is followed by one with remote clients. That needs changes of the members among its faults.
 pub(super) fn runs_for_seed(run: &RunConfig) -> bool {
