@@ -4,6 +4,7 @@ mod command;
 mod event_recording;
 mod member_replacement;
 mod options;
+mod remote_clients;
 mod replicated_actor;
 mod returning_hosts;
 mod run_config;
