@@ -22,6 +22,7 @@ mod reader;
 mod stream;
 #[cfg(test)]
 mod tests;
+pub(crate) mod walk;
 mod writer;
 
 use fingerprint::Fingerprint;
@@ -133,6 +134,13 @@ pub(crate) fn encoded_size<T: Serialize>(value: &T) -> u64 {
     let mut bytes = ByteCounter(0);
     drop(write(value, EncodingForm::Plain, SHALLOW, &mut bytes));
     bytes.0
+}
+
+/// Returns whether a value can be written in plain MessagePack with at most this many bytes. It stops at that size.
+pub(crate) fn is_encoded_size_at_most<T: Serialize>(value: &T, bytes_max: usize) -> bool {
+    let mut buffer = vec![0_u8; bytes_max];
+    let (notes, written) = write(value, EncodingForm::Plain, SHALLOW, &mut &mut buffer[..] as &mut dyn Write);
+    written.is_ok() && !notes.is_too_deep()
 }
 
 /// Appends an encoded command or query to `out`. It takes the value, because dropping a deeply nested one also needs a

@@ -193,3 +193,7 @@ struct GroupsDoctests;
 #[cfg(doctest)]
 #[doc = include_str!("../../docs/guide/ACTORS.md")]
 struct ActorsDoctests;
+
+#[cfg(doctest)]
+#[doc = include_str!("../../docs/guide/CHANGING_ACTORS.md")]
+struct ChangingActorsDoctests;

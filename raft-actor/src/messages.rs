@@ -117,32 +117,43 @@ pub trait HandlesQuery<Q: Message>: StateMachine {
 /// replicated_actor!(Shop {
 ///     commands { order: Order, cancel: Cancel }    // NAME: TYPE, with impl Update<TYPE>
 ///     queries { stock: Stock }                     // NAME: TYPE, with impl Answer<TYPE>
-///     timers { reminders }                         // FIELD, of type Timers<M>, with impl Update<M>
+///     timers { ends, #[since(2)] reminders }       // FIELD, of type Timers<M>, with impl Update<M>
 ///     outboxes { mail: Mail }                      // FIELD: TYPE, for a field of type Outbox<TYPE>
-///     methods { fn version(&self) -> u32 { 1 } }   // further methods of StateMachine
+///     frees_space { cancel }                       // NAME of a command that only makes the state smaller
+///     methods { fn version(&self) -> u32 { 2 } }   // further methods of StateMachine
 /// });
 /// ```
 ///
-/// The log stores each command under its NAME, and the steps of an outbox under its FIELD. So never change these. You may
-/// rename the types and reorder the lists. The messages and their results need `Serialize` and `Deserialize`, and the
-/// crate needs the dependency `serde` with the feature `derive`.
+/// The log stores each command under its NAME, and the alarms of timers and the steps of an outbox under their FIELD. So
+/// never change these. You may rename the types and reorder the lists. The messages and their results need `Serialize`
+/// and `Deserialize`, and the crate needs the dependency `serde` with the feature `derive`.
 ///
-/// Each timer that is due gets a log entry of its own, in the order of the deadlines. Its result is dropped.
+/// Each timer that is due gets a log entry of its own, in the order of the deadlines. Its result is dropped. Among equal
+/// deadlines, fields come in the order of their names, and the timers of a field in the order in which they were set.
+/// Timers with `#[since(N)]` fire only once the group uses [version](StateMachine::version) N of its commands.
+///
+/// A leader whose disk is nearly full still takes the commands under [`frees_space`](StateMachine::frees_space), and
+/// those of timers and outboxes.
+///
+/// `docs/guide/CHANGING_ACTORS.md` shows how a running cluster gains a command, a timer or an outbox. It also says what to
+/// keep as it is while a log contains alarms of version 0.1.1, which name no field.
 #[macro_export]
 macro_rules! replicated_actor {
     ($state:ty {
         $(commands { $($command:ident: $command_type:ty),* $(,)? })?
         $(queries { $($query:ident: $query_type:ty),* $(,)? })?
-        $(timers { $($timers:ident $(: $key:ty)?),* $(,)? })?
+        $(timers { $($(#[since($since:expr)])? $timers:ident $(: $key:ty)?),* $(,)? })?
         $(outboxes { $($outbox:ident: $item:ty),* $(,)? })?
+        $(frees_space { $($freeing:ident),* $(,)? })?
         $(methods { $($method:tt)* })?
     }) => {
         $crate::replicated_actor! {
             @implement $state;
             [$($($command: $command_type,)*)? $($($outbox: $crate::collections::OutboxStep<$item>,)*)?]
             [$($($query: $query_type,)*)? $($($outbox: $crate::collections::AskOutbox<$item>,)*)?]
-            [$($($timers)*)?]
+            [$($($timers: [$($since)?],)*)?]
             [$($($outbox: $item,)*)?]
+            [$($($freeing)*)?]
             $($($method)*)?
         }
     };
@@ -150,8 +161,9 @@ macro_rules! replicated_actor {
         @implement $state:ty;
         [$($command:ident: $command_type:ty,)*]
         [$($query:ident: $query_type:ty,)*]
-        [$($timers:ident)*]
+        [$($timers:ident: [$($since:expr)?],)*]
         [$($outbox:ident: $item:ty,)*]
+        [$($freeing:ident)*]
         $($method:tt)*
     ) => {
         #[allow(missing_docs, non_camel_case_types, private_interfaces, unreachable_code, unreachable_patterns, unreachable_pub)]
@@ -164,7 +176,13 @@ macro_rules! replicated_actor {
             pub enum __Command {
                 #[serde(rename = "$alarm")]
                 __Alarm,
+                #[serde(rename = "$timers")]
+                __Timers(::std::vec::Vec<__TimerField>),
                 $($command($command_type),)*
+            }
+            #[derive(Clone, Copy, ::serde::Serialize, ::serde::Deserialize)]
+            pub enum __TimerField {
+                $($timers,)*
             }
             #[derive(::serde::Serialize, ::serde::Deserialize)]
             pub enum __Response {
@@ -181,6 +199,34 @@ macro_rules! replicated_actor {
                 $($query(<$query_type as __support::Message>::Result),)*
             }
 
+            /// Returns the fields with timers that fire in this version of commands, in the order of the list.
+            fn __listed_timers(version: u32) -> impl ::core::iter::Iterator<Item = (&'static str, __TimerField)> {
+                let listed: &[(&str, __TimerField, &[u32])] =
+                    const { &[$((::core::stringify!($timers), __TimerField::$timers, &[$($since)?])),*] };
+                let fires = move |(.., since): &&(_, _, &[u32])| since.iter().all(|since| version >= *since);
+                listed.iter().filter(fires).map(|(name, field, _)| (*name, *field))
+            }
+
+            fn __next_deadline(state: &$state, field: __TimerField) -> Option<::core::time::Duration> {
+                match field {
+                    $(__TimerField::$timers => state.$timers.next_deadline(),)*
+                }
+            }
+
+            /// Applies an alarm: ends the delays of all outboxes, and fires the earliest timer of these fields if it is due.
+            fn __ring(state: &mut $state, fields: &[__TimerField], ctx: &mut $crate::ApplyContext<'_>) -> __Response {
+                $(state.$outbox.release_due(ctx);)*
+                match __support::earliest_field(fields, |field| __next_deadline(state, field)) {
+                    $(Some(__TimerField::$timers) => {
+                        if let Some(message) = state.$timers.pop_due(ctx) {
+                            let _ = $crate::messages::Update::update(state, message, ctx);
+                        }
+                    })*
+                    _ => {}
+                }
+                __Response::__Alarm
+            }
+
             impl $crate::StateMachine for $state {
                 type Command = __Command;
                 type Response = $crate::Stamped<__Response>;
@@ -193,16 +239,10 @@ macro_rules! replicated_actor {
                             __Response::$command($crate::messages::Update::<$command_type>::update(self, message, ctx))
                         })*
                         __Command::__Alarm => {
-                            $(self.$outbox.release_due(ctx);)*
-                            let first = __support::earliest([$(self.$timers.next_deadline()),*]);
-                            $(if self.$timers.next_deadline() == first {
-                                if let Some(message) = self.$timers.pop_due(ctx) {
-                                    let _ = $crate::messages::Update::update(self, message, ctx);
-                                }
-                                return ctx.stamp(__Response::__Alarm);
-                            })*
-                            __Response::__Alarm
+                            let fields = __support::unnamed_fields(__listed_timers(ctx.version()), ctx);
+                            __ring(self, &fields, ctx)
                         }
+                        __Command::__Timers(fields) => __ring(self, &fields, ctx),
                     };
                     ctx.stamp(response)
                 }
@@ -219,13 +259,27 @@ macro_rules! replicated_actor {
                     }
                 }
 
-                fn alarm(&self, _: &$crate::QueryContext) -> Option<(::core::time::Duration, __Command)> {
-                    let deadlines = [$(self.$timers.next_deadline(),)* $(self.$outbox.next_deadline(),)*];
-                    Some((__support::earliest(deadlines)?, __Command::__Alarm))
+                fn alarm(&self, ctx: &$crate::QueryContext) -> Option<(::core::time::Duration, __Command)> {
+                    let timers = __listed_timers(ctx.version()).filter_map(|(_, field)| __next_deadline(self, field)).min();
+                    let deadline = __support::earliest([timers, $(self.$outbox.next_deadline()),*])?;
+                    let has_timers = |field| __next_deadline(self, field).is_some();
+                    let fields = __support::fields_to_name(__listed_timers(ctx.version()), has_timers, ctx);
+                    Some((deadline, fields.map_or(__Command::__Alarm, __Command::__Timers)))
                 }
 
                 fn alarms_due(&self, time: ::core::time::Duration) -> usize {
                     0 $(+ self.$timers.count_due(time))*
+                }
+
+                fn is_taken_on_low_disk(command: &__Command) -> bool {
+                    match command {
+                        __Command::__Alarm | __Command::__Timers(_) $(| __Command::$outbox(_))* $(| __Command::$freeing(_))* => true,
+                        _ => <Self as $crate::StateMachine>::frees_space(command),
+                    }
+                }
+
+                fn needs_revision() -> bool {
+                    !<[&str]>::is_empty(&[$(::core::stringify!($timers),)* $(::core::stringify!($outbox),)*])
                 }
 
                 $($method)*
@@ -308,11 +362,37 @@ pub mod support {
 
     pub use actix::Message;
 
+    use crate::state_machine::{ApplyContext, QueryContext};
+
     #[derive(Message)]
     #[rtype(result = "()")]
     pub enum NoMessage {}
 
     pub fn earliest<const N: usize>(deadlines: [Option<Duration>; N]) -> Option<Duration> {
         deadlines.into_iter().flatten().min()
+    }
+
+    /// Returns the field with the earliest deadline. Among equal deadlines, that is the first in the list.
+    pub fn earliest_field<F: Copy>(fields: &[F], deadline: impl Fn(F) -> Option<Duration>) -> Option<F> {
+        let deadlines = fields.iter().filter_map(|field| Some((deadline(*field)?, *field)));
+        deadlines.min_by_key(|(deadline, _)| *deadline).map(|(_, field)| field)
+    }
+
+    /// Returns the fields that the entry of an alarm names, or `None` if the group's revision has no such entries. Fields
+    /// without timers are left out, so that a build which does not list them yet can apply the entry.
+    pub fn fields_to_name<F: Copy>(
+        listed: impl Iterator<Item = (&'static str, F)>,
+        has_timers: impl Fn(F) -> bool,
+        ctx: &QueryContext,
+    ) -> Option<Vec<F>> {
+        let mut fields: Vec<_> = listed.filter(|(_, field)| has_timers(*field)).collect();
+        fields.sort_unstable_by_key(|(name, _)| *name);
+        (ctx.revision() >= 1).then(|| fields.into_iter().map(|(_, field)| field).collect())
+    }
+
+    /// Returns the fields of an alarm that names none. In revision 0, these are the listed ones. Later, such an entry can
+    /// only have crossed the start of the revision, and the leader writes another one for its timers.
+    pub fn unnamed_fields<F>(listed: impl Iterator<Item = (&'static str, F)>, ctx: &ApplyContext<'_>) -> Vec<F> {
+        listed.map(|(_, field)| field).filter(|_| !ctx.uses_revision(1)).collect()
     }
 }

@@ -33,19 +33,34 @@ fn timers_fire_once_in_order_and_never_early() {
             1..10 => assert_eq!(timers.cancel(&key), model.remove(&key).is_some()),
             10..35 => {
                 timers.set(key, Duration::from_millis(delay), &at(1, now));
-                model.insert(key, now + delay);
+                model.insert(key, (now + delay, now));
             }
             _ => {
-                let due =
-                    || model.iter().map(|(key, deadline)| (*deadline, *key)).filter(|(deadline, _)| *deadline <= now);
+                let due = || model.iter().map(|(key, due)| (*due, *key)).filter(|((deadline, _), _)| *deadline <= now);
                 assert_eq!(timers.count_due(Duration::from_millis(now)), due().count());
                 let first = due().min().map(|(_, key)| key);
                 assert_eq!(timers.pop_due(&at(1, now)), first);
                 model.retain(|key, _| Some(*key) != first);
             }
         }
-        assert_eq!(timers.next_deadline(), model.values().min().copied().map(Duration::from_millis));
+        assert_eq!(timers.next_deadline(), model.values().min().map(|due| Duration::from_millis(due.0)));
         assert_eq!(timers.len(), model.len());
+    }
+}
+
+/// Revision 0 has the order and the bytes of version 0.1.1.
+#[test]
+fn equal_deadlines_fire_in_the_order_of_set_from_revision_1_on() {
+    let mut timers = Timers::default();
+    ['d', 'c'].into_iter().for_each(|key| timers.set(key, Duration::ZERO, &at(1, 5).with_revision(0)));
+    assert_eq!(serde_json::to_string(&timers).unwrap(), r#"[["c",5],["d",5]]"#);
+    ['b', 'e', 'a'].into_iter().for_each(|key| timers.set(key, Duration::ZERO, &at(2, 5)));
+    let stored = r#"[["a",5],["b",5],["c",5],["d",5],["e",5],["b",5],["e",5],["a",5]]"#;
+    assert_eq!(serde_json::to_string(&timers).unwrap(), stored);
+    for expected in ['c', 'd', 'b', 'e', 'a'] {
+        assert_eq!(timers, snapshot_round_trip(&timers));
+        assert_eq!(snapshot_round_trip(&timers).pop_due(&at(3, 5)), Some(expected));
+        assert_eq!(timers.pop_due(&at(3, 5)), Some(expected));
     }
 }
 

@@ -5,6 +5,7 @@ use std::fmt;
 use std::time::Duration;
 
 use imbl::{OrdMap, OrdSet};
+use serde::ser::SerializeSeq;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::clock::{deadline_millis, millis};
@@ -33,12 +34,22 @@ const OVERDUE: Duration = Duration::from_secs(5);
 /// ```
 #[derive(Clone)]
 pub struct Timers<K> {
-    /// The deadline of each key, in milliseconds.
-    deadlines: OrdMap<K, u64>,
-    /// The same timers, in the order in which they become due. Snapshots leave it out.
-    queue: OrdSet<(u64, K)>,
+    deadlines: OrdMap<K, Due>,
+    /// The same timers, in the order in which they become due.
+    queue: OrdSet<(Due, K)>,
+    /// The highest [`Due::turn`] so far.
+    last_turn: u64,
     /// Whether this process has reported an overdue timer. It is no part of the state.
     has_warned: bool,
+}
+
+/// When a timer fires.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Due {
+    deadline_ms: u64,
+    /// Orders timers with equal deadlines, because a new build may order their keys in another way. Only this order is
+    /// part of the state, and not the numbers. Revision 0 gives every timer turn 0, so that their keys decide.
+    turn: u64,
 }
 
 impl<K: Ord + Clone> Timers<K> {
@@ -50,16 +61,19 @@ impl<K: Ord + Clone> Timers<K> {
             tracing::warn!(
                 key = std::any::type_name::<K>(),
                 "a timer is long overdue. Unless the leader was overloaded or short of space, nothing delivers these timers: \
-                 list their field under `timers` in replicated_actor!, or return their next_deadline from the alarm"
+                 list their field under `timers` in replicated_actor!, with #[since(VERSION)] and a new version of commands, \
+                 or return their next_deadline from the alarm"
             );
         }
-        self.insert(key, deadline_millis(ctx.time().saturating_add(delay)));
+        self.insert(key, deadline_millis(ctx.time().saturating_add(delay)), ctx.uses_revision(1));
     }
 
-    fn insert(&mut self, key: K, deadline_ms: u64) {
+    fn insert(&mut self, key: K, deadline_ms: u64, takes_turn: bool) {
         self.cancel(&key);
-        self.deadlines.insert(key.clone(), deadline_ms);
-        self.queue.insert((deadline_ms, key));
+        self.last_turn += u64::from(takes_turn);
+        let due = Due { deadline_ms, turn: if takes_turn { self.last_turn } else { 0 } };
+        self.deadlines.insert(key.clone(), due);
+        self.queue.insert((due, key));
     }
 
     /// Removes the timer of a key. Returns whether there was one.
@@ -69,7 +83,7 @@ impl<K: Ord + Clone> Timers<K> {
     {
         // Look first, because even a removal that finds nothing copies the part of the map that a clone shares.
         let removed = self.deadlines.contains_key(key).then(|| self.deadlines.remove_with_key(key)).flatten();
-        removed.and_then(|(key, deadline_ms)| self.queue.remove(&(deadline_ms, key))).is_some()
+        removed.and_then(|(key, due)| self.queue.remove(&(due, key))).is_some()
     }
 
     /// Returns the deadline of a key in log time, if it has a timer.
@@ -77,16 +91,17 @@ impl<K: Ord + Clone> Timers<K> {
     where
         K: Borrow<Q>,
     {
-        self.deadlines.get(key).copied().map(Duration::from_millis)
+        self.deadlines.get(key).map(|due| Duration::from_millis(due.deadline_ms))
     }
 
     /// Returns the earliest deadline.
     pub fn next_deadline(&self) -> Option<Duration> {
-        self.queue.get_min().map(|(deadline_ms, _)| Duration::from_millis(*deadline_ms))
+        self.queue.get_min().map(|(due, _)| Duration::from_millis(due.deadline_ms))
     }
 
     /// Removes the timer with the earliest deadline and returns its key, if it is due at the time of this command. Among
-    /// equal deadlines, the lowest key comes first.
+    /// equal deadlines, the timer that was set first comes first. For timers that were set while a member ran version
+    /// 0.1.1 of this library, the lowest key does.
     pub fn pop_due(&mut self, ctx: &ApplyContext<'_>) -> Option<K> {
         self.next_deadline().filter(|deadline| *deadline <= ctx.time())?;
         let (_, key) = self.queue.remove_min()?;
@@ -96,7 +111,7 @@ impl<K: Ord + Clone> Timers<K> {
 
     /// Returns how many timers are due at this log time, up to 1 024; see [`alarms_due`](crate::StateMachine::alarms_due).
     pub fn count_due(&self, time: Duration) -> usize {
-        self.queue.iter().take(COUNTED_MAX).take_while(|(deadline_ms, _)| *deadline_ms <= millis(time)).count()
+        self.queue.iter().take(COUNTED_MAX).take_while(|(due, _)| due.deadline_ms <= millis(time)).count()
     }
 
     /// Returns the number of timers.
@@ -112,13 +127,33 @@ impl<K: Ord + Clone> Timers<K> {
 
 impl<K> Default for Timers<K> {
     fn default() -> Self {
-        Self { deadlines: OrdMap::new(), queue: OrdSet::new(), has_warned: false }
+        Self { deadlines: OrdMap::new(), queue: OrdSet::new(), last_turn: 0, has_warned: false }
+    }
+}
+
+impl<K: Ord> Timers<K> {
+    /// Returns the keys with their deadlines, in the order of the keys.
+    fn by_key(&self) -> impl Iterator<Item = (&K, u64)> {
+        self.deadlines.iter().map(|(key, due)| (key, due.deadline_ms))
+    }
+
+    /// Returns the keys with their deadlines, in the order in which they fire.
+    fn in_order(&self) -> impl Iterator<Item = (&K, u64)> {
+        self.queue.iter().map(|(due, key)| (key, due.deadline_ms))
+    }
+
+    /// Returns the timers that wait for their turn behind one with the same deadline, in the order in which they fire.
+    fn waiting_for_turn(&self) -> impl Iterator<Item = (&K, u64)> {
+        let mut before = None;
+        let waits =
+            move |(due, _): &&(Due, K)| before.replace(due.deadline_ms) == Some(due.deadline_ms) && due.turn > 0;
+        self.queue.iter().filter(waits).map(|(due, key)| (key, due.deadline_ms))
     }
 }
 
 impl<K: Ord> PartialEq for Timers<K> {
     fn eq(&self, other: &Self) -> bool {
-        self.deadlines == other.deadlines
+        self.in_order().eq(other.in_order())
     }
 }
 
@@ -126,23 +161,27 @@ impl<K: Ord> Eq for Timers<K> {}
 
 impl<K: Ord + fmt::Debug> fmt::Debug for Timers<K> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.deadlines.fmt(f)
+        f.debug_map().entries(self.by_key()).finish()
     }
 }
 
-/// Written as a list of pairs, because not every format has maps with any type of key.
+/// Written as a list of pairs, because not every format has maps with any type of key. Timers that wait for their
+/// turn follow a second time, in their order. So the list has the same type as in version 0.1.1.
 impl<K: Ord + Serialize> Serialize for Timers<K> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.collect_seq(&self.deadlines)
+        let mut list = serializer.serialize_seq(Some(self.deadlines.len() + self.waiting_for_turn().count()))?;
+        self.by_key().chain(self.waiting_for_turn()).try_for_each(|pair| list.serialize_element(&pair))?;
+        list.end()
     }
 }
 
 impl<'de, K: Ord + Clone + Deserialize<'de>> Deserialize<'de> for Timers<K> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let mut timers = Self::default();
-        Vec::<(K, u64)>::deserialize(deserializer)?
-            .into_iter()
-            .for_each(|(key, deadline_ms)| timers.insert(key, deadline_ms));
+        for (key, deadline_ms) in Vec::<(K, u64)>::deserialize(deserializer)? {
+            let is_repeated = timers.deadlines.contains_key(&key);
+            timers.insert(key, deadline_ms, is_repeated);
+        }
         Ok(timers)
     }
 }

@@ -32,7 +32,8 @@ use crate::replication::{SnapshotSendLimits, StreamContext};
 use crate::state_machine::snapshots::SnapshotStore;
 use crate::state_machine::waiters::WaiterLimit;
 use crate::state_machine::{
-    MachineActorSetup, MachineReportRecipients, SharedSessions, StateMachine, StateMachineActor,
+    InitialState, MachineActorSetup, MachineReportRecipients, REVISION, SharedSessions, StateMachine,
+    StateMachineActor, command,
 };
 use crate::transport::Outbound;
 
@@ -55,6 +56,10 @@ pub(super) struct GroupToStart<S> {
 struct MachineToStart {
     /// The version of commands that the state machine understands.
     version: u32,
+    /// The newest revision that the state machine can use.
+    revision: u32,
+    /// What a state machine that has applied nothing contains.
+    initial: InitialState,
     queue: ClientQueue,
     into_actor: Box<dyn FnOnce(MachineActorSetup) -> StateMachineActor + Send>,
 }
@@ -76,11 +81,16 @@ impl HostActor {
     /// Starts a group, and returns its handle.
     pub(super) fn add_group<S: StateMachine>(&mut self, host: &Addr<Self>, new: GroupToStart<S>) -> RaftHandle<S> {
         let GroupToStart { group, opened, loaded, config, seed, lifetime, hold } = new;
-        let OpenedGroup { machine, owner, recovered, snapshots } = opened;
+        let OpenedGroup { mut machine, owner, recovered, snapshots } = opened;
         let (queue, node_queue) = RequestQueue::<S>::new(config.queue_limits, self.resources.clock.clone());
         let (version, views) = (machine.version(), Arc::clone(queue.views()));
+        let is_new = loaded.covered.position == LogPosition::ZERO;
+        let mut initial = if is_new { InitialState::of(&machine) } else { InitialState::default() };
+        initial.needs_revision |= S::needs_revision();
+        // A machine that is durable without the framework's records would forget the revision at its next start.
+        let revision = if machine.on_disk().is_none() && machine.durable_through().is_some() { 0 } else { REVISION };
         let into_actor = Box::new(|parts| StateMachineActor::new(machine, views, parts));
-        let machine = MachineToStart { version, queue: node_queue, into_actor };
+        let machine = MachineToStart { version, revision, initial, queue: node_queue, into_actor };
         let opened = OpenedGroup { machine, owner, recovered, snapshots };
         let session = SessionState::shared(seed, config.session_lifetime);
         let node = self.run_group(host, GroupToStart { group, opened, loaded, config, seed, lifetime, hold });
@@ -171,6 +181,7 @@ impl HostActor {
         raft.check_presence_before_promotions();
         raft.set_joined(suffrage.has_joined);
         let versions = (loaded.sessions.version(), machine.version);
+        let revision_max = if config.commands_version_max == u32::MAX { machine.revision } else { 0 };
         let cluster = Arc::clone(&resources.cluster);
         let status = Status::new(Arc::clone(&cluster), &raft.status(), versions, clock.now());
         let (publisher, status) = watch::channel(Arc::new(status));
@@ -211,6 +222,7 @@ impl HostActor {
                 apply_times,
                 exists,
             };
+            let InitialState { saved, needs_revision } = machine.initial;
             let machine = start_machine(Box::new(|| (machine.into_actor)(parts)), thread.machines.as_ref());
             let persisted = Arc::new(node.clone().recipient());
             let (failed, space_notices) = (node.clone().recipient(), node.recipient());
@@ -233,6 +245,9 @@ impl HostActor {
                 upkeep: config.upkeep,
                 joining: Rc::new(move || inbound.joining(group)),
                 commands_version_max: versions.1.min(config.commands_version_max),
+                revision_max,
+                needs_revision,
+                initial_state_entry: saved.map(|saved| command::initial_state_entry(&saved).into()),
                 sessions,
                 waiter_limit: limit,
                 session_lifetime: config.session_lifetime,

@@ -301,7 +301,8 @@ macro_rules! member_option_setters {
 
         /// Keeps the group from using a later [version of commands](crate::StateMachine::version) than this one, even if
         /// all members understand it. So an upgrade can be undone until you remove this option. A version that the group
-        /// already uses stays in use. Default: no limit.
+        /// already uses stays in use. Any limit below `u32::MAX` also keeps the group at its present *revision* of this
+        /// library's rules for timers and outboxes, so that an upgrade of the library can be undone. Default: no limit.
         pub fn commands_version_max(mut self, version: u32) -> Self {
             self.member.commands_version_max = Some(version);
             self

@@ -5,7 +5,6 @@
 //! snapshot and the log. After [`OpenedGroup::load`], the state machine can continue with the log's entries.
 
 use std::collections::BTreeSet;
-use std::io;
 
 use raft_actor_core::{
     DamageId, GroupId, Log, LogIndex, LogPosition, LogSnapshotRelation, LogWrite, NodeId, SnapshotMeta,
@@ -16,7 +15,7 @@ use super::open_storage::StorageLocation;
 use crate::log_storage::{GroupWrite, LogStorage, RecoveredGroup, is_configured_in_snapshot};
 use crate::state_machine::on_disk::{self, StoredRecordTracker, StoredState};
 use crate::state_machine::snapshots::{SnapshotFile, SnapshotStore};
-use crate::state_machine::{MachineError, Sessions, StateMachine, StateOwner, check_version, freeze, load, save};
+use crate::state_machine::{MachineError, Sessions, StateMachine, StateOwner, check_stored, freeze, load, save};
 
 /// Reads a group's log. If a crash prevented the log from being reset to the newest snapshot, resets it first.
 pub(super) fn recover(
@@ -193,11 +192,8 @@ pub(super) fn stored_state<S: StateMachine>(
     owner: &StateOwner,
 ) -> Result<Option<StoredState>, MachineError> {
     let Some(disk) = machine.on_disk() else { return Ok(None) };
-    let Some(held) = on_disk::read_stored(disk, owner)? else { return Ok(None) };
-    check_version(held.sessions.version(), machine.version()).map_err(|why| MachineError::Failed {
-        action: "continue",
-        source: io::Error::other(why + ": use a newer build"),
-    })?;
+    let Some(mut held) = on_disk::read_stored(disk, owner)? else { return Ok(None) };
+    check_stored(machine, &mut held.sessions).map_err(|source| MachineError::Failed { action: "continue", source })?;
     let records = held.covered.position.index;
     match machine.durable_through() {
         Some(machine) if machine > records => Err(MachineError::Apart { machine, records }),

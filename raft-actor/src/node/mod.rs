@@ -46,6 +46,7 @@ mod apply;
 mod client_side;
 mod commit_notices;
 mod connections;
+mod initial_state;
 mod membership;
 mod messages;
 mod parts;

@@ -7,8 +7,8 @@ use actix::Context;
 use raft_actor_core::{LogIndex, NodeId, Role, Term, Time};
 
 use super::{
-    MembersChanged, NodeSetup, RaftNode, apply, commit_notices, membership, requests, shutdown, snapshots, status,
-    time, versions,
+    MembersChanged, NodeSetup, RaftNode, apply, commit_notices, initial_state, membership, requests, shutdown,
+    snapshots, status, time, versions,
 };
 use crate::handle::StopReason;
 use crate::state_machine::Applied;
@@ -127,6 +127,7 @@ parts! {
     peer_addresses: membership::peer_addresses::PeerAddresses,
     autopilot: membership::autopilot::AutopilotDriver,
     versions: versions::CommandVersions,
+    initial_state: initial_state::InitialStateEntry,
     log_time: time::log_time::LogTime,
     suspension: time::suspension::SuspendDetector,
     removal: membership::removal::OwnRemovalState,

@@ -53,12 +53,13 @@ impl PeerQuestion {
 
     /// Sends the answer to the member that has asked, in the message with this `id`.
     pub(super) fn answer(self, node: &mut RaftNode, from: NodeId, id: u64) {
-        let answer = match self {
-            Self::Version => node.parts.versions.answer(),
-            Self::Membership => removal::answer_whether_removed(&node.raft, from),
-            Self::SnapshotTurn | Self::KeepSnapshotTurn => vec![turns::answer(node, from, self)],
+        let answers = match self {
+            Self::Version => node.parts.versions.answers(),
+            Self::Membership => vec![removal::answer_whether_removed(&node.raft, from)],
+            Self::SnapshotTurn | Self::KeepSnapshotTurn => vec![vec![turns::answer(node, from, self)]],
         };
-        node.send(from, Body::ForwardReply(ForwardReply { id, first: 0, outcomes: vec![Ok(answer.into())] }));
+        let outcomes = answers.into_iter().map(|answer| Ok(answer.into())).collect();
+        node.send(from, Body::ForwardReply(ForwardReply { id, first: 0, outcomes }));
     }
 
     /// Returns the open question of this node that a reply with this `id` answers, if any.

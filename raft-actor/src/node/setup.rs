@@ -58,6 +58,12 @@ pub(crate) struct NodeSetup {
     pub(crate) joining: Rc<dyn Fn() -> Vec<JoiningNode>>,
     /// The version of commands that the state machine understands.
     pub(crate) commands_version_max: u32,
+    /// The newest revision of the library's rules that this member agrees to.
+    pub(crate) revision_max: u32,
+    /// Whether the state machine is known to have timers or outboxes, so that the group should use that revision.
+    pub(crate) needs_revision: bool,
+    /// The entry with the state machine's initial state, if the log of a new group should begin with it.
+    pub(crate) initial_state_entry: Option<bytes::Bytes>,
     /// The sessions that the state machine has applied.
     pub(crate) sessions: SharedSessions,
     pub(crate) waiter_limit: WaiterLimit,

@@ -1,4 +1,4 @@
-//! Decides which version of the state machine's commands the group uses.
+//! Decides which version of the state machine's commands the group uses, and which revision of the library's rules.
 //!
 //! While a cluster is upgraded, members of two builds apply the same log. The older ones could not apply a new command,
 //! and if the newer ones applied an existing command in another way, the states would differ. So the group uses a
@@ -17,6 +17,9 @@
 //!
 //! A version never falls. A member that comes back with an older build applies nothing from the entry with the version
 //! on, until a newer build runs there. It still votes and stores the log.
+//!
+//! All this holds for the [revision](Versions), too, with one difference: the leader raises it only if the state machine
+//! has timers or outboxes. So other groups write nothing that version 0.1.1 does not know.
 
 use std::time::Duration;
 
@@ -29,7 +32,7 @@ use super::questions::PeerQuestion;
 use super::requests::proposals;
 use super::{MembersChanged, NodeSetup, RaftNode};
 use crate::envelope::{Body, ForwardReply};
-use crate::state_machine::{Applied, command};
+use crate::state_machine::{Applied, REVISION, Versions, command};
 
 /// How long the leader waits before it asks a member again that has not answered.
 const ASK_AGAIN_AFTER: Duration = Duration::from_secs(1);
@@ -40,11 +43,15 @@ pub(super) struct CommandVersions {
     /// This node and its group, for log messages.
     member: (NodeId, GroupId),
     /// The version that this node's state machine understands.
-    own: u32,
+    own: Versions,
+    /// Whether the state machine has timers or outboxes, as far as this node knows.
+    needs_revision: bool,
+    /// Whether this leader has logged that a member holds the revision back.
+    has_reported_hold: bool,
     /// The version that the group uses, as far as this node has applied the log.
-    in_use: u32,
+    in_use: Versions,
     /// The last version of commands that this leader has proposed in a log entry.
-    appended: u32,
+    appended: Versions,
     others: LiteMap<NodeId, PeerVersion>,
     /// Whether the leader has to check again if it can raise the version of commands, because something has changed.
     must_check: bool,
@@ -60,18 +67,20 @@ enum PeerVersion {
     /// The member was asked for its version at time `at`, in the request with this id.
     Asked { id: u64, at: Time },
     /// The member's state machine understands this version of commands.
-    Understands(u32),
+    Understands(Versions),
 }
 
 impl CommandVersions {
     /// `own`: the version of commands that this node's state machine understands. `in_use`: the version that the group
     /// used before this node started.
-    fn new(member: (NodeId, GroupId), own: u32, in_use: u32) -> Self {
+    fn new(member: (NodeId, GroupId), own: Versions, in_use: Versions) -> Self {
         Self {
             member,
             own,
             in_use,
-            appended: 0,
+            needs_revision: false,
+            has_reported_hold: false,
+            appended: Versions::default(),
             others: LiteMap::new(),
             must_check: true,
             first_waits_until: Time::NEVER,
@@ -80,11 +89,11 @@ impl CommandVersions {
     }
 
     pub(super) fn own(&self) -> u32 {
-        self.own
+        self.own.commands
     }
 
     pub(super) fn in_use(&self) -> u32 {
-        self.in_use
+        self.in_use.commands
     }
 
     pub(super) fn delays_first_command(&self) -> bool {
@@ -94,7 +103,12 @@ impl CommandVersions {
     /// Returns whether this node understands a later version of commands than the group uses or this leader has
     /// proposed.
     fn can_upgrade(&self) -> bool {
-        self.own > self.in_use.max(self.appended)
+        self.wanted().exceeds(self.in_use.highest(self.appended))
+    }
+
+    /// Returns what the group would use if this node were its only member.
+    fn wanted(&self) -> Versions {
+        Versions { revision: if self.needs_revision { self.own.revision } else { 0 }, ..self.own }
     }
 
     /// Returns whether to ask this member for its version of commands now.
@@ -106,9 +120,10 @@ impl CommandVersions {
         }
     }
 
-    /// Returns this node's answer to [`PeerQuestion::Version`].
-    pub(super) fn answer(&self) -> Vec<u8> {
-        self.own.to_le_bytes().to_vec()
+    /// Returns this node's answers to [`PeerQuestion::Version`]. The revision is an answer of its own, because builds
+    /// that know no revisions read only the first, and require it to have four bytes.
+    pub(super) fn answers(&self) -> Vec<Vec<u8>> {
+        [self.own.commands, self.own.revision].map(|number| number.to_le_bytes().to_vec()).into()
     }
 
     /// Returns whether this leader waits for a member's answer to the question with this id.
@@ -118,49 +133,77 @@ impl CommandVersions {
 
     /// Records a member's version of commands.
     pub(super) fn receive_answer(&mut self, member: NodeId, reply: &ForwardReply) {
-        let answer = match reply.outcomes.first() {
+        let answer = |at: usize| match reply.outcomes.get(at) {
             Some(Ok(answer)) => <[u8; 4]>::try_from(&**answer).ok().map(u32::from_le_bytes),
             Some(Err(_)) | None => None,
         };
         // Any other answer comes from a build that does not know versions of commands, and counts as version 0.
-        self.others.insert(member, PeerVersion::Understands(answer.unwrap_or(0)));
+        let versions = Versions { commands: answer(0).unwrap_or(0), revision: answer(1).unwrap_or(0) };
+        self.others.insert(member, PeerVersion::Understands(versions));
         self.must_check = true;
     }
 
     /// Returns the version that the group can use from now on, if it is later than the present one. `others`: all
     /// members except this one.
-    fn next(&self, others: impl IntoIterator<Item = NodeId>) -> Option<u32> {
-        let mut lowest = self.own;
+    fn next(&self, others: impl IntoIterator<Item = NodeId>) -> Option<Versions> {
+        let mut lowest = self.wanted();
         for member in others {
             let Some(PeerVersion::Understands(version)) = self.others.get(&member) else { return None };
-            lowest = lowest.min(*version);
+            lowest = lowest.lowest(*version);
         }
-        (lowest > self.in_use.max(self.appended)).then_some(lowest)
+        let present = self.in_use.highest(self.appended);
+        lowest.exceeds(present).then(|| lowest.highest(present))
+    }
+
+    /// Logs once for each leadership that a member keeps the group at an earlier revision than it needs.
+    fn report_held_revision(&mut self) {
+        if !self.needs_revision || self.has_reported_hold || self.in_use.revision >= REVISION {
+            return;
+        }
+        let (node, group) = self.member;
+        let holds = |peer: &PeerVersion| matches!(peer, PeerVersion::Understands(its) if its.revision < REVISION);
+        let peer = self.others.iter().find(|(_, peer)| holds(peer)).map(|(member, _)| *member);
+        if let Some(member) = peer.or((self.own.revision < REVISION).then_some(node)) {
+            self.has_reported_hold = true;
+            tracing::info!(%node, %group, %member,
+                "timers and outboxes keep the rules of an earlier version of raft-actor, because node {member} runs that \
+                 version or limits the version of commands");
+        }
     }
 
     /// Forgets the other members' versions when the group gets another leader, which may be this node, or loses its
     /// leader.
     fn leader_changed(&mut self) {
         self.others.clear();
-        self.appended = 0;
+        self.appended = Versions::default();
+        self.has_reported_hold = false;
         self.must_check = true;
     }
 
-    /// The state machine has applied entries. Returns whether the group uses a later version since then.
-    fn applied(&mut self, in_use: u32) -> bool {
-        let has_risen = in_use > self.in_use;
-        self.in_use = self.in_use.max(in_use);
-        has_risen
+    /// The state machine has applied entries, after which the group uses `in_use`.
+    fn applied(&mut self, in_use: Versions) {
+        let ((node, group), Versions { commands: version, revision }) = (self.member, in_use);
+        if version > self.in_use.commands {
+            tracing::info!(%node, %group, version,
+                "all members understand version {version} of the commands, and the group uses it from now on");
+        }
+        if revision > self.in_use.revision {
+            tracing::info!(%node, %group, revision,
+                "all members understand revision {revision} of timers and outboxes, and the group uses it from now on");
+        }
+        self.in_use = self.in_use.highest(in_use);
     }
 }
 
 impl Part for CommandVersions {
     fn from_setup(setup: &NodeSetup) -> Self {
         let (_, in_use) = setup.sessions.time_and_version();
+        let own = Versions { commands: setup.commands_version_max, revision: setup.revision_max };
         let first_wait_max = setup.raft.settings().election_timeout_min() / 2;
         Self {
             first_wait_max,
-            ..Self::new((setup.context.node, setup.context.group), setup.commands_version_max, in_use)
+            needs_revision: setup.needs_revision,
+            ..Self::new((setup.context.node, setup.context.group), own, in_use)
         }
     }
 
@@ -177,7 +220,7 @@ impl Part for CommandVersions {
 
     fn on_role_change(&mut self, change: &RoleChange) {
         self.leader_changed();
-        let waits = change.role == Role::Leader && self.in_use == 0 && self.can_upgrade();
+        let waits = change.role == Role::Leader && self.in_use == Versions::default() && self.can_upgrade();
         self.first_waits_until = if waits { change.now.after(self.first_wait_max) } else { Time::NEVER };
     }
 
@@ -193,11 +236,12 @@ impl Part for CommandVersions {
         self.others.remove(&peer);
     }
 
-    fn on_applied(&mut self, &Applied { version, .. }: &Applied, _: Time) {
-        if self.applied(version) {
-            let (node, group) = self.member;
-            tracing::info!(%node, %group, version,
-                "all members understand version {version} of the commands, and the group uses it from now on");
+    fn on_applied(&mut self, &Applied { version, lacks_revision, .. }: &Applied, _: Time) {
+        if version != self.in_use {
+            self.applied(version);
+        }
+        if lacks_revision && !self.needs_revision {
+            (self.needs_revision, self.must_check) = (true, true);
         }
     }
 
@@ -216,6 +260,7 @@ fn raise_version_if_possible(node: &mut RaftNode, ctx: &mut Context<RaftNode>) {
         return;
     }
     node.parts.versions.must_check = false;
+    node.parts.versions.report_held_revision();
     if !node.parts.versions.can_upgrade() {
         return;
     }
@@ -271,6 +316,10 @@ mod tests {
     const OWN: (NodeId, GroupId) = (NodeId::new(1), GroupId::new(1));
     const MEMBERS: [u64; 2] = [2, 3];
 
+    fn version(commands: u32) -> Versions {
+        Versions { commands, revision: 0 }
+    }
+
     fn others() -> impl Iterator<Item = NodeId> {
         MEMBERS.into_iter().map(NodeId::new)
     }
@@ -289,18 +338,18 @@ mod tests {
 
     #[test]
     fn group_uses_version_that_all_members_support() {
-        let mut versions = CommandVersions::new(OWN, 5, 1);
+        let mut versions = CommandVersions::new(OWN, version(5), version(1));
         assert_eq!(versions.next(others()), None, "no member has answered");
         report_understood_version(&mut versions, 2, 4);
         assert_eq!(versions.next(others()), None, "one has not");
         report_understood_version(&mut versions, 3, 3);
-        assert_eq!(versions.next(others()), Some(3));
-        assert_eq!(versions.next([NodeId::new(2)]), Some(4), "the other one was removed");
-        assert_eq!(versions.next([]), Some(5), "this node is alone");
-        versions.appended = 3;
+        assert_eq!(versions.next(others()), Some(version(3)));
+        assert_eq!(versions.next([NodeId::new(2)]), Some(version(4)), "the other one was removed");
+        assert_eq!(versions.next([]), Some(version(5)), "this node is alone");
+        versions.appended = version(3);
         assert_eq!(versions.next(others()), None, "it is in the log already");
         versions.leader_changed();
-        assert!(versions.applied(3) && !versions.applied(3));
+        versions.applied(version(3));
         report_understood_version(&mut versions, 2, 3);
         report_understood_version(&mut versions, 3, 3);
         assert_eq!(versions.next(others()), None, "it is in use");
@@ -308,7 +357,7 @@ mod tests {
 
     #[test]
     fn absent_or_returned_member_holds_version_back() {
-        let mut versions = CommandVersions::new(OWN, 2, 1);
+        let mut versions = CommandVersions::new(OWN, version(2), version(1));
         report_understood_version(&mut versions, 2, 2);
         report_understood_version(&mut versions, 3, 2);
         versions.on_peer_lost(NodeId::new(3));
@@ -322,7 +371,7 @@ mod tests {
     #[test]
     fn build_without_versions_understands_version_0() {
         for answer in [Err(ForwardError::NotLeader { leader: None }), Ok(vec![0; 16]), Ok(Vec::new())] {
-            let mut versions = CommandVersions::new(OWN, 1, 0);
+            let mut versions = CommandVersions::new(OWN, version(1), version(0));
             report_understood_version(&mut versions, 2, 1);
             report_version(&mut versions, 3, answer);
             assert_eq!(versions.next(others()), None);
@@ -331,8 +380,22 @@ mod tests {
     }
 
     #[test]
+    fn revision_rises_only_if_needed_and_understood_by_all() {
+        let newest = Versions { commands: 1, revision: 1 };
+        let mut versions = CommandVersions::new(OWN, newest, version(1));
+        let outcomes = versions.answers().into_iter().map(|answer| Ok(answer.into())).collect();
+        let reply = ForwardReply { id: 7, first: 0, outcomes };
+        others().for_each(|member| versions.receive_answer(member, &reply));
+        assert_eq!(versions.next(others()), None, "the state machine has neither timers nor outboxes");
+        versions.needs_revision = true;
+        assert_eq!(versions.next(others()), Some(newest));
+        report_understood_version(&mut versions, 3, 1);
+        assert_eq!(versions.next(others()), None, "version 0.1.1 gives only one answer");
+    }
+
+    #[test]
     fn version_request_is_repeated_after_a_second() {
-        let mut versions = CommandVersions::new(OWN, 1, 0);
+        let mut versions = CommandVersions::new(OWN, version(1), version(0));
         let member = NodeId::new(2);
         assert!(versions.must_ask(member, Time::ZERO));
         versions.others.insert(member, PeerVersion::Asked { id: 7, at: Time::ZERO });

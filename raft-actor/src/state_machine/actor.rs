@@ -16,7 +16,7 @@ use super::sessions::SharedSessions;
 use super::snapshots::{ReceivedSnapshot, SnapshotError, SnapshotStore};
 use super::streaming::StreamedSnapshot;
 use super::waiters::Waiters;
-use super::{DueAlarm, StateMachine};
+use super::{DueAlarm, StateMachine, Versions};
 use crate::callers::{AnswerSink, Failure, StopReason};
 use crate::clock::{Clock, SimulatedWork};
 use crate::latency::Histogram;
@@ -49,8 +49,10 @@ pub(crate) struct Applied {
     pub(crate) through: LogIndex,
     /// The log time at that entry, in milliseconds: the time that leaders stamp on commands.
     pub(crate) time_ms: u64,
-    /// The version of commands that the group uses after that entry.
-    pub(crate) version: u32,
+    /// The version of commands and the revision that the group uses after that entry.
+    pub(crate) version: Versions,
+    /// Whether a collection has asked for a later revision than that.
+    pub(crate) lacks_revision: bool,
     /// The deadline of the state machine's alarm after that entry, in milliseconds of log time.
     pub(crate) alarm_ms: Option<u64>,
 }

@@ -5,23 +5,27 @@
 //! |---|---|
 //! | 0 | the command |
 //! | 1 | log time (u64), lifetime (u32), flags (u8), sequence (u64), acknowledged (u64), length of the client's name (u8), its name, then the command |
-//! | 2 | a version (u32), and no command |
+//! | 2 | a version (u32), a revision (u32) unless it is 0, and no command |
 //!
 //! Flags: 1 means that the client may be new. 2 means that no command follows, because the client only extends its
 //! session.
 //!
 //! Commands outside of sessions have no time stamp. When enough time has passed since the last stamp, the leader
 //! inserts a *tick* before them. A tick has the form of a session extension by a client that does not exist, so that
-//! members of all builds take the time from it.
+//! members of all builds take the time from it. The tick before a group's first command can end with the
+//! [initial state](super::InitialState), which builds up to version 0.1.1 skip.
 //!
 //! An entry with a version says which version of commands the group uses from there on. A build that does not know this
-//! kind of entry stops applying at it, so it cannot apply later commands in another way than the others do.
+//! kind of entry stops applying at it, so it cannot apply later commands in another way than the others do. Builds up
+//! to version 0.1.1 stop at an entry with a [revision](super::Versions) in the same way, because it is too long for them.
 //!
 //! Times are in milliseconds, and numbers are little-endian. The client leaves time and lifetime empty. The leader
 //! fills them in just before it proposes the command, so that all members see the same time when they apply it. The
 //! leader also clears the first flag if the client may have been known before.
 
 use bytes::{Buf, BufMut};
+
+use super::Versions;
 
 /// Maximum length of a client's name, in bytes.
 pub(crate) const CLIENT_BYTES_MAX: usize = 128;
@@ -89,17 +93,33 @@ pub(crate) fn tick(given: LeaderStamp) -> Vec<u8> {
     framed
 }
 
-/// Creates an entry from which on the group uses this version of commands.
-pub(crate) fn version_entry(version: u32) -> Vec<u8> {
+/// Creates a tick with the state machine's initial state. The leader has to stamp it.
+pub(crate) fn initial_state_entry(saved: &[u8]) -> Vec<u8> {
+    [&tick(LeaderStamp::default()), saved].concat()
+}
+
+/// Returns the state machine's initial state, if the entry contains it.
+pub(crate) fn initial_state_in_entry(framed: &[u8]) -> Option<&[u8]> {
+    let FramedCommand { once: Some((once, _)), command: None } = parse(framed)? else { return None };
+    framed.get(SESSION_HEAD_BYTES + CLOCK.len()..).filter(|saved| once.client == CLOCK && !saved.is_empty())
+}
+
+/// Creates an entry from which on the group uses this version of commands and this revision.
+pub(crate) fn version_entry(versions: Versions) -> Vec<u8> {
     let mut framed = vec![VERSION];
-    framed.put_u32_le(version);
+    framed.put_u32_le(versions.commands);
+    if versions.revision > 0 {
+        framed.put_u32_le(versions.revision);
+    }
     framed
 }
 
-/// Returns the version that the group uses from this entry on, if the entry contains one.
-pub(crate) fn version_in_entry(framed: &[u8]) -> Option<u32> {
-    let Some((&VERSION, version)) = framed.split_first() else { return None };
-    <[u8; 4]>::try_from(version).ok().map(u32::from_le_bytes)
+/// Returns the version and the revision that the group uses from this entry on, if the entry contains them.
+pub(crate) fn version_in_entry(framed: &[u8]) -> Option<Versions> {
+    let Some((&VERSION, mut numbers)) = framed.split_first() else { return None };
+    let commands = numbers.try_get_u32_le().ok()?;
+    let revision = if numbers.is_empty() { 0 } else { numbers.try_get_u32_le().ok().filter(|number| *number > 0)? };
+    numbers.is_empty().then_some(Versions { commands, revision })
 }
 
 /// When the leader accepted a command, and how long its client is remembered after that.
@@ -222,6 +242,8 @@ pub(crate) fn plain<T: serde::Serialize>(command: &T) -> bytes::Bytes {
 mod tests {
     use super::*;
 
+    const VERSION_3: Versions = Versions { commands: 3, revision: 0 };
+
     fn once() -> SessionHeader<'static> {
         SessionHeader { client: "till-7", sequence: 12, acknowledged: 9, may_open: true }
     }
@@ -266,12 +288,27 @@ mod tests {
     /// `None`.
     #[test]
     fn version_entry_is_not_a_command() {
-        let framed = version_entry(3);
-        assert_eq!(version_in_entry(&framed), Some(3));
+        let later = Versions { commands: 3, revision: 1 };
+        assert_eq!(version_entry(later), [2, 3, 0, 0, 0, 1, 0, 0, 0]);
+        assert_eq!((version_in_entry(&version_entry(later)), parse(&version_entry(later))), (Some(later), None));
+        let framed = version_entry(VERSION_3);
+        assert_eq!(framed, [2, 3, 0, 0, 0]);
+        assert_eq!(version_in_entry(&framed), Some(VERSION_3));
         assert_eq!(parse(&framed), None);
         assert!(!needs_time_stamp(&framed));
         assert_eq!(version_in_entry(&framed[..4]), None, "it is cut");
         assert_eq!(version_in_entry(&self::framed()), None, "it is a command");
+    }
+
+    /// So builds that know no initial state take only the time from it.
+    #[test]
+    fn initial_state_entry_is_a_tick() {
+        let (framed, tick) = (initial_state_entry(b"state"), tick(LeaderStamp::default()));
+        assert_eq!(parse(&framed), parse(&tick));
+        assert_eq!(
+            [&framed, &tick, &self::framed()].map(|framed| initial_state_in_entry(framed)),
+            [Some(&b"state"[..]), None, None]
+        );
     }
 
     #[test]
@@ -303,7 +340,8 @@ mod tests {
 
     #[test]
     fn mutated_commands_are_refused_or_round_trip() {
-        let samples = [framed(), tick(LeaderStamp { time_ms: 5, lifetime_ms: 6 }), version_entry(3), vec![PLAIN, 7]];
+        let samples =
+            [framed(), tick(LeaderStamp { time_ms: 5, lifetime_ms: 6 }), version_entry(VERSION_3), vec![PLAIN, 7]];
         let mut accepted = 0;
         for bytes in crate::fuzz::mutations(&samples.each_ref().map(Vec::as_slice)) {
             assert!(version_in_entry(&bytes).is_none_or(|version| version_entry(version) == bytes));

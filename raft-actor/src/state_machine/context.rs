@@ -5,6 +5,7 @@ use std::time::Duration;
 use raft_actor_core::LogIndex;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
+use super::REVISION;
 use crate::clock::millis;
 
 /// How far the log was applied to the state that a query sees.
@@ -13,6 +14,7 @@ pub struct QueryContext {
     index: LogIndex,
     time: Duration,
     version: u32,
+    revision: u32,
 }
 
 impl QueryContext {
@@ -22,13 +24,25 @@ impl QueryContext {
     }
 
     pub(crate) const fn new(index: LogIndex, time: Duration, version: u32) -> Self {
-        Self { index, time, version }
+        Self { index, time, version, revision: REVISION }
     }
 
     /// Returns the same context with another [`version`](Self::version).
     #[must_use]
     pub const fn with_version(self, version: u32) -> Self {
         Self { version, ..self }
+    }
+
+    /// Returns the same context with another revision of the library's own rules than the newest.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn with_revision(mut self, revision: u32) -> Self {
+        self.revision = revision;
+        self
+    }
+
+    pub(crate) const fn revision(&self) -> u32 {
+        self.revision
     }
 
     /// Returns the index of the last applied entry. The state contains all commands up to it, and no later one.

@@ -7,6 +7,7 @@
 //! The state machine runs in an actor of its own. However long `apply` takes, it does not delay heartbeats.
 
 use std::io;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use raft_actor_core::{LogIndex, LogPosition, Term};
@@ -18,6 +19,7 @@ mod alarm;
 mod background;
 pub(crate) mod command;
 mod context;
+mod initial_state;
 pub(crate) mod on_disk;
 mod replies;
 mod requests;
@@ -27,6 +29,8 @@ pub(crate) mod sessions;
 mod snapshot;
 pub(crate) mod snapshots;
 mod streaming;
+mod variants;
+mod versions;
 mod view;
 pub(crate) mod views;
 pub(crate) mod waiters;
@@ -40,14 +44,17 @@ pub(crate) use actor::{
 };
 pub(crate) use alarm::{DueAlarm, GetDueAlarm};
 pub use context::{QueryContext, Stamped};
+#[doc(hidden)]
+pub use initial_state::InitialState;
 pub use on_disk::{MachineError, OnDisk, Records, StateOwner};
 pub(crate) use requests::{ReadRequests, WriteRequests};
-pub(crate) use runner::{check_version, panic_message, run_query};
-pub(crate) use saving::{freeze, load, save};
+pub(crate) use runner::{panic_message, run_query};
+pub(crate) use saving::{check_stored, freeze, load, save};
 pub(crate) use sessions::{Sessions, SharedSessions};
 pub use snapshot::Snapshot;
 pub use snapshots::{SnapshotError, SnapshotId};
 pub(crate) use streaming::StreamedSnapshot;
+pub(crate) use versions::{REVISION, Versions};
 pub use view::View;
 
 /// A deterministic state machine that the cluster keeps identical on all members.
@@ -122,7 +129,8 @@ pub trait StateMachine: Snapshot + Send + 'static {
     /// failovers, restarts and snapshots. [`Timers`](crate::collections::Timers) keeps many deadlines.
     ///
     /// Other commands may be applied first, so this one must check what is due at its `ctx.time()`, and remove that.
-    /// An alarm that stays the same after its command is logged as a mistake, and repeated only ten times a second.
+    /// An alarm that its own command leaves due, or sets again without a delay, is logged as a mistake after 100
+    /// commands, and then repeated only ten times a second.
     ///
     /// ```
     /// use std::time::Duration;
@@ -184,7 +192,7 @@ pub trait StateMachine: Snapshot + Send + 'static {
     }
 
     /// Returns the newest version of its commands that this build understands. Always return the same number, and
-    /// increase it in each release that adds a command, or that applies an existing one in another way.
+    /// increase it in each release that adds or removes a command, or that applies an existing one in another way.
     ///
     /// While a cluster is upgraded, members of both builds apply the same log. So the group [uses](ApplyContext::version)
     /// a version only once all of its members understand it.
@@ -198,6 +206,25 @@ pub trait StateMachine: Snapshot + Send + 'static {
     fn frees_space(command: &Self::Command) -> bool {
         let _ = command;
         false
+    }
+
+    /// Returns whether a leader whose disk is nearly full takes this command. `replicated_actor!` adds its own commands
+    /// here, and leaves [`frees_space`](Self::frees_space) to its user.
+    #[doc(hidden)]
+    fn is_taken_on_low_disk(command: &Self::Command) -> bool {
+        Self::frees_space(command)
+    }
+
+    /// Returns whether the group should use the newest revision before a collection has asked for it.
+    #[doc(hidden)]
+    fn needs_revision() -> bool {
+        false
+    }
+
+    /// Returns how this build decodes a command from the log. The simulator replaces it to run an older build.
+    #[doc(hidden)]
+    fn command_decoder(&self) -> CommandDecoder<Self::Command> {
+        decode_command
     }
 
     /// Returns whether each new snapshot is [read back](Snapshot::check_saved) before the log is purged, which is the
@@ -239,9 +266,20 @@ pub trait StateMachine: Snapshot + Send + 'static {
     /// that clients received are forgotten when it restarts, so a request that a client repeats after that may be
     /// applied twice. For the first commands after a restart, [`ApplyContext::time`] may also be behind that of other
     /// members. [`ApplyContext::version`] is 0 until the group uses a later version, so `apply` must not depend on it.
+    /// For the same reason, it must not contain timers or an outbox.
     fn durable_through(&self) -> Option<LogIndex> {
         None
     }
+}
+
+/// Decodes a command, or returns why that is not possible.
+type CommandDecoder<C> = fn(&[u8]) -> Result<C, String>;
+
+/// Decodes a command as it is stored in the log.
+#[doc(hidden)]
+#[inline]
+pub fn decode_command<C: DeserializeOwned + Send>(bytes: &[u8]) -> Result<C, String> {
+    crate::encoding::decode(bytes).map_err(|error| error.to_string())
 }
 
 /// What a state machine may know while it applies a command. It is the same on every member.
@@ -250,6 +288,9 @@ pub struct ApplyContext<'a> {
     position: LogPosition,
     time: Duration,
     version: u32,
+    revision: u32,
+    /// Whether a collection has asked for a later revision than the group uses. It is atomic so that the type is `Sync`.
+    lacks_revision: AtomicBool,
     failed: Option<io::Error>,
     /// Reserved for values that later versions pass to the state machine by reference.
     _scope: std::marker::PhantomData<&'a mut ()>,
@@ -257,7 +298,8 @@ pub struct ApplyContext<'a> {
 
 impl ApplyContext<'_> {
     pub(crate) const fn new(position: LogPosition, time: Duration, version: u32) -> Self {
-        Self { position, time, version, failed: None, _scope: std::marker::PhantomData }
+        let (revision, lacks_revision) = (REVISION, AtomicBool::new(false));
+        Self { position, time, version, revision, lacks_revision, failed: None, _scope: std::marker::PhantomData }
     }
 
     /// Creates the context of a command with this index and log time, in term 1, for a unit test of `apply`.
@@ -280,6 +322,20 @@ impl ApplyContext<'_> {
     pub const fn with_version(mut self, version: u32) -> Self {
         self.version = version;
         self
+    }
+
+    /// Returns the same context with another revision than the newest, for tests and the simulator.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn with_revision(mut self, revision: u32) -> Self {
+        self.revision = revision;
+        self
+    }
+
+    /// Returns the revision of the library's own rules that the group uses at this command.
+    #[doc(hidden)]
+    pub const fn revision(&self) -> u32 {
+        self.revision
     }
 
     /// Returns the index of the command in the log. It is higher for every later command, with gaps.
@@ -338,9 +394,13 @@ impl ApplyContext<'_> {
     }
 
     /// Returns whether the group applies this command by this revision of the library's own rules, or by a later one.
-    /// Revision 0 has the rules of version 0.1.1.
+    /// Revision 0 has the rules of version 0.1.1. If not, the leader raises the revision as soon as all members
+    /// understand it. So a group that never asks keeps revision 0, and can go back to that version.
     pub(crate) fn uses_revision(&self, revision: u32) -> bool {
-        revision <= 1
+        if self.revision < revision {
+            self.lacks_revision.store(true, Ordering::Relaxed);
+        }
+        self.revision >= revision
     }
 
     /// Returns a result together with the index and the time of this command. A command that a session repeats gets the

@@ -18,8 +18,9 @@ use super::saving::SnapshotFuture;
 use super::sessions::{DuplicateCheck, SharedSessions};
 use super::snapshots::{ReceivedSnapshot, SnapshotError, SnapshotStore};
 use super::streaming::StreamedSnapshot;
+use super::variants::{ProbeDecoder, VariantRecorder};
 use super::waiters::Waiters;
-use super::{ApplyContext, DueAlarm, QueryContext, ReadRequests, StateMachine, alarm};
+use super::{ApplyContext, DueAlarm, QueryContext, ReadRequests, StateMachine, Versions, alarm};
 use crate::callers::observation::{ObservedAnswer, ObservedReads, fingerprint};
 use crate::callers::{AnswerSink, Failure, StopReason};
 use crate::clock::Clock;
@@ -41,9 +42,14 @@ pub(super) struct MachineRunner<S: StateMachine> {
     /// The log time of the entry that is being applied, in milliseconds. This copy of the time in `sessions` can be
     /// read without locking them.
     time_ms: u64,
-    /// The version of commands that the group uses at the entry that is being applied. Copied from `sessions`, like
-    /// `time_ms`.
-    version: u32,
+    /// The version of commands and the revision that the group uses at the entry that is being applied. Copied from
+    /// `sessions`, like `time_ms`.
+    version: Versions,
+    /// Whether a collection has asked for a later revision than the group used then.
+    lacks_revision: bool,
+    variants: VariantRecorder,
+    /// Why the state machine has stopped at a command that it could not decode, if it has.
+    pub(super) undecodable: Option<String>,
     /// The applied entry and the configuration that a state machine on disk has last stored.
     pub(super) stored: Option<StoredRecordTracker>,
     pub(super) snapshots: SnapshotStore,
@@ -64,6 +70,13 @@ impl<S: StateMachine> MachineRunner<S> {
         let MachineActorSetup { owner, covered, sessions, stored, snapshots, saves_here, feedback, clock, .. } = parts;
         let (time_ms, version) = sessions.time_and_version();
         Self {
+            variants: VariantRecorder::new(
+                sessions.clone(),
+                machine.version(),
+                ProbeDecoder::of(machine.command_decoder()),
+            ),
+            lacks_revision: false,
+            undecodable: None,
             owner,
             machine,
             covered,
@@ -92,7 +105,8 @@ impl<S: StateMachine> MachineRunner<S> {
     }
 
     fn query_context(&self) -> QueryContext {
-        QueryContext::new(self.applied(), Duration::from_millis(self.time_ms), self.version)
+        QueryContext::new(self.applied(), Duration::from_millis(self.time_ms), self.version.commands)
+            .with_revision(self.version.revision)
     }
 
     /// Applies the entries in order, and stops at the first one that cannot be applied. A panic in the user's code
@@ -135,16 +149,26 @@ impl<S: StateMachine> MachineRunner<S> {
     ) -> Result<(), HaltReason> {
         let poison = |error: String| HaltReason::Poison { index: position.index, error };
         if let Some(version) = command::version_in_entry(command) {
-            check_version(version, self.machine.version()).map_err(poison)?;
-            self.version = self.sessions.raise_version(version);
+            version.check(self.machine.version()).map_err(poison)?;
+            self.sessions.lock().raise_versions(version);
+            self.version = self.version.highest(version);
             return Ok(());
         }
         let framed =
             command::parse(command).ok_or_else(|| poison("it is no command, or one of a newer build".to_owned()))?;
+        // Log time is 0 before the first entry with a time stamp. Later, an initial state would undo commands.
+        if self.time_ms == 0
+            && let Some(saved) = command::initial_state_in_entry(command)
+        {
+            self.machine.adopt_initial_state(saved).map_err(|error| {
+                poison(format!(
+                    "the group's initial state cannot be loaded ({error}); new fields need #[serde(default)]"
+                ))
+            })?;
+        }
         // Decode the command from the log's bytes even on the node that encoded it. If the encoding loses something,
         // all members then still apply the same command.
-        let command =
-            framed.command.map(decode::<S::Command>).transpose().map_err(|error| poison(error.to_string()))?;
+        let command = framed.command.map(self.machine.command_decoder()).transpose().map_err(poison)?;
         if let Some((_, stamp)) = &framed.once {
             self.time_ms = self.time_ms.max(stamp.time_ms);
         }
@@ -162,8 +186,11 @@ impl<S: StateMachine> MachineRunner<S> {
     }
 
     fn apply_to_machine(&mut self, position: LogPosition, command: S::Command) -> Result<S::Response, HaltReason> {
-        let mut ctx = ApplyContext::new(position, Duration::from_millis(self.time_ms), self.version);
+        self.variants.record(&command);
+        let mut ctx = ApplyContext::new(position, Duration::from_millis(self.time_ms), self.version.commands);
+        ctx.revision = self.version.revision;
         let response = self.machine.apply(&mut ctx, command);
+        self.lacks_revision |= *ctx.lacks_revision.get_mut();
         match ctx.failed {
             None => Ok(response),
             Some(source) => Err(HaltReason::Failed(MachineError::Apply { index: position.index, source })),
@@ -208,6 +235,7 @@ impl<S: StateMachine> MachineRunner<S> {
             through: self.applied(),
             time_ms,
             version,
+            lacks_revision: self.lacks_revision,
             alarm_ms: alarm::deadline_ms(&self.machine, &self.query_context()),
         }
     }
@@ -289,6 +317,7 @@ impl<S: StateMachine> TypeErasedMachine for MachineRunner<S> {
                 (Ok(Err(HaltReason::Poison { index, error })), Ok(())) => {
                     tracing::error!(%index, %error, "this build cannot decode a committed command, which another build has written; this node applies nothing any more until it is updated");
                     self.feedback.applied.do_send(self.report());
+                    self.undecodable = Some(error.clone());
                     let news = StateMachineStopped::Poisoned { index, error: error.into() };
                     self.halt(Failure::CannotApply { index }, news);
                 }
@@ -348,7 +377,8 @@ impl<S: StateMachine> TypeErasedMachine for MachineRunner<S> {
     fn restored(&mut self, outcome: Result<LogPosition, StopReason>) {
         match outcome {
             Ok(position) => {
-                self.halted = None;
+                (self.halted, self.undecodable) = (None, None);
+                self.variants.reset();
                 (self.time_ms, self.version) = self.sessions.time_and_version();
                 self.waiters.state_replaced();
                 self.publish_view();
@@ -391,15 +421,6 @@ fn warn_if_slow(through: LogIndex, entries: usize, took: Duration) {
         tracing::warn!(%through, entries, ?took, "the state machine is slow: all later commands and queries wait for it. \
             Let apply do less at a time, and nothing that waits");
     }
-}
-
-/// Fails if the group uses a version of commands that the state machine does not understand. `known`: the version that it
-/// understands.
-pub(crate) fn check_version(in_use: u32, known: u32) -> Result<(), String> {
-    if in_use <= known {
-        return Ok(());
-    }
-    Err(format!("the group uses version {in_use} of its commands, and this build knows them up to version {known}"))
 }
 
 /// Calls the user's code for a query. If it panics, only this query fails.

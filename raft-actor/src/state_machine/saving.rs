@@ -12,9 +12,10 @@ use raft_actor_core::{LogPosition, SnapshotMeta};
 use super::actor::{MachineReportRecipients, RestoreSnapshot, SnapshotDone, StateMachineActor, TakeSnapshot};
 use super::background::run_at_low_priority;
 use super::on_disk::{self, MachineError};
-use super::runner::{MachineRunner, check_version, panic_message};
+use super::runner::{MachineRunner, panic_message};
 use super::sessions::Sessions;
 use super::snapshots::{ReceivedSnapshot, SnapshotError, SnapshotStore, format_version_for};
+use super::variants::{ProbeDecoder, Tally, TallyingReader, UnknownCommand};
 use super::{Snapshot, StateMachine};
 use crate::callers::{Failure, StopReason};
 use crate::clock::{Clock, SimulatedWork};
@@ -54,10 +55,21 @@ impl<S: StateMachine> MachineRunner<S> {
     /// for a larger state, but ends early if the group stops.
     pub(super) fn adopt(&mut self, received: ReceivedSnapshot) -> Result<LogPosition, StopReason> {
         let unusable = |error| StopReason::Snapshot(Arc::new(error));
-        // Adopt the file before loading it. If the process crashes in between, the next start loads it.
-        let file = self.snapshots.adopt(received).map_err(unusable)?;
         let known = self.machine.version();
-        let sessions = load(&mut self.machine, known, &mut self.snapshots.body(&file)).map_err(unusable)?;
+        let (file, sessions) = if let Some(error) = self.undecodable.clone() {
+            // The snapshot may not list the command at which this member has stopped. So adopt the file only if this
+            // build may pass that command, because the next start would not know of it.
+            let file = self.snapshots.open_received(&received).map_err(unusable)?;
+            let sessions = load_past(&mut self.machine, known, &mut self.snapshots.body(&file), Some(error));
+            drop(file);
+            let sessions = sessions.map_err(unusable)?;
+            (self.snapshots.adopt(received).map_err(unusable)?, sessions)
+        } else {
+            // Adopt the file before loading it. If the process crashes in between, the next start loads it.
+            let file = self.snapshots.adopt(received).map_err(unusable)?;
+            let sessions = load(&mut self.machine, known, &mut self.snapshots.body(&file)).map_err(unusable)?;
+            (file, sessions)
+        };
         self.sessions.replace(sessions);
         self.covered = file.meta().clone();
         self.commit_loaded_state().map_err(|error| StopReason::Machine(Arc::new(error)))?;
@@ -109,7 +121,7 @@ pub(crate) fn save<S: StateMachine>(
             sessions.save(out)?;
             S::save(frozen, out)
         };
-        snapshots.write_checked(&meta, format_version_for(sessions.version()), fill, check::<S>)
+        snapshots.write_checked(&meta, format_version_for(sessions.versions()), fill, check::<S>)
     });
     catch_unwind(written).unwrap_or_else(|panic| Err(panicked("save", &*panic)))?;
     Ok(meta)
@@ -131,21 +143,59 @@ pub(super) fn check<S: StateMachine>(saved: &mut dyn io::Read) -> Result<(), Sna
 /// Loads a state, and returns the sessions that were saved with it. Turns a panic in the user's code into an error.
 ///
 /// # Errors
-/// If the snapshot cannot be loaded, or if the group uses a later version of commands than `known`, the newest that the
-/// state machine understands.
-pub(crate) fn load<S: Snapshot>(
+/// If the snapshot cannot be loaded, if the group uses a later version of commands than `known`, the newest that the
+/// state machine understands, or if the state has applied a [command that this build must not pass](super::variants).
+/// The state machine must not be used after an error.
+pub(crate) fn load<S: StateMachine>(
     machine: &mut S,
     known: u32,
     body: &mut dyn io::Read,
 ) -> Result<Sessions, SnapshotError> {
+    load_past(machine, known, body, None)
+}
+
+/// Like [`load`]. `undecodable`: why the state machine has stopped at a command that the snapshot covers, if it has.
+fn load_past<S: StateMachine>(
+    machine: &mut S,
+    known: u32,
+    body: &mut dyn io::Read,
+    undecodable: Option<String>,
+) -> Result<Sessions, SnapshotError> {
     let unusable = |source| SnapshotError::Machine { action: "load", source };
-    let sessions = Sessions::load(body).map_err(unusable)?;
-    check_version(sessions.version(), known).map_err(|why| unusable(io::Error::other(why)))?;
-    match catch_unwind(AssertUnwindSafe(|| machine.load(body))) {
-        Ok(Ok(())) => Ok(sessions),
-        Ok(Err(source)) => Err(SnapshotError::Machine { action: "load", source }),
+    let mut sessions = Sessions::load(body).map_err(unusable)?;
+    sessions.versions().check(known).map_err(|why| unusable(io::Error::other(why)))?;
+    let version = sessions.variants.latest_version().max(sessions.version());
+    let unknown = sessions.variants.remove_unknown(&ProbeDecoder::of(machine.command_decoder()));
+    let unknown = unknown.or(undecodable.map(|error| UnknownCommand { error, version }));
+    let loaded = catch_unwind(AssertUnwindSafe(|| match unknown.filter(|unknown| unknown.version >= known) {
+        None => machine.load(body),
+        // A state machine on disk shows a loaded state only after its commit, which cannot be taken back.
+        Some(unknown) if unknown.version > known || machine.on_disk().is_some() => Err(unknown.refusal()),
+        Some(unknown) if machine.durable_through().is_some() => Err(unknown.refusal()),
+        Some(unknown) => load_without_loss(machine, body)?.then_some(()).ok_or_else(|| unknown.refusal()),
+    }));
+    match loaded {
+        Ok(loaded) => loaded.map(|()| sessions).map_err(unusable),
         Err(panic) => Err(panicked("load", &*panic)),
     }
+}
+
+/// Loads a state, and returns whether the state machine saves the same again.
+fn load_without_loss<S: Snapshot>(machine: &mut S, body: &mut dyn io::Read) -> io::Result<bool> {
+    let (mut read, mut written) = (TallyingReader(body, Tally::default()), Tally::default());
+    machine.load(&mut read)?;
+    io::copy(&mut read, &mut io::sink())?;
+    S::save(machine.freeze(), &mut written)?;
+    Ok(read.1 == written)
+}
+
+/// Fails if a state machine on disk holds a state that this build must not continue with. Its database keeps what this
+/// build does not read, so an unknown command only counts if a build with a later version has applied it.
+pub(crate) fn check_stored<S: StateMachine>(machine: &S, sessions: &mut Sessions) -> io::Result<()> {
+    let known = machine.version();
+    sessions.versions().check(known).map_err(|why| io::Error::other(why + ": use a newer build"))?;
+    let unknown = sessions.variants.remove_unknown(&ProbeDecoder::of(machine.command_decoder()));
+    unknown.filter(|unknown| unknown.version > known).map_or(Ok(()), |unknown| Err(unknown.refusal()))
 }
 
 pub(super) fn panicked(action: &'static str, panic: &(dyn Any + Send)) -> SnapshotError {
@@ -216,8 +266,8 @@ impl Handler<RestoreSnapshot> for StateMachineActor {
         self.simulate_delay(SimulatedWork::Load, ctx);
         let Some(mut owned) = self.owned.take() else { return };
         match owned.halt_reason() {
-            // If the state machine stopped at an entry that this build cannot decode, it can continue now, because the
-            // snapshot covers that entry.
+            // If the state machine stopped at an entry that this build cannot decode, loading the snapshot shows whether
+            // it may continue.
             None | Some(Failure::CannotApply { .. }) => {}
             // The state machine has failed, so the group is stopping anyway. Do not load the snapshot.
             Some(_) => {

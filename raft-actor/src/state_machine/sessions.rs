@@ -15,6 +15,8 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::command::{LeaderStamp, SessionHeader};
+use super::variants::AppliedVariants;
+use super::versions::Versions;
 use crate::encoding::{accounted_answer_size, decode_record};
 
 mod evicted;
@@ -40,6 +42,10 @@ pub(crate) struct Sessions {
     time_ms: u64,
     /// The version of commands that the group uses. It never falls.
     version: u32,
+    /// The revision of the library's rules that the group uses. It never falls.
+    revision: u32,
+    /// The variants of the commands that were applied. No command depends on them, so they may differ between members.
+    pub(super) variants: AppliedVariants,
     /// The clients by name. Snapshots that are being written share them, so a change copies the client first.
     clients: BTreeMap<String, Arc<ClientSession>>,
     /// When each client is forgotten, in log time. The earliest comes first.
@@ -112,6 +118,12 @@ struct SessionsToSave<'a> {
     /// file has another format version.
     #[serde(skip_serializing_if = "is_zero")]
     version: u32,
+    /// The revision, which is protected like the version.
+    #[serde(skip_serializing_if = "is_zero")]
+    revision: u32,
+    /// Earlier builds skip this field.
+    #[serde(skip_serializing_if = "AppliedVariants::is_empty")]
+    variants: &'a AppliedVariants,
     clients: &'a BTreeMap<String, Arc<ClientSession>>,
     /// The evicted clients. Earlier builds do not know this field, and skip it when they read a snapshot.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
@@ -124,6 +136,10 @@ struct SavedSessions {
     time_ms: u64,
     #[serde(default)]
     version: u32,
+    #[serde(default)]
+    revision: u32,
+    #[serde(default)]
+    variants: AppliedVariants,
     clients: BTreeMap<String, Arc<ClientSession>>,
     #[serde(default)]
     evicted: BTreeMap<u64, u64>,
@@ -261,10 +277,14 @@ impl Sessions {
         self.version
     }
 
-    /// The group uses this version from now on, unless it already uses a later one. Returns the version in use.
-    pub(crate) fn raise_version(&mut self, version: u32) -> u32 {
-        self.version = self.version.max(version);
-        self.version
+    /// Returns the version of commands and the revision that the group uses.
+    pub(crate) fn versions(&self) -> Versions {
+        Versions { commands: self.version, revision: self.revision }
+    }
+
+    /// The group uses this version and this revision from now on, unless it already uses later ones.
+    pub(crate) fn raise_versions(&mut self, versions: Versions) {
+        Versions { commands: self.version, revision: self.revision } = self.versions().highest(versions);
     }
 
     fn forget_ended(&mut self) {
@@ -392,21 +412,23 @@ impl Sessions {
     fn from_clients(time_ms: u64, clients: BTreeMap<String, Arc<ClientSession>>, evicted: BTreeMap<u64, u64>) -> Self {
         let ends = clients.iter().map(|(name, client)| (client.ends_ms, name.clone())).collect();
         let bytes = clients.values().map(|client| client.size()).sum();
-        Self { time_ms, version: 0, clients, ends, bytes, evicted: Arc::new(evicted.into()), changed: None }
+        Self { time_ms, clients, ends, bytes, evicted: Arc::new(evicted.into()), ..Self::default() }
     }
 
     /// Copies what a snapshot needs. Clients and answers are shared, not copied.
     pub(crate) fn frozen(&self) -> Self {
-        let Self { time_ms, version, bytes, .. } = *self;
+        let Self { time_ms, version, revision, bytes, .. } = *self;
+        let variants = self.variants.clone();
         let (ends, changed, evicted) = (BTreeSet::new(), None, Arc::clone(&self.evicted));
-        Self { time_ms, version, clients: self.clients.clone(), ends, bytes, evicted, changed }
+        Self { time_ms, version, revision, variants, clients: self.clients.clone(), ends, bytes, evicted, changed }
     }
 
     /// Writes the sessions to a snapshot, before the state machine's part: their length (u64, little-endian), then
     /// MessagePack.
     pub(crate) fn save(&self, out: &mut dyn Write) -> io::Result<()> {
         let (time_ms, version, evicted) = (self.time_ms, self.version, self.evicted.all());
-        let saving = SessionsToSave { time_ms, version, clients: &self.clients, evicted };
+        let (revision, variants) = (self.revision, &self.variants);
+        let saving = SessionsToSave { time_ms, version, revision, variants, clients: &self.clients, evicted };
         let saved = rmp_serde::to_vec_named(&saving);
         let saved = saved.map_err(io::Error::other)?;
         out.write_all(&(saved.len() as u64).to_le_bytes())?;
@@ -419,8 +441,9 @@ impl Sessions {
         input.read_exact(&mut length)?;
         let mut saved = Vec::new();
         input.take(u64::from_le_bytes(length)).read_to_end(&mut saved)?;
-        let SavedSessions { time_ms, version, clients, evicted } = decode_record(&saved).map_err(io::Error::other)?;
-        Ok(Self { version, ..Self::from_clients(time_ms, clients, evicted) })
+        let SavedSessions { time_ms, version, revision, variants, clients, evicted } =
+            decode_record(&saved).map_err(io::Error::other)?;
+        Ok(Self { version, revision, variants, ..Self::from_clients(time_ms, clients, evicted) })
     }
 }
 

@@ -5,6 +5,7 @@ use std::io::{self, Read, Write};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+use super::initial_state::{self, InitialState};
 use crate::encoding;
 
 /// A state that can be written to a snapshot and loaded from it. `freeze` takes a read-only copy, so that commands can
@@ -76,6 +77,18 @@ pub trait Snapshot: Sized {
     fn check_saved(saved: &mut dyn Read) -> io::Result<()> {
         io::copy(saved, &mut io::sink()).map(drop)
     }
+
+    /// Looks for collections in a state that has applied nothing. Only the automatic implementation can see them.
+    #[doc(hidden)]
+    fn describe_initial_state(&self) -> InitialState {
+        InitialState::default()
+    }
+
+    /// Continues from the initial state that a leader has written into the log.
+    #[doc(hidden)]
+    fn adopt_initial_state(&mut self, saved: &[u8]) -> io::Result<()> {
+        initial_state::adopt(self, saved)
+    }
 }
 
 impl<T> Snapshot for T
@@ -99,5 +112,9 @@ where
 
     fn check_saved(saved: &mut dyn Read) -> io::Result<()> {
         encoding::check::<T>(saved)
+    }
+
+    fn describe_initial_state(&self) -> InitialState {
+        InitialState::describe(self)
     }
 }

@@ -32,7 +32,7 @@ impl<S: StateMachine> MachineRunner<S> {
     /// state.
     pub(super) fn start_streaming(&mut self, guard: Box<dyn Send>) -> Result<StreamedSnapshot, SnapshotError> {
         let (frozen, sessions) = (self.freeze_unless_halted()?, self.sessions.frozen());
-        let format = format_version_for(sessions.version());
+        let format = format_version_for(sessions.versions());
         let write = Box::new(move |out: &mut dyn Write| sessions.save(out).and_then(|()| S::save(frozen, out)));
         let check = S::checks_snapshots().then_some(check::<S> as CheckState);
         // A frozen state may keep a database open that the next state machine needs.

@@ -2,6 +2,7 @@
 
 mod bootstrap;
 mod busy_threads;
+mod changed_builds;
 mod deposed_leader;
 mod events;
 mod follower_reads;

@@ -73,6 +73,7 @@ pub(super) fn propose(node: &mut RaftNode, batch: WriteBatch, ctx: &mut Context<
         return node.parts.forwarding.park(LeaderRequest::Write(batch));
     }
     let Some(WriteBatch { mut commands, waiting }) = disk_space::refuse_if_full(node, batch) else { return };
+    crate::node::initial_state::write_if_first(node, ctx);
     let (new_sessions, is_applying) = (&mut node.parts.proposals.new_sessions, !node.parts.feed.is_halted());
     let now = node.clock.now();
     node.parts.log_time.stamp(&mut commands, now, |framed, time_ms| {

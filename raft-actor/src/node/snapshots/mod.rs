@@ -154,7 +154,7 @@ fn discard(node: &RaftNode, unwanted: Option<ReceivedSnapshot>) {
 fn on_installed(node: &mut RaftNode, position: LogPosition, ctx: &mut Context<RaftNode>) {
     let (time_ms, version) = node.parts.snapshots.sessions.time_and_version();
     // Only a leader needs the alarm, and it learns of that with its no-op.
-    let applied = Applied { through: position.index, time_ms, version, alarm_ms: None };
+    let applied = Applied { through: position.index, time_ms, version, lacks_revision: false, alarm_ms: None };
     node.parts.on_snapshot_installed(&applied, node.clock.now());
     node.step(Input::SnapshotInstalled(position), ctx);
     node.resume_after_apply(position.index, ctx);

@@ -12,16 +12,19 @@ use actix::prelude::*;
 use raft_actor_core::{Commands, LogIndex, Time};
 use tokio::sync::oneshot;
 
+use crate::clock::millis;
 use crate::node::parts::{Part, RoleChange};
 use crate::node::requests::proposals;
 use crate::node::snapshots::disk_space;
-use crate::node::{NodeSetup, RaftNode};
+use crate::node::{NodeSetup, RaftNode, initial_state};
 use crate::state_machine::{Applied, DueAlarm, GetDueAlarm};
 
 /// How long the leader waits after an alarm that it could not write, or whose command has no effect.
 const RETRY_AFTER: Duration = Duration::from_millis(100);
-/// How often the same alarm is written again at once.
+/// How often an alarm that its own command has left or made due is written again at once.
 const REPEATS_MAX: u32 = 100;
+/// How often the leader looks for other timers that have become due, while it delays such an alarm.
+const LOOK_AGAIN_AFTER: Duration = Duration::from_millis(10);
 
 /// The state machine's alarm, as its node sees it.
 pub(crate) struct MachineAlarm {
@@ -32,8 +35,46 @@ pub(crate) struct MachineAlarm {
     not_before: Time,
     /// When the deadline comes on this node's clock, if this node leads and waits for it.
     rings_at: Time,
-    /// The alarm that was written last, and how often it has come back unchanged.
-    last: Option<(DueAlarm, u32)>,
+    last: Option<WrittenAlarm>,
+    /// Whether this leader has logged that it has no space for the alarm, since it last wrote one.
+    has_reported_full_disk: bool,
+}
+
+/// The alarm that was written last.
+struct WrittenAlarm {
+    due: DueAlarm,
+    at: Time,
+    /// The log time of its commands, in milliseconds.
+    time_ms: u64,
+    /// The index of its last command.
+    last: LogIndex,
+    /// How many alarms in a row, up to this one, were only due because of the one before.
+    repeats: u32,
+}
+
+impl WrittenAlarm {
+    /// Returns whether `next` is only due because this alarm's command has left it due, or has set it without a delay.
+    /// `last`: the end of the log. If a client has written since, its command may have set the alarm.
+    fn has_caused(&self, next: &DueAlarm, last: LogIndex) -> bool {
+        !next.has_more && (self.due == *next || (next.deadline_ms == self.time_ms && last == self.last))
+    }
+
+    /// Returns whether `next` has to wait. It does not if further timers are due besides those that repeat.
+    fn delays(&self, next: &DueAlarm, last: LogIndex, now: Time) -> bool {
+        let is_endless = self.repeats >= REPEATS_MAX && self.has_caused(next, last);
+        is_endless && next.copies <= self.due.copies && now.since(self.at) < RETRY_AFTER
+    }
+
+    /// Returns the [`repeats`](Self::repeats) of the next alarm. Commands of clients between two alarms do not end a row.
+    fn repeats_of(&self, next: &DueAlarm, last: LogIndex) -> u32 {
+        if self.has_caused(next, last) {
+            self.repeats.saturating_add(1)
+        } else if next.deadline_ms <= self.time_ms {
+            self.repeats
+        } else {
+            0
+        }
+    }
 }
 
 /// Only one alarm is in progress at a time, because its command decides what the next one is.
@@ -48,7 +89,8 @@ enum Phase {
 
 impl Part for MachineAlarm {
     fn from_setup(_: &NodeSetup) -> Self {
-        Self { deadline: None, phase: Phase::Waiting, not_before: Time::ZERO, rings_at: Time::NEVER, last: None }
+        let (phase, not_before, rings_at) = (Phase::Waiting, Time::ZERO, Time::NEVER);
+        Self { deadline: None, phase, not_before, rings_at, last: None, has_reported_full_disk: false }
     }
 
     fn next_deadline(&self, _: &RaftNode) -> Time {
@@ -93,7 +135,7 @@ impl Part for MachineAlarm {
     fn on_applied(&mut self, applied: &Applied, _: Time) {
         let deadline = applied.alarm_ms.map(Duration::from_millis);
         if std::mem::replace(&mut self.deadline, deadline) != deadline {
-            (self.not_before, self.last) = (Time::ZERO, None);
+            self.not_before = Time::ZERO;
         }
         if matches!(self.phase, Phase::Appended(last) if last <= applied.through) {
             self.phase = Phase::Waiting;
@@ -107,6 +149,12 @@ fn write_if_due(node: &mut RaftNode, due: DueAlarm, ctx: &mut Context<RaftNode>)
     if node.parts.log_time.leader_time(now).is_none_or(|time| time < deadline) {
         return;
     }
+    let (before, time_ms) = (node.raft.log().last().index, node.parts.log_time.leader_time(now).map_or(0, millis));
+    let alarm = &mut node.parts.machine_alarm;
+    if alarm.last.as_ref().is_some_and(|last| last.delays(&due, before, now)) {
+        alarm.not_before = now.after(LOOK_AGAIN_AFTER);
+        return;
+    }
     if !try_propose_alarm_command(node, &due, now, ctx) {
         node.parts.machine_alarm.not_before = now.after(RETRY_AFTER);
         return;
@@ -114,17 +162,14 @@ fn write_if_due(node: &mut RaftNode, due: DueAlarm, ctx: &mut Context<RaftNode>)
     let is_applied = node.raft.applied() >= node.raft.log().last().index;
     let alarm = &mut node.parts.machine_alarm;
     alarm.phase = if is_applied { Phase::Waiting } else { Phase::Appended(node.raft.log().last().index) };
-    let same = alarm.last.take().filter(|(last, _)| *last == due && !due.has_more);
-    let repeats = same.map_or(0, |(_, repeats)| repeats.saturating_add(1));
-    if repeats == REPEATS_MAX {
+    let earlier_repeats = alarm.last.as_ref().map_or(0, |last| last.repeats);
+    let repeats = alarm.last.as_ref().map_or(0, |last| last.repeats_of(&due, before));
+    if repeats == REPEATS_MAX && earlier_repeats < repeats {
         tracing::warn!(node = %node.context.node, group = %node.group, ?deadline,
-            "the alarm of the state machine stays due after its command, and is now written only ten times a second. Let \
-             the command remove what is due, or implement alarms_due");
+            "the alarm of the state machine is due again after each of its commands, and is now written only ten times a \
+             second. Give a timer that sets itself a delay, let the command remove what is due, or implement alarms_due");
     }
-    if repeats >= REPEATS_MAX && alarm.deadline == Some(deadline) {
-        alarm.not_before = now.after(RETRY_AFTER);
-    }
-    alarm.last = Some((due, repeats));
+    alarm.last = Some(WrittenAlarm { due, at: now, time_ms, last: node.raft.log().last().index, repeats });
 }
 
 /// Appends the copies of the command after a time stamp. Returns whether it did.
@@ -136,10 +181,15 @@ fn try_propose_alarm_command(node: &mut RaftNode, due: &DueAlarm, now: Time, ctx
     }
     let has_space =
         disk_space::disk_full_failure(node).is_none() || disk_space::is_accepted_when_full(node, &due.command);
+    if !std::mem::replace(&mut node.parts.machine_alarm.has_reported_full_disk, !has_space) && !has_space {
+        tracing::warn!(node = %node.context.node, group = %node.group,
+            "the alarm of the state machine is due, but its command is not written until the disks have more space");
+    }
     if !has_space || node.raft.transfer_target().is_some() {
         return false;
     }
     node.wake_group(ctx);
+    initial_state::write_if_first(node, ctx);
     let mut commands = Commands::from(vec![due.command.clone(); due.copies]);
     node.parts.log_time.forget_last_stamp();
     node.parts.log_time.tick(&mut commands, now);

@@ -203,6 +203,7 @@ pub(crate) fn append_time_entry_if_idle(node: &mut RaftNode, now: Time, ctx: &mu
         return;
     }
     node.wake_group(ctx);
+    crate::node::initial_state::write_if_first(node, ctx);
     let stamp = node.parts.log_time.stamp_at(now);
     if proposals::propose_internal(node, Commands::from(vec![command::tick(stamp).into()]), ctx) {
         node.parts.log_time.clock.recorded(Duration::from_millis(stamp.time_ms));

@@ -3,13 +3,13 @@
 //!
 //! | key | value |
 //! |---|---|
-//! | 0 | version (u8): 3 if the group uses a version of its commands, otherwise 2 if there are records of kind 4, otherwise 1; group, term and index of the last applied entry, log time in ms, number of clients, bytes of answers (u64 each); with version 3, the version of commands (u32); name of the cluster |
-//! | 1 | MessagePack map: `configuration`, the one in force at that entry; `configured_at`, its position in the log |
+//! | 0 | version (u8): 4 if the group uses a revision, otherwise 3 if it uses a version of its commands, otherwise 2 if there are records of kind 4, otherwise 1; group, term and index of the last applied entry, log time in ms, number of clients, bytes of answers (u64 each); from version 3 on, the version of commands (u32); with version 4, the revision (u32); name of the cluster |
+//! | 1 | MessagePack map: `configuration`, the one in force at that entry; `configured_at`, its position in the log; `variants`, those of the applied commands |
 //! | 2, name | a client: end of its lifetime in ms of log time, the sequence number through which it has its answers (u64 each) |
 //! | 3, length of the name (u8), name, sequence number (u64) | an answer that the client received |
 //! | 4, hash of the name (u64) | an evicted client: end of its lifetime in ms of log time (u64) |
 //!
-//! Record 0 is written with every batch, record 1 when the members change, and the others when their content changes.
+//! Record 0 is written with every batch, and the others when their content changes.
 //! The totals in record 0 reveal whether any of the others are missing. The machine's own storage has to protect the
 //! records against bit rot, as it does for its data.
 
@@ -20,12 +20,16 @@ use raft_actor_core::{Configuration, GroupId, LogIndex, LogPosition, SnapshotMet
 use serde::{Deserialize, Serialize};
 
 use super::super::sessions::{SessionKey, SessionValue, Sessions};
+use super::super::variants::AppliedVariants;
+use super::super::versions::Versions;
 use super::{MachineError, RecordChanges, StateOwner, StoredState};
 use crate::encoding::decode_record;
 
 /// The newest format version of the records that this build writes and reads. It is written for groups that use a
-/// version of their commands.
-pub(super) const VERSION: u8 = 3;
+/// revision.
+pub(super) const VERSION: u8 = 4;
+/// The format version for groups that use a version of their commands.
+const VERSION_WITH_COMMANDS: u8 = 3;
 /// The format version if there are records of [`EVICTED`] clients.
 const VERSION_WITH_EVICTED: u8 = 2;
 /// The format version if there are no records of evicted clients. Earlier builds can read it as well.
@@ -36,7 +40,7 @@ const MEMBERS: u8 = 1;
 const CLIENT: u8 = 2;
 const ANSWER: u8 = 3;
 const EVICTED: u8 = 4;
-/// Size of everything in record 0 before the cluster's name: the version and six numbers. Version 3 has four more bytes.
+/// Size of everything in record 0 before the cluster's name: the version and six numbers. Later versions have more.
 const HEAD_BYTES: usize = 1 + 6 * 8;
 
 /// Which records are already stored, to skip those that have not changed.
@@ -60,20 +64,25 @@ struct HeadRecord {
     /// Number of clients, and total size of their answers in bytes.
     extent: (u64, u64),
     version: u8,
-    /// The version of commands that the group uses.
-    commands_version: u32,
+    /// The version of commands and the revision that the group uses.
+    commands_version: Versions,
 }
 
 #[derive(Serialize)]
 struct MembersToStore<'a> {
     configuration: &'a Configuration,
     configured_at: LogPosition,
+    /// Earlier builds skip this field, but would refuse a record of another kind.
+    #[serde(skip_serializing_if = "AppliedVariants::is_empty")]
+    variants: &'a AppliedVariants,
 }
 
 #[derive(Deserialize)]
 struct StoredMembers {
     configuration: Configuration,
     configured_at: LogPosition,
+    #[serde(default)]
+    variants: AppliedVariants,
 }
 
 /// Returns the records that have to be written with the entries applied since `stored`.
@@ -85,16 +94,18 @@ pub(super) fn changed_records(
 ) -> Result<RecordChanges, MachineError> {
     let SnapshotMeta { position, configuration, configured_at } = covered;
     let (owner, position) = (owner.clone(), *position);
-    let (time_ms, extent, commands_version) = (sessions.time_ms(), sessions.usage(), sessions.version());
+    let (time_ms, extent, commands_version) = (sessions.time_ms(), sessions.usage(), sessions.versions());
     let version = match (commands_version, sessions.has_evicted()) {
-        (1.., _) => VERSION,
-        (0, true) => VERSION_WITH_EVICTED,
-        (0, false) => VERSION_PLAIN,
+        (Versions { revision: 1.., .. }, _) => VERSION,
+        (Versions { commands: 1.., .. }, _) => VERSION_WITH_COMMANDS,
+        (_, true) => VERSION_WITH_EVICTED,
+        (_, false) => VERSION_PLAIN,
     };
     let head = HeadRecord { owner, position, time_ms, extent, version, commands_version };
     let mut changes = vec![(vec![HEAD], Some(head.encode()))];
-    if stored.is_none_or(|stored| stored.configured_at != *configured_at) {
-        let members = rmp_serde::to_vec_named(&MembersToStore { configuration, configured_at: *configured_at });
+    if sessions.variants.mark_stored() || stored.is_none_or(|stored| stored.configured_at != *configured_at) {
+        let (configured_at, variants) = (*configured_at, &sessions.variants);
+        let members = rmp_serde::to_vec_named(&MembersToStore { configuration, configured_at, variants });
         let members = members.map_err(|error| MachineError::Failed {
             action: "be given the list of the members",
             source: std::io::Error::other(error),
@@ -136,12 +147,13 @@ pub(super) fn read(records: Vec<(Vec<u8>, Vec<u8>)>, owner: &StateOwner) -> Resu
     }
     let sessions = Sessions::from_records(head.time_ms, sessions);
     let mut sessions = sessions.ok_or(damaged("an answer belongs to no client"))?;
-    sessions.raise_version(head.commands_version);
+    sessions.raise_versions(head.commands_version);
     if sessions.usage() != head.extent {
         return Err(damaged("there are more or fewer sessions than there were"));
     }
-    let StoredMembers { configuration, configured_at } =
+    let StoredMembers { configuration, configured_at, variants } =
         members.ok_or(damaged("the list of the members is missing"))?;
+    sessions.variants = variants;
     let covered = SnapshotMeta { position: head.position, configuration, configured_at };
     if configured_at > covered.position || covered.position == LogPosition::ZERO {
         return Err(damaged("they contradict each other"));
@@ -157,8 +169,11 @@ impl HeadRecord {
         for number in [owner.group.get(), position.term.get(), position.index.get(), *time_ms, *clients, *bytes] {
             out.put_u64_le(number);
         }
-        if *version == VERSION {
-            out.put_u32_le(*commands_version);
+        if *version >= VERSION_WITH_COMMANDS {
+            out.put_u32_le(commands_version.commands);
+        }
+        if *version >= VERSION {
+            out.put_u32_le(commands_version.revision);
         }
         out.put_slice(owner.cluster.as_bytes());
         out.into()
@@ -171,9 +186,10 @@ impl HeadRecord {
         if !(VERSION_PLAIN..=VERSION).contains(&version) {
             return Err(MachineError::Version { found: version, supported: VERSION });
         }
-        let too_short = MachineError::Records { what: "the first one is too short" };
-        let Some((numbers, mut name)) = rest.split_at_checked(HEAD_BYTES - 1) else { return Err(too_short) };
-        let commands_version = if version == VERSION { name.try_get_u32_le().map_err(|_| too_short)? } else { 0 };
+        let too_short = || MachineError::Records { what: "the first one is too short" };
+        let Some((numbers, mut name)) = rest.split_at_checked(HEAD_BYTES - 1) else { return Err(too_short()) };
+        let mut since = |first| if version >= first { name.try_get_u32_le().map_err(|_| too_short()) } else { Ok(0) };
+        let commands_version = Versions { commands: since(VERSION_WITH_COMMANDS)?, revision: since(VERSION)? };
         let cluster = std::str::from_utf8(name)
             .map_err(|_| MachineError::Records { what: "the name of the cluster cannot be decoded" })?;
         bytes = numbers;

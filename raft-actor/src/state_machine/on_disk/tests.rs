@@ -6,6 +6,8 @@ use raft_actor_core::{Configuration, GroupId, Term};
 
 use super::super::command::{CLIENT_BYTES_MAX, LeaderStamp, SessionHeader};
 use super::super::sessions::DuplicateCheck;
+use super::super::variants::{ProbeDecoder, VariantRecorder};
+use super::super::{SharedSessions, Versions};
 use super::records::VERSION;
 use super::*;
 
@@ -289,7 +291,7 @@ fn command_version_survives_restart() {
     whole.once("a", 1, 0, 5);
     whole.commit(2).expect("it works");
     assert_eq!(whole.keeper.records[&vec![0]][0], 1);
-    whole.sessions.raise_version(7);
+    whole.sessions.raise_versions(Versions { commands: 7, revision: 0 });
     whole.commit(3).expect("it works");
     assert_eq!(whole.keeper.records[&vec![0]][0], 3);
     let held = read_stored(&whole.keeper, &owner()).expect("they are right").expect("something was committed");
@@ -300,6 +302,24 @@ fn command_version_survives_restart() {
 }
 
 #[test]
+fn records_keep_revision_and_variants() {
+    let mut whole = MachineWithState::new();
+    whole.commit(2).expect("it works");
+    let sessions = SharedSessions::from(Sessions::default());
+    VariantRecorder::new(sessions.clone(), 7, ProbeDecoder::of(|_| Ok(()))).record(&Ok::<u8, u8>(1));
+    whole.sessions.variants = sessions.frozen().variants;
+    whole.commit(3).expect("it works");
+    assert_eq!(whole.keeper.records[&vec![0]][0], 1, "earlier builds can read records with variants");
+    whole.sessions.raise_versions(Versions { commands: 7, revision: 1 });
+    whole.commit(4).expect("it works");
+    let head = &whole.keeper.records[&vec![0]];
+    assert_eq!((head[0], &head[49..]), (4, &b"\x07\0\0\0\x01\0\0\0bank"[..]));
+    let held = read_stored(&whole.keeper, &owner()).expect("they are right").expect("something was committed");
+    assert_eq!(held.sessions.versions(), Versions { commands: 7, revision: 1 });
+    assert_eq!(held.sessions.variants.latest_version(), 7);
+}
+
+#[test]
 fn records_of_later_version_or_other_group_fail() {
     let mut whole = MachineWithState::new();
     whole.commit(2).expect("it works");
@@ -307,7 +327,7 @@ fn records_of_later_version_or_other_group_fail() {
         records.insert(vec![77], Vec::new());
         records.get_mut(&vec![0]).expect("it is there")[0] = VERSION + 1;
     });
-    assert!(matches!(later, Some(MachineError::Version { found: 4, supported: 3 })), "{later:?}");
+    assert!(matches!(later, Some(MachineError::Version { found: 5, supported: 4 })), "{later:?}");
     for other in [StateOwner { group: GroupId::new(4), ..owner() }, StateOwner { cluster: "shop".into(), ..owner() }] {
         let error = read_stored(&whole.keeper, &other).expect_err("it is another's");
         let said = format!("holds the state of group 3 of the cluster \"bank\", not of {other}; start each");
@@ -336,7 +356,7 @@ fn machine_failure_names_the_operation() {
 fn mutated_records_are_refused_or_round_trip() {
     let mut whole = MachineWithState::new();
     whole.once("a", 1, 0, 5);
-    whole.sessions.raise_version(7);
+    whole.sessions.raise_versions(Versions { commands: 7, revision: 0 });
     whole.commit(2).expect("it works");
     let mut records = whole.keeper.records;
     records.insert(vec![4; 9], vec![9; 8]); // an evicted client

@@ -8,6 +8,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use bytes::Bytes;
 
 use super::{DuplicateCheck, Sessions};
+use crate::state_machine::Versions;
 use crate::state_machine::command::{LeaderStamp, SessionHeader};
 
 /// The shared sessions. Clones refer to the same sessions.
@@ -53,14 +54,9 @@ impl SharedSessions {
         self.lock().frozen()
     }
 
-    /// See [`Sessions::raise_version`].
-    pub(crate) fn raise_version(&self, version: u32) -> u32 {
-        self.lock().raise_version(version)
-    }
-
-    /// Returns the log time in milliseconds, and the version of commands that the group uses.
-    pub(crate) fn time_and_version(&self) -> (u64, u32) {
+    /// Returns the log time in milliseconds, and the version of commands and the revision that the group uses.
+    pub(crate) fn time_and_version(&self) -> (u64, Versions) {
         let sessions = self.lock();
-        (sessions.time_ms(), sessions.version())
+        (sessions.time_ms(), sessions.versions())
     }
 }

@@ -173,8 +173,9 @@ fn snapshot_carries_all_sessions() {
     apply(&mut sessions, "a", 1, 1, 7);
     apply(&mut sessions, "a", 2, 2, 8);
     apply(&mut sessions, "b", 1, 1, 9);
-    sessions.raise_version(3);
-    assert_eq!(sessions.raise_version(2), 3, "it never falls");
+    sessions.raise_versions(Versions { commands: 3, revision: 0 });
+    sessions.raise_versions(Versions { commands: 2, revision: 1 });
+    assert_eq!(sessions.versions(), Versions { commands: 3, revision: 1 }, "neither falls");
     let mut saved = Vec::new();
     sessions.save(&mut saved).unwrap();
     saved.extend_from_slice(b"the state");

@@ -12,13 +12,15 @@ use serde::{Deserialize, Serialize};
 use super::id::SnapshotId;
 use crate::encoding::decode_record;
 use crate::log_storage::disk::{DiskFile, GradualSync};
+use crate::state_machine::Versions;
 
 const MAGIC: &[u8; 8] = b"raft-sn\n";
-/// The newest format version that this build can read. It marks snapshots of groups that use a version of their commands,
-/// so that builds which do not know such versions refuse them.
-pub(crate) const VERSION: u32 = 2;
-/// The format version of snapshots of groups that use no version of their commands. All builds can read it. The two
-/// formats differ only in this number.
+/// The newest format version that this build can read. It marks snapshots of groups that use a revision, so that builds
+/// which know no revisions refuse them. The formats differ only in this number.
+pub(crate) const VERSION: u32 = 3;
+/// The format version that marks snapshots of groups that use a version of their commands in the same way.
+const VERSION_WITH_COMMANDS: u32 = 2;
+/// The format version of snapshots of all other groups. All builds can read it.
 const VERSION_PLAIN: u32 = 1;
 /// Offset of the version in the file.
 pub(super) const VERSION_AT: u64 = 8;
@@ -65,9 +67,13 @@ impl From<io::Error> for FormatError {
     }
 }
 
-/// Returns the format version of snapshots of a group that uses this version of its commands.
-pub(crate) fn format_version_for(commands_version: u32) -> u32 {
-    if commands_version == 0 { VERSION_PLAIN } else { VERSION }
+/// Returns the format version of snapshots of a group that uses this version of its commands and this revision.
+pub(crate) fn format_version_for(versions: Versions) -> u32 {
+    match versions {
+        Versions { revision: 1.., .. } => VERSION,
+        Versions { commands: 1.., .. } => VERSION_WITH_COMMANDS,
+        Versions { .. } => VERSION_PLAIN,
+    }
 }
 
 /// Writes a snapshot file from beginning to end.

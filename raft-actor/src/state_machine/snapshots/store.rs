@@ -213,7 +213,7 @@ impl SnapshotStore {
         meta: &SnapshotMeta,
         fill: impl FnOnce(&mut dyn Write) -> io::Result<()>,
     ) -> Result<SnapshotFile, SnapshotError> {
-        self.write_checked(meta, format_version_for(0), fill, |_| Ok(()))
+        self.write_checked(meta, format_version_for(crate::state_machine::Versions::default()), fill, |_| Ok(()))
     }
 
     /// Writes a snapshot. `fill` writes the state machine's part, and `check` reads it back before the snapshot
@@ -273,6 +273,11 @@ impl SnapshotStore {
         let published = shared.publish(path, id, meta.clone(), file)?;
         temporary.path = None;
         Ok(published)
+    }
+
+    /// Opens a received snapshot for reading, without adopting it.
+    pub(crate) fn open_received(&self, received: &ReceivedSnapshot) -> Result<SnapshotFile, SnapshotError> {
+        SnapshotFile::open(self.shared.disk.as_ref(), received.path(), self.group(), received.id())
     }
 
     /// Returns the state machine's part of a snapshot. Reading fails once this store is closed.

@@ -1,5 +1,6 @@
 //! Tests how the state machine's actor takes and loads snapshots.
 
+use super::super::Versions;
 use super::super::snapshots::{ReceivedSnapshot, SnapshotFile};
 use super::*;
 
@@ -138,7 +139,7 @@ fn snapshot_of_later_command_version_is_refused() {
     let meta = SnapshotMeta { position, configuration: Configuration::default(), configured_at: LogPosition::ZERO };
     let mut sessions = Sessions::default();
     for (version, format) in [(0, 1), (1, 2)] {
-        sessions.raise_version(version);
+        sessions.raise_versions(Versions { commands: version, revision: 0 });
         save::<FailingList>(&snapshots, meta.clone(), &sessions, Vec::new()).expect("there is room");
         let file = snapshots.newest().expect("it was taken");
         assert_eq!(file.read_at(8, 4).expect("in memory")[..], u32::to_le_bytes(format));
@@ -150,4 +151,23 @@ fn snapshot_of_later_command_version_is_refused() {
             })),
         }
     }
+}
+
+/// Version 0.1.1 refuses the file because of its format version, and this build because of the revision in it.
+#[test]
+fn snapshot_keeps_its_revision_and_a_later_one_is_refused() {
+    let snapshots = SnapshotStore::in_memory(GroupId::new(1));
+    let position = LogPosition::new(Term::new(3), LogIndex::new(7));
+    let meta = SnapshotMeta { position, configuration: Configuration::default(), configured_at: LogPosition::ZERO };
+    let [known, later] = [1, 2].map(|revision| {
+        let mut sessions = Sessions::default();
+        sessions.raise_versions(Versions { commands: 0, revision });
+        save::<FailingList>(&snapshots, meta.clone(), &sessions, Vec::new()).expect("there is room");
+        let file = snapshots.newest().expect("it was taken");
+        assert_eq!(file.format().expect("in memory"), 3);
+        load(&mut FailingList::default(), 0, &mut file.body()).map(|loaded| loaded.versions().revision)
+    });
+    assert_eq!(known.expect("this build knows it"), 1);
+    let error = later.expect_err("this build does not know it").to_string();
+    assert!(error.contains("uses revision 2 of the rules of raft-actor"), "{error}");
 }

@@ -1,0 +1,370 @@
+//! Walks through a value as serde sees it, and shows its enum variants and the types of its parts. It writes nothing.
+
+use std::any::type_name;
+use std::fmt::{Display, Error};
+
+use serde::ser::{self, Serialize, Serializer};
+
+/// Maximum number of steps from a value to a part that is shown.
+const DEPTH_MAX: u8 = 16;
+/// Maximum number of elements of a tuple that are shown.
+const ELEMENTS_MAX: usize = 8;
+
+/// The shortest MessagePack value of each kind. A *blank* is the one that can stand in for a given value.
+const NIL: u8 = 0xc0;
+const FALSE: u8 = 0xc2;
+const ZERO: u8 = 0;
+const EMPTY_TEXT: u8 = 0xa0;
+const EMPTY_LIST: u8 = 0x90;
+const EMPTY_MAP: u8 = 0x80;
+
+/// Receives what [`walk`] finds.
+pub(crate) trait Visitor {
+    /// The place holds this variant of an enum.
+    fn variant(&mut self, _: &Place<'_>, _name: &'static str) {}
+
+    /// The place is the first field of a struct, and holds this text. An enum with `#[serde(tag = "..")]` looks like that.
+    fn first_text(&mut self, _: &Place<'_>, _text: &str) {}
+
+    /// The value, or a part of it, has the type with this name.
+    fn part(&mut self, _type_name: &'static str) {}
+}
+
+/// Shows the parts of a value to a visitor.
+pub(crate) fn walk<T: Serialize>(value: &T, visitor: &mut impl Visitor) {
+    // A value that cannot be serialized has no further parts to show.
+    let _ = Walker { place: Place { last: None, depth: 0 }, visitor }.show(value);
+}
+
+/// The way from a value to one of its parts. It contains names from the source, and none of the value's data.
+#[derive(Clone, Copy)]
+pub(crate) struct Place<'a> {
+    last: Option<(&'a Place<'a>, Step<'a>)>,
+    depth: u8,
+}
+
+#[derive(Clone, Copy)]
+enum Step<'a> {
+    Variant(&'static str),
+    /// A field, and whether it is the first of its struct.
+    Field(&'static str, bool),
+    /// An element of a list, or of a tuple whose earlier elements have these blanks.
+    Element(&'a [u8]),
+    Key,
+    /// A value in a map whose key has this blank.
+    Value(u8),
+}
+
+impl Place<'_> {
+    fn then<'a>(&'a self, step: Step<'a>) -> Place<'a> {
+        Place { last: Some((self, step)), depth: self.depth + 1 }
+    }
+
+    /// Returns a number that identifies this place and a name within this process. It is quick, because it uses the
+    /// addresses of the names.
+    pub(crate) fn key(&self, name: &'static str) -> u64 {
+        let mut key = address(name);
+        let mut place = self;
+        while let Some((outer, step)) = place.last {
+            key = mix(
+                key,
+                match step {
+                    Step::Variant(name) | Step::Field(name, _) => address(name),
+                    Step::Element(before) => 2 + before.len() as u64,
+                    Step::Key => 0,
+                    Step::Value(_) => 1,
+                },
+            );
+            place = outer;
+        }
+        key
+    }
+
+    /// Like [`key`](Self::key), for a text that may be anywhere in memory.
+    pub(crate) fn key_of_text(&self, text: &str) -> u64 {
+        text.bytes().fold(mix(self.key(""), 0), |key, byte| mix(key, byte.into()))
+    }
+
+    /// Returns the beginning of an encoded value that leads straight to this place, and has this name there.
+    pub(crate) fn encode(&self, name: &str) -> Vec<u8> {
+        let mut out = Vec::new();
+        self.encode_steps(&mut out);
+        encode_name(name, &mut out);
+        out
+    }
+
+    fn encode_steps(&self, out: &mut Vec<u8>) {
+        let Some((outer, step)) = self.last else { return };
+        outer.encode_steps(out);
+        match step {
+            Step::Variant(name) | Step::Field(name, _) => {
+                out.push(EMPTY_MAP + 1);
+                encode_name(name, out);
+            }
+            Step::Element(before) => {
+                out.push(EMPTY_LIST + u8::try_from(before.len() + 1).expect("there are at most ELEMENTS_MAX"));
+                out.extend_from_slice(before);
+            }
+            Step::Key => out.push(EMPTY_MAP + 1),
+            Step::Value(key) => out.extend([EMPTY_MAP + 1, key]),
+        }
+    }
+}
+
+fn encode_name(name: &str, out: &mut Vec<u8>) {
+    super::encode_into(&name, out).expect("a text can be written to memory");
+}
+
+fn address(name: &'static str) -> u64 {
+    mix(name.as_ptr().addr() as u64, name.len() as u64)
+}
+
+fn mix(key: u64, number: u64) -> u64 {
+    (key.rotate_left(23) ^ number).wrapping_mul(0x9e37_79b9_7f4a_7c15)
+}
+
+/// Walks through the value at a place, and returns its blank.
+struct Walker<'a, V> {
+    place: Place<'a>,
+    visitor: &'a mut V,
+}
+
+impl<'a, V: Visitor> Walker<'a, V> {
+    fn show<T: Serialize + ?Sized>(self, value: &T) -> Result<u8, Error> {
+        self.visitor.part(type_name::<T>());
+        if self.place.depth < DEPTH_MAX { value.serialize(self) } else { Ok(NIL) }
+    }
+
+    /// Shows the content of an `Option` or a newtype, which MessagePack writes in its place.
+    fn show_content<T: Serialize + ?Sized>(mut self, value: &T) -> Result<u8, Error> {
+        self.place.depth += 1;
+        self.show(value)
+    }
+
+    fn parts(self, variant: Option<&'static str>) -> Result<Parts<'a, V>, Error> {
+        if let Some(name) = variant {
+            self.visitor.variant(&self.place, name);
+        }
+        Ok(Parts { whole: self, variant, blanks: [NIL; ELEMENTS_MAX], count: 0 })
+    }
+}
+
+macro_rules! blanks {
+    ($($method:ident($type:ty) => $blank:expr,)*) => {
+        $(fn $method(self, _: $type) -> Result<u8, Error> {
+            Ok($blank)
+        })*
+    };
+}
+
+impl<'a, V: Visitor> Serializer for Walker<'a, V> {
+    type Ok = u8;
+    type Error = Error;
+    type SerializeSeq = Parts<'a, V>;
+    type SerializeTuple = Parts<'a, V>;
+    type SerializeTupleStruct = Parts<'a, V>;
+    type SerializeTupleVariant = Parts<'a, V>;
+    type SerializeMap = Parts<'a, V>;
+    type SerializeStruct = Parts<'a, V>;
+    type SerializeStructVariant = Parts<'a, V>;
+
+    blanks! {
+        serialize_bool(bool) => FALSE,
+        serialize_i8(i8) => ZERO,
+        serialize_i16(i16) => ZERO,
+        serialize_i32(i32) => ZERO,
+        serialize_i64(i64) => ZERO,
+        serialize_i128(i128) => ZERO,
+        serialize_u8(u8) => ZERO,
+        serialize_u16(u16) => ZERO,
+        serialize_u32(u32) => ZERO,
+        serialize_u64(u64) => ZERO,
+        serialize_u128(u128) => ZERO,
+        serialize_f32(f32) => ZERO,
+        serialize_f64(f64) => ZERO,
+        serialize_char(char) => EMPTY_TEXT,
+        serialize_bytes(&[u8]) => EMPTY_TEXT,
+        serialize_unit_struct(&'static str) => EMPTY_LIST,
+    }
+
+    fn is_human_readable(&self) -> bool {
+        false
+    }
+
+    fn serialize_str(self, text: &str) -> Result<u8, Error> {
+        if matches!(self.place.last, Some((_, Step::Field(_, true)))) {
+            self.visitor.first_text(&self.place, text);
+        }
+        Ok(EMPTY_TEXT)
+    }
+
+    fn collect_str<T: Display + ?Sized>(self, _: &T) -> Result<u8, Error> {
+        Ok(EMPTY_TEXT)
+    }
+
+    fn serialize_unit(self) -> Result<u8, Error> {
+        Ok(NIL)
+    }
+
+    fn serialize_none(self) -> Result<u8, Error> {
+        Ok(NIL)
+    }
+
+    fn serialize_some<T: Serialize + ?Sized>(self, value: &T) -> Result<u8, Error> {
+        self.show_content(value).map(|_| NIL)
+    }
+
+    fn serialize_newtype_struct<T: Serialize + ?Sized>(self, _: &'static str, value: &T) -> Result<u8, Error> {
+        self.show_content(value)
+    }
+
+    fn serialize_unit_variant(self, _: &'static str, _: u32, name: &'static str) -> Result<u8, Error> {
+        self.visitor.variant(&self.place, name);
+        Ok(NIL)
+    }
+
+    fn serialize_newtype_variant<T: Serialize + ?Sized>(
+        self,
+        _: &'static str,
+        _: u32,
+        name: &'static str,
+        value: &T,
+    ) -> Result<u8, Error> {
+        self.visitor.variant(&self.place, name);
+        Walker { place: self.place.then(Step::Variant(name)), visitor: self.visitor }.show(value).map(|_| NIL)
+    }
+
+    fn serialize_seq(self, _: Option<usize>) -> Result<Parts<'a, V>, Error> {
+        self.parts(None)
+    }
+
+    fn serialize_tuple(self, _: usize) -> Result<Parts<'a, V>, Error> {
+        self.parts(None)
+    }
+
+    fn serialize_tuple_struct(self, _: &'static str, _: usize) -> Result<Parts<'a, V>, Error> {
+        self.parts(None)
+    }
+
+    fn serialize_tuple_variant(
+        self,
+        _: &'static str,
+        _: u32,
+        name: &'static str,
+        _: usize,
+    ) -> Result<Parts<'a, V>, Error> {
+        self.parts(Some(name))
+    }
+
+    fn serialize_map(self, _: Option<usize>) -> Result<Parts<'a, V>, Error> {
+        self.parts(None)
+    }
+
+    fn serialize_struct(self, _: &'static str, _: usize) -> Result<Parts<'a, V>, Error> {
+        self.parts(None)
+    }
+
+    fn serialize_struct_variant(
+        self,
+        _: &'static str,
+        _: u32,
+        name: &'static str,
+        _: usize,
+    ) -> Result<Parts<'a, V>, Error> {
+        self.parts(Some(name))
+    }
+}
+
+/// Walks through the parts of a list, a tuple, a map or a struct.
+struct Parts<'a, V> {
+    whole: Walker<'a, V>,
+    /// The variant whose parts these are, if they belong to an enum.
+    variant: Option<&'static str>,
+    /// The blanks of a tuple's elements so far, or that of a map's last key.
+    blanks: [u8; ELEMENTS_MAX],
+    /// Number of elements of a tuple, or fields of a struct, so far.
+    count: usize,
+}
+
+impl<V: Visitor> Parts<'_, V> {
+    fn show<T: Serialize + ?Sized>(&mut self, step: Step<'_>, value: &T) -> Result<u8, Error> {
+        let whole = self.variant.map_or(self.whole.place, |name| self.whole.place.then(Step::Variant(name)));
+        Walker { place: whole.then(step), visitor: &mut *self.whole.visitor }.show(value)
+    }
+
+    fn show_element<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<(), Error> {
+        let (blanks, count) = (self.blanks, self.count);
+        if count < ELEMENTS_MAX {
+            self.blanks[count] = self.show(Step::Element(&blanks[..count]), value)?;
+            self.count += 1;
+        }
+        Ok(())
+    }
+
+    fn show_field<T: Serialize + ?Sized>(&mut self, name: &'static str, value: &T) -> Result<(), Error> {
+        self.count += 1;
+        self.show(Step::Field(name, self.count == 1), value).map(drop)
+    }
+}
+
+/// Implements one of serde's traits for the parts of a value.
+macro_rules! parts {
+    ($kind:ident, $blank:expr, { $($methods:tt)* }) => {
+        impl<V: Visitor> ser::$kind for Parts<'_, V> {
+            type Ok = u8;
+            type Error = Error;
+
+            $($methods)*
+
+            fn end(self) -> Result<u8, Error> {
+                Ok($blank)
+            }
+        }
+    };
+}
+
+parts!(SerializeSeq, EMPTY_LIST, {
+    fn serialize_element<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<(), Error> {
+        self.show(Step::Element(&[]), value).map(drop)
+    }
+});
+
+parts!(SerializeTuple, EMPTY_LIST, {
+    fn serialize_element<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<(), Error> {
+        self.show_element(value)
+    }
+});
+
+parts!(SerializeTupleStruct, EMPTY_LIST, {
+    fn serialize_field<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<(), Error> {
+        self.show_element(value)
+    }
+});
+
+parts!(SerializeTupleVariant, NIL, {
+    fn serialize_field<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<(), Error> {
+        self.show_element(value)
+    }
+});
+
+parts!(SerializeStruct, EMPTY_MAP, {
+    fn serialize_field<T: Serialize + ?Sized>(&mut self, name: &'static str, value: &T) -> Result<(), Error> {
+        self.show_field(name, value)
+    }
+});
+
+parts!(SerializeStructVariant, NIL, {
+    fn serialize_field<T: Serialize + ?Sized>(&mut self, name: &'static str, value: &T) -> Result<(), Error> {
+        self.show_field(name, value)
+    }
+});
+
+parts!(SerializeMap, EMPTY_MAP, {
+    fn serialize_key<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<(), Error> {
+        self.show(Step::Key, value).map(|blank| self.blanks[0] = blank)
+    }
+
+    fn serialize_value<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<(), Error> {
+        self.show(Step::Value(self.blanks[0]), value).map(drop)
+    }
+});
