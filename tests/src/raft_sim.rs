@@ -11,6 +11,7 @@ mod shrink;
 mod single_run;
 mod statistics;
 mod stopwatch;
+mod two_builds;
 
 pub use command::{main, main_with};
 pub use event_recording::EventLogFile;

@@ -14,6 +14,7 @@ use raft_actor::{Settings, StateMachine};
 use super::active_faults::{ActiveFaults, ServerFaults};
 use super::applications::ApplicationFactory;
 use super::bit_rot::FlippedBits;
+use super::builds::InstalledBuild;
 use super::checker::{RareSituationCounts, Violation};
 use super::client_behaviour::RetryStorm;
 use super::client_sessions::Sessions;
@@ -168,6 +169,7 @@ pub(super) struct Node<S: StateMachine> {
     pub(super) version: Option<u32>,
     /// The version of commands of the running build, if that is an old one which the next start replaces.
     pub(super) old_build: Option<u32>,
+    pub(super) build: InstalledBuild<S>,
     /// Number of faults in force that pause this server's process.
     pub(super) pauses: u32,
     pub(super) start_is_planned: bool,
@@ -295,6 +297,7 @@ impl<S: StateMachine> Sim<S> {
             run: 0,
             version: None,
             old_build: None,
+            build: InstalledBuild::default(),
             pauses: 0,
             start_is_planned: false,
             is_lost: false,

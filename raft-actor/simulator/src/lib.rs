@@ -31,6 +31,7 @@ pub mod trace;
 mod active_faults;
 mod applications;
 mod bit_rot;
+mod builds;
 mod client_behaviour;
 mod client_sessions;
 mod clients;

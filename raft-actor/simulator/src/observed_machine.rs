@@ -9,9 +9,11 @@ use std::time::Duration;
 use raft_actor::consensus::{LogIndex, LogPosition};
 use raft_actor::log_storage::disk::Disk;
 use raft_actor::log_storage::sim_disk::SimDisk;
+use raft_actor::state_machine::{InitialState, decode_command};
 use raft_actor::{ApplyContext, OnDisk, QueryContext, Snapshot, StateMachine, View};
 use serde::{Deserialize, Serialize};
 
+use super::builds::CommandDecoder;
 use super::invariant_checks::{ClusterChecks, GroupMemberKey};
 use super::stable_hash::HashWriter;
 
@@ -116,8 +118,10 @@ impl<S> MachineFactory<S> {
 const COMPARE_EVERY: u64 = 256;
 
 /// A wrapper around the user's state machine that reports each applied command to the checks.
-pub(super) struct ObservedMachine<S> {
+pub(super) struct ObservedMachine<S: StateMachine> {
     machine: S,
+    /// How the server's build decodes commands, if a script has installed one.
+    decoder: Option<CommandDecoder<S::Command>>,
     whose: GroupMemberKey,
     applied: LogIndex,
     checks: ClusterChecks,
@@ -139,12 +143,16 @@ impl<S: StateMachine> ObservedMachine<S> {
             checks.on_durable_state_opened(whose, held);
         }
         let applied = held.unwrap_or(LogIndex::ZERO);
-        Self { machine, whose, applied, checks, saves_alike, has_views, version: None }
+        Self { machine, whose, applied, checks, saves_alike, has_views, version: None, decoder: None }
     }
 
     /// Sets the version of commands that the server's build understands.
     pub(super) fn with_version(self, version: Option<u32>) -> Self {
         Self { version, ..self }
+    }
+
+    pub(super) fn with_decoder(self, decoder: Option<CommandDecoder<S::Command>>) -> Self {
+        Self { decoder, ..self }
     }
 
     /// Reports a hash of the state to the checks, which compare it with the hashes of other members after the same
@@ -191,6 +199,7 @@ impl<S: StateMachine> StateMachine for ObservedMachine<S> {
         let value = self.machine.apply(ctx, command);
         let after = std::mem::replace(&mut self.applied, ctx.index());
         self.checks.on_apply(self.whose, after, (position, ctx.time(), ctx.version()), request, &value);
+        self.checks.on_revision(self.whose, ctx.index(), ctx.revision());
         if self.checks.compares_every_state(self.whose.0) || self.applied.get().is_multiple_of(COMPARE_EVERY) {
             self.report_state_hash();
         }
@@ -218,6 +227,18 @@ impl<S: StateMachine> StateMachine for ObservedMachine<S> {
 
     fn frees_space(tagged: &Self::Command) -> bool {
         S::frees_space(&tagged.command)
+    }
+
+    fn is_taken_on_low_disk(tagged: &Self::Command) -> bool {
+        S::is_taken_on_low_disk(&tagged.command)
+    }
+
+    fn needs_revision() -> bool {
+        S::needs_revision()
+    }
+
+    fn command_decoder(&self) -> CommandDecoder<S::Command> {
+        self.decoder.unwrap_or(decode_command)
     }
 
     fn version(&self) -> u32 {
@@ -265,5 +286,13 @@ impl<S: StateMachine> Snapshot for ObservedMachine<S> {
     fn check_saved(saved: &mut dyn Read) -> io::Result<()> {
         saved.read_exact(&mut [0; 8])?;
         S::check_saved(saved)
+    }
+
+    fn describe_initial_state(&self) -> InitialState {
+        self.machine.describe_initial_state()
+    }
+
+    fn adopt_initial_state(&mut self, saved: &[u8]) -> io::Result<()> {
+        self.machine.adopt_initial_state(saved)
     }
 }

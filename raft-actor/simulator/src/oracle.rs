@@ -90,6 +90,8 @@ pub struct Oracle {
     versions: BTreeMap<LogIndex, u32>,
     /// The index of the last command for which a state machine has reported the version that it was given.
     versions_through: LogIndex,
+    /// The revision of the library's rules that state machines were given with each command.
+    revisions: BTreeMap<LogIndex, u32>,
     /// The latest index that a client has learned of from the answer to a write or a linearizable read.
     seen: LogIndex,
     /// The latest index that a client has learned of from a local read, for each node since its last start.
@@ -272,6 +274,24 @@ impl Oracle {
         Ok(())
     }
 
+    /// Like [`record_apply_version`](Self::record_apply_version), for the revision of the library's rules.
+    pub(crate) fn record_apply_revision(&mut self, node: NodeId, index: LogIndex, revision: u32) -> Verdict {
+        let before = self.revisions.range(..index).next_back().map_or(0, |(_, before)| *before);
+        let known = *self.revisions.entry(index).or_insert(revision.max(before));
+        ensure!(
+            "one_revision",
+            Some(node),
+            known == revision,
+            "n{node} gets revision {revision} at {index}, but others got {known} there or before"
+        );
+        Ok(())
+    }
+
+    /// Returns the revision that state machines got with the command at `index`, or the newest if none has reported one.
+    pub(crate) fn revision_at(&self, index: LogIndex) -> u32 {
+        self.revisions.range(..=index).next_back().map_or(u32::MAX, |(_, revision)| *revision)
+    }
+
     /// Returns the version that state machines got with the command at `index`.
     pub fn version_at(&self, index: LogIndex) -> u32 {
         self.versions.range(..=index).next_back().map_or(0, |(_, version)| *version)
@@ -379,6 +399,7 @@ impl Oracle {
         let end = self.end();
         self.times.split_off(&end.next());
         self.versions.split_off(&end.next());
+        self.revisions.split_off(&end.next());
         self.versions_through = self.versions_through.min(end);
         self.seen = self.seen.min(end);
         self.seen_locally.clear();

@@ -92,11 +92,12 @@ impl<S: StateMachine> Sim<S> {
         let is_upgraded_later = self.setup.upgrades && node.run == 1 && !joins;
         node.old_build = None;
         let mut machine = |disk| {
-            let machine = maker.open(disk);
+            let machine = node.build.machine.map_or_else(|| maker.open(disk), |(create, _)| create());
             node.old_build = machine.version().checked_sub(1).filter(|_| is_upgraded_later && node.version.is_none());
             let version = node.version.or(node.old_build);
             ObservedMachine::new(machine, (GROUP, id), run, checks.clone(), self.setup.saves_alike)
                 .with_version(version)
+                .with_decoder(node.build.machine.map(|(_, decoder)| decoder))
         };
         let machine = (self.setup.groups == 1).then(|| machine(&disk));
         let builder = RaftHost::builder()
@@ -119,6 +120,7 @@ impl<S: StateMachine> Sim<S> {
             .spread_leaders(self.setup.spreads_leaders)
             .placement(Placement::current_thread().group_threads(self.setup.group_threads))
             .seed(seed);
+        let builder = if node.build.holds_revision { builder.commands_version_max(u32::MAX - 1) } else { builder };
         let builder = if joins { builder.join() } else { builder };
         node.process = Some(match machine {
             Some(machine) => Process::new(builder, disk, machine),
@@ -341,7 +343,7 @@ impl<S: StateMachine> Sim<S> {
         );
         let may_be = match &error {
             StartError::Log(LogError::Damaged { .. }) | StartError::NobodyToRepair { .. } => node.disk_is_damaged,
-            StartError::Snapshot(error) => node.may_report_snapshot_damage(error),
+            StartError::Snapshot(error) => node.may_report_snapshot_damage(error) || node.build.may_refuse(error),
             StartError::Log(_) | StartError::Machine(_) => node.disk_has_failed(),
             _ => false,
         };
@@ -356,7 +358,7 @@ impl<S: StateMachine> Sim<S> {
         let node = &mut self.nodes[node_index(id)];
         let may_be = match &reason {
             StopReason::Log(error) => node.may_stop_for_log(error),
-            StopReason::Snapshot(error) => node.may_report_snapshot_damage(error),
+            StopReason::Snapshot(error) => node.may_report_snapshot_damage(error) || node.build.may_refuse(error),
             StopReason::Machine(_) => node.disk_has_failed(),
             StopReason::ShutDown => true,
             _ => false,

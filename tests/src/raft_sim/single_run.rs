@@ -11,7 +11,7 @@ use raft_simulator::{Failure, Report, SimCluster};
 
 use super::event_recording::EventLogFile;
 use super::run_config::{Machine, RunConfig};
-use super::{member_replacement, replicated_actor};
+use super::{member_replacement, replicated_actor, two_builds};
 use crate::register::{CheckCounts, RegisterClients};
 
 /// The result of a simulated run.
@@ -80,7 +80,12 @@ pub fn attempt_recorded<S: Machine>(run: &RunConfig, traced: bool, recording: Op
     let simulate = || {
         if run.actors {
             let cluster = run.configure(replicated_actor::cluster(run.nodes));
-            return with_output(cluster, traced, recording.clone()).run(run.seed, replicated_actor::request);
+            let mut report =
+                with_output(cluster, traced, recording.clone()).run(run.seed, replicated_actor::request)?;
+            if two_builds::runs_for_seed(run) {
+                report.situations.add(&two_builds::run(run.seed, traced)?.situations);
+            }
+            return Ok(report);
         }
         let mut report = with_output(run.cluster::<S>(), traced, recording.clone()).run(run.seed, clients)?;
         if member_replacement::runs_for_seed(run) {

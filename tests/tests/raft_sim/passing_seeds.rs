@@ -116,4 +116,9 @@ fn seeds_with_replicated_actors_pass() {
     for situation in ["message_delivered_again", "feed_compacted", "snapshot_installed"] {
         assert!(summary["situations"][situation].as_u64() >= Some(20), "{situation}: {summary}");
     }
+    for situation in
+        ["actor_upgraded", "library_upgraded", "old_build_met_unknown_command", "old_build_refused_snapshot"]
+    {
+        assert!(summary["situations"][situation].as_u64() >= Some(1), "{situation}: {summary}");
+    }
 }

@@ -104,6 +104,14 @@ situations! {
     idle_with_restarts,
     /// The group began to use a later version of its commands.
     version_raised,
+    /// A rolling upgrade replaced a build of a replicated actor by one with other timers, commands and limits.
+    actor_upgraded,
+    /// A rolling upgrade replaced a library without revisions, while timers fired.
+    library_upgraded,
+    /// An old build stopped applying at a command that was written too early.
+    old_build_met_unknown_command,
+    /// An old build refused a snapshot that contains the effects of such a command.
+    old_build_refused_snapshot,
     /// A voter was told to campaign.
     told_to_campaign,
     /// The leadership was transferred as requested.

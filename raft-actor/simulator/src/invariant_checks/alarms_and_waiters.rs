@@ -42,6 +42,13 @@ impl ClusterChecks {
         self.lock_state().group_checks(group).last_alarm
     }
 
+    /// Checks that all members apply a command by the same revision of the library's rules.
+    pub(crate) fn on_revision(&self, (group, node): GroupMemberKey, index: LogIndex, revision: u32) {
+        let state = &mut *self.lock_state();
+        let verdict = state.group_checks(group).oracle.record_apply_revision(node, index, revision);
+        state.record_result(verdict);
+    }
+
     /// Returns the version that state machines got with the latest command.
     pub(crate) fn version_in_use(&self, group: GroupId) -> u32 {
         self.lock_state().group_checks(group).oracle.version_at(LogIndex::new(u64::MAX))
