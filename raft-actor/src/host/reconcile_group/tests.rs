@@ -57,8 +57,9 @@ fn log_containing_snapshots_last_entry_is_kept() {
     let opened = open_in(place.path()).expect("opens");
     assert_eq!((opened.recovered.log.base(), opened.recovered.log.last()), (LogPosition::ZERO, at(2, 6)));
     let mut machine = String::new();
-    let covered = opened.snapshots.newest().map(|file| load(&mut machine, 0, &mut file.body()));
-    assert!(matches!(covered, Some(Ok(_))), "{covered:?}");
+    let mut body = opened.snapshots.newest().expect("it was stored").body();
+    crate::state_machine::Sessions::load(&mut body).expect("the sessions come first");
+    crate::state_machine::Snapshot::load(&mut machine, &mut body).expect("the state follows");
     assert_eq!(machine, "x");
 }
 
