@@ -13,6 +13,7 @@ mod shrink;
 mod single_run;
 mod statistics;
 mod stopwatch;
+mod two_builds;
 
 pub use command::{main, main_with};
 pub use event_recording::EventLogFile;

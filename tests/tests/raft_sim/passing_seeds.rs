@@ -120,6 +120,10 @@ fn seeds_with_replicated_actors_pass() {
         "waiter_on_full_disk",
         "waiter_on_hanging_disk",
         "waiter_on_hanging_machine",
+        "actor_upgraded",
+        "library_upgraded",
+        "old_build_met_unknown_command",
+        "old_build_refused_snapshot",
     ]) {
         assert!(summary["situations"][situation].as_u64() >= Some(1), "{situation}: {summary}");
     }

@@ -246,6 +246,7 @@ fn append_time_entry_if_due(node: &mut RaftNode, now: Time, ctx: &mut Context<Ra
     }
     node.parts.log_time.is_record_requested = false;
     node.wake_group(ctx);
+    crate::node::initial_state::write_if_first(node, ctx);
     let stamp = node.parts.log_time.stamp_at(now);
     if proposals::propose_internal(node, tick_entry(stamp, proposals::uncommitted(node)), ctx) {
         node.parts.log_time.clock.recorded(Duration::from_millis(stamp.time_ms));
