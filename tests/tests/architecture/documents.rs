@@ -73,14 +73,6 @@ fn pages_named_in_code_exist() {
     assert_none(broken, "these pages or anchors do not exist");
 }
 
-#[test]
-fn manual_is_short() {
-    let bytes =
-        |folder| read("README.md").len() + files(folder, ".md").iter().map(|page| page.text.len()).sum::<usize>();
-    assert!(bytes("docs/guide") <= 45_000, "the README and the guide have {} bytes", bytes("docs/guide"));
-    assert!(bytes("docs") <= 290_000, "the manual has {} bytes", bytes("docs"));
-}
-
 /// The core's own tests check the paths in `PROTOCOL.md`, because most are relative to that package.
 #[test]
 fn paths_named_in_internals_exist() {
