@@ -4,6 +4,7 @@
 //! to change as well.
 
 mod documents;
+mod licences;
 mod source;
 
 use source::{find_forbidden_words, manifest_keys, read, sources};
