@@ -2,5 +2,6 @@
 
 pub mod checks;
 pub mod client;
+pub mod event_source;
 pub mod load;
 pub mod process;

@@ -13,26 +13,34 @@
 //! | `grown` | voters 1, 5 and 6 | node 1 was the only founder; the disk of node 6 was replaced |
 //! | `restored` | voters 1 and 5; node 3 of the old cluster | node 1 was restored from the backup that is on the disk of node 3 |
 //! | `recovered` | voters 1 and 5; node 3 of the old cluster | node 1 was recovered |
+//! | `actor_log`, `actor_snapshot`, `actor_restored` | 1 | a replicated actor with timers, an outbox and a feed; see [`ActorScenario`] |
+//! | `kv` | a process of `raft-kv` | times to live and a history, in a snapshot and the log after it; see [`KvView`] |
+
 use std::collections::BTreeMap;
 
 use raft_actor::log_storage::sim_disk::SimDisk;
 use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
 
+mod actor_fixture;
 mod client_answers;
 mod data_dir_contents;
 mod disk_archive;
 mod grown_cluster_fixtures;
 mod join_handshake;
+mod kv_fixture;
 mod multi_group_fixture;
 mod sample_messages;
+mod shop;
 mod single_group_fixture;
 
+pub use actor_fixture::{ActorScenario, ActorView};
 pub use client_answers::{AnyRegister, ClientView};
 pub use data_dir_contents::{contents, is_within};
-pub use disk_archive::{pack, unpack};
+pub use disk_archive::{pack, unpack, unpack_directory};
 pub use grown_cluster_fixtures::{IN_BACKUP, restore_backup};
 pub use join_handshake::{LABELS, greeted_host, greeting};
+pub use kv_fixture::KvView;
 pub use multi_group_fixture::RunningGroups;
 pub use sample_messages::{frame_bytes, frame_digits, messages};
 pub use single_group_fixture::RunningHosts;

@@ -28,6 +28,7 @@ mod protections;
 mod published_packages;
 mod raftctl;
 mod released_api;
+mod released_data;
 mod remote_client;
 mod rolling_restart;
 #[allow(dead_code, reason = "other tests use the rest of it")]

@@ -6,10 +6,11 @@ use std::process::ExitCode;
 use std::{fs, io};
 
 use clap::Parser;
-use raft_tests::released::{Scenario, frame_digits, greeting, messages, pack};
+use raft_tests::released::{ActorScenario, KvView, Scenario, frame_digits, greeting, messages, pack};
+use serde::Serialize;
 
-/// Writes data directories with this build (logs, snapshots, sessions, a state machine on disk, a backup), and the
-/// bytes of its messages.
+/// Writes data directories with this build (logs, snapshots, sessions, a state machine on disk, a backup, timers, an
+/// outbox and a feed), and the bytes of its messages.
 ///
 /// The tests of every later build read them. So write them with the build that is released, and commit them.
 #[derive(Debug, Parser)]
@@ -18,36 +19,48 @@ struct Options {
     /// The directory to create and write to; name it after the commit
     #[arg(value_name = "DIRECTORY")]
     directory: PathBuf,
+    /// The `raft-kv` of the same commit, which writes one of the data directories
+    #[arg(long, value_name = "FILE", default_value = "target/debug/raft-kv")]
+    raft_kv: PathBuf,
 }
 
 const EXAMPLE: &str = "\
 Example, within the repository:
+  cargo build -p raft-examples --bin raft-kv
   cargo run -p raft-tests --bin raft-released -- tests/released/$(git rev-parse --short=7 HEAD)";
 
 fn main() -> ExitCode {
-    let directory = Options::parse().directory;
-    match write_fixtures(&directory) {
+    let options = Options::parse();
+    match write_fixtures(&options) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
-            eprintln!("raft-released: cannot write to {}: {error}", directory.display());
+            eprintln!("raft-released: cannot write to {}: {error}", options.directory.display());
             ExitCode::FAILURE
         }
     }
 }
 
-fn write_fixtures(directory: &Path) -> io::Result<()> {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_io().build()?;
+fn write_fixtures(Options { directory, raft_kv }: &Options) -> io::Result<()> {
+    let system = actix::System::new();
     fs::create_dir_all(directory)?;
+    let (packed, view) = KvView::write(raft_kv)?;
+    save(&directory.join("kv"), &packed, &view)?;
     for scenario in Scenario::ALL {
-        let (disks, expected) = runtime.block_on(scenario.write());
-        let packed = pack(&disks);
-        println!("{}: {} bytes", scenario.name(), packed.len());
-        fs::write(directory.join(scenario.name()).with_extension("pack"), packed)?;
-        let expected = serde_json::to_string(&expected).map_err(io::Error::other)?;
-        fs::write(directory.join(scenario.name()).with_extension("json"), expected + "\n")?;
+        let (disks, expected) = system.block_on(scenario.write());
+        save(&directory.join(scenario.name()), &pack(&disks), &expected)?;
     }
-    fs::write(directory.join("greeting.bin"), runtime.block_on(greeting()))?;
+    for scenario in ActorScenario::ALL {
+        let (disks, view) = system.block_on(scenario.write());
+        save(&directory.join(scenario.name()), &pack(&disks), &view)?;
+    }
+    fs::write(directory.join("greeting.bin"), system.block_on(greeting()))?;
     let frames =
         messages().iter().map(|(name, message)| format!("{name} {}\n", frame_digits(message))).collect::<String>();
     fs::write(directory.join("frames.txt"), frames)
+}
+
+fn save(path: &Path, packed: &[u8], expected: &impl Serialize) -> io::Result<()> {
+    println!("{}: {} bytes", path.display(), packed.len());
+    fs::write(path.with_extension("pack"), packed)?;
+    fs::write(path.with_extension("json"), serde_json::to_string(expected).map_err(io::Error::other)? + "\n")
 }

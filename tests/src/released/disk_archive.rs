@@ -5,7 +5,8 @@
 //! Then come records until that length is reached: the length of some bytes (`u32`), these bytes, a count (`u32`), and
 //! the byte that is repeated so often. All numbers are little-endian.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
+use std::{fs, io};
 
 use raft_actor::log_storage::sim_disk::{KeepUnsynced, SimDisk};
 
@@ -21,15 +22,31 @@ pub fn pack(disks: &Disks) -> Vec<u8> {
         disk.crash_machine_keeping(KeepUnsynced::Everything);
         for path in disk.files() {
             let name = format!("{node}{}", path.display());
-            out.extend_from_slice(&u16::try_from(name.len()).expect("a short name").to_le_bytes());
-            out.extend_from_slice(name.as_bytes());
-            disk.with_durable(&path, |bytes| pack_file(bytes, &mut out)).expect("it is listed");
+            disk.with_durable(&path, |bytes| pack_file(&name, bytes, &mut out)).expect("it is listed");
         }
     }
     out
 }
 
-fn pack_file(bytes: &[u8], out: &mut Vec<u8>) {
+/// Packs the files below a real directory, with names that are relative to it.
+pub(super) fn pack_directory(root: &Path) -> io::Result<Vec<u8>> {
+    let (mut out, mut left) = (Vec::new(), vec![PathBuf::new()]);
+    while let Some(name) = left.pop() {
+        let path = root.join(&name);
+        if path.is_dir() {
+            for entry in fs::read_dir(path)? {
+                left.push(name.join(entry?.file_name()));
+            }
+        } else {
+            pack_file(&name.to_string_lossy(), &fs::read(path)?, &mut out);
+        }
+    }
+    Ok(out)
+}
+
+fn pack_file(name: &str, bytes: &[u8], out: &mut Vec<u8>) {
+    out.extend_from_slice(&u16::try_from(name.len()).expect("a short name").to_le_bytes());
+    out.extend_from_slice(name.as_bytes());
     out.extend_from_slice(&(bytes.len() as u64).to_le_bytes());
     let mut rest = bytes;
     while !rest.is_empty() {
@@ -52,21 +69,27 @@ fn pack_file(bytes: &[u8], out: &mut Vec<u8>) {
 pub fn unpack(packed: &[u8]) -> Disks {
     let (mut disks, mut rest) = (Disks::new(), PackedDisk(packed));
     while !rest.0.is_empty() {
-        let length = rest.read_number::<2>();
-        let name = std::str::from_utf8(rest.take(length)).expect("a name is text");
+        let (name, bytes) = rest.read_file();
         let (node, path) = name.split_once('/').expect("a name begins with the node's id");
-        let length = rest.read_number::<8>();
-        let mut bytes = Vec::with_capacity(length);
-        while bytes.len() < length {
-            let literal = rest.read_number::<4>();
-            bytes.extend_from_slice(rest.take(literal));
-            let equal = rest.read_number::<4>();
-            bytes.resize(bytes.len() + equal, rest.take(1)[0]);
-        }
         let node = node.parse().expect("a node's id is a number");
         write_file(disks.entry(node).or_insert_with(|| SimDisk::new(node)), &Path::new("/").join(path), &bytes);
     }
     disks
+}
+
+/// Writes the files of a packed directory below `root`.
+///
+/// # Errors
+/// If a file cannot be written.
+pub fn unpack_directory(packed: &[u8], root: &Path) -> io::Result<()> {
+    let mut rest = PackedDisk(packed);
+    while !rest.0.is_empty() {
+        let (name, bytes) = rest.read_file();
+        let path = root.join(name);
+        fs::create_dir_all(path.parent().unwrap_or(root))?;
+        fs::write(path, bytes)?;
+    }
+    Ok(())
 }
 
 fn write_file(disk: &SimDisk, path: &Path, bytes: &[u8]) {
@@ -83,6 +106,20 @@ fn write_file(disk: &SimDisk, path: &Path, bytes: &[u8]) {
 struct PackedDisk<'a>(&'a [u8]);
 
 impl<'a> PackedDisk<'a> {
+    fn read_file(&mut self) -> (&'a str, Vec<u8>) {
+        let length = self.read_number::<2>();
+        let name = std::str::from_utf8(self.take(length)).expect("a name is text");
+        let length = self.read_number::<8>();
+        let mut bytes = Vec::with_capacity(length);
+        while bytes.len() < length {
+            let literal = self.read_number::<4>();
+            bytes.extend_from_slice(self.take(literal));
+            let equal = self.read_number::<4>();
+            bytes.extend([self.take(1)[0]].repeat(equal));
+        }
+        (name, bytes)
+    }
+
     fn take(&mut self, length: usize) -> &'a [u8] {
         let (taken, rest) = self.0.split_at(length);
         self.0 = rest;

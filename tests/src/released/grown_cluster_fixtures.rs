@@ -34,9 +34,7 @@ pub(super) async fn write_restored() -> (Disks, BTreeMap<u64, ClientView>) {
     { backup }.read_to_end(&mut bytes).expect("it can be read");
     // The old cluster goes on, so its members have entries that the new one lacks.
     finish_cluster(members, &mut in_backup.clone()).await;
-    let mut writer = BackupWriter::create_on(old[&3].process(), Path::new(BACKUP_FILE), false).expect("it is new");
-    writer.append(&bytes).expect("there is space");
-    writer.finish().expect("it is complete");
+    save_backup(&old[&3], &bytes);
     let (disks, told) = begin_new_cluster(restore_backup(&old[&3]), &old, in_backup.clone()).await;
     (disks, BTreeMap::from([(GROUP, told), (IN_BACKUP, in_backup)]))
 }
@@ -50,14 +48,24 @@ pub(super) async fn write_recovered() -> (Disks, BTreeMap<u64, ClientView>) {
     (disks, BTreeMap::from([(GROUP, told)]))
 }
 
+pub(super) fn save_backup(disk: &SimDisk, bytes: &[u8]) {
+    let mut writer = BackupWriter::create_on(disk.process(), Path::new(BACKUP_FILE), false).expect("it is new");
+    writer.append(bytes).expect("there is space");
+    writer.finish().expect("it is complete");
+}
+
 /// Restores the backup that is on `disk`. Returns the new disk of node 1.
 ///
 /// # Panics
 /// If the backup cannot be restored.
 pub fn restore_backup(disk: &SimDisk) -> SimDisk {
+    restore_backup_as(disk, &NewCluster::of(1))
+}
+
+pub(super) fn restore_backup_as(disk: &SimDisk, cluster: &NewCluster) -> SimDisk {
     let backup = BackupFile::open_on(&*disk.process(), Path::new(BACKUP_FILE), |_| ()).expect("it is intact");
     let restored = SimDisk::new(11);
-    restore_on(&restored.process(), &[backup], Path::new(DATA), &NewCluster::of(1)).expect("the disk is empty");
+    restore_on(&restored.process(), &[backup], Path::new(DATA), cluster).expect("the disk is empty");
     restored
 }
 
