@@ -1,5 +1,5 @@
-//! A program that uses every public item of commit 440ca29, and in `f00ddb2` what that commit added. Programs that
-//! compiled with these commits must still compile.
+//! A program that uses every public item of commit 440ca29, and in `f00ddb2` and `a7a3dc3d` what those commits added.
+//! Programs that compiled with these commits must still compile.
 //!
 //! Each function uses one type, trait or function. It constructs and destructures what users could, matches without a
 //! wildcard where users could, calls each method with the parameter and return types of that commit, and names the
@@ -17,6 +17,15 @@ use raft_actor::{ApplyContext, OnDisk, Records, Snapshot, StateMachine};
 use raft_transport::sim::{Chance, Request, Workload};
 use serde::{Deserialize, Serialize};
 
+/// Requires that the type implements these traits.
+macro_rules! implements {
+    ($type:ty: $($traits:tt)+) => {{
+        fn is<T: $($traits)+>() {}
+        is::<$type>();
+    }};
+}
+
+mod a7a3dc3d;
 mod actor_1;
 mod actor_2;
 mod consensus_1;

@@ -3,14 +3,6 @@
 
 use super::{Machine, any, future, iterator, take};
 
-/// Requires that the type implements these traits.
-macro_rules! implements {
-    ($type:ty: $($traits:tt)+) => {{
-        fn is<T: $($traits)+>() {}
-        is::<$type>();
-    }};
-}
-
 mod actor_1;
 mod actor_2;
 mod consensus;
