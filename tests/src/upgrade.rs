@@ -1,16 +1,18 @@
-//! Rolling upgrades of a `raft-kv` cluster under load, and back. `raft-upgrade` runs them.
+//! Rolling upgrades of a `raft-kv` cluster under load and with an open watch, and back. `raft-upgrade` runs them.
 //!
 //! | to see | read |
 //! |---|---|
 //! | the order in which nodes are replaced, and the results | `command` |
 //! | how a released build is made from Git | `build_binaries` |
 //! | the processes | `cluster` |
+//! | the watch, and what it must have seen | `watcher` |
 //! | the clients, and what must hold at the end | [`kv`](crate::kv) |
 
 mod build_binaries;
 mod cluster;
 mod command;
 mod options;
+mod watcher;
 
 pub use command::{Error, main};
 pub use options::Options;

@@ -281,7 +281,7 @@ impl Worker {
 }
 
 /// Returns the name of a key on the nodes.
-pub(super) fn key_name(key: Key) -> String {
+pub(crate) fn key_name(key: Key) -> String {
     format!("load-{key}")
 }
 

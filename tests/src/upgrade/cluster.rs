@@ -58,6 +58,9 @@ pub(super) struct Cluster {
     /// Each node's process, and the name of its build.
     nodes: Vec<(Process, String)>,
     pub(super) clients: Vec<Client>,
+    /// The highest version of commands that nodes may use from their next start on. Without a limit, the cluster begins
+    /// the version of the new build, and cannot go back.
+    pub(super) commands_version_max: Option<u64>,
     _ports: PortBlock,
 }
 
@@ -76,17 +79,16 @@ impl Cluster {
             (Process::new("raft-kv", args, &dir.join(format!("node-{}.txt", at + 1))), String::new())
         };
         let clients = (0..NODES).map(|at| ports.client(at).impatient(WAIT_MAX)).collect();
-        Ok(Self { nodes: (0..NODES).map(node).collect(), clients, _ports: ports })
+        Ok(Self { nodes: (0..NODES).map(node).collect(), clients, commands_version_max: None, _ports: ports })
     }
 
     /// Starts a node with this build.
     pub(super) fn start(&mut self, at: usize, build: &Build) -> Result<(), ClusterError> {
         let (process, name) = &mut self.nodes[at];
         (process.program, *name) = (build.program.clone(), build.name.clone());
-        // A group that uses a later version of commands cannot go back. Builds without this option ignore the variable.
-        process
-            .try_start(|command| command.env("RAFT_KV_COMMANDS_VERSION", "0"))
-            .map_err(io_error(format!("run {}", build.program.display())))
+        // Builds without this option ignore the variable.
+        let limit = self.commands_version_max.map(|version| ("RAFT_KV_COMMANDS_VERSION", version.to_string()));
+        process.try_start(|command| command.envs(limit)).map_err(io_error(format!("run {}", build.program.display())))
     }
 
     /// Stops a node, and waits until its process has ended.
@@ -126,6 +128,21 @@ impl Cluster {
     pub(super) fn leader(&self) -> Option<(usize, Value)> {
         let statuses = self.clients.iter().enumerate().filter_map(|(at, client)| Some((at, client.status().ok()?)));
         statuses.filter(|(_, status)| status["role"] == "leader").max_by_key(|(_, status)| status["term"].as_u64())
+    }
+
+    /// Returns the version of commands that the cluster uses, once that is the latest that the leader's build knows.
+    pub(super) fn settled_commands_version(&self) -> Option<u64> {
+        let (_, leader) = self.leader()?;
+        let version = |field: &str| leader[field].as_u64().unwrap_or(0);
+        (version("commands_version") == version("commands_version_max")).then(|| version("commands_version"))
+    }
+
+    /// Returns the index of a listing. A watch from there must miss nothing.
+    pub(super) fn listing_index(&self) -> Option<u64> {
+        // The history begins shortly after the version. A listing from before that may be too old to watch from.
+        let node = &self.clients[self.leader()?.0];
+        node.send("HEAD", "/watch", b"").ok().filter(|response| response.status == 200)?;
+        node.send("GET", "/kv?limit=1", b"").ok()?.json()["index"].as_u64()
     }
 
     /// Returns whether the leader's log begins after the last entry of a node. That node then needs a snapshot.

@@ -10,12 +10,17 @@ use serde_json::json;
 use super::build_binaries::{Build, BuildError};
 use super::cluster::{Cluster, ClusterError, NODES};
 use super::options::Options;
+use super::watcher::{WatchRecord, Watcher};
 use crate::kv::checks;
 use crate::kv::load::{IntervalStats, Load, LoadPlan};
 use crate::mutants::workspace;
 
 /// Number of writes that must be acknowledged between two steps.
 const WRITES_BETWEEN: u64 = 100;
+/// Number of writes after which the nodes must have purged their logs.
+const WRITES_UNTIL_PURGE_MAX: u64 = 5_000;
+/// The version of the commands of `raft-kv` that has brought watches.
+const WATCHES_SINCE_VERSION: u64 = 1;
 /// Maximum number of errors to print.
 const ERRORS_MAX: usize = 10;
 
@@ -69,32 +74,65 @@ pub fn main(options: &Options, out: &mut dyn Write) -> Result<ExitCode, Error> {
     let (nodes, clients, pause) = (cluster.clients.clone(), options.clients.into(), Duration::from_millis(1));
     let plan = LoadPlan { clients, keys: 8, reads_percent: 25, pause, timeout_ms: 5_000, retries: true, seed: 0 };
     let load = Load::start(&nodes, plan);
-    let is_busy = |_: &Cluster| (load.writes() >= WRITES_BETWEEN).then_some(());
-    cluster.wait_for("writes are acknowledged", is_busy)?;
+    await_writes(&mut cluster, &load)?;
+    let old_version = cluster.wait_for("the old build uses its commands", Cluster::settled_commands_version)?;
+    let mut watcher = start_watcher(&mut cluster, old_version)?;
     let mut steps = Vec::new();
+    cluster.commands_version_max = Some(old_version);
     for _ in 0..options.rounds {
         // The upgrade replaces the leader last. The downgrade replaces it first, as long as it runs the newer build.
-        for (before, after, leader_first) in [(&from, &to, false), (&to, &from, true)] {
-            let mut left: Vec<usize> = (0..NODES).collect();
-            while !left.is_empty() {
-                let (leader, _) = cluster.wait_for("there is a leader", Cluster::leader)?;
-                let next = left.iter().position(|node| (*node == leader) == leader_first).unwrap_or(0);
-                let node = left.remove(next);
-                let step = upgrade_node(&mut cluster, &load, node, node == leader, (before, after), options)?;
-                print_step(options, &step, out)?;
-                steps.push(step);
-            }
-        }
+        steps.extend(replace_all(&mut cluster, &load, (&from, &to), false, options, out)?);
+        steps.extend(replace_all(&mut cluster, &load, (&to, &from), true, options, out)?);
     }
+    cluster.commands_version_max = None;
+    steps.extend(replace_all(&mut cluster, &load, (&from, &to), false, options, out)?);
+    let new_version = cluster.wait_for("the new build uses its commands", Cluster::settled_commands_version)?;
+    if watcher.is_none() {
+        watcher = start_watcher(&mut cluster, new_version)?;
+    }
+    // The watch has to resume with the new version of commands, too.
+    steps.extend(replace_all(&mut cluster, &load, (&to, &to), false, options, out)?);
     let record = load.stop(&nodes);
+    let watched = watcher.map(|watcher| watcher.finish(&nodes));
     let mut wrong = checks::wrong_answers(&record);
+    wrong.extend(watched.as_ref().and_then(|watched| watched.first_error(&record.operations)));
     cluster.wait_for("all nodes have applied everything", |_| checks::have_applied_all(&nodes).then_some(()))?;
     wrong.extend(checks::differing_values(&nodes, &record));
     wrong.extend(
         steps.iter().filter(|step| step.interval.longest_write.took > options.write_wait_max()).map(describe_slow_step),
     );
-    print_summary(options, &steps, (&from, &to), &wrong, out)?;
+    print_summary(options, &steps, (&from, &to), watched.as_ref(), &wrong, out)?;
     Ok(if wrong.is_empty() { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+}
+
+/// Begins a watch, if this version of commands has watches.
+fn start_watcher(cluster: &mut Cluster, commands_version: u64) -> Result<Option<Watcher>, ClusterError> {
+    if commands_version < WATCHES_SINCE_VERSION {
+        return Ok(None);
+    }
+    let index = cluster.wait_for("the cluster serves watches", Cluster::listing_index)?;
+    Ok(Some(Watcher::start(&cluster.clients, index)))
+}
+
+/// Restarts all nodes with another build, one by one, and prints each step. The leader comes first or last.
+fn replace_all(
+    cluster: &mut Cluster,
+    load: &Load,
+    builds: (&Build, &Build),
+    leader_first: bool,
+    options: &Options,
+    out: &mut dyn Write,
+) -> Result<Vec<UpgradeStep>, Error> {
+    let (mut left, mut steps): (Vec<usize>, _) = ((0..NODES).collect(), Vec::new());
+    while !left.is_empty() {
+        let (leader, _) = cluster.wait_for("there is a leader", Cluster::leader)?;
+        let next = left.iter().position(|node| (*node == leader) == leader_first).unwrap_or(0);
+        let node = left.remove(next);
+        let step = upgrade_node(cluster, load, node, node == leader, builds, options)?;
+        print_step(options, &step, out)?;
+        steps.push(step);
+    }
+    Ok(steps)
 }
 
 /// Stops a node and starts it again with another build. Ends when it has caught up and clients have gone on writing.
@@ -111,15 +149,23 @@ fn upgrade_node(
     let begun = Instant::now();
     cluster.stop(node, options.kill)?;
     let stopping = begun.elapsed();
+    // On a slow machine, the clients need long for enough entries. So the time counts only from their last progress.
+    while !cluster.has_purged(had) && load.writes() < WRITES_UNTIL_PURGE_MAX {
+        await_writes(cluster, load)?;
+    }
     cluster.wait_for("the others have purged what the node lacks", |cluster| cluster.has_purged(had).then_some(()))?;
     let begun = Instant::now();
     cluster.start(node, after)?;
     cluster.wait_for("the node has caught up", |cluster| cluster.has_caught_up(node).then_some(()))?;
     let returning = begun.elapsed();
-    let target = load.writes() + WRITES_BETWEEN;
-    cluster.wait_for("writes are acknowledged", |_| (load.writes() >= target).then_some(()))?;
+    await_writes(cluster, load)?;
     let (from, to) = (before.name.clone(), after.name.clone());
     Ok(UpgradeStep { node: node + 1, from, to, led, stopping, returning, interval: load.take_interval() })
+}
+
+fn await_writes(cluster: &mut Cluster, load: &Load) -> Result<(), ClusterError> {
+    let target = load.writes() + WRITES_BETWEEN;
+    cluster.wait_for("writes are acknowledged", |_| (load.writes() >= target).then_some(()))
 }
 
 fn describe_slow_step(step: &UpgradeStep) -> String {
@@ -158,16 +204,22 @@ fn print_summary(
     options: &Options,
     steps: &[UpgradeStep],
     (from, to): (&Build, &Build),
+    watched: Option<&WatchRecord>,
     wrong: &[String],
     out: &mut dyn Write,
 ) -> io::Result<()> {
     let longest = steps.iter().map(|step| &step.interval.longest_write).max();
     let longest_ms = longest.map_or(0, |wait| ms(wait.took));
     let (writes, reads) = steps.iter().fold((0, 0), |(w, r), step| (w + step.interval.writes, r + step.interval.reads));
+    let watch = watched.map(|watched| (watched.after, watched.changes.len(), watched.connections));
     if options.json {
+        let watch = watch.map(
+            |(after, changes, connections)| json!({ "after": after, "changes": changes, "connections": connections }),
+        );
         let summary = json!({
             "from": from.name, "to": to.name, "steps": steps.len(), "writes": writes, "reads": reads,
-            "longest_write_ms": longest_ms, "write_wait_ms_max": ms(options.write_wait_max()), "violations": wrong,
+            "longest_write_ms": longest_ms, "write_wait_ms_max": ms(options.write_wait_max()), "watch": watch,
+            "violations": wrong,
         });
         return writeln!(out, "{summary}");
     }
@@ -178,6 +230,12 @@ fn print_summary(
         steps.len(),
         ms(options.write_wait_max())
     )?;
+    match watch {
+        Some((after, changes, connections)) => {
+            writeln!(out, "A watch from index {after} got {changes} changes through {connections} connections")?;
+        }
+        None => writeln!(out, "No watch was open, because neither build has watches")?,
+    }
     if wrong.is_empty() {
         return writeln!(out, "Nothing was lost or applied twice, and all answers are linearizable");
     }

@@ -5,25 +5,30 @@ use std::time::Duration;
 
 use clap::Parser;
 
-/// Upgrades a cluster of three `raft-kv` processes under load, node by node, and then goes back to the old build.
+/// Upgrades a cluster of three `raft-kv` processes under load, node by node, goes back, and upgrades it for good.
 ///
 /// It builds the old program from Git, and the new one from the files of the workspace. Meanwhile clients with sessions
 /// write and read through all nodes. On the way up, the followers are replaced first and the leader last, as
 /// docs/operate/UPGRADING.md says. On the way back, the leader is always replaced first, which is the hardest order. Each node
-/// stays away until it needs a snapshot of the other build.
+/// stays away until it needs a snapshot of the other build. Only the last upgrade lets the cluster begin a new version of
+/// commands, and then each node is restarted once more.
+///
+/// A watch is open all the time, and resumes at the next node with `Last-Event-ID`, as a browser does. If the old build
+/// has no watches, it opens as soon as the cluster serves them.
 ///
 /// The exit code is 0 if nothing acknowledged was lost, nothing was applied twice, all answers are linearizable, all
-/// nodes end with the same data, and no write waited longer than two election timeouts. Otherwise it is 1.
+/// nodes end with the same data, the watch got each change once and in order, and no write waited longer than two
+/// election timeouts. Otherwise it is 1.
 #[derive(Debug, Clone, Parser)]
 #[command(name = "raft-upgrade", version, after_help = EXAMPLE)]
 pub struct Options {
     /// The old build: a commit, or a `raft-kv` that is built already
-    #[arg(long, value_name = "COMMIT|FILE", default_value = "f00ddb2")]
+    #[arg(long, value_name = "COMMIT|FILE", default_value = "a7a3dc3d")]
     pub from: String,
     /// The new build, likewise [default: the files of the workspace as they are]
     #[arg(long, value_name = "COMMIT|FILE")]
     pub to: Option<String>,
-    /// How often to upgrade all nodes and to go back
+    /// How often to upgrade all nodes and to go back, before the last upgrade
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..))]
     pub rounds: u32,
     /// Number of clients. Each sends one request at a time
@@ -50,6 +55,7 @@ pub struct Options {
 const EXAMPLE: &str = "\
 Examples, within the repository:
   cargo run -p raft-tests --bin raft-upgrade
+  cargo run -p raft-tests --bin raft-upgrade -- --from f00ddb2
   cargo run -p raft-tests --bin raft-upgrade -- --from 440ca29 --rounds 3 --kill --json
   cargo run -p raft-tests --bin raft-upgrade -- --from /usr/local/bin/raft-kv --to target/release/raft-kv";
 
