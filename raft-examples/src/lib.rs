@@ -24,7 +24,7 @@ mod private_files;
 #[doc(hidden)]
 pub mod rebuild;
 
-/// The version of the programs, and their commit if that is known: `0.1.1 (4f2a9c1e)`.
+/// The version of the programs, and their commit if that is known: `0.1.2 (4f2a9c1e)`.
 const VERSION: &str = env!("VERSION_AND_COMMIT");
 
 /// Compiles and runs the programs of the README as doc-tests.
