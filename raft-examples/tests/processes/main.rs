@@ -28,6 +28,7 @@ mod protections;
 mod published_packages;
 mod raftctl;
 mod released_api;
+mod released_data;
 mod remote_client;
 mod rolling_restart;
 mod stalled_readers;
