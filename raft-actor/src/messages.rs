@@ -119,6 +119,7 @@ pub trait HandlesQuery<Q: Message>: StateMachine {
 ///     queries { stock: Stock }                     // NAME: TYPE, with impl Answer<TYPE>
 ///     timers { ends, #[since(2)] reminders }       // FIELD, of type Timers<M>, with impl Update<M>
 ///     outboxes { mail: Mail }                      // FIELD: TYPE, for a field of type Outbox<TYPE>
+///     feeds { sales }                              // FIELD, of type Feed<E>, if its events have a maximum age
 ///     frees_space { cancel }                       // NAME of a command that only makes the state smaller
 ///     methods { fn version(&self) -> u32 { 2 } }   // further methods of StateMachine
 /// });
@@ -144,6 +145,7 @@ macro_rules! replicated_actor {
         $(queries { $($query:ident: $query_type:ty),* $(,)? })?
         $(timers { $($(#[since($since:expr)])? $timers:ident $(: $key:ty)?),* $(,)? })?
         $(outboxes { $($outbox:ident: $item:ty),* $(,)? })?
+        $(feeds { $($feed:ident),* $(,)? })?
         $(frees_space { $($freeing:ident),* $(,)? })?
         $(methods { $($method:tt)* })?
     }) => {
@@ -153,6 +155,7 @@ macro_rules! replicated_actor {
             [$($($query: $query_type,)*)? $($($outbox: $crate::collections::AskOutbox<$item>,)*)?]
             [$($($timers: [$($since)?],)*)?]
             [$($($outbox: $item,)*)?]
+            [$($($feed)*)?]
             [$($($freeing)*)?]
             $($($method)*)?
         }
@@ -163,6 +166,7 @@ macro_rules! replicated_actor {
         [$($query:ident: $query_type:ty,)*]
         [$($timers:ident: [$($since:expr)?],)*]
         [$($outbox:ident: $item:ty,)*]
+        [$($feed:ident)*]
         [$($freeing:ident)*]
         $($method:tt)*
     ) => {
@@ -213,9 +217,10 @@ macro_rules! replicated_actor {
                 }
             }
 
-            /// Applies an alarm: ends the delays of all outboxes, and fires the earliest timer of these fields if it is due.
+            /// Applies an alarm: ends the delays of outboxes, ages feeds, and fires the earliest due timer of these fields.
             fn __ring(state: &mut $state, fields: &[__TimerField], ctx: &mut $crate::ApplyContext<'_>) -> __Response {
                 $(state.$outbox.release_due(ctx);)*
+                $(state.$feed.forget_due(ctx);)*
                 match __support::earliest_field(fields, |field| __next_deadline(state, field)) {
                     $(Some(__TimerField::$timers) => {
                         if let Some(message) = state.$timers.pop_due(ctx) {
@@ -261,7 +266,7 @@ macro_rules! replicated_actor {
 
                 fn alarm(&self, ctx: &$crate::QueryContext) -> Option<(::core::time::Duration, __Command)> {
                     let timers = __listed_timers(ctx.version()).filter_map(|(_, field)| __next_deadline(self, field)).min();
-                    let deadline = __support::earliest([timers, $(self.$outbox.next_deadline()),*])?;
+                    let deadline = __support::earliest([timers, $(self.$outbox.next_deadline(),)* $(self.$feed.next_deadline()),*])?;
                     let has_timers = |field| __next_deadline(self, field).is_some();
                     let fields = __support::fields_to_name(__listed_timers(ctx.version()), has_timers, ctx);
                     Some((deadline, fields.map_or(__Command::__Alarm, __Command::__Timers)))

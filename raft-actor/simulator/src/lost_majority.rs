@@ -157,10 +157,10 @@ impl<S: StateMachine> Sim<S> {
             .retain(|event| !matches!(event, Event::Deliver { .. } | Event::Hello { .. } | Event::Admitted { .. }));
         self.drop_held();
         let disks = self.nodes.iter().map(|node| (node.id, &node.disk));
-        let end = self.checks.begin_new_history((survivor, source), disks, is_damaged, applied);
+        let (end, has_replaced_commits) = self.checks.begin_new_history((survivor, source), disks, is_damaged, applied);
         let group = &mut self.groups[0];
         group.replay.restart(end);
-        group.applications.all.iter().for_each(|application| application.on_history_lost());
+        group.applications.all.iter().for_each(|application| application.on_history_lost(has_replaced_commits));
         group.founders = [survivor].into();
         group.acked_at.clear();
         self.sessions.replace_all_sessions();

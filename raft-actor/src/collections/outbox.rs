@@ -16,6 +16,7 @@ use serde::{Deserialize, Serialize};
 
 use super::Timers;
 use crate::clock::millis;
+use crate::recovery::new_term_and_index::first_index_of;
 use crate::state_machine::ApplyContext;
 
 mod retries;
@@ -199,13 +200,13 @@ impl<M: Clone> Outbox<M> {
     /// # Errors
     /// If the outbox is full. Return the error to the caller, and leave the rest of the state as it is.
     pub fn push(&mut self, message: M, ctx: &ApplyContext<'_>) -> Result<u64, OutboxFull> {
-        // Asking lets the leader raise the revision, so that the first claim already follows the new rules.
-        ctx.uses_revision(1);
+        // Asking also lets the leader raise the revision, so that the first claim already follows the new rules.
+        let lowest_id = if ctx.uses_revision(1) { ctx.index().max(first_index_of(ctx.term())) } else { ctx.index() };
         if self.messages.len() as u64 >= self.capacity {
             return Err(OutboxFull { capacity: self.capacity });
         }
-        // A restore forgets ids, but can continue above the indexes that were used.
-        self.last_id = self.last_id.saturating_add(1).max(ctx.index().get());
+        // A restore forgets ids, but continues above the indexes that were used, or at least above the terms.
+        self.last_id = self.last_id.saturating_add(1).max(lowest_id.get());
         self.pushed += 1;
         self.messages.insert(self.last_id, (message, 0));
         self.ready.insert(self.last_id);

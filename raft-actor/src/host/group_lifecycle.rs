@@ -33,8 +33,8 @@ use crate::replication::{SnapshotSendLimits, StreamContext};
 use crate::state_machine::snapshots::SnapshotStore;
 use crate::state_machine::waiters::WaiterLimit;
 use crate::state_machine::{
-    InitialState, LoadedMachineProgress, MachineActorSetup, MachineReportRecipients, REVISION, SharedSessions, StateMachine,
-    StateMachineActor, command,
+    InitialState, LoadedMachineProgress, MachineActorSetup, MachineReportRecipients, REVISION, SharedSessions,
+    StateMachine, StateMachineActor, command,
 };
 use crate::transport::Outbound;
 

@@ -45,7 +45,8 @@ pub(super) fn write_if_first(node: &mut RaftNode, ctx: &mut Context<RaftNode>) {
     // The entry takes the place of the tick before the first command.
     let (mut commands, now) = (Commands::from(vec![entry]), node.clock.now());
     node.parts.log_time.stamp(&mut commands, now, |_, _| {});
-    node.parts.log_time.tick(&mut commands, now);
+    let uncommitted = proposals::uncommitted(node);
+    node.parts.log_time.tick(&mut commands, now, uncommitted);
     if !proposals::propose_internal(node, commands, ctx) {
         node.parts.log_time.forget_last_stamp();
     }

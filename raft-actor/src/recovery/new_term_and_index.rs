@@ -23,6 +23,7 @@ const EPOCH: Duration = Duration::from_secs(1_735_689_600);
 const INDEXES_PER_MS: u64 = 4_000;
 /// Minimum duration of a term in milliseconds, on average since the group was restored or recovered.
 const MS_PER_TERM: u64 = 4;
+const INDEXES_PER_TERM: u64 = MS_PER_TERM * INDEXES_PER_MS;
 /// Maximum time that counts, so that a clock that is far ahead gives no term that a joining node would refuse.
 const MS_MAX: u64 = TERM_JUMP_MAX / 2 * MS_PER_TERM;
 
@@ -36,13 +37,19 @@ pub(crate) fn restore_index_at(now: SystemTime) -> LogIndex {
     LogIndex::new(unix_millis(now) * INDEXES_PER_MS)
 }
 
-/// Returns the index above which a cluster continues that begins anew in this term, after its entry `last`. The term
-/// stands for the time of the beginning. If no clock has chosen it, or the cluster is ahead of the clock, the index is
-/// only known to be above those of the cluster that the data comes from.
+/// Returns the index that the clock would choose together with this term. It is 0 for the terms of a cluster that has
+/// never begun anew.
+pub(crate) fn first_index_of(term: Term) -> LogIndex {
+    let term = Some(term.get()).filter(|term| *term >= TERMS_APART).unwrap_or(0);
+    LogIndex::new(term.min(MS_MAX / MS_PER_TERM) * INDEXES_PER_TERM)
+}
+
+/// Returns the index above which a cluster continues that begins anew in this term, after its entry `last`. If no clock
+/// has chosen the term, or the cluster is ahead of the clock, the index is only known to be above those of the cluster
+/// that the data comes from.
 pub(crate) fn index_above(term: Term, last: LogIndex) -> LogIndex {
-    let indexes_per_term = MS_PER_TERM * INDEXES_PER_MS;
-    let by_clock = Some(term.get().min(MS_MAX / MS_PER_TERM) * indexes_per_term).filter(|index| *index > last.get());
-    LogIndex::new(by_clock.unwrap_or(last.get().saturating_add(TERMS_APART * indexes_per_term)))
+    let by_clock = Some(first_index_of(term)).filter(|index| *index > last);
+    by_clock.unwrap_or(LogIndex::new(last.get().saturating_add(TERMS_APART * INDEXES_PER_TERM)))
 }
 
 /// Returns the first term of a cluster that begins anew with data of the term `old`. Without a clock, or with one that

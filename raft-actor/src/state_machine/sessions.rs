@@ -428,7 +428,18 @@ impl Sessions {
         let Self { time_ms, version, revision, bytes, .. } = *self;
         let variants = self.variants.clone();
         let (ends, changed, evicted) = (BTreeSet::new(), None, Arc::clone(&self.evicted));
-        Self { time_ms, version, revision, variants, clients: self.clients.clone(), ends, bytes, evicted, changed, gaps: self.gaps.clone() }
+        Self {
+            time_ms,
+            version,
+            revision,
+            variants,
+            clients: self.clients.clone(),
+            ends,
+            bytes,
+            evicted,
+            changed,
+            gaps: self.gaps.clone(),
+        }
     }
 
     /// Writes the sessions to a snapshot, before the state machine's part: their length (u64, little-endian), then
@@ -436,7 +447,8 @@ impl Sessions {
     pub(crate) fn save(&self, out: &mut dyn Write) -> io::Result<()> {
         let (time_ms, version, evicted) = (self.time_ms, self.version, self.evicted.all());
         let (revision, variants) = (self.revision, &self.variants);
-        let saving = SessionsToSave { time_ms, version, revision, variants, clients: &self.clients, evicted, gaps: &self.gaps };
+        let saving =
+            SessionsToSave { time_ms, version, revision, variants, clients: &self.clients, evicted, gaps: &self.gaps };
         let saved = rmp_serde::to_vec_named(&saving);
         let saved = saved.map_err(io::Error::other)?;
         out.write_all(&(saved.len() as u64).to_le_bytes())?;

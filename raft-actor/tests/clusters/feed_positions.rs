@@ -30,6 +30,11 @@ struct Note(u64);
 #[rtype(result = "()")]
 struct Noise(u64);
 
+/// Lets events stay for so many milliseconds.
+#[derive(Message, Serialize, Deserialize)]
+#[rtype(result = "()")]
+struct KeepFor(u64);
+
 /// The notes that are not zero.
 #[derive(Message, Serialize, Deserialize)]
 #[rtype(result = "FeedPage<u64>")]
@@ -48,13 +53,19 @@ impl Update<Noise> for Notes {
     }
 }
 
+impl Update<KeepFor> for Notes {
+    fn update(&mut self, KeepFor(ms): KeepFor, ctx: &mut ApplyContext<'_>) {
+        self.events.set_age_max(Some(Duration::from_millis(ms)), ctx);
+    }
+}
+
 impl Answer<After> for Notes {
     fn answer(&self, After(after): After, _: &QueryContext) -> FeedPage<u64> {
         self.events.after(after, |note| *note > 0)
     }
 }
 
-replicated_actor!(Notes { commands { note: Note, noise: Noise } queries { after: After } });
+replicated_actor!(Notes { commands { note: Note, noise: Noise, keep_for: KeepFor } queries { after: After } feeds { events } });
 
 async fn start(host: HostBuilder) -> RaftHandle<Notes> {
     let notes = Notes { events: Feed::with_limits(100, 1 << 20), messages: Outbox::default() };
@@ -93,18 +104,48 @@ async fn index_that_the_cluster_never_had_is_compacted() {
     raft.shutdown().await;
 }
 
+/// Writes a note, makes a backup, writes another note, and restores the backup as node 1. Returns the index of the first
+/// note, and the index and the id of the second.
+async fn lose_a_note(network: &LocalNetwork, place: &Path, cluster: NewCluster) -> (LogIndex, (LogIndex, u64)) {
+    let old = start(single_host(network).data_dir(place.join("old"))).await;
+    let (kept, _) = write(&old, 1).await;
+    let (mut backup, file) = (old.admin().backup().await.expect("saved"), place.join("backup"));
+    std::io::copy(&mut backup, &mut std::fs::File::create(&file).expect("a file")).expect("written");
+    drop(backup);
+    for _ in 0..10 {
+        old.call(Noise(1)).await.expect("served");
+    }
+    let lost = write(&old, 2).await;
+    old.shutdown().await;
+    restore(&[BackupFile::open(&file).expect("intact")], place.join("1"), &cluster).expect("restored");
+    (kept, lost)
+}
+
+#[tokio::test]
+async fn restore_that_keeps_indexes_uses_no_id_again() {
+    let (network, place) = (LocalNetwork::default(), tempfile::tempdir().expect("a directory"));
+    let (_, (lost, lost_id)) = lose_a_note(&network, place.path(), NewCluster::of(1).keep_indexes()).await;
+    let raft = start(host_on_disk(&network, place.path(), 1).peers(local_peers([1]))).await;
+    let (new, new_id) = write(&raft, 3).await;
+    assert!(new < lost && new_id > lost_id, "{new} after {lost}, {new_id} after {lost_id}");
+    raft.shutdown().await;
+}
+
+#[tokio::test]
+async fn listed_feed_forgets_old_events_without_a_write() {
+    let raft = start(single_host(&LocalNetwork::default()).in_memory()).await;
+    raft.call(KeepFor(100)).await.expect("served");
+    let (index, _) = write(&raft, 1).await;
+    let is_compacted = |page: &FeedPage<u64>| page.clone().into_events().is_err();
+    raft.ask_until(After(LogIndex::ZERO), is_compacted).await.expect("served");
+    assert_eq!(resume(&raft, index).await, Some(Vec::new()));
+    raft.shutdown().await;
+}
+
 #[tokio::test]
 async fn restore_refuses_the_positions_that_it_cuts_off() {
     let (network, place) = (LocalNetwork::default(), tempfile::tempdir().expect("a directory"));
-    let old = start(single_host(&network).data_dir(place.path().join("old"))).await;
-    let (kept, _) = write(&old, 1).await;
-    let (mut backup, file) = (old.admin().backup().await.expect("saved"), place.path().join("backup"));
-    std::io::copy(&mut backup, &mut std::fs::File::create(&file).expect("a file")).expect("written");
-    drop(backup);
-    let (lost, lost_id) = write(&old, 2).await;
-    old.shutdown().await;
-    restore(&[BackupFile::open(&file).expect("intact")], place.path().join("1"), &NewCluster::of(1)).expect("restored");
-
+    let (kept, (lost, lost_id)) = lose_a_note(&network, place.path(), NewCluster::of(1)).await;
     let first = start(host_on_disk(&network, place.path(), 1).peers(local_peers([1]))).await;
     let (new, new_id) = write(&first, 3).await;
     assert!(new_id > lost_id, "{new_id} after {lost_id}");

@@ -61,10 +61,10 @@ impl HistoryOptions {
         }
     }
 
-    /// Returns the latest version of commands that this node needs. A cluster without these options stays at the one
-    /// before, so that it can go back to an earlier build.
-    pub(super) fn version_needed(self) -> u32 {
-        if self == Self::default() { HISTORY_VERSION - 1 } else { HISTORY_VERSION }
+    /// Returns the latest version of commands that this node may use. A cluster without these options needs nothing
+    /// that 0.1.1 lacks, so it keeps the way back to that release open.
+    pub(super) fn version_max(self) -> u32 {
+        if self == Self::default() { HISTORY_VERSION - 1 } else { u32::MAX }
     }
 
     /// Writes the limits whenever the node becomes the leader. `running` has the node's handle after each start.

@@ -128,7 +128,7 @@ fn host_builder(options: &Node, extras: &NodeExtras) -> HostBuilder {
         .cluster(&options.cluster)
         .program_version(crate::VERSION)
         .http_url(http_url(options, extras))
-        .commands_version_max(extras.version_max.unwrap_or(extras.history.version_needed()))
+        .commands_version_max(extras.version_max.unwrap_or(extras.history.version_max()))
         .data_dir(&options.data_dir)
         .placement(Placement::own_threads().apply_inline())
         .settings(options.timing.settings())

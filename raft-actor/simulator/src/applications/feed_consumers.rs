@@ -179,7 +179,7 @@ where
         Ok(())
     }
 
-    fn on_history_lost(&self) {
+    fn on_history_lost(&self, _: bool) {
         for consumer in self.consumers.borrow_mut().values_mut() {
             consumer.is_from_old_history = true;
             // The restored feed may still have the events that this consumer has skipped.

@@ -68,8 +68,9 @@ pub(super) trait ApplicationTasks<S> {
         Ok(())
     }
 
-    /// A recovery or a restore has lost the end of the log. Its indexes and ids may be used again.
-    fn on_history_lost(&self) {}
+    /// A recovery or a restore has lost the end of the log. `has_replaced_commits`: whether a recovered node has
+    /// kept entries in the places of others that were committed, so that their ids have two meanings.
+    fn on_history_lost(&self, _has_replaced_commits: bool) {}
 
     fn count(&self, _situations: &mut RareSituationCounts) {}
 }

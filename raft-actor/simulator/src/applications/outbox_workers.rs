@@ -153,9 +153,11 @@ where
         check_failures_are_delayed::<S, M>(replay, oracle)
     }
 
-    fn on_history_lost(&self) {
+    fn on_history_lost(&self, has_replaced_commits: bool) {
         let seen = &mut *lock(&self.seen);
-        seen.messages.clear();
+        if has_replaced_commits {
+            seen.messages.clear();
+        }
         seen.attempts.clear();
         seen.bad.clear();
     }

@@ -18,7 +18,8 @@ impl ClusterChecks {
     }
 
     /// Begins a new history of the first group after `node` was recovered or restored, with the disks of all servers. Returns the
-    /// last command that has survived. `is_damaged` says whether the node's disk had lost data before. `applied` is the
+    /// last command that has survived, and whether the node has kept entries in the places of committed ones.
+    /// `is_damaged` says whether the node's disk had lost data before. `applied` is the
     /// last entry in the state that the node's state machine keeps on disk.
     pub(crate) fn begin_new_history<'a>(
         &self,
@@ -26,13 +27,16 @@ impl ClusterChecks {
         disks: impl Iterator<Item = (NodeId, &'a SimDisk)>,
         is_damaged: bool,
         applied: LogIndex,
-    ) -> LogIndex {
+    ) -> (LogIndex, bool) {
         self.trace_event(Some(node), "was recovered", 0);
         let state = &mut *self.lock_state();
         let case = state.group_checks(GroupId::new(1));
         case.disks = GroupDiskReaders::default();
         disks.for_each(|(id, disk)| case.disks.add(id, disk));
         let read = case.disks.follow(node).map(|_| ()).map_err(|damage| unreadable_log_violation(node, &damage));
+        let committed = case.checker.committed().index;
+        let kept = case.disks.reader(node).and_then(|disk| disk.position_at(committed.min(disk.last().index.prev())));
+        let has_replaced_commits = kept.is_some_and(|kept| !case.checker.is_committed(kept));
         let verdict = read.and_then(|()| match (case.disks.reader(node), source) {
             (Some(disk), RecoverySource::OwnDisk { above }) => {
                 case.checker.begin_new_history_with_state(node, disk, is_damaged, applied)?;
@@ -54,7 +58,7 @@ impl ClusterChecks {
         case.states.split_off(&end.next());
         case.responses.roll_back_to(end);
         state.record_result(verdict);
-        end
+        (end, has_replaced_commits)
     }
 
     /// Returns the highest index that the first group has committed, or that one of its disks holds.
