@@ -121,6 +121,7 @@ pub mod events;
 #[path = "../../tests/src/fuzz.rs"]
 pub mod fuzz;
 pub mod handle;
+mod history;
 pub mod host;
 mod latency;
 #[cfg(test)]

@@ -12,7 +12,7 @@ use super::file::BackupFile;
 use crate::log_storage::disk::{Disk, HostDisk};
 use crate::log_storage::{DataDirectory, GroupWrite, Identity, LogStorage, Wal, WalOptions};
 use crate::recovery::identity::new_cluster_identity;
-use crate::recovery::new_term_and_index::{index_above, restore_index_at, term_above};
+use crate::history::{index_above, restore_index_at, term_above};
 use crate::state_machine::snapshots::SnapshotStore;
 use crate::state_machine::{Sessions, SnapshotError};
 

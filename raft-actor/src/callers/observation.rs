@@ -10,8 +10,9 @@ use bytes::{Buf, Bytes};
 use raft_actor_core::LogIndex;
 use serde::{Deserialize, Serialize};
 
-use super::{IndexGaps, ReadError, RequestKind};
+use super::{ReadError, RequestKind};
 use crate::clock::millis;
+use crate::history::IndexGaps;
 
 /// A query follows. It is answered at once.
 const READ: [u8; 2] = [0xc1, 0x80];

@@ -13,7 +13,7 @@ use raft_actor_core::LogIndex;
 
 use super::RaftClient;
 use super::waiting_read::{decode_answer, encode_query};
-use crate::callers::IndexGaps;
+use crate::history::IndexGaps;
 use crate::callers::observation::{LastSeenAnswer, ObservedAnswer};
 use crate::collections::{Compacted, FeedEvent, FeedPage};
 use crate::messages::HandlesQuery;

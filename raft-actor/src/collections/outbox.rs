@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 
 use super::Timers;
 use crate::clock::millis;
-use crate::recovery::new_term_and_index::first_index_of;
+use crate::history::first_index_of;
 use crate::state_machine::ApplyContext;
 
 mod retries;

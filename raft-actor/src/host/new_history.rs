@@ -19,8 +19,7 @@ use super::open_storage::StorageLocation;
 use super::reconcile_group::{OpenedGroup, stored_state};
 use crate::clock::Clock;
 use crate::log_storage::{GroupWrite, LogReader, LogStorage};
-use crate::recovery::identity::TERMS_APART;
-use crate::recovery::new_term_and_index::index_above;
+use crate::history::{TERMS_APART, index_above};
 use crate::state_machine::{
     LoadedMachineProgress, MachineError, Replay, SnapshotError, StateMachine, command, freeze, on_disk, save,
 };

@@ -7,11 +7,6 @@ use rand::{RngExt, SeedableRng};
 use crate::log_storage::Identity;
 use crate::transport::{ClusterIncarnationId, DirectoryId};
 
-/// Distance between the terms of the old cluster and those of the new one. The old cluster never reaches the new terms.
-/// So if one of its members were added to the new cluster by mistake, with its old log, no entry of that log could be
-/// taken for one of the new cluster (§5.3, the log matching property).
-pub(crate) const TERMS_APART: u64 = 1_000_000;
-
 /// Creates the identity of the only host of a cluster that was restored or recovered. Its incarnation is new, so the
 /// hosts of the old cluster are refused. It may vote at once, because there are no other founders to wait for.
 ///

@@ -12,7 +12,6 @@
 //! | `recover` | carrying that out, step by step |
 //! | `directory_copy` | the copy of the data directory |
 //! | `identity` | the identity of a cluster that begins anew |
-//! | `new_term_and_index` | its first index and term |
 
 mod directory_contents;
 mod directory_copy;
@@ -20,7 +19,6 @@ mod error;
 pub(crate) mod identity;
 mod inspection;
 mod kept_range;
-pub(crate) mod new_term_and_index;
 mod plan;
 mod recover;
 #[cfg(test)]

@@ -10,7 +10,7 @@ use serde::Serialize;
 
 use super::directory_contents::DirectoryContents;
 use super::kept_range::{GroupRecoveryOutcome, KeptRange};
-use super::new_term_and_index::term_above;
+use crate::history::term_above;
 use super::{InspectedDamage, RecoveryError};
 use crate::log_storage::directory::DiskOrigin;
 use crate::log_storage::{Identity, KeptGroup, SalvagedGroup, TOMBSTONE};

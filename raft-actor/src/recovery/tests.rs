@@ -23,7 +23,7 @@ const DATA: &str = "/data";
 const CLUSTER: &str = "demo";
 const NODE: NodeId = NodeId::new(1);
 /// The term of the configuration that a recovery appends. The old cluster was in term 3.
-const NEXT_TERM: Term = Term::new(3 + identity::TERMS_APART);
+const NEXT_TERM: Term = Term::new(3 + crate::history::TERMS_APART);
 
 fn index(index: u64) -> LogIndex {
     LogIndex::new(index)

@@ -17,7 +17,7 @@ use serde::{Deserialize, Serialize};
 use super::command::{LeaderStamp, SessionHeader};
 use super::variants::AppliedVariants;
 use super::versions::Versions;
-use crate::callers::IndexGaps;
+use crate::history::IndexGaps;
 use crate::encoding::{accounted_answer_size, decode_record};
 
 mod evicted;

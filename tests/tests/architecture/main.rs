@@ -85,8 +85,8 @@ fn framework_does_not_depend_on_its_transports() {
 
 /// The modules of the framework, from the bottom to the top.
 const MODULE_ORDER: &str = "tasks latency clock registry busy_poll encoding scheduler events envelope observer \
-    transport log_storage machine_errors callers state_machine messages collections client recovery backup handle \
-    replication node host remote local_cluster test_counter web prelude";
+    transport log_storage machine_errors history callers state_machine messages collections client recovery backup \
+    handle replication node host remote local_cluster test_counter web prelude";
 
 /// A module uses only those before it, so there is no cycle. Only the last two may use the crate's re-exports.
 #[test]

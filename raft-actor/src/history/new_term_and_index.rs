@@ -15,8 +15,10 @@ use std::time::{Duration, SystemTime};
 
 use raft_actor_core::{LogIndex, TERM_JUMP_MAX, Term};
 
-use super::identity::TERMS_APART;
-
+/// Distance between the terms of the old cluster and those of the new one. The old cluster never reaches the new terms.
+/// So if one of its members were added to the new cluster by mistake, with its old log, no entry of that log could be
+/// taken for one of the new cluster (§5.3, the log matching property).
+pub(crate) const TERMS_APART: u64 = 1_000_000;
 /// The time from which the numbers are counted: the beginning of 2025, after that of 1970.
 const EPOCH: Duration = Duration::from_secs(1_735_689_600);
 /// Maximum number of entries that a group writes in a millisecond, on average since it was restored.
