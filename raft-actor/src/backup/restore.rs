@@ -9,10 +9,10 @@ use raft_actor_core::{Configuration, HardState, LogIndex, LogPosition, LogWrite,
 
 use super::error::{BackupError, io_error};
 use super::file::BackupFile;
+use crate::history::{index_above, restore_index_at, term_above};
 use crate::log_storage::disk::{Disk, HostDisk};
 use crate::log_storage::{DataDirectory, GroupWrite, Identity, LogStorage, Wal, WalOptions};
 use crate::recovery::identity::new_cluster_identity;
-use crate::history::{index_above, restore_index_at, term_above};
 use crate::state_machine::snapshots::SnapshotStore;
 use crate::state_machine::{Sessions, SnapshotError};
 

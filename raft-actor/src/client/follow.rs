@@ -13,9 +13,9 @@ use raft_actor_core::LogIndex;
 
 use super::RaftClient;
 use super::waiting_read::{decode_answer, encode_query};
-use crate::history::IndexGaps;
 use crate::callers::observation::{LastSeenAnswer, ObservedAnswer};
 use crate::collections::{Compacted, FeedEvent, FeedPage};
+use crate::history::IndexGaps;
 use crate::messages::HandlesQuery;
 
 /// Why the events of a feed have ended.

@@ -18,8 +18,8 @@ use super::StartError;
 use super::open_storage::StorageLocation;
 use super::reconcile_group::{OpenedGroup, stored_state};
 use crate::clock::Clock;
-use crate::log_storage::{GroupWrite, LogReader, LogStorage};
 use crate::history::{TERMS_APART, index_above};
+use crate::log_storage::{GroupWrite, LogReader, LogStorage};
 use crate::state_machine::{
     LoadedMachineProgress, MachineError, Replay, SnapshotError, StateMachine, command, freeze, on_disk, save,
 };

@@ -10,8 +10,8 @@ use serde::Serialize;
 
 use super::directory_contents::DirectoryContents;
 use super::kept_range::{GroupRecoveryOutcome, KeptRange};
-use crate::history::term_above;
 use super::{InspectedDamage, RecoveryError};
+use crate::history::term_above;
 use crate::log_storage::directory::DiskOrigin;
 use crate::log_storage::{Identity, KeptGroup, SalvagedGroup, TOMBSTONE};
 use crate::transport::DirectoryId;

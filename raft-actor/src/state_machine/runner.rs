@@ -23,9 +23,9 @@ use super::waiters::Waiters;
 use super::{ApplyContext, DueAlarm, QueryContext, ReadRequests, StateMachine, Versions, alarm};
 use crate::callers::observation::{ObservedAnswer, ObservedReads, fingerprint};
 use crate::callers::{AnswerSink, Failure, StopReason};
-use crate::history::IndexGaps;
 use crate::clock::Clock;
 use crate::encoding::{bytes_to_remember, decode, encode_answer, with_encoded_answer};
+use crate::history::IndexGaps;
 use crate::latency::Histogram;
 use crate::state_machine::views::{ViewPublisher, Views};
 

@@ -17,8 +17,8 @@ use serde::{Deserialize, Serialize};
 use super::command::{LeaderStamp, SessionHeader};
 use super::variants::AppliedVariants;
 use super::versions::Versions;
-use crate::history::IndexGaps;
 use crate::encoding::{accounted_answer_size, decode_record};
+use crate::history::IndexGaps;
 
 mod evicted;
 mod shared;

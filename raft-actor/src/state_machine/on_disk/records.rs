@@ -23,8 +23,8 @@ use super::super::sessions::{SessionKey, SessionValue, Sessions};
 use super::super::variants::AppliedVariants;
 use super::super::versions::Versions;
 use super::{MachineError, RecordChanges, StateOwner, StoredState};
-use crate::history::IndexGaps;
 use crate::encoding::decode_record;
+use crate::history::IndexGaps;
 
 /// The newest format version of the records that this build writes and reads. It is written for groups that use a
 /// revision.
