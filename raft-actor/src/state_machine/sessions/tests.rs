@@ -275,7 +275,7 @@ fn mutated_sessions_are_refused_or_round_trip() {
     }
     sessions.remember("b", 2, Bytes::from_static(b"\xc1\x01\xc0\x01\0\0\0\0\0\0\0"));
     sessions.evict_longest_idle();
-    sessions.raise_version(3);
+    sessions.raise_versions(Versions { commands: 3, revision: 1 });
     let mut sample = Vec::new();
     sessions.save(&mut sample).unwrap();
     let mut accepted = 0;
