@@ -14,10 +14,12 @@ use super::observed_machine::CommandWithRequestId;
 /// Decodes a command from the log.
 pub(super) type CommandDecoder<C> = fn(&[u8]) -> Result<CommandWithRequestId<C>, String>;
 
+type OtherMachine<S> = (fn() -> S, CommandDecoder<<S as StateMachine>::Command>);
+
 /// The build that a script has installed on a server.
 pub(super) struct InstalledBuild<S: StateMachine> {
     /// Creates the state machine and decodes its commands, unless the server runs the cluster's own build.
-    pub(super) machine: Option<(fn() -> S, CommandDecoder<S::Command>)>,
+    pub(super) machine: Option<OtherMachine<S>>,
     /// Whether the build keeps the group at its revision, as version 0.1.1 of the library does.
     pub(super) holds_revision: bool,
 }

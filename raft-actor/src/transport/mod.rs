@@ -254,7 +254,7 @@ pub struct MembershipClaims {
     /// The program that runs the host. Earlier builds send none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub program: Option<ProgramInfo>,
-    /// The founding of the host's cluster. Builds of version 0.1.1 and earlier send none.
+    /// The founding of the host's cluster. Commit f00ddb2 and earlier builds send none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) ancestry: Option<FoundingWithPeers>,
 }

@@ -7,7 +7,6 @@ use raft_actor::prelude::*;
 use raft_actor::transport::LocalNetwork;
 use raft_actor::{HostBuilder, Placement, RaftHost, WriteError};
 use serde::{Deserialize, Serialize};
-use tokio::time::sleep;
 
 use crate::support::{LONG_TIMEOUT, in_virtual_time, local_peers, single_host};
 
@@ -427,4 +426,9 @@ fn timers_fire_and_freeing_commands_pass_while_the_disk_is_low() {
         assert!(raft.ask(Show).await.unwrap().1.is_some(), "the timer has fired");
         raft.call(Clear).await.unwrap();
     });
+}
+
+/// Lets virtual time pass.
+async fn sleep(duration: Duration) {
+    raft_actor::clock::Clock::start().sleep(duration).await;
 }

@@ -92,7 +92,7 @@ fn watch_tells_its_position_first_while_it_skips_and_last() {
     let mut ids = lines(&node, "prefix=quiet").filter(|line| !line.is_empty());
     let id = |line: String| line.strip_prefix("id: ").map(|id| id.parse::<u64>().expect("an index"));
     assert!(ids.next().and_then(id).expect("the first line") >= before);
-    let last = (0..40).map(|_| put()).last().expect("there were writes");
+    let last = (0..40).fold(0, |_, _| put());
     assert!(ids.by_ref().any(|line| id(line).expect("only positions") + 8 > last));
     cluster.terminate(0);
     let rest: Vec<String> = ids.collect();

@@ -10,7 +10,7 @@ use raft_actor::{ApplyContext, RaftHost, StateMachine, TakeSnapshotError};
 use raft_simulator::{InterceptAction, Outcome, Report, Sim, SimCluster, Violation};
 use serde::{Deserialize, Serialize};
 
-use crate::support::{ScriptResult, as_append, intercept_if, restart, settings};
+use crate::support::{ScriptResult, as_append, restart, settings};
 
 /// The size of a segment of the log in simulations, and so of its reserve.
 const SEGMENT: u64 = 64 << 10;
@@ -220,8 +220,9 @@ fn deletion_on_a_nearly_full_leader_waits_for_its_noop() {
         (1..=3).for_each(|node: u64| sim.set_disk_size(node, Some(0)));
         sim.expect("all are nearly full", |sim| (1..=3).all(|node| has_space(sim, node, DiskSpace::Low)))?;
         let old = sim.await_leader()?;
-        intercept_if(sim, InterceptAction::Lost, |sent| {
-            as_append(sent).is_some_and(|append| !append.entries.is_empty())
+        sim.intercept(|sent| match as_append(sent) {
+            Some(append) if !append.entries.is_empty() => InterceptAction::Lost,
+            Some(_) | None => InterceptAction::Arrives,
         });
         sim.crash(old);
         let new = sim.await_leader()?;

@@ -420,7 +420,7 @@ fn joiner_accepts_entries_of_one_history_only() {
     assert_eq!(gate.verdict(&hello(3, 33), &NOTHING), Err(Refusal::Incarnation), "a restart does not forget it");
 }
 
-/// Builds of version 0.1.1 and earlier never tell a host that joins to which incarnation it belongs.
+/// Commit f00ddb2 and earlier builds never tell a host that joins to which incarnation it belongs.
 #[test]
 fn recovered_cluster_refuses_unknown_history() {
     let recovered = Hello { incarnation: RECOVERED, ..hello(1, 12) };

@@ -8,6 +8,7 @@ use raft_actor_core::{Configuration, Entry, Payload};
 use super::*;
 use crate::host::open_storage::GROUP;
 use crate::host::open_storage::tests::open_in;
+use crate::state_machine::Sessions;
 use crate::tests::position as at;
 
 fn members(ids: &[u64]) -> Configuration {

@@ -140,6 +140,7 @@ pub(super) type NewCommand = <new::Shop as StateMachine>::Command;
 
 /// The state machine of a server with either build. Its responses are a digest of the whole state, so the simulator's check
 /// of responses compares the states of all members after every command.
+#[expect(clippy::large_enum_variant, reason = "a server has one")]
 pub(super) enum AnyBuild {
     Old(old::Shop),
     New(new::Shop),
