@@ -53,7 +53,7 @@ pub(super) struct RecordedAnswer {
 /// Returns the hash of an answer that follows from the log. Returns `None` for a page of a feed that needs events which
 /// only some members still hold for their consumers. The consumers of the simulation check those events.
 pub(super) fn hash_of_answer(answer: &impl Serialize) -> Option<u64> {
-    const MARK: &[u8] = b"\xb4is_from_feed_reserve";
+    const MARK: &[u8] = b"\xb1from_feed_reserve";
     let is_marked = encode(answer).is_some_and(|bytes| bytes.windows(MARK.len()).any(|window| window == MARK));
     (!is_marked).then(|| hash_of(answer))
 }

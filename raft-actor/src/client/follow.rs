@@ -88,7 +88,7 @@ where
             let seen = cursor.seen.as_ref().map(|(seen, _)| *seen);
             let observed = client.observe(asked, seen).await.map_err(FollowError::Read)?;
             let page = decode_answer::<S, FeedPage<E>, _>(&observed, S::unwrap_answer).map_err(FollowError::Read)?;
-            if let Some(batch) = cursor.advance(observed, page).map_err(FollowError::Compacted)? {
+            if let Some(batch) = cursor.advance(observed, page.or_from_reserve()).map_err(FollowError::Compacted)? {
                 return Ok(Some((batch, (client, query, cursor))));
             }
         }

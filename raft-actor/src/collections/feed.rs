@@ -96,17 +96,30 @@ pub struct Compacted {
 }
 
 /// The result of a query for the events after an index; see [`Feed::after`].
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct FeedPage<E> {
     events: Result<Vec<FeedEvent<E>>, Compacted>,
     through: LogIndex,
-    /// Whether the page needs the member's [`Reserve`]. Another member may have answered [`Compacted`], and the simulator
-    /// knows that by the name of this field.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    is_from_feed_reserve: bool,
+    /// The page that this member's [`Reserve`] has, if the events are compacted. Only `follow` uses it, so that all that an
+    /// application sees depends on the state alone. The simulator knows this field by its name.
+    #[serde(default = "Option::default", skip_serializing_if = "Option::is_none")]
+    from_feed_reserve: Option<Box<Self>>,
 }
 
+impl<E: PartialEq> PartialEq for FeedPage<E> {
+    fn eq(&self, other: &Self) -> bool {
+        (&self.events, self.through) == (&other.events, other.through)
+    }
+}
+
+impl<E: Eq> Eq for FeedPage<E> {}
+
 impl<E> FeedPage<E> {
+    /// Returns the page from the reserve, if there is one.
+    pub(crate) fn or_from_reserve(mut self) -> Self {
+        self.from_feed_reserve.take().map_or(self, |page| *page)
+    }
+
     /// Returns the index after which the next page begins. If it is that of this page's query, there is no next page yet.
     pub fn through(&self) -> LogIndex {
         self.through
@@ -219,26 +232,32 @@ impl<E: Clone + Serialize> Feed<E> {
     /// An empty page stays the same while a few unwanted events arrive, so its consumer is not woken for each. It moves
     /// the consumer on long before the feed would forget them.
     pub fn after(&self, after: LogIndex, mut is_wanted: impl FnMut(&E) -> bool) -> FeedPage<E> {
-        let is_from_feed_reserve = after < self.compacted;
-        let mut page = PageBuilder { events: Vec::new(), through: after, bytes: 0, searched: 0, searched_bytes: 0 };
-        if !is_from_feed_reserve {
-            let _ = visit_after(&self.events, after, |event| page.add(event, &mut is_wanted, PAGE_SEARCH_MAX));
-        } else if let Some(reserve) = self.reserve.covering(after)
-            && self.could_hold([reserve, &self.events], after, &mut is_wanted)
-        {
-            let mut add = |event: &KeptEvent<E>| page.add(event, &mut is_wanted, u64::MAX);
-            let _ = [reserve, &self.events].into_iter().try_for_each(|events| visit_after(events, after, &mut add));
-        } else {
+        if after < self.compacted {
             let events = Err(Compacted { oldest: self.compacted.next() });
-            return FeedPage { events, through: after, is_from_feed_reserve: false };
+            let from_feed_reserve = self.page_from_reserve(after, is_wanted).map(Box::new);
+            return FeedPage { events, through: after, from_feed_reserve };
         }
         self.reserve.hold_after(after);
+        let mut page = PageBuilder::after(after);
+        let _ = visit_after(&self.events, after, |event| page.add(event, &mut is_wanted, PAGE_SEARCH_MAX));
         let moves_on = !page.events.is_empty()
             || page.searched >= SKIPPED_MAX.min(self.events_max / 4)
             || page.searched_bytes >= self.bytes_max / 4
-            || self.aging.is_some_and(|aging| after < aging.old_through)
-            || is_from_feed_reserve;
-        FeedPage { through: if moves_on { page.through } else { after }, events: Ok(page.events), is_from_feed_reserve }
+            || self.aging.is_some_and(|aging| after < aging.old_through);
+        FeedPage {
+            through: if moves_on { page.through } else { after },
+            events: Ok(page.events),
+            from_feed_reserve: None,
+        }
+    }
+
+    fn page_from_reserve(&self, after: LogIndex, mut is_wanted: impl FnMut(&E) -> bool) -> Option<FeedPage<E>> {
+        let all = [self.reserve.covering(after)?, &self.events];
+        self.could_hold(all, after, &mut is_wanted).then(|| self.reserve.hold_after(after))?;
+        let mut page = PageBuilder::after(after);
+        let mut add = |event: &KeptEvent<E>| page.add(event, &mut is_wanted, u64::MAX);
+        let _ = all.into_iter().try_for_each(|events| visit_after(events, after, &mut add));
+        Some(FeedPage { through: page.through, events: Ok(page.events), from_feed_reserve: None })
     }
 
     /// Returns whether the wanted events after this index fit into the feed's limits. If not, the consumer has fallen
@@ -286,6 +305,10 @@ struct PageBuilder<E> {
 }
 
 impl<E: Clone> PageBuilder<E> {
+    fn after(after: LogIndex) -> Self {
+        Self { events: Vec::new(), through: after, bytes: 0, searched: 0, searched_bytes: 0 }
+    }
+
     /// Looks at the next event, unless the page is full and this event begins a command.
     fn add(
         &mut self,

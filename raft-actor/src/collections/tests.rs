@@ -138,7 +138,9 @@ fn reserve_serves_only_consumers_that_keep_up_with_their_own_events() {
     assert!(feed.after(first, |_| true).into_events().is_ok());
     (2..=100).for_each(|index| feed.push(index, &at(index, 0)));
     let count = |feed: &Feed<u64>, after, every| {
-        feed.after(after, |event| event % every == 0).into_events().ok().map(|events| events.len())
+        let page = feed.after(after, |event| event % every == 0);
+        assert!(page.clone().into_events().is_err(), "a command that reads the feed gets the same on all members");
+        page.or_from_reserve().into_events().ok().map(|events| events.len())
     };
     assert_eq!(
         [count(&feed, first, 10), count(&feed, first, 5), count(&feed, LogIndex::ZERO, 10)],

@@ -190,6 +190,11 @@ impl StateMachine for DiskRegister {
         1
     }
 
+    /// For the same reason, and so that the stored data of releases has records with a revision.
+    fn needs_revision() -> bool {
+        true
+    }
+
     fn query(&self, Get(key): Get) -> Option<Value> {
         self.register.values.get(&key).copied()
     }

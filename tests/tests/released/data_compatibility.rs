@@ -144,7 +144,7 @@ async fn released_backup_restores_values_and_sessions() {
 }
 
 /// A group writes version 2 of snapshots, and version 3 of the records of a state machine on disk, only since it uses a
-/// version of its commands. So a build is among the released ones whose groups do that.
+/// version of its commands, and the next versions since it uses a revision. So there is data of builds whose groups do that.
 #[test]
 fn fixtures_cover_every_snapshot_and_record_version() {
     let (mut snapshots, mut records) = (BTreeSet::new(), BTreeSet::new());
@@ -154,7 +154,7 @@ fn fixtures_cover_every_snapshot_and_record_version() {
         let stored = DiskRegister::open(disk.process()).records().expect("they can be read");
         records.extend(stored.iter().filter(|(key, _)| *key == [0]).map(|(_, head)| head[0]));
     }
-    assert_eq!((snapshots, records), (BTreeSet::from([1, 2]), BTreeSet::from([1, 3])));
+    assert_eq!((snapshots, records), (BTreeSet::from([1, 2, 3]), BTreeSet::from([1, 3, 4])));
 }
 
 /// Later builds are tested with packed copies of the data directories that this build writes. So packing must not lose

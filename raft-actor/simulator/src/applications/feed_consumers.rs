@@ -18,7 +18,7 @@ use serde::Serialize;
 use super::{ApplicationTasks, SimClient};
 use crate::checker::{RareSituationCounts, Verdict, Violation};
 use crate::oracle::Oracle;
-use crate::replay::{ReplayChecker, hash_of_answer};
+use crate::replay::ReplayChecker;
 use crate::seeded_rng::SimRng;
 use crate::stable_hash::hash_of;
 
@@ -83,7 +83,6 @@ impl<Q> FeedConsumers<Q> {
         E: Serialize,
     {
         let page = S::unwrap_answer(state.query_at(ctx, S::wrap_query((self.query)(after))))?;
-        hash_of_answer(&page)?;
         Some(page.into_events().ok()?.iter().map(|event| (event.index, hash_of(&event.event))).collect())
     }
 }

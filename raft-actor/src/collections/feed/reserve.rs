@@ -3,8 +3,8 @@
 //! A burst of commands can pass a whole feed between two queries of a consumer, although the consumer keeps up and wants
 //! none of these events. So the member at which it asks holds them a little longer.
 //!
-//! The reserve is no part of the state: it is not saved, and members have different ones. That is safe, because it only
-//! turns the answer "compacted" into the events that the log really had.
+//! The reserve is no part of the state: it is not saved, and members have different ones. That is safe, because only
+//! the stream of a consumer sees it, and there it turns the answer "compacted" into the events that the log really had.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
