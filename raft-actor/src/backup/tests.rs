@@ -24,12 +24,19 @@ fn state(length: usize) -> Vec<u8> {
     (0..length).map(|n| (n as u64).wrapping_mul(2_654_435_761).to_le_bytes()[2]).collect()
 }
 
+/// Returns the content of a snapshot: no sessions, and a state of this length.
+fn body(length: usize) -> Vec<u8> {
+    let mut body = Vec::new();
+    crate::state_machine::Sessions::default().save(&mut body).expect("it is in memory");
+    [body, state(length)].concat()
+}
+
 /// Returns the bytes of a backup of group 7 in cluster `shop`, with a state of this length.
 fn backup(length: usize) -> Vec<u8> {
     let configuration = Configuration::of_voters([(1.into(), "a:7101"), (2.into(), "b:7101")]);
     let meta = SnapshotMeta { position: position(), configuration, configured_at: LogPosition::ZERO };
     let store = SnapshotStore::in_memory(GroupId::new(7));
-    let snapshot = store.write(&meta, |out| out.write_all(&state(length))).expect("there is room");
+    let snapshot = store.write(&meta, |out| out.write_all(&body(length))).expect("there is room");
     let turn = Arc::new(Semaphore::new(1)).try_acquire_owned().expect("it has one");
     let mut backup = Backup::new("shop", snapshot, false, turn);
     let mut bytes = Vec::new();
@@ -63,7 +70,7 @@ fn backup_round_trips() {
         assert_eq!(info.size_bytes, bytes.len() as u64);
         let mut content = Vec::new();
         file.snapshot().body().read_to_end(&mut content).expect("it is whole");
-        assert!(content == state(length));
+        assert!(content == body(length));
     }
 }
 

@@ -64,12 +64,14 @@ async fn returning_member_stores_snapshot_in_machine() {
             continue;
         };
         let through = nodes[0].status().commit_index;
-        let mut watch = raft.watch();
-        let caught_up = async { watch.wait_for(|status| status.last_applied >= through).await.is_ok() };
-        if caught_up.await {
+        // A node goes on after some errors of its disk, so it may not notice that its process has died.
+        while raft.status().last_applied < through && !disks[2].was_killed_as_scheduled() {
+            tokio::time::sleep(Duration::from_millis(2)).await;
+        }
+        if !disks[2].was_killed_as_scheduled() {
             break raft;
         }
-        raft.stopped().await;
+        kill(&disks[2], raft).await;
         deaths += 1;
         disks[2].crash_machine();
     };

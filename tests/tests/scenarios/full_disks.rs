@@ -217,8 +217,14 @@ async fn backup_needs_no_space_on_the_disk() {
 fn deletion_on_a_nearly_full_leader_waits_for_its_noop() {
     run_on_disks(&[100, 100, 100], 1, |sim| {
         overwrite(sim, 1)?;
-        (1..=3).for_each(|node: u64| sim.set_disk_size(node, Some(0)));
-        sim.expect("all are nearly full", |sim| (1..=3).all(|node| has_space(sim, node, DiskSpace::Low)))?;
+        let are_low = |sim: &Script| (1..=3).all(|node| has_space(sim, node, DiskSpace::Low));
+        for quarters in (0..40).rev() {
+            if !are_low(sim) {
+                (1..=3).for_each(|node: u64| sim.set_disk_size(node, Some(quarters * SEGMENT / 4)));
+                sim.run_for(Duration::from_secs(2))?;
+            }
+        }
+        sim.require(are_low(sim), "all are nearly full")?;
         let old = sim.await_leader()?;
         sim.intercept(|sent| match as_append(sent) {
             Some(append) if !append.entries.is_empty() => InterceptAction::Lost,
@@ -231,7 +237,7 @@ fn deletion_on_a_nearly_full_leader_waits_for_its_noop() {
         let last = |sim: &Script| sim.observed_state(new).map(|seen| seen.last);
         let (noop, ticket) = (last(sim), sim.write(new, Edit::Clear).expect("it runs"));
         sim.run_for(Duration::from_millis(100))?;
-        sim.require(last(sim) == noop, "the deletion is not appended yet")?;
+        sim.require(last(sim) == noop && !sim.is_done(ticket), "the deletion waits, and is not appended yet")?;
         sim.intercept_nothing();
         sim.expect("the deletion is applied", |sim| matches!(sim.outcome(ticket), Some(Outcome::Applied(_))))
     });

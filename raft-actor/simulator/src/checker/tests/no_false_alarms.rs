@@ -114,7 +114,7 @@ fn run_random_event(world: &mut ModelCluster, rng: &mut TestRng) -> Result<(), c
     }
 }
 
-const SEEDS: u64 = 20;
+const SEEDS: u64 = 60;
 
 #[test]
 fn random_faults_are_safe_and_reach_rare_cases() {
