@@ -60,7 +60,27 @@ impl AdmissionState {
     pub(super) fn must_check_senders(&self) -> bool {
         let may_be_foreign =
             self.is_pending() || self.identity.incarnation == UNKNOWN || !self.entry.foreign_hosts.is_empty();
-        may_be_foreign || self.awaits_admitted_member()
+        may_be_foreign
+            || self.awaits_admitted_member()
+            || self.admitted.keys().any(|peer| self.may_have_joined_others(*peer))
+    }
+
+    /// Returns whether a peer had no founding when it connected, and is no member here. It may have entered another
+    /// founding since, without knowing of this host.
+    fn may_have_joined_others(&self, peer: NodeId) -> bool {
+        let has_none = |admitted: &super::AdmittedHost| *admitted.history.founding() == Founding::Pending;
+        self.admitted.get(&peer).is_some_and(has_none) && !self.groups.is_empty() && !self.is_member(peer)
+    }
+
+    /// Lets a leader that had no founding when it connected introduce itself again, and accepts nothing from it until then.
+    /// If it still has none after that, it leads a group of hosts that have all joined, and have met no other.
+    fn ask_for_founding(&mut self, leader: NodeId) -> (bool, GateActions) {
+        if let Some(has_answered) = self.entry.asked_again.get(&leader) {
+            return (*has_answered, GateActions::default());
+        }
+        self.entry.asked_again.insert(leader, false);
+        let address = self.admitted[&leader].address.clone();
+        (false, GateActions { disconnect: [(leader, Some(address))].into(), ..GateActions::default() })
     }
 
     /// Returns whether this directory is one of those on which the cluster was founded. It then has replaced no other.
@@ -278,6 +298,9 @@ impl AdmissionGate {
             Some(_) if state.is_pending() || state.identity.incarnation == UNKNOWN => {
                 Self::learn_founding(&mut state, peer, sender)
             }
+            Some(_) if sender == SenderRole::Leader && state.may_have_joined_others(peer) => {
+                state.ask_for_founding(peer)
+            }
             // The sender was admitted in an earlier run, if at all, so nothing is known about its founding.
             None if state.is_pending() => (false, GateActions::default()),
             Some(_) | None => (!state.entry.foreign_hosts.contains(&peer), GateActions::default()),
@@ -288,20 +311,12 @@ impl AdmissionGate {
 
     /// Takes over the founding of a message's sender, if the message would make this host a part of it.
     fn learn_founding(state: &mut AdmissionState, peer: NodeId, sender: SenderRole) -> (bool, GateActions) {
-        let (address, theirs) = (state.admitted[&peer].address.clone(), state.admitted[&peer].history.clone());
+        let theirs = state.admitted[&peer].history.clone();
         // A host that has joined the cluster may found groups, and then votes in them before it has heard any leader.
         let may_vote = state.identity.confirmed && state.groups.values().any(|members| members.latest > LogIndex::ZERO);
         let nothing = GateActions::default();
         if *theirs.founding() == Founding::Pending && sender == SenderRole::Leader {
-            // The leader has entered its founding since it connected, so it has to introduce itself again. If it still
-            // has none after that, it leads a group of hosts that have all joined, and have met no other.
-            return match state.entry.asked_again.get(&peer) {
-                Some(has_answered) => (*has_answered, nothing),
-                None => {
-                    state.entry.asked_again.insert(peer, false);
-                    (false, GateActions { disconnect: [(peer, Some(address))].into(), ..nothing })
-                }
-            };
+            return state.ask_for_founding(peer);
         }
         let is_news =
             if state.is_pending() { *theirs.founding() != Founding::Pending } else { theirs.incarnation != UNKNOWN };
