@@ -59,7 +59,7 @@ mod tests {
     }
 
     #[test]
-    fn seed_determines_what_remote_clients_do() {
+    fn same_seed_repeats_the_remote_clients() {
         assert_eq!(run(0, false).unwrap(), run(0, false).unwrap());
     }
 }

@@ -141,7 +141,7 @@ fn line_is_not_green_before_all_members_are_checked() {
 }
 
 #[test]
-fn entry_that_stays_uncommitted_names_who_holds_it_up() {
+fn stalled_commit_names_the_lagging_voters() {
     let Some(mut tab) = open_live() else { return };
     tab.run(
         "const last = {term: 2, index: 6}; tell(1, 'appended', {first: last, last}); tell(1, 'durable', {index: 6}); \
