@@ -50,34 +50,35 @@
 //! [tracing](https://docs.rs/tracing). Without a subscriber, nothing is printed.
 //!
 //! # The actors
-//! Each member of a group is a `RaftNode`. It passes every input to the rules of Raft, which are one pure function, and
-//! turns their effects into messages to the actors that wait for disks, the network and your state machine.
+//! A `RaftNode` runs the members of all groups on its thread. It passes every input to the rules of Raft, which are a pure
+//! function, and turns their effects into messages to the actors that wait for disks, the network and your state
+//! machine.
 //!
 //! ```text
 //!  your tasks ===> RaftHandle <=== [Gateway] <--- Write, Read --- your actors
 //!                      |                                               ^
-//!                      | a queue of requests, taken in batches         |
+//!                      | ClientQueue                                   |
 //!                      v                                               |
 //! +-[RaftNode]------------------+ --- BecameLeader, BecameFollower ----+
+//! |  for each Member with work: |
+//! |                             | --- Apply, Query, TakeSnapshot -----------> [StateMachineActor]
+//! |  Input, LocalChange         | <-- Applied, SnapshotDone -----------------   owns your state
+//! |    |                        |
+//! |    v                        | --- Persist, Flush -----------------------> [LogStorageActor]
+//! |  Raft::step, in one role:   | <-- Persisted -----------------------------   one for each host
 //! |                             |
-//! |  input                      | --- Apply, Query, TakeSnapshot, Restore --> [StateMachineActor]
-//! |    |                        | <-- Applied, SnapshotNews -----------------   owns your state
-//! |    v                        |
-//! |  Raft::step, in one role:   | --- Flush --------------------------------> [LogStorageActor]
-//! |                             | <-- Persisted -----------------------------   one for each host
-//! |    Follower <-------+       |
-//! |     |   ^           |       | --- MembersChanged, GroupStopped ---------> [HostActor]
-//! |     v   |           |       | <-- HostSilent, StopNode ------------------   one for each host
-//! |    Candidate --> Leader     |
-//! |                             | --- Replicate ----> [ReplicationStream] ===> +-----------+
-//! |    |                        | --- ReplyArrived -> [SnapshotSender] ======> |           |
-//! |    v                        | --- ChunkArrived -> [SnapshotReceiver] ====> | Transport |
-//! |  effects                    | <-- SnapshotReceived ---+                    | to other  |
-//! |                             | === votes, replies, cached entries ========> | hosts     |
-//! |                             | <-- Received ------------------------------- |           |
+//! |    Follower <-------+       | --- MembersChanged, GroupStopped ---------> [HostActor]
+//! |     |   ^           |       | <-- StartMember, StopMember, HostSilent ---   one for each host
+//! |     v   |           |       |
+//! |    Candidate --> Leader     | --- Replicate ----> [ReplicationStream] ===> +-----------+
+//! |                             | --- ReplyArrived -> [SnapshotSender] ======> |           |
+//! |    |                        | --- ChunkArrived -> [SnapshotReceiver] ====> | Transport |
+//! |    v                        | <-- SnapshotReceived ---+                    | to other  |
+//! |  Effect                     | === PeerMessage ===========================> | hosts     |
+//! |                             | <-- PeerMessageReceived -------------------- |           |
 //! +-----------------------------+                                              +-----------+
 //!
-//! [actor]    ---> actix message    ===> function call
+//! [actor]    ---> message    ===> function call
 //! ```
 //!
 //! The roles are structs within the node, with one handler for each message of the protocol. A handler returns the next
@@ -130,6 +131,7 @@ pub mod length;
 mod local_cluster;
 pub mod log_storage;
 mod machine_errors;
+mod member_recipient;
 pub mod messages;
 mod node;
 pub mod observer;
@@ -138,7 +140,6 @@ pub mod recovery;
 mod registry;
 pub mod remote;
 mod replication;
-mod scheduler;
 pub mod state_machine;
 mod tasks;
 #[cfg(any(test, feature = "sim"))]

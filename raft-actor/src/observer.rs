@@ -1,6 +1,6 @@
 //! Observers of the consensus core.
 
-use raft_actor_core::{Effect, GroupId, Input, Raft};
+use raft_actor_core::{Effect, GroupId, Input, LocalChange, Raft};
 
 use crate::envelope::Envelope;
 
@@ -11,6 +11,12 @@ use crate::envelope::Envelope;
 pub trait Observer: Send + Sync + 'static {
     /// Called before each step. `input` is what the core is about to process, and `raft` is its state before that.
     fn before(&self, group: GroupId, raft: &Raft, input: &Input);
+
+    /// Called in place of [`before`](Self::before) if the input of a step is a change at the node itself, for example of
+    /// its disk space. By default, `before` sees such a step as an [`Input::Applied`] that tells nothing new.
+    fn before_local(&self, group: GroupId, raft: &Raft, _change: &LocalChange) {
+        self.before(group, raft, &Input::Applied(raft.applied()));
+    }
 
     /// Called after each step. `effects` are the effects that the core has ordered; none of them has begun.
     fn after(&self, group: GroupId, raft: &Raft, effects: &[Effect]);

@@ -3,18 +3,20 @@
 use std::hash::Hash;
 
 use dashmap::DashMap;
+use rustc_hash::FxBuildHasher;
 
 /// A concurrent map that returns clones of its values. It never returns a guard of the `DashMap`: holding one across an
 /// `await` can deadlock the thread, and the compiler does not warn about that.
 #[derive(Debug)]
 pub(crate) struct Registry<K: Eq + Hash, V> {
-    map: DashMap<K, V>,
+    // The keys are ids that the application has chosen, so the hash needs no protection against an attacker.
+    map: DashMap<K, V, FxBuildHasher>,
 }
 
 impl<K: Eq + Hash, V> Default for Registry<K, V> {
     fn default() -> Self {
         // Two shards are enough for a few entries that are rarely written. More would only cost memory.
-        Self { map: DashMap::with_shard_amount(2) }
+        Self { map: DashMap::with_hasher_and_shard_amount(FxBuildHasher, 2) }
     }
 }
 

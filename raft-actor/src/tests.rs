@@ -4,8 +4,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::task::Wake;
 
-use actix::{Actor, Context, Handler, Message};
+use actix::{Actor, Addr, Context, Handler, Message, WeakRecipient};
 use raft_actor_core::{LogIndex, LogPosition, Term};
+
+use crate::member_recipient::{Deliver, MemberRecipient};
 
 pub(crate) fn position(term: u64, index: u64) -> LogPosition {
     LogPosition::new(Term::new(term), LogIndex::new(index))
@@ -30,6 +32,28 @@ impl CountingWaker {
 impl Wake for CountingWaker {
     fn wake(self: Arc<Self>) {
         self.0.fetch_add(1, Ordering::SeqCst);
+    }
+}
+
+/// Returns the address of an actor that plays a member in a test. Like that of a real member, it does not keep the actor
+/// running.
+pub(crate) fn recipient_of<A, M>(actor: &Addr<A>) -> MemberRecipient<M>
+where
+    A: Actor<Context = Context<A>> + Handler<M>,
+    M: Message<Result = ()> + Send + 'static,
+{
+    MemberRecipient::new(Arc::new(actor.downgrade().recipient()))
+}
+
+impl<M: Message<Result = ()> + Send + 'static> Deliver<M> for WeakRecipient<M> {
+    fn deliver(&self, message: M) {
+        if let Some(actor) = self.upgrade() {
+            actor.do_send(message);
+        }
+    }
+
+    fn is_running(&self) -> bool {
+        self.upgrade().is_some_and(|actor| actor.connected())
     }
 }
 

@@ -1,4 +1,6 @@
-//! Builds `raft-bench` again, with the cargo features and the optimisations that measuring needs.
+//! Lets a program build itself again. No program of this package does so; earlier releases have made this public.
+
+#![expect(deprecated, reason = "the module implements the deprecated type")]
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode};
@@ -6,6 +8,7 @@ use std::{env, io};
 
 /// The programs to build again, with their cargo features and profile.
 #[derive(Debug, Clone, Copy)]
+#[deprecated(note = "build the program with the features that it needs")]
 pub struct Rebuild<'a> {
     /// The programs to build. The first one then runs with the arguments of this process.
     pub programs: &'a [&'a str],

@@ -4,6 +4,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
+use smallvec::{SmallVec, smallvec};
 
 use crate::Entry;
 
@@ -15,7 +16,7 @@ use crate::Entry;
 #[derive(Clone, Default)]
 pub struct Commands {
     /// The commands in order, divided into runs that each lie in one block of memory. No run is empty.
-    pub(crate) runs: Vec<CommandRun>,
+    pub(crate) runs: SmallVec<[CommandRun; 1]>,
 }
 
 /// Consecutive commands in one shared block of memory. Even a small part of a run keeps the whole block in memory.
@@ -30,15 +31,18 @@ pub struct CommandRun {
 struct PackedCommandBuffer {
     bytes: Bytes,
     /// The offset in `bytes` at which each command ends. The next command begins there; the first begins at 0.
-    ends: Vec<u32>,
+    ends: CommandEnds,
 }
+
+/// A block with a few commands needs no allocation for their ends.
+type CommandEnds = SmallVec<[u32; 4]>;
 
 /// Approximate memory that a shared block takes in addition to its content, in bytes: for reference counters, and
 /// because the allocator rounds up small sizes.
 const ALLOCATION_BYTES: usize = 32;
 
 impl CommandRun {
-    fn new(bytes: Bytes, ends: Vec<u32>) -> Self {
+    fn new(bytes: Bytes, ends: CommandEnds) -> Self {
         let end = ends.len();
         Self { common: Arc::new(PackedCommandBuffer { bytes, ends }), start: 0, end }
     }
@@ -128,6 +132,17 @@ impl CommandRun {
         }
         packed.bytes = bytes.freeze();
     }
+
+    /// Writes `command` directly before this run and adds it, if the block has unused room of that size there.
+    fn try_prepend(&mut self, command: &[u8]) -> bool {
+        let has_room = self.start == 1 && self.offset(1) == command.len();
+        let Some(packed) = Arc::get_mut(&mut self.common).filter(|_| has_room) else { return false };
+        let mut bytes = BytesMut::from(std::mem::take(&mut packed.bytes));
+        bytes[..command.len()].copy_from_slice(command);
+        packed.bytes = bytes.freeze();
+        self.start = 0;
+        true
+    }
 }
 
 impl Commands {
@@ -156,6 +171,15 @@ impl Commands {
         self.runs.append(&mut more.runs);
     }
 
+    /// Inserts a command before the others. That needs no allocation if their packer has
+    /// [left room](CommandPacker::leaving_room) for a command of this length, and they have not been cloned.
+    pub fn prepend(&mut self, command: &[u8]) {
+        if !self.runs.first_mut().is_some_and(|first| first.try_prepend(command)) {
+            let end = offset_as_u32(command.len());
+            self.runs.insert(0, CommandRun::new(Bytes::copy_from_slice(command), smallvec![end]));
+        }
+    }
+
     /// Removes all commands after the first `n` and returns them.
     ///
     /// # Panics
@@ -167,7 +191,7 @@ impl Commands {
             before += run.len();
             at += 1;
         }
-        let mut later = self.runs.split_off(at);
+        let mut later: SmallVec<[CommandRun; 1]> = self.runs.drain(at..).collect();
         if before < n {
             let cut = later.first_mut().expect("the caller keeps at most as many commands as there are");
             self.runs.push(cut.part(0, n - before));
@@ -216,28 +240,32 @@ impl FromIterator<Bytes> for Commands {
 pub struct CommandPacker {
     /// The commands in the blocks of memory that are already finished.
     done: Commands,
-    bytes: BytesMut,
+    /// The block that is being filled. Each block is an allocation of its own, so its commands can be changed in place.
+    bytes: Vec<u8>,
     /// The offset in `bytes` at which each command ends.
-    ends: Vec<u32>,
-    /// The number of commands in the previous block. The next block will probably hold as many, so `ends` reserves
-    /// space for that number.
-    came_lately: usize,
-    /// Size of the next block in bytes: twice the content of the previous one, but at most `PIECE_BYTES_MAX`. Blocks
-    /// stay small, because a block is freed only when none of its commands is used any more.
-    piece_bytes: usize,
+    ends: CommandEnds,
+    /// The number of commands and of bytes in the previous block. The next block will probably hold as many.
+    previous_block: (usize, usize),
+    /// Number of bytes that stay unused before the first command of each batch.
+    room_bytes: usize,
 }
 
 impl CommandPacker {
     /// Maximum length of a command that is copied into a shared block, in bytes.
     pub const COPIED_BYTES_MAX: usize = 4096;
 
-    /// Minimum and maximum size of a new block in bytes.
-    const PIECE_BYTES_MIN: usize = 256;
-    const PIECE_BYTES_MAX: usize = 16 * 1024;
+    /// A block grows to this size in bytes. Blocks stay small, because a block is freed only when none of its commands is
+    /// used any more.
+    const BLOCK_BYTES_MAX: usize = 16 * 1024;
 
     /// Returns a packer that can take `commands` commands with a total of `bytes` bytes without another allocation.
     pub fn with_capacity(commands: usize, bytes: usize) -> Self {
-        Self { bytes: BytesMut::with_capacity(bytes), ends: Vec::with_capacity(commands), ..Self::default() }
+        Self { bytes: Vec::with_capacity(bytes), ends: CommandEnds::with_capacity(commands), ..Self::default() }
+    }
+
+    /// Returns a packer that leaves room before each batch, to [prepend](Commands::prepend) a command of this many bytes.
+    pub fn leaving_room(bytes: usize) -> Self {
+        Self { room_bytes: bytes, ..Self::default() }
     }
 
     /// Returns whether no command was added since the last [`take`](Self::take).
@@ -250,20 +278,18 @@ impl CommandPacker {
         if command.len() <= Self::COPIED_BYTES_MAX {
             return self.copy(&command);
         }
-        self.finish_chunk();
+        self.finish_block();
         let end = offset_as_u32(command.len());
-        self.done.runs.push(CommandRun::new(command, vec![end]));
+        self.done.runs.push(CommandRun::new(command, smallvec![end]));
     }
 
     /// Adds a copy of a command.
     pub fn copy(&mut self, command: &[u8]) {
-        if self.bytes.capacity() - self.bytes.len() < command.len() {
-            // The current block is full. Start a new one, because growing this one would copy its commands.
-            self.finish_chunk();
-            self.bytes.reserve(command.len().max(self.piece_bytes.max(Self::PIECE_BYTES_MIN)));
+        if self.bytes.len() + command.len() > self.bytes.capacity().max(Self::BLOCK_BYTES_MAX) {
+            self.finish_block();
         }
-        if self.ends.capacity() == 0 {
-            self.ends.reserve(self.came_lately);
+        if self.ends.is_empty() {
+            self.begin_block();
         }
         self.bytes.extend_from_slice(command);
         self.ends.push(offset_as_u32(self.bytes.len()));
@@ -271,16 +297,35 @@ impl CommandPacker {
 
     /// Returns all commands that were added since the last call.
     pub fn take(&mut self) -> Commands {
-        self.finish_chunk();
+        self.finish_block();
         std::mem::take(&mut self.done)
     }
 
-    fn finish_chunk(&mut self) {
-        if !self.ends.is_empty() {
-            self.came_lately = self.ends.len();
-            self.piece_bytes = (2 * self.bytes.len()).min(Self::PIECE_BYTES_MAX);
-            self.done.runs.push(CommandRun::new(self.bytes.split().freeze(), std::mem::take(&mut self.ends)));
+    /// Returns whether the block that is being filled begins with unused room.
+    fn has_room_in_block(&self) -> bool {
+        self.room_bytes > 0 && self.done.is_empty()
+    }
+
+    fn begin_block(&mut self) {
+        let (commands, bytes) = self.previous_block;
+        self.ends.reserve(commands);
+        self.bytes.reserve_exact(bytes.min(Self::BLOCK_BYTES_MAX));
+        if self.has_room_in_block() {
+            self.bytes.resize(self.room_bytes, 0);
+            self.ends.push(offset_as_u32(self.room_bytes));
         }
+    }
+
+    fn finish_block(&mut self) {
+        if self.ends.is_empty() {
+            return;
+        }
+        self.previous_block = (self.ends.len(), self.bytes.len());
+        // A log may keep the block for a long time, so give back the memory that it does not use.
+        let bytes = std::mem::take(&mut self.bytes).into_boxed_slice();
+        let mut run = CommandRun::new(bytes.into(), std::mem::take(&mut self.ends));
+        run.start = usize::from(self.has_room_in_block());
+        self.done.runs.push(run);
     }
 }
 

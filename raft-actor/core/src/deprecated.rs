@@ -78,8 +78,6 @@ impl Raft {
     pub fn is_on_its_way_out(&self) -> bool { self.is_being_removed() }
     #[deprecated = "use `disk_space`"]
     pub fn room(&self) -> DiskSpace { self.disk_space() }
-    #[deprecated = "use `set_disk_space`"]
-    pub fn set_room(&mut self, room: DiskSpace) { self.set_disk_space(room) }
 }
 
 #[doc(hidden)]

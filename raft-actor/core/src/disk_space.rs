@@ -16,7 +16,7 @@
 //!
 //! 1. A full follower says so after each AppendEntries, with a denying [`PreVoteReply`]. While the leader cannot commit
 //!    without full followers, its node takes no commands. So only those that were on their way remain to be stored.
-//! 2. The leader then asks these followers whether they hold its last entry (`role/leader/room`).
+//! 2. The leader then asks these followers whether they hold its last entry (`role/leader/disk_space`).
 //! 3. A question about an entry that is still not committed shows a full follower that it is needed. It answers, and
 //!    stores the commands up to that entry in its reserve, as long as they fit into its allowance.
 //!
@@ -24,12 +24,12 @@
 //! entries behind these commands until it has space again.
 //!
 //! A member never acknowledges an entry that it has not stored, so a full disk does not affect safety. The module
-//! `relief` of `raft-actor` decides how a member gets space back.
+//! `reclaim_space` of `raft-actor` decides how a member gets space back.
 
 use crate::common_state::CommonState;
 use crate::{Effects, Entries, LogIndex, Message, NodeId, PreVoteReply, SameTermRun, Term};
 
-/// How much space the storage of a member has for more entries; see [`Raft::set_disk_space`](crate::Raft::set_disk_space).
+/// How much space the storage of a member has for more entries; see [`LocalChange::DiskSpace`](crate::LocalChange::DiskSpace).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
 pub enum DiskSpace {
     /// The storage has enough space, and the member works as usual.

@@ -16,7 +16,7 @@ use crate::{Configuration, Entry, LogIndex, LogPosition, Payload};
 /// A batch of proposals becomes one piece or a few. The leader's log, the storage, the messages to the followers and,
 /// within one process, the followers' logs all hold the same pieces. Cloning and slicing increment one counter per
 /// piece, not per entry. A slice keeps its whole piece alive.
-#[derive(Clone, Default)]
+#[derive(Default)]
 pub struct Entries {
     /// Nearly always there is one piece. It needs no allocation, and a log finds it without another cache miss.
     pieces: SmallVec<[EntryChunk; 1]>,
@@ -118,6 +118,16 @@ impl EntryChunk {
     }
 }
 
+/// A `SmallVec` clones through an iterator, which takes several times as long for a single piece.
+impl Clone for Entries {
+    fn clone(&self) -> Self {
+        match &self.pieces[..] {
+            [only] => Self::of_piece(only.clone()),
+            _ => Self { pieces: self.pieces.clone() },
+        }
+    }
+}
+
 /// Compares the entries, not the way in which they are divided into pieces.
 impl PartialEq for Entries {
     fn eq(&self, other: &Self) -> bool {
@@ -194,13 +204,24 @@ impl Entries {
         if let (Some(last), Some(first)) = (self.last_position(), more.first_index()) {
             debug_assert_eq!(last.index.next(), first, "there must be no gap between entries");
         }
-        self.pieces.extend(more.pieces);
+        if self.is_empty() {
+            *self = more;
+        } else {
+            self.pieces.extend(more.pieces);
+        }
     }
 
     /// Returns the entries with an index in `from ..= through`, sharing the pieces.
     #[must_use]
     pub fn range(&self, from: LogIndex, through: LogIndex) -> Self {
-        Self { pieces: self.pieces.iter().filter_map(|piece| piece.range(from, through)).collect() }
+        match &self.pieces[..] {
+            [only] => only.range(from, through).map_or_else(Self::new, Self::of_piece),
+            pieces => Self { pieces: pieces.iter().filter_map(|piece| piece.range(from, through)).collect() },
+        }
+    }
+
+    fn of_piece(piece: EntryChunk) -> Self {
+        Self { pieces: SmallVec::from_buf([piece]) }
     }
 
     /// Removes the entries with an index above `through`.

@@ -95,8 +95,7 @@ pub enum Input {
     /// campaigns unless it hears from the leader again.
     HostSilent(NodeId),
     /// Wakes a quiescent member, because a local request needs the group. The member then expects heartbeats from its
-    /// leader again. The node also sends this input after [`Raft::cannot_apply`](crate::Raft::cannot_apply), which
-    /// takes effect with the next step.
+    /// leader again.
     Stirred,
     /// A server has connected, for the first time or again, and has reported the id of its data directory. The node
     /// sends this input before any message that it [receives](Input::Received) from that server. After a restart, it

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
+use crate::commands::to_u64;
 use crate::{Configuration, Entries, Entry, LogIndex, LogPosition, NodeId, Payload, SameTermRun, SnapshotMeta, Term};
 
 /// The term and size of every entry above the log's base, and every configuration.
@@ -20,6 +21,8 @@ pub struct Log {
     sums_bytes: VecDeque<u64>,
     /// The configuration in force at the last purged entry, and all later configurations, by index.
     configurations: BTreeMap<LogIndex, Configuration>,
+    /// The term and index of the latest of them. Every step needs that, so it is not looked up each time.
+    configured_at: LogPosition,
 }
 
 impl Log {
@@ -27,7 +30,7 @@ impl Log {
     pub fn new(base: LogPosition, configuration: Configuration) -> Self {
         let mut configurations = BTreeMap::new();
         configurations.insert(base.index, configuration);
-        Self { base, base_configured_at: base, configurations, ..Self::default() }
+        Self { base, base_configured_at: base, configured_at: base, configurations, ..Self::default() }
     }
 
     /// Returns an empty log that continues after a snapshot.
@@ -44,6 +47,7 @@ impl Log {
             self.configurations = self.configurations.split_off(&self.base.index.next());
             self.configurations.insert(snapshot.configured_at.index, snapshot.configuration.clone());
             self.base_configured_at = snapshot.configured_at;
+            self.find_latest_configuration();
         }
     }
 
@@ -58,23 +62,22 @@ impl Log {
     }
 
     /// Returns the position of the last entry. If the log is empty, returns the base: the last entry before it.
+    #[inline]
     pub fn last(&self) -> LogPosition {
         let index = self.base.index.plus(u64::try_from(self.sums_bytes.len()).unwrap_or(u64::MAX));
         LogPosition::new(self.runs.back().map_or(self.base.term, |run| run.term), index)
     }
 
     /// Returns the term of the entry at `index`, if it is in the log or is the last entry before it.
+    #[inline]
     pub fn term_at(&self, index: LogIndex) -> Option<Term> {
-        if index == self.base.index {
-            return Some(self.base.term);
-        }
-        let last = self.last();
-        if index < self.base.index || index > last.index {
-            return None;
+        if index <= self.base.index {
+            return (index == self.base.index).then_some(self.base.term);
         }
         // Check the last term first, because nearly all lookups are for its entries.
-        if self.runs.back().is_some_and(|run| run.index <= index) {
-            return Some(last.term);
+        let last_run = self.runs.back()?;
+        if last_run.index <= index {
+            return (index.since(self.base.index) <= to_u64(self.sums_bytes.len())).then_some(last_run.term);
         }
         let run = self.runs.partition_point(|run| run.index <= index);
         Some(self.runs[run - 1].term)
@@ -109,6 +112,7 @@ impl Log {
         self.sums_bytes.push_back(sum_bytes.saturating_add(u64::from(size_bytes)));
         if let Some(configuration) = configuration {
             self.configurations.insert(position.index, configuration.clone());
+            self.configured_at = position;
         }
     }
 
@@ -189,6 +193,13 @@ impl Log {
             self.runs.pop_back();
         }
         self.configurations.split_off(&through.next());
+        self.find_latest_configuration();
+    }
+
+    fn find_latest_configuration(&mut self) {
+        if let Some((&index, _)) = self.configurations.last_key_value() {
+            self.configured_at = self.position_of_configuration(index);
+        }
     }
 
     /// Returns the last entry at or below `limit` whose term is at most `term`, or the last purged entry if there is
@@ -215,7 +226,7 @@ impl Log {
 
     /// Returns the term and index of the entry that holds the latest configuration. They identify that configuration.
     pub fn configured_at(&self) -> LogPosition {
-        self.position_of_configuration(self.configuration_entry().0)
+        self.configured_at
     }
 
     /// Returns the term and index of the entry that holds the configuration in force at the last purged entry. The log

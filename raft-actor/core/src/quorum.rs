@@ -55,7 +55,7 @@ impl Quorum {
     }
 
     pub(crate) fn contains(&self, id: NodeId) -> bool {
-        self.voter_sets().any(|set| set.contains(&id))
+        self.voters.iter().chain(&self.voters_outgoing).any(|voter| *voter == id)
     }
 
     /// Returns whether `id` is the only voter.

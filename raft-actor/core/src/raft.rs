@@ -1,4 +1,4 @@
-//! [`Raft::step`], the only function that changes a member's state.
+//! [`Raft::step`], the only path on which a member's state changes.
 
 use crate::append::is_well_formed;
 use crate::common_state::CommonState;
@@ -12,7 +12,7 @@ use crate::{
 
 mod accessors;
 mod disk_space;
-mod initial_disks;
+mod local_changes;
 mod presence_check;
 mod snapshots;
 
@@ -95,21 +95,32 @@ impl Raft {
         raft
     }
 
-    /// Processes one input, and appends the resulting effects to `effects`. Only this function changes the state. It
-    /// never fails and never blocks, and the same inputs with the same seed give the same effects.
+    /// Processes one input, and appends the resulting effects to `effects`. The state changes only in such steps:
+    /// here, and in [`step_local`](Self::step_local). A step never fails and never blocks, and the same inputs with the
+    /// same seed give the same effects.
     ///
     /// The caller must read `now` after it took the input from its queue, not before. If `now` is earlier than in the
     /// last step, the last one counts. Deadlines are checked only for [`Input::Deadline`]; see [`Raft::next_deadline`].
     ///
     /// If this member finds its own state broken, it emits a single [`Effect::Halt`] and ignores all later inputs.
     pub fn step(&mut self, now: Time, input: Input, effects: &mut Effects) {
+        self.checked_step(now, effects, |raft, effects| raft.handle_input(input, effects));
+    }
+
+    /// Runs the handler of an input, does the work that any input can make necessary, and checks the invariants.
+    fn checked_step(
+        &mut self,
+        now: Time,
+        effects: &mut Effects,
+        handle: impl FnOnce(&mut Self, &mut Effects) -> Result<(), String>,
+    ) {
         if self.is_halted {
             return;
         }
         let before = self.facts.take().unwrap_or_else(|| InvariantState::of(self));
         let first_effect = effects.len();
         self.common.now = self.common.now.max(now);
-        let violation = self.handle_input(input, effects).err();
+        let violation = handle(self, effects).err();
         self.finish_step(effects);
         let checked = match violation {
             None => invariants::check(&before, self, &effects.as_slice()[first_effect..]),
@@ -124,16 +135,6 @@ impl Raft {
             effects.truncate(first_effect);
             effects.push(Effect::Halt { violation });
         }
-    }
-
-    /// Records that the state machine cannot apply a committed entry, because this build does not understand it. The
-    /// state machine applies nothing more until a snapshot from the leader is [installed](Input::SnapshotInstalled).
-    /// The member votes, stores and acknowledges as before, but does not lead; see the rules in `leader_eligibility`.
-    /// This takes effect with the next step, which the caller should trigger at once, for example with
-    /// [`Input::Stirred`].
-    pub fn cannot_apply(&mut self) {
-        self.common.can_apply = false;
-        self.facts = None;
     }
 
     /// Returns when to call `step` with [`Input::Deadline`] if no other input comes first. Each step can move this
@@ -283,12 +284,7 @@ impl Raft {
                 // A candidate is never quiescent.
                 RoleState::Candidate(_) => {}
             },
-            Input::Stirred => {
-                // A leader that cannot apply the log hands over its leadership at the end of this step.
-                if !common.can_apply && matches!(self.role, RoleState::Candidate(_)) {
-                    self.change_role(Transition::BecomeFollower, effects);
-                }
-            }
+            Input::Stirred => self.stop_campaign_unless_applying(effects),
             Input::Met { peer, directory } => {
                 if peer != common.id && common.directories.record_connection(peer, directory) {
                     match &mut self.role {

@@ -1,6 +1,10 @@
 //! The named searches, each with its bounds and with the things that have to happen in it.
 
-use crate::cluster::Budget::{Changes, Crashes, Damages, Heartbeats, Reads, Snapshots, Transfers, Wipes, Writes};
+use raft_actor_core::{DiskSpace, LocalChange};
+
+use crate::cluster::Budget::{
+    Changes, Crashes, Damages, Heartbeats, LocalChanges, Reads, Snapshots, Transfers, Wipes, Writes,
+};
 use crate::cluster::{self, Bounds, Network, NodeSet};
 use crate::models;
 use crate::models::autopilot::AutomaticMembership;
@@ -328,6 +332,47 @@ const CORE_SCOPES: &[Scope] = &[
 
 /// The rules around the core.
 const SURROUNDING_SCOPES: &[Scope] = &[
+    Scope {
+        name: "cannot_apply",
+        about: "Two terms and a write, while any server stops applying the log",
+        size: ScopeSize::Medium,
+        witnesses: &["a leader that cannot apply hands over", COMMITS],
+        subject: Subject::Cluster(Bounds {
+            appends: 10,
+            budgets: &[(LocalChanges, 1), (Heartbeats, 1), (Writes, 1)],
+            local_changes: &[LocalChange::CannotApply],
+            ..RUNNING
+        }),
+    },
+    Scope {
+        name: "full_disk",
+        about: "Two terms and a write, while disks fill up, use up their allowance, or are freed",
+        size: ScopeSize::Medium,
+        witnesses: &["a follower with a full disk answers", COMMITS],
+        subject: Subject::Cluster(Bounds {
+            appends: 8,
+            budgets: &[(LocalChanges, 2), (Heartbeats, 1), (Writes, 1)],
+            local_changes: &[
+                LocalChange::DiskSpace(DiskSpace::Full),
+                LocalChange::DiskSpace(DiskSpace::Enough),
+                LocalChange::FullDiskAllowance(0),
+            ],
+            ..RUNNING
+        }),
+    },
+    Scope {
+        name: "snapshot_limits",
+        about: "A snapshot and a write, while any server limits its log's tail or postpones snapshots",
+        size: ScopeSize::Medium,
+        witnesses: &[INSTALLS],
+        subject: Subject::Cluster(Bounds {
+            terms: 1,
+            appends: 10,
+            budgets: &[(LocalChanges, 1), (Snapshots, 1), (Heartbeats, 2), (Writes, 1)],
+            local_changes: &[LocalChange::LogTailLimit(Some(0)), LocalChange::PostponeSnapshots(u64::MAX)],
+            ..RUNNING
+        }),
+    },
     Scope {
         name: "wiped_founder",
         about: "A founder gets a new disk, and joins or creates the group again",

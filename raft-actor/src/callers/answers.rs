@@ -1,6 +1,5 @@
 //! Lets the state machine's actor answer the callers that wait for it.
 
-use std::collections::VecDeque;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -10,7 +9,7 @@ use super::barrier::ReadBarrier;
 use super::lent_capacity::SharedQueuePermit;
 use super::observation::{self, ObservedReads};
 use super::request::RequestKind;
-use super::slot_range::{CallersOfSlots, SlotRange, TypeErasedSlotPage};
+use super::slot_range::{CallersOfSlots, SlotRange, SlotRanges, TypeErasedSlotPage};
 use super::slots::{PagesWithReturnedQueries, SlotPage};
 use crate::encoding::{decode, encode_answer};
 use crate::envelope::ForwardError;
@@ -27,8 +26,8 @@ const REMOTE_ANSWERS_BYTES_MAX: usize = 1 << 20;
 /// passes; the first outcome counts. If this is dropped too early, it fails the callers that are left. So no caller
 /// keeps waiting when the state machine's actor ends.
 pub(crate) struct AnswerSink {
-    /// The callers that have not been answered.
-    segments: VecDeque<SlotRange>,
+    /// The callers that have not been answered. The ranges are in reverse order, so that the next one is last.
+    segments: SlotRanges,
     /// Outcomes for callers at another node, collected to be sent in one message. Their callers come directly before
     /// those in `segments`.
     remote: Vec<Result<Bytes, ForwardError>>,
@@ -38,9 +37,9 @@ pub(crate) struct AnswerSink {
 }
 
 impl AnswerSink {
-    pub(crate) fn new(segments: VecDeque<SlotRange>, shared: Arc<SharedQueuePermit>) -> Self {
-        let mut answers = Self { segments, remote: Vec::new(), remote_bytes: 0, shared };
-        answers.segments.retain(|segment| segment.len() > 0);
+    pub(crate) fn new(segments: &[SlotRange], shared: Arc<SharedQueuePermit>) -> Self {
+        let segments = segments.iter().rev().filter(|segment| segment.len() > 0).cloned().collect();
+        let answers = Self { segments, remote: Vec::new(), remote_bytes: 0, shared };
         if answers.is_empty() {
             answers.shared.finish();
         }
@@ -61,7 +60,7 @@ impl AnswerSink {
     /// Returns the input of the next caller. `None` means that there is nothing to apply: the caller no longer waits,
     /// its query could not be decoded and has failed, or it has no input. Continue with [`skip`](AnswerSink::skip).
     pub(crate) fn input<R: RequestKind>(&mut self) -> Option<R::Input> {
-        let segment = self.segments.front()?;
+        let segment = self.segments.last()?;
         match &segment.callers {
             CallersOfSlots::Local(page) => try_downcast_page::<R>(page)?.take_input(segment.start),
             CallersOfSlots::Remote(page) => match decode(&page.request(segment.start)?) {
@@ -78,7 +77,7 @@ impl AnswerSink {
 
     /// Returns the encoded query of the next caller, if that asks for an [`ObservedAnswer`](observation::ObservedAnswer) answer.
     pub(crate) fn next_observed_query(&mut self) -> Option<Bytes> {
-        let segment = self.segments.front()?;
+        let segment = self.segments.last()?;
         match &segment.callers {
             CallersOfSlots::Local(page) => try_downcast_page::<ObservedReads>(page)?.take_input(segment.start),
             CallersOfSlots::Remote(page) => observation::decode_read(&page.request(segment.start)?),
@@ -89,7 +88,7 @@ impl AnswerSink {
     /// Gives the next caller its query back, so that it runs the query on its own thread. That works only for a task of
     /// this process that is waiting right now. Returns whether the query was given back.
     pub(crate) fn return_query<R: RequestKind>(&mut self, returned: &mut PagesWithReturnedQueries) -> bool {
-        let Some(SlotRange { callers: CallersOfSlots::Local(page), start, .. }) = self.segments.front() else {
+        let Some(SlotRange { callers: CallersOfSlots::Local(page), start, .. }) = self.segments.last() else {
             return false;
         };
         let is_given = try_downcast_page::<R>(page).is_some_and(|page| page.return_query(*start));
@@ -102,12 +101,12 @@ impl AnswerSink {
 
     /// Returns whether the next caller waits at another node, so that its answer must be encoded.
     pub(crate) fn is_next_remote(&self) -> bool {
-        self.segments.front().is_some_and(SlotRange::is_remote)
+        self.segments.last().is_some_and(SlotRange::is_remote)
     }
 
     /// Answers the next caller.
     pub(crate) fn answer<R: RequestKind>(&mut self, mut output: R::Output) {
-        let Some(segment) = self.segments.front() else {
+        let Some(segment) = self.segments.last() else {
             return;
         };
         match &segment.callers {
@@ -124,7 +123,7 @@ impl AnswerSink {
     /// Answers the next caller with an answer that is already encoded, such as a read index. Only other nodes send such
     /// requests.
     pub(crate) fn answer_encoded(&mut self, answer: Result<Bytes, rmp_serde::encode::Error>) {
-        let Some(segment) = self.segments.front() else {
+        let Some(segment) = self.segments.last() else {
             return;
         };
         match &segment.callers {
@@ -144,7 +143,7 @@ impl AnswerSink {
 
     /// Fails the next caller.
     pub(crate) fn fail_next(&mut self, failure: &Failure) {
-        let Some(segment) = self.segments.front() else {
+        let Some(segment) = self.segments.last() else {
             return;
         };
         match &segment.callers {
@@ -158,7 +157,7 @@ impl AnswerSink {
     /// Skips the next caller, which needs no answer from the state machine. If it waits at a [`ReadBarrier`], this answers
     /// it.
     pub(crate) fn skip(&mut self) {
-        if let Some(SlotRange { callers: CallersOfSlots::Local(page), .. }) = self.segments.front()
+        if let Some(SlotRange { callers: CallersOfSlots::Local(page), .. }) = self.segments.last()
             && try_downcast_page::<ReadBarrier>(page).is_some()
         {
             return self.answer::<ReadBarrier>(());
@@ -175,7 +174,7 @@ impl AnswerSink {
 
     fn fail_rest(&mut self, failure: &Failure) {
         self.send_remote_outcomes();
-        for segment in self.segments.drain(..) {
+        for segment in self.segments.drain(..).rev() {
             segment.fail(failure);
         }
         self.shared.finish();
@@ -183,7 +182,7 @@ impl AnswerSink {
 
     /// Removes the first caller, which has been answered.
     fn advance(&mut self) {
-        let Some(segment) = self.segments.front_mut() else {
+        let Some(segment) = self.segments.last_mut() else {
             return;
         };
         segment.start += 1;
@@ -192,20 +191,20 @@ impl AnswerSink {
             return;
         }
         self.send_remote_outcomes();
-        if self.segments.front().is_some_and(|segment| segment.len() == 0) {
-            self.segments.pop_front();
+        if self.segments.last().is_some_and(|segment| segment.len() == 0) {
+            self.segments.pop();
         }
         if self.segments.is_empty() {
             self.shared.finish();
         }
     }
 
-    /// Sends the outcomes that were collected for callers at another node. All of these callers belong to the first
+    /// Sends the outcomes that were collected for callers at another node. All of these callers belong to the next
     /// segment.
     fn send_remote_outcomes(&mut self) {
         let outcomes = std::mem::take(&mut self.remote);
         self.remote_bytes = 0;
-        if let Some(segment) = self.segments.front()
+        if let Some(segment) = self.segments.last()
             && let CallersOfSlots::Remote(page) = &segment.callers
             && !outcomes.is_empty()
         {

@@ -1,13 +1,12 @@
 //! The callers of one kind of request in the client queue.
 
-use std::collections::VecDeque;
 use std::sync::Arc;
 
 use raft_actor_core::Time;
 
 use super::permits::{AdmissionControl, RequestCountAndBytes};
 use super::request::RequestKind;
-use super::slot_range::{CallersOfSlots, SlotRange};
+use super::slot_range::{CallersOfSlots, SlotRange, SlotRanges};
 use super::slots::{PAGE_SLOTS_MAX, PAGE_SLOTS_MIN, ReturnedQueryRunner, SlotPage, Waiter};
 use super::waiting::WaitingCallers;
 
@@ -19,7 +18,7 @@ pub(crate) struct IncomingCallers<R: RequestKind> {
     next: usize,
     /// The callers that the node has not yet taken out of the queue. While `open` is true, the last segment grows with
     /// every new caller.
-    segments: VecDeque<SlotRange>,
+    segments: SlotRanges,
     open: bool,
     amount: RequestCountAndBytes,
     /// The number of callers that arrived between the last two calls of `take`. The next page of slots is made for
@@ -30,7 +29,7 @@ pub(crate) struct IncomingCallers<R: RequestKind> {
 impl<R: RequestKind> IncomingCallers<R> {
     pub(crate) fn new(resume: Option<ReturnedQueryRunner<R>>) -> Self {
         // Allocate nothing until there is a request of this kind.
-        let (page, segments) = (SlotPage::new(0, resume), VecDeque::new());
+        let (page, segments) = (SlotPage::new(0, resume), SlotRanges::new());
         Self { page, next: 0, segments, open: false, amount: RequestCountAndBytes::default(), came_lately: 0 }
     }
 
@@ -62,7 +61,7 @@ impl<R: RequestKind> IncomingCallers<R> {
         self.next += 1;
         self.amount.requests += 1;
         self.amount.bytes += bytes;
-        match self.segments.back_mut() {
+        match self.segments.last_mut() {
             Some(last) if self.open => {
                 last.end = self.next;
                 last.earliest = last.earliest.min(deadline);
@@ -71,7 +70,7 @@ impl<R: RequestKind> IncomingCallers<R> {
             Some(_) | None => {
                 let callers = CallersOfSlots::Local(Arc::clone(&self.page) as _);
                 let (start, end) = (index, self.next);
-                self.segments.push_back(SlotRange { callers, start, end, earliest: deadline, latest: deadline });
+                self.segments.push(SlotRange { callers, start, end, earliest: deadline, latest: deadline });
                 self.open = true;
             }
         }

@@ -5,6 +5,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use bytes::Bytes;
 use raft_actor_core::Time;
+use smallvec::SmallVec;
 
 use super::Failure;
 use super::request::RequestKind;
@@ -144,6 +145,9 @@ pub(crate) enum CallersOfSlots {
     /// the positions of the other callers do not change.
     Gone,
 }
+
+/// Ranges of callers, in their order. There is usually one, which needs no allocation.
+pub(crate) type SlotRanges = SmallVec<[SlotRange; 1]>;
 
 /// A range of consecutive callers that wait in the same page of slots.
 #[derive(Clone)]

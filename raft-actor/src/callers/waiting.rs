@@ -1,6 +1,5 @@
 //! Callers that wait for an answer, as the node holds them.
 
-use std::collections::VecDeque;
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -13,7 +12,7 @@ use super::answers::AnswerSink;
 use super::lent_capacity::SharedQueuePermit;
 use super::permits::{Permit, RequestCountAndBytes};
 use super::request::RequestKind;
-use super::slot_range::{CallersOfSlots, RemoteCallers, ReplySink, SlotRange};
+use super::slot_range::{CallersOfSlots, RemoteCallers, ReplySink, SlotRange, SlotRanges};
 use super::slots::{Outcome, SlotPage, Waiter};
 use crate::envelope::ForwardError;
 
@@ -23,7 +22,7 @@ use crate::envelope::ForwardError;
 /// requests. When it is dropped, all callers without an answer get `NodeStopped`, so that none can be forgotten, and
 /// their queue capacity is released.
 pub(crate) struct WaitingCallers {
-    segments: VecDeque<SlotRange>,
+    segments: SlotRanges,
     permit: HeldQueueCapacity,
 }
 
@@ -47,7 +46,7 @@ pub(crate) struct ForwardReplyOutcome {
 }
 
 impl WaitingCallers {
-    pub(crate) fn new(segments: VecDeque<SlotRange>, permit: Permit) -> Self {
+    pub(crate) fn new(segments: SlotRanges, permit: Permit) -> Self {
         Self { segments, permit: HeldQueueCapacity::Own(permit) }
     }
 
@@ -62,7 +61,7 @@ impl WaitingCallers {
         page.fill(0, deadline, input, Waiter::Sender(answer), bytes);
         let segment =
             SlotRange { callers: CallersOfSlots::Local(page), start: 0, end: 1, earliest: deadline, latest: deadline };
-        Self::new(VecDeque::from([segment]), permit)
+        Self::new(SlotRanges::from_buf([segment]), permit)
     }
 
     /// Returns callers at another node, for the node that serves a Forward. `requests` contains the queries of reads.
@@ -87,7 +86,7 @@ impl WaitingCallers {
         let page = Arc::new(RemoteCallers::new(forward_id, first, requests, sizes.into_iter(), outlet));
         let callers = CallersOfSlots::Remote(page);
         let segment = SlotRange { callers, start: 0, end, earliest: deadline, latest: deadline };
-        Self { segments: VecDeque::from([segment]), permit: HeldQueueCapacity::None }
+        Self { segments: SlotRanges::from_buf([segment]), permit: HeldQueueCapacity::None }
     }
 
     /// Lets these callers hold this queue capacity until they are answered.
@@ -117,16 +116,17 @@ impl WaitingCallers {
     /// # Panics
     /// If there are fewer than `n` callers.
     pub(crate) fn split_to(&mut self, n: usize) -> Self {
-        let mut first = VecDeque::new();
-        let mut missing = n;
-        while missing > 0 {
-            let segment = self.segments.front_mut().expect("no more callers are split off than there are");
-            if segment.len() > missing {
-                first.push_back(segment.split_to(missing));
-                break;
-            }
+        let (mut whole, mut missing) = (0, n);
+        while let Some(segment) = self.segments.get(whole).filter(|segment| missing > 0 && segment.len() <= missing) {
             missing -= segment.len();
-            first.extend(self.segments.pop_front());
+            whole += 1;
+        }
+        let is_all = whole == self.segments.len();
+        let mut first =
+            if is_all { std::mem::take(&mut self.segments) } else { self.segments.drain(..whole).collect() };
+        if missing > 0 {
+            let segment = self.segments.first_mut().expect("no more callers are split off than there are");
+            first.push(segment.split_to(missing));
         }
         let permit = self.permit.split(&first);
         Self { segments: first, permit }
@@ -145,7 +145,7 @@ impl WaitingCallers {
             latest: Time::ZERO,
         };
         let after = std::mem::replace(self, before);
-        self.segments.push_back(gap);
+        self.segments.push(gap);
         self.append(after);
         taken
     }
@@ -212,7 +212,7 @@ impl WaitingCallers {
             HeldQueueCapacity::Shared(shared) => shared,
         };
         self.permit = HeldQueueCapacity::Shared(Arc::clone(&shared));
-        AnswerSink::new(self.segments.clone(), shared)
+        AnswerSink::new(&self.segments, shared)
     }
 
     /// Returns whether all callers were answered through their [`answers`](WaitingCallers::answers). Then only
@@ -296,7 +296,7 @@ impl Drop for WaitingCallers {
 
 impl HeldQueueCapacity {
     /// Splits off the capacity of the callers in `segments`.
-    fn split(&mut self, segments: &VecDeque<SlotRange>) -> Self {
+    fn split(&mut self, segments: &SlotRanges) -> Self {
         match self {
             Self::None => Self::None,
             Self::Own(permit) => {

@@ -2,7 +2,8 @@
 //!
 //! An [`Envelope`] names the sender, the receiver and the group of a message. Its [`Body`] is a message of the
 //! consensus core, client requests that a follower forwards to the leader, a chunk of a snapshot, or the reply to one
-//! of these.
+//! of these. Programs match all variants of `Body`, so members send their other messages within these, and decode them into
+//! the private enum `PeerMessage`.
 
 use bytes::Bytes;
 use raft_actor_core::{GroupId, Message, NodeId, Term};
@@ -10,9 +11,11 @@ use serde::{Deserialize, Serialize};
 
 pub mod codec;
 mod keep_alive;
+mod peer_message;
 mod snapshot;
 
 pub use keep_alive::Pulse;
+pub(crate) use peer_message::{ID_COUNTER_BITS, PeerAnswer, PeerMessage, PeerQuestion};
 pub use snapshot::{SnapshotChunk, SnapshotId, SnapshotOutcome, SnapshotReply};
 
 /// A message on its way from one host to another.

@@ -20,7 +20,8 @@ type ConfigurationCommitState = (LogPosition, bool);
 
 impl EventPublisher {
     /// Records the state before a step. Must be called before each step. Returns `None` without listeners.
-    pub(crate) fn before(&self, raft: &Raft, input: &Input) -> Option<StateBeforeStep> {
+    /// A change at the node itself has no `input`.
+    pub(crate) fn before(&self, raft: &Raft, input: Option<&Input>) -> Option<StateBeforeStep> {
         self.has_listeners().then(|| StateBeforeStep::capture(raft, input))
     }
 
@@ -37,19 +38,19 @@ impl EventPublisher {
 #[cfg(feature = "explore")]
 pub fn of_step(before: &Raft, input: &Input, at: Time, after: &Raft, effects: &[Effect]) -> Vec<super::Event> {
     let (node, group, term) = (after.id(), raft_actor_core::GroupId::new(1), after.term());
-    let kinds = StateBeforeStep::capture(before, input).into_events(after, effects);
+    let kinds = StateBeforeStep::capture(before, Some(input)).into_events(after, effects);
     kinds.into_iter().map(|kind| super::Event { node, group, term, at, kind }).collect()
 }
 
 impl StateBeforeStep {
-    fn capture(raft: &Raft, input: &Input) -> Self {
+    fn capture(raft: &Raft, input: Option<&Input>) -> Self {
         Self {
             role: raft.role(),
             durable: raft.durable(),
             commit: raft.commit(),
             applied: raft.applied(),
             configured: configuration_mark(raft),
-            input: input_event(raft, input),
+            input: input.and_then(|input| input_event(raft, input)),
         }
     }
 

@@ -6,7 +6,6 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use actix::WeakRecipient;
 use actix::prelude::Recipient;
 use raft_actor_core::{ChangeOrigin, DesiredMembership, LogIndex, LogPosition, NodeId};
 use tokio::sync::{Semaphore, oneshot, watch};
@@ -17,6 +16,7 @@ use super::disk_check::{DiskCheck, DiskCheckError};
 use super::events::{RaftEvent, Subscriptions};
 use super::membership::{ChangeMembership, ChangePurpose, check_addresses};
 use super::responder::Responder;
+use super::shared_status::StatusReader;
 use super::transfer::{Leadership, TransferLeadership};
 use super::{
     DirectRequest, JoiningNode, MembershipError, ReadError, RequestSnapshot, RequestSnapshotFile,
@@ -26,6 +26,7 @@ use crate::callers::DEFAULT_TIMEOUT;
 use crate::events::{EventPublisher, Events};
 use crate::latency::{GroupLatencies, Latencies};
 use crate::log_storage::{LogCounters, LogCounts};
+use crate::member_recipient::MemberRecipient;
 use crate::state_machine::waiters::WaiterLimit;
 use crate::transport::AddressRule;
 
@@ -42,8 +43,8 @@ pub(crate) trait HostShutdownHandle: Send + Sync + 'static {
 
 /// The parts of a node that a handle uses, apart from the queue.
 pub(crate) struct NodeChannels {
-    /// The latest status. The node publishes a new one when it changes.
-    pub(crate) status: watch::Receiver<Arc<Status>>,
+    /// The status of the member.
+    pub(crate) status: StatusReader,
     /// The reason why the node stopped; `None` while it runs. The node drops the sender of this channel last of all. If
     /// it drops the sender without a reason, it has ended unexpectedly.
     pub(crate) stopped: watch::Receiver<Option<StopReason>>,
@@ -60,14 +61,14 @@ pub(crate) struct NodeChannels {
     pub(crate) descriptions: Box<dyn Fn() -> BTreeMap<NodeId, HostDescription> + Send + Sync>,
     /// The host's conflicts with hosts of other clusters.
     pub(crate) conflicts: Arc<dyn ConflictSource>,
-    /// The node's actor, for requests that do not go through the queue.
-    pub(crate) change_membership: WeakRecipient<ChangeMembership>,
-    pub(crate) take_snapshot: WeakRecipient<RequestSnapshot>,
-    pub(crate) read_snapshot: WeakRecipient<RequestSnapshotFile>,
-    pub(crate) stream_snapshot: WeakRecipient<RequestSnapshotStream>,
-    pub(crate) transfer_leadership: WeakRecipient<TransferLeadership>,
-    pub(crate) requests: WeakRecipient<DirectRequest>,
-    pub(crate) listen_from_status: WeakRecipient<SubscribeWithStatus>,
+    /// The member, for requests that do not go through the queue.
+    pub(crate) change_membership: MemberRecipient<ChangeMembership>,
+    pub(crate) take_snapshot: MemberRecipient<RequestSnapshot>,
+    pub(crate) read_snapshot: MemberRecipient<RequestSnapshotFile>,
+    pub(crate) stream_snapshot: MemberRecipient<RequestSnapshotStream>,
+    pub(crate) transfer_leadership: MemberRecipient<TransferLeadership>,
+    pub(crate) requests: MemberRecipient<DirectRequest>,
+    pub(crate) listen_from_status: MemberRecipient<SubscribeWithStatus>,
     /// The actors that have subscribed to events. The node publishes the events to them.
     pub(crate) subscriptions: Subscriptions,
     /// The node's event streams. The node publishes the events to them.
@@ -117,8 +118,8 @@ pub(crate) struct SubscribeWithStatus {
 /// Opens any number of event streams of a node, without keeping the node running.
 #[derive(Clone)]
 pub(crate) struct EventStreamFactory {
-    node: WeakRecipient<SubscribeWithStatus>,
-    status: watch::Receiver<Arc<Status>>,
+    node: MemberRecipient<SubscribeWithStatus>,
+    status: StatusReader,
     events: EventPublisher,
     channels: std::sync::Weak<NodeChannels>,
 }
@@ -133,12 +134,10 @@ impl EventStreamFactory {
     /// See [`RaftAdmin::status_and_events`].
     pub(crate) fn listen(&self) -> impl Future<Output = (Arc<Status>, Events)> + Send + use<> {
         let (answer, answered) = oneshot::channel();
-        if let Some(node) = self.node.upgrade() {
-            node.do_send(SubscribeWithStatus { answer });
-        }
+        self.node.do_send(SubscribeWithStatus { answer });
         let Self { status, events, .. } = self.clone();
         async move {
-            let of_a_stopped_node = |_| (Arc::clone(&status.borrow()), events.listen());
+            let of_a_stopped_node = |_| (status.read(), events.listen());
             answered.await.unwrap_or_else(of_a_stopped_node)
         }
     }
@@ -155,10 +154,9 @@ impl RaftAdmin {
         Self { node: Arc::clone(&self.node), timeout }
     }
 
-    /// Returns the latest status that the node has published. Never waits. The node publishes a change of its role or
-    /// of the members at once, and progress within ten milliseconds.
+    /// Returns the status as it was when the node last finished a batch of work. Never waits.
     pub fn status(&self) -> Arc<Status> {
-        Arc::clone(&self.node.status.borrow())
+        self.node.status.read()
     }
 
     /// Returns the first members that this node still waits for. A new cluster begins only after all first members have
@@ -206,11 +204,10 @@ impl RaftAdmin {
         self.node.waiter_limit.count()
     }
 
-    /// Returns a watch for changes of the status. It begins with the present one.
+    /// Returns a watch for changes of the status. It begins with the present one. It reports a change of the role or
+    /// of the members at once, and progress within ten milliseconds.
     pub fn watch(&self) -> StatusWatch {
-        let mut receiver = self.node.status.clone();
-        receiver.mark_changed();
-        StatusWatch { receiver, stopped: self.node.stopped.clone() }
+        StatusWatch::new(self.node.status.clone(), self.node.stopped.clone())
     }
 
     /// Sends every event of type `E` to an actor from now on. If the latest event of the node is an `E`, the actor gets
@@ -340,10 +337,15 @@ impl RaftAdmin {
         let (responder, answer) = Responder::local();
         let check = |rule| check_addresses(&wanted, &self.status().addresses, rule);
         let checked = self.node.address_rule.map_or(Ok(()), check);
-        let node = self.node.change_membership.upgrade().filter(|_| checked.is_ok());
-        let is_asked = node.is_some();
-        if let Some(node) = node {
-            node.do_send(ChangeMembership { wanted, instead_of, purpose, timeout: self.timeout, responder });
+        let is_asked = checked.is_ok() && self.node.change_membership.is_running();
+        if is_asked {
+            self.node.change_membership.do_send(ChangeMembership {
+                wanted,
+                instead_of,
+                purpose,
+                timeout: self.timeout,
+                responder,
+            });
         }
         let mut stopped = self.node.stopped.clone();
         async move {
@@ -373,19 +375,15 @@ impl RaftAdmin {
     /// ```
     pub fn read_barrier(&self) -> impl Future<Output = Result<(), ReadError>> + Send + use<> {
         let (answer, answered) = oneshot::channel();
-        if let Some(node) = self.node.requests.upgrade() {
-            node.do_send(DirectRequest::Barrier { timeout: self.timeout, answer });
-        }
+        self.node.requests.do_send(DirectRequest::Barrier { timeout: self.timeout, answer });
         let (listen, mut stopped) = (self.node.listen_from_status.clone(), self.node.stopped.clone());
         async move {
             let lost = |reason| Err(ReadError::NodeStopped { reason });
             wait_for_answer(answered, &mut stopped).await.unwrap_or_else(lost)?;
-            // The node publishes its status only from time to time. After this barrier, the status has to be as new as
-            // the applied state, so ask the node to publish it now.
+            // The state machine may have answered before its node has learned what it has applied. After this barrier, the
+            // status has to be as new as the applied state, so wait for the node.
             let (answer, published) = oneshot::channel();
-            if let Some(node) = listen.upgrade() {
-                node.do_send(SubscribeWithStatus { answer });
-            }
+            listen.do_send(SubscribeWithStatus { answer });
             // If the node has stopped, it has published its last status.
             let _ = published.await;
             Ok(())
@@ -434,9 +432,7 @@ impl RaftAdmin {
     /// ```
     pub fn snapshot(&self) -> impl Future<Output = Result<LogIndex, TakeSnapshotError>> + Send + use<> {
         let (answer, answered) = oneshot::channel();
-        if let Some(node) = self.node.take_snapshot.upgrade() {
-            node.do_send(RequestSnapshot { timeout: self.timeout, answer });
-        }
+        self.node.take_snapshot.do_send(RequestSnapshot { timeout: self.timeout, answer });
         let mut stopped = self.node.stopped.clone();
         async move {
             let lost = |reason| Err(TakeSnapshotError::NodeStopped { reason });
@@ -473,9 +469,7 @@ impl RaftAdmin {
         to: impl Into<Option<NodeId>>,
     ) -> Pin<Box<dyn Future<Output = Result<Leadership, TransferError>> + Send>> {
         let (responder, answer) = Responder::local();
-        if let Some(node) = self.node.transfer_leadership.upgrade() {
-            node.do_send(TransferLeadership { to: to.into(), timeout: self.timeout, responder });
-        }
+        self.node.transfer_leadership.do_send(TransferLeadership { to: to.into(), timeout: self.timeout, responder });
         let mut stopped = self.node.stopped.clone();
         Box::pin(async move {
             let lost = |reason| Err(TransferError::NodeStopped { reason });

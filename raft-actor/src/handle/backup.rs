@@ -75,9 +75,7 @@ impl RaftAdmin {
     async fn take_backup_stream(self, may_be_old: bool) -> Result<BackupStream, TakeBackupError> {
         let guard = Box::new(self.prepare_backup(may_be_old).await?);
         let (answer, answered) = oneshot::channel();
-        if let Some(node) = self.node.stream_snapshot.upgrade() {
-            node.do_send(RequestSnapshotStream { guard, answer });
-        }
+        self.node.stream_snapshot.do_send(RequestSnapshotStream { guard, answer });
         let answer = wait_for_answer(answered, &mut self.node.stopped.clone()).await;
         let snapshot = answer.map_err(|reason| TakeSnapshotError::NodeStopped { reason })?;
         let snapshot = snapshot.map_err(|error| TakeSnapshotError::Failed(Arc::new(error)))?;
@@ -113,9 +111,7 @@ impl RaftAdmin {
         in_memory: bool,
     ) -> Result<Result<SnapshotFile, Arc<SnapshotError>>, TakeSnapshotError> {
         let (answer, answered) = oneshot::channel();
-        if let Some(node) = self.node.read_snapshot.upgrade() {
-            node.do_send(RequestSnapshotFile { in_memory, answer });
-        }
+        self.node.read_snapshot.do_send(RequestSnapshotFile { in_memory, answer });
         let mut stopped = self.node.stopped.clone();
         wait_for_answer(answered, &mut stopped).await.map_err(|reason| TakeSnapshotError::NodeStopped { reason })
     }

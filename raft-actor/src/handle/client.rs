@@ -143,8 +143,6 @@ impl<S: StateMachine> RaftHandle<S> {
 
     /// If the node has stopped, the request is dropped, which answers its caller.
     fn send(&self, request: DirectRequest) {
-        if let Some(node) = self.node().requests.upgrade() {
-            node.do_send(request);
-        }
+        self.node().requests.do_send(request);
     }
 }

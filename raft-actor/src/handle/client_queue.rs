@@ -2,7 +2,7 @@
 
 use std::mem;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::task::{Context, Poll};
+use std::task::Waker;
 use std::time::Duration;
 
 use actix::dev::OneshotSender;
@@ -15,10 +15,10 @@ use crate::callers::{Failure, ReadBarrier, ReadError, ReplySink, WaitingCallers}
 use crate::envelope::{Forward, ForwardKind};
 use crate::state_machine::views::SharedLease;
 
-/// Maximum number of writes returned by one poll. It keeps the node responsive, and limits the size of an append to the
+/// Maximum number of writes in one batch. It keeps the node responsive, and limits the size of an append to the
 /// log.
-const BATCH_WRITES_MAX: usize = 16_384;
-/// Maximum number of bytes of commands returned by one poll. A single larger command is returned alone.
+pub(crate) const BATCH_WRITES_MAX: usize = 16_384;
+/// Maximum number of bytes of commands in one batch. A single larger command is a batch of its own.
 const BATCH_BYTES_MAX: usize = 8 << 20;
 
 /// The node's side of the client queue. It does not know the types of the requests.
@@ -29,6 +29,14 @@ pub(crate) struct ClientQueue {
     /// Requests that were moved out of the shared client queue, and that the node has not processed yet. Only the node
     /// locks this mutex.
     staged: Mutex<ClientBatch>,
+}
+
+/// What [`ClientQueue::collect`] has found.
+pub(crate) struct CollectedRequests {
+    /// The number of writes that wait on the node's side.
+    pub(crate) writes: usize,
+    /// Whether no more requests will come.
+    pub(crate) is_closed: bool,
 }
 
 /// A batch of requests for the node.
@@ -57,42 +65,20 @@ impl ClientQueue {
         Self { queue, staged: Mutex::default() }
     }
 
-    /// Returns the next batch. `None` means that the queue is closed and empty. Pending means that it is empty; the
-    /// next push then wakes the task.
-    ///
-    /// Take one batch in each poll of the actor's stream, and then wake the actor again. This keeps its timers on time
-    /// under load.
-    pub(crate) fn poll_batch(&self, cx: &mut Context<'_>) -> Poll<Option<ClientBatch>> {
+    /// Moves the new requests to the node's side, where [`next_batch`](Self::next_batch) finds them. The next push wakes
+    /// `waker`.
+    pub(crate) fn collect(&self, waker: &Waker) -> CollectedRequests {
         let mut staged = self.lock_staged();
-        let mut closed = false;
-        if staged.is_empty() {
-            closed = self.stage_requests(&mut staged, Some(cx));
-        }
-        if staged.is_empty() {
-            return if closed { Poll::Ready(None) } else { Poll::Pending };
-        }
-        let writes = staged.writes.take().map(|writes| {
-            let (now, later) = writes.split_at_limit();
-            staged.writes = later;
-            now
-        });
-        Poll::Ready(Some(ClientBatch {
-            writes,
-            reads: staged.reads.take(),
-            lease_reads: staged.lease_reads.take(),
-            local_reads: staged.local_reads.take(),
-        }))
+        let is_closed = self.stage_requests(&mut staged, Some(waker));
+        CollectedRequests { writes: staged.writes.as_ref().map_or(0, |writes| writes.commands.len()), is_closed }
     }
 
-    /// Returns whether there is another batch, or the queue is closed. Otherwise, the next push wakes the task.
-    pub(crate) fn has_more(&self, cx: &mut Context<'_>) -> bool {
+    /// Returns as many of the collected requests as fit into one batch, and whether more are left.
+    pub(crate) fn next_batch(&self) -> (ClientBatch, bool) {
         let mut staged = self.lock_staged();
-        !staged.is_empty() || self.stage_requests(&mut staged, Some(cx)) || !staged.is_empty()
-    }
-
-    /// Returns whether [`poll_batch`](ClientQueue::poll_batch) found nothing, so that the next push will wake the task.
-    pub(crate) fn is_watched(&self) -> bool {
-        self.queue.is_watched()
+        let mut batch = mem::take(&mut *staged);
+        staged.writes = batch.writes.as_mut().and_then(WriteBatch::split_off_at_limit);
+        (batch, staged.writes.is_some())
     }
 
     /// Returns the shared value through which the node publishes its leader lease to the callers' threads.
@@ -258,8 +244,8 @@ impl ClientQueue {
     }
 
     /// Moves all requests from the shared client queue to the end of `staged`. Returns whether the queue is closed.
-    fn stage_requests(&self, staged: &mut ClientBatch, cx: Option<&mut Context<'_>>) -> bool {
-        let DrainedRequests { commands, writes, reads, lease_reads, local_reads, closed } = self.queue.drain(cx);
+    fn stage_requests(&self, staged: &mut ClientBatch, waker: Option<&Waker>) -> bool {
+        let DrainedRequests { commands, writes, reads, lease_reads, local_reads, closed } = self.queue.drain(waker);
         let writes = writes.map(|waiting| WriteBatch { commands, waiting });
         staged.append(ClientBatch { writes, reads, lease_reads, local_reads });
         closed
@@ -278,6 +264,7 @@ impl Drop for ClientQueue {
 
 impl ClientBatch {
     /// Returns whether the batch contains no request.
+    #[cfg(test)]
     pub(crate) fn is_empty(&self) -> bool {
         self.writes.is_none() && self.reads.is_none() && self.lease_reads.is_none() && self.local_reads.is_none()
     }
@@ -350,8 +337,8 @@ impl WriteBatch {
         Some(left)
     }
 
-    /// Splits the commands into those that one poll may return, and the rest.
-    fn split_at_limit(mut self) -> (Self, Option<Self>) {
+    /// Removes the commands that do not fit into one batch, and returns them.
+    fn split_off_at_limit(&mut self) -> Option<Self> {
         let mut bytes = 0;
         let fit = self.commands.iter().take(BATCH_WRITES_MAX).take_while(|command| {
             bytes += command.len();
@@ -359,10 +346,10 @@ impl WriteBatch {
         });
         let n = fit.count().max(1);
         if n >= self.commands.len() {
-            return (self, None);
+            return None;
         }
         let later = self.commands.split_off(n);
         let first = self.waiting.split_to(n);
-        (Self { commands: self.commands, waiting: first }, Some(Self { commands: later, waiting: self.waiting }))
+        Some(Self { commands: later, waiting: mem::replace(&mut self.waiting, first) })
     }
 }

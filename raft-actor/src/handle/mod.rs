@@ -24,6 +24,7 @@ pub(crate) mod queue;
 mod raft_handle;
 mod responder;
 mod session;
+mod shared_status;
 mod snapshot;
 mod status;
 mod status_watch;
@@ -51,7 +52,7 @@ pub use transfer::Leadership;
 #[cfg(feature = "actix-web")]
 pub(crate) use admin::EventStreamFactory;
 pub(crate) use admin::{HostShutdownHandle, NodeChannels, SubscribeWithStatus};
-pub(crate) use client_queue::{ClientBatch, ClientQueue, WriteBatch};
+pub(crate) use client_queue::{BATCH_WRITES_MAX, ClientBatch, ClientQueue, CollectedRequests, WriteBatch};
 pub(crate) use conflict::ConflictSource;
 pub(crate) use descriptions::HostDescription;
 pub(crate) use direct_request::DirectRequest;
@@ -63,6 +64,7 @@ pub(crate) use queue::RequestQueue;
 pub(crate) use raft_handle::HandleParts;
 pub(crate) use responder::Responder;
 pub(crate) use session::{DEFAULT_LIFETIME, SessionState};
+pub(crate) use shared_status::{StatusReader, StatusWriter, shared_status};
 pub(crate) use snapshot::{RequestSnapshot, RequestSnapshotFile, RequestSnapshotStream};
 pub(crate) use transfer::{
     TransferLeadership, decode_request as decode_transfer, encode as encode_transfer, from_wire as transfer_from_wire,

@@ -7,9 +7,8 @@
 //! [`RequestQueue<S>`] is the callers' side, which knows the types. [`ClientQueue`] is the node's side, which does not.
 
 use std::ops::Range;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::task::{Context, Waker};
+use std::task::Waker;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -44,7 +43,6 @@ pub(crate) struct RequestQueue<S: StateMachine> {
     /// the queue.
     views: Arc<Views<S>>,
     inner: Mutex<QueueState<S>>,
-    is_watched: Arc<AtomicBool>,
     limits: QueueLimits,
     clock: Clock,
 }
@@ -54,19 +52,16 @@ struct QueueState<S: StateMachine> {
     closed: Option<Failure>,
     admission: AdmissionControl,
     writes: IncomingCallers<WriteRequests<S>>,
-    /// The commands of the callers in `writes`, in the same order.
+    /// The commands of the callers in `writes`, in the same order. The leader may put a time stamp before them.
     commands: CommandPacker,
     reads: IncomingCallers<ReadRequests<S>>,
     lease_reads: IncomingCallers<ReadRequests<S>>,
     local_reads: IncomingCallers<ReadRequests<S>>,
-    /// The waker of the node's task. Set when the node has found the queue empty. The push that makes the queue
-    /// non-empty takes the waker out and wakes the node.
+    /// Tells the node that this queue has requests. The node sets it when it empties the queue. The push that makes the
+    /// queue non-empty takes the waker out and wakes the node.
     node: Option<Waker>,
     /// The busy-polling thread that has postponed waking the node, if there is one.
     gatherer: Option<usize>,
-    /// Whether the node has found the queue empty, and no push has woken it or scheduled its waking since. The node is
-    /// also polled for other reasons, and can check this flag without taking the lock.
-    is_watched: Arc<AtomicBool>,
 }
 
 /// A caller that was refused, and the reason. It contains the waiter, because the refusal may have to go through
@@ -106,20 +101,18 @@ impl<S: StateMachine> RequestQueue<S> {
     fn empty(limits: QueueLimits, clock: Clock) -> Self {
         let views = Arc::new(Views::new());
         let resume = Some(Self::returned_query_runner(Arc::clone(&views)));
-        let is_watched = Arc::<AtomicBool>::default();
         let inner = QueueState {
             closed: None,
             admission: AdmissionControl::new(limits),
             writes: IncomingCallers::new(None),
-            commands: CommandPacker::default(),
+            commands: CommandPacker::leaving_room(command::TICK_BYTES),
             reads: IncomingCallers::new(resume.clone()),
             lease_reads: IncomingCallers::new(resume.clone()),
             local_reads: IncomingCallers::new(resume),
             node: None,
             gatherer: None,
-            is_watched: Arc::clone(&is_watched),
         };
-        Self { views, inner: Mutex::new(inner), is_watched, limits, clock }
+        Self { views, inner: Mutex::new(inner), limits, clock }
     }
 
     /// Returns the function with which a caller runs a query that the state machine's actor has given back. It answers
@@ -382,7 +375,6 @@ impl<S: StateMachine> PendingNodeWakeup for MutexGuard<'_, QueueState<S>> {
             Some(_) | None => (self.node.take(), 0),
         };
         self.gatherer = here.filter(|_| self.node.is_some());
-        self.is_watched.store(false, Ordering::Release);
         drop(self);
         busy_poll::note_activity();
         if let Some(node) = node {
@@ -405,10 +397,8 @@ pub(crate) struct DrainedRequests {
 
 /// The queue as the node uses it, without the types of the requests.
 pub(crate) trait TypeErasedQueue: Send + Sync {
-    /// Takes all requests out of the queue. If there are none, the next push wakes the task of `cx`, if that is given.
-    fn drain(&self, cx: Option<&mut Context<'_>>) -> DrainedRequests;
-    /// Returns whether the node found the queue empty and will be woken by the next push.
-    fn is_watched(&self) -> bool;
+    /// Takes all requests out of the queue. If a waker is given, the next push wakes it.
+    fn drain(&self, waker: Option<&Waker>) -> DrainedRequests;
     /// Refuses all later callers. Returns `false` if the queue was already closed.
     fn close(&self, failure: Failure) -> bool;
     /// Returns the earliest deadline of the callers in the queue.
@@ -431,7 +421,7 @@ impl<S: StateMachine> TypeErasedQueue for RequestQueue<S> {
         RequestQueue::deadline(self, timeout)
     }
 
-    fn drain(&self, cx: Option<&mut Context<'_>>) -> DrainedRequests {
+    fn drain(&self, waker: Option<&Waker>) -> DrainedRequests {
         let mut guard = self.lock();
         let inner = &mut *guard;
         let drained = DrainedRequests {
@@ -442,27 +432,11 @@ impl<S: StateMachine> TypeErasedQueue for RequestQueue<S> {
             local_reads: inner.local_reads.take(&inner.admission),
             closed: inner.closed.is_some(),
         };
-        let lanes = [&drained.writes, &drained.reads, &drained.lease_reads, &drained.local_reads];
-        let empty = lanes.into_iter().all(Option::is_none);
-        if !empty {
-            // The node is awake. If a thread was going to wake it later, that thread still does so, which does no harm.
-            (inner.node, inner.gatherer) = (None, None);
-        }
-        if let Some(cx) = cx
-            && empty
-        {
-            match &mut inner.node {
-                Some(node) => node.clone_from(cx.waker()),
-                None => inner.node = Some(cx.waker().clone()),
-            }
-            inner.gatherer = None;
-            inner.is_watched.store(true, Ordering::Release);
+        if let Some(waker) = waker {
+            // If a thread was going to wake the node later, that thread still does so, which does no harm.
+            (inner.node, inner.gatherer) = (Some(waker.clone()), None);
         }
         drained
-    }
-
-    fn is_watched(&self) -> bool {
-        self.is_watched.load(Ordering::Acquire)
     }
 
     fn lease(&self) -> &SharedLease {

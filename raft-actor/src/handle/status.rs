@@ -4,9 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use raft_actor_core::{
-    Configuration, DiskSpace, Log, LogIndex, LogPosition, NodeId, PeerState, Raft, Role, Term, Time,
-};
+use raft_actor_core::{Configuration, DiskSpace, Log, LogIndex, LogPosition, NodeId, PeerState, Role, Term, Time};
 use serde::ser::SerializeStruct;
 use serde::{Serialize, Serializer};
 
@@ -168,7 +166,7 @@ impl Serialize for PeerStatus {
 
 impl Status {
     /// Returns the status that the core reports at `now`. The core does not report damaged peers, the vote, the terms
-    /// in the log, the free space on the disk, and entries that cannot be applied; [`refresh`](Self::refresh) and
+    /// in the log, the free space on the disk, and entries that cannot be applied; the module `shared_status` and
     /// [`set_log_terms`](Self::set_log_terms) add these.
     /// `versions`: the version of commands that the group uses, and the one that this node understands.
     pub(crate) fn new(cluster: Arc<str>, core: &raft_actor_core::Status, versions: (u32, u32), now: Time) -> Self {
@@ -210,44 +208,10 @@ impl Status {
     pub(crate) fn set_log_terms(&mut self, log: &Log) {
         self.log_terms = log.terms().skip(log.terms().len().saturating_sub(LOG_TERMS_MAX)).collect();
     }
-
-    /// Updates all fields that can change while the configuration and the terms in the log stay the same.
-    pub(crate) fn refresh(
-        &mut self,
-        raft: &Raft,
-        cannot_apply: Option<&UndecodableEntry>,
-        commands_version: u32,
-        now: Time,
-    ) {
-        self.role = raft.role();
-        self.term = raft.term();
-        self.leader_id = raft.leader();
-        self.voted_for = raft.vote();
-        self.rests = raft.is_quiescent();
-        self.damaged = raft.damage().is_some();
-        self.cannot_apply = cannot_apply.cloned();
-        self.disk_room = raft.disk_space();
-        self.commands_version = commands_version;
-        self.commit_index = raft.commit();
-        self.last_applied = raft.applied();
-        self.last_log_index = raft.log().last().index;
-        self.durable_index = raft.durable();
-        self.snapshot_index = raft.snapshot().map_or(LogIndex::ZERO, |snapshot| snapshot.position.index);
-        self.snapshot_postponed = raft.is_snapshot_postponed();
-        self.first_log_index = raft.log().base().index.next();
-        let seen = |(id, peer)| (id, PeerStatus::new(&peer, raft.is_repairing(id), now));
-        if self.peers.keys().copied().eq(raft.peers().map(|(id, _)| id)) {
-            let places = self.peers.values_mut().zip(raft.peers().map(seen));
-            places.for_each(|(place, (_, peer))| *place = peer);
-        } else {
-            self.peers = raft.peers().map(seen).collect();
-        }
-        self.longest_silence = raft.longest_silence();
-    }
 }
 
 impl PeerStatus {
-    fn new(core: &raft_actor_core::PeerStatus, damaged: bool, now: Time) -> Self {
+    pub(super) fn new(core: &raft_actor_core::PeerStatus, damaged: bool, now: Time) -> Self {
         let last_contact = core.last_contact.map(|at| now.since(at));
         Self { match_index: core.matched, state: core.state, damaged, last_contact }
     }

@@ -8,7 +8,7 @@ use raft_actor_core::Role;
 use tokio::sync::watch;
 
 use super::admin::wait_for_stop;
-use super::{Status, StopReason};
+use super::{Status, StatusReader, StopReason};
 
 /// Waits for changes of a node's status. It skips a status that was replaced before the caller looked.
 ///
@@ -27,14 +27,19 @@ use super::{Status, StopReason};
 /// ```
 #[derive(Debug, Clone)]
 pub struct StatusWatch {
-    pub(super) receiver: watch::Receiver<Arc<Status>>,
-    pub(super) stopped: watch::Receiver<Option<StopReason>>,
+    status: StatusReader,
+    stopped: watch::Receiver<Option<StopReason>>,
 }
 
 impl StatusWatch {
+    pub(super) fn new(mut status: StatusReader, stopped: watch::Receiver<Option<StopReason>>) -> Self {
+        status.changes.mark_changed();
+        Self { status, stopped }
+    }
+
     /// Returns the latest status. Never waits.
     pub fn latest(&self) -> Arc<Status> {
-        Arc::clone(&self.receiver.borrow())
+        self.status.read()
     }
 
     /// Waits for the next status. The first call returns the present status at once. Every later call waits for one
@@ -43,10 +48,10 @@ impl StatusWatch {
     /// # Errors
     /// If the node has stopped, the reason why.
     pub async fn changed(&mut self) -> Result<Arc<Status>, StopReason> {
-        if self.receiver.changed().await.is_err() {
+        if self.status.changes.changed().await.is_err() {
             return Err(wait_for_stop(&mut self.stopped).await);
         }
-        Ok(Arc::clone(&self.receiver.borrow_and_update()))
+        Ok(self.status.read())
     }
 
     /// Waits until the status fulfils the condition. Returns at once if it already does.
@@ -54,10 +59,12 @@ impl StatusWatch {
     /// # Errors
     /// If the node stops before the condition is fulfilled, the reason why it stopped.
     pub async fn wait_for(&mut self, mut wanted: impl FnMut(&Status) -> bool) -> Result<Arc<Status>, StopReason> {
-        if let Ok(status) = self.receiver.wait_for(|status| wanted(status)).await {
-            return Ok(Arc::clone(&status));
+        self.status.changes.mark_unchanged();
+        let mut status = self.status.read();
+        while !wanted(&status) {
+            status = self.changed().await?;
         }
-        Err(wait_for_stop(&mut self.stopped).await)
+        Ok(status)
     }
 
     /// Returns the statuses that [`changed`](Self::changed) would return, as a stream. It ends when the node stops.

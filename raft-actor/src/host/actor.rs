@@ -14,6 +14,7 @@ use super::connect::UnstartedTransport;
 use super::group_table::GroupTable;
 use super::group_threads::GroupThreads;
 use super::inbound::HostInbound;
+use super::keep_alive::Pulses;
 use super::liveness::Liveness;
 use super::outbound::Relay;
 use super::threads::{JOIN_MAX, OwnedThreads};
@@ -21,7 +22,7 @@ use crate::clock::Clock;
 use crate::handle::disk_check::DiskCheck;
 use crate::handle::{HostShutdownHandle, StopReason};
 use crate::log_storage::{CloseLog, ForgetLogReplyRecipients, LogCounters, LogReader, LogStorageActor};
-use crate::node::{Alarm, GroupStopped, MembersChanged, RaftNode, StopNode};
+use crate::node::{GroupStopped, MemberAddress, MembersChanged, StopMember, Timer};
 use crate::observer::Observer;
 use crate::state_machine::snapshots::SnapshotStore;
 use crate::transport::{AddressRule, Outbound};
@@ -79,7 +80,7 @@ pub(super) struct LogAccess {
 
 /// A group that runs on this host.
 pub(super) struct RunningGroup {
-    pub(super) node: Addr<RaftNode>,
+    pub(super) node: MemberAddress,
     /// The number of the thread that the node runs on.
     pub(super) thread: usize,
     /// The group's snapshot store. It is closed when the group stops, which cancels snapshots that are being written or
@@ -106,7 +107,7 @@ pub(super) struct HostActor {
     pub(super) groups: BTreeMap<GroupId, RunningGroup>,
     /// Sends and receives signs of life on behalf of quiescent groups.
     pub(super) liveness: Liveness,
-    pub(super) alarm: Alarm,
+    pub(super) pulse_timer: Timer,
     /// Set once the host accepts no more groups. The host then stops together with its last group.
     pub(super) is_ending: bool,
     /// Set when the last group has stopped.
@@ -120,6 +121,10 @@ pub(super) struct HostActor {
 
 impl Actor for HostActor {
     type Context = Context<Self>;
+
+    fn started(&mut self, ctx: &mut Context<Self>) {
+        ctx.spawn(Pulses);
+    }
 }
 
 impl Handler<Shutdown> for HostActor {
@@ -234,7 +239,7 @@ impl HostActor {
     fn end(&mut self, reason: StopReason, ctx: &mut Context<Self>) {
         self.is_ending = true;
         for running in self.groups.values() {
-            running.node.do_send(StopNode { reason: reason.clone() });
+            running.node.do_send(StopMember { reason: reason.clone() });
         }
         // A host with several groups records `reason` as the reason why it stops. A host with only one group takes over
         // the reason of that group once the group has stopped.

@@ -14,7 +14,7 @@ use super::admission::AdmissionGate;
 use super::builder::HostBuilder;
 use super::connect::UnstartedTransport;
 use super::group_table::{GroupState, GroupTable};
-use super::group_threads::{GroupThreads, PlannedThread};
+use super::group_threads::GroupThreads;
 use super::inbound::HostInbound;
 use super::liveness::Liveness;
 use super::open_storage::HostStorage;
@@ -25,8 +25,8 @@ use super::threads::{OwnedThreads, spawn_arbiter};
 use super::{NodeThread, StartError};
 use crate::clock::Clock;
 use crate::log_storage::{LogStorage, LogStorageActor, LogWriter, SharedLogState};
-use crate::node::MembersChanged;
-use crate::scheduler::WakeScheduler;
+use crate::member_recipient::MemberRecipient;
+use crate::node::{MembersChanged, Timer};
 use crate::transport::Hello;
 
 /// Maximum delay between two attempts of other hosts to connect for which a single founder waits.
@@ -55,13 +55,12 @@ pub(super) fn assemble(
     let groups = Arc::new(GroupTable::new(states));
     let inbound = Arc::new(HostInbound::new(gate, clock.clone(), labels, Arc::clone(&groups)));
     let mut threads = OwnedThreads::default();
-    let planned = PlannedThread::start_all(&placement, node, &mut threads)?;
+    let group_threads = GroupThreads::start(&placement, node, &mut threads)?;
     threads.others.extend(own_thread);
     let log_is_inline = opened.storage.is_volatile() || placement.is_current_thread();
     threads.log = (!log_is_inline).then(spawn_arbiter);
-    let schedulers: Vec<_> = planned.iter().map(|thread| thread.scheduler.clone()).collect();
-    let (storage, log, writers) = start_log(opened.storage, threads.log.as_ref(), clock.clone(), &schedulers);
-    let group_threads = GroupThreads::new(planned, writers, &clock, placement.busy_poll_limit());
+    let (storage, log, writers) = start_log(opened.storage, threads.log.as_ref(), clock.clone(), &group_threads);
+    group_threads.start_nodes(writers, &clock, placement.busy_poll_limit());
 
     let message_bytes_max = transport.message_bytes_max();
     let defaults = GroupDefaults { member: builder.member, founders, message_bytes_max, seed };
@@ -83,7 +82,7 @@ pub(super) fn assemble(
         let address = ctx.address();
         inbound.set_host(address.clone());
         let host = HostActor {
-            alarm: group_threads.own.timer.alarm(address.clone().recipient()),
+            pulse_timer: Timer::new(resources.clock.clone()),
             resources: Arc::new(resources),
             relay: Relay::new(&address, Arc::clone(&inbound)),
             inbound,
@@ -172,10 +171,10 @@ fn start_log(
     storage: Box<dyn LogStorage>,
     thread: Option<&Arbiter>,
     clock: Clock,
-    schedulers: &[WakeScheduler],
+    group_threads: &GroupThreads,
 ) -> (Addr<LogStorageActor>, LogAccess, Vec<LogWriter>) {
     let reader = storage.reader();
-    let share = SharedLogState::new(schedulers);
+    let share = SharedLogState::new(group_threads.inboxes().map(|inbox| MemberRecipient::new(inbox)));
     let counters = share.counters();
     let (actor, writers) = match thread {
         Some(arbiter) => {

@@ -52,6 +52,7 @@ impl HostActor {
         if !waiting_for.is_empty() {
             tracing::info!(%node, ?waiting_for, "a new cluster begins when all its first members have met; waiting for these");
         }
+        self.group_threads.set_transport(&outbound);
         self.outbound = Some(outbound);
         Ok(())
     }

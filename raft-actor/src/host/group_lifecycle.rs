@@ -6,15 +6,13 @@ use std::pin::Pin;
 use std::rc::Rc;
 use std::sync::{Arc, Mutex};
 
-use actix::WeakRecipient;
-use actix::dev::channel::channel;
 use actix::prelude::*;
 use raft_actor_core::{GroupId, LogPosition, NodeId, Raft, StartState};
 use tokio::sync::{Semaphore, oneshot, watch};
 
 use super::actor::{HostActor, HostLifetimeGuard, RunningGroup, SharedHostResources};
 use super::cluster_conflicts::ClusterConflicts;
-use super::group_threads::GroupThread;
+use super::group_threads::MemberPlace;
 use super::member_options::MemberConfig;
 use super::open_storage::StorageLocation;
 use super::outbound::GroupOutbound;
@@ -24,11 +22,11 @@ use super::threads::run_on_new_thread;
 use crate::events::EventPublisher;
 use crate::handle::{
     ClientQueue, Conflict, ConflictSource, HandleParts, HostShutdownHandle, NodeChannels, RaftHandle, RequestQueue,
-    SessionState, Status, StopReason, Subscriptions,
+    SessionState, Status, StatusReader, StopReason, Subscriptions, shared_status,
 };
 use crate::latency::GroupLatencies;
 use crate::log_storage::{LogCache, LogReplyRecipients};
-use crate::node::{HandleChannels, MachineAddresses, NodeSetup, RaftNode, StopNode};
+use crate::node::{HandleChannels, MachineAddresses, MemberAddress, MemberLinks, MemberSetup, StartMember, StopMember};
 use crate::replication::{SnapshotSendLimits, StreamContext};
 use crate::state_machine::snapshots::SnapshotStore;
 use crate::state_machine::waiters::WaiterLimit;
@@ -37,9 +35,6 @@ use crate::state_machine::{
     StateMachine, StateMachineActor, command,
 };
 use crate::transport::Outbound;
-
-/// The default capacity of a mailbox in actix. It limits nothing here, because nodes get their messages by `do_send`.
-const MAILBOX_CAPACITY: usize = 16;
 
 /// A group that is about to run.
 pub(super) struct GroupToStart<S> {
@@ -67,9 +62,9 @@ struct MachineToStart {
 
 /// A node that was just started, and what its handles need.
 struct StartedNode {
-    node: Addr<RaftNode>,
+    node: MemberAddress,
     thread: usize,
-    status: watch::Receiver<Arc<Status>>,
+    status: StatusReader,
     subscriptions: Subscriptions,
     events: EventPublisher,
     latencies: GroupLatencies,
@@ -113,7 +108,7 @@ impl HostActor {
             GroupLifetime::WithHost => (Arc::clone(&hold) as _, hold.stopped.clone(), None),
             GroupLifetime::OfItsOwn => {
                 let (stopped, has_stopped) = watch::channel(None);
-                let node = node.downgrade().recipient();
+                let node = node.clone();
                 (
                     Arc::new(GroupLifetimeGuard { node, stopped: has_stopped.clone(), host: hold }),
                     has_stopped,
@@ -135,14 +130,14 @@ impl HostActor {
             stopped: has_stopped,
             log: Arc::clone(&self.resources.log.counters),
             latencies: started.latencies,
-            change_membership: node.downgrade().recipient(),
-            transfer_leadership: node.downgrade().recipient(),
-            take_snapshot: node.downgrade().recipient(),
-            read_snapshot: node.downgrade().recipient(),
-            stream_snapshot: node.downgrade().recipient(),
+            change_membership: node.recipient(),
+            transfer_leadership: node.recipient(),
+            take_snapshot: node.recipient(),
+            read_snapshot: node.recipient(),
+            stream_snapshot: node.recipient(),
             backups: Arc::new(Semaphore::new(1)),
-            listen_from_status: node.downgrade().recipient(),
-            requests: node.downgrade().recipient(),
+            listen_from_status: node.recipient(),
+            requests: node.recipient(),
             waiter_limit: started.waiter_limit,
             address_rule: self.resources.address_rule,
             disk: self.resources.disk_check.clone(),
@@ -157,7 +152,7 @@ impl HostActor {
         Arc::new(face)
     }
 
-    /// Starts the actors of a group's node and its state machine.
+    /// Starts a group's member on one of the host's nodes, and the actor of its state machine.
     fn start_node(&mut self, host: &Addr<Self>, new: GroupToStart<MachineToStart>) -> StartedNode {
         let GroupToStart { group, opened, loaded, config, seed, .. } = new;
         let OpenedGroup { machine, owner, recovered, snapshots } = opened;
@@ -167,7 +162,7 @@ impl HostActor {
             gate.record_group_join(group);
         }
         let suffrage = gate.voting_permission(group);
-        let mut raft = Raft::new(StartState {
+        let raft = Raft::new(StartState {
             id: resources.node,
             settings: config.settings.clone(),
             hard_state: recovered.hard_state,
@@ -179,16 +174,14 @@ impl HostActor {
             seed,
             now: clock.now(),
         });
-        raft.check_presence_before_promotions();
-        raft.set_joined(suffrage.has_joined);
         let versions = (loaded.sessions.version(), machine.version);
         let revision_max = if config.commands_version_max == u32::MAX { machine.revision } else { 0 };
         let cluster = Arc::clone(&resources.cluster);
         let status = Status::new(Arc::clone(&cluster), &raft.status(), versions, clock.now());
-        let (publisher, status) = watch::channel(Arc::new(status));
+        let (publisher, status) = shared_status(status);
         let (subscriptions, events) = (Subscriptions::default(), EventPublisher::new(resources.node, group));
-        let client_side = HandleChannels {
-            queue: Arc::new(machine.queue),
+        let handles = HandleChannels {
+            queue: machine.queue,
             status: publisher,
             subscriptions: subscriptions.clone(),
             events: events.clone(),
@@ -199,24 +192,24 @@ impl HostActor {
         let (exists, machine_exists) = watch::channel(());
         snapshots.set_log_on_same_disk(self.storage.downgrade().recipient(), Arc::clone(&resources.log.counters));
 
-        // Messages wait in this mailbox until the node's thread has started it.
-        let (sender, mailbox) = channel(MAILBOX_CAPACITY);
-        let address = Addr::<RaftNode>::new(sender);
+        let MemberPlace { thread, address, machines } = self.group_threads.place_member();
+        let relay = (thread > 0).then(|| self.relay.clone());
         let (node, host, storage) = (address.clone(), host.clone(), self.storage.clone());
         let (inbound, configured) = (Arc::clone(&self.inbound), gate.configuration_index(group));
         let (apply_times, commit_times) = (Arc::clone(&latencies.apply), Arc::clone(&latencies.commit));
         let limit = waiter_limit.clone();
-        let start = move |thread: &GroupThread, outbound: Rc<dyn Outbound>| {
+        let start = move |local: Option<Rc<dyn Outbound>>| {
+            let outbound = relay.map(|relay| Rc::new(relay) as Rc<dyn Outbound>).or(local)?;
             let observer = resources.observer.clone();
             let outbound = Rc::new(GroupOutbound { group, outbound, inbound: Arc::clone(&inbound), observer });
-            let context = stream_context(&resources, group, &node, outbound, snapshots.clone(), &config);
-            let (applied, stopped) = (node.clone().recipient(), node.clone().recipient());
+            let streams = stream_context(&resources, group, &node, outbound, snapshots.clone(), &config);
+            let (applied, stopped) = (node.recipient(), node.recipient());
             let parts = MachineActorSetup {
                 owner,
                 covered: loaded.covered,
                 sessions: sessions.clone(),
                 stored: loaded.stored,
-                feedback: MachineReportRecipients { applied, stopped, snapshots: node.clone().recipient() },
+                feedback: MachineReportRecipients { applied, stopped, snapshots: node.recipient() },
                 snapshots,
                 saves_here: resources.is_on_one_thread,
                 clock,
@@ -224,22 +217,22 @@ impl HostActor {
                 exists,
             };
             let InitialState { saved, needs_revision } = machine.initial;
-            let machine = start_machine(Box::new(|| (machine.into_actor)(parts)), thread.machines.as_ref());
-            let persisted = Arc::new(node.clone().recipient());
-            let (failed, space_notices) = (node.clone().recipient(), node.recipient());
-            storage.do_send(LogReplyRecipients { group, thread: thread.number, persisted, failed, space_notices });
-            Context::with_receiver(mailbox).run(RaftNode::new(NodeSetup {
-                raft,
+            let machine = start_machine(Box::new(|| (machine.into_actor)(parts)), machines.as_ref());
+            storage.do_send(LogReplyRecipients { group, failed: node.recipient(), space_notices: node.recipient() });
+            let links = MemberLinks {
+                address: node,
                 observer: resources.observer.clone(),
-                context,
-                storage: thread.log.clone(),
+                streams,
                 machine,
-                client_side,
-                effects: Rc::clone(&thread.effects),
-                timer: thread.timer.clone(),
-                scheduler: thread.scheduler.clone(),
-                host: host.clone().recipient(),
-                members: host.recipient(),
+                handles,
+                log_counters: Arc::clone(&resources.log.counters),
+                on_stop: host.clone().recipient(),
+                on_members_change: host.recipient(),
+            };
+            Some(MemberSetup {
+                raft,
+                links,
+                has_joined: suffrage.has_joined,
                 addresses: resources.peers.clone(),
                 configured,
                 commit_times,
@@ -256,10 +249,9 @@ impl HostActor {
                 staggers_snapshots_from_bytes: config.staggers_snapshots_from_bytes,
                 spreads_leaders: config.spreads_leaders,
                 run: seed,
-            }));
+            })
         };
-        let outbound = self.outbound.clone().expect("no group starts while the host is stopping");
-        let thread = self.group_threads.start_node(Box::new(start), outbound, &self.relay);
+        address.do_send(StartMember(Box::new(start)));
         let (node, machine) = (address, machine_exists);
         StartedNode { node, thread, status, subscriptions, events, latencies, waiter_limit, machine }
     }
@@ -267,7 +259,7 @@ impl HostActor {
     /// Tells a group to stop. Returns a receiver that learns when it has stopped. `None` if the group does not run.
     pub(super) fn stop_group(&mut self, group: GroupId) -> Option<watch::Receiver<Option<StopReason>>> {
         let running = self.groups.get(&group)?;
-        running.node.do_send(StopNode { reason: StopReason::ShutDown });
+        running.node.do_send(StopMember { reason: StopReason::ShutDown });
         running.stopped.as_ref().map(watch::Sender::subscribe)
     }
 
@@ -303,7 +295,7 @@ impl HostActor {
 fn stream_context(
     resources: &SharedHostResources,
     group: GroupId,
-    node: &Addr<RaftNode>,
+    node: &MemberAddress,
     outbound: Rc<dyn Outbound>,
     snapshots: SnapshotStore,
     config: &MemberConfig,
@@ -315,8 +307,8 @@ fn stream_context(
         reader: Arc::clone(&resources.log.reader),
         reader_is_fast: resources.log.is_inline,
         outbound,
-        unreadable: node.downgrade().recipient(),
-        unreachable: node.downgrade().recipient(),
+        unreadable: node.recipient(),
+        unreachable: node.recipient(),
         snapshots,
         snapshot_limits: SnapshotSendLimits::of(&config.settings, resources.snapshot_message_bytes_max),
         clock: resources.clock.clone(),
@@ -363,7 +355,7 @@ impl ConflictSource for ClusterConflicts {
 /// Keeps one of several groups running. All handles of the group share it, and dropping the last one stops the group at
 /// once.
 struct GroupLifetimeGuard {
-    node: WeakRecipient<StopNode>,
+    node: MemberAddress,
     stopped: watch::Receiver<Option<StopReason>>,
     /// Keeps the host running for at least as long as this group.
     host: Arc<HostLifetimeGuard>,
@@ -371,9 +363,7 @@ struct GroupLifetimeGuard {
 
 impl GroupLifetimeGuard {
     fn stop(&self, reason: StopReason) {
-        if let Some(node) = self.node.upgrade() {
-            node.do_send(StopNode { reason });
-        }
+        self.node.do_send(StopMember { reason });
     }
 }
 

@@ -1,61 +1,51 @@
 //! The threads on which the groups of a host run. Thread 0 is the host's own, and runs its transport.
 
-use std::cell::Cell;
 use std::rc::Rc;
+use std::sync::Arc;
 use std::time::Duration;
 
 use actix::prelude::*;
-use actix_rt::task::JoinHandle;
-use raft_actor_core::{Effects, NodeId};
+use raft_actor_core::NodeId;
 
-use super::outbound::Relay;
 use super::threads::OwnedThreads;
 use super::{NodeThread, Placement, StartError};
 use crate::busy_poll::busy_poll;
 use crate::clock::Clock;
 use crate::log_storage::LogWriter;
-use crate::node::Timer;
-use crate::scheduler::WakeScheduler;
+use crate::node::{Inbox, LocalTransport, MemberAddress, RaftNode};
 use crate::transport::Outbound;
 
-/// What the groups on one thread share. As an actor, it starts the nodes of a thread other than the host's.
-pub(super) struct GroupThread {
-    pub(super) number: usize,
-    pub(super) effects: Rc<Cell<Effects>>,
-    pub(super) timer: Timer,
-    pub(super) scheduler: WakeScheduler,
-    pub(super) log: LogWriter,
-    /// The thread of the state machines. `None` if they run on this one.
-    pub(super) machines: Option<ArbiterHandle>,
-    /// The task that runs the timer, and the task that wakes groups with pending work, a few at a time.
-    tasks: [JoinHandle<()>; 2],
-}
-
-/// Starts a node on the thread that it is given, with that thread's way to the transport.
-pub(super) type StartNode = Box<dyn FnOnce(&GroupThread, Rc<dyn Outbound>) + Send>;
-
-#[derive(Message)]
-#[rtype(result = "()")]
-struct StartOnThread(StartNode, Relay);
-
-/// A thread that is running, or the host's own, before it has the parts for groups.
-pub(super) struct PlannedThread {
+/// A thread that runs groups. Its node stops when this is dropped.
+struct GroupThread {
     /// `None` stands for the host's own thread.
     arbiter: Option<ArbiterHandle>,
     /// Keeps a thread running that the user has given.
-    given: Option<NodeThread>,
+    _given: Option<NodeThread>,
+    /// The thread of the state machines. `None` if they run on this one.
     machines: Option<ArbiterHandle>,
-    pub(super) scheduler: WakeScheduler,
+    inbox: Arc<Inbox>,
+    /// The number of groups that run here.
+    groups: usize,
 }
 
-impl PlannedThread {
+/// Where a new member runs.
+pub(super) struct MemberPlace {
+    pub(super) thread: usize,
+    pub(super) address: MemberAddress,
+    /// The thread of its state machine. `None` if that runs on the same one.
+    pub(super) machines: Option<ArbiterHandle>,
+}
+
+/// All threads of a host that run groups.
+pub(super) struct GroupThreads {
+    threads: Vec<GroupThread>,
+    transport: LocalTransport,
+}
+
+impl GroupThreads {
     /// Starts the threads that `placement` asks for, and adds them to `owned`.
-    pub(super) fn start_all(
-        placement: &Placement,
-        node: NodeId,
-        owned: &mut OwnedThreads,
-    ) -> Result<Vec<Self>, StartError> {
-        let mut planned = Vec::new();
+    pub(super) fn start(placement: &Placement, node: NodeId, owned: &mut OwnedThreads) -> Result<Self, StartError> {
+        let mut threads = Vec::new();
         for number in 0..placement.group_thread_count() {
             let name = if number == 0 { format!("raft-{node}") } else { format!("raft-{node}.{number}") };
             let machines = (!placement.is_apply_inline()).then(|| owned.spawn(&format!("{name}-state"))).transpose()?;
@@ -66,83 +56,53 @@ impl PlannedThread {
             } else {
                 (Some(owned.spawn(&name)?), None)
             };
-            planned.push(Self { arbiter, given, machines, scheduler: WakeScheduler::default() });
+            threads.push(GroupThread { arbiter, _given: given, machines, inbox: Arc::default(), groups: 0 });
         }
-        Ok(planned)
+        Ok(Self { threads, transport: LocalTransport::default() })
     }
-}
 
-/// All threads of a host that run groups.
-pub(super) struct GroupThreads {
-    pub(super) own: GroupThread,
-    others: Vec<OtherThread>,
-    /// The number of groups that run on each thread.
-    groups: Vec<usize>,
-}
+    pub(super) fn inboxes(&self) -> impl Iterator<Item = Arc<Inbox>> {
+        self.threads.iter().map(|thread| Arc::clone(&thread.inbox))
+    }
 
-struct OtherThread {
-    actor: Addr<GroupThread>,
-    _given: Option<NodeThread>,
-}
-
-impl GroupThreads {
-    /// Gives each thread its parts. `logs` has a writer for each. Call this on the host's thread.
-    pub(super) fn new(planned: Vec<PlannedThread>, logs: Vec<LogWriter>, clock: &Clock, poll_for: Duration) -> Self {
-        let (groups, mut own, mut others) = (vec![0; planned.len()], None, Vec::new());
-        for (number, (thread, log)) in planned.into_iter().zip(logs).enumerate() {
-            let (PlannedThread { arbiter, given, machines, scheduler }, clock) = (thread, clock.clone());
-            let parts = move || {
+    /// Starts a node on each thread. `logs` has a writer for each. Call this on the host's thread.
+    pub(super) fn start_nodes(&self, logs: Vec<LogWriter>, clock: &Clock, poll_for: Duration) {
+        for (thread, log) in self.threads.iter().zip(logs) {
+            let (inbox, clock) = (Arc::clone(&thread.inbox), clock.clone());
+            let start = move |transport| {
                 if !poll_for.is_zero() {
                     actix_rt::spawn(busy_poll(poll_for));
                 }
-                let timer = Timer::new(clock, scheduler.clone());
-                let tasks = [actix_rt::spawn(timer.clone().run()), actix_rt::spawn(scheduler.clone().run())];
-                GroupThread { number, effects: Rc::default(), timer, scheduler, log, machines, tasks }
+                RaftNode::start_here(inbox, log, clock, transport);
             };
-            let actor = match arbiter {
-                None if number == 0 => {
-                    own = Some(parts());
-                    continue;
-                }
-                None => parts().start(),
-                Some(arbiter) => GroupThread::start_in_arbiter(&arbiter, |_| parts()),
-            };
-            others.push(OtherThread { actor, _given: given });
+            match &thread.arbiter {
+                None => start(Rc::clone(&self.transport)),
+                Some(arbiter) => drop(arbiter.spawn_fn(|| start(LocalTransport::default()))),
+            }
         }
-        Self { own: own.expect("a host has at least one thread"), others, groups }
     }
 
-    /// Starts a node on the thread that has the fewest, and returns the number of that thread.
-    pub(super) fn start_node(&mut self, start: StartNode, outbound: Rc<dyn Outbound>, relay: &Relay) -> usize {
-        let number = (0..self.groups.len()).min_by_key(|number| self.groups[*number]).unwrap_or(0);
-        self.groups[number] += 1;
-        match number.checked_sub(1) {
-            None => start(&self.own, outbound),
-            Some(other) => self.others[other].actor.do_send(StartOnThread(start, relay.clone())),
-        }
-        number
+    /// Lets the members on the host's own thread call the transport.
+    pub(super) fn set_transport(&self, outbound: &Rc<dyn Outbound>) {
+        self.transport.get_or_init(|| Rc::downgrade(outbound));
     }
 
-    /// Records that a node on the thread with this number has stopped.
+    /// Places a new member on the thread that has the fewest.
+    pub(super) fn place_member(&mut self) -> MemberPlace {
+        let least_used = self.threads.iter_mut().enumerate().min_by_key(|(_, thread)| thread.groups);
+        let (number, thread) = least_used.expect("a host has at least one thread");
+        thread.groups += 1;
+        MemberPlace { thread: number, address: thread.inbox.new_address(), machines: thread.machines.clone() }
+    }
+
+    /// Records that a member on the thread with this number has stopped.
     pub(super) fn record_stop(&mut self, number: usize) {
-        self.groups[number] -= 1;
-    }
-}
-
-impl Actor for GroupThread {
-    type Context = Context<Self>;
-}
-
-impl Handler<StartOnThread> for GroupThread {
-    type Result = ();
-
-    fn handle(&mut self, StartOnThread(start, relay): StartOnThread, _: &mut Context<Self>) {
-        start(self, Rc::new(relay));
+        self.threads[number].groups -= 1;
     }
 }
 
 impl Drop for GroupThread {
     fn drop(&mut self) {
-        self.tasks.iter().for_each(JoinHandle::abort);
+        self.inbox.close();
     }
 }

@@ -16,9 +16,9 @@ use super::joining_hosts::{ForgetJoiner, JoiningHosts};
 use super::keep_alive::{PulseReceived, ReportLossAt};
 use super::operator_labels::KnownLabels;
 use crate::clock::Clock;
-use crate::envelope::{Body, Envelope, ForwardError};
+use crate::envelope::{Body, Envelope, ForwardError, PeerMessage};
 use crate::handle::{JoiningNode, StopReason};
-use crate::node::{EnvelopeReceived, PeerExited, PeerMoved, RaftNode, RemoteClientRequest};
+use crate::node::{MemberAddress, PeerExited, PeerMessageReceived, PeerMoved, RemoteClientRequest};
 use crate::registry::Registry;
 use crate::replication::PeerUnreachable;
 use crate::transport::{ClientRequest, FlowControlCredit, Hello, Inbound, MembershipClaims, Refusal};
@@ -84,7 +84,7 @@ macro_rules! log_limited {
 /// The side of a host that its transport calls with incoming connections and messages. Any thread may use it.
 pub(crate) struct HostInbound {
     pub(super) gate: AdmissionGate,
-    pub(super) groups: Registry<GroupId, Addr<RaftNode>>,
+    pub(super) groups: Registry<GroupId, MemberAddress>,
     pub(super) joining_hosts: JoiningHosts,
     pub(super) conflicts: Arc<ClusterConflicts>,
     labels: KnownLabels,
@@ -239,7 +239,7 @@ impl HostInbound {
     }
 
     /// Tells a group which hosts this one has met, with which data directories, and whether it may vote.
-    pub(super) fn update_group(&self, group: GroupId, node: &Addr<RaftNode>) {
+    pub(super) fn update_group(&self, group: GroupId, node: &MemberAddress) {
         for (peer, directory) in self.gate.known_directories() {
             node.do_send(self.gate.peer_info(group, peer, directory));
         }
@@ -313,7 +313,10 @@ impl Inbound for HostInbound {
             return self.send_to_host(PulseReceived { from: envelope.from, pulse });
         }
         let (group, from) = (envelope.group, envelope.from);
-        if self.groups.with(&group, |node| node.do_send(EnvelopeReceived { envelope, credit })).is_none() {
+        let Some(message) = PeerMessage::decode(envelope.body) else {
+            return tracing::debug!(%group, %from, "dropped a malformed notice");
+        };
+        if self.groups.with(&group, |node| node.do_send(PeerMessageReceived { from, message, credit })).is_none() {
             tracing::debug!(%group, %from, "message for an unknown group");
         }
     }

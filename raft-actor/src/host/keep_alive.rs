@@ -2,13 +2,16 @@
 //!
 //! [`Liveness`](super::liveness::Liveness) contains the rules.
 
+use std::pin::Pin;
+use std::task::{self, Poll};
+
 use actix::prelude::*;
 use raft_actor_core::{GroupId, NodeId, Time};
 
 use super::actor::HostActor;
 use super::liveness::PossiblyStoppedGroups;
 use crate::envelope::{Body, Envelope, Pulse};
-use crate::node::{HostSilent, Wake};
+use crate::node::HostSilent;
 
 /// A sign of life from another host.
 #[derive(Debug, Message)]
@@ -45,7 +48,6 @@ impl HostActor {
                 self.send_to_groups(HostSilent(host));
             }
         }
-        self.alarm.set(self.liveness.next_deadline());
     }
 
     /// Updates which hosts get signs of life from this one, after the members of a group may have changed.
@@ -60,11 +62,23 @@ impl HostActor {
     }
 }
 
-impl Handler<Wake> for HostActor {
-    type Result = ();
+/// Sends the signs of life when they are due. actix polls it after each batch of messages, which may move that time.
+pub(super) struct Pulses;
 
-    fn handle(&mut self, _: Wake, _: &mut Context<Self>) {
-        self.send_pulse_if_due();
+impl ActorFuture<HostActor> for Pulses {
+    type Output = ();
+
+    fn poll(
+        self: Pin<&mut Self>,
+        host: &mut HostActor,
+        _: &mut Context<HostActor>,
+        task: &mut task::Context<'_>,
+    ) -> Poll<()> {
+        host.send_pulse_if_due();
+        if host.pulse_timer.poll_until(host.liveness.next_deadline(), host.resources.clock.now(), task).is_ready() {
+            task.waker().wake_by_ref();
+        }
+        Poll::Pending
     }
 }
 

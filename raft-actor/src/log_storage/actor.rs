@@ -10,15 +10,15 @@ use raft_actor_core::{GroupId, Time, WriteSeq};
 use super::{GroupWrite, LogCounts, LogError, LogStorage};
 use crate::busy_poll::CpuYielder;
 use crate::clock::{Clock, SimulatedWork};
-use crate::scheduler::{Flush, Persisted};
+use crate::member_recipient::{MemberKey, MemberRecipient};
 
 mod disk_space;
 mod writer;
 
 use disk_space::DiskSpaceMonitor;
 pub(crate) use disk_space::{DiskSpaceNotice, GroupSpaceUsage};
-pub(crate) use writer::{LogWriter, Persist, SharedLogState};
-use writer::{SharedStorage, WriteRefused};
+use writer::{Flush, SharedStorage, WriteRefused};
+pub(crate) use writer::{LogWriter, Persist, Persisted, SharedLogState};
 
 /// How long the log must receive no writes before it does work that can wait, such as preparing a file for later
 /// entries.
@@ -38,16 +38,13 @@ pub(crate) struct StorageFailed {
     pub(crate) error: Option<Arc<LogError>>,
 }
 
-/// Tells the log's actor where to send its answers to the node of a group.
+/// Tells the log's actor where to report failures and the disk's space to the member of a group.
 #[derive(Message)]
 #[rtype(result = "()")]
 pub(crate) struct LogReplyRecipients {
     pub(crate) group: GroupId,
-    /// The number of the thread that the node runs on.
-    pub(crate) thread: usize,
-    pub(crate) persisted: Arc<Recipient<Persisted>>,
-    pub(crate) failed: Recipient<StorageFailed>,
-    pub(crate) space_notices: Recipient<DiskSpaceNotice>,
+    pub(crate) failed: MemberRecipient<StorageFailed>,
+    pub(crate) space_notices: MemberRecipient<DiskSpaceNotice>,
 }
 
 /// Tells the log's actor that a group's node has stopped. The actor drops the group's writes that are not in the log
@@ -83,11 +80,11 @@ pub(crate) struct LogStorageActor {
     clients: BTreeMap<GroupId, LogReplyRecipients>,
     clock: Clock,
     /// Writes of groups whose [`LogReplyRecipients`] has not arrived yet. Writes do not go through the actor's mailbox, so they
-    /// may overtake that message. They wait here for it.
-    early: Vec<Persist>,
+    /// may overtake that message. They wait here for it, each with the number of its thread.
+    early: Vec<(usize, Persist)>,
     queue: Vec<GroupWrite>,
-    /// For each group in `queue`, the number of its newest write.
-    newest: BTreeMap<GroupId, WriteSeq>,
+    /// The confirmation of each write in `queue`.
+    confirmations: Vec<Confirmation>,
     /// Whether the actor has a thread to itself. It may then block while it waits for more writes.
     is_alone: bool,
     yielder: CpuYielder,
@@ -106,9 +103,12 @@ pub(crate) struct LogStorageActor {
 struct UnsyncedWrites {
     /// When the write to the log began, to measure how long it takes together with its sync.
     began: Time,
-    newest: BTreeMap<GroupId, WriteSeq>,
+    confirmations: Vec<Confirmation>,
     counts: LogCounts,
 }
+
+/// The number of a thread, a member on that thread, and the number of the member's write.
+type Confirmation = (usize, MemberKey, WriteSeq);
 
 impl LogStorageActor {
     pub(crate) fn new(storage: Box<dyn LogStorage>, clock: Clock, share: SharedLogState) -> Self {
@@ -118,7 +118,7 @@ impl LogStorageActor {
             clients: BTreeMap::new(),
             early: Vec::new(),
             queue: Vec::new(),
-            newest: BTreeMap::new(),
+            confirmations: Vec::new(),
             is_alone: false,
             yielder: CpuYielder::default(),
             entries_before: 0,
@@ -178,14 +178,13 @@ impl LogStorageActor {
     /// Takes all writes that the nodes have queued.
     fn take_writes(&mut self) {
         let orders = self.share.take_writes();
-        for order in std::mem::take(&mut self.early).into_iter().chain(orders) {
-            if !self.clients.contains_key(&order.group) {
-                self.early.push(order);
+        for (thread, order) in std::mem::take(&mut self.early).into_iter().chain(orders) {
+            if !self.clients.contains_key(&order.write.group) {
+                self.early.push((thread, order));
                 continue;
             }
-            let Persist { group, seq, hard_state, log } = order;
-            self.queue.push(GroupWrite { group, hard_state, log });
-            self.newest.insert(group, seq);
+            self.confirmations.push((thread, order.member, order.seq));
+            self.queue.push(order.write);
         }
     }
 
@@ -209,7 +208,7 @@ impl LogStorageActor {
         let counts = LogCounts::for_one_sync(&self.queue);
         self.entries_before = counts.entries;
         self.queue.clear();
-        self.syncing = Some(UnsyncedWrites { began, newest: std::mem::take(&mut self.newest), counts });
+        self.syncing = Some(UnsyncedWrites { began, confirmations: std::mem::take(&mut self.confirmations), counts });
         let duration = self.clock.duration_of(SimulatedWork::Sync);
         if duration.is_zero() {
             return self.sync();
@@ -225,13 +224,10 @@ impl LogStorageActor {
 
     /// Syncs what was written, and tells the nodes.
     fn sync(&mut self) -> Result<(), LogError> {
-        let Some(UnsyncedWrites { began, newest, counts }) = self.syncing.take() else { return Ok(()) };
+        let Some(UnsyncedWrites { began, confirmations, counts }) = self.syncing.take() else { return Ok(()) };
         self.storage.lock().sync()?;
         self.share.counters.record_sync(counts, self.clock.now().since(began));
-        self.share.confirm(newest.into_iter().filter_map(|(group, seq)| {
-            let client = self.clients.get(&group)?;
-            Some((client.thread, (Arc::clone(&client.persisted), Persisted { seq })))
-        }));
+        self.share.confirm(confirmations);
         Ok(())
     }
 
@@ -322,7 +318,7 @@ impl Handler<ForgetLogReplyRecipients> for LogStorageActor {
 
     fn handle(&mut self, ForgetLogReplyRecipients(group): ForgetLogReplyRecipients, _: &mut Context<Self>) {
         self.take_writes();
-        self.early.retain(|order| order.group != group);
+        self.early.retain(|(_, order)| order.write.group != group);
         self.clients.remove(&group);
     }
 }

@@ -49,6 +49,9 @@ impl LogCache {
         if first.first_index()? > from || from > through {
             return None;
         }
+        if last_index(first) >= through {
+            return Some(first.range(from, through));
+        }
         let mut found = Entries::new();
         let mut bytes = 0;
         for piece in self.pieces.range(start..) {

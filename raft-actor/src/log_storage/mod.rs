@@ -32,7 +32,7 @@ mod wal;
 
 pub(crate) use actor::{
     CloseLog, DiskSpaceNotice, ForgetLogReplyRecipients, GroupSpaceUsage, LogReplyRecipients, LogStorageActor,
-    LogWriter, Persist, ReleaseSpace, RunOnLog, SharedLogState, StorageFailed,
+    LogWriter, Persist, Persisted, ReleaseSpace, RunOnLog, SharedLogState, StorageFailed,
 };
 pub(crate) use cache::LogCache;
 pub(crate) use counters::LogCounters;

@@ -3,17 +3,16 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use actix::prelude::*;
-use raft_actor_core::{Entries, Input, LogIndex, Time};
+use raft_actor_core::{Entries, LocalChange, LogIndex};
 
-use super::parts::Part;
-use super::requests::{forwarding, reads};
-use super::{NodeSetup, RaftNode, status};
+use super::context::{Order, PartContext};
+use super::requests::pending::PendingRequests;
+use super::requests::reads;
 use crate::callers::CANNOT_APPLY_ADVICE;
 use crate::events::EventKind;
 use crate::handle::{StopReason, UndecodableEntry};
 use crate::log_storage::LogError;
-use crate::state_machine::{Applied, Apply, StateMachineStopped};
+use crate::state_machine::Apply;
 use crate::tasks::start_blocking;
 
 /// Maximum size of the entries in one message to the state machine.
@@ -48,9 +47,15 @@ struct NextBatch {
     through: LogIndex,
 }
 
+/// The result of reading entries for the state machine from the disk.
+pub(crate) struct EntriesRead {
+    batch: NextBatch,
+    read: Result<Entries, LogError>,
+}
+
 impl ApplyProgress {
     /// Starts feeding the state machine after `applied`, the last entry that it has applied.
-    fn new(applied: LogIndex) -> Self {
+    pub(super) fn new(applied: LogIndex) -> Self {
         Self {
             target: applied,
             sent: applied,
@@ -105,7 +110,7 @@ impl ApplyProgress {
 
     /// The state machine has loaded a snapshot that covers the log through `through`. It continues from there, even if
     /// it had stopped applying.
-    fn record_snapshot_installed(&mut self, through: LogIndex) {
+    pub(super) fn record_snapshot_installed(&mut self, through: LogIndex) {
         self.held = false;
         self.halted = None;
         self.sent = self.sent.max(through);
@@ -142,7 +147,7 @@ impl ApplyProgress {
     }
 
     /// The state machine has applied all entries through `through`.
-    fn applied(&mut self, through: LogIndex) {
+    pub(super) fn applied(&mut self, through: LogIndex) {
         while let Some((last, bytes)) = self.inflight.front().copied()
             && last <= through
         {
@@ -152,132 +157,102 @@ impl ApplyProgress {
     }
 }
 
-impl Part for ApplyProgress {
-    fn from_setup(setup: &NodeSetup) -> Self {
-        Self::new(setup.raft.status().applied)
-    }
-
-    fn on_applied(&mut self, applied: &Applied, _: Time) {
-        self.applied(applied.through);
-    }
-
-    fn on_snapshot_installed(&mut self, applied: &Applied, _: Time) {
-        self.record_snapshot_installed(applied.through);
-    }
-}
-
 /// Gives the state machine the entries that it may apply, up to the limit for entries that it has not applied yet.
-pub(super) fn send_entries_to_machine(node: &mut RaftNode, ctx: &mut Context<RaftNode>) {
-    while let Some(next) = node.parts.feed.next() {
-        let cached = node.context.cache.borrow().read(next.from, next.through, APPLY_BATCH_BYTES_MAX);
+pub(super) fn send_entries_to_machine(cx: &mut PartContext<'_>, pending: &mut PendingRequests) {
+    let streams = &cx.links.streams;
+    while let Some(next) = cx.shared.apply.next() {
+        let cached = streams.cache.borrow().read(next.from, next.through, APPLY_BATCH_BYTES_MAX);
         match cached {
-            Some(entries) => send_to_machine(node, entries),
-            None if node.context.reader_is_fast => {
-                let read = node.context.reader.read(node.group, next.from, next.through, APPLY_BATCH_BYTES_MAX);
-                if !on_entries_read(node, next, read, ctx) {
+            Some(entries) => send_to_machine(cx, pending, entries),
+            None if streams.reader_is_fast => {
+                let read = streams.reader.read(streams.group, next.from, next.through, APPLY_BATCH_BYTES_MAX);
+                if !on_entries_read(cx, pending, next, read) {
                     return;
                 }
             }
-            None => read_from_disk(node, next, ctx),
+            None => read_from_disk(cx, next),
         }
     }
-    reads::serve_confirmed_reads(node);
+    reads::serve_confirmed_reads(cx, pending);
 }
 
-fn read_from_disk(node: &mut RaftNode, next: NextBatch, ctx: &mut Context<RaftNode>) {
-    node.parts.feed.record_read_started();
-    let reader = Arc::clone(&node.context.reader);
-    let group = node.group;
-    let read = start_blocking(move || reader.read(group, next.from, next.through, APPLY_BATCH_BYTES_MAX));
-    let done = read.into_actor(node).map(move |result, node, ctx| {
-        node.parts.feed.record_read_done();
-        // Drop the entries if a snapshot has replaced them meanwhile.
-        if !node.parts.feed.is_next_to_apply(next)
-            || on_entries_read(node, next, result.unwrap_or(Err(LogError::Stopped)), ctx)
-        {
-            send_entries_to_machine(node, ctx);
-        }
-        node.run_timers(ctx);
+fn read_from_disk(cx: &mut PartContext<'_>, batch: NextBatch) {
+    cx.shared.apply.record_read_started();
+    let (reader, group, member) = (Arc::clone(&cx.links.streams.reader), cx.group(), cx.links.address.clone());
+    let read = start_blocking(move || reader.read(group, batch.from, batch.through, APPLY_BATCH_BYTES_MAX));
+    actix_rt::spawn(async move {
+        member.do_send(EntriesRead { batch, read: read.await.unwrap_or(Err(LogError::Stopped)) })
     });
-    ctx.spawn(done);
+}
+
+pub(super) fn on_read_from_disk(cx: &mut PartContext<'_>, pending: &mut PendingRequests, done: EntriesRead) {
+    cx.shared.apply.record_read_done();
+    // Drop the entries if a snapshot has replaced them meanwhile.
+    if !cx.shared.apply.is_next_to_apply(done.batch) || on_entries_read(cx, pending, done.batch, done.read) {
+        send_entries_to_machine(cx, pending);
+    }
 }
 
 /// Gives entries that were read to the state machine. Returns whether to continue with the next ones.
 fn on_entries_read(
-    node: &mut RaftNode,
+    cx: &mut PartContext<'_>,
+    pending: &mut PendingRequests,
     next: NextBatch,
     read: Result<Entries, LogError>,
-    ctx: &mut Context<RaftNode>,
 ) -> bool {
     match read {
         Ok(entries) if entries.first_index() == Some(next.from) => {
-            send_to_machine(node, entries);
+            send_to_machine(cx, pending, entries);
             true
         }
         // The log has lost this entry: it is committed, and it was durable on this member.
         Ok(_) => {
             let violation = format!("the log does not hold committed entry {}", next.from);
-            node.stop(StopReason::Broken { violation: violation.into() }, ctx);
+            cx.stop(StopReason::Broken { violation: violation.into() });
             false
         }
         Err(error) => {
-            node.stop(StopReason::Log(Arc::new(error)), ctx);
+            cx.stop(StopReason::Log(Arc::new(error)));
             false
         }
     }
 }
 
-fn send_to_machine(node: &mut RaftNode, entries: Entries) {
+fn send_to_machine(cx: &mut PartContext<'_>, pending: &mut PendingRequests, entries: Entries) {
     // A state machine on this thread applies the latest entries in a direct call. It gets a backlog as messages, so
     // that other actors on the thread get their turns between two batches.
-    let is_final_batch = entries.last_position().is_some_and(|last| node.parts.feed.is_final_batch(last.index));
-    node.parts.feed.record_sent(&entries);
-    node.parts.log_time.note_commands(&entries);
-    let apply = Apply { answers: node.parts.pending.apply(&entries), entries };
-    match &node.machine.inline {
+    let is_final_batch = entries.last_position().is_some_and(|last| cx.shared.apply.is_final_batch(last.index));
+    cx.shared.apply.record_sent(&entries);
+    cx.shared.log_time.note_commands(&entries);
+    let apply = Apply { answers: pending.apply(&entries), entries };
+    match &cx.links.machine.inline {
         Some(machine) if is_final_batch => {
-            node.completions.applied = machine.apply_now(apply).or(node.completions.applied)
+            if let Some(applied) = machine.apply_now(apply) {
+                cx.order(Order::Applied(applied));
+            }
         }
-        Some(_) | None => node.machine.apply.do_send(apply),
+        Some(_) | None => cx.links.machine.apply.do_send(apply),
     }
-    if node.parts.feed.is_halted() {
+    if cx.shared.apply.is_halted() {
         // The state machine has stopped applying. Its actor fails the callers of these entries, but does not report
         // that to the node. So the node can forget the callers now.
-        node.parts.pending.applied(node.parts.feed.sent());
+        pending.applied(cx.shared.apply.sent());
     }
 }
 
-/// This build does not understand a committed entry. The node continues as a follower, because its log and its vote
+/// This build does not understand a committed entry. The member continues as a follower, because its log and its vote
 /// are still useful.
-fn halt(node: &mut RaftNode, index: LogIndex, reason: Arc<str>, ctx: &mut Context<RaftNode>) {
-    tracing::error!(node = %node.context.node, group = %node.group, %index, %reason,
+pub(super) fn halt(cx: &mut PartContext<'_>, pending: &mut PendingRequests, index: LogIndex, reason: Arc<str>) {
+    tracing::error!(node = %cx.node(), group = %cx.group(), %index, %reason,
         "this node cannot decode entry {index} and applies nothing any more. It leaves leading to the others. \
          {CANNOT_APPLY_ADVICE}");
     let kind = EventKind::CannotApply { index, reason: reason.to_string() };
-    node.client_side.events.publish(node.raft.term(), node.clock.now(), vec![kind]);
-    node.parts.feed.halt(UndecodableEntry::new(index, reason));
-    node.parts.pending.applied(node.parts.feed.sent());
-    send_entries_to_machine(node, ctx);
-    node.raft.cannot_apply();
-    node.step(Input::Stirred, ctx);
-    // If no other member can lead, requests that wait for a leader must fail.
-    forwarding::retry_soon(node);
-    status::publish(node);
-}
-
-impl Handler<StateMachineStopped> for RaftNode {
-    type Result = ();
-
-    fn handle(&mut self, stopped: StateMachineStopped, ctx: &mut Context<Self>) {
-        match stopped {
-            StateMachineStopped::Failed(reason) => self.stop(reason, ctx),
-            // The state machine has stopped, but this member's log and its vote are still useful.
-            StateMachineStopped::Poisoned { index, error } => {
-                halt(self, index, error, ctx);
-                self.run_timers(ctx);
-            }
-        }
-    }
+    cx.links.handles.events.publish(cx.raft.term(), cx.now, vec![kind]);
+    cx.shared.apply.halt(UndecodableEntry::new(index, reason));
+    pending.applied(cx.shared.apply.sent());
+    send_entries_to_machine(cx, pending);
+    cx.change(LocalChange::CannotApply);
+    cx.shared.status.mark_urgent();
 }
 
 #[cfg(test)]

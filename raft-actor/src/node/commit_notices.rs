@@ -1,8 +1,7 @@
 //! Tells followers of a commit when no further entries carry the news, so that they need not wait for a heartbeat.
 //!
 //! A notice only repeats what the next AppendEntries would say, and the core checks it against the term and the part of
-//! the log that it has verified. So it may be lost, late or repeated. It needs no reply. It travels as a reply to a
-//! request that does not exist, so builds that know no notices ignore it.
+//! the log that it has verified. So it may be lost, late or repeated. It needs no reply.
 //!
 //! For a client that writes one command after another, notices would add half as many messages again, just before its
 //! next command says the same. So they wait a moment in a busy group. If a follower has waiting reads, the first few commits
@@ -14,18 +13,10 @@
 
 use std::time::Duration;
 
-use actix::Context;
-use bytes::{Buf, Bytes};
-use raft_actor_core::{Input, LogIndex, NodeId, PeerState, PeerStatus, Role, Term, Time};
+use raft_actor_core::{Input, LogIndex, NodeId, PeerState, PeerStatus, Term, Time};
 
-use super::parts::{Part, RoleChange};
-use super::{NodeSetup, RaftNode};
-use crate::envelope::{Body, ForwardReply};
-
-/// The id of a notice. Its one outcome is the leader's term and commit index, both as `u64` in little-endian.
-pub(super) const NOTICE_ID: u64 = u64::MAX - 1;
-/// The id with which a follower asks for notices without a delay. It has no outcome.
-pub(super) const HAS_WAITERS_ID: u64 = u64::MAX - 2;
+use super::context::PartContext;
+use crate::envelope::PeerMessage;
 
 /// A group counts as busy for this long after a commit.
 const BUSY_FOR: Duration = Duration::from_millis(2);
@@ -34,7 +25,7 @@ const URGENT_COMMITS: u64 = 16;
 /// How often a follower with waiting reads asks for notices without a delay. The leader remembers that three times as long.
 const ASK_INTERVAL: Duration = Duration::from_secs(1);
 
-/// When the leader sends the next notice, and when a follower asks for them again.
+/// When the leader sends the next notice.
 pub(super) struct CommitNoticeSchedule {
     /// The leader's commit index when it last looked, and when that has moved.
     commit: (LogIndex, Time),
@@ -43,109 +34,94 @@ pub(super) struct CommitNoticeSchedule {
     urgent_until: Time,
     /// Number of commits since the group was idle, or since a follower has asked.
     burst: u64,
-    ask_at: Time,
-    /// The commit index and the number of waiters that had arrived when this follower last asked.
-    asked: (LogIndex, u64),
     /// Whether a notice was sent in this leadership. The first one also goes to peers that have not answered yet.
     has_sent: bool,
     /// Whether the last notice was left out, because the thread was behind.
     is_withheld: bool,
 }
 
-impl Part for CommitNoticeSchedule {
-    fn from_setup(_: &NodeSetup) -> Self {
-        Self {
-            commit: (LogIndex::ZERO, Time::ZERO),
-            send_at: Time::NEVER,
-            urgent_until: Time::ZERO,
-            burst: 0,
-            ask_at: Time::ZERO,
-            asked: (LogIndex::ZERO, 0),
-            has_sent: false,
-            is_withheld: false,
-        }
+impl CommitNoticeSchedule {
+    pub(super) fn new() -> Self {
+        let (commit, send_at) = ((LogIndex::ZERO, Time::ZERO), Time::NEVER);
+        Self { commit, send_at, urgent_until: Time::ZERO, burst: 0, has_sent: false, is_withheld: false }
     }
 
-    fn next_deadline(&self, _: &RaftNode) -> Time {
+    pub(super) fn next_deadline(&self) -> Time {
         self.send_at
     }
 
-    fn poll(node: &mut RaftNode, now: Time, _: &mut Context<RaftNode>) {
-        if node.raft.role() == Role::Leader {
-            send_if_due(node, now);
-        } else if node.parts.waiting_reads.has_waiters() {
-            ask_if_due(node, now);
+    pub(super) fn on_role_change(&mut self) {
+        (self.send_at, self.has_sent) = (Time::NEVER, false);
+    }
+
+    pub(super) fn send_if_due(&mut self, cx: &PartContext<'_>) {
+        if !cx.is_leader() {
+            return;
+        }
+        let (commit, now) = (cx.raft.commit(), cx.now);
+        if commit > self.commit.0 {
+            self.burst = if now.since(self.commit.1) < BUSY_FOR { self.burst + 1 } else { 0 };
+            let exempt = if now < self.urgent_until { URGENT_COMMITS } else { 0 };
+            self.send_at = if self.burst > exempt { now.after(BUSY_FOR) } else { now };
+            self.commit = (commit, now);
+        }
+        if commit < cx.raft.log().last().index {
+            // More entries are under way. Either they carry this commit index, or their own commit follows soon.
+            self.send_at = Time::NEVER;
+        }
+        if now < self.send_at {
+            return;
+        }
+        self.send_at = Time::NEVER;
+        let is_first = !std::mem::replace(&mut self.has_sent, true);
+        self.is_withheld = !is_first && now >= self.urgent_until && cx.is_behind;
+        if !self.is_withheld {
+            send_notice(cx, |_, status| is_first || status.state == PeerState::Replicate);
         }
     }
 
-    fn on_role_change(&mut self, _: &RoleChange) {
-        (self.send_at, self.ask_at, self.has_sent) = (Time::NEVER, Time::ZERO, false);
+    pub(super) fn record_follower_waiters(&mut self, cx: &PartContext<'_>, from: NodeId) {
+        send_notice(cx, |peer, status| peer == from && status.matched < cx.raft.commit());
+        (self.urgent_until, self.burst) = (cx.now.after(3 * ASK_INTERVAL), 0);
+        if std::mem::take(&mut self.is_withheld) && cx.is_leader() {
+            self.send_at = cx.now;
+        }
     }
 }
 
-fn ask_if_due(node: &mut RaftNode, now: Time) {
-    let (notices, commit, arrived) =
-        (&mut node.parts.commit_notices, node.raft.commit(), node.parts.waiting_reads.arrived);
-    let needs_more =
-        arrived > notices.asked.1 && commit.get().saturating_sub(notices.asked.0.get()) >= URGENT_COMMITS / 2;
-    if (now >= notices.ask_at || needs_more)
-        && let Some(leader) = node.raft.leader().filter(|_| !node.raft.is_quiescent())
-    {
-        (notices.ask_at, notices.asked) = (now.after(ASK_INTERVAL), (commit, arrived));
-        node.send(leader, Body::ForwardReply(ForwardReply { id: HAS_WAITERS_ID, first: 0, outcomes: Vec::new() }));
-    }
+/// When a follower with waiting reads asks for notices without a delay again.
+#[derive(Default)]
+pub(super) struct NoticeRequests {
+    ask_at: Time,
+    /// The commit index and the number of waiters that had arrived when this follower last asked.
+    asked: (LogIndex, u64),
 }
 
-fn send_if_due(node: &mut RaftNode, now: Time) {
-    let (notices, commit) = (&mut node.parts.commit_notices, node.raft.commit());
-    if commit > notices.commit.0 {
-        notices.burst = if now.since(notices.commit.1) < BUSY_FOR { notices.burst + 1 } else { 0 };
-        let exempt = if now < notices.urgent_until { URGENT_COMMITS } else { 0 };
-        notices.send_at = if notices.burst > exempt { now.after(BUSY_FOR) } else { now };
-        notices.commit = (commit, now);
+impl NoticeRequests {
+    /// `arrived`: how often waiters have arrived at this follower.
+    pub(super) fn ask_if_due(&mut self, cx: &PartContext<'_>, arrived: u64) {
+        let commit = cx.raft.commit();
+        let needs_more =
+            arrived > self.asked.1 && commit.get().saturating_sub(self.asked.0.get()) >= URGENT_COMMITS / 2;
+        if (cx.now >= self.ask_at || needs_more)
+            && let Some(leader) = cx.raft.leader().filter(|_| !cx.is_leader() && !cx.raft.is_quiescent())
+        {
+            (self.ask_at, self.asked) = (cx.now.after(ASK_INTERVAL), (commit, arrived));
+            cx.send(leader, PeerMessage::HasWaiters);
+        }
     }
-    if commit < node.raft.log().last().index {
-        // More entries are under way. Either they carry this commit index, or their own commit follows soon.
-        notices.send_at = Time::NEVER;
-    }
-    if now < notices.send_at {
-        return;
-    }
-    notices.send_at = Time::NEVER;
-    let is_first = !std::mem::replace(&mut notices.has_sent, true);
-    notices.is_withheld = !is_first && now >= notices.urgent_until && node.scheduler.is_behind();
-    if notices.is_withheld {
-        return;
-    }
-    send_notice(node, |_, status| is_first || status.state == PeerState::Replicate);
 }
 
 /// Sends this leader's commit index to the peers for which `needs_it` holds.
-fn send_notice(node: &RaftNode, needs_it: impl Fn(NodeId, &PeerStatus) -> bool) {
-    let notice = Bytes::from([node.raft.term().get(), node.raft.commit().get()].map(u64::to_le_bytes).concat());
-    for (peer, _) in node.raft.peers().filter(|(peer, status)| needs_it(*peer, status)) {
-        node.send(
-            peer,
-            Body::ForwardReply(ForwardReply { id: NOTICE_ID, first: 0, outcomes: vec![Ok(notice.clone())] }),
-        );
+fn send_notice(cx: &PartContext<'_>, needs_it: impl Fn(NodeId, &PeerStatus) -> bool) {
+    for (peer, _) in cx.raft.peers().filter(|(peer, status)| needs_it(*peer, status)) {
+        cx.send(peer, PeerMessage::CommitNotice { term: cx.raft.term(), through: cx.raft.commit() });
     }
 }
 
-pub(super) fn receive_notice(node: &mut RaftNode, from: NodeId, reply: &ForwardReply, ctx: &mut Context<RaftNode>) {
-    if let Some(Ok(bytes)) = reply.outcomes.first()
-        && let Some(mut bytes) = bytes.get(..16).filter(|_| node.raft.leader() == Some(from))
-    {
-        let (term, through) = (Term::new(bytes.get_u64_le()), LogIndex::new(bytes.get_u64_le()));
-        node.parts.waiting_reads.note_leader_entry(through);
-        node.step(Input::Committed { term, through }, ctx);
-    }
-}
-
-pub(super) fn record_follower_waiters(node: &mut RaftNode, from: NodeId) {
-    send_notice(node, |peer, status| peer == from && status.matched < node.raft.commit());
-    let (notices, now) = (&mut node.parts.commit_notices, node.clock.now());
-    (notices.urgent_until, notices.burst) = (now.after(3 * ASK_INTERVAL), 0);
-    if std::mem::take(&mut notices.is_withheld) && node.raft.role() == Role::Leader {
-        notices.send_at = now;
+pub(super) fn receive_notice(cx: &mut PartContext<'_>, from: NodeId, term: Term, through: LogIndex) {
+    if cx.raft.leader() == Some(from) {
+        cx.shared.note_leader_entry(through);
+        cx.input(Input::Committed { term, through });
     }
 }

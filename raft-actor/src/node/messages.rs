@@ -1,27 +1,79 @@
-//! The messages of a [`RaftNode`](super::RaftNode). Requests of clients are not among them: they come through a queue
-//! beside the mailbox, because a flood of them would delay everything else.
+//! The messages of a member. Requests of clients are not among them: they come through a queue of their own, because a
+//! flood of them would delay everything else.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
 
-use actix::prelude::*;
-use raft_actor_core::{GroupId, Log, LogIndex, MovedServer, NodeId};
+use actix::Message;
+use raft_actor_core::{GroupId, Log, LogIndex, MovedServer, NodeId, WriteSeq};
 
-use crate::envelope::Envelope;
-use crate::handle::StopReason;
-use crate::transport::{ClientRequest, DirectoryId, FlowControlCredit};
+use super::MemberSetup;
+use super::apply::EntriesRead;
+use super::snapshots::{SnapshotCopied, SnapshotDamaged};
+use super::time::alarm::AlarmAnswered;
+use crate::envelope::{ForwardReply, PeerMessage};
+use crate::handle::{
+    ChangeMembership, DirectRequest, RequestSnapshot, RequestSnapshotFile, RequestSnapshotStream, StopReason,
+    SubscribeWithStatus, TransferLeadership,
+};
+use crate::log_storage::{DiskSpaceNotice, StorageFailed};
+use crate::replication::{DataForPeerUnreadable, PeerUnreachable, SnapshotReceived};
+use crate::state_machine::{Applied, SnapshotDone, StateMachineStopped};
+use crate::transport::{ClientRequest, DirectoryId, FlowControlCredit, Outbound};
 
-/// A message for this group has arrived from another host.
-#[derive(Debug, Message)]
-#[rtype(result = "()")]
-pub(crate) struct EnvelopeReceived {
-    pub(crate) envelope: Envelope,
+/// Defines `MemberMessage` with a variant for each type. The rare large ones are boxed, to keep the inbox small.
+macro_rules! member_messages {
+    (inline: $($inline:ident),*; boxed: $($boxed:ident),*;) => {
+        /// Any message for a member.
+        pub(crate) enum MemberMessage {
+            /// All writes of the member up to this one are durable.
+            Persisted(WriteSeq),
+            $($inline($inline),)*
+            $($boxed(Box<$boxed>),)*
+        }
+        $(impl From<$inline> for MemberMessage {
+            fn from(message: $inline) -> Self {
+                Self::$inline(message)
+            }
+        })*
+        $(impl From<$boxed> for MemberMessage {
+            fn from(message: $boxed) -> Self {
+                Self::$boxed(Box::new(message))
+            }
+        })*
+    };
+}
+
+member_messages! {
+    inline:
+        // From the transport and the host.
+        PeerMessageReceived, RemoteClientRequest, ForwardNotSent, PeerUnreachable, PeerExited, HostSilent, PeerIntroduced,
+        PeerMoved, VotingPermission, StartMember, StopMember,
+        // From the log, the state machine and the replication streams.
+        StorageFailed, DiskSpaceNotice, Applied, StateMachineStopped, SnapshotDone, DataForPeerUnreadable,
+        // From the handles.
+        DirectRequest, TransferLeadership, RequestSnapshot, RequestSnapshotFile, RequestSnapshotStream, SubscribeWithStatus,
+        // From work that the member has started on other threads.
+        SendReply, EntriesRead, AlarmAnswered, SnapshotCopied, SnapshotDamaged;
+    boxed: ChangeMembership, SnapshotReceived;
+}
+
+/// Another member of the group has sent a message.
+pub(crate) struct PeerMessageReceived {
+    pub(crate) from: NodeId,
+    pub(crate) message: PeerMessage,
     /// Flow control credit. It is released when this message has been processed, which lets the sender send more.
     pub(crate) credit: FlowControlCredit,
 }
 
+/// Starts a member. The function runs on the node's thread, and gets the host's transport if that runs there, too. It
+/// returns `None` if the host has ended meanwhile.
+pub(crate) struct StartMember(pub(crate) Box<BuildSetup>);
+
+type BuildSetup = dyn FnOnce(Option<Rc<dyn Outbound>>) -> Option<MemberSetup> + Send;
+
 /// A remote client has sent a request to this group.
-#[derive(Debug, Message)]
-#[rtype(result = "()")]
+#[derive(Debug)]
 pub(crate) struct RemoteClientRequest {
     pub(crate) request: ClientRequest,
     /// Flow control credit. It is released when the request has been accepted, which lets the client send more.
@@ -30,25 +82,21 @@ pub(crate) struct RemoteClientRequest {
 
 /// The transport has refused the request with this id, which the node had forwarded. Only a node on another thread than
 /// the transport's needs to be told so.
-#[derive(Debug, Clone, Copy, Message)]
-#[rtype(result = "()")]
+#[derive(Debug, Clone, Copy)]
 pub(crate) struct ForwardNotSent {
     pub(crate) id: u64,
 }
 
 /// The process of the host with this id has probably ended.
-#[derive(Debug, Clone, Copy, Message)]
-#[rtype(result = "()")]
+#[derive(Debug, Clone, Copy)]
 pub(crate) struct PeerExited(pub(crate) NodeId);
 
 /// The host with this id has been silent for too long, or no longer runs the group.
-#[derive(Debug, Clone, Copy, Message)]
-#[rtype(result = "()")]
+#[derive(Debug, Clone, Copy)]
 pub(crate) struct HostSilent(pub(crate) NodeId);
 
 /// Whether this host may vote and campaign in the group.
-#[derive(Debug, Clone, Copy, Message)]
-#[rtype(result = "()")]
+#[derive(Debug, Clone, Copy)]
 pub(crate) struct VotingPermission {
     /// Whether this host's part in the founding of its cluster is complete.
     pub(crate) is_granted: bool,
@@ -58,8 +106,7 @@ pub(crate) struct VotingPermission {
 
 /// Another host has connected. `directory` is the id of its data directory. This message comes before any that the
 /// other host sends.
-#[derive(Debug, Clone, Copy, Message)]
-#[rtype(result = "()")]
+#[derive(Debug, Clone, Copy)]
 pub(crate) struct PeerIntroduced {
     pub(crate) peer: NodeId,
     pub(crate) directory: DirectoryId,
@@ -68,14 +115,12 @@ pub(crate) struct PeerIntroduced {
 }
 
 /// This host is connected to another one that has moved to a new address.
-#[derive(Debug, Clone, Message)]
-#[rtype(result = "()")]
+#[derive(Debug, Clone)]
 pub(crate) struct PeerMoved(pub(crate) MovedServer);
 
-/// Stops the node for good.
-#[derive(Debug, Clone, Message)]
-#[rtype(result = "()")]
-pub(crate) struct StopNode {
+/// Stops the member for good.
+#[derive(Debug, Clone)]
+pub(crate) struct StopMember {
     pub(crate) reason: StopReason,
 }
 
@@ -151,7 +196,9 @@ impl MembersChanged {
     }
 }
 
-/// Asks the node to send a message. Other threads use this, because they have no access to the transport.
-#[derive(Debug, Message)]
-#[rtype(result = "()")]
-pub(crate) struct SendEnvelope(pub(crate) Envelope);
+/// Asks the member to send answers to a peer. Other threads use this, because they have no access to the transport.
+#[derive(Debug)]
+pub(crate) struct SendReply {
+    pub(super) to: NodeId,
+    pub(super) reply: ForwardReply,
+}

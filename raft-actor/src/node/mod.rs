@@ -1,56 +1,51 @@
-//! [`RaftNode`], the actor of one member of a group. It turns messages into inputs of the core, and the core's effects
-//! into messages.
+//! [`RaftNode`], the actor that runs the members of all groups on one thread of a host.
 //!
-//! This module contains no rules of Raft. The node compares no terms, counts no votes and computes no index. It reads
-//! the clock, calls [`Raft::step`], and carries out the effects in their order. Every input passes through
-//! [`RaftNode::step`], and every effect through [`RaftNode::execute_effect`].
+//! The node works in *turns*. It takes everything that has arrived, reads the clock once, and lets each member that has
+//! work do it. Then it passes all their writes to the log together. The same code runs for many members in a row, so it
+//! stays in the processor's caches, and a member without work costs nothing.
 //!
-//! Each feature around the core is a [`Part`], whose state only its own file can touch.
+//! This module contains no rules of Raft. It compares no terms, counts no votes and computes no index.
 //!
 //! | module | what it is about |
 //! |---|---|
-//! | `parts` | what a part is, and the list of all parts |
+//! | `inbox`, `messages` | how messages reach a member, and which ones there are |
+//! | `member` | the loop that steps a member's core, and passes messages, effects and orders to its parts |
+//! | `context`, `parts` | what a part may use, and when it runs |
 //! | `requests` | writes and reads: served here, or forwarded to the leader |
 //! | `apply`, `versions` | feed the state machine, and agree on the version of its commands |
 //! | `membership` | changes of the members and of the leader, and the addresses of peers |
 //! | `snapshots` | takes, sends and installs snapshots, and frees disk space with them |
 //! | `time` | the timer, late heartbeats, the log time, the state machine's alarm, and leases |
 //! | `commit_notices` | tell followers of a commit before the next heartbeat |
-//! | `status`, `shutdown` | what the node reports, and how it stops in order |
-//! | `setup`, `client_side`, `messages`, `connections` | what it shares with its host and its handles |
-//! | `questions` | what members ask each other outside of Raft |
+//! | `status`, `shutdown` | what a member reports, and how it stops in order |
+//! | `setup` | what a member shares with its host and its handles |
 
-use std::cell::Cell;
-use std::rc::Rc;
+use std::cell::OnceCell;
+use std::collections::VecDeque;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::pin::Pin;
+use std::rc::{Rc, Weak};
 use std::sync::Arc;
+use std::task::{self, Poll};
 
-use actix::WeakAddr;
 use actix::prelude::*;
-use litemap::LiteMap;
-use raft_actor_core::{
-    Effect, Effects, GroupId, Input, InstallSnapshot, LogIndex, Message as RaftMessage, NodeId, Raft, Time,
-};
+use raft_actor_core::{Effects, Time};
 
 use crate::busy_poll;
-use crate::callers::Failure;
 use crate::clock::Clock;
-use crate::envelope::{Body, Envelope};
-use crate::handle::StopReason;
-use crate::log_storage::{LogWriter, Persist, StorageFailed};
-use crate::observer::Observer;
-use crate::replication::{DataForPeerUnreadable, PeerStream, SnapshotReceived, StreamContext};
-use crate::scheduler::{Persisted, WakeScheduler};
-use crate::state_machine::Applied;
+use crate::handle::BATCH_WRITES_MAX;
+use crate::log_storage::LogWriter;
+use crate::member_recipient::MemberKey;
+use crate::transport::Outbound;
 
 mod apply;
-mod client_side;
 mod commit_notices;
-mod connections;
-mod initial_state;
+mod context;
+mod inbox;
+mod member;
 mod membership;
 mod messages;
 mod parts;
-mod questions;
 mod requests;
 mod setup;
 mod shutdown;
@@ -59,281 +54,193 @@ mod status;
 mod time;
 mod versions;
 
-use membership::{changes, leadership, peer_addresses, removal};
-use parts::{Part, Parts, RoleChange};
-use questions::PeerQuestion;
-use requests::{RequestIds, forwarding, incoming, proposals, reads};
-use snapshots::{transfers, turns};
-use time::{late_heartbeats, lease, log_time};
+use context::WorkQueue;
+use inbox::Mail;
+use member::Member;
+use messages::MemberMessage;
 
-pub(crate) use client_side::HandleChannels;
+pub(crate) use inbox::{Inbox, MemberAddress};
 pub(crate) use messages::{
-    EnvelopeReceived, ForwardNotSent, GroupStopped, HostSilent, MembersChanged, PeerExited, PeerIntroduced, PeerMoved,
-    RemoteClientRequest, StopNode, VotingPermission,
+    ForwardNotSent, GroupStopped, HostSilent, MembersChanged, PeerExited, PeerIntroduced, PeerMessageReceived,
+    PeerMoved, RemoteClientRequest, StartMember, StopMember, VotingPermission,
 };
-pub(crate) use setup::{MachineAddresses, NodeSetup};
-pub(crate) use time::timer::{Alarm, Timer, Wake};
+pub(crate) use setup::{HandleChannels, MachineAddresses, MemberLinks, MemberSetup};
+pub(crate) use time::timer::Timer;
 
-/// A member of a Raft group.
+/// The node counts as behind if a turn has more members than this, and as many have callers that wait. It then saves
+/// heartbeats and commit notices.
+const BEHIND_FROM_MEMBERS: usize = 8;
+
+/// Maximum number of members whose client queues are taken in one turn. Their data is then still in the processor's caches
+/// when their followers answer.
+const REQUESTING_MEMBERS_MAX: usize = 64;
+
+/// The host's transport, once it has started. Only the node on the host's own thread can call it.
+pub(crate) type LocalTransport = Rc<OnceCell<Weak<dyn Outbound>>>;
+
+/// The actor that runs the members of all groups on one thread of a host.
 pub(crate) struct RaftNode {
-    group: GroupId,
+    inbox: Arc<Inbox>,
     clock: Clock,
-    raft: Raft,
-    /// The buffer for the effects of a step. All nodes on the thread share it, so that it stays in the processor's cache.
-    effects: Rc<Cell<Effects>>,
-    completions: ImmediateEffectResults,
-    /// When the last step of the core began.
-    stepped_at: Time,
-    /// Whether the group had lease reads after the last step.
-    had_leases: bool,
-    ids: RequestIds,
-    observer: Option<Arc<dyn Observer>>,
-    context: StreamContext,
-    storage: LogWriter,
-    machine: MachineAddresses,
-    streams: LiteMap<NodeId, PeerStream>,
-    client_side: HandleChannels,
-    parts: Parts,
-    /// Set when the actor has started, like `address`.
-    alarm: Option<Alarm>,
     timer: Timer,
-    scheduler: WakeScheduler,
-    host: Recipient<GroupStopped>,
-    members: Recipient<MembersChanged>,
-    address: Option<WeakAddr<Self>>,
-    stopped: Option<StopReason>,
+    transport: LocalTransport,
+    /// The members, by their slots.
+    members: Vec<Option<Box<Member>>>,
+    /// When each slot needs a turn at the latest. This lies apart from the members, so that a search reads little memory.
+    deadlines: Vec<Time>,
+    /// No deadline is earlier than this.
+    earliest: Time,
+    /// The number of members that have callers without an answer.
+    busy_members: usize,
+    /// The messages of the present turn.
+    mail: Vec<Mail>,
+    /// The members whose client queues have requests, in the order in which they get them.
+    with_requests: VecDeque<MemberKey>,
+    /// The work of the present turn, with the slot that it belongs to.
+    tasks: Vec<(usize, Task)>,
+    turn: Turn,
 }
 
-/// Results of the core's effects that were ready at once. They become inputs of the core after the remaining effects.
-#[derive(Default)]
-struct ImmediateEffectResults {
-    persisted: Option<Persisted>,
-    applied: Option<Applied>,
-    /// Whether the node is already passing results of effects to the core. Steps that this causes only add their
-    /// results, instead of passing them on themselves.
-    is_draining: bool,
+/// A piece of work for one member. A member does its tasks in this order.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Task {
+    /// Handle the message at this position of the mail.
+    Message(usize),
+    /// Accept the requests that were collected from the client queue.
+    Requests { is_queue_closed: bool },
+    /// The member's deadline has passed. It comes last, because a heartbeat among the messages may move it.
+    Deadline,
+}
+
+/// What all members use during a turn, one after another. They share the buffers, which therefore stay in the caches.
+struct Turn {
+    /// The time of all steps in this turn. It was read after their messages and requests had arrived, which leases and
+    /// the log time rely on.
+    now: Time,
+    is_behind: bool,
+    queue: WorkQueue,
+    effects: Effects,
+    log: LogWriter,
 }
 
 impl RaftNode {
-    pub(crate) fn new(setup: NodeSetup) -> Self {
-        Self {
-            parts: Parts::from_setup(&setup),
-            group: setup.context.group,
-            clock: setup.context.clock.clone(),
-            raft: setup.raft,
-            effects: setup.effects,
-            completions: ImmediateEffectResults::default(),
-            stepped_at: Time::ZERO,
-            had_leases: false,
-            ids: RequestIds::new(setup.run),
-            observer: setup.observer,
-            context: setup.context,
-            storage: setup.storage,
-            machine: setup.machine,
-            streams: LiteMap::new(),
-            client_side: setup.client_side,
-            alarm: None,
-            timer: setup.timer,
-            scheduler: setup.scheduler,
-            host: setup.host,
-            members: setup.members,
-            address: None,
-            stopped: None,
-        }
+    /// Starts a node on this thread. It runs until its inbox is closed.
+    pub(crate) fn start_here(inbox: Arc<Inbox>, log: LogWriter, clock: Clock, transport: LocalTransport) {
+        let turn =
+            Turn { now: Time::ZERO, is_behind: false, queue: WorkQueue::default(), effects: Effects::new(), log };
+        let node = Self {
+            inbox,
+            timer: Timer::new(clock.clone()),
+            clock,
+            transport,
+            members: Vec::new(),
+            deadlines: Vec::new(),
+            earliest: Time::NEVER,
+            busy_members: 0,
+            mail: Vec::new(),
+            with_requests: VecDeque::new(),
+            tasks: Vec::new(),
+            turn,
+        };
+        node.start();
     }
 
-    /// Passes a message from another member to the core.
-    fn receive(&mut self, from: NodeId, message: RaftMessage, ctx: &mut Context<Self>) {
-        let now = self.clock.now();
-        self.parts.log_time.count_time_if_quiescent(&self.raft, now);
-        // Send the reading first, so that a candidate has it before the vote.
-        log_time::send_log_time_reading(self, from, &message, now);
-        if self.raft.leader() == Some(from) {
-            self.parts.waiting_reads.note_leader_message(&message);
-        }
-        self.step(Input::Received { from, message }, ctx);
-        self.parts.log_time.on_message_from(from, &self.raft, now);
-        versions::ask_for_version(self, from);
-    }
-
-    /// Passes one input to the core and carries out the effects.
-    fn step(&mut self, input: Input, ctx: &mut Context<Self>) {
-        if self.stopped.is_some() {
+    /// Does all work that has arrived or is due.
+    fn take_turn(&mut self) {
+        self.tasks.extend(self.mail.iter().enumerate().map(|(at, (member, _))| (member.slot, Task::Message(at))));
+        self.collect_requests();
+        self.turn.now = self.clock.now();
+        self.find_due_members();
+        if self.tasks.is_empty() {
             return;
         }
-        let mut effects = self.effects.take();
-        if let Some(observer) = &self.observer {
-            observer.before(self.group, &self.raft, &input);
-        }
-        let before = self.client_side.events.before(&self.raft, &input);
-        let now = self.clock.now();
-        self.stepped_at = now;
-        self.parts.log_time.count_time_if_quiescent(&self.raft, now);
-        self.raft.step(now, input, &mut effects);
-        lease::publish(self);
-        if let Some(observer) = &self.observer {
-            observer.after(self.group, &self.raft, effects.as_slice());
-        }
-        if let Some(before) = before {
-            self.client_side.events.after(before, now, &self.raft, effects.as_slice());
-        }
-        status::warn_of_data_loss(self, now);
-        peer_addresses::propagate_member_changes(self, now);
-        for effect in effects.drain() {
-            self.execute_effect(effect, ctx);
-        }
-        self.effects.set(effects);
-        self.drain_completions(ctx);
-        changes::answer_finished_changes(self);
-        leadership::transfer_if_being_removed(self, ctx);
+        busy_poll::note_activity();
+        let mut tasks = std::mem::take(&mut self.tasks);
+        tasks.sort();
+        let by_member = || tasks.chunk_by(|a, b| a.0 == b.0);
+        self.turn.is_behind = self.busy_members > BEHIND_FROM_MEMBERS && by_member().nth(BEHIND_FROM_MEMBERS).is_some();
+        by_member().for_each(|tasks| self.run_member(tasks[0].0, tasks));
+        self.turn.log.flush();
+        self.mail.clear();
+        tasks.clear();
+        self.tasks = tasks;
     }
 
-    /// Passes one effect to the actor or the part that it is meant for.
-    fn execute_effect(&mut self, effect: Effect, ctx: &mut Context<Self>) {
-        match effect {
-            Effect::Persist { seq, hard_state, log } => {
-                if let Some(write) = &log {
-                    self.context.cache.borrow_mut().write(write);
-                }
-                let persisted = self.storage.submit(Persist { group: self.group, seq, hard_state, log });
-                self.completions.persisted = persisted.or(self.completions.persisted);
+    /// Collects requests from the client queues, until there are as many writes as one group may propose at once. So a
+    /// turn is short, however many requests wait. The other members keep their places for the next turn.
+    fn collect_requests(&mut self) {
+        let mut writes = 0;
+        for _ in 0..REQUESTING_MEMBERS_MAX {
+            let Some(key) = self.with_requests.pop_front() else { break };
+            if let Some(Some(member)) = self.members.get(key.slot)
+                && member.key() == key
+            {
+                let collected = member.collect_requests();
+                writes += collected.writes;
+                self.tasks.push((key.slot, Task::Requests { is_queue_closed: collected.is_closed }));
             }
-            Effect::Send { to, message } => {
-                // Ignore a failure: the core sends lost messages again.
-                self.send(to, Body::Raft(message));
-            }
-            Effect::Replicate(order) => self.streams.entry(order.peer).or_default().execute_order(&self.context, order),
-            Effect::Apply { through } => {
-                self.parts.proposals.committed(through, self.stepped_at);
-                self.parts.feed.allow_through(through);
-                apply::send_entries_to_machine(self, ctx);
-            }
-            Effect::TakeSnapshot => snapshots::take(self),
-            Effect::SendSnapshot(order) => transfers::send(self, order),
-            Effect::InstallSnapshot(meta) => snapshots::install(self, meta.position, ctx),
-            Effect::DropSnapshot { position } => snapshots::drop_received(self, position),
-            Effect::Proposed { id: _, outcome } => proposals::on_core_decision(self, outcome),
-            Effect::MembershipChange { id: _, outcome } => changes::on_core_decision(self, outcome),
-            Effect::Transfer { id, outcome } => leadership::on_core_decision(self, id, outcome),
-            Effect::ReadReady { id, index } => {
-                self.parts.pending.confirm(id, self.raft.term(), index);
-                reads::serve_confirmed_reads(self);
-            }
-            Effect::ReadRefused { id, leader: _ } => reads::retry_refused_reads(self, id),
-            Effect::RoleChanged { role, term, leader, noop } => {
-                let change = RoleChange { role, term, leader, noop, now: self.clock.now() };
-                status::announce_role(self, &change);
-                self.parts.on_role_change(&change);
-            }
-            Effect::Halt { violation } => self.stop(StopReason::Broken { violation: violation.into() }, ctx),
-        }
-    }
-
-    /// Passes the results of effects that were ready at once to the core, until there are no more.
-    fn drain_completions(&mut self, ctx: &mut Context<Self>) {
-        if std::mem::replace(&mut self.completions.is_draining, true) {
-            return;
-        }
-        while self.stopped.is_none() {
-            if let Some(persisted) = self.completions.persisted.take() {
-                self.persisted(persisted, ctx);
-            } else if let Some(applied) = self.completions.applied.take() {
-                self.applied(applied, ctx);
-            } else {
+            if writes >= BATCH_WRITES_MAX {
                 break;
             }
         }
-        self.completions.is_draining = false;
     }
 
-    fn persisted(&mut self, Persisted { seq }: Persisted, ctx: &mut Context<Self>) {
-        self.step(Input::Persisted(seq), ctx);
-        self.context.cache.borrow_mut().shrink(self.raft.durable());
-    }
-
-    fn applied(&mut self, applied: Applied, ctx: &mut Context<Self>) {
-        self.parts.on_applied(&applied, self.clock.now());
-        self.step(Input::Applied(applied.through), ctx);
-        self.resume_after_apply(applied.through, ctx);
-    }
-
-    /// Continues the work that has waited for the state machine to reach `applied`, by entries or by a snapshot.
-    fn resume_after_apply(&mut self, applied: LogIndex, ctx: &mut Context<Self>) {
-        snapshots::request_snapshot_for_callers(self, ctx);
-        proposals::announce_leadership(self, applied);
-        apply::send_entries_to_machine(self, ctx);
-        self.parts.status.mark_stale();
-    }
-
-    /// Handles all deadlines that have passed, and sets the alarm for the next one. To be called at the end of every
-    /// handler.
-    fn run_timers(&mut self, ctx: &mut Context<Self>) {
-        busy_poll::note_activity();
-        self.drain_completions(ctx);
-        if self.stopped.is_some() {
+    fn find_due_members(&mut self) {
+        let now = self.turn.now;
+        if now < self.earliest {
             return;
         }
-        let now = self.clock.now();
-        if late_heartbeats::is_deadline_due(self, now) {
-            self.step(Input::Deadline, ctx);
-        }
-        Parts::expire(self, now);
-        Parts::poll(self, now, ctx);
-        if let Some(alarm) = &self.alarm {
-            let parts = self.parts.next_deadline(self);
-            alarm.set(self.raft.next_deadline().min(parts));
-            alarm.allow_delay_until(late_heartbeats::latest_deadline(&self.raft).min(parts));
-        }
-    }
-
-    /// Wakes the group if it is quiescent, because there is a request for it. This member then expects heartbeats from
-    /// the leader again.
-    fn wake_group(&mut self, ctx: &mut Context<Self>) {
-        if self.raft.is_quiescent() {
-            self.step(Input::Stirred, ctx);
-        }
-    }
-
-    /// Sends a message to another member. Returns false if the message certainly does not arrive.
-    fn send(&self, to: NodeId, body: Body) -> bool {
-        self.context.outbound.send(Envelope { from: self.context.node, to, group: self.group, body })
-    }
-
-    /// Returns the failure for requests that were in progress when the node stopped.
-    fn failure_after_stop(&self) -> Failure {
-        let reason = self.stopped.clone().unwrap_or(StopReason::Lost { part: "RaftNode" });
-        Failure::NodeStopped { reason, maybe_applied: true }
-    }
-
-    /// Stops this member for good, and answers all callers.
-    fn stop(&mut self, reason: StopReason, ctx: &mut Context<Self>) {
-        if self.stopped.is_some() {
-            return;
-        }
-        match &reason {
-            StopReason::ShutDown | StopReason::Dropped => {
-                tracing::info!(node = %self.context.node, group = %self.group, %reason, "node stops");
-            }
-            StopReason::ApplyPanicked { .. }
-            | StopReason::Log(_)
-            | StopReason::Snapshot(_)
-            | StopReason::Machine(_)
-            | StopReason::Broken { .. }
-            | StopReason::SecondFounding { .. }
-            | StopReason::Lost { .. } => {
-                tracing::error!(node = %self.context.node, group = %self.group, %reason, "node stops")
+        self.earliest = Time::NEVER;
+        for (slot, &deadline) in self.deadlines.iter().enumerate() {
+            if deadline <= now {
+                self.tasks.push((slot, Task::Deadline));
+            } else {
+                self.earliest = self.earliest.min(deadline);
             }
         }
-        self.announce_stop(&reason);
-        self.stopped = Some(reason);
-        ctx.stop();
     }
 
-    /// Tells all callers, the handles and the host that this member has stopped.
-    fn announce_stop(&mut self, reason: &StopReason) {
-        self.parts.on_stop(reason);
-        self.client_side.close(reason, self.raft.term(), self.clock.now());
-        self.host.do_send(GroupStopped { group: self.group, reason: reason.clone() });
+    /// Lets the member in this slot do its tasks. A panic, for example in an observer, stops only that member.
+    fn run_member(&mut self, slot: usize, tasks: &[(usize, Task)]) {
+        if slot >= self.members.len() {
+            self.members.resize_with(slot + 1, || None);
+            self.deadlines.resize(slot + 1, Time::NEVER);
+        }
+        let was_busy = self.members[slot].as_ref().is_some_and(|member| member.is_busy());
+        let deadline = catch_unwind(AssertUnwindSafe(|| self.do_tasks(slot, tasks))).unwrap_or(None);
+        self.busy_members -= usize::from(was_busy);
+        self.deadlines[slot] = deadline.unwrap_or(Time::NEVER);
+        self.earliest = self.earliest.min(self.deadlines[slot]);
+        if deadline.is_some() {
+            self.busy_members += usize::from(self.members[slot].as_ref().is_some_and(|member| member.is_busy()));
+        } else if let Some(member) = self.members[slot].take() {
+            // The host may open the group again as soon as it learns of the stop. So the log has to get the writes first.
+            self.turn.log.flush();
+            self.turn.queue = WorkQueue::default();
+            drop(member);
+        }
+    }
+
+    /// Returns the member's next deadline, or `None` if it has stopped.
+    fn do_tasks(&mut self, slot: usize, tasks: &[(usize, Task)]) -> Option<Time> {
+        let (place, turn) = (&mut self.members[slot], &mut self.turn);
+        for (_, task) in tasks {
+            match (*task, &mut *place) {
+                (Task::Message(at), place) => match (self.mail[at].1.take(), place) {
+                    (Some(MemberMessage::StartMember(start)), place) => {
+                        let setup = (start.0)(self.transport.get().and_then(Weak::upgrade))?;
+                        place.insert(Box::new(Member::new(setup))).start(turn);
+                    }
+                    (Some(message), Some(member)) if member.key() == self.mail[at].0 => member.receive(message, turn),
+                    // The member has stopped. Dropping the message answers its caller.
+                    (Some(_) | None, _) => {}
+                },
+                (Task::Requests { is_queue_closed }, Some(member)) => member.accept_requests(is_queue_closed, turn),
+                (Task::Deadline, Some(member)) => member.expire_queued_requests(turn.now),
+                (Task::Requests { .. } | Task::Deadline, None) => {}
+            }
+        }
+        place.as_mut()?.finish_turn(turn)
     }
 }
 
@@ -341,124 +248,37 @@ impl Actor for RaftNode {
     type Context = Context<Self>;
 
     fn started(&mut self, ctx: &mut Context<Self>) {
-        self.address = Some(ctx.address().downgrade());
-        peer_addresses::propagate_member_changes(self, self.clock.now());
-        snapshots::report_snapshot_size(self);
-        self.alarm = Some(self.timer.alarm(ctx.address().recipient()));
-        Self::add_stream(self.client_side.client_batches(self.scheduler.register()), ctx);
-        self.run_timers(ctx);
+        ctx.spawn(Turns);
     }
 }
 
-/// Also runs when the actor ends unexpectedly, for example in a panic, so that callers do not hang.
+/// Also runs if the node's thread ends first, so that no caller waits for a message that is never handled.
 impl Drop for RaftNode {
     fn drop(&mut self) {
-        if self.stopped.is_none() {
-            self.announce_stop(&StopReason::Lost { part: "RaftNode" });
+        self.inbox.close();
+    }
+}
+
+/// Gives the node one turn each time it is polled, so that the other tasks on its thread run between two turns.
+struct Turns;
+
+impl ActorFuture<RaftNode> for Turns {
+    type Output = ();
+
+    fn poll(
+        self: Pin<&mut Self>,
+        node: &mut RaftNode,
+        ctx: &mut Context<RaftNode>,
+        task: &mut task::Context<'_>,
+    ) -> Poll<()> {
+        if !node.inbox.take(&mut node.mail, &mut node.with_requests, task.waker()) {
+            ctx.stop();
+            return Poll::Ready(());
         }
-    }
-}
-
-impl Handler<EnvelopeReceived> for RaftNode {
-    type Result = ();
-
-    fn handle(&mut self, EnvelopeReceived { envelope, credit }: EnvelopeReceived, ctx: &mut Context<Self>) {
-        let Envelope { from, body, .. } = envelope;
-        match body {
-            Body::Raft(message) => self.receive(from, message, ctx),
-            Body::Forward(forward) => incoming::receive(self, from, forward, ctx),
-            Body::ForwardReply(reply) => match PeerQuestion::open_question_for_reply(self, from, reply.id) {
-                Some(PeerQuestion::Version) => self.parts.versions.receive_answer(from, &reply),
-                Some(PeerQuestion::Membership) => removal::receive_answer(self, from, &reply),
-                Some(PeerQuestion::CanApply) => membership::successors::receive_answer(self, from, &reply),
-                Some(PeerQuestion::SnapshotTurn | PeerQuestion::KeepSnapshotTurn) => {
-                    turns::receive_answer(self, &reply)
-                }
-                None if reply.id == log_time::READING_ID => log_time::receive_log_time_reading(self, from, &reply),
-                None if reply.id == commit_notices::NOTICE_ID => {
-                    commit_notices::receive_notice(self, from, &reply, ctx)
-                }
-                None if reply.id == commit_notices::HAS_WAITERS_ID => {
-                    commit_notices::record_follower_waiters(self, from)
-                }
-                None => forwarding::on_forward_reply(self, from, reply, ctx),
-            },
-            Body::SnapshotReply(reply) => transfers::on_snapshot_reply(self, from, reply),
-            // The host handles the keep-alive messages between hosts itself.
-            Body::Pulse(_) => {}
-            Body::SnapshotChunk(chunk) => {
-                self.parts.waiting_reads.note_leader_entry(chunk.id.position.index);
-                // The sender of the snapshot may send more once its flow control credit is released. So keep the credit
-                // until the chunk is written.
-                transfers::receive_chunk(self, from, chunk, credit, ctx);
-                return self.run_timers(ctx);
-            }
+        node.take_turn();
+        if !node.with_requests.is_empty() || node.timer.poll_until(node.earliest, node.turn.now, task).is_ready() {
+            task.waker().wake_by_ref();
         }
-        drop(credit);
-        self.parts.status.mark_stale();
-        self.run_timers(ctx);
-    }
-}
-
-/// A snapshot travels in chunks. The core gets its `InstallSnapshot` once the file is complete.
-impl Handler<SnapshotReceived> for RaftNode {
-    type Result = ();
-
-    fn handle(&mut self, SnapshotReceived { from, term, round, snapshot }: SnapshotReceived, ctx: &mut Context<Self>) {
-        let message = RaftMessage::InstallSnapshot(InstallSnapshot { term, round, snapshot: snapshot.meta().clone() });
-        snapshots::hold_received_snapshot(self, snapshot);
-        self.step(Input::Received { from, message }, ctx);
-        self.parts.status.mark_stale();
-        self.run_timers(ctx);
-    }
-}
-
-impl Handler<Persisted> for RaftNode {
-    type Result = ();
-
-    fn handle(&mut self, persisted: Persisted, ctx: &mut Context<Self>) {
-        self.persisted(persisted, ctx);
-        self.run_timers(ctx);
-    }
-}
-
-impl Handler<Applied> for RaftNode {
-    type Result = ();
-
-    fn handle(&mut self, applied: Applied, ctx: &mut Context<Self>) {
-        self.applied(applied, ctx);
-        self.run_timers(ctx);
-    }
-}
-
-impl Handler<Wake> for RaftNode {
-    type Result = ();
-
-    fn handle(&mut self, _: Wake, ctx: &mut Context<Self>) {
-        self.client_side.queue.expire(self.clock.now());
-        self.run_timers(ctx);
-    }
-}
-
-impl Handler<StorageFailed> for RaftNode {
-    type Result = ();
-
-    fn handle(&mut self, failed: StorageFailed, ctx: &mut Context<Self>) {
-        let reason = failed.error.map_or(StopReason::Lost { part: "LogStorage" }, StopReason::Log);
-        self.stop(reason, ctx);
-    }
-}
-
-/// Reading the damaged data again would fail again, and the peer that needs it would wait for ever. So this member acts
-/// on the damage at once.
-impl Handler<DataForPeerUnreadable> for RaftNode {
-    type Result = ();
-
-    fn handle(&mut self, unreadable: DataForPeerUnreadable, ctx: &mut Context<Self>) {
-        match unreadable {
-            // Stop, so that another member leads. When the node restarts, it repairs its log.
-            DataForPeerUnreadable::Log(error) => self.stop(StopReason::Log(Arc::new(error)), ctx),
-            DataForPeerUnreadable::Snapshot { id, error } => snapshots::replace_damaged(self, id, &error, ctx),
-        }
+        Poll::Pending
     }
 }

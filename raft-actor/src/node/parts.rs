@@ -1,142 +1,191 @@
-//! The parts of a node. Each owns the state of one feature, and has its own deadline.
+//! The parts of a member that an ordinary write does not need, and when they run.
+//!
+//! Such a part runs only if it was used, if its deadline has passed, or while it [watches](Part::watches) the core. So a
+//! write neither runs its code nor reads its memory. Using a part marks it, so no caller can forget that.
 //!
 //! To add a feature, write a struct with private fields, implement [`Part`] for it, and add one line to the list at the
-//! end of this file. The node then creates it, wakes it at its deadline, and tells it what happens.
+//! end of this file.
 
-use actix::Context;
 use raft_actor_core::{LogIndex, NodeId, Role, Term, Time};
 
-use super::{
-    MembersChanged, NodeSetup, RaftNode, apply, commit_notices, initial_state, membership, requests, shutdown,
-    snapshots, status, time, versions,
-};
+use super::context::PartContext;
+use super::{MemberSetup, MembersChanged, membership, requests, shutdown, snapshots, time};
 use crate::handle::StopReason;
-use crate::state_machine::Applied;
 
-/// The state of one feature of a node.
-///
-/// The `on_` methods only get the part itself, so they cannot step the core or touch another part. Code that does
-/// either takes the whole node instead of `self`, because the effects of a step may lead back to the same part.
+/// The state of one feature of a member.
 pub(super) trait Part {
-    fn from_setup(setup: &NodeSetup) -> Self;
+    fn from_setup(setup: &MemberSetup) -> Self;
 
-    /// Returns when the node has to call [`expire`](Self::expire) and [`poll`](Self::poll) at the latest. It also calls
-    /// them after every message, so both must be cheap while nothing is due.
-    fn next_deadline(&self, _node: &RaftNode) -> Time {
+    /// Ends what has timed out, and does the work that is due. It may be called at any time.
+    fn run(&mut self, _cx: &mut PartContext<'_>) {}
+
+    /// Returns when the part has to run again at the latest.
+    fn next_deadline(&self, _cx: &PartContext<'_>) -> Time {
         Time::NEVER
     }
 
-    /// Ends whatever has timed out. All parts do this before the first is polled, so no work begins for a caller whose
-    /// deadline has passed.
-    fn expire(_node: &mut RaftNode, _now: Time) {}
+    /// Returns whether the part waits for something that any step may bring. It then runs in each turn of its member.
+    fn watches(&self, _cx: &PartContext<'_>) -> bool {
+        false
+    }
 
-    /// Does the work that is due.
-    fn poll(_node: &mut RaftNode, _now: Time, _ctx: &mut Context<RaftNode>) {}
-
-    /// The node has another role, or the group has another leader.
+    /// The member has another role, or the group has another leader.
     fn on_role_change(&mut self, _change: &RoleChange) {}
 
     /// The log has another latest configuration, or that one is committed now.
     fn on_members_change(&mut self, _change: &MembersChanged) {}
 
-    /// A peer has connected. It may have restarted, even with another build.
-    fn on_peer_connected(&mut self, _peer: NodeId) {}
-
     /// Messages to a peer are being lost.
     fn on_peer_lost(&mut self, _peer: NodeId) {}
 
-    /// The state machine has applied entries. The core learns of it next.
-    fn on_applied(&mut self, _applied: &Applied, _now: Time) {}
-
-    /// The state machine has loaded a snapshot from the leader. The core learns of it next.
-    fn on_snapshot_installed(&mut self, _applied: &Applied, _now: Time) {}
-
-    /// The node stops for good. The part must answer all its callers.
+    /// The member stops for good. The part must answer all its callers.
     fn on_stop(&mut self, _reason: &StopReason) {}
 }
 
-/// The role and the leader that a node has from `now` on.
+/// The role and the leader that a member has from `now` on.
 pub(super) struct RoleChange {
     pub(super) role: Role,
     pub(super) term: Term,
     pub(super) leader: Option<NodeId>,
-    /// The index of this node's no-op, if it was elected.
+    /// The index of this member's no-op, if it was elected.
     pub(super) noop: Option<LogIndex>,
     pub(super) now: Time,
 }
 
-/// Defines `Parts`, which passes each call to all parts, in their order and without dynamic dispatch.
+/// A set of parts, with one bit for each.
+type PartSet = u16;
+
+/// The parts of a member, and which of them have to run.
+pub(super) struct Parts {
+    /// The parts that run at the next opportunity.
+    due: PartSet,
+    /// The parts that have run since their deadlines were computed.
+    have_run: PartSet,
+    watching: PartSet,
+    /// The earliest deadline of any part.
+    earliest: Time,
+    all: Box<AllParts>,
+}
+
+impl Parts {
+    pub(super) fn new(setup: &MemberSetup) -> Self {
+        Self { due: ALL, have_run: 0, watching: 0, earliest: Time::NEVER, all: Box::new(AllParts::new(setup)) }
+    }
+
+    /// Lets all parts run, after a rare event that may concern any of them.
+    pub(super) fn mark_all(&mut self) {
+        self.due = ALL;
+    }
+
+    /// Adds the parts that watch the core, and those whose deadline has passed. Returns whether any part has to run.
+    pub(super) fn find_due(&mut self, now: Time) -> bool {
+        self.due |= self.watching;
+        if now >= self.earliest {
+            let passed = self.all.deadlines.iter().enumerate().filter(|(_, deadline)| **deadline <= now);
+            passed.for_each(|(number, _)| self.due |= 1 << number);
+        }
+        self.due != 0
+    }
+
+    /// Runs the part with this number, if it is due.
+    pub(super) fn run_if_due(&mut self, number: usize, cx: &mut PartContext<'_>) {
+        if self.due & 1 << number != 0 {
+            self.due &= !(1 << number);
+            self.have_run |= 1 << number;
+            self.all.run(number, cx);
+        }
+    }
+
+    /// Returns when a part has to run next. A part that was used after it has run stays due, until its deadline or the
+    /// member's next turn.
+    pub(super) fn next_deadline(&mut self, cx: &PartContext<'_>) -> Time {
+        let changed = std::mem::take(&mut self.have_run) | self.due;
+        if changed != 0 {
+            for number in (0..COUNT).filter(|number| changed & 1 << number != 0) {
+                let (deadline, watches) = self.all.plan(number, cx);
+                self.all.deadlines[number] = deadline;
+                self.watching = self.watching & !(1 << number) | PartSet::from(watches) << number;
+            }
+            self.earliest = self.all.deadlines.into_iter().fold(Time::NEVER, Time::min);
+        }
+        self.earliest
+    }
+}
+
+/// Defines a method of `Parts` for each part, and passes events to all parts, without dynamic dispatch.
 macro_rules! parts {
     ($($field:ident: $part:ty,)*) => {
-        /// All parts of a node.
-        pub(super) struct Parts {
-            $(pub(super) $field: $part,)*
+        #[expect(non_camel_case_types, reason = "the variants number the fields")]
+        enum Number {
+            $($field,)*
         }
 
-        impl Part for Parts {
-            fn from_setup(setup: &NodeSetup) -> Self {
-                Self { $($field: Part::from_setup(setup),)* }
+        /// The number of parts.
+        pub(super) const COUNT: usize = [$(Number::$field),*].len();
+        const ALL: PartSet = (1 << COUNT) - 1;
+
+        struct AllParts {
+            deadlines: [Time; COUNT],
+            $($field: $part,)*
+        }
+
+        impl AllParts {
+            fn new(setup: &MemberSetup) -> Self {
+                Self { deadlines: [Time::NEVER; COUNT], $($field: Part::from_setup(setup),)* }
             }
-            fn next_deadline(&self, node: &RaftNode) -> Time {
-                Time::NEVER$(.min(self.$field.next_deadline(node)))*
+
+            fn run(&mut self, number: usize, cx: &mut PartContext<'_>) {
+                $(if number == Number::$field as usize {
+                    self.$field.run(cx);
+                })*
             }
-            fn expire(node: &mut RaftNode, now: Time) {
-                $(<$part>::expire(node, now);)*
+
+            fn plan(&self, number: usize, cx: &PartContext<'_>) -> (Time, bool) {
+                $(if number == Number::$field as usize {
+                    return (self.$field.next_deadline(cx), self.$field.watches(cx));
+                })*
+                (Time::NEVER, false)
             }
-            fn poll(node: &mut RaftNode, now: Time, ctx: &mut Context<RaftNode>) {
-                $(<$part>::poll(node, now, ctx);)*
+        }
+
+        impl Parts {
+            $(pub(super) fn $field(&mut self) -> &mut $part {
+                self.due |= 1 << Number::$field as usize;
+                &mut self.all.$field
+            })*
+
+            pub(super) fn on_role_change(&mut self, change: &RoleChange) {
+                $(self.$field().on_role_change(change);)*
             }
-            fn on_role_change(&mut self, change: &RoleChange) {
-                $(self.$field.on_role_change(change);)*
+
+            pub(super) fn on_members_change(&mut self, change: &MembersChanged) {
+                $(self.$field().on_members_change(change);)*
             }
-            fn on_members_change(&mut self, change: &MembersChanged) {
-                $(self.$field.on_members_change(change);)*
+
+            pub(super) fn on_peer_lost(&mut self, peer: NodeId) {
+                $(self.$field().on_peer_lost(peer);)*
             }
-            fn on_peer_connected(&mut self, peer: NodeId) {
-                $(self.$field.on_peer_connected(peer);)*
-            }
-            fn on_peer_lost(&mut self, peer: NodeId) {
-                $(self.$field.on_peer_lost(peer);)*
-            }
-            fn on_applied(&mut self, applied: &Applied, now: Time) {
-                $(self.$field.on_applied(applied, now);)*
-            }
-            fn on_snapshot_installed(&mut self, applied: &Applied, now: Time) {
-                $(self.$field.on_snapshot_installed(applied, now);)*
-            }
-            fn on_stop(&mut self, reason: &StopReason) {
-                $(self.$field.on_stop(reason);)*
+
+            pub(super) fn on_stop(&mut self, reason: &StopReason) {
+                $(self.$field().on_stop(reason);)*
             }
         }
     };
 }
 
-// The order decides which message leaves first, so changing it changes the hashes of simulations. Add new parts before
-// the last two: the shutdown waits for the work of the others, and the status shows it.
+// The parts run in this order. It decides which message leaves first, so changing it changes the hashes of simulations.
 parts! {
     snapshot_transfers: snapshots::transfers::SnapshotTransfers,
-    disk_space: snapshots::disk_space::NodeDiskSpaceState,
-    forwarding: requests::forwarding::Forwarding,
-    recent_forwards: requests::duplicates::RecentForwards,
-    proposals: requests::proposals::Proposals,
-    pending: requests::pending::PendingRequests,
-    feed: apply::ApplyProgress,
-    changes: membership::changes::Changes,
     snapshots: snapshots::Snapshots,
+    forwarding: requests::forwarding::Forwarding,
+    changes: membership::changes::Changes,
     leadership: membership::leadership::LeadershipTransfers,
     peer_addresses: membership::peer_addresses::PeerAddresses,
     autopilot: membership::autopilot::AutopilotDriver,
-    versions: versions::CommandVersions,
-    initial_state: initial_state::InitialStateEntry,
-    log_time: time::log_time::LogTime,
-    suspension: time::suspension::SuspendDetector,
     removal: membership::removal::OwnRemovalState,
     leader_only: requests::leader_only::WritesHeldAtLeader,
     machine_alarm: time::alarm::MachineAlarm,
     waiting_reads: requests::waiting_reads::WaitingReads,
-    commit_notices: commit_notices::CommitNoticeSchedule,
-    snapshot_turns: snapshots::turns::SnapshotTurns,
     leader_spread: membership::leader_spread::LeaderSpread,
     shutdown: shutdown::Shutdown,
-    status: status::StatusPublisher,
 }

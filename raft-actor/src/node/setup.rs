@@ -1,21 +1,21 @@
-//! What the host passes to a new node.
+//! What the host passes to a new member.
 
-use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use actix::prelude::*;
-use raft_actor_core::{AutopilotRules, Effects, LogIndex, NodeId, Raft};
+use actix::Recipient;
+use raft_actor_core::{AutopilotRules, LogIndex, NodeId, Raft, Term, Time};
 
-use super::{GroupStopped, HandleChannels, MembersChanged, Timer};
-use crate::handle::JoiningNode;
+use super::{GroupStopped, MemberAddress, MembersChanged};
+use crate::callers::Failure;
+use crate::events::EventPublisher;
+use crate::handle::{ClientQueue, JoiningNode, NodeStopped, StatusWriter, StopReason, Subscriptions};
 use crate::latency::Histogram;
-use crate::log_storage::LogWriter;
+use crate::log_storage::LogCounters;
 use crate::observer::Observer;
 use crate::replication::StreamContext;
-use crate::scheduler::WakeScheduler;
 use crate::state_machine::waiters::{WaiterLimit, WaitingReadsNotice};
 use crate::state_machine::{Apply, GetDueAlarm, InlineMachine, Query, RestoreSnapshot, SharedSessions, TakeSnapshot};
 
@@ -32,20 +32,49 @@ pub(crate) struct MachineAddresses {
     pub(crate) restore: Recipient<RestoreSnapshot>,
 }
 
-/// Everything that the host passes to a new node.
-pub(crate) struct NodeSetup {
-    pub(crate) raft: Raft,
+/// The member's side of the request queue, the status and the events that it shares with its handles.
+pub(crate) struct HandleChannels {
+    pub(crate) queue: ClientQueue,
+    pub(crate) status: StatusWriter,
+    pub(crate) subscriptions: Subscriptions,
+    pub(crate) events: EventPublisher,
+    pub(crate) cluster: Arc<str>,
+}
+
+impl HandleChannels {
+    /// Closes the queue for good, and tells waiting callers and subscribers why.
+    pub(super) fn close(&self, reason: &StopReason, term: Term, now: Time) {
+        let failure = match reason {
+            StopReason::ShutDown => Failure::ShuttingDown,
+            reason => Failure::NodeStopped { reason: reason.clone(), maybe_applied: false },
+        };
+        self.queue.close(failure);
+        self.subscriptions.publish(&NodeStopped { reason: reason.clone() });
+        self.events.close(term, now, reason.to_string());
+    }
+}
+
+/// What a member talks to. None of it changes while the member runs.
+pub(crate) struct MemberLinks {
+    /// The member's own address, for the results of work on other threads.
+    pub(crate) address: MemberAddress,
     pub(crate) observer: Option<Arc<dyn Observer>>,
-    pub(crate) context: StreamContext,
-    pub(crate) storage: LogWriter,
+    /// The transport, the log and the snapshots, which the member shares with its replication streams.
+    pub(crate) streams: StreamContext,
     pub(crate) machine: MachineAddresses,
-    pub(crate) client_side: HandleChannels,
-    pub(crate) effects: Rc<Cell<Effects>>,
-    pub(crate) timer: Timer,
-    pub(crate) scheduler: WakeScheduler,
-    pub(crate) host: Recipient<GroupStopped>,
-    /// The host's actor, which the node tells when the members change.
-    pub(crate) members: Recipient<MembersChanged>,
+    pub(crate) handles: HandleChannels,
+    pub(crate) log_counters: Arc<LogCounters>,
+    /// The host's actor, for the two things that the member tells it.
+    pub(crate) on_stop: Recipient<GroupStopped>,
+    pub(crate) on_members_change: Recipient<MembersChanged>,
+}
+
+/// Everything that the host passes to a new member.
+pub(crate) struct MemberSetup {
+    pub(crate) raft: Raft,
+    pub(crate) links: MemberLinks,
+    /// Whether this host's data directory has joined the group, and may have replaced that of an initial member.
+    pub(crate) has_joined: bool,
     /// The addresses of other nodes that were given at the start.
     pub(crate) addresses: BTreeMap<NodeId, String>,
     /// The index of the last committed configuration that the host has handled in an earlier run.

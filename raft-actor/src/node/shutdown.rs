@@ -7,12 +7,12 @@
 //! 4. A former leader runs for one more heartbeat interval, because its last answers are still in flight to other
 //!    nodes.
 
-use actix::prelude::*;
-use raft_actor_core::{Input, ProposalId, Role, Time};
+use raft_actor_core::{ProposalId, Time};
 
+use super::MemberSetup;
+use super::context::{Order, PartContext};
 use super::parts::Part;
 use super::time::log_time;
-use super::{NodeSetup, RaftNode, StopNode};
 use crate::callers::Failure;
 use crate::handle::StopReason;
 
@@ -34,83 +34,66 @@ struct ShutdownProgress {
 }
 
 impl Shutdown {
-    pub(super) fn has_begun(&self) -> bool {
-        self.0.is_some()
-    }
-
     /// A leadership transfer has ended, possibly the one that this shutdown has requested.
     pub(super) fn transfer_ended(&mut self, id: ProposalId) {
         if let Some(shutdown) = &mut self.0 {
             shutdown.transfer.take_if(|own| *own == id);
         }
     }
-}
 
-impl Part for Shutdown {
-    fn from_setup(_: &NodeSetup) -> Self {
-        Self::default()
+    /// Handles the host's or a handle's request to stop.
+    pub(super) fn on_stop_request(&mut self, cx: &mut PartContext<'_>, reason: StopReason) {
+        match reason {
+            StopReason::ShutDown if self.0.is_none() => self.begin(cx),
+            // The last handle may be dropped while the node shuts down in order. Let the shutdown finish, because nothing
+            // waits for the node to stop at once.
+            StopReason::ShutDown | StopReason::Dropped if self.0.is_some() => {}
+            reason => cx.stop(reason),
+        }
     }
 
-    fn next_deadline(&self, _: &RaftNode) -> Time {
-        self.0.as_ref().map_or(Time::NEVER, |shutdown| shutdown.check_at)
+    /// Begins to shut down. The node stops by itself when all callers are answered, or when the time for that is over.
+    fn begin(&mut self, cx: &mut PartContext<'_>) {
+        cx.links.handles.queue.close(Failure::ShuttingDown);
+        cx.shared.is_shutting_down = true;
+        let (until, has_led) = (cx.now.after(cx.raft.settings().election_timeout_min()), cx.is_leader());
+        let transfer = has_led.then(|| ProposalId(cx.shared.ids.next_id()));
+        self.0 = Some(ShutdownProgress { until, transfer, has_led, done_at: None, check_at: Time::NEVER });
+        log_time::record_before_shutdown(cx);
+        // The time has to be in the log first, because a leader appends nothing while it hands over.
+        if let Some(id) = transfer {
+            cx.order(Order::HandOver(id));
+        }
     }
 
-    /// Stops the node if its shutdown is complete or has timed out.
-    fn poll(node: &mut RaftNode, now: Time, ctx: &mut Context<RaftNode>) {
-        let awaits_record = log_time::awaits_record(node, now);
-        let Some(shutdown) = &mut node.parts.shutdown.0 else { return };
-        let heartbeat = node.raft.settings().heartbeat();
-        let is_answered = node.parts.forwarding.is_empty() && node.parts.pending.is_empty();
-        if is_answered && shutdown.transfer.is_none() && !awaits_record {
+    /// Stops the node if its shutdown is complete or has timed out. `is_answered`: whether no caller waits any more.
+    pub(super) fn stop_if_complete(&mut self, cx: &mut PartContext<'_>, is_answered: bool) {
+        let Some(shutdown) = &mut self.0 else { return };
+        let (now, heartbeat) = (cx.now, cx.raft.settings().heartbeat());
+        if is_answered && shutdown.transfer.is_none() && !log_time::awaits_record(cx) {
             shutdown.done_at.get_or_insert(if shutdown.has_led { now.after(heartbeat) } else { now });
         } else {
             shutdown.done_at = None;
         }
         let stop_at = shutdown.done_at.unwrap_or(Time::NEVER).min(shutdown.until);
         if now >= stop_at {
-            shutdown.check_at = Time::NEVER;
-            return node.stop(StopReason::ShutDown, ctx);
+            return cx.stop(StopReason::ShutDown);
         }
         // The state machine does not report the reads that it answers, so check again after a heartbeat interval.
         shutdown.check_at = stop_at.min(now.after(heartbeat));
     }
 }
 
-/// Begins to shut down. The node stops by itself when all callers are answered, or when the time for that is over.
-fn begin(node: &mut RaftNode, ctx: &mut Context<RaftNode>) {
-    if node.parts.shutdown.has_begun() || node.stopped.is_some() {
-        return;
+impl Part for Shutdown {
+    fn from_setup(_: &MemberSetup) -> Self {
+        Self::default()
     }
-    node.client_side.queue.close(Failure::ShuttingDown);
-    let until = node.clock.now().after(node.raft.settings().election_timeout_min());
-    let has_led = node.raft.role() == Role::Leader;
-    let id = ProposalId(node.ids.next_id());
-    let transfer = has_led.then_some(id);
-    node.parts.shutdown.0 = Some(ShutdownProgress { until, transfer, has_led, done_at: None, check_at: Time::NEVER });
-    log_time::record_before_shutdown(node, node.clock.now(), ctx);
-    if has_led {
-        node.step(Input::TransferLeadership { id, to: None }, ctx);
+
+    fn next_deadline(&self, _: &PartContext<'_>) -> Time {
+        self.0.as_ref().map_or(Time::NEVER, |shutdown| shutdown.check_at)
     }
-    node.run_timers(ctx);
-}
 
-impl Handler<StopNode> for RaftNode {
-    type Result = ();
-
-    fn handle(&mut self, StopNode { reason }: StopNode, ctx: &mut Context<Self>) {
-        match reason {
-            StopReason::ShutDown => begin(self, ctx),
-            // The last handle was dropped while the node shuts down in order. Let the shutdown finish, because nothing
-            // waits for the node to stop at once.
-            StopReason::Dropped if self.parts.shutdown.has_begun() => {}
-            StopReason::Dropped
-            | StopReason::ApplyPanicked { .. }
-            | StopReason::Log(_)
-            | StopReason::Snapshot(_)
-            | StopReason::Machine(_)
-            | StopReason::Broken { .. }
-            | StopReason::SecondFounding { .. }
-            | StopReason::Lost { .. } => self.stop(reason, ctx),
-        }
+    fn watches(&self, _: &PartContext<'_>) -> bool {
+        self.0.is_some()
     }
 }

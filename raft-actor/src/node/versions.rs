@@ -23,16 +23,16 @@
 
 use std::time::Duration;
 
-use actix::Context;
 use litemap::LiteMap;
-use raft_actor_core::{Commands, GroupId, NodeId, Role, Time};
+use raft_actor_core::{GroupId, NodeId, Role, Time};
 
-use super::parts::{Part, RoleChange};
-use super::questions::PeerQuestion;
-use super::requests::proposals;
-use super::{MembersChanged, NodeSetup, RaftNode};
-use crate::envelope::{Body, ForwardReply};
-use crate::state_machine::{Applied, REVISION, Versions, command};
+use super::MemberSetup;
+use super::context::{Order, PartContext};
+use super::parts::RoleChange;
+use super::requests::proposals::{self, OwnEntry};
+use super::status::StatusPublisher;
+use crate::envelope::{PeerAnswer, PeerMessage, PeerQuestion};
+use crate::state_machine::{Applied, REVISION, Versions};
 
 /// How long the leader waits before it asks a member again that has not answered.
 const ASK_AGAIN_AFTER: Duration = Duration::from_secs(1);
@@ -88,14 +88,6 @@ impl CommandVersions {
         }
     }
 
-    pub(super) fn own(&self) -> u32 {
-        self.own.commands
-    }
-
-    pub(super) fn in_use(&self) -> u32 {
-        self.in_use.commands
-    }
-
     pub(super) fn delays_first_command(&self) -> bool {
         self.first_waits_until != Time::NEVER
     }
@@ -120,27 +112,17 @@ impl CommandVersions {
         }
     }
 
-    /// Returns this node's answers to [`PeerQuestion::Version`]. The revision is an answer of its own, because builds
-    /// that know no revisions read only the first, and require it to have four bytes.
-    pub(super) fn answers(&self) -> Vec<Vec<u8>> {
-        [self.own.commands, self.own.revision].map(|number| number.to_le_bytes().to_vec()).into()
+    /// Returns this member's answer to [`PeerQuestion::Version`].
+    pub(super) fn answer(&self) -> PeerAnswer {
+        PeerAnswer::Version { commands: self.own.commands, revision: self.own.revision }
     }
 
-    /// Returns whether this leader waits for a member's answer to the question with this id.
-    pub(super) fn has_asked(&self, member: NodeId, id: u64) -> bool {
-        matches!(self.others.get(&member), Some(PeerVersion::Asked { id: asked, .. }) if *asked == id)
-    }
-
-    /// Records a member's version of commands.
-    pub(super) fn receive_answer(&mut self, member: NodeId, reply: &ForwardReply) {
-        let answer = |at: usize| match reply.outcomes.get(at) {
-            Some(Ok(answer)) => <[u8; 4]>::try_from(&**answer).ok().map(u32::from_le_bytes),
-            Some(Err(_)) | None => None,
-        };
-        // Any other answer comes from a build that does not know versions of commands, and counts as version 0.
-        let versions = Versions { commands: answer(0).unwrap_or(0), revision: answer(1).unwrap_or(0) };
-        self.others.insert(member, PeerVersion::Understands(versions));
-        self.must_check = true;
+    /// Records a member's version of commands, if this leader waits for its answer to the question with this id.
+    pub(super) fn on_answer(&mut self, member: NodeId, id: u64, commands: u32, revision: u32) {
+        if matches!(self.others.get(&member), Some(PeerVersion::Asked { id: asked, .. }) if *asked == id) {
+            self.others.insert(member, PeerVersion::Understands(Versions { commands, revision }));
+            self.must_check = true;
+        }
     }
 
     /// Returns the version that the group can use from now on, if it is later than the present one. `others`: all
@@ -193,125 +175,105 @@ impl CommandVersions {
         }
         self.in_use = self.in_use.highest(in_use);
     }
-}
 
-impl Part for CommandVersions {
-    fn from_setup(setup: &NodeSetup) -> Self {
+    pub(super) fn from_setup(setup: &MemberSetup) -> Self {
         let (_, in_use) = setup.sessions.time_and_version();
         let own = Versions { commands: setup.commands_version_max, revision: setup.revision_max };
         let first_wait_max = setup.raft.settings().election_timeout_min() / 2;
         Self {
             first_wait_max,
             needs_revision: setup.needs_revision,
-            ..Self::new((setup.context.node, setup.context.group), own, in_use)
+            ..Self::new((setup.links.streams.node, setup.links.streams.group), own, in_use)
         }
     }
 
-    fn next_deadline(&self, _: &RaftNode) -> Time {
+    pub(super) fn next_deadline(&self) -> Time {
         self.first_waits_until
     }
 
-    fn poll(node: &mut RaftNode, now: Time, ctx: &mut Context<RaftNode>) {
-        raise_version_if_possible(node, ctx);
-        if node.parts.versions.delays_first_command() {
-            unblock_commands_if_due(node, now);
+    /// Does the work of a leader. Until it has applied the entries of its predecessors, it may not know the version in use.
+    pub(super) fn run(&mut self, cx: &mut PartContext<'_>, has_unapplied_noop: bool) {
+        if self.must_check && !has_unapplied_noop && proposals::may_propose_own(cx) {
+            self.raise_version_if_possible(cx);
+        }
+        if self.delays_first_command() {
+            self.unblock_commands_if_due(cx);
         }
     }
 
-    fn on_role_change(&mut self, change: &RoleChange) {
+    pub(super) fn on_role_change(&mut self, change: &RoleChange) {
         self.leader_changed();
         let waits = change.role == Role::Leader && self.in_use == Versions::default() && self.can_upgrade();
         self.first_waits_until = if waits { change.now.after(self.first_wait_max) } else { Time::NEVER };
     }
 
-    fn on_members_change(&mut self, _: &MembersChanged) {
+    pub(super) fn on_members_change(&mut self) {
         self.must_check = true;
     }
 
-    fn on_peer_connected(&mut self, peer: NodeId) {
+    /// Forgets a member's version, because the connection to that member is new or lost.
+    pub(super) fn forget_peer(&mut self, peer: NodeId) {
         self.others.remove(&peer);
     }
 
-    fn on_peer_lost(&mut self, peer: NodeId) {
-        self.others.remove(&peer);
-    }
-
-    fn on_applied(&mut self, &Applied { version, lacks_revision, .. }: &Applied, _: Time) {
-        if version != self.in_use {
-            self.applied(version);
+    pub(super) fn on_applied(&mut self, applied: &Applied, status: &mut StatusPublisher) {
+        if applied.version != self.in_use {
+            self.applied(applied.version);
+            status.set_commands_version(self.in_use.commands);
         }
-        if lacks_revision && !self.needs_revision {
+        if applied.lacks_revision && !self.needs_revision {
             (self.needs_revision, self.must_check) = (true, true);
         }
     }
 
-    fn on_snapshot_installed(&mut self, applied: &Applied, now: Time) {
-        self.on_applied(applied, now);
-    }
-}
-
-/// Appends an entry with a later version, if this node leads and all members understand that version.
-fn raise_version_if_possible(node: &mut RaftNode, ctx: &mut Context<RaftNode>) {
-    if !node.parts.versions.must_check || node.raft.role() != Role::Leader {
-        return;
-    }
-    // Until the leader has applied the entries of its predecessors, it may not know the version in use.
-    if node.parts.proposals.has_unapplied_noop() || !proposals::may_propose_internal(node) {
-        return;
-    }
-    node.parts.versions.must_check = false;
-    node.parts.versions.report_held_revision();
-    if !node.parts.versions.can_upgrade() {
-        return;
-    }
-    let others = node.raft.log().configuration().members().into_iter().filter(|id| *id != node.context.node);
-    let Some(version) = node.parts.versions.next(others) else { return };
-    node.wake_group(ctx);
-    if proposals::propose_internal(node, Commands::from(vec![command::version_entry(version).into()]), ctx) {
-        node.parts.versions.appended = version;
-    } else {
-        // The leader has too many entries that are not committed yet. Try again soon.
-        node.parts.versions.must_check = true;
-    }
-}
-
-/// Lets commands pass once the version is decided or the time for that is over, or if they are not the first ones.
-fn unblock_commands_if_due(node: &mut RaftNode, now: Time) {
-    let versions = &node.parts.versions;
-    let has_answered =
-        |id| id == node.context.node || matches!(versions.others.get(&id), Some(PeerVersion::Understands(_)));
-    let is_decided = !versions.must_check && node.raft.log().configuration().members().into_iter().all(has_answered);
-    if is_decided || !versions.can_upgrade() || node.parts.log_time.has_commands() || now >= versions.first_waits_until
-    {
-        node.parts.versions.first_waits_until = Time::NEVER;
-        if !node.parts.forwarding.is_empty() {
-            node.parts.forwarding.retry_after_this_step();
+    /// Proposes an entry with a later version, if all members understand that version.
+    fn raise_version_if_possible(&mut self, cx: &mut PartContext<'_>) {
+        self.must_check = false;
+        self.report_held_revision();
+        let others = cx.raft.log().configuration().members().into_iter().filter(|id| *id != cx.node());
+        if let Some(version) = self.next(others) {
+            cx.order(Order::Propose(OwnEntry::Version(version)));
         }
     }
-}
 
-/// Asks a member which version of commands it understands, if this leader needs to know that. Called when the
-/// member has just sent a message.
-pub(super) fn ask_for_version(node: &mut RaftNode, member: NodeId) {
-    if !node.parts.versions.can_upgrade() || node.raft.role() != Role::Leader {
-        return;
+    pub(super) fn on_proposed(&mut self, version: Versions, is_appended: bool) {
+        if is_appended {
+            self.appended = version;
+        } else {
+            // The leader has too many entries that are not committed yet. Try again soon.
+            self.must_check = true;
+        }
     }
-    let now = node.clock.now();
-    if !node.parts.versions.must_ask(member, now) || !node.raft.log().configuration().is_member(member) {
-        return;
+
+    /// Lets commands pass once the version is decided or the time for that is over, or if they are not the first ones.
+    fn unblock_commands_if_due(&mut self, cx: &mut PartContext<'_>) {
+        let has_answered = |id| id == cx.node() || matches!(self.others.get(&id), Some(PeerVersion::Understands(_)));
+        let is_decided = !self.must_check && cx.raft.log().configuration().members().into_iter().all(has_answered);
+        if is_decided || !self.can_upgrade() || cx.shared.log_time.has_commands() || cx.now >= self.first_waits_until {
+            self.first_waits_until = Time::NEVER;
+            cx.order(Order::RetryParked);
+        }
     }
-    let id = node.ids.next_id();
-    if node.send(member, Body::Forward(PeerQuestion::Version.encode(id, ASK_AGAIN_AFTER))) {
-        node.parts.versions.others.insert(member, PeerVersion::Asked { id, at: now });
+
+    /// Asks a member which version of commands it understands, if this leader needs to know that. Called when the
+    /// member has just sent a message.
+    pub(super) fn ask_if_needed(&mut self, cx: &mut PartContext<'_>, member: NodeId) {
+        if !cx.is_leader() || !self.can_upgrade() || !self.must_ask(member, cx.now) {
+            return;
+        }
+        let question = PeerQuestion::Version;
+        let id = question.id(cx.shared.ids.next_id());
+        if cx.raft.log().configuration().is_member(member)
+            && cx.send(member, PeerMessage::Question { id, question, timeout: ASK_AGAIN_AFTER })
+        {
+            self.others.insert(member, PeerVersion::Asked { id, at: cx.now });
+        }
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use bytes::Bytes;
-
     use super::*;
-    use crate::envelope::ForwardError;
 
     const OWN: (NodeId, GroupId) = (NodeId::new(1), GroupId::new(1));
     const MEMBERS: [u64; 2] = [2, 3];
@@ -324,16 +286,16 @@ mod tests {
         MEMBERS.into_iter().map(NodeId::new)
     }
 
-    fn report_version(versions: &mut CommandVersions, member: u64, answer: Result<Vec<u8>, ForwardError>) {
-        let member = NodeId::new(member);
-        versions.others.insert(member, PeerVersion::Asked { id: 7, at: Time::ZERO });
-        assert!(!versions.has_asked(member, 8), "it answers another question");
-        assert!(versions.has_asked(member, 7));
-        versions.receive_answer(member, &ForwardReply { id: 7, first: 0, outcomes: vec![answer.map(Bytes::from)] });
+    fn report_version(versions: &mut CommandVersions, member: u64, commands: u32, revision: u32) {
+        let (member, asked) = (NodeId::new(member), PeerVersion::Asked { id: 7, at: Time::ZERO });
+        versions.others.insert(member, asked);
+        versions.on_answer(member, 8, commands, revision);
+        assert_eq!(versions.others.get(&member), Some(&asked), "it answers another question");
+        versions.on_answer(member, 7, commands, revision);
     }
 
     fn report_understood_version(versions: &mut CommandVersions, member: u64, version: u32) {
-        report_version(versions, member, Ok(version.to_le_bytes().to_vec()));
+        report_version(versions, member, version, 0);
     }
 
     #[test]
@@ -360,32 +322,26 @@ mod tests {
         let mut versions = CommandVersions::new(OWN, version(2), version(1));
         report_understood_version(&mut versions, 2, 2);
         report_understood_version(&mut versions, 3, 2);
-        versions.on_peer_lost(NodeId::new(3));
+        versions.forget_peer(NodeId::new(3));
         assert_eq!(versions.next(others()), None);
         report_understood_version(&mut versions, 3, 1);
         assert_eq!(versions.next(others()), None, "it runs an older build now");
     }
 
-    /// A build that does not know versions of commands answers that it does not lead, or mistakes the question for a
-    /// request for the read index.
     #[test]
-    fn build_without_versions_understands_version_0() {
-        for answer in [Err(ForwardError::NotLeader { leader: None }), Ok(vec![0; 16]), Ok(Vec::new())] {
-            let mut versions = CommandVersions::new(OWN, version(1), version(0));
-            report_understood_version(&mut versions, 2, 1);
-            report_version(&mut versions, 3, answer);
-            assert_eq!(versions.next(others()), None);
-            assert!(!versions.must_ask(NodeId::new(3), Time::from_millis(60_000)));
-        }
+    fn build_without_versions_is_not_asked_again() {
+        let mut versions = CommandVersions::new(OWN, version(1), version(0));
+        report_understood_version(&mut versions, 2, 1);
+        report_understood_version(&mut versions, 3, 0);
+        assert_eq!(versions.next(others()), None);
+        assert!(!versions.must_ask(NodeId::new(3), Time::from_millis(60_000)));
     }
 
     #[test]
     fn revision_rises_only_if_needed_and_understood_by_all() {
         let newest = Versions { commands: 1, revision: 1 };
         let mut versions = CommandVersions::new(OWN, newest, version(1));
-        let outcomes = versions.answers().into_iter().map(|answer| Ok(answer.into())).collect();
-        let reply = ForwardReply { id: 7, first: 0, outcomes };
-        others().for_each(|member| versions.receive_answer(member, &reply));
+        MEMBERS.into_iter().for_each(|member| report_version(&mut versions, member, 1, 1));
         assert_eq!(versions.next(others()), None, "the state machine has neither timers nor outboxes");
         versions.needs_revision = true;
         assert_eq!(versions.next(others()), Some(newest));

@@ -16,13 +16,13 @@ use std::collections::VecDeque;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use actix::WeakRecipient;
 use actix::prelude::*;
 use raft_actor_core::{AppendEntries, Entries, GroupId, Message as RaftMessage, NodeId, SendEntriesOrder};
 
 use crate::clock::Clock;
 use crate::envelope::{Body, Envelope};
 use crate::log_storage::{LogCache, LogError, LogReader};
+use crate::member_recipient::MemberRecipient;
 use crate::state_machine::snapshots::{SnapshotError, SnapshotId, SnapshotStore};
 use crate::tasks::start_blocking;
 use crate::transport::Outbound;
@@ -73,10 +73,10 @@ pub(crate) struct StreamContext {
     pub(crate) reader_is_fast: bool,
     pub(crate) outbound: Rc<dyn Outbound>,
     /// Tells the node that its log or snapshot cannot be read.
-    pub(crate) unreadable: WeakRecipient<DataForPeerUnreadable>,
+    pub(crate) unreadable: MemberRecipient<DataForPeerUnreadable>,
     /// Tells the node that entries could not be sent to a peer. Only this group is told, because other groups may still
     /// reach the peer.
-    pub(crate) unreachable: WeakRecipient<PeerUnreachable>,
+    pub(crate) unreachable: MemberRecipient<PeerUnreachable>,
     /// The snapshots of the group.
     pub(crate) snapshots: SnapshotStore,
     /// Chunk size, window and timeouts for sending snapshots.
@@ -148,9 +148,7 @@ impl StreamContext {
     /// Tells the node that the entries of an order could not be sent. The core then determines again what the peer
     /// needs.
     pub(crate) fn cannot_send_to(&self, peer: NodeId) {
-        if let Some(node) = self.unreachable.upgrade() {
-            node.do_send(PeerUnreachable(peer));
-        }
+        self.unreachable.do_send(PeerUnreachable(peer));
     }
 
     fn read_done(&self, order: &SendEntriesOrder, read: Result<Entries, LogError>) {
@@ -172,9 +170,7 @@ impl StreamContext {
     }
 
     fn cannot_read(&self, what: DataForPeerUnreadable) {
-        if let Some(node) = self.unreadable.upgrade() {
-            node.do_send(what);
-        }
+        self.unreadable.do_send(what);
     }
 
     fn send(&self, order: &SendEntriesOrder, entries: Entries) {

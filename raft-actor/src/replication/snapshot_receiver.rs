@@ -10,6 +10,7 @@ use super::StreamContext;
 use super::blocking_io::run_blocking;
 use super::snapshot_sender::StopSender;
 use crate::envelope::{Body, Envelope, SnapshotChunk, SnapshotOutcome, SnapshotReply};
+use crate::member_recipient::MemberRecipient;
 use crate::state_machine::snapshots::{PartialSnapshot, ReceivedSnapshot, SnapshotError, SnapshotId, SnapshotStore};
 use crate::transport::FlowControlCredit;
 
@@ -41,7 +42,7 @@ pub(crate) struct SnapshotReceiverHandle(Addr<SnapshotReceiver>);
 
 impl SnapshotReceiverHandle {
     /// Starts to wait for chunks. Reports every complete snapshot to `node`.
-    pub(crate) fn start(context: StreamContext, node: Recipient<SnapshotReceived>) -> Self {
+    pub(crate) fn start(context: StreamContext, node: MemberRecipient<SnapshotReceived>) -> Self {
         Self(SnapshotReceiver { context, node, current: None, serial: 0, last_failed: None }.start())
     }
 
@@ -63,7 +64,7 @@ impl Drop for SnapshotReceiverHandle {
 /// limits how many can wait, and a correct sender never sends more than its window.
 struct SnapshotReceiver {
     context: StreamContext,
-    node: Recipient<SnapshotReceived>,
+    node: MemberRecipient<SnapshotReceived>,
     current: Option<IncomingSnapshot>,
     /// Numbers the snapshots that are received, so that late disk work for an earlier one is recognised.
     serial: u64,

@@ -5,8 +5,9 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use actix::prelude::{Actor, AsyncContext, Context, Handler, Message, Recipient, WrapFuture};
+use actix::prelude::{Actor, AsyncContext, Context, Handler, Message, WrapFuture};
 use raft_actor_core::{Entries, LogIndex, LogPosition, SnapshotMeta, Time};
+use smallvec::SmallVec;
 use tokio::sync::{oneshot, watch};
 
 use super::on_disk::{StateOwner, StoredRecordTracker};
@@ -20,6 +21,7 @@ use super::{DueAlarm, StateMachine, Versions};
 use crate::callers::{AnswerSink, Failure, StopReason};
 use crate::clock::{Clock, SimulatedWork};
 use crate::latency::Histogram;
+use crate::member_recipient::MemberRecipient;
 use crate::state_machine::views::Views;
 
 /// Applies committed entries and answers the callers that wait for them.
@@ -30,8 +32,11 @@ pub(crate) struct Apply {
     pub(crate) entries: Entries,
     /// The callers that wait for some of these entries, in ascending order of index. Each item holds the index of an
     /// entry, and the callers that wait for that entry and for those directly after it.
-    pub(crate) answers: Vec<(LogIndex, AnswerSink)>,
+    pub(crate) answers: BatchCallers,
 }
+
+/// The callers of the entries in an [`Apply`]. They usually wait for consecutive entries, which needs no allocation.
+pub(crate) type BatchCallers = SmallVec<[(LogIndex, AnswerSink); 1]>;
 
 /// Answers queries from the current state, after every `Apply` that was sent before.
 #[derive(Message)]
@@ -111,9 +116,9 @@ pub(crate) enum SnapshotDone {
 /// Where the actor sends its reports. After the actor has ended, at most one last `StateMachineStopped` is sent.
 #[derive(Clone)]
 pub(crate) struct MachineReportRecipients {
-    pub(crate) applied: Recipient<Applied>,
-    pub(crate) stopped: Recipient<StateMachineStopped>,
-    pub(crate) snapshots: Recipient<SnapshotDone>,
+    pub(crate) applied: MemberRecipient<Applied>,
+    pub(crate) stopped: MemberRecipient<StateMachineStopped>,
+    pub(crate) snapshots: MemberRecipient<SnapshotDone>,
 }
 
 /// Everything that the actor needs besides the state machine.
@@ -228,7 +233,7 @@ impl StateMachineActor {
     /// Returns whether the node still runs. Once it has stopped, messages that still wait here must be ignored: the
     /// group may have been destroyed, or may run again with another state machine on the same data.
     pub(super) fn is_node_running(&self) -> bool {
-        self.feedback.applied.connected()
+        self.feedback.applied.is_running()
     }
 
     /// In a simulation, delays the next message by the virtual time that this work takes.

@@ -87,23 +87,26 @@ impl SessionHeader<'_> {
 /// The client's name in a tick, which is an entry that only carries the log time.
 const CLOCK: &str = "\0clock";
 
+/// Size of an entry that only carries the log time.
+pub(crate) const TICK_BYTES: usize = SESSION_HEAD_BYTES + CLOCK.len();
+
 /// Creates an entry that only carries the log time.
-pub(crate) fn tick(given: LeaderStamp) -> Vec<u8> {
-    let mut framed = Vec::with_capacity(SESSION_HEAD_BYTES + CLOCK.len());
-    keep_alive(CLOCK, 0, &mut framed).expect("the name is short");
+pub(crate) fn tick(given: LeaderStamp) -> [u8; TICK_BYTES] {
+    let mut framed = [0; TICK_BYTES];
+    keep_alive(CLOCK, 0, &mut &mut framed[..]).expect("the name is short");
     stamp(&mut framed, given);
     framed
 }
 
 /// Creates a tick with the state machine's initial state. The leader has to stamp it.
 pub(crate) fn initial_state_entry(saved: &[u8]) -> Vec<u8> {
-    [&tick(LeaderStamp::default()), saved].concat()
+    [&tick(LeaderStamp::default())[..], saved].concat()
 }
 
 /// Returns the state machine's initial state, if the entry contains it.
 pub(crate) fn initial_state_in_entry(framed: &[u8]) -> Option<&[u8]> {
     let FramedCommand { once: Some((once, _)), command: None } = parse(framed)? else { return None };
-    framed.get(SESSION_HEAD_BYTES + CLOCK.len()..).filter(|saved| once.client == CLOCK && !saved.is_empty())
+    framed.get(TICK_BYTES..).filter(|saved| once.client == CLOCK && !saved.is_empty())
 }
 
 /// Creates an entry from which on the group uses this version of commands and this revision.
@@ -159,11 +162,11 @@ pub(crate) fn begin_in_session(once: &SessionHeader<'_>, out: &mut Vec<u8>) -> O
 
 /// Writes an entry that extends a session by another lifetime, if the session exists. Returns `None` if the client's
 /// name is empty or too long.
-pub(crate) fn keep_alive(client: &str, acknowledged: u64, out: &mut Vec<u8>) -> Option<()> {
+pub(crate) fn keep_alive(client: &str, acknowledged: u64, out: &mut impl BufMut) -> Option<()> {
     write_session_header(&SessionHeader { client, sequence: 0, acknowledged, may_open: false }, KEEP_ALIVE, out)
 }
 
-fn write_session_header(once: &SessionHeader<'_>, flags: u8, out: &mut Vec<u8>) -> Option<()> {
+fn write_session_header(once: &SessionHeader<'_>, flags: u8, out: &mut impl BufMut) -> Option<()> {
     let length = u8::try_from(once.client.len()).ok().filter(|_| is_valid_client_name(once.client))?;
     out.put_u8(SESSION);
     out.put_bytes(0, STAMP_BYTES);
@@ -334,7 +337,7 @@ mod tests {
         let (framed, tick) = (initial_state_entry(b"state"), tick(LeaderStamp::default()));
         assert_eq!(parse(&framed), parse(&tick));
         assert_eq!(
-            [&framed, &tick, &self::framed()].map(|framed| initial_state_in_entry(framed)),
+            [&framed[..], &tick, &self::framed()].map(|framed| initial_state_in_entry(framed)),
             [Some(&b"state"[..]), None, None]
         );
     }
@@ -368,8 +371,12 @@ mod tests {
 
     #[test]
     fn mutated_commands_are_refused_or_round_trip() {
-        let samples =
-            [framed(), tick(LeaderStamp { time_ms: 5, lifetime_ms: 6 }), version_entry(VERSION_3), vec![PLAIN, 7]];
+        let samples = [
+            framed(),
+            tick(LeaderStamp { time_ms: 5, lifetime_ms: 6 }).into(),
+            version_entry(VERSION_3),
+            vec![PLAIN, 7],
+        ];
         let mut accepted = 0;
         for bytes in crate::fuzz::mutations(&samples.each_ref().map(Vec::as_slice)) {
             assert!(version_in_entry(&bytes).is_none_or(|version| version_entry(version) == bytes));

@@ -40,8 +40,8 @@ pub(crate) mod waiters;
 mod tests;
 
 pub(crate) use actor::{
-    Applied, Apply, InlineMachine, MachineActorSetup, MachineReportRecipients, Query, RestoreSnapshot, SnapshotDone,
-    StateMachineActor, StateMachineStopped, TakeSnapshot,
+    Applied, Apply, BatchCallers, InlineMachine, MachineActorSetup, MachineReportRecipients, Query, RestoreSnapshot,
+    SnapshotDone, StateMachineActor, StateMachineStopped, TakeSnapshot,
 };
 pub(crate) use alarm::{DueAlarm, GetDueAlarm};
 pub use context::{QueryContext, Stamped};

@@ -3,8 +3,6 @@
 use std::io;
 use std::sync::Arc;
 
-use actix::dev::channel::channel;
-use actix::{Actor, Addr, Context, Handler, Message};
 use raft_actor_core::{Entries, SnapshotMeta};
 use tokio::sync::watch;
 
@@ -16,6 +14,7 @@ use super::views::Views;
 use super::{MachineError, Sessions, StateMachine, StateOwner};
 use crate::callers::WriteError;
 use crate::clock::Clock;
+use crate::member_recipient::MemberRecipient;
 
 /// How far a loaded state machine has applied the log, and what else belongs to its state.
 pub(crate) struct LoadedMachineProgress {
@@ -38,8 +37,11 @@ impl<S: StateMachine> Replay<S> {
         snapshots: SnapshotStore,
         clock: Clock,
     ) -> Self {
-        let node = Addr::<AbsentNode>::new(channel(1).0);
-        let (applied, stopped) = (node.clone().recipient(), node.clone().recipient());
+        let feedback = MachineReportRecipients {
+            applied: MemberRecipient::absent(),
+            stopped: MemberRecipient::absent(),
+            snapshots: MemberRecipient::absent(),
+        };
         let setup = MachineActorSetup {
             owner,
             covered,
@@ -47,7 +49,7 @@ impl<S: StateMachine> Replay<S> {
             stored,
             snapshots,
             saves_here: true,
-            feedback: MachineReportRecipients { applied, stopped, snapshots: node.recipient() },
+            feedback,
             clock,
             apply_times: Arc::default(),
             exists: watch::Sender::new(()),
@@ -57,7 +59,7 @@ impl<S: StateMachine> Replay<S> {
 
     /// Applies the next entries. A state machine on disk commits them.
     pub(crate) fn apply(&mut self, entries: Entries) -> Result<(), MachineError> {
-        self.0.apply_and_answer(Apply { entries, answers: Vec::new() });
+        self.0.apply_and_answer(Apply { entries, answers: Default::default() });
         let Some(failure) = self.0.halt_reason() else { return Ok(()) };
         Err(MachineError::Failed {
             action: "apply its log",
@@ -70,17 +72,4 @@ impl<S: StateMachine> Replay<S> {
         let sessions = std::mem::take(&mut *sessions.lock());
         (machine, LoadedMachineProgress { covered, sessions, stored })
     }
-}
-
-/// Stands in for the node. It is never started, so the reports to it are dropped.
-struct AbsentNode;
-
-impl Actor for AbsentNode {
-    type Context = Context<Self>;
-}
-
-impl<M: Message<Result = ()>> Handler<M> for AbsentNode {
-    type Result = ();
-
-    fn handle(&mut self, _: M, _: &mut Self::Context) {}
 }

@@ -1,13 +1,12 @@
 //! The answers to the callers of one batch of commands.
 
-use std::collections::VecDeque;
-
 use bytes::Bytes;
 use raft_actor_core::LogIndex;
 
+use super::actor::BatchCallers;
 use super::command::LeaderStamp;
 use super::{StateMachine, WriteRequests};
-use crate::callers::{AnswerSink, Failure};
+use crate::callers::Failure;
 use crate::encoding::encode_to_bytes;
 
 /// The outcome of an entry with a command.
@@ -23,18 +22,19 @@ pub(super) enum CommandOutcome<S: StateMachine> {
 
 /// The callers that wait for the entries of a batch.
 pub(super) struct BatchReplies<S: StateMachine> {
-    /// The callers without an answer, in ascending order of index. Each item holds the index of an entry, and the callers
+    /// The callers without an answer, in descending order of index, so that the next ones are last. Each item holds the index of an entry, and the callers
     /// that wait for that entry and for those directly after it.
-    callers: VecDeque<(LogIndex, AnswerSink)>,
+    callers: BatchCallers,
     /// The outcomes that are held back until the end of the batch, because the view that other threads read does not
     /// contain these commands yet. `None` if there is no such view: each caller then gets its answer at once.
     held: Option<Vec<(LogIndex, CommandOutcome<S>)>>,
 }
 
 impl<S: StateMachine> BatchReplies<S> {
-    pub(super) fn new(callers: Vec<(LogIndex, AnswerSink)>, has_view: bool) -> Self {
+    pub(super) fn new(mut callers: BatchCallers, has_view: bool) -> Self {
         let held = (has_view && !callers.is_empty()).then(Vec::new);
-        Self { callers: VecDeque::from(callers), held }
+        callers.reverse();
+        Self { callers, held }
     }
 
     /// Returns whether a caller may wait for one of the entries that are left.
@@ -56,7 +56,7 @@ impl<S: StateMachine> BatchReplies<S> {
     }
 
     fn send(&mut self, index: LogIndex, outcome: CommandOutcome<S>) {
-        let next = self.callers.front_mut().filter(|(first, _)| *first <= index);
+        let next = self.callers.last_mut().filter(|(first, _)| *first <= index);
         let Some((_, callers)) = next else { return };
         match outcome {
             CommandOutcome::Response(_, Some(encoded)) if callers.is_next_remote() => {
@@ -67,12 +67,12 @@ impl<S: StateMachine> BatchReplies<S> {
             CommandOutcome::Failed(failure) => callers.fail_next(&failure),
         }
         if callers.is_empty() {
-            self.callers.pop_front();
+            self.callers.pop();
         }
     }
 
     /// Fails the callers that have no answer.
     pub(super) fn fail_rest(self, failure: &Failure) {
-        self.callers.into_iter().for_each(|(_, callers)| callers.fail(failure));
+        self.callers.into_iter().rev().for_each(|(_, callers)| callers.fail(failure));
     }
 }

@@ -212,9 +212,9 @@ fn start(machine: FailingList) -> Fixture {
 
 fn parts(node: &Addr<FakeNode>, applied: LogIndex, snapshots: SnapshotStore) -> MachineActorSetup {
     let feedback = MachineReportRecipients {
-        applied: node.clone().into(),
-        stopped: node.clone().into(),
-        snapshots: node.clone().into(),
+        applied: crate::tests::recipient_of(node),
+        stopped: crate::tests::recipient_of(node),
+        snapshots: crate::tests::recipient_of(node),
     };
     let covered = SnapshotMeta {
         position: LogPosition::new(Term::new(3), applied),
@@ -240,20 +240,20 @@ impl Fixture {
     /// done.
     async fn take_messages(&self) -> (Vec<u64>, Vec<StateMachineStopped>) {
         // Ignore an error: if the state machine's actor has ended, it sends no more messages.
-        let _ = self.machine.send(Query { answers: Vec::new() }).await;
+        let _ = self.machine.send(Query { answers: Default::default() }).await;
         self.node.send(TakeMessages).await.expect("the node runs")
     }
 
     fn apply(&self, first: u64, words: &[&str]) {
         let entries = commands(first, words.iter().map(|word| command(word)).collect::<Vec<_>>());
-        self.machine.do_send(Apply { entries, answers: Vec::new() });
+        self.machine.do_send(Apply { entries, answers: Default::default() });
     }
 
     /// Commits all commands that were written, starting at index `first`.
     fn commit(&self, first: u64) -> crate::callers::WaitingCallers {
         let mut batch = self.clients.writes();
         let answers = vec![(LogIndex::new(first), batch.waiting.answers())];
-        self.machine.do_send(Apply { entries: commands(first, batch.commands), answers });
+        self.machine.do_send(Apply { entries: commands(first, batch.commands), answers: answers.into() });
         batch.waiting
     }
 
@@ -321,7 +321,7 @@ async fn machine_sees_only_commands_of_mixed_entries() {
         entry(7, next()),
     ];
     let answers = vec![(LogIndex::new(3), two.1), (LogIndex::new(7), first.answers())];
-    bench.machine.do_send(Apply { entries: entries.into_iter().collect(), answers });
+    bench.machine.do_send(Apply { entries: entries.into_iter().collect(), answers: answers.into() });
     let mut places = Vec::new();
     for caller in callers {
         places.push(caller.await.expect("answered").0);
@@ -403,7 +403,7 @@ async fn undecodable_committed_command_is_never_skipped() {
     let newer = |(at, command)| if at == 1 { Bytes::from_static(b"\xc1from a newer build") } else { command };
     batch.commands = batch.commands.each().enumerate().map(newer).collect();
     let answers = vec![(LogIndex::new(1), batch.waiting.answers())];
-    bench.machine.do_send(Apply { entries: commands(1, batch.commands), answers });
+    bench.machine.do_send(Apply { entries: commands(1, batch.commands), answers: answers.into() });
     let [first, second, third] = callers;
     assert_eq!(first.await.expect("applied before it").0, 1);
     for caller in [second, third] {
@@ -449,7 +449,7 @@ async fn forwarded_requests_get_encoded_responses() {
     let now = Time::ZERO;
     let mut batch = bench.clients.accept_forward(write, now, outlet.clone()).writes.expect("a write");
     let answers = vec![(LogIndex::new(1), batch.waiting.answers())];
-    bench.machine.do_send(Apply { entries: commands(1, batch.commands), answers });
+    bench.machine.do_send(Apply { entries: commands(1, batch.commands), answers: answers.into() });
     let read = forward(ForwardKind::Read, vec![encode_to_bytes(&0_usize).expect("encodes")]);
     let mut reads = bench.clients.accept_forward(read, now, outlet).reads.expect("a read");
     bench.machine.do_send(Query { answers: vec![reads.answers()] });
@@ -474,7 +474,7 @@ async fn lost_actor_is_reported_and_fails_callers() {
     let caller = bench.queue.write(item("a"), SECOND);
     let mut batch = bench.clients.writes();
     let answers = vec![(LogIndex::new(1), batch.waiting.answers())];
-    machine.do_send(Apply { entries: commands(1, batch.commands), answers });
+    machine.do_send(Apply { entries: commands(1, batch.commands), answers: answers.into() });
     assert!(matches!(caller.await, Err(WriteError::NodeStopped { maybe_applied: true, .. })));
     drop(machine);
     assert!(batch.waiting.is_answered());

@@ -1,4 +1,4 @@
-//! A thread that has more groups with requests than it can serve within a heartbeat interval.
+//! Groups that share a thread: more than it can serve within a heartbeat interval, or one that panics.
 
 use std::cell::Cell;
 use std::rc::Rc;
@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use futures_util::future::try_join_all;
 use raft_actor::clock::Clock;
-use raft_actor::consensus::{Effect, Input, Raft, Time};
+use raft_actor::consensus::{Effect, Input, LocalChange, Raft, Time};
 use raft_actor::envelope::{Body, Envelope};
 use raft_actor::observer::Observer;
 use raft_actor::test_counter::Counter;
@@ -83,5 +83,35 @@ fn busy_thread_serves_groups_in_turn_and_saves_heartbeats() {
         clock.sleep(Duration::from_secs(1)).await;
         let gap_ms = heartbeats.take_longest_gap();
         assert!((100..=101).contains(&gap_ms), "the usual interval, but not {gap_ms} ms");
+    });
+}
+
+/// Records the local changes of group 1, and panics when group 2 gets commands.
+#[derive(Default)]
+struct PanickingObserver(Mutex<Vec<LocalChange>>);
+
+impl Observer for PanickingObserver {
+    fn before(&self, group: GroupId, _: &Raft, input: &Input) {
+        assert!(group.get() != 2 || !matches!(input, Input::Propose { .. }), "this panic is part of the test");
+    }
+
+    fn before_local(&self, group: GroupId, _: &Raft, change: &LocalChange) {
+        self.0.lock().expect("no panic").extend((group.get() == 1).then_some(*change));
+    }
+
+    fn after(&self, _: GroupId, _: &Raft, _: &[Effect]) {}
+}
+
+#[test]
+fn observer_sees_local_changes_and_its_panic_stops_one_group() {
+    in_virtual_time(async {
+        let observer = Arc::new(PanickingObserver::default());
+        let host = host_on_this_thread(&LocalNetwork::default(), 1, 1).observer(observer.clone());
+        let host = host.start_host().await.expect("starts");
+        let create = |group| host.create_group(group, Counter::default(), GroupOptions::default());
+        let groups = try_join_all([1, 2, 3].map(create)).await.expect("new groups");
+        let written = futures_util::future::join_all(groups.iter().map(|group| group.write(5))).await;
+        assert!(matches!(written[..], [Ok(5), Err(raft_actor::WriteError::NodeStopped { .. }), Ok(5)]), "{written:?}");
+        assert!(observer.0.lock().expect("no panic").contains(&LocalChange::CheckPresenceBeforePromotions));
     });
 }

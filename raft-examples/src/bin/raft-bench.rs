@@ -1,85 +1,50 @@
 //! Measures throughput, latency and failover of clusters; see `raft-bench --help`.
-//!
-//! The benchmark's dependencies take as long to build as everything else here, so they are behind a cargo feature. If
-//! this program was built without that feature, it rebuilds itself with the feature and runs again with the same
-//! arguments.
 
 use std::process::ExitCode;
 
-#[cfg(feature = "bench")]
-fn main() -> ExitCode {
-    #[cfg(not(feature = "tls"))]
-    if std::env::args().any(|arg| arg == "--tls") {
-        return rebuild();
-    }
-    measure::main()
+use clap::Parser;
+use raft_examples::bench::large_state::{self, StateBench};
+use raft_examples::bench::options::RaftBench;
+use raft_examples::bench::run_with_group_threads;
+use raft_examples::bench::waiters_and_timers::{self, ActorsBench};
+use raft_examples::output::log_to_stderr;
+use tokio::task::LocalSet;
+
+// Programs name all fields of `RaftBench`, so further options stand beside it.
+#[derive(Parser)]
+#[command(name = "raft-bench")]
+struct CommandLine {
+    #[command(flatten)]
+    bench: RaftBench,
+    /// Number of threads over which each node spreads its groups
+    #[arg(long, default_value_t = 1, value_name = "N", requires = "groups", conflicts_with_all = ["rate", "every"], value_parser = clap::value_parser!(u16).range(1..=256))]
+    group_threads: u16,
 }
 
-#[cfg(not(feature = "bench"))]
-fn main() -> ExitCode {
-    rebuild()
-}
-
-#[cfg(not(all(feature = "bench", feature = "tls")))]
-fn rebuild() -> ExitCode {
-    raft_examples::rebuild::Rebuild {
-        // Some of the measured nodes are processes of raft-kv. This program looks for that binary in its own directory.
-        programs: &["raft-bench", "raft-kv", "raftctl"],
-        features: "bench",
-        profile: Some(if cfg!(debug_assertions) { "dev" } else { "full" }),
-        purpose: "the packages for measuring",
-    }
-    .run()
-}
-
-#[cfg(feature = "bench")]
-mod measure {
-    use std::process::ExitCode;
-
-    use clap::Parser;
-    use raft_examples::bench::large_state::{self, StateBench};
-    use raft_examples::bench::options::RaftBench;
-    use raft_examples::bench::run_with_group_threads;
-    use raft_examples::bench::waiters_and_timers::{self, ActorsBench};
-    use raft_examples::output::log_to_stderr;
-    use tokio::task::LocalSet;
-
-    // Programs name all fields of `RaftBench`, so further options stand beside it.
-    #[derive(Parser)]
-    #[command(name = "raft-bench")]
-    struct CommandLine {
-        #[command(flatten)]
-        bench: RaftBench,
-        /// Number of threads over which each node spreads its groups
-        #[arg(long, default_value_t = 1, value_name = "N", requires = "groups", conflicts_with_all = ["rate", "every"], value_parser = clap::value_parser!(u16).range(1..=256))]
-        group_threads: u16,
-    }
-
-    /// `actors` and `state` are no variants of the other commands' enum, because programs match all variants of that.
-    async fn run_command() -> Result<(), Box<dyn std::error::Error>> {
-        let rest = || std::env::args_os().skip(1);
-        match rest().next().as_ref().and_then(|command| command.to_str()) {
-            Some("actors") => waiters_and_timers::run(ActorsBench::parse_from(rest())).await,
-            Some("state") => large_state::run(StateBench::parse_from(rest())).await,
-            _ => {
-                let CommandLine { bench, group_threads } = CommandLine::parse();
-                Ok(run_with_group_threads(bench, group_threads.into()).await?)
-            }
+/// `actors` and `state` are no variants of the other commands' enum, because programs match all variants of that.
+async fn run_command() -> Result<(), Box<dyn std::error::Error>> {
+    let rest = || std::env::args_os().skip(1);
+    match rest().next().as_ref().and_then(|command| command.to_str()) {
+        Some("actors") => waiters_and_timers::run(ActorsBench::parse_from(rest())).await,
+        Some("state") => large_state::run(StateBench::parse_from(rest())).await,
+        _ => {
+            let CommandLine { bench, group_threads } = CommandLine::parse();
+            Ok(run_with_group_threads(bench, group_threads.into()).await?)
         }
     }
+}
 
-    /// The clients run on this thread, and the nodes on threads of their own.
-    #[tokio::main(flavor = "current_thread")]
-    pub(super) async fn main() -> ExitCode {
-        let log = log_to_stderr("warn");
-        // Run in a LocalSet, because it makes wake-ups from other threads cheap: each only adds a task to a queue, and
-        // only the first of many wakes this thread.
-        match LocalSet::new().run_until(run_command()).await {
-            Ok(()) => ExitCode::SUCCESS,
-            Err(error) => {
-                log.lines().push_line(format_args!("raft-bench: {error}"));
-                ExitCode::FAILURE
-            }
+/// The clients run on this thread, and the nodes on threads of their own.
+#[tokio::main(flavor = "current_thread")]
+async fn main() -> ExitCode {
+    let log = log_to_stderr("warn");
+    // Run in a LocalSet, because it makes wake-ups from other threads cheap: each only adds a task to a queue, and
+    // only the first of many wakes this thread.
+    match LocalSet::new().run_until(run_command()).await {
+        Ok(()) => ExitCode::SUCCESS,
+        Err(error) => {
+            log.lines().push_line(format_args!("raft-bench: {error}"));
+            ExitCode::FAILURE
         }
     }
 }

@@ -87,11 +87,42 @@ fn paths_named_in_internals_exist() {
     assert_none(missing, "these paths do not exist");
 }
 
-#[test]
-fn drawing_of_actors_matches_front_page() {
+fn drawing_of_actors() -> String {
     let page = read("docs/internals/ARCHITECTURE.md");
     let section = page.split_once("## The actors").expect("a section on the actors").1;
-    let drawing = section.split("```").nth(1).expect("a drawing");
+    section.split("```").nth(1).expect("a drawing").to_owned()
+}
+
+#[test]
+fn every_name_in_drawing_of_actors_is_a_type() {
+    let code: String = ["raft-actor/src", "raft-actor/core/src"]
+        .into_iter()
+        .flat_map(|at| files(at, ".rs"))
+        .map(|file| file.text)
+        .collect();
+    let words: Vec<&str> = code.split(|c: char| !c.is_alphanumeric()).collect();
+    let defines = |pair: &&[&str]| ["struct", "enum", "trait"].contains(&pair[0]);
+    let types: BTreeSet<&str> = words.windows(2).filter(defines).map(|pair| pair[1]).collect();
+    let drawing = drawing_of_actors();
+    let names = drawing.split(|c: char| !c.is_alphanumeric()).filter(|word| word.starts_with(char::is_uppercase));
+    assert_none(names.filter(|name| !types.contains(name)).map(str::to_owned).collect(), "these types do not exist");
+    for actor in drawing.split('[').skip(1).filter_map(|rest| rest.split_once(']')).map(|(name, _)| name) {
+        assert!(actor == "actor" || code.contains(&format!(" Actor for {actor}")), "{actor} is no actor");
+    }
+}
+
+#[test]
+fn walk_through_one_write_names_existing_files() {
+    let page = read("docs/internals/ARCHITECTURE.md");
+    let section = page.split("\n## ").find(|section| section.starts_with("One write")).expect("that section");
+    let paths = backquoted_texts(section).filter(|name| name.ends_with(".rs") || name.ends_with('/'));
+    let missing = paths.filter(|path| !workspace().join("raft-actor/src").join(path).exists());
+    assert_none(missing.map(str::to_owned).collect(), "these paths do not exist");
+}
+
+#[test]
+fn drawing_of_actors_matches_front_page() {
+    let drawing = drawing_of_actors();
     let front_page = read("raft-actor/src/lib.rs").replace("\n//! ", "\n").replace("\n//!", "\n");
     assert!(front_page.contains(&format!("```{drawing}```")), "raft-actor/src/lib.rs lacks this drawing:\n{drawing}");
 }

@@ -84,7 +84,7 @@ fn framework_does_not_depend_on_its_transports() {
 }
 
 /// The modules of the framework, from the bottom to the top.
-const MODULE_ORDER: &str = "tasks latency clock registry busy_poll encoding scheduler events envelope observer \
+const MODULE_ORDER: &str = "tasks latency clock registry busy_poll encoding member_recipient events envelope observer \
     transport log_storage machine_errors history callers state_machine messages collections client recovery backup \
     handle replication node host remote local_cluster test_counter web prelude";
 

@@ -82,3 +82,31 @@ fn changing_commands_leaves_clones_untouched() {
     assert_eq!(to_vecs(&part), [b"b1", b"a!", b"c1"]);
     assert_eq!(to_vecs(&kept), [b"a1", b"b1", b"a2", b"c1"]);
 }
+
+fn packed(packer: &mut CommandPacker, commands: &[&[u8]]) -> Commands {
+    commands.iter().for_each(|command| packer.copy(command));
+    packer.take()
+}
+
+#[test]
+fn command_is_prepended_within_the_room_of_each_batch() {
+    let mut packer = CommandPacker::leaving_room(4);
+    for _ in 0..2 {
+        let mut commands = packed(&mut packer, &[b"a", b"bc"]);
+        assert!(commands.iter().eq([&b"a"[..], b"bc"]), "the room is no command");
+        commands.prepend(b"time");
+        assert!(commands.iter().eq([&b"time"[..], b"a", b"bc"]));
+        assert_eq!(commands.runs.len(), 1);
+    }
+}
+
+#[test]
+fn prepending_changes_no_clone_and_fits_any_length() {
+    for (room, first) in [(4, &b"time"[..]), (4, b"longer"), (0, b"time")] {
+        let mut commands = packed(&mut CommandPacker::leaving_room(room), &[b"a"]);
+        let clone = commands.clone();
+        commands.prepend(first);
+        assert!(commands.iter().eq([first, b"a"]));
+        assert!(clone.iter().eq([b"a"]));
+    }
+}

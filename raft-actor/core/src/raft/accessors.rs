@@ -161,8 +161,8 @@ impl Raft {
         }
     }
 
-    /// Returns whether the state machine applies committed entries, that is, whether
-    /// [`cannot_apply`](Self::cannot_apply) was not called. A member that cannot apply does not lead.
+    /// Returns whether the state machine applies committed entries, that is, unless the node has reported
+    /// [`LocalChange::CannotApply`](crate::LocalChange::CannotApply). A member that cannot apply does not lead.
     pub fn can_apply(&self) -> bool {
         self.common.can_apply
     }

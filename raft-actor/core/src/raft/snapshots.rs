@@ -6,14 +6,7 @@ use crate::snapshot_install::SnapshotInstall;
 use crate::{Effect, Effects, LogPosition, SnapshotMeta, compaction};
 
 impl Raft {
-    /// Postpones snapshots that are due by [`snapshot_entries`](crate::Settings::snapshot_entries), until the entries
-    /// since the last snapshot also have this size in bytes. With a multiple of that snapshot's size, snapshots take a
-    /// fixed share of the disk's work, however large the state is (dissertation 5.1.3).
-    pub fn postpone_snapshots(&mut self, log_bytes_min: u64) {
-        self.common.compaction.counted_bytes_min = log_bytes_min;
-    }
-
-    /// Returns whether the next snapshot [waits](Self::postpone_snapshots) for a larger log.
+    /// Returns whether the next snapshot [waits](crate::LocalChange::PostponeSnapshots) for a larger log.
     pub fn is_snapshot_postponed(&self) -> bool {
         let common = &self.common;
         common.compaction.is_postponed(&common.settings, common.log(), common.applied)

@@ -33,3 +33,18 @@ fn unconfigured_joiner_never_campaigns_or_votes() {
         &Message::RequestVoteReply(RequestVoteReply { term: Term::new(1), granted: false })
     );
 }
+
+/// The leader takes the acknowledgement for a sign that the follower expects no more heartbeats.
+#[test]
+fn new_disk_of_founder_is_quiescent_when_it_acknowledges_that() {
+    let mut state = start(2, [1, 2, 3], &[1]);
+    state.settings.rest_after_ms = 1000;
+    let (mut raft, now) = (Raft::new(state), Time::from_millis(1));
+    raft.step_local(now, LocalChange::Joined(true), &mut Effects::new());
+    let last =
+        AppendEntries { commit: LogIndex::new(1), rest: true, ..append_entries(1, at(1, 1), Entries::default()) };
+    let effects = step(&mut raft, now, received(1, Message::AppendEntries(last)));
+    let Message::AppendEntriesReply(reply) = sent(&effects)[0].1 else { panic!("{effects:?}") };
+    assert_eq!(reply.outcome, AppendOutcome::Matched { durable: LogIndex::new(1) });
+    assert!(raft.is_quiescent());
+}

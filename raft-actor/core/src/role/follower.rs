@@ -176,21 +176,16 @@ impl Handle<AppendEntries> for Follower {
                 }
                 common.record_verified_through(verified);
                 common.commit_through(commit::follower_commit_index(common.commit(), leader_commit, verified));
-                if common.has_vote_of_founder() {
-                    // The leader may take this disk for that of a first member, so no commit may rely on it. If it was
-                    // added again instead, the entries up to its removal are committed (see `disk_bindings`).
-                    let durable = common.commit().min(common.outbox.durable());
-                    match is_heartbeat {
-                        true => common.reply_append(from, round, AppendOutcome::Matched { durable }, effects),
-                        false => common.outbox.acknowledge(from, round, verified.min(common.commit()), effects),
-                    }
-                    return NextRole::Stay;
-                }
+                // If this disk has a founder's vote, the leader may take it for that of a first member, so no commit may rely
+                // on it. If it was added again instead, the entries up to its removal are committed (see `disk_bindings`).
+                let acknowledged_max =
+                    if common.has_vote_of_founder() { common.commit() } else { common.log().last().index };
                 if is_heartbeat {
                     // Answer a heartbeat without waiting for the disk, and acknowledge only what is already durable.
                     // Committed entries are in this leader's log (Leader Completeness, §5.4), even if they came with
                     // another leader's snapshot.
                     let durable = common.verified_index().max(common.commit()).min(common.outbox.durable());
+                    let durable = durable.min(acknowledged_max);
                     // The acknowledged index tells the leader that this follower is now quiescent. If this member's
                     // settings switch quiescence off, keep expecting heartbeats: hosts may not monitor each other, so a
                     // crash of the leader could go unnoticed.
@@ -201,7 +196,7 @@ impl Handle<AppendEntries> for Follower {
                     }
                     common.reply_append(from, round, AppendOutcome::Matched { durable }, effects);
                 } else {
-                    common.outbox.acknowledge(from, round, verified, effects);
+                    common.outbox.acknowledge(from, round, verified.min(acknowledged_max), effects);
                 }
             }
         }

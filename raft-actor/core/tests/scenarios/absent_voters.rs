@@ -9,7 +9,7 @@ use crate::support::{Cluster, ClusterSetup, node};
 #[test]
 fn change_does_not_go_joint_after_needed_voter_dies() {
     let mut cluster: Cluster = ClusterSetup::of(3).joining(4).start();
-    cluster.member_mut(1).enable_presence_check();
+    cluster.change_locally(1, raft_actor_core::LocalChange::CheckPresenceBeforePromotions);
     cluster.elect(1);
     cluster.run(200);
     cluster.crash(4);

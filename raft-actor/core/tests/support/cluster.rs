@@ -6,8 +6,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use raft_actor_core::notation::{self, TracedMemberState};
 use raft_actor_core::{
-    DesiredMembership, DiskSpace, Effect, Entry, Input, LogIndex, LogPosition, MembershipRefusal, Message, NodeId,
-    PeerState, ProposalId, ProposalOutcome, Raft, ReadId, Role, Status, Term, Time, TransferOutcome,
+    DesiredMembership, DiskSpace, Effect, Entry, Input, LocalChange, LogIndex, LogPosition, MembershipRefusal, Message,
+    NodeId, PeerState, ProposalId, ProposalOutcome, Raft, ReadId, Role, Status, Term, Time, TransferOutcome,
 };
 
 use super::checker::membership::configurations;
@@ -159,8 +159,20 @@ impl Cluster {
 
     /// Passes one input to a member, and lets nothing else happen.
     pub fn step(&mut self, id: NodeId, input: Input) {
+        let effects = self.members.get_mut(&id).expect("a member of this cluster").step(self.now, input);
+        self.follow_step(id, effects);
+    }
+
+    /// Tells a member of a change at its own node, and lets it do the work that follows.
+    pub fn change_locally(&mut self, n: u64, change: LocalChange) {
+        let now = self.now;
+        let effects = self.member_mut(n).step_local(now, change);
+        self.follow_step(node(n), effects);
+        self.work(node(n));
+    }
+
+    fn follow_step(&mut self, id: NodeId, effects: Vec<Effect>) {
         let member = self.members.get_mut(&id).expect("a member of this cluster");
-        let effects = member.step(self.now, input);
         let after = member.status();
         let waits = |peer: &NodeId| after.peers.get(peer).is_some_and(|peer| peer.state == PeerState::Snapshot);
         member.sending.retain(waits);
@@ -234,13 +246,12 @@ impl Cluster {
 
     /// Makes the state machine of a member fail on a committed command, as if its build did not understand it.
     pub fn cannot_apply(&mut self, n: u64) {
-        self.member_mut(n).cannot_apply();
-        self.input(node(n), Input::Stirred);
+        self.change_locally(n, LocalChange::CannotApply);
     }
 
     /// Sets how much space the disk of a member has for more entries.
     pub fn set_disk_space(&mut self, n: u64, room: DiskSpace) {
-        self.member_mut(n).set_disk_space(room);
+        self.change_locally(n, LocalChange::DiskSpace(room));
     }
 
     /// Runs a member's simulated disk, its state machine and its orders to send entries, until only work is left that

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use raft_actor_core::{
-    AppendEntries, Configuration, DirectoryId, DiskSpace, Effect, Effects, Entries, Input, InstallSnapshot,
+    AppendEntries, Configuration, DirectoryId, Effect, Effects, Entries, Input, InstallSnapshot, LocalChange,
     LogPosition, LostEntriesReport, Message, NodeId, Raft, Role, SendEntriesOrder, SendSnapshotOrder, Settings,
     StartState, Status, Term, Time,
 };
@@ -139,21 +139,6 @@ impl Member {
         self.core().status()
     }
 
-    /// Makes the state machine fail on a committed command, as if its build did not understand it.
-    pub fn cannot_apply(&mut self) {
-        self.core.as_mut().expect("the member is running").cannot_apply();
-    }
-
-    /// Sets how much space the disk has for more entries.
-    pub fn set_disk_space(&mut self, room: DiskSpace) {
-        self.core.as_mut().expect("the member is running").set_disk_space(room);
-    }
-
-    /// Lets the member check which voters are present before promotions, until it restarts.
-    pub fn enable_presence_check(&mut self) {
-        self.core.as_mut().expect("the member is running").check_presence_before_promotions();
-    }
-
     /// Returns whether the member's state machine can apply committed entries.
     pub fn can_apply(&self) -> bool {
         self.core().can_apply()
@@ -192,13 +177,22 @@ impl Member {
     /// Passes one input to the core. Passes the effects on to the simulated disk and state machine, and returns all of
     /// them in order.
     pub fn step(&mut self, now: Time, input: Input) -> Vec<Effect> {
-        let now = self.local_time(now);
-        let core = self.core.as_mut().unwrap_or_else(|| panic!("n{} is not running", self.id));
-        let mut effects = Effects::new();
         if let Input::Received { message: Message::InstallSnapshot(install), .. } = &input {
             self.received.insert(install.snapshot.position);
         }
-        core.step(now, input, &mut effects);
+        self.run_step(now, |core, now, effects| core.step(now, input, effects))
+    }
+
+    /// Like [`step`](Self::step), for a change at the member's own node.
+    pub fn step_local(&mut self, now: Time, change: LocalChange) -> Vec<Effect> {
+        self.run_step(now, |core, now, effects| core.step_local(now, change, effects))
+    }
+
+    fn run_step(&mut self, now: Time, step: impl FnOnce(&mut Raft, Time, &mut Effects)) -> Vec<Effect> {
+        let now = self.local_time(now);
+        let core = self.core.as_mut().unwrap_or_else(|| panic!("n{} is not running", self.id));
+        let mut effects = Effects::new();
+        step(core, now, &mut effects);
         let effects: Vec<Effect> = effects.drain().collect();
         for effect in &effects {
             match effect {

@@ -1,6 +1,6 @@
 //! The bounds of a search, and the events that they allow.
 
-use raft_actor_core::{AppendOutcome, Message, Role};
+use raft_actor_core::{AppendOutcome, LocalChange, Message, Role};
 
 use super::server::{Event, NodeSet, Server, place};
 
@@ -35,6 +35,8 @@ pub(crate) struct Bounds {
     pub(crate) damageable: NodeSet,
     /// The voters that changes of the membership ask for, in this order.
     pub(crate) changes: &'static [NodeSet],
+    /// The changes that may happen at any server, in any order.
+    pub(crate) local_changes: &'static [LocalChange],
     /// Whether the cores know the ids of the disks, and check which voters are present, as they do in a host.
     pub(crate) knows_disks: bool,
     pub(crate) checks_presence: bool,
@@ -61,6 +63,7 @@ pub(crate) enum Budget {
     Snapshots,
     Damages,
     Wipes,
+    LocalChanges,
 }
 
 /// How much of each budget is spent, as the digits of one number.
@@ -95,6 +98,7 @@ impl Bounds {
         budgets: &[],
         damageable: NodeSet::of(&[1, 2, 3]),
         changes: &[],
+        local_changes: &[],
         knows_disks: false,
         checks_presence: false,
         checks_progress: false,
@@ -144,6 +148,9 @@ impl Bounds {
         for (nth, cost) in numbered(Budget::Damages).filter(|_| self.damageable.contains(me)) {
             events.extend(server.stored_indexes().map(|through| (Event::Damage { through, nth }, cost)));
         }
+        events.extend(
+            self.local_changes.iter().map(|change| (Event::Local(*change), Cost::Spends(Budget::LocalChanges))),
+        );
         if me == WIPED {
             events
                 .extend([false, true].map(|founds_again| (Event::Wipe { founds_again }, Cost::Spends(Budget::Wipes))));

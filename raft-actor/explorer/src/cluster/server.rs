@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use raft_actor_core::{
-    AppendEntries, ChangeOrigin, Configuration, DamageId, DesiredMembership, DirectoryId, Effect, Effects, Input,
-    InstallSnapshot, LogIndex, LogPosition, LogWrite, Message, NodeId, ProposalId, Raft, ReadId, SendEntriesOrder,
-    Settings, SnapshotMeta, StartState, Time, WriteSeq,
+    AppendEntries, ChangeOrigin, Configuration, DamageId, DesiredMembership, DirectoryId, DiskSpace, Effect, Effects,
+    Input, InstallSnapshot, LocalChange, LogIndex, LogPosition, LogWrite, Message, NodeId, ProposalId, Raft, ReadId,
+    SendEntriesOrder, Settings, SnapshotMeta, StartState, Time, WriteSeq,
 };
 use raft_actor_spec::refinement::{Observation, StepTranslator};
 
@@ -102,6 +102,8 @@ pub(crate) enum Event {
     },
     /// The server connects to the disk that has replaced a wiped one.
     MeetNewDisk,
+    /// Something changes at the server's own node, such as the space on its disk.
+    Local(LocalChange),
     Propose,
     Read(u8),
     Transfer(u8),
@@ -173,7 +175,7 @@ impl Server {
         context: &mut EventContext<'_>,
     ) -> Result<Self, Violation> {
         let (bounds, now, log) = (context.bounds, Time::from_millis(10_000), disk.open());
-        let mut raft = Raft::new(StartState {
+        let raft = Raft::new(StartState {
             id,
             settings: SETTINGS,
             hard_state: disk.hard_state,
@@ -185,17 +187,20 @@ impl Server {
             seed: 0,
             now,
         });
-        raft.set_joined(bounds.knows_disks && disk.has_joined);
-        if bounds.checks_presence {
-            raft.check_presence_before_promotions();
-        }
         translator.started(&raft, &mut context.outcome.observed);
         context.story.iter_mut().for_each(|story| story.started(&raft));
         let (unsynced, taking, installing) = (Vec::new(), None, None);
         let mut server = Self { raft, now, disk, unsynced, taking, installing, knows_new_disk, translator };
+        server.step_local(LocalChange::Joined(bounds.knows_disks && server.disk.has_joined), context)?;
+        if bounds.checks_presence {
+            server.step_local(LocalChange::CheckPresenceBeforePromotions, context)?;
+        }
         for other in (0..bounds.servers).filter(|other| bounds.knows_disks && node(*other) != id) {
             if bounds.voters.contains(other) {
-                server.raft.bind(node(other), directory(other, false));
+                server.step_local(
+                    LocalChange::DiskBound { peer: node(other), directory: directory(other, false) },
+                    context,
+                )?;
             }
             let directory = directory(other, other == WIPED && knows_new_disk);
             server.step(Input::Met { peer: node(other), directory }, context)?;
@@ -333,15 +338,13 @@ impl Server {
                 self.knows_new_disk = true;
                 Input::Met { peer: node(WIPED), directory: directory(WIPED, true) }
             }
+            Event::Local(change) => return self.step_local(change, context),
             Event::Propose => Input::Propose { id: request, commands: vec![Bytes::from_static(b"x")].into() },
             Event::Read(nth) => Input::Read { id: ReadId(nth.into()) },
             Event::Transfer(to) => Input::TransferLeadership { id: request, to: Some(node(to.into())) },
             Event::Change { voters, is_automatic } => {
-                self.raft.set_change_origin(if is_automatic {
-                    ChangeOrigin::Automatic
-                } else {
-                    ChangeOrigin::Operator
-                });
+                let origin = if is_automatic { ChangeOrigin::Automatic } else { ChangeOrigin::Operator };
+                self.step_local(LocalChange::NextChangeOrigin(origin), context)?;
                 let membership = DesiredMembership::of_voters(voters.nodes());
                 let membership = voters.nodes().fold(membership, |membership, id| membership.address(id, "a"));
                 Input::ChangeMembership { id: request, membership }
@@ -380,12 +383,29 @@ impl Server {
         Ok(())
     }
 
-    /// Runs one step of the core, and carries out its effects.
     fn step(&mut self, input: Input, context: &mut EventContext<'_>) -> Result<(), Violation> {
+        self.run_step(input, None, context)
+    }
+
+    /// The specification and the story know only inputs. To them, this step looks like one that applies nothing.
+    fn step_local(&mut self, change: LocalChange, context: &mut EventContext<'_>) -> Result<(), Violation> {
+        self.run_step(Input::Applied(self.raft.applied()), Some(change), context)
+    }
+
+    /// Runs one step of the core with the change, or else with the input, and carries out its effects.
+    fn run_step(
+        &mut self,
+        input: Input,
+        change: Option<LocalChange>,
+        context: &mut EventContext<'_>,
+    ) -> Result<(), Violation> {
         let before = context.story.is_some().then(|| (self.raft.clone(), input.clone()));
         let (damage, mut effects) = (self.raft.damage(), Effects::new());
         self.translator.before(&input, &mut context.outcome.observed);
-        self.raft.step(self.now, input, &mut effects);
+        match change {
+            Some(change) => self.raft.step_local(self.now, change, &mut effects),
+            None => self.raft.step(self.now, input, &mut effects),
+        }
         if let (Some(story), Some((raft, input))) = (&mut context.story, before) {
             story.stepped(&raft, &input, &self.raft, effects.as_slice());
         }
@@ -427,6 +447,14 @@ impl Server {
         match effect {
             Effect::Persist { log: Some(LogWrite::Replace(_)), .. } => Some("an entry is overwritten"),
             Effect::Persist { log: Some(LogWrite::Reset { .. }), .. } => Some("a snapshot replaces a log"),
+            Effect::Send { message: Message::TimeoutNow(_), .. } if !self.raft.can_apply() => {
+                Some("a leader that cannot apply hands over")
+            }
+            Effect::Send { message: Message::AppendEntriesReply(_), .. }
+                if self.raft.disk_space() == DiskSpace::Full =>
+            {
+                Some("a follower with a full disk answers")
+            }
             Effect::ReadReady { .. } => Some("a read is answered"),
             Effect::ReadRefused { .. } => Some("a read is refused"),
             Effect::Transfer { outcome: raft_actor_core::TransferOutcome::Done { .. }, .. } => {

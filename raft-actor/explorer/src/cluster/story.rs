@@ -49,6 +49,7 @@ impl Story {
                 vec![format!("wipe n{id}"), "# It creates the group again.".into(), restart]
             }
             Event::MeetNewDisk => vec![format!("# n{id} connects to the new disk.")],
+            Event::Local(change) => vec![format!("# At n{id}: {change:?}.")],
             Event::Propose => vec![format!("propose n{id} x")],
             Event::Read(_) => vec![format!("read n{id}")],
             Event::Transfer(to) => vec![format!("transfer n{id} n{}", to + 1)],

@@ -212,7 +212,7 @@ impl ClusterRecords {
 
     /// Checks that a state machine starts with all commands before the next entry, whether its state comes from a
     /// snapshot or from its own files.
-    pub(super) fn check_loaded_at_start(&self, id: NodeId, loaded: Option<LogIndex>, state: &CoreState) -> Verdict {
+    pub(super) fn check_loaded_at_start(&mut self, id: NodeId, loaded: Option<LogIndex>, state: &CoreState) -> Verdict {
         let Some(loaded) = loaded else { return Ok(()) };
         let applied = state.applied;
         ensure!(
@@ -221,6 +221,8 @@ impl ClusterRecords {
             loaded <= applied,
             "n{id} holds the state after {loaded}, but is to continue after {applied}"
         );
+        // After a recovery, this is the first state machine that gets so far. Its last commands may be repetitions.
+        self.sessions.advance_to(applied, &mut self.situations.seen);
         self.check_no_command_skipped(id, loaded, applied)
     }
 

@@ -90,32 +90,22 @@ fn only_push_into_empty_queue_wakes_node() {
     let _callers = (queue.write_word("a"), queue.write_word("b"), queue.read(0, Consistency::Local, SECOND));
     assert_eq!(wakes.count(), 1);
     assert!(node.poll_batch(&mut cx).is_ready());
-    let _more = queue.write_word("c");
-    assert_eq!(wakes.count(), 1, "the node did not find it empty since");
-    assert!(node.poll_batch(&mut cx).is_ready());
-    assert!(node.poll_batch(&mut cx).is_pending());
-    let _more = queue.write_word("d");
+    let _more = (queue.write_word("c"), queue.write_word("d"));
     assert_eq!(wakes.count(), 2);
 }
 
-/// After it has taken a batch, the node either learns that there is more or is woken by the next request.
+/// A request that arrives after the node has collected the others waits for the next turn, and wakes the node for it.
 #[test]
 fn node_misses_no_wakeup_for_new_requests() {
     let (queue, node) = words();
     let wakes = Arc::new(CountingWaker::default());
     let waker = Waker::from(Arc::clone(&wakes));
-    let mut cx = Context::from_waker(&waker);
     let _caller = queue.write_word("a");
-    assert!(!node.is_watched());
-    assert!(node.poll_batch(&mut cx).is_ready());
-    let _caller = queue.write_word("b");
-    assert!(node.has_more(&mut cx) && !node.is_watched());
-    assert!(node.poll_batch(&mut cx).is_ready());
-    assert!(!node.has_more(&mut cx) && node.is_watched());
-    let _caller = queue.write_word("c");
-    assert!(!node.is_watched());
-    assert_eq!(wakes.count(), 1);
-    assert!(node.poll_batch(&mut cx).is_ready(), "what was looked at is not lost");
+    assert_eq!(node.collect(&waker).writes, 1);
+    let _callers = [queue.write_word("b"), queue.write_word("c")];
+    let (batch, has_more) = node.next_batch();
+    assert_eq!((batch.writes.map(|writes| writes.commands.len()), has_more, wakes.count()), (Some(1), false, 1));
+    assert_eq!(node.collect(&waker).writes, 2);
 }
 
 #[test]
@@ -238,12 +228,10 @@ fn expired_command_leaves_queue_order_intact() {
     assert!(node.earliest_deadline() > far_deadline());
     let last = [queue.write_word("f"), queue.write_word("g"), queue.write_word("h")];
 
-    let (first, second) = (node.writes(), node.writes());
-    let commands = first.commands.iter().chain(second.commands.iter());
-    let commands: Vec<String> = commands.map(|bytes| decode(&bytes[1..]).expect("a word")).collect();
+    let batch = node.writes();
+    let commands: Vec<String> = batch.commands.iter().map(|bytes| decode(&bytes[1..]).expect("a word")).collect();
     assert_eq!(commands, ["b", "e", "f", "g", "h"], "who was told `not applied` must not be applied");
-    answer(first.waiting, 0);
-    answer(second.waiting, 2);
+    answer(batch.waiting, 0);
     let outcomes = callers.map(|caller| expect_ready(caller).map_err(|error| error.maybe_applied()));
     assert!(matches!(outcomes, [Err(false), Ok(0), Err(false), Err(false), Ok(1)]), "{outcomes:?}");
     assert_eq!(last.map(|caller| expect_ready(caller).expect("answered")), [2, 3, 4]);

@@ -17,10 +17,10 @@ use crate::events::EventPublisher;
 use crate::handle::gateway::{QueuedRead, QueuedWrite};
 use crate::handle::{
     ClientQueue, Gateway, HandleParts, HostShutdownHandle, NodeChannels, PendingRead, PendingWrite, PendingWrites,
-    RaftAdmin, RaftHandle, SessionState, Status, StatusWatch, StopReason, Subscriptions,
+    RaftAdmin, RaftHandle, SessionState, Status, StatusWatch, StatusWriter, StopReason, Subscriptions, shared_status,
 };
 use crate::latency::GroupLatencies;
-use crate::tests::UnresponsiveNode;
+use crate::tests::{UnresponsiveNode, recipient_of};
 
 /// A stand-in for the host that only counts how often it is shut down and dropped.
 #[derive(Default)]
@@ -49,7 +49,7 @@ impl Drop for FakeHost {
 struct HandleFixture {
     raft: RaftHandle<WordList>,
     node: ClientQueue,
-    status: watch::Sender<Arc<Status>>,
+    status: StatusWriter,
     stopped: watch::Sender<Option<StopReason>>,
     shutdowns: Arc<AtomicUsize>,
     drops: Arc<AtomicUsize>,
@@ -87,8 +87,8 @@ fn core_status(role: Role) -> raft_actor_core::Status {
     }
 }
 
-fn status(role: Role) -> Arc<Status> {
-    Arc::new(Status::new("test".into(), &core_status(role), (1, 2), Time::from_millis(100)))
+fn status(role: Role) -> Status {
+    Status::new("test".into(), &core_status(role), (1, 2), Time::from_millis(100))
 }
 
 /// Must be called within an actix System, because it starts an actor.
@@ -96,7 +96,7 @@ fn parts() -> HandleFixture {
     let (queue, node) = words();
     let host = FakeHost::default();
     let (shutdowns, drops) = (host.shutdowns.clone(), host.drops.clone());
-    let (status, status_receiver) = watch::channel(status(Role::Follower));
+    let (status, status_receiver) = shared_status(status(Role::Follower));
     let (stopped, stopped_receiver) = watch::channel(None);
     let deaf = UnresponsiveNode.start();
     let face = NodeChannels {
@@ -108,14 +108,14 @@ fn parts() -> HandleFixture {
         status: status_receiver,
         stopped: stopped_receiver,
         log: Arc::default(),
-        change_membership: deaf.downgrade().recipient(),
-        take_snapshot: deaf.downgrade().recipient(),
-        read_snapshot: deaf.downgrade().recipient(),
-        stream_snapshot: deaf.downgrade().recipient(),
+        change_membership: recipient_of(&deaf),
+        take_snapshot: recipient_of(&deaf),
+        read_snapshot: recipient_of(&deaf),
+        stream_snapshot: recipient_of(&deaf),
         backups: Arc::new(Semaphore::new(1)),
-        transfer_leadership: deaf.downgrade().recipient(),
-        listen_from_status: deaf.downgrade().recipient(),
-        requests: deaf.downgrade().recipient(),
+        transfer_leadership: recipient_of(&deaf),
+        listen_from_status: recipient_of(&deaf),
+        requests: recipient_of(&deaf),
         waiter_limit: crate::state_machine::waiters::WaiterLimit::new(1),
         address_rule: None,
         disk: None,
@@ -200,7 +200,7 @@ async fn status_is_latest_and_can_be_awaited() {
     let HandleFixture { raft, status: sender, stopped, .. } = parts();
     assert_eq!(raft.status().role, Role::Follower);
     let mut watch = raft.watch();
-    sender.send_replace(status(Role::Leader));
+    sender.replace(status(Role::Leader));
     assert_eq!(raft.admin().status().role, Role::Leader);
     assert_eq!(watch.leading().await.expect("it leads").role, Role::Leader);
     stopped.send_replace(Some(StopReason::ShutDown));
@@ -211,7 +211,7 @@ async fn status_is_latest_and_can_be_awaited() {
 
 #[test]
 fn status_serializes_like_status_page() {
-    let page = serde_json::to_value(&*status(Role::Leader)).expect("encodes");
+    let page = serde_json::to_value(status(Role::Leader)).expect("encodes");
     let expected = serde_json::json!({
         "node_id": 1,
         "cluster": "test",

@@ -63,6 +63,16 @@ impl RequestQueue<WordList> {
 }
 
 impl ClientQueue {
+    /// Takes requests as a node does. `None` means that the queue is closed and empty.
+    pub(crate) fn poll_batch(&self, cx: &mut Context<'_>) -> Poll<Option<ClientBatch>> {
+        let is_closed = self.collect(cx.waker()).is_closed;
+        match self.next_batch() {
+            (batch, _) if !batch.is_empty() => Poll::Ready(Some(batch)),
+            _ if is_closed => Poll::Ready(None),
+            _ => Poll::Pending,
+        }
+    }
+
     /// Returns the batch of requests that a node would get if it polled the queue now.
     pub(crate) fn batch(&self) -> Option<ClientBatch> {
         match self.poll_batch(&mut Context::from_waker(Waker::noop())) {

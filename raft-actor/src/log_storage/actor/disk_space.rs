@@ -143,7 +143,7 @@ impl LogStorageActor {
 
     /// Frees space as far as necessary, and tells the nodes the outcome. Returns whether there may be more to do soon.
     fn reclaim_space(&mut self, mut disk: MeasuredSpace) -> Result<bool, LogError> {
-        let runs = |group: &GroupId| self.clients.get(group).is_some_and(|client| client.space_notices.connected());
+        let runs = |group: &GroupId| self.clients.get(group).is_some_and(|client| client.space_notices.is_running());
         self.watch.usages.retain(|group, _| runs(group));
         let groups: Vec<GroupSpace> = self.watch.usages.iter().map(|(group, usage)| usage.read(*group)).collect();
         let mut steps = 0;

@@ -8,7 +8,8 @@ use raft_actor_core::{Entry, HardState, LogIndex, LogPosition, LogWrite, Payload
 use super::*;
 use crate::clock::TimeSource;
 use crate::log_storage::{LogReader, MemoryLog, RecoveredGroup};
-use crate::tests::{UnresponsiveNode, in_virtual_time};
+use crate::member_recipient::MemberKey;
+use crate::tests::{UnresponsiveNode, in_virtual_time, recipient_of};
 
 /// A log that records the calls that it receives. By default it claims to be durable.
 #[derive(Default)]
@@ -46,55 +47,63 @@ impl LogStorage for RecordingLog {
 }
 
 fn one_queue() -> SharedLogState {
-    SharedLogState::new(&[crate::scheduler::WakeScheduler::default()])
+    SharedLogState::new([MemberRecipient::absent()])
 }
 
 /// Returns where the log sends its answers to the node of group 1.
 fn reply_recipients_for(member: &Addr<UnresponsiveNode>) -> LogReplyRecipients {
-    let (persisted, failed, space_notices) =
-        (member.clone().recipient(), member.clone().recipient(), member.clone().recipient());
-    LogReplyRecipients { group: 1.into(), thread: 0, persisted: Arc::new(persisted), failed, space_notices }
+    LogReplyRecipients { group: 1.into(), failed: recipient_of(member), space_notices: recipient_of(member) }
+}
+
+fn persist(seq: WriteSeq, hard_state: Option<HardState>, log: Option<LogWrite>) -> Persist {
+    Persist { member: MemberKey::default(), seq, write: GroupWrite { group: 1.into(), hard_state, log } }
+}
+
+/// Orders a write in a turn of its own.
+fn submit(writer: &mut LogWriter, write: Persist) {
+    writer.submit(write);
+    writer.flush();
 }
 
 /// Returns a write of group 1 that stores this term. Its sequence number is the term.
 fn persist_term(term: u64) -> Persist {
     let hard_state = Some(HardState { term: Term::new(term), vote: None, damage: None });
-    Persist { group: 1.into(), seq: WriteSeq::new(term), hard_state, log: None }
+    persist(WriteSeq::new(term), hard_state, None)
 }
 
 #[actix_rt::test]
 async fn failed_log_confirms_no_further_writes() {
     let storage = RecordingLog { is_volatile: true, refuses_next_write: true, ..RecordingLog::default() };
-    let orders =
+    let mut orders =
         LogStorageActor::new(Box::new(storage), Clock::start(), one_queue()).start_on_node_thread().1.remove(0);
-    assert!(orders.submit(persist_term(1)).is_none());
-    assert!(orders.submit(persist_term(2)).is_none(), "it would confirm the one before");
+    assert!(!orders.submit(persist_term(1)));
+    assert!(!orders.submit(persist_term(2)), "it would confirm the one before");
 }
 
 #[actix_rt::test]
 async fn only_diskless_log_is_written_synchronously() {
     let seq = WriteSeq::new(1);
     let hard_state = HardState { term: Term::new(4), vote: None, damage: None };
-    let write = || Persist { group: 1.into(), seq, hard_state: Some(hard_state), log: None };
-    let orders = LogStorageActor::new(Box::new(MemoryLog::new()), Clock::start(), one_queue())
+    let write = || persist(seq, Some(hard_state), None);
+    let mut orders = LogStorageActor::new(Box::new(MemoryLog::new()), Clock::start(), one_queue())
         .start_on_node_thread()
         .1
         .remove(0);
-    assert!(orders.submit(write()).is_some_and(|persisted| persisted.seq == seq));
+    assert!(orders.submit(write()));
     let LogWriter::Here { storage, .. } = &orders else { panic!("it is volatile") };
     assert_eq!(storage.lock().recover(1.into()).unwrap().hard_state, hard_state);
     let durable = RecordingLog::default();
-    let orders =
+    let mut orders =
         LogStorageActor::new(Box::new(durable), Clock::start(), one_queue()).start_on_node_thread().1.remove(0);
-    assert!(orders.submit(write()).is_none());
+    assert!(!orders.submit(write()));
 }
 
 #[actix_rt::test]
 async fn write_before_group_registration_is_executed() {
     let share = one_queue();
     let addr = LogStorageActor::new(Box::<RecordingLog>::default(), Clock::start(), share.clone()).start();
-    let orders = share.queueing_writers(&addr.clone().recipient()).remove(0);
-    orders.submit(persist_term(1));
+    let mut orders = share.queueing_writers(&addr.clone().recipient()).remove(0);
+    submit(&mut orders, persist_term(1));
     // The log's actor does not perform this write yet, because it does not know where to send the confirmation.
     addr.send(Flush).await.expect("it runs");
     assert_eq!(share.counters.read().writes, 0);
@@ -112,10 +121,10 @@ fn background_work_does_not_delay_writes() {
         let calls = Arc::clone(&log.calls);
         let addr = LogStorageActor::new(Box::new(log), clock.clone(), share.clone()).start();
         let client = UnresponsiveNode.start();
-        let orders = share.queueing_writers(&addr.clone().recipient()).remove(0);
+        let mut orders = share.queueing_writers(&addr.clone().recipient()).remove(0);
         addr.do_send(reply_recipients_for(&client));
         for seq in 1..=200 {
-            orders.submit(persist_term(seq));
+            submit(&mut orders, persist_term(seq));
             clock.sleep(Duration::from_millis(5)).await;
         }
         assert_eq!(*calls.lock().unwrap(), ["write"; 200]);
@@ -151,25 +160,25 @@ async fn log_thread_waits_briefly_to_batch_writes() {
     let log = LogStorageActor::start_on_own_thread(&arbiter.handle(), Box::new(MemoryLog::new()), clock, share.clone());
     let client = UnresponsiveNode.start();
     log.send(reply_recipients_for(&client)).await.expect("it runs");
-    let orders = share.queueing_writers(&log.clone().recipient()).remove(0);
+    let mut orders = share.queueing_writers(&log.clone().recipient()).remove(0);
     let append = |indices: std::ops::RangeInclusive<u64>| {
         let seq = WriteSeq::new(*indices.end());
         let noops = indices.map(|index| Entry {
             position: LogPosition::new(Term::new(1), LogIndex::new(index)),
             payload: Payload::Noop,
         });
-        Persist { group: 1.into(), seq, hard_state: None, log: Some(LogWrite::Append(noops.collect())) }
+        persist(seq, None, Some(LogWrite::Append(noops.collect())))
     };
-    orders.submit(append(1..=8));
+    submit(&mut orders, append(1..=8));
     log.send(Flush).await.expect("it runs");
     assert_eq!(share.counters.read(), LogCounts { syncs: 1, writes: 1, entries: 8, ..LogCounts::default() });
     let (same, late) = (share.clone(), append(10..=12));
     *watched.then.lock().unwrap() = Some(Box::new(move || same.queues[0].lock().push(late)));
-    orders.submit(append(9..=9));
+    submit(&mut orders, append(9..=9));
     log.send(Flush).await.expect("it runs");
     assert_eq!(share.counters.read(), LogCounts { syncs: 2, writes: 3, entries: 12, ..LogCounts::default() });
     // Now no more writes arrive, and the clock still does not advance. The log must stop waiting all the same.
-    orders.submit(append(13..=13));
+    submit(&mut orders, append(13..=13));
     log.send(Flush).await.expect("it runs");
     assert_eq!(share.counters.read(), LogCounts { syncs: 3, writes: 4, entries: 13, ..LogCounts::default() });
 }

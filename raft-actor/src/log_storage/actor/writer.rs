@@ -1,22 +1,32 @@
-//! How nodes pass their writes to the log, from any thread of a host.
+//! How nodes pass their writes to the log, and learn that they are durable. Both happen in batches.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use actix::prelude::*;
-use raft_actor_core::{GroupId, HardState, LogWrite, WriteSeq};
+use raft_actor_core::WriteSeq;
 
+use super::Confirmation;
 use crate::log_storage::{GroupWrite, LogCounters, LogCounts, LogError, LogStorage};
-use crate::scheduler::{Flush, Persisted, WakeScheduler, WritesDurableNotice};
+use crate::member_recipient::{MemberKey, MemberRecipient};
 
-/// A write that a node orders from the log. The log confirms it with [`Persisted`].
+/// A write that a member orders from the log. The log confirms it with [`Persisted`].
 #[derive(Debug)]
 pub(crate) struct Persist {
-    pub(crate) group: GroupId,
+    pub(crate) member: MemberKey,
     pub(crate) seq: WriteSeq,
-    pub(crate) hard_state: Option<HardState>,
-    pub(crate) log: Option<LogWrite>,
+    pub(crate) write: GroupWrite,
 }
+
+/// Asks the log to perform all writes that the nodes have queued.
+#[derive(Debug, Message)]
+#[rtype(result = "()")]
+pub(crate) struct Flush;
+
+/// Tells a node that one sync has made the writes of these members durable, for each member up to the given number.
+#[derive(Debug, Message)]
+#[rtype(result = "()")]
+pub(crate) struct Persisted(pub(crate) Vec<(MemberKey, WriteSeq)>);
 
 /// Tells the log's actor that the log refused a write. The node had made it with a function call, without the actor.
 #[derive(Debug, Message)]
@@ -41,16 +51,15 @@ impl SharedStorage {
 /// Data that a host's log shares with the nodes. Clones refer to the same data.
 #[derive(Clone)]
 pub(crate) struct SharedLogState {
-    /// A queue for each thread of groups, so that no thread waits for another one to ask for a sync.
+    /// A queue for each node, in the order of their threads, so that no node waits for another one to ask for a sync.
     pub(super) queues: Vec<Arc<WriteQueue>>,
     pub(super) counters: Arc<LogCounters>,
 }
 
-/// The writes that the nodes of one thread have ordered and the log has not taken yet.
+/// The writes that one node has ordered and the log has not taken yet.
 pub(crate) struct WriteQueue {
     writes: Mutex<Vec<Persist>>,
-    /// Tells these nodes which writes are durable.
-    scheduler: WakeScheduler,
+    node: MemberRecipient<Persisted>,
 }
 
 impl WriteQueue {
@@ -61,10 +70,10 @@ impl WriteQueue {
 }
 
 impl SharedLogState {
-    /// Takes the scheduler of each thread of groups, in the order of their numbers.
-    pub(crate) fn new(schedulers: &[WakeScheduler]) -> Self {
-        let queue = |scheduler| Arc::new(WriteQueue { writes: Mutex::default(), scheduler });
-        Self { queues: schedulers.iter().cloned().map(queue).collect(), counters: Arc::default() }
+    /// Takes the address of each node, in the order of their threads.
+    pub(crate) fn new(nodes: impl IntoIterator<Item = MemberRecipient<Persisted>>) -> Self {
+        let queue = |node| Arc::new(WriteQueue { writes: Mutex::default(), node });
+        Self { queues: nodes.into_iter().map(queue).collect(), counters: Arc::default() }
     }
 
     /// Returns the counters of the log.
@@ -72,15 +81,21 @@ impl SharedLogState {
         Arc::clone(&self.counters)
     }
 
-    /// Returns a writer for each thread that queues writes for the log's actor. `flush` is the address of that actor.
+    /// Returns a writer for each node that queues writes for the log's actor. `flush` is the address of that actor.
     pub(crate) fn queueing_writers(&self, flush: &Recipient<Flush>) -> Vec<LogWriter> {
-        let writer = |queue| LogWriter::Sent { queue, counters: self.counters(), flush: flush.clone() };
+        let writer = |queue| LogWriter::Sent { batch: Vec::new(), queue, flush: flush.clone() };
         self.queues.iter().cloned().map(writer).collect()
     }
 
-    /// Returns a writer for each thread that calls the log.
+    /// Returns a writer for each node that calls the log.
     pub(super) fn direct_writers(&self, storage: SharedStorage, refused: Recipient<WriteRefused>) -> Vec<LogWriter> {
-        vec![LogWriter::Here { storage, refused, has_failed: Arc::default() }; self.queues.len()]
+        let has_failed = Arc::<AtomicBool>::default();
+        let writer = |_| LogWriter::Here {
+            storage: storage.clone(),
+            refused: refused.clone(),
+            has_failed: Arc::clone(&has_failed),
+        };
+        self.queues.iter().map(writer).collect()
     }
 
     pub(super) fn has_writes(&self) -> bool {
@@ -89,32 +104,39 @@ impl SharedLogState {
 
     /// Returns the number of entries in all queued writes.
     pub(super) fn queued_entries(&self) -> u64 {
-        self.queues.iter().map(|queue| LogCounts::entries(queue.lock().iter().map(|write| write.log.as_ref()))).sum()
+        let entries = |queue: &Arc<WriteQueue>| LogCounts::entries(queue.lock().iter().map(|p| p.write.log.as_ref()));
+        self.queues.iter().map(entries).sum()
     }
 
-    /// Takes all queued writes. Those of one group stay in order, because it runs on one thread.
-    pub(super) fn take_writes(&self) -> Vec<Persist> {
+    /// Takes all queued writes, each with the number of its thread. Those of one group stay in order, because it runs on
+    /// one thread.
+    pub(super) fn take_writes(&self) -> Vec<(usize, Persist)> {
         let mut writes = Vec::new();
-        self.queues.iter().for_each(|queue| writes.append(&mut queue.lock()));
+        for (thread, queue) in self.queues.iter().enumerate() {
+            writes.extend(queue.lock().drain(..).map(|write| (thread, write)));
+        }
         writes
     }
 
-    /// Tells nodes that their writes are durable. Each notice comes with the number of its node's thread.
-    pub(super) fn confirm(&self, notices: impl Iterator<Item = (usize, WritesDurableNotice)>) {
-        let mut by_thread = vec![Vec::new(); self.queues.len()];
-        notices.for_each(|(thread, notice)| by_thread[thread].push(notice));
-        self.queues.iter().zip(by_thread).for_each(|(queue, notices)| queue.scheduler.confirm(notices));
+    /// Tells each node with one message which writes of its members are durable.
+    pub(super) fn confirm(&self, mut confirmations: Vec<Confirmation>) {
+        confirmations.sort_unstable();
+        for of_node in confirmations.chunk_by(|a, b| a.0 == b.0) {
+            // The last write of a member confirms its earlier ones.
+            let newest = of_node.chunk_by(|a, b| a.1 == b.1).filter_map(<[_]>::last);
+            self.queues[of_node[0].0].node.do_send(Persisted(newest.map(|&(_, member, seq)| (member, seq)).collect()));
+        }
     }
 }
 
 /// The way in which a node writes to its log: through the log's actor, or with a function call.
-#[derive(Clone)]
 pub(crate) enum LogWriter {
     /// The node queues its writes for the log's actor, which performs the writes of all nodes together.
     Sent {
+        /// The writes that were ordered since the last [`flush`](Self::flush).
+        batch: Vec<Persist>,
         queue: Arc<WriteQueue>,
-        counters: Arc<LogCounters>,
-        /// The log's actor. It is notified when a write is added to the empty queue.
+        /// The log's actor. It is notified when writes are added to the empty queue.
         flush: Recipient<Flush>,
     },
     /// The node calls the log directly. This log is volatile, so its writes need no sync.
@@ -129,41 +151,39 @@ pub(crate) enum LogWriter {
 }
 
 impl LogWriter {
-    /// Returns the free space of the log's disk in bytes, as measured during the last second. `None` if it is unknown.
-    pub(crate) fn disk_free_bytes(&self) -> Option<u64> {
+    /// Orders a write. Returns whether it is durable at once. Otherwise [`Persisted`] follows some time after the next
+    /// [`flush`](Self::flush).
+    pub(crate) fn submit(&mut self, order: Persist) -> bool {
         match self {
-            Self::Sent { counters, .. } => counters.read().disk_free_bytes,
-            Self::Here { .. } => None,
-        }
-    }
-
-    /// Orders a write. Returns its confirmation if it is durable at once. Otherwise [`Persisted`] follows later.
-    pub(crate) fn submit(&self, Persist { group, seq, hard_state, log }: Persist) -> Option<Persisted> {
-        match self {
-            Self::Sent { queue, flush, .. } => {
-                let mut writes = queue.lock();
-                writes.push(Persist { group, seq, hard_state, log });
-                let is_first = writes.len() == 1;
-                drop(writes);
-                if is_first {
-                    queue.scheduler.request_flush(flush);
-                }
-                None
+            Self::Sent { batch, .. } => {
+                batch.push(order);
+                false
             }
             Self::Here { storage, refused, has_failed } => {
                 // The flag is read and written under this lock.
                 let mut storage = storage.lock();
                 if has_failed.load(Ordering::Relaxed) {
-                    return None;
+                    return false;
                 }
-                match storage.write(&[GroupWrite { group, hard_state, log }]).and_then(|()| storage.sync()) {
-                    Ok(()) => Some(Persisted { seq }),
-                    Err(error) => {
-                        has_failed.store(true, Ordering::Relaxed);
-                        refused.do_send(WriteRefused(error));
-                        None
-                    }
-                }
+                let Err(error) = storage.write(&[order.write]).and_then(|()| storage.sync()) else { return true };
+                has_failed.store(true, Ordering::Relaxed);
+                refused.do_send(WriteRefused(error));
+                false
+            }
+        }
+    }
+
+    /// Passes the writes that were ordered since the last call to the log's actor.
+    pub(crate) fn flush(&mut self) {
+        if let Self::Sent { batch, queue, flush } = self
+            && !batch.is_empty()
+        {
+            let mut writes = queue.lock();
+            let was_empty = writes.is_empty();
+            writes.append(batch);
+            drop(writes);
+            if was_empty {
+                flush.do_send(Flush);
             }
         }
     }

@@ -91,6 +91,8 @@ impl<'a> RecordBatch<'a> {
     }
 
     fn entries(&mut self, group: GroupId, entries: &Entries) {
+        // Grow the buffer once, because each growth may copy it. A record is padded to a multiple of eight bytes.
+        self.buffer.reserve(entries.len() * (HEADER_BYTES + 7) + entries.command_bytes());
         let mut expected = entries.first_index();
         for run in entries.runs() {
             let LogPosition { term, index } = run.first();

@@ -3,16 +3,15 @@
 use std::collections::BTreeSet;
 use std::rc::Rc;
 
-use actix::Context;
 use raft_actor_core::{
     Autopilot, ChangeOrigin, Configuration, DesiredMembership, MovedServer, NodeId, Raft, Time, WaitingServer,
 };
 
-use super::changes;
 use super::changes::Change;
 use crate::handle::{ChangePurpose, JoiningNode, Responder};
+use crate::node::MemberSetup;
+use crate::node::context::{Order, PartContext};
 use crate::node::parts::Part;
-use crate::node::{NodeSetup, RaftNode};
 
 /// The core's rules for automatic changes, and the hosts that they may add.
 pub(crate) struct AutopilotDriver {
@@ -22,12 +21,12 @@ pub(crate) struct AutopilotDriver {
 }
 
 impl AutopilotDriver {
-    pub(crate) fn peer_moved(&mut self, server: MovedServer) {
+    pub(in crate::node) fn peer_moved(&mut self, server: MovedServer) {
         self.upkeep.record_moved_server(server);
     }
 
     /// Records that a peer has this many bytes of a snapshot, and so is catching up.
-    pub(crate) fn record_snapshot_progress(&mut self, peer: NodeId, bytes: u64) {
+    pub(in crate::node) fn record_snapshot_progress(&mut self, peer: NodeId, bytes: u64) {
         self.upkeep.snapshot_received(peer, bytes);
     }
 
@@ -48,20 +47,22 @@ impl AutopilotDriver {
 }
 
 impl Part for AutopilotDriver {
-    fn from_setup(setup: &NodeSetup) -> Self {
+    fn from_setup(setup: &MemberSetup) -> Self {
         Self { upkeep: Autopilot::new(setup.upkeep), joining: Rc::clone(&setup.joining) }
     }
 
-    fn next_deadline(&self, node: &RaftNode) -> Time {
-        self.upkeep.next_deadline(&node.raft)
+    fn next_deadline(&self, cx: &PartContext<'_>) -> Time {
+        self.upkeep.next_deadline(cx.raft)
     }
 
-    fn poll(node: &mut RaftNode, now: Time, ctx: &mut Context<RaftNode>) {
-        if let Some(wanted) = node.parts.autopilot.next_change(&node.raft, now)
-            && !node.parts.changes.is_checking_automatic_change()
-        {
-            begin(node, wanted, now, ctx);
+    fn run(&mut self, cx: &mut PartContext<'_>) {
+        if let Some(wanted) = self.next_change(cx.raft, cx.now) {
+            cx.order(Order::ChangeAutomatically(Box::new(wanted)));
         }
+    }
+
+    fn watches(&self, cx: &PartContext<'_>) -> bool {
+        cx.raft.commit() < cx.raft.log().configured_at().index
     }
 
     fn on_peer_lost(&mut self, peer: NodeId) {
@@ -69,22 +70,20 @@ impl Part for AutopilotDriver {
     }
 }
 
-/// Begins an automatic change. No caller waits for the outcome. If it is refused or lost, a later check repeats it.
-fn begin(node: &mut RaftNode, wanted: DesiredMembership, now: Time, ctx: &mut Context<RaftNode>) {
-    let latest = node.raft.log().configuration();
+/// Returns the request for an automatic change. No caller waits for the outcome. If it is refused or lost, a later check repeats it.
+pub(in crate::node) fn automatic_change(cx: &PartContext<'_>, wanted: DesiredMembership) -> Box<Change> {
+    let latest = cx.raft.log().configuration();
     if wanted.voters == *latest.next_voters() && wanted.learners.is_subset(&latest.learners) {
-        tracing::info!(node = %node.context.node, group = %node.group, addresses = ?wanted.addresses,
+        tracing::info!(node = %cx.node(), group = %cx.group(), addresses = ?wanted.addresses,
             "records the new addresses of members that have moved");
     } else {
         let (voters, learners) = (numbers(&wanted.voters), numbers(&wanted.learners));
-        tracing::info!(node = %node.context.node, group = %node.group, ?voters, ?learners,
+        tracing::info!(node = %cx.node(), group = %cx.group(), ?voters, ?learners,
             "changes the members without an operator");
     }
     let (instead_of, purpose) = (Some(next_membership(latest)), ChangePurpose::Change(ChangeOrigin::Automatic));
-    let deadline = now.after(node.raft.settings().election_timeout_min() * 2);
-    let change = Change { wanted, instead_of, purpose, deadline, responder: Responder::local().0 };
-    node.wake_group(ctx);
-    changes::begin(node, Box::new(change), ctx);
+    let deadline = cx.now.after(cx.raft.settings().election_timeout_min() * 2);
+    Box::new(Change { wanted, instead_of, purpose, deadline, responder: Responder::local().0 })
 }
 
 /// Returns the members that the group has once the change in progress, if any, is complete.

@@ -5,11 +5,11 @@
 
 use std::time::Duration;
 
-use actix::Context;
 use raft_actor_core::{GroupId, Input, LogIndex, NodeId, PeerState, ProposalId, Raft, Role, Time};
 
+use crate::node::context::PartContext;
 use crate::node::parts::{Part, RoleChange};
-use crate::node::{MembersChanged, NodeSetup, RaftNode};
+use crate::node::{MemberSetup, MembersChanged};
 
 /// Minimum time between two checks, in minimum election timeouts. A leader that hands over because it shuts down has
 /// stopped by then, and is not given the leadership back.
@@ -32,7 +32,7 @@ pub(crate) struct LeaderSpread {
 }
 
 impl Part for LeaderSpread {
-    fn from_setup(setup: &NodeSetup) -> Self {
+    fn from_setup(setup: &MemberSetup) -> Self {
         Self {
             is_wanted: setup.spreads_leaders,
             election_timeout: setup.raft.settings().election_timeout_min(),
@@ -43,31 +43,31 @@ impl Part for LeaderSpread {
         }
     }
 
-    fn next_deadline(&self, _: &RaftNode) -> Time {
+    fn next_deadline(&self, _: &PartContext<'_>) -> Time {
         self.check_at
     }
 
-    fn poll(node: &mut RaftNode, now: Time, ctx: &mut Context<RaftNode>) {
-        let spread = &mut node.parts.leader_spread;
-        let must_plan = std::mem::take(&mut spread.must_plan);
-        if !must_plan && now < spread.check_at {
+    fn run(&mut self, cx: &mut PartContext<'_>) {
+        let now = cx.now;
+        let must_plan = std::mem::take(&mut self.must_plan);
+        if !must_plan && now < self.check_at {
             return;
         }
-        spread.check_at = Time::NEVER;
-        let Some(to) = wanted_successor(node.group, &node.raft).filter(|_| !node.parts.shutdown.has_begun()) else {
+        self.check_at = Time::NEVER;
+        let Some(to) = wanted_successor(cx.group(), cx.raft).filter(|_| !cx.shared.is_shutting_down) else {
             return;
         };
-        let commit_before = std::mem::replace(&mut spread.commit_before, node.raft.commit());
-        if must_plan || !is_up_to_date(&node.raft, to, commit_before, now) {
+        let commit_before = std::mem::replace(&mut self.commit_before, cx.raft.commit());
+        if must_plan || !is_up_to_date(cx.raft, to, commit_before, now) {
             // Each group waits a little longer, so that not all of them hold their elections at once.
-            let delay = spread.election_timeout * select(node.group, 1000) / 1000;
-            spread.check_at = now.after(spread.election_timeout * CHECK_AFTER + delay);
+            let delay = self.election_timeout * select(cx.group(), 1000) / 1000;
+            self.check_at = now.after(self.election_timeout * CHECK_AFTER + delay);
             return;
         }
-        spread.retry_after = (spread.retry_after * 2).min(RETRY_AFTER_MAX);
-        spread.check_at = now.after(spread.election_timeout * spread.retry_after);
-        let id = ProposalId(node.ids.next_id());
-        node.step(Input::TransferLeadership { id, to: Some(to) }, ctx);
+        self.retry_after = (self.retry_after * 2).min(RETRY_AFTER_MAX);
+        self.check_at = now.after(self.election_timeout * self.retry_after);
+        let id = ProposalId(cx.shared.ids.next_id());
+        cx.input(Input::TransferLeadership { id, to: Some(to) });
     }
 
     fn on_role_change(&mut self, _: &RoleChange) {

@@ -6,10 +6,25 @@ use std::time::Duration;
 use litemap::LiteMap;
 use raft_actor_core::{Configuration, GroupId, LogIndex, LogPosition, NodeId, Raft, Time};
 
-use super::removal;
+use crate::node::context::PartContext;
 use crate::node::parts::Part;
-use crate::node::{MembersChanged, NodeSetup, RaftNode};
+use crate::node::{MemberSetup, MembersChanged};
 use crate::transport::Outbound;
+
+/// Differs whenever the members may have changed. It is cheap enough to be compared after every step.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(in crate::node) struct ConfigurationMark {
+    latest: LogPosition,
+    is_committed: bool,
+    is_log_damaged: bool,
+}
+
+impl ConfigurationMark {
+    pub(in crate::node) fn of(raft: &Raft) -> Self {
+        let latest = raft.log().configured_at();
+        Self { latest, is_committed: raft.commit() >= latest.index, is_log_damaged: raft.damage().is_some() }
+    }
+}
 
 /// The addresses of the other members.
 ///
@@ -25,9 +40,6 @@ pub(crate) struct PeerAddresses {
     /// Removed members, and when to close the connections to them. Not at once, because the last messages to them are
     /// still in flight.
     leaving: LiteMap<NodeId, Time>,
-    /// The term and index of the configuration that `members` comes from, whether it was committed, and whether the
-    /// log was damaged.
-    followed: Option<(LogPosition, bool, bool)>,
     /// The index of the last committed configuration that was handled, in this run of the node or an earlier one.
     committed: LogIndex,
 }
@@ -36,20 +48,18 @@ impl PeerAddresses {
     /// `operator`: the addresses given at the start. `committed`: the last committed configuration that this host
     /// handled in an earlier run.
     fn new(operator: BTreeMap<NodeId, String>, committed: LogIndex) -> Self {
-        Self { operator, members: BTreeMap::new(), leaving: LiteMap::new(), followed: None, committed }
+        Self { operator, members: BTreeMap::new(), leaving: LiteMap::new(), committed }
     }
 
-    /// Handles a new configuration, and returns what has changed. To be called after every step: this is cheap unless
-    /// the configuration has changed.
-    fn follow(&mut self, group: GroupId, raft: &Raft, now: Time, outbound: &dyn Outbound) -> Option<MembersChanged> {
+    /// Handles a new configuration, and returns what has changed.
+    pub(in crate::node) fn follow(
+        &mut self,
+        group: GroupId,
+        raft: &Raft,
+        now: Time,
+        outbound: &dyn Outbound,
+    ) -> MembersChanged {
         let (log, commit) = (raft.log(), raft.commit());
-        let configured_at = log.configured_at();
-        let is_damaged = raft.damage().is_some();
-        let followed = Some((configured_at, commit >= configured_at.index, is_damaged));
-        if self.followed == followed {
-            return None;
-        }
-        self.followed = followed;
         // A configuration that is not committed may be overwritten, so the members of the one before it remain members.
         let members = log.members_from(commit);
         let mut left = self.take_removed_members(raft);
@@ -61,7 +71,7 @@ impl PeerAddresses {
             }
         }
         self.update_addresses(raft.id(), log.configuration(), outbound);
-        Some(MembersChanged::new(group, log, self.committed, members, left, is_damaged))
+        MembersChanged::new(group, log, self.committed, members, left, raft.damage().is_some())
     }
 
     /// Returns the members that were removed by configurations committed since the last call. They may have been added
@@ -113,26 +123,16 @@ impl PeerAddresses {
 }
 
 impl Part for PeerAddresses {
-    fn from_setup(setup: &NodeSetup) -> Self {
+    fn from_setup(setup: &MemberSetup) -> Self {
         Self::new(setup.addresses.clone(), setup.configured)
     }
 
-    fn next_deadline(&self, _: &RaftNode) -> Time {
+    fn next_deadline(&self, _: &PartContext<'_>) -> Time {
         self.next_disconnect()
     }
 
-    fn expire(node: &mut RaftNode, now: Time) {
-        node.parts.peer_addresses.disconnect_removed(now, &*node.context.outbound);
-    }
-}
-
-/// Tells the other parts, the host and the transport if the members have changed. To be called after every step.
-pub(crate) fn propagate_member_changes(node: &mut RaftNode, now: Time) {
-    if let Some(change) = node.parts.peer_addresses.follow(node.group, &node.raft, now, &*node.context.outbound) {
-        node.streams.retain(|peer, _| !change.is_gone(*peer));
-        node.parts.on_members_change(&change);
-        removal::update_from_members(node, &change);
-        node.members.do_send(change);
+    fn run(&mut self, cx: &mut PartContext<'_>) {
+        self.disconnect_removed(cx.now, &*cx.links.streams.outbound);
     }
 }
 
@@ -216,8 +216,8 @@ mod tests {
         assert_eq!(transport.take(), ["2 at new"]);
     }
 
-    fn removed_members(changed: Option<MembersChanged>) -> Vec<u64> {
-        changed.into_iter().flat_map(|changed| changed.left).map(NodeId::get).collect()
+    fn removed_members(changed: MembersChanged) -> Vec<u64> {
+        changed.left.into_iter().map(NodeId::get).collect()
     }
 
     #[test]
@@ -231,9 +231,9 @@ mod tests {
             [0_u64; 0],
             "it may be rolled back"
         );
-        let changed = peers.follow(GROUP, &node(&configurations, 2), Time::ZERO, &transport).expect("a change");
+        let changed = peers.follow(GROUP, &node(&configurations, 2), Time::ZERO, &transport);
         assert_eq!((changed.committed, changed.members.len()), (LogIndex::new(2), 2));
-        assert_eq!(removed_members(Some(changed)), [3]);
+        assert_eq!(removed_members(changed), [3]);
         assert_eq!(transport.take(), ["2 at b", "3 at c"]);
         let at = peers.next_disconnect();
         assert!(at > Time::ZERO && at < Time::NEVER);
@@ -253,7 +253,7 @@ mod tests {
             for count in steps {
                 let changed =
                     peers.follow(GROUP, &node(&configurations[..count], count as u64), Time::ZERO, &transport);
-                assert_eq!(changed.is_some_and(|changed| changed.is_gone(NodeId::new(3))), count == 2);
+                assert_eq!(changed.is_gone(NodeId::new(3)), count == 2);
             }
             assert_eq!(transport.take(), ["3 at c", "forget 3", "3 at c"]);
             assert_eq!(peers.next_disconnect(), Time::NEVER);

@@ -5,9 +5,6 @@ use std::collections::VecDeque;
 use litemap::LiteMap;
 use raft_actor_core::NodeId;
 
-use crate::node::NodeSetup;
-use crate::node::parts::Part;
-
 /// How many forwards the node remembers of each sender. No network delivers a copy after so many later messages.
 const REMEMBERED_MAX: usize = 256;
 
@@ -30,12 +27,6 @@ impl RecentForwards {
         }
         ids.push_back(id);
         true
-    }
-}
-
-impl Part for RecentForwards {
-    fn from_setup(_: &NodeSetup) -> Self {
-        Self::default()
     }
 }
 

@@ -22,22 +22,24 @@ use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
 use std::time::Duration;
 
-use actix::{Context, Handler};
 use bytes::Bytes;
-use raft_actor_core::{Commands, Configuration, Input, NodeId, Role, Term, Time};
+use raft_actor_core::{Commands, Configuration, Input, NodeId, Term, Time};
 
+use super::duplicates::RecentForwards;
 use super::leader_request::LeaderRequest;
 use super::pending::decode_read_index;
-use super::reads;
 use super::reply_timeouts::ReplyTimeouts;
 use crate::callers::{Failure, WaitingCallers};
-use crate::envelope::{Body, Forward, ForwardError, ForwardReply};
-use crate::handle::{Leadership, StopReason, UndecodableEntry, WriteBatch, change_from_wire, transfer_from_wire};
+use crate::envelope::{Forward, ForwardError, ForwardReply, PeerMessage};
+use crate::handle::{
+    ChangePurpose, Leadership, StopReason, UndecodableEntry, WriteBatch, change_from_wire, transfer_from_wire,
+};
+use crate::node::MemberSetup;
+use crate::node::context::{Order, PartContext};
 use crate::node::membership::leadership::Transfer;
-use crate::node::membership::{changes, removal};
+use crate::node::membership::removal;
 use crate::node::parts::{Part, RoleChange};
 use crate::node::snapshots::disk_space;
-use crate::node::{ForwardNotSent, NodeSetup, RaftNode, requests};
 use crate::state_machine::command;
 
 /// How long a request waits before it is tried again after the leader has sent it back. Doubles with each attempt that
@@ -88,29 +90,37 @@ pub(crate) struct Forwarding {
     reply_timeouts: ReplyTimeouts,
     /// How long a former leader may still answer: a minimum election timeout.
     late_answers_for: Duration,
+    /// The requests that other nodes have lately forwarded to this one.
+    recent: RecentForwards,
 }
 
 impl Forwarding {
     /// Returns whether no request waits for a leader.
-    pub(crate) fn is_empty(&self) -> bool {
+    pub(in crate::node) fn is_empty(&self) -> bool {
         self.parked.is_empty() && self.forwarded.is_empty()
     }
 
     /// Returns how many of the requests are of this kind.
-    pub(crate) fn count(&self, is_of_kind: impl Fn(&LeaderRequest) -> bool) -> usize {
+    pub(in crate::node) fn count(&self, is_of_kind: impl Fn(&LeaderRequest) -> bool) -> usize {
         let forwarded = self.forwarded.values().map(|forwarded| &forwarded.request);
         self.parked.iter().chain(forwarded).filter(|request| is_of_kind(request)).count()
     }
 
     /// Keeps a request until it is tried again, at the latest when another leader is elected.
-    pub(super) fn park(&mut self, request: LeaderRequest) {
+    pub(in crate::node) fn keep_parked(&mut self, request: LeaderRequest) {
         self.earliest_deadline = self.earliest_deadline.min(request.earliest_deadline());
         self.parked.push_back(request);
     }
 
-    /// Tries the parked requests again as soon as the current step has ended.
-    pub(crate) fn retry_after_this_step(&mut self) {
-        self.retry_at = Time::ZERO;
+    /// Tries the parked requests again at the end of this turn.
+    pub(in crate::node) fn retry_at_once(&mut self) {
+        if !self.is_empty() {
+            self.retry_at = Time::ZERO;
+        }
+    }
+
+    pub(in crate::node) fn recent(&mut self) -> &mut RecentForwards {
+        &mut self.recent
     }
 
     fn keep_forwarded(&mut self, id: u64, forwarded: ForwardedRequest) {
@@ -149,7 +159,7 @@ impl Forwarding {
         self.earliest_deadline = Time::NEVER;
         for request in std::mem::take(&mut self.parked) {
             if let Some(request) = request.expire_parked(now, leader) {
-                self.park(request);
+                self.keep_parked(request);
             }
         }
         for (id, forwarded) in std::mem::take(&mut self.forwarded) {
@@ -166,7 +176,7 @@ impl Forwarding {
 }
 
 impl Part for Forwarding {
-    fn from_setup(setup: &NodeSetup) -> Self {
+    fn from_setup(setup: &MemberSetup) -> Self {
         let election_timeout = setup.raft.settings().election_timeout_min();
         Self {
             parked: VecDeque::new(),
@@ -177,22 +187,20 @@ impl Part for Forwarding {
             retry_after: RETRY_AFTER,
             reply_timeouts: ReplyTimeouts::new(election_timeout / 2),
             late_answers_for: election_timeout,
+            recent: RecentForwards::default(),
         }
     }
 
-    fn next_deadline(&self, _: &RaftNode) -> Time {
+    fn next_deadline(&self, _: &PartContext<'_>) -> Time {
         self.earliest_deadline.min(self.retry_at)
     }
 
-    fn expire(node: &mut RaftNode, now: Time) {
-        if now >= node.parts.forwarding.earliest_deadline {
-            expire_requests(node, now);
+    fn run(&mut self, cx: &mut PartContext<'_>) {
+        if cx.now >= self.earliest_deadline {
+            self.expire_requests(cx);
         }
-    }
-
-    fn poll(node: &mut RaftNode, now: Time, ctx: &mut Context<RaftNode>) {
-        if now >= node.parts.forwarding.retry_at {
-            retry_parked(node, ctx);
+        if cx.now >= self.retry_at {
+            self.retry_parked(cx);
         }
     }
 
@@ -200,7 +208,7 @@ impl Part for Forwarding {
         let Some(leader) = change.leader else { return };
         self.retry_after = RETRY_AFTER;
         let may_repeat = |forwarded: &ForwardedRequest| forwarded.to != leader && forwarded.request.may_repeat();
-        self.take_forwarded(may_repeat).into_iter().for_each(|request| self.park(request));
+        self.take_forwarded(may_repeat).into_iter().for_each(|request| self.keep_parked(request));
         // A leader that has transferred its leadership still answers the requests that are in its log, and sends the
         // others back. A leader that was replaced because it was silent probably does neither.
         let until = change.now.after(self.late_answers_for);
@@ -212,7 +220,7 @@ impl Part for Forwarding {
                 self.earliest_deadline = self.earliest_deadline.min(*forwarded.abandon_at.get_or_insert(until));
             }
         }
-        self.retry_after_this_step();
+        self.retry_at_once();
     }
 
     fn on_stop(&mut self, reason: &StopReason) {
@@ -222,275 +230,282 @@ impl Part for Forwarding {
     }
 }
 
-/// Returns the leader, unless it is known to have restarted.
-pub(super) fn known_leader(node: &RaftNode) -> Option<NodeId> {
-    node.raft.leader().filter(|_| node.parts.forwarding.abandoned_term != Some(node.raft.term()))
-}
-
-/// Keeps a request until this node leads or hears of a leader. Refuses it if neither can happen.
-pub(super) fn park(node: &mut RaftNode, request: LeaderRequest) {
-    if let Some(&UndecodableEntry { index, .. }) = node.parts.feed.cannot_apply()
-        && node.raft.log().members_from(node.raft.commit()).iter().eq([&node.context.node])
-    {
-        // This node is the only member, and it cannot lead until it runs a build that understands the entry at
-        // `index`.
-        request.fail(Failure::CannotApply { index });
-    } else if node.raft.role() == Role::Leader || will_learn_of_leader(node) {
-        node.parts.forwarding.park(request);
-    } else {
-        request.fail(Failure::NotMember);
+impl Forwarding {
+    /// Returns the leader, unless it is known to have restarted.
+    pub(in crate::node) fn known_leader(&self, cx: &PartContext<'_>) -> Option<NodeId> {
+        cx.raft.leader().filter(|_| self.abandoned_term != Some(cx.raft.term()))
     }
-}
 
-/// Parks a request that certainly had no effect, or may be repeated, and tries it again after a moment.
-pub(crate) fn park_for_retry(node: &mut RaftNode, request: LeaderRequest) {
-    park(node, request);
-    retry_soon(node);
-}
+    /// Keeps a request until this node leads or hears of a leader. Refuses it if neither can happen.
+    pub(in crate::node) fn park(&mut self, cx: &PartContext<'_>, request: LeaderRequest) {
+        if let Some(&UndecodableEntry { index, .. }) = cx.shared.apply.cannot_apply()
+            && cx.raft.log().members_from(cx.raft.commit()).iter().eq([&cx.node()])
+        {
+            // This node is the only member, and it cannot lead until it runs a build that understands the entry at
+            // `index`.
+            request.fail(Failure::CannotApply { index });
+        } else if cx.is_leader() || self.will_learn_of_leader(cx) {
+            self.keep_parked(request);
+        } else {
+            request.fail(Failure::NotMember);
+        }
+    }
 
-/// Tries the parked requests again after a moment, even if no other leader is elected.
-pub(crate) fn retry_soon(node: &mut RaftNode) {
-    let at = node.clock.now().after(node.parts.forwarding.retry_after);
-    node.parts.forwarding.retry_at = node.parts.forwarding.retry_at.min(at);
-}
+    /// Parks a request that certainly had no effect, or may be repeated, and tries it again after a moment.
+    pub(in crate::node) fn park_for_retry(&mut self, cx: &PartContext<'_>, request: LeaderRequest) {
+        self.park(cx, request);
+        self.retry_soon(cx.now);
+    }
 
-/// Tries the parked requests again.
-fn retry_parked(node: &mut RaftNode, ctx: &mut Context<RaftNode>) {
-    node.parts.forwarding.retry_at = Time::NEVER;
-    let Some(leader) = node.raft.leader() else {
-        std::mem::take(&mut node.parts.forwarding.parked).into_iter().for_each(|request| park(node, request));
-        return;
-    };
-    node.parts.forwarding.retry_after = (node.parts.forwarding.retry_after * 2).min(RETRY_AFTER_MAX);
-    let leadership = Leadership { leader, term: node.raft.term() };
-    for request in std::mem::take(&mut node.parts.forwarding.parked) {
+    /// Tries the parked requests again after a moment, even if no other leader is elected.
+    pub(in crate::node) fn retry_soon(&mut self, now: Time) {
+        let at = now.after(self.retry_after);
+        self.retry_at = self.retry_at.min(at);
+    }
+
+    /// Tries the parked requests again.
+    fn retry_parked(&mut self, cx: &mut PartContext<'_>) {
+        self.retry_at = Time::NEVER;
+        let Some(leader) = cx.raft.leader() else {
+            std::mem::take(&mut self.parked).into_iter().for_each(|request| self.park(cx, request));
+            return;
+        };
+        self.retry_after = (self.retry_after * 2).min(RETRY_AFTER_MAX);
+        let leadership = Leadership { leader, term: cx.raft.term() };
+        for request in std::mem::take(&mut self.parked) {
+            match request {
+                // The transfer was requested from a former leader. Another node leads now, and that is the answer to
+                // the request.
+                LeaderRequest::Transfer(transfer) if transfer.asked.is_some_and(|asked| asked != leader) => {
+                    transfer.answer_superseded(leadership);
+                }
+                request => cx.order(Order::Dispatch(request)),
+            }
+        }
+    }
+
+    /// Sends a request to the leader, in messages that a transport accepts.
+    pub(in crate::node) fn forward(&mut self, cx: &mut PartContext<'_>, leader: NodeId, mut request: LeaderRequest) {
+        let mut encoded = request.encode();
+        if let LeaderRequest::Write(batch) = &mut request {
+            loop {
+                let later = encoded.split_off(count_fitting_in_forward(&encoded));
+                if later.is_empty() {
+                    break;
+                }
+                let rest = batch.commands.split_off(encoded.len());
+                let commands = std::mem::replace(&mut batch.commands, rest);
+                let first = WriteBatch { commands, waiting: batch.waiting.split_to(encoded.len()) };
+                self.send_to_leader(cx, leader, LeaderRequest::Write(first), std::mem::replace(&mut encoded, later));
+            }
+        }
+        self.send_to_leader(cx, leader, request, encoded);
+    }
+
+    fn send_to_leader(
+        &mut self,
+        cx: &mut PartContext<'_>,
+        leader: NodeId,
+        mut request: LeaderRequest,
+        requests: Vec<Bytes>,
+    ) {
+        if let LeaderRequest::Transfer(transfer) = &mut request {
+            transfer.asked = Some(leader);
+        }
+        let (id, term, sent_at) = (cx.shared.ids.next_id(), cx.raft.term(), cx.now);
+        // Round up, so that the deadline passes at this node before it passes at the leader. This node can then give
+        // its callers a more exact error than the leader could.
+        let timeout_ms = request.latest_deadline().since(sent_at).as_millis() + 1;
+        let timeout_ms = u32::try_from(timeout_ms).unwrap_or(u32::MAX);
+        let forward = Forward { id, timeout_ms, kind: request.kind(), term: Some(term), requests };
+        if cx.send(leader, PeerMessage::Forward(forward)) {
+            let overdue_at = sent_at.after(self.reply_timeout(cx, &request));
+            let (is_disconnected, abandon_at) = (false, None);
+            let forwarded =
+                ForwardedRequest { to: leader, term, request, is_disconnected, abandon_at, sent_at, overdue_at };
+            self.keep_forwarded(id, forwarded);
+        } else {
+            self.park_for_retry(cx, request);
+        }
+    }
+
+    /// The transport has refused the request with this id after all.
+    pub(in crate::node) fn on_not_sent(&mut self, cx: &PartContext<'_>, id: u64) {
+        if let Some(forwarded) = self.forwarded.remove(&id) {
+            self.park_for_retry(cx, forwarded.request);
+        }
+    }
+
+    /// Returns how long this node waits for the leader's answer before it considers the answer lost.
+    fn reply_timeout(&self, cx: &PartContext<'_>, request: &LeaderRequest) -> Duration {
         match request {
-            // The transfer was requested from a former leader. Another node leads now, and that is the answer to
-            // the request.
-            LeaderRequest::Transfer(transfer) if transfer.asked.is_some_and(|asked| asked != leader) => {
-                transfer.answer_superseded(leadership);
-            }
-            request => requests::dispatch(node, request, ctx),
+            LeaderRequest::Write(_) | LeaderRequest::Read { .. } => self.reply_timeouts.of(request.is_read()),
+            // A leadership transfer takes a minimum election timeout at most. A membership change may take longer, but
+            // it has begun when this timeout ends.
+            LeaderRequest::Change(_) | LeaderRequest::Transfer(_) => cx.raft.settings().election_timeout_min() * 2,
         }
     }
-}
 
-/// Sends a request to the leader, in messages that a transport accepts.
-pub(super) fn forward(node: &mut RaftNode, leader: NodeId, mut request: LeaderRequest) {
-    let mut encoded = request.encode();
-    if let LeaderRequest::Write(batch) = &mut request {
-        loop {
-            let later = encoded.split_off(count_fitting_in_forward(&encoded));
-            if later.is_empty() {
-                break;
-            }
-            let rest = batch.commands.split_off(encoded.len());
-            let commands = std::mem::replace(&mut batch.commands, rest);
-            let first = WriteBatch { commands, waiting: batch.waiting.split_to(encoded.len()) };
-            send_to_leader(node, leader, LeaderRequest::Write(first), std::mem::replace(&mut encoded, later));
+    /// Handles the leader's answer to a request that this node forwarded.
+    pub(in crate::node) fn on_reply(&mut self, cx: &mut PartContext<'_>, from: NodeId, reply: ForwardReply) {
+        let ForwardReply { id, first, outcomes } = reply;
+        let Some(mut forwarded) = self.forwarded.remove(&id) else { return };
+        if forwarded.to != from {
+            tracing::debug!(%from, "an answer from a node that was not asked");
+            self.forwarded.insert(id, forwarded);
+            return;
         }
-    }
-    send_to_leader(node, leader, request, encoded);
-}
-
-fn send_to_leader(node: &mut RaftNode, leader: NodeId, mut request: LeaderRequest, requests: Vec<Bytes>) {
-    if let LeaderRequest::Transfer(transfer) = &mut request {
-        transfer.asked = Some(leader);
-    }
-    let (id, term, sent_at) = (node.ids.next_id(), node.raft.term(), node.clock.now());
-    // Round up, so that the deadline passes at this node before it passes at the leader. This node can then give
-    // its callers a more exact error than the leader could.
-    let timeout_ms = request.latest_deadline().since(sent_at).as_millis() + 1;
-    let timeout_ms = u32::try_from(timeout_ms).unwrap_or(u32::MAX);
-    let forward = Forward { id, timeout_ms, kind: request.kind(), term: Some(term), requests };
-    if node.send(leader, Body::Forward(forward)) {
-        let overdue_at = sent_at.after(reply_timeout(node, &request));
-        let (is_disconnected, abandon_at) = (false, None);
-        let forwarded =
-            ForwardedRequest { to: leader, term, request, is_disconnected, abandon_at, sent_at, overdue_at };
-        node.parts.forwarding.keep_forwarded(id, forwarded);
-    } else {
-        park_for_retry(node, request);
-    }
-}
-
-impl Handler<ForwardNotSent> for RaftNode {
-    type Result = ();
-
-    fn handle(&mut self, ForwardNotSent { id }: ForwardNotSent, ctx: &mut Context<Self>) {
-        if let Some(forwarded) = self.parts.forwarding.forwarded.remove(&id) {
-            park_for_retry(self, forwarded.request);
+        let has_restarted = outcomes.contains(&Err(ForwardError::Forgotten));
+        if has_restarted {
+            self.abandoned_term = Some(forwarded.term);
         }
-        self.run_timers(ctx);
-    }
-}
-
-/// Returns how long this node waits for the leader's answer before it considers the answer lost.
-fn reply_timeout(node: &RaftNode, request: &LeaderRequest) -> Duration {
-    match request {
-        LeaderRequest::Write(_) | LeaderRequest::Read { .. } => {
-            node.parts.forwarding.reply_timeouts.of(request.is_read())
-        }
-        // A leadership transfer takes a minimum election timeout at most. A membership change may take longer, but
-        // it has begun when this timeout ends.
-        LeaderRequest::Change(_) | LeaderRequest::Transfer(_) => node.raft.settings().election_timeout_min() * 2,
-    }
-}
-
-/// Handles the leader's answer to a request that this node forwarded.
-pub(crate) fn on_forward_reply(node: &mut RaftNode, from: NodeId, reply: ForwardReply, ctx: &mut Context<RaftNode>) {
-    let ForwardReply { id, first, outcomes } = reply;
-    let Some(mut forwarded) = node.parts.forwarding.forwarded.remove(&id) else { return };
-    if forwarded.to != from {
-        tracing::debug!(%from, "an answer from a node that was not asked");
-        node.parts.forwarding.forwarded.insert(id, forwarded);
-        return;
-    }
-    let has_restarted = outcomes.contains(&Err(ForwardError::Forgotten));
-    if has_restarted {
-        node.parts.forwarding.abandoned_term = Some(forwarded.term);
-    }
-    let waited = node.clock.now().since(forwarded.sent_at);
-    match forwarded.request {
-        LeaderRequest::Write(ref mut batch) => {
-            node.parts.forwarding.reply_timeouts.record_reply_time(false, waited);
-            on_commands_reply(node, batch, first, outcomes);
-            if !batch.waiting.is_empty() {
-                node.parts.forwarding.forwarded.insert(id, forwarded);
-            }
-        }
-        LeaderRequest::Read { waiting, by_lease } => {
-            node.parts.forwarding.reply_timeouts.record_reply_time(true, waited);
-            on_read_index_reply(node, waiting, by_lease, only_outcome(outcomes), ctx);
-        }
-        LeaderRequest::Change(change) if has_restarted => changes::mark_in_doubt(node, forwarded.term, change),
-        LeaderRequest::Change(change) => match change_from_wire(only_outcome(outcomes)) {
-            Some(outcome) => change.answer(outcome),
-            None => park_for_retry(node, LeaderRequest::Change(change)),
-        },
-        LeaderRequest::Transfer(_) if has_restarted => park_for_retry(node, forwarded.request),
-        LeaderRequest::Transfer(transfer) => match transfer_from_wire(only_outcome(outcomes)) {
-            Some(outcome) => transfer.answer(outcome),
-            None => park_for_retry(node, LeaderRequest::Transfer(Transfer { asked: None, ..transfer })),
-        },
-    }
-}
-
-/// Passes the leader's answers on to the callers. Commands that were certainly not appended are tried again.
-fn on_commands_reply(
-    node: &mut RaftNode,
-    batch: &mut WriteBatch,
-    first: u32,
-    outcomes: Vec<Result<Bytes, ForwardError>>,
-) {
-    let first = usize::try_from(first).unwrap_or(usize::MAX);
-    if let Some(failure) = disk_space::overload_as_disk_full(node, &outcomes) {
-        let end = first.saturating_add(outcomes.len()).min(batch.waiting.len());
-        return batch.waiting.remove_at(first.min(end)..end).fail(failure);
-    }
-    let retry = batch.waiting.answer_encoded(first, outcomes).retry;
-    if retry.is_empty() {
-        node.parts.forwarding.retry_after = RETRY_AFTER;
-    }
-    for (place, waiting) in retry {
-        let mut commands = batch.commands.clone().split_off(place);
-        drop(commands.split_off(waiting.len()));
-        park_for_retry(node, LeaderRequest::Write(WriteBatch { commands, waiting }));
-    }
-}
-
-/// Handles the read index that the leader has told for reads of this node.
-fn on_read_index_reply(
-    node: &mut RaftNode,
-    waiting: WaitingCallers,
-    by_lease: bool,
-    answer: Result<Bytes, ForwardError>,
-    ctx: &mut Context<RaftNode>,
-) {
-    let read_index = answer.and_then(|answer| decode_read_index(&answer).ok_or(ForwardError::Unknown));
-    match read_index.map_err(Failure::from_wire) {
-        // The log of a removed node does not grow any more.
-        Ok((_, index)) if index > node.raft.log().last().index && removal::is_removed(node) => {
-            waiting.fail(Failure::NotMember)
-        }
-        Ok((term, index)) => {
-            node.parts.forwarding.retry_after = RETRY_AFTER;
-            node.parts.pending.wait_for_index(index, waiting);
-            // The leader has committed this index. Tell the core now, so that the reads need not wait for the next
-            // heartbeat.
-            node.step(Input::Committed { term, through: index }, ctx);
-            reads::serve_confirmed_reads(node);
-        }
-        Err(Some(failure)) => waiting.fail(failure),
-        Err(None) => park_for_retry(node, LeaderRequest::Read { waiting, by_lease }),
-    }
-}
-
-/// Fails the callers whose deadlines have passed, and handles the requests whose answers are overdue.
-fn expire_requests(node: &mut RaftNode, now: Time) {
-    let overdue = node.parts.forwarding.fail_expired(now, node.raft.leader(), node.raft.log().configuration());
-    let (mut has_reads, mut has_writes) = (false, false);
-    for (id, mut forwarded) in overdue {
-        let is_abandoned = forwarded.is_abandoned(now);
+        let waited = cx.now.since(forwarded.sent_at);
         match forwarded.request {
-            LeaderRequest::Read { .. } | LeaderRequest::Transfer(_) => {
-                has_reads |= forwarded.request.is_read();
-                park_for_retry(node, forwarded.request);
-            }
-            LeaderRequest::Write(batch) if is_abandoned => batch.waiting.fail(Failure::Unknown),
             LeaderRequest::Write(ref mut batch) => {
-                has_writes = true;
-                for run in session_command_ranges(&batch.commands) {
-                    batch.waiting.remove_at(run).fail(Failure::Unknown);
-                }
+                self.reply_timeouts.record_reply_time(false, waited);
+                self.on_commands_reply(cx, batch, first, outcomes);
                 if !batch.waiting.is_empty() {
-                    node.parts.forwarding.keep_forwarded(id, ForwardedRequest { overdue_at: Time::NEVER, ..forwarded });
+                    self.forwarded.insert(id, forwarded);
                 }
             }
-            LeaderRequest::Change(change) if is_abandoned => changes::mark_in_doubt(node, forwarded.term, change),
-            LeaderRequest::Change(change) => {
-                if let Some(change) = changes::watch_change_if_in_log(node, change) {
-                    let request = LeaderRequest::Change(change);
-                    let overdue_at = now.after(reply_timeout(node, &request));
-                    node.parts.forwarding.keep_forwarded(id, ForwardedRequest { request, overdue_at, ..forwarded });
+            LeaderRequest::Read { waiting, by_lease } => {
+                self.reply_timeouts.record_reply_time(true, waited);
+                self.on_read_index_reply(cx, waiting, by_lease, only_outcome(outcomes));
+            }
+            LeaderRequest::Change(change) if has_restarted => cx.order(Order::ChangeInDoubt(forwarded.term, change)),
+            LeaderRequest::Change(change) => match change_from_wire(only_outcome(outcomes)) {
+                Some(outcome) => change.answer(outcome),
+                None => self.park_for_retry(cx, LeaderRequest::Change(change)),
+            },
+            LeaderRequest::Transfer(_) if has_restarted => self.park_for_retry(cx, forwarded.request),
+            LeaderRequest::Transfer(transfer) => match transfer_from_wire(only_outcome(outcomes)) {
+                Some(outcome) => transfer.answer(outcome),
+                None => self.park_for_retry(cx, LeaderRequest::Transfer(Transfer { asked: None, ..transfer })),
+            },
+        }
+    }
+
+    /// Passes the leader's answers on to the callers. Commands that were certainly not appended are tried again.
+    fn on_commands_reply(
+        &mut self,
+        cx: &PartContext<'_>,
+        batch: &mut WriteBatch,
+        first: u32,
+        outcomes: Vec<Result<Bytes, ForwardError>>,
+    ) {
+        let first = usize::try_from(first).unwrap_or(usize::MAX);
+        if let Some(failure) = disk_space::overload_as_disk_full(cx, &outcomes) {
+            let end = first.saturating_add(outcomes.len()).min(batch.waiting.len());
+            return batch.waiting.remove_at(first.min(end)..end).fail(failure);
+        }
+        let retry = batch.waiting.answer_encoded(first, outcomes).retry;
+        if retry.is_empty() {
+            self.retry_after = RETRY_AFTER;
+        }
+        for (place, waiting) in retry {
+            let mut commands = batch.commands.clone().split_off(place);
+            drop(commands.split_off(waiting.len()));
+            self.park_for_retry(cx, LeaderRequest::Write(WriteBatch { commands, waiting }));
+        }
+    }
+
+    /// Handles the read index that the leader has told for reads of this node.
+    fn on_read_index_reply(
+        &mut self,
+        cx: &mut PartContext<'_>,
+        waiting: WaitingCallers,
+        by_lease: bool,
+        answer: Result<Bytes, ForwardError>,
+    ) {
+        let read_index = answer.and_then(|answer| decode_read_index(&answer).ok_or(ForwardError::Unknown));
+        match read_index.map_err(Failure::from_wire) {
+            // The log of a removed node does not grow any more.
+            Ok((_, index)) if index > cx.raft.log().last().index && removal::is_removed(cx) => {
+                waiting.fail(Failure::NotMember)
+            }
+            Ok((term, index)) => {
+                self.retry_after = RETRY_AFTER;
+                // The leader has committed this index. Tell the core now, so that the reads need not wait for the next
+                // heartbeat.
+                cx.input(Input::Committed { term, through: index });
+                cx.order(Order::ReadAt(index, waiting));
+            }
+            Err(Some(failure)) => waiting.fail(failure),
+            Err(None) => self.park_for_retry(cx, LeaderRequest::Read { waiting, by_lease }),
+        }
+    }
+
+    /// Fails the callers whose deadlines have passed, and handles the requests whose answers are overdue.
+    fn expire_requests(&mut self, cx: &mut PartContext<'_>) {
+        let now = cx.now;
+        let overdue = self.fail_expired(now, cx.raft.leader(), cx.raft.log().configuration());
+        let (mut has_reads, mut has_writes) = (false, false);
+        for (id, mut forwarded) in overdue {
+            let is_abandoned = forwarded.is_abandoned(now);
+            match forwarded.request {
+                LeaderRequest::Read { .. } | LeaderRequest::Transfer(_) => {
+                    has_reads |= forwarded.request.is_read();
+                    self.park_for_retry(cx, forwarded.request);
+                }
+                LeaderRequest::Write(batch) if is_abandoned => batch.waiting.fail(Failure::Unknown),
+                LeaderRequest::Write(ref mut batch) => {
+                    has_writes = true;
+                    for run in session_command_ranges(&batch.commands) {
+                        batch.waiting.remove_at(run).fail(Failure::Unknown);
+                    }
+                    if !batch.waiting.is_empty() {
+                        self.keep_forwarded(id, ForwardedRequest { overdue_at: Time::NEVER, ..forwarded });
+                    }
+                }
+                LeaderRequest::Change(change) if is_abandoned => cx.order(Order::ChangeInDoubt(forwarded.term, change)),
+                LeaderRequest::Change(ref change) if matches!(change.purpose, ChangePurpose::AskToStop(_)) => {
+                    self.park_for_retry(cx, forwarded.request);
+                }
+                // The answer may have been lost, but this node's log shows that the change has begun.
+                LeaderRequest::Change(change) if cx.raft.log().configuration().leads_to(&change.wanted) => {
+                    cx.order(Order::WatchChange(cx.raft.log().configured_at(), change));
+                }
+                // Do not send it again, because that could undo another change that was made since.
+                LeaderRequest::Change(_) => {
+                    let overdue_at = now.after(self.reply_timeout(cx, &forwarded.request));
+                    self.keep_forwarded(id, ForwardedRequest { overdue_at, ..forwarded });
                 }
             }
         }
-    }
-    if has_reads {
-        node.parts.forwarding.reply_timeouts.record_missed_reply(true);
-    }
-    if has_writes {
-        node.parts.forwarding.reply_timeouts.record_missed_reply(false);
-    }
-}
-
-/// Messages to `peer` were lost. Reads are sent again. Other requests may have arrived at `peer`, so they keep
-/// waiting for the answer.
-pub(crate) fn peer_unreachable(node: &mut RaftNode, peer: NodeId) {
-    for request in node.parts.forwarding.take_forwarded(|forwarded| forwarded.to == peer && forwarded.request.is_read())
-    {
-        park_for_retry(node, request);
-    }
-    node.parts.forwarding.connection_lost(peer);
-    if removal::is_removed(node) {
-        // This node was removed, so it will not learn from a later leader whether these requests took effect.
-        for request in node.parts.forwarding.take_forwarded(|forwarded| forwarded.to == peer) {
-            request.fail(Failure::Unknown);
+        if has_reads {
+            self.reply_timeouts.record_missed_reply(true);
+        }
+        if has_writes {
+            self.reply_timeouts.record_missed_reply(false);
         }
     }
-}
 
-/// Returns whether this node will hear of the next leader, so that requests may wait here for it.
-fn will_learn_of_leader(node: &mut RaftNode) -> bool {
-    if removal::is_removed(node) {
-        return false;
+    /// Messages to `peer` were lost. Reads are sent again. Other requests may have arrived at `peer`, so they keep
+    /// waiting for the answer.
+    pub(in crate::node) fn peer_unreachable(&mut self, cx: &PartContext<'_>, peer: NodeId) {
+        for request in self.take_forwarded(|forwarded| forwarded.to == peer && forwarded.request.is_read()) {
+            self.park_for_retry(cx, request);
+        }
+        self.connection_lost(peer);
+        if removal::is_removed(cx) {
+            // This node was removed, so it will not learn from a later leader whether these requests took effect.
+            for request in self.take_forwarded(|forwarded| forwarded.to == peer) {
+                request.fail(Failure::Unknown);
+            }
+        }
     }
-    if !removal::is_member_in_log(node) {
-        // This node is being added to the group. It gets no message if that fails, so check again after a moment.
-        retry_soon(node);
+
+    /// Returns whether this node will hear of the next leader, so that requests may wait here for it.
+    fn will_learn_of_leader(&mut self, cx: &PartContext<'_>) -> bool {
+        if removal::is_removed(cx) {
+            return false;
+        }
+        if !removal::is_member_in_log(cx) {
+            // This node is being added to the group. It gets no message if that fails, so check again after a moment.
+            self.retry_soon(cx.now);
+        }
+        true
     }
-    true
 }
 
 /// Returns the only outcome in the answer to a read index request, a membership change or a transfer.

@@ -2,32 +2,30 @@
 
 use std::sync::Arc;
 
-use actix::WeakAddr;
-use actix::prelude::*;
-use raft_actor_core::{NodeId, Role};
+use raft_actor_core::NodeId;
 
-use super::{accept_batch, reads, waiting_reads};
+use super::duplicates::RecentForwards;
 use crate::callers::{ReplySink, observation};
-use crate::envelope::{Body, Envelope, Forward, ForwardError, ForwardKind, ForwardReply};
-use crate::node::membership::{changes, leadership};
-use crate::node::messages::SendEnvelope;
-use crate::node::questions::PeerQuestion;
+use crate::envelope::{Forward, ForwardError, ForwardKind, ForwardReply, PeerMessage};
+use crate::handle::ClientBatch;
+use crate::node::context::PartContext;
+use crate::node::messages::SendReply;
 use crate::node::snapshots::disk_space::disk_full_failure;
-use crate::node::{RaftNode, RemoteClientRequest};
 use crate::transport::ClientRequest;
 use crate::transport::client_notice::ClientNotice;
 
-/// Serves requests that another node has forwarded, or sends them back. They are never forwarded again.
-pub(crate) fn receive(node: &mut RaftNode, origin: NodeId, forward: Forward, ctx: &mut Context<RaftNode>) {
-    // A member may repeat a question with the same id, and needs an answer each time.
-    if let Some(question) = PeerQuestion::decode(&forward) {
-        return question.answer(node, origin, forward.id);
-    }
-    if !node.parts.recent_forwards.is_new(origin, forward.id) {
+/// Returns whether to serve requests that another node has forwarded. Otherwise they were sent back, or are a copy.
+pub(in crate::node) fn may_serve_forward(
+    cx: &PartContext<'_>,
+    recent: &mut RecentForwards,
+    origin: NodeId,
+    forward: &Forward,
+) -> bool {
+    if !recent.is_new(origin, forward.id) {
         // A transport may deliver a message twice. The first copy was answered, or will be. Serving the second one
         // could apply its commands twice.
         tracing::debug!(%origin, id = forward.id, "a Forward came again");
-        return;
+        return false;
     }
     let may_repeat = match forward.kind {
         ForwardKind::Write | ForwardKind::Membership | ForwardKind::Transfer => false,
@@ -37,106 +35,91 @@ pub(crate) fn receive(node: &mut RaftNode, origin: NodeId, forward: Forward, ctx
         | ForwardKind::ReadIndex
         | ForwardKind::LeaseReadIndex => true,
     };
-    if !may_repeat && forward.term.is_some_and(|term| !node.raft.remembers_leading(term)) {
+    if !may_repeat && forward.term.is_some_and(|term| !cx.raft.remembers_leading(term)) {
         // This request was sent to this node when it led, before it restarted. It may already have been served.
         // Serving it again, or answering "not the leader" (the sender would retry), could apply it twice.
-        return refuse(node, origin, &forward, ForwardError::Forgotten);
+        refuse(cx, origin, forward, ForwardError::Forgotten);
+        return false;
     }
-    if node.raft.role() != Role::Leader {
-        let error = ForwardError::NotLeader { leader: node.raft.leader() };
-        return refuse(node, origin, &forward, error);
+    if !cx.is_leader() {
+        refuse(cx, origin, forward, ForwardError::NotLeader { leader: cx.raft.leader() });
     }
-    match forward.kind {
-        ForwardKind::Membership => changes::accept_forwarded(node, origin, forward, ctx),
-        ForwardKind::Transfer => leadership::accept_forwarded(node, origin, forward, ctx),
-        ForwardKind::ReadIndex | ForwardKind::LeaseReadIndex => reads::reply_read_index(node, origin, &forward, ctx),
-        ForwardKind::Write | ForwardKind::Read | ForwardKind::LeaseRead | ForwardKind::ReadLocal => {
-            let outlet = reply_sender(node, origin);
-            accept_forward(node, forward, outlet, ctx);
+    cx.is_leader()
+}
+
+/// What a remote client wants.
+enum ClientNeed {
+    /// To know whether this node is in contact with its group.
+    Ping,
+    /// Answers once they have changed.
+    Wait,
+    /// Answers from the state of this node.
+    LocalState,
+    /// Writes or reads that only a leader serves.
+    Leader,
+    /// Only nodes ask for a read index, and only operators change the membership or the leader.
+    NotForClients,
+}
+
+impl ClientNeed {
+    fn of(forward: &Forward) -> Self {
+        match (forward.kind, &forward.requests[..]) {
+            (ForwardKind::ReadLocal, [only]) if *only == observation::encode_ping() => Self::Ping,
+            (ForwardKind::ReadLocal, [first, ..]) if observation::is_wait(first) => Self::Wait,
+            (ForwardKind::ReadLocal, _) => Self::LocalState,
+            (ForwardKind::Write | ForwardKind::Read | ForwardKind::LeaseRead, _) => Self::Leader,
+            (
+                ForwardKind::ReadIndex | ForwardKind::LeaseReadIndex | ForwardKind::Membership | ForwardKind::Transfer,
+                _,
+            ) => Self::NotForClients,
         }
     }
 }
 
-/// Serves a remote client's request, or refuses it with the leader's id. The request is never forwarded: the client
+/// A request of a remote client that this node serves.
+#[expect(clippy::large_enum_variant, reason = "nearly all requests are of the large kind")]
+pub(in crate::node) enum AcceptedClientRequest {
+    Batch(ClientBatch),
+    Waiters(ClientRequest),
+}
+
+/// Accepts a remote client's request, or refuses it with the leader's id. The request is never forwarded: the client
 /// connects to the leader itself, so its next requests take no detour.
-fn serve_remote_client(node: &mut RaftNode, request: ClientRequest, ctx: &mut Context<RaftNode>) {
-    if request.forward.kind == ForwardKind::Write && disk_full_failure(node).is_some() {
+pub(in crate::node) fn accept_or_refuse(
+    cx: &mut PartContext<'_>,
+    request: ClientRequest,
+) -> Option<AcceptedClientRequest> {
+    if request.forward.kind == ForwardKind::Write && disk_full_failure(cx).is_some() {
         request.notify(ClientNotice::DiskFull);
     }
-    match (request.forward.kind, node.raft.role()) {
+    let error = match ClientNeed::of(&request.forward) {
         // A node that was removed or is cut off learns of no new members, so an idle client has to move on.
-        (ForwardKind::ReadLocal, Role::Follower | Role::Candidate | Role::Learner)
-            if request.forward.requests == [observation::encode_ping()]
-                && !(node.raft.is_quiescent() || node.raft.hears_leader(node.clock.now())) =>
-        {
-            request.refuse(ForwardError::NotLeader { leader: None });
+        ClientNeed::Ping if !cx.has_contact_with_leader() => ForwardError::NotLeader { leader: None },
+        ClientNeed::Ping | ClientNeed::Wait => return Some(AcceptedClientRequest::Waiters(request)),
+        ClientNeed::Leader if !cx.is_leader() => {
+            // The leader that this node knows may have failed. A quiescent group would not notice that.
+            cx.wake_group();
+            ForwardError::NotLeader { leader: cx.raft.leader() }
         }
-        (ForwardKind::ReadLocal, _)
-            if request.forward.requests.first().is_some_and(|first| observation::is_wait(first)) =>
-        {
-            waiting_reads::add_remote(node, request);
+        ClientNeed::Leader | ClientNeed::LocalState => {
+            let batch = cx.links.handles.queue.accept_forward(request.forward, cx.now, request.replies);
+            return Some(AcceptedClientRequest::Batch(batch));
         }
-        (ForwardKind::ReadLocal, _)
-        | (ForwardKind::Write | ForwardKind::Read | ForwardKind::LeaseRead, Role::Leader) => {
-            accept_forward(node, request.forward, request.replies, ctx);
-        }
-        (
-            ForwardKind::Write | ForwardKind::Read | ForwardKind::LeaseRead,
-            Role::Follower | Role::Candidate | Role::Learner,
-        ) => {
-            // The leader that this node knows may have failed. A quiescent group would not notice that, so wake the
-            // group.
-            node.wake_group(ctx);
-            request.refuse(ForwardError::NotLeader { leader: node.raft.leader() });
-        }
-        // Clients have no use for these requests: only nodes ask for a read index, and only operators change the
-        // membership or the leader.
-        (ForwardKind::ReadIndex | ForwardKind::LeaseReadIndex | ForwardKind::Membership | ForwardKind::Transfer, _) => {
-            request.refuse(ForwardError::BadRequest)
-        }
-    }
-}
-
-/// Accepts requests whose callers are at another node, or are remote clients.
-fn accept_forward(node: &mut RaftNode, forward: Forward, outlet: ReplySink, ctx: &mut Context<RaftNode>) {
-    let batch = node.client_side.queue.accept_forward(forward, node.clock.now(), outlet);
-    accept_batch(node, batch, ctx);
+        ClientNeed::NotForClients => ForwardError::BadRequest,
+    };
+    request.refuse(error);
+    None
 }
 
 /// Answers all forwarded requests with an error.
-pub(crate) fn refuse(node: &mut RaftNode, origin: NodeId, forward: &Forward, error: ForwardError) {
+pub(in crate::node) fn refuse(cx: &PartContext<'_>, origin: NodeId, forward: &Forward, error: ForwardError) {
     let outcomes = forward.requests.iter().map(|_| Err(error)).collect();
-    node.send(origin, Body::ForwardReply(ForwardReply { id: forward.id, first: 0, outcomes }));
+    cx.send(origin, PeerMessage::ForwardReply(ForwardReply { id: forward.id, first: 0, outcomes }));
 }
 
 /// Returns a function that sends answers to the node `origin`, which forwarded the requests. Any thread may call
 /// it.
-pub(crate) fn reply_sender(node: &RaftNode, origin: NodeId) -> ReplySink {
-    let (from, group) = (node.context.node, node.group);
-    let addr = node.address.clone();
-    Arc::new(move |reply| {
-        let envelope = Envelope { from, to: origin, group, body: Body::ForwardReply(reply) };
-        if let Some(addr) = addr.as_ref().and_then(WeakAddr::upgrade) {
-            addr.do_send(SendEnvelope(envelope));
-        }
-    })
-}
-
-impl Handler<RemoteClientRequest> for RaftNode {
-    type Result = ();
-
-    fn handle(&mut self, RemoteClientRequest { request, credit }: RemoteClientRequest, ctx: &mut Context<Self>) {
-        serve_remote_client(self, request, ctx);
-        drop(credit);
-        self.parts.status.mark_stale();
-        self.run_timers(ctx);
-    }
-}
-
-impl Handler<SendEnvelope> for RaftNode {
-    type Result = ();
-
-    fn handle(&mut self, SendEnvelope(envelope): SendEnvelope, _: &mut Context<Self>) {
-        self.context.outbound.send(envelope);
-    }
+pub(in crate::node) fn reply_sender(cx: &PartContext<'_>, origin: NodeId) -> ReplySink {
+    let member = cx.links.address.clone();
+    Arc::new(move |reply| member.do_send(SendReply { to: origin, reply }))
 }

@@ -14,9 +14,7 @@ use raft_actor_core::{Entries, LogIndex, LogPosition, ReadId, Term, Time};
 
 use crate::callers::{AnswerSink, Failure, WaitingCallers};
 use crate::handle::StopReason;
-use crate::node::parts::Part;
-use crate::node::{NodeSetup, RaftNode};
-use crate::state_machine::Applied;
+use crate::state_machine::BatchCallers;
 
 /// The callers of consecutive commands in this node's log.
 struct ProposalCallers {
@@ -61,7 +59,7 @@ pub(crate) struct PendingRequests {
 }
 
 impl PendingRequests {
-    fn new() -> Self {
+    pub(crate) fn new() -> Self {
         Self {
             proposed: VecDeque::new(),
             asked: BTreeMap::new(),
@@ -84,8 +82,13 @@ impl PendingRequests {
         !has_writes && !has_reads && self.querying.iter().all(WaitingCallers::is_answered)
     }
 
+    /// Returns whether callers wait for a commit, or for a read index.
+    pub(crate) fn awaits_core(&self) -> bool {
+        !self.proposed.is_empty() || !self.asked.is_empty()
+    }
+
     /// Adds the callers of commands that were appended to the log. `first`: the term and index of the first command.
-    pub(super) fn propose(&mut self, first: LogPosition, waiting: WaitingCallers) {
+    pub(crate) fn propose(&mut self, first: LogPosition, waiting: WaitingCallers) {
         if waiting.is_empty() {
             return;
         }
@@ -94,13 +97,13 @@ impl PendingRequests {
     }
 
     /// Adds reads whose read index the core has to confirm.
-    pub(super) fn ask(&mut self, id: ReadId, waiting: WaitingCallers) {
+    pub(crate) fn ask(&mut self, id: ReadId, waiting: WaitingCallers) {
         self.note_deadline(&waiting);
         self.asked.insert(id, waiting);
     }
 
     /// Adds the request of another node for a read index.
-    pub(super) fn add_read_index_request(&mut self, id: ReadId, waiting: WaitingCallers) {
+    pub(crate) fn add_read_index_request(&mut self, id: ReadId, waiting: WaitingCallers) {
         self.ask(id, waiting);
         self.indexes.insert(id);
     }
@@ -118,30 +121,30 @@ impl PendingRequests {
     }
 
     /// Adds reads that this node answers once all entries through `index` are applied.
-    pub(super) fn wait_for_index(&mut self, index: LogIndex, waiting: WaitingCallers) {
+    pub(crate) fn wait_for_index(&mut self, index: LogIndex, waiting: WaitingCallers) {
         self.note_deadline(&waiting);
         self.confirmed.push((index, waiting));
     }
 
     /// Removes reads that the core cannot confirm.
-    pub(super) fn refuse(&mut self, id: ReadId) -> Option<WaitingCallers> {
+    pub(crate) fn refuse(&mut self, id: ReadId) -> Option<WaitingCallers> {
         self.indexes.remove(&id);
         self.asked.remove(&id)
     }
 
     /// Removes the reads whose read index is after `last`.
-    pub(super) fn take_reads_beyond(&mut self, last: LogIndex) -> Vec<WaitingCallers> {
+    pub(crate) fn take_reads_beyond(&mut self, last: LogIndex) -> Vec<WaitingCallers> {
         self.confirmed.extract_if(.., |(index, _)| *index > last).map(|(_, waiting)| waiting).collect()
     }
 
     /// Removes the reads that may be answered once all entries through `sent` are applied.
-    pub(super) fn take_answerable_reads(&mut self, sent: LogIndex) -> Vec<WaitingCallers> {
+    pub(crate) fn take_answerable_reads(&mut self, sent: LogIndex) -> Vec<WaitingCallers> {
         self.confirmed.extract_if(.., |(index, _)| *index <= sent).map(|(_, waiting)| waiting).collect()
     }
 
     /// Records reads that are now given to the state machine. Returns the handle through which it answers their
     /// callers.
-    pub(super) fn query(&mut self, mut waiting: WaitingCallers) -> AnswerSink {
+    pub(crate) fn query(&mut self, mut waiting: WaitingCallers) -> AnswerSink {
         self.note_deadline(&waiting);
         while self.querying.front().is_some_and(WaitingCallers::is_answered) {
             self.querying.pop_front().into_iter().for_each(WaitingCallers::complete);
@@ -158,12 +161,14 @@ impl PendingRequests {
     /// another term, the command was certainly not applied, and its caller learns that (§8). The same is true for
     /// commands at later indexes whose term is older than that of the last entry, because terms in a log never
     /// decrease.
-    pub(crate) fn apply(&mut self, entries: &Entries) -> Vec<(LogIndex, AnswerSink)> {
+    pub(crate) fn apply(&mut self, entries: &Entries) -> BatchCallers {
         let (Some(first), Some(last)) = (entries.first_index(), entries.last_position()) else {
-            return Vec::new();
+            return BatchCallers::new();
         };
-        let mut answers = Vec::new();
-        for mut proposed in std::mem::take(&mut self.proposed) {
+        let mut answers = BatchCallers::new();
+        // Take each item from the front, and put what is left of it at the back. That keeps the order, and the buffer.
+        for _ in 0..self.proposed.len() {
+            let Some(mut proposed) = self.proposed.pop_front() else { break };
             debug_assert!(proposed.last_index() >= first, "the callers of all earlier entries were answered with them");
             let mut reached = proposed.split_below(last.index.next());
             if last.rules_out(proposed.first) {
@@ -196,7 +201,7 @@ impl PendingRequests {
     }
 
     /// Fails the callers whose deadlines have passed.
-    fn fail_expired(&mut self, now: Time) {
+    pub(crate) fn fail_expired(&mut self, now: Time) {
         if now < self.earliest_deadline {
             return;
         }
@@ -217,27 +222,13 @@ impl PendingRequests {
         self.querying.retain(|waiting| !waiting.is_answered());
         self.earliest_deadline = earliest;
     }
-}
 
-impl Part for PendingRequests {
-    fn from_setup(_: &NodeSetup) -> Self {
-        Self::new()
-    }
-
-    fn next_deadline(&self, _: &RaftNode) -> Time {
+    pub(crate) fn next_deadline(&self) -> Time {
         self.earliest_deadline
     }
 
-    fn expire(node: &mut RaftNode, now: Time) {
-        node.parts.pending.fail_expired(now);
-    }
-
-    fn on_applied(&mut self, applied: &Applied, _: Time) {
-        self.applied(applied.through);
-    }
-
     /// The snapshot has replaced entries, so the outcome of their commands is unknown.
-    fn on_snapshot_installed(&mut self, &Applied { through, .. }: &Applied, _: Time) {
+    pub(crate) fn on_snapshot_installed(&mut self, through: LogIndex) {
         for mut proposed in std::mem::take(&mut self.proposed) {
             proposed.split_below(through.next()).waiting.fail(Failure::Unknown);
             if !proposed.waiting.is_empty() {
@@ -246,7 +237,7 @@ impl Part for PendingRequests {
         }
     }
 
-    fn on_stop(&mut self, reason: &StopReason) {
+    pub(crate) fn on_stop(&mut self, reason: &StopReason) {
         let untouched = Failure::NodeStopped { reason: reason.clone(), maybe_applied: false };
         let unknown = Failure::NodeStopped { reason: reason.clone(), maybe_applied: true };
         self.proposed.drain(..).for_each(|proposed| proposed.waiting.fail(unknown.clone()));
@@ -264,7 +255,7 @@ fn encode_read_index(term: Term, index: LogIndex) -> Bytes {
 }
 
 /// Decodes what [`encode_read_index`] returned.
-pub(super) fn decode_read_index(answer: &[u8]) -> Option<(Term, LogIndex)> {
+pub(crate) fn decode_read_index(answer: &[u8]) -> Option<(Term, LogIndex)> {
     let (term, index) = answer.split_first_chunk()?;
     let index = index.try_into().ok()?;
     Some((Term::new(u64::from_le_bytes(*term)), LogIndex::new(u64::from_le_bytes(index))))

@@ -3,14 +3,14 @@
 //! The node passes chunks and replies to the actors that send and receive snapshots. The core only learns of complete
 //! snapshots ([`SnapshotReceived`](crate::replication::SnapshotReceived)).
 
-use actix::{AsyncContext, Context};
 use litemap::LiteMap;
 use raft_actor_core::{NodeId, Role, SendSnapshotOrder};
 
-use crate::envelope::{Body, SnapshotChunk, SnapshotOutcome, SnapshotReply};
+use crate::envelope::{PeerMessage, SnapshotChunk, SnapshotOutcome, SnapshotReply};
 use crate::handle::StopReason;
+use crate::node::context::PartContext;
 use crate::node::parts::{Part, RoleChange};
-use crate::node::{MembersChanged, NodeSetup, RaftNode};
+use crate::node::{MemberSetup, MembersChanged};
 use crate::replication::{OutgoingTransfer, SnapshotReceiverHandle};
 use crate::transport::FlowControlCredit;
 
@@ -23,7 +23,7 @@ pub(crate) struct SnapshotTransfers {
 }
 
 impl Part for SnapshotTransfers {
-    fn from_setup(_: &NodeSetup) -> Self {
+    fn from_setup(_: &MemberSetup) -> Self {
         Self::default()
     }
 
@@ -42,46 +42,45 @@ impl Part for SnapshotTransfers {
     }
 }
 
-/// Sends the newest snapshot to a peer, as the core has ordered. This is a new round, so it replaces a transfer to
-/// that peer that is in progress.
-pub(crate) fn send(node: &mut RaftNode, order: SendSnapshotOrder) {
-    let Some(file) = node.context.snapshots.newest() else {
-        tracing::warn!(peer = %order.peer, "there is no snapshot to send");
-        return node.context.cannot_send_to(order.peer);
-    };
-    tracing::info!(node = %node.context.node, peer = %order.peer, position = %file.id().position,
+impl SnapshotTransfers {
+    /// Sends the newest snapshot to a peer, as the core has ordered. This is a new round, so it replaces a transfer to
+    /// that peer that is in progress.
+    pub(in crate::node) fn send(&mut self, cx: &PartContext<'_>, order: SendSnapshotOrder) {
+        let Some(file) = cx.links.streams.snapshots.newest() else {
+            tracing::warn!(peer = %order.peer, "there is no snapshot to send");
+            return cx.links.streams.cannot_send_to(order.peer);
+        };
+        tracing::info!(node = %cx.node(), peer = %order.peer, position = %file.id().position,
         bytes = file.id().size_bytes, "sends a snapshot");
-    let sending = OutgoingTransfer::start(node.context.clone(), order, file);
-    node.parts.snapshot_transfers.sendings.insert(order.peer, sending);
-}
-
-pub(crate) fn receive_chunk(
-    node: &mut RaftNode,
-    from: NodeId,
-    chunk: SnapshotChunk,
-    credit: FlowControlCredit,
-    ctx: &mut Context<RaftNode>,
-) {
-    let SnapshotChunk { term, round, id, .. } = chunk;
-    // The core checks the term of complete snapshots (Figure 13, rule 1). Until then, this check keeps nodes that
-    // do not lead from filling the disk. The leader is known from its heartbeats, which do not wait for snapshots.
-    if (node.raft.leader(), node.raft.term()) != (Some(from), term) {
-        return tracing::debug!(%from, %term, "a chunk of a snapshot from a node that does not lead");
+        let sending = OutgoingTransfer::start(cx.links.streams.clone(), order, file);
+        self.sendings.insert(order.peer, sending);
     }
-    if node.raft.commit() >= id.position.index {
-        let outcome = SnapshotOutcome::Covered;
-        let reply = SnapshotReply { id, round, received: id.size_bytes, outcome };
-        node.send(from, Body::SnapshotReply(reply));
-        return;
-    }
-    let start = || SnapshotReceiverHandle::start(node.context.clone(), ctx.address().recipient());
-    node.parts.snapshot_transfers.reception.get_or_insert_with(start).accept_chunk(from, chunk, credit);
-}
 
-pub(crate) fn on_snapshot_reply(node: &mut RaftNode, from: NodeId, reply: SnapshotReply) {
-    // Replies to a transfer that has ended are ignored.
-    if let Some(sending) = node.parts.snapshot_transfers.sendings.get(&from) {
-        node.parts.autopilot.record_snapshot_progress(from, reply.received);
-        sending.accept_reply(reply);
+    pub(in crate::node) fn receive_chunk(
+        &mut self,
+        cx: &PartContext<'_>,
+        from: NodeId,
+        chunk: SnapshotChunk,
+        credit: FlowControlCredit,
+    ) {
+        let SnapshotChunk { term, round, id, .. } = chunk;
+        // The core checks the term of complete snapshots (Figure 13, rule 1). Until then, this check keeps nodes that
+        // do not lead from filling the disk. The leader is known from its heartbeats, which do not wait for snapshots.
+        if (cx.raft.leader(), cx.raft.term()) != (Some(from), term) {
+            return tracing::debug!(%from, %term, "a chunk of a snapshot from a node that does not lead");
+        }
+        if cx.raft.commit() >= id.position.index {
+            let outcome = SnapshotOutcome::Covered;
+            let reply = SnapshotReply { id, round, received: id.size_bytes, outcome };
+            cx.send(from, PeerMessage::SnapshotReply(reply));
+            return;
+        }
+        let start = || SnapshotReceiverHandle::start(cx.links.streams.clone(), cx.links.address.recipient());
+        self.reception.get_or_insert_with(start).accept_chunk(from, chunk, credit);
+    }
+
+    /// Passes a reply to its transfer. Returns false if that has ended.
+    pub(in crate::node) fn accept_reply(&self, from: NodeId, reply: SnapshotReply) -> bool {
+        self.sendings.get(&from).map(|sending| sending.accept_reply(reply)).is_some()
     }
 }

@@ -10,23 +10,17 @@
 
 use std::time::Duration;
 
-use actix::Context;
 use litemap::LiteMap;
 use raft_actor_core::{NodeId, Time};
 
-use crate::envelope::{Body, ForwardReply};
-use crate::node::parts::{Part, RoleChange};
-use crate::node::questions::PeerQuestion;
-use crate::node::{NodeSetup, RaftNode};
+use crate::envelope::{PeerMessage, PeerQuestion};
+use crate::node::context::PartContext;
 use crate::state_machine::TakeSnapshot;
 
 /// A turn ends when its member has not asked for this many heartbeat intervals.
 const TURN_HEARTBEATS: u32 = 2;
 /// Maximum time that a member waits for its turn, even if its log does not grow.
 const WAIT_MAX: Duration = Duration::from_secs(300);
-/// The answers of a leader.
-const WAIT: u8 = 0;
-const GO: u8 = 1;
 
 /// This member's turn, and on a leader those of all members.
 pub(crate) struct SnapshotTurns {
@@ -51,117 +45,107 @@ struct WaitingSnapshot {
 }
 
 impl SnapshotTurns {
-    /// Returns whether this is the id of this member's question.
-    pub(crate) fn has_asked(&self, id: u64) -> bool {
-        self.question == Some(id)
+    pub(super) fn new(bytes_min: u64) -> Self {
+        Self { bytes_min, waiting: None, ask_at: Time::NEVER, question: None, given: LiteMap::new() }
+    }
+
+    pub(super) fn next_deadline(&self) -> Time {
+        self.ask_at
+    }
+
+    pub(super) fn is_waiting(&self) -> bool {
+        self.waiting.is_some()
+    }
+
+    /// Ends the wait if it is too long or `is_needed_now` holds, and asks the leader again if that is due.
+    pub(super) fn run(&mut self, cx: &PartContext<'_>, is_needed_now: bool) {
+        if self.waiting.as_ref().is_some_and(|waiting| is_needed_now || waiting.must_begin(cx)) {
+            self.begin(cx);
+        }
+        if cx.now >= self.ask_at {
+            self.ask(cx);
+        }
+    }
+
+    /// Begins a snapshot when it is this member's turn.
+    pub(super) fn take_in_turn(&mut self, cx: &mut PartContext<'_>) {
+        let (now, log_bytes) = (cx.now, cx.raft.applied_log_bytes());
+        let expected_bytes = cx.links.streams.snapshots.newest().map_or(log_bytes, |newest| newest.id().size_bytes);
+        self.waiting = Some(WaitingSnapshot { since: now, answered_at: now, log_bytes });
+        if expected_bytes < self.bytes_min {
+            return self.begin(cx);
+        }
+        (self.ask_at, self.question) = (now, Some(PeerQuestion::SnapshotTurn.id(cx.shared.ids.next_id())));
+    }
+
+    /// Begins the snapshot that waits for its turn, if there is one.
+    pub(in crate::node) fn begin(&mut self, cx: &PartContext<'_>) {
+        if self.waiting.take().is_some() {
+            cx.links.machine.take_snapshot.do_send(TakeSnapshot::ForLog);
+        }
     }
 
     /// Gives up this member's turn, because its snapshot is written or has failed.
     pub(super) fn end(&mut self) {
         (self.ask_at, self.question) = (Time::NEVER, None);
     }
-}
 
-impl Part for SnapshotTurns {
-    fn from_setup(setup: &NodeSetup) -> Self {
-        let bytes_min = setup.staggers_snapshots_from_bytes;
-        Self { bytes_min, waiting: None, ask_at: Time::NEVER, question: None, given: LiteMap::new() }
-    }
-
-    fn next_deadline(&self, _: &RaftNode) -> Time {
-        self.ask_at
-    }
-
-    fn poll(node: &mut RaftNode, now: Time, _: &mut Context<RaftNode>) {
-        if node.parts.snapshot_turns.waiting.as_ref().is_some_and(|waiting| must_begin(node, waiting, now)) {
-            begin(node);
-        }
-        if now >= node.parts.snapshot_turns.ask_at {
-            ask(node, now);
-        }
-    }
-
-    fn on_role_change(&mut self, _: &RoleChange) {
+    /// Forgets the turns that this member has given as a leader.
+    pub(super) fn on_role_change(&mut self) {
         self.given.clear();
     }
-}
 
-/// Begins a snapshot when it is this member's turn.
-pub(super) fn take_in_turn(node: &mut RaftNode) {
-    let (now, log_bytes) = (node.stepped_at, node.raft.applied_log_bytes());
-    let expected_bytes = node.context.snapshots.newest().map_or(log_bytes, |newest| newest.id().size_bytes);
-    let turns = &mut node.parts.snapshot_turns;
-    turns.waiting = Some(WaitingSnapshot { since: now, answered_at: now, log_bytes });
-    if expected_bytes < turns.bytes_min {
-        return begin(node);
-    }
-    (turns.ask_at, turns.question) = (now, Some(node.ids.next_id()));
-}
-
-/// Begins the snapshot that waits for its turn, if there is one.
-pub(super) fn begin(node: &mut RaftNode) {
-    if node.parts.snapshot_turns.waiting.take().is_some() {
-        node.machine.take_snapshot.do_send(TakeSnapshot::ForLog);
-    }
-}
-
-fn must_begin(node: &RaftNode, waiting: &WaitingSnapshot, now: Time) -> bool {
-    !node.parts.snapshots.callers.is_empty()
-        || node.parts.disk_space.is_freeing()
-        || node.raft.leader().is_none()
-        || now.since(waiting.answered_at) >= node.raft.settings().election_timeout_min()
-        || now.since(waiting.since) >= WAIT_MAX
-        || node.raft.applied_log_bytes() / 2 >= waiting.log_bytes
-}
-
-/// Asks the leader for a turn, or tells it that this member is still writing.
-fn ask(node: &mut RaftNode, now: Time) {
-    let (own, interval) = (node.context.node, node.raft.settings().heartbeat());
-    let turns = &mut node.parts.snapshot_turns;
-    turns.ask_at = now.after(interval);
-    let question = if turns.waiting.is_some() { PeerQuestion::SnapshotTurn } else { PeerQuestion::KeepSnapshotTurn };
-    match (node.raft.leader(), turns.question) {
-        (Some(leader), _) if leader == own => {
-            let answer = answer(node, own, question);
-            follow(node, answer);
+    /// Asks the leader for a turn, or tells it that this member is still writing.
+    fn ask(&mut self, cx: &PartContext<'_>) {
+        let timeout = cx.raft.settings().heartbeat();
+        self.ask_at = cx.now.after(timeout);
+        let question = if self.is_waiting() { PeerQuestion::SnapshotTurn } else { PeerQuestion::KeepSnapshotTurn };
+        let (Some(leader), Some(id)) = (cx.raft.leader(), self.question) else { return };
+        if leader == cx.node() {
+            let may_write = self.may_write(cx, leader, question);
+            self.on_answer(cx, id, Some(may_write));
+        } else {
+            cx.send(leader, PeerMessage::Question { id, question, timeout });
         }
-        (Some(leader), Some(id)) => drop(node.send(leader, Body::Forward(question.encode(id, interval)))),
-        (None, _) | (_, None) => {}
     }
-}
 
-/// Decides whether a member may write its snapshot. One that is writing already counts, even if too many do. Learners
-/// need no turn, because no request waits for them.
-pub(crate) fn answer(node: &mut RaftNode, member: NodeId, question: PeerQuestion) -> u8 {
-    let (now, configuration) = (node.clock.now(), node.raft.log().configuration());
-    if configuration.learners.contains(&member) {
-        return GO;
+    /// Decides whether a member may write its snapshot. One that is writing already counts, even if too many do. Learners
+    /// need no turn, because no request waits for them.
+    pub(in crate::node) fn may_write(&mut self, cx: &PartContext<'_>, member: NodeId, question: PeerQuestion) -> bool {
+        let configuration = cx.raft.log().configuration();
+        if configuration.learners.contains(&member) {
+            return true;
+        }
+        self.given.retain(|other, until| *other != member && *until > cx.now);
+        let minority = configuration.voters.len().saturating_sub(1) / 2;
+        if question == PeerQuestion::SnapshotTurn && self.given.len() >= minority.max(1) {
+            return false;
+        }
+        self.given.insert(member, cx.now.after(cx.raft.settings().heartbeat() * TURN_HEARTBEATS));
+        true
     }
-    let given = &mut node.parts.snapshot_turns.given;
-    given.retain(|other, until| *other != member && *until > now);
-    let minority = configuration.voters.len().saturating_sub(1) / 2;
-    if question == PeerQuestion::SnapshotTurn && given.len() >= minority.max(1) {
-        return WAIT;
-    }
-    given.insert(member, now.after(node.raft.settings().heartbeat() * TURN_HEARTBEATS));
-    GO
-}
 
-/// Handles the leader's answer to this member's question.
-pub(crate) fn receive_answer(node: &mut RaftNode, reply: &ForwardReply) {
-    match reply.outcomes.first().map(|outcome| outcome.as_deref()) {
-        Some(Ok(&[answer])) => follow(node, answer),
-        // The leader's build gives no turns.
-        Some(_) | None => {
-            begin(node);
-            node.parts.snapshot_turns.end();
+    /// Handles the leader's answer to the question with this id. `may_write` is `None` if its build gives no turns.
+    pub(in crate::node) fn on_answer(&mut self, cx: &PartContext<'_>, id: u64, may_write: Option<bool>) {
+        if self.question != Some(id) {
+            return;
+        }
+        match may_write {
+            Some(false) => self.waiting.iter_mut().for_each(|waiting| waiting.answered_at = cx.now),
+            Some(true) => self.begin(cx),
+            None => {
+                self.begin(cx);
+                self.end();
+            }
         }
     }
 }
 
-fn follow(node: &mut RaftNode, answer: u8) {
-    match &mut node.parts.snapshot_turns.waiting {
-        Some(waiting) if answer == WAIT => waiting.answered_at = node.clock.now(),
-        Some(_) | None => begin(node),
+impl WaitingSnapshot {
+    fn must_begin(&self, cx: &PartContext<'_>) -> bool {
+        cx.raft.leader().is_none()
+            || cx.now.since(self.answered_at) >= cx.raft.settings().election_timeout_min()
+            || cx.now.since(self.since) >= WAIT_MAX
+            || cx.raft.applied_log_bytes() / 2 >= self.log_bytes
     }
 }

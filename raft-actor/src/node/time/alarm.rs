@@ -8,16 +8,16 @@
 
 use std::time::Duration;
 
-use actix::prelude::*;
-use raft_actor_core::{Commands, LogIndex, Time};
+use raft_actor_core::{LogIndex, Time};
 use tokio::sync::oneshot;
 
 use crate::clock::millis;
+use crate::node::MemberSetup;
+use crate::node::context::{Order, PartContext};
 use crate::node::parts::{Part, RoleChange};
-use crate::node::requests::proposals;
+use crate::node::requests::proposals::OwnEntry;
 use crate::node::snapshots::disk_space;
-use crate::node::{NodeSetup, RaftNode, initial_state};
-use crate::state_machine::{Applied, DueAlarm, GetDueAlarm};
+use crate::state_machine::{DueAlarm, GetDueAlarm};
 
 /// How long the leader waits after an alarm that it could not write, or whose command has no effect.
 const RETRY_AFTER: Duration = Duration::from_millis(100);
@@ -27,7 +27,7 @@ const REPEATS_MAX: u32 = 100;
 const LOOK_AGAIN_AFTER: Duration = Duration::from_millis(10);
 
 /// The state machine's alarm, as its node sees it.
-pub(crate) struct MachineAlarm {
+pub(in crate::node) struct MachineAlarm {
     /// The deadline in log time that the state machine has named last.
     deadline: Option<Duration>,
     phase: Phase,
@@ -83,45 +83,49 @@ enum Phase {
     Waiting,
     /// The state machine was asked for the command.
     Asking,
+    /// The command is being proposed. The log ended at this index before.
+    Proposing(LogIndex),
     /// The command is in the log up to this index, and not applied yet.
     Appended(LogIndex),
 }
 
+/// The state machine's answer to the question for the command of its alarm.
+pub(crate) struct AlarmAnswered {
+    /// The deadline that was due.
+    asked_for: Duration,
+    due: Option<DueAlarm>,
+}
+
 impl Part for MachineAlarm {
-    fn from_setup(_: &NodeSetup) -> Self {
+    fn from_setup(_: &MemberSetup) -> Self {
         let (phase, not_before, rings_at) = (Phase::Waiting, Time::ZERO, Time::NEVER);
         Self { deadline: None, phase, not_before, rings_at, last: None, has_reported_full_disk: false }
     }
 
-    fn next_deadline(&self, _: &RaftNode) -> Time {
+    fn run(&mut self, cx: &mut PartContext<'_>) {
+        self.rings_at = Time::NEVER;
+        if matches!(self.phase, Phase::Appended(last) if last <= cx.raft.applied()) {
+            self.phase = Phase::Waiting;
+        }
+        let Some(deadline) = self.deadline.filter(|_| self.phase == Phase::Waiting) else { return };
+        let Some(time) = cx.shared.log_time.leader_time(cx.now).filter(|_| !cx.shared.is_shutting_down) else { return };
+        let rings_at = cx.now.after(deadline.saturating_sub(time)).max(self.not_before);
+        if cx.now < rings_at {
+            self.rings_at = rings_at;
+            return;
+        }
+        self.phase = Phase::Asking;
+        let ((answer, answered), member) = (oneshot::channel(), cx.links.address.clone());
+        cx.links.machine.alarm.do_send(GetDueAlarm { time, answer });
+        actix_rt::spawn(async move { member.do_send(AlarmAnswered { asked_for: deadline, due: answered.await.ok() }) });
+    }
+
+    fn next_deadline(&self, _: &PartContext<'_>) -> Time {
         self.rings_at
     }
 
-    fn poll(node: &mut RaftNode, now: Time, ctx: &mut Context<RaftNode>) {
-        let alarm = &mut node.parts.machine_alarm;
-        alarm.rings_at = Time::NEVER;
-        let Some(deadline) = alarm.deadline.filter(|_| alarm.phase == Phase::Waiting) else { return };
-        let Some(time) = node.parts.log_time.leader_time(now).filter(|_| !node.parts.shutdown.has_begun()) else {
-            return;
-        };
-        let rings_at = now.after(deadline.saturating_sub(time)).max(alarm.not_before);
-        if now < rings_at {
-            alarm.rings_at = rings_at;
-            return;
-        }
-        alarm.phase = Phase::Asking;
-        let (answer, answered) = oneshot::channel();
-        node.machine.alarm.do_send(GetDueAlarm { time, answer });
-        ctx.spawn(answered.into_actor(node).map(move |due, node, ctx| {
-            node.parts.machine_alarm.phase = Phase::Waiting;
-            if let Ok(due) = due {
-                write_if_due(node, due, ctx);
-            } else if node.parts.machine_alarm.deadline == Some(deadline) {
-                // If a command has just cancelled the alarm, the report of that command ends the delay.
-                node.parts.machine_alarm.not_before = node.clock.now().after(RETRY_AFTER);
-            }
-            node.run_timers(ctx);
-        }));
+    fn watches(&self, _: &PartContext<'_>) -> bool {
+        matches!(self.phase, Phase::Appended(_))
     }
 
     fn on_role_change(&mut self, _: &RoleChange) {
@@ -131,72 +135,72 @@ impl Part for MachineAlarm {
         }
         (self.not_before, self.last) = (Time::ZERO, None);
     }
-
-    fn on_applied(&mut self, applied: &Applied, _: Time) {
-        let deadline = applied.alarm_ms.map(Duration::from_millis);
-        if std::mem::replace(&mut self.deadline, deadline) != deadline {
-            self.not_before = Time::ZERO;
-        }
-        if matches!(self.phase, Phase::Appended(last) if last <= applied.through) {
-            self.phase = Phase::Waiting;
-        }
-    }
 }
 
-/// Proposes the alarm's command. The state machine may have moved its deadline since it was asked.
-fn write_if_due(node: &mut RaftNode, due: DueAlarm, ctx: &mut Context<RaftNode>) {
-    let (now, deadline) = (node.clock.now(), Duration::from_millis(due.deadline_ms));
-    if node.parts.log_time.leader_time(now).is_none_or(|time| time < deadline) {
-        return;
+impl MachineAlarm {
+    /// The state machine has named another deadline, in milliseconds of log time.
+    pub(in crate::node) fn set_deadline(&mut self, alarm_ms: Option<u64>) {
+        (self.deadline, self.not_before) = (alarm_ms.map(Duration::from_millis), Time::ZERO);
     }
-    let (before, time_ms) = (node.raft.log().last().index, node.parts.log_time.leader_time(now).map_or(0, millis));
-    let alarm = &mut node.parts.machine_alarm;
-    if alarm.last.as_ref().is_some_and(|last| last.delays(&due, before, now)) {
-        alarm.not_before = now.after(LOOK_AGAIN_AFTER);
-        return;
-    }
-    if !try_propose_alarm_command(node, &due, now, ctx) {
-        node.parts.machine_alarm.not_before = now.after(RETRY_AFTER);
-        return;
-    }
-    let is_applied = node.raft.applied() >= node.raft.log().last().index;
-    let alarm = &mut node.parts.machine_alarm;
-    alarm.phase = if is_applied { Phase::Waiting } else { Phase::Appended(node.raft.log().last().index) };
-    let earlier_repeats = alarm.last.as_ref().map_or(0, |last| last.repeats);
-    let repeats = alarm.last.as_ref().map_or(0, |last| last.repeats_of(&due, before));
-    if repeats == REPEATS_MAX && earlier_repeats < repeats {
-        tracing::warn!(node = %node.context.node, group = %node.group, ?deadline,
-            "the alarm of the state machine is due again after each of its commands, and is now written only ten times a \
-             second. Give a timer that sets itself a delay, let the command remove what is due, or implement alarms_due");
-    }
-    alarm.last = Some(WrittenAlarm { due, at: now, time_ms, last: node.raft.log().last().index, repeats });
-}
 
-/// Appends the copies of the command after a time stamp. Returns whether it did.
-fn try_propose_alarm_command(node: &mut RaftNode, due: &DueAlarm, now: Time, ctx: &mut Context<RaftNode>) -> bool {
-    if !node.client_side.queue.is_valid_command(&due.command) {
-        tracing::error!(node = %node.context.node, group = %node.group, bytes = due.command.len(),
-            "the command of the alarm is larger than the queue's limits allow; it is not written");
-        return false;
+    pub(in crate::node) fn on_answer(&mut self, cx: &mut PartContext<'_>, answer: AlarmAnswered) {
+        self.phase = Phase::Waiting;
+        if let Some(due) = answer.due {
+            self.write_if_due(cx, due);
+        } else if self.deadline == Some(answer.asked_for) {
+            // If a command has just cancelled the alarm, the report of that command ends the delay.
+            self.not_before = cx.now.after(RETRY_AFTER);
+        }
     }
-    let has_space =
-        disk_space::disk_full_failure(node).is_none() || disk_space::is_accepted_when_full(node, &due.command);
-    if !std::mem::replace(&mut node.parts.machine_alarm.has_reported_full_disk, !has_space) && !has_space {
-        tracing::warn!(node = %node.context.node, group = %node.group,
-            "the alarm of the state machine is due, but its command is not written until the disks have more space");
+
+    /// Proposes the alarm's command. The state machine may have moved its deadline since it was asked.
+    fn write_if_due(&mut self, cx: &mut PartContext<'_>, due: DueAlarm) {
+        let (now, deadline) = (cx.now, Duration::from_millis(due.deadline_ms));
+        if cx.shared.log_time.leader_time(now).is_none_or(|time| time < deadline) {
+            return;
+        }
+        let before = cx.raft.log().last().index;
+        if self.last.as_ref().is_some_and(|last| last.delays(&due, before, now)) {
+            self.not_before = now.after(LOOK_AGAIN_AFTER);
+        } else if self.may_propose(cx, &due) {
+            self.phase = Phase::Proposing(before);
+            cx.order(Order::Propose(OwnEntry::Alarm(due)));
+        } else {
+            self.not_before = now.after(RETRY_AFTER);
+        }
     }
-    if !has_space || node.raft.transfer_target().is_some() {
-        return false;
+
+    fn may_propose(&mut self, cx: &PartContext<'_>, due: &DueAlarm) -> bool {
+        if !cx.links.handles.queue.is_valid_command(&due.command) {
+            tracing::error!(node = %cx.node(), group = %cx.group(), bytes = due.command.len(),
+                "the command of the alarm is larger than the queue's limits allow; it is not written");
+            return false;
+        }
+        let has_space =
+            disk_space::disk_full_failure(cx).is_none() || disk_space::is_accepted_when_full(cx, &due.command);
+        if !std::mem::replace(&mut self.has_reported_full_disk, !has_space) && !has_space {
+            tracing::warn!(node = %cx.node(), group = %cx.group(),
+                "the alarm of the state machine is due, but its command is not written until the disks have more space");
+        }
+        has_space && cx.raft.transfer_target().is_none()
     }
-    node.wake_group(ctx);
-    initial_state::write_if_first(node, ctx);
-    let mut commands = Commands::from(vec![due.command.clone(); due.copies]);
-    node.parts.log_time.forget_last_stamp();
-    let uncommitted = proposals::uncommitted(node);
-    node.parts.log_time.tick(&mut commands, now, uncommitted);
-    let is_appended = proposals::propose_internal(node, commands, ctx);
-    if !is_appended {
-        node.parts.log_time.forget_last_stamp();
+
+    /// The core has appended or refused the command of this alarm.
+    pub(in crate::node) fn on_proposed(&mut self, cx: &PartContext<'_>, due: DueAlarm, is_appended: bool) {
+        let (Phase::Proposing(before), true) = (self.phase, is_appended) else {
+            (self.phase, self.not_before) = (Phase::Waiting, cx.now.after(RETRY_AFTER));
+            return;
+        };
+        let (last, time_ms) = (cx.raft.log().last().index, cx.shared.log_time.leader_time(cx.now).map_or(0, millis));
+        self.phase = Phase::Appended(last);
+        let earlier_repeats = self.last.as_ref().map_or(0, |last| last.repeats);
+        let repeats = self.last.as_ref().map_or(0, |last| last.repeats_of(&due, before));
+        if repeats == REPEATS_MAX && earlier_repeats < repeats {
+            tracing::warn!(node = %cx.node(), group = %cx.group(), deadline = ?Duration::from_millis(due.deadline_ms),
+                "the alarm of the state machine is due again after each of its commands, and is now written only ten times \
+                 a second. Give a timer that sets itself a delay, let the command remove what is due, or implement \
+                 alarms_due");
+        }
+        self.last = Some(WrittenAlarm { due, at: cx.now, time_ms, last, repeats });
     }
-    is_appended
 }

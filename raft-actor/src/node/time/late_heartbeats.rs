@@ -9,20 +9,13 @@
 
 use raft_actor_core::{Raft, Role, Time};
 
-use crate::node::RaftNode;
-
 /// Minimum number of heartbeats within a minimum election timeout. One of them may be lost, and the next one late.
 const HEARTBEATS_MIN: u32 = 3;
 
-/// Returns whether the node has to pass its deadline to the core now.
-pub(crate) fn is_deadline_due(node: &RaftNode, now: Time) -> bool {
-    now >= node.raft.next_deadline() && (now >= latest_deadline(&node.raft) || !node.scheduler.is_behind())
-}
-
-/// Returns the core's next deadline for the case that the thread is behind.
-pub(crate) fn latest_deadline(raft: &Raft) -> Time {
+/// Returns when the core has to be told that its deadline has passed.
+pub(crate) fn next_deadline(raft: &Raft, is_behind: bool) -> Time {
     let (deadline, settings) = (raft.next_deadline(), raft.settings());
-    if raft.role() != Role::Leader {
+    if !is_behind || raft.role() != Role::Leader {
         return deadline;
     }
     deadline.after((settings.election_timeout_min() / HEARTBEATS_MIN).saturating_sub(settings.heartbeat()))

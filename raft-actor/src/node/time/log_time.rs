@@ -2,29 +2,22 @@
 
 use std::time::Duration;
 
-use actix::Context;
-use bytes::{Buf, Bytes};
 use litemap::LiteMap;
 use raft_actor_core::{
     ClockReading, Commands, Entries, LogClock, LogIndex, Message as RaftMessage, NodeId, Raft, SameTermRun, Time,
 };
 
 use crate::clock::millis;
-use crate::envelope::{Body, ForwardReply};
-use crate::node::parts::{Part, RoleChange};
-use crate::node::requests::proposals;
-use crate::node::{NodeSetup, RaftNode};
+use crate::envelope::PeerMessage;
+use crate::node::MemberSetup;
+use crate::node::context::{Order, PartContext};
+use crate::node::requests::proposals::{self, OwnEntry};
 use crate::state_machine::Applied;
 use crate::state_machine::command::{self, LeaderStamp};
 
 /// Maximum age of the last time stamp in the log, in milliseconds, when the leader appends commands that have no stamp
 /// of their own. If the stamp is older, the leader first appends an entry with a new one.
 const RESOLUTION_MS: u64 = 10;
-
-/// A reading travels as a reply with this id, which no request has. So builds that know no readings ignore it. Its one
-/// outcome is the time in milliseconds and the index up to which it is valid, both as `u64` in little-endian.
-/// Without an outcome, the reply asks the leader to record the time, because its sender shuts down.
-pub(crate) const READING_ID: u64 = u64::MAX;
 
 /// This member's count of the log time, and what it has told the log and other members about it.
 #[derive(Debug)]
@@ -37,8 +30,8 @@ pub(crate) struct LogTime {
     /// When each member was last sent a reading, on its present connection.
     readings_sent: LiteMap<NodeId, Time>,
     lifetime_ms: u32,
-    /// Whether the state machine has an alarm, so that something waits for the log time to pass.
-    has_alarm: bool,
+    /// The deadline of the state machine's alarm, if something waits for the log time to pass.
+    alarm_ms: Option<u64>,
     /// Whether this leader has to record the time at once, because a member shuts down.
     is_record_requested: bool,
     /// The index of the entry that this follower waits for before it shuts down, and until when it waits.
@@ -55,14 +48,19 @@ impl LogTime {
             stamped_ms: None,
             readings_sent: LiteMap::new(),
             lifetime_ms: u32::try_from(lifetime.as_millis()).unwrap_or(u32::MAX),
-            has_alarm: false,
+            alarm_ms: None,
             is_record_requested: false,
             awaited_record: (LogIndex::ZERO, Time::ZERO),
         }
     }
 
+    pub(crate) fn from_setup(setup: &MemberSetup) -> Self {
+        let (time_ms, _) = setup.sessions.time_and_version();
+        Self::new(setup.session_lifetime, setup.raft.applied(), time_ms, setup.links.streams.clock.now())
+    }
+
     /// The group has another leader, or none. `noop`: the index of this member's no-op, if it is the new leader.
-    fn leader_changed(&mut self, noop: Option<LogIndex>, now: Time) {
+    pub(crate) fn leader_changed(&mut self, noop: Option<LogIndex>, now: Time) {
         self.clock.leader_changed(noop, now);
         self.stamped_ms = None;
         self.readings_sent.clear();
@@ -102,7 +100,7 @@ impl LogTime {
     }
 
     /// The state machine has loaded a snapshot, whose log time is `time_ms`. Any of its entries may be a command.
-    fn on_snapshot_loaded(&mut self, through: LogIndex, time_ms: u64, now: Time) {
+    pub(crate) fn on_snapshot_loaded(&mut self, through: LogIndex, time_ms: u64, now: Time) {
         self.last_command = self.last_command.max(through);
         self.applied(through, time_ms, now);
     }
@@ -144,9 +142,7 @@ impl LogTime {
         if commands.iter().next().is_none_or(command::needs_time_stamp) {
             return false;
         }
-        let mut all = tick_entry(stamp, uncommitted);
-        all.append(std::mem::take(commands));
-        *commands = all;
+        commands.prepend(&tick_entry(stamp, uncommitted));
         true
     }
 
@@ -154,102 +150,89 @@ impl LogTime {
     pub(crate) fn forget_last_stamp(&mut self) {
         self.stamped_ms = None;
     }
-}
 
-fn tick_entry(stamp: LeaderStamp, uncommitted: u64) -> Commands {
-    let mut tick = command::tick(stamp);
-    command::note_commit_lag(&mut tick, uncommitted + 1);
-    Commands::from(vec![tick.into()])
-}
-
-impl Part for LogTime {
-    fn from_setup(setup: &NodeSetup) -> Self {
-        let (time_ms, _) = setup.sessions.time_and_version();
-        Self::new(setup.session_lifetime, setup.raft.applied(), time_ms, setup.context.clock.now())
+    /// Returns an entry that only holds the present log time.
+    pub(crate) fn time_entry(&self, now: Time, uncommitted: u64) -> Commands {
+        let mut commands = Commands::default();
+        commands.prepend(&tick_entry(self.stamp_at(now), uncommitted));
+        commands
     }
 
-    fn poll(node: &mut RaftNode, now: Time, ctx: &mut Context<RaftNode>) {
-        append_time_entry_if_due(node, now, ctx);
+    /// The [entry](Self::time_entry) of this time was appended.
+    pub(crate) fn on_recorded(&mut self, now: Time) {
+        self.clock.recorded(Duration::from_millis(self.stamp_at(now).time_ms));
     }
 
-    fn on_role_change(&mut self, change: &RoleChange) {
-        self.leader_changed(change.noop, change.now);
-    }
-
-    fn on_peer_connected(&mut self, peer: NodeId) {
+    pub(crate) fn on_peer_connected(&mut self, peer: NodeId) {
         self.readings_sent.remove(&peer);
     }
 
-    fn on_applied(&mut self, applied: &Applied, now: Time) {
-        self.has_alarm = applied.alarm_ms.is_some();
+    /// Follows a report of the state machine. Returns whether its alarm has another deadline now.
+    pub(crate) fn on_applied(&mut self, applied: &Applied, now: Time) -> bool {
         self.applied(applied.through, applied.time_ms, now);
-    }
-
-    fn on_snapshot_installed(&mut self, applied: &Applied, now: Time) {
-        self.on_snapshot_loaded(applied.through, applied.time_ms, now);
+        std::mem::replace(&mut self.alarm_ms, applied.alarm_ms) != applied.alarm_ms
     }
 }
 
+fn tick_entry(stamp: LeaderStamp, uncommitted: u64) -> [u8; command::TICK_BYTES] {
+    let mut tick = command::tick(stamp);
+    command::note_commit_lag(&mut tick, uncommitted + 1);
+    tick
+}
+
 /// Sends a reading to the member that has sent `message`, if that member needs one.
-pub(crate) fn send_log_time_reading(node: &mut RaftNode, to: NodeId, message: &RaftMessage, now: Time) {
-    let sent_at = node.parts.log_time.readings_sent.get(&to).copied();
-    let Some(reading) = node.parts.log_time.clock.reading_for(message, sent_at, now) else { return };
-    let bytes = [millis(reading.time), reading.valid_through.get()].map(u64::to_le_bytes).concat();
-    let reply = ForwardReply { id: READING_ID, first: 0, outcomes: vec![Ok(Bytes::from(bytes))] };
-    if node.send(to, Body::ForwardReply(reply)) {
-        node.parts.log_time.readings_sent.insert(to, now);
+pub(in crate::node) fn send_reading_if_needed(cx: &mut PartContext<'_>, to: NodeId, message: &RaftMessage) {
+    let time = &cx.shared.log_time;
+    if let Some(reading) = time.clock.reading_for(message, time.readings_sent.get(&to).copied(), cx.now)
+        && cx.send(to, PeerMessage::LogTime(reading))
+    {
+        cx.shared.log_time.readings_sent.insert(to, cx.now);
     }
 }
 
 /// Handles another member's reading of the log time.
-pub(crate) fn receive_log_time_reading(node: &mut RaftNode, from: NodeId, reply: &ForwardReply) {
-    let is_member = node.raft.leader() == Some(from) || node.raft.log().configuration().is_member(from);
-    node.parts.log_time.is_record_requested |= is_member && reply.outcomes.is_empty();
-    if let Some(Ok(bytes)) = reply.outcomes.first()
-        && let Some(mut bytes) = bytes.get(..16).filter(|_| is_member)
-    {
-        let time = Duration::from_millis(bytes.get_u64_le());
-        let reading = ClockReading { time, valid_through: LogIndex::new(bytes.get_u64_le()) };
-        node.parts.log_time.clock.adopt_reading(reading, node.clock.now());
+pub(in crate::node) fn receive_reading(cx: &mut PartContext<'_>, from: NodeId, reading: ClockReading) {
+    if is_member(cx.raft, from) {
+        cx.shared.log_time.clock.adopt_reading(reading, cx.now);
     }
+}
+
+/// Handles the request of a member that [shuts down](record_before_shutdown).
+pub(in crate::node) fn receive_request_to_record(cx: &mut PartContext<'_>, from: NodeId) {
+    cx.shared.log_time.is_record_requested |= is_member(cx.raft, from);
+}
+
+fn is_member(raft: &Raft, node: NodeId) -> bool {
+    raft.leader() == Some(node) || raft.log().configuration().is_member(node)
 }
 
 /// Gets the present time into the log, because this member begins to shut down.
 ///
 /// If all members shut down, the leader may be the last one, and the next leader may lack its entry. So while an alarm
 /// is set, a follower asks for an entry too, and waits for it for one heartbeat interval at most.
-pub(crate) fn record_before_shutdown(node: &mut RaftNode, now: Time, ctx: &mut Context<RaftNode>) {
-    let Some(leader) = node.raft.leader() else { return };
-    if leader == node.raft.id() {
-        node.parts.log_time.is_record_requested = true;
-        append_time_entry_if_due(node, now, ctx);
-    } else if node.parts.log_time.has_alarm
-        && node.send(leader, Body::ForwardReply(ForwardReply { id: READING_ID, first: 0, outcomes: Vec::new() }))
-    {
-        let until = now.after(node.raft.settings().heartbeat());
-        node.parts.log_time.awaited_record = (node.raft.log().last().index.next(), until);
+pub(in crate::node) fn record_before_shutdown(cx: &mut PartContext<'_>) {
+    let Some(leader) = cx.raft.leader() else { return };
+    if cx.is_leader() {
+        cx.shared.log_time.is_record_requested = true;
+        record_if_due(cx);
+    } else if cx.shared.log_time.alarm_ms.is_some() && cx.send(leader, PeerMessage::RecordLogTime) {
+        let until = cx.now.after(cx.raft.settings().heartbeat());
+        cx.shared.log_time.awaited_record = (cx.raft.log().last().index.next(), until);
     }
 }
 
 /// Returns whether this follower still waits for the entry that it has [asked for](record_before_shutdown).
-pub(crate) fn awaits_record(node: &RaftNode, now: Time) -> bool {
-    let (index, until) = node.parts.log_time.awaited_record;
-    node.raft.durable() < index && now < until
+pub(in crate::node) fn awaits_record(cx: &PartContext<'_>) -> bool {
+    let (index, until) = cx.shared.log_time.awaited_record;
+    cx.raft.durable() < index && cx.now < until
 }
 
-/// Appends an entry that only holds the time, if this leader has been idle for long, or a member shuts down.
-fn append_time_entry_if_due(node: &mut RaftNode, now: Time, ctx: &mut Context<RaftNode>) {
-    if !node.parts.log_time.clock.must_record(node.parts.log_time.is_record_requested, now)
-        || !proposals::may_propose_internal(node)
-    {
-        return;
-    }
-    node.parts.log_time.is_record_requested = false;
-    node.wake_group(ctx);
-    crate::node::initial_state::write_if_first(node, ctx);
-    let stamp = node.parts.log_time.stamp_at(now);
-    if proposals::propose_internal(node, tick_entry(stamp, proposals::uncommitted(node)), ctx) {
-        node.parts.log_time.clock.recorded(Duration::from_millis(stamp.time_ms));
+/// Proposes an entry that only holds the time, if this leader has been idle for long, or a member shuts down.
+pub(in crate::node) fn record_if_due(cx: &mut PartContext<'_>) {
+    let time = &cx.shared.log_time;
+    if time.clock.must_record(time.is_record_requested, cx.now) && proposals::may_propose_own(cx) {
+        cx.shared.log_time.is_record_requested = false;
+        cx.order(Order::Propose(OwnEntry::Time));
     }
 }
 

@@ -6,5 +6,5 @@ pub(super) mod alarm;
 pub(super) mod late_heartbeats;
 pub(super) mod lease;
 pub(super) mod log_time;
-pub(super) mod suspension;
+mod suspension;
 pub(super) mod timer;

@@ -20,9 +20,6 @@ use std::time::Duration;
 
 use raft_actor_core::Time;
 
-use crate::node::NodeSetup;
-use crate::node::parts::Part;
-
 /// The measured time of suspension may vary by this much, because two clocks are read one after the other.
 const JITTER: Duration = Duration::from_millis(1);
 
@@ -37,7 +34,7 @@ pub(crate) struct SuspendDetector {
 
 impl SuspendDetector {
     /// `suspended`: how long the computer has been suspended in total, when the node starts.
-    fn new(suspended: Duration) -> Self {
+    pub(super) fn new(suspended: Duration) -> Self {
         Self { known: suspended, void_until: Time::ZERO }
     }
 
@@ -55,12 +52,6 @@ impl SuspendDetector {
     /// `now`: when the node has last read its clock.
     pub(crate) fn lease_end(&self, until: Time, now: Time) -> Option<Time> {
         (now >= self.void_until).then(|| until.after(self.known))
-    }
-}
-
-impl Part for SuspendDetector {
-    fn from_setup(setup: &NodeSetup) -> Self {
-        Self::new(setup.context.clock.suspended())
     }
 }
 

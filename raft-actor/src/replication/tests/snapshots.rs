@@ -66,7 +66,7 @@ impl TransferFixture {
         let clock = Clock::start();
         let owner = FakeNode(happens.clone()).start();
         let context = context(FOLLOWER, &happens, &follower, &clock, &owner);
-        let reception = SnapshotReceiverHandle::start(context, owner.clone().recipient());
+        let reception = SnapshotReceiverHandle::start(context, crate::tests::recipient_of(&owner));
         Self {
             happens,
             events,
@@ -105,7 +105,7 @@ impl TransferFixture {
         self.in_flight.clear();
         self.follower = open(&self.follower_disk);
         let context = context(FOLLOWER, &self.happens, &self.follower, &self.clock, &self.owner);
-        self.reception = SnapshotReceiverHandle::start(context, self.owner.clone().recipient());
+        self.reception = SnapshotReceiverHandle::start(context, crate::tests::recipient_of(&self.owner));
     }
 
     fn deliver(&mut self, envelope: Envelope) {
@@ -174,8 +174,8 @@ fn context(
         // All disk work runs on this thread, as in a simulation.
         reader_is_fast: true,
         outbound: Rc::new(FakeNetwork(happens.clone())),
-        unreadable: owner.downgrade().recipient(),
-        unreachable: owner.downgrade().recipient(),
+        unreadable: crate::tests::recipient_of(owner),
+        unreachable: crate::tests::recipient_of(owner),
         snapshots: store.clone(),
         snapshot_limits: snapshot_limits(),
         clock: clock.clone(),

@@ -46,7 +46,7 @@ async fn snapshot_has_state_and_members_at_request() {
     let bench = start(FailingList::default());
     let members = Configuration::of_voters([(1.into(), "a"), (2.into(), "b")]);
     let configuration = entry(1, Payload::Configuration(Box::new(members.clone())));
-    bench.machine.do_send(Apply { entries: [configuration].into_iter().collect(), answers: Vec::new() });
+    bench.machine.do_send(Apply { entries: [configuration].into_iter().collect(), answers: Default::default() });
     bench.apply(2, &["a", "b"]);
     bench.machine.do_send(TakeSnapshot::ForLog);
     bench.apply(4, &["c"]);
@@ -87,7 +87,7 @@ async fn snapshot_gets_machine_past_undecodable_command() {
     let file = other.take_snapshot().await;
     let bench = start(FailingList::default());
     let unknown = Bytes::from_static(b"\xc1from a newer build");
-    bench.machine.do_send(Apply { entries: commands(1, vec![unknown]), answers: Vec::new() });
+    bench.machine.do_send(Apply { entries: commands(1, vec![unknown]), answers: Default::default() });
     assert!(matches!(bench.ask(0).await, Err(ReadError::CannotApply { .. })));
     bench.machine.do_send(RestoreSnapshot { snapshot: bench.received(&file) });
     bench.apply(3, &["c"]);

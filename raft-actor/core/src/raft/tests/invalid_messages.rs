@@ -173,7 +173,8 @@ fn no_message_makes_any_role_panic() {
 fn candidate_with_replaced_disk_needs_a_newer_log() {
     let with_new_disk_of_3 = || {
         let mut raft = follower();
-        raft.bind(id(3), DirectoryId(30));
+        let bound = crate::LocalChange::DiskBound { peer: id(3), directory: DirectoryId(30) };
+        raft.step_local(NOW, bound, &mut Effects::new());
         step(&mut raft, NOW, Input::Met { peer: id(3), directory: DirectoryId(31) });
         raft
     };

@@ -96,3 +96,32 @@ fn recovery_keeps_all_of_an_intact_log() {
     assert!(disk.last().index < last.index);
     assert_violation(world.checker.begin_new_history(node(1), &disk, false), "recovery_keeps_the_log");
 }
+
+/// Only the recovery commits the last command, so no state machine has come to it before.
+#[test]
+fn recovered_machine_may_skip_last_command_only_if_it_is_a_repetition() {
+    use raft_actor::consensus::{Input, ProposalId};
+
+    use super::sessions::{MAY_OPEN, session_command};
+
+    let start_without_last = |sequence| {
+        let mut world = ModelCluster::led_by_1();
+        world.commit_command(session_command("till-7", 5, MAY_OPEN, 1, 0)).unwrap();
+        let applied = world.checker.committed().index;
+        let commands = vec![session_command("till-7", 6, 0, sequence, 0)].into();
+        world.request(1, |id| Input::Propose { id: ProposalId(id), commands }).unwrap();
+        (1..=3).for_each(|n| world.crash(n, usize::MAX, 0).unwrap());
+        let alone = Box::new(Configuration::of_voters([(node(1), "n1".to_owned())]));
+        let disk = world.disk(1);
+        (disk.hard_state.term, disk.hard_state.vote) = (Term::new(TERM), None);
+        disk.entries.push(Entry { position: at(applied.get() + 2, TERM), payload: Payload::Configuration(alone) });
+        let (disk, above) = (disk.clone(), applied.plus(5));
+        world.checker.begin_new_history(node(1), &disk, false).unwrap();
+        world.checker.continue_above(node(1), &disk, above).unwrap();
+        world.checker.loaded(node(1), applied).unwrap();
+        install_recovery_snapshot(&mut world, at(above.get(), TERM));
+        world.start(1)
+    };
+    start_without_last(1).unwrap();
+    assert_violation(start_without_last(2), "applied_in_order");
+}

@@ -7,11 +7,11 @@ use super::assert_violation;
 use super::model_cluster::ModelCluster;
 use crate::checker::Verdict;
 
-const MAY_OPEN: u8 = 1;
+pub(super) const MAY_OPEN: u8 = 1;
 const LIFETIME_MS: u32 = 100;
 
 /// Returns a command of a client with the header that the leader adds.
-fn session_command(client: &str, time_ms: u64, flags: u8, sequence: u64, acknowledged: u64) -> Bytes {
+pub(super) fn session_command(client: &str, time_ms: u64, flags: u8, sequence: u64, acknowledged: u64) -> Bytes {
     let mut framed = vec![1];
     framed.extend_from_slice(&time_ms.to_le_bytes());
     framed.extend_from_slice(&LIFETIME_MS.to_le_bytes());
@@ -26,7 +26,7 @@ fn session_command(client: &str, time_ms: u64, flags: u8, sequence: u64, acknowl
 
 impl ModelCluster {
     /// Commits a command. The state machines apply it in any case, because they ignore sessions.
-    fn commit_command(&mut self, command: Bytes) -> Verdict {
+    pub(super) fn commit_command(&mut self, command: Bytes) -> Verdict {
         self.request(1, |id| Input::Propose { id: ProposalId(id), commands: vec![command].into() })?;
         self.deliver_all()
     }

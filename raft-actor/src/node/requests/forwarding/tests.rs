@@ -12,7 +12,7 @@ use raft_actor_core::{
 use super::*;
 use crate::clock::Clock;
 use crate::encoding::encode_to_bytes;
-use crate::envelope::{Envelope, ForwardKind};
+use crate::envelope::{Body, Envelope, ForwardKind};
 use crate::handle::{MembershipError, RaftHandle, ReadError, TransferError, WriteError};
 use crate::test_counter::Counter;
 use crate::tests::in_virtual_time;

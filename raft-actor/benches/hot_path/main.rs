@@ -5,9 +5,9 @@
 //! exceeds its limit; see docs/internals/BENCHMARKS.md. Needs valgrind.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::env;
 use std::hint::black_box;
 use std::process::{Command, ExitCode};
+use std::{env, fs};
 
 use bytes::Bytes;
 use raft_actor::consensus::{
@@ -17,6 +17,8 @@ use raft_actor::consensus::{
 use raft_actor::envelope::{Body, Envelope, codec};
 use raft_actor::log_storage::{GroupWrite, LogStorage, Wal, WalOptions};
 use tempfile::TempDir;
+
+mod many_groups;
 
 /// Number of commands in a batch.
 const BATCH: usize = 64;
@@ -186,40 +188,74 @@ fn run_measured<T>(work: impl FnOnce() -> T) -> T {
     work()
 }
 
-/// The name of a benchmark, its limit in instructions, and the function that runs it.
-type Benchmark = (&'static str, u64, fn());
+/// A piece of work, and how much it may cost.
+struct Benchmark {
+    name: &'static str,
+    run: fn(),
+    /// How often `run` does the work. The limits hold for one time.
+    times: u64,
+    instructions_max: u64,
+    allocations_max: Option<f64>,
+}
 
-const PATHS: [Benchmark; 4] = [
-    ("core_propose_commit_apply", 43_000, core_propose_commit_apply),
-    ("append_encode", 20_500, append_encode),
-    ("append_decode", 24_700, append_decode),
-    ("wal_write_and_sync", 65_600, wal_write_and_sync),
+const fn once(name: &'static str, instructions_max: u64, run: fn()) -> Benchmark {
+    Benchmark { name, run, times: 1, instructions_max, allocations_max: None }
+}
+
+const PATHS: [Benchmark; 5] = [
+    once("core_propose_commit_apply", 43_000, core_propose_commit_apply),
+    once("append_encode", 20_500, append_encode),
+    once("append_decode", 24_700, append_decode),
+    once("wal_write_and_sync", 65_600, wal_write_and_sync),
+    Benchmark {
+        name: "write_in_1000_groups",
+        run: many_groups::run,
+        times: many_groups::WRITES,
+        instructions_max: 58_000,
+        allocations_max: Some(15.0),
+    },
 ];
 
 /// Argument that tells this program to run a single benchmark without counting. The name of the benchmark follows it.
 const RUN_ONE_FLAG: &str = "--alone";
 
-/// Runs a benchmark in a second process of this program, under callgrind. Returns the number of instructions of
-/// [`run_measured`].
-fn count_instructions(name: &str) -> u64 {
+/// Runs a benchmark in a second process of this program, under callgrind. Returns the numbers of instructions and of
+/// allocations in [`run_measured`].
+fn count(name: &str) -> (u64, u64) {
     let program = env::current_exe().expect("this program has a path");
+    let directory = TempDir::new().expect("a directory for temporary files");
     let out = Command::new("valgrind")
-        .args(["--tool=callgrind", "--callgrind-out-file=/dev/null", "--toggle-collect=hot_path::run_measured*"])
+        .args(["--tool=callgrind", "--compress-strings=no", "--callgrind-out-file=profile"])
+        .args(["--zero-before=hot_path::run_measured", "--dump-after=hot_path::run_measured"])
         .args([program.as_os_str(), RUN_ONE_FLAG.as_ref(), name.as_ref()])
+        .current_dir(&directory)
         .output()
         .expect("valgrind is installed");
-    let said = String::from_utf8_lossy(&out.stderr);
-    let collected = said.lines().find_map(|line| line.split_once("Collected : ")?.1.trim().parse().ok());
-    collected
+    let profile = fs::read_to_string(directory.path().join("profile.1")).unwrap_or_default();
+    let total = profile.lines().find_map(|line| line.strip_prefix("summary: ")?.parse().ok());
+    let instructions = total
         .filter(|count| out.status.success() && *count > 0)
-        .unwrap_or_else(|| panic!("nothing was counted: {said}"))
+        .unwrap_or_else(|| panic!("nothing was counted: {}", String::from_utf8_lossy(&out.stderr)));
+    (instructions, count_allocations(&profile))
+}
+
+/// Counts the calls of the allocator in a profile of callgrind. The line after a called function has their number.
+fn count_allocations(profile: &str) -> u64 {
+    let allocates = |line: &str| matches!(line, "cfn=malloc" | "cfn=calloc" | "cfn=realloc" | "cfn=posix_memalign");
+    let calls = |line: &str| line.strip_prefix("calls=")?.split(' ').next()?.parse::<u64>().ok();
+    profile
+        .lines()
+        .zip(profile.lines().skip(1))
+        .filter(|(line, _)| allocates(line))
+        .filter_map(|(_, next)| calls(next))
+        .sum()
 }
 
 fn main() -> ExitCode {
     let arguments: Vec<String> = env::args().skip(1).collect();
     if let [RUN_ONE_FLAG, name] = arguments.iter().map(String::as_str).collect::<Vec<_>>()[..] {
-        let path = PATHS.iter().find(|(path, ..)| *path == name);
-        path.map(|(_, _, run)| run()).expect("a path of that name");
+        let path = PATHS.iter().find(|path| path.name == name);
+        path.map(|path| (path.run)()).expect("a path of that name");
         return ExitCode::SUCCESS;
     }
     // `cargo bench` passes this argument. `cargo test` does not, and builds without the optimisation that the limits
@@ -229,13 +265,14 @@ fn main() -> ExitCode {
     }
     let filter = arguments.iter().find(|argument| !argument.starts_with('-'));
     let mut are_kept = true;
-    for (name, limit, _) in PATHS {
+    for Benchmark { name, times, instructions_max, allocations_max, .. } in PATHS {
         if filter.is_some_and(|filter| !name.contains(filter.as_str())) {
             continue;
         }
-        let count = count_instructions(name);
-        println!("{name:26} {count:>8} instructions, at most {limit}");
-        are_kept &= count <= limit;
+        let (instructions, allocations) = count(name);
+        let (instructions, allocations) = (instructions / times, allocations as f64 / times as f64);
+        println!("{name:26} {instructions:>8} instructions, at most {instructions_max}; {allocations:.1} allocations");
+        are_kept &= instructions <= instructions_max && allocations_max.is_none_or(|max| allocations <= max);
     }
     if are_kept {
         return ExitCode::SUCCESS;

@@ -1,0 +1,53 @@
+//! Changes at a member's own node, which no other member has caused and no client has requested.
+
+use crate::{ChangeOrigin, DirectoryId, DiskSpace, NodeId};
+
+/// A change at a member's own node; the argument of [`Raft::step_local`](crate::Raft::step_local).
+///
+/// It is an input like any [`Input`](crate::Input). It has a type of its own, because programs match all variants of
+/// `Input`, so that enum cannot grow.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+#[non_exhaustive]
+pub enum LocalChange {
+    /// The state machine cannot apply a committed entry, because this build does not understand it. It applies nothing
+    /// more until a snapshot from the leader is [installed](crate::Input::SnapshotInstalled). The member votes, stores
+    /// and acknowledges as before, but it does not lead; see the rules in `leader_eligibility`.
+    CannotApply,
+    /// The host first met `peer` with this disk. The peer counts with that disk as long as it is a voter whose disk no
+    /// configuration records. The host has to remember the disk across restarts, and to report it before it reports the
+    /// peer as [met](crate::Input::Met). Otherwise such a voter counts with any disk.
+    DiskBound {
+        /// The server that the disk belongs to.
+        peer: NodeId,
+        /// The id of its data directory.
+        directory: DirectoryId,
+    },
+    /// Whether this member's disk has joined the group instead of founding it. Such a disk does not get the vote that a
+    /// first member with the same id had. The host has to remember this across restarts.
+    Joined(bool),
+    /// How much space the storage has for more entries. At the start it is [`DiskSpace::Enough`]. With less, the member
+    /// leaves the leadership to others. With [`DiskSpace::Full`], it stores only the commands that the leader cannot
+    /// commit without it.
+    ///
+    /// The core does not refuse the commands of clients by itself. The node should do that, and should
+    /// [transfer](crate::Input::TransferLeadership) the leadership.
+    DiskSpace(DiskSpace),
+    /// How many bytes of commands this member may store from now on while its storage is [full](DiskSpace::Full). Each
+    /// change of the space sets this to half of [`uncommitted_bytes_max`](crate::Settings::uncommitted_bytes_max).
+    FullDiskAllowance(u64),
+    /// Lowers [`log_tail_bytes_max`](crate::Settings::log_tail_bytes_max) to this number of bytes, because the disk is
+    /// short of space. `None` ends that. The log is purged when the next snapshot is
+    /// [requested](crate::Input::TakeSnapshot), and again when that snapshot is durable.
+    LogTailLimit(Option<u64>),
+    /// Postpones snapshots that are due by [`snapshot_entries`](crate::Settings::snapshot_entries), until the entries
+    /// since the last snapshot also have this size in bytes. With a multiple of that snapshot's size, snapshots take a
+    /// fixed share of the disk's work, however large the state is (dissertation 5.1.3).
+    PostponeSnapshots(u64),
+    /// Whenever this member leads, it checks which voters are present before a change that has waited for future voters
+    /// becomes joint. That takes one more round of heartbeats. Without this input, the change becomes joint as soon as
+    /// the future voters have caught up.
+    CheckPresenceBeforePromotions,
+    /// The source of the next [`Input::ChangeMembership`](crate::Input::ChangeMembership), which is
+    /// [`ChangeOrigin::Operator`] otherwise. Only this leader remembers that a change is forced.
+    NextChangeOrigin(ChangeOrigin),
+}

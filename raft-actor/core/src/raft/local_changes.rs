@@ -1,0 +1,97 @@
+//! Handles the changes at a member's own node.
+
+use super::Raft;
+use crate::role::{RoleState, Transition};
+use crate::{ChangeOrigin, DirectoryId, DiskSpace, Effects, LocalChange, NodeId, Time};
+
+impl Raft {
+    /// Processes a change at this member's own node. It is a [`step`](Self::step) like any other: it appends its effects,
+    /// and the invariants are checked afterwards.
+    pub fn step_local(&mut self, now: Time, change: LocalChange, effects: &mut Effects) {
+        self.checked_step(now, effects, |raft, effects| {
+            raft.record_local_change(change);
+            if change == LocalChange::CannotApply {
+                raft.role.wake(&mut raft.common);
+                raft.stop_campaign_unless_applying(effects);
+            }
+            Ok(())
+        });
+    }
+
+    /// A leader that cannot apply the log needs no such rule: it hands over its leadership at the end of the step.
+    pub(super) fn stop_campaign_unless_applying(&mut self, effects: &mut Effects) {
+        if !self.common.can_apply && matches!(self.role, RoleState::Candidate(_)) {
+            self.change_role(Transition::BecomeFollower, effects);
+        }
+    }
+
+    fn record_local_change(&mut self, change: LocalChange) {
+        let common = &mut self.common;
+        match change {
+            LocalChange::CannotApply => common.can_apply = false,
+            LocalChange::DiskBound { peer, directory } => {
+                if peer != common.id {
+                    common.directories.bind(peer, directory);
+                }
+            }
+            LocalChange::Joined(has_joined) => common.directories.has_joined = has_joined,
+            LocalChange::DiskSpace(level) => {
+                if std::mem::replace(&mut common.space.level, level) != level {
+                    common.space.set_allowance(common.settings.uncommitted_bytes_max / 2);
+                }
+            }
+            LocalChange::FullDiskAllowance(bytes) => common.space.set_allowance(bytes),
+            LocalChange::LogTailLimit(bytes_max) => common.compaction.tail_bytes_max = bytes_max,
+            LocalChange::PostponeSnapshots(log_bytes_min) => common.compaction.counted_bytes_min = log_bytes_min,
+            LocalChange::CheckPresenceBeforePromotions => common.checks_presence = true,
+            LocalChange::NextChangeOrigin(origin) => match &mut self.role {
+                RoleState::Leader(leader) => leader.set_change_origin(origin),
+                // Only a leader begins a change.
+                RoleState::Follower(_) | RoleState::Candidate(_) => {}
+            },
+        }
+    }
+
+    /// The former setters have no place for effects. So what they change takes effect, and is checked, with the next step.
+    fn record_for_next_step(&mut self, change: LocalChange) {
+        self.record_local_change(change);
+        self.facts = None;
+    }
+}
+
+#[doc(hidden)]
+#[rustfmt::skip]
+impl Raft {
+    #[deprecated = "use `step_local` with `LocalChange::CannotApply`"]
+    pub fn cannot_apply(&mut self) { self.record_for_next_step(LocalChange::CannotApply) }
+    #[deprecated = "use `step_local` with `LocalChange::DiskBound`"]
+    pub fn bind(&mut self, peer: NodeId, directory: DirectoryId) {
+        self.record_for_next_step(LocalChange::DiskBound { peer, directory })
+    }
+    #[deprecated = "use `step_local` with `LocalChange::Joined`"]
+    pub fn set_joined(&mut self, has_joined: bool) { self.record_for_next_step(LocalChange::Joined(has_joined)) }
+    #[deprecated = "use `step_local` with `LocalChange::DiskSpace`"]
+    pub fn set_disk_space(&mut self, room: DiskSpace) { self.record_for_next_step(LocalChange::DiskSpace(room)) }
+    #[deprecated = "use `step_local` with `LocalChange::DiskSpace`"]
+    pub fn set_room(&mut self, room: DiskSpace) { self.record_for_next_step(LocalChange::DiskSpace(room)) }
+    #[deprecated = "use `step_local` with `LocalChange::FullDiskAllowance`"]
+    pub fn set_allowance(&mut self, bytes: u64) {
+        self.record_for_next_step(LocalChange::FullDiskAllowance(bytes))
+    }
+    #[deprecated = "use `step_local` with `LocalChange::LogTailLimit`"]
+    pub fn limit_log_tail(&mut self, bytes_max: Option<u64>) {
+        self.record_for_next_step(LocalChange::LogTailLimit(bytes_max))
+    }
+    #[deprecated = "use `step_local` with `LocalChange::PostponeSnapshots`"]
+    pub fn postpone_snapshots(&mut self, log_bytes_min: u64) {
+        self.record_for_next_step(LocalChange::PostponeSnapshots(log_bytes_min))
+    }
+    #[deprecated = "use `step_local` with `LocalChange::CheckPresenceBeforePromotions`"]
+    pub fn check_presence_before_promotions(&mut self) {
+        self.record_for_next_step(LocalChange::CheckPresenceBeforePromotions)
+    }
+    #[deprecated = "use `step_local` with `LocalChange::NextChangeOrigin`"]
+    pub fn set_change_origin(&mut self, origin: ChangeOrigin) {
+        self.record_for_next_step(LocalChange::NextChangeOrigin(origin))
+    }
+}

@@ -1,0 +1,109 @@
+//! Passes each effect of the core to the actor or the part that it is meant for.
+
+use raft_actor_core::{Effect, Input, LogIndex, ProposalOutcome};
+
+use super::Member;
+use crate::envelope::PeerMessage;
+use crate::handle::StopReason;
+use crate::log_storage::{GroupWrite, Persist};
+use crate::node::context::Order;
+use crate::node::parts::RoleChange;
+use crate::node::requests::proposals::{OwnEntry, Proposer};
+use crate::node::requests::reads;
+use crate::node::{Turn, apply, status};
+
+impl Member {
+    pub(super) fn execute(&mut self, effect: Effect, turn: &mut Turn) {
+        let cx = context!(self, turn);
+        match effect {
+            Effect::Persist { seq, hard_state, log } => {
+                if let Some(write) = &log {
+                    let mut cache = cx.links.streams.cache.borrow_mut();
+                    cache.shrink(cx.raft.durable());
+                    cache.write(write);
+                }
+                let write = GroupWrite { group: cx.group(), hard_state, log };
+                if turn.log.submit(Persist { member: self.key, seq, write }) {
+                    cx.input(Input::Persisted(seq));
+                }
+            }
+            Effect::Send { to, message } => {
+                // Ignore a failure: the core sends lost messages again.
+                cx.send(to, PeerMessage::Raft(message));
+            }
+            Effect::Replicate(order) => {
+                self.streams.entry(order.peer).or_default().execute_order(&cx.links.streams, order)
+            }
+            Effect::Apply { through } => {
+                self.proposals.committed(through, cx.now);
+                cx.shared.apply.allow_through(through);
+                apply::send_entries_to_machine(cx, &mut self.pending);
+            }
+            Effect::TakeSnapshot => self.parts.snapshots().take(cx),
+            Effect::SendSnapshot(order) => self.parts.snapshot_transfers().send(cx, order),
+            Effect::InstallSnapshot(meta) => self.parts.snapshots().install(cx, meta.position),
+            Effect::DropSnapshot { position } => self.parts.snapshots().drop_received(cx, position),
+            Effect::Proposed { id: _, outcome } => self.on_proposed(outcome, turn),
+            Effect::MembershipChange { id: _, outcome } => self.parts.changes().on_core_decision(cx, outcome),
+            Effect::Transfer { id, outcome } => {
+                // Requests that had to wait for the leadership transfer can continue, here or at the new leader.
+                cx.order(Order::RetryParked);
+                self.parts.shutdown().transfer_ended(id);
+                self.parts.leadership().on_core_decision(id, outcome);
+            }
+            Effect::ReadReady { id, index } => {
+                self.pending.confirm(id, cx.raft.term(), index);
+                reads::serve_confirmed_reads(cx, &mut self.pending);
+            }
+            Effect::ReadRefused { id, leader: _ } => reads::retry_refused_reads(cx, &mut self.pending, id),
+            Effect::RoleChanged { role, term, leader, noop } => {
+                self.on_role_change(&RoleChange { role, term, leader, noop, now: turn.now }, turn);
+            }
+            Effect::Halt { violation } => cx.stop(StopReason::Broken { violation: violation.into() }),
+        }
+    }
+
+    /// Tells the part that has proposed commands whether the core has appended them.
+    fn on_proposed(&mut self, outcome: ProposalOutcome, turn: &mut Turn) {
+        let cx = context!(self, turn);
+        let Some((proposer, first)) = self.proposals.on_core_decision(cx, outcome) else { return };
+        match (proposer, first) {
+            (Proposer::Callers(waiting), Ok(first)) => self.pending.propose(first, waiting),
+            (Proposer::Callers(waiting), Err(failure)) => waiting.fail(failure),
+            (Proposer::Own(OwnEntry::Version(version)), first) => self.versions.on_proposed(version, first.is_ok()),
+            (Proposer::Own(OwnEntry::Time), Ok(_)) => cx.shared.log_time.on_recorded(cx.now),
+            (Proposer::Own(OwnEntry::Time), Err(_)) => {}
+            (Proposer::Own(OwnEntry::Alarm(due)), first) => {
+                self.parts.machine_alarm().on_proposed(cx, due, first.is_ok())
+            }
+        }
+    }
+
+    fn on_role_change(&mut self, change: &RoleChange, turn: &mut Turn) {
+        let cx = context!(self, turn);
+        status::announce_role(cx, change);
+        cx.shared.log_time.leader_changed(change.noop, change.now);
+        cx.shared.leader_has = LogIndex::ZERO;
+        self.proposals.on_role_change(change);
+        self.versions.on_role_change(change);
+        self.commit_notices.on_role_change();
+        self.parts.on_role_change(change);
+        self.parts.leadership().transfer_if_being_removed(cx);
+    }
+
+    /// Tells the transport, the parts and the host that the log has another latest configuration, or has committed it.
+    #[cold]
+    pub(super) fn on_configuration_change(&mut self, turn: &mut Turn) {
+        let cx = context!(self, turn);
+        let change = self.parts.peer_addresses().follow(cx.group(), cx.raft, cx.now, &*cx.links.streams.outbound);
+        self.streams.retain(|peer, _| !change.is_gone(*peer));
+        cx.shared.status.mark_urgent();
+        self.versions.on_members_change();
+        self.parts.on_members_change(&change);
+        if self.parts.removal().update_from_members(cx, &change) {
+            reads::fail_reads_after_removal(cx, &mut self.pending);
+        }
+        self.parts.leadership().transfer_if_being_removed(cx);
+        cx.links.on_members_change.do_send(change);
+    }
+}

@@ -1,0 +1,299 @@
+//! Passes each message for a member to the core, or to the part that it is meant for.
+
+use std::sync::Arc;
+
+use raft_actor_core::{Input, InstallSnapshot, LocalChange, Message as RaftMessage, NodeId};
+
+use super::Member;
+use crate::envelope::{Forward, ForwardKind, PeerAnswer, PeerMessage, PeerQuestion};
+use crate::handle::{ChangeMembership, DirectRequest, StopReason, TakeSnapshotError, TransferLeadership};
+use crate::log_storage::DiskSpaceNotice;
+use crate::node::context::{CoreInput, Order};
+use crate::node::membership::{changes, leadership, removal};
+use crate::node::messages::{MemberMessage, SendReply};
+use crate::node::requests::incoming::{self, AcceptedClientRequest};
+use crate::node::requests::leader_request::LeaderRequest;
+use crate::node::requests::reads;
+use crate::node::snapshots::SnapshotDamaged;
+use crate::node::time::log_time;
+use crate::node::{
+    ForwardNotSent, HostSilent, PeerExited, PeerIntroduced, PeerMessageReceived, PeerMoved, RemoteClientRequest,
+    StopMember, Turn, VotingPermission, apply, commit_notices, status,
+};
+use crate::replication::{DataForPeerUnreadable, PeerUnreachable, SnapshotReceived};
+use crate::state_machine::{SnapshotDone, StateMachineStopped, TakeSnapshot};
+use crate::transport::ClientRequest;
+
+impl Member {
+    /// Handles a message, and all that follows from it.
+    pub(in crate::node) fn receive(&mut self, message: MemberMessage, turn: &mut Turn) {
+        if self.stopped.is_some() {
+            return;
+        }
+        let cx = context!(self, turn);
+        match message {
+            MemberMessage::PeerMessageReceived(received) => self.receive_from_peer(received, turn),
+            MemberMessage::RemoteClientRequest(RemoteClientRequest { request, credit: _credit }) => {
+                self.serve_remote_client(request, turn);
+            }
+            MemberMessage::ForwardNotSent(ForwardNotSent { id }) => self.parts.forwarding().on_not_sent(cx, id),
+            MemberMessage::PeerUnreachable(PeerUnreachable(peer)) => {
+                self.on_peer_lost(peer, Input::Unreachable(peer), turn)
+            }
+            MemberMessage::PeerExited(PeerExited(peer)) => self.on_peer_lost(peer, Input::HungUp(peer), turn),
+            // Only quiescent members have to act on a silent host. Others can ignore this message, because it comes again
+            // as long as that host is silent.
+            MemberMessage::HostSilent(HostSilent(host)) => {
+                if cx.raft.is_quiescent() {
+                    cx.input(Input::HostSilent(host));
+                    self.parts.mark_all();
+                }
+            }
+            MemberMessage::PeerIntroduced(PeerIntroduced { peer, directory, bound }) => {
+                // The peer may have restarted, even with another build.
+                self.versions.forget_peer(peer);
+                cx.shared.log_time.on_peer_connected(peer);
+                cx.change(LocalChange::DiskBound { peer, directory: bound });
+                cx.input(Input::Met { peer, directory });
+            }
+            MemberMessage::PeerMoved(PeerMoved(server)) => self.parts.autopilot().peer_moved(server),
+            MemberMessage::VotingPermission(VotingPermission { is_granted, has_joined }) => {
+                if std::mem::replace(&mut self.has_joined, has_joined) != has_joined {
+                    cx.change(LocalChange::Joined(has_joined));
+                }
+                if is_granted {
+                    cx.input(Input::SuffrageGranted);
+                }
+            }
+            // The node handles this itself, because there is no member before it.
+            MemberMessage::StartMember(_) => {}
+            MemberMessage::StopMember(StopMember { reason }) => {
+                self.parts.shutdown().on_stop_request(cx, reason);
+                self.parts.mark_all();
+            }
+            MemberMessage::Persisted(seq) => cx.input(Input::Persisted(seq)),
+            MemberMessage::StorageFailed(failed) => {
+                cx.stop(failed.error.map_or(StopReason::Lost { part: "LogStorage" }, StopReason::Log));
+            }
+            MemberMessage::DiskSpaceNotice(notice) => self.on_disk_space_notice(notice, turn),
+            MemberMessage::Applied(applied) => self.on_applied(&applied, turn),
+            MemberMessage::StateMachineStopped(StateMachineStopped::Failed(reason)) => cx.stop(reason),
+            MemberMessage::StateMachineStopped(StateMachineStopped::Poisoned { index, error }) => {
+                apply::halt(cx, &mut self.pending, index, error);
+                // If no other member can lead, requests that wait for a leader must fail.
+                self.parts.forwarding().retry_soon(cx.now);
+                self.parts.mark_all();
+            }
+            MemberMessage::SnapshotDone(done) => self.on_snapshot_done(done, turn),
+            MemberMessage::SnapshotReceived(received) => self.on_snapshot_received(*received, turn),
+            // Reading the damaged data again would fail again, and the peer that needs it would wait for ever. So stop,
+            // and let another member lead. When the node restarts, it repairs its log.
+            MemberMessage::DataForPeerUnreadable(DataForPeerUnreadable::Log(error)) => {
+                cx.stop(StopReason::Log(Arc::new(error)));
+            }
+            MemberMessage::DataForPeerUnreadable(DataForPeerUnreadable::Snapshot { id, error }) => {
+                self.replace_damaged_snapshot(SnapshotDamaged { id, error: Arc::new(error), caller: None }, turn);
+            }
+            MemberMessage::DirectRequest(request) => self.on_direct_request(request, turn),
+            MemberMessage::ChangeMembership(request) => self.accept_change(*request, turn),
+            MemberMessage::TransferLeadership(request) => self.accept_transfer(request, turn),
+            MemberMessage::RequestSnapshot(request) => self.parts.snapshots().add_caller(cx, request),
+            MemberMessage::RequestSnapshotFile(request) => self.parts.snapshots().provide_file(cx, request),
+            MemberMessage::RequestSnapshotStream(request) => {
+                cx.links.machine.take_snapshot.do_send(TakeSnapshot::Stream(request.guard, request.answer));
+            }
+            MemberMessage::SubscribeWithStatus(request) => status::subscribe(cx, request),
+            MemberMessage::SendReply(SendReply { to, reply }) => drop(cx.send(to, PeerMessage::ForwardReply(reply))),
+            MemberMessage::EntriesRead(read) => apply::on_read_from_disk(cx, &mut self.pending, read),
+            MemberMessage::AlarmAnswered(answer) => self.parts.machine_alarm().on_answer(cx, answer),
+            MemberMessage::SnapshotCopied(copied) => self.parts.snapshots().on_copied(copied),
+            MemberMessage::SnapshotDamaged(damaged) => self.replace_damaged_snapshot(damaged, turn),
+        }
+        self.work(turn);
+    }
+
+    fn receive_from_peer(&mut self, received: PeerMessageReceived, turn: &mut Turn) {
+        let PeerMessageReceived { from, message, credit } = received;
+        let cx = context!(self, turn);
+        match message {
+            PeerMessage::Raft(message) => self.receive_raft_message(from, message, turn),
+            PeerMessage::Forward(forward) => self.serve_forward(from, forward, turn),
+            PeerMessage::ForwardReply(reply) => self.parts.forwarding().on_reply(cx, from, reply),
+            PeerMessage::SnapshotChunk(chunk) => {
+                cx.shared.note_leader_entry(chunk.id.position.index);
+                // The sender of the snapshot may send more once its flow control credit is released. So keep the credit
+                // until the chunk is written.
+                self.parts.snapshot_transfers().receive_chunk(cx, from, chunk, credit);
+            }
+            PeerMessage::SnapshotReply(reply) => {
+                let received = reply.received;
+                if self.parts.snapshot_transfers().accept_reply(from, reply) {
+                    self.parts.autopilot().record_snapshot_progress(from, received);
+                }
+            }
+            // A member may repeat a question with the same id, and needs an answer each time.
+            PeerMessage::Question { id, question, timeout: _ } => {
+                let answer = match question {
+                    PeerQuestion::Version => self.versions.answer(),
+                    PeerQuestion::Membership => removal::answer_whether_removed(cx.raft, from),
+                    PeerQuestion::SnapshotTurn | PeerQuestion::KeepSnapshotTurn => {
+                        let may_write = self.parts.snapshots().turns().may_write(cx, from, question);
+                        PeerAnswer::SnapshotTurn { may_write: Some(may_write) }
+                    }
+                    PeerQuestion::CanApply => PeerAnswer::CanApply(cx.raft.can_apply()),
+                };
+                cx.send(from, PeerMessage::Answer { id, answer });
+            }
+            PeerMessage::Answer { id, answer } => match answer {
+                PeerAnswer::Version { commands, revision } => self.versions.on_answer(from, id, commands, revision),
+                PeerAnswer::Membership { removed_at } => self.parts.removal().on_answer(cx, from, id, removed_at),
+                PeerAnswer::SnapshotTurn { may_write } => self.parts.snapshots().turns().on_answer(cx, id, may_write),
+                PeerAnswer::CanApply(can_apply) => self.parts.changes().successors().on_answer(from, id, can_apply),
+            },
+            PeerMessage::LogTime(reading) => log_time::receive_reading(cx, from, reading),
+            PeerMessage::RecordLogTime => log_time::receive_request_to_record(cx, from),
+            PeerMessage::CommitNotice { term, through } => commit_notices::receive_notice(cx, from, term, through),
+            PeerMessage::HasWaiters => self.commit_notices.record_follower_waiters(cx, from),
+        }
+    }
+
+    fn receive_raft_message(&mut self, from: NodeId, message: RaftMessage, turn: &mut Turn) {
+        let cx = context!(self, turn);
+        cx.shared.log_time.count_time_if_quiescent(cx.raft, cx.now);
+        // Send the reading first, so that a candidate has it before the vote.
+        log_time::send_reading_if_needed(cx, from, &message);
+        if let RaftMessage::AppendEntries(append) = &message
+            && cx.raft.leader() == Some(from)
+        {
+            // Heartbeats name only the entries that this member has.
+            cx.shared.note_leader_entry(append.entries.last_position().unwrap_or(append.prev).index);
+        }
+        self.step(CoreInput::Input(Input::Received { from, message }), turn);
+        self.work(turn);
+        let cx = context!(self, turn);
+        cx.shared.log_time.on_message_from(from, cx.raft, cx.now);
+        self.versions.ask_if_needed(cx, from);
+    }
+
+    /// Serves requests that another member has forwarded, or sends them back. They are never forwarded again.
+    fn serve_forward(&mut self, origin: NodeId, forward: Forward, turn: &mut Turn) {
+        let cx = context!(self, turn);
+        if !incoming::may_serve_forward(cx, self.parts.forwarding().recent(), origin, &forward) {
+            return;
+        }
+        match forward.kind {
+            ForwardKind::Membership => {
+                if let Some(request) = changes::decode_forward(cx, origin, &forward) {
+                    self.accept_change(request, turn);
+                }
+            }
+            ForwardKind::Transfer => {
+                if let Some(request) = leadership::decode_forward(cx, origin, &forward) {
+                    self.accept_transfer(request, turn);
+                }
+            }
+            ForwardKind::ReadIndex | ForwardKind::LeaseReadIndex => {
+                reads::reply_read_index(cx, &mut self.pending, origin, &forward);
+            }
+            ForwardKind::Write | ForwardKind::Read | ForwardKind::LeaseRead | ForwardKind::ReadLocal => {
+                let batch = cx.links.handles.queue.accept_forward(forward, cx.now, incoming::reply_sender(cx, origin));
+                self.accept_batch(batch, turn);
+            }
+        }
+    }
+
+    fn serve_remote_client(&mut self, request: ClientRequest, turn: &mut Turn) {
+        let cx = context!(self, turn);
+        match incoming::accept_or_refuse(cx, request) {
+            Some(AcceptedClientRequest::Batch(batch)) => self.accept_batch(batch, turn),
+            Some(AcceptedClientRequest::Waiters(request)) => self.parts.waiting_reads().add_remote(cx, request),
+            None => {}
+        }
+    }
+
+    fn on_direct_request(&mut self, request: DirectRequest, turn: &mut Turn) {
+        let cx = context!(self, turn);
+        let read = |waiting| Order::Dispatch(LeaderRequest::Read { waiting, by_lease: false });
+        match request {
+            DirectRequest::Barrier { timeout, answer } => {
+                if let Some(waiting) = cx.links.handles.queue.accept_barrier(timeout, answer) {
+                    cx.order(read(waiting));
+                }
+            }
+            DirectRequest::Read(waiting) => cx.order(read(waiting)),
+            DirectRequest::Wait(waiter) => self.parts.waiting_reads().add(cx, vec![waiter]),
+            DirectRequest::WriteAsLeader(term, batch) => self.parts.leader_only().push(term, batch),
+        }
+    }
+
+    fn accept_change(&mut self, request: ChangeMembership, turn: &mut Turn) {
+        let waiting = self.parts.forwarding().count(|request| matches!(request, LeaderRequest::Change(_)));
+        self.parts.changes().accept(context!(self, turn), request, waiting);
+    }
+
+    fn accept_transfer(&mut self, request: TransferLeadership, turn: &mut Turn) {
+        let waiting = self.parts.forwarding().count(|request| matches!(request, LeaderRequest::Transfer(_)));
+        self.parts.leadership().accept(context!(self, turn), request, waiting);
+    }
+
+    fn on_peer_lost(&mut self, peer: NodeId, input: Input, turn: &mut Turn) {
+        self.versions.forget_peer(peer);
+        self.parts.on_peer_lost(peer);
+        context!(self, turn).input(input);
+        self.work(turn);
+        let cx = context!(self, turn);
+        self.parts.forwarding().peer_unreachable(cx, peer);
+    }
+
+    fn on_disk_space_notice(&mut self, notice: DiskSpaceNotice, turn: &mut Turn) {
+        let frees_log = matches!(notice, DiskSpaceNotice::FreeLog { .. });
+        self.parts.snapshots().on_disk_space_notice(context!(self, turn), notice);
+        self.work(turn);
+        if frees_log {
+            self.parts.snapshots().end_freeing_unless_taking(context!(self, turn));
+        }
+    }
+
+    /// A snapshot travels in chunks. The core gets its `InstallSnapshot` once the file is complete.
+    fn on_snapshot_received(&mut self, received: SnapshotReceived, turn: &mut Turn) {
+        let SnapshotReceived { from, term, round, snapshot } = received;
+        let message = RaftMessage::InstallSnapshot(InstallSnapshot { term, round, snapshot: snapshot.meta().clone() });
+        let cx = context!(self, turn);
+        self.parts.snapshots().hold_received(cx, snapshot);
+        cx.input(Input::Received { from, message });
+    }
+
+    fn on_snapshot_done(&mut self, done: SnapshotDone, turn: &mut Turn) {
+        let cx = context!(self, turn);
+        self.parts.snapshots().report_size(cx);
+        let (input, outcome) = match done {
+            SnapshotDone::Taken(meta) => {
+                let through = meta.position.index;
+                (Input::SnapshotTaken(*meta), Ok(through))
+            }
+            SnapshotDone::Failed(error) => (Input::SnapshotFailed, Err(TakeSnapshotError::Failed(error))),
+            SnapshotDone::Restored(position) => {
+                let applied = self.parts.snapshots().report_of_installed(position);
+                cx.input(Input::SnapshotInstalled(position));
+                cx.shared.apply.record_snapshot_installed(position.index);
+                cx.shared.log_time.on_snapshot_loaded(position.index, applied.time_ms, cx.now);
+                cx.shared.status.mark_urgent();
+                self.pending.on_snapshot_installed(position.index);
+                self.parts.mark_all();
+                return self.resume_after_apply(&applied, turn);
+            }
+        };
+        self.parts.snapshots().end_taking();
+        cx.input(input);
+        self.work(turn);
+        self.parts.snapshots().answer_callers(context!(self, turn), &outcome);
+    }
+
+    fn replace_damaged_snapshot(&mut self, damaged: SnapshotDamaged, turn: &mut Turn) {
+        if damaged.report(context!(self, turn)) {
+            self.work(turn);
+            let cx = context!(self, turn);
+            self.parts.snapshots().turns().begin(cx);
+        }
+    }
+}

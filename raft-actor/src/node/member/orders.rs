@@ -1,0 +1,141 @@
+//! Passes each order to the part that it is meant for, and each request to the part that serves it.
+
+use raft_actor_core::{Input, ReadId, Role};
+
+use super::Member;
+use crate::callers::Failure;
+use crate::handle::{ClientBatch, WriteBatch};
+use crate::node::context::Order;
+use crate::node::membership::{autopilot, removal};
+use crate::node::requests::leader_request::LeaderRequest;
+use crate::node::requests::reads;
+use crate::node::{Turn, apply};
+use crate::state_machine::Applied;
+
+impl Member {
+    pub(super) fn carry_out(&mut self, order: Order, turn: &mut Turn) {
+        let cx = context!(self, turn);
+        match order {
+            Order::Dispatch(request) => self.dispatch(request, turn),
+            Order::ParkForRetry(request) => self.parts.forwarding().park_for_retry(cx, request),
+            Order::RetryParked => self.parts.forwarding().retry_at_once(),
+            Order::ProposeAsLeader(term, batch) => {
+                if !cx.is_leader() || cx.raft.term() != term {
+                    batch.waiting.fail(Failure::NotLeading { term });
+                } else if let Some(batch) = self.propose(batch, turn) {
+                    self.parts.leader_only().push(term, batch);
+                }
+            }
+            Order::Propose(entry) => self.proposals.propose_own(cx, entry),
+            Order::ReadAt(index, waiting) => {
+                self.pending.wait_for_index(index, waiting);
+                reads::serve_confirmed_reads(cx, &mut self.pending);
+            }
+            Order::Applied(applied) => self.on_applied(&applied, turn),
+            Order::ChangeInDoubt(term, change) => self.parts.changes().mark_in_doubt(cx, term, change),
+            Order::WatchChange(first, change) => self.parts.changes().watch(first, change),
+            Order::CheckChanges => self.parts.changes().continue_checks(cx),
+            Order::ChangeAutomatically(wanted) => {
+                if !self.parts.changes().is_checking_automatic_change() {
+                    let change = autopilot::automatic_change(cx, *wanted);
+                    cx.wake_group();
+                    self.parts.changes().begin(cx, change);
+                }
+            }
+            Order::HandOver(id) => cx.input(Input::TransferLeadership { id, to: None }),
+            Order::SnapshotRequested => self.parts.snapshots().answer_covered_callers(cx),
+        }
+    }
+
+    /// Accepts the requests of local callers, of remote clients or of another member.
+    pub(super) fn accept_batch(&mut self, batch: ClientBatch, turn: &mut Turn) {
+        let ClientBatch { writes, reads, lease_reads, local_reads } = batch;
+        let cx = context!(self, turn);
+        if let Some(waiting) = local_reads {
+            reads::query(cx, &mut self.pending, vec![waiting]);
+        }
+        if let Some(writes) = writes {
+            cx.order(Order::Dispatch(LeaderRequest::Write(writes)));
+        }
+        if let Some(waiting) = reads {
+            cx.order(Order::Dispatch(LeaderRequest::Read { waiting, by_lease: false }));
+        }
+        if let Some(waiting) = lease_reads {
+            cx.order(Order::Dispatch(LeaderRequest::Read { waiting, by_lease: true }));
+        }
+        self.work(turn);
+    }
+
+    /// Serves a request if this member leads. Otherwise forwards it to the leader, or parks it until there is one.
+    fn dispatch(&mut self, request: LeaderRequest, turn: &mut Turn) {
+        let cx = context!(self, turn);
+        cx.wake_group();
+        if cx.raft.role() == Role::Leader {
+            return self.serve(request, turn);
+        }
+        let forwarding = self.parts.forwarding();
+        match forwarding.known_leader(cx) {
+            // No request is forwarded twice. So send it back to the node that forwarded it, which tries the next leader.
+            leader if request.is_remote() => request.fail(Failure::NoLeader { leader }),
+            // This node was removed and gets no more of the log, so it cannot answer reads. The leader would only tell it
+            // the read index.
+            Some(_) if request.is_read() && removal::is_removed(cx) => request.fail(Failure::NotMember),
+            Some(leader) => forwarding.forward(cx, leader, request),
+            None => forwarding.park(cx, request),
+        }
+    }
+
+    /// Serves a request. Only called on the leader.
+    fn serve(&mut self, request: LeaderRequest, turn: &mut Turn) {
+        let cx = context!(self, turn);
+        match request {
+            LeaderRequest::Write(batch) => {
+                if let Some(batch) = self.propose(batch, turn) {
+                    self.parts.forwarding().keep_parked(LeaderRequest::Write(batch));
+                }
+            }
+            LeaderRequest::Read { waiting, by_lease } => {
+                let id = ReadId(cx.shared.ids.next_id());
+                self.pending.ask(id, waiting);
+                reads::request_read_index(cx, id, by_lease);
+            }
+            LeaderRequest::Change(change) => self.parts.changes().begin(cx, change),
+            LeaderRequest::Transfer(transfer) => self.parts.leadership().begin(cx, transfer),
+        }
+    }
+
+    /// Proposes the commands of callers. Returns them if this leader cannot take them at the moment.
+    fn propose(&mut self, batch: WriteBatch, turn: &mut Turn) -> Option<WriteBatch> {
+        let cx = context!(self, turn);
+        if self.proposals.must_wait(cx, &batch) || self.versions.delays_first_command() {
+            return Some(batch);
+        }
+        self.proposals.propose(cx, batch);
+        None
+    }
+
+    /// The state machine has applied entries, and has answered their callers.
+    pub(super) fn on_applied(&mut self, applied: &Applied, turn: &mut Turn) {
+        let cx = context!(self, turn);
+        cx.input(Input::Applied(applied.through));
+        cx.shared.apply.applied(applied.through);
+        if cx.shared.log_time.on_applied(applied, cx.now) {
+            self.parts.machine_alarm().set_deadline(applied.alarm_ms);
+        }
+        self.proposals.applied(applied.through);
+        self.pending.applied(applied.through);
+        self.resume_after_apply(applied, turn);
+    }
+
+    /// Continues the work that has waited for the state machine to get this far, by entries or by a snapshot.
+    pub(super) fn resume_after_apply(&mut self, applied: &Applied, turn: &mut Turn) {
+        let cx = context!(self, turn);
+        self.versions.on_applied(applied, &mut cx.shared.status);
+        if self.proposals.announce_leadership(cx, applied.through) {
+            // Commands and alarms have waited for the no-op.
+            cx.order(Order::RetryParked);
+            self.parts.mark_all();
+        }
+        apply::send_entries_to_machine(cx, &mut self.pending);
+    }
+}
