@@ -1,7 +1,7 @@
 //! The interface between clients and a node: [`RaftHandle`], the actor [`Gateway`], and [`RaftAdmin`], which does not
 //! depend on the type of the state machine.
 //!
-//! A request goes into the client queue, which is separate from the node's mailbox. Its caller waits in a slot that is
+//! A request goes into the client queue, which is separate from the node's inbox. Its caller waits in a slot that is
 //! settled exactly once: by the state machine's answer, by the deadline, or because the part that was responsible for
 //! the request ended. No caller waits for ever, because every value that holds callers fails them when it is dropped.
 //!

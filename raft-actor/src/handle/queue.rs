@@ -1,4 +1,4 @@
-//! The client queue. It is separate from the node's mailbox.
+//! The client queue. It is separate from the node's inbox.
 //!
 //! An actix mailbox only limits `try_send`, and each request costs an allocation and a message between threads. In this
 //! queue, a caller first takes capacity, or gets `Overloaded` at once. It then pushes its request under a mutex, and

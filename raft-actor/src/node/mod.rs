@@ -98,6 +98,8 @@ pub(crate) struct RaftNode {
     with_requests: VecDeque<MemberKey>,
     /// The work of the present turn, with the slot that it belongs to.
     tasks: Vec<(usize, Task)>,
+    /// For each slot with work in the present turn, the position of its first task.
+    arrivals: Vec<usize>,
     turn: Turn,
 }
 
@@ -140,6 +142,7 @@ impl RaftNode {
             mail: Vec::new(),
             with_requests: VecDeque::new(),
             tasks: Vec::new(),
+            arrivals: Vec::new(),
             turn,
         };
         node.start();
@@ -156,7 +159,7 @@ impl RaftNode {
         }
         busy_poll::note_activity();
         let mut tasks = std::mem::take(&mut self.tasks);
-        tasks.sort();
+        self.group_by_member(&mut tasks);
         let by_member = || tasks.chunk_by(|a, b| a.0 == b.0);
         self.turn.is_behind = self.busy_members > BEHIND_FROM_MEMBERS && by_member().nth(BEHIND_FROM_MEMBERS).is_some();
         by_member().for_each(|tasks| self.run_member(tasks[0].0, tasks));
@@ -164,6 +167,20 @@ impl RaftNode {
         self.mail.clear();
         tasks.clear();
         self.tasks = tasks;
+    }
+
+    /// Puts the tasks of each member together. The members keep the order in which their work has arrived. In any fixed
+    /// order, the same ones would always be last, and get fewer turns.
+    fn group_by_member(&mut self, tasks: &mut [(usize, Task)]) {
+        for (position, &(slot, _)) in tasks.iter().enumerate().rev() {
+            if slot >= self.members.len() {
+                self.members.resize_with(slot + 1, || None);
+                self.deadlines.resize(slot + 1, Time::NEVER);
+                self.arrivals.resize(slot + 1, 0);
+            }
+            self.arrivals[slot] = position;
+        }
+        tasks.sort_by_key(|&(slot, task)| (self.arrivals[slot], task));
     }
 
     /// Collects requests from the client queues, until there are as many writes as one group may propose at once. So a
@@ -202,10 +219,6 @@ impl RaftNode {
 
     /// Lets the member in this slot do its tasks. A panic, for example in an observer, stops only that member.
     fn run_member(&mut self, slot: usize, tasks: &[(usize, Task)]) {
-        if slot >= self.members.len() {
-            self.members.resize_with(slot + 1, || None);
-            self.deadlines.resize(slot + 1, Time::NEVER);
-        }
         let was_busy = self.members[slot].as_ref().is_some_and(|member| member.is_busy());
         let deadline = catch_unwind(AssertUnwindSafe(|| self.do_tasks(slot, tasks))).unwrap_or(None);
         self.busy_members -= usize::from(was_busy);

@@ -124,7 +124,7 @@ fn client_cannot_send_host_messages() {
         client.write(&frame(&message(from, pair.target.id, 5)));
         client.wait_closed();
     }
-    assert_eq!(pair.target.count(TcpCounterKind::ClosedPresumptuous), 2);
+    pair.target.eventually("both are counted", |host| host.count(TcpCounterKind::ClosedPresumptuous) == 2);
     pair.assert_serves_only_peer();
 }
 
