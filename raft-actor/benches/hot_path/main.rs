@@ -148,8 +148,9 @@ fn log() -> (Wal, GroupWrite, TempDir) {
     let mut wal = Wal::open(directory.path(), WalOptions::default()).expect("the log opens");
     let write =
         |first| GroupWrite { group: GroupId::new(1), hard_state: None, log: Some(LogWrite::Append(entries(first))) };
-    for batch in 0..4 {
-        wal.write(&[write(batch * BATCH as u64 + 1)]).expect("it is written");
+    // Write two batches at once, so that the buffer does not have to grow during the measurement.
+    for batches in [[0, 1], [2, 3]] {
+        wal.write(&batches.map(|batch| write(batch * BATCH as u64 + 1))).expect("it is written");
         wal.sync().expect("it is synced");
     }
     (wal, write(4 * BATCH as u64 + 1), directory)
