@@ -6,8 +6,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use raft_actor_core::notation::{self, TracedMemberState};
 use raft_actor_core::{
-    DesiredMembership, DiskSpace, Effect, Entry, Input, LocalChange, LogIndex, LogPosition, MembershipRefusal, Message,
-    NodeId, PeerState, ProposalId, ProposalOutcome, Raft, ReadId, Role, Status, Term, Time, TransferOutcome,
+    DesiredMembership, Effect, Entry, Input, LocalChange, LogIndex, LogPosition, MembershipRefusal, Message, NodeId,
+    PeerState, ProposalId, ProposalOutcome, Raft, ReadId, Role, Status, Term, Time, TransferOutcome,
 };
 
 use super::checker::membership::configurations;
@@ -242,16 +242,6 @@ impl Cluster {
     pub fn input(&mut self, id: NodeId, input: Input) {
         self.step(id, input);
         self.work(id);
-    }
-
-    /// Makes the state machine of a member fail on a committed command, as if its build did not understand it.
-    pub fn cannot_apply(&mut self, n: u64) {
-        self.change_locally(n, LocalChange::CannotApply);
-    }
-
-    /// Sets how much space the disk of a member has for more entries.
-    pub fn set_disk_space(&mut self, n: u64, room: DiskSpace) {
-        self.change_locally(n, LocalChange::DiskSpace(room));
     }
 
     /// Runs a member's simulated disk, its state machine and its orders to send entries, until only work is left that

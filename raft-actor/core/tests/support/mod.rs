@@ -6,6 +6,7 @@
 pub mod checker;
 pub mod cluster;
 pub mod disk;
+mod local_changes;
 pub mod member;
 pub mod network;
 pub mod setup;
