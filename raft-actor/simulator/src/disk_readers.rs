@@ -31,13 +31,15 @@ pub(super) struct GroupDiskReader {
 impl GroupDiskReader {
     fn new(group: GroupId, disk: &SimDisk) -> Self {
         let log = DurableReader::new(disk.clone(), WAL_DIRECTORY);
+        // The first group's reader reads all groups, because the readers of later groups begin as its copies.
+        let log = if group == GROUP { log } else { log.only(group) };
         Self { group, log, snapshots: snapshot_reader(group, disk) }
     }
 
     /// Creates a reader for another Raft group with entries in the same log. It continues where this reader is in the
     /// log.
     fn for_group(&self, group: GroupId) -> Self {
-        Self { group, log: self.log.clone(), snapshots: snapshot_reader(group, self.log.disk()) }
+        Self { group, log: self.log.only(group), snapshots: snapshot_reader(group, self.log.disk()) }
     }
 
     /// Reads what has become durable since the last call. Returns whether there was anything new.

@@ -78,6 +78,9 @@ struct GroupChecks {
     /// The answers that waiting reads have got, with the last command of their states.
     waited_answers: Vec<(LogIndex, RecordedAnswer)>,
     pauses: alarms_and_waiters::PausesInChecks,
+    /// The leaders that have taken a step after their deadline, with the time of the first such step.
+    overdue: BTreeMap<NodeId, Time>,
+    late_heartbeats: u64,
 }
 
 impl Default for ClusterChecksState {
@@ -132,6 +135,7 @@ impl GroupChecks {
         let verdict = self.follow(node);
         self.checker.crashed(node);
         self.seen.remove(&node);
+        self.overdue.remove(&node);
         self.machines.remove(&node);
         verdict
     }
@@ -213,7 +217,10 @@ impl ClusterChecks {
     /// Returns how often each rare situation has occurred, in all groups together.
     pub(super) fn situations(&self) -> RareSituationCounts {
         let mut all = RareSituationCounts::default();
-        self.lock_state().cases.iter().for_each(|case| all.add(case.checker.situations()));
+        for case in &self.lock_state().cases {
+            all.add(case.checker.situations());
+            all.late_heartbeat += case.late_heartbeats;
+        }
         all.pause_in_check_of_waiters = self.lock_state().cases.iter().map(|case| case.pauses.count).sum();
         all
     }

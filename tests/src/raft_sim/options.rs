@@ -42,7 +42,7 @@ pub struct Options {
     /// Number of groups, which share the log and the network of their servers. With several groups, more of them are
     /// created and destroyed while the membership changes [default: determined by the seed, mostly 1, in a quarter of
     /// the runs 2 to 4]
-    #[arg(long, value_name = "N", conflicts_with = "on_disk", value_parser = clap::value_parser!(u64).range(1..=4))]
+    #[arg(long, value_name = "N", conflicts_with = "on_disk", value_parser = clap::value_parser!(u64).range(1..=100))]
     pub groups: Option<u64>,
     /// Two more servers wait, and leaders let them take the places of voters that are gone for six seconds. Nobody else
     /// changes the membership until the faults end

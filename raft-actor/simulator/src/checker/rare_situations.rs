@@ -38,6 +38,8 @@ macro_rules! situations {
 situations! {
     /// A leader was elected.
     leader_elected,
+    /// A leader's node was behind with many groups, and let a heartbeat wait although it ran.
+    late_heartbeat,
     /// Leaders replaced several disks or voters in a row, without an operator.
     automatic_replacements_in_a_row,
     /// Another member was elected in the middle of an automatic replacement.

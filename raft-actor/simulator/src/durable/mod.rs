@@ -75,9 +75,18 @@ impl DurableReader {
             directory: directory.into(),
             version: 0,
             segments: VecDeque::new(),
-            groups: GroupStates::new(),
+            groups: GroupStates::default(),
             nothing: DurableState::default(),
         }
+    }
+
+    /// Returns a reader that continues where this one is, and skips the records of all other groups. Otherwise, the readers
+    /// of a hundred groups would keep a hundred copies of the log.
+    pub(crate) fn only(&self, group: GroupId) -> Self {
+        let states = self.groups.states.get(&group).map(|state| (group, state.clone())).into_iter().collect();
+        let (version, segments) = (self.version, self.segments.clone());
+        let groups = GroupStates { states, only: Some(group) };
+        Self { version, segments, groups, ..Self::new(self.disk.clone(), &self.directory) }
     }
 
     /// Returns the disk from which the log is read.
@@ -87,12 +96,12 @@ impl DurableReader {
 
     /// Returns the durable state of a group, as it was last read.
     pub fn state(&self, group: GroupId) -> &DurableState {
-        self.groups.get(&group).unwrap_or(&self.nothing)
+        self.groups.states.get(&group).unwrap_or(&self.nothing)
     }
 
     /// Returns the durable states of all groups.
     pub fn groups(&self) -> impl Iterator<Item = (GroupId, &DurableState)> {
-        self.groups.iter().map(|(id, state)| (*id, state))
+        self.groups.states.iter().map(|(id, state)| (*id, state))
     }
 
     /// Reads what has become durable since the last call. Returns whether there was anything new.
@@ -110,7 +119,7 @@ impl DurableReader {
             return Ok(true);
         }
         self.version = synced.version;
-        self.groups.values_mut().for_each(DurableState::forget_changes);
+        self.groups.states.values_mut().for_each(DurableState::forget_changes);
         if synced.names {
             let found = self.list_segments();
             if !self.sync_segment_list(&found)? {
@@ -133,7 +142,7 @@ impl DurableReader {
     /// If something that was durable cannot be read.
     pub fn reread(&mut self) -> Result<(), DiskFormatError> {
         self.version = self.disk.version();
-        self.groups.clear();
+        self.groups.states.clear();
         self.segments.clear();
         let mut found = self.list_segments();
         self.skip_superseded_segments(&mut found);
@@ -144,7 +153,7 @@ impl DurableReader {
             let checked = self.disk.with_durable(&last.path, |bytes| last.check_can_be_last(bytes));
             checked.unwrap_or(Ok(())).map_err(|fault| damage_at(&last.path, fault))?;
         }
-        match self.groups.values().find_map(DurableState::first_missing_entry) {
+        match self.groups.states.values().find_map(DurableState::first_missing_entry) {
             None => Ok(()),
             Some(_) => Err(damage_at(&self.directory, (0, "entries are missing to which the oldest segment refers"))),
         }
@@ -158,12 +167,14 @@ impl DurableReader {
     pub fn check(&mut self) -> Result<(), DiskFormatError> {
         self.follow()?;
         let mut recovered = Self::new(self.disk.clone(), &self.directory);
+        recovered.groups.only = self.groups.only;
         recovered.reread()?;
-        let is_same = self.groups.len() == recovered.groups.len()
+        let is_same = self.groups.states.len() == recovered.groups.states.len()
             && self
                 .groups
+                .states
                 .iter()
-                .zip(&recovered.groups)
+                .zip(&recovered.groups.states)
                 .all(|(ours, theirs)| ours.0 == theirs.0 && ours.1.has_same_content(theirs.1));
         if is_same { Ok(()) } else { Err(damage_at(&self.directory, (0, "durable data has changed without a sync"))) }
     }
@@ -226,7 +237,7 @@ impl DurableReader {
             return Ok(false);
         }
         for retired in self.segments.drain(..retired) {
-            if self.groups.values().any(|group| group.first_entry_in(retired.number).is_some()) {
+            if self.groups.states.values().any(|group| group.first_entry_in(retired.number).is_some()) {
                 return Err(damage_at(&retired.path, (0, "a segment with needed entries was removed")));
             }
         }

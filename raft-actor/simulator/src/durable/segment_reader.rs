@@ -9,7 +9,19 @@ use raft_actor::consensus::{GroupId, HardState, LogPosition};
 use super::group_state::DurableState;
 use super::log_format::{self, GroupCheckpoint, RawRecord, RecordKind, SegmentHeader, record_at};
 
-pub(super) type GroupStates = BTreeMap<GroupId, DurableState>;
+/// The states that the records have led to.
+#[derive(Debug, Clone, Default)]
+pub(super) struct GroupStates {
+    pub(super) states: BTreeMap<GroupId, DurableState>,
+    /// The only group whose records are read, or `None` for all groups.
+    pub(super) only: Option<GroupId>,
+}
+
+impl GroupStates {
+    fn includes(&self, group: GroupId) -> bool {
+        self.only.is_none_or(|only| only == group)
+    }
+}
 
 /// The offset of an error in the segment, and its description.
 pub(super) type SegmentFormatError = (usize, &'static str);
@@ -88,22 +100,26 @@ impl SegmentCursor {
         let beginning = SegmentHeader::decode(first.payload).map_err(|what| (0, what))?;
         let mut segment =
             Self { number, path: path.into(), beginning, end: first.end, batch: 0, is_complete: first.is_last };
-        let mut restated = 0;
+        let (mut restated, mut included) = (0, 0);
         while !segment.is_complete {
             let at = segment.end;
             let record = record_at(bytes, at, number).filter(|record| record.kind == RecordKind::GroupState);
             let record = record.filter(|record| record.batch == 0).ok_or((at, "the first batch cannot be read"))?;
+            segment.advance_past(&record);
+            restated += 1;
+            if !groups.includes(record.group) {
+                continue;
+            }
             let state = GroupCheckpoint::decode(record.payload).map_err(|what| (at, what))?;
             if is_oldest {
                 let state = DurableState::restore(state).map_err(|what| (at, what))?;
-                groups.insert(record.group, state);
-            } else if !groups.get(&record.group).is_some_and(|known| known.matches_checkpoint(&state)) {
+                groups.states.insert(record.group, state);
+            } else if !groups.states.get(&record.group).is_some_and(|known| known.matches_checkpoint(&state)) {
                 return Err((at, "the beginning of the segment describes a group wrongly"));
             }
-            restated += 1;
-            segment.advance_past(&record);
+            included += 1;
         }
-        if restated != segment.beginning.groups || restated != groups.len() as u64 {
+        if restated != segment.beginning.groups || included != groups.states.len() {
             return Err((0, "the beginning of the segment does not describe every group once"));
         }
         Ok(segment)
@@ -133,8 +149,8 @@ impl SegmentCursor {
     ) -> Result<(), SegmentFormatError> {
         while self.end < limit {
             let Some(record) = self.peek_record(bytes).filter(|record| record.kind != RecordKind::Seal) else { break };
-            if record.kind != RecordKind::Barrier {
-                let group = groups.entry(record.group).or_default();
+            if record.kind != RecordKind::Barrier && groups.includes(record.group) {
+                let group = groups.states.entry(record.group).or_default();
                 group.apply(&record, self.number).map_err(|what| (self.end, what))?;
             }
             self.advance_past(&record);

@@ -66,7 +66,12 @@ impl Observer for StepObserver {
         let TracedMemberState { role, term, commit, .. } = after;
         let (applied, last) = (raft.applied(), raft.log().last().index);
         let seen = ObservedState { node: self.node, role, term, commit, applied, last };
-        let case = state.group_checks(group);
+        let (case, now) = (state.group_checks(group), self.clock.now());
+        if role == Role::Leader && raft.next_deadline() <= now {
+            case.overdue.entry(self.node).or_insert(now);
+        } else if case.overdue.remove(&self.node).is_some_and(|since| since < now) {
+            case.late_heartbeats += 1;
+        }
         if let Some(before) =
             case.seen.insert(self.node, seen).filter(|before| role == Role::Leader && before.last < last)
         {
