@@ -11,6 +11,7 @@ use std::path::{Path, PathBuf};
 use raft_actor::log_storage::LogError;
 use raft_actor::{GroupError, StartError, StopReason, TransferError};
 
+pub mod bare_http;
 mod certificates;
 mod cluster;
 mod comparison;

@@ -3,6 +3,7 @@
 use std::process::ExitCode;
 
 use clap::Parser;
+use raft_examples::bench::bare_http::{self, HttpBench};
 use raft_examples::bench::large_state::{self, StateBench};
 use raft_examples::bench::options::RaftBench;
 use raft_examples::bench::run_with_group_threads;
@@ -21,11 +22,12 @@ struct CommandLine {
     group_threads: u16,
 }
 
-/// `actors` and `state` are no variants of the other commands' enum, because programs match all variants of that.
+/// `actors`, `http` and `state` are no variants of the other commands' enum, because programs match all variants of that.
 async fn run_command() -> Result<(), Box<dyn std::error::Error>> {
     let rest = || std::env::args_os().skip(1);
     match rest().next().as_ref().and_then(|command| command.to_str()) {
         Some("actors") => waiters_and_timers::run(ActorsBench::parse_from(rest())).await,
+        Some("http") => bare_http::run(HttpBench::parse_from(rest())).await,
         Some("state") => large_state::run(StateBench::parse_from(rest())).await,
         _ => {
             let CommandLine { bench, group_threads } = CommandLine::parse();

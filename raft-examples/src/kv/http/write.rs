@@ -88,6 +88,9 @@ async fn execute_write<S: KvStateMachine>(
         // On the heap, so that the future of a plain write stays small.
         Box::pin(await_feed_version(raft, request.time_left())).await?;
     }
+    // Let the worker first read the other requests that have arrived. It then queues their writes one right after another,
+    // so the node's thread wakes once for all of them, and they share a sync and a message to each follower.
+    tokio::task::yield_now().await;
     request.write(raft, command).await.map_err(|error| explained(&raft.admin())(error))
 }
 
