@@ -415,9 +415,12 @@ impl CommonState {
 
     /// Appends entries after the last one.
     pub(crate) fn append(&mut self, entries: Entries, effects: &mut Effects) {
+        let configured_at = self.log.configured_at();
         self.log.append(&entries);
         self.outbox.write_log(self.now, LogWrite::Append(entries), effects);
-        self.update_quorum();
+        if self.log.configured_at() != configured_at {
+            self.update_quorum();
+        }
     }
 
     /// Removes all existing entries from the first index of `entries` on, then appends `entries` (§5.3).

@@ -27,7 +27,8 @@
 //! `reclaim_space` of `raft-actor` decides how a member gets space back.
 
 use crate::common_state::CommonState;
-use crate::{Effects, Entries, LogIndex, Message, NodeId, PreVoteReply, SameTermRun, Term};
+use crate::unable_notice::UnableNotice;
+use crate::{Effects, Entries, LogIndex, NodeId, SameTermRun, Term};
 
 /// How much space the storage of a member has for more entries; see [`LocalChange::DiskSpace`](crate::LocalChange::DiskSpace).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
@@ -80,7 +81,7 @@ impl CommonState {
     /// Tells the leader if this member's disk is full (rule 1). Builds without that rule ignore the message.
     pub(crate) fn report_if_full(&mut self, leader: NodeId, effects: &mut Effects) {
         if self.space.level == DiskSpace::Full {
-            self.send(leader, Message::PreVoteReply(PreVoteReply { term: self.term(), granted: false }), effects);
+            self.send(leader, UnableNotice::encode(self.term()), effects);
         }
     }
 

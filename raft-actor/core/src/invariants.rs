@@ -9,6 +9,7 @@
 //! the values ([`Effect::Halt`]): a server that is down does no harm, but one that goes on with a broken state does.
 
 use std::collections::BTreeSet;
+use std::fmt::Debug;
 
 use crate::role::RoleState;
 use crate::{
@@ -43,8 +44,8 @@ pub(crate) struct InvariantState {
     last: LogPosition,
     /// The position of the latest configuration.
     configuration: LogPosition,
-    /// Whether this member has a vote in the latest configuration.
-    is_voter: bool,
+    /// Whether this member leads without a vote in the latest configuration.
+    is_removed_leader: bool,
     /// The voter to which a leader is handing over its leadership, if any.
     hands_over_to: Option<NodeId>,
     /// Whether the member is quiescent.
@@ -55,10 +56,10 @@ impl InvariantState {
     pub(crate) fn of(raft: &Raft) -> Self {
         let (common, log) = (&raft.common, raft.common.log());
         let commit_term = log.term_at(common.commit()).unwrap_or_default();
-        let snapshot = common.compaction.snapshot_position();
+        let (role, snapshot) = (raft.role(), common.compaction.snapshot_position());
         Self {
             id: common.id,
-            role: raft.role(),
+            role,
             hard_state: common.outbox.hard_state(),
             hard_state_durable: common.outbox.hard_state_durable(),
             pledge: common.last_acked_upper_bound(),
@@ -74,7 +75,7 @@ impl InvariantState {
             durable: common.outbox.durable(),
             last: log.last(),
             configuration: log.configured_at(),
-            is_voter: log.configuration().is_voter(common.id),
+            is_removed_leader: role == Role::Leader && !log.configuration().is_voter(common.id),
             hands_over_to: raft.transfer_target(),
             is_quiescent: raft.is_quiescent(),
         }
@@ -85,24 +86,33 @@ impl InvariantState {
 macro_rules! ensure {
     ($condition:expr, $($values:expr),+ $(,)?) => {
         if !$condition {
-            let mut violation = String::from(stringify!($condition));
-            $(violation.push_str(&format!("; {} = {:?}", stringify!($values), $values));)+
-            return Err(violation);
+            return Err(describe(stringify!($condition), &[$((stringify!($values), &$values)),+]));
         }
     };
 }
 
-/// Checks the state after a step against the state `before` it. Returns the new state.
-pub(crate) fn check(before: &InvariantState, raft: &Raft, effects: &[Effect]) -> Result<InvariantState, String> {
-    let after = InvariantState::of(raft);
-    check_state(&after)?;
-    check_step(before, &after, raft)?;
-    check_effects(&after, effects)?;
-    check_timeout_now_target(&after, raft, effects)?;
-    if cfg!(debug_assertions) {
-        check_expensive_invariants(before, &after, raft)?;
+#[cold]
+fn describe(condition: &str, values: &[(&str, &dyn Debug)]) -> String {
+    values.iter().fold(condition.to_owned(), |text, (name, value)| format!("{text}; {name} = {value:?}"))
+}
+
+/// Checks the state `after` a step against the state `before` it.
+pub(crate) fn check(
+    before: &InvariantState,
+    after: &InvariantState,
+    raft: &Raft,
+    effects: &[Effect],
+) -> Result<(), String> {
+    check_state(after)?;
+    check_step(before, after, raft)?;
+    if !effects.is_empty() {
+        check_effects(after, effects)?;
+        check_timeout_now_target(after, raft, effects)?;
     }
-    Ok(after)
+    if cfg!(debug_assertions) {
+        check_expensive_invariants(before, after, raft)?;
+    }
+    Ok(())
 }
 
 /// Checks what holds for a member at any moment.
@@ -134,7 +144,7 @@ fn check_state(now: &InvariantState) -> Result<(), String> {
         // A quiescent leader has committed its whole log.
         ensure!(!now.is_quiescent || now.commit.index == now.last.index, now);
         // A removed leader leads only until its removal is committed (dissertation 4.2.2).
-        ensure!(now.is_voter || now.configuration.index > now.commit.index, now);
+        ensure!(!now.is_removed_leader || now.configuration.index > now.commit.index, now);
     }
     Ok(())
 }

@@ -135,6 +135,7 @@ mod state_key;
 mod status;
 #[cfg(test)]
 mod testing;
+mod unable_notice;
 mod vote_refusal;
 mod voter_presence;
 

@@ -23,6 +23,10 @@ pub struct Log {
     configurations: BTreeMap<LogIndex, Configuration>,
     /// The term and index of the latest of them. Every step needs that, so it is not looked up each time.
     configured_at: LogPosition,
+    /// The last entry, or the base if there is none. Every step needs it, too.
+    last: LogPosition,
+    /// The lowest index, from the base on, that is known to have the term of `last`.
+    last_term_from: LogIndex,
 }
 
 impl Log {
@@ -30,7 +34,9 @@ impl Log {
     pub fn new(base: LogPosition, configuration: Configuration) -> Self {
         let mut configurations = BTreeMap::new();
         configurations.insert(base.index, configuration);
-        Self { base, base_configured_at: base, configured_at: base, configurations, ..Self::default() }
+        let mut log = Self { base, base_configured_at: base, configured_at: base, configurations, ..Self::default() };
+        log.find_last();
+        log
     }
 
     /// Returns an empty log that continues after a snapshot.
@@ -64,23 +70,32 @@ impl Log {
     /// Returns the position of the last entry. If the log is empty, returns the base: the last entry before it.
     #[inline]
     pub fn last(&self) -> LogPosition {
-        let index = self.base.index.plus(u64::try_from(self.sums_bytes.len()).unwrap_or(u64::MAX));
-        LogPosition::new(self.runs.back().map_or(self.base.term, |run| run.term), index)
+        self.last
     }
 
     /// Returns the term of the entry at `index`, if it is in the log or is the last entry before it.
     #[inline]
     pub fn term_at(&self, index: LogIndex) -> Option<Term> {
-        if index <= self.base.index {
-            return (index == self.base.index).then_some(self.base.term);
-        }
         // Check the last term first, because nearly all lookups are for its entries.
-        let last_run = self.runs.back()?;
-        if last_run.index <= index {
-            return (index.since(self.base.index) <= to_u64(self.sums_bytes.len())).then_some(last_run.term);
+        if self.last_term_from <= index {
+            (index <= self.last.index).then_some(self.last.term)
+        } else if index <= self.base.index {
+            (index == self.base.index).then_some(self.base.term)
+        } else {
+            Some(self.earlier_term_at(index))
         }
-        let run = self.runs.partition_point(|run| run.index <= index);
-        Some(self.runs[run - 1].term)
+    }
+
+    #[inline(never)]
+    fn earlier_term_at(&self, index: LogIndex) -> Term {
+        self.runs[self.runs.partition_point(|run| run.index <= index) - 1].term
+    }
+
+    /// Computes `last` and `last_term_from` after a change of the entries.
+    fn find_last(&mut self) {
+        let run = self.runs.back().unwrap_or(&self.base);
+        self.last = LogPosition::new(run.term, self.base.index.plus(to_u64(self.sums_bytes.len())));
+        self.last_term_from = run.index;
     }
 
     /// Returns the position of the first entry of each term in the log, by ascending term.
@@ -110,6 +125,7 @@ impl Log {
     pub fn push_metadata(&mut self, position: LogPosition, size_bytes: u32, configuration: Option<&Configuration>) {
         let sum_bytes = self.check_and_record_next_term(position);
         self.sums_bytes.push_back(sum_bytes.saturating_add(u64::from(size_bytes)));
+        self.find_last();
         if let Some(configuration) = configuration {
             self.configurations.insert(position.index, configuration.clone());
             self.configured_at = position;
@@ -136,6 +152,7 @@ impl Log {
                 SameTermRun::Commands(first, commands) => {
                     let before_bytes = self.check_and_record_next_term(first);
                     self.sums_bytes.extend(commands.cumulative_bytes().map(|sum_bytes| before_bytes + sum_bytes));
+                    self.find_last();
                 }
                 SameTermRun::Noop(position) => self.push_metadata(position, Entry::size_bytes_of(0), None),
                 SameTermRun::Configuration(position, configuration) => {
@@ -173,6 +190,7 @@ impl Log {
         if self.sums_bytes.is_empty() {
             self.runs.clear();
         }
+        self.find_last();
     }
 
     /// Returns how far to purge the log so that the remaining entries up to `through` take at most `bytes_max` bytes:
@@ -192,6 +210,7 @@ impl Log {
         while self.runs.back().is_some_and(|run| run.index > through) {
             self.runs.pop_back();
         }
+        self.find_last();
         self.configurations.split_off(&through.next());
         self.find_latest_configuration();
     }

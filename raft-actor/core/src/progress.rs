@@ -241,6 +241,11 @@ impl Progress {
         })
     }
 
+    /// Returns whether the peer has been sent the whole log, and needs no snapshot. That is so in most steps.
+    pub(crate) fn has_nothing_to_get(&self, log: &Log) -> bool {
+        self.next > log.last().index && self.state != PeerState::Snapshot
+    }
+
     fn has_capacity(&self, settings: &Settings, now: Time) -> bool {
         let appends_max = settings.inflight_appends_max.max(1);
         match self.state {

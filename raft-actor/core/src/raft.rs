@@ -104,31 +104,35 @@ impl Raft {
     ///
     /// If this member finds its own state broken, it emits a single [`Effect::Halt`] and ignores all later inputs.
     pub fn step(&mut self, now: Time, input: Input, effects: &mut Effects) {
-        self.checked_step(now, effects, |raft, effects| raft.handle_input(input, effects));
+        if let Some(first_effect) = self.begin_step(now, effects) {
+            let handled = self.handle_input(input, effects);
+            self.end_step(handled, effects, first_effect);
+        }
     }
 
-    /// Runs the handler of an input, does the work that any input can make necessary, and checks the invariants.
-    fn checked_step(
-        &mut self,
-        now: Time,
-        effects: &mut Effects,
-        handle: impl FnOnce(&mut Self, &mut Effects) -> Result<(), String>,
-    ) {
+    /// Returns the position of the step's first effect, or `None` if this member has halted.
+    #[inline]
+    fn begin_step(&mut self, now: Time, effects: &Effects) -> Option<usize> {
         if self.is_halted {
-            return;
+            return None;
         }
-        let before = self.facts.take().unwrap_or_else(|| InvariantState::of(self));
-        let first_effect = effects.len();
-        self.common.now = self.common.now.max(now);
-        let violation = handle(self, effects).err();
-        self.finish_step(effects);
-        let checked = match violation {
-            None => invariants::check(&before, self, &effects.as_slice()[first_effect..]),
-            Some(violation) => Err(violation),
-        };
         // Debug builds compute the values for the invariants again before each step, to catch changes made outside
         // `step`.
-        self.facts = checked.as_ref().ok().copied().filter(|_| cfg!(not(debug_assertions)));
+        if self.facts.is_none() || cfg!(debug_assertions) {
+            self.facts = Some(InvariantState::of(self));
+        }
+        self.common.now = self.common.now.max(now);
+        Some(effects.len())
+    }
+
+    /// Does the work that any input can make necessary, and checks the invariants.
+    fn end_step(&mut self, handled: Result<(), String>, effects: &mut Effects, first_effect: usize) {
+        self.finish_step(effects);
+        let after = InvariantState::of(self);
+        let before = self.facts.as_ref().expect("the step has begun");
+        let checked =
+            handled.and_then(|()| invariants::check(before, &after, self, &effects.as_slice()[first_effect..]));
+        self.facts = Some(after);
         if let Err(violation) = checked {
             // Effects that a broken state produced must not be carried out.
             self.is_halted = true;
@@ -139,6 +143,7 @@ impl Raft {
 
     /// Returns when to call `step` with [`Input::Deadline`] if no other input comes first. Each step can move this
     /// time, forwards or backwards. Calling too early does no harm.
+    #[inline]
     pub fn next_deadline(&self) -> Time {
         let transfer_until = self.common.transfer.as_ref().map_or(Time::NEVER, |transfer| transfer.until);
         match &self.role {
@@ -431,7 +436,15 @@ impl Raft {
         }
     }
 
+    #[inline]
     fn change_role(&mut self, transition: Transition, effects: &mut Effects) {
+        if !matches!(transition, Transition::Stay) {
+            self.make_transition(transition, effects);
+        }
+    }
+
+    #[cold]
+    fn make_transition(&mut self, transition: Transition, effects: &mut Effects) {
         let common = &mut self.common;
         match transition {
             Transition::Stay => {}
@@ -509,6 +522,7 @@ impl Raft {
     }
 
     /// Returns the role. A follower without a vote in the latest configuration is a learner.
+    #[inline]
     pub fn role(&self) -> Role {
         match &self.role {
             RoleState::Follower(_) if !self.common.quorum.contains(self.id()) => Role::Learner,
@@ -519,6 +533,7 @@ impl Raft {
     }
 
     /// Returns the leader of the current term, if this member has heard from it.
+    #[inline]
     pub fn leader(&self) -> Option<NodeId> {
         match &self.role {
             RoleState::Leader(_) => Some(self.id()),
@@ -542,6 +557,7 @@ impl Raft {
 
     /// Returns whether this member, a leader or a follower, is quiescent: the group is idle and sends no heartbeats.
     /// See [`Settings::rest_after_ms`](crate::Settings::rest_after_ms).
+    #[inline]
     pub fn is_quiescent(&self) -> bool {
         match &self.role {
             RoleState::Follower(follower) => follower.is_quiescent(),

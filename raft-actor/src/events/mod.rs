@@ -21,6 +21,7 @@ mod publisher;
 #[cfg(test)]
 mod tests;
 
+pub(crate) use from_core_step::StateBeforeStep;
 #[cfg(feature = "explore")]
 #[doc(hidden)]
 pub use from_core_step::of_step;

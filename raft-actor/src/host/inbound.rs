@@ -313,11 +313,12 @@ impl Inbound for HostInbound {
             return self.send_to_host(PulseReceived { from: envelope.from, pulse });
         }
         let (group, from) = (envelope.group, envelope.from);
-        let Some(message) = PeerMessage::decode(envelope.body) else {
-            return tracing::debug!(%group, %from, "dropped a malformed notice");
+        let Some(member) = self.groups.get(&group) else {
+            return tracing::debug!(%group, %from, "message for an unknown group");
         };
-        if self.groups.with(&group, |node| node.do_send(PeerMessageReceived { from, message, credit })).is_none() {
-            tracing::debug!(%group, %from, "message for an unknown group");
+        match PeerMessage::decode(envelope.body) {
+            Some(message) => member.do_send(PeerMessageReceived { from, message, credit }),
+            None => tracing::debug!(%group, %from, "dropped a malformed notice"),
         }
     }
 

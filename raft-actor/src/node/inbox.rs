@@ -50,9 +50,8 @@ impl Inbox {
         let mut state = self.lock();
         state.is_closed = true;
         // Dropping a message answers its caller, which may send another one. So drop them without the lock.
-        let (_mail, node) = (std::mem::take(&mut state.mail), state.node.take());
-        drop(state);
-        node.into_iter().for_each(Waker::wake);
+        let _mail = std::mem::take(&mut state.mail);
+        wake_node(state);
     }
 
     /// Moves the messages into the empty `mail`, and appends the members with requests. The next message wakes `node`.
@@ -65,17 +64,9 @@ impl Inbox {
         !state.is_closed
     }
 
-    /// Adds something unless the inbox is closed, and wakes the node.
-    fn add(&self, add: impl FnOnce(&mut InboxState)) {
-        let mut state = self.lock();
-        if state.is_closed {
-            // `add` is dropped after the lock.
-            return;
-        }
-        add(&mut state);
-        let node = state.node.take();
-        drop(state);
-        node.into_iter().for_each(Waker::wake);
+    /// Returns the state to add something to, or `None` if the inbox is closed.
+    fn lock_if_open(&self) -> Option<MutexGuard<'_, InboxState>> {
+        Some(self.lock()).filter(|state| !state.is_closed)
     }
 
     fn lock(&self) -> MutexGuard<'_, InboxState> {
@@ -84,10 +75,18 @@ impl Inbox {
     }
 }
 
+/// Unlocks the inbox, and wakes the node unless an earlier message has done that.
+fn wake_node(mut state: MutexGuard<'_, InboxState>) {
+    let node = state.node.take();
+    drop(state);
+    node.into_iter().for_each(Waker::wake);
+}
+
 impl Deliver<Persisted> for Inbox {
     fn deliver(&self, Persisted(writes): Persisted) {
-        let mail = writes.into_iter().map(|(member, seq)| (member, Some(MemberMessage::Persisted(seq))));
-        self.add(|state| state.mail.extend(mail));
+        let Some(mut state) = self.lock_if_open() else { return };
+        state.mail.extend(writes.into_iter().map(|(member, seq)| (member, Some(MemberMessage::Persisted(seq)))));
+        wake_node(state);
     }
 
     fn is_running(&self) -> bool {
@@ -134,7 +133,9 @@ impl MemberAddress {
 
 impl<M: Into<MemberMessage>> Deliver<M> for AddressState {
     fn deliver(&self, message: M) {
-        self.inbox.add(|state| state.mail.push((self.key, Some(message.into()))));
+        let Some(mut state) = self.inbox.lock_if_open() else { return };
+        state.mail.push((self.key, Some(message.into())));
+        wake_node(state);
     }
 
     fn is_running(&self) -> bool {
@@ -148,7 +149,9 @@ impl Wake for AddressState {
     }
 
     fn wake_by_ref(self: &Arc<Self>) {
-        self.inbox.add(|state| state.with_requests.push(self.key));
+        let Some(mut state) = self.inbox.lock_if_open() else { return };
+        state.with_requests.push(self.key);
+        wake_node(state);
     }
 }
 

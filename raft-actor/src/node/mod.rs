@@ -229,7 +229,7 @@ impl RaftNode {
         } else if let Some(member) = self.members[slot].take() {
             // The host may open the group again as soon as it learns of the stop. So the log has to get the writes first.
             self.turn.log.flush();
-            self.turn.queue = WorkQueue::default();
+            (self.turn.queue, self.turn.effects) = (WorkQueue::default(), Effects::new());
             drop(member);
         }
     }
@@ -239,15 +239,19 @@ impl RaftNode {
         let (place, turn) = (&mut self.members[slot], &mut self.turn);
         for (_, task) in tasks {
             match (*task, &mut *place) {
-                (Task::Message(at), place) => match (self.mail[at].1.take(), place) {
-                    (Some(MemberMessage::StartMember(start)), place) => {
-                        let setup = (start.0)(self.transport.get().and_then(Weak::upgrade))?;
-                        place.insert(Box::new(Member::new(setup))).start(turn);
+                (Task::Message(at), place) => {
+                    let (key, message) = &mut self.mail[at];
+                    match place {
+                        Some(member) if member.key() == *key => member.receive(message, turn),
+                        // Any other message is for a member that has stopped. Dropping it answers its caller.
+                        Some(_) | None => {
+                            if let Some(MemberMessage::StartMember(start)) = message.take() {
+                                let setup = (start.0)(self.transport.get().and_then(Weak::upgrade))?;
+                                place.insert(Box::new(Member::new(setup))).start(turn);
+                            }
+                        }
                     }
-                    (Some(message), Some(member)) if member.key() == self.mail[at].0 => member.receive(message, turn),
-                    // The member has stopped. Dropping the message answers its caller.
-                    (Some(_) | None, _) => {}
-                },
+                }
                 (Task::Requests { is_queue_closed }, Some(member)) => member.accept_requests(is_queue_closed, turn),
                 (Task::Deadline, Some(member)) => member.expire_queued_requests(turn.now),
                 (Task::Requests { .. } | Task::Deadline, None) => {}

@@ -22,7 +22,7 @@ fn valid_leader_state() -> InvariantState {
         durable: LogIndex::new(4),
         last: at(2, 6),
         configuration: at(1, 1),
-        is_voter: true,
+        is_removed_leader: false,
         hands_over_to: None,
         is_quiescent: false,
     }
@@ -42,7 +42,7 @@ fn each_broken_invariant_is_named() {
         (|f| f.durable = LogIndex::new(9), "now.durable <= now.last.index"),
         (|f| f.last = at(9, 6), "now.last.term <= now.hard_state.term"),
         (|f| f.hard_state.vote = Some(id(2)), "is_vote_kept"),
-        (|f| f.is_voter = false, "now.is_voter || now.configuration.index > now.commit.index"),
+        (|f| f.is_removed_leader = true, "!now.is_removed_leader || now.configuration.index > now.commit.index"),
         (|f| f.hard_state_durable.vote = None, "now.hard_state_durable == now.hard_state"),
     ];
     for (break_it, named) in breaks {

@@ -56,6 +56,7 @@ impl Raft {
     /// all entries through [`commit`](Self::commit) may answer a read, as for
     /// [`Input::ReadByLease`](crate::Input::ReadByLease). The next step may extend the lease, or end it early. `None` if
     /// there is no lease.
+    #[inline]
     pub fn lease_until(&self) -> Option<Time> {
         let RoleState::Leader(leader) = &self.role else { return None };
         leader.lease_until(&self.common).filter(|until| !self.is_halted && self.common.now < *until)
@@ -116,12 +117,14 @@ impl Raft {
     }
 
     /// Returns the latest loss of acknowledged entries that this member has noticed as a leader, if any.
+    #[inline]
     pub fn latest_loss(&self) -> Option<LostEntriesReport> {
         self.common.losses.latest()
     }
 
     /// Returns whether this leader knows that `member` lost entries that it had acknowledged. `member` counts towards
     /// no majority until it has them back.
+    #[inline]
     pub fn is_repairing(&self, member: NodeId) -> bool {
         match &self.role {
             RoleState::Leader(leader) => {
@@ -132,6 +135,7 @@ impl Raft {
     }
 
     /// Returns a leader's view of the other members, by ascending id. In other roles it is empty.
+    #[inline]
     pub fn peers(&self) -> impl Iterator<Item = (NodeId, PeerStatus)> {
         let leader = match &self.role {
             RoleState::Leader(leader) => Some(leader),

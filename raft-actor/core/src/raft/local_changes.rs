@@ -8,14 +8,13 @@ impl Raft {
     /// Processes a change at this member's own node. It is a [`step`](Self::step) like any other: it appends its effects,
     /// and the invariants are checked afterwards.
     pub fn step_local(&mut self, now: Time, change: LocalChange, effects: &mut Effects) {
-        self.checked_step(now, effects, |raft, effects| {
-            raft.record_local_change(change);
-            if change == LocalChange::CannotApply {
-                raft.role.wake(&mut raft.common);
-                raft.stop_campaign_unless_applying(effects);
-            }
-            Ok(())
-        });
+        let Some(first_effect) = self.begin_step(now, effects) else { return };
+        self.record_local_change(change);
+        if change == LocalChange::CannotApply {
+            self.role.wake(&mut self.common);
+            self.stop_campaign_unless_applying(effects);
+        }
+        self.end_step(Ok(()), effects, first_effect);
     }
 
     /// A leader that cannot apply the log needs no such rule: it hands over its leadership at the end of the step.

@@ -5,9 +5,10 @@ use super::{Handle, Transition, answer_pre_vote, answer_request_vote};
 use crate::append::{self, LogMatch, ReceiverLogChange};
 use crate::common_state::CommonState;
 use crate::snapshot_install::{self, SnapshotComparison};
+use crate::unable_notice::UnableNotice;
 use crate::{
-    AppendEntries, AppendEntriesReply, AppendOutcome, DiskSpace, Effects, IgnoreReason, InstallSnapshot, Message,
-    NodeId, PreVote, PreVoteReply, RequestVote, RequestVoteReply, TimeoutNow, commit,
+    AppendEntries, AppendEntriesReply, AppendOutcome, DiskSpace, Effects, IgnoreReason, InstallSnapshot, NodeId,
+    PreVote, PreVoteReply, RequestVote, RequestVoteReply, TimeoutNow, commit,
 };
 
 #[derive(Debug, Clone, Hash, Default)]
@@ -283,8 +284,7 @@ impl Handle<TimeoutNow> for Follower {
         let is_able = common.can_apply && common.space.level == DiskSpace::Enough;
         if self.leader == Some(from) && !is_able {
             // Refuse, so that the leader can choose another voter at once.
-            let refusal = PreVoteReply { term: common.term(), granted: false };
-            common.send(from, Message::PreVoteReply(refusal), effects);
+            common.send(from, UnableNotice::encode(common.term()), effects);
             return NextRole::Stay;
         }
         if self.leader == Some(from) && common.may_campaign() && common.quorum.contains(common.id) {

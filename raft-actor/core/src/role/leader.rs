@@ -7,6 +7,7 @@ use crate::check_quorum::AppendRoundTracker;
 use crate::common_state::CommonState;
 use crate::progress::{AppendBatch, Progress, RejectionAction};
 use crate::read_index::ReadIndex;
+use crate::unable_notice::UnableNotice;
 use crate::{
     AppendEntries, AppendEntriesReply, AppendOutcome, Commands, Effect, Effects, Entries, Entry, IgnoreReason,
     InstallSnapshot, LogIndex, LogPosition, Message, NodeId, Payload, PreVote, PreVoteReply, ProposalId,
@@ -148,7 +149,7 @@ impl Leader {
     }
 
     fn progress(&self, id: NodeId) -> Option<&Progress> {
-        self.peers.binary_search_by_key(&id, |peer| peer.id).ok().map(|at| &self.peers[at].progress)
+        self.peers.iter().find(|peer| peer.id == id).map(|peer| &peer.progress)
     }
 
     /// Returns the replication state of any server that this leader sends to: a peer or a removed member.
@@ -331,6 +332,9 @@ impl Leader {
     fn replicate(&mut self, common: &mut CommonState, effects: &mut Effects) {
         let mut peers = std::mem::take(&mut self.peers);
         for ReplicatedPeer { id, progress } in &mut peers {
+            if progress.has_nothing_to_get(common.log()) {
+                continue;
+            }
             // With entries, a new disk could win an election with a vote that it was never given (`disk_bindings`).
             if progress.acked_index() == LogIndex::ZERO && common.has_replaced_disk(*id) {
                 continue;
@@ -343,7 +347,9 @@ impl Leader {
             self.send_snapshot_if_wanted(common, *id, progress, effects);
         }
         self.peers = peers;
-        self.replicate_to_removed(common, effects);
+        if !self.removed.is_empty() {
+            self.replicate_to_removed(common, effects);
+        }
     }
 
     fn order_replication(&mut self, common: &CommonState, peer: NodeId, batch: &AppendBatch) -> SendEntriesOrder {
@@ -543,10 +549,20 @@ impl Handle<PreVoteReply> for Leader {
         message: PreVoteReply,
         effects: &mut Effects,
     ) -> NextRole {
-        if message.granted || message.term != common.term() {
-            // This leader is already elected, so another pre-vote does not matter.
-            common.count_ignored(IgnoreReason::UnexpectedReply);
-        } else if !self.on_transfer_refusal(common, from, effects) {
+        if let Some(notice) = UnableNotice::decode(message, common.term()) {
+            return self.handle(common, from, notice, effects);
+        }
+        // This leader is already elected, so another pre-vote does not matter.
+        common.count_ignored(IgnoreReason::UnexpectedReply);
+        NextRole::Stay
+    }
+}
+
+impl Handle<UnableNotice> for Leader {
+    type Next = NextRole;
+
+    fn handle(&mut self, common: &mut CommonState, from: NodeId, _: UnableNotice, effects: &mut Effects) -> NextRole {
+        if !self.on_transfer_refusal(common, from, effects) {
             self.mark_follower_full(common, from);
         }
         NextRole::Stay

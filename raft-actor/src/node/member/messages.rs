@@ -8,7 +8,7 @@ use super::Member;
 use crate::envelope::{Forward, ForwardKind, PeerAnswer, PeerMessage, PeerQuestion};
 use crate::handle::{ChangeMembership, DirectRequest, StopReason, TakeSnapshotError, TransferLeadership};
 use crate::log_storage::DiskSpaceNotice;
-use crate::node::context::{CoreInput, Order};
+use crate::node::context::Order;
 use crate::node::membership::{changes, leadership, removal};
 use crate::node::messages::{MemberMessage, SendReply};
 use crate::node::requests::incoming::{self, AcceptedClientRequest};
@@ -25,11 +25,12 @@ use crate::state_machine::{SnapshotDone, StateMachineStopped, TakeSnapshot};
 use crate::transport::ClientRequest;
 
 impl Member {
-    /// Handles a message, and all that follows from it.
-    pub(in crate::node) fn receive(&mut self, message: MemberMessage, turn: &mut Turn) {
+    /// Takes a message out of its place, and handles it and all that follows from it.
+    pub(in crate::node) fn receive(&mut self, place: &mut Option<MemberMessage>, turn: &mut Turn) {
         if self.stopped.is_some() {
             return;
         }
+        let Some(message) = place.take() else { return };
         let cx = context!(self, turn);
         match message {
             MemberMessage::PeerMessageReceived(received) => self.receive_from_peer(received, turn),
@@ -168,7 +169,7 @@ impl Member {
             // Heartbeats name only the entries that this member has.
             cx.shared.note_leader_entry(append.entries.last_position().unwrap_or(append.prev).index);
         }
-        self.step(CoreInput::Input(Input::Received { from, message }), turn);
+        self.step(Input::Received { from, message }, turn);
         self.work(turn);
         let cx = context!(self, turn);
         cx.shared.log_time.on_message_from(from, cx.raft, cx.now);

@@ -25,6 +25,7 @@ use super::time::{late_heartbeats, lease, log_time};
 use super::versions::CommandVersions;
 use super::{GroupStopped, MemberLinks, MemberSetup, Turn, status};
 use crate::callers::Failure;
+use crate::events::StateBeforeStep;
 use crate::handle::{CollectedRequests, StopReason};
 use crate::member_recipient::MemberKey;
 use crate::replication::PeerStream;
@@ -135,7 +136,7 @@ impl Member {
     /// Does what is due after the messages and requests of a turn. Returns when the member needs its next turn at the
     /// latest, or `None` if it has stopped.
     pub(super) fn finish_turn(&mut self, turn: &mut Turn) -> Option<Time> {
-        if turn.now >= late_heartbeats::next_deadline(&self.raft, turn.is_behind) {
+        if turn.now >= late_heartbeats::next_deadline(&self.raft, turn.now, turn.is_behind) {
             if self.raft.role() != Role::Leader {
                 // This member misses its leader, even if that changes no role.
                 self.parts.mark_all();
@@ -162,8 +163,7 @@ impl Member {
             disk_space::report_log_size(cx);
         }
         let deadlines = [
-            // Decide only at the core's deadline whether to be late, because the node may have caught up by then.
-            late_heartbeats::next_deadline(cx.raft, cx.is_behind && cx.now >= cx.raft.next_deadline()),
+            late_heartbeats::next_deadline(cx.raft, cx.now, cx.is_behind),
             self.pending.next_deadline(),
             self.versions.next_deadline(),
             self.commit_notices.next_deadline(),
@@ -194,7 +194,10 @@ impl Member {
             if turn.queue.stop.is_some() || self.stopped.is_some() {
                 return self.stop(turn);
             } else if let Some(input) = turn.queue.inputs.pop_front() {
-                self.step(input, turn);
+                match input {
+                    CoreInput::Input(input) => self.step(input, turn),
+                    CoreInput::Local(change) => self.step_local(change, turn),
+                }
             } else if let Some(order) = turn.queue.orders.pop_front() {
                 self.carry_out(order, turn);
             } else {
@@ -204,30 +207,33 @@ impl Member {
     }
 
     /// Passes one input to the core, and carries out the effects in their order.
-    #[inline(never)]
-    fn step(&mut self, input: CoreInput, turn: &mut Turn) {
-        let (links, now, mut effects) = (&self.links, turn.now, std::mem::take(&mut turn.effects));
-        let group = links.streams.group;
-        self.shared.log_time.count_time_if_quiescent(&self.raft, now);
-        let before = match input {
-            CoreInput::Input(input) => {
-                links.observer.iter().for_each(|observer| observer.before(group, &self.raft, &input));
-                let before = links.handles.events.before(&self.raft, Some(&input));
-                self.raft.step(now, input, &mut effects);
-                before
-            }
-            CoreInput::Local(change) => {
-                links.observer.iter().for_each(|observer| observer.before_local(group, &self.raft, &change));
-                let before = links.handles.events.before(&self.raft, None);
-                self.raft.step_local(now, change, &mut effects);
-                before
-            }
-        };
+    fn step(&mut self, input: Input, turn: &mut Turn) {
+        let (links, group) = (&self.links, self.links.streams.group);
+        self.shared.log_time.count_time_if_quiescent(&self.raft, turn.now);
+        links.observer.iter().for_each(|observer| observer.before(group, &self.raft, &input));
+        let before = links.handles.events.before(&self.raft, Some(&input));
+        self.raft.step(turn.now, input, &mut turn.effects);
+        self.after_step(before, turn);
+    }
+
+    /// Like [`step`](Self::step), for a change at this node.
+    #[cold]
+    fn step_local(&mut self, change: LocalChange, turn: &mut Turn) {
+        let (links, group) = (&self.links, self.links.streams.group);
+        self.shared.log_time.count_time_if_quiescent(&self.raft, turn.now);
+        links.observer.iter().for_each(|observer| observer.before_local(group, &self.raft, &change));
+        let before = links.handles.events.before(&self.raft, None);
+        self.raft.step_local(turn.now, change, &mut turn.effects);
+        self.after_step(before, turn);
+    }
+
+    fn after_step(&mut self, before: Option<StateBeforeStep>, turn: &mut Turn) {
+        let (links, effects) = (&self.links, turn.effects.as_slice());
         let cx = context!(self, turn);
         lease::publish(cx);
-        links.observer.iter().for_each(|observer| observer.after(group, &self.raft, effects.as_slice()));
+        links.observer.iter().for_each(|observer| observer.after(links.streams.group, &self.raft, effects));
         if let Some(before) = before {
-            links.handles.events.after(before, now, &self.raft, effects.as_slice());
+            links.handles.events.after(before, turn.now, &self.raft, effects);
         }
         status::note_step(cx);
         let configuration = Some(ConfigurationMark::of(&self.raft));
@@ -235,8 +241,13 @@ impl Member {
             self.configuration = configuration;
             self.on_configuration_change(turn);
         }
-        effects.drain().for_each(|effect| self.execute(effect, turn));
-        turn.effects = effects;
+        if !turn.effects.is_empty() {
+            let mut effects = std::mem::take(&mut turn.effects);
+            for effect in effects.drain() {
+                self.execute(effect, turn);
+            }
+            turn.effects = effects;
+        }
     }
 
     /// Stops this member for good if it still runs, and answers the callers of the orders that are left. The node drops the

@@ -162,6 +162,11 @@ impl PendingRequests {
     /// commands at later indexes whose term is older than that of the last entry, because terms in a log never
     /// decrease.
     pub(crate) fn apply(&mut self, entries: &Entries) -> BatchCallers {
+        // A follower usually has no callers.
+        if self.proposed.is_empty() { BatchCallers::new() } else { self.take_callers_of(entries) }
+    }
+
+    fn take_callers_of(&mut self, entries: &Entries) -> BatchCallers {
         let (Some(first), Some(last)) = (entries.first_index(), entries.last_position()) else {
             return BatchCallers::new();
         };

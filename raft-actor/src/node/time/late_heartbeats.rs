@@ -12,10 +12,12 @@ use raft_actor_core::{Raft, Role, Time};
 /// Minimum number of heartbeats within a minimum election timeout. One of them may be lost, and the next one late.
 const HEARTBEATS_MIN: u32 = 3;
 
-/// Returns when the core has to be told that its deadline has passed.
-pub(crate) fn next_deadline(raft: &Raft, is_behind: bool) -> Time {
+/// Returns when the core has to be told that its deadline has passed. Whether that is late is decided only at the core's
+/// deadline, because the node may have caught up by then.
+#[inline]
+pub(crate) fn next_deadline(raft: &Raft, now: Time, is_behind: bool) -> Time {
     let (deadline, settings) = (raft.next_deadline(), raft.settings());
-    if !is_behind || raft.role() != Role::Leader {
+    if now < deadline || !is_behind || raft.role() != Role::Leader {
         return deadline;
     }
     deadline.after((settings.election_timeout_min() / HEARTBEATS_MIN).saturating_sub(settings.heartbeat()))

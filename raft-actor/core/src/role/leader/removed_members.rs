@@ -110,6 +110,9 @@ impl Leader {
     /// Tells the removed members as soon as their removal is committed. From then on they do not campaign (dissertation
     /// 4.2.2).
     pub(super) fn notify_removed_members(&mut self, common: &mut CommonState, effects: &mut Effects) {
+        if self.removed.is_empty() {
+            return;
+        }
         let until = common.now.after(common.settings.election_timeout_min() * 2);
         let mut all = std::mem::take(&mut self.removed);
         for member in &mut all {
