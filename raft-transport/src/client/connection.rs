@@ -15,6 +15,7 @@ use super::address_book::AddressBook;
 use super::background_task::SharedClientState;
 use super::environment::{AbortOnDrop, Environment, Link, OpenedLink};
 use super::{deadline_after, lock};
+use crate::shared_writer::PushError;
 
 /// Maximum time by which transfers prolong the wait for an answer.
 const PROLONGED_MAX: Duration = Duration::from_secs(120);
@@ -22,7 +23,7 @@ const PROLONGED_MAX: Duration = Duration::from_secs(120);
 /// A connection to a node. It closes when no group uses it any more, or when it is silent for all of them.
 pub(super) struct Connection {
     pub(super) node: NodeId,
-    pub(super) link: Arc<dyn Link>,
+    link: Arc<dyn Link>,
     inbox: Arc<Inbox>,
     task: AbortOnDrop,
 }
@@ -108,6 +109,15 @@ impl Connection {
         Arc::new(Self { node, link, inbox, task })
     }
 
+    /// Sends a message. A connection that takes no more messages counts as broken, even if its receiving half still waits.
+    pub(super) fn send(&self, envelope: &Envelope) -> Result<(), PushError> {
+        let sent = self.link.send(envelope);
+        if matches!(sent, Err(PushError::Closed)) {
+            self.inbox.on_broken(io::ErrorKind::BrokenPipe.into());
+        }
+        sent
+    }
+
     pub(super) fn route_replies_to<'a>(&'a self, client: &'a Arc<SharedClientState>) -> ReplyRouteGuard<'a> {
         lock(&self.inbox.state).routes.insert(client.options.group, Arc::downgrade(client));
         ReplyRouteGuard(&self.inbox, client)
@@ -164,5 +174,65 @@ impl Drop for ReplyRouteGuard<'_> {
         if state.routes.get(&group).is_some_and(|client| client.as_ptr() == Arc::as_ptr(self.1)) {
             state.routes.remove(&group);
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures_util::FutureExt;
+    use futures_util::future::BoxFuture;
+    use raft_actor::envelope::ForwardReply;
+
+    use super::*;
+    use crate::client::error::AttemptError;
+    use crate::client::options::ClientOptions;
+
+    /// A link that is closed, and a machine on which no task runs, so that the receiving half notices nothing.
+    struct Stuck;
+
+    impl Link for Stuck {
+        fn send(&self, _: &Envelope) -> Result<(), PushError> {
+            Err(PushError::Closed)
+        }
+
+        fn close(&self) {}
+    }
+
+    impl Environment for Stuck {
+        fn now(&self) -> Instant {
+            Instant::now()
+        }
+
+        fn sleep_until(&self, _: Instant) -> BoxFuture<'static, ()> {
+            std::future::pending().boxed()
+        }
+
+        fn random(&self) -> u64 {
+            0
+        }
+
+        fn spawn_detached(&self, _: BoxFuture<'static, ()>) {}
+
+        fn open<'a>(
+            &'a self,
+            _: &'a str,
+            _: &'a ClientOptions,
+            _: Arc<Inbox>,
+        ) -> BoxFuture<'a, Result<OpenedLink, AttemptError>> {
+            std::future::pending().boxed()
+        }
+    }
+
+    #[test]
+    fn connection_that_takes_no_message_is_broken() {
+        let (node, book) = (NodeId::new(1), Arc::new(Mutex::new(AddressBook::new(Vec::new()))));
+        let (link, transfer) = (Arc::new(Stuck), std::future::pending().boxed());
+        let opened = OpenedLink { node, members: BTreeMap::new(), link, transfer };
+        let connection = Connection::start(opened, Inbox::new(Arc::new(Stuck), "a", book));
+        assert!(connection.wait_until_broken().now_or_never().is_none());
+        let body = Body::ForwardReply(ForwardReply { id: 1, first: 0, outcomes: Vec::new() });
+        assert!(connection.send(&Envelope { from: node, to: node, group: GroupId::new(1), body }).is_err());
+        let error = connection.wait_until_broken().now_or_never().expect("it is broken");
+        assert_eq!(error.kind(), io::ErrorKind::BrokenPipe);
     }
 }

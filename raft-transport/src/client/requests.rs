@@ -301,7 +301,6 @@ impl PendingRequests {
         let (id, timeout_ms) = (self.next_flight, u32::try_from(timeout.as_millis()).unwrap_or(u32::MAX));
         let body = Body::Forward(Forward { id, timeout_ms, kind, term: None, requests });
         line.connection
-            .link
             .send(&Envelope { from: CLIENT_NODE_ID, to: line.connection.node, group: self.options.group, body })
             .map(|()| id)
     }
