@@ -418,7 +418,9 @@ impl<S: StateMachine> SimCluster<S> {
             for group in 0..sim.groups.len() {
                 sim.with_group(group, |sim| sim.add_clients(clients));
             }
-            if planned.is_empty() && !clocks_are_off && !sim.has_operator() && !has_small_disks {
+            // A short run may have no fault, so that nobody adds the servers that wait for a change of the members.
+            let is_calm = planned.is_empty() && !sim.setup.members_change;
+            if is_calm && !clocks_are_off && !sim.has_operator() && !has_small_disks {
                 sim.await_first_leader(RECOVERY_MAX)?;
             }
             sim.run_with_operator(servers, lasting)?;

@@ -40,6 +40,9 @@ use super::server_process::Process;
 use super::virtual_time::{NodeClock, VirtualTime, WorkDurationRange};
 use super::workload::Workload;
 
+/// The time between two moments in which a server with many groups runs.
+const BUSY_US: u64 = 5_000;
+
 /// Duration of a sync on a healthy disk, in microseconds.
 pub(super) const SYNC: WorkDurationRange = WorkDurationRange { min_us: 80, max_us: 400 };
 
@@ -196,6 +199,8 @@ pub(super) struct Node<S: StateMachine> {
     pub(super) leaps_again_us: u64,
     /// The time for which the next check of this server's timers is scheduled. `None` if there is none.
     armed_at: Option<u64>,
+    /// When a server with many groups runs next.
+    runs_at_us: u64,
 }
 
 /// What the network has done to a message that arrives: delayed or repeated it.
@@ -311,6 +316,7 @@ impl<S: StateMachine> Sim<S> {
             exit_reason: None,
             leaps_again_us: 0,
             armed_at: None,
+            runs_at_us: 0,
         });
         id
     }
@@ -422,7 +428,7 @@ impl<S: StateMachine> Sim<S> {
         loop {
             let mut is_quiet = true;
             for at in 0..self.nodes.len() {
-                if self.nodes[at].is_runnable() {
+                if self.nodes[at].is_runnable() && self.has_processor(at) {
                     is_quiet = false;
                     self.run_node(at);
                 }
@@ -437,6 +443,21 @@ impl<S: StateMachine> Sim<S> {
                 return Ok(());
             }
         }
+    }
+
+    /// Returns whether a server may run now. One with many groups runs only every few milliseconds, as if it were busy in
+    /// between. So its work piles up, and its node falls behind.
+    fn has_processor(&mut self, at: usize) -> bool {
+        let next = if self.has_many_groups() { self.now_us().next_multiple_of(BUSY_US) } else { return true };
+        if std::mem::replace(&mut self.nodes[at].runs_at_us, next) != next {
+            self.schedule.add(next, Event::Alarm { node: self.nodes[at].id }, self.chance.rng());
+        }
+        next == self.now_us()
+    }
+
+    /// Returns whether there are more groups than a seed chooses by itself.
+    pub(super) fn has_many_groups(&self) -> bool {
+        self.setup.groups > 4
     }
 
     fn run_node(&mut self, at: usize) {

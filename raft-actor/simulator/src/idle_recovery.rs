@@ -61,7 +61,7 @@ impl<S: StateMachine> Sim<S> {
         Ok(())
     }
 
-    fn resume_clients(&mut self) {
+    pub(super) fn resume_clients(&mut self) {
         self.group_mut().is_silent = false;
         let clients: Vec<usize> = self.clients.of(self.selected).collect();
         clients.into_iter().for_each(|client| self.schedule_next_request(client));

@@ -28,20 +28,43 @@ impl<S: StateMachine> Sim<S> {
             return self.record_write_availability();
         }
         self.maybe_stop_clients()?;
-        for group in 0..self.groups.len() {
-            if !self.groups[group].is_over {
-                self.with_group(group, |sim| sim.recover_group(limit))?;
+        // Of many groups, only the first one loses its leader again, because a hundred failovers in a row take too long.
+        let is_many = self.has_many_groups();
+        let (side_by_side, in_turn): (Vec<_>, Vec<_>) = (0..self.groups.len())
+            .partition(|&group| is_many && group > 0 && self.groups[group].applications.all.is_empty());
+        let prepare = |sim: &mut Self| {
+            sim.check_leader_and_repairs(limit)?;
+            if sim.group().is_silent {
+                sim.resume_clients();
             }
-        }
+            sim.make_all_voters(limit).map(|()| sim.group_mut().acked_at.clear())
+        };
+        self.check_each(&side_by_side, prepare)?;
+        self.check_each(&side_by_side, |sim| {
+            sim.check_writes_accepted(&sim.intact_servers(), limit).map(|()| sim.stop_new_requests())
+        })?;
+        self.check_each(&side_by_side, |sim| {
+            sim.check_requests_end(limit)?;
+            sim.check_servers_agree(&sim.intact_servers(), limit)
+        })?;
+        self.check_each(&in_turn, |sim| sim.recover_group(limit))?;
         self.check_tombstones(limit)
     }
 
-    fn recover_group(&mut self, limit: Duration) -> Result<(), Violation> {
-        if self.intact_servers().len() * 2 <= self.nodes.len() {
-            // Too many disks were lost for an election, so the cluster cannot recover. Its answers were checked during
-            // the run.
-            return Ok(());
-        }
+    /// Runs a check for each of these groups that can recover. One that has lost too many disks for an election cannot. Its
+    /// answers were checked during the run.
+    fn check_each(
+        &mut self,
+        groups: &[usize],
+        check: impl Fn(&mut Self) -> Result<(), Violation>,
+    ) -> Result<(), Violation> {
+        let can_recover = |sim: &Self| !sim.group().is_over && sim.intact_servers().len() * 2 > sim.nodes.len();
+        groups
+            .iter()
+            .try_for_each(|group| self.with_group(*group, |sim| if can_recover(sim) { check(sim) } else { Ok(()) }))
+    }
+
+    fn check_leader_and_repairs(&mut self, limit: Duration) -> Result<(), Violation> {
         self.await_pending_syncs()?;
         self.check_rot_blocks_no_member(limit)?;
         self.check(limit, "a server leads after the faults", |sim| {
@@ -53,14 +76,16 @@ impl<S: StateMachine> Sim<S> {
             let is_there = |node: &Node<S>| !sim.group().ends.contains_key(&node.id);
             let is_damaged = |node: &Node<S>| is_there(node) && node.may_be_repaired() && !sim.is_intact(node);
             !sim.nodes.iter().any(|node| voters.contains(&node.id) && is_damaged(node))
-        })?;
+        })
+    }
+
+    fn recover_group(&mut self, limit: Duration) -> Result<(), Violation> {
+        self.check_leader_and_repairs(limit)?;
         self.check_idle_repair(limit)?;
         let sound = self.intact_servers();
         self.make_all_voters(limit)?;
         self.group_mut().acked_at.clear();
-        self.check(limit, "every server accepts new writes after the faults", |sim| {
-            sim.stop_clients() || sound.iter().all(|id| sim.group().acked_at.contains(id))
-        })?;
+        self.check_writes_accepted(&sound, limit)?;
         self.check_stable_leader(limit)?;
         self.check_failover(Self::crash)?;
         // Compare the whole state of all members after each of the following commands.
@@ -71,20 +96,34 @@ impl<S: StateMachine> Sim<S> {
         })?;
         self.check_applications_progress(&sound, limit)?;
         self.stop_new_requests();
-        self.check(limit, "every request ends after the faults", |sim| {
-            let mut clients = sim.clients.of(sim.selected);
-            clients.all(|client| sim.clients.is_idle(client) && !sim.sessions.must_retry(client))
-        })?;
+        self.check_requests_end(limit)?;
         self.check_applications_finish(&sound, limit)?;
         self.maybe_run_long_idle(limit)?;
         self.check_quiescent_failover(limit)?;
+        self.check_servers_agree(&sound, limit)
+    }
+
+    fn check_writes_accepted(&mut self, sound: &[NodeId], limit: Duration) -> Result<(), Violation> {
+        self.check(limit, "every server accepts new writes after the faults", |sim| {
+            sim.stop_clients() || sound.iter().all(|id| sim.group().acked_at.contains(id))
+        })
+    }
+
+    fn check_requests_end(&mut self, limit: Duration) -> Result<(), Violation> {
+        self.check(limit, "every request ends after the faults", |sim| {
+            let mut clients = sim.clients.of(sim.selected);
+            clients.all(|client| sim.clients.is_idle(client) && !sim.sessions.must_retry(client))
+        })
+    }
+
+    fn check_servers_agree(&mut self, sound: &[NodeId], limit: Duration) -> Result<(), Violation> {
         self.check(limit, "all servers agree after the faults", |sim| {
             let seen: Vec<_> = sim.running().into_iter().filter(|seen| sound.contains(&seen.node)).collect();
             seen.len() == sound.len()
                 && seen.iter().all(|seen| (seen.last, seen.commit) == (seen.applied, seen.applied))
                 && seen.windows(2).all(|pair| pair[0].applied == pair[1].applied)
         })?;
-        self.checks.check_whole_log_applied(self.group().id, &sound)
+        self.checks.check_whole_log_applied(self.group().id, sound)
     }
 
     fn stop_clients(&self) -> bool {

@@ -66,6 +66,20 @@ fn seeds_with_several_groups_pass() {
 }
 
 #[test]
+fn seed_with_a_hundred_groups_and_late_heartbeats_passes() {
+    let groups = scaled(100).max(12);
+    let flags = format!("--virtual-seconds 2 --groups {groups} --nodes 3 --clients 2 --faults net,disk,crash,clock");
+    let summary = assert_seeds_pass(1..2, &flags.split(' ').collect::<Vec<_>>()).expect("one seed is never left out");
+    assert!(groups < 100 || summary["situations"]["late_heartbeat"].as_u64() >= Some(10), "{summary}");
+}
+
+/// The run ends before its first fault, so the spare servers never become members.
+#[test]
+fn seed_without_its_planned_membership_changes_passes() {
+    assert_seeds_pass(33..34, &["--virtual-seconds", "1", "--faults", "membership", "--clients", "1"]);
+}
+
+#[test]
 fn seeds_with_instant_work_pass() {
     let Some(summary) = assert_seeds_pass(0..30, &["--virtual-seconds", "20", "--no-time", "true"]) else { return };
     for kind in ["crash", "power_loss", "sync_failure", "disk_full"] {
