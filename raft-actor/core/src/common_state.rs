@@ -169,6 +169,11 @@ impl CommonState {
         self.directories.has_other_disk(id, self.log.configuration())
     }
 
+    /// Returns whether `id` is a member of the latest configuration. The voters come first, because they are quick to search.
+    pub(crate) fn is_member(&self, id: NodeId) -> bool {
+        self.quorum.contains(id) || self.log.configuration().is_member(id)
+    }
+
     pub(crate) fn term(&self) -> Term {
         self.outbox.hard_state().term
     }

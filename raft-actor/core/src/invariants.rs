@@ -24,8 +24,8 @@ pub(crate) struct InvariantState {
     role: Role,
     hard_state: HardState,
     hard_state_durable: HardState,
-    /// The position that a candidate's log must reach to get the vote of this damaged member.
-    pledge: Option<LogPosition>,
+    /// Whether this damaged member knows the position that a candidate's log must reach to get its vote.
+    has_pledge: bool,
     /// The number of the last write ordered from the storage, and of the last one that it has confirmed.
     ordered: WriteSeq,
     persisted: WriteSeq,
@@ -62,7 +62,7 @@ impl InvariantState {
             role,
             hard_state: common.outbox.hard_state(),
             hard_state_durable: common.outbox.hard_state_durable(),
-            pledge: common.last_acked_upper_bound(),
+            has_pledge: common.last_acked_upper_bound().is_some(),
             ordered: common.outbox.last_write_seq(),
             persisted: common.outbox.persisted_through(),
             base: log.base(),
@@ -75,7 +75,7 @@ impl InvariantState {
             durable: common.outbox.durable(),
             last: log.last(),
             configuration: log.configured_at(),
-            is_removed_leader: role == Role::Leader && !log.configuration().is_voter(common.id),
+            is_removed_leader: role == Role::Leader && !common.quorum.contains(common.id),
             hands_over_to: raft.transfer_target(),
             is_quiescent: raft.is_quiescent(),
         }
@@ -275,12 +275,12 @@ fn check_message(now: &InvariantState, to: NodeId, message: &Message) -> Result<
         Message::PreVote(m) => ensure!(m.term == durable.term.next(), message, now),
         Message::PreVoteReply(m) => {
             ensure!(m.granted || m.term == durable.term, message, now);
-            ensure!(!m.granted || durable.damage.is_none() || now.pledge.is_some(), message, now);
+            ensure!(!m.granted || durable.damage.is_none() || now.has_pledge, message, now);
         }
         Message::RequestVote(m) => ensure!(m.term == durable.term && durable.vote == Some(now.id), message, now),
         Message::RequestVoteReply(m) => {
             ensure!(m.term == durable.term && (!m.granted || durable.vote == Some(to)), message, now);
-            ensure!(!m.granted || durable.damage.is_none() || now.pledge.is_some(), message, now);
+            ensure!(!m.granted || durable.damage.is_none() || now.has_pledge, message, now);
         }
         Message::AppendEntries(m) => ensure!(m.term == durable.term && m.commit <= now.commit.index, message, now),
         // The core never sends InstallSnapshot. The receiver's node creates it when the snapshot has arrived.

@@ -3,12 +3,14 @@
 //! These are pure functions. A joint configuration needs a majority of both its sets. A configuration without voters
 //! decides nothing.
 
+use smallvec::SmallVec;
+
 use crate::{Configuration, NodeId};
 
 /// The voters of a configuration, copied once so that counting does not allocate.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(crate) struct Quorum {
-    voters: Vec<NodeId>,
+    voters: SmallVec<[NodeId; 5]>,
     /// The old voters of a joint configuration; empty otherwise.
     voters_outgoing: Vec<NodeId>,
 }
@@ -55,7 +57,7 @@ impl Quorum {
     }
 
     pub(crate) fn contains(&self, id: NodeId) -> bool {
-        self.voters.iter().chain(&self.voters_outgoing).any(|voter| *voter == id)
+        self.voters.contains(&id) || self.voters_outgoing.contains(&id)
     }
 
     /// Returns whether `id` is the only voter.

@@ -198,6 +198,7 @@ impl Raft {
     }
 
     /// Processes one input. An error means that this member's own node has reported something impossible.
+    #[inline]
     fn handle_input(&mut self, input: Input, effects: &mut Effects) -> Result<(), String> {
         if self.is_woken_by(&input) {
             self.role.wake(&mut self.common);
@@ -403,9 +404,8 @@ impl Raft {
         // Any server may send requests, because our own configuration may be outdated (dissertation 4.1). Replies count
         // only from servers that were asked: members, and removed members that the leader still notifies. The term of
         // the latter is ignored.
-        let was_asked = common.log().configuration().is_member(from)
-            || (message.term() == common.term() && self.role.still_notifies(from));
-        if is_reply && !was_asked {
+        let is_notified = || message.term() == common.term() && self.role.still_notifies(from);
+        if is_reply && !common.is_member(from) && !is_notified() {
             return Err(IgnoreReason::UnknownSender);
         }
         if is_reply && common.has_other_directory(from) {

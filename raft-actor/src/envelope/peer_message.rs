@@ -14,7 +14,7 @@
 use std::time::Duration;
 
 use bytes::{Buf, Bytes};
-use raft_actor_core::{ClockReading, LogIndex, Message, Term};
+use raft_actor_core::{AppendEntries, AppendEntriesReply, ClockReading, LogIndex, Message, Term};
 
 use super::{Body, Forward, ForwardKind, ForwardReply, SnapshotChunk, SnapshotReply};
 use crate::clock::millis;
@@ -38,7 +38,7 @@ const REMOVED: u8 = 1;
 /// A message from one member of a group to another.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) enum PeerMessage {
-    Raft(Message),
+    Raft(CompactMessage),
     /// Requests of clients, for the leader.
     Forward(Forward),
     ForwardReply(ForwardReply),
@@ -65,6 +65,25 @@ pub(crate) enum PeerMessage {
     },
     /// The sender has waiting reads, and asks its leader for commit notices without a delay.
     HasWaiters,
+}
+
+/// A message of the core in less memory. The largest one is rare, but would make all of them slow to move.
+#[derive(Debug, Clone, PartialEq)]
+pub(crate) enum CompactMessage {
+    Append(AppendEntries),
+    Reply(AppendEntriesReply),
+    Other(Box<Message>),
+}
+
+impl From<CompactMessage> for Message {
+    #[inline]
+    fn from(message: CompactMessage) -> Self {
+        match message {
+            CompactMessage::Append(append) => Self::AppendEntries(append),
+            CompactMessage::Reply(reply) => Self::AppendEntriesReply(reply),
+            CompactMessage::Other(message) => *message,
+        }
+    }
 }
 
 /// A question of one member to another.
@@ -157,9 +176,12 @@ impl PeerAnswer {
 
 impl PeerMessage {
     /// Returns `None` for a malformed notice, and for a keep-alive, which is a message between hosts.
+    #[inline]
     pub(crate) fn decode(body: Body) -> Option<Self> {
         Some(match body {
-            Body::Raft(message) => Self::Raft(message),
+            Body::Raft(Message::AppendEntries(append)) => Self::Raft(CompactMessage::Append(append)),
+            Body::Raft(Message::AppendEntriesReply(reply)) => Self::Raft(CompactMessage::Reply(reply)),
+            Body::Raft(message) => Self::Raft(CompactMessage::Other(Box::new(message))),
             Body::Forward(forward) => match PeerQuestion::decode(&forward) {
                 Some(question) => Self::Question {
                     id: forward.id,
@@ -202,7 +224,7 @@ impl PeerMessage {
         };
         let two_numbers = |numbers: [u64; 2]| vec![numbers.map(u64::to_le_bytes).concat()];
         match self {
-            Self::Raft(message) => Body::Raft(message),
+            Self::Raft(message) => Body::Raft(message.into()),
             Self::Forward(forward) => Body::Forward(forward),
             Self::ForwardReply(reply) => Body::ForwardReply(reply),
             Self::SnapshotChunk(chunk) => Body::SnapshotChunk(chunk),

@@ -313,12 +313,11 @@ impl Inbound for HostInbound {
             return self.send_to_host(PulseReceived { from: envelope.from, pulse });
         }
         let (group, from) = (envelope.group, envelope.from);
-        let Some(member) = self.groups.get(&group) else {
-            return tracing::debug!(%group, %from, "message for an unknown group");
+        let Some(message) = PeerMessage::decode(envelope.body) else {
+            return tracing::debug!(%group, %from, "dropped a malformed notice");
         };
-        match PeerMessage::decode(envelope.body) {
-            Some(message) => member.do_send(PeerMessageReceived { from, message, credit }),
-            None => tracing::debug!(%group, %from, "dropped a malformed notice"),
+        if self.groups.with(&group, |member| member.do_send(PeerMessageReceived { from, message, credit })).is_none() {
+            tracing::debug!(%group, %from, "message for an unknown group");
         }
     }
 

@@ -4,7 +4,7 @@
 //! work per entry, and this log, the leader's log and messages in flight share the same memory. Use it for tests,
 //! demonstrations, and groups whose state may be lost. To the cluster, a restart looks like a wiped disk.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use raft_actor_core::{Configuration, Entries, GroupId, HardState, Log, LogIndex, LogPosition, LogWrite, SameTermRun};
@@ -17,16 +17,19 @@ pub struct MemoryLog {
     shared: Arc<MemoryLogState>,
 }
 
+/// Every write looks up its group. The order of the map is never used.
+type GroupLogs = rustc_hash::FxHashMap<GroupId, GroupLog>;
+
 /// The data that the log shares with its readers.
 #[derive(Debug, Default)]
 struct MemoryLogState {
-    groups: Mutex<BTreeMap<GroupId, GroupLog>>,
+    groups: Mutex<GroupLogs>,
 }
 
 impl MemoryLogState {
     /// Locks the groups, even if the mutex is poisoned. A panic cannot leave a group inconsistent, because changes are
     /// made by single assignments that follow all assertions.
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<GroupId, GroupLog>> {
+    fn lock(&self) -> MutexGuard<'_, GroupLogs> {
         self.groups.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -41,7 +44,9 @@ impl MemoryLog {
 
 impl LogStorage for MemoryLog {
     fn groups(&self) -> Vec<GroupId> {
-        self.shared.lock().keys().copied().collect()
+        let mut groups: Vec<_> = self.shared.lock().keys().copied().collect();
+        groups.sort_unstable();
+        groups
     }
 
     fn recover(&mut self, group: GroupId) -> Result<RecoveredGroup, LogError> {

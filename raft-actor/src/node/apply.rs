@@ -88,6 +88,11 @@ impl ApplyProgress {
         (has_capacity && self.sent < self.target).then(|| NextBatch { from: self.sent.next(), through: self.target })
     }
 
+    /// Returns whether the state machine can be given entries now.
+    pub(super) fn has_next(&self) -> bool {
+        self.next().is_some()
+    }
+
     /// The next batch is being read from disk. The state machine gets nothing until the read has ended.
     fn record_read_started(&mut self) {
         self.reading = true;
@@ -176,6 +181,7 @@ pub(super) fn send_entries_to_machine(cx: &mut PartContext<'_>, pending: &mut Pe
     reads::serve_confirmed_reads(cx, pending);
 }
 
+#[cold]
 fn read_from_disk(cx: &mut PartContext<'_>, batch: NextBatch) {
     cx.shared.apply.record_read_started();
     let (reader, group, member) = (Arc::clone(&cx.links.streams.reader), cx.group(), cx.links.address.clone());

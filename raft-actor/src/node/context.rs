@@ -21,7 +21,7 @@ use super::time::lease::LeasePublisher;
 use super::time::log_time::LogTime;
 use super::{MemberLinks, MemberSetup};
 use crate::callers::WaitingCallers;
-use crate::envelope::{Envelope, PeerMessage};
+use crate::envelope::{Body, Envelope, PeerMessage};
 use crate::handle::{StopReason, WriteBatch};
 use crate::log_storage::GroupSpaceUsage;
 use crate::state_machine::Applied;
@@ -168,7 +168,12 @@ impl PartContext<'_> {
 
     /// Sends a message to another member. Returns false if the message certainly does not arrive.
     pub(super) fn send(&self, to: NodeId, message: PeerMessage) -> bool {
-        let envelope = Envelope { from: self.node(), to, group: self.group(), body: message.encode() };
-        self.links.streams.outbound.send(envelope)
+        self.send_body(to, message.encode())
+    }
+
+    /// Like [`send`](Self::send), for a message that needs no encoding.
+    #[inline]
+    pub(super) fn send_body(&self, to: NodeId, body: Body) -> bool {
+        self.links.streams.outbound.send(Envelope { from: self.node(), to, group: self.group(), body })
     }
 }

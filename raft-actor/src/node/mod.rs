@@ -1,8 +1,8 @@
 //! [`RaftNode`], the actor that runs the members of all groups on one thread of a host.
 //!
-//! The node works in *turns*. It takes everything that has arrived, reads the clock once, and lets each member that has
-//! work do it. Then it passes all their writes to the log together. The same code runs for many members in a row, so it
-//! stays in the processor's caches, and a member without work costs nothing.
+//! The node works in *turns*. It takes everything that has arrived, reads the clock once, and lets each member handle its
+//! messages and requests, and then apply its committed entries. It passes all their writes to the log together. The same
+//! code runs for many members in a row, so it stays in the processor's caches, and a member without work costs nothing.
 //!
 //! This module contains no rules of Raft. It compares no terms, counts no votes and computes no index.
 //!
@@ -30,6 +30,7 @@ use std::task::{self, Poll};
 
 use actix::prelude::*;
 use raft_actor_core::{Effects, Time};
+use smallvec::SmallVec;
 
 use crate::busy_poll;
 use crate::clock::Clock;
@@ -74,6 +75,10 @@ const BEHIND_FROM_MEMBERS: usize = 8;
 /// Maximum number of members whose client queues are taken in one turn. Their data is then still in the processor's caches
 /// when their followers answer.
 const REQUESTING_MEMBERS_MAX: usize = 64;
+
+/// Number of members that do the first half of their turn before they do the second. The code of one half fits into the
+/// processor's first cache, and the data of this many members into its second.
+const MEMBERS_TOGETHER: usize = 16;
 
 /// The host's transport, once it has started. Only the node on the host's own thread can call it.
 pub(crate) type LocalTransport = Rc<OnceCell<Weak<dyn Outbound>>>;
@@ -160,9 +165,21 @@ impl RaftNode {
         busy_poll::note_activity();
         let mut tasks = std::mem::take(&mut self.tasks);
         self.group_by_member(&mut tasks);
-        let by_member = || tasks.chunk_by(|a, b| a.0 == b.0);
-        self.turn.is_behind = self.busy_members > BEHIND_FROM_MEMBERS && by_member().nth(BEHIND_FROM_MEMBERS).is_some();
-        by_member().for_each(|tasks| self.run_member(tasks[0].0, tasks));
+        let mut members = tasks.chunk_by(|a, b| a.0 == b.0).peekable();
+        self.turn.is_behind =
+            self.busy_members > BEHIND_FROM_MEMBERS && members.clone().nth(BEHIND_FROM_MEMBERS).is_some();
+        while members.peek().is_some() {
+            let mut slots = SmallVec::<[usize; MEMBERS_TOGETHER]>::new();
+            for tasks in members.by_ref().take(MEMBERS_TOGETHER) {
+                slots.push(tasks[0].0);
+                self.run_member(tasks[0].0, |node, slot| node.do_tasks(slot, tasks));
+            }
+            if members.peek().is_none() {
+                // Let the log begin its sync while the state machines apply.
+                self.turn.log.flush();
+            }
+            slots.iter().for_each(|slot| self.run_member(*slot, Self::finish_turn));
+        }
         self.turn.log.flush();
         self.mail.clear();
         tasks.clear();
@@ -217,16 +234,15 @@ impl RaftNode {
         }
     }
 
-    /// Lets the member in this slot do its tasks. A panic, for example in an observer, stops only that member.
-    fn run_member(&mut self, slot: usize, tasks: &[(usize, Task)]) {
-        let was_busy = self.members[slot].as_ref().is_some_and(|member| member.is_busy());
-        let deadline = catch_unwind(AssertUnwindSafe(|| self.do_tasks(slot, tasks))).unwrap_or(None);
-        self.busy_members -= usize::from(was_busy);
-        self.deadlines[slot] = deadline.unwrap_or(Time::NEVER);
-        self.earliest = self.earliest.min(self.deadlines[slot]);
-        if deadline.is_some() {
-            self.busy_members += usize::from(self.members[slot].as_ref().is_some_and(|member| member.is_busy()));
+    /// Runs `work` for the member in this slot, and drops the member if that returns `None`. A panic, for example in an
+    /// observer, stops only that member.
+    fn run_member(&mut self, slot: usize, work: impl FnOnce(&mut Self, usize) -> Option<()>) {
+        let is_busy = |node: &Self| usize::from(node.members[slot].as_ref().is_some_and(|member| member.is_busy()));
+        self.busy_members -= is_busy(self);
+        if catch_unwind(AssertUnwindSafe(|| work(self, slot))).is_ok_and(|runs| runs.is_some()) {
+            self.busy_members += is_busy(self);
         } else if let Some(member) = self.members[slot].take() {
+            self.deadlines[slot] = Time::NEVER;
             // The host may open the group again as soon as it learns of the stop. So the log has to get the writes first.
             self.turn.log.flush();
             (self.turn.queue, self.turn.effects) = (WorkQueue::default(), Effects::new());
@@ -234,8 +250,8 @@ impl RaftNode {
         }
     }
 
-    /// Returns the member's next deadline, or `None` if it has stopped.
-    fn do_tasks(&mut self, slot: usize, tasks: &[(usize, Task)]) -> Option<Time> {
+    /// The first half of a member's turn. Returns `None` if the member cannot start.
+    fn do_tasks(&mut self, slot: usize, tasks: &[(usize, Task)]) -> Option<()> {
         let (place, turn) = (&mut self.members[slot], &mut self.turn);
         for (_, task) in tasks {
             match (*task, &mut *place) {
@@ -257,7 +273,14 @@ impl RaftNode {
                 (Task::Requests { .. } | Task::Deadline, None) => {}
             }
         }
-        place.as_mut()?.finish_turn(turn)
+        Some(())
+    }
+
+    /// The second half of a member's turn. Returns `None` if the member has stopped.
+    fn finish_turn(&mut self, slot: usize) -> Option<()> {
+        self.deadlines[slot] = self.members[slot].as_mut()?.finish_turn(&mut self.turn)?;
+        self.earliest = self.earliest.min(self.deadlines[slot]);
+        Some(())
     }
 }
 

@@ -91,17 +91,16 @@ pub(crate) struct StreamContext {
 /// they stay in order, until it has none left.
 #[derive(Default)]
 pub(crate) struct PeerStream {
-    actor: Option<Addr<ReplicationStream>>,
-    /// Number of the core's orders to send entries that the stream's actor has not completed yet.
-    pending_orders: Rc<Cell<usize>>,
+    /// The stream's actor, and the number of the core's orders to send entries that it has not completed yet.
+    actor: Option<(Addr<ReplicationStream>, Rc<Cell<usize>>)>,
 }
 
 impl PeerStream {
     /// Sends the entries that the core has ordered, or passes the order to the stream's actor.
     pub(crate) fn execute_order(&mut self, context: &StreamContext, order: SendEntriesOrder) {
-        if let Some(actor) = &self.actor {
-            if actor.connected() && self.pending_orders.get() > 0 {
-                self.pending_orders.update(|orders| orders + 1);
+        if let Some((actor, pending_orders)) = &self.actor {
+            if actor.connected() && pending_orders.get() > 0 {
+                pending_orders.update(|orders| orders + 1);
                 return actor.do_send(Replicate(order));
             }
             self.actor = None;
@@ -109,12 +108,12 @@ impl PeerStream {
         if context.send_now(&order) {
             return;
         }
-        self.pending_orders = Rc::new(Cell::new(1));
+        let pending_orders = Rc::new(Cell::new(1));
         let mut stream = ReplicationStream::new(context.clone());
-        stream.pending_orders = Rc::clone(&self.pending_orders);
+        stream.pending_orders = Rc::clone(&pending_orders);
         let actor = stream.start();
         actor.do_send(Replicate(order));
-        self.actor = Some(actor);
+        self.actor = Some((actor, pending_orders));
     }
 }
 

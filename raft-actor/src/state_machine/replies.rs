@@ -43,8 +43,10 @@ impl<S: StateMachine> BatchReplies<S> {
     }
 
     /// Answers the caller that waits for the entry at `index`, if there is one. Call this for each command, in order.
+    #[inline]
     pub(super) fn reply_to(&mut self, index: LogIndex, outcome: CommandOutcome<S>) {
         match &mut self.held {
+            _ if self.callers.is_empty() => {}
             Some(held) => held.push((index, outcome)),
             None => self.send(index, outcome),
         }

@@ -119,7 +119,9 @@ impl<S: StateMachine> MachineRunner<S> {
     fn apply(&mut self, entries: &Entries, replies: &mut BatchReplies<S>) -> Result<(), HaltReason> {
         // Skip earlier entries. A state machine on disk or a loaded snapshot already contains them, or they were sent
         // twice.
-        for run in entries.range(self.applied().next(), LogIndex::new(u64::MAX)).runs() {
+        let next = self.applied().next();
+        let rest = (entries.first_index() != Some(next)).then(|| entries.range(next, LogIndex::new(u64::MAX)));
+        for run in rest.as_ref().unwrap_or(entries).runs() {
             let mut position = run.first();
             match run {
                 SameTermRun::Commands(_, commands) => {
@@ -235,11 +237,10 @@ impl<S: StateMachine> MachineRunner<S> {
     }
 
     fn report(&self) -> Applied {
-        let (time_ms, version) = self.sessions.time_and_version();
         Applied {
             through: self.applied(),
-            time_ms,
-            version,
+            time_ms: self.time_ms,
+            version: self.version,
             lacks_revision: self.lacks_revision,
             alarm_ms: alarm::deadline_ms(&self.machine, &self.query_context()),
         }

@@ -252,7 +252,7 @@ fn every_crate_forbids_unsafe_and_requires_docs() {
 fn no_file_exceeds_600_lines() {
     let long: Vec<String> = CRATES
         .into_iter()
-        .chain(["raft-examples/tests", "raft-examples/examples", "raft-transport/tests"])
+        .chain(["raft-actor/core/tests", "raft-examples/tests", "raft-examples/examples", "raft-transport/tests"])
         .filter(|folder| source::workspace().join(folder).exists())
         .flat_map(sources)
         .map(|source| (source.text.lines().count(), source.path))

@@ -9,7 +9,7 @@ fn valid_leader_state() -> InvariantState {
         role: Role::Leader,
         hard_state,
         hard_state_durable: hard_state,
-        pledge: None,
+        has_pledge: false,
         ordered: WriteSeq::new(5),
         persisted: WriteSeq::new(4),
         base: at(1, 1),

@@ -113,6 +113,20 @@ async fn write_before_group_registration_is_executed() {
     assert_eq!(share.counters.read().writes, 1);
 }
 
+/// The group starts again from its durable data. A write of its earlier run would change that data behind its back.
+#[actix_rt::test]
+async fn waiting_write_of_stopped_group_is_dropped() {
+    let share = one_queue();
+    let addr = LogStorageActor::new(Box::<RecordingLog>::default(), Clock::start(), share.clone()).start();
+    let mut orders = share.queueing_writers(&addr.clone().recipient()).remove(0);
+    submit(&mut orders, persist_term(1));
+    addr.send(ForgetLogReplyRecipients(1.into())).await.expect("it runs");
+    let client = UnresponsiveNode.start();
+    addr.send(reply_recipients_for(&client)).await.expect("it runs");
+    addr.send(Flush).await.expect("it runs");
+    assert_eq!(share.counters.read().writes, 0);
+}
+
 #[test]
 fn background_work_does_not_delay_writes() {
     in_virtual_time(async {

@@ -3,16 +3,17 @@
 use raft_actor_core::{Effect, Input, LogIndex, ProposalOutcome};
 
 use super::Member;
-use crate::envelope::PeerMessage;
+use crate::envelope::Body;
 use crate::handle::StopReason;
 use crate::log_storage::{GroupWrite, Persist};
 use crate::node::context::Order;
 use crate::node::parts::RoleChange;
 use crate::node::requests::proposals::{OwnEntry, Proposer};
 use crate::node::requests::reads;
-use crate::node::{Turn, apply, status};
+use crate::node::{Turn, status};
 
 impl Member {
+    #[inline]
     pub(super) fn execute(&mut self, effect: Effect, turn: &mut Turn) {
         let cx = context!(self, turn);
         match effect {
@@ -29,15 +30,15 @@ impl Member {
             }
             Effect::Send { to, message } => {
                 // Ignore a failure: the core sends lost messages again.
-                cx.send(to, PeerMessage::Raft(message));
+                cx.send_body(to, Body::Raft(message));
             }
             Effect::Replicate(order) => {
                 self.streams.entry(order.peer).or_default().execute_order(&cx.links.streams, order)
             }
             Effect::Apply { through } => {
                 self.proposals.committed(through, cx.now);
+                // The state machine gets the entries in the second half of the turn.
                 cx.shared.apply.allow_through(through);
-                apply::send_entries_to_machine(cx, &mut self.pending);
             }
             Effect::TakeSnapshot => self.parts.snapshots().take(cx),
             Effect::SendSnapshot(order) => self.parts.snapshot_transfers().send(cx, order),

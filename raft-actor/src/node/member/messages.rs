@@ -113,11 +113,12 @@ impl Member {
         self.work(turn);
     }
 
+    #[inline]
     fn receive_from_peer(&mut self, received: PeerMessageReceived, turn: &mut Turn) {
         let PeerMessageReceived { from, message, credit } = received;
         let cx = context!(self, turn);
         match message {
-            PeerMessage::Raft(message) => self.receive_raft_message(from, message, turn),
+            PeerMessage::Raft(message) => self.receive_raft_message(from, message.into(), turn),
             PeerMessage::Forward(forward) => self.serve_forward(from, forward, turn),
             PeerMessage::ForwardReply(reply) => self.parts.forwarding().on_reply(cx, from, reply),
             PeerMessage::SnapshotChunk(chunk) => {

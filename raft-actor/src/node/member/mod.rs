@@ -23,7 +23,7 @@ use super::requests::proposals::Proposals;
 use super::snapshots::disk_space;
 use super::time::{late_heartbeats, lease, log_time};
 use super::versions::CommandVersions;
-use super::{GroupStopped, MemberLinks, MemberSetup, Turn, status};
+use super::{GroupStopped, MemberLinks, MemberSetup, Turn, apply, status};
 use crate::callers::Failure;
 use crate::events::StateBeforeStep;
 use crate::handle::{CollectedRequests, StopReason};
@@ -133,9 +133,13 @@ impl Member {
         self.links.handles.queue.expire(now);
     }
 
-    /// Does what is due after the messages and requests of a turn. Returns when the member needs its next turn at the
-    /// latest, or `None` if it has stopped.
+    /// Applies the committed entries, and does what is due after the messages and requests of a turn. Returns when the member
+    /// needs its next turn at the latest, or `None` if it has stopped.
     pub(super) fn finish_turn(&mut self, turn: &mut Turn) -> Option<Time> {
+        if self.stopped.is_none() && self.shared.apply.has_next() {
+            apply::send_entries_to_machine(context!(self, turn), &mut self.pending);
+            self.work(turn);
+        }
         if turn.now >= late_heartbeats::next_deadline(&self.raft, turn.now, turn.is_behind) {
             if self.raft.role() != Role::Leader {
                 // This member misses its leader, even if that changes no role.
@@ -164,13 +168,14 @@ impl Member {
         }
         let deadlines = [
             late_heartbeats::next_deadline(cx.raft, cx.now, cx.is_behind),
+            if cx.shared.apply.has_next() { cx.now } else { Time::NEVER },
             self.pending.next_deadline(),
             self.versions.next_deadline(),
             self.commit_notices.next_deadline(),
             self.parts.next_deadline(cx),
             status::publish_if_changed(cx),
         ];
-        deadlines.into_iter().min()
+        Some(deadlines.into_iter().fold(Time::NEVER, Time::min))
     }
 
     fn run_parts(&mut self, turn: &mut Turn) {

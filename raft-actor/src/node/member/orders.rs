@@ -13,6 +13,7 @@ use crate::node::{Turn, apply};
 use crate::state_machine::Applied;
 
 impl Member {
+    #[inline]
     pub(super) fn carry_out(&mut self, order: Order, turn: &mut Turn) {
         let cx = context!(self, turn);
         match order {

@@ -7,10 +7,12 @@
 //! deadline is always safe, because a pause of the thread has the same effect. In particular, a lease ends by the time,
 //! and not at a deadline.
 
+use std::time::Duration;
+
 use raft_actor_core::{Raft, Role, Time};
 
 /// Minimum number of heartbeats within a minimum election timeout. One of them may be lost, and the next one late.
-const HEARTBEATS_MIN: u32 = 3;
+const HEARTBEATS_MIN: u64 = 3;
 
 /// Returns when the core has to be told that its deadline has passed. Whether that is late is decided only at the core's
 /// deadline, because the node may have caught up by then.
@@ -20,5 +22,6 @@ pub(crate) fn next_deadline(raft: &Raft, now: Time, is_behind: bool) -> Time {
     if now < deadline || !is_behind || raft.role() != Role::Leader {
         return deadline;
     }
-    deadline.after((settings.election_timeout_min() / HEARTBEATS_MIN).saturating_sub(settings.heartbeat()))
+    let delay_ms = (settings.election_timeout_ms_min / HEARTBEATS_MIN).saturating_sub(settings.heartbeat_ms);
+    deadline.after(Duration::from_millis(delay_ms))
 }

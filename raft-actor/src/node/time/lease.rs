@@ -3,6 +3,8 @@
 
 use std::time::Duration;
 
+use raft_actor_core::LogPosition;
+
 use super::suspension::SuspendDetector;
 use crate::clock::Clock;
 use crate::node::context::PartContext;
@@ -13,14 +15,14 @@ const PUBLISH_STEPS: u32 = 16;
 
 /// What a member remembers between two publications of its lease.
 pub(crate) struct LeasePublisher {
-    /// Whether the group had lease reads after the last step.
-    had_leases: bool,
+    /// The position of the latest configuration, if that allowed no lease reads after the last step.
+    without_leases: Option<LogPosition>,
     suspension: SuspendDetector,
 }
 
 impl LeasePublisher {
     pub(crate) fn new(clock: &Clock) -> Self {
-        Self { had_leases: false, suspension: SuspendDetector::new(clock.suspended()) }
+        Self { without_leases: None, suspension: SuspendDetector::new(clock.suspended()) }
     }
 }
 
@@ -32,11 +34,13 @@ pub(in crate::node) fn is_allowed(cx: &mut PartContext<'_>, lease: Duration) -> 
 /// Publishes the lease after a step of the core. Must be called before the effects of the step are carried out: a
 /// message may start an election, or tell a follower about a commit that no reader here may miss from then on.
 pub(in crate::node) fn publish(cx: &mut PartContext<'_>) {
-    let lease = cx.raft.log().configuration().lease_reads.map(|reads| reads.lease());
-    // Without leases, and once the last one has been ended, leave the shared memory alone: it would be a cache miss.
-    if !std::mem::replace(&mut cx.shared.lease.had_leases, lease.is_some()) && lease.is_none() {
+    // Without leases, and once the last one has been ended, read no further memory: it would cause cache misses.
+    let configured_at = Some(cx.raft.log().configured_at());
+    if cx.shared.lease.without_leases == configured_at {
         return;
     }
+    let lease = cx.raft.log().configuration().lease_reads.map(|reads| reads.lease());
+    cx.shared.lease.without_leases = configured_at.filter(|_| lease.is_none());
     let shared = cx.links.handles.queue.lease();
     if !shared.is_wanted() {
         return;

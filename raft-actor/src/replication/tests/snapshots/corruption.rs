@@ -34,6 +34,22 @@ fn corrupt_snapshot_is_reported_and_not_sent() {
     }
 }
 
+/// A small file is verified at once. A large one is verified part by part, while it is sent.
+#[test]
+fn corrupt_part_of_large_snapshot_is_reported() {
+    in_virtual_time(async {
+        let mut world = TransferFixture::new();
+        let meta = write(&open(&SimDisk::new(1)), 9).meta().clone();
+        let file = world.leader.write(&meta, |out| out.write_all(&vec![7; 20 << 20])).expect("a sound disk");
+        let name = world.leader_disk.files().pop().expect("it is there");
+        assert!(world.leader_disk.flip_bit(&name, 1_000, 3));
+        world.send(5, 7, &file);
+        let end = world.run(deliver_all).await;
+        assert!(matches!(end, Some(Event::Unreadable(DataForPeerUnreadable::Snapshot { .. }))), "{end:?}");
+        assert_eq!(world.sent_bytes, 0, "the damaged part does not leave");
+    });
+}
+
 #[test]
 fn snapshot_corrupted_in_transfer_is_not_resent() {
     in_virtual_time(async {
