@@ -76,8 +76,8 @@ const BEHIND_FROM_MEMBERS: usize = 8;
 /// when their followers answer.
 const REQUESTING_MEMBERS_MAX: usize = 64;
 
-/// Number of members that do the first half of their turn before they do the second. The code of one half fits into the
-/// processor's first cache, and the data of this many members into its second.
+/// Number of members that do the first half of their turn before they do the second. With more, their data would leave
+/// the processor's caches between the halves. With fewer, the code of each half would be fetched more often.
 const MEMBERS_TOGETHER: usize = 16;
 
 /// The host's transport, once it has started. Only the node on the host's own thread can call it.

@@ -134,9 +134,6 @@ impl PendingRequests {
 
     /// Removes the reads whose read index is after `last`.
     pub(crate) fn take_reads_beyond(&mut self, last: LogIndex) -> Vec<WaitingCallers> {
-        if self.confirmed.is_empty() {
-            return Vec::new();
-        }
         self.confirmed.extract_if(.., |(index, _)| *index > last).map(|(_, waiting)| waiting).collect()
     }
 
