@@ -69,12 +69,26 @@ groups:
           summary: "Node {{ $labels.node }} of {{ $labels.cluster }} waits for its disk."
           what_to_do: docs/reference/METRICS.md#disk-does-not-answer
       - alert: Slow disk
-        expr: histogram_quantile(0.99, rate(raft_log_sync_duration_seconds_bucket[5m])) > 0.1
+        expr: histogram_quantile(0.99, rate(raft_log_sync_duration_seconds_bucket[5m])) > 0.1 or raft_slow_disk_seconds > 0
         for: 15m
         labels: {severity: ticket}
         annotations:
           summary: "One write in a hundred to the log of node {{ $labels.node }} of {{ $labels.cluster }} takes longer than 100 ms."
           what_to_do: docs/reference/METRICS.md#slow-disk
+      - alert: Slow link
+        expr: raft_slow_link_seconds > 0
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: "Entries wait for the network from node {{ $labels.node }} to node {{ $labels.peer }} of {{ $labels.cluster }}."
+          what_to_do: docs/reference/METRICS.md#slow-link
+      - alert: Slow state machine
+        expr: raft_slow_state_machine_seconds > 0
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: "Committed entries wait for the state machine of node {{ $labels.node }} of {{ $labels.cluster }}."
+          what_to_do: docs/reference/METRICS.md#slow-state-machine
       - alert: Disks full
         expr: count by (cluster) (raft_disk_full == 1 unless ignoring (role) raft_role{role="learner"} == 1) >= 0.5 * max by (cluster) (raft_voters)
         for: 0s

@@ -35,6 +35,8 @@ export const ALERTS = new Map(
     "State machine behind": [(m) => m("raft_commit_index") - m("raft_last_applied") > 10_000, "Look for a slow apply."],
     "Disk does not answer": [waitsForDisk, "Entries do not become durable. Check the disk."],
     "Slow disk": [hasSlowSyncs, "More than one sync in a hundred takes longer than 100 ms."],
+    "Slow link": [peersBehindSlowLinks, "Entries wait for the network from the leader to this node."],
+    "Slow state machine": [(m) => m("raft_slow_state_machine_seconds") > 0, "It applies slowly, or replays its log."],
     "Disks full": [OF_CLUSTER, "The voters with free space are no majority. Free some space.", "bad"],
     "Disk full": [(m) => m("raft_disk_full") === 1, "Such a node takes no commands. Free some space."],
     "Disk filling up": [(m) => m.predict("raft_disk_free_bytes", DAY / 4, DAY) < 0, "Free space ends within a day."],
@@ -59,6 +61,10 @@ function peersFarBehind(m) {
   return m.peers(name).filter((id) => m("raft_commit_index") - m.ofPeer(name, id) > 100_000);
 }
 
+function peersBehindSlowLinks(m) {
+  return m.peers("raft_slow_link_seconds").filter((id) => m.ofPeer("raft_slow_link_seconds", id) > 0);
+}
+
 /** An entry that was in the log three seconds ago is still not durable, and no other has become so. */
 function waitsForDisk(m) {
   const last = Math.min(m("raft_last_log_index"), m.ago("raft_last_log_index", 3));
@@ -68,7 +74,7 @@ function waitsForDisk(m) {
 /** One slow sync of an idle node is no trend. The alert needs one in every 5 of 15 minutes, so at least three. */
 function hasSlowSyncs(m) {
   const is_often = m.increase(SLOW_SYNCS, 5 * MINUTE) > 0.01 * m.increase(SYNCS, 5 * MINUTE);
-  return is_often && m.increase(SLOW_SYNCS, 20 * MINUTE) >= 3;
+  return m("raft_slow_disk_seconds") > 0 || (is_often && m.increase(SLOW_SYNCS, 20 * MINUTE) >= 3);
 }
 
 function lacksSnapshot(m) {

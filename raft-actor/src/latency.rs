@@ -4,6 +4,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use raft_actor_core::Time;
+
 /// Upper limits of the buckets in microseconds. One more bucket holds everything above the last limit.
 const LIMITS_US: [u64; 16] = [
     100, 250, 500, 1_000, 2_500, 5_000, 10_000, 25_000, 50_000, 100_000, 250_000, 500_000, 1_000_000, 2_500_000,
@@ -40,6 +42,37 @@ impl Histogram {
             count: counts.iter().sum(),
             sum: Duration::from_micros(self.sum_us.load(Ordering::Relaxed)),
         }
+    }
+}
+
+/// Measures how long work takes at present that is done again and again, such as a sync.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct WorkTimer {
+    /// When the work in progress began.
+    began: Option<Time>,
+    /// How long the work took the last two times, and when it last ended.
+    took: [Duration; 2],
+    ended: Time,
+}
+
+impl WorkTimer {
+    pub(crate) fn begin(&mut self, now: Time) {
+        self.began = Some(now);
+    }
+
+    pub(crate) fn end(&mut self, now: Time) {
+        *self = Self { began: None, took: [self.took[1], self.age(now)], ended: now };
+    }
+
+    /// Returns how long the work in progress has taken so far.
+    pub(crate) fn age(&self, now: Time) -> Duration {
+        self.began.map_or(Duration::ZERO, |began| now.since(began))
+    }
+
+    /// Returns how long the work takes. Finished work counts for `valid_for`, and only if it was that slow twice in a row.
+    pub(crate) fn delay(&self, now: Time, valid_for: Duration) -> Duration {
+        let is_valid = self.began.unwrap_or(now).since(self.ended) < valid_for;
+        self.age(now).max(if is_valid { self.took[0].min(self.took[1]) } else { Duration::ZERO })
     }
 }
 

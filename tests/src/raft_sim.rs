@@ -11,6 +11,7 @@ mod run_config;
 mod seed_range;
 mod shrink;
 mod single_run;
+mod slow_parts;
 mod statistics;
 mod stopwatch;
 mod two_builds;

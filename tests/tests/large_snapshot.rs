@@ -149,8 +149,8 @@ fn take_peak_memory_mib() -> Option<u64> {
 /// The network keeps breaking, and heartbeats go on.
 #[tokio::test]
 async fn large_snapshot_transfers_in_bounded_memory() {
-    let mib =
-        std::env::var("RAFT_LARGE_SNAPSHOT_MIB").map_or(scaled(STATE_MIB).max(8), |mib| mib.parse().expect("a number"));
+    let mib = std::env::var("RAFT_LARGE_SNAPSHOT_MIB")
+        .map_or(scaled(STATE_MIB).max(48), |mib| mib.parse().expect("a number"));
     let transports: Vec<Tcp> = (0..3).map(|_| Tcp::bind("127.0.0.1:0").expect("a port")).collect();
     let addresses: Vec<_> = transports.iter().map(Tcp::local_addr).collect();
     let mesh = ProxyMesh::start(&addresses).expect("ports");
@@ -204,7 +204,8 @@ async fn large_snapshot_transfers_in_bounded_memory() {
     assert!(received() < (mib << 20) / 4 * 5, "{} bytes were sent for {mib} MiB", received());
     assert_eq!(hosts[leader].counters.get(TcpCounterKind::BulkDisconnected), 2, "it was resumed twice");
     let queued = hosts[leader].counters.bulk_queue_bytes_peak();
-    assert!(queued <= 2 << 20, "{queued} bytes of it waited for the network");
+    // After a reset, a second window may be sent while the first one still waits.
+    assert!(queued <= 2 * (4 << 20), "{queued} bytes of it waited for the network");
     for host in &hosts {
         assert_eq!(host.raft.status().term, term, "heartbeats arrive in time, so there was no election");
     }

@@ -9,7 +9,7 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use crate::{Round, Settings, Time};
+use crate::{Round, Settings, Time, prefetch};
 
 /// Numbers the AppendEntries that a leader sends in one term, and remembers when it sent them.
 #[derive(Debug, Clone)]
@@ -66,8 +66,18 @@ impl AppendRoundTracker {
     /// Returns when `round` was sent, or a slightly earlier time. A later time would make the last contact with a peer
     /// seem too recent.
     pub(crate) fn sent_at(&self, round: Round) -> Time {
+        // Most replies answer the latest messages.
+        if let Some(&(_, moment)) = self.moments.back().filter(|(first, _)| *first <= round) {
+            return moment;
+        }
         let moments_through = self.moments.partition_point(|(first, _)| *first <= round);
         moments_through.checked_sub(1).map_or(self.elected_at, |at| self.moments[at].1)
+    }
+
+    /// Asks the processor for the memory that the next write needs.
+    #[inline]
+    pub(crate) fn prefetch(&self) {
+        prefetch::back(&self.moments);
     }
 }
 

@@ -30,6 +30,8 @@ pub(crate) struct CommonState {
     pub(crate) directories: DiskBindings,
     /// The voters of the latest configuration in the log.
     pub(crate) quorum: Quorum,
+    /// Whether this member is one of them. Every step needs that several times.
+    pub(crate) is_voter: bool,
     pub(crate) election_timer: ElectionTimer,
     pub(crate) ignored: IgnoredCounts,
     /// Term and vote, how far they and the log are durable, and the messages that wait for that.
@@ -40,6 +42,8 @@ pub(crate) struct CommonState {
     pub(crate) applied: LogIndex,
     /// Whether the state machine can apply committed entries; see `leader_eligibility`.
     pub(crate) can_apply: bool,
+    /// Whether the state machine is far behind the committed entries.
+    pub(crate) is_far_behind: bool,
     /// Whether a leader checks which voters are present before future voters get their votes.
     pub(crate) checks_presence: bool,
     /// The space that the storage has for more entries.
@@ -86,12 +90,13 @@ pub(crate) struct CommonState {
 #[cfg(feature = "explore")]
 crate::state_key::key_fields!(CommonState {
     relative: [election_timer, outbox, outdated_candidate, transfer, leader_heard],
-    exact: [id, suffrage, directories, quorum, apply_ordered, applied, can_apply, checks_presence, space, compaction,
-        installation, log, commit, leader_of_term, verified, announced, repair_target, pledge],
+    exact: [id, suffrage, directories, quorum, is_voter, apply_ordered, applied, can_apply, checks_presence, space, compaction,
+        installation, log, commit, leader_of_term, verified, announced, repair_target, pledge, is_far_behind],
     // Constants, the origin of all times, and statistics.
     left_out: [settings, now, ignored, losses, waits_since, longest_silence],
-    // A member that gets either of these later hears a leader or restarts, which renews the promise.
-    only_if: |common, _| common.damage().is_some() || common.log.configuration().lease_reads.is_some() => promised_at
+    // A member that is damaged or gets leases later hears a leader or restarts, which renews the promise.
+    only_if: |common, _| common.is_far_behind || common.damage().is_some()
+        || common.log.configuration().lease_reads.is_some() => promised_at
 });
 
 impl CommonState {
@@ -110,6 +115,7 @@ impl CommonState {
             now: start.now,
             suffrage: start.suffrage,
             directories: DiskBindings::new(start.id, start.directory),
+            is_voter: quorum.contains(start.id),
             quorum,
             election_timer,
             ignored: IgnoredCounts::default(),
@@ -117,6 +123,7 @@ impl CommonState {
             apply_ordered: commit,
             applied: commit,
             can_apply: true,
+            is_far_behind: false,
             checks_presence: false,
             space: DiskSpaceState::default(),
             outdated_candidate: None,
@@ -270,14 +277,36 @@ impl CommonState {
         self.leader_heard = None;
         self.restart_silence_timer(None);
         self.election_timer.randomize();
+        self.election_timer.begin_election(self.now);
     }
 
     /// Votes for a candidate in the current term, in which it may vote for only one (§5.2).
     pub(crate) fn vote_for(&mut self, candidate: NodeId) {
+        if self.vote().is_none() {
+            self.election_timer.begin_election(self.now);
+        }
         let HardState { term, vote, damage } = self.outbox.hard_state();
         match vote {
             Some(vote) => assert_eq!(vote, candidate, "a member votes only once in term {term}"),
             None => self.outbox.set_hard_state(HardState { term, vote: Some(candidate), damage }),
+        }
+    }
+
+    /// Gives the election of this term more time if this member's term or vote has waited long for the disk. Returns whether
+    /// it still waits in a prolonged election.
+    #[inline]
+    pub(crate) fn note_pending_vote(&mut self) -> bool {
+        if self.leader_of_term.is_some() || self.outbox.is_hard_state_durable() {
+            return false;
+        }
+        self.election_timer.record_vote_time(self.now);
+        self.election_timer.is_prolonged()
+    }
+
+    /// Gives the next election more time, because a vote has arrived after this member had given up the last one.
+    pub(crate) fn note_late_vote(&mut self) {
+        if self.leader_of_term.is_none() && self.vote() == Some(self.id) {
+            self.election_timer.record_vote_time(self.now);
         }
     }
 
@@ -288,6 +317,7 @@ impl CommonState {
         self.leader_heard = Some(self.now);
         self.promised_at = self.now;
         self.restart_silence_timer((leader != self.id).then_some(self.now));
+        self.election_timer.end_prolongation();
         self.election_timer.restart(self.now);
     }
 
@@ -355,7 +385,7 @@ impl CommonState {
         self.outbox.oldest_unconfirmed().map_or(Duration::ZERO, |ordered_at| self.now.since(ordered_at))
     }
 
-    /// Returns whether the storage has failed to confirm a write for so long that this member must not lead.
+    /// Returns whether the storage has failed to confirm a write for so long that this member must neither campaign nor vote.
     pub(crate) fn is_storage_stuck(&self) -> bool {
         self.storage_delay() >= self.settings.storage_stall_max()
     }
@@ -416,6 +446,13 @@ impl CommonState {
     /// Only a TimeoutNow from that leader overrides this.
     pub(crate) fn may_campaign_now(&self) -> bool {
         self.may_campaign() && !self.withholds_vote()
+    }
+
+    /// Returns whether this member lets the others campaign first, because its state machine is far behind.
+    pub(crate) fn lets_others_campaign(&self) -> bool {
+        self.is_far_behind
+            && !self.quorum.is_only_voter(self.id)
+            && self.now.since(self.promised_at) < leader_eligibility::turn_of_others(&self.settings)
     }
 
     /// Appends entries after the last one.
@@ -490,6 +527,7 @@ impl CommonState {
         let configuration = self.log.configuration();
         if !self.quorum.matches_configuration(configuration) {
             self.quorum = Quorum::of(configuration);
+            self.is_voter = self.quorum.contains(self.id);
         }
     }
 

@@ -20,12 +20,14 @@ pub(crate) struct Compaction {
     pub(crate) counted_bytes_min: u64,
     /// Set while the disk is short of space: the maximum size of the entries that stay although a snapshot covers them.
     pub(crate) tail_bytes_max: Option<u64>,
+    /// The size of the newest snapshot in bytes, or 0 if the node has not reported it.
+    pub(crate) snapshot_bytes: u64,
 }
 
 impl Compaction {
     pub(crate) fn new(snapshot: Option<SnapshotMeta>) -> Self {
         let counted_from = snapshot.as_ref().map_or(LogIndex::ZERO, |snapshot| snapshot.position.index);
-        Self { snapshot, is_taking: false, counted_from, counted_bytes_min: 0, tail_bytes_max: None }
+        Self { snapshot, is_taking: false, counted_from, counted_bytes_min: 0, tail_bytes_max: None, snapshot_bytes: 0 }
     }
 
     /// Returns the newest durable snapshot.
@@ -45,15 +47,18 @@ impl Compaction {
     /// Returns whether enough entries were applied since the last snapshot to take the next one (dissertation 5.1.3).
     pub(crate) fn is_due(&self, settings: &Settings, log: &Log, applied: LogIndex) -> bool {
         let reaches = |count: u64, enough: u64| enough > 0 && count >= enough;
-        let (entries, bytes) = (applied.since(self.counted_from), log.bytes_between(self.counted_from, applied));
-        let has_enough = (reaches(entries, settings.snapshot_entries) && bytes >= self.counted_bytes_min)
-            || reaches(bytes, settings.snapshot_bytes);
+        let (entries, bytes) = (applied.since(self.counted_from), || log.bytes_between(self.counted_from, applied));
+        let has_enough = (reaches(entries, settings.snapshot_entries) && bytes() >= self.counted_bytes_min)
+            || (settings.snapshot_bytes > 0 && bytes() >= settings.snapshot_bytes);
         has_enough && self.may_take_snapshot(applied)
     }
 
     /// Returns whether the entries applied since the newest snapshot have too few bytes to justify another one, however
     /// many they are. A failed snapshot does not restart this count.
     pub(crate) fn is_postponed(&self, settings: &Settings, log: &Log, applied: LogIndex) -> bool {
+        if self.counted_bytes_min == 0 {
+            return false;
+        }
         let bytes = log.bytes_between(self.snapshot_position().index, applied);
         bytes < self.counted_bytes_min && (settings.snapshot_bytes == 0 || bytes < settings.snapshot_bytes)
     }
@@ -68,6 +73,15 @@ impl Compaction {
     /// at least the same entries, and no other snapshot is in progress.
     pub(crate) fn may_replace_snapshot(&self, applied: LogIndex) -> bool {
         !self.is_taking && self.snapshot.is_some() && applied >= self.snapshot_position().index
+    }
+
+    /// Returns whether the log keeps the entries after `index` for a follower that catches up from a snapshot.
+    ///
+    /// Without them, the follower would need another snapshot, and so on for ever. If its link is faster than the writes,
+    /// the log grows by less than the size of the snapshot during the transfer. So the tail may be that much longer.
+    pub(crate) fn keeps_for_transfer(&self, settings: &Settings, log: &Log, index: LogIndex) -> bool {
+        let bytes_max = settings.log_tail_bytes_max.saturating_add(self.snapshot_bytes);
+        index >= log.purge_point_keeping(bytes_max, self.snapshot_position().index)
     }
 
     /// Records that a snapshot was ordered.

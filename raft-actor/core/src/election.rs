@@ -55,6 +55,10 @@ pub(crate) fn grants_pre_vote(voter: &VoterState, request: &PreVote) -> bool {
 /// A member with a lower election priority waits longer, by at least the width of that range, so that members with a
 /// higher priority campaign first. Priority has no other effect. In particular, voters ignore it: if they refused
 /// members with a low priority, they might refuse the only member that can be elected.
+///
+/// An election takes two syncs in a row, the candidate's and a voter's. If they need longer than the timeout, each election
+/// would be ended by the next one. So a member that sees slow votes *prolongs* its elections, until it hears a leader. A later
+/// timeout is always safe, because a pause of the process has the same effect.
 #[derive(Debug, Clone)]
 pub(crate) struct ElectionTimer {
     rng: SeededRng,
@@ -65,21 +69,45 @@ pub(crate) struct ElectionTimer {
     delay: Duration,
     timeout: Duration,
     deadline: Time,
+    /// When this member last entered a term or voted.
+    election_began: Time,
+    /// How long after `election_began` the timeout begins to run.
+    prolongation: Duration,
+    /// Maximum of `prolongation`, as a multiple of the range of timeouts.
+    ranges_max: u32,
 }
+
+/// The limit for the prolongation of the first slow election, and of any later one, as multiples of the range of timeouts.
+/// It begins low, so that one long stall of a disk does not delay the next election for several times as long.
+const FIRST_RANGES_MAX: u32 = 8;
+const RANGES_MAX: u32 = 256;
+
+/// An election gets this many times as long as a vote has taken: one sync of the candidate, and two of a busy voter.
+const SYNCS_PER_ELECTION: u32 = 3;
 
 #[cfg(feature = "explore")]
 crate::state_key::key_fields!(ElectionTimer {
     relative: [deadline],
     exact: [],
-    // Constants, because the range of timeouts is empty.
-    left_out: [rng, min, max, delay, timeout]
+    // The range of timeouts is empty. So these are constants, and no election is prolonged.
+    left_out: [rng, min, max, delay, timeout, election_began, prolongation, ranges_max]
 });
 
 impl ElectionTimer {
     pub(crate) fn new(seed: u64, settings: &Settings, now: Time) -> Self {
         let (min, max) = (settings.election_timeout_min(), settings.election_timeout_max());
         let (rng, delay) = (SeededRng::from_seed(seed), settings.election_delay());
-        let mut timer = Self { rng, min, max, delay, timeout: min, deadline: now };
+        let mut timer = Self {
+            rng,
+            min,
+            max,
+            delay,
+            timeout: min,
+            deadline: now,
+            election_began: now,
+            prolongation: Duration::ZERO,
+            ranges_max: FIRST_RANGES_MAX,
+        };
         timer.randomize();
         timer.restart(now);
         timer
@@ -92,7 +120,9 @@ impl ElectionTimer {
     /// Returns when the current timeout began.
     pub(crate) fn started_at(&self) -> Time {
         let timeout_us = u64::try_from(self.timeout.as_micros()).unwrap_or(u64::MAX);
-        Time::from_micros(self.deadline.as_micros().saturating_sub(timeout_us))
+        let started_at = Time::from_micros(self.deadline.as_micros().saturating_sub(timeout_us));
+        let is_first = self.is_prolonged() && started_at <= self.election_began.after(self.prolongation);
+        if is_first { self.election_began } else { started_at }
     }
 
     pub(crate) fn has_expired(&self, now: Time) -> bool {
@@ -111,6 +141,46 @@ impl ElectionTimer {
     /// Restarts the timer: it expires a whole timeout after `now`.
     pub(crate) fn restart(&mut self, now: Time) {
         self.deadline = now.after(self.timeout);
+        self.apply_prolongation();
+    }
+
+    /// Records that this member enters a term or votes. If the last election had all the time that it could get, this one
+    /// can get twice as much.
+    pub(crate) fn begin_election(&mut self, now: Time) {
+        if self.prolongation == self.prolongation_max() {
+            self.ranges_max = (2 * self.ranges_max).min(RANGES_MAX);
+        }
+        self.election_began = now;
+        self.apply_prolongation();
+    }
+
+    /// Records that a vote of the present election has taken until `now`, or longer.
+    pub(crate) fn record_vote_time(&mut self, now: Time) {
+        let needed = now.since(self.election_began).saturating_mul(SYNCS_PER_ELECTION);
+        if needed >= self.min {
+            self.prolongation = needed.min(self.prolongation_max()).max(self.prolongation);
+            self.apply_prolongation();
+        }
+    }
+
+    /// Returns to the normal timeout from the next restart on, because there is a leader.
+    pub(crate) fn end_prolongation(&mut self) {
+        (self.prolongation, self.ranges_max) = (Duration::ZERO, FIRST_RANGES_MAX);
+    }
+
+    pub(crate) fn is_prolonged(&self) -> bool {
+        !self.prolongation.is_zero()
+    }
+
+    fn prolongation_max(&self) -> Duration {
+        self.max.saturating_sub(self.min).saturating_mul(self.ranges_max)
+    }
+
+    #[inline]
+    fn apply_prolongation(&mut self) {
+        if self.is_prolonged() {
+            self.deadline = self.deadline.max(self.election_began.after(self.prolongation).after(self.timeout));
+        }
     }
 
     /// Restarts the timer because the leader seems to be gone. So the timeout does not count from `now`, but from when
@@ -264,6 +334,24 @@ mod tests {
             });
             assert!(deadlines.is_sorted_by(|higher, lower| higher < lower), "{deadlines:?}");
         }
+    }
+
+    #[test]
+    fn slow_votes_prolong_elections_until_there_is_a_leader() {
+        let settings = Settings { election_timeout_ms_min: 100, election_timeout_ms_max: 200, ..Settings::default() };
+        let (mut timer, ms) = (ElectionTimer::new(1, &settings, Time::ZERO), Duration::from_millis);
+        let mut now = Time::ZERO;
+        for (vote_ms, extra_ms) in [(10, 0), (120, 360), (900, 800), (900, 1_600), (900, 2_700), (900, 2_700)] {
+            timer.begin_election(now);
+            timer.restart(now);
+            timer.record_vote_time(now.after(ms(vote_ms)));
+            assert_eq!(timer.deadline().since(now), timer.timeout + ms(extra_ms));
+            now = timer.deadline();
+        }
+        timer.end_prolongation();
+        timer.begin_election(now);
+        timer.restart(now);
+        assert_eq!(timer.deadline().since(now), timer.timeout);
     }
 
     #[test]

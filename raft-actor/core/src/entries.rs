@@ -130,7 +130,7 @@ impl Clone for Entries {
     fn clone(&self) -> Self {
         match &self.pieces[..] {
             [only] => Self::of_piece(only.clone()),
-            _ => Self { pieces: self.pieces.clone() },
+            _ => self.clone_pieces(),
         }
     }
 }
@@ -232,6 +232,11 @@ impl Entries {
             [only] => only.range(from, through).map_or_else(Self::new, Self::of_piece),
             pieces => Self { pieces: pieces.iter().filter_map(|piece| piece.range(from, through)).collect() },
         }
+    }
+
+    #[inline(never)]
+    fn clone_pieces(&self) -> Self {
+        Self { pieces: self.pieces.clone() }
     }
 
     #[inline]

@@ -53,6 +53,7 @@ pub(crate) struct InvariantState {
 }
 
 impl InvariantState {
+    #[inline(always)]
     pub(crate) fn of(raft: &Raft) -> Self {
         let (common, log) = (&raft.common, raft.common.log());
         let commit_term = log.term_at(common.commit()).unwrap_or_default();
@@ -75,7 +76,7 @@ impl InvariantState {
             durable: common.outbox.durable(),
             last: log.last(),
             configuration: log.configured_at(),
-            is_removed_leader: role == Role::Leader && !common.quorum.contains(common.id),
+            is_removed_leader: role == Role::Leader && !common.is_voter,
             hands_over_to: raft.transfer_target(),
             is_quiescent: raft.is_quiescent(),
         }
@@ -326,6 +327,7 @@ fn check_expensive_invariants(before: &InvariantState, now: &InvariantState, raf
         counted,
         configuration
     );
+    ensure!(raft.common.is_voter == configuration.is_voter(now.id), now, configuration);
     if let RoleState::Leader(leader) = &raft.role {
         let served = || leader.peers().map(|(peer, _)| peer).collect::<Vec<_>>();
         let serves = |id: NodeId| leader.peers().any(|(peer, _)| peer == id);

@@ -1,4 +1,4 @@
-//! Decides which members are useful as a leader. This is a pure function.
+//! Decides which members are useful as a leader. These are pure functions.
 //!
 //! A member's state machine may be unable to apply a committed entry: its program is too old to know the command, or so
 //! new that it can no longer read it. Such a member is still a good follower. It stores and acknowledges entries and
@@ -18,8 +18,19 @@
 //! That voter may be unable to campaign: its log is damaged, or it lacks the configuration that promotes it. So damaged
 //! members and learners also send a pre-vote request when they hear no leader, one that no voter grants
 //! (`role/candidate.rs:signal_need_for_leader`).
+//!
+//! A member whose state machine is only *far behind* would answer no write for a long time. It refuses TimeoutNow as well,
+//! but it does campaign once the others have had their turn, because it may be the only one that can be elected.
 
 use std::time::Duration;
+
+use crate::Settings;
+
+/// Returns how long after the last message of a leader even a member with the lowest priority has campaigned.
+pub(crate) fn turn_of_others(settings: &Settings) -> Duration {
+    let lowest = Settings { election_priority: 0, ..settings.clone() };
+    lowest.election_timeout_max().saturating_add(lowest.election_delay())
+}
 
 /// Returns whether a member may campaign. `waited` is the time since the last pre-vote request from a voter with an
 /// outdated log, if there was one. `election_timeout` is the longest possible election timeout. A voter that still

@@ -52,7 +52,7 @@ pub enum TransferRefusal {
     #[error("no other voter can be reached")]
     NobodyElse,
     /// The target refused to lead. Either its build does not understand an entry of the log, so that its state machine
-    /// cannot apply it, or its storage is short of space.
+    /// cannot apply it, or its storage is short of space, or it is too slow to serve.
     #[error("node {to} cannot apply the log")]
     CannotApply {
         /// The voter that was to take over the leadership.
@@ -64,6 +64,18 @@ pub enum TransferRefusal {
         /// The member that should lead after the transfer in progress.
         to: NodeId,
     },
+}
+
+/// How well a voter would lead; see [`LocalChange::Successor`](crate::LocalChange::Successor).
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+#[non_exhaustive]
+pub enum SuccessorRank {
+    /// The voter is too slow to serve. The leader does not hand over to it.
+    TooSlow,
+    /// Nothing is known against the voter.
+    Able,
+    /// The leader chooses this voter if a request names none, unless the voter is behind the others.
+    Preferred,
 }
 
 /// A transfer that is in progress, or one that has ended this member's leadership and waits for news of the next

@@ -33,13 +33,13 @@
 //! | what each role does with each message | `role/follower`, `role/candidate`, `role/leader` |
 //! | which candidate gets a vote, and when a member campaigns | `election` |
 //! | whether entries fit a follower's log | `append` |
-//! | what a leader knows of a peer, and what it may send to it | `progress` |
+//! | what a leader knows of a peer, and what it may send to it | `progress`, `inflight_window` |
 //! | when an entry is committed | `commit`, with the majorities from `quorum` |
 //! | reads without a log entry | `read_index` |
 //! | reads without a round trip to a quorum | `lease`, `role/leader/lease` |
 //! | the time by which sessions and locks expire | `log_clock` |
 //! | whether a leader is still in contact with its quorum | `check_quorum` |
-//! | which members do not lead | `leader_eligibility` |
+//! | which members do not lead | `leader_eligibility`, `role/leader/slow_storage` |
 //! | how a leader hands its leadership to another voter | `leadership_transfer`, `role/leader/leadership_transfer` |
 //! | when a snapshot is taken and the log purged behind it | `compaction` |
 //! | how a received snapshot is installed | `snapshot_install`, carried out in `raft/snapshots` |
@@ -107,6 +107,7 @@ mod entries;
 mod entry;
 mod ids;
 mod ignored_messages;
+mod inflight_window;
 mod input;
 mod invariants;
 mod leader_eligibility;
@@ -121,6 +122,8 @@ mod message;
 mod message_summary;
 pub mod notation;
 mod outbox;
+#[doc(hidden)]
+pub mod prefetch;
 mod progress;
 mod quorum;
 mod raft;
@@ -152,8 +155,10 @@ pub use ids::{
     DamageId, DirectoryId, GroupId, LogIndex, LogPosition, NodeId, ProposalId, ReadId, Round, Term, Time, WriteSeq,
 };
 pub use ignored_messages::{IgnoreReason, IgnoredCounts};
+#[doc(hidden)]
+pub use inflight_window::InflightWindow;
 pub use input::Input;
-pub use leadership_transfer::{TransferOutcome, TransferRefusal};
+pub use leadership_transfer::{SuccessorRank, TransferOutcome, TransferRefusal};
 pub use lease::{LEASE_DRIFT_PERCENT_MAX, LEASE_TIMEOUT_MS_MAX, LeaseReadSettings, LeaseReadsChange};
 pub use local_change::LocalChange;
 pub use log::Log;

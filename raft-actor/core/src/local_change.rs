@@ -1,6 +1,6 @@
 //! Changes at a member's own node, which no other member has caused and no client has requested.
 
-use crate::{ChangeOrigin, DirectoryId, DiskSpace, NodeId};
+use crate::{ChangeOrigin, DirectoryId, DiskSpace, NodeId, SuccessorRank};
 
 /// A change at a member's own node; the argument of [`Raft::step_local`](crate::Raft::step_local).
 ///
@@ -50,4 +50,17 @@ pub enum LocalChange {
     /// The source of the next [`Input::ChangeMembership`](crate::Input::ChangeMembership), which is
     /// [`ChangeOrigin::Operator`] otherwise. Only this leader remembers that a change is forced.
     NextChangeOrigin(ChangeOrigin),
+    /// The size of the newest snapshot in bytes. While a follower catches up from a snapshot, the log may exceed
+    /// [`log_tail_bytes_max`](crate::Settings::log_tail_bytes_max) by this much.
+    SnapshotSize(u64),
+    /// Whether the state machine is far behind the committed entries, as while it replays its log. Such a member refuses to
+    /// take over the leadership, and campaigns only after all others have had their turn, whatever its priority.
+    FarBehind(bool),
+    /// How well a voter would lead. Only a leader uses that, for the [transfers](crate::Input::TransferLeadership) of its term.
+    Successor {
+        /// The voter that is judged.
+        voter: NodeId,
+        /// The judgement.
+        rank: SuccessorRank,
+    },
 }

@@ -3,7 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use crate::commands::to_u64;
-use crate::{Configuration, Entries, Entry, LogIndex, LogPosition, NodeId, Payload, SameTermRun, SnapshotMeta, Term};
+use crate::{
+    Configuration, Entries, Entry, LogIndex, LogPosition, NodeId, Payload, SameTermRun, SnapshotMeta, Term, prefetch,
+};
 
 /// The term and size of every entry above the log's base, and every configuration.
 ///
@@ -138,8 +140,9 @@ impl Log {
         let last = self.last();
         assert_eq!(position.index, last.index.next(), "a log has no gaps");
         assert!(position.term >= last.term, "terms in a log never decrease: {position} after {last}");
-        if self.runs.back().is_none_or(|run| run.term < position.term) {
+        if self.runs.is_empty() || last.term < position.term {
             self.runs.push_back(position);
+            self.last_term_from = position.index;
         }
         self.sums_bytes.back().copied().unwrap_or(0)
     }
@@ -152,7 +155,7 @@ impl Log {
                 SameTermRun::Commands(first, commands) => {
                     let before_bytes = self.check_and_record_next_term(first);
                     self.sums_bytes.extend(commands.cumulative_bytes().map(|sum_bytes| before_bytes + sum_bytes));
-                    self.find_last();
+                    self.last = run.last();
                 }
                 SameTermRun::Noop(position) => self.push_metadata(position, Entry::size_bytes_of(0), None),
                 SameTermRun::Configuration(position, configuration) => {
@@ -331,6 +334,12 @@ impl Log {
     /// Returns the number of entries in the log up to and including `index`.
     fn entries_through(&self, index: LogIndex) -> usize {
         usize::try_from(index.since(self.base.index)).unwrap_or(usize::MAX).min(self.sums_bytes.len())
+    }
+
+    /// Asks the processor for the memory that the next write needs.
+    #[inline]
+    pub(crate) fn prefetch(&self) {
+        prefetch::back(&self.sums_bytes);
     }
 }
 

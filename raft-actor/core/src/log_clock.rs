@@ -118,8 +118,8 @@ impl LogClock {
             | Message::PreVoteReply(_)
             | Message::RequestVoteReply(_) => false,
         };
-        let reading = ClockReading { time: self.at(now), valid_through: self.valid_through };
-        (is_due && self.unrecorded_time(now) >= SEND_READING_AFTER).then_some(reading)
+        let reading = || ClockReading { time: self.at(now), valid_through: self.valid_through };
+        (is_due && self.unrecorded_time(now) >= SEND_READING_AFTER).then(reading)
     }
 
     /// Adopts another member's reading, if it is valid here and this member has counted less.

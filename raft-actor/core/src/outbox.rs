@@ -16,7 +16,7 @@ use std::mem::{discriminant, take};
 
 use crate::{
     AppendEntriesReply, AppendOutcome, Effect, Effects, HardState, LogIndex, LogWrite, Message, NodeId, Round, Time,
-    WriteSeq,
+    WriteSeq, prefetch,
 };
 
 /// The writes that were ordered from the storage, how far they are durable, and the messages that wait for them.
@@ -268,6 +268,12 @@ impl Outbox {
                 None => effects.push(Effect::Send { to: held.to, message: held.message }),
             }
         }
+    }
+
+    /// Asks the processor for the memory that the next write needs.
+    #[inline]
+    pub(crate) fn prefetch(&self) {
+        prefetch::back(&self.writes);
     }
 }
 

@@ -2,8 +2,8 @@
 //!
 //! A peer begins in state *probe*: the leader guesses where the logs agree and sends one message at a time. A refusal
 //! carries a hint that skips a whole term. The first accepted message changes the state to *replicate*: several
-//! messages may be in flight, limited in number and bytes. The window is small and adapts. Two messages may always be
-//! in flight, and further ones are spread over the measured round trip. Entries that wait meanwhile travel in the next
+//! messages may be in flight, limited in number, and in bytes by what the link carries (`inflight_window`). Two messages may
+//! leave at once, and further ones are spread over the measured round trip. Entries that wait meanwhile travel in the next
 //! message, so higher load makes larger batches and not more messages.
 //!
 //! A lost message cannot block the window for ever. If a message has been in flight for longer than a heartbeat while
@@ -17,7 +17,10 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use crate::{DamageId, Log, LogIndex, LogPosition, PeerState, PeerStatus, RepairTarget, Round, Settings, Time};
+use crate::{
+    DamageId, InflightWindow, Log, LogIndex, LogPosition, PeerState, PeerStatus, RepairTarget, Round, Settings, Time,
+    prefetch,
+};
 
 /// The replication state of one peer.
 #[derive(Debug, Clone)]
@@ -42,6 +45,9 @@ pub(crate) struct Progress {
     /// The messages with entries that are in flight, oldest first.
     inflight: VecDeque<InflightAppend>,
     inflight_bytes: u64,
+    window: InflightWindow,
+    /// Whether the peer was sent a snapshot, and has not reached the end of the log since.
+    follows_snapshot: bool,
     /// The number of the last message sent before this server became a peer, lost entries or changed its disk. Replies
     /// to that message and to earlier ones are ignored.
     joined_after: Round,
@@ -65,6 +71,8 @@ crate::state_key::key_fields!(Progress {
     relative: [inflight, asked, contact],
     exact: [matched, matched_since, repair, next, state, snapshot, unreachable, inflight_bytes, joined_after,
         state_since, round_trip, echoed],
+    // No explored log fills the smallest window, and no explored snapshot has a size.
+    left_out: [window, follows_snapshot],
     // Otherwise it only serves the status.
     only_if: |_progress, key| key.checks_presence => heard_at
 });
@@ -76,11 +84,18 @@ struct InflightAppend {
     prev: LogIndex,
     through: LogIndex,
     bytes: u64,
+    /// The size of the messages that were in flight when this one was sent.
+    bytes_before: u64,
     sent_at: Time,
 }
 
 #[cfg(feature = "explore")]
-crate::state_key::key_fields!(InflightAppend { relative: [sent_at], exact: [round, prev, through, bytes] });
+crate::state_key::key_fields!(InflightAppend {
+    relative: [sent_at],
+    exact: [round, prev, through, bytes],
+    // It only serves the window.
+    left_out: [bytes_before]
+});
 
 /// A snapshot that is being sent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -132,6 +147,8 @@ impl Progress {
             unreachable: false,
             inflight: VecDeque::new(),
             inflight_bytes: 0,
+            window: InflightWindow::default(),
+            follows_snapshot: false,
             joined_after: last_round,
             state_since: last_round,
             asked: None,
@@ -232,7 +249,11 @@ impl Progress {
             return None;
         }
         let prev_term = log.term_at(prev_index)?;
-        let (through, bytes) = log.batch_end(prev_index, settings.append_batch_bytes_max)?;
+        let bytes_max = settings.append_batch_bytes_max.min(self.window.message_bytes_max());
+        let (through, bytes) = log.batch_end(prev_index, bytes_max)?;
+        if !self.window.admits(self.inflight_bytes, bytes) {
+            return None;
+        }
         let through_term = log.term_at(through).expect("a batch never ends after the log");
         Some(AppendBatch {
             prev: LogPosition::new(prev_term, prev_index),
@@ -276,6 +297,17 @@ impl Progress {
     /// Records that a snapshot of the log through `covered` was sent as message number `round`.
     pub(crate) fn record_snapshot_sent(&mut self, covered: LogIndex, round: Round) {
         self.snapshot = Some(InflightSnapshot { round, covered });
+        self.follows_snapshot = true;
+    }
+
+    /// Returns whether the peer is being sent a snapshot, or the entries that were appended meanwhile.
+    pub(crate) fn follows_snapshot(&self) -> bool {
+        self.follows_snapshot
+    }
+
+    /// Returns when the oldest entries in flight were sent.
+    pub(crate) fn oldest_inflight(&self) -> Option<Time> {
+        self.inflight.front().map(|oldest| oldest.sent_at)
     }
 
     /// Returns the index after which the peer needs entries: the last one that the snapshot on its way covers, or the
@@ -292,6 +324,7 @@ impl Progress {
             prev: prev.index,
             through: through.index,
             bytes,
+            bytes_before: self.inflight_bytes,
             sent_at: now,
         });
         self.inflight_bytes += bytes;
@@ -316,6 +349,7 @@ impl Progress {
         round: Round,
         last_round: Round,
         log: &Log,
+        settings: &Settings,
         now: Time,
     ) -> bool {
         let has_moved = durable > self.matched;
@@ -333,8 +367,11 @@ impl Progress {
         while self.inflight.front().is_some_and(|oldest| oldest.through <= self.matched) {
             let done = self.inflight.pop_front().expect("just seen");
             self.inflight_bytes -= done.bytes;
-            self.record_round_trip(now.since(done.sent_at).min(ROUND_TRIP_MAX));
+            let took = now.since(done.sent_at);
+            self.record_round_trip(took.min(ROUND_TRIP_MAX));
+            self.window.record_ack(done.bytes_before, done.bytes, took, settings.election_timeout_min());
         }
+        self.follows_snapshot &= self.matched < log.last().index;
         has_moved
     }
 
@@ -439,6 +476,12 @@ impl Progress {
             && (self.state != PeerState::Snapshot || self.inflight.is_empty())
             && (self.state == PeerState::Snapshot || self.snapshot.is_none());
         (!is_sound).then(|| format!("unsound progress with last index {last}: {self:?}"))
+    }
+
+    /// Asks the processor for the memory that the next write needs.
+    #[inline]
+    pub(crate) fn prefetch(&self) {
+        prefetch::back(&self.inflight);
     }
 }
 

@@ -119,10 +119,15 @@ impl Raft {
         // Debug builds compute the values for the invariants again before each step, to catch changes made outside
         // `step`.
         if self.facts.is_none() || cfg!(debug_assertions) {
-            self.facts = Some(InvariantState::of(self));
+            self.compute_facts();
         }
         self.common.now = self.common.now.max(now);
         Some(effects.len())
+    }
+
+    #[cold]
+    fn compute_facts(&mut self) {
+        self.facts = Some(InvariantState::of(self));
     }
 
     /// Does the work that any input can make necessary, and checks the invariants.
@@ -207,6 +212,7 @@ impl Raft {
         match input {
             Input::Deadline => {
                 common.expire_transfer(effects);
+                common.note_pending_vote();
                 let transition = match &mut self.role {
                     RoleState::Follower(follower) => follower.on_deadline(common, effects).into(),
                     RoleState::Candidate(candidate) => candidate.on_deadline(common).into(),
@@ -254,6 +260,7 @@ impl Raft {
                 RoleState::Follower(_) | RoleState::Candidate(_) | RoleState::Leader(_) => {}
             },
             Input::Persisted(seq) => {
+                common.note_pending_vote();
                 let confirmed = common.outbox.confirm(seq, effects);
                 confirmed.map_err(|never| format!("storage confirmed {seq}, ordered was {}", never.ordered))?;
                 if let RoleState::Candidate(candidate) = &mut self.role {
@@ -525,7 +532,7 @@ impl Raft {
     #[inline]
     pub fn role(&self) -> Role {
         match &self.role {
-            RoleState::Follower(_) if !self.common.quorum.contains(self.id()) => Role::Learner,
+            RoleState::Follower(_) if !self.common.is_voter => Role::Learner,
             RoleState::Follower(_) => Role::Follower,
             RoleState::Candidate(_) => Role::Candidate,
             RoleState::Leader(_) => Role::Leader,
@@ -572,26 +579,6 @@ impl Raft {
         let configuration = self.log().configuration();
         let leads = matches!(self.role, RoleState::Leader(_));
         leads && configuration.is_joint() && !configuration.voters.contains(&self.id())
-    }
-
-    /// Returns the highest index known to be committed.
-    pub fn commit(&self) -> LogIndex {
-        self.common.commit()
-    }
-
-    /// Returns the highest index that the state machine has applied.
-    pub fn applied(&self) -> LogIndex {
-        self.common.applied
-    }
-
-    /// Returns the highest index of the log that is durable on this member.
-    pub fn durable(&self) -> LogIndex {
-        self.common.outbox.durable()
-    }
-
-    /// Returns the terms, sizes and configurations of the log, durable or not.
-    pub fn log(&self) -> &Log {
-        self.common.log()
     }
 }
 

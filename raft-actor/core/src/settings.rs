@@ -13,7 +13,7 @@ pub struct Settings {
     pub election_timeout_ms_min: u64,
     /// Upper end of the range of election timeouts, in milliseconds. With 0, it is twice the minimum; otherwise it must
     /// be at least the minimum. A narrow range makes split votes likely, and an empty range makes nearly every vote
-    /// split (§9.3, Figure 16).
+    /// split (§9.3, Figure 16). The time that slow elections get in addition is limited to a multiple of this range.
     pub election_timeout_ms_max: u64,
     /// How soon this member campaigns compared with others, from 0 to [`ELECTION_PRIORITY_MAX`], the default. Each step
     /// below the default adds a minimum election timeout to its own timeouts (or the width of their range, if that is
@@ -34,10 +34,12 @@ pub struct Settings {
     pub append_batch_bytes_max: u64,
     /// Maximum number of AppendEntries with entries that are in flight to one follower. At least 1.
     pub inflight_appends_max: usize,
-    /// Maximum size of the entries that are in flight to one follower, in bytes.
+    /// Maximum size of the entries that are in flight to one follower, in bytes. The leader sends less if the link
+    /// is measured to be slow.
     pub inflight_bytes_max: u64,
     /// A storage counts as stuck if it has not confirmed a write for this time, in milliseconds. A leader with a stuck
-    /// storage steps down, and other members neither campaign nor vote. At least 1. With `None`, it is 1 s or two
+    /// storage steps down if a majority of the voters is much faster, and in any case after eight times as long. Other
+    /// members with a stuck storage neither campaign nor vote. At least 1. With `None`, it is 1 s or two
     /// election timeouts, whichever is longer.
     pub storage_stall_ms_max: Option<u64>,
     /// Maximum size of the entries that are appended but not yet committed, in bytes. Above it a leader refuses
@@ -53,7 +55,8 @@ pub struct Settings {
     /// little needs no snapshot. The log keeps more of them for an active follower that needs them.
     pub log_tail_entries: u64,
     /// Maximum size of the entries that the log keeps although the newest snapshot covers them, in bytes. This limit
-    /// holds even if a follower needs older entries.
+    /// holds even if a follower needs older entries. Only for a follower that catches up from a snapshot, the log may exceed
+    /// it by the size of that snapshot.
     pub log_tail_bytes_max: u64,
 }
 

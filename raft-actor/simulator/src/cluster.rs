@@ -72,6 +72,8 @@ pub struct SimCluster<S> {
     session_lifetime: Option<Duration>,
     autopilot: AutopilotSetup,
     saves_alike: bool,
+    spreads_leaders: bool,
+    piece_bytes_max: Option<u64>,
     traced: bool,
     listener: Option<Listener>,
     pub(super) applications: Vec<ApplicationFactory<S>>,
@@ -192,6 +194,8 @@ impl<S: StateMachine> SimCluster<S> {
             session_lifetime: None,
             autopilot: AutopilotSetup::default(),
             saves_alike: true,
+            spreads_leaders: false,
+            piece_bytes_max: None,
             traced: false,
             listener: None,
             applications: Vec::new(),
@@ -214,6 +218,21 @@ impl<S: StateMachine> SimCluster<S> {
     #[must_use]
     pub fn groups(mut self, groups: u64) -> Self {
         self.groups = groups.max(1);
+        self
+    }
+
+    /// Sets the maximum size of the messages that carry snapshots. Otherwise most seeds choose tiny ones, whose headers take
+    /// most of a [limited link](Sim::set_bandwidth).
+    #[must_use]
+    pub fn snapshot_message_bytes_max(mut self, bytes: u64) -> Self {
+        self.piece_bytes_max = Some(bytes);
+        self
+    }
+
+    /// Lets the servers [spread their leaders](raft_actor::HostBuilder::spread_leaders) in every run.
+    #[must_use]
+    pub fn spread_leaders(mut self) -> Self {
+        self.spreads_leaders = true;
         self
     }
 
@@ -350,10 +369,10 @@ impl<S: StateMachine> SimCluster<S> {
             } else {
                 &LOG_CACHE_BYTES[..1]
             }),
-            piece_bytes_max: *SimRng::for_purpose(seed, 3).pick(&PIECE_BYTES_MAX),
+            piece_bytes_max: self.piece_bytes_max.unwrap_or(*SimRng::for_purpose(seed, 3).pick(&PIECE_BYTES_MAX)),
             group_threads: if has_groups { *scale.pick(&[1, 2, 3]) } else { 1 },
             staggers_snapshots: is_drawn && *scale.pick(&[false, false, true]),
-            spreads_leaders: has_groups && *scale.pick(&[false, false, true]),
+            spreads_leaders: (has_groups && *scale.pick(&[false, false, true])) || self.spreads_leaders,
             streams_backups: is_drawn && *scale.pick(&[false, true]),
             machine: self.machine,
             saves_alike: self.saves_alike,

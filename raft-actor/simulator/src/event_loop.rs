@@ -13,6 +13,7 @@ use raft_actor::{Settings, StateMachine};
 
 use super::active_faults::{ActiveFaults, ServerFaults};
 use super::applications::ApplicationFactory;
+use super::bandwidth::LimitedLink;
 use super::bit_rot::FlippedBits;
 use super::builds::InstalledBuild;
 use super::checker::{RareSituationCounts, Violation};
@@ -72,6 +73,7 @@ pub struct Sim<S: StateMachine> {
     pub(super) noise: NetworkFaultRates,
     /// How much longer messages take between servers that are far apart, in microseconds.
     pub(super) distances: BTreeMap<Link, u64>,
+    pub(super) limited_links: BTreeMap<Link, LimitedLink>,
     pub(super) held: HeldMessages,
     pub(super) tally: FaultTally,
     /// The rare situations that the simulation counts itself. The checkers count the others.
@@ -251,6 +253,7 @@ impl<S: StateMachine> Sim<S> {
             noises: ActiveFaults::default(),
             noise: NetworkFaultRates::default(),
             distances: BTreeMap::new(),
+            limited_links: BTreeMap::new(),
             held: HeldMessages::default(),
             tally: FaultTally::default(),
             situations: RareSituationCounts::default(),
@@ -505,14 +508,14 @@ impl<S: StateMachine> Sim<S> {
         self.network.take_outgoing(&mut outgoing);
         for sent in outgoing.drain(..) {
             match sent {
-                OutgoingPacket::Message(envelope) => self.transmit(envelope),
+                OutgoingPacket::Message { envelope, is_urgent } => self.transmit(envelope, is_urgent),
                 OutgoingPacket::Hello(link) => self.connect(link),
             }
         }
         self.outgoing = outgoing;
     }
 
-    fn transmit(&mut self, envelope: Box<Envelope>) {
+    fn transmit(&mut self, envelope: Box<Envelope>, is_urgent: bool) {
         if self.network.is_cut((envelope.from, envelope.to)) {
             self.tally.messages_cut += 1;
             self.count_network_fault((envelope.from, envelope.to));
@@ -523,12 +526,13 @@ impl<S: StateMachine> Sim<S> {
         let begins = matches!(&envelope.body, Body::SnapshotChunk(chunk) if chunk.is_question() && chunk.offset == 0);
         self.snapshots_sent += u64::from(begins);
         if let Some(envelope) = self.apply_intercept_rule(envelope) {
-            self.schedule_delivery(envelope);
+            self.schedule_delivery(envelope, is_urgent);
         }
     }
 
-    pub(super) fn schedule_delivery(&mut self, envelope: Box<Envelope>) {
+    pub(super) fn schedule_delivery(&mut self, envelope: Box<Envelope>, is_urgent: bool) {
         self.sent += 1;
+        let queued = self.occupy_link(&envelope, is_urgent);
         let (number, link) = (self.sent, (envelope.from, envelope.to));
         if self.chance.happens(self.noise.loss) {
             self.tally.count(FaultKind::Loss);
@@ -538,12 +542,15 @@ impl<S: StateMachine> Sim<S> {
         if self.chance.happens(self.noise.repetition) {
             let (delay, is_late) = self.link_delay(link, is_about_an_election(&envelope));
             let why = DeliveryFault { is_late, is_again: true };
-            self.schedule_in(delay, Event::Deliver { envelope: envelope.clone(), number, why });
+            self.schedule_in(queued + delay, Event::Deliver { envelope: envelope.clone(), number, why });
         }
         self.release_held(&envelope);
         let Some(envelope) = self.maybe_hold_message(envelope, number) else { return };
         let (delay, is_late) = self.link_delay(link, is_about_an_election(&envelope));
-        self.schedule_in(delay, Event::Deliver { envelope, number, why: DeliveryFault { is_late, is_again: false } });
+        self.schedule_in(
+            queued + delay,
+            Event::Deliver { envelope, number, why: DeliveryFault { is_late, is_again: false } },
+        );
     }
 
     /// Returns the delay of a message, and whether it counts as late.

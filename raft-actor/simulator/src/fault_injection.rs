@@ -491,6 +491,7 @@ impl<S: StateMachine> Sim<S> {
             }
         }
         self.network.heal_all();
+        self.limited_links.clear();
         self.noises = ActiveFaults::default();
         self.apply_network_faults();
         self.drop_held();

@@ -16,7 +16,7 @@ const TIMEOUTS_ALONE: u32 = 2;
 /// after another, because the timeouts are random (§5.2).
 const TIMEOUTS_TO_ELECT: u32 = 6;
 /// Maximum number of elections, and of transfers that time out for each group, until the selected voter leads.
-const HAND_OVERS_MAX: u64 = 2;
+const HAND_OVERS_MAX: u64 = 1;
 
 const CALM: &str = "all members follow one leader after the faults";
 
@@ -59,7 +59,7 @@ impl<S: StateMachine> Sim<S> {
     }
 
     /// Waits until the leader that all members follow has handed over to the selected voter, if there is one. Nothing is
-    /// broken, so that takes few attempts.
+    /// broken, so that takes one election.
     fn await_selected_leader(&mut self, limit: Duration) -> Result<(), Violation> {
         let (before, timed_out) = (self.followed_leader(), self.checks.situations().transfer_timed_out);
         self.check(limit, CALM, |sim| sim.agreed_leader().is_some())?;

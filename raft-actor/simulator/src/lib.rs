@@ -9,7 +9,7 @@
 //! | how events are processed | `event_loop`, with the queue in `event_queue` |
 //! | what a script can do | `script_requests`, `message_interception`, `scripted_faults`, `server_lifecycle`, `group_lifecycle`, `membership_changes` |
 //! | what scripts can measure | `script_measurements` |
-//! | what a server consists of | `server_process`, `observed_machine`, `disk_readers`, `virtual_time`, `network`, `handshakes` |
+//! | what a server consists of | `server_process`, `observed_machine`, `disk_readers`, `virtual_time`, `network`, `bandwidth`, `handshakes` |
 //! | what clients do | `clients`, `client_behaviour`, `client_sessions`, `workload` |
 //! | how clients without a node are tested | `remote_clients` |
 //! | what runs beside each node: waiting reads, workers of outboxes, consumers of feeds | `applications` |
@@ -33,6 +33,7 @@ pub mod trace;
 
 mod active_faults;
 mod applications;
+mod bandwidth;
 mod bit_rot;
 mod builds;
 mod client_behaviour;

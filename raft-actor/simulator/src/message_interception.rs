@@ -58,14 +58,14 @@ impl<S: StateMachine> Sim<S> {
     pub fn send_held_if(&mut self, mut wanted: impl FnMut(&Envelope) -> bool) {
         let released: Vec<Envelope> = self.interception.held.extract_if(.., |envelope| wanted(envelope)).collect();
         for envelope in released {
-            self.schedule_delivery(Box::new(envelope));
+            self.schedule_delivery(Box::new(envelope), false);
         }
     }
 
     /// Sends the newest of the held messages.
     pub fn send_newest_held(&mut self) {
         if let Some(envelope) = self.interception.held.pop() {
-            self.schedule_delivery(Box::new(envelope));
+            self.schedule_delivery(Box::new(envelope), false);
         }
     }
 

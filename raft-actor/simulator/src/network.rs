@@ -35,7 +35,7 @@ struct NetworkState {
     /// Links whose sender has been given the address of the receiver, and names it to remote clients.
     addressed: BTreeSet<Link>,
     /// The messages that wait until their link is connected. The first of them has caused the sender to connect.
-    waiting: BTreeMap<Link, Vec<Envelope>>,
+    waiting: BTreeMap<Link, Vec<OutgoingPacket>>,
     /// The reason of the last refusal on each link.
     refused: BTreeMap<Link, Refusal>,
     /// The newest message that has arrived on each link, to detect reordering.
@@ -57,7 +57,7 @@ pub(super) struct ListeningHost {
 /// What a node sends on the simulated network: a message or a handshake.
 pub(super) enum OutgoingPacket {
     /// An ordinary message to another node.
-    Message(Box<Envelope>),
+    Message { envelope: Box<Envelope>, is_urgent: bool },
     /// The first message on a connection, with which the sender introduces itself.
     Hello(Link),
 }
@@ -140,7 +140,7 @@ impl Network {
             wire.connected.insert(link);
             wire.forgotten.remove(&link);
             let waiting = wire.waiting.remove(&link).unwrap_or_default();
-            wire.outgoing.extend(waiting.into_iter().map(|envelope| OutgoingPacket::Message(Box::new(envelope))));
+            wire.outgoing.extend(waiting);
         }
     }
 
@@ -244,13 +244,14 @@ struct SimOutbound {
     inbound: Arc<dyn Inbound>,
 }
 
-impl Outbound for SimOutbound {
-    fn send(&self, envelope: Envelope) -> bool {
+impl SimOutbound {
+    fn push(&self, envelope: Envelope, is_urgent: bool) -> bool {
         self.network.checks.on_departure(&envelope);
         let link = (self.node, envelope.to);
+        let message = OutgoingPacket::Message { envelope: Box::new(envelope), is_urgent };
         let mut wire = self.network.lock_state();
         if wire.connected.contains(&link) {
-            wire.outgoing.push(OutgoingPacket::Message(Box::new(envelope)));
+            wire.outgoing.push(message);
             return true;
         }
         // A host that this node has forgotten can connect again. As with TCP, the first message to that host then opens
@@ -260,7 +261,7 @@ impl Outbound for SimOutbound {
             wire.outgoing.push(OutgoingPacket::Hello(link));
         }
         if let Some(waiting) = wire.waiting.get_mut(&link) {
-            waiting.push(envelope);
+            waiting.push(message);
             return true;
         }
         if !wire.connecting.contains(&link) {
@@ -269,6 +270,16 @@ impl Outbound for SimOutbound {
         drop(wire);
         self.inbound.unreachable(link.1);
         false
+    }
+}
+
+impl Outbound for SimOutbound {
+    fn send(&self, envelope: Envelope) -> bool {
+        self.push(envelope, false)
+    }
+
+    fn send_urgent(&self, envelope: Envelope) -> bool {
+        self.push(envelope, true)
     }
 
     fn set_address(&self, peer: NodeId, _: &str) {

@@ -38,6 +38,11 @@ impl<S: StateMachine> Sim<S> {
         self.request(client, node.into(), what).map(|request| ScriptRequestId { request })
     }
 
+    /// Sets how long requests may take from now on. The default is two seconds.
+    pub fn set_request_timeout(&mut self, timeout: Duration) {
+        self.setup.request_timeout = timeout;
+    }
+
     fn add_script_client(&mut self) -> usize {
         let client = self.clients.add(self.selected);
         let nothing = || ScriptClient { clients: Vec::new(), answers: BTreeMap::new(), numbers: BTreeMap::new() };

@@ -315,7 +315,7 @@ pub(super) fn no_leader(leader: &Option<NodeId>, is_member: bool, then: &str) ->
     let known = leader.map_or_else(String::new, |leader| format!(" (as far as this node knows, node {leader} leads)"));
     format!(
         "no leader could be reached{known}; check that a majority of the voters runs (at the first start of a cluster, \
-         all of them), and {then}"
+         all of them), unless the status names a slow disk, and {then}"
     )
 }
 

@@ -18,7 +18,9 @@ pub enum TransferError {
         to: NodeId,
     },
     /// The request named no node, and the leader has heard from no other voter recently.
-    #[error("the leader can reach no other voter; check that the others run")]
+    #[error(
+        "the leader can reach no other voter; check that the others run, and that their status shows no slow or full disk"
+    )]
     #[non_exhaustive]
     NobodyElse {},
     /// Another transfer is in progress.
@@ -29,9 +31,10 @@ pub enum TransferError {
         to: NodeId,
     },
     /// The node that is to lead refuses, because it could answer no write: its build cannot decode a committed command,
-    /// or its disk is nearly full.
+    /// or its disk is nearly full. Or it is too slow, for example because it still replays its log.
     #[error(
-        "node {to} cannot lead: its build does not know a command in the log, or its disk is nearly full; see its status"
+        "node {to} cannot lead: its build does not know a command in the log, or its disk is nearly full, or it is \
+         slow or still replays its log; see its status"
     )]
     #[non_exhaustive]
     CannotApply {

@@ -121,9 +121,10 @@ impl WaitingCallers {
             missing -= segment.len();
             whole += 1;
         }
-        let is_all = whole == self.segments.len();
-        let mut first =
-            if is_all { std::mem::take(&mut self.segments) } else { self.segments.drain(..whole).collect() };
+        if whole == self.segments.len() && missing == 0 && matches!(self.permit, HeldQueueCapacity::Own(_)) {
+            return std::mem::replace(self, Self { segments: SlotRanges::new(), permit: HeldQueueCapacity::None });
+        }
+        let mut first: SlotRanges = self.segments.drain(..whole).collect();
         if missing > 0 {
             let segment = self.segments.first_mut().expect("no more callers are split off than there are");
             first.push(segment.split_to(missing));

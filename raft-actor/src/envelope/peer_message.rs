@@ -23,6 +23,11 @@ use crate::clock::millis;
 const LOG_TIME_ID: u64 = u64::MAX;
 const COMMIT_NOTICE_ID: u64 = u64::MAX - 1;
 const HAS_WAITERS_ID: u64 = u64::MAX - 2;
+/// The id in between is that of notices to clients.
+const SPEED_ID: u64 = u64::MAX - 4;
+
+/// Maximum size of the answers in a reply that passes waiting data.
+const URGENT_BYTES_MAX: usize = 1 << 10;
 
 /// Number of the low bits of an id, in which a member counts its requests and questions. The bits above them are 0 for a
 /// request. For a question, they say which kind of answer the asker expects.
@@ -65,6 +70,19 @@ pub(crate) enum PeerMessage {
     },
     /// The sender has waiting reads, and asks its leader for commit notices without a delay.
     HasWaiters,
+    /// The sender is slow, or no longer is.
+    Speed(SpeedReport),
+}
+
+/// How slow a member is. A member that sends no report counts as quick.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub(crate) struct SpeedReport {
+    /// How long a sync of its log takes.
+    pub(crate) disk: Duration,
+    /// How long a committed entry waits until it is applied.
+    pub(crate) machine: Duration,
+    /// For how much longer no leader should hand over to it by itself, because it was too slow as a leader.
+    pub(crate) declines_for: Duration,
 }
 
 /// A message of the core in less memory. The largest one is rare, but would make all of them slow to move.
@@ -175,6 +193,25 @@ impl PeerAnswer {
 }
 
 impl PeerMessage {
+    /// Returns whether this message should pass the data that waits for the link. The core decides that for its own messages.
+    pub(crate) fn is_urgent(&self) -> bool {
+        match self {
+            Self::Raft(_) | Self::SnapshotChunk(_) => false,
+            Self::Forward(forward) => matches!(forward.kind, ForwardKind::ReadIndex | ForwardKind::LeaseReadIndex),
+            Self::ForwardReply(reply) => {
+                reply.outcomes.iter().flatten().map(Bytes::len).sum::<usize>() <= URGENT_BYTES_MAX
+            }
+            Self::SnapshotReply(_)
+            | Self::Question { .. }
+            | Self::Answer { .. }
+            | Self::LogTime(_)
+            | Self::RecordLogTime
+            | Self::CommitNotice { .. }
+            | Self::HasWaiters
+            | Self::Speed(_) => true,
+        }
+    }
+
     /// Returns `None` for a malformed notice, and for a keep-alive, which is a message between hosts.
     #[inline]
     pub(crate) fn decode(body: Body) -> Option<Self> {
@@ -210,6 +247,11 @@ impl PeerMessage {
             COMMIT_NOTICE_ID => two_numbers()
                 .map(|(term, index)| Self::CommitNotice { term: Term::new(term), through: LogIndex::new(index) }),
             HAS_WAITERS_ID => Some(Self::HasWaiters),
+            SPEED_ID => {
+                let mut bytes = outcome(&reply, 0)?.get(..12)?;
+                let [disk, machine, declines_for] = [(); 3].map(|()| Duration::from_millis(bytes.get_u32_le().into()));
+                Some(Self::Speed(SpeedReport { disk, machine, declines_for }))
+            }
             id => Some(match PeerAnswer::decode(&reply) {
                 Some(answer) => Self::Answer { id, answer },
                 None => Self::ForwardReply(reply),
@@ -241,6 +283,10 @@ impl PeerMessage {
             Self::RecordLogTime => reply(LOG_TIME_ID, Vec::new()),
             Self::CommitNotice { term, through } => reply(COMMIT_NOTICE_ID, two_numbers([term.get(), through.get()])),
             Self::HasWaiters => reply(HAS_WAITERS_ID, Vec::new()),
+            Self::Speed(SpeedReport { disk, machine, declines_for }) => {
+                let encode = |time: Duration| u32::try_from(time.as_millis()).unwrap_or(u32::MAX).to_le_bytes();
+                reply(SPEED_ID, vec![[disk, machine, declines_for].map(encode).concat()])
+            }
         }
     }
 }
@@ -272,7 +318,12 @@ mod tests {
         let notice = PeerMessage::CommitNotice { term: Term::new(5), through: LogIndex::new(9) };
         let removed = PeerAnswer::Membership { removed_at: Some(LogIndex::new(7)) };
         let version = PeerAnswer::Version { commands: 3, revision: 1 };
+        let [disk, machine, declines_for] = [5, 0, 9].map(Duration::from_millis);
         let mut forms = vec![
+            (
+                PeerMessage::Speed(SpeedReport { disk, machine, declines_for }),
+                reply(u64::MAX - 4, &[&five_and_nine[..12]]),
+            ),
             (PeerMessage::LogTime(reading), reply(u64::MAX, &[five_and_nine])),
             (PeerMessage::RecordLogTime, reply(u64::MAX, &[])),
             (notice, reply(u64::MAX - 1, &[five_and_nine])),

@@ -3,7 +3,7 @@
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use raft_actor_core::{GroupId, NodeId, Term, Time};
+use raft_actor_core::{GroupId, NodeId, Term, Time, prefetch};
 use tokio::sync::broadcast;
 
 use super::{Event, EventKind, Events};
@@ -40,7 +40,7 @@ impl EventPublisher {
     }
 
     /// Returns whether there are listeners.
-    pub(super) fn has_listeners(&self) -> bool {
+    pub(crate) fn has_listeners(&self) -> bool {
         self.shared.is_heard.load(Ordering::Relaxed)
     }
 
@@ -65,6 +65,12 @@ impl EventPublisher {
         self.publish(term, at, vec![EventKind::Stopped { reason }]);
         self.shared.is_heard.store(false, Ordering::Relaxed);
         *self.shared.channel() = ChannelState::Closed;
+    }
+
+    /// Asks the processor for the memory that the next write needs.
+    #[inline]
+    pub(crate) fn prefetch(&self) {
+        prefetch::value(&self.shared.is_heard);
     }
 }
 

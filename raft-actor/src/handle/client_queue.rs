@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use actix::dev::OneshotSender;
 use bytes::Bytes;
-use raft_actor_core::{CommandPacker, Commands, Time};
+use raft_actor_core::{CommandPacker, Commands, Time, prefetch};
 
 use super::queue::{DrainedRequests, TypeErasedQueue};
 use crate::callers::permits::RequestCountAndBytes;
@@ -253,6 +253,12 @@ impl ClientQueue {
 
     fn lock_staged(&self) -> MutexGuard<'_, ClientBatch> {
         self.staged.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Asks the processor for the memory that the next write needs.
+    #[inline]
+    pub(crate) fn prefetch(&self) {
+        prefetch::value(&*self.queue);
     }
 }
 

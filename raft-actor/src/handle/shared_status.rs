@@ -7,7 +7,8 @@ use std::fmt;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use raft_actor_core::{DiskSpace, LogIndex, NodeId, Raft, Role, Term, Time};
+use raft_actor_core::{DiskSpace, LogIndex, NodeId, Raft, Role, Term, Time, prefetch};
+use smallvec::SmallVec;
 use tokio::sync::watch;
 
 use super::{PeerStatus, Status};
@@ -72,7 +73,7 @@ struct SharedStatus {
     /// The values that the member has stored since `status` was last read.
     newer: Option<StatusValues>,
     /// A leader's view of its peers, from the same moment as `newer`.
-    peers: Vec<(NodeId, PeerStatus)>,
+    peers: SmallVec<[(NodeId, PeerStatus); 2]>,
     status: Arc<Status>,
 }
 
@@ -91,7 +92,7 @@ pub(crate) struct StatusReader {
 
 /// Returns both sides of a member's status, which begins as `first`.
 pub(crate) fn shared_status(first: Status) -> (StatusWriter, StatusReader) {
-    let shared = Arc::new(Mutex::new(SharedStatus { newer: None, peers: Vec::new(), status: Arc::new(first) }));
+    let shared = Arc::new(Mutex::new(SharedStatus { newer: None, peers: SmallVec::new(), status: Arc::new(first) }));
     let (sender, receiver) = watch::channel(());
     (StatusWriter { shared: Arc::clone(&shared), changes: sender }, StatusReader { shared, changes: receiver })
 }
@@ -105,7 +106,7 @@ impl StatusWriter {
         }
         shared.newer = Some(StatusValues::of(raft));
         shared.peers.clear();
-        shared.peers.extend(raft.peers().map(|(id, peer)| (id, PeerStatus::new(&peer, raft.is_repairing(id), now))));
+        raft.peers().for_each(|(id, peer)| shared.peers.push((id, PeerStatus::new(&peer, raft.is_repairing(id), now))));
         // A new watcher reads the status before it waits. So it either sees these values, or is counted here.
         Arc::strong_count(&self.shared) > 2
     }
@@ -124,6 +125,12 @@ impl StatusWriter {
     pub(crate) fn replace(&self, status: Status) {
         lock(&self.shared).status = Arc::new(status);
         self.notify_watchers();
+    }
+
+    /// Asks the processor for the memory that the next write needs.
+    #[inline]
+    pub(crate) fn prefetch(&self) {
+        prefetch::value(&*self.shared);
     }
 }
 

@@ -8,6 +8,7 @@ use raft_actor_core::{Configuration, DiskSpace, Log, LogIndex, LogPosition, Node
 use serde::ser::SerializeStruct;
 use serde::{Serialize, Serializer};
 
+use super::Slowness;
 use crate::clock::millis;
 
 /// Maximum length of [`Status::log_terms`].
@@ -86,6 +87,10 @@ pub struct Status {
     /// quiescent does not count.
     #[serde(rename = "longest_silence_ms", serialize_with = "serialize_millis")]
     pub longest_silence: Duration,
+    /// The disks, state machines and links of the group that delay entries by 100 ms or more. Only a leader knows of links.
+    /// The JSON leaves out an empty list. See docs/operate/SLOW.md.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub slow: Vec<Slowness>,
 }
 
 /// The membership to which a cluster is changing.
@@ -201,6 +206,7 @@ impl Status {
             changing_to: changing_to(configuration),
             peers: peers.collect(),
             longest_silence: core.longest_silence,
+            slow: Vec::new(),
         }
     }
 
@@ -257,6 +263,6 @@ fn peer_state_name(state: PeerState) -> &'static str {
     }
 }
 
-fn serialize_millis<S: Serializer>(duration: &Duration, serializer: S) -> Result<S::Ok, S::Error> {
+pub(super) fn serialize_millis<S: Serializer>(duration: &Duration, serializer: S) -> Result<S::Ok, S::Error> {
     serializer.serialize_u64(millis(*duration))
 }

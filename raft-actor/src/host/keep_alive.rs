@@ -42,7 +42,7 @@ impl HostActor {
         {
             for to in peers {
                 let body = Body::Pulse(pulse.clone());
-                outbound.send(Envelope { from: self.resources.node, to, group: NO_GROUP, body });
+                outbound.send_urgent(Envelope { from: self.resources.node, to, group: NO_GROUP, body });
             }
             for host in silent {
                 self.send_to_groups(HostSilent(host));

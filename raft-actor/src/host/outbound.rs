@@ -26,12 +26,28 @@ pub(super) struct GroupOutbound {
     pub(super) observer: Option<Arc<dyn Observer>>,
 }
 
+impl GroupOutbound {
+    #[inline(never)]
+    fn observed(&self, envelope: Envelope) -> Envelope {
+        self.observer.iter().for_each(|observer| observer.on_send(&envelope));
+        envelope
+    }
+}
+
+// Without an observer, a message is passed on without being borrowed, which saves a copy.
 impl Outbound for GroupOutbound {
     fn send(&self, envelope: Envelope) -> bool {
-        if let Some(observer) = &self.observer {
-            observer.on_send(&envelope);
+        match self.observer {
+            Some(_) => self.outbound.send(self.observed(envelope)),
+            None => self.outbound.send(envelope),
         }
-        self.outbound.send(envelope)
+    }
+
+    fn send_urgent(&self, envelope: Envelope) -> bool {
+        match self.observer {
+            Some(_) => self.outbound.send_urgent(self.observed(envelope)),
+            None => self.outbound.send_urgent(envelope),
+        }
     }
 
     fn set_address(&self, peer: NodeId, address: &str) {
@@ -61,7 +77,7 @@ struct RelayQueue {
 /// A call of a method of [`Outbound`].
 #[expect(clippy::large_enum_variant, reason = "nearly all calls send a message")]
 enum TransportCall {
-    Send(Envelope),
+    Send { envelope: Envelope, is_urgent: bool },
     SetAddress(NodeId, String),
     Forget(NodeId),
 }
@@ -91,18 +107,26 @@ impl Relay {
             host.do_send(CallsQueued);
         }
     }
-}
 
-impl Outbound for Relay {
-    fn send(&self, envelope: Envelope) -> bool {
+    fn push_message(&self, envelope: Envelope, is_urgent: bool) -> bool {
         let calls = self.lock();
         if calls.len() >= RELAYED_MAX {
             drop(calls);
             self.0.inbound.unreachable(envelope.to);
             return false;
         }
-        self.push(calls, TransportCall::Send(envelope));
+        self.push(calls, TransportCall::Send { envelope, is_urgent });
         true
+    }
+}
+
+impl Outbound for Relay {
+    fn send(&self, envelope: Envelope) -> bool {
+        self.push_message(envelope, false)
+    }
+
+    fn send_urgent(&self, envelope: Envelope) -> bool {
+        self.push_message(envelope, true)
     }
 
     fn set_address(&self, peer: NodeId, address: &str) {
@@ -123,12 +147,11 @@ impl Handler<CallsQueued> for HostActor {
         let Some(outbound) = &self.outbound else { return };
         for call in calls {
             match call {
-                TransportCall::Send(envelope) => {
+                TransportCall::Send { envelope, is_urgent } => {
                     let group = envelope.group;
                     let request = if let Body::Forward(forward) = &envelope.body { Some(forward.id) } else { None };
-                    if !outbound.send(envelope)
-                        && let Some(id) = request
-                    {
+                    let is_sent = if is_urgent { outbound.send_urgent(envelope) } else { outbound.send(envelope) };
+                    if !is_sent && let Some(id) = request {
                         self.inbound.groups.with(&group, |node| node.do_send(ForwardNotSent { id }));
                     }
                 }

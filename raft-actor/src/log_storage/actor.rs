@@ -202,6 +202,7 @@ impl LogStorageActor {
         }
         self.wrote_lately = true;
         let began = self.clock.now();
+        self.share.counters.sync_timer().begin(began);
         self.storage.lock().write(&self.queue)?;
         self.report_space();
         self.watch.unmeasured_bytes += self.queue.iter().map(GroupWrite::entry_bytes).sum::<u64>();
@@ -226,7 +227,9 @@ impl LogStorageActor {
     fn sync(&mut self) -> Result<(), LogError> {
         let Some(UnsyncedWrites { began, confirmations, counts }) = self.syncing.take() else { return Ok(()) };
         self.storage.lock().sync()?;
-        self.share.counters.record_sync(counts, self.clock.now().since(began));
+        let now = self.clock.now();
+        self.share.counters.sync_timer().end(now);
+        self.share.counters.record_sync(counts, now.since(began));
         self.share.confirm(confirmations);
         Ok(())
     }

@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 
-use raft_actor_core::{Entries, LogIndex, LogPosition, LogWrite};
+use raft_actor_core::{Entries, LogIndex, LogPosition, LogWrite, prefetch};
 
 /// The most recently written entries, which are read most often.
 ///
@@ -44,6 +44,15 @@ impl LogCache {
     /// Returns the entries `from ..= through`, up to about `bytes_max` bytes but at least one entry. Returns `None` if
     /// the cache does not hold the first of them.
     pub(crate) fn read(&self, from: LogIndex, through: LogIndex, bytes_max: u64) -> Option<Entries> {
+        // A leader usually reads the last piece, and a follower applies the one before it.
+        match self.pieces.iter().rev().take(2).find(|piece| piece.first_index() == Some(from)) {
+            Some(piece) if last_index(piece) == through => Some(piece.clone()),
+            Some(_) | None => self.read_pieces(from, through, bytes_max),
+        }
+    }
+
+    #[inline(never)]
+    fn read_pieces(&self, from: LogIndex, through: LogIndex, bytes_max: u64) -> Option<Entries> {
         let start = self.find_chunk(from);
         let first = self.pieces.get(start)?;
         if first.first_index()? > from || from > through {
@@ -68,9 +77,6 @@ impl LogCache {
     /// last few, so search from the end in steps that double. A binary search over all pieces would touch memory that
     /// is not in the processor's caches.
     fn find_chunk(&self, from: LogIndex) -> usize {
-        if self.pieces.back().and_then(Entries::first_index) == Some(from) {
-            return self.pieces.len() - 1;
-        }
         let ends_before = |at: usize| last_index(&self.pieces[at]) < from;
         let (mut end, mut step) = (self.pieces.len(), 1);
         let mut start = loop {
@@ -135,6 +141,12 @@ impl LogCache {
         if let Some(piece) = self.pieces.pop_front() {
             self.bytes -= piece.size_bytes();
         }
+    }
+
+    /// Asks the processor for the memory that the next write needs.
+    #[inline]
+    pub(crate) fn prefetch(&self) {
+        prefetch::back(&self.pieces);
     }
 }
 

@@ -1,13 +1,14 @@
 //! Counts the work of a host's log, and keeps what it has measured.
 
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use raft_actor_core::LogWrite;
 use serde::Serialize;
 
 use super::GroupWrite;
-use crate::latency::Histogram;
+use crate::latency::{Histogram, WorkTimer};
 
 /// Number of syncs, writes and entries since the host started, for all its groups together. Shows how many writes share
 /// a sync.
@@ -38,6 +39,7 @@ pub(crate) struct LogCounters {
     disk_free_bytes: AtomicU64,
     /// How long each write took together with its sync.
     pub(crate) sync_times: Histogram,
+    sync_timer: Mutex<WorkTimer>,
 }
 
 impl Default for LogCounters {
@@ -49,11 +51,18 @@ impl Default for LogCounters {
             entries: zero(),
             disk_free_bytes: AtomicU64::new(UNKNOWN),
             sync_times: Histogram::default(),
+            sync_timer: Mutex::default(),
         }
     }
 }
 
 impl LogCounters {
+    /// Returns the timer of the latest writes with their syncs.
+    pub(crate) fn sync_timer(&self) -> MutexGuard<'_, WorkTimer> {
+        // The timer is changed by single assignments, so continue with a poisoned mutex.
+        self.sync_timer.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     /// Adds the counts of one sync to the totals. `took` is the duration of the sync together with its write.
     pub(super) fn record_sync(&self, done: LogCounts, took: Duration) {
         self.sync_times.record(took, 1);

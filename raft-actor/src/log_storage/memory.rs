@@ -116,16 +116,14 @@ struct GroupLog {
     /// The last entry that was purged or replaced by a snapshot. The log continues after it.
     base: LogPosition,
     /// The configuration in force at `base`. Empty if only the snapshot contains it.
-    base_configuration: Configuration,
+    base_configuration: Box<Configuration>,
     /// The entries after `base`, in pieces that are never empty.
     pieces: VecDeque<Entries>,
+    /// The index of the last entry, or of `base`. With it, an append need not read the last piece.
+    last: LogIndex,
 }
 
 impl GroupLog {
-    fn last(&self) -> LogPosition {
-        self.pieces.back().and_then(Entries::last_position).unwrap_or(self.base)
-    }
-
     fn apply_write(&mut self, change: &LogWrite, dropped: &mut Vec<Entries>) {
         match change {
             LogWrite::Append(entries) => self.append(entries),
@@ -137,9 +135,9 @@ impl GroupLog {
             }
             LogWrite::Reset { to } => {
                 dropped.extend(self.pieces.drain(..));
-                self.base = *to;
+                (self.base, self.last) = (*to, to.index);
                 // Only the snapshot that replaces these entries contains the configuration.
-                self.base_configuration = Configuration::default();
+                *self.base_configuration = Configuration::default();
             }
             LogWrite::Purge { through } => self.purge(*through, dropped),
         }
@@ -147,11 +145,13 @@ impl GroupLog {
 
     fn append(&mut self, entries: &Entries) {
         let first = entries.first_index().expect("an append is never empty");
-        assert_eq!(first, self.last().index.next(), "entries must follow on from {}", self.last());
+        assert_eq!(first, self.last.next(), "entries must follow on from {}", self.last);
         self.pieces.push_back(entries.clone());
+        self.last = self.last.plus(entries.len() as u64);
     }
 
     fn truncate_after(&mut self, through: LogIndex, dropped: &mut Vec<Entries>) {
+        self.last = self.last.min(through);
         while let Some(piece) = self.pieces.back_mut() {
             if first_index(piece) <= through {
                 piece.truncate_after(through);
@@ -162,7 +162,7 @@ impl GroupLog {
     }
 
     fn purge(&mut self, through: LogIndex, dropped: &mut Vec<Entries>) {
-        assert!(through <= self.last().index, "cannot purge through {through}: the log ends at {}", self.last());
+        assert!(through <= self.last, "cannot purge through {through}: the log ends at {}", self.last);
         while let Some(piece) = self.pieces.front_mut() {
             if first_index(piece) > through {
                 return;
@@ -171,7 +171,7 @@ impl GroupLog {
             self.base = gone.last_position().expect("its first index is at or below the purged one");
             for run in gone.runs() {
                 if let SameTermRun::Configuration(_, configuration) = run {
-                    self.base_configuration = configuration.clone();
+                    *self.base_configuration = configuration.clone();
                 }
             }
             dropped.push(gone);
@@ -202,7 +202,7 @@ impl GroupLog {
     }
 
     fn recover(&self) -> RecoveredGroup {
-        let mut log = Log::new(self.base, self.base_configuration.clone());
+        let mut log = Log::new(self.base, (*self.base_configuration).clone());
         for entry in self.pieces.iter().flat_map(Entries::iter) {
             log.push(&entry);
         }

@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use raft_actor_core::{Entries, LocalChange, LogIndex};
+use raft_actor_core::{Entries, LocalChange, LogIndex, prefetch};
 
 use super::context::{Order, PartContext};
 use super::requests::pending::PendingRequests;
@@ -75,6 +75,11 @@ impl ApplyProgress {
     /// Returns the index of the last entry that the state machine has been given.
     pub(super) fn sent(&self) -> LogIndex {
         self.sent
+    }
+
+    /// Returns the last entry that the state machine has to apply, unless it has stopped or loads a snapshot.
+    pub(super) fn target(&self) -> Option<LogIndex> {
+        (!self.is_halted() && !self.held).then_some(self.target)
     }
 
     /// Allows all entries through `target` to be applied.
@@ -159,6 +164,12 @@ impl ApplyProgress {
             self.inflight.pop_front();
             self.inflight_bytes -= bytes;
         }
+    }
+
+    /// Asks the processor for the memory that the next write needs.
+    #[inline]
+    pub(super) fn prefetch(&self) {
+        prefetch::back(&self.inflight);
     }
 }
 

@@ -8,7 +8,8 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use raft_actor_core::{
-    DesiredMembership, GroupId, Input, LocalChange, LogIndex, LogPosition, NodeId, ProposalId, Raft, Role, Term, Time,
+    Commands, DesiredMembership, GroupId, Input, LocalChange, LogIndex, LogPosition, NodeId, ProposalId, Raft, Role,
+    Term, Time, WriteSeq,
 };
 
 use super::apply::ApplyProgress;
@@ -16,6 +17,7 @@ use super::membership::changes::Change;
 use super::requests::RequestIds;
 use super::requests::leader_request::LeaderRequest;
 use super::requests::proposals::OwnEntry;
+use super::speed::OwnSpeed;
 use super::status::StatusPublisher;
 use super::time::lease::LeasePublisher;
 use super::time::log_time::LogTime;
@@ -41,6 +43,7 @@ pub(super) struct PartContext<'a> {
 /// The state of a member that many of its parts need.
 pub(super) struct SharedState {
     pub(super) apply: ApplyProgress,
+    pub(super) speed: OwnSpeed,
     pub(super) log_time: LogTime,
     pub(super) lease: LeasePublisher,
     pub(super) status: StatusPublisher,
@@ -58,6 +61,7 @@ impl SharedState {
     pub(super) fn new(setup: &MemberSetup) -> Self {
         Self {
             apply: ApplyProgress::new(setup.raft.applied()),
+            speed: OwnSpeed::new(&setup.raft),
             log_time: LogTime::from_setup(setup),
             lease: LeasePublisher::new(&setup.links.streams.clock),
             status: StatusPublisher::new(setup),
@@ -84,10 +88,18 @@ pub(super) struct WorkQueue {
     pub(super) orders: VecDeque<Order>,
 }
 
-/// The input of one step of the core.
-#[expect(clippy::large_enum_variant, reason = "nearly all inputs are of the large kind")]
+impl WorkQueue {
+    pub(super) fn is_empty(&self) -> bool {
+        self.inputs.is_empty() && self.orders.is_empty() && self.stop.is_none()
+    }
+}
+
+/// The input of one step of the core. Those of every write have variants of their own, because an [`Input`] is slow to move.
 pub(super) enum CoreInput {
-    Input(Input),
+    Propose(ProposalId, Commands),
+    Persisted(WriteSeq),
+    Applied(LogIndex),
+    Other(Box<Input>),
     Local(LocalChange),
 }
 
@@ -115,8 +127,10 @@ pub(super) enum Order {
     CheckChanges,
     /// The autopilot wants this membership.
     ChangeAutomatically(Box<DesiredMembership>),
-    /// Transfer the leadership to any other voter, in a request with this id.
-    HandOver(ProposalId),
+    /// Transfer the leadership to this voter or to any other one, in a request with this id.
+    HandOver(ProposalId, Option<NodeId>),
+    /// Transfer the leadership to the voter that the group selects, unless that is too slow or declines.
+    SpreadTo(NodeId),
     /// The core has decided whether to take the snapshot that callers have requested.
     SnapshotRequested,
 }
@@ -140,8 +154,14 @@ impl PartContext<'_> {
     }
 
     /// Queues an input for the core.
+    #[inline(always)]
     pub(super) fn input(&mut self, input: Input) {
-        self.queue.inputs.push_back(CoreInput::Input(input));
+        self.queue.inputs.push_back(match input {
+            Input::Propose { id, commands } => CoreInput::Propose(id, commands),
+            Input::Persisted(seq) => CoreInput::Persisted(seq),
+            Input::Applied(index) => CoreInput::Applied(index),
+            other => CoreInput::Other(Box::new(other)),
+        });
     }
 
     /// Queues a change at this node for the core.
@@ -168,12 +188,14 @@ impl PartContext<'_> {
 
     /// Sends a message to another member. Returns false if the message certainly does not arrive.
     pub(super) fn send(&self, to: NodeId, message: PeerMessage) -> bool {
-        self.send_body(to, message.encode())
+        self.send_body(to, message.is_urgent(), message.encode())
     }
 
-    /// Like [`send`](Self::send), for a message that needs no encoding.
+    /// Like [`send`](Self::send), for a message that needs no encoding. An urgent one passes the data that waits for the link.
     #[inline]
-    pub(super) fn send_body(&self, to: NodeId, body: Body) -> bool {
-        self.links.streams.outbound.send(Envelope { from: self.node(), to, group: self.group(), body })
+    pub(super) fn send_body(&self, to: NodeId, is_urgent: bool, body: Body) -> bool {
+        let (outbound, envelope) =
+            (&self.links.streams.outbound, Envelope { from: self.node(), to, group: self.group(), body });
+        if is_urgent { outbound.send_urgent(envelope) } else { outbound.send(envelope) }
     }
 }

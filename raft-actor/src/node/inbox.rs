@@ -9,6 +9,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Wake, Waker};
 
+use raft_actor_core::prefetch;
+
 use super::messages::MemberMessage;
 use crate::log_storage::Persisted;
 use crate::member_recipient::{Deliver, MemberKey, MemberRecipient};
@@ -42,7 +44,8 @@ impl Inbox {
         state.slots = state.slots.max(slot + 1);
         state.last_serial += 1;
         let key = MemberKey { slot, serial: state.last_serial };
-        MemberAddress(Arc::new(AddressState { inbox: Arc::clone(self), key, is_running: AtomicBool::new(true) }))
+        let state = Arc::new(AddressState { inbox: Arc::clone(self), key, is_running: AtomicBool::new(true) });
+        MemberAddress { inbox: Arc::clone(self), key, state }
     }
 
     /// Drops all messages, also later ones, and makes the node stop.
@@ -62,6 +65,13 @@ impl Inbox {
         with_requests.extend(state.with_requests.drain(..));
         state.node.get_or_insert_with(|| node.clone());
         !state.is_closed
+    }
+
+    #[inline]
+    fn push(&self, member: MemberKey, message: impl Into<MemberMessage>) {
+        let Some(mut state) = self.lock_if_open() else { return };
+        state.mail.push((member, Some(message.into())));
+        wake_node(state);
     }
 
     /// Returns the state to add something to, or `None` if the inbox is closed.
@@ -96,7 +106,12 @@ impl Deliver<Persisted> for Inbox {
 
 /// The address of a member, for all its messages. It does not keep the member running.
 #[derive(Clone)]
-pub(crate) struct MemberAddress(Arc<AddressState>);
+pub(crate) struct MemberAddress {
+    /// Copies of the fields of `state`, so that a sender need not read the member's memory.
+    inbox: Arc<Inbox>,
+    key: MemberKey,
+    state: Arc<AddressState>,
+}
 
 struct AddressState {
     inbox: Arc<Inbox>,
@@ -107,35 +122,41 @@ struct AddressState {
 impl MemberAddress {
     /// Queues a message. It is dropped if the member has stopped.
     pub(crate) fn do_send(&self, message: impl Into<MemberMessage>) {
-        self.0.deliver(message);
+        self.inbox.push(self.key, message);
     }
 
     /// Returns the address for one type of message.
     pub(crate) fn recipient<M: Into<MemberMessage>>(&self) -> MemberRecipient<M> {
-        MemberRecipient::new(Arc::clone(&self.0) as _)
+        MemberRecipient::new(Arc::clone(&self.state) as _)
     }
 
     pub(super) fn key(&self) -> MemberKey {
-        self.0.key
+        self.key
     }
 
     /// Returns the waker with which the member's client queue tells the node that it has requests.
     pub(super) fn requests_waker(&self) -> Waker {
-        Waker::from(Arc::clone(&self.0))
+        Waker::from(Arc::clone(&self.state))
     }
 
     /// Records that the member has stopped, and frees its slot.
     pub(super) fn close(&self) {
-        self.0.is_running.store(false, Ordering::Release);
-        self.0.inbox.lock().free_slots.push(self.0.key.slot);
+        self.state.is_running.store(false, Ordering::Release);
+        self.inbox.lock().free_slots.push(self.key.slot);
+    }
+
+    /// Asks the processor for the memory that the next write needs.
+    #[inline]
+    pub(super) fn prefetch(&self) {
+        // The reference count, which a waker changes, lies just before the state.
+        prefetch::line(Arc::as_ptr(&self.state).wrapping_byte_sub(2 * size_of::<usize>()));
+        prefetch::value(&*self.state);
     }
 }
 
 impl<M: Into<MemberMessage>> Deliver<M> for AddressState {
     fn deliver(&self, message: M) {
-        let Some(mut state) = self.inbox.lock_if_open() else { return };
-        state.mail.push((self.key, Some(message.into())));
-        wake_node(state);
+        self.inbox.push(self.key, message);
     }
 
     fn is_running(&self) -> bool {

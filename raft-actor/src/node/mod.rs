@@ -16,6 +16,7 @@
 //! | `membership` | changes of the members and of the leader, and the addresses of peers |
 //! | `snapshots` | takes, sends and installs snapshots, and frees disk space with them |
 //! | `time` | the timer, late heartbeats, the log time, the state machine's alarm, and leases |
+//! | `speed` | finds what is slow, and keeps the leadership away from it |
 //! | `commit_notices` | tell followers of a commit before the next heartbeat |
 //! | `status`, `shutdown` | what a member reports, and how it stops in order |
 //! | `setup` | what a member shares with its host and its handles |
@@ -51,6 +52,7 @@ mod requests;
 mod setup;
 mod shutdown;
 mod snapshots;
+mod speed;
 mod status;
 mod time;
 mod versions;
@@ -79,6 +81,9 @@ const REQUESTING_MEMBERS_MAX: usize = 64;
 /// Number of members that do the first half of their turn before they do the second. With more, their data would leave
 /// the processor's caches between the halves. With fewer, the code of each half would be fetched more often.
 const MEMBERS_TOGETHER: usize = 16;
+
+/// A node with more members than this prefetches their data. The data of fewer ones stays in the processor's caches.
+const PREFETCH_FROM_MEMBERS: usize = 32;
 
 /// The host's transport, once it has started. Only the node on the host's own thread can call it.
 pub(crate) type LocalTransport = Rc<OnceCell<Weak<dyn Outbound>>>;
@@ -169,16 +174,17 @@ impl RaftNode {
         self.turn.is_behind =
             self.busy_members > BEHIND_FROM_MEMBERS && members.clone().nth(BEHIND_FROM_MEMBERS).is_some();
         while members.peek().is_some() {
-            let mut slots = SmallVec::<[usize; MEMBERS_TOGETHER]>::new();
-            for tasks in members.by_ref().take(MEMBERS_TOGETHER) {
-                slots.push(tasks[0].0);
-                self.run_member(tasks[0].0, |node, slot| node.do_tasks(slot, tasks));
-            }
+            let together: SmallVec<[_; MEMBERS_TOGETHER]> = members.by_ref().take(MEMBERS_TOGETHER).collect();
+            // Members with requests were prefetched before these were collected.
+            self.prefetch(
+                together.iter().filter(|tasks| !matches!(tasks[0].1, Task::Requests { .. })).map(|tasks| tasks[0].0),
+            );
+            together.iter().for_each(|tasks| self.run_member(tasks[0].0, |node, slot| node.do_tasks(slot, tasks)));
             if members.peek().is_none() {
                 // Let the log begin its sync while the state machines apply.
                 self.turn.log.flush();
             }
-            slots.iter().for_each(|slot| self.run_member(*slot, Self::finish_turn));
+            together.iter().for_each(|tasks| self.run_member(tasks[0].0, Self::finish_turn));
         }
         self.turn.log.flush();
         self.mail.clear();
@@ -203,6 +209,7 @@ impl RaftNode {
     /// Collects requests from the client queues, until there are as many writes as one group may propose at once. So a
     /// turn is short, however many requests wait. The other members keep their places for the next turn.
     fn collect_requests(&mut self) {
+        self.prefetch(self.with_requests.iter().take(REQUESTING_MEMBERS_MAX).map(|key| key.slot));
         let mut writes = 0;
         for _ in 0..REQUESTING_MEMBERS_MAX {
             let Some(key) = self.with_requests.pop_front() else { break };
@@ -216,6 +223,13 @@ impl RaftNode {
             if writes >= BATCH_WRITES_MAX {
                 break;
             }
+        }
+    }
+
+    fn prefetch(&self, slots: impl Iterator<Item = usize>) {
+        if self.members.len() > PREFETCH_FROM_MEMBERS {
+            let members = slots.filter_map(|slot| self.members.get(slot)?.as_deref());
+            member::prefetch_members(&members.collect::<SmallVec<[_; REQUESTING_MEMBERS_MAX]>>());
         }
     }
 

@@ -9,7 +9,7 @@
 use raft_actor_core::{LogIndex, NodeId, Role, Term, Time};
 
 use super::context::PartContext;
-use super::{MemberSetup, MembersChanged, membership, requests, shutdown, snapshots, time};
+use super::{MemberSetup, MembersChanged, membership, requests, shutdown, snapshots, speed, time};
 use crate::handle::StopReason;
 
 /// The state of one feature of a member.
@@ -186,6 +186,7 @@ parts! {
     leader_only: requests::leader_only::WritesHeldAtLeader,
     machine_alarm: time::alarm::MachineAlarm,
     waiting_reads: requests::waiting_reads::WaitingReads,
+    speeds: speed::Speeds,
     leader_spread: membership::leader_spread::LeaderSpread,
     shutdown: shutdown::Shutdown,
 }

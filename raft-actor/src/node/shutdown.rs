@@ -62,7 +62,7 @@ impl Shutdown {
         log_time::record_before_shutdown(cx);
         // The time has to be in the log first, because a leader appends nothing while it hands over.
         if let Some(id) = transfer {
-            cx.order(Order::HandOver(id));
+            cx.order(Order::HandOver(id, None));
         }
     }
 

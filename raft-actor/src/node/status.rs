@@ -9,7 +9,7 @@ use super::MemberSetup;
 use super::context::PartContext;
 use super::parts::RoleChange;
 use crate::events::EventKind;
-use crate::handle::{BecameCandidate, BecameFollower, Status, SubscribeWithStatus};
+use crate::handle::{BecameCandidate, BecameFollower, Slowness, Status, SubscribeWithStatus};
 
 /// Minimum time between two notifications of the watchers, unless the change is urgent.
 const NOTIFY_EVERY: Duration = Duration::from_millis(10);
@@ -31,6 +31,9 @@ pub(super) struct StatusPublisher {
     was_removed: bool,
     /// The core numbers each case in which another member has lost entries. This is the last one that was reported.
     losses_reported: u64,
+    slow: Vec<Slowness>,
+    /// The term that this member leads.
+    led_term: Option<Term>,
 }
 
 impl StatusPublisher {
@@ -43,6 +46,8 @@ impl StatusPublisher {
             versions: (setup.sessions.time_and_version().1.commands, setup.commands_version_max),
             was_removed: false,
             losses_reported: 0,
+            slow: Vec::new(),
+            led_term: None,
         }
     }
 
@@ -54,6 +59,13 @@ impl StatusPublisher {
     pub(super) fn set_commands_version(&mut self, version: u32) {
         self.versions.0 = version;
         self.mark_urgent();
+    }
+
+    pub(super) fn set_slow(&mut self, slow: Vec<Slowness>) {
+        if self.slow != slow {
+            self.slow = slow;
+            self.mark_urgent();
+        }
     }
 
     /// Returns whether the status says that this member was removed from the group.
@@ -74,7 +86,10 @@ pub(super) fn announce_role(cx: &mut PartContext<'_>, &RoleChange { role, term, 
     let (id, group) = (cx.node(), cx.group());
     // Without a leader, the field is left out.
     tracing::info!(node = %id, %group, %term, ?role, leader = leader.map(NodeId::get), "role");
-    if cx.raft.is_storage_stuck() {
+    if let Some(led) = std::mem::replace(&mut cx.shared.status.led_term, (role == Role::Leader).then_some(term)) {
+        log_step_down(cx, led == term);
+    }
+    if role != Role::Leader && cx.raft.is_storage_stuck() {
         tracing::warn!(node = %id, %group,
             "the disk has not confirmed a write for too long: until it does, this node neither leads nor votes");
     }
@@ -84,6 +99,24 @@ pub(super) fn announce_role(cx: &mut PartContext<'_>, &RoleChange { role, term, 
         Role::Follower | Role::Learner => cx.links.handles.subscriptions.publish(&BecameFollower { term, leader }),
         Role::Candidate => cx.links.handles.subscriptions.publish(&BecameCandidate { term }),
     }
+}
+
+/// Logs why this member no longer leads. `is_own_decision`: whether no later term has ended its leadership.
+fn log_step_down(cx: &PartContext<'_>, is_own_decision: bool) {
+    let (node, group) = (cx.node(), cx.group());
+    let reason = if !is_own_decision {
+        return tracing::info!(%node, %group, "this leader steps down, because another member has begun a later term");
+    } else if cx.raft.role() == Role::Learner {
+        return tracing::info!(%node, %group, "this leader steps down, because it is no voter any more");
+    } else if !cx.raft.can_apply() {
+        "its state machine cannot apply the log"
+    } else if cx.raft.is_storage_stuck() {
+        "its disk has not confirmed a write for too long"
+    } else {
+        "too few voters have answered it within an election timeout. Check the network, and whether the nodes run and get processor time"
+    };
+    let slow: String = cx.shared.status.slow.iter().map(|slow| format!("; {slow}")).collect();
+    tracing::warn!(%node, %group, "this leader steps down, because {reason}{slow}");
 }
 
 /// Notes that the core has taken a step. Logs a warning if that has shown that a member has lost entries.
@@ -132,6 +165,7 @@ fn build(cx: &PartContext<'_>) -> Arc<Status> {
     status.set_log_terms(cx.raft.log());
     status.cannot_apply = cx.shared.apply.cannot_apply().cloned();
     status.was_removed = cx.shared.status.was_removed;
+    status.slow.clone_from(&cx.shared.status.slow);
     Arc::new(status)
 }
 

@@ -3,12 +3,12 @@
 use std::ops::Range;
 use std::time::Duration;
 
-use raft_actor_core::Settings;
+use raft_actor_core::{InflightWindow, Settings, Time};
 
 /// Maximum number of snapshot bytes in one message, unless the transport allows less.
 const CHUNK_BYTES: u64 = 256 << 10;
-/// Maximum number of unacknowledged chunks per peer.
-const WINDOW_CHUNKS: u64 = 4;
+/// Maximum number of unacknowledged chunks per peer. A slow link gets fewer.
+const WINDOW_CHUNKS: u64 = 16;
 /// Upper bound for the size of a message without the bytes of its chunk.
 const MESSAGE_OVERHEAD_BYTES: u64 = 1 << 10;
 /// The sender gives up on a peer that has not replied for this many election timeouts.
@@ -48,11 +48,23 @@ pub(super) struct SendWindow {
     next: u64,
     /// Offset of the last gap that the peer reported, from which the sender has sent the file again.
     gap: Option<u64>,
+    /// How much the link was measured to carry.
+    link: InflightWindow,
+    /// The chunk whose acknowledgement is being timed: its bytes, the bytes in flight before it, and when it was sent.
+    timed: Option<(Range<u64>, u64, Time)>,
 }
 
 impl SendWindow {
     pub(super) fn new(size_bytes: u64, limits: SnapshotSendLimits) -> Self {
-        Self { limits, size_bytes, acknowledged: None, next: 0, gap: None }
+        Self {
+            limits,
+            size_bytes,
+            acknowledged: None,
+            next: 0,
+            gap: None,
+            link: InflightWindow::default(),
+            timed: None,
+        }
     }
 
     /// Returns the offset before which everything was sent.
@@ -78,6 +90,7 @@ impl SendWindow {
         }
         self.gap = Some(received);
         self.next = received;
+        self.timed = None;
         // The peer may have less than before, because it has restarted.
         self.acknowledged = Some(self.acknowledged.map_or(received, |before| before.min(received)));
     }
@@ -91,10 +104,24 @@ impl SendWindow {
     /// Returns the range of bytes to send now. It is empty if the window is full.
     pub(super) fn sendable_range(&self) -> Range<u64> {
         let Some(acknowledged) = self.acknowledged else { return self.next..self.next };
-        let end = acknowledged.saturating_add(self.limits.window_bytes).min(self.size_bytes).max(self.next);
+        let window_bytes = self.link.bytes().max(self.limits.chunk_bytes).min(self.limits.window_bytes);
+        let end = acknowledged.saturating_add(window_bytes).min(self.size_bytes).max(self.next);
         // Send only complete chunks, except for the last one of the file.
         let end = if end == self.size_bytes { end } else { end - (end - self.next) % self.limits.chunk_bytes };
         self.next..end
+    }
+
+    /// Adapts the window if the timed chunk is acknowledged now.
+    pub(super) fn adapt(&mut self, now: Time) {
+        if let Some((chunk, before, sent_at)) = self.timed.take_if(|(chunk, ..)| Some(chunk.end) <= self.acknowledged) {
+            self.link.record_ack(before, chunk.end - chunk.start, now.since(sent_at), self.limits.ask_after);
+        }
+    }
+
+    /// Times the chunk that was just sent, unless an earlier one is being timed.
+    pub(super) fn time_last_chunk(&mut self, now: Time) {
+        let start = self.next.saturating_sub(self.limits.chunk_bytes);
+        self.timed.get_or_insert((start..self.next, start.saturating_sub(self.acknowledged.unwrap_or(0)), now));
     }
 
     /// Records that everything before `end` was sent.

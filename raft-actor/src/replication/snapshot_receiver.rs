@@ -127,7 +127,7 @@ fn find_local_copy(store: &SnapshotStore, id: SnapshotId) -> Result<LocalSnapsho
 impl SnapshotReceiver {
     fn reply(&self, to: NodeId, id: SnapshotId, round: Round, received: u64, outcome: SnapshotOutcome) {
         let body = Body::SnapshotReply(SnapshotReply { id, round, received, outcome });
-        self.context.outbound.send(Envelope { from: self.context.node, to, group: self.context.group, body });
+        self.context.outbound.send_urgent(Envelope { from: self.context.node, to, group: self.context.group, body });
     }
 
     /// Tells the sender how much of the current snapshot has arrived.

@@ -144,6 +144,7 @@ impl SnapshotSender {
             offset = end;
             self.window.record_sent(end);
         }
+        self.window.time_last_chunk(self.context.clock.now());
         true
     }
 
@@ -205,6 +206,7 @@ impl Handler<ReplyArrived> for SnapshotSender {
             // Do not report the failed transfer at once, because the peer's problem will probably persist for a while.
             SnapshotOutcome::Failed => self.has_failed = true,
         }
+        self.window.adapt(self.heard_at);
         self.send_window(ctx);
     }
 }

@@ -167,6 +167,12 @@ pub(super) trait TypeErasedMachine: Send {
     /// `None` if the state machine has to stop; the node learns that from a message.
     fn apply_and_answer(&mut self, apply: Apply) -> Option<Applied>;
 
+    /// See [`InlineMachine::prefetch`].
+    fn prefetch(&self);
+
+    /// See [`InlineMachine::prefetch_indirect`].
+    fn prefetch_indirect(&self);
+
     /// Answers queries from the current state.
     fn answer_queries(&mut self, callers: &mut AnswerSink);
 
@@ -213,6 +219,12 @@ pub(crate) trait InlineMachine {
     /// the report for the node. Returns `None` if the state machine has stopped, which the node learns from a
     /// `StateMachineStopped`.
     fn apply_now(&self, apply: Apply) -> Option<Applied>;
+
+    /// Asks the processor for the state machine's memory.
+    fn prefetch(&self);
+
+    /// Like [`prefetch`](Self::prefetch), for the sessions and all else that this memory points to.
+    fn prefetch_indirect(&self);
 }
 
 impl StateMachineActor {
@@ -268,6 +280,14 @@ impl Handler<Apply> for StateMachineActor {
 impl InlineMachine for RefCell<MachineSlot> {
     fn apply_now(&self, apply: Apply) -> Option<Applied> {
         self.borrow_mut().as_mut()?.apply_and_answer(apply)
+    }
+
+    fn prefetch(&self) {
+        self.borrow().iter().for_each(|machine| machine.prefetch());
+    }
+
+    fn prefetch_indirect(&self) {
+        self.borrow().iter().for_each(|machine| machine.prefetch_indirect());
     }
 }
 

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use raft_actor_core::{Entries, LogIndex, LogPosition, SameTermRun, SnapshotMeta, Time};
+use raft_actor_core::{Entries, LogIndex, LogPosition, SameTermRun, SnapshotMeta, Time, prefetch};
 
 use super::actor::{
     Applied, Apply, MachineActorSetup, MachineReportRecipients, StateMachineStopped, TypeErasedMachine,
@@ -14,7 +14,7 @@ use super::actor::{
 use super::command::{self, LeaderStamp, SessionHeader};
 use super::on_disk::{self, MachineError, StateOwner, StoredRecordTracker};
 use super::replies::{BatchReplies, CommandOutcome};
-use super::saving::SnapshotFuture;
+use super::saving::{self, SnapshotFuture};
 use super::sessions::{DuplicateCheck, SharedSessions};
 use super::snapshots::{ReceivedSnapshot, SnapshotError, SnapshotStore};
 use super::streaming::StreamedSnapshot;
@@ -73,6 +73,9 @@ impl<S: StateMachine> MachineRunner<S> {
         let MachineActorSetup { owner, covered, sessions, stored, snapshots, saves_here, feedback, clock, .. } = parts;
         let (time_ms, version) = sessions.time_and_version();
         let gaps = sessions.lock().gaps.clone();
+        if !saves_here && S::loader_of_new_state().is_some() {
+            snapshots.preload_with(saving::preload::<S>);
+        }
         Self {
             variants: VariantRecorder::new(
                 sessions.clone(),
@@ -270,6 +273,16 @@ impl<S: StateMachine> TypeErasedMachine for MachineRunner<S> {
     fn publish_view(&mut self) {
         let ctx = self.query_context();
         self.publisher.publish(&self.machine, ctx);
+    }
+
+    fn prefetch(&self) {
+        prefetch::value(self);
+    }
+
+    fn prefetch_indirect(&self) {
+        self.sessions.prefetch();
+        self.publisher.prefetch();
+        prefetch::value(&*self.apply_times);
     }
 
     fn waiters(&mut self) -> &mut Waiters {

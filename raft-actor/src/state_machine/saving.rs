@@ -14,7 +14,7 @@ use super::background::run_at_low_priority;
 use super::on_disk::{self, MachineError};
 use super::runner::{MachineRunner, panic_message};
 use super::sessions::Sessions;
-use super::snapshots::{ReceivedSnapshot, SnapshotError, SnapshotStore, format_version_for};
+use super::snapshots::{LoadedState, ReceivedSnapshot, SnapshotError, SnapshotStore, format_version_for};
 use super::variants::{ProbeDecoder, Tally, TallyingReader, UnknownCommand};
 use super::{Snapshot, StateMachine};
 use crate::callers::{Failure, StopReason};
@@ -53,22 +53,23 @@ impl<S: StateMachine> MachineRunner<S> {
 
     /// Makes a received snapshot the newest one of this member, and loads it into the state machine. This takes longer
     /// for a larger state, but ends early if the group stops.
-    pub(super) fn adopt(&mut self, received: ReceivedSnapshot) -> Result<LogPosition, StopReason> {
+    pub(super) fn adopt(&mut self, mut received: ReceivedSnapshot) -> Result<LogPosition, StopReason> {
         let unusable = |error| StopReason::Snapshot(Arc::new(error));
         let known = self.machine.version();
+        let preloaded = received.take_preloaded().and_then(|state| state.downcast().ok());
         let (file, sessions) = if let Some(error) = self.undecodable.clone() {
             // The snapshot may not list the command at which this member has stopped. So adopt the file only if this
             // build may pass that command, because the next start would not know of it.
             let file = self.snapshots.open_received(&received).map_err(unusable)?;
-            let sessions = load_past(&mut self.machine, known, &mut self.snapshots.body(&file), Some(error));
+            let sessions = load_past(&mut self.machine, known, &mut self.snapshots.body(&file), Some(error), preloaded);
             drop(file);
             let sessions = sessions.map_err(unusable)?;
             (self.snapshots.adopt(received).map_err(unusable)?, sessions)
         } else {
             // Adopt the file before loading it. If the process crashes in between, the next start loads it.
             let file = self.snapshots.adopt(received).map_err(unusable)?;
-            let sessions = load(&mut self.machine, known, &mut self.snapshots.body(&file)).map_err(unusable)?;
-            (file, sessions)
+            let sessions = load_past(&mut self.machine, known, &mut self.snapshots.body(&file), None, preloaded);
+            (file, sessions.map_err(unusable)?)
         };
         self.sessions.replace(sessions);
         self.covered = file.meta().clone();
@@ -151,15 +152,24 @@ pub(crate) fn load<S: StateMachine>(
     known: u32,
     body: &mut dyn io::Read,
 ) -> Result<Sessions, SnapshotError> {
-    load_past(machine, known, body, None)
+    load_past(machine, known, body, None, None)
+}
+
+/// Loads the state of a snapshot into a new state machine, without any of the checks of [`load`].
+pub(super) fn preload<S: StateMachine>(body: &mut dyn io::Read) -> io::Result<LoadedState> {
+    let load = S::loader_of_new_state().ok_or(io::ErrorKind::Unsupported)?;
+    Sessions::load(body)?;
+    Ok(Box::new(load(body)?))
 }
 
 /// Like [`load`]. `undecodable`: why the state machine has stopped at a command that the snapshot covers, if it has.
+/// `preloaded`: what [`preload`] has made of the same snapshot.
 fn load_past<S: StateMachine>(
     machine: &mut S,
     known: u32,
     body: &mut dyn io::Read,
     undecodable: Option<String>,
+    preloaded: Option<Box<S>>,
 ) -> Result<Sessions, SnapshotError> {
     let unusable = |source| SnapshotError::Machine { action: "load", source };
     let mut sessions = Sessions::load(body).map_err(unusable)?;
@@ -168,7 +178,7 @@ fn load_past<S: StateMachine>(
     let unknown = sessions.variants.remove_unknown(&ProbeDecoder::of(machine.command_decoder()));
     let unknown = unknown.or(undecodable.map(|error| UnknownCommand { error, version }));
     let loaded = catch_unwind(AssertUnwindSafe(|| match unknown.filter(|unknown| unknown.version >= known) {
-        None => machine.load(body),
+        None => preloaded.map(|state| *machine = *state).map_or_else(|| machine.load(body), Ok),
         // A state machine on disk shows a loaded state only after its commit, which cannot be taken back.
         Some(unknown) if unknown.version > known || machine.on_disk().is_some() => Err(unknown.refusal()),
         Some(unknown) if machine.durable_through().is_some() => Err(unknown.refusal()),

@@ -8,6 +8,8 @@ use serde::de::DeserializeOwned;
 use super::initial_state::{self, InitialState};
 use crate::encoding;
 
+type LoadNew<S> = fn(&mut dyn Read) -> io::Result<S>;
+
 /// A state that can be written to a snapshot and loaded from it. `freeze` takes a read-only copy, so that commands can
 /// be applied while the copy is saved.
 ///
@@ -78,6 +80,12 @@ pub trait Snapshot: Sized {
         io::copy(saved, &mut io::sink()).map(drop)
     }
 
+    /// Returns a function that loads a state without a machine. Only the automatic implementation has one.
+    #[doc(hidden)]
+    fn loader_of_new_state() -> Option<LoadNew<Self>> {
+        None
+    }
+
     /// Looks for collections in a state that has applied nothing. Only the automatic implementation can see them.
     #[doc(hidden)]
     fn describe_initial_state(&self) -> InitialState {
@@ -112,6 +120,10 @@ where
 
     fn check_saved(saved: &mut dyn Read) -> io::Result<()> {
         encoding::check::<T>(saved)
+    }
+
+    fn loader_of_new_state() -> Option<LoadNew<T>> {
+        Some(|input| encoding::read_state(input))
     }
 
     fn describe_initial_state(&self) -> InitialState {

@@ -81,13 +81,22 @@ pub type AddressRule = fn(&str) -> Result<String, String>;
 pub trait Outbound {
     /// Sends a message to `envelope.to` if that is possible without waiting. Otherwise drops the message and calls
     /// [`Inbound::unreachable`]. That call may be omitted for a chunk of a snapshot, because its sender expects a reply
-    /// and gives up without one.
+    /// and gives up without one. It may also be omitted for a full queue that urgent messages still pass.
     ///
     /// If a message causes the transport to open a connection, it waits for the connection, and is dropped only if the
     /// first attempt fails. It may be the answer to a host to which this one does not connect by itself.
     ///
     /// Returns `false` only if the message certainly does not arrive.
     fn send(&self, envelope: Envelope) -> bool;
+
+    /// Like [`send`](Self::send), for a small message that should not wait behind data: a heartbeat, a vote, a reply or the
+    /// confirmation of a read. It may pass all messages of `send`.
+    ///
+    /// The default calls `send`. With such a transport, a command that takes half an election timeout on the link can cost
+    /// the leader its leadership. A transport that wraps another one has to pass this call on.
+    fn send_urgent(&self, envelope: Envelope) -> bool {
+        self.send(envelope)
+    }
 
     /// Adds an address of a host, and connects before the first message. The address may be outdated, and so may those
     /// of earlier calls. A transport that can verify which host answers tries all of them, latest first. Other

@@ -7,6 +7,7 @@ use actix_web::{HttpRequest, HttpResponse, Responder};
 use raft_actor_core::{DiskSpace, LogIndex, NodeId, Role};
 
 use super::TargetNode;
+use crate::handle::SlowPart;
 use crate::log_storage::LogCounts;
 use crate::{Latency, RaftAdmin, Status};
 
@@ -47,6 +48,7 @@ impl Metrics {
         let labels = format!("cluster=\"{cluster}\",node=\"{}\"", status.node_id);
         let mut metrics = Self { out: String::new(), labels };
         metrics.write(&status, log);
+        metrics.write_slow_parts(&status);
         metrics.gauge("raft_removed", "1 if the node was removed from its cluster.", status.was_removed.into());
         let help = "1 if refusals show that the node is not in the cluster that it is meant for.";
         metrics.gauge("raft_wrong_cluster", help, node.is_in_wrong_cluster().into());
@@ -125,6 +127,26 @@ impl Metrics {
     fn sample(&mut self, name: &str, more_labels: &str, value: impl Display) {
         let Self { out, labels } = self;
         writeln!(out, "{name}{{{labels}{more_labels}}} {value}").expect("a string takes everything");
+    }
+
+    fn write_slow_parts(&mut self, status: &Status) {
+        let seconds = |node: NodeId, part| {
+            let slow = status.slow.iter().find(|slow| (slow.node_id, slow.part) == (node, part));
+            slow.map_or(0.0, |slow| slow.delay.as_secs_f64()).to_string()
+        };
+        let own = |part| [(String::new(), seconds(status.node_id, part))];
+        self.gauges(
+            "raft_slow_disk_seconds",
+            "How long a sync takes if the disk is slow, otherwise 0.",
+            own(SlowPart::Disk),
+        );
+        let help = "How long committed entries wait if the state machine is slow, otherwise 0.";
+        self.gauges("raft_slow_state_machine_seconds", help, own(SlowPart::StateMachine));
+        if !status.peers.is_empty() {
+            let links = status.peers.keys().map(|id| (format!(",peer=\"{id}\""), seconds(*id, SlowPart::Link)));
+            let help = "How long entries take to a peer of this leader if the link is slow, otherwise 0.";
+            self.gauges("raft_slow_link_seconds", help, links);
+        }
     }
 
     fn write(&mut self, status: &Status, log: LogCounts) {

@@ -1,16 +1,17 @@
-//! Explains why a new cluster or a new node does not serve requests yet.
+//! Explains why a new cluster or a new node does not serve requests yet, and what is slow.
 
 use actix_web::body::MessageBody;
 use actix_web::error::InternalError;
 use actix_web::http::StatusCode;
 use actix_web::{HttpResponse, ResponseError};
-use serde_json::Value;
+use serde_json::{Map, Value};
 
 use crate::RaftAdmin;
 
 /// Converts errors of a node to HTTP responses, for `map_err` in a handler. If a new cluster has not begun yet, the
 /// `detail` of the response says so and names the missing members. If the node waits to be added to a cluster, it says
-/// that. Without this, it would only say that there is no leader, although a majority may run.
+/// that. If a disk, a link or a state machine is slow, it names that.
+/// Without this, it would only say that there is no leader, although a majority may run.
 ///
 /// ```
 /// use actix_web::{HttpResponse, web};
@@ -30,14 +31,28 @@ where
 {
     move |error| {
         let status = error.status_code();
-        let Some(reason) = (status == StatusCode::SERVICE_UNAVAILABLE).then(|| not_ready_reason(node)).flatten() else {
+        if status != StatusCode::SERVICE_UNAVAILABLE {
             return error.into();
-        };
+        }
         let body = error.error_response().into_body().try_into_bytes().unwrap_or_default();
         let Ok(Value::Object(mut body)) = serde_json::from_slice(&body) else { return error.into() };
+        let Some(reason) = not_ready_reason(node).or_else(|| slow_reason(node, &body)) else { return error.into() };
         body.insert("detail".to_owned(), reason.into());
         InternalError::from_response(error, HttpResponse::build(status).json(body)).into()
     }
+}
+
+/// Returns what is slow, if that may have caused the error with this body.
+fn slow_reason(node: &RaftAdmin, body: &Map<String, Value>) -> Option<String> {
+    let status = node.status();
+    let what = match body.get("error")?.as_str()? {
+        "timeout" => body.get("detail")?.as_str()?,
+        "no_leader" if !status.was_removed => "no leader was ready in time",
+        _ => return None,
+    };
+    let parts: Vec<String> = status.slow.iter().map(ToString::to_string).collect();
+    (!parts.is_empty())
+        .then(|| format!("{what}: {}. Allow a longer timeout; see docs/operate/SLOW.md", parts.join(", ")))
 }
 
 /// Returns which node refuses this one and what to do, if this one is in the wrong cluster.

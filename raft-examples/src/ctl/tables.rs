@@ -45,6 +45,11 @@ pub(super) fn format_status(status: &Value) -> String {
             format!("entry {index}: {}; it does not lead", format_cell(&status["cannot_apply"]["reason"])),
         );
     }
+    for slow in status["slow"].as_array().into_iter().flatten() {
+        let (part, node, ms) = (format_cell(&slow["part"]).replace('_', " "), &slow["node_id"], &slow["delay_ms"]);
+        let of = if part == "link" { "to" } else { "of" };
+        row("slow", format!("the {part} {of} node {node}: entries wait {ms} ms or more"));
+    }
     match status["disk_room"].as_str() {
         Some("low") => row("disk", "nearly full: it takes no commands from clients".into()),
         Some("full") => row("disk", "full: it stores only votes and terms".into()),

@@ -134,6 +134,10 @@ impl Outbound for SwitchedOutbound {
         self.switch.is_disconnected() || self.outbound.send(envelope)
     }
 
+    fn send_urgent(&self, envelope: Envelope) -> bool {
+        self.switch.is_disconnected() || self.outbound.send_urgent(envelope)
+    }
+
     fn set_address(&self, peer: NodeId, address: &str) {
         self.outbound.set_address(peer, address);
     }

@@ -31,6 +31,7 @@ mod released_api;
 mod released_data;
 mod remote_client;
 mod rolling_restart;
+mod slow_parts;
 mod stalled_readers;
 #[allow(dead_code, reason = "other tests use the rest of it")]
 #[path = "../../../raft-actor/lab/tests/page/tab.rs"]

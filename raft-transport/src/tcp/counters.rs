@@ -253,7 +253,7 @@ impl TcpCounters {
 
     pub(super) fn record_queue_size(&self, lane: ConnectionKind, bytes: usize) {
         let peak = match lane {
-            ConnectionKind::Raft => &self.queue_bytes_peak,
+            ConnectionKind::Raft | ConnectionKind::Urgent => &self.queue_bytes_peak,
             ConnectionKind::Bulk => &self.bulk_queue_bytes_peak,
         };
         peak.fetch_max(bytes as u64, Ordering::Relaxed);

@@ -36,13 +36,15 @@ const CLIENT_GREETING: u8 = 4;
 const MEMBERS_BYTES_MAX: usize = 2048;
 
 /// The connections between two hosts. Each has its own queue, and its own limit for bytes that the receiver has not
-/// processed yet. So snapshots never delay a heartbeat.
+/// processed yet. So neither entries nor snapshots delay a heartbeat.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub(super) enum ConnectionKind {
     /// Raft messages of all groups, and forwarded requests.
     Raft,
     /// Snapshots.
     Bulk,
+    /// Heartbeats, votes and replies. It is opened only to a peer that has offered it.
+    Urgent,
 }
 
 /// Sent by the host that opened the connection.
@@ -51,7 +53,7 @@ pub(super) struct Greeting {
     magic: String,
     version_min: u8,
     version_max: u8,
-    /// Whether the connection will carry Raft messages or snapshots.
+    /// Which messages the connection will carry.
     pub(super) lane: ConnectionKind,
     /// The node that the sender wants to connect to.
     pub(super) to: NodeId,
@@ -94,10 +96,13 @@ struct GreetingVersions {
 
 /// Sent by the host that accepts the connection. Messages may follow.
 #[derive(Debug, Clone, Serialize, Deserialize)]
-struct Welcome {
+pub(super) struct Welcome {
     /// The version of all following frames.
     version: u8,
-    hello: Hello,
+    pub(super) hello: Hello,
+    /// Whether the sender accepts a connection for urgent messages.
+    #[serde(default)]
+    pub(super) urgent_lane: bool,
 }
 
 /// Sent to a client by the host that accepts its connection.
@@ -198,15 +203,15 @@ impl HostOrClientGreeting {
     }
 }
 
-/// Introduces this host. Returns the peer that has accepted it.
-pub(super) async fn greet(stream: &mut Stream, greeting: &Greeting) -> Result<Hello, HandshakeError> {
+/// Introduces this host. Returns the answer of the peer that has accepted it.
+pub(super) async fn greet(stream: &mut Stream, greeting: &Greeting) -> Result<Welcome, HandshakeError> {
     write_frame(stream, GREETING, greeting).await?;
     let welcome: Welcome = read_welcome(stream).await?;
     common_version(welcome.version, welcome.version).ok_or(HandshakeError::Version)?;
     if welcome.hello.node != greeting.to {
         return Err(HandshakeError::WrongNode { found: welcome.hello.node });
     }
-    Ok(welcome.hello)
+    Ok(welcome)
 }
 
 /// Introduces a client of `cluster`. Returns the answer of the node that has accepted it.
@@ -237,7 +242,7 @@ fn decode_welcome<W: serde::de::DeserializeOwned>(frame: &Frame<'_>) -> Result<W
 /// Accepts a host.
 pub(super) async fn send_welcome(stream: &mut Stream, hello: &Hello) -> Result<(), HandshakeError> {
     // There is only one version so far. With more versions, `common_version` chooses one.
-    write_frame(stream, WELCOME, &Welcome { version: VERSION, hello: hello.clone() }).await
+    write_frame(stream, WELCOME, &Welcome { version: VERSION, hello: hello.clone(), urgent_lane: true }).await
 }
 
 /// Accepts a client, and sends it as many addresses of the other members as fit. Returns those.

@@ -112,10 +112,15 @@ impl IncomingConnections {
     ) -> Option<Arc<Semaphore>> {
         let TcpOptions { credit_bytes, connections_max, .. } = shared.options;
         let credit_bytes = usize::try_from(credit_bytes).unwrap_or(usize::MAX).min(Semaphore::MAX_PERMITS);
-        if !self.admitted.contains_key(&key) && self.admitted.len() >= connections_max {
+        // Connections for urgent messages are counted apart, so that they take no peer's place.
+        let counts = |other: &&(NodeId, ConnectionKind)| {
+            (other.1 == ConnectionKind::Urgent) == (key.1 == ConnectionKind::Urgent)
+        };
+        let is_full = |all: &Self| all.admitted.keys().filter(counts).count() >= connections_max;
+        if !self.admitted.contains_key(&key) && is_full(self) {
             self.admitted
                 .retain(|_, known| known.connection.is_some() || known.credit.available_permits() < credit_bytes);
-            if self.admitted.len() >= connections_max {
+            if is_full(self) {
                 connection.1.detach();
                 return None;
             }

@@ -18,7 +18,8 @@
 //! | `clients` | serving clients without a node |
 //! | `client_frames` | memory for their large requests |
 //! | `client_answers` | memory for their answers |
-//! | `snapshot_connection` | a second connection to the same peer for snapshots, opened and closed as needed |
+//! | `urgent_connection` | a second connection to the same peer, for heartbeats, votes and replies |
+//! | `snapshot_connection` | a third one for snapshots, opened and closed as needed |
 //! | `send_queue` | messages that wait to be written |
 //! | `moved_peers` | noticing that a peer has moved for good |
 //! | `seed_discovery` | finding the members of a cluster through one of them |
@@ -66,6 +67,7 @@ mod seed_discovery;
 mod send_queue;
 mod snapshot_connection;
 pub(crate) mod socket;
+mod urgent_connection;
 
 pub use address::{AddressError, NodeAddress};
 pub use counters::{TcpCounterKind, TcpCounters};
@@ -334,7 +336,11 @@ struct TcpOutbound {
 
 impl Outbound for TcpOutbound {
     fn send(&self, envelope: Envelope) -> bool {
-        self.shared.send(&envelope)
+        self.shared.send(&envelope, false)
+    }
+
+    fn send_urgent(&self, envelope: Envelope) -> bool {
+        self.shared.send(&envelope, true)
     }
 
     fn set_address(&self, peer: NodeId, address: &str) {

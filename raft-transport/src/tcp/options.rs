@@ -27,7 +27,8 @@ pub struct TcpOptions {
     /// Maximum number of incoming connections whose handshake is not complete. A further one closes the oldest, so a
     /// quick peer gets through even during a flood of silent connections. Default: 64.
     pub handshakes_max: usize,
-    /// Maximum number of accepted incoming connections, and of peers to remember. Default: 256.
+    /// Maximum number of accepted incoming connections, and of peers to remember. As many connections for
+    /// urgent messages are accepted in addition. Default: 256.
     pub connections_max: usize,
     /// Maximum number of connections of clients that run no node. Further ones are refused with a reason. Default:
     /// 1024.

@@ -91,10 +91,12 @@ fn connection_kind_of(body: &Body) -> ConnectionKind {
 
 impl TransportState {
     /// Sends a message. Returns false if it was certainly dropped.
-    pub(super) fn send(self: &Rc<Self>, envelope: &Envelope) -> bool {
+    pub(super) fn send(self: &Rc<Self>, envelope: &Envelope, is_urgent: bool) -> bool {
         let peer = envelope.to;
         let lane = connection_kind_of(&envelope.body);
-        let pushed = match self.get_or_open_link(peer, lane, true) {
+        let link = self.get_or_open_link(peer, lane, true);
+        let pushed = match &link {
+            Some(link) if is_urgent => link.for_urgent_message().push(envelope, self),
             Some(link) => link.push(envelope, self),
             None => Err(DropReason::Unconnected),
         };
@@ -111,11 +113,12 @@ impl TransportState {
                 if let DropReason::Unsendable(error) = dropped {
                     complain!(self, %peer, group = %envelope.group, %error, "a message cannot be sent");
                 }
-                // Only lost Raft messages mean that the peer is unreachable. If the queue for snapshots is full,
-                // heartbeats may still arrive.
-                match lane {
-                    ConnectionKind::Raft => self.inbound.unreachable(peer),
-                    ConnectionKind::Bulk => {}
+                // A peer that still gets heartbeats is not unreachable. If its leaders were told so, they would send all
+                // entries again that still wait in the full queue.
+                let is_only_slow =
+                    dropped == DropReason::Full && !is_urgent && link.is_some_and(|link| link.has_urgent_connection());
+                if lane == ConnectionKind::Raft && !is_only_slow {
+                    self.inbound.unreachable(peer);
                 }
                 false
             }
@@ -200,11 +203,10 @@ impl TransportState {
         let open = links.entry(lane).or_insert_with(|| {
             let link = Rc::new(PeerLink::new(peer, Rc::clone(peer_addresses), lane, &self.options));
             link.queue.borrow_mut().set_open(for_message);
-            let task = match lane {
-                ConnectionKind::Raft => AbortTaskOnDrop::spawn(peer_link::run(Rc::clone(&link), Rc::clone(self))),
-                ConnectionKind::Bulk => {
-                    AbortTaskOnDrop::spawn(snapshot_connection::run(Rc::clone(&link), Rc::clone(self)))
-                }
+            let task = if lane == ConnectionKind::Bulk {
+                AbortTaskOnDrop::spawn(snapshot_connection::run(Rc::clone(&link), Rc::clone(self)))
+            } else {
+                AbortTaskOnDrop::spawn(peer_link::run(Rc::clone(&link), Rc::clone(self)))
             };
             OpenLink { link, task }
         });

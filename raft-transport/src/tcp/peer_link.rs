@@ -8,15 +8,15 @@ use std::time::Duration;
 
 use raft_actor::NodeId;
 use raft_actor::envelope::Envelope;
-use raft_actor::transport::{Hello, Refusal};
+use raft_actor::transport::Refusal;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::sync::Notify;
 use tokio::time::{Instant, timeout};
 
-use super::handshake::{self, ConnectionKind, Greeting, HandshakeError};
+use super::handshake::{self, ConnectionKind, Greeting, HandshakeError, Welcome};
 use super::peer_addresses::{self, ConnectFailures, PeerAddresses};
 use super::send_queue::{DropReason, SendQueue, SendQueueLimits};
-use super::{TcpCounterKind, TcpOptions, TransportState, moved_peers};
+use super::{TcpCounterKind, TcpOptions, TransportState, moved_peers, urgent_connection};
 use crate::backoff::Backoff;
 use crate::dial::{CandidateAddress, DialError};
 use crate::stream::{SharedStreamHandle, Stream};
@@ -25,7 +25,7 @@ use crate::tls::TlsProblem;
 /// The outgoing connection to one peer.
 pub(super) struct PeerLink {
     pub(super) peer: NodeId,
-    /// The possible addresses of the peer. The connections for Raft messages and for snapshots share them.
+    /// The possible addresses of the peer. All connections to it share them.
     peer_addresses: Rc<RefCell<PeerAddresses>>,
     lane: ConnectionKind,
     limits: SendQueueLimits,
@@ -35,6 +35,8 @@ pub(super) struct PeerLink {
     filled: Notify,
     /// Notified when there is a reason to reconnect before the delay is over.
     retry: Notify,
+    /// The connection for urgent messages, if this is the one for Raft messages.
+    urgent: Option<Box<PeerLink>>,
 }
 
 impl PeerLink {
@@ -46,7 +48,28 @@ impl PeerLink {
     ) -> Self {
         let (queue, limits) = (RefCell::new(SendQueue::default()), SendQueueLimits::from_options(options, lane));
         let (is_connected, filled, retry) = (Cell::new(false), Notify::new(), Notify::new());
-        Self { peer, peer_addresses, lane, limits, queue, is_connected, filled, retry }
+        let urgent = (lane == ConnectionKind::Raft)
+            .then(|| Box::new(Self::new(peer, Rc::clone(&peer_addresses), ConnectionKind::Urgent, options)));
+        Self { peer, peer_addresses, lane, limits, queue, is_connected, filled, retry, urgent }
+    }
+
+    /// Returns the connection for an urgent message. That is this one, until a separate one is open.
+    pub(super) fn for_urgent_message(&self) -> &Self {
+        let Some(urgent) = &self.urgent else { return self };
+        if urgent.is_connected() {
+            return urgent;
+        }
+        urgent.filled.notify_one();
+        self
+    }
+
+    pub(super) fn has_urgent_connection(&self) -> bool {
+        self.urgent.as_ref().is_some_and(|urgent| urgent.is_connected())
+    }
+
+    pub(super) fn set_connected(&self, is_connected: bool) {
+        self.is_connected.set(is_connected);
+        self.queue.borrow_mut().set_open(is_connected);
     }
 
     pub(super) fn push(&self, envelope: &Envelope, shared: &TransportState) -> Result<(), DropReason> {
@@ -143,10 +166,10 @@ pub(super) async fn run(link: Rc<PeerLink>, shared: Rc<TransportState>) {
     let mut was_there = false;
     loop {
         match connect(&link, &shared, &mut was_there).await {
-            Ok((stream, hello, place)) => {
+            Ok((stream, welcome, place)) => {
                 (last_refusal, was_there) = (None, true);
                 let since = Instant::now();
-                serve_connection(&link, &shared, stream, &hello, &place).await;
+                serve_connection(&link, &shared, stream, &welcome, &place).await;
                 // A connection that closes soon after it was opened is not a success, so it does not reset the
                 // reconnect delay.
                 if since.elapsed() >= shared.options.reconnect_delay_max {
@@ -214,8 +237,8 @@ pub(super) async fn connect(
     try_all_addresses(link, shared, elsewhere, was_there, &mut failures).await.ok_or(failures)
 }
 
-/// A connection that is ready for messages, the peer, and its address.
-pub(super) type Connection = (Stream, Hello, CandidateAddress);
+/// A connection that is ready for messages, the answer of the peer, and its address.
+pub(super) type Connection = (Stream, Welcome, CandidateAddress);
 
 async fn try_all_addresses(
     link: &PeerLink,
@@ -246,10 +269,10 @@ async fn try_all_addresses(
             Err(error) => Err(error.into()),
         };
         match introduced {
-            Ok((stream, hello)) => {
+            Ok((stream, welcome)) => {
                 link.peer_addresses.borrow_mut().record_reached(&place);
                 shared.addresses_changed.notify_waiters();
-                return Some((stream, hello, place));
+                return Some((stream, welcome, place));
             }
             Err(error) => {
                 let is_gone = error.is_connection_refused() && link.peer_addresses.borrow().last_answered_at(&place);
@@ -264,16 +287,20 @@ async fn try_all_addresses(
 }
 
 /// Performs the handshake, and checks that the right peer answers.
-async fn greet(link: &PeerLink, shared: &TransportState, mut stream: Stream) -> Result<(Stream, Hello), ConnectError> {
+async fn greet(
+    link: &PeerLink,
+    shared: &TransportState,
+    mut stream: Stream,
+) -> Result<(Stream, Welcome), ConnectError> {
     let limit = shared.options.handshake_timeout;
     let mut greeting = Greeting::new(shared.hello.clone(), link.peer, link.lane);
     (greeting.port, greeting.credentials) = (shared.port, shared.inbound.credentials());
     let greeted = timeout(limit, handshake::greet(&mut stream, &greeting));
-    let hello = greeted.await.map_err(|_| ConnectError::Unanswered(limit))??;
+    let welcome = greeted.await.map_err(|_| ConnectError::Unanswered(limit))??;
     if let Stream::Tls(stream) = &stream {
-        stream.check_is_node(hello.node, &shared.hello.cluster).map_err(TlsProblem::from)?;
+        stream.check_is_node(welcome.hello.node, &shared.hello.cluster).map_err(TlsProblem::from)?;
     }
-    Ok((stream, hello))
+    Ok((stream, welcome))
 }
 
 /// Writes the queue until the connection breaks.
@@ -281,26 +308,33 @@ async fn serve_connection(
     link: &PeerLink,
     shared: &TransportState,
     stream: Stream,
-    hello: &Hello,
+    welcome: &Welcome,
     place: &CandidateAddress,
 ) {
     shared.counters.increment(TcpCounterKind::Connected);
     tracing::info!(peer = %link.peer, address = %place, "connected");
-    link.is_connected.set(true);
-    link.queue.borrow_mut().set_open(true);
-    shared.inbound.confirmed(hello);
-    let stream = RefCell::new(stream);
+    link.set_connected(true);
+    shared.inbound.confirmed(&welcome.hello);
+    let urgent = link.urgent.as_deref().filter(|_| welcome.urgent_lane);
     let error = tokio::select! {
         biased;
-        Err(error) = wait_for_close(SharedStreamHandle(&stream)) => error,
-        Err(error) = write_queue(link, shared, SharedStreamHandle(&stream)) => error,
+        error = write_until_broken(link, shared, stream) => error,
+        Some(error) = async { Some(urgent_connection::run(urgent?, shared).await) } => error,
         never = moved_peers::report_move(link.peer, &link.peer_addresses, shared) => match never {},
     };
-    link.is_connected.set(false);
-    link.queue.borrow_mut().set_open(false);
+    urgent.into_iter().chain([link]).for_each(|link| link.set_connected(false));
     shared.counters.increment(TcpCounterKind::Disconnected);
     tracing::info!(peer = %link.peer, address = %place, %error, "disconnected");
     shared.inbound.unreachable(link.peer);
+}
+
+pub(super) async fn write_until_broken(link: &PeerLink, shared: &TransportState, stream: Stream) -> io::Error {
+    let stream = RefCell::new(stream);
+    tokio::select! {
+        biased;
+        Err(error) = wait_for_close(SharedStreamHandle(&stream)) => error,
+        Err(error) = write_queue(link, shared, SharedStreamHandle(&stream)) => error,
+    }
 }
 
 /// Waits until the peer closes the connection. The peer never sends anything after the handshake, so reading is the

@@ -31,7 +31,7 @@ pub(super) struct SendQueueLimits {
 impl SendQueueLimits {
     pub(super) fn from_options(options: &TcpOptions, lane: ConnectionKind) -> Self {
         let bytes_max = match lane {
-            ConnectionKind::Raft => options.queue_bytes_max,
+            ConnectionKind::Raft | ConnectionKind::Urgent => options.queue_bytes_max,
             ConnectionKind::Bulk => options.bulk_queue_bytes_max,
         };
         Self { bytes_max, messages_max: options.queue_messages_max, frame_bytes_max: options.frame_bytes_max }

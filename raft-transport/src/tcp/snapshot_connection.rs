@@ -1,6 +1,6 @@
 //! The connection for snapshots. It is opened when there is a snapshot to send, and closed afterwards.
 //!
-//! The snapshot connection is not used to tell whether a peer is reachable. The other connection is, because it carries
+//! The snapshot connection is not used to tell whether a peer is reachable. The other connections are, because they carry
 //! the heartbeats. The sender of a snapshot waits for answers from the receiver, asks again when there are none, and
 //! finally gives up.
 
@@ -18,7 +18,7 @@ use crate::stream::{SharedStreamHandle, Stream};
 /// Runs one connection, from the first message in the queue to the last.
 pub(super) async fn run(link: Rc<PeerLink>, shared: Rc<TransportState>) {
     let pause = match peer_link::connect(&link, &shared, &mut false).await {
-        Ok((stream, hello, place)) => match serve_connection(&link, &shared, stream, &hello).await {
+        Ok((stream, welcome, place)) => match serve_connection(&link, &shared, stream, &welcome.hello).await {
             Ok(()) => {
                 tracing::debug!(peer = %link.peer, "closed the connection for snapshots, which was idle");
                 shared.counters.increment(TcpCounterKind::BulkClosedIdle);

@@ -11,7 +11,7 @@ use raft_simulator::{Failure, Report, SimCluster};
 
 use super::event_recording::EventLogFile;
 use super::run_config::{Machine, RunConfig};
-use super::{member_replacement, remote_clients, replicated_actor, returning_hosts, two_builds};
+use super::{member_replacement, remote_clients, replicated_actor, returning_hosts, slow_parts, two_builds};
 use crate::register::{CheckCounts, RegisterClients};
 
 /// The result of a simulated run.
@@ -93,6 +93,9 @@ pub fn attempt_recorded<S: Machine>(run: &RunConfig, traced: bool, recording: Op
         }
         if returning_hosts::runs_for_seed(run) {
             report.situations.add(&returning_hosts::run(run.seed, traced)?.situations);
+        }
+        if slow_parts::runs_for_seed(run) {
+            report.situations.add(&slow_parts::run(run.seed, traced)?.situations);
         }
         if remote_clients::runs_for_seed(run) {
             report.situations.add(&remote_clients::run(run.seed, traced)?.situations);

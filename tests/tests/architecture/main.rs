@@ -68,7 +68,7 @@ fn consensus_is_deterministic() {
 
 #[test]
 fn consensus_has_no_io_dependencies() {
-    let allowed = ["bytes", "serde", "smallvec", "thiserror", "rand"];
+    let allowed = ["branches", "bytes", "serde", "smallvec", "thiserror", "rand"];
     let foreign: Vec<String> = manifest_keys("raft-actor/core/Cargo.toml", "dependencies")
         .into_iter()
         .filter(|key| !allowed.contains(&key.as_str()))

@@ -46,11 +46,11 @@ async fn thousands_of_reconnects_leak_nothing() {
     let (connected, acknowledged) = (cluster.total_count(TcpCounterKind::Connected), cluster.acknowledged().await);
     println!("{} reconnects, {acknowledged} lines acknowledged meanwhile", connected - connected_before);
     assert!(acknowledged > 0, "nothing was acknowledged during the resets");
-    // Each accepted connection must be counted as closed, except the six that are open now.
+    // Each accepted connection must be counted as closed, except those that are open now: two on each of the six links.
     eventually("every accepted connection except the last is closed", async || {
         let closed =
             cluster.total_count(TcpCounterKind::ClosedByPeer) + cluster.total_count(TcpCounterKind::ClosedReplaced);
-        (cluster.total_count(TcpCounterKind::Admitted) <= closed + 6).then_some(())
+        (cluster.total_count(TcpCounterKind::Admitted) <= closed + 12).then_some(())
     })
     .await;
     // Other tests in this process also use descriptors, but a leak would be far larger.

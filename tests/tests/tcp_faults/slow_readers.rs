@@ -48,10 +48,13 @@ async fn full_queue_drops_and_reports_messages() {
     let (cluster, reign) = Cluster::start(large_window, TcpOptions { queue_bytes_max, ..options() }).await;
     let [stuck, friend] = Cluster::followers(reign.leader);
     let line = cluster.mesh.link(reign.leader, stuck);
-    line.set(LinkFaults { there: FlowMode::Hold, ..LinkFaults::default() });
     let leader = &cluster.nodes[reign.leader];
     while leader.count(TcpCounterKind::DroppedQueueFull) == 0 {
+        // The window only grows while the link carries entries.
+        line.set(LinkFaults::default());
         cluster.commit_lines(friend, 16, LINE_BYTES).await;
+        line.set(LinkFaults { there: FlowMode::Hold, ..LinkFaults::default() });
+        cluster.commit_lines(friend, 128, LINE_BYTES).await;
     }
     cluster.assert_still_leads(reign);
     let peak = leader.counters.queue_bytes_peak();

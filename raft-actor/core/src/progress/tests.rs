@@ -52,7 +52,8 @@ impl Peer {
     fn acknowledge(&mut self, durable: u64, round: u64) -> bool {
         self.progress.record_reply(Round::new(round), self.now, self.now);
         let (durable, round) = (LogIndex::new(durable), Round::new(round));
-        let has_moved = self.progress.record_ack(durable, round, self.last_round, &self.log, self.now);
+        let has_moved =
+            self.progress.record_ack(durable, round, self.last_round, &self.log, &Settings::DEFAULT, self.now);
         self.check();
         has_moved
     }

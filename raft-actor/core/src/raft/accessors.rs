@@ -5,11 +5,31 @@ use std::time::Duration;
 use super::Raft;
 use crate::role::RoleState;
 use crate::{
-    DamageId, DesiredMembership, IgnoredCounts, LogIndex, LogPosition, LostEntriesReport, MembershipChangeState,
-    Message, NodeId, PeerStatus, Settings, Status, Time, VoteRefusal, membership, vote_refusal,
+    DamageId, DesiredMembership, IgnoredCounts, Log, LogIndex, LogPosition, LostEntriesReport, MembershipChangeState,
+    Message, NodeId, PeerStatus, Settings, Status, Time, VoteRefusal, membership, prefetch, vote_refusal,
 };
 
 impl Raft {
+    /// Returns the highest index known to be committed.
+    pub fn commit(&self) -> LogIndex {
+        self.common.commit()
+    }
+
+    /// Returns the highest index that the state machine has applied.
+    pub fn applied(&self) -> LogIndex {
+        self.common.applied
+    }
+
+    /// Returns the highest index of the log that is durable on this member.
+    pub fn durable(&self) -> LogIndex {
+        self.common.outbox.durable()
+    }
+
+    /// Returns the terms, sizes and configurations of the log, durable or not.
+    pub fn log(&self) -> &Log {
+        self.common.log()
+    }
+
     /// Returns the state of the change to `wanted` that began at position `first`.
     /// [`Effect::MembershipChange`](crate::Effect::MembershipChange) reported that position, on this member or on another one.
     pub fn membership_change_state(&self, first: LogPosition, wanted: &DesiredMembership) -> MembershipChangeState {
@@ -97,6 +117,24 @@ impl Raft {
         }
     }
 
+    /// Returns when this leader has sent the oldest entries that a peer has yet to acknowledge. `None` if there are none,
+    /// or if the peer stores none because its disk is full.
+    pub fn oldest_inflight(&self, peer: NodeId) -> Option<Time> {
+        let RoleState::Leader(leader) = &self.role else { return None };
+        leader.progress(peer)?.oldest_inflight().filter(|_| !leader.is_full(&self.common, peer))
+    }
+
+    /// Returns whether a message that this member has just ordered to be sent should pass the entries that wait for the link.
+    ///
+    /// Any order of messages is safe. But an AppendEntries that refers to entries in flight has to stay behind them.
+    /// Otherwise the peer would refuse it, and the leader would send those entries again.
+    #[inline]
+    pub fn is_urgent(&self, to: NodeId, message: &Message) -> bool {
+        let Message::AppendEntries(append) = message else { return true };
+        let RoleState::Leader(leader) = &self.role else { return false };
+        append.entries.is_empty() && leader.progress(to).is_some_and(|peer| append.prev.index <= peer.acked_index())
+    }
+
     /// Returns the longest time, since its start, that this member has waited for the next message of the leader it
     /// follows. A quiescent member does not wait, so that time is not counted.
     pub fn longest_silence(&self) -> Duration {
@@ -104,7 +142,7 @@ impl Raft {
     }
 
     /// Returns whether the storage has failed to confirm a write for longer than
-    /// [`storage_stall_ms_max`](crate::Settings::storage_stall_ms_max). Such a member does not lead, campaign or vote.
+    /// [`storage_stall_ms_max`](crate::Settings::storage_stall_ms_max). Such a member neither campaigns nor votes.
     pub fn is_storage_stuck(&self) -> bool {
         self.common.is_storage_stuck()
     }
@@ -174,5 +212,26 @@ impl Raft {
     /// Returns whether this member stopped itself with [`Effect::Halt`](crate::Effect::Halt).
     pub fn is_halted(&self) -> bool {
         self.is_halted
+    }
+
+    /// Asks the processor for the memory that this member points to, and that its next step probably needs.
+    #[doc(hidden)]
+    #[inline]
+    pub fn prefetch(&self) {
+        self.log().prefetch();
+        self.common.outbox.prefetch();
+        if let RoleState::Leader(leader) = &self.role {
+            prefetch::value(&**leader);
+        }
+    }
+
+    /// Like [`prefetch`](Self::prefetch), for what that memory points to.
+    #[doc(hidden)]
+    #[inline]
+    pub fn prefetch_indirect(&self) {
+        if let RoleState::Leader(leader) = &self.role {
+            leader.prefetch();
+            prefetch::value(&self.log().configuration().directories);
+        }
     }
 }

@@ -43,6 +43,13 @@ impl Raft {
             LocalChange::LogTailLimit(bytes_max) => common.compaction.tail_bytes_max = bytes_max,
             LocalChange::PostponeSnapshots(log_bytes_min) => common.compaction.counted_bytes_min = log_bytes_min,
             LocalChange::CheckPresenceBeforePromotions => common.checks_presence = true,
+            LocalChange::SnapshotSize(bytes) => common.compaction.snapshot_bytes = bytes,
+            LocalChange::FarBehind(is_far_behind) => common.is_far_behind = is_far_behind,
+            LocalChange::Successor { voter, rank } => match &mut self.role {
+                RoleState::Leader(leader) => leader.rank_successor(voter, rank),
+                // Only a leader hands over.
+                RoleState::Follower(_) | RoleState::Candidate(_) => {}
+            },
             LocalChange::NextChangeOrigin(origin) => match &mut self.role {
                 RoleState::Leader(leader) => leader.set_change_origin(origin),
                 // Only a leader begins a change.

@@ -3,7 +3,7 @@
 use super::Raft;
 use crate::role::RoleState;
 use crate::snapshot_install::SnapshotInstall;
-use crate::{Effect, Effects, LogPosition, SnapshotMeta, compaction};
+use crate::{Effect, Effects, LogIndex, LogPosition, SnapshotMeta, compaction};
 
 impl Raft {
     /// Returns whether the next snapshot [waits](crate::LocalChange::PostponeSnapshots) for a larger log.
@@ -109,12 +109,14 @@ impl Raft {
     /// Purges the log behind the snapshot, except for the entries that are worth keeping.
     fn compact(&mut self, effects: &mut Effects) {
         let common = &mut self.common;
-        let needed_after = match &self.role {
-            RoleState::Leader(leader) => leader.needed_after(common),
-            RoleState::Follower(_) | RoleState::Candidate(_) => None,
+        let (needed_after, transferred) = match &self.role {
+            RoleState::Leader(leader) => (leader.needed_after(common), leader.needed_after_snapshot(common)),
+            RoleState::Follower(_) | RoleState::Candidate(_) => (None, None),
         };
         let covered = common.compaction.snapshot_position().index;
         let through = compaction::purge_through(common.log(), &common.settings, covered, needed_after);
+        let is_kept = |index: &LogIndex| common.compaction.keeps_for_transfer(&common.settings, common.log(), *index);
+        let through = transferred.filter(is_kept).map_or(through, |index| index.min(through));
         let for_space = common.compaction.tail_bytes_max.map(|bytes| common.log().purge_point_keeping(bytes, covered));
         common.purge(through.max(for_space.unwrap_or(through)), effects);
     }

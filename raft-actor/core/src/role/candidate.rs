@@ -230,6 +230,9 @@ impl Handle<RequestVoteReply> for Candidate {
         _: &mut Effects,
     ) -> NextRole {
         if self.phase != ElectionPhase::Election {
+            if message.granted {
+                common.note_late_vote();
+            }
             common.count_ignored(IgnoreReason::UnexpectedReply);
             return NextRole::Stay;
         }

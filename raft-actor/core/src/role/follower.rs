@@ -88,7 +88,7 @@ impl Follower {
         if !common.election_timer.has_expired(common.now) {
             return NextRole::Stay;
         }
-        if common.may_campaign_now() {
+        if common.may_campaign_now() && !common.lets_others_campaign() {
             return NextRole::BecomeCandidate;
         }
         // This member may not campaign now. For example, it is a learner, its storage is stuck, or its leader may still
@@ -256,9 +256,12 @@ impl Handle<PreVoteReply> for Follower {
 impl Handle<RequestVoteReply> for Follower {
     type Next = NextRole;
 
-    fn handle(&mut self, common: &mut CommonState, _: NodeId, _: RequestVoteReply, _: &mut Effects) -> NextRole {
+    fn handle(&mut self, common: &mut CommonState, _: NodeId, reply: RequestVoteReply, _: &mut Effects) -> NextRole {
         // This reply to a RequestVote came too late: another candidate has won the term. Or its later term has just
         // turned this member into a follower.
+        if reply.granted {
+            common.note_late_vote();
+        }
         common.count_ignored(IgnoreReason::UnexpectedReply);
         NextRole::Stay
     }
@@ -281,7 +284,7 @@ impl Handle<TimeoutNow> for Follower {
     fn handle(&mut self, common: &mut CommonState, from: NodeId, _: TimeoutNow, effects: &mut Effects) -> NextRole {
         // Obey only the leader that this member follows, because any other sender could make it disturb that leader
         // (dissertation 3.10). Obey only if this member is a voter whose storage works.
-        let is_able = common.can_apply && common.space.level == DiskSpace::Enough;
+        let is_able = common.can_apply && !common.is_far_behind && common.space.level == DiskSpace::Enough;
         if self.leader == Some(from) && !is_able {
             // Refuse, so that the leader can choose another voter at once.
             common.send(from, UnableNotice::encode(common.term()), effects);

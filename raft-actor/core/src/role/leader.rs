@@ -11,8 +11,8 @@ use crate::unable_notice::UnableNotice;
 use crate::{
     AppendEntries, AppendEntriesReply, AppendOutcome, Commands, Effect, Effects, Entries, Entry, IgnoreReason,
     InstallSnapshot, LogIndex, LogPosition, Message, NodeId, Payload, PreVote, PreVoteReply, ProposalId,
-    ProposalOutcome, ReadId, RepairTarget, RequestVote, RequestVoteReply, Round, SendEntriesOrder, Time, TimeoutNow,
-    commit,
+    ProposalOutcome, ReadId, RepairTarget, RequestVote, RequestVoteReply, Round, SendEntriesOrder, SuccessorRank, Time,
+    TimeoutNow, commit, prefetch,
 };
 
 mod disk_space;
@@ -23,6 +23,7 @@ mod membership;
 mod presence_check;
 mod quiescence;
 mod removed_members;
+mod slow_storage;
 mod snapshot;
 
 pub(crate) use follower_repair::FollowerEntryLosses;
@@ -48,6 +49,9 @@ pub(crate) struct Leader {
     reads: ReadIndex,
     /// Voters that refused to take over: their state machines cannot apply the log, or their disks are nearly full.
     unwilling: BTreeSet<NodeId>,
+    /// How well the voters would lead, as far as the node has said so.
+    ranks: BTreeMap<NodeId, SuccessorRank>,
+    overtaken: Option<slow_storage::OvertakenWrite>,
     /// Followers that have said that their disks are full, and until when that counts.
     full: BTreeMap<NodeId, Time>,
     /// The voter that was last told to campaign because this leader cannot apply the log.
@@ -72,13 +76,14 @@ crate::state_key::key_fields!(Leader {
         has_target_membership,
         reads,
         unwilling,
+        ranks,
         timeout_now_sent_to,
         has_called_election,
         counted_durable,
         has_match_moved
     ],
-    // Quiescence is switched off.
-    left_out: [quiescence, woken_at]
+    // Quiescence is switched off, and no storage is stuck.
+    left_out: [quiescence, woken_at, overtaken]
 });
 
 /// Another member of the cluster.
@@ -129,6 +134,8 @@ impl Leader {
             quorum_check_at: common.now.after(common.settings.election_timeout_min()),
             reads: ReadIndex::default(),
             unwilling: BTreeSet::new(),
+            ranks: BTreeMap::new(),
+            overtaken: None,
             full: BTreeMap::new(),
             timeout_now_sent_to: None,
             has_called_election: false,
@@ -148,28 +155,25 @@ impl Leader {
         self.peers.iter().map(|peer| (peer.id, &peer.progress))
     }
 
-    fn progress(&self, id: NodeId) -> Option<&Progress> {
+    pub(crate) fn progress(&self, id: NodeId) -> Option<&Progress> {
         self.peers.iter().find(|peer| peer.id == id).map(|peer| &peer.progress)
     }
 
     /// Returns the replication state of any server that this leader sends to: a peer or a removed member.
     fn peer_progress_mut(&mut self, id: NodeId) -> Option<&mut Progress> {
-        match self.peers.binary_search_by_key(&id, |peer| peer.id) {
-            Ok(at) => Some(&mut self.peers[at].progress),
-            Err(_) => self.removed_progress_mut(id),
+        match self.peers.iter().position(|peer| peer.id == id) {
+            Some(at) => Some(&mut self.peers[at].progress),
+            None => self.removed_progress_mut(id),
         }
     }
 
     /// Returns when the leader must next send a heartbeat, check its quorum, or check whether its storage is stuck.
     pub(crate) fn deadline(&self, common: &CommonState) -> Time {
-        let stuck_at = common.outbox.oldest_unconfirmed().map(|at| at.after(common.settings.storage_stall_max()));
-        self.heartbeat_at.min(self.quorum_check_at).min(stuck_at.unwrap_or(Time::NEVER))
+        self.heartbeat_at.min(self.quorum_check_at).min(self.storage_deadline(common))
     }
 
     pub(crate) fn on_deadline(&mut self, common: &mut CommonState, effects: &mut Effects) -> NextRole {
-        if common.is_storage_stuck() {
-            // Step down, because this member can answer no request while its storage is stuck, even if the followers
-            // still commit entries.
+        if common.now >= self.storage_deadline(common) {
             return NextRole::BecomeFollower;
         }
         if common.now >= self.quorum_check_at {
@@ -280,6 +284,7 @@ impl Leader {
         self.answer_reads(common, effects);
         self.notify_removed_members(common, effects);
         let next = self.continue_change(common, effects);
+        self.note_faster_majority(common);
         self.replicate(common, effects);
         if matches!(next, NextRole::BecomeFollower) || is_of_no_use {
             // A removed leader does not hand over: the other members elect one of themselves.
@@ -330,6 +335,9 @@ impl Leader {
 
     /// Orders the entries that fit into each peer's window, or a snapshot for a peer that needs purged entries.
     fn replicate(&mut self, common: &mut CommonState, effects: &mut Effects) {
+        if self.removed.is_empty() && self.peers().all(|(_, progress)| progress.has_nothing_to_get(common.log())) {
+            return;
+        }
         let mut peers = std::mem::take(&mut self.peers);
         for ReplicatedPeer { id, progress } in &mut peers {
             if progress.has_nothing_to_get(common.log()) {
@@ -383,7 +391,8 @@ impl Leader {
     /// these for long.
     fn probe_if_overdue(&mut self, common: &mut CommonState, peer: NodeId, effects: &mut Effects) {
         let now = common.now;
-        let Ok(at) = self.peers.binary_search_by_key(&peer, |peer| peer.id) else { return };
+        let waits = |other: &ReplicatedPeer| other.id == peer && other.progress.oldest_inflight().is_some();
+        let Some(at) = self.peers.iter().position(waits) else { return };
         let sent_through = self.entry_to_probe(common, peer, self.peers[at].progress.next().prev());
         let progress = &mut self.peers[at].progress;
         if let Some(term) = common.log().term_at(sent_through)
@@ -393,6 +402,14 @@ impl Leader {
             progress.record_probe(self.rounds.last().next(), now);
             send_empty(&mut self.rounds, common, peer, (prev, sent_through), HeartbeatFields::default(), effects);
         }
+    }
+
+    /// Asks the processor for the memory that the next write needs.
+    #[inline]
+    pub(crate) fn prefetch(&self) {
+        prefetch::value(&self.peers[..]);
+        self.rounds.prefetch();
+        self.peers.iter().for_each(|peer| peer.progress.prefetch());
     }
 }
 
@@ -471,7 +488,7 @@ impl Handle<AppendEntriesReply> for Leader {
             AppendOutcome::Matched { durable } => {
                 progress.record_reply(round, sent_at, now);
                 let was_sent_snapshot = progress.is_receiving_snapshot();
-                let has_moved = progress.record_ack(durable, round, last_round, common.log(), now);
+                let has_moved = progress.record_ack(durable, round, last_round, common.log(), &common.settings, now);
                 if was_sent_snapshot && !progress.is_receiving_snapshot() {
                     // The peer's state machine continues from the snapshot, even if it could not apply an earlier
                     // entry.
@@ -554,17 +571,6 @@ impl Handle<PreVoteReply> for Leader {
         }
         // This leader is already elected, so another pre-vote does not matter.
         common.count_ignored(IgnoreReason::UnexpectedReply);
-        NextRole::Stay
-    }
-}
-
-impl Handle<UnableNotice> for Leader {
-    type Next = NextRole;
-
-    fn handle(&mut self, common: &mut CommonState, from: NodeId, _: UnableNotice, effects: &mut Effects) -> NextRole {
-        if !self.on_transfer_refusal(common, from, effects) {
-            self.mark_follower_full(common, from);
-        }
         NextRole::Stay
     }
 }

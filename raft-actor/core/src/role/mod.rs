@@ -155,7 +155,9 @@ fn answer_pre_vote(
     leader_alive: bool,
     effects: &mut Effects,
 ) {
-    let granted = election::grants_pre_vote(&common.voter_state(leader_alive), request);
+    // A slow vote of this member may still elect a leader, which another election would depose at once.
+    let is_voting = common.note_pending_vote();
+    let granted = !is_voting && election::grants_pre_vote(&common.voter_state(leader_alive), request);
     if !leader_alive {
         common.note_outdated_candidate(from, request.last);
     }

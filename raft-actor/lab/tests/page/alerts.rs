@@ -23,6 +23,8 @@ const SCENES: &[(&str, &str, &str)] = &[
     ("State machine behind", "warning", "two.raft_commit_index = 10_006"),
     ("Disk does not answer", "warning", "two.raft_last_log_index = 6"),
     ("Slow disk", "warning", SLOW_DISK),
+    ("Slow disk", "warning", "two.raft_slow_disk_seconds = 1.2"),
+    ("Slow link", "warning", r#"one['raft_slow_link_seconds,peer="2"'] = 2.1"#),
     ("Disks full", "bad", "one.raft_disk_full = two.raft_disk_full = 1"),
     ("Disk filling up", "warning", "past.raft_disk_free_bytes = [[7200, 14e9], [3600, 13e9], [1800, 12.5e9]]"),
     ("No snapshots", "warning", "two.raft_last_applied = 500_001"),

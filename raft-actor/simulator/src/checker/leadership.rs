@@ -5,6 +5,7 @@
 //! server that was paused, or whose clock has jumped, still leads until then.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use raft_actor::consensus::{Effect, Input, Message, NodeId, Raft, Role, Term, Time};
 
@@ -28,6 +29,8 @@ pub(super) struct LeaderContactTimes {
     grew_at: Time,
     /// Whether the server was quiescent after its latest step.
     pub(super) was_quiescent: bool,
+    /// When the leader ordered its oldest unconfirmed write, and how long after that the others first committed without it.
+    overtaken: Option<(Time, Duration)>,
 }
 
 impl LeaderContactTimes {
@@ -68,6 +71,14 @@ impl ClusterRecords {
     ) -> Verdict {
         let Step { id, before, after } = step;
         let elects = helps_to_elect(run.cause, before, after, effects);
+        let times = &mut run.leadership;
+        times.overtaken.take_if(|(ordered_at, _)| Some(*ordered_at) != waits_since || !after.leads());
+        if let Some(since) = waits_since
+            && after.leads()
+            && after.commit > raft.durable()
+        {
+            times.overtaken.get_or_insert((since, times.now.since(since)));
+        }
         self.check_stuck_disk(id, run, after, waits_since, elects)?;
         ensure!(
             "the_wiped_do_not_vote",
@@ -84,7 +95,8 @@ impl ClusterRecords {
         self.check_quorum_contact(step, run, raft)
     }
 
-    /// Checks that a server with a stuck disk neither leads nor helps to elect a leader.
+    /// Checks that a server with a stuck disk helps to elect no leader. It leads only as long as no majority was four times as
+    /// fast, and for eight times the limit at most.
     fn check_stuck_disk(
         &self,
         id: NodeId,
@@ -104,10 +116,12 @@ impl ClusterRecords {
             "n{id} has waited for its disk for {waits:?}, but helps to elect a leader; its input is {:?}: {after:?}",
             run.cause
         );
+        let all_are_slow = run.leadership.overtaken.is_none_or(|(_, took)| waits < 4 * took);
+        let may_stay = all_are_slow && waits < 8 * self.limits.storage_stall_max();
         ensure!(
             "who_waits_for_its_disk_leads_no_more",
             id,
-            !after.leads() || run.cause != InputSummary::Deadline,
+            !after.leads() || run.cause != InputSummary::Deadline || may_stay,
             "n{id}@{} still leads, but has waited for its disk for {waits:?}",
             after.term
         );

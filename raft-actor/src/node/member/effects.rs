@@ -13,7 +13,7 @@ use crate::node::requests::reads;
 use crate::node::{Turn, status};
 
 impl Member {
-    #[inline]
+    #[inline(always)]
     pub(super) fn execute(&mut self, effect: Effect, turn: &mut Turn) {
         let cx = context!(self, turn);
         match effect {
@@ -30,7 +30,7 @@ impl Member {
             }
             Effect::Send { to, message } => {
                 // Ignore a failure: the core sends lost messages again.
-                cx.send_body(to, Body::Raft(message));
+                cx.send_body(to, cx.raft.is_urgent(to, &message), Body::Raft(message));
             }
             Effect::Replicate(order) => {
                 self.streams.entry(order.peer).or_default().execute_order(&cx.links.streams, order)

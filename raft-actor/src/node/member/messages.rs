@@ -18,7 +18,7 @@ use crate::node::snapshots::SnapshotDamaged;
 use crate::node::time::log_time;
 use crate::node::{
     ForwardNotSent, HostSilent, PeerExited, PeerIntroduced, PeerMessageReceived, PeerMoved, RemoteClientRequest,
-    StopMember, Turn, VotingPermission, apply, commit_notices, status,
+    StopMember, Turn, VotingPermission, apply, commit_notices, speed, status,
 };
 use crate::replication::{DataForPeerUnreadable, PeerUnreachable, SnapshotReceived};
 use crate::state_machine::{SnapshotDone, StateMachineStopped, TakeSnapshot};
@@ -156,6 +156,7 @@ impl Member {
             PeerMessage::RecordLogTime => log_time::receive_request_to_record(cx, from),
             PeerMessage::CommitNotice { term, through } => commit_notices::receive_notice(cx, from, term, through),
             PeerMessage::HasWaiters => self.commit_notices.record_follower_waiters(cx, from),
+            PeerMessage::Speed(report) => self.parts.speeds().on_report(cx, from, report),
         }
     }
 
@@ -170,7 +171,14 @@ impl Member {
             // Heartbeats name only the entries that this member has.
             cx.shared.note_leader_entry(append.entries.last_position().unwrap_or(append.prev).index);
         }
-        self.step(Input::Received { from, message }, turn);
+        if matches!(message, RaftMessage::TimeoutNow(_)) {
+            speed::report_backlog(cx);
+            if speed::may_be_far_behind(cx) {
+                return;
+            }
+            return cx.input(Input::Received { from, message });
+        }
+        self.step(|| Input::Received { from, message }, turn);
         self.work(turn);
         let cx = context!(self, turn);
         cx.shared.log_time.on_message_from(from, cx.raft, cx.now);

@@ -23,7 +23,7 @@ use super::requests::proposals::Proposals;
 use super::snapshots::disk_space;
 use super::time::{late_heartbeats, lease, log_time};
 use super::versions::CommandVersions;
-use super::{GroupStopped, MemberLinks, MemberSetup, Turn, apply, status};
+use super::{GroupStopped, MemberLinks, MemberSetup, Turn, apply, speed, status};
 use crate::callers::Failure;
 use crate::events::StateBeforeStep;
 use crate::handle::{CollectedRequests, StopReason};
@@ -47,6 +47,9 @@ macro_rules! context {
 mod effects;
 mod messages;
 mod orders;
+mod prefetch;
+
+pub(super) use prefetch::prefetch_members;
 
 /// A member of a Raft group. It holds what a write needs itself, and everything else behind the one pointer in `parts`.
 pub(super) struct Member {
@@ -144,6 +147,7 @@ impl Member {
             if self.raft.role() != Role::Leader {
                 // This member misses its leader, even if that changes no role.
                 self.parts.mark_all();
+                speed::report_backlog(context!(self, turn));
             }
             context!(self, turn).input(Input::Deadline);
             self.work(turn);
@@ -154,6 +158,9 @@ impl Member {
             self.work(turn);
             log_time::record_if_due(context!(self, turn));
             self.work(turn);
+        }
+        if speed::measure(context!(self, turn)) {
+            self.parts.speeds().begin_sampling(turn.now);
         }
         if self.parts.find_due(turn.now) {
             self.run_parts(turn);
@@ -195,12 +202,22 @@ impl Member {
     /// The loop: steps the queued inputs and carries out the queued orders, until there are no more.
     #[inline]
     fn work(&mut self, turn: &mut Turn) {
+        if !turn.queue.is_empty() {
+            self.empty_queue(turn);
+        }
+    }
+
+    #[inline(never)]
+    fn empty_queue(&mut self, turn: &mut Turn) {
         loop {
             if turn.queue.stop.is_some() || self.stopped.is_some() {
                 return self.stop(turn);
             } else if let Some(input) = turn.queue.inputs.pop_front() {
                 match input {
-                    CoreInput::Input(input) => self.step(input, turn),
+                    CoreInput::Propose(id, commands) => self.step(|| Input::Propose { id, commands }, turn),
+                    CoreInput::Persisted(seq) => self.step(|| Input::Persisted(seq), turn),
+                    CoreInput::Applied(index) => self.step(|| Input::Applied(index), turn),
+                    CoreInput::Other(input) => self.step(|| *input, turn),
                     CoreInput::Local(change) => self.step_local(change, turn),
                 }
             } else if let Some(order) = turn.queue.orders.pop_front() {
@@ -211,10 +228,21 @@ impl Member {
         }
     }
 
-    /// Passes one input to the core, and carries out the effects in their order.
-    fn step(&mut self, input: Input, turn: &mut Turn) {
-        let (links, group) = (&self.links, self.links.streams.group);
+    /// Passes one input to the core, and carries out the effects in their order. `input` builds it in the place where the core
+    /// reads it, because an input is slow to move.
+    #[inline]
+    fn step(&mut self, input: impl FnOnce() -> Input, turn: &mut Turn) {
         self.shared.log_time.count_time_if_quiescent(&self.raft, turn.now);
+        if self.links.observer.is_some() || self.links.handles.events.has_listeners() {
+            return self.step_observed(input(), turn);
+        }
+        self.raft.step(turn.now, input(), &mut turn.effects);
+        self.after_step(None, turn);
+    }
+
+    #[inline(never)]
+    fn step_observed(&mut self, input: Input, turn: &mut Turn) {
+        let (links, group) = (&self.links, self.links.streams.group);
         links.observer.iter().for_each(|observer| observer.before(group, &self.raft, &input));
         let before = links.handles.events.before(&self.raft, Some(&input));
         self.raft.step(turn.now, input, &mut turn.effects);
@@ -286,7 +314,8 @@ impl Member {
                 | Order::Applied(_)
                 | Order::CheckChanges
                 | Order::ChangeAutomatically(_)
-                | Order::HandOver(_)
+                | Order::HandOver(..)
+                | Order::SpreadTo(_)
                 | Order::SnapshotRequested => {}
             }
         }

@@ -43,7 +43,15 @@ impl Member {
                     self.parts.changes().begin(cx, change);
                 }
             }
-            Order::HandOver(id) => cx.input(Input::TransferLeadership { id, to: None }),
+            Order::HandOver(id, to) => {
+                self.parts.speeds().rank_successors(cx);
+                cx.input(Input::TransferLeadership { id, to });
+            }
+            Order::SpreadTo(voter) => {
+                if self.parts.speeds().is_willing(cx, voter) {
+                    self.parts.leader_spread().attempt(cx, voter);
+                }
+            }
             Order::SnapshotRequested => self.parts.snapshots().answer_covered_callers(cx),
         }
     }

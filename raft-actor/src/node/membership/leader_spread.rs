@@ -2,13 +2,17 @@
 //!
 //! The id of a group selects one of its voters, and any other leader hands over to that one. All members select the
 //! same voter. So they exchange no messages about it, and the leadership cannot move back and forth.
+//!
+//! Nothing shows that a disk of an idle group has become slow. So the leader first appends an entry, and hands over only if
+//! the selected voter stores it promptly.
 
 use std::time::Duration;
 
-use raft_actor_core::{GroupId, Input, LogIndex, NodeId, PeerState, ProposalId, Raft, Role, Time};
+use raft_actor_core::{GroupId, LogIndex, NodeId, PeerState, ProposalId, Raft, Time};
 
-use crate::node::context::PartContext;
+use crate::node::context::{Order, PartContext};
 use crate::node::parts::{Part, RoleChange};
+use crate::node::requests::proposals::{self, OwnEntry};
 use crate::node::{MemberSetup, MembersChanged};
 
 /// Minimum time between two checks, in minimum election timeouts. A leader that hands over because it shuts down has
@@ -27,8 +31,13 @@ pub(crate) struct LeaderSpread {
     check_at: Time,
     /// The time between two attempts, in minimum election timeouts.
     retry_after: u32,
-    /// The commit index at the last check. A voter that has reached it counts as up to date.
-    commit_before: LogIndex,
+    /// The entry that the selected voter has to hold at the next check, if it is being tested.
+    test_entry: Option<LogIndex>,
+    /// The time before which this member does not try again, even if it is elected again meanwhile.
+    retry_at: Time,
+    /// The voter that the group selects, and since when it leads.
+    selected: Option<NodeId>,
+    selected_leads_since: Option<Time>,
 }
 
 impl Part for LeaderSpread {
@@ -39,7 +48,10 @@ impl Part for LeaderSpread {
             must_plan: false,
             check_at: Time::NEVER,
             retry_after: CHECK_AFTER,
-            commit_before: LogIndex::ZERO,
+            test_entry: None,
+            retry_at: Time::ZERO,
+            selected: None,
+            selected_leads_since: None,
         }
     }
 
@@ -54,24 +66,35 @@ impl Part for LeaderSpread {
             return;
         }
         self.check_at = Time::NEVER;
-        let Some(to) = wanted_successor(cx.group(), cx.raft).filter(|_| !cx.shared.is_shutting_down) else {
+        self.selected = selected_voter(cx.group(), cx.raft);
+        let test_entry = self.test_entry.take();
+        let Some(to) = self.selected.filter(|to| cx.is_leader() && *to != cx.node() && !cx.shared.is_shutting_down)
+        else {
             return;
         };
-        let commit_before = std::mem::replace(&mut self.commit_before, cx.raft.commit());
-        if must_plan || !is_up_to_date(cx.raft, to, commit_before, now) {
-            // Each group waits a little longer, so that not all of them hold their elections at once.
-            let delay = self.election_timeout * select(cx.group(), 1000) / 1000;
-            self.check_at = now.after(self.election_timeout * CHECK_AFTER + delay);
+        // Each group waits a little longer, so that not all of them hold their elections at once.
+        let delay = self.election_timeout * select(cx.group(), 1000) / 1000;
+        self.check_at = now.after(self.election_timeout * CHECK_AFTER + delay).max(self.retry_at);
+        if must_plan || !answers(cx, to) {
             return;
         }
-        self.retry_after = (self.retry_after * 2).min(RETRY_AFTER_MAX);
-        self.check_at = now.after(self.election_timeout * self.retry_after);
-        let id = ProposalId(cx.shared.ids.next_id());
-        cx.input(Input::TransferLeadership { id, to: Some(to) });
+        match test_entry {
+            None => self.begin_test(cx),
+            Some(index) if cx.raft.peers().any(|(id, peer)| id == to && peer.matched >= index) => {
+                cx.order(Order::SpreadTo(to));
+            }
+            Some(_) => {}
+        }
     }
 
-    fn on_role_change(&mut self, _: &RoleChange) {
-        (self.must_plan, self.retry_after) = (self.is_wanted, CHECK_AFTER);
+    fn on_role_change(&mut self, change: &RoleChange) {
+        self.must_plan = self.is_wanted;
+        // An attempt has failed unless the selected voter has led for a while, even if it has ended this member's term.
+        let since = change.leader.filter(|_| change.leader == self.selected).map(|_| change.now);
+        let before = std::mem::replace(&mut self.selected_leads_since, since);
+        if before.is_some_and(|before| change.now.since(before) >= self.election_timeout * CHECK_AFTER) {
+            (self.retry_after, self.retry_at) = (CHECK_AFTER, Time::ZERO);
+        }
     }
 
     fn on_members_change(&mut self, _: &MembersChanged) {
@@ -79,25 +102,51 @@ impl Part for LeaderSpread {
     }
 }
 
-/// Returns the voter that should lead, if this member leads instead and the members are not being changed.
-fn wanted_successor(group: GroupId, raft: &Raft) -> Option<NodeId> {
-    let configuration = raft.log().configuration();
-    if raft.role() != Role::Leader || !configuration.is_settled() {
-        return None;
+impl LeaderSpread {
+    fn begin_test(&mut self, cx: &mut PartContext<'_>) {
+        // A leader knows the log time once it has applied an entry of its own term.
+        let knows_time = cx.raft.log().term_at(cx.raft.applied()) == Some(cx.raft.term());
+        let appends = knows_time && proposals::may_propose_own(cx);
+        if appends {
+            cx.order(Order::Propose(OwnEntry::Time));
+        }
+        self.test_entry = Some(cx.raft.log().last().index.plus(appends.into()));
+        self.check_at = cx.now.after(self.election_timeout / 2);
     }
-    let rank = select(group, u32::try_from(configuration.voters.len()).ok()?);
-    configuration.voters.iter().copied().nth(rank as usize).filter(|voter| *voter != raft.id())
+
+    /// Hands over to the selected voter.
+    pub(in crate::node) fn attempt(&mut self, cx: &mut PartContext<'_>, to: NodeId) {
+        self.retry_after = (self.retry_after * 2).min(RETRY_AFTER_MAX);
+        self.retry_at = cx.now.after(self.election_timeout * self.retry_after);
+        self.check_at = self.retry_at;
+        let id = ProposalId(cx.shared.ids.next_id());
+        cx.order(Order::HandOver(id, Some(to)));
+    }
 }
 
-/// Returns whether a voter answers, and has the log through `commit`.
-fn is_up_to_date(raft: &Raft, voter: NodeId, commit: LogIndex, now: Time) -> bool {
-    let is_recent = |at| raft.is_quiescent() || now.since(at) < raft.settings().election_timeout_min();
-    raft.peers().any(|(id, peer)| {
-        id == voter
-            && peer.state == PeerState::Replicate
-            && peer.matched >= commit
-            && peer.last_contact.is_some_and(is_recent)
+/// Returns the voter that should lead, unless the members are being changed.
+fn selected_voter(group: GroupId, raft: &Raft) -> Option<NodeId> {
+    let configuration = Some(raft.log().configuration()).filter(|configuration| configuration.is_settled())?;
+    let rank = select(group, u32::try_from(configuration.voters.len()).ok()?);
+    configuration.voters.iter().copied().nth(rank as usize)
+}
+
+/// Returns whether a peer of this leader answers, and is sent entries.
+pub(in crate::node) fn answers(cx: &PartContext<'_>, peer: NodeId) -> bool {
+    let is_recent = |at| cx.raft.is_quiescent() || cx.now.since(at) < cx.raft.settings().election_timeout_min();
+    cx.raft.peers().any(|(id, status)| {
+        id == peer && status.state == PeerState::Replicate && status.last_contact.is_some_and(is_recent)
     })
+}
+
+/// Chooses one of the other voters that are sent entries and qualify, so that the groups of a host go evenly to all of them.
+pub(in crate::node) fn choose_successor(cx: &PartContext<'_>, qualifies: impl Fn(NodeId) -> bool) -> Option<NodeId> {
+    let voters = &cx.raft.log().configuration().voters;
+    let peers = cx.raft.peers().filter(|(_, peer)| peer.state == PeerState::Replicate).map(|(id, _)| id);
+    let able: Vec<NodeId> = peers.filter(|id| voters.contains(id) && qualifies(*id)).collect();
+    // Divide the share of each selected voter again, because its groups would otherwise all choose alike.
+    let shares = u32::try_from(voters.len() * able.len()).ok()?;
+    Some(able[(select(cx.group(), shares) as usize).checked_rem(able.len())?])
 }
 
 /// Maps a group to a number below `count`. Multiples of the golden ratio spread evenly, also if the ids of the groups

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use raft_actor_core::{Input, LogPosition, NodeId, ProposalId, Time, TransferOutcome, TransferRefusal};
+use raft_actor_core::{LogPosition, NodeId, ProposalId, Time, TransferOutcome, TransferRefusal};
 
 use crate::callers::Failure;
 use crate::envelope::{Forward, ForwardError};
@@ -90,7 +90,7 @@ impl LeadershipTransfers {
     pub(in crate::node) fn begin(&mut self, cx: &mut PartContext<'_>, transfer: Transfer) {
         let (id, to) = (ProposalId(cx.shared.ids.next_id()), transfer.to);
         self.begun.push((id, transfer));
-        cx.input(Input::TransferLeadership { id, to });
+        cx.order(Order::HandOver(id, to));
     }
 
     /// Transfers the leadership of a leader that is being removed while it is still a member (dissertation 3.10). So
@@ -130,7 +130,7 @@ impl LeadershipTransfers {
 /// Transfers the leadership to any other voter. No caller waits for the outcome.
 pub(in crate::node) fn transfer_to_any_voter(cx: &mut PartContext<'_>) {
     let id = ProposalId(cx.shared.ids.next_id());
-    cx.order(Order::HandOver(id));
+    cx.order(Order::HandOver(id, None));
 }
 
 /// Decodes a transfer that another node has forwarded, or refuses it.

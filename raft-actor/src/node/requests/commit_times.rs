@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use raft_actor_core::{LogIndex, Time};
+use raft_actor_core::{LogIndex, Time, prefetch};
 
 use crate::latency::Histogram;
 
@@ -38,6 +38,13 @@ impl CommitLatencyTracker {
     /// Forgets all commands, because this node no longer leads. It may not learn when the next leader commits them.
     pub(super) fn clear(&mut self) {
         self.appended.clear();
+    }
+
+    /// Asks the processor for the memory that the next write needs.
+    #[inline]
+    pub(super) fn prefetch(&self) {
+        prefetch::back(&self.appended);
+        prefetch::value(&*self.times);
     }
 }
 

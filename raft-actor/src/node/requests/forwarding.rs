@@ -28,7 +28,7 @@ use raft_actor_core::{Commands, Configuration, Input, NodeId, Term, Time};
 use super::duplicates::RecentForwards;
 use super::leader_request::LeaderRequest;
 use super::pending::decode_read_index;
-use super::reply_timeouts::ReplyTimeouts;
+use super::reply_timeouts::{ReplyTimeouts, transfer_time};
 use crate::callers::{Failure, WaitingCallers};
 use crate::envelope::{Forward, ForwardError, ForwardReply, PeerMessage};
 use crate::handle::{
@@ -140,6 +140,11 @@ impl Forwarding {
     fn connection_lost(&mut self, peer: NodeId) {
         for forwarded in self.forwarded.values_mut().filter(|forwarded| forwarded.to == peer) {
             forwarded.is_disconnected = true;
+            if matches!(forwarded.request, LeaderRequest::Write(_)) && forwarded.overdue_at != Time::NEVER {
+                // The commands are no longer on their way, so their size does not matter.
+                forwarded.overdue_at = forwarded.overdue_at.min(forwarded.sent_at.after(self.reply_timeouts.of(false)));
+                self.earliest_deadline = self.earliest_deadline.min(forwarded.overdue_at);
+            }
             if let Some(abandon_at) = &mut forwarded.abandon_at {
                 *abandon_at = Time::ZERO;
                 self.earliest_deadline = Time::ZERO;
@@ -339,7 +344,10 @@ impl Forwarding {
     /// Returns how long this node waits for the leader's answer before it considers the answer lost.
     fn reply_timeout(&self, cx: &PartContext<'_>, request: &LeaderRequest) -> Duration {
         match request {
-            LeaderRequest::Write(_) | LeaderRequest::Read { .. } => self.reply_timeouts.of(request.is_read()),
+            LeaderRequest::Write(batch) => {
+                self.reply_timeouts.of(false) + transfer_time(batch.commands.iter().map(<[u8]>::len).sum())
+            }
+            LeaderRequest::Read { .. } => self.reply_timeouts.of(true),
             // A leadership transfer takes a minimum election timeout at most. A membership change may take longer, but
             // it has begun when this timeout ends.
             LeaderRequest::Change(_) | LeaderRequest::Transfer(_) => cx.raft.settings().election_timeout_min() * 2,
@@ -349,7 +357,9 @@ impl Forwarding {
     /// Handles the leader's answer to a request that this node forwarded.
     pub(in crate::node) fn on_reply(&mut self, cx: &mut PartContext<'_>, from: NodeId, reply: ForwardReply) {
         let ForwardReply { id, first, outcomes } = reply;
-        let Some(mut forwarded) = self.forwarded.remove(&id) else { return };
+        let Some(mut forwarded) = self.forwarded.remove(&id) else {
+            return self.reply_timeouts.record_late_reply(id, cx.now);
+        };
         if forwarded.to != from {
             tracing::debug!(%from, "an answer from a node that was not asked");
             self.forwarded.insert(id, forwarded);
@@ -453,7 +463,9 @@ impl Forwarding {
                     for run in session_command_ranges(&batch.commands) {
                         batch.waiting.remove_at(run).fail(Failure::Unknown);
                     }
-                    if !batch.waiting.is_empty() {
+                    if batch.waiting.is_empty() {
+                        self.reply_timeouts.expect_late_reply(id, forwarded.sent_at);
+                    } else {
                         self.keep_forwarded(id, ForwardedRequest { overdue_at: Time::NEVER, ..forwarded });
                     }
                 }

@@ -10,7 +10,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use bytes::Bytes;
-use raft_actor_core::{Entries, LogIndex, LogPosition, ReadId, Term, Time};
+use raft_actor_core::{Entries, LogIndex, LogPosition, ReadId, Term, Time, prefetch};
 
 use crate::callers::{AnswerSink, Failure, WaitingCallers};
 use crate::handle::StopReason;
@@ -252,6 +252,13 @@ impl PendingRequests {
         readers.for_each(|waiting| waiting.fail(untouched.clone()));
         self.earliest_deadline = Time::NEVER;
     }
+
+    /// Asks the processor for the memory that the next write needs.
+    #[inline]
+    pub(crate) fn prefetch(&self) {
+        prefetch::back(&self.proposed);
+        prefetch::back(&self.applying);
+    }
 }
 
 /// Encodes the answer to a request for a read index: the leader's term, and the index.
@@ -273,11 +280,11 @@ fn count(waiting: &WaitingCallers) -> u64 {
 /// Returns the first index in `from ..= through` at which `entries` have another term than `term`. Returns the index
 /// after `through` if there is none.
 fn first_of_other_term(entries: &Entries, term: Term, from: LogIndex, through: LogIndex) -> LogIndex {
-    let range = entries.range(from, through);
     // If the last entry has that term, so have the entries of the batch before it (Log Matching, §5.3).
-    if range.last_position().is_some_and(|last| last.term == term) {
+    if entries.runs().any(|run| run.first().term == term && (run.first().index..=run.last().index).contains(&through)) {
         return through.next();
     }
+    let range = entries.range(from, through);
     range.iter().find(|entry| entry.position.term != term).map_or(through.next(), |entry| entry.position.index)
 }
 

@@ -217,6 +217,12 @@ impl Proposals {
             waiting.fail(Failure::NodeStopped { reason: reason.clone(), maybe_applied: true });
         }
     }
+
+    /// Asks the processor for the memory that the next write needs.
+    #[inline]
+    pub(in crate::node) fn prefetch(&self) {
+        self.commit_times.prefetch();
+    }
 }
 
 /// Returns whether this leader may append an entry of its own: it is not transferring its leadership, and has space.

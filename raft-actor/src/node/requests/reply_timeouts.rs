@@ -1,9 +1,11 @@
 //! How long a node waits for the leader's answer to a forwarded request before it considers the answer lost.
 //!
 //! A busy leader answers late, and requests that are sent again make it busier. So the timeout follows the time that
-//! answers take, and doubles each time that none has come.
+//! answers take, and doubles each time that none has come. Large commands get the time that they need on a slow link.
 
 use std::time::Duration;
+
+use raft_actor_core::Time;
 
 /// The timeout is this many times the time that the last answer took.
 const LATENCY_FACTOR: u32 = 4;
@@ -12,16 +14,23 @@ const BACKOFF_FACTOR_MAX: u32 = 8;
 /// Maximum timeout that a slow answer sets. The answer may only seem slow, because this process was paused.
 const MEASURED_MAX: Duration = Duration::from_secs(20);
 
+/// Returns how long commands of this size may take on two slow links in a row, each of about 1 Mbit/s.
+pub(super) fn transfer_time(bytes: usize) -> Duration {
+    Duration::from_secs((bytes >> 16) as u64)
+}
+
 #[derive(Debug)]
 pub(super) struct ReplyTimeouts {
     shortest: Duration,
     reads: Duration,
     writes: Duration,
+    /// The id of a write whose answer was missed, and when it was sent. A late answer shows how long answers take.
+    missed_write: Option<(u64, Time)>,
 }
 
 impl ReplyTimeouts {
     pub(super) fn new(shortest: Duration) -> Self {
-        Self { shortest, reads: shortest, writes: shortest }
+        Self { shortest, reads: shortest, writes: shortest, missed_write: None }
     }
 
     /// Returns the timeout of the next request.
@@ -42,6 +51,19 @@ impl ReplyTimeouts {
         *timeout = timeout.saturating_mul(2).min(longest).max(*timeout);
     }
 
+    /// Remembers a write that this node no longer waits for, unless the answer to an earlier one may still come.
+    pub(super) fn expect_late_reply(&mut self, id: u64, sent_at: Time) {
+        self.missed_write.take_if(|(_, earlier)| sent_at.since(*earlier) > MEASURED_MAX);
+        self.missed_write.get_or_insert((id, sent_at));
+    }
+
+    /// An answer has come for which no caller waits.
+    pub(super) fn record_late_reply(&mut self, id: u64, now: Time) {
+        if let Some((_, sent_at)) = self.missed_write.take_if(|(missed, _)| *missed == id) {
+            self.record_reply_time(false, now.since(sent_at));
+        }
+    }
+
     fn timeout_mut(&mut self, is_read: bool) -> &mut Duration {
         if is_read { &mut self.reads } else { &mut self.writes }
     }
@@ -50,6 +72,16 @@ impl ReplyTimeouts {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn answer_to_an_abandoned_write_sets_the_timeout() {
+        let mut timeout = ReplyTimeouts::new(Duration::from_millis(500));
+        let at = |seconds| Time::ZERO.after(Duration::from_secs(seconds));
+        timeout.expect_late_reply(1, at(0));
+        timeout.expect_late_reply(2, at(1));
+        timeout.record_late_reply(1, at(3));
+        assert_eq!(timeout.of(false), Duration::from_secs(12));
+    }
 
     #[test]
     fn reply_timeout_adapts_to_leader_speed() {

@@ -146,6 +146,7 @@ impl Snapshots {
     pub(super) fn report_size(&self, cx: &mut PartContext<'_>) {
         let bytes = cx.links.streams.snapshots.newest().map_or(0, |newest| newest.id().size_bytes);
         cx.shared.space_usage.snapshot_bytes.store(bytes, Ordering::Relaxed);
+        cx.change(LocalChange::SnapshotSize(bytes));
         cx.change(LocalChange::PostponeSnapshots(bytes.saturating_mul(self.expansion.into())));
     }
 

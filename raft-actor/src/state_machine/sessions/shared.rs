@@ -6,6 +6,7 @@
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
+use raft_actor_core::prefetch;
 
 use super::{DuplicateCheck, Sessions};
 use crate::state_machine::Versions;
@@ -58,5 +59,11 @@ impl SharedSessions {
     pub(crate) fn time_and_version(&self) -> (u64, Versions) {
         let sessions = self.lock();
         (sessions.time_ms(), sessions.versions())
+    }
+
+    /// Asks the processor for the memory that the next write needs.
+    #[inline]
+    pub(crate) fn prefetch(&self) {
+        prefetch::value(&*self.0);
     }
 }

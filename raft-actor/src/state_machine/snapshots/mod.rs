@@ -27,6 +27,7 @@ mod inspect;
 mod memory_disk;
 mod partial;
 mod pipe;
+mod preload;
 mod space_margin;
 mod store;
 #[cfg(test)]
@@ -40,5 +41,6 @@ pub use id::SnapshotId;
 pub(crate) use inspect::{FoundSnapshot, list_snapshots};
 pub(crate) use partial::{PartialSnapshot, ReceivedSnapshot};
 pub(crate) use pipe::{PipeReader, pipe, write_snapshot};
+pub(crate) use preload::LoadedState;
 pub(crate) use store::SnapshotStore;
 pub(crate) use verifier::IncrementalVerifier;

@@ -9,7 +9,8 @@ use raft_actor_core::SnapshotMeta;
 use super::SnapshotError;
 use super::format::{FormatError, SnapshotParser, VerifiedBlock};
 use super::id::SnapshotId;
-use super::store::StoreState;
+use super::preload::{LoadState, LoadedState, Preload};
+use super::store::{SnapshotStore, StoreState};
 use super::verifier::IncrementalVerifier;
 use crate::log_storage::disk::{DiskFile, GradualSync};
 use crate::machine_errors::snapshot::{io_error, remove_obsolete_file};
@@ -78,7 +79,7 @@ pub(super) fn receive(shared: &Arc<StoreState>, id: SnapshotId) -> Result<Partia
     receptions.current = Some(IncomingSnapshot { id, received, owner });
     drop(receptions);
     let (sync, verifier) = (shared.gradual_sync(), IncrementalVerifier::default());
-    Ok(PartialSnapshot { shared: Arc::clone(shared), id, path, file, sync, verifier, received, owner })
+    Ok(PartialSnapshot { shared: Arc::clone(shared), id, path, file, sync, verifier, received, owner, preload: None })
 }
 
 /// Determines how much of a file from an earlier process is valid. A crash may have damaged its end, so only complete
@@ -121,6 +122,7 @@ pub(crate) struct PartialSnapshot {
     file: Box<dyn DiskFile>,
     sync: GradualSync,
     verifier: IncrementalVerifier,
+    preload: Option<Preload>,
     received: u64,
     owner: u64,
 }
@@ -135,6 +137,12 @@ impl fmt::Debug for PartialSnapshot {
 }
 
 impl PartialSnapshot {
+    pub(super) fn start_preload(&mut self, store: SnapshotStore, load: LoadState) {
+        let Ok(file) = self.shared.disk.open(&self.path) else { return };
+        self.preload = Preload::start(store, file, &self.path, self.id, load);
+        self.preload.iter().for_each(|preload| preload.record_received(self.received));
+    }
+
     /// Returns the number of bytes received, counted from the beginning of the file.
     pub(crate) fn received(&self) -> u64 {
         self.received
@@ -166,6 +174,7 @@ impl PartialSnapshot {
         }
         self.verifier.verify_up_to(self.file.as_ref(), &self.path, end).inspect_err(|_| self.restart())?;
         self.received = end;
+        self.preload.iter().for_each(|preload| preload.record_received(end));
         if let Some(current) =
             self.shared.lock_incoming().current.as_mut().filter(|current| current.owner == self.owner)
         {
@@ -207,8 +216,8 @@ impl PartialSnapshot {
             Ok(meta) => {
                 receptions.complete.push(self.id);
                 drop(receptions);
-                let Self { shared, id, path, file, .. } = self;
-                Ok(ReceivedSnapshot { shared, id, meta, path, file: Some(file), is_adopted: false })
+                let Self { shared, id, path, file, preload, .. } = self;
+                Ok(ReceivedSnapshot { shared, id, meta, path, file: Some(file), is_adopted: false, preload })
             }
             Err(error) => {
                 remove_obsolete_file(self.shared.disk.as_ref(), &self.path);
@@ -228,6 +237,7 @@ pub(crate) struct ReceivedSnapshot {
     file: Option<Box<dyn DiskFile>>,
     /// Whether the file has its final name.
     pub(super) is_adopted: bool,
+    preload: Option<Preload>,
 }
 
 impl fmt::Debug for ReceivedSnapshot {
@@ -245,6 +255,11 @@ impl ReceivedSnapshot {
     /// Returns the last entry that the snapshot covers, and the configuration at that entry.
     pub(crate) fn meta(&self) -> &SnapshotMeta {
         &self.meta
+    }
+
+    /// Waits for the state that was loaded while this snapshot was received, if there is one.
+    pub(crate) fn take_preloaded(&mut self) -> Option<LoadedState> {
+        self.preload.take()?.finish()
     }
 
     pub(super) fn path(&self) -> &Path {

@@ -16,6 +16,7 @@ use super::format::format_version_for;
 use super::id::{SnapshotFileName, SnapshotId, name_while_writing};
 use super::memory_disk::MemoryDisk;
 use super::partial::{IncomingSnapshots, PartialSnapshot, ReceivedSnapshot, receive};
+use super::preload::{self, LoadState};
 use super::space_margin::FileWithFreeSpaceMargin;
 use crate::log_storage::disk::{Disk, DiskFile, GradualSync};
 use crate::log_storage::{LogCounters, ReleaseSpace};
@@ -43,6 +44,8 @@ pub(super) struct StoreState {
     is_closed: AtomicBool,
     /// The log on the same disk. It is asked to free reserved space when the disk is too full for a snapshot.
     log: Mutex<Option<(WeakRecipient<ReleaseSpace>, Arc<LogCounters>)>>,
+    /// How to load a snapshot while it is received, if the state machine allows that.
+    load_state: Mutex<Option<LoadState>>,
 }
 
 /// The error of operations on a closed store. Another host may use the directory by then.
@@ -183,6 +186,7 @@ impl SnapshotStore {
             publishing: Mutex::new(0),
             is_closed: AtomicBool::new(false),
             log: Mutex::default(),
+            load_state: Mutex::default(),
         };
         Self { shared: Arc::new(shared) }
     }
@@ -191,6 +195,11 @@ impl SnapshotStore {
     /// should not delay.
     pub(crate) fn set_log_on_same_disk(&self, log: WeakRecipient<ReleaseSpace>, counters: Arc<LogCounters>) {
         *lock(&self.shared.log) = Some((log, counters));
+    }
+
+    /// Lets large snapshots be loaded with this function while they are received.
+    pub(crate) fn preload_with(&self, load: LoadState) {
+        *lock(&self.shared.load_state) = Some(load);
     }
 
     pub(crate) fn group(&self) -> GroupId {
@@ -299,7 +308,11 @@ impl SnapshotStore {
     /// # Errors
     /// [`SnapshotError::Over`] if this snapshot is complete and waits for its installation. [`SnapshotError::Io`].
     pub(crate) fn receive(&self, id: SnapshotId) -> Result<PartialSnapshot, SnapshotError> {
-        receive(&self.shared, id)
+        let mut partial = receive(&self.shared, id)?;
+        if let Some(load) = lock(&self.shared.load_state).filter(|_| id.size_bytes >= preload::BYTES_MIN) {
+            partial.start_preload(self.clone(), load);
+        }
+        Ok(partial)
     }
 
     /// Makes a received snapshot the newest one of this member. When this returns, it is durable and the older ones are

@@ -3,6 +3,7 @@
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
+use raft_actor_core::prefetch;
 use tokio::sync::watch;
 
 use super::{PublishedView, Views};
@@ -79,6 +80,12 @@ impl<S: StateMachine> ViewPublisher<S> {
             self.returned.answer::<ReadRequests<S>>(&|query| self.views.answer_returned_query(|| query));
             self.views.latest.store(None);
         }
+    }
+
+    /// Asks the processor for the memory that the next write needs.
+    #[inline]
+    pub(crate) fn prefetch(&self) {
+        prefetch::value(&self.views.is_read);
     }
 }
 

@@ -9,7 +9,8 @@
 //! 4. If no new leader appears within a minimum election timeout, the leader accepts commands again. The cluster is
 //!    then as before. If the target campaigns late, it is a candidate like any other.
 //!
-//! A target refuses if its state machine cannot apply the log, or if its storage has little space left (`disk_space`). If the
+//! A target refuses if its state machine cannot apply the log or is far behind, or if its storage has little space left
+//! (`disk_space`). A voter that is known to be too slow is not even asked. If the
 //! request left the choice of the target to the leader, the leader chooses another one.
 //!
 //! A leader whose own state machine cannot apply the log begins a transfer by itself (`leader_eligibility`), because it
@@ -19,11 +20,15 @@
 //! from step 1 on. After step 3 it has none for the rest of its term, because the message may arrive late (dissertation
 //! 6.4.1).
 
-use super::Leader;
+use super::{Handle, Leader, NextRole};
 use crate::common_state::CommonState;
 use crate::leadership_transfer::LeadershipTransfer;
 use crate::progress::Progress;
-use crate::{Effect, Effects, Message, NodeId, ProposalId, Time, TimeoutNow, TransferOutcome, TransferRefusal};
+use crate::unable_notice::UnableNotice;
+use crate::{
+    Effect, Effects, Message, NodeId, PeerState, ProposalId, SuccessorRank, Time, TimeoutNow, TransferOutcome,
+    TransferRefusal,
+};
 
 impl Leader {
     /// Begins a leadership transfer, joins one that is in progress, or refuses with the reason.
@@ -86,12 +91,7 @@ impl Leader {
 
     /// Handles a denying PreVoteReply of `from`. Returns whether it means that the target of a leadership transfer
     /// refuses to lead.
-    pub(super) fn on_transfer_refusal(
-        &mut self,
-        common: &mut CommonState,
-        from: NodeId,
-        effects: &mut Effects,
-    ) -> bool {
+    fn on_transfer_refusal(&mut self, common: &mut CommonState, from: NodeId, effects: &mut Effects) -> bool {
         let Some(mut refused) =
             common.transfer.take_if(|transfer| transfer.timeout_now_sent && transfer.target == from)
         else {
@@ -123,19 +123,30 @@ impl Leader {
         }
     }
 
+    pub(crate) fn rank_successor(&mut self, voter: NodeId, rank: SuccessorRank) {
+        self.ranks.insert(voter, rank);
+    }
+
     fn choose_transfer_target(&self, common: &CommonState, to: Option<NodeId>) -> Result<NodeId, TransferRefusal> {
         // Only the new voters of a joint configuration qualify, because the others are about to lose their votes.
         let voters = &common.log().configuration().voters;
+        let has_rank = |id: &NodeId, rank| self.ranks.get(id) == Some(&rank);
+        // Even a slow voter serves better than a leader that cannot apply the log.
+        let is_too_slow = |id: &NodeId| common.can_apply && has_rank(id, SuccessorRank::TooSlow);
         match to {
+            Some(to) if voters.contains(&to) && is_too_slow(&to) => Err(TransferRefusal::CannotApply { to }),
             Some(to) if voters.contains(&to) => Ok(to),
             Some(to) => Err(TransferRefusal::NotVoter { to }),
             None => {
-                let is_able = |id: &NodeId| voters.contains(id) && !self.unwilling.contains(id);
-                let others = self.peers().filter(|(id, progress)| is_able(id) && self.is_responsive(common, progress));
+                let is_able = |id: &NodeId| voters.contains(id) && !self.unwilling.contains(id) && !is_too_slow(id);
+                let others =
+                    || self.peers().filter(|(id, progress)| is_able(id) && self.is_responsive(common, progress));
                 // The voter that holds most of the log needs the least time to catch up. Among equals, prefer the one
                 // that answered last.
-                let best = others.max_by_key(|(_, progress)| (progress.matched(), progress.last_contact()));
-                best.map(|(id, _)| id).ok_or(TransferRefusal::NobodyElse)
+                let best = others().max_by_key(|(_, progress)| (progress.matched(), progress.last_contact()));
+                let (best_id, best) = best.ok_or(TransferRefusal::NobodyElse)?;
+                let preferred = others().find(|(id, _)| has_rank(id, SuccessorRank::Preferred));
+                Ok(preferred.filter(|(_, peer)| keeps_up_with(common, peer, best)).map_or(best_id, |(id, _)| id))
             }
         }
     }
@@ -171,4 +182,25 @@ impl Leader {
             common.send(target, Message::TimeoutNow(TimeoutNow { term }), effects);
         }
     }
+}
+
+impl Handle<UnableNotice> for Leader {
+    type Next = NextRole;
+
+    fn handle(&mut self, common: &mut CommonState, from: NodeId, _: UnableNotice, effects: &mut Effects) -> NextRole {
+        if !self.on_transfer_refusal(common, from, effects) {
+            self.mark_follower_full(common, from);
+        }
+        NextRole::Stay
+    }
+}
+
+/// Returns whether a peer has answered about as recently as `best`, and lacks only entries that have just been sent.
+fn keeps_up_with(common: &CommonState, peer: &Progress, best: &Progress) -> bool {
+    let moment = common.settings.heartbeat();
+    peer.status().state == PeerState::Replicate
+        && peer.repair_target().is_none()
+        && peer.next() > best.matched()
+        && best.last_contact().since(peer.last_contact()) < moment
+        && peer.oldest_inflight().is_none_or(|sent_at| common.now.since(sent_at) < moment)
 }

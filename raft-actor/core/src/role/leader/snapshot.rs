@@ -1,7 +1,7 @@
 //! The sender's side of InstallSnapshot (§7): to which peers a leader sends a snapshot, and which entries it keeps for
 //! them.
 
-use super::{Leader, ReplicatedPeer};
+use super::Leader;
 use crate::common_state::CommonState;
 use crate::progress::Progress;
 use crate::{Effect, Effects, LogIndex, NodeId, SendSnapshotOrder};
@@ -29,8 +29,16 @@ impl Leader {
     /// Returns the index after which active followers still need entries, so that these are not purged yet. A peer that
     /// is being sent a snapshot needs the entries after it, or it would need another snapshot next.
     pub(crate) fn needed_after(&self, common: &CommonState) -> Option<LogIndex> {
+        self.active_peers(common).map(Progress::needed_after).min()
+    }
+
+    /// Like [`needed_after`](Self::needed_after), only for the followers that catch up from a snapshot.
+    pub(crate) fn needed_after_snapshot(&self, common: &CommonState) -> Option<LogIndex> {
+        self.active_peers(common).filter(|peer| peer.follows_snapshot()).map(Progress::needed_after).min()
+    }
+
+    fn active_peers(&self, common: &CommonState) -> impl Iterator<Item = &Progress> {
         let patience = common.settings.election_timeout_min();
-        let follows = |peer: &&ReplicatedPeer| common.now.since(peer.progress.last_contact()) < patience;
-        self.peers.iter().filter(follows).map(|peer| peer.progress.needed_after()).min()
+        self.peers().map(|(_, peer)| peer).filter(move |peer| common.now.since(peer.last_contact()) < patience)
     }
 }

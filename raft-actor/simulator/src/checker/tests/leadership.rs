@@ -79,6 +79,17 @@ impl ModelCluster {
 }
 
 #[test]
+fn leader_staying_while_all_disks_hang_is_caught() {
+    let mut world = stable_cluster();
+    world.held.extend([1, 2, 3].map(node));
+    world.write(1, &["b"]);
+    world.advance_time(STALL_MS_MAX * 1_000);
+    world.ignore_deadline(1).unwrap();
+    world.advance_time(7 * STALL_MS_MAX * 1_000);
+    assert_violation(world.ignore_deadline(1), "who_waits_for_its_disk_leads_no_more");
+}
+
+#[test]
 fn leader_staying_with_stuck_disk_is_caught() {
     let mut world = cluster_with_stuck_disk(1);
     world.advance_time(STALL_MS_MAX * 1_000 - 1);

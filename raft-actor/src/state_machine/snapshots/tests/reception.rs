@@ -39,6 +39,38 @@ fn received_chunks_form_a_durable_snapshot() {
 }
 
 #[test]
+fn large_snapshot_is_loaded_while_it_is_received_also_after_an_interruption() {
+    static HAS_BEGUN: std::sync::Barrier = std::sync::Barrier::new(2);
+    let file = write(&SnapshotStore::in_memory(GROUP), 9, 6 * LENGTH).unwrap();
+    let bytes = file.read_at(0, usize::MAX).unwrap();
+    let store = open(&SimDisk::new(1)).unwrap();
+    store.preload_with(|body| {
+        let mut content = vec![0; 100];
+        body.read_exact(&mut content)?;
+        HAS_BEGUN.wait();
+        body.read_to_end(&mut content)?;
+        Ok(Box::new(content))
+    });
+    store.receive(file.id()).unwrap().append(0, &bytes[..LENGTH]).unwrap();
+    HAS_BEGUN.wait();
+    let resumed = store.receive(file.id()).unwrap();
+    HAS_BEGUN.wait();
+    let loaded = receive_rest(resumed, &bytes).take_preloaded().expect("a state");
+    assert!(loaded.downcast_ref() == Some(&state(9, 6 * LENGTH)));
+}
+
+#[test]
+fn failed_preload_leaves_the_snapshot_usable() {
+    let file = write(&SnapshotStore::in_memory(GROUP), 9, 6 * LENGTH).unwrap();
+    let store = open(&SimDisk::new(1)).unwrap();
+    store.preload_with(|_| panic!("a fault in the state machine"));
+    let mut received = receive_rest(store.receive(file.id()).unwrap(), &file.read_at(0, usize::MAX).unwrap());
+    assert!(received.take_preloaded().is_none());
+    store.adopt(received).unwrap();
+    assert!(body(&store.newest().unwrap()).unwrap() == state(9, 6 * LENGTH));
+}
+
+#[test]
 fn chunks_may_repeat_and_overlap_but_leave_no_gap() {
     let (file, bytes) = sent();
     let store = open(&SimDisk::new(1)).unwrap();

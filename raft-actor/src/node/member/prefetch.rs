@@ -1,0 +1,33 @@
+//! Lets the processor load the data of several members at once, before their turns.
+
+use raft_actor_core::prefetch;
+
+use super::Member;
+
+/// Asks for the memory that a write needs. Each pass follows the pointers that the one before has loaded, and covers all
+/// members, so that none of them has to wait.
+pub(in crate::node) fn prefetch_members(members: &[&Member]) {
+    members.iter().for_each(|member| prefetch::value(*member));
+    for Member { raft, shared, links, pending, proposals, .. } in members {
+        raft.prefetch();
+        shared.apply.prefetch();
+        prefetch::value(&*shared.space_usage);
+        prefetch::value(&*links.streams.cache);
+        prefetch::line(&*links.streams.outbound);
+        links.handles.events.prefetch();
+        links.handles.status.prefetch();
+        links.machine.inline.iter().for_each(|machine| prefetch::line(&**machine));
+        if raft.leader() == Some(raft.id()) {
+            links.handles.queue.prefetch();
+            links.address.prefetch();
+            pending.prefetch();
+            proposals.prefetch();
+        }
+    }
+    for Member { raft, links, .. } in members {
+        raft.prefetch_indirect();
+        links.streams.cache.borrow().prefetch();
+        links.machine.inline.iter().for_each(|machine| machine.prefetch());
+    }
+    members.iter().flat_map(|member| &member.links.machine.inline).for_each(|machine| machine.prefetch_indirect());
+}

@@ -1,0 +1,27 @@
+//! The connection for heartbeats, votes and replies, so that they never wait behind entries.
+//!
+//! A priority within one connection would not do, because megabytes may already lie in the buffers of the kernel and of
+//! proxies. This connection lives and ends with the one for Raft messages, which also carries the urgent messages until this
+//! one is open. So a peer is still either connected or not.
+
+use std::io;
+
+use super::TransportState;
+use super::peer_link::{self, PeerLink};
+use crate::backoff::Backoff;
+
+/// Connects when there is a first urgent message, and writes the queue until the connection breaks.
+pub(super) async fn run(link: &PeerLink, shared: &TransportState) -> io::Error {
+    link.wait_for_messages().await;
+    let mut wait = Backoff::new(shared.options.reconnect_delay_min, shared.options.reconnect_delay_max);
+    loop {
+        match peer_link::connect(link, shared, &mut false).await {
+            Ok((stream, _, _)) => {
+                link.set_connected(true);
+                return peer_link::write_until_broken(link, shared, stream).await;
+            }
+            Err(failures) => tracing::debug!(peer = %link.peer, %failures, "cannot connect for urgent messages"),
+        }
+        tokio::time::sleep(wait.next()).await;
+    }
+}
