@@ -66,6 +66,9 @@ pub(super) struct Greeting {
     /// Proof of the sender's membership, in case the receiver's log is older than the sender's.
     #[serde(default, skip_serializing_if = "MembershipClaims::is_empty")]
     pub(super) credentials: MembershipClaims,
+    /// Whether the sender asks for receipts on this connection.
+    #[serde(default)]
+    pub(super) receipts: bool,
 }
 
 /// Sent by a client that opened the connection.
@@ -103,6 +106,9 @@ pub(super) struct Welcome {
     /// Whether the sender accepts a connection for urgent messages.
     #[serde(default)]
     pub(super) urgent_lane: bool,
+    /// Whether the sender will send receipts on this connection.
+    #[serde(default)]
+    pub(super) receipts: bool,
 }
 
 /// Sent to a client by the host that accepts its connection.
@@ -166,7 +172,8 @@ pub(super) fn is_tls(first: u8) -> bool {
 impl Greeting {
     pub(super) fn new(hello: Hello, to: NodeId, lane: ConnectionKind) -> Self {
         let (magic, port, credentials) = (MAGIC.to_owned(), None, MembershipClaims::default());
-        Self { magic, version_min: VERSION_MIN, version_max: VERSION, lane, to, hello, port, credentials }
+        let receipts = lane != ConnectionKind::Urgent;
+        Self { magic, version_min: VERSION_MIN, version_max: VERSION, lane, to, hello, port, credentials, receipts }
     }
 }
 
@@ -240,9 +247,9 @@ fn decode_welcome<W: serde::de::DeserializeOwned>(frame: &Frame<'_>) -> Result<W
 }
 
 /// Accepts a host.
-pub(super) async fn send_welcome(stream: &mut Stream, hello: &Hello) -> Result<(), HandshakeError> {
+pub(super) async fn send_welcome(stream: &mut Stream, hello: &Hello, receipts: bool) -> Result<(), HandshakeError> {
     // There is only one version so far. With more versions, `common_version` chooses one.
-    write_frame(stream, WELCOME, &Welcome { version: VERSION, hello: hello.clone(), urgent_lane: true }).await
+    write_frame(stream, WELCOME, &Welcome { version: VERSION, hello: hello.clone(), urgent_lane: true, receipts }).await
 }
 
 /// Accepts a client, and sends it as many addresses of the other members as fit. Returns those.

@@ -18,6 +18,7 @@ use tokio::time::timeout;
 
 use super::counters::UnencryptedCountGuard;
 use super::handshake::{self, ConnectionKind, Greeting, HandshakeError, HostOrClientGreeting};
+use super::receipts::ConfirmingReader;
 use super::{
     AbortTaskOnDrop, TcpCounterKind, TcpOptions, TransportState, clients, complain, peer_addresses, receive, socket,
 };
@@ -209,13 +210,13 @@ async fn serve_connection(shared: Rc<TransportState>, stream: TcpStream, address
         complain!(shared, peer = %greeting.hello.node, %address, "closed the connection of a node: there are too many");
         return;
     };
-    let welcomed = timeout(shared.options.handshake_timeout, handshake::send_welcome(&mut stream, &shared.hello)).await;
-    if let Ok(Ok(())) = welcomed {
+    let welcome = handshake::send_welcome(&mut stream, &shared.hello, greeting.receipts);
+    if let Ok(Ok(())) = timeout(shared.options.handshake_timeout, welcome).await {
         shared.counters.increment(TcpCounterKind::Admitted);
         let _counted = count_unencrypted(&shared, &stream);
         let listens_at = peer_addresses::announced(&greeting.hello.address, greeting.port, address.ip());
         shared.on_peer_connected(greeting.hello.node, listens_at);
-        let reason = receive::run(&shared, &mut stream, key, credit).await;
+        let reason = receive::run(&shared, ConfirmingReader::new(&mut stream, greeting.receipts), key, credit).await;
         shared.counters.increment(reason.count());
         tracing::debug!(peer = %greeting.hello.node, %address, %reason, "closed");
     } else {

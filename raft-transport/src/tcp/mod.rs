@@ -57,11 +57,13 @@ mod encryption;
 pub(crate) mod frames;
 pub(crate) mod handshake;
 mod incoming;
+mod link_window;
 mod moved_peers;
 mod options;
 mod outgoing;
 mod peer_addresses;
 mod peer_link;
+mod receipts;
 pub(crate) mod receive;
 mod seed_discovery;
 mod send_queue;
@@ -254,6 +256,7 @@ impl Transport for Tcp {
             tls: self.tls,
             tls_warnings: RefCell::default(),
             search: Notify::new(),
+            own_queue: link_window::OwnQueueSeenAt::default(),
         });
         let accept = AbortTaskOnDrop::spawn(incoming::accept_loop(Rc::clone(&shared)));
         let find = AbortTaskOnDrop::spawn(seed_discovery::find_members(Rc::clone(&shared), self.seeds));
@@ -315,6 +318,7 @@ struct TransportState {
     /// Notified when there is a reason to ask for the members again: a peer is at none of its addresses, or a host of
     /// another cluster has connected, which may be at the address of a seed.
     search: Notify,
+    own_queue: link_window::OwnQueueSeenAt,
 }
 
 impl TransportState {

@@ -9,12 +9,13 @@ use std::time::Duration;
 use raft_actor::NodeId;
 use raft_actor::envelope::Envelope;
 use raft_actor::transport::Refusal;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::io::AsyncWriteExt;
 use tokio::sync::Notify;
 use tokio::time::{Instant, timeout};
 
 use super::handshake::{self, ConnectionKind, Greeting, HandshakeError, Welcome};
 use super::peer_addresses::{self, ConnectFailures, PeerAddresses};
+use super::receipts::Receipts;
 use super::send_queue::{DropReason, SendQueue, SendQueueLimits};
 use super::{TcpCounterKind, TcpOptions, TransportState, moved_peers, urgent_connection};
 use crate::backoff::Backoff;
@@ -318,7 +319,7 @@ async fn serve_connection(
     let urgent = link.urgent.as_deref().filter(|_| welcome.urgent_lane);
     let error = tokio::select! {
         biased;
-        error = write_until_broken(link, shared, stream) => error,
+        error = write_until_broken(link, shared, stream, welcome) => error,
         Some(error) = async { Some(urgent_connection::run(urgent?, shared).await) } => error,
         never = moved_peers::report_move(link.peer, &link.peer_addresses, shared) => match never {},
     };
@@ -328,26 +329,24 @@ async fn serve_connection(
     shared.inbound.unreachable(link.peer);
 }
 
-pub(super) async fn write_until_broken(link: &PeerLink, shared: &TransportState, stream: Stream) -> io::Error {
-    let stream = RefCell::new(stream);
+pub(super) async fn write_until_broken(
+    link: &PeerLink,
+    shared: &TransportState,
+    stream: Stream,
+    welcome: &Welcome,
+) -> io::Error {
+    let (stream, receipts) = (RefCell::new(stream), Receipts::new(link.lane, welcome));
     tokio::select! {
         biased;
-        Err(error) = wait_for_close(SharedStreamHandle(&stream)) => error,
-        Err(error) = write_queue(link, shared, SharedStreamHandle(&stream)) => error,
+        error = receipts.read_until_closed(SharedStreamHandle(&stream), &shared.own_queue) => error,
+        Err(error) = write_queue(link, shared, &receipts, SharedStreamHandle(&stream)) => error,
     }
-}
-
-/// Waits until the peer closes the connection. The peer never sends anything after the handshake, so reading is the
-/// only way to notice that.
-pub(super) async fn wait_for_close(mut reader: SharedStreamHandle<'_>) -> io::Result<Infallible> {
-    let said = reader.read(&mut [0; 1]).await?;
-    let what = if said == 0 { "closed by the peer" } else { "the peer has sent unexpected data" };
-    Err(io::Error::other(what))
 }
 
 async fn write_queue(
     link: &PeerLink,
     shared: &TransportState,
+    receipts: &Receipts,
     mut writer: SharedStreamHandle<'_>,
 ) -> io::Result<Infallible> {
     let mut buffer = Vec::new();
@@ -356,7 +355,7 @@ async fn write_queue(
         if buffer.is_empty() {
             link.wait_for_messages().await;
         }
-        write_all(link, shared, &mut writer, &buffer).await?;
+        write_all(link, shared, receipts, &mut writer, &buffer).await?;
     }
 }
 
@@ -364,17 +363,18 @@ async fn write_queue(
 pub(super) async fn write_all(
     link: &PeerLink,
     shared: &TransportState,
+    receipts: &Receipts,
     writer: &mut SharedStreamHandle<'_>,
     mut left: &[u8],
 ) -> io::Result<()> {
     while !left.is_empty() {
         let stalled = |_| io::Error::new(io::ErrorKind::TimedOut, "the peer accepts no more data");
         let write = async {
-            let written = writer.write(left).await?;
-            if written == left.len() {
-                // TLS may still buffer a part of the data. Without TLS, flushing does nothing.
-                writer.flush().await?;
-            }
+            let allowed = left.len().min(receipts.wait_for_space().await);
+            let written = writer.write(&left[..allowed]).await?;
+            receipts.record_written(written);
+            // TLS may still buffer a part of the data. Without TLS, flushing does nothing.
+            writer.flush().await?;
             io::Result::Ok(written)
         };
         let written = timeout(shared.options.stall_timeout, write).await.map_err(stalled)??;

@@ -15,8 +15,8 @@ use tokio_util::codec::FramedRead;
 
 use super::frames::{FrameDecoder, FrameTooLarge};
 use super::handshake::ConnectionKind;
+use super::receipts::ConfirmingReader;
 use super::{KEPT_BUFFER_BYTES_MAX, TcpCounterKind, TransportState};
-use crate::stream::Stream;
 
 /// Size of the buffer for one read from the socket.
 pub(super) const READ_BUFFER_BYTES: usize = 64 << 10;
@@ -73,7 +73,7 @@ impl fmt::Display for CloseReason {
 /// Passes the messages of `peer` to the host until the connection ends. The caller closes it.
 pub(super) async fn run(
     shared: &TransportState,
-    stream: &mut Stream,
+    stream: ConfirmingReader<'_>,
     (peer, lane): (NodeId, ConnectionKind),
     credit: Arc<Semaphore>,
 ) -> CloseReason {

@@ -8,17 +8,18 @@ use std::cell::RefCell;
 use std::io;
 use std::rc::Rc;
 
-use raft_actor::transport::Hello;
 use tokio::time::timeout;
 
+use super::handshake::{ConnectionKind, Welcome};
 use super::peer_link::{self, PeerLink};
+use super::receipts::Receipts;
 use super::{TcpCounterKind, TransportState};
 use crate::stream::{SharedStreamHandle, Stream};
 
 /// Runs one connection, from the first message in the queue to the last.
 pub(super) async fn run(link: Rc<PeerLink>, shared: Rc<TransportState>) {
     let pause = match peer_link::connect(&link, &shared, &mut false).await {
-        Ok((stream, welcome, place)) => match serve_connection(&link, &shared, stream, &welcome.hello).await {
+        Ok((stream, welcome, place)) => match serve_connection(&link, &shared, stream, &welcome).await {
             Ok(()) => {
                 tracing::debug!(peer = %link.peer, "closed the connection for snapshots, which was idle");
                 shared.counters.increment(TcpCounterKind::BulkClosedIdle);
@@ -43,21 +44,27 @@ pub(super) async fn run(link: Rc<PeerLink>, shared: Rc<TransportState>) {
 }
 
 /// Writes the messages in the queue until it has been empty for a while.
-async fn serve_connection(link: &PeerLink, shared: &TransportState, stream: Stream, hello: &Hello) -> io::Result<()> {
+async fn serve_connection(
+    link: &PeerLink,
+    shared: &TransportState,
+    stream: Stream,
+    welcome: &Welcome,
+) -> io::Result<()> {
     shared.counters.increment(TcpCounterKind::BulkConnected);
     tracing::debug!(peer = %link.peer, "connected for snapshots");
-    shared.inbound.confirmed(hello);
-    let stream = RefCell::new(stream);
+    shared.inbound.confirmed(&welcome.hello);
+    let (stream, receipts) = (RefCell::new(stream), Receipts::new(ConnectionKind::Bulk, welcome));
     tokio::select! {
         biased;
-        Err(error) = peer_link::wait_for_close(SharedStreamHandle(&stream)) => Err(error),
-        written = write_until_idle(link, shared, SharedStreamHandle(&stream)) => written,
+        error = receipts.read_until_closed(SharedStreamHandle(&stream), &shared.own_queue) => Err(error),
+        written = write_until_idle(link, shared, &receipts, SharedStreamHandle(&stream)) => written,
     }
 }
 
 async fn write_until_idle(
     link: &PeerLink,
     shared: &TransportState,
+    receipts: &Receipts,
     mut writer: SharedStreamHandle<'_>,
 ) -> io::Result<()> {
     let mut buffer = Vec::new();
@@ -69,6 +76,6 @@ async fn write_until_idle(
                 return Ok(());
             }
         }
-        peer_link::write_all(link, shared, &mut writer, &buffer).await?;
+        peer_link::write_all(link, shared, receipts, &mut writer, &buffer).await?;
     }
 }

@@ -16,9 +16,9 @@ pub(super) async fn run(link: &PeerLink, shared: &TransportState) -> io::Error {
     let mut wait = Backoff::new(shared.options.reconnect_delay_min, shared.options.reconnect_delay_max);
     loop {
         match peer_link::connect(link, shared, &mut false).await {
-            Ok((stream, _, _)) => {
+            Ok((stream, welcome, _)) => {
                 link.set_connected(true);
-                return peer_link::write_until_broken(link, shared, stream).await;
+                return peer_link::write_until_broken(link, shared, stream, &welcome).await;
             }
             Err(failures) => tracing::debug!(peer = %link.peer, %failures, "cannot connect for urgent messages"),
         }

@@ -72,7 +72,11 @@ impl Part for Speeds {
         cx.shared.status.set_slow(self.slow_parts(cx));
     }
 
-    fn on_role_change(&mut self, _: &RoleChange) {
+    fn on_role_change(&mut self, change: &RoleChange) {
+        if change.leader.is_none() {
+            // A member that waits for the sync of a vote has no other turn in which it could notice a slow disk.
+            self.sample_at = Some(change.now.after(SAMPLE_EVERY));
+        }
         self.hand_over.on_role_change();
     }
 
