@@ -14,6 +14,10 @@ use crate::member_recipient::MemberRecipient;
 use crate::state_machine::snapshots::{PartialSnapshot, ReceivedSnapshot, SnapshotError, SnapshotId, SnapshotStore};
 use crate::transport::FlowControlCredit;
 
+/// Progress is reported after this many bytes. If a whole window were written first, the disk would then be idle while the next
+/// one travels.
+const WRITE_BYTES_MAX: u64 = 1 << 20;
+
 /// A chunk has arrived from the leader that the node follows.
 #[derive(Debug, Message)]
 #[rtype(result = "()")]
@@ -214,7 +218,9 @@ impl SnapshotReceiver {
         } else if current.waiting.is_empty() {
             current.stage = ReceiveStage::Ready(partial);
         } else {
-            let waiting = std::mem::take(&mut current.waiting);
+            let count =
+                current.waiting.iter().take_while(|(offset, ..)| *offset < current.written + WRITE_BYTES_MAX).count();
+            let waiting: Vec<_> = current.waiting.drain(..count.max(1)).collect();
             let write = move || {
                 let written = waiting.iter().try_for_each(|(offset, bytes, _)| partial.append(*offset, bytes));
                 // Dropping the chunks also returns their flow-control credit to the transport.
