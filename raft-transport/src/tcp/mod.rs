@@ -20,6 +20,7 @@
 //! | `client_answers` | memory for their answers |
 //! | `urgent_connection` | a second connection to the same peer, for heartbeats, votes and replies |
 //! | `snapshot_connection` | a third one for snapshots, opened and closed as needed |
+//! | `receipts`, `link_window` | how many bytes a connection leaves in the network |
 //! | `send_queue` | messages that wait to be written |
 //! | `moved_peers` | noticing that a peer has moved for good |
 //! | `seed_discovery` | finding the members of a cluster through one of them |
