@@ -29,3 +29,19 @@ fn change_does_not_go_joint_after_needed_voter_dies() {
     assert_eq!(cluster.status(2).configuration.voters, [2, 4].map(node).into());
     assert!(cluster.status(2).configuration.is_settled());
 }
+
+/// n3 has been gone, and returns while the leader checks whether it can do without it.
+#[test]
+fn voter_that_answers_the_check_has_returned() {
+    let mut cluster = Cluster::led_by_1(3);
+    cluster.run(200);
+    cluster.crash(3);
+    cluster.run(200);
+    let check = cluster.raft(1).begin_presence_check(cluster.now).expect("n1 leads");
+    let without_3 = [1, 2, 4].map(node).into();
+    cluster.run(200);
+    assert!(!cluster.raft(1).removes_returned_voter(&check, &without_3));
+    cluster.restart(3);
+    cluster.run(200);
+    assert!(cluster.raft(1).removes_returned_voter(&check, &without_3));
+}

@@ -183,18 +183,20 @@ impl Changes {
     /// Continues the requests whose checks of presence have a result.
     pub(in crate::node) fn continue_checks(&mut self, cx: &mut PartContext<'_>) {
         for (check, change) in std::mem::take(&mut self.checking) {
+            let is_automatic = change.purpose == ChangePurpose::Change(ChangeOrigin::Automatic);
             match cx.raft.presence(&check, cx.now) {
                 // The result has to hold for the configuration that follows the proposed change, so check it after that.
                 _ if self.proposing.is_some() => self.checking.push((check, change)),
                 _ if change.deadline <= cx.now => {
                     change.answer(Err(MembershipError::TimedOut { maybe_applied: false }))
                 }
+                Some(_) if is_automatic && cx.raft.removes_returned_voter(&check, &change.wanted.voters) => {}
                 Some(presence) => {
                     let undecided = self.answer_or_propose(cx, change, Some(&presence));
                     self.checking.extend(undecided.map(|change| (check, change)));
                 }
                 // This node no longer leads. The next leader makes its own automatic changes.
-                None if change.purpose == ChangePurpose::Change(ChangeOrigin::Automatic) => {}
+                None if is_automatic => {}
                 // It has stepped down by itself, because no majority answers. Answer as for a change that is lost.
                 None if cx.raft.vote() == Some(cx.node()) => {
                     change.answer(Err(Failure::NoLeader { leader: None }.into()))
