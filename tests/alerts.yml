@@ -96,3 +96,35 @@ tests:
       - expr: count(ALERTS{alertname="Certificate expires",alertstate="firing"}) or vector(0)
         eval_time: 1m
         exp_samples: [{labels: '{}', value: 0}]
+  - name: one of three groups has no leader, and the host that leads another one does not report it
+    interval: 15s
+    input_series:
+      - {series: 'raft_role{cluster="c",node="1",group="1",role="leader"}', values: 1x40}
+      - {series: 'raft_role{cluster="c",node="1",group="2",role="leader"}', values: 0x40}
+      - {series: 'raft_leader_id{cluster="c",node="1",group="2"}', values: 0x40}
+      - {series: 'raft_role{cluster="c",node="1",group="3",role="leader"}', values: 0x40}
+      - {series: 'raft_leader_id{cluster="c",node="1",group="3"}', values: 2x40}
+    promql_expr_test:
+      - expr: count by (group) (ALERTS{alertname="No leader",alertstate="firing"})
+        eval_time: 5m
+        exp_samples: [{labels: '{group="2"}', value: 1}]
+  - name: two nodes report the same diverged member
+    interval: 15s
+    input_series:
+      - {series: 'raft_state_diverged{cluster="c",node="1",peer="1"}', values: 0x40}
+      - {series: 'raft_state_diverged{cluster="c",node="1",peer="3"}', values: 1x40}
+      - {series: 'raft_state_diverged{cluster="c",node="2",peer="3"}', values: 1x40}
+    promql_expr_test:
+      - expr: count by (peer) (ALERTS{alertname="State diverged",alertstate="firing"})
+        eval_time: 1m
+        exp_samples: [{labels: '{peer="3"}', value: 1}]
+  - name: a node of an application is down, and so is another kind of server
+    interval: 15s
+    input_series:
+      - {series: 'raft_log_syncs_total{job="shop",cluster="c",node="1"}', values: 1x4}
+      - {series: 'up{job="shop"}', values: 1x4 0x40}
+      - {series: 'up{job="mail"}', values: 0x44}
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="Node down",alertstate="firing"})
+        eval_time: 10m
+        exp_samples: [{labels: '{job="shop"}', value: 1}]

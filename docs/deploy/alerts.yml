@@ -1,17 +1,19 @@
 # Alert rules for Prometheus. docs/reference/METRICS.md has a paragraph for each: what it means, and what to do.
-# "page" wakes somebody, "ticket" can wait until the morning. The job that scrapes the nodes is called raft-kv.
+# "page" wakes somebody, "ticket" can wait until the morning. Replace raft-kv with the name of the job that scrapes the nodes,
+# or "Node down" ends when no node of that job has answered for a day.
 groups:
   - name: raft-kv
     rules:
       - alert: No leader
-        expr: sum by (cluster) (raft_role{role="leader"}) == 0
+        # A host with many groups reports only some, so the series of a group's leader may be missing.
+        expr: sum by (cluster, group) (raft_role{role="leader"}) == 0 unless on (cluster, group) raft_leader_id{group!=""} > 0
         for: 30s
         labels: {severity: page}
         annotations:
           summary: "Clients of cluster {{ $labels.cluster }} get errors: no node leads."
           what_to_do: docs/reference/METRICS.md#no-leader
       - alert: Node down
-        expr: up{job="raft-kv"} == 0
+        expr: up{job="raft-kv"} == 0 or (up == 0 and on (job) last_over_time(raft_log_syncs_total[1d]))
         for: 1m
         labels: {severity: page}
         annotations:
@@ -33,6 +35,20 @@ groups:
         annotations:
           summary: "Node {{ $labels.node }} of {{ $labels.cluster }} is refused by nodes that it should work with."
           what_to_do: docs/reference/METRICS.md#wrong-cluster
+      - alert: State diverged
+        expr: max by (cluster, group, peer) (raft_state_diverged) == 1
+        for: 0s
+        labels: {severity: page}
+        annotations:
+          summary: "The state of node {{ $labels.peer }} of {{ $labels.cluster }} differs from the others. Run raftctl check, and let the node join again with an empty directory."
+          what_to_do: docs/reference/METRICS.md#state-diverged
+      - alert: Groups unavailable
+        expr: raft_groups_with_problem{problem=~"stopped|no_leader"} > 0
+        for: 1m
+        labels: {severity: page}
+        annotations:
+          summary: "{{ $value }} groups do not serve on node {{ $labels.node }} of {{ $labels.cluster }}: {{ $labels.problem }}."
+          what_to_do: docs/reference/METRICS.md#groups-unavailable
       - alert: Another cluster
         expr: raft_nodes_of_other_clusters > 0
         for: 5m
@@ -90,7 +106,7 @@ groups:
           summary: "Committed entries wait for the state machine of node {{ $labels.node }} of {{ $labels.cluster }}."
           what_to_do: docs/reference/METRICS.md#slow-state-machine
       - alert: Disks full
-        expr: count by (cluster) (raft_disk_full == 1 unless ignoring (role) raft_role{role="learner"} == 1) >= 0.5 * max by (cluster) (raft_voters)
+        expr: count by (cluster, group) (raft_disk_full == 1 unless ignoring (role) raft_role{role="learner"} == 1) >= 0.5 * max by (cluster, group) (raft_voters)
         for: 0s
         labels: {severity: page}
         annotations:
@@ -142,7 +158,7 @@ groups:
           summary: "A certificate of node {{ $labels.node }} of {{ $labels.cluster }}, or its CA, ends within 14 days."
           what_to_do: docs/reference/METRICS.md#certificate-expires
       - alert: Frequent elections
-        expr: max by (cluster) (changes(raft_term[15m])) > 3
+        expr: max by (cluster, group) (changes(raft_term[15m])) > 3
         for: 0s
         labels: {severity: ticket}
         annotations:

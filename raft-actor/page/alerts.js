@@ -29,6 +29,8 @@ export const ALERTS = new Map(
     "Node down": [OF_CLUSTER, "Start the node again. The last line of its log says why it stopped."],
     "Member missing": [missingPeers, "The leader does not hear this member. Check the network and the address."],
     "Wrong cluster": [(m) => m("raft_wrong_cluster") === 1, "Clients may be writing to two clusters.", "bad"],
+    "State diverged": [divergedPeers, "Its state differs from the others. raftctl check says what to do.", "bad"],
+    "Groups unavailable": [hasUnavailableGroups, "Some groups do not serve. raftctl groups names them.", "bad"],
     "Another cluster": [(m) => m("raft_nodes_of_other_clusters") > 0, "A node of another cluster connects. Stop it."],
     "Node removed": [(m) => m("raft_removed") === 1, "A removed node serves nothing. Stop it."],
     "Follower far behind": [peersFarBehind, "The disk or the network does not keep up with the leader."],
@@ -54,6 +56,14 @@ export const ALERTS = new Map(
 
 function missingPeers(m) {
   return m.peers("raft_peer_match_index").filter((id) => !(m.ofPeer("raft_peer_last_contact_seconds", id) < 10));
+}
+
+function divergedPeers(m) {
+  return m.peers("raft_state_diverged").filter((id) => m.ofPeer("raft_state_diverged", id) === 1);
+}
+
+function hasUnavailableGroups(m) {
+  return ["stopped", "no_leader"].some((problem) => m(`raft_groups_with_problem{problem="${problem}"}`) > 0);
 }
 
 function peersFarBehind(m) {

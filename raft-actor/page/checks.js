@@ -11,10 +11,12 @@ const CHECK_MS = 8000;
 
 /**
  * Returns a function that checks the node whose routes are at `base`. It resolves to `{event, status}`: the event `checked`
- * (docs/reference/EVENTS.md), and the node's status if that could be read.
+ * (docs/reference/EVENTS.md), and the node's status if that could be read. Readiness and alerts are those of the whole
+ * host, and the status is that of `group`, unless that is null.
  */
-export function createCheck(id, base, fetch) {
-  const series = createSeries();
+export function createCheck(id, base, fetch, group) {
+  // By the label of a group, as in `parseMetrics`.
+  let series = new Map([[null, createSeries()]]);
   let has_history = false;
   const now = () => performance.now() / 1000;
 
@@ -26,20 +28,24 @@ export function createCheck(id, base, fetch) {
     const ready = await readinessOf(await ask(`../health/ready?timeout_ms=${READY_MS}`));
     if (!has_history) {
       const answer = await ask("metrics/history");
-      series.seed((await read(answer, "json")) ?? {}, now());
+      series.get(null).seed((await read(answer, "json")) ?? {}, now());
       // Other applications, and earlier builds of raft-kv, have no such route.
       has_history = [200, 403, 404].includes(answer?.status) || (!answer && ready !== null);
     }
-    const status = await read(await ask("status"), "json");
-    const values = parseMetrics((await read(await ask("metrics"), "text")) ?? "");
+    const status = await read(await ask(group === null ? "status" : `status?group=${group}`), "json");
+    const groups = parseMetrics((await read(await ask("metrics"), "text")) ?? "");
+    const has_metrics = [...groups.values()].some((values) => values.size);
+    series = new Map([...groups.keys()].map((key) => [key, series.get(key) ?? createSeries()]));
+    const alerts = [...groups].flatMap(([key, values]) => alertsOf(id, series.get(key), values, now()));
+    const distinct = [...new Map(alerts.map((alert) => [String(alert), alert])).values()];
     const event = {
       ...Object.fromEntries(HOST_FIELDS.map((field) => [field, status?.[field]])),
       event: "checked",
       node: id,
-      is_complete: Boolean(status && values.size),
-      alerts: values.size ? alertsOf(id, series, values, now()) : alertsOfStatus(status ?? {}),
+      is_complete: Boolean(status && has_metrics),
+      alerts: has_metrics ? distinct : alertsOfStatus(status ?? {}),
       ready,
-      free_bytes: values.get("raft_disk_free_bytes") ?? null,
+      free_bytes: [...groups.values()].flatMap((values) => values.get("raft_disk_free_bytes") ?? [])[0] ?? null,
     };
     return { event, status };
   };

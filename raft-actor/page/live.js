@@ -293,6 +293,7 @@ function sayLive(tape, links) {
   const blocked = among(links.blocked().map(({ id }) => id));
   return [
     `Live: cluster ${name}`,
+    links.group() !== null && `group ${links.group()} is drawn (choose with ?group=N); the health line covers all`,
     unread.length > 0 && `${list(unread)} cannot be read from here`,
     refusing.length > 0 && `start ${list(refusing)} with ${needs}`,
     blocked.length > 0 && `reload the page to read ${list(blocked)}`,

@@ -7,14 +7,20 @@ const CHANGES = { max: 600, kept: 100 };
 /** A trend is not predicted from a shorter time, because a single large file would decide it. */
 const TREND_MIN = 1800;
 
-/** The values in the text of `GET /raft/metrics`, by name and by the labels other than the node's: `raft_role{role="leader"}`. */
+/**
+ * The values in the text of `GET /raft/metrics`, by group, and then by name and by the labels other than the node's:
+ * `raft_role{role="leader"}`. Those without a group are under null.
+ */
 export function parseMetrics(text) {
-  const values = new Map();
+  const groups = new Map([[null, new Map()]]);
   for (const [, name, labels = "", value] of text.matchAll(/^(\w+)(?:\{(.*)\})? (\S+)$/gm)) {
-    const own = labels.match(/\w+="(?:[^"\\]|\\.)*"/g)?.filter((label) => !/^(cluster|node)=/.test(label)) ?? [];
-    values.set(own.length ? `${name}{${own}}` : name, Number(value));
+    const all = labels.match(/\w+="(?:[^"\\]|\\.)*"/g) ?? [];
+    const own = all.filter((label) => !/^(cluster|node|group)=/.test(label));
+    const group = all.find((label) => label.startsWith("group=")) ?? null;
+    if (!groups.has(group)) groups.set(group, new Map());
+    groups.get(group).set(own.length ? `${name}{${own}}` : name, Number(value));
   }
-  return values;
+  return groups;
 }
 
 /** Remembers metrics. All times are seconds. */

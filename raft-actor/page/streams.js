@@ -28,6 +28,8 @@ export function connect(bases, tape, fetch) {
   const nodes = new Map();
   const watching = setInterval(() => nodes.forEach(watch), WATCH_MS);
   let closed = false;
+  // The group that is drawn, on hosts with several: that of `?group=N`, or the first one of the first node.
+  let group = /[?&]group=(\d+)/.exec(location.search)?.[1] ?? null;
 
   /** A node is known by its number, or by its address until it has told that. */
   function add(base, id = base) {
@@ -56,7 +58,7 @@ export function connect(bases, tape, fetch) {
       const glance = document.hidden && setTimeout(() => giveUp(node), SILENT_US / 1000);
       if (!glance) node.alive_ms = node.data_ms;
       try {
-        const address = `${node.base}events?per_second=${EVENTS_PER_SECOND}`;
+        const address = `${node.base}events?per_second=${EVENTS_PER_SECOND}${group === null ? "" : `&group=${group}`}`;
         const answer = await fetch(address, { signal: node.stream.signal, cache: "no-store" });
         node.refuses = false;
         if (answer.ok) {
@@ -105,7 +107,7 @@ export function connect(bases, tape, fetch) {
   async function check(node) {
     if (!node.heard || node.silent || node.is_checking || performance.now() < node.check_ms) return;
     node.is_checking = true;
-    node.check ??= createCheck(node.id, node.base, fetch);
+    node.check ??= createCheck(node.id, node.base, fetch, group);
     const { event, status } = await node.check().finally(() => (node.is_checking = false));
     if (closed || !node.heard || event.node !== node.id) return;
     node.check_ms = performance.now() + (event.ready?.error ? CHECK_MS.unready : CHECK_MS.ready);
@@ -172,6 +174,7 @@ export function connect(bases, tape, fetch) {
       nodes.set(node.id, node);
     }
     node.heard = true;
+    group ??= status.group ?? null;
     status.unix_ms = Date.now();
     findOthers(node, status);
     return true;
@@ -202,6 +205,7 @@ export function connect(bases, tape, fetch) {
 
   bases.forEach((base) => add(base));
   return {
+    group: () => group,
     heard: () => [...nodes.values()].filter((node) => node.heard).map((node) => node.id),
     /** The nodes that answer, but do not let this page read them: their numbers, or their addresses. */
     refusing: () => [...nodes.values()].filter((node) => node.refuses && !node.heard).map((node) => node.id),

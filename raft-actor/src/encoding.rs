@@ -19,6 +19,7 @@ mod fingerprint;
 mod head;
 mod large_stack;
 mod reader;
+mod state_hash;
 mod stream;
 #[cfg(test)]
 mod tests;
@@ -29,6 +30,7 @@ use fingerprint::Fingerprint;
 use head::is_nested_less_than;
 use large_stack::on_large_stack;
 use reader::Reader;
+pub(crate) use state_hash::hash_state;
 pub(crate) use stream::{check, read_state, write_state};
 use writer::{EncodingForm, LossyConstructs, write};
 

@@ -19,6 +19,19 @@ pub(crate) struct Histogram {
     sum_us: AtomicU64,
 }
 
+impl Latency {
+    /// Reads several histograms as one.
+    pub(crate) fn sum_of<'a>(histograms: impl Iterator<Item = &'a Histogram>) -> Self {
+        let total = Histogram::default();
+        for Histogram { buckets, sum_us } in histograms {
+            for (sum, part) in total.buckets.iter().zip(buckets).chain([(&total.sum_us, sum_us)]) {
+                sum.fetch_add(part.load(Ordering::Relaxed), Ordering::Relaxed);
+            }
+        }
+        total.read()
+    }
+}
+
 impl Histogram {
     /// Records that each of `count` events took this long.
     pub(crate) fn record(&self, took: Duration, count: u64) {

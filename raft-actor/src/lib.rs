@@ -38,6 +38,7 @@
 //! | write the state machine that is replicated | [`StateMachine`], and [`OnDisk`] if its state lives in a database |
 //! | let it handle actix messages, set timers, call workers and publish events | [`messages`], [`collections`], and [`prelude`] for the imports |
 //! | send such messages, and wait for changes | [`RaftClient`] |
+//! | make it a service, with options, TLS, tokens and `raftctl` | the crate `raft-actor-server` |
 //! | start a durable node on each machine | [`RaftHost::builder`], with the transport `Tcp` of the crate `raft-transport` |
 //! | write, read, and use sessions | [`RaftHandle`] |
 //! | watch and operate a node | [`RaftAdmin`], [`events`]; over HTTP `web::admin_routes` (feature `actix-web`) |
@@ -118,6 +119,7 @@ pub mod collections;
 mod encoding;
 pub mod envelope;
 pub mod events;
+mod executable;
 #[cfg(test)]
 #[path = "../../tests/src/fuzz.rs"]
 pub mod fuzz;
@@ -133,6 +135,7 @@ pub mod log_storage;
 mod machine_errors;
 mod member_recipient;
 pub mod messages;
+mod metrics;
 mod node;
 pub mod observer;
 pub mod prelude;
@@ -153,6 +156,9 @@ pub mod transport;
 pub mod web;
 
 pub use busy_poll::busy_poll;
+/// Binary data in a command or a state. A `Vec<u8>` takes up to twice as much space, because serde writes it as a list.
+#[doc(no_inline)]
+pub use bytes::Bytes;
 pub use client::RaftClient;
 pub use handle::{
     BecameCandidate, BecameFollower, BecameLeader, CanStopError, Gateway, Leadership, MembershipError, NodeStopped,
@@ -162,6 +168,7 @@ pub use handle::{
 pub use host::{DiskCheckError, GroupError, GroupOptions, HostBuilder, NodeThread, Placement, RaftHost, StartError};
 pub use latency::{Latencies, Latency};
 pub use local_cluster::{LocalCluster, LocalClusterBuilder};
+pub use metrics::Metrics;
 pub use raft_actor_core as consensus;
 #[doc(hidden)]
 #[allow(deprecated, reason = "the former names stay available at this path")]
@@ -171,7 +178,8 @@ pub use raft_actor_core::{
     LeaseReadSettings, LeaseReadsChange, LogIndex, LogPosition, NodeId, QuorumShortfall, Role, Settings, Term,
 };
 pub use state_machine::{
-    ApplyContext, MachineError, OnDisk, QueryContext, Records, Snapshot, SnapshotError, Stamped, StateMachine, View,
+    ApplyContext, BlockingRuntime, Digest, MachineError, OnDisk, QueryContext, Records, Snapshot, SnapshotError,
+    Stamped, StateMachine, View, check_on_disk,
 };
 
 /// Compiles the program in `docs/internals/LAB.md` as a doctest.

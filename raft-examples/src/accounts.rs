@@ -195,3 +195,18 @@ fn read_u64(input: &mut dyn Read) -> io::Result<u64> {
     input.read_exact(&mut bytes)?;
     Ok(u64::from_le_bytes(bytes))
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn keeps_the_contract_of_a_state_machine_on_disk() {
+        let deposits = ["ada", "ada", "bob", "ada"].map(|account| Deposit { account: account.into(), amount: 5 });
+        raft_actor::check_on_disk(
+            |directory| Accounts::open(directory.join("db")),
+            deposits,
+            ["ada", "bob"].map(String::from),
+        );
+    }
+}

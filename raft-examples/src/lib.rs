@@ -14,15 +14,16 @@ pub mod ctl;
 #[cfg(test)]
 #[path = "../../tests/src/fuzz.rs"]
 pub mod fuzz;
-mod input;
 pub mod kv;
 #[cfg(test)]
 #[path = "../../tests/src/length.rs"]
 pub mod length;
-pub mod output;
-mod private_files;
 #[doc(hidden)]
 pub mod rebuild;
+
+#[doc(inline)]
+pub use raft_actor_server::output;
+use raft_actor_server::{input, private_files};
 
 /// The version of the programs, and their commit if that is known: `0.1.2 (4f2a9c1e)`.
 const VERSION: &str = env!("VERSION_AND_COMMIT");
@@ -39,3 +40,15 @@ struct StartGuideDoctests;
 #[cfg(doctest)]
 #[doc = include_str!("../../docs/guide/CLIENTS.md")]
 struct ClientsGuideDoctests;
+
+#[cfg(doctest)]
+#[doc = include_str!("../../docs/guide/SERVICES.md")]
+struct ServicesGuideDoctests;
+
+#[cfg(doctest)]
+#[doc = include_str!("../../docs/guide/DATABASES.md")]
+struct DatabasesGuideDoctests;
+
+#[cfg(doctest)]
+#[doc = include_str!("../../docs/guide/EMBEDDING.md")]
+struct EmbeddingGuideDoctests;

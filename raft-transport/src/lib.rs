@@ -31,7 +31,7 @@ pub mod tls;
 #[path = "tls/absent.rs"]
 mod tls;
 
-pub use client::RemoteClient;
+pub use client::{ClientOptions, RemoteClient};
 pub use raft_actor::transport::{LocalNetwork, LocalTransport};
 #[cfg(feature = "sim")]
 pub use raft_simulator as sim;

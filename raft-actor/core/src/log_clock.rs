@@ -158,7 +158,8 @@ impl LogClock {
         self.noop.is_some_and(|noop| noop <= self.applied)
     }
 
-    fn at(&self, now: Time) -> Duration {
+    /// Returns the log time as this member counts it. A follower has counted until it last heard its leader.
+    pub fn at(&self, now: Time) -> Duration {
         if self.noop.is_some() { self.count.saturating_add(now.since(self.counted_at)) } else { self.count }
     }
 

@@ -6,7 +6,8 @@ use std::time::Duration;
 pub const ELECTION_PRIORITY_MAX: u8 = 3;
 
 /// Time spans and limits of a member. The defaults suit a local network.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+#[serde(default, deny_unknown_fields)]
 pub struct Settings {
     /// Shortest election timeout, in milliseconds. A follower campaigns if it hears from no leader for a random time in
     /// `[min, max)` (§5.2). At least 1.

@@ -255,6 +255,10 @@ impl<S: StateMachine> StateMachine for ObservedMachine<S> {
         }))
     }
 
+    fn digest(&self) -> Option<raft_actor::Digest> {
+        self.machine.digest()
+    }
+
     fn durable_through(&self) -> Option<LogIndex> {
         self.machine.durable_through()
     }

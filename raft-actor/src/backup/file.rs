@@ -24,6 +24,8 @@ pub struct BackupInfo {
     pub configuration: Configuration,
     /// The name and the version of the program that wrote the backup.
     pub written_by: String,
+    /// The [name of the application](crate::HostBuilder::program_name), if it has given one.
+    pub program: Option<String>,
     /// Size of the file in bytes.
     pub size_bytes: u64,
     /// Whether the backup was [made without a leader](crate::RaftAdmin::backup_local), so that it may lack writes that
@@ -34,9 +36,9 @@ pub struct BackupInfo {
 impl BackupInfo {
     /// Describes a backup by its header. `start` is the offset in the file at which the snapshot begins.
     pub(super) fn of(header: BackupHeader, snapshot: SnapshotId, start: u64) -> Self {
-        let BackupHeader { written_by, cluster, group, configuration, may_be_old, .. } = header;
+        let BackupHeader { written_by, program, cluster, group, configuration, may_be_old, .. } = header;
         let size_bytes = start.saturating_add(snapshot.size_bytes);
-        Self { cluster, group, position: snapshot.position, configuration, written_by, size_bytes, may_be_old }
+        Self { cluster, group, position: snapshot.position, configuration, written_by, program, size_bytes, may_be_old }
     }
 }
 

@@ -31,6 +31,8 @@ pub(super) struct BackupHeader {
     /// The name and the version of the program that wrote the file.
     pub(super) written_by: String,
     pub(super) cluster: String,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) program: Option<String>,
     pub(super) group: GroupId,
     /// The members at the last entry that the state contains.
     pub(super) configuration: Configuration,

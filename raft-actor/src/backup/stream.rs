@@ -28,10 +28,17 @@ pub struct Backup {
 }
 
 impl Backup {
-    pub(crate) fn new(cluster: &str, snapshot: SnapshotFile, may_be_old: bool, turn: OwnedSemaphorePermit) -> Self {
+    pub(crate) fn new(
+        cluster: &str,
+        program: Option<&str>,
+        snapshot: SnapshotFile,
+        may_be_old: bool,
+        turn: OwnedSemaphorePermit,
+    ) -> Self {
         let header = BackupHeader {
             written_by: WRITTEN_BY.to_owned(),
             cluster: cluster.to_owned(),
+            program: program.map(str::to_owned),
             group: snapshot.group(),
             configuration: snapshot.meta().configuration.clone(),
             // The default does no harm: if the snapshot file cannot be read, reading the backup fails, too.
@@ -81,10 +88,11 @@ impl fmt::Debug for Backup {
 pub struct BackupStream(Box<dyn Read + Send>);
 
 impl BackupStream {
-    pub(crate) fn new(cluster: &str, snapshot: StreamedSnapshot, may_be_old: bool) -> Self {
+    pub(crate) fn new(cluster: &str, program: Option<&str>, snapshot: StreamedSnapshot, may_be_old: bool) -> Self {
         let header = BackupHeader {
             written_by: WRITTEN_BY.to_owned(),
             cluster: cluster.to_owned(),
+            program: program.map(str::to_owned),
             group: snapshot.group,
             configuration: snapshot.meta.configuration,
             snapshot_format: snapshot.format,

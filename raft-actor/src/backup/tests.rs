@@ -38,7 +38,7 @@ fn backup(length: usize) -> Vec<u8> {
     let store = SnapshotStore::in_memory(GroupId::new(7));
     let snapshot = store.write(&meta, |out| out.write_all(&body(length))).expect("there is room");
     let turn = Arc::new(Semaphore::new(1)).try_acquire_owned().expect("it has one");
-    let mut backup = Backup::new("shop", snapshot, false, turn);
+    let mut backup = Backup::new("shop", None, snapshot, false, turn);
     let mut bytes = Vec::new();
     backup.read_to_end(&mut bytes).expect("it is in memory");
     assert_eq!(backup.info().size_bytes, bytes.len() as u64);

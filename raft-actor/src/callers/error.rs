@@ -99,7 +99,10 @@ pub enum WriteError {
     #[non_exhaustive]
     UnknownToLeader {},
     /// The command is larger than the [queue's limits](crate::HostBuilder::queue_limits) allow. Nothing was applied.
-    #[error("the command takes {bytes} bytes of at most {bytes_max}; split it, or raise the queue's limit")]
+    #[error(
+        "the command takes {bytes} bytes of at most {bytes_max}; split it, or raise the queue's limit. Binary data takes up to \
+         twice its size as a Vec<u8>, so use raft_actor::Bytes"
+    )]
     #[non_exhaustive]
     TooLarge {
         /// The size of the encoded command in bytes.

@@ -15,7 +15,7 @@ mod peer_message;
 mod snapshot;
 
 pub use keep_alive::Pulse;
-pub(crate) use peer_message::{ID_COUNTER_BITS, PeerAnswer, PeerMessage, PeerQuestion, SpeedReport};
+pub(crate) use peer_message::{ID_COUNTER_BITS, MemberDigest, PeerAnswer, PeerMessage, PeerQuestion, SpeedReport};
 pub use snapshot::{SnapshotChunk, SnapshotId, SnapshotOutcome, SnapshotReply};
 
 /// A message on its way from one host to another.

@@ -36,6 +36,7 @@ const VERSION_ANSWER: u64 = 1;
 const MEMBERSHIP_ANSWER: u64 = 2;
 const SNAPSHOT_TURN_ANSWER: u64 = 3;
 const CAN_APPLY_ANSWER: u64 = 4;
+const DIGEST_ANSWER: u64 = 5;
 
 /// The first byte of the answer to a removed member. The index of the configuration without that member follows.
 const REMOVED: u8 = 1;
@@ -117,24 +118,45 @@ pub(crate) enum PeerQuestion {
     KeepSnapshotTurn,
     /// Does your state machine apply the log, so that you could lead?
     CanApply,
+    /// Which digest has your state had at the index that is the counter in this question's id?
+    Digest,
 }
 
 /// The answer to a [`PeerQuestion`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum PeerAnswer {
     /// The version of commands and the revision that the sender understands. Both are 0 if its build knows no versions.
-    Version { commands: u32, revision: u32 },
+    Version {
+        commands: u32,
+        revision: u32,
+    },
     /// The index of the configuration without the asker, if the sender knows that the asker was removed.
-    Membership { removed_at: Option<LogIndex> },
+    Membership {
+        removed_at: Option<LogIndex>,
+    },
     /// Whether the asker may write its snapshot now. `None` if the sender's build gives no turns.
-    SnapshotTurn { may_write: Option<bool> },
+    SnapshotTurn {
+        may_write: Option<bool>,
+    },
     /// Whether the sender applies the log. A build that does not know the question counts as applying.
     CanApply(bool),
+    Digest(MemberDigest),
+}
+
+/// The digest of a member's state at one index.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum MemberDigest {
+    /// The member has yet to reach the index, or to finish the hash.
+    Pending,
+    /// The member has none, for example because its build knows no digests, or a snapshot took it past the index.
+    Missing,
+    /// Only hashes of the same build can be compared, because another build may have other fields.
+    Ready { build: u64, hash: u64 },
 }
 
 impl PeerQuestion {
-    const ALL: [Self; 5] =
-        [Self::Version, Self::Membership, Self::SnapshotTurn, Self::KeepSnapshotTurn, Self::CanApply];
+    const ALL: [Self; 6] =
+        [Self::Version, Self::Membership, Self::SnapshotTurn, Self::KeepSnapshotTurn, Self::CanApply, Self::Digest];
 
     /// Returns an id for this question. `counter` has to fit into [`ID_COUNTER_BITS`].
     pub(crate) fn id(self, counter: u64) -> u64 {
@@ -143,6 +165,7 @@ impl PeerQuestion {
             Self::Membership => MEMBERSHIP_ANSWER,
             Self::SnapshotTurn | Self::KeepSnapshotTurn => SNAPSHOT_TURN_ANSWER,
             Self::CanApply => CAN_APPLY_ANSWER,
+            Self::Digest => DIGEST_ANSWER,
         };
         kind << ID_COUNTER_BITS | counter
     }
@@ -154,6 +177,7 @@ impl PeerQuestion {
             Self::SnapshotTurn => b"turn",
             Self::KeepSnapshotTurn => b"keep turn",
             Self::CanApply => b"can apply",
+            Self::Digest => b"digest",
         }
     }
 
@@ -172,6 +196,9 @@ impl PeerAnswer {
             Self::Membership { removed_at: Some(index) } => vec![[&[REMOVED][..], &index.get().to_le_bytes()].concat()],
             Self::SnapshotTurn { may_write: Some(may_write) } => vec![vec![may_write.into()]],
             Self::CanApply(can_apply) => vec![if can_apply { b"yes".to_vec() } else { b"no".to_vec() }],
+            Self::Digest(MemberDigest::Pending) => vec![b"pending".to_vec()],
+            Self::Digest(MemberDigest::Missing) => vec![Vec::new()],
+            Self::Digest(MemberDigest::Ready { build, hash }) => vec![[build, hash].map(u64::to_le_bytes).concat()],
         }
     }
 
@@ -187,6 +214,11 @@ impl PeerAnswer {
             (SNAPSHOT_TURN_ANSWER, Some(&[answer])) => Self::SnapshotTurn { may_write: Some(answer != 0) },
             (SNAPSHOT_TURN_ANSWER, _) => Self::SnapshotTurn { may_write: None },
             (CAN_APPLY_ANSWER, answer) => Self::CanApply(answer != Some(b"no")),
+            (DIGEST_ANSWER, Some(b"pending")) => Self::Digest(MemberDigest::Pending),
+            (DIGEST_ANSWER, Some(mut bytes)) if bytes.len() == 16 => {
+                Self::Digest(MemberDigest::Ready { build: bytes.get_u64_le(), hash: bytes.get_u64_le() })
+            }
+            (DIGEST_ANSWER, _) => Self::Digest(MemberDigest::Missing),
             _ => return None,
         })
     }

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use actix::prelude::Recipient;
-use raft_actor_core::{ChangeOrigin, DesiredMembership, LogIndex, LogPosition, NodeId};
+use raft_actor_core::{ChangeOrigin, DesiredMembership, GroupId, LogIndex, LogPosition, NodeId};
 use tokio::sync::{Semaphore, oneshot, watch};
 
 use super::HostDescription;
@@ -28,7 +28,7 @@ use crate::latency::{GroupLatencies, Latencies};
 use crate::log_storage::{LogCounters, LogCounts};
 use crate::member_recipient::MemberRecipient;
 use crate::state_machine::waiters::WaiterLimit;
-use crate::transport::AddressRule;
+use crate::transport::{AddressRule, MetricSource};
 
 /// Lets the handles shut down their host. When the last handle is dropped, the host stops at once, without a clean
 /// shutdown.
@@ -43,6 +43,11 @@ pub(crate) trait HostShutdownHandle: Send + Sync + 'static {
 
 /// The parts of a node that a handle uses, apart from the queue.
 pub(crate) struct NodeChannels {
+    /// The id of the group, unless it is the only group of its host.
+    pub(crate) group: Option<GroupId>,
+    /// See [`HostBuilder::program_name`](crate::HostBuilder::program_name).
+    pub(crate) program_name: Option<Arc<str>>,
+    pub(crate) transport_metrics: Option<MetricSource>,
     /// The status of the member.
     pub(crate) status: StatusReader,
     /// The reason why the node stopped; `None` while it runs. The node drops the sender of this channel last of all. If
@@ -104,8 +109,8 @@ pub(crate) struct NodeChannels {
 /// ```
 #[derive(Clone)]
 pub struct RaftAdmin {
-    pub(super) node: Arc<NodeChannels>,
-    timeout: Duration,
+    pub(crate) node: Arc<NodeChannels>,
+    pub(super) timeout: Duration,
 }
 
 /// Asks a node for its status and for all events after it.
@@ -157,6 +162,22 @@ impl RaftAdmin {
     /// Returns the status as it was when the node last finished a batch of work. Never waits.
     pub fn status(&self) -> Arc<Status> {
         self.node.status.read()
+    }
+
+    /// Returns the id of this member's group.
+    pub fn group(&self) -> GroupId {
+        self.node.group.unwrap_or(GroupId::new(1))
+    }
+
+    /// Returns the present [log time](crate::ApplyContext::time), which also advances while no entry is written. That of a
+    /// follower may be behind by about a heartbeat interval.
+    ///
+    /// # Errors
+    /// If the node has stopped.
+    pub fn log_time(&self) -> impl Future<Output = Result<Duration, ReadError>> + Send + use<> {
+        let ((answer, answered), mut stopped) = (oneshot::channel(), self.node.stopped.clone());
+        self.node.requests.do_send(DirectRequest::LogTime(answer));
+        async move { wait_for_answer(answered, &mut stopped).await.map_err(|reason| ReadError::NodeStopped { reason }) }
     }
 
     /// Returns the first members that this node still waits for. A new cluster begins only after all first members have

@@ -49,7 +49,7 @@ impl RaftAdmin {
                 }
                 taken => taken?,
             };
-            Ok(Backup::new(&admin.status().cluster, snapshot, may_be_old, turn))
+            Ok(Backup::new(&admin.status().cluster, admin.node.program_name.as_deref(), snapshot, may_be_old, turn))
         }
     }
 
@@ -79,7 +79,7 @@ impl RaftAdmin {
         let answer = wait_for_answer(answered, &mut self.node.stopped.clone()).await;
         let snapshot = answer.map_err(|reason| TakeSnapshotError::NodeStopped { reason })?;
         let snapshot = snapshot.map_err(|error| TakeSnapshotError::Failed(Arc::new(error)))?;
-        Ok(BackupStream::new(&self.status().cluster, snapshot, may_be_old))
+        Ok(BackupStream::new(&self.status().cluster, self.node.program_name.as_deref(), snapshot, may_be_old))
     }
 
     /// Takes the right to make the next backup, and waits until the state is recent enough for it.

@@ -238,6 +238,11 @@ impl ClientQueue {
         self.queue.validate_commands(std::slice::from_ref(command)) == [true]
     }
 
+    /// Enqueues an entry of the framework like the command of a caller that does not wait for its answer.
+    pub(crate) fn write_unanswered(&self, framed: Bytes, deadline: Time) {
+        self.queue.write_unanswered(framed, deadline);
+    }
+
     /// Returns whether these bytes are a command that makes the state smaller.
     pub(crate) fn frees_space(&self, command: &[u8]) -> bool {
         self.queue.frees_space(command)

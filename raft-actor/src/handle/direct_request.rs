@@ -6,7 +6,7 @@ use actix::dev::OneshotSender;
 use actix::prelude::*;
 use raft_actor_core::Term;
 
-use super::WriteBatch;
+use super::{StateCheck, StateCheckError, WriteBatch};
 use crate::callers::{ReadError, WaitingCallers};
 use crate::state_machine::waiters::Waiter;
 
@@ -24,4 +24,11 @@ pub(crate) enum DirectRequest {
     Wait(Waiter),
     /// Write the command only if this node leads in this term.
     WriteAsLeader(Term, WriteBatch),
+    /// Compare the states of all members.
+    CheckState {
+        timeout: Duration,
+        answer: OneshotSender<Result<StateCheck, StateCheckError>>,
+    },
+    /// Answer with the present log time.
+    LogTime(OneshotSender<Duration>),
 }

@@ -18,8 +18,10 @@ mod direct_request;
 pub(crate) mod disk_check;
 mod events;
 mod gateway;
+mod group_problem;
 mod majority;
 mod membership;
+mod metrics;
 pub(crate) mod queue;
 mod raft_handle;
 mod responder;
@@ -27,7 +29,9 @@ mod session;
 mod shared_status;
 mod slowness;
 mod snapshot;
+mod state_check;
 mod status;
+mod status_report;
 mod status_watch;
 mod transfer;
 #[cfg(feature = "actix-web")]
@@ -47,7 +51,9 @@ pub use majority::CanStopError;
 pub use raft_handle::{PendingRead, PendingWrite, PendingWrites, RaftHandle};
 pub use session::{Session, SessionWrite};
 pub use slowness::{SlowPart, Slowness};
+pub use state_check::{NotCompared, StateCheck, StateCheckError};
 pub use status::{JoiningNode, MembershipStatus, PeerStatus, Status, UndecodableEntry};
+pub use status_report::StatusReport;
 pub use status_watch::StatusWatch;
 pub use transfer::Leadership;
 
@@ -59,6 +65,7 @@ pub(crate) use conflict::ConflictSource;
 pub(crate) use descriptions::HostDescription;
 pub(crate) use direct_request::DirectRequest;
 pub(crate) use events::Subscriptions;
+pub(crate) use group_problem::GroupProblem;
 pub(crate) use membership::{
     ChangeMembership, ChangePurpose, decode_request, encode as encode_wanted, from_wire as change_from_wire,
 };

@@ -411,6 +411,9 @@ pub(crate) trait TypeErasedQueue: Send + Sync {
     fn admit(&self, amount: RequestCountAndBytes) -> Result<Permit, Failure>;
     /// Returns whether these bytes are a command that [frees space](StateMachine::frees_space).
     fn frees_space(&self, bytes: &[u8]) -> bool;
+
+    /// Enqueues an encoded command whose answer is not needed.
+    fn write_unanswered(&self, framed: Bytes, deadline: Time);
     /// Returns for each request whether it is a command of this state machine that is not too large. A command of a
     /// session must also acknowledge only sequence numbers below its own.
     fn validate_commands(&self, requests: &[Bytes]) -> Vec<bool>;
@@ -464,6 +467,10 @@ impl<S: StateMachine> TypeErasedQueue for RequestQueue<S> {
         let mut inner = self.lock();
         inner.admit(amount)?;
         Ok(inner.admission.permit(amount))
+    }
+
+    fn write_unanswered(&self, framed: Bytes, deadline: Time) {
+        drop(self.enqueue_encoded_command(framed, deadline));
     }
 
     fn frees_space(&self, bytes: &[u8]) -> bool {

@@ -91,6 +91,10 @@ pub struct Status {
     /// The JSON leaves out an empty list. See docs/operate/SLOW.md.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub slow: Vec<Slowness>,
+    /// The members whose states differed from the others in the last [check](super::RaftAdmin::check_state) that compared
+    /// them. The JSON leaves out an empty list.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub diverged: Vec<NodeId>,
 }
 
 /// The membership to which a cluster is changing.
@@ -207,6 +211,7 @@ impl Status {
             peers: peers.collect(),
             longest_silence: core.longest_silence,
             slow: Vec::new(),
+            diverged: Vec::new(),
         }
     }
 

@@ -10,7 +10,8 @@ use raft_actor_core::NodeId;
 use serde::Serialize;
 
 use super::{
-    CanStopError, MembershipError, RaftHandle, ReadError, StopReason, TakeSnapshotError, TransferError, WriteError,
+    CanStopError, MembershipError, RaftHandle, ReadError, StateCheckError, StopReason, TakeSnapshotError,
+    TransferError, WriteError,
 };
 use crate::state_machine::StateMachine;
 
@@ -168,6 +169,22 @@ impl ResponseError for CanStopError {
             Self::NodeStopped { .. } => ("node_stopped", None),
         };
         ErrorBody { error, maybe_applied: false, leader_id, detail: self.to_string() }.answer(self.status_code())
+    }
+}
+
+/// Responds like a [`ReadError`], or with status 409 if the state machine gives no digest.
+impl ResponseError for StateCheckError {
+    fn status_code(&self) -> StatusCode {
+        self.error_response().status()
+    }
+
+    fn error_response(&self) -> HttpResponse<BoxBody> {
+        let (status, error) = match self {
+            Self::NoDigest {} => (StatusCode::CONFLICT, "no_digest"),
+            Self::TimedOut {} => (StatusCode::SERVICE_UNAVAILABLE, "timeout"),
+            Self::Unavailable(error) => return error.error_response(),
+        };
+        ErrorBody { error, maybe_applied: false, leader_id: None, detail: self.to_string() }.answer(status)
     }
 }
 

@@ -25,7 +25,7 @@ use crate::log_storage::{CloseLog, ForgetLogReplyRecipients, LogCounters, LogRea
 use crate::node::{GroupStopped, MemberAddress, MembersChanged, StopMember, Timer};
 use crate::observer::Observer;
 use crate::state_machine::snapshots::SnapshotStore;
-use crate::transport::{AddressRule, Outbound};
+use crate::transport::{AddressRule, MetricSource, Outbound};
 
 /// Maximum number of times that a stopping host yields to the other tasks on its thread, while it waits until the nodes
 /// and streams have dropped their references to the transport. Only an unresponsive disk needs more.
@@ -55,6 +55,8 @@ type HostTask = Box<dyn FnOnce(&mut HostActor, &mut Context<HostActor>) + Send>;
 
 /// What all groups of a host share.
 pub(super) struct SharedHostResources {
+    pub(super) program_name: Option<Arc<str>>,
+    pub(super) transport_metrics: Option<MetricSource>,
     pub(super) node: NodeId,
     pub(super) cluster: Arc<str>,
     pub(super) clock: Clock,

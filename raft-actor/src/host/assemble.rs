@@ -74,6 +74,8 @@ pub(super) fn assemble(
         peers: builder.peers,
         snapshot_message_bytes_max: transport.snapshot_message_bytes_max(),
         address_rule: transport.address_rule(),
+        transport_metrics: transport.metrics(),
+        program_name: builder.program_name,
         disk_check: opened.home.disk_check(),
         groups,
     };

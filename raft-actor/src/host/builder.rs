@@ -44,6 +44,7 @@ pub struct HostBuilder {
     pub(super) founds_alone: bool,
     pub(super) labels: Labels,
     pub(super) program: ProgramInfo,
+    pub(super) program_name: Option<Arc<str>>,
     pub(super) member: MemberOptions,
     pub(super) placement: Placement,
     seed: Option<u64>,
@@ -68,6 +69,7 @@ impl Default for HostBuilder {
             founds_alone: false,
             labels: Labels::new(),
             program: ProgramInfo { version: env!("CARGO_PKG_VERSION").to_owned(), http_url: None },
+            program_name: None,
             member: MemberOptions::default(),
             placement: Placement::default(),
             seed: None,
@@ -194,6 +196,13 @@ impl HostBuilder {
     /// Default: that of this library. A text of more than 96 bytes is not sent.
     pub fn program_version(mut self, version: impl Into<String>) -> Self {
         self.program.version = version.into();
+        self
+    }
+
+    /// Sets the name of this program. Backups [contain it](crate::backup::BackupInfo::program), so that `raftctl restore` can say
+    /// what to start.
+    pub fn program_name(mut self, name: &str) -> Self {
+        self.program_name = Some(name.into());
         self
     }
 

@@ -31,8 +31,8 @@ use crate::replication::{SnapshotSendLimits, StreamContext};
 use crate::state_machine::snapshots::SnapshotStore;
 use crate::state_machine::waiters::WaiterLimit;
 use crate::state_machine::{
-    InitialState, LoadedMachineProgress, MachineActorSetup, MachineReportRecipients, REVISION, SharedSessions,
-    StateMachine, StateMachineActor, command,
+    InitialState, LoadedMachineProgress, MachineActorSetup, MachineReportRecipients, REVISION, RecentDigests,
+    SharedSessions, StateMachine, StateMachineActor, command,
 };
 use crate::transport::Outbound;
 
@@ -42,6 +42,7 @@ pub(super) struct GroupToStart<S> {
     pub(super) opened: OpenedGroup<S>,
     pub(super) loaded: LoadedMachineProgress,
     pub(super) config: MemberConfig,
+    pub(super) has_digest: bool,
     /// Seeds the group's random numbers, and distinguishes this run of the group from all others.
     pub(super) seed: u64,
     pub(super) lifetime: GroupLifetime,
@@ -76,7 +77,7 @@ struct StartedNode {
 impl HostActor {
     /// Starts a group, and returns its handle.
     pub(super) fn add_group<S: StateMachine>(&mut self, host: &Addr<Self>, new: GroupToStart<S>) -> RaftHandle<S> {
-        let GroupToStart { group, opened, loaded, config, seed, lifetime, hold } = new;
+        let GroupToStart { group, opened, loaded, config, has_digest, seed, lifetime, hold } = new;
         let OpenedGroup { mut machine, owner, recovered, snapshots } = opened;
         let (queue, node_queue) = RequestQueue::<S>::new(config.queue_limits, self.resources.clock.clone());
         let (version, views) = (machine.version(), Arc::clone(queue.views()));
@@ -89,7 +90,8 @@ impl HostActor {
         let machine = MachineToStart { version, revision, initial, queue: node_queue, into_actor };
         let opened = OpenedGroup { machine, owner, recovered, snapshots };
         let session = SessionState::shared(seed, config.session_lifetime);
-        let node = self.run_group(host, GroupToStart { group, opened, loaded, config, seed, lifetime, hold });
+        let node =
+            self.run_group(host, GroupToStart { group, opened, loaded, config, has_digest, seed, lifetime, hold });
         RaftHandle::new(HandleParts { gateway: Mutex::default(), queue, node, session })
     }
 
@@ -122,6 +124,9 @@ impl HostActor {
         let joining = move || of_joining.upgrade().map(|inbound| inbound.joining(group)).unwrap_or_default();
         let descriptions = move || of_labels.upgrade().map(|inbound| inbound.descriptions()).unwrap_or_default();
         let face = NodeChannels {
+            group: (lifetime == GroupLifetime::OfItsOwn).then_some(group),
+            program_name: self.resources.program_name.clone(),
+            transport_metrics: self.resources.transport_metrics.clone(),
             waiting_for: Box::new(move || inbound.upgrade()?.gate.try_missing_founders()),
             joining: Box::new(joining),
             descriptions: Box::new(descriptions),
@@ -149,12 +154,14 @@ impl HostActor {
             .insert(group, RunningGroup { node, thread: started.thread, snapshots, machine: started.machine, stopped });
         self.update_pulse_peers();
         self.send_pulse_if_due();
-        Arc::new(face)
+        let face = Arc::new(face);
+        self.resources.groups.record_handle(group, &face);
+        face
     }
 
     /// Starts a group's member on one of the host's nodes, and the actor of its state machine.
     fn start_node(&mut self, host: &Addr<Self>, new: GroupToStart<MachineToStart>) -> StartedNode {
-        let GroupToStart { group, opened, loaded, config, seed, .. } = new;
+        let GroupToStart { group, opened, loaded, config, has_digest, seed, .. } = new;
         let OpenedGroup { machine, owner, recovered, snapshots } = opened;
         let (resources, gate) = (Arc::clone(&self.resources), &self.inbound.gate);
         let clock = resources.clock.clone();
@@ -198,6 +205,7 @@ impl HostActor {
         let (inbound, configured) = (Arc::clone(&self.inbound), gate.configuration_index(group));
         let (apply_times, commit_times) = (Arc::clone(&latencies.apply), Arc::clone(&latencies.commit));
         let limit = waiter_limit.clone();
+        let digests = has_digest.then(|| Arc::new(RecentDigests::new(raft.log().last().index, node.recipient())));
         let start = move |local: Option<Rc<dyn Outbound>>| {
             let outbound = relay.map(|relay| Rc::new(relay) as Rc<dyn Outbound>).or(local)?;
             let observer = resources.observer.clone();
@@ -212,6 +220,7 @@ impl HostActor {
                 feedback: MachineReportRecipients { applied, stopped, snapshots: node.recipient() },
                 snapshots,
                 saves_here: resources.is_on_one_thread,
+                digests: digests.clone(),
                 clock,
                 apply_times,
                 exists,
@@ -248,6 +257,8 @@ impl HostActor {
                 snapshot_expansion: config.snapshot_expansion,
                 staggers_snapshots_from_bytes: config.staggers_snapshots_from_bytes,
                 spreads_leaders: config.spreads_leaders,
+                digests,
+                check_state_every: config.check_state_every,
                 run: seed,
             })
         };

@@ -1,13 +1,14 @@
 //! Records which groups a host has, and which of them run.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
 use litemap::LiteMap;
 use raft_actor_core::GroupId;
 use tokio::sync::watch;
 
 use super::GroupError;
+use crate::handle::{NodeChannels, RaftAdmin, StopReason};
 use crate::transport::ClientRequest;
 use crate::transport::client_notice::ClientNotice;
 
@@ -33,6 +34,8 @@ pub(super) enum GroupState {
 #[derive(Debug, Default)]
 pub(super) struct GroupTable {
     states: Mutex<LiteMap<GroupId, GroupState>>,
+    /// The latest handle of each group that was started. It does not keep the group running.
+    handles: Mutex<LiteMap<GroupId, Weak<NodeChannels>>>,
     /// Each thread that prepares the start of a group, for example by loading its state machine, holds a receiver. So a
     /// stopping host can wait for these threads.
     preparations: watch::Sender<()>,
@@ -40,7 +43,7 @@ pub(super) struct GroupTable {
 
 impl GroupTable {
     pub(super) fn new(states: LiteMap<GroupId, GroupState>) -> Self {
-        Self { states: Mutex::new(states), preparations: watch::Sender::new(()) }
+        Self { states: Mutex::new(states), handles: Mutex::default(), preparations: watch::Sender::new(()) }
     }
 
     fn lock(&self) -> MutexGuard<'_, LiteMap<GroupId, GroupState>> {
@@ -57,6 +60,18 @@ impl GroupTable {
             GroupState::Busy { .. } | GroupState::Destroyed => None,
         };
         states.iter().filter_map(|(group, state)| Some((*group, runs(state)?))).collect()
+    }
+
+    pub(super) fn record_handle(&self, group: GroupId, handle: &Arc<NodeChannels>) {
+        self.handles.lock().unwrap_or_else(PoisonError::into_inner).insert(group, Arc::downgrade(handle));
+    }
+
+    /// See [`RaftHost::admins`](super::RaftHost::admins).
+    pub(super) fn admins(&self) -> Vec<RaftAdmin> {
+        let handles = self.handles.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let handles = handles.iter().filter(|(group, _)| self.lock().get(group) != Some(&GroupState::Destroyed));
+        let is_wanted = |node: &Arc<NodeChannels>| !matches!(*node.stopped.borrow(), Some(StopReason::ShutDown));
+        handles.filter_map(|(_, handle)| handle.upgrade()).filter(is_wanted).map(RaftAdmin::new).collect()
     }
 
     /// Claims a group that does not exist, so that only the caller can create it.

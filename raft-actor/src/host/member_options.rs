@@ -24,6 +24,9 @@ const MESSAGE_OVERHEAD_BYTES: u64 = 1 << 20;
 /// Default size from which members take turns with their snapshots. A smaller one takes less time than a heartbeat.
 const STAGGERED_BYTES_MIN: u64 = 4 << 20;
 
+/// Default time between two automatic comparisons of the members' states.
+const CHECK_STATE_EVERY: Duration = Duration::from_secs(300);
+
 /// Options of this host's member of a group. An option that was not set has a default that depends on the builder.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct MemberOptions {
@@ -34,6 +37,7 @@ pub(crate) struct MemberOptions {
     pub(crate) snapshot_expansion: Option<u32>,
     pub(crate) staggers_snapshots_from_bytes: Option<u64>,
     pub(crate) spreads_leaders: Option<bool>,
+    pub(crate) check_state_every: Option<Duration>,
     pub(crate) log_tail_entries: Option<u64>,
     pub(crate) quiesce_after: Option<Duration>,
     /// Maximum drift of clocks for lease reads, in percent. `Some(None)`: the group has no lease reads.
@@ -61,6 +65,7 @@ pub(super) struct MemberConfig {
     pub(super) snapshot_expansion: u32,
     pub(super) staggers_snapshots_from_bytes: u64,
     pub(super) spreads_leaders: bool,
+    pub(super) check_state_every: Duration,
     pub(super) queue_limits: QueueLimits,
     pub(super) commands_version_max: u32,
     pub(super) waiters_max: u32,
@@ -90,6 +95,7 @@ impl MemberOptions {
             snapshot_expansion: self.snapshot_expansion.or(host.snapshot_expansion),
             staggers_snapshots_from_bytes: self.staggers_snapshots_from_bytes.or(host.staggers_snapshots_from_bytes),
             spreads_leaders: self.spreads_leaders.or(host.spreads_leaders),
+            check_state_every: self.check_state_every.or(host.check_state_every),
             commands_version_max: self.commands_version_max.or(host.commands_version_max),
             waiters_max: self.waiters_max.or(host.waiters_max),
             adds_nodes: self.adds_nodes.or(host.adds_nodes),
@@ -122,6 +128,7 @@ impl MemberOptions {
             snapshot_expansion: self.snapshot_expansion.unwrap_or(0),
             staggers_snapshots_from_bytes: self.staggers_snapshots_from_bytes.unwrap_or(STAGGERED_BYTES_MIN),
             spreads_leaders: self.spreads_leaders.unwrap_or(false),
+            check_state_every: self.check_state_every.unwrap_or(CHECK_STATE_EVERY),
             queue_limits: self.queue_limits,
             commands_version_max: self.commands_version_max.unwrap_or(u32::MAX),
             waiters_max: self.waiters_max.unwrap_or(DEFAULT_WAITERS_MAX),
@@ -241,6 +248,16 @@ macro_rules! member_option_setters {
         /// [priorities](Self::election_priority).
         pub fn spread_leaders(mut self, spreads: bool) -> Self {
             self.member.spreads_leaders = Some(spreads);
+            self
+        }
+
+        /// Sets how often a leader lets the members compare the [digests](crate::StateMachine::digest) of their states. Default:
+        /// five minutes. Zero means only [on request](crate::RaftAdmin::check_state).
+        ///
+        /// An idle group that has agreed is not checked again. A large state is checked less often, so that its digests take
+        /// about a hundredth of one processor at most.
+        pub fn check_state_every(mut self, interval: std::time::Duration) -> Self {
+            self.member.check_state_every = Some(interval);
             self
         }
 

@@ -17,7 +17,7 @@ use super::member_options::{MemberConfig, MemberOptions};
 use super::open_storage::{StorageLocation, destroy_group, found_group, join_group};
 use super::start_group::GroupLifetime;
 use super::{GroupError, StartError};
-use crate::handle::{HostShutdownHandle, RaftHandle, StopReason};
+use crate::handle::{HostShutdownHandle, RaftAdmin, RaftHandle, StopReason};
 use crate::log_storage::{LogStorage, RunOnLog};
 use crate::state_machine::StateMachine;
 
@@ -120,6 +120,12 @@ impl RaftHost {
     /// [open](Self::open_group) those that you need.
     pub fn groups(&self) -> BTreeMap<GroupId, bool> {
         self.shared.groups.existing_groups()
+    }
+
+    /// Returns the operator's handle of each group that runs, in the order of their [ids](RaftAdmin::group). A group that
+    /// has [stopped](RaftAdmin::stopped) because of an error is among them while the application keeps its handle.
+    pub fn admins(&self) -> Vec<RaftAdmin> {
+        self.shared.groups.admins()
     }
 
     /// Creates a group that this host does not have, and starts it with this state machine. Returns when the group

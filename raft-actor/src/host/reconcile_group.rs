@@ -136,7 +136,8 @@ impl<S: StateMachine> OpenedGroup<S> {
             }
             let known = machine.version();
             sessions.replace(load(machine, known, &mut file.body())?);
-            let mut loaded = LoadedMachineProgress { covered: file.meta().clone(), sessions, stored };
+            // The state machine may have replaced its files, and its records with them.
+            let mut loaded = LoadedMachineProgress { covered: file.meta().clone(), sessions, stored: None };
             loaded.persist_loaded_snapshot(machine, owner)?;
             return Ok(loaded);
         }

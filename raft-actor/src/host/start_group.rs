@@ -42,6 +42,8 @@ impl RaftHost {
     ) -> Result<RaftHandle<S>, GroupError> {
         let home = &self.shared.home;
         let may_block = !home.is_memory() || machine.on_disk().is_some();
+        // Ask before the state is loaded, because the answer may be a copy of it.
+        let has_digest = machine.digest().is_some();
         let snapshots = {
             let home = home.clone();
             self.run_blocking(may_block, move || home.snapshots(group)).await?.map_err(StartError::from)?
@@ -76,7 +78,7 @@ impl RaftHost {
         let starts = self.shared.starts.fetch_add(1, Ordering::Relaxed);
         let seed = self.shared.defaults.seed.wrapping_add(starts.wrapping_mul(0x9e37_79b9_7f4a_7c15));
         let hold = Arc::clone(&self.shared.hold);
-        let new = GroupToStart { group, opened, loaded, config, seed, lifetime, hold };
+        let new = GroupToStart { group, opened, loaded, config, has_digest, seed, lifetime, hold };
         let run = move |host: &mut HostActor, ctx: &mut Context<HostActor>| {
             // A host with only one group connects to others here, when that group is ready to run.
             host.connect()?;

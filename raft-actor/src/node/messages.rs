@@ -18,7 +18,7 @@ use crate::handle::{
 };
 use crate::log_storage::{DiskSpaceNotice, StorageFailed};
 use crate::replication::{DataForPeerUnreadable, PeerUnreachable, SnapshotReceived};
-use crate::state_machine::{Applied, SnapshotDone, StateMachineStopped};
+use crate::state_machine::{Applied, CheckReached, SnapshotDone, StateMachineStopped};
 use crate::transport::{ClientRequest, DirectoryId, FlowControlCredit, Outbound};
 
 /// Defines `MemberMessage` with a variant for each type. The rare large ones are boxed, to keep the inbox small.
@@ -50,7 +50,7 @@ member_messages! {
         PeerMessageReceived, RemoteClientRequest, ForwardNotSent, PeerUnreachable, PeerExited, HostSilent, PeerIntroduced,
         PeerMoved, VotingPermission, StartMember, StopMember,
         // From the log, the state machine and the replication streams.
-        StorageFailed, DiskSpaceNotice, Applied, StateMachineStopped, SnapshotDone, DataForPeerUnreadable,
+        StorageFailed, DiskSpaceNotice, Applied, StateMachineStopped, SnapshotDone, CheckReached, DataForPeerUnreadable,
         // From the handles.
         DirectRequest, TransferLeadership, RequestSnapshot, RequestSnapshotFile, RequestSnapshotStream, SubscribeWithStatus,
         // From work that the member has started on other threads.

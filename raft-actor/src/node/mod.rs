@@ -17,6 +17,7 @@
 //! | `snapshots` | takes, sends and installs snapshots, and frees disk space with them |
 //! | `time` | the timer, late heartbeats, the log time, the state machine's alarm, and leases |
 //! | `speed` | finds what is slow, and keeps the leadership away from it |
+//! | `state_checks` | compare the states of the members |
 //! | `commit_notices` | tell followers of a commit before the next heartbeat |
 //! | `status`, `shutdown` | what a member reports, and how it stops in order |
 //! | `setup` | what a member shares with its host and its handles |
@@ -53,6 +54,7 @@ mod setup;
 mod shutdown;
 mod snapshots;
 mod speed;
+mod state_checks;
 mod status;
 mod time;
 mod versions;

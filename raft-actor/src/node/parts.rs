@@ -9,7 +9,7 @@
 use raft_actor_core::{LogIndex, NodeId, Role, Term, Time};
 
 use super::context::PartContext;
-use super::{MemberSetup, MembersChanged, membership, requests, shutdown, snapshots, speed, time};
+use super::{MemberSetup, MembersChanged, membership, requests, shutdown, snapshots, speed, state_checks, time};
 use crate::handle::StopReason;
 
 /// The state of one feature of a member.
@@ -188,5 +188,6 @@ parts! {
     waiting_reads: requests::waiting_reads::WaitingReads,
     speeds: speed::Speeds,
     leader_spread: membership::leader_spread::LeaderSpread,
+    state_checks: state_checks::StateChecks,
     shutdown: shutdown::Shutdown,
 }

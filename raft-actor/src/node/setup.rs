@@ -17,7 +17,9 @@ use crate::log_storage::LogCounters;
 use crate::observer::Observer;
 use crate::replication::StreamContext;
 use crate::state_machine::waiters::{WaiterLimit, WaitingReadsNotice};
-use crate::state_machine::{Apply, GetDueAlarm, InlineMachine, Query, RestoreSnapshot, SharedSessions, TakeSnapshot};
+use crate::state_machine::{
+    Apply, GetDueAlarm, InlineMachine, Query, RecentDigests, RestoreSnapshot, SharedSessions, TakeSnapshot,
+};
 
 /// The state machine's actor, without the types that the application defines.
 #[derive(Clone)]
@@ -105,6 +107,10 @@ pub(crate) struct MemberSetup {
     pub(crate) staggers_snapshots_from_bytes: u64,
     /// See [`HostBuilder::spread_leaders`](crate::HostBuilder::spread_leaders).
     pub(crate) spreads_leaders: bool,
+    /// The digests of the state machine, if it gives any.
+    pub(crate) digests: Option<Arc<RecentDigests>>,
+    /// See [`HostBuilder::check_state_every`](crate::HostBuilder::check_state_every).
+    pub(crate) check_state_every: Duration,
     /// A number that differs each time the node starts.
     pub(crate) run: u64,
 }

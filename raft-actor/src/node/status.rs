@@ -1,5 +1,6 @@
 //! How a member reports its role to subscribers, and its status to handles.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -32,6 +33,7 @@ pub(super) struct StatusPublisher {
     /// The core numbers each case in which another member has lost entries. This is the last one that was reported.
     losses_reported: u64,
     slow: Vec<Slowness>,
+    diverged: Box<[NodeId]>,
     /// The term that this member leads.
     led_term: Option<Term>,
 }
@@ -47,6 +49,7 @@ impl StatusPublisher {
             was_removed: false,
             losses_reported: 0,
             slow: Vec::new(),
+            diverged: Box::default(),
             led_term: None,
         }
     }
@@ -64,6 +67,13 @@ impl StatusPublisher {
     pub(super) fn set_slow(&mut self, slow: Vec<Slowness>) {
         if self.slow != slow {
             self.slow = slow;
+            self.mark_urgent();
+        }
+    }
+
+    pub(super) fn set_diverged(&mut self, members: &BTreeSet<NodeId>) {
+        if !members.iter().eq(&self.diverged) {
+            self.diverged = members.iter().copied().collect();
             self.mark_urgent();
         }
     }
@@ -166,6 +176,7 @@ fn build(cx: &PartContext<'_>) -> Arc<Status> {
     status.cannot_apply = cx.shared.apply.cannot_apply().cloned();
     status.was_removed = cx.shared.status.was_removed;
     status.slow.clone_from(&cx.shared.status.slow);
+    status.diverged = cx.shared.status.diverged.to_vec();
     Arc::new(status)
 }
 

@@ -17,7 +17,7 @@ use super::sessions::SharedSessions;
 use super::snapshots::{ReceivedSnapshot, SnapshotError, SnapshotStore};
 use super::streaming::StreamedSnapshot;
 use super::waiters::Waiters;
-use super::{DueAlarm, StateMachine, Versions};
+use super::{DueAlarm, RecentDigests, StateMachine, Versions};
 use crate::callers::{AnswerSink, Failure, StopReason};
 use crate::clock::{Clock, SimulatedWork};
 use crate::latency::Histogram;
@@ -135,6 +135,8 @@ pub(crate) struct MachineActorSetup {
     pub(crate) snapshots: SnapshotStore,
     /// Whether snapshots are written on this actor's thread, because no other thread may be started.
     pub(crate) saves_here: bool,
+    /// Where the digests of the state go, if the state machine gives any.
+    pub(crate) digests: Option<Arc<RecentDigests>>,
     pub(crate) feedback: MachineReportRecipients,
     pub(crate) clock: Clock,
     /// Where the actor records how long the entries of each [`Apply`] take.

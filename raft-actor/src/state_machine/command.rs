@@ -15,6 +15,8 @@
 //! members of all builds take the time from it. The tick before a group's first command can end with the
 //! [initial state](super::InitialState), which builds up to version 0.1.1 skip.
 //!
+//! The entry of a *check* has the same form with another name. All members take a [digest](super::Digest) of their state there.
+//!
 //! An entry with a version says which version of commands the group uses from there on. A build that does not know this
 //! kind of entry stops applying at it, so it cannot apply later commands in another way than the others do. Builds up
 //! to version 0.1.1 stop at an entry with a [revision](super::Versions) in the same way, because it is too long for them.
@@ -95,6 +97,16 @@ pub(crate) fn tick(given: LeaderStamp) -> [u8; TICK_BYTES] {
     let mut framed = [0; TICK_BYTES];
     keep_alive(CLOCK, 0, &mut &mut framed[..]).expect("the name is short");
     stamp(&mut framed, given);
+    framed
+}
+
+/// The client's name in the entry of a check.
+pub(crate) const CHECK: &str = "\0check";
+
+/// Creates the entry at which all members take a digest of their state. The leader has to stamp it.
+pub(crate) fn check_entry() -> Vec<u8> {
+    let mut framed = Vec::new();
+    keep_alive(CHECK, 0, &mut framed).expect("the name is short");
     framed
 }
 

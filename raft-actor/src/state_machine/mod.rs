@@ -17,8 +17,10 @@ use serde::de::DeserializeOwned;
 mod actor;
 mod alarm;
 mod background;
+mod blocking_runtime;
 pub(crate) mod command;
 mod context;
+mod digest;
 mod initial_state;
 pub(crate) mod on_disk;
 mod replay;
@@ -44,10 +46,13 @@ pub(crate) use actor::{
     SnapshotDone, StateMachineActor, StateMachineStopped, TakeSnapshot,
 };
 pub(crate) use alarm::{DueAlarm, GetDueAlarm};
+pub use blocking_runtime::BlockingRuntime;
 pub use context::{QueryContext, Stamped};
+pub use digest::Digest;
+pub(crate) use digest::{CheckReached, RecentDigests};
 #[doc(hidden)]
 pub use initial_state::InitialState;
-pub use on_disk::{MachineError, OnDisk, Records, StateOwner};
+pub use on_disk::{MachineError, OnDisk, Records, StateOwner, check_on_disk};
 pub(crate) use replay::{LoadedMachineProgress, Replay};
 pub(crate) use requests::{ReadRequests, WriteRequests};
 pub(crate) use runner::{panic_message, run_query};
@@ -62,7 +67,7 @@ pub use view::View;
 /// A deterministic state machine that the cluster keeps identical on all members.
 ///
 /// `apply` must depend on the state and the command alone: no clock, no random numbers, no iteration over a `HashMap`,
-/// no I/O. Otherwise the states of the members diverge without any error.
+/// no I/O. Otherwise the states of the members diverge, which only a [digest](StateMachine::digest) shows.
 ///
 /// Commands, responses, queries and answers travel between nodes as MessagePack with named fields, so a field with
 /// `#[serde(default)]` can be added later. Every value that serde can read back is restored exactly, including
@@ -249,6 +254,17 @@ pub trait StateMachine: Snapshot + Send + 'static {
     /// queries. A view must contain everything that was applied before. It may also show later commands, but none
     /// of them in part.
     fn view(&self) -> Option<View<Self>> {
+        None
+    }
+
+    /// Returns the present state for a comparison with the other members, which finds an `apply` that is not deterministic.
+    /// For a state that is `Clone + Serialize`, write `Some(Digest::of(self.clone()))`. A database begins a read transaction,
+    /// and passes it to [`Digest::of_bytes`].
+    ///
+    /// No command is applied during this call, as during [`freeze`](Snapshot::freeze). The hash is computed on another thread.
+    /// The members compare their digests [from time to time](crate::HostBuilder::check_state_every), and
+    /// [on request](crate::RaftAdmin::check_state). If this returns `None` at the start, which is the default, they never do.
+    fn digest(&self) -> Option<Digest> {
         None
     }
 

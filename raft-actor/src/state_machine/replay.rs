@@ -49,6 +49,7 @@ impl<S: StateMachine> Replay<S> {
             stored,
             snapshots,
             saves_here: true,
+            digests: None,
             feedback,
             clock,
             apply_times: Arc::default(),

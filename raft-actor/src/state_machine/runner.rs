@@ -20,7 +20,7 @@ use super::snapshots::{ReceivedSnapshot, SnapshotError, SnapshotStore};
 use super::streaming::StreamedSnapshot;
 use super::variants::{ProbeDecoder, VariantRecorder};
 use super::waiters::Waiters;
-use super::{ApplyContext, DueAlarm, QueryContext, ReadRequests, StateMachine, Versions, alarm};
+use super::{ApplyContext, DueAlarm, QueryContext, ReadRequests, RecentDigests, StateMachine, Versions, alarm};
 use crate::callers::observation::{ObservedAnswer, ObservedReads, fingerprint};
 use crate::callers::{AnswerSink, Failure, StopReason};
 use crate::clock::Clock;
@@ -57,6 +57,8 @@ pub(super) struct MachineRunner<S: StateMachine> {
     gaps: IndexGaps,
     pub(super) snapshots: SnapshotStore,
     pub(super) saves_here: bool,
+    pub(super) digests: Option<Arc<RecentDigests>>,
+    commits_each_command: bool,
     /// Set when the state machine must not be used any more. Every later caller gets this error.
     pub(super) halted: Option<Failure>,
     pub(super) feedback: MachineReportRecipients,
@@ -69,7 +71,7 @@ pub(super) struct MachineRunner<S: StateMachine> {
 }
 
 impl<S: StateMachine> MachineRunner<S> {
-    pub(super) fn new(machine: S, views: Arc<Views<S>>, parts: MachineActorSetup) -> Self {
+    pub(super) fn new(mut machine: S, views: Arc<Views<S>>, parts: MachineActorSetup) -> Self {
         let MachineActorSetup { owner, covered, sessions, stored, snapshots, saves_here, feedback, clock, .. } = parts;
         let (time_ms, version) = sessions.time_and_version();
         let gaps = sessions.lock().gaps.clone();
@@ -84,6 +86,8 @@ impl<S: StateMachine> MachineRunner<S> {
             ),
             lacks_revision: false,
             undecodable: None,
+            digests: parts.digests,
+            commits_each_command: machine.on_disk().is_some_and(|disk| disk.commits_each_command()),
             owner,
             machine,
             covered,
@@ -188,9 +192,17 @@ impl<S: StateMachine> MachineRunner<S> {
                 self.apply_deduplicated(&once, stamp, position, command, replies.has_callers())?
             }
             (Some((once, stamp)), None) if self.sessions.keep_alive(&once, stamp) => CommandOutcome::KeptAlive(stamp),
-            (Some(_), None) => CommandOutcome::Failed(Failure::SessionExpired),
+            (Some((once, _)), None) => {
+                if self.digests.is_some() && once.client == command::CHECK {
+                    self.begin_digest(position.index).map_err(HaltReason::Failed)?;
+                }
+                CommandOutcome::Failed(Failure::SessionExpired)
+            }
             (None, None) => return Err(poison("neither a command nor a session".to_owned())),
         };
+        if self.commits_each_command && framed.command.is_some() {
+            self.commit().map_err(HaltReason::Failed)?;
+        }
         replies.reply_to(position.index, outcome);
         Ok(())
     }

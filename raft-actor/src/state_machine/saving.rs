@@ -79,6 +79,8 @@ impl<S: StateMachine> MachineRunner<S> {
 
     /// If the state machine is on disk, commits the state that it has loaded, and makes it durable.
     fn commit_loaded_state(&mut self) -> Result<(), MachineError> {
+        // The state machine may have replaced its files, and its records with them.
+        self.stored = None;
         self.commit()?;
         // Without this sync, a crash could bring back an older state, while the entries after it may already be purged
         // from the log.

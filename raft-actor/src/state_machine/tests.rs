@@ -222,6 +222,7 @@ fn parts(node: &Addr<FakeNode>, applied: LogIndex, snapshots: SnapshotStore) -> 
         configured_at: LogPosition::ZERO,
     };
     MachineActorSetup {
+        digests: None,
         apply_times: Arc::default(),
         owner: StateOwner { cluster: "tests".into(), group: GroupId::new(1) },
         covered,

@@ -21,6 +21,7 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::OwnedSemaphorePermit;
 
 use crate::envelope::{Envelope, Forward, ForwardError, ForwardReply};
+use crate::metrics::Metrics;
 
 pub(crate) use founding::{Founding, FoundingWithPeers};
 pub use local::{LocalNetwork, LocalTransport};
@@ -70,7 +71,15 @@ pub trait Transport: Send + 'static {
     fn reconnect_delay_max(&self) -> Duration {
         Duration::ZERO
     }
+
+    /// Returns a function that adds the figures of this transport to the metrics of its host, for as long as that runs.
+    fn metrics(&self) -> Option<MetricSource> {
+        None
+    }
 }
+
+/// Adds the present figures of a transport to the metrics of its host.
+pub type MetricSource = Arc<dyn Fn(&mut Metrics) + Send + Sync>;
 
 /// Parses an address. Returns it in a canonical form, which is the same for all spellings of the address. If the
 /// address is invalid, returns a sentence that explains the problem to the person who wrote it.

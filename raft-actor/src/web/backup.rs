@@ -15,7 +15,7 @@ use tokio::time::timeout;
 
 use super::bad_request::BadRequest;
 use super::status::{Freshness, FreshnessQuery};
-use super::{TargetNode, is_foreign_page};
+use super::{Target, is_foreign_page};
 use crate::backup::{BackupStream, TakeBackupError};
 use crate::tasks::start_blocking;
 use crate::{NodeId, ReadError, TakeSnapshotError};
@@ -34,7 +34,8 @@ const PIECE_TIMEOUT: Duration = Duration::from_secs(60);
 const FORMAT_HEADER: &str = "Raft-Backup-Format";
 
 /// `GET /raft/backup`: the state of the group, as a file for `raftctl restore`.
-pub(super) async fn backup(http: HttpRequest, TargetNode(node): TargetNode) -> actix_web::Result<HttpResponse> {
+pub(super) async fn backup(http: HttpRequest, target: Target) -> actix_web::Result<HttpResponse> {
+    let node = target.chosen_group()?;
     // Such a page could not read the answer, but the node would save its whole state for it.
     if is_foreign_page(&http) {
         return Err(BadRequest::ForeignPage.into());
@@ -158,7 +159,7 @@ mod tests {
         let snapshot = store.write(&meta, |out| out.write_all(&vec![7; bytes])).expect("there is room");
         let turns = Arc::new(Semaphore::new(1));
         let turn = Arc::clone(&turns).try_acquire_owned().expect("it is free");
-        (Backup::new("shop", snapshot, false, turn), turns)
+        (Backup::new("shop", None, snapshot, false, turn), turns)
     }
 
     async fn length(pieces: impl Stream<Item = io::Result<Bytes>>) -> u64 {

@@ -28,6 +28,12 @@ pub(super) enum BadRequest {
     /// The request has a condition that the route cannot evaluate.
     #[error("this path does not support the header {header}, so nothing was done")]
     Precondition { header: HeaderName },
+    /// The host does not run the group, or none at all.
+    #[error("this host runs no such group; raftctl groups lists those that it runs")]
+    NoSuchGroup,
+    /// The request is for one group, and does not say which.
+    #[error("this host has {count} groups; choose one with ?group=N, or with --group N of raftctl")]
+    GroupMissing { count: usize },
     /// The path exists, but not with this method.
     #[error("this path takes {allowed}")]
     WrongMethod { allowed: &'static str },
@@ -38,10 +44,12 @@ impl BadRequest {
     pub(super) fn parse_query<T: DeserializeOwned>(http: &HttpRequest, known: &str) -> Result<T, Self> {
         let parse =
             |query: &str| Query::<T>::from_query(query).map(Query::into_inner).map_err(|error| error.to_string());
-        parse(http.query_string()).map_err(|error| {
+        // All routes take this parameter, and `Target` has read it.
+        let pairs: Vec<&str> = http.query_string().split('&').filter(|pair| !pair.starts_with("group=")).collect();
+        parse(&pairs.join("&")).map_err(|error| {
             // The parser does not say which value it cannot read. That parameter alone gives the same error.
             let is_cause = |pair: &&str| !error.contains("missing field") && parse(pair).is_err_and(|own| own == error);
-            let cause = http.query_string().split('&').find(is_cause);
+            let cause = pairs.iter().copied().find(is_cause);
             let cause = cause.map(|pair| format!("{pair:.100} is not valid: ")).unwrap_or_default();
             let reason = error.trim_start_matches("Query deserialize error: ");
             Self::Parameter { detail: format!("{cause}{reason}; known here: {known}") }
@@ -58,6 +66,8 @@ impl BadRequest {
             Self::ForeignPage => "foreign_page",
             Self::Precondition { .. } => "bad_precondition",
             Self::WrongMethod { .. } => "wrong_method",
+            Self::NoSuchGroup => "no_such_group",
+            Self::GroupMissing { .. } => "group_missing",
         }
     }
 }
@@ -68,6 +78,8 @@ impl ResponseError for BadRequest {
             Self::Parameter { .. } | Self::Transfer { .. } | Self::Membership { .. } | Self::Precondition { .. } => {
                 StatusCode::BAD_REQUEST
             }
+            Self::GroupMissing { .. } => StatusCode::BAD_REQUEST,
+            Self::NoSuchGroup => StatusCode::NOT_FOUND,
             Self::ForeignPage => StatusCode::FORBIDDEN,
             Self::BodyTooSlow { .. } => StatusCode::REQUEST_TIMEOUT,
             Self::WrongMethod { .. } => StatusCode::METHOD_NOT_ALLOWED,

@@ -11,7 +11,7 @@ use tokio::time::Instant;
 
 use super::bad_request::BadRequest;
 use super::status::StatusResponse;
-use super::{PageOptions, TargetNode};
+use super::{PageOptions, Target};
 use crate::events::Events;
 use crate::handle::EventStreamFactory;
 
@@ -34,7 +34,8 @@ pub(super) struct EventsQuery {
 }
 
 /// `GET /raft/events`: the present status of this node, and then everything that happens in it until it stops.
-pub(super) async fn events(http: HttpRequest, TargetNode(node): TargetNode) -> actix_web::Result<HttpResponse> {
+pub(super) async fn events(http: HttpRequest, target: Target) -> actix_web::Result<HttpResponse> {
+    let node = target.first_group()?;
     let parameters: EventsQuery = BadRequest::parse_query(&http, "per_second=EVENTS")?;
     let limit = parameters.per_second.map(|per_second| RateLimit::new(per_second.max(2)));
     let page = http.app_data::<PageOptions>().cloned();
@@ -58,10 +59,10 @@ fn headers() -> HttpResponseBuilder {
 
 /// The node's status, sent as the first message of an event stream and again after events were left out.
 #[derive(Serialize)]
-struct InitialStatus<'a> {
+struct InitialStatus {
     event: &'static str,
     #[serde(flatten)]
-    status: StatusResponse<'a>,
+    status: StatusResponse,
 }
 
 /// Produces the lines of one event stream.

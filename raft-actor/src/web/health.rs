@@ -1,15 +1,18 @@
 //! `GET /health/live` and `GET /health/ready`, for load balancers and supervisors.
 
+use std::time::Duration;
+
 use actix_web::http::StatusCode;
 use actix_web::{HttpRequest, HttpResponse};
 use futures_util::FutureExt;
-use futures_util::future::join;
+use futures_util::future::{join, join_all};
 use raft_actor_core::DiskSpace;
 use serde_json::json;
 
-use super::not_ready::wrong_cluster;
-use super::{TargetNode, explained, request_timeout};
-use crate::Status;
+use super::not_ready::{naming_group, wrong_cluster};
+use super::{Target, explained, request_timeout};
+use crate::handle::GroupProblem;
+use crate::{RaftAdmin, Status};
 
 #[cfg(test)]
 mod tests;
@@ -20,9 +23,13 @@ const TIMEOUT_MS_DEFAULT: u64 = 900;
 /// `GET /health/live`: 200 as long as the node runs. If it does not, only a restart can help. A restart helps neither
 /// against a disk that hangs nor against one that is full, and the node goes on by itself when its disk does. So the disk
 /// does not matter here.
-pub(super) async fn live(TargetNode(node): TargetNode) -> HttpResponse {
-    match node.stopped().now_or_never() {
-        None => HttpResponse::Ok().json(json!({ "node_id": node.status().node_id })),
+pub(super) async fn live(target: Target) -> HttpResponse {
+    let (node_id, stopped) = match target {
+        Target::Group(node) => (node.status().node_id, node.stopped().now_or_never()),
+        Target::Host(host) => (host.node(), host.stopped().now_or_never()),
+    };
+    match stopped {
+        None => HttpResponse::Ok().json(json!({ "node_id": node_id })),
         Some(reason) => unhealthy_response("node_stopped", &format!("this node stopped: {reason}")),
     }
 }
@@ -31,17 +38,44 @@ pub(super) async fn live(TargetNode(node): TargetNode) -> HttpResponse {
 /// such a read: the leader confirms that a majority still follows it, and this node applies everything that is
 /// committed. In addition, the node's own disk has to confirm a write, and the node must be able to take entries and vote.
 /// Otherwise an upgrade that restarts one node after another would stop the next one too early.
-pub(super) async fn ready(http: HttpRequest, TargetNode(node): TargetNode) -> actix_web::Result<HttpResponse> {
+///
+/// A host is ready if all groups are of which it is a member. It does that work only for the first one, and for those whose status
+/// leaves a doubt, because it would otherwise keep quiescent groups awake.
+pub(super) async fn ready(http: HttpRequest, target: Target) -> actix_web::Result<HttpResponse> {
     let timeout = request_timeout(&http, TIMEOUT_MS_DEFAULT)?;
+    let mut groups = match target {
+        Target::Group(node) => return group_ready(&node, timeout).await,
+        Target::Host(host) => host.admins(),
+    };
+    groups.sort_by_cached_key(|node| node.problem() == Some(GroupProblem::NotMember));
+    let Some((first, others)) = groups.split_first() else {
+        return Ok(unhealthy_response("no_such_group", "this host runs no group"));
+    };
+    let is_in_doubt = |node: &&RaftAdmin| match node.problem() {
+        Some(GroupProblem::NotMember) => false,
+        Some(problem) if problem <= GroupProblem::DiskFull => true,
+        Some(_) | None => Some(node.status()).is_some_and(|status| status.last_applied < status.last_log_index),
+    };
+    let asked: Vec<_> = [first].into_iter().chain(others.iter().filter(is_in_doubt)).collect();
+    for (node, response) in asked.iter().zip(join_all(asked.iter().map(|node| group_ready(node, timeout))).await) {
+        let response = response.unwrap_or_else(|error| error.error_response());
+        if !response.status().is_success() {
+            return Ok(naming_group(node, response));
+        }
+    }
+    Ok(HttpResponse::Ok().json(json!({ "groups": groups.len() })))
+}
+
+async fn group_ready(node: &RaftAdmin, timeout: Duration) -> actix_web::Result<HttpResponse> {
     if let Some((error, detail)) = degraded_reason(&node.status()) {
         return Ok(unhealthy_response(error, detail));
     }
-    if let Some(detail) = wrong_cluster(&node) {
+    if let Some(detail) = wrong_cluster(node) {
         return Ok(unhealthy_response("wrong_cluster", &detail));
     }
     let disk = tokio::time::timeout(timeout, node.check_disk());
     let (read, disk) = join(node.with_timeout(timeout).read_barrier(), disk).await;
-    read.map_err(explained(&node))?;
+    read.map_err(explained(node))?;
     Ok(match disk {
         Ok(Ok(())) => HttpResponse::Ok().json(json!({ "leader_id": node.status().leader_id })),
         Ok(Err(error)) => unhealthy_response("disk", &error.to_string()),

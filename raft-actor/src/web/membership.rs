@@ -4,13 +4,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use actix_web::{HttpRequest, HttpResponse, web};
+use futures_util::future::join_all;
 use raft_actor_core::{DesiredMembership, NodeId};
 use serde::Deserialize;
 use serde::de::{Deserializer, Error, MapAccess, Visitor};
 use serde_json::json;
 
 use super::bad_request::BadRequest;
-use super::{TIMEOUT_MS_DEFAULT, TargetNode, explained, read_body, request_timeout, timeout};
+use super::not_ready::naming_group;
+use super::{TIMEOUT_MS_DEFAULT, Target, explained, read_body, request_timeout, timeout};
+use crate::handle::{CanStopError, GroupProblem};
 
 /// Maximum size of the body. This is enough for a thousand members.
 const BODY_BYTES_MAX: usize = 64 * 1024;
@@ -71,9 +74,10 @@ fn deserialize_unique_keys<'de, D: Deserializer<'de>>(deserializer: D) -> Result
 /// `POST /raft/membership`: 200 once the cluster has these members. Any node accepts the request.
 pub(super) async fn membership(
     http: HttpRequest,
-    TargetNode(node): TargetNode,
+    target: Target,
     body: web::Payload,
 ) -> actix_web::Result<HttpResponse> {
+    let node = target.chosen_group()?;
     let timeout = request_timeout(&http, TIMEOUT_MS_DEFAULT)?;
     let bad = |detail: String| BadRequest::Membership { detail };
     let body = read_body(body, BODY_BYTES_MAX, timeout, bad).await?;
@@ -93,7 +97,7 @@ pub(super) async fn membership(
 }
 
 /// `GET /raft/can-stop?id=2`: 200 if the cluster keeps a majority without that node. Any node accepts the request.
-pub(super) async fn can_stop(http: HttpRequest, TargetNode(node): TargetNode) -> actix_web::Result<HttpResponse> {
+pub(super) async fn can_stop(http: HttpRequest, target: Target) -> actix_web::Result<HttpResponse> {
     #[derive(Deserialize)]
     #[serde(deny_unknown_fields)]
     struct MembershipQuery {
@@ -101,9 +105,38 @@ pub(super) async fn can_stop(http: HttpRequest, TargetNode(node): TargetNode) ->
         timeout_ms: Option<u64>,
     }
     let parameters: MembershipQuery = BadRequest::parse_query(&http, "id=NUMBER, timeout_ms=MILLISECONDS")?;
-    let in_time = node.with_timeout(timeout(parameters.timeout_ms.unwrap_or(TIMEOUT_MS_DEFAULT))?);
-    in_time.can_stop(parameters.id.into()).await.map_err(explained(&node))?;
-    Ok(HttpResponse::Ok().json(json!({ "id": parameters.id, "can_stop": true })))
+    let (id, timeout) = (NodeId::from(parameters.id), timeout(parameters.timeout_ms.unwrap_or(TIMEOUT_MS_DEFAULT))?);
+    let mut answer = json!({ "id": id, "can_stop": true });
+    let host = match target {
+        Target::Group(node) => {
+            node.with_timeout(timeout).can_stop(id).await.map_err(explained(&node))?;
+            return Ok(HttpResponse::Ok().json(answer));
+        }
+        Target::Host(host) => host,
+    };
+    let (mut groups, mut shared) = (host.admins(), Vec::new());
+    groups.retain(|node| {
+        node.problem() != Some(GroupProblem::NotMember)
+            && (id != host.node() || node.problem() != Some(GroupProblem::Stopped))
+    });
+    for (node, outcome) in
+        groups.iter().zip(join_all(groups.iter().map(|node| node.with_timeout(timeout).can_stop(id))).await)
+    {
+        match outcome {
+            Ok(()) => shared.push(node),
+            Err(CanStopError::NotMember { .. }) => {}
+            Err(error) => return Ok(naming_group(node, explained(node)(error).error_response())),
+        }
+    }
+    answer["groups"] = shared.len().into();
+    if id != host.node() {
+        let node = shared.first().ok_or(CanStopError::NotMember { node: id })?;
+        answer["http"] = json!(node.programs().remove(&id).and_then(|program| program.http_url));
+        answer["detail"] =
+            format!("in the groups that it shares with node {}; if it has others, ask node {id} itself", host.node())
+                .into();
+    }
+    Ok(HttpResponse::Ok().json(answer))
 }
 
 /// Finds mistakes that do not depend on the present membership or leader.

@@ -2,7 +2,7 @@
 //! machine.
 //!
 //! [`admin_routes`] adds them to an application with one call. `raftctl`, Prometheus and load balancers can then use
-//! the application in the same way as `raft-kv`:
+//! the application. The crate `raft-actor-server` has them too, and adds tokens, `raftctl init` and `raftctl log-level`.
 //!
 //! | request | answer |
 //! |---|---|
@@ -13,6 +13,8 @@
 //! | `GET /raft/can-stop?id=2` | 200 `{"id":2,"can_stop":true}` if the cluster keeps a majority while that node is stopped; otherwise 409 |
 //! | `POST /raft/transfer` `{"to":2}` | 200 `{"leader_id":2,"term":N}` once that node is the leader; `{}` selects any other voter |
 //! | `POST /raft/snapshot` | 200 `{"index":N}` once this node has a durable snapshot of everything that it had applied |
+//! | `POST /raft/check` | 200 `{"index":N,"digests":{..},"agree":bool}` once the members have [compared their states](crate::RaftAdmin::check_state) |
+//! | `GET /raft/groups` | the leader, the members and the worst problem of each group |
 //! | `GET /raft/backup` | 200 with a [backup](crate::backup): the state at one moment after the request; with `?consistency=stale`, what this node has applied |
 //! | `GET /health/live` | 200 as long as the node runs |
 //! | `GET /health/ready` | 200 if this node can serve a write or a linearizable read now, and its disk confirms writes; otherwise 503 |
@@ -25,42 +27,43 @@
 //!
 //! [`page`] shows all of this to people: the cluster while it runs, in a browser.
 
-use std::future::{Ready, ready};
 use std::time::Duration;
 
-use actix_web::dev::{HttpServiceFactory, Payload};
+use actix_web::dev::HttpServiceFactory;
 use actix_web::http::header::{ALLOW, HeaderValue};
 use actix_web::middleware::from_fn;
-use actix_web::{Error, FromRequest, HttpRequest, HttpResponse, Resource, Responder, ResponseError, Route, web};
+use actix_web::{Error, FromRequest, HttpRequest, HttpResponse, Resource, ResponseError, Route, web};
 use futures_util::future::{FutureExt, LocalBoxFuture};
 use serde::Deserialize;
 
-use crate::{RaftAdmin, RaftHandle, StateMachine};
+use crate::{RaftHandle, StateMachine};
 
 mod backup;
 mod bad_request;
 mod events;
+mod groups;
 mod health;
 mod membership;
-mod metrics;
 mod not_ready;
 mod page;
 mod request_checks;
 mod snapshot;
 mod status;
+mod targets;
 mod transfer;
 
+pub use crate::Metrics;
 use bad_request::BadRequest;
-pub use metrics::Metrics;
 pub use not_ready::explained;
 pub use page::{PageOptions, allow_cross_origin, page};
 pub use request_checks::{is_foreign_page, precondition};
+use targets::{NodeFinder, Target};
 
 const TIMEOUT_MS_DEFAULT: u64 = 5_000;
 const TIMEOUT_MS_MAX: u64 = 600_000;
 
 /// Adds the routes of this [module](self). The application's data must contain the node's [`RaftHandle`], as for
-/// handlers that extract one. If a process has several nodes or groups, put the routes of each into a scope of its own.
+/// handlers that extract one. A host with several groups uses [`host_routes`] instead.
 ///
 /// Anyone who can reach these routes can change the membership, so do not make them public.
 ///
@@ -82,16 +85,24 @@ const TIMEOUT_MS_MAX: u64 = 600_000;
 /// # }
 /// ```
 pub fn admin_routes<S: StateMachine>(config: &mut web::ServiceConfig) {
-    add_routes(config, NodeFinder(|request| Ok(RaftHandle::<S>::extract(request).into_inner()?.admin())));
+    add_routes(config, NodeFinder::Group(|request| Ok(RaftHandle::<S>::extract(request).into_inner()?.admin())));
+}
+
+/// Adds the routes of this [module](self) for all groups of a host. The application's data must contain the
+/// [`RaftHost`](crate::RaftHost): `App::new().app_data(host.clone()).configure(host_routes)`.
+///
+/// `?group=N` chooses a group. Without it, the health checks, the metrics, `can-stop` and `/raft/groups` speak for the whole host,
+/// the status and the events are those of the first group, and changes and backups are refused.
+pub fn host_routes(config: &mut web::ServiceConfig) {
+    add_routes(config, NodeFinder::Host);
 }
 
 fn add_routes(config: &mut web::ServiceConfig, finder: NodeFinder) {
     let live: HandlerFuture = |_, node, _| Box::pin(health::live(node).map(Ok));
     let ready: HandlerFuture = |http, node, _| Box::pin(health::ready(http, node));
     let status: HandlerFuture = |http, node, _| Box::pin(status::status(http, node));
-    let metrics: HandlerFuture = |http, node, _| {
-        Box::pin(async move { Ok(metrics::metrics(node).await.respond_to(&http).map_into_boxed_body()) })
-    };
+    let metrics: HandlerFuture = |http, node, _| Box::pin(groups::metrics(http, node).map(Ok));
+    let groups: HandlerFuture = |_, node, _| Box::pin(groups::groups(node).map(Ok));
     let events: HandlerFuture = |http, node, _| Box::pin(events::events(http, node));
     let backup: HandlerFuture = |http, node, _| Box::pin(backup::backup(http, node));
     let can_stop: HandlerFuture = |http, node, _| Box::pin(membership::can_stop(http, node));
@@ -103,38 +114,19 @@ fn add_routes(config: &mut web::ServiceConfig, finder: NodeFinder) {
         .service(read("/health/ready", ready))
         .service(read("/raft/status", status))
         .service(read("/raft/metrics", metrics))
+        .service(read("/raft/groups", groups))
         .service(read("/raft/can-stop", can_stop))
         .service(cross_origin_get("/raft/events", finder, web::get().to(events), web::head().to(events::head)))
         .service(same_origin_get("/raft/backup", finder, web::get().to(backup), web::head().to(backup::head)))
         .service(posted("/raft/membership", |http, node, body| Box::pin(membership::membership(http, node, body))))
+        .service(posted("/raft/check", |http, node, _| Box::pin(groups::check(http, node))))
         .service(posted("/raft/snapshot", |http, node, _| Box::pin(snapshot::snapshot(http, node))))
         .service(posted("/raft/transfer", |http, node, body| Box::pin(transfer::transfer(http, node, body))));
 }
 
 /// The type of all route handlers. They share one type, because the compiler generates actix-web's code for a route
 /// again for each type.
-type HandlerFuture = fn(HttpRequest, TargetNode, web::Payload) -> LocalBoxFuture<'static, Result<HttpResponse, Error>>;
-
-/// Finds the node for a request, whatever the type of its state machine.
-#[derive(Clone, Copy)]
-struct NodeFinder(fn(&HttpRequest) -> Result<RaftAdmin, Error>);
-
-/// The Raft node that an HTTP request is for. Every handler needs it, so this is where requests are refused.
-struct TargetNode(RaftAdmin);
-
-impl FromRequest for TargetNode {
-    type Error = Error;
-    type Future = Ready<Result<Self, Error>>;
-
-    fn from_request(request: &HttpRequest, _: &mut Payload) -> Self::Future {
-        let NodeFinder(find) = request.app_data::<NodeFinder>().expect("each of these resources has one");
-        let refusal = match precondition(request) {
-            _ if !request.method().is_safe() && is_foreign_page(request) => Some(BadRequest::ForeignPage),
-            header => header.map(|header| BadRequest::Precondition { header }),
-        };
-        ready(refusal.map_or_else(|| find(request).map(Self), |refusal| Err(refusal.into())))
-    }
-}
+type HandlerFuture = fn(HttpRequest, Target, web::Payload) -> LocalBoxFuture<'static, Result<HttpResponse, Error>>;
 
 /// Returns a resource that can be read, also by [pages of other nodes](PageOptions). Load balancers use `HEAD`.
 fn cross_origin_get(path: &str, finder: NodeFinder, get: Route, head: Route) -> impl HttpServiceFactory + 'static {

@@ -42,6 +42,15 @@ where
     }
 }
 
+/// Adds to an error which of a host's groups it is about.
+pub(super) fn naming_group(node: &RaftAdmin, response: HttpResponse) -> HttpResponse {
+    let (status, body) = (response.status(), response.into_body().try_into_bytes().unwrap_or_default());
+    let mut body: Value = serde_json::from_slice(&body).unwrap_or_default();
+    body["detail"] = format!("group {}: {}", node.group(), body["detail"].as_str().unwrap_or_default()).into();
+    body["group"] = node.group().get().into();
+    HttpResponse::build(status).json(body)
+}
+
 /// Returns what is slow, if that may have caused the error with this body.
 fn slow_reason(node: &RaftAdmin, body: &Map<String, Value>) -> Option<String> {
     let status = node.status();
@@ -76,10 +85,12 @@ fn not_ready_reason(node: &RaftAdmin) -> Option<String> {
         return Some(format!("there is no leader, and {reason}"));
     }
     (status.voters.is_empty() && status.learners.is_empty()).then(|| {
-        let id = status.node_id;
+        let (id, group) = (status.node_id, node.node.group.map(|group| format!(" --group {group}")).unwrap_or_default());
+        // An application that embeds its node founds the cluster by itself.
+        let found = if node.node.program_name.is_some() { "raftctl init" } else { "start one node with HostBuilder::found" };
         format!(
-            "this node belongs to no cluster yet. Add it through a member: raftctl --node URL add {id}=HOST:PORT. Only \
-             if the cluster is new, found it: raftctl init"
+            "this node belongs to no cluster yet. Add it through a member: raftctl --node URL{group} add {id}=HOST:PORT. Only \
+             if the cluster is new, found it: {found}"
         )
     })
 }

@@ -1,14 +1,15 @@
 //! `GET /raft/status`.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use actix_web::{HttpRequest, HttpResponse};
 use raft_actor_core::NodeId;
 use serde::{Deserialize, Serialize};
 
 use super::bad_request::BadRequest;
-use super::{PageOptions, TIMEOUT_MS_DEFAULT, TargetNode, explained, timeout};
-use crate::handle::{Conflict, JoiningNode};
+use super::{PageOptions, TIMEOUT_MS_DEFAULT, Target, explained, timeout};
+use crate::handle::StatusReport;
 use crate::{RaftAdmin, Status};
 
 /// The query parameters of `GET /raft/status` and of `GET /raft/backup`.
@@ -38,21 +39,9 @@ pub(super) enum Freshness {
 
 /// The body of the response to `GET /raft/status`, and the status in a stream of events.
 #[derive(Serialize)]
-pub(super) struct StatusResponse<'a> {
+pub(super) struct StatusResponse {
     #[serde(flatten)]
-    status: &'a Status,
-    /// The first members that this node has not met yet. A new cluster begins only after the node has met all of them.
-    waiting_for: Vec<NodeId>,
-    /// The nodes that wait to be added.
-    joining: Vec<JoiningNode>,
-    /// Whether this node is not in the cluster that it is meant for.
-    wrong_cluster: bool,
-    /// The nodes of other clusters that this node has met lately.
-    conflicts: Vec<ExplainedConflict>,
-    /// The labels of the members.
-    labels: BTreeMap<NodeId, BTreeMap<String, String>>,
-    /// The versions of the members' programs.
-    versions: BTreeMap<NodeId, String>,
+    report: StatusReport,
     /// The HTTP addresses of the nodes, as far as the application knows them.
     http: Option<BTreeMap<NodeId, String>>,
     /// The HTTP addresses of removed nodes, as far as the application remembers them.
@@ -60,34 +49,20 @@ pub(super) struct StatusResponse<'a> {
     removed_http: BTreeMap<NodeId, String>,
 }
 
-impl<'a> StatusResponse<'a> {
+impl StatusResponse {
     /// Adds to a status of a node what its host and its application know.
-    pub(super) fn of(node: &RaftAdmin, status: &'a Status, page: Option<&PageOptions>) -> Self {
-        let explain = |conflict: Conflict| ExplainedConflict { detail: conflict.to_string(), conflict };
+    pub(super) fn of(node: &RaftAdmin, status: &Arc<Status>, page: Option<&PageOptions>) -> Self {
         Self {
-            status,
-            waiting_for: node.waiting_for(),
-            joining: node.joining(),
-            wrong_cluster: node.is_in_wrong_cluster(),
-            conflicts: node.conflicts().into_iter().map(explain).collect(),
-            labels: node.labels(),
-            versions: node.programs().into_iter().map(|(id, program)| (id, program.version)).collect(),
+            report: node.report_of(Arc::clone(status)),
             http: page.map(PageOptions::known_nodes),
             removed_http: page.map(PageOptions::removed_nodes).unwrap_or_default(),
         }
     }
 }
 
-/// A conflict, and its sentence for people.
-#[derive(Serialize)]
-struct ExplainedConflict {
-    detail: String,
-    #[serde(flatten)]
-    conflict: Conflict,
-}
-
 /// `GET /raft/status`: the status of this node. It only waits, and can only fail, with `consistency=linearizable`.
-pub(super) async fn status(http: HttpRequest, TargetNode(node): TargetNode) -> actix_web::Result<HttpResponse> {
+pub(super) async fn status(http: HttpRequest, target: Target) -> actix_web::Result<HttpResponse> {
+    let node = target.first_group()?;
     let parameters = FreshnessQuery::of(&http)?;
     match parameters.consistency {
         None | Some(Freshness::Stale) => {}

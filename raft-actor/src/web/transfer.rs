@@ -6,7 +6,7 @@ use serde::Deserialize;
 use serde_json::json;
 
 use super::bad_request::BadRequest;
-use super::{TIMEOUT_MS_DEFAULT, TargetNode, explained, read_body, request_timeout};
+use super::{TIMEOUT_MS_DEFAULT, Target, explained, read_body, request_timeout};
 
 /// Maximum size of the body.
 const BODY_BYTES_MAX: usize = 1024;
@@ -19,11 +19,8 @@ struct TransferRequest {
 }
 
 /// `POST /raft/transfer` `{"to":2}`: 200 once that node is the leader. Any node accepts the request.
-pub(super) async fn transfer(
-    http: HttpRequest,
-    TargetNode(node): TargetNode,
-    body: web::Payload,
-) -> actix_web::Result<HttpResponse> {
+pub(super) async fn transfer(http: HttpRequest, target: Target, body: web::Payload) -> actix_web::Result<HttpResponse> {
+    let node = target.chosen_group()?;
     let timeout = request_timeout(&http, TIMEOUT_MS_DEFAULT)?;
     let bad = |detail: String| BadRequest::Transfer { detail };
     let body = read_body(body, BODY_BYTES_MAX, timeout, bad).await?;

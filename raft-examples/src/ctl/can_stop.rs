@@ -46,7 +46,18 @@ impl MajorityCheckOptions {
 
 /// Asks whether node `id` can be stopped. With `--json`, a refusal is printed as an object, too.
 pub(super) fn can_stop(node: &NodeClient, out: Printer, id: u64) -> Result<(), Failure> {
-    let answer = match node.get(&format!("/raft/can-stop?id={id}&{}", node.leader_timeout_ms())) {
+    let ask = |node: &NodeClient| node.get(&format!("/raft/can-stop?id={id}&{}", node.leader_timeout_ms()));
+    let answer = match ask(node) {
+        // A host with groups knows only those that it shares with the node. So ask that one too, if it runs.
+        Ok(shared) if shared["http"].is_string() => {
+            let own = NodeClient::new(
+                shared["http"].as_str().unwrap_or_default(),
+                node.time_left(),
+                node.credentials().clone(),
+            );
+            own.and_then(|own| ask(&own))
+                .or_else(|failure| if matches!(failure, Failure::Refused { .. }) { Err(failure) } else { Ok(shared) })
+        }
         Err(Failure::Refused { error, .. }) if can_stop_by_status::is_unknown_question(node, &error) => {
             can_stop_by_status::can_stop(node, id).map(|detail| json!({ "id": id, "can_stop": true, "detail": detail }))
         }

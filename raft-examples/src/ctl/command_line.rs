@@ -3,25 +3,29 @@
 //! Other programs construct [`RaftCtl`] and match on its commands, so it cannot grow. Later options are added here.
 
 use clap::parser::ValueSource;
-use clap::{Args, CommandFactory, FromArgMatches, Parser};
+use clap::{Arg, Args, CommandFactory, FromArgMatches, Parser};
 
 use super::backup::MoreBackupOptions;
 use super::can_stop::MajorityCheckOptions;
+use super::node_client::NodeClient;
 use super::restore::StartIndexOptions;
-use super::{Failure, RaftCtl, init};
+use super::{Failure, Printer, RaftCtl, groups, init};
+
+type RunCommand = fn(&NodeClient, Printer) -> Result<(), Failure>;
 
 /// The command line of `raftctl`, with the options that [`RaftCtl`] has no fields for.
 #[derive(Debug)]
 pub struct CommandLine {
     /// The command, and the options of all commands.
     pub options: RaftCtl,
-    is_init: bool,
     extras: CommandExtras,
 }
 
-/// The options that were added to existing commands.
+/// The commands and options that were added.
 #[derive(Debug, Default)]
 pub(super) struct CommandExtras {
+    pub(super) added_command: Option<RunCommand>,
+    pub(super) group: Option<u64>,
     pub(super) indexes: StartIndexOptions,
     pub(super) backup: MoreBackupOptions,
     pub(super) majority: MajorityCheckOptions,
@@ -45,12 +49,25 @@ impl CommandLine {
         let command = RaftCtl::command()
             .mut_subcommand("restore", add_options::<StartIndexOptions>)
             .mut_subcommand("backup", add_options::<MoreBackupOptions>);
-        let command = MajorityCheckOptions::add_to_command(command).subcommand(init::command());
+        let command =
+            MajorityCheckOptions::add_to_command(command).subcommand(init::command()).subcommands(groups::commands());
+        let group = Arg::new("group").long("group").global(true).value_name("N").value_parser(clap::value_parser!(u64));
+        let command = command.arg(group.help("The Raft group to act on, if the node has several"));
         let mut matches = crate::input::with_path_parsers(command).get_matches();
         let is_default_node = matches.value_source("node") == Some(ValueSource::DefaultValue);
-        let is_init = matches.subcommand_name() == Some("init");
+        let group = matches.get_one("group").copied();
+        let added_command: Option<RunCommand> = match matches.subcommand_name() {
+            Some("init") => Some(init::run),
+            Some("groups") => Some(groups::groups),
+            Some("check") => Some(groups::check),
+            Some(name @ ("restore" | "recover")) if group.is_some() => {
+                let message = format!("{name} acts on a whole data directory, so it takes no --group");
+                RaftCtl::command().error(clap::error::ErrorKind::ArgumentConflict, message).exit()
+            }
+            Some(_) | None => None,
+        };
         let majority = MajorityCheckOptions::from_matches(&matches);
-        let options = if is_init || majority.can_stop.is_some() {
+        let options = if added_command.is_some() || majority.can_stop.is_some() {
             // `RaftCtl` has no such command, so it carries only the options of all commands.
             matches.remove_subcommand();
             let mut options = RaftCtl::parse_from(["raftctl", "status"]);
@@ -64,7 +81,7 @@ impl CommandLine {
             options.node = options.node.trim_start_matches("http://").to_owned();
         }
         let (indexes, backup) = (added_options(&matches, "restore"), added_options(&matches, "backup"));
-        Self { options, is_init, extras: CommandExtras { indexes, backup, majority } }
+        Self { options, extras: CommandExtras { added_command, group, indexes, backup, majority } }
     }
 
     /// Runs the command.
@@ -72,9 +89,6 @@ impl CommandLine {
     /// # Errors
     /// The reason why the command failed, and what to do about it.
     pub fn run(&self) -> Result<(), Failure> {
-        if self.is_init {
-            return init::run(&self.options);
-        }
         super::run_with(&self.options, &self.extras)
     }
 }

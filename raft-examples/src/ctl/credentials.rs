@@ -16,6 +16,8 @@ const VARIABLE: &str = "RAFT_TOKEN";
 /// The token and the TLS settings for requests to a node.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Credentials {
+    /// The group that all requests are for, also those to other nodes.
+    pub(super) group: Option<u64>,
     /// The value of the `Authorization` header, which contains the token.
     token: Option<HeaderValue>,
     /// Whether requests must be encrypted.
@@ -42,6 +44,7 @@ impl Credentials {
             },
         };
         Ok(Self {
+            group: None,
             token,
             needs_https: options.ca.is_some() || options.cert.is_some(),
             #[cfg(feature = "tls")]

@@ -20,7 +20,7 @@ pub enum Failure {
     /// The node does not answer.
     #[error(
         "{url} does not answer: {source}. Check that the node runs and that --node is where it serves HTTP (--http of \
-         raft-kv node), or ask another node of the cluster"
+         the node), or ask another node of the cluster"
     )]
     Unreachable {
         /// The address of the node.
@@ -47,7 +47,7 @@ pub enum Failure {
     #[error(transparent)]
     TlsFile(raft_transport::tls::TlsError),
     /// Something else than a node answers at this address.
-    #[error("what answers at {url} is not the HTTP port of a raft-kv node {}", other_server_advice(*status, text))]
+    #[error("what answers at {url} is not the HTTP port of a node {}", other_server_advice(*status, text))]
     NoNode {
         /// The address at which something other than a node answered.
         url: String,

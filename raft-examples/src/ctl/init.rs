@@ -2,9 +2,8 @@
 
 use serde_json::{Value, json};
 
-use super::credentials::Credentials;
 use super::node_client::NodeClient;
-use super::{Failure, Printer, RaftCtl, members, tables};
+use super::{Failure, Printer, members, tables};
 use crate::kv::options::Peer;
 
 /// Returns the subcommand.
@@ -16,16 +15,14 @@ pub(super) fn command() -> clap::Command {
 }
 
 /// Founds the cluster, and adds each node that the founder has met.
-pub(super) fn run(options: &RaftCtl) -> Result<(), Failure> {
-    let node = NodeClient::new(&options.node, options.timeout, Credentials::from_options(options)?)?;
+pub(super) fn run(node: &NodeClient, out: Printer) -> Result<(), Failure> {
     let founded = node.post("/raft/init", &Value::Null)?;
     let founder = &founded["node_id"];
     let mut left_out = Vec::new();
     for other in founded["joining"].as_array().into_iter().flatten() {
         let Some((id, address)) = other["node_id"].as_u64().zip(other["address"].as_str()) else { continue };
         let peer = Peer { id, address: address.to_owned() };
-        if let Err(failure) =
-            super::change_membership(&node, false, |status| members::add_request(status, &peer, false))
+        if let Err(failure) = super::change_membership(node, false, |status| members::add_request(status, &peer, false))
         {
             let address = if address.is_empty() { "HOST:PORT" } else { address };
             left_out.push(format!("Node {id} was not added: {failure}. To try again: raftctl add {id}={address}"));
@@ -41,5 +38,5 @@ pub(super) fn run(options: &RaftCtl) -> Result<(), Failure> {
         let voters = tables::format_ids(voters).unwrap_or_default();
         format!("node {founder} has founded cluster {cluster}; voters {voters}. Further nodes join with raftctl add")
     };
-    Printer { json: options.json }.print(text, [json!({ "node_id": founder, "cluster": cluster, "voters": voters })])
+    out.print(text, [json!({ "node_id": founder, "cluster": cluster, "voters": voters })])
 }

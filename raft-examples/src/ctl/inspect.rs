@@ -19,7 +19,7 @@ pub struct InspectOptions {
     /// The data directory, or a backup to check; - reads a backup from standard input
     #[arg(value_name = "PATH", required_unless_present = "data_dir", conflicts_with = "data_dir")]
     dir: Option<PathBuf>,
-    /// The data directory, as for raft-kv node
+    /// The data directory, as the node has it
     #[arg(long, value_name = "DIR")]
     data_dir: Option<PathBuf>,
 }

@@ -1,4 +1,4 @@
-//! `raftctl`: operates a `raft-kv` cluster through the HTTP interface of any of its nodes.
+//! `raftctl`: operates a cluster of `raft-kv` or of any other service, through the HTTP interface of any of its nodes.
 //!
 //! - [`options`] defines the command line.
 //! - `node_client` sends requests to a node and interprets the answers.
@@ -6,6 +6,7 @@
 //! - `init` founds a cluster.
 //! - `token` makes tokens, and `credentials` sends them.
 //! - `members` computes the next membership from the present one.
+//! - `groups` lists the groups of a host, and compares the states of their members.
 //! - `can_stop` asks whether a node can be stopped.
 //! - [`cert`] creates certificates for TLS.
 //! - `backup` and `restore` save the state of a cluster to a file, and begin a new cluster with it. `backup_series`
@@ -31,6 +32,7 @@ mod command_line;
 mod credentials;
 mod errors;
 mod file_owner;
+mod groups;
 mod init;
 pub mod inspect;
 pub mod log_level;
@@ -94,10 +96,13 @@ fn run_command(options: &RaftCtl, extras: &CommandExtras) -> Result<(), Failure>
 /// Runs a command that needs a node.
 fn ask_node(
     options: &RaftCtl,
-    CommandExtras { backup, majority, .. }: &CommandExtras,
+    CommandExtras { backup, majority, added_command, group, .. }: &CommandExtras,
     out: Printer,
 ) -> Result<(), Failure> {
-    let node = NodeClient::new(&options.node, options.timeout, Credentials::from_options(options)?)?;
+    let node = NodeClient::new(&options.node, options.timeout, Credentials::from_options(options)?)?.for_group(*group);
+    if let Some(run) = added_command {
+        return run(&node, out);
+    }
     if let Some(id) = majority.can_stop {
         return can_stop::can_stop(&node, out, id);
     }

@@ -2,6 +2,8 @@
 
 /// The only node of a restored or recovered cluster, and the former members that may join it.
 pub(super) struct NewClusterPlan<'a> {
+    /// The name of the program, if its data says that.
+    pub(super) program: Option<&'a str>,
     pub(super) cluster: &'a str,
     pub(super) node: u64,
     /// Where the node listens for other nodes.
@@ -14,23 +16,29 @@ pub(super) struct NewClusterPlan<'a> {
 impl NewClusterPlan<'_> {
     /// Returns the shell commands that start the cluster, with instructions for the operator.
     pub(super) fn commands(&self) -> String {
-        let Self { cluster, node, address, data_dir, others } = *self;
+        let Self { program, cluster, node, address, data_dir, others } = *self;
+        let name = shell_quote(program.unwrap_or("raft-kv"));
         let (cluster, data_dir, http) = (shell_quote(cluster), shell_quote(data_dir), guess_http_address(address));
         let peers: Vec<String> = [(node, address)].iter().chain(others).map(|(id, at)| format!("{id}={at}")).collect();
         let peers = shell_quote(&peers.join(","));
         // With `--join`, no node founds a cluster if its directory is empty one day.
         let mut text = format!(
             "Start this node:\n  \
-             raft-kv node --id {node} --cluster {cluster} --data-dir {data_dir} --listen {address} --http {http} --join --peer {peers}\n\
+             {name} node --id {node} --cluster {cluster} --data-dir {data_dir} --listen {address} --http {http} --join --peer {peers}\n\
              Start each other node with --join and an empty directory, and add it:"
         );
         let example = [(node + 1, "HOST:PORT")];
         for (id, address) in if others.is_empty() { &example } else { others } {
             let its_http = guess_http_address(address);
             text.push_str(&format!(
-                "\n  raft-kv node --join --id {id} --cluster {cluster} --data-dir NEW_DIRECTORY --listen {address} --http {its_http} --peer {peers}\n  \
+                "\n  {name} node --join --id {id} --cluster {cluster} --data-dir NEW_DIRECTORY --listen {address} --http {its_http} --peer {peers}\n  \
                  raftctl --node http://{http} add {id}={address}"
             ));
+        }
+        if program.is_none() {
+            text.push_str(
+                "\nThe data does not name its program. If that is another one, start it with these settings instead.",
+            );
         }
         text.push_str(
             "\nAdd your other options, such as those for TLS. The addresses after --http are guesses.\n\
@@ -63,8 +71,15 @@ mod tests {
 
     #[test]
     fn no_printed_command_founds_a_cluster() {
-        let text =
-            NewClusterPlan { cluster: "c", node: 1, address: "a:1", data_dir: "d", others: &[(2, "b:2")] }.commands();
+        let text = NewClusterPlan {
+            program: None,
+            cluster: "c",
+            node: 1,
+            address: "a:1",
+            data_dir: "d",
+            others: &[(2, "b:2")],
+        }
+        .commands();
         let starts = text.lines().filter(|line| line.contains("raft-kv node"));
         let is_safe = |line: &str| line.contains(" --join ") && line.ends_with(" --peer 1=a:1,2=b:2");
         assert_eq!(starts.map(is_safe).collect::<Vec<_>>(), [true; 2], "{text}");

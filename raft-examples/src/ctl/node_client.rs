@@ -48,6 +48,17 @@ impl NodeClient {
         Ok(Self { agent: config.build().new_agent(), url, give_up_at: Instant::now() + timeout, reach })
     }
 
+    pub(super) fn for_group(mut self, group: Option<u64>) -> Self {
+        self.reach.group = group;
+        self
+    }
+
+    fn url_of(&self, path: &str) -> String {
+        let group = self.reach.group.filter(|_| !is_route_of_server(path));
+        let group = group.map(|group| format!("{}group={group}", if path.contains('?') { '&' } else { '?' }));
+        format!("{}{path}{}", self.url, group.unwrap_or_default())
+    }
+
     /// Returns the token and TLS settings, so that the caller can use them for other nodes of the same cluster.
     pub(super) fn credentials(&self) -> &Credentials {
         &self.reach
@@ -109,7 +120,26 @@ impl NodeClient {
     }
 
     fn call_api(&self, method: Method, path: &str, body: &str) -> Result<Value, Failure> {
-        self.parse_response(self.send(method, path, body, Some(self.time_left() + ANSWER_MARGIN))?)
+        let answer = self.parse_response(self.send(method, path, body, Some(self.time_left() + ANSWER_MARGIN))?);
+        let lacks_route = match &answer {
+            Err(Failure::NoNode { status, .. }) => *status == 404,
+            Err(Failure::Refused { error, .. }) => error == "no_such_route",
+            Ok(_) | Err(_) => false,
+        };
+        let detail = match path {
+            _ if is_route_of_server(path) => {
+                "this node does not have that command, because its program is older or does that by itself. A program without \
+                 raft-actor-server founds its cluster with HostBuilder::found, and sets up its own logging"
+            }
+            "/raft/groups" => "the build of this node does not have that command; ask a node that is upgraded",
+            _ => return answer,
+        };
+        let is_node = lacks_route && self.status().is_ok();
+        if is_node {
+            Err(Failure::Refused { error: "no_such_route".to_owned(), detail: detail.to_owned() })
+        } else {
+            answer
+        }
     }
 
     fn parse_response(&self, mut response: Response<ureq::Body>) -> Result<Value, Failure> {
@@ -135,7 +165,7 @@ impl NodeClient {
     pub(super) fn backup(&self, possibly_old: bool) -> Result<(Option<u64>, impl Read + Send + 'static), Failure> {
         let patience = Some(self.time_left() + ANSWER_MARGIN);
         let consistency = if possibly_old { "&consistency=stale" } else { "" };
-        let request = Request::get(format!("{}/raft/backup?{}{consistency}", self.url, self.timeout_ms()));
+        let request = Request::get(self.url_of(&format!("/raft/backup?{}{consistency}", self.timeout_ms())));
         let request = self.reach.authorize(request).header("Raft-Backup-Format", "2").body(());
         let request = request.map_err(|_| Failure::BadNode { url: self.url.clone() })?;
         let request = self.agent.configure_request(request).timeout_recv_response(patience).build();
@@ -186,7 +216,7 @@ impl NodeClient {
         body: &str,
         timeout: Option<Duration>,
     ) -> Result<Response<ureq::Body>, Failure> {
-        let request = Request::builder().method(method).uri(format!("{}{path}", self.url));
+        let request = Request::builder().method(method).uri(self.url_of(path));
         let request = self.reach.authorize(request);
         let request = request.body(body.to_owned()).map_err(|_| Failure::BadNode { url: self.url.clone() })?;
         let request = self.agent.configure_request(request).timeout_global(timeout).build();
@@ -200,6 +230,11 @@ impl NodeClient {
             None => Failure::Unreachable { url, source: Box::new(error) },
         }
     }
+}
+
+/// Returns whether a route is about the whole process, and comes with `raft-actor-server`.
+fn is_route_of_server(path: &str) -> bool {
+    path.starts_with("/raft/init") || path.starts_with("/raft/log-level")
 }
 
 /// Returns the cause and what to do, if the node runs and a request has failed because of TLS.

@@ -14,9 +14,9 @@ pub use super::restore::RestoreOptions;
 use super::token::TokenOptions;
 use crate::kv::options::Peer;
 
-/// Operates a cluster of raft-kv nodes.
+/// Operates a cluster.
 #[derive(Debug, Parser)]
-#[command(name = "raftctl", version = crate::VERSION, about = "Operates a cluster of raft-kv nodes, through any of them", after_help = EXAMPLE)]
+#[command(name = "raftctl", version = crate::VERSION, about = "Operates a cluster of raft-kv or of any other service of raft-actor, through any node", after_help = EXAMPLE)]
 pub struct RaftCtl {
     /// HTTP address of any node of the cluster
     #[arg(long, global = true, default_value = "http://127.0.0.1:8101", value_name = "URL")]
@@ -86,7 +86,7 @@ pub enum Command {
     /// Adds a node that was started with --join. It first receives the log, and gets its vote as soon as it has caught
     /// up
     Add {
-        /// Number of the node, and the address where it listens for the other nodes (--listen of raft-kv node)
+        /// Number of the node, and the address where it listens for the other nodes (its --listen)
         #[arg(value_name = "ID=HOST:PORT")]
         peer: Peer,
         /// Add it as a learner, which has no vote. If it is a voter, it loses its vote

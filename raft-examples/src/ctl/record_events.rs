@@ -14,7 +14,7 @@ use super::credentials::Credentials;
 use super::node_client::NodeClient;
 use super::options::RecordOptions;
 use super::{Failure, Printer, tables};
-use crate::kv::signals::Signals;
+use raft_actor_server::signals::Signals;
 
 /// Maximum number of events that wait to be written to the file. If the disk is slower than that, the nodes drop events
 /// and report how many.

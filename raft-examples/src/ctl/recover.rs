@@ -137,7 +137,9 @@ fn describe_result(recovery: &RecoveryReport, path: &Path, note: &str) -> String
     let others = addresses.into_iter().flatten().filter(|(id, _)| *id != node_id);
     let others: Vec<(u64, &str)> = others.map(|(id, address)| (id.get(), address.as_str())).collect();
     let data_dir = &path.to_string_lossy();
-    let beginning = NewClusterPlan { cluster, node: node_id.get(), address: own, data_dir, others: &others };
+    let program = crate::input::read_text_file(&path.join(raft_actor_server::PROGRAM_FILE)).ok();
+    let program = program.as_deref().map(str::trim).filter(|name| !name.is_empty());
+    let beginning = NewClusterPlan { program, cluster, node: node_id.get(), address: own, data_dir, others: &others };
     text + &beginning.commands()
 }
 

@@ -15,7 +15,7 @@ use super::{Failure, Printer, backup_file, tables};
 
 const EXAMPLE: &str = "\
 Example, on the machine of node 1, after all nodes of the old cluster were stopped:
-  raftctl restore shop-monday.backup --data-dir /var/lib/raft-kv-new
+  raftctl restore shop-monday.backup --data-dir /var/lib/shop-new
 Restore on one node only: each restore begins a cluster of its own. The command prints how to start the node, and how the
 others join it with empty directories. Indexes and terms continue above all that the old cluster has used.";
 
@@ -110,7 +110,8 @@ fn next_steps(
 ) -> String {
     let RestoreReport { cluster, node, address, continues_above, .. } = restored;
     let (index, data_dir) = (info.position.index, &options.data_dir.to_string_lossy());
-    let beginning = NewClusterPlan { cluster, node: node.get(), address, data_dir, others };
+    let beginning =
+        NewClusterPlan { program: info.program.as_deref(), cluster, node: node.get(), address, data_dir, others };
     format!(
         "{} has the state of cluster {:?} after entry {index}, as a new cluster with node {node} alone.\n\
          Its indexes continue above {continues_above}.\n\

@@ -15,6 +15,9 @@ pub(super) fn format_status(status: &Value) -> String {
         table.add_row([name, &value]);
     };
     row("node", format!("{} of cluster {}", format_cell(&status["node_id"]), format_cell(&status["cluster"])));
+    if !status["group"].is_null() {
+        row("group", format!("{}; raftctl groups shows all of this node", status["group"]));
+    }
     row("role", format_cell(&status["role"]));
     row("term", format_cell(&status["term"]));
     row("leader", format_cell(&status["leader_id"]));
@@ -44,6 +47,9 @@ pub(super) fn format_status(status: &Value) -> String {
             "cannot apply",
             format!("entry {index}: {}; it does not lead", format_cell(&status["cannot_apply"]["reason"])),
         );
+    }
+    if let Some(ids) = format_ids(&status["diverged"]) {
+        row("diverged", format!("the state of node {ids} differed in the last check; raftctl check says more"));
     }
     for slow in status["slow"].as_array().into_iter().flatten() {
         let (part, node, ms) = (format_cell(&slow["part"]).replace('_', " "), &slow["node_id"], &slow["delay_ms"]);
@@ -168,7 +174,7 @@ fn format_progress(peer: &Value) -> Vec<String> {
     vec![format_cell(&peer["match_index"]), format_cell(&peer["state"]), contact]
 }
 
-fn format_cell(value: &Value) -> String {
+pub(super) fn format_cell(value: &Value) -> String {
     match value {
         Value::Null => "-".to_owned(),
         Value::String(text) => text.clone(),

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use imbl::OrdMap;
+use raft_actor::Digest;
 use raft_actor::messages::HandlesQuery;
 use raft_actor::prelude::{ApplyContext, Feed, FeedPage, LogIndex, QueryContext, StateMachine, Timers, View};
 use serde::{Deserialize, Serialize};
@@ -17,11 +18,17 @@ pub use super::state_machine::Outcome;
 
 #[cfg(test)]
 mod tests;
+mod transaction;
+
+pub(crate) use transaction::DELETED_KEYS_MAX;
+pub use transaction::{Condition, Operation};
 
 /// The version of commands that has brought times to live and the feed.
 pub const VERSION: u32 = 1;
 /// The version of commands that has brought [`Command::LimitHistory`].
 pub(super) const HISTORY_VERSION: u32 = 2;
+/// The version of commands that has brought [`Command::Transaction`].
+pub(super) const TRANSACTIONS_VERSION: u32 = 3;
 /// How far the log time of a command may lag behind the moment in which the leader got it. A time to live is longer by
 /// that, so that a key lives long enough by its writer's clock, too.
 const LOG_TIME_LAG_MAX: Duration = Duration::from_millis(11);
@@ -81,6 +88,16 @@ pub enum Command {
     Expire,
     /// Sets how many changes are kept for watches. Write it only when the group uses version 2 of the commands.
     LimitHistory(HistoryLimits),
+    /// Does all operations in their order if all conditions hold. Write it only when the group uses version 3 of the commands.
+    ///
+    /// Otherwise nothing changes, and the outcome is a [`Mismatch`](Outcome::Mismatch). Its `current` is a JSON object with the values
+    /// of the conditions' keys, or `None` if the prefixes match more than 100 000 keys or 8 MiB of keys.
+    Transaction {
+        /// What must hold before the first operation.
+        conditions: Vec<Condition>,
+        /// The changes.
+        operations: Vec<Operation>,
+    },
 }
 
 /// How many changes are kept for watches, and for how long.
@@ -119,6 +136,11 @@ pub enum Query {
     Now,
     /// Asks for the limits of the history.
     HistoryLimits,
+    /// Like [`Get`](Self::Get), but the answer for a key with a time to live is [`Answer::Ending`].
+    GetWithEnd {
+        /// The key to read.
+        key: String,
+    },
 }
 
 /// The changes of the keys with a prefix, for [`RaftClient::follow`](raft_actor::RaftClient::follow).
@@ -146,6 +168,14 @@ pub enum Answer {
     Now(LogIndex, bool),
     /// The limits of the history.
     HistoryLimits(HistoryLimits),
+    /// The value of a key with a time to live.
+    #[non_exhaustive]
+    Ending {
+        /// The value.
+        value: Arc<str>,
+        /// The log time until which the key stays at least.
+        ends_at: Duration,
+    },
 }
 
 /// Keys with their values, at one index.
@@ -202,6 +232,7 @@ impl StateMachine for Store {
                 }
                 self.put(key, value, ttl_ms, ctx)
             }
+            Command::Transaction { conditions, operations } => return self.transact(&conditions, operations, ctx),
             Command::Expire => {
                 self.changes.forget_due(ctx);
                 self.ends.pop_due(ctx).and_then(|key| self.remove(key, true, ctx))
@@ -222,6 +253,14 @@ impl StateMachine for Store {
     fn query_at(&self, ctx: &QueryContext, query: Query) -> Answer {
         match query {
             Query::Get { key } => Answer::Value(self.values.get(key.as_str()).cloned()),
+            Query::GetWithEnd { key } => {
+                match (self.values.get(key.as_str()).cloned(), self.ends.deadline(key.as_str())) {
+                    (Some(value), Some(deadline)) => {
+                        Answer::Ending { value, ends_at: deadline.saturating_sub(LOG_TIME_LAG_MAX) }
+                    }
+                    (value, _) => Answer::Value(value),
+                }
+            }
             Query::List { prefix, after, limit } => Answer::Listing(self.list(&prefix, after.as_deref(), limit, ctx)),
             Query::Watch(Watch { prefix, after }) => {
                 Answer::Changes(self.changes.after(after, |change| change.key.starts_with(&prefix)))
@@ -248,16 +287,27 @@ impl StateMachine for Store {
     }
 
     fn version(&self) -> u32 {
-        HISTORY_VERSION
+        TRANSACTIONS_VERSION
     }
 
     fn frees_space(command: &Command) -> bool {
-        matches!(command, Command::Delete { .. } | Command::Expire | Command::LimitHistory(_))
+        match command {
+            Command::Delete { .. } | Command::Expire | Command::LimitHistory(_) => true,
+            Command::Transaction { operations, .. } => {
+                !operations.iter().any(|step| matches!(step, Operation::Put { .. }))
+            }
+            Command::Put { .. } | Command::CompareAndSwap { .. } => false,
+        }
     }
 
     /// The check would double the memory, and the tests show that every store is loaded as it was saved.
     fn checks_snapshots() -> bool {
         false
+    }
+
+    /// The feed is left out, because it begins at another index on a member that has loaded a snapshot of `Kv`.
+    fn digest(&self) -> Option<Digest> {
+        Some(Digest::of((self.values.clone(), self.ends.clone())))
     }
 
     fn view(&self) -> Option<View<Self>> {

@@ -11,7 +11,7 @@ use crate::cluster::Cluster;
 use crate::process::{PortBlock, Process};
 
 /// Returns the path of an example.
-fn example_path(name: &str) -> PathBuf {
+pub(crate) fn example_path(name: &str) -> PathBuf {
     let tests = std::env::current_exe().expect("this program");
     let program = tests.parent().and_then(|deps| deps.parent()).expect("target/debug").join("examples").join(name);
     assert!(program.exists(), "{} is missing: run cargo build -p raft-examples --examples", program.display());

@@ -19,6 +19,7 @@ mod crashes;
 mod data_directories;
 mod dev_cluster;
 mod examples;
+mod host_with_groups;
 mod http_api;
 mod jobs;
 mod majority_loss_recovery;
@@ -31,12 +32,14 @@ mod released_api;
 mod released_data;
 mod remote_client;
 mod rolling_restart;
+mod services;
 mod slow_parts;
 mod stalled_readers;
 #[allow(dead_code, reason = "other tests use the rest of it")]
 #[path = "../../../raft-actor/lab/tests/page/tab.rs"]
 mod tab;
 mod tls;
+mod transactions;
 mod watches;
 mod web_page;
 mod web_page_in_browser;

@@ -12,12 +12,12 @@ use serde_json::{Value, json};
 use crate::client::{Client, DEADLINE, PendingResponse, Response, eventually};
 use crate::cluster::Cluster;
 
-fn send(node: &Client, method: &str, path: &str, body: &str) -> Response {
+pub(crate) fn send(node: &Client, method: &str, path: &str, body: &str) -> Response {
     node.send(method, path, body.as_bytes()).expect("the node answers")
 }
 
 /// Returns the changes that a node sends, until it fails.
-fn watch(node: &Client, query: &str) -> impl Iterator<Item = Value> + use<> {
+pub(crate) fn watch(node: &Client, query: &str) -> impl Iterator<Item = Value> + use<> {
     let body = ureq::get(format!("{}/watch?{query}", node.base())).call().map(|response| response.into_body());
     let lines = body.into_iter().flat_map(|body| BufReader::new(body.into_reader()).lines().map_while(Result::ok));
     lines.filter_map(|line| serde_json::from_str(line.strip_prefix("data: ")?).ok())

@@ -5,9 +5,11 @@ use std::time::Duration;
 use raft_actor::{GroupId, remote};
 
 /// Limits of a [`RemoteClient`](super::RemoteClient). The defaults suit a cluster in one data centre.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, serde::Serialize, serde::Deserialize)]
+#[serde(default, deny_unknown_fields)]
 pub struct ClientOptions {
     /// How long a request may take, including all attempts. Default: 5 s.
+    #[serde(with = "humantime_serde")]
     pub timeout: Duration,
     /// The Raft group that gets the requests. Default: the first group, which is the only one in most clusters.
     pub group: GroupId,
@@ -18,19 +20,25 @@ pub struct ClientOptions {
     /// Maximum size of a frame in either direction. Use the same value as on the hosts. Default: 32 MiB.
     pub frame_bytes_max: u32,
     /// How long a connection may take to open. Default: 1 s.
+    #[serde(with = "humantime_serde")]
     pub connect_timeout: Duration,
     /// How long a node may take to answer the client's first message on a connection. Default: 2 s.
+    #[serde(with = "humantime_serde")]
     pub handshake_timeout: Duration,
     /// Delay before the second attempt, when connecting fails or a node returns a request unprocessed. It doubles with
     /// each further attempt. Default: 20 ms.
+    #[serde(with = "humantime_serde")]
     pub retry_delay_min: Duration,
     /// Maximum delay between attempts. Half of each delay is random. Default: 500 ms.
+    #[serde(with = "humantime_serde")]
     pub retry_delay_max: Duration,
     /// How long the client waits for any answer from a node before it changes to another one. The wait goes on when
     /// requests time out, so it may be longer than `timeout`. The time doubles with each change until a node answers, up
     /// to the timeout of the waiting requests. Commands are repeated only within their session. Default: 1 s.
+    #[serde(with = "humantime_serde")]
     pub patience: Duration,
     /// How long a connection may make no progress, although there is data to send, before it is closed. Default: 5 s.
+    #[serde(with = "humantime_serde")]
     pub stall_timeout: Duration,
 }
 

@@ -43,7 +43,7 @@ use std::time::Duration;
 
 use raft_actor::NodeId;
 use raft_actor::envelope::Envelope;
-use raft_actor::transport::{AddressRule, Hello, Inbound, Outbound, Transport};
+use raft_actor::transport::{AddressRule, Hello, Inbound, MetricSource, Outbound, Transport};
 use tokio::net::TcpListener;
 use tokio::sync::{Notify, Semaphore};
 use tokio::task::AbortHandle;
@@ -59,6 +59,7 @@ pub(crate) mod frames;
 pub(crate) mod handshake;
 mod incoming;
 mod link_window;
+mod metrics;
 mod moved_peers;
 mod options;
 mod outgoing;
@@ -274,6 +275,11 @@ impl Transport for Tcp {
 
     fn check_peers(&self, own: NodeId, peers: &BTreeMap<NodeId, String>) -> Result<(), String> {
         address::check_peer_addresses(own, peers)
+    }
+
+    fn metrics(&self) -> Option<MetricSource> {
+        let (counters, tls) = (self.counters(), self.tls.clone());
+        Some(Arc::new(move |metrics| metrics::add_metrics(&counters, tls.as_ref(), metrics)))
     }
 
     fn address_rule(&self) -> Option<AddressRule> {

@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 /// Limits of a [`Tcp`](super::Tcp) transport. The defaults suit a cluster in one data centre.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, serde::Serialize, serde::Deserialize)]
+#[serde(default, deny_unknown_fields)]
 pub struct TcpOptions {
     /// Maximum size of a frame in either direction. A longer frame closes its connection before any memory is allocated
     /// for it. The value must be the same on all hosts. Default: 32 MiB.
@@ -15,6 +16,7 @@ pub struct TcpOptions {
     /// senders' windows normally keep them below this limit. Default: 8 MiB.
     pub bulk_queue_bytes_max: usize,
     /// How long a connection for snapshots stays open without one to send. Default: 10 s.
+    #[serde(with = "humantime_serde")]
     pub bulk_idle_timeout: Duration,
     /// Maximum number of messages that wait for one peer. Default: 65 536.
     pub queue_messages_max: usize,
@@ -23,6 +25,7 @@ pub struct TcpOptions {
     /// messages before it checks its timers. Default: 4 MiB.
     pub credit_bytes: u32,
     /// How long a peer may take to introduce itself, or to answer an introduction. Default: 5 s.
+    #[serde(with = "humantime_serde")]
     pub handshake_timeout: Duration,
     /// Maximum number of incoming connections whose handshake is not complete. A further one closes the oldest, so a
     /// quick peer gets through even during a flood of silent connections. Default: 64.
@@ -38,13 +41,17 @@ pub struct TcpOptions {
     /// A single answer is always accepted if nothing waits. Default: 16 MiB.
     pub client_queue_bytes_max: usize,
     /// How long a connection may take to open. Default: 2 s.
+    #[serde(with = "humantime_serde")]
     pub connect_timeout: Duration,
     /// Delay before the second attempt to connect. It doubles with each further attempt. Default: 20 ms.
+    #[serde(with = "humantime_serde")]
     pub reconnect_delay_min: Duration,
     /// Maximum delay between attempts to connect. Default: 1 s.
+    #[serde(with = "humantime_serde")]
     pub reconnect_delay_max: Duration,
     /// How long a connection may make no progress, although there is data to send, before it is closed. Then the other
     /// end is stuck, or the network loses all packets. Default: 10 s.
+    #[serde(with = "humantime_serde")]
     pub stall_timeout: Duration,
 }
 
@@ -67,5 +74,29 @@ impl Default for TcpOptions {
             reconnect_delay_max: Duration::from_secs(1),
             stall_timeout: Duration::from_secs(10),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use raft_actor::{QueueLimits, Settings};
+    use serde::de::value::{Error, MapDeserializer};
+    use serde::de::{DeserializeOwned, IntoDeserializer};
+
+    use super::*;
+    use crate::ClientOptions;
+
+    fn read<T: DeserializeOwned>(name: &'static str, value: impl IntoDeserializer<'static>) -> Result<T, Error> {
+        T::deserialize(MapDeserializer::new([(name, value)].into_iter()))
+    }
+
+    #[test]
+    fn settings_are_read_with_defaults_and_units() -> Result<(), Error> {
+        assert_eq!(read::<TcpOptions>("stall_timeout", "3s")?.stall_timeout, Duration::from_secs(3));
+        assert_eq!(read::<ClientOptions>("patience", "20ms")?.patience, Duration::from_millis(20));
+        assert_eq!(read::<QueueLimits>("bytes_max", 9)?, QueueLimits { bytes_max: 9, ..QueueLimits::default() });
+        assert_eq!(read::<Settings>("heartbeat_ms", 9)?, Settings { heartbeat_ms: 9, ..Settings::default() });
+        assert!(read::<Settings>("heartbeat", 9).is_err(), "a mistyped name is not ignored");
+        Ok(())
     }
 }

@@ -34,6 +34,14 @@ pub(crate) enum TlsProblem {}
 pub(crate) enum IdentityMismatch {}
 
 impl Tls {
+    pub(crate) fn expires_at(&self) -> std::time::SystemTime {
+        match *self {}
+    }
+
+    pub(crate) fn ca_expires_at(&self) -> std::time::SystemTime {
+        match *self {}
+    }
+
     pub(crate) fn is_required(&self) -> bool {
         match *self {}
     }

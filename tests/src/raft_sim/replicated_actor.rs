@@ -112,6 +112,10 @@ replicated_actor!(Reminders {
             1
         }
 
+        fn digest(&self) -> Option<raft_actor::Digest> {
+            Some(raft_actor::Digest::of(self.clone()))
+        }
+
         fn view(&self) -> Option<View<Self>> {
             Some(View::of(self.clone()))
         }
@@ -121,7 +125,19 @@ replicated_actor!(Reminders {
 /// Configures clusters with workers, a busy and a quiet consumer, and a waiter on every server.
 pub(super) fn cluster(nodes: u64) -> SimCluster<Reminders> {
     let cluster = SimCluster::<Reminders>::of(nodes).outbox::<(u64, u64)>();
-    cluster.feed(|after| Events(after, KEYS)).feed(|after| Events(after, 1)).server_task(wait_for_rings)
+    cluster
+        .feed(|after| Events(after, KEYS))
+        .feed(|after| Events(after, 1))
+        .server_task(wait_for_rings)
+        .server_task(expect_no_divergence)
+}
+
+/// The members compare their digests every second, and no fault may cause a false alarm.
+async fn expect_no_divergence(raft: SimClient<Reminders>) -> Result<(), String> {
+    while raft.diverged().is_empty() {
+        raft.sleep(Duration::from_millis(100)).await;
+    }
+    Err(format!("a check says that {:?} have diverged", raft.diverged()))
 }
 
 /// Waits for every second ring of a key.

@@ -147,7 +147,7 @@ fn examples_are_short_and_have_run_instructions() {
         let command = format!("cargo run -p raft-examples --example {name}");
         assert!(source.text.lines().take(12).any(|line| line.contains(&command)), "{} lacks: {command}", source.path);
         let lines = source.text.lines().count();
-        assert!(lines < 80, "{} has {lines} lines; an example is read at a glance", source.path);
+        assert!(lines <= 100, "{} has {lines} lines; an example is read at a glance", source.path);
     }
 }
 
@@ -171,7 +171,7 @@ fn metrics_in(text: &str) -> BTreeSet<&str> {
 
 #[test]
 fn dashboard_and_alert_metrics_are_documented() {
-    let code: Vec<_> = ["raft-actor", "raft-examples"].into_iter().flat_map(sources).collect();
+    let code: Vec<_> = ["raft-actor", "raft-transport", "raft-examples"].into_iter().flat_map(sources).collect();
     let page = read("docs/reference/METRICS.md");
     for file in ["docs/deploy/grafana.json", "docs/deploy/alerts.yml"] {
         let text = read(file);

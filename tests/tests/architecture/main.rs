@@ -10,12 +10,14 @@ mod source;
 use source::{find_forbidden_words, manifest_keys, read, sources};
 
 /// The directories with Rust code of this project.
-const CRATES: [&str; 8] = [
+const CRATES: [&str; 10] = [
     "raft-actor/src",
     "raft-actor/core/src",
     "raft-actor/explorer/src",
     "raft-actor/simulator/src",
     "raft-actor/spec/src",
+    "raft-actor/server/src",
+    "raft-actor/sqlite/src",
     "raft-transport/src",
     "raft-examples/src",
     "tests",
@@ -80,11 +82,13 @@ fn consensus_has_no_io_dependencies() {
 fn framework_does_not_depend_on_its_transports() {
     let dependencies = manifest_keys("raft-actor/Cargo.toml", "dependencies");
     assert!(dependencies.contains(&"raft-actor-core".to_owned()), "{dependencies:?}");
-    assert!(!dependencies.contains(&"raft-transport".to_owned()), "raft-transport depends on raft-actor, never back");
+    for package in ["raft-transport", "raft-actor-server", "raft-actor-sqlite"] {
+        assert!(!dependencies.contains(&package.to_owned()), "{package} depends on raft-actor, never back");
+    }
 }
 
 /// The modules of the framework, from the bottom to the top.
-const MODULE_ORDER: &str = "tasks latency clock registry busy_poll encoding member_recipient events envelope observer \
+const MODULE_ORDER: &str = "tasks executable latency metrics clock registry busy_poll encoding member_recipient events envelope observer \
     transport log_storage machine_errors history callers state_machine messages collections client recovery backup \
     handle replication node host remote local_cluster test_counter web prelude";
 
@@ -216,7 +220,9 @@ fn specification_is_short_and_independent() {
 #[test]
 fn examples_use_only_public_api() {
     let mut found = find_forbidden_words("raft-examples/src", &["consensus::", "raft_actor_core"]);
-    found.extend(find_forbidden_words("raft-examples/examples", &["consensus::", "raft_actor_core"]));
+    for folder in ["raft-examples/examples", "raft-actor/server/src", "raft-actor/sqlite/src"] {
+        found.extend(find_forbidden_words(folder, &["consensus::", "raft_actor_core"]));
+    }
     assert_none(found, "if an example needs an internal item, a user would need it as well");
 }
 

@@ -61,6 +61,11 @@ impl<S: StateMachine> SimClient<S> {
         self.member.0
     }
 
+    /// Returns the members whose state has differed from the others' at the last check, as this server knows it.
+    pub fn diverged(&self) -> Vec<NodeId> {
+        self.handle.status().diverged.clone()
+    }
+
     /// Takes part in audits for as long as the read waits. Never returns.
     async fn join_waiter_audits(
         &self,

@@ -100,6 +100,9 @@ fn parts() -> HandleFixture {
     let (stopped, stopped_receiver) = watch::channel(None);
     let deaf = UnresponsiveNode.start();
     let face = NodeChannels {
+        group: None,
+        program_name: None,
+        transport_metrics: None,
         conflicts: Arc::new(crate::host::ClusterConflicts::new(crate::clock::Clock::start())),
         latencies: GroupLatencies::default(),
         waiting_for: Box::new(|| None),

@@ -21,7 +21,7 @@ use crate::node::{
     StopMember, Turn, VotingPermission, apply, commit_notices, speed, status,
 };
 use crate::replication::{DataForPeerUnreadable, PeerUnreachable, SnapshotReceived};
-use crate::state_machine::{SnapshotDone, StateMachineStopped, TakeSnapshot};
+use crate::state_machine::{CheckReached, SnapshotDone, StateMachineStopped, TakeSnapshot};
 use crate::transport::ClientRequest;
 
 impl Member {
@@ -85,6 +85,7 @@ impl Member {
                 self.parts.forwarding().retry_soon(cx.now);
                 self.parts.mark_all();
             }
+            MemberMessage::CheckReached(CheckReached(index)) => self.parts.state_checks().begin(cx, index),
             MemberMessage::SnapshotDone(done) => self.on_snapshot_done(done, turn),
             MemberMessage::SnapshotReceived(received) => self.on_snapshot_received(*received, turn),
             // Reading the damaged data again would fail again, and the peer that needs it would wait for ever. So stop,
@@ -143,6 +144,7 @@ impl Member {
                         PeerAnswer::SnapshotTurn { may_write: Some(may_write) }
                     }
                     PeerQuestion::CanApply => PeerAnswer::CanApply(cx.raft.can_apply()),
+                    PeerQuestion::Digest => PeerAnswer::Digest(self.parts.state_checks().own_digest(cx, id)),
                 };
                 cx.send(from, PeerMessage::Answer { id, answer });
             }
@@ -151,6 +153,7 @@ impl Member {
                 PeerAnswer::Membership { removed_at } => self.parts.removal().on_answer(cx, from, id, removed_at),
                 PeerAnswer::SnapshotTurn { may_write } => self.parts.snapshots().turns().on_answer(cx, id, may_write),
                 PeerAnswer::CanApply(can_apply) => self.parts.changes().successors().on_answer(from, id, can_apply),
+                PeerAnswer::Digest(digest) => self.parts.state_checks().on_answer(from, id, digest, cx.now),
             },
             PeerMessage::LogTime(reading) => log_time::receive_reading(cx, from, reading),
             PeerMessage::RecordLogTime => log_time::receive_request_to_record(cx, from),
@@ -233,6 +236,8 @@ impl Member {
             DirectRequest::Read(waiting) => cx.order(read(waiting)),
             DirectRequest::Wait(waiter) => self.parts.waiting_reads().add(cx, vec![waiter]),
             DirectRequest::WriteAsLeader(term, batch) => self.parts.leader_only().push(term, batch),
+            DirectRequest::CheckState { timeout, answer } => self.parts.state_checks().add_caller(cx, timeout, answer),
+            DirectRequest::LogTime(answer) => drop(answer.send(cx.shared.log_time.present_time(cx.raft, cx.now))),
         }
     }
 

@@ -110,6 +110,12 @@ impl LogTime {
         self.clock.stamp(now)
     }
 
+    /// Returns the log time as this member counts it.
+    pub(crate) fn present_time(&mut self, raft: &Raft, now: Time) -> Duration {
+        self.count_time_if_quiescent(raft, now);
+        self.clock.at(now)
+    }
+
     /// Returns whether the state machine may have been given a command, in this run or an earlier one.
     pub(crate) fn has_commands(&self) -> bool {
         self.last_command > LogIndex::ZERO

@@ -13,11 +13,13 @@ use raft_actor_core::{LogIndex, LogPosition, SnapshotMeta};
 use super::runner::panic_message;
 use super::sessions::Sessions;
 
+mod contract;
 mod records;
 #[cfg(test)]
 mod tests;
 
 pub use crate::machine_errors::on_disk::{MachineError, StateOwner};
+pub use contract::check_on_disk;
 pub(crate) use records::StoredRecordTracker;
 
 /// Storage of a state machine that keeps its state in a database or in files of its own.
@@ -28,7 +30,13 @@ pub(crate) use records::StoredRecordTracker;
 /// continues with the next entry. No command that the machine contains is applied again, and a client that repeats a
 /// request gets its first answer.
 ///
-/// All three methods run where the state machine runs, and never at the same time: on its actor, or on another thread
+/// **A command that is refused must leave the earlier commands of its batch intact**, because members form different batches.
+/// [`check_on_disk`] tests this rule and the others.
+///
+/// `load` may also replace the files of the database, outside of any transaction. After a crash, the machine must then have
+/// the old files, the new ones, or no records. The next `commit` writes all records again.
+///
+/// All methods run where the state machine runs, and never at the same time: on its actor, or on another thread
 /// while a snapshot is loaded. After an error or a panic in any of them, the framework does not use the machine again
 /// and stops its group. Effects that were not committed may be missing at the next start.
 ///
@@ -165,6 +173,12 @@ pub trait OnDisk {
     /// # Errors
     /// As for [`commit`](OnDisk::commit).
     fn sync(&mut self) -> io::Result<()>;
+
+    /// Returns whether each command is a batch of its own, so that a refused command may roll back the whole transaction.
+    /// That is slower, above all if each commit syncs. Called once, when the machine starts.
+    fn commits_each_command(&self) -> bool {
+        false
+    }
 }
 
 /// Changes to the framework's records since the last [`commit`](OnDisk::commit).

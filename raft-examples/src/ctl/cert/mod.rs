@@ -33,7 +33,7 @@ pub enum Kind {
     Ca(CaDirectory),
     /// Creates a certificate for each of these nodes
     Node {
-        /// Numbers of the nodes (--id of raft-kv node)
+        /// Numbers of the nodes (--id of each node)
         #[arg(required = true, value_name = "ID", value_delimiter = ',', value_parser = clap::value_parser!(u64).range(1..))]
         ids: Vec<u64>,
         /// Name or IP address under which programs reach these nodes over HTTPS, besides localhost; with commas for
@@ -67,7 +67,7 @@ pub struct CaDirectory {
 /// The cluster that a new certificate is for, how long it is valid, and where its files go.
 #[derive(Debug, Args)]
 pub struct IssueOptions {
-    /// Name of the cluster (--cluster of raft-kv node)
+    /// Name of the cluster (--cluster of each node)
     #[arg(long, value_name = "NAME")]
     pub cluster: String,
     /// Number of days for which the certificate is valid

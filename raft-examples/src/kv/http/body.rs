@@ -1,34 +1,17 @@
 //! Reads the bodies of HTTP requests, within limits.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use actix_web::{HttpRequest, web};
 use futures_util::StreamExt;
 use tokio::sync::Semaphore;
 
 use super::InvalidRequest;
-use crate::input::strip_byte_order_mark;
 
-/// Maximum size of a short request body, in bytes.
-const BODY_BYTES_MAX: usize = 1024;
 /// Size of a body up to which it needs nothing of the [`BodyBudget`].
 const UNCOUNTED_BYTES: usize = 64 << 10;
 /// Size of the [`BodyBudget`]: four times what a node accepts of writes at a time.
 const BUDGET_BYTES: usize = 256 << 20;
-/// How long a short request body may take to arrive.
-const BODY_TIMEOUT: Duration = Duration::from_secs(5);
-
-/// Reads a request body that is about one line long. `bad` makes the error for a body that is invalid.
-pub(super) async fn read_short_body(
-    body: web::Payload,
-    bad: impl Fn(String) -> InvalidRequest,
-) -> Result<web::Bytes, InvalidRequest> {
-    let too_slow = |_elapsed| InvalidRequest::BodyTooSlow { timeout_ms: 5_000 };
-    let body = tokio::time::timeout(BODY_TIMEOUT, body.to_bytes_limited(BODY_BYTES_MAX)).await.map_err(too_slow)?;
-    let body = body.map_err(|_| bad("the body is too long".into()))?.map_err(|error| bad(error.to_string()))?;
-    Ok(body.slice_ref(strip_byte_order_mark(&body)))
-}
 
 /// The bytes that all large bodies share while they arrive. Without it, each connection could hold the largest one.
 #[derive(Clone)]

@@ -1,11 +1,15 @@
 //! Lets the routes for single keys serve both state machines.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use raft_actor::StateMachine;
 
 use crate::kv::state_machine::{self as plain, Kv, Outcome};
 use crate::kv::store::{self, Store};
+
+/// A value, and the log time at which it ends.
+pub(super) type StoredValue = (Arc<str>, Option<Duration>);
 
 /// A state machine that has the commands and queries of [`Kv`].
 pub(super) trait KvStateMachine: StateMachine<Response = Outcome> {
@@ -16,7 +20,7 @@ pub(super) trait KvStateMachine: StateMachine<Response = Outcome> {
 
     fn get(key: String) -> Self::Query;
 
-    fn value(answer: Self::Answer) -> Option<Arc<str>>;
+    fn value(answer: Self::Answer) -> Option<StoredValue>;
 }
 
 impl KvStateMachine for Kv {
@@ -30,8 +34,8 @@ impl KvStateMachine for Kv {
         plain::Query::Get { key }
     }
 
-    fn value(answer: Option<Arc<str>>) -> Option<Arc<str>> {
-        answer
+    fn value(answer: Option<Arc<str>>) -> Option<StoredValue> {
+        Some((answer?, None))
     }
 }
 
@@ -52,10 +56,14 @@ impl KvStateMachine for Store {
     }
 
     fn get(key: String) -> store::Query {
-        store::Query::Get { key }
+        store::Query::GetWithEnd { key }
     }
 
-    fn value(answer: store::Answer) -> Option<Arc<str>> {
-        if let store::Answer::Value(value) = answer { value } else { None }
+    fn value(answer: store::Answer) -> Option<StoredValue> {
+        match answer {
+            store::Answer::Value(value) => Some((value?, None)),
+            store::Answer::Ending { value, ends_at } => Some((value, Some(ends_at))),
+            _ => None,
+        }
     }
 }

@@ -13,8 +13,11 @@ use serde::Deserialize;
 
 use super::InvalidRequest;
 use super::answers::{Claim, Share, json_in_pieces, read_within_budget, with_claim};
-use super::key_value::KvStateMachine;
-use super::request::{Consistency, KeyRequest, check_key_length, parse_consistency, parse_query, parse_timeout};
+use super::key_value::{KvStateMachine, StoredValue};
+use super::request::{
+    Consistency, KeyRequest, check_key_length, parse_consistency, parse_query, parse_timeout,
+    refuse_foreign_or_conditional,
+};
 use crate::kv::json_text::{escaped_pieces, item_len};
 use crate::kv::store::{Answer, Item, Listing, Query, Store};
 
@@ -26,11 +29,19 @@ const LIMIT_MAX: usize = 10_000;
 pub(super) async fn get<S: KvStateMachine>(http: HttpRequest, raft: RaftHandle<S>) -> actix_web::Result<HttpResponse> {
     let request = KeyRequest::parse(&http)?;
     let (value, claim) = read_value(&http, &raft, &request, request.consistency, str::len).await?;
-    let response = HttpResponse::Ok()
+    let ((value, ends_at), mut response) = (value.ok_or(InvalidRequest::NoSuchKey)?, HttpResponse::Ok());
+    if let Some(ends_at) = ends_at {
+        // The time of the last entry would not do, because it stands still in an idle group.
+        let now = Box::pin(tokio::time::timeout(request.time_left(), raft.admin().log_time())).await;
+        if let Ok(Ok(now)) = now {
+            response.insert_header(("raft-ttl-ms", ends_at.saturating_sub(now).as_millis().to_string()));
+        }
+    }
+    let response = response
         .content_type("text/plain; charset=utf-8")
         // Prevents a browser from showing a value as a web page.
         .insert_header((header::X_CONTENT_TYPE_OPTIONS, "nosniff"))
-        .body(Bytes::from_owner(Arc::<[u8]>::from(value.ok_or(InvalidRequest::NoSuchKey)?)));
+        .body(Bytes::from_owner(Arc::<[u8]>::from(value)));
     Ok(with_claim(response, claim))
 }
 
@@ -41,12 +52,15 @@ pub(super) async fn read_value<S: KvStateMachine>(
     request: &KeyRequest,
     consistency: Consistency,
     size: fn(&str) -> usize,
-) -> actix_web::Result<(Option<Arc<str>>, Option<Claim>)> {
+) -> actix_web::Result<(Option<StoredValue>, Option<Claim>)> {
     let read = |timeout| async move {
         let answer = consistency.read(&raft.with_timeout(timeout), S::get(request.key.clone())).await;
         Ok(S::value(answer.map_err(|error| explained(&raft.admin())(error))?))
     };
-    read_within_budget(http, Share::Values, request.time_left(), read, |value| value.as_deref().map_or(0, size)).await
+    read_within_budget(http, Share::Values, request.time_left(), read, |found| {
+        found.as_ref().map_or(0, |(value, _)| size(value))
+    })
+    .await
 }
 
 #[derive(Deserialize)]
@@ -62,6 +76,7 @@ struct ListParameters {
 
 /// `GET /kv?prefix=P&after=KEY&limit=N`.
 pub(super) async fn list(http: HttpRequest, raft: RaftHandle<Store>) -> actix_web::Result<HttpResponse> {
+    refuse_foreign_or_conditional(&http)?;
     let known = "prefix=TEXT, after=KEY, limit=ITEMS, consistency=linearizable|lease|stale and timeout_ms=MILLISECONDS";
     let ListParameters { prefix, after, limit, consistency, timeout_ms } = parse_query(&http, known)?;
     check_key_length(&prefix)?;

@@ -6,16 +6,14 @@ use actix_web::http::Method;
 use actix_web::http::header::{self, HeaderName};
 use actix_web::{HttpRequest, web};
 use raft_actor::handle::PendingRead;
+use raft_actor::web::{is_foreign_page, precondition};
 use raft_actor::{RaftHandle, StateMachine, WriteError};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
 use super::InvalidRequest;
 use super::body::join_chunks;
-use super::key_value::KvStateMachine;
-use super::middleware::refuse_foreign_or_conditional;
 use crate::input::{parse_time, strip_byte_order_mark};
-use crate::kv::state_machine::{Command, Outcome};
 
 /// Maximum length of a key, in bytes of UTF-8.
 pub const KEY_BYTES_MAX: usize = 1024;
@@ -84,6 +82,18 @@ struct KeyQuery {
 impl KeyRequest {
     /// Parses the key and the other parts of an HTTP request, except for its body.
     pub(super) fn parse(request: &HttpRequest) -> Result<Self, InvalidRequest> {
+        Self::parse_with_key(request, key_from_path)
+    }
+
+    /// Like [`KeyRequest::parse_write`], for a transaction, which has its keys in its body.
+    pub(super) fn parse_transaction(request: &HttpRequest) -> Result<Self, InvalidRequest> {
+        Ok(Self { once: parse_session_headers(request)?, ..Self::parse_with_key(request, |_| Ok(String::new()))? })
+    }
+
+    fn parse_with_key(
+        request: &HttpRequest,
+        key: fn(&str) -> Result<String, InvalidRequest>,
+    ) -> Result<Self, InvalidRequest> {
         let only_if_absent = match refuse_foreign_or_conditional(request) {
             // This header is reported last, so there is no other one.
             Err(InvalidRequest::BadPrecondition { header })
@@ -93,7 +103,7 @@ impl KeyRequest {
             }
             checked => checked.map(|()| false)?,
         };
-        let key = key_from_path(request.uri().path())?;
+        let key = key(request.uri().path())?;
         let parameters: KeyQuery =
             parse_query(request, "timeout_ms=MILLISECONDS, consistency=linearizable|lease|stale and ttl=30s")?;
         let ttl_ms = parameters.ttl.map(|ttl| parse_ttl_ms(&ttl, request.method())).transpose()?;
@@ -125,12 +135,12 @@ impl KeyRequest {
     }
 
     /// Writes a command. If the client numbers its writes, the command is applied only once.
-    pub(super) async fn write<S: KvStateMachine>(
+    pub(super) async fn write<S: StateMachine>(
         &self,
         raft: &RaftHandle<S>,
-        command: Command,
-    ) -> Result<Outcome, WriteError> {
-        let (raft, command) = (raft.with_timeout(self.time_left()), S::command(command, self.ttl_ms));
+        command: S::Command,
+    ) -> Result<S::Response, WriteError> {
+        let raft = raft.with_timeout(self.time_left());
         match &self.once {
             None => raft.write(command).await,
             Some((client, sequence)) => raft.write_once(client, *sequence, command).await,
@@ -158,7 +168,12 @@ impl KeyRequest {
     }
 
     /// Reads a body of at most `limit` bytes, within the timeout of the request.
-    async fn read_body(&self, http: &HttpRequest, body: web::Payload, limit: usize) -> Result<Vec<u8>, InvalidRequest> {
+    pub(super) async fn read_body(
+        &self,
+        http: &HttpRequest,
+        body: web::Payload,
+        limit: usize,
+    ) -> Result<Vec<u8>, InvalidRequest> {
         // Refuse a body that is too large before the client sends it.
         if self.announced.is_some_and(|bytes| bytes > limit as u64) {
             return Err(InvalidRequest::ValueTooLong);
@@ -192,6 +207,14 @@ fn parse_compare_and_swap(body: &[u8]) -> Result<(Option<String>, String), Inval
     }
     let CompareAndSwap { expect, value } = serde_json::from_slice(body).map_err(bad)?;
     if value.len() > VALUE_BYTES_MAX { Err(InvalidRequest::ValueTooLong) } else { Ok((expect, value)) }
+}
+
+/// Refuses a change that a page of another site asks for, and a request with a precondition.
+pub(super) fn refuse_foreign_or_conditional(request: &HttpRequest) -> Result<(), InvalidRequest> {
+    if !request.method().is_safe() && is_foreign_page(request) {
+        return Err(InvalidRequest::ForeignPage);
+    }
+    precondition(request).map_or(Ok(()), |header| Err(InvalidRequest::BadPrecondition { header: header.to_string() }))
 }
 
 fn is_put_if_absent(request: &HttpRequest) -> bool {
@@ -231,7 +254,7 @@ fn decodes_to_text(encoded: &str) -> bool {
 }
 
 /// Parses a time to live. It is rounded up to whole milliseconds.
-fn parse_ttl_ms(ttl: &str, method: &Method) -> Result<u64, InvalidRequest> {
+pub(super) fn parse_ttl_ms(ttl: &str, method: &Method) -> Result<u64, InvalidRequest> {
     let bad = |detail| Err(InvalidRequest::BadParameter { detail });
     match parse_time(ttl).map(|ttl| u64::try_from(ttl.as_nanos().div_ceil(1_000_000))) {
         _ if ![Method::PUT, Method::POST].contains(method) => {

@@ -38,6 +38,20 @@ pub enum InvalidRequest {
         /// The error of the parser.
         detail: String,
     },
+    /// The body is not a valid transaction.
+    #[error(r#"{detail}; expected {{"if":[{{"key":"a","equals":"x" or null}}],"then":[{{"put":"a","value":"y","ttl":"30s"}},{{"delete":"b"}},{{"delete_prefix":"p/"}}]}}"#)]
+    #[non_exhaustive]
+    BadTransaction {
+        /// What is wrong with it.
+        detail: String,
+    },
+    /// A transaction exceeds a limit.
+    #[error("{detail}, so nothing was changed; divide it into several")]
+    #[non_exhaustive]
+    TransactionTooLarge {
+        /// The limit.
+        detail: String,
+    },
     /// The body is not a valid request for a leadership transfer.
     #[deprecated(since = "0.1.1", note = "`raft_actor::web` answers these requests")]
     #[error("{detail}; expected {{\"to\":2}}, or {{}} for any other voter")]
@@ -181,9 +195,11 @@ fn route_advice(path: &str) -> String {
             let (key, route) = key.strip_suffix("/cas").map_or((key, ""), |key| (key, "/cas"));
             format!("write a slash in a key as %2F: /kv/{}{route}", key.replace('/', "%2F"))
         }
-        None => "try /kv/{key}, /kv/{key}/cas, /kv?prefix=, /watch, /raft/status, /raft/events, /raft/metrics or \
+        None => {
+            "try /kv/{key}, /kv/{key}/cas, /kv?prefix=, /txn, /watch, /raft/status, /raft/events, /raft/metrics or \
                  /health/ready"
-            .to_owned(),
+                .to_owned()
+        }
     }
 }
 
@@ -197,7 +213,8 @@ impl InvalidRequest {
             Self::BadValue => "bad_value",
             Self::ValueTooLong => "value_too_long",
             Self::BadParameter { .. } => "bad_parameter",
-            Self::BadJson { .. } | Self::BadTransfer { .. } => "bad_json",
+            Self::BadJson { .. } | Self::BadTransaction { .. } | Self::BadTransfer { .. } => "bad_json",
+            Self::TransactionTooLarge { .. } => "too_large",
             Self::BadMembership { .. } => "bad_membership",
             Self::ChaosNotAllowed => "chaos_not_allowed",
             Self::ForeignPage | Self::UnknownHost { .. } => "foreign_page",
@@ -229,6 +246,7 @@ impl ResponseError for InvalidRequest {
             | Self::BadValue
             | Self::BadParameter { .. }
             | Self::BadJson { .. }
+            | Self::BadTransaction { .. }
             | Self::BadTransfer { .. }
             | Self::BadMembership { .. }
             | Self::BadAct { .. }
@@ -246,7 +264,9 @@ impl ResponseError for InvalidRequest {
             Self::WrongMethod { .. } => StatusCode::METHOD_NOT_ALLOWED,
             Self::CannotFound { .. } => StatusCode::CONFLICT,
             Self::BodyTooSlow { .. } => StatusCode::REQUEST_TIMEOUT,
-            Self::KeyTooLong { .. } | Self::ValueTooLong => StatusCode::PAYLOAD_TOO_LARGE,
+            Self::KeyTooLong { .. } | Self::ValueTooLong | Self::TransactionTooLarge { .. } => {
+                StatusCode::PAYLOAD_TOO_LARGE
+            }
         }
     }
 

@@ -2,11 +2,14 @@
 //!
 //! The stream always tells its position in an `id:` line: first of all, while it skips the changes of other keys, and
 //! last of all. Such a line without data fires no event in a browser, but becomes its `Last-Event-ID`.
+//!
+//! The changes of a transaction share one index, and a client may be cut off between them. So only the last one has that index,
+//! as its `id` and its `index`. The others have the index before, from which the client gets the whole transaction again.
 
 use std::time::Duration;
 
 use actix_web::error::InternalError;
-use actix_web::http::{Method, StatusCode, header};
+use actix_web::http::{Method, header};
 use actix_web::web::Bytes;
 use actix_web::{HttpRequest, HttpResponse, HttpResponseBuilder};
 use futures_util::stream::{BoxStream, iter, unfold};
@@ -15,20 +18,19 @@ use raft_actor::client::FeedBatch;
 use raft_actor::prelude::{Compacted, FeedEvent, FollowError, LogIndex, RaftClient, RaftHandle};
 use raft_actor::web::explained;
 use raft_actor::{ReadError, StateMachine};
+use raft_actor_server::http::retry_if_unavailable;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use super::InvalidRequest;
 use super::answers::watch_body;
-use super::request::{check_key_length, parse_query, parse_timeout};
+use super::request::{check_key_length, parse_query, parse_timeout, refuse_foreign_or_conditional};
 use crate::kv::store::{self, Answer, Change, Query, Store, Watch};
 
 /// Maximum time without data. After that, the position is sent again, which shows whether the connection still exists.
 const SILENCE_MAX: Duration = Duration::from_secs(10);
 /// Maximum number of changes that are sent together.
 const BATCH_MAX: usize = 64;
-/// After how many milliseconds a browser resumes a watch that could not begin.
-const RETRY_MS: u32 = 1000;
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -44,11 +46,15 @@ struct ChangeData<'a> {
     index: LogIndex,
     #[serde(flatten)]
     change: &'a Change,
+    /// The index of the transaction, if further changes of it follow.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    txn: Option<LogIndex>,
 }
 
 /// What a watch sends.
 enum WatchItem {
-    Change(FeedEvent<Change>),
+    /// The changes of one command.
+    Changes(LogIndex, Vec<FeedEvent<Change>>),
     /// The client has all changes through this index.
     Position(LogIndex),
     /// The stream ends for this reason.
@@ -58,26 +64,13 @@ enum WatchItem {
 /// `GET /watch?prefix=P&after=INDEX`. The stream ends if this node cannot continue it; the client then resumes at any node.
 pub(super) async fn watch(http: HttpRequest, raft: actix_web::Result<RaftHandle<Store>>) -> HttpResponse {
     let begun = async { begin(&http, raft?).await };
-    retry_if_unavailable(&http, begun.await.unwrap_or_else(HttpResponse::from_error))
-}
-
-/// A browser's `EventSource` never reconnects after a status other than 200. So it gets an empty stream in place of a 503.
-pub(super) fn retry_if_unavailable(http: &HttpRequest, response: HttpResponse) -> HttpResponse {
+    let response = begun.await.unwrap_or_else(HttpResponse::from_error);
     let accepts = |types: &header::HeaderValue| types.to_str().is_ok_and(|types| types.contains("text/event-stream"));
-    let is_event_source =
-        http.path().trim_end_matches('/') == "/watch" && http.headers().get_all(header::ACCEPT).any(accepts);
-    if response.status() != StatusCode::SERVICE_UNAVAILABLE || !is_event_source {
-        return response;
-    }
-    let why = response.error().map_or_else(|| "this node cannot serve a watch now".to_owned(), ToString::to_string);
-    let mut stream = event_stream();
-    if !response.head().keep_alive() {
-        stream.force_close();
-    }
-    stream.body(format!("retry: {RETRY_MS}\n{}\n", comment(&why)))
+    if http.headers().get_all(header::ACCEPT).any(accepts) { retry_if_unavailable(response) } else { response }
 }
 
 async fn begin(http: &HttpRequest, raft: RaftHandle<Store>) -> actix_web::Result<HttpResponse> {
+    refuse_foreign_or_conditional(http)?;
     let WatchParameters { prefix, after, timeout_ms } =
         parse_query(http, "prefix=TEXT, after=INDEX and timeout_ms=MILLISECONDS")?;
     check_key_length(&prefix)?;
@@ -128,7 +121,9 @@ fn items_of(batch: Result<FeedBatch<Change>, FollowError<ReadError>>) -> Vec<Wat
     match batch {
         Ok(FeedBatch { events, position, .. }) => {
             let skips = events.last().is_none_or(|last| last.index < position);
-            events.into_iter().map(WatchItem::Change).chain(skips.then_some(WatchItem::Position(position))).collect()
+            let commands =
+                events.chunk_by(|a, b| a.index == b.index).map(|all| WatchItem::Changes(all[0].index, all.to_vec()));
+            commands.chain(skips.then_some(WatchItem::Position(position))).collect()
         }
         Err(error) => vec![WatchItem::End(error.to_string())],
     }
@@ -144,33 +139,37 @@ fn last_event_id(http: &HttpRequest) -> Result<Option<u64>, InvalidRequest> {
 
 /// Returns the present index, once the feed records the changes after it.
 async fn feed_position(raft: &RaftHandle<Store>, timeout: Duration) -> actix_web::Result<LogIndex> {
-    await_feed_version(raft, timeout).await?;
+    await_version(raft, store::VERSION, timeout).await?;
     let recording = raft.wait_for(Query::Now, |now| matches!(now, Answer::Now(_, true)));
     // The read reports a missing leader at the timeout. So this waits longer.
     match tokio::time::timeout(2 * timeout, recording).await {
         Ok(Ok(Answer::Now(index, _))) => Ok(index),
         Ok(Err(error)) => Err(explained(&raft.admin())(error)),
-        Ok(Ok(_)) | Err(_) => Err(upgrade_pending(raft)),
+        Ok(Ok(_)) | Err(_) => Err(upgrade_pending(raft, store::VERSION)),
     }
 }
 
-/// Waits until all members know times to live and the feed. In a new cluster, that takes a moment.
-pub(super) async fn await_feed_version<S: StateMachine>(
+/// Waits until all members know this version of the commands. In a new cluster, that takes a moment.
+pub(super) async fn await_version<S: StateMachine>(
     raft: &RaftHandle<S>,
+    version: u32,
     timeout: Duration,
 ) -> actix_web::Result<()> {
-    if matches!(tokio::time::timeout(timeout, raft.wait_for_version(store::VERSION)).await, Ok(Ok(()))) {
+    if matches!(tokio::time::timeout(timeout, raft.wait_for_version(version)).await, Ok(Ok(()))) {
         return Ok(());
     }
     // A node that has no leader, or has stopped, cannot know the version. Report that instead.
     let admin = raft.with_timeout(timeout.min(Duration::from_millis(200))).admin();
     admin.read_barrier().await.map_err(explained(&admin))?;
-    if raft.version() >= store::VERSION { Ok(()) } else { Err(upgrade_pending(raft)) }
+    if raft.version() >= version { Ok(()) } else { Err(upgrade_pending(raft, version)) }
 }
 
-fn upgrade_pending<S: StateMachine>(raft: &RaftHandle<S>) -> actix_web::Error {
-    let detail = "times to live and watches begin when all members run a build that has them, without --commands-version 0; \
-                  upgrade or start the others, or remove those that are gone";
+fn upgrade_pending<S: StateMachine>(raft: &RaftHandle<S>, version: u32) -> actix_web::Error {
+    let features = if version > store::VERSION { "transactions" } else { "times to live and watches" };
+    let detail = format!(
+        "{features} begin when all members run a build that has them, without a --commands-version below {version}; upgrade or \
+         start the others, or remove those that are gone"
+    );
     let body = json!({ "error": "upgrade_pending", "maybe_applied": false, "leader_id": raft.status().leader_id, "detail": detail });
     InternalError::from_response(detail, HttpResponse::ServiceUnavailable().json(body)).into()
 }
@@ -187,19 +186,25 @@ fn compacted_response(Compacted { oldest, .. }: Compacted) -> HttpResponse {
 /// `data` line is a change. The client learns the rest when it resumes.
 fn write_item(item: &WatchItem, before: LogIndex, lines: &mut Vec<u8>) -> LogIndex {
     let position = match item {
-        WatchItem::Change(FeedEvent { index, .. }) | WatchItem::Position(index) => *index,
+        WatchItem::Changes(index, _) | WatchItem::Position(index) => *index,
         WatchItem::End(_) => before,
     };
-    lines.extend(format!("id: {position}\n").bytes());
+    let id = format!("id: {position}\n");
     match item {
-        WatchItem::Change(FeedEvent { event: change, .. }) => {
-            lines.extend(b"data: ");
-            serde_json::to_writer(&mut *lines, &ChangeData { index: position, change })
-                .expect("a list in memory takes JSON");
-            lines.push(b'\n');
+        WatchItem::Changes(_, changes) => {
+            for FeedEvent { event: change, ends_command, .. } in changes {
+                let (id, index, txn, end) = match ends_command {
+                    true => (id.as_str(), position, None, "\n"),
+                    false => ("", position.prev(), Some(position), "\n\n"),
+                };
+                lines.extend(id.bytes().chain(*b"data: "));
+                serde_json::to_writer(&mut *lines, &ChangeData { index, change, txn })
+                    .expect("a list in memory takes JSON");
+                lines.extend(end.bytes());
+            }
         }
-        WatchItem::Position(_) => {}
-        WatchItem::End(why) => lines.extend(comment(why).bytes()),
+        WatchItem::Position(_) => lines.extend(id.bytes()),
+        WatchItem::End(why) => lines.extend((id + &comment(why)).bytes()),
     }
     lines.push(b'\n');
     position

@@ -14,7 +14,7 @@ use super::answers::{AnswerBudget, Claim, Share, UNCOUNTED_BYTES, json_in_pieces
 use super::key_value::KvStateMachine;
 use super::read::read_value;
 use super::request::{Consistency, KeyRequest};
-use super::watch::await_feed_version;
+use super::watch::await_version;
 use super::{InvalidRequest, VALUE_BYTES_MAX};
 use crate::kv::json_text::{escaped_len, escaped_pieces};
 use crate::kv::state_machine::{Command, Outcome};
@@ -86,12 +86,12 @@ async fn execute_write<S: KvStateMachine>(
             );
         }
         // On the heap, so that the future of a plain write stays small.
-        Box::pin(await_feed_version(raft, request.time_left())).await?;
+        Box::pin(await_version(raft, crate::kv::store::VERSION, request.time_left())).await?;
     }
     // Let the worker first read the other requests that have arrived. It then queues their writes one right after another,
     // so the node's thread wakes once for all of them, and they share a sync and a message to each follower.
     tokio::task::yield_now().await;
-    request.write(raft, command).await.map_err(|error| explained(&raft.admin())(error))
+    request.write(raft, S::command(command, request.ttl_ms)).await.map_err(|error| explained(&raft.admin())(error))
 }
 
 /// If the budget for answers is nearly used up, claims room for the key's present value. So a write whose answer finds no

@@ -115,3 +115,18 @@ fn every_store_is_loaded_as_it_was_saved() {
         assert_eq!(loaded, store, "after entry {index}");
     }
 }
+
+#[test]
+fn transaction_that_deletes_too_much_changes_nothing() {
+    let mut store = Store::default();
+    store.values.extend((0..9000).map(|key| (format!("p{key:01000}"), "v")));
+    let operations = vec![
+        Operation::Put { key: "a".into(), value: "v".into(), ttl_ms: None },
+        Operation::DeletePrefix { prefix: "p".into() },
+    ];
+    let outcome = store.apply(&mut context_at(1, 0), Command::Transaction { conditions: Vec::new(), operations });
+    assert_eq!(
+        (outcome, store.values.len(), changes(&store, 0)),
+        (Outcome::Mismatch { current: None }, 9000, Ok(vec![]))
+    );
+}

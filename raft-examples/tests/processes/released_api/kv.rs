@@ -168,6 +168,7 @@ fn compile_check_of_problem() {
 }
 
 fn functions_of_node() {
+    let _: Box<dyn Send> = Box::new((node::run(any()), dev::run(any())));
     future::<Result<(), Failure>>(node::run(any::<Node>()));
     future::<Result<(), Failure>>(node::run_with_log(any::<Node>(), any::<Option<Lines>>()));
 }

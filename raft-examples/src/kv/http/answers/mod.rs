@@ -1,10 +1,4 @@
-//! Keeps the memory of answers bounded while they wait for their readers.
-//!
-//! - `budget` has the bytes that large answers share.
-//! - `paced_body` hands every long answer to its connection in small pieces.
-//! - `watch_body` lets a watch give its memory back while its reader does not read.
-//!
-//! [`server`](crate::kv::server) closes the connection of a reader that has stopped.
+//! Large answers, within the server's budget. `watch_body` lets a watch give its memory back while its reader does not read.
 
 use std::convert::Infallible;
 use std::time::Duration;
@@ -19,19 +13,10 @@ use tokio::time::{Instant, timeout_at};
 
 use super::InvalidRequest;
 
-mod budget;
-mod paced_body;
 mod watch_body;
 
-pub(crate) use budget::AnswerBudget;
-pub(super) use budget::{Claim, Share};
-pub(super) use paced_body::{is_long, pace};
+pub(super) use raft_actor_server::http::answers::{AnswerBudget, Claim, PIECE_BYTES, Share, UNCOUNTED_BYTES};
 pub(super) use watch_body::watch_body;
-
-/// Size of an answer up to which it needs nothing of the [`AnswerBudget`].
-pub(super) const UNCOUNTED_BYTES: usize = 64 << 10;
-/// Maximum number of bytes that a connection gets at once. It copies them, and asks for more when it has sent them.
-const PIECE_BYTES: usize = 32 << 10;
 
 /// Reads an answer, and claims its `size` unless that is small. If the budget has no room, waits for that and reads again,
 /// so that a request holds no answer while it waits.

@@ -150,7 +150,8 @@ struct Batch {
     events: VecDeque<Event>,
 }
 
-/// The lines of a chunk up to an empty one: a change, a position or a comment.
+/// The lines of a chunk up to an empty one: a change, a position or a comment. All changes of a transaction count as
+/// one, because only the last has an id from which the stream can be opened again.
 #[derive(Default)]
 struct Event {
     bytes: Range<usize>,
@@ -170,7 +171,7 @@ impl Batch {
                 event.id = id.trim().parse().ok().map(LogIndex::new);
             }
             let end = event.bytes.end;
-            if line == "\n" || end == chunk.len() {
+            if (line == "\n" && (event.id.is_some() || !event.is_change)) || end == chunk.len() {
                 events.push_back(std::mem::replace(&mut event, Event { bytes: end..end, ..Event::default() }));
             }
         }

@@ -1,0 +1,88 @@
+//! Configurations that are not valid.
+
+use std::io::{self, Write};
+use std::path::PathBuf;
+
+use super::Origin;
+use crate::options::{OptionsError, UNKNOWN_HOST};
+
+/// Why the program cannot start with a configuration, or a request for help. The text says what to change.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum ConfigError {
+    /// The command line is not valid, or asks for help or the version.
+    #[error("{error}{origins}")]
+    Usage {
+        /// The error or the help, as clap shows it.
+        error: Box<clap::Error>,
+        /// One line for each option that the error names and that was set in the configuration file or the environment.
+        /// The line says where.
+        origins: String,
+    },
+    /// The options contradict each other.
+    #[error("{error}{origins}")]
+    Options {
+        /// Which options contradict each other, and how.
+        error: OptionsError,
+        /// Where the options that the error names were set, as in [`Usage`](Self::Usage).
+        origins: String,
+    },
+    /// The configuration file or an environment variable has a value that is not allowed, or names an unknown option.
+    #[error("{origin}: {reason}")]
+    Value {
+        /// The line of the configuration file, or the environment variable, that is not valid.
+        origin: Origin,
+        /// Why the value or the option's name is not valid.
+        reason: String,
+    },
+    /// An environment variable looks like a misspelling of an option's variable.
+    #[error("variable {variable}: there is no such option; did you mean {option}? If not, unset it")]
+    MistypedVariable {
+        /// The name of the misspelled environment variable.
+        variable: String,
+        /// The name of the valid environment variable that was probably meant.
+        option: String,
+    },
+    /// The configuration file cannot be read.
+    #[error("cannot read the configuration file {path} (given by: {named_by}): {source}")]
+    File {
+        /// Path of the configuration file that cannot be read.
+        path: PathBuf,
+        /// Where the path was given: on the command line or in an environment variable.
+        named_by: Origin,
+        /// The error of the operating system.
+        source: io::Error,
+    },
+}
+
+impl ConfigError {
+    pub(crate) fn usage(error: clap::Error, origins: String) -> Self {
+        Self::Usage { error: Box::new(error), origins }
+    }
+
+    /// Prints the error, or the help that was asked for. Returns the exit code of the program: 2 for every wrong option,
+    /// wherever it comes from.
+    pub fn print(&self) -> u8 {
+        let program = PathBuf::from(std::env::args_os().next().unwrap_or_default());
+        self.print_as(&program.file_name().unwrap_or_default().to_string_lossy())
+    }
+
+    pub(crate) fn print_as(&self, name: &str) -> u8 {
+        // Ignore a failure to write, because the exit code still reports the error. `eprintln!` would panic.
+        let (_, code) = match self {
+            Self::Usage { error, origins } if origins.is_empty() => (error.print(), error.exit_code()),
+            Self::Usage { error, origins } => {
+                (error.print().and_then(|()| writeln!(io::stderr(), "{}", origins.trim_start())), error.exit_code())
+            }
+            Self::Options { .. } => (
+                writeln!(io::stderr(), "{name}: {self}\n{name} --help and {name} node --help have complete examples."),
+                2,
+            ),
+            Self::Value { .. } | Self::MistypedVariable { .. } | Self::File { .. } => {
+                (writeln!(io::stderr(), "{name}: {self}"), 2)
+            }
+        };
+        // The name server may answer at the next start, and supervisors do not repeat a start that has ended with 2.
+        if self.to_string().contains(UNKNOWN_HOST) { 1 } else { u8::try_from(code).unwrap_or(1) }
+    }
+}

@@ -1,0 +1,161 @@
+//! The command `dev`: a whole cluster in one process, connected over loopback TCP.
+
+use std::fs;
+use std::io::ErrorKind;
+use std::net::SocketAddr;
+use std::path::Path;
+use std::sync::Arc;
+
+use raft_actor::{HostBuilder, RaftHost};
+use serde_json::json;
+
+use super::access::ReloadableAccessList;
+use super::application::{Application, NodePlace};
+use super::browsers::HttpPeer;
+use super::certificates::Certificates;
+use super::config::MoreOptions;
+use super::failure::Failure;
+use super::http::host_names::HostNames;
+use super::node_slot::NodeSlot;
+use super::options::Dev;
+use super::raft_transport_setup::bind;
+use super::serve::{ServedNode, check_start, listen, prepare_process, serve};
+use super::status_output::StatusPrinter;
+use crate::output::{LineSender, Output};
+
+/// Checks the options, and loads the files that they name.
+fn load_files(options: &Dev) -> Result<Option<Arc<ReloadableAccessList>>, Failure> {
+    options.check()?;
+    check_node_count(&options.data_dir, options.nodes)?;
+    Ok(options.access.load_access_list()?)
+}
+
+/// Checks what [`run`] does before the nodes read their logs.
+pub(super) fn check(application: &Application, options: &Dev, more: &MoreOptions) -> Result<(), Failure> {
+    load_files(options)?;
+    options.members().into_iter().try_for_each(|(id, raft, http)| {
+        let others = [(http, "--http-base")].into_iter().chain(app_address(id, more).map(|app| (app, "--app-base")));
+        check_start(id, host_builder(application, id, options, more), (raft, "--raft-base"), others)
+    })
+}
+
+/// Returns where a node serves the application's own port, if there is one.
+fn app_address(id: u64, more: &MoreOptions) -> Option<SocketAddr> {
+    Some(SocketAddr::from(([127, 0, 0, 1], more.app_base? + u16::try_from(id - 1).ok()?)))
+}
+
+/// Runs the nodes until the process is asked to stop.
+pub(super) async fn run(
+    application: Arc<Application>,
+    options: Dev,
+    more: MoreOptions,
+    log: Option<LineSender>,
+) -> Result<(), Failure> {
+    let guard = load_files(&options)?;
+    let signals = prepare_process()?.stopping_with_terminal();
+    let out = Output::stdout();
+    let report = StatusPrinter::new(&out, options.json);
+    report.print(
+        &format!(
+            "starting {} with {} nodes, and its data in {}",
+            application.program.name,
+            options.nodes,
+            options.data_dir.display()
+        ),
+        &json!({ "event": "starting", "nodes": options.nodes, "data_dir": options.data_dir }),
+    );
+    let members = options.members();
+    let http_peers = members.iter().map(|(id, _, http)| HttpPeer { id: *id, url: format!("http://{http}") });
+    let page = options.readers.page(http_peers, true);
+    // People may also open the page at `localhost`, which browsers treat as another origin.
+    let page =
+        members.iter().fold(page, |page, (_, _, http)| page.allow_origin(format!("http://localhost:{}", http.port())));
+
+    // Open all ports before starting the first node, so that a failed start leaves nothing behind.
+    let mut ports = Vec::new();
+    for (id, raft, http) in members {
+        let listener = listen(http, "--http-base")?;
+        let port = app_address(id, &more).map(|app| listen(app, "--app-base").map(Arc::new)).transpose()?;
+        let place = NodePlace { id, data_dir: options.data_dir.join(id.to_string()), access: guard.clone(), port };
+        let (host_names, certificates) =
+            (HostNames::of_urls(options.readers.allowed_origins.clone()), Certificates::default());
+        let (of_host, options, more) = (Arc::clone(&application), options.clone(), more.clone());
+        let build = move || host_builder(&of_host, id, &options, &more);
+        let slot =
+            Arc::new(NodeSlot::new(Arc::clone(&application), place, true, move || bind(raft, "--raft-base"), build));
+        ports.push((slot.bind()?, ServedNode { slot, listener, page: page.clone(), certificates, host_names }, http));
+    }
+    make_directories(&options.data_dir, options.nodes)?;
+    let mut nodes = Vec::new();
+    for (transport, node, http) in ports {
+        let id = node.slot.id();
+        node.slot.start(transport).await?;
+        let app = app_address(id, &more).map(|app| format!(", the application on {app}")).unwrap_or_default();
+        report.print(
+            &format!("node {id}: http://{http}{app}"),
+            &json!({ "event": "serving", "node_id": id, "http": http.to_string() }),
+        );
+        tokio::spawn(report.clone().report_leaders(node.slot.watch_node()));
+        nodes.push(node);
+    }
+    report.print_hint(&example_commands(&application, &options, &more));
+    serve(application, nodes, log, guard, signals).await?;
+    report.print("stopped; the data is kept", &json!({ "event": "stopped" }));
+    Ok(())
+}
+
+/// Returns example commands for a first-time user.
+fn example_commands(application: &Application, options: &Dev, more: &MoreOptions) -> String {
+    let members = options.members();
+    let [first, last] =
+        [members[0], members[members.len() - 1]].map(|(id, _, http)| app_address(id, more).unwrap_or(http).to_string());
+    let requests: String =
+        (application.program.example)(&first, &last).lines().map(|line| format!("  {line}\n")).collect();
+    let (heading, page) = (if requests.is_empty() { "" } else { "Try this in another terminal:\n" }, members[0].2);
+    format!(
+        "\n{heading}{requests}Open http://{page} in a browser to watch the nodes, and to stop some. Ctrl-C ends them all.\n"
+    )
+}
+
+/// Returns the settings of a node, except for its transport.
+fn host_builder(application: &Application, id: u64, options: &Dev, more: &MoreOptions) -> HostBuilder {
+    let host = RaftHost::builder()
+        .node(id)
+        .cluster("dev")
+        .data_dir(options.data_dir.join(id.to_string()))
+        .peers(options.members().into_iter().map(|(id, raft, _)| (id, raft.to_string())))
+        .settings(options.timing.settings())
+        .lease_reads(options.timing.lease_reads)
+        .snapshot_every(options.snapshot_every)
+        .session_lifetime(options.timing.session_ttl);
+    application.configure(more.apply_to(host))
+}
+
+/// Refuses a directory that contains data of another number of nodes, because the members of a cluster are those of its
+/// first start.
+fn check_node_count(data_dir: &Path, asked: u16) -> Result<(), Failure> {
+    let fail = |source| Failure::Directory { path: data_dir.to_owned(), source };
+    let entries = match fs::read_dir(data_dir) {
+        Ok(entries) => entries,
+        Err(error) if error.kind() == ErrorKind::NotFound => return Ok(()),
+        Err(error) => return Err(fail(error)),
+    };
+    let mut found = 0;
+    for entry in entries {
+        let name = entry.map_err(fail)?.file_name();
+        found += u16::from(name.to_str().is_some_and(|name| name.parse::<u64>().is_ok()));
+    }
+    if found == 0 || found == asked {
+        Ok(())
+    } else {
+        Err(Failure::OtherSize { path: data_dir.to_owned(), found, asked })
+    }
+}
+
+/// Creates the data directories of all nodes before the first node starts. A later start counts them to learn the size
+/// of the cluster, even if this start fails.
+fn make_directories(data_dir: &Path, nodes: u16) -> Result<(), Failure> {
+    (1..=nodes)
+        .try_for_each(|id| crate::private_files::create_directory(&data_dir.join(id.to_string())))
+        .map_err(|source| Failure::Directory { path: data_dir.to_owned(), source })
+}

@@ -1,0 +1,156 @@
+//! The errors with which a program ends, with an exit code other than 0.
+
+use std::error::Error;
+use std::io;
+use std::net::SocketAddr;
+use std::path::PathBuf;
+
+use raft_actor::log_storage::LogError;
+use raft_actor::{StartError, StopReason};
+
+use super::access::AccessError;
+use super::options::OptionsError;
+
+/// The reason why the program could not start or continue. The text says what to do.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum Failure {
+    /// The command line is not valid.
+    #[error("{0}")]
+    Options(#[from] OptionsError),
+    /// The token file, which controls access to the HTTP interface, cannot be used.
+    #[error(transparent)]
+    Access(#[from] AccessError),
+    /// An HTTP or Raft port cannot be opened.
+    #[error("cannot listen on {address}: {source}{}", port_advice(source, option))]
+    Port {
+        /// The address on which the node cannot listen.
+        address: SocketAddr,
+        /// The option that selects the address.
+        option: &'static str,
+        /// The error of the operating system.
+        source: io::Error,
+    },
+    /// The certificate of the node cannot be used.
+    #[cfg(feature = "tls")]
+    #[error("{0}{advice}", advice = owner_advice(.0).unwrap_or("; raftctl cert creates certificates, and docs/operate/SECURITY.md says more"))]
+    Certificate(raft_transport::tls::TlsError),
+    /// The certificate for HTTPS cannot be used.
+    #[error("cannot serve HTTPS with {certificate} (--https-cert) and {key} (--https-key): {reason}")]
+    HttpsCertificate {
+        /// Path of the HTTPS certificate.
+        certificate: PathBuf,
+        /// Path of the HTTPS certificate's private key.
+        key: PathBuf,
+        /// Why the certificate or its key cannot be used.
+        reason: String,
+    },
+    /// This program was built without TLS.
+    #[error("this program was built without TLS; install it with --features tls")]
+    NoTls,
+    /// The data directory was created for a cluster with a different number of nodes.
+    #[error(
+        "{path} holds the data of {found} nodes, not of {asked}; use --nodes {found}, or another --data-dir \
+         (to change the members of a cluster, run its nodes one by one, with the command node)"
+    )]
+    OtherSize {
+        /// Path of the data directory.
+        path: PathBuf,
+        /// The number of nodes that have data in the directory.
+        found: u16,
+        /// The requested number of nodes.
+        asked: u16,
+    },
+    /// The data directory cannot be used.
+    #[error("cannot use {path} as --data-dir: {source}")]
+    Directory {
+        /// Path of the data directory that cannot be used.
+        path: PathBuf,
+        /// The error of the operating system.
+        source: io::Error,
+    },
+    /// The node could not start.
+    #[error("node {id} cannot start: {source}{}", owner_advice(source).unwrap_or_default())]
+    Start {
+        /// The id of the node that could not start.
+        id: u64,
+        /// Why the node could not start.
+        source: StartError,
+    },
+    /// The application could not open its state machine.
+    #[error("node {id} cannot open its state machine: {source}{}", owner_advice(&**source).unwrap_or_default())]
+    #[non_exhaustive]
+    Machine {
+        /// The id of the node.
+        id: u64,
+        /// The application's error.
+        source: crate::BoxError,
+    },
+    /// A task of the application has failed.
+    #[error("a task of node {id} has failed: {reason}")]
+    #[non_exhaustive]
+    Task {
+        /// The id of the node.
+        id: u64,
+        /// The application's error.
+        reason: String,
+    },
+    /// The node stopped without being asked to.
+    #[error("node {id} stopped: {reason}{}", stop_advice(reason))]
+    Stopped {
+        /// The id of the node that stopped.
+        id: u64,
+        /// Why the node stopped.
+        reason: StopReason,
+    },
+    /// An error of the operating system that no other variant covers.
+    #[error("{0}")]
+    System(#[from] io::Error),
+}
+
+impl Failure {
+    /// Returns the exit code of the program: 2 if the options are wrong, so that another start does not help, otherwise 1.
+    pub fn exit_code(&self) -> u8 {
+        let is_wrong_option = matches!(
+            self,
+            Self::Options(_)
+                | Self::NoTls
+                | Self::OtherSize { .. }
+                | Self::Start { source: StartError::Settings { .. } | StartError::NotAPeer { .. }, .. }
+        );
+        if is_wrong_option { 2 } else { 1 }
+    }
+}
+
+/// Returns advice if the cause of an error is that this user may not use a file.
+pub(super) fn owner_advice(error: &(dyn Error + 'static)) -> Option<&'static str> {
+    let mut causes = std::iter::successors(Some(error), |error| (*error).source())
+        .filter_map(|cause| cause.downcast_ref::<io::Error>());
+    causes
+        .any(|cause| cause.kind() == io::ErrorKind::PermissionDenied)
+        .then_some("; give it to the user of the node (chown)")
+}
+
+/// Returns advice for an address that cannot be opened.
+fn port_advice(error: &io::Error, option: &str) -> String {
+    match error.kind() {
+        io::ErrorKind::AddrInUse => {
+            format!(" (in use by another process); stop that one, or choose another address with {option}")
+        }
+        io::ErrorKind::AddrNotAvailable => format!(
+            "; this machine does not have that address. To be reached at it all the same, listen on 0.0.0.0 with {option}"
+        ),
+        io::ErrorKind::PermissionDenied => format!("; choose a port above 1023 with {option}"),
+        _ => format!("; choose another address with {option}"),
+    }
+}
+
+/// Returns advice for a node that has stopped, if the reason itself contains none.
+fn stop_advice(reason: &StopReason) -> &'static str {
+    match reason {
+        StopReason::Log(error) if matches!(**error, LogError::Io { .. }) => {
+            ". Check that the disk works and has free space, then start the node again"
+        }
+        _ => "",
+    }
+}

@@ -1,0 +1,235 @@
+//! Which role each request needs, and whether the sender has it.
+
+use std::sync::Arc;
+
+use actix_web::dev::ServiceRequest;
+use actix_web::http::Method;
+use actix_web::http::header::{
+    ACCESS_CONTROL_ALLOW_HEADERS, ACCESS_CONTROL_ALLOW_ORIGIN, ACCESS_CONTROL_MAX_AGE, ACCESS_CONTROL_REQUEST_METHOD,
+    AUTHORIZATION, HeaderValue, ORIGIN, VARY, WWW_AUTHENTICATE,
+};
+use actix_web::{HttpRequest, HttpResponse, ResponseError};
+use futures_util::future::LocalBoxFuture;
+use raft_actor::web::PageOptions;
+
+use super::{InvalidRequest, is_for_operators};
+use crate::access::{AccessList, CredentialHolder, ReloadableAccessList, Role};
+use crate::application::{Application, Roles};
+
+/// Paths below `/raft/` that the role `read` may fetch. All other requests below `/raft/` need the role `administer`,
+/// including those to paths that are added later.
+const SHOWN: [&str; 8] = [
+    "/raft/groups",
+    "/raft/status",
+    "/raft/can-stop",
+    "/raft/metrics",
+    "/raft/metrics/history",
+    "/raft/events",
+    "/raft/chaos",
+    "/raft/log-level",
+];
+
+/// The names in the certificate of the client on this connection.
+#[derive(Debug, Clone)]
+pub(crate) struct CertificateNames(pub(crate) Vec<String>);
+
+/// Returns the role that a request needs, or `None` if everybody may send it: supervisors and load balancers have no
+/// token, and the page at `/` contains no data.
+fn required_role(method: &Method, path: &str, of_application: Option<&Roles>) -> Option<Role> {
+    let is_read = [Method::GET, Method::HEAD].contains(method);
+    match path.trim_end_matches('/') {
+        own if !is_for_operators(path) => match of_application {
+            Some(roles) => roles(method.as_str(), own),
+            None => Some(if is_read { Role::Read } else { Role::Write }),
+        },
+        "" | "/health/live" | "/health/ready" if is_read => None,
+        path if is_read && SHOWN.contains(&path) => Some(Role::Read),
+        _ => Some(Role::Administer),
+    }
+}
+
+fn role_of(request: &HttpRequest) -> Option<Role> {
+    let roles = request.app_data::<Arc<Application>>().and_then(|application| application.roles.as_deref());
+    // The router decodes the path before it looks for a route. Other ways to write a path must not need another role.
+    required_role(request.method(), request.match_info().as_str(), roles)
+}
+
+/// Returns an error response if the node has an access list and the sender lacks the role that the request needs. Also
+/// answers CORS preflight requests, in which a browser asks whether a page may send a token.
+pub(super) fn denial_response(request: &ServiceRequest) -> Option<HttpResponse> {
+    let guard = request.app_data::<Option<Arc<ReloadableAccessList>>>()?.as_ref()?;
+    let mut answer = match cors_preflight_response(request) {
+        Some(answer) => answer,
+        None => refusal_response(request, &authorize(guard, request.request()).err()?),
+    };
+    if let Some(origin) = allowed_origin(request) {
+        // Without this CORS header, a page that another node serves could not read the error response.
+        answer.headers_mut().insert(ACCESS_CONTROL_ALLOW_ORIGIN, origin);
+    }
+    answer.headers_mut().append(VARY, HeaderValue::from_static("Origin"));
+    Some(answer)
+}
+
+fn authorize(guard: &ReloadableAccessList, request: &HttpRequest) -> Result<(), InvalidRequest> {
+    let (Some(needed), path) = (role_of(request), request.match_info().as_str()) else { return Ok(()) };
+    let list = guard.list();
+    let holder = holder_with_role(&list, bearer_token(request), request.conn_data(), needed)?;
+    if needed == Role::Administer {
+        tracing::info!("{} sends {} {path}", holder.name, request.method());
+    }
+    Ok(())
+}
+
+pub(crate) fn holder_with_role<'a>(
+    list: &'a AccessList,
+    token: Option<&str>,
+    certificate: Option<&CertificateNames>,
+    needed: Role,
+) -> Result<&'a CredentialHolder, InvalidRequest> {
+    let holder = match (token, certificate) {
+        (Some(token), _) => list.holder_of_token(token).ok_or(InvalidRequest::UnknownToken)?,
+        (None, Some(CertificateNames(names))) => list
+            .holder_of_certificate(names)
+            .ok_or_else(|| InvalidRequest::UnknownCertificate { names: names.join(", ") })?,
+        (None, None) => return Err(InvalidRequest::NoToken),
+    };
+    if holder.role < needed {
+        return Err(InvalidRequest::RoleTooLow { name: holder.name.clone(), has: holder.role, needed });
+    }
+    Ok(holder)
+}
+
+/// For a request with a long answer, returns a future that is ready when the access list does not allow it any more.
+pub(super) fn revocation(request: &HttpRequest) -> Option<LocalBoxFuture<'static, ()>> {
+    let guard = request.app_data::<Option<Arc<ReloadableAccessList>>>()?.as_ref()?;
+    let needed = role_of(request)?;
+    let (token, certificate) = (bearer_token(request).map(str::to_owned), request.conn_data().cloned());
+    let (guard, mut changes) = (Arc::clone(guard), guard.changes());
+    Some(Box::pin(async move {
+        while holder_with_role(&guard.list(), token.as_deref(), certificate.as_ref(), needed).is_ok() {
+            changes.changed().await.expect("the list that sends them is held here");
+        }
+    }))
+}
+
+fn bearer_token(request: &HttpRequest) -> Option<&str> {
+    request.headers().get(AUTHORIZATION).map(|header| token_in(header.as_bytes()))
+}
+
+/// Returns the token in a header of the form `Bearer TOKEN`. That of any other header is empty, so that the request is refused.
+pub(crate) fn token_in(header: &[u8]) -> &str {
+    let (scheme, token) = str::from_utf8(header).ok().and_then(|text| text.split_once(' ')).unwrap_or_default();
+    if scheme.eq_ignore_ascii_case("bearer") { token.trim() } else { "" }
+}
+
+fn refusal_response(request: &ServiceRequest, problem: &InvalidRequest) -> HttpResponse {
+    let mut answer = problem.error_response();
+    if answer.status() == actix_web::http::StatusCode::UNAUTHORIZED {
+        // RFC 6750, 3.1: only a request that had a token is told an error.
+        let error = if *problem == InvalidRequest::UnknownToken { r#", error="invalid_token""# } else { "" };
+        let realm = request.app_data::<Arc<Application>>().map_or("", |application| application.program.name);
+        if let Ok(challenge) = HeaderValue::try_from(format!("Bearer realm={realm:?}{error}")) {
+            answer.headers_mut().insert(WWW_AUTHENTICATE, challenge);
+        }
+    }
+    answer
+}
+
+/// Answers the question of a browser whether a page of another node may send a token.
+fn cors_preflight_response(request: &ServiceRequest) -> Option<HttpResponse> {
+    let is_asked = request.method() == Method::OPTIONS && request.headers().contains_key(ACCESS_CONTROL_REQUEST_METHOD);
+    let _ = allowed_origin(request).filter(|_| is_asked)?;
+    let mut answer = HttpResponse::NoContent();
+    answer
+        .insert_header((ACCESS_CONTROL_ALLOW_HEADERS, "authorization"))
+        .insert_header((ACCESS_CONTROL_MAX_AGE, "600"));
+    Some(answer.finish())
+}
+
+/// Returns the origin of the page that sends a request, if it may read this node.
+pub(super) fn allowed_origin(request: &ServiceRequest) -> Option<HeaderValue> {
+    let origin = request.headers().get(ORIGIN)?;
+    let page = request.app_data::<PageOptions>()?;
+    origin.to_str().is_ok_and(|origin| page.allows(origin)).then(|| origin.clone())
+}
+
+#[cfg(test)]
+mod tests {
+    use actix_web::http::StatusCode;
+    use actix_web::middleware::from_fn;
+    use actix_web::test::{TestRequest, call_service, init_service, read_body};
+    use actix_web::{App, web};
+
+    use super::super::middleware;
+    use super::*;
+
+    #[test]
+    fn unknown_routes_of_operators_need_administrator() {
+        let (read, write, administer) = (Some(Role::Read), Some(Role::Write), Some(Role::Administer));
+        for (method, path, role) in [
+            (Method::GET, "/", None),
+            (Method::HEAD, "/health/live", None),
+            (Method::GET, "/health/ready/", None),
+            (Method::GET, "/kv/x", read),
+            (Method::PUT, "/kv/x", write),
+            (Method::POST, "/kv/x/cas", write),
+            (Method::GET, "/raft/status", read),
+            (Method::GET, "/raft/events/", read),
+            (Method::POST, "/raft/chaos", administer),
+            (Method::POST, "/raft/membership", administer),
+            (Method::GET, "/raft/backup", administer),
+            (Method::GET, "/raft/new", administer),
+            (Method::POST, "/", administer),
+            (Method::GET, "//", read),
+        ] {
+            assert_eq!(required_role(&method, path, None), role, "{method} {path}");
+        }
+    }
+
+    #[actix_rt::test]
+    async fn request_without_role_is_refused_with_reason() {
+        let dir = tempfile::tempdir().expect("a temporary directory");
+        let path = dir.path().join("tokens");
+        let lines = [AccessList::line(Role::Read, "r", "grafana"), AccessList::line(Role::Administer, "a", "ada")];
+        std::fs::write(&path, lines.join("\n")).expect("a temporary directory");
+        let guard = Some(Arc::new(ReloadableAccessList::open(&path).expect("a list")));
+        let page = PageOptions::default().node(2, "http://b:8101");
+        let app = App::new().app_data(guard).app_data(page).wrap(from_fn(middleware::check_request));
+        let app = init_service(app.default_service(web::to(HttpResponse::Ok))).await;
+        let bearer = |token: &str| ("authorization", format!("Bearer {token}"));
+
+        for (request, status, error) in [
+            (TestRequest::get().uri("/health/live"), 200, ""),
+            (TestRequest::get().uri("/kv/x"), 401, "token_missing"),
+            (TestRequest::get().uri("/kv/x").insert_header(bearer("x")), 401, "token_unknown"),
+            (TestRequest::get().uri("/kv/x").insert_header(("authorization", "Basic r")), 401, "token_unknown"),
+            (TestRequest::get().uri("/kv/x").insert_header(bearer("r")), 200, ""),
+            (TestRequest::put().uri("/kv/x").insert_header(bearer("r")), 403, "role_missing"),
+            (TestRequest::get().uri("/%72aft/backup").insert_header(bearer("r")), 403, "role_missing"),
+            (TestRequest::post().uri("/raft/membership").insert_header(bearer("a")), 200, ""),
+        ] {
+            let response = call_service(&app, request.to_request()).await;
+            assert_eq!(response.status().as_u16(), status, "{error}");
+            let challenge = response.headers().get(WWW_AUTHENTICATE).and_then(|value| value.to_str().ok());
+            let is_invalid = challenge.map(|challenge| challenge.contains("error=\"invalid_token\""));
+            assert_eq!(is_invalid, (status == 401).then_some(error == "token_unknown"));
+            let body = read_body(response).await;
+            assert!(std::str::from_utf8(&body).expect("text").contains(error), "{body:?}");
+        }
+
+        // The page of another node first asks whether it may send a token.
+        let ask = |origin: &'static str| {
+            let request = TestRequest::default().method(Method::OPTIONS).uri("/raft/events");
+            request.insert_header((ORIGIN, origin)).insert_header((ACCESS_CONTROL_REQUEST_METHOD, "GET")).to_request()
+        };
+        let allowed = call_service(&app, ask("http://b:8101")).await;
+        assert_eq!(allowed.status(), StatusCode::NO_CONTENT);
+        assert_eq!(
+            allowed.headers().get(ACCESS_CONTROL_ALLOW_ORIGIN),
+            Some(&HeaderValue::from_static("http://b:8101"))
+        );
+        let foreign = call_service(&app, ask("http://evil.example")).await;
+        assert_eq!(foreign.status(), StatusCode::UNAUTHORIZED);
+        assert!(!foreign.headers().contains_key(ACCESS_CONTROL_ALLOW_ORIGIN));
+    }
+}

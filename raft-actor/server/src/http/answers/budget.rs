@@ -1,0 +1,135 @@
+//! The bytes that all large answers share while they wait for their readers.
+
+use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
+use std::sync::atomic::Ordering::Relaxed;
+
+use actix_web::HttpRequest;
+use raft_actor::web::Metrics;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+
+/// A part of the budget. Each kind of answer has its own, so that readers who stall on one kind delay no other kind.
+#[derive(Debug, Clone, Copy)]
+pub enum Share {
+    /// One value, in the answer to a read or a write.
+    Values,
+    Listings,
+    Watches,
+    /// All other answers, such as the page.
+    Others,
+}
+
+impl Share {
+    const ALL: [Self; 4] = [Self::Values, Self::Listings, Self::Watches, Self::Others];
+
+    fn bytes(self) -> u32 {
+        match self {
+            Self::Values => 96 << 20,
+            Self::Listings => 80 << 20,
+            Self::Watches => 64 << 20,
+            Self::Others => 16 << 20,
+        }
+    }
+
+    /// Returns how much an answer needs of this share. One that is larger than the share takes all of it.
+    fn permits_for(self, bytes: usize) -> u32 {
+        u32::try_from(bytes).unwrap_or(u32::MAX).min(self.bytes())
+    }
+}
+
+/// The budget for the answers of one node, and its counts for the metrics. Clones share them.
+#[derive(Clone)]
+pub struct AnswerBudget {
+    shares: [Arc<Semaphore>; Share::ALL.len()],
+    watch_turn: Arc<Semaphore>,
+    waiting_bytes: Arc<AtomicU64>,
+    open_watches: Arc<AtomicU64>,
+}
+
+impl Default for AnswerBudget {
+    fn default() -> Self {
+        let shares = Share::ALL.map(|share| Arc::new(Semaphore::new(share.bytes() as usize)));
+        Self {
+            shares,
+            watch_turn: Arc::new(Semaphore::new(1)),
+            waiting_bytes: Arc::default(),
+            open_watches: Arc::default(),
+        }
+    }
+}
+
+/// Bytes of the budget. Dropping the claim returns them.
+pub struct Claim {
+    permit: OwnedSemaphorePermit,
+    _counted: Counted,
+}
+
+/// An amount that a gauge includes until this is dropped.
+pub struct Counted(Arc<AtomicU64>, u64);
+
+impl Counted {
+    fn new(gauge: &Arc<AtomicU64>, amount: u64) -> Self {
+        gauge.fetch_add(amount, Relaxed);
+        Self(Arc::clone(gauge), amount)
+    }
+}
+
+impl Drop for Counted {
+    fn drop(&mut self) {
+        self.0.fetch_sub(self.1, Relaxed);
+    }
+}
+
+impl AnswerBudget {
+    /// Returns the budget of the node. In an application that uses the routes without one, each request has its own.
+    pub fn of(http: &HttpRequest) -> Self {
+        http.app_data::<Self>().cloned().unwrap_or_default()
+    }
+
+    /// Returns whether a share has this many bytes left.
+    pub fn has_room(&self, share: Share, bytes: usize) -> bool {
+        self.shares[share as usize].available_permits() >= bytes
+    }
+
+    /// Claims bytes if there is room now. An `earlier` claim of the same share is used if it is large enough.
+    pub fn try_claim(&self, share: Share, bytes: usize, earlier: Option<Claim>) -> Option<Claim> {
+        let permits = share.permits_for(bytes);
+        earlier.filter(|claim| claim.permit.num_permits() >= permits as usize).or_else(|| {
+            let permit = Arc::clone(&self.shares[share as usize]).try_acquire_many_owned(permits);
+            permit.ok().map(|permit| self.count(permit))
+        })
+    }
+
+    /// Waits until there is room. Requests get it in the order in which they have asked.
+    pub async fn claim(&self, share: Share, bytes: usize) -> Claim {
+        let permit = Arc::clone(&self.shares[share as usize]).acquire_many_owned(share.permits_for(bytes));
+        self.count(permit.await.expect("the semaphore is never closed"))
+    }
+
+    fn count(&self, permit: OwnedSemaphorePermit) -> Claim {
+        Claim { _counted: Counted::new(&self.waiting_bytes, permit.num_permits() as u64), permit }
+    }
+
+    /// Waits for the turn to encode changes. Only the watch that has it may hold changes without a claim.
+    pub async fn watch_turn(&self) -> OwnedSemaphorePermit {
+        Arc::clone(&self.watch_turn).acquire_owned().await.expect("the semaphore is never closed")
+    }
+
+    /// Counts a watch as open.
+    pub fn open_watch(&self) -> Counted {
+        Counted::new(&self.open_watches, 1)
+    }
+
+    pub fn waiting_bytes(&self) -> u64 {
+        self.waiting_bytes.load(Relaxed)
+    }
+
+    pub fn add_metrics(&self, metrics: &mut Metrics) {
+        metrics.gauge("raft_http_watches", "Watches that are open.", self.open_watches.load(Relaxed));
+        metrics.gauge(
+            "raft_http_waiting_answer_bytes",
+            "Bytes of large answers that wait for their readers.",
+            self.waiting_bytes(),
+        );
+    }
+}

@@ -1,0 +1,92 @@
+//! `POST /raft/init`: founds a cluster on a node that waits with `--join`.
+//!
+//! A node cannot tell a first start from a lost disk, so a command line that founds does so again on an empty volume. Here
+//! the operator founds, once, and the command line never does. The checks below catch an operator's mistake where the
+//! node can see it.
+
+use std::time::Duration;
+
+use actix_web::{HttpRequest, HttpResponse};
+use raft_actor::RaftAdmin;
+use raft_actor::handle::ConflictReason;
+use serde_json::{Value, json};
+
+use super::InvalidRequest;
+use super::chaos::NodeSlots;
+use crate::node_slot::NodeSlot;
+
+/// How long the node listens for members first. They try to connect to a missing node once a second.
+const LISTENS_FOR: Duration = Duration::from_secs(2);
+/// Maximum number of further seconds that it listens, one for each waiting node with a lower id.
+const TURNS_MAX: usize = 8;
+/// How long the founder has to elect itself.
+const ELECTED_WITHIN: Duration = Duration::from_secs(30);
+
+/// Answers 200 when the node leads its new cluster, with the nodes that wait to be added.
+pub(super) async fn init(http: HttpRequest) -> actix_web::Result<HttpResponse> {
+    let slot = http.app_data::<NodeSlots>().map(|slots| slots.own.clone());
+    let slot = slot.ok_or_else(|| InvalidRequest::NoSuchRoute { path: http.path().to_owned() })?;
+    // Use a separate task, so that the node starts again even if the client closes the connection.
+    let founded = actix_web::rt::spawn(async move { found_cluster(&slot).await });
+    let founded = founded.await.map_err(actix_web::error::ErrorInternalServerError)?;
+    Ok(HttpResponse::Ok().json(founded.map_err(|detail| InvalidRequest::CannotFound { detail })?))
+}
+
+async fn found_cluster(slot: &NodeSlot) -> Result<Value, String> {
+    let running = || slot.node().ok_or_else(|| "this node was stopped".to_owned());
+    let waiting = running()?;
+    founding_obstacle(&waiting)?;
+    if let Some(port) = slot.port_without_host() {
+        let id = slot.id();
+        return Err(format!(
+            "this node listens on all interfaces, so it does not know where the others reach it. Start it with --peer \
+             {id}=HOST:{port} beside --join, and run this again"
+        ));
+    }
+    tokio::time::sleep(LISTENS_FOR).await;
+    // If several nodes are asked at once, the lowest id goes first, and the others meet it as a member.
+    let before = waiting.joining().into_iter().filter(|other| other.node_id.get() < slot.id());
+    for _ in before.take(TURNS_MAX) {
+        tokio::time::sleep(Duration::from_secs(1)).await;
+    }
+    // The restart forgets them, and they take some seconds to connect again.
+    let mut others = waiting.joining();
+    tracing::info!("this node restarts as the founder of a new cluster");
+    slot.found_cluster_if(founding_obstacle).await?;
+
+    let founder = running()?;
+    let elected = founder.with_timeout(ELECTED_WITHIN).read_barrier().await;
+    let is_rival = |reason, refuses| refuses && reason == ConflictReason::OtherHistory;
+    if let Some(rival) = founder.conflicts().iter().find(|other| is_rival(other.reason, other.refuses_this_node)) {
+        return Err(format!("this node has founded a cluster, but another one exists as well: {rival}"));
+    }
+    elected.map_err(|error| format!("this node does not lead a new cluster: {error}. Its log says why"))?;
+    others.extend(founder.joining());
+    others.sort_by_key(|other| (other.node_id, other.address.is_empty()));
+    others.dedup_by_key(|other| other.node_id);
+    tracing::info!("this node has founded a new cluster");
+    Ok(json!({ "node_id": slot.id(), "joining": others }))
+}
+
+/// Returns why a node must not found a cluster, if it knows of one.
+fn founding_obstacle(node: &RaftAdmin) -> Result<(), String> {
+    let status = node.status();
+    let id = status.node_id;
+    if !status.voters.is_empty() || status.last_log_index.get() > 0 || status.damaged {
+        return Err(format!(
+            "node {id} belongs to a cluster already, so nothing was changed. A cluster is founded once; raftctl members \
+             shows it, and raftctl add adds a node"
+        ));
+    }
+    if let Some(member) = node.members_met().first() {
+        return Err(format!(
+            "the cluster exists already: node {id} has met its member {member}. Nothing was changed. Add this node \
+             through a member: raftctl --node URL add {id}=HOST:PORT. If a majority of the disks is lost, see raftctl \
+             recover. If that cluster is gone for good, restart this node first"
+        ));
+    }
+    match node.conflicts().iter().find(|conflict| conflict.refuses_this_node) {
+        Some(conflict) => Err(format!("nothing was changed, because {conflict}")),
+        None => Ok(()),
+    }
+}

@@ -1,0 +1,33 @@
+//! `GET /raft/metrics`: the metrics that `raft-actor` provides for every node, those of the HTTP
+//! port, and the number of log lines that this program has dropped.
+
+use actix_web::HttpRequest;
+use raft_actor::web::Metrics;
+use raft_actor::{RaftHandle, StateMachine};
+
+use super::answers::AnswerBudget;
+use crate::certificates::Certificates;
+use crate::http_server::StalledReaders;
+use crate::output::LineSender;
+
+/// Answers `GET /raft/metrics` with the node's status as numbers. It never waits for other nodes.
+pub(super) async fn metrics<S: StateMachine>(http: HttpRequest, raft: RaftHandle<S>) -> Metrics {
+    let mut metrics = Metrics::of(&raft.admin());
+    if let Some(log) = http.app_data::<Option<LineSender>>().and_then(Option::as_ref) {
+        metrics.counter(
+            "raft_stderr_lines_dropped_total",
+            "Lines for standard error that were dropped, because its reader was too slow or had exited.",
+            log.dropped(),
+        );
+    }
+    if let Some(certificates) = http.app_data::<Certificates>() {
+        certificates.add_metrics(&mut metrics);
+    }
+    if let Some(answers) = http.app_data::<AnswerBudget>() {
+        answers.add_metrics(&mut metrics);
+    }
+    if let Some(stalled) = http.app_data::<StalledReaders>() {
+        stalled.add_metrics(&mut metrics);
+    }
+    metrics
+}

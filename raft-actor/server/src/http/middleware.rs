@@ -1,0 +1,89 @@
+//! Everything that is checked before a request gets to its handler.
+//!
+//! All checks are in a single middleware, because each additional middleware allocates memory for every request, and
+//! moves the response once more.
+
+use actix_web::body::MessageBody;
+use actix_web::dev::{ServiceRequest, ServiceResponse};
+use actix_web::http::{ConnectionType, StatusCode, header};
+use actix_web::middleware::Next;
+use actix_web::{Error, HttpResponse, ResponseError};
+use raft_actor::web::{is_foreign_page, precondition};
+
+use super::revocable_body::RevocableBody;
+use super::{InvalidRequest, access, answers, chaos, host_names, is_for_operators};
+use crate::connection_limit;
+
+/// After how many milliseconds a browser asks again for a stream that could not begin.
+const RETRY_MS: u32 = 1000;
+
+/// Lets a request pass, or answers it: if the process runs out of file descriptors, if a foreign page has sent it, if the
+/// sender lacks the role that it needs, or if the node was stopped on its page. Long answers are sent in pieces.
+pub(crate) async fn check_request(
+    mut request: ServiceRequest,
+    next: Next<impl MessageBody + 'static>,
+) -> Result<ServiceResponse<impl MessageBody>, Error> {
+    let closes = connection_limit::is_over_limit(&request);
+    let refusal = connection_limit::overload_response(&request)
+        .or_else(|| check_headers(&request).err().map(|invalid| invalid.error_response()))
+        .or_else(|| access::denial_response(&request))
+        .or_else(|| chaos::add_current_node(&mut request));
+    let mut answer = match refusal {
+        Some(refusal) => {
+            let is_event_source =
+                request.headers().get(header::ACCEPT).is_some_and(|types| types == "text/event-stream");
+            let refusal = if is_event_source && !is_for_operators(request.path()) {
+                retry_if_unavailable(refusal)
+            } else {
+                refusal
+            };
+            request.into_response(refusal).map_into_right_body()
+        }
+        None => {
+            let answer = next.call(request).await?;
+            if answers::is_long(answer.response().body()) {
+                let answer = answer.map_into_boxed_body();
+                let answer = match chaos::or_killed(access::revocation(answer.request()), answer.request()) {
+                    None => answer,
+                    Some(revoked) => answer.map_body(|head, body| RevocableBody::wrap(head, body, revoked)),
+                };
+                answers::pace(answer).map_into_right_body()
+            } else {
+                answer.map_into_left_body()
+            }
+        }
+    };
+    if closes {
+        answer.response_mut().head_mut().set_connection_type(ConnectionType::Close);
+    }
+    Ok(answer)
+}
+
+/// Refuses a change that a page of another site asks for. The application's routes also take those of `--allow-origin`, and
+/// judge preconditions by themselves.
+fn check_headers(request: &ServiceRequest) -> Result<(), InvalidRequest> {
+    let (http, is_for_operators) = (request.request(), is_for_operators(request.match_info().as_str()));
+    host_names::check_if_open(http)?;
+    if !http.method().is_safe()
+        && is_foreign_page(http)
+        && (is_for_operators || access::allowed_origin(request).is_none())
+    {
+        return Err(InvalidRequest::ForeignPage);
+    }
+    let header = is_for_operators.then(|| precondition(http)).flatten();
+    header.map_or(Ok(()), |header| Err(InvalidRequest::BadPrecondition { header: header.to_string() }))
+}
+
+/// A browser's `EventSource` never reconnects after a status other than 200. So it gets an empty stream in place of a 503.
+pub fn retry_if_unavailable(response: HttpResponse) -> HttpResponse {
+    if response.status() != StatusCode::SERVICE_UNAVAILABLE {
+        return response;
+    }
+    let why = response.error().map_or_else(|| "this node cannot serve a stream now".to_owned(), ToString::to_string);
+    let mut stream = HttpResponse::Ok();
+    stream.content_type("text/event-stream; charset=utf-8").insert_header((header::CACHE_CONTROL, "no-cache"));
+    if !response.head().keep_alive() {
+        stream.force_close();
+    }
+    stream.body(format!("retry: {RETRY_MS}\n: {}\n\n", why.replace(['\r', '\n'], " ")))
+}

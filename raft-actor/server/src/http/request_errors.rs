@@ -1,0 +1,94 @@
+//! Errors for requests that the server refuses by itself.
+
+use actix_web::http::StatusCode;
+use actix_web::{HttpResponse, ResponseError};
+use serde_json::json;
+
+use crate::access::Role;
+
+/// A request that is not valid. The text says what to change.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum InvalidRequest {
+    #[error("{detail}")]
+    BadParameter { detail: String },
+    #[error(
+        "nobody may stop, pause or cut off this node here; start it with --allow-chaos to allow that, for demonstrations \
+         and tests"
+    )]
+    ChaosNotAllowed,
+    #[error(
+        "only pages that this node serves may do that; open the page of the node itself. If a proxy shows it under another \
+         address, name that in --http-peer"
+    )]
+    ForeignPage,
+    #[error(
+        "{host} is not known as a name of this node, and a page of another site could use it. Ask the node by its address, \
+         or start it with --allow-origin http://{host}"
+    )]
+    UnknownHost { host: String },
+    #[error("the header {header} is not supported here, so nothing was done")]
+    BadPrecondition { header: String },
+    #[error("too many large answers of this node wait for their readers; ask another node, or try later")]
+    TooManyAnswers { maybe_applied: bool },
+    #[error(
+        "{detail}; expected {{\"act\":\"stop\",\"node\":2}}, with stop, resume, restart, pause, unpause, isolate or heal"
+    )]
+    BadAct { detail: String },
+    #[error("{detail}")]
+    BadLogLevel { detail: String },
+    #[error("this node asks for a token; send it in the header Authorization: Bearer TOKEN")]
+    NoToken,
+    #[error("this node does not know the token; it may have been revoked or replaced, or belong to another cluster")]
+    UnknownToken,
+    #[error("the certificate of this client ({names}) is not in the node's list; add it there, or send a token")]
+    UnknownCertificate { names: String },
+    #[error("{name} may only {has}; this needs a token that may {needed}")]
+    RoleTooLow { name: String, has: Role, needed: Role },
+    #[error("the body did not arrive within {timeout_ms} ms; nothing was changed")]
+    BodyTooSlow { timeout_ms: u64 },
+    #[error("nothing is served at {path}; operators use /raft/status, /raft/events, /raft/metrics and /health/ready")]
+    NoSuchRoute { path: String },
+    #[error("this path takes {allowed}")]
+    WrongMethod { allowed: &'static str },
+    #[error("{detail}")]
+    CannotFound { detail: String },
+}
+
+impl InvalidRequest {
+    /// Returns the status, and a short error code for programs.
+    fn status_and_code(&self) -> (StatusCode, &'static str) {
+        match self {
+            Self::BadParameter { .. } => (StatusCode::BAD_REQUEST, "bad_parameter"),
+            Self::ChaosNotAllowed => (StatusCode::FORBIDDEN, "chaos_not_allowed"),
+            Self::ForeignPage => (StatusCode::FORBIDDEN, "foreign_page"),
+            Self::UnknownHost { .. } => (StatusCode::FORBIDDEN, "foreign_page"),
+            Self::BadPrecondition { .. } => (StatusCode::BAD_REQUEST, "bad_precondition"),
+            Self::TooManyAnswers { .. } => (StatusCode::SERVICE_UNAVAILABLE, "overloaded"),
+            Self::BadAct { .. } => (StatusCode::BAD_REQUEST, "bad_act"),
+            Self::BadLogLevel { .. } => (StatusCode::BAD_REQUEST, "bad_log_level"),
+            Self::NoToken => (StatusCode::UNAUTHORIZED, "token_missing"),
+            Self::UnknownToken => (StatusCode::UNAUTHORIZED, "token_unknown"),
+            Self::UnknownCertificate { .. } => (StatusCode::UNAUTHORIZED, "certificate_unknown"),
+            Self::RoleTooLow { .. } => (StatusCode::FORBIDDEN, "role_missing"),
+            Self::BodyTooSlow { .. } => (StatusCode::REQUEST_TIMEOUT, "body_too_slow"),
+            Self::NoSuchRoute { .. } => (StatusCode::NOT_FOUND, "no_such_route"),
+            Self::WrongMethod { .. } => (StatusCode::METHOD_NOT_ALLOWED, "wrong_method"),
+            Self::CannotFound { .. } => (StatusCode::CONFLICT, "cannot_found"),
+        }
+    }
+}
+
+impl ResponseError for InvalidRequest {
+    fn status_code(&self) -> StatusCode {
+        self.status_and_code().0
+    }
+
+    fn error_response(&self) -> HttpResponse {
+        let mut body = json!({ "error": self.status_and_code().1, "detail": self.to_string() });
+        if self.status_code() == StatusCode::SERVICE_UNAVAILABLE {
+            let maybe_applied = *self == Self::TooManyAnswers { maybe_applied: true };
+            (body["maybe_applied"], body["leader_id"]) = (json!(maybe_applied), json!(null));
+        }
+        HttpResponse::build(self.status_code()).json(body)
+    }
+}

@@ -1,0 +1,200 @@
+//! A connection of the HTTP port, which fails when its reader has stopped reading.
+
+use std::any::Any;
+use std::cell::Cell;
+use std::io;
+use std::pin::Pin;
+use std::rc::Rc;
+use std::sync::atomic::AtomicU64;
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::task::{Context, Poll, ready};
+use std::time::{Duration, Instant};
+
+use actix_web::dev::Extensions;
+use actix_web::rt::net::TcpStream;
+use raft_actor::web::Metrics;
+use socket2::SockRef;
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::time::{Sleep, sleep};
+
+use crate::https;
+
+/// How long a connection may take no byte before it is closed.
+const STALL_MAX: Duration = Duration::from_secs(60);
+/// The wait is divided into this many timers, so that a pause of this process uses up only one of them.
+const STALL_TIMERS: u32 = 6;
+/// Minimum time between two warnings.
+const WARNING_INTERVAL: Duration = Duration::from_secs(10);
+/// Maximum number of bytes that wait in the kernel and are not sent yet. By default these are megabytes for each stalled
+/// reader, and a slow reader would have to take a third of them before its progress shows.
+#[cfg(target_os = "linux")]
+const UNSENT_BYTES_MAX: u32 = 64 << 10;
+
+/// The deadline for the readers of one server, and the count of those that have missed it. Clones share the count.
+#[derive(Clone)]
+pub(crate) struct StalledReaders {
+    stall_max: Duration,
+    cut_off: Arc<AtomicU64>,
+    last_warning: Arc<Mutex<Option<Instant>>>,
+}
+
+impl Default for StalledReaders {
+    fn default() -> Self {
+        Self::cut_off_after(STALL_MAX)
+    }
+}
+
+impl StalledReaders {
+    pub(super) fn cut_off_after(stall_max: Duration) -> Self {
+        Self { stall_max, cut_off: Arc::default(), last_warning: Arc::default() }
+    }
+
+    pub(super) fn cut_off(&self) -> u64 {
+        self.cut_off.load(Relaxed)
+    }
+
+    pub(crate) fn add_metrics(&self, metrics: &mut Metrics) {
+        let help = "Connections that were closed because their clients had stopped reading an answer.";
+        metrics.counter("raft_http_readers_cut_off_total", help, self.cut_off());
+    }
+
+    fn record(&self, socket: Option<&TcpStream>) {
+        self.cut_off.fetch_add(1, Relaxed);
+        let mut last = self.last_warning.lock().unwrap_or_else(PoisonError::into_inner);
+        if last.is_none_or(|last| last.elapsed() >= WARNING_INTERVAL) {
+            *last = Some(Instant::now());
+            let address = socket.and_then(|socket| socket.peer_addr().ok());
+            tracing::warn!(
+                "the HTTP client at {} has read nothing of its answer for {:?}, so its connection is closed; \
+                 raft_http_readers_cut_off_total counts all such clients",
+                address.map_or_else(|| "an unknown address".to_owned(), |address| address.to_string()),
+                self.stall_max
+            );
+        }
+    }
+}
+
+/// What the body of an answer and its connection know of each other.
+#[derive(Default)]
+pub(crate) struct ConnectionState {
+    is_blocked: Cell<bool>,
+    resets: Cell<bool>,
+}
+
+impl ConnectionState {
+    /// Returns whether bytes wait for the reader. The task of the connection is woken when that ends.
+    pub(crate) fn is_blocked(&self) -> bool {
+        self.is_blocked.get()
+    }
+
+    #[cfg(test)]
+    pub(crate) fn set_blocked(&self, is_blocked: bool) {
+        self.is_blocked.set(is_blocked);
+    }
+
+    /// Lets the connection end with a reset. The kernel then frees its buffers at once, and no client can take an answer
+    /// that was cut short for a complete one.
+    pub(crate) fn reset_on_close(&self) {
+        self.resets.set(true);
+    }
+}
+
+/// A socket, with or without TLS.
+pub(super) trait ByteStream: AsyncRead + AsyncWrite + Unpin + Any {}
+
+impl<T: AsyncRead + AsyncWrite + Unpin + Any> ByteStream for T {}
+
+pub(super) struct Connection {
+    stream: Box<dyn ByteStream>,
+    state: Rc<ConnectionState>,
+    stalled: StalledReaders,
+    /// While the stream takes no byte: the running timer, and how many have expired before it.
+    stall: Option<(Pin<Box<Sleep>>, u32)>,
+}
+
+impl Connection {
+    pub(super) fn new(stream: impl ByteStream, stalled: &StalledReaders) -> Self {
+        let connection = Self { stream: Box::new(stream), state: Rc::default(), stalled: stalled.clone(), stall: None };
+        #[cfg(target_os = "linux")]
+        if let Some(socket) = connection.socket() {
+            // Without the option, the connection only needs more memory.
+            let _ = SockRef::from(socket).set_tcp_notsent_lowat(UNSENT_BYTES_MAX);
+        }
+        connection
+    }
+
+    pub(super) fn state(&self) -> Rc<ConnectionState> {
+        Rc::clone(&self.state)
+    }
+
+    pub(super) fn stream(&self) -> &dyn Any {
+        &*self.stream
+    }
+
+    fn socket(&self) -> Option<&TcpStream> {
+        https::socket(self.stream(), &mut Extensions::new())
+    }
+
+    /// Passes on the result of a write or a flush. Returns an error in place of `Pending` once the reader has taken nothing
+    /// for too long.
+    fn limit_stall<T>(&mut self, context: &mut Context<'_>, result: Poll<io::Result<T>>) -> Poll<io::Result<T>> {
+        if result.is_ready() {
+            self.stall = None;
+            return result;
+        }
+        self.state.is_blocked.set(true);
+        let period = self.stalled.stall_max / STALL_TIMERS;
+        let (timer, expired) = self.stall.get_or_insert_with(|| (Box::pin(sleep(period)), 0));
+        while *expired < STALL_TIMERS {
+            ready!(timer.as_mut().poll(context));
+            timer.set(sleep(period));
+            *expired += 1;
+        }
+        self.stalled.record(self.socket());
+        self.state.reset_on_close();
+        Poll::Ready(Err(io::ErrorKind::TimedOut.into()))
+    }
+}
+
+impl AsyncRead for Connection {
+    fn poll_read(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        buffer: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<()>> {
+        // A client that sends requests and reads no answers would otherwise pile them up in the server's buffer.
+        if self.state.is_blocked() { Poll::Pending } else { Pin::new(&mut self.stream).poll_read(context, buffer) }
+    }
+}
+
+impl AsyncWrite for Connection {
+    fn poll_write(mut self: Pin<&mut Self>, context: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
+        let written = Pin::new(&mut self.stream).poll_write(context, bytes);
+        self.limit_stall(context, written)
+    }
+
+    fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        let flushed = Pin::new(&mut self.stream).poll_flush(context);
+        if flushed.is_ready() && self.state.is_blocked.replace(false) {
+            context.waker().wake_by_ref();
+        }
+        self.limit_stall(context, flushed)
+    }
+
+    fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        let closed = Pin::new(&mut self.stream).poll_shutdown(context);
+        self.limit_stall(context, closed)
+    }
+}
+
+impl Drop for Connection {
+    fn drop(&mut self) {
+        if self.state.resets.get()
+            && let Some(socket) = self.socket()
+        {
+            // An error means that the client has gone.
+            let _ = SockRef::from(socket).set_linger(Some(Duration::ZERO));
+        }
+    }
+}

@@ -1,0 +1,68 @@
+//! Tests the deadline for readers with a real socket, and with a stream in memory.
+
+use std::io::{ErrorKind, Read, Write};
+use std::sync::{Arc, Mutex};
+
+use actix_web::middleware::from_fn;
+use actix_web::web::{self, Bytes};
+use actix_web::{App, HttpResponse};
+use futures_util::{FutureExt, StreamExt, stream};
+use tokio::io::{AsyncReadExt, AsyncWriteExt, duplex};
+use tokio::sync::Semaphore;
+
+use super::*;
+use crate::http::middleware::check_request;
+
+#[actix_rt::test]
+async fn stalled_reader_is_reset_and_its_answer_is_dropped() {
+    let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
+    let mut client = std::net::TcpStream::connect(listener.local_addr().expect("an address")).expect("it listens");
+    client.write_all(b"GET /endless HTTP/1.1\r\nHost: localhost\r\n\r\n").expect("a socket");
+    let (stalled, memory) = (StalledReaders::cut_off_after(Duration::from_millis(60)), Arc::new(Semaphore::new(1)));
+    let held = Arc::new(Mutex::new(memory.clone().try_acquire_owned().ok()));
+    let endless = move || {
+        let held = held.lock().expect("no panic").take();
+        let chunk = move |()| held.as_ref().map(|_| Bytes::from(vec![7; 1 << 20])).ok_or("asked twice");
+        ready(HttpResponse::Ok().streaming(stream::repeat(()).map(chunk)))
+    };
+    let app = move || App::new().wrap(from_fn(check_request)).default_service(web::to(endless.clone()));
+    let server = http_server(listener, None, stalled.clone(), app).expect("a server");
+    let handle = server.handle();
+    actix_rt::spawn(server);
+
+    drop(memory.acquire().await);
+    handle.stop(true).await;
+    assert_eq!(stalled.cut_off(), 1);
+    assert_eq!(client.read_to_end(&mut Vec::new()).map_err(|error| error.kind()), Err(ErrorKind::ConnectionReset));
+}
+
+#[actix_rt::test]
+async fn each_byte_that_is_read_begins_the_wait_again() {
+    let (stalled, (stream, mut reader)) = (StalledReaders::cut_off_after(Duration::from_millis(6)), duplex(1));
+    let mut connection = Connection::new(stream, &stalled);
+    for _ in 0..20 {
+        connection.write_u8(7).await.expect("there is room");
+        // Each round lets at most two timers expire, however long it takes. All rounds together exceed the limit.
+        for _ in 0..2 {
+            assert!(connection.write_u8(7).now_or_never().is_none());
+            tokio::time::sleep(Duration::from_millis(2)).await;
+        }
+        reader.read_u8().await.expect("a byte");
+    }
+    assert_eq!(stalled.cut_off(), 0);
+    assert_eq!(connection.write_u16(7).await.map_err(|error| error.kind()), Err(ErrorKind::TimedOut));
+    assert_eq!(stalled.cut_off(), 1);
+}
+
+#[actix_rt::test]
+async fn no_request_is_read_while_an_answer_waits() {
+    let (stream, mut client) = duplex(1);
+    let mut connection = Connection::new(stream, &StalledReaders::default());
+    client.write_u8(1).await.expect("there is room");
+    connection.write_u8(7).await.expect("there is room");
+    assert!(connection.write_u8(7).now_or_never().is_none());
+    assert!(connection.state().is_blocked() && connection.read_u8().now_or_never().is_none());
+    client.read_u8().await.expect("a byte");
+    connection.write_u8(7).await.and(connection.flush().await).expect("there is room");
+    assert_eq!(connection.read_u8().await.ok(), Some(1));
+}

@@ -1,0 +1,133 @@
+//! The command `node`: one node of a cluster.
+
+use std::sync::Arc;
+
+use actix_web::http::Uri;
+use raft_actor::{HostBuilder, RaftHost, Settings};
+use serde_json::json;
+
+use super::access::ReloadableAccessList;
+use super::application::{Application, NodePlace};
+use super::browsers::announced_urls;
+use super::certificates::Certificates;
+use super::config::MoreOptions;
+use super::failure::Failure;
+use super::http::host_names::HostNames;
+use super::node_slot::NodeSlot;
+use super::options::{Node, Timing};
+use super::raft_transport_setup::transport;
+use super::serve::{ServedNode, check_start, listen, prepare_process, serve};
+use super::status_output::StatusPrinter;
+use crate::output::{LineSender, Output};
+
+/// Checks the options, and loads the files that they name.
+fn load_files(
+    options: &Node,
+    more: &MoreOptions,
+) -> Result<(Option<Arc<ReloadableAccessList>>, Certificates), Failure> {
+    options.check()?;
+    let url = http_url(options, more).parse::<Uri>().unwrap_or_default();
+    Ok((options.access.load_access_list()?, Certificates::load(options, url.host().unwrap_or_default())?))
+}
+
+/// Checks what [`run`] does before the node reads its log.
+pub(super) fn check(application: &Application, options: &Node, more: &MoreOptions) -> Result<(), Failure> {
+    let (_, certificates) = load_files(options, more)?;
+    certificates.warn_if_expired();
+    let others = [(options.http, "--http")].into_iter().chain(more.app.map(|app| (app, "--app")));
+    check_start(options.id, host_builder(application, options, more), (options.listen, "--listen"), others)
+}
+
+/// Runs one node until the process is asked to stop.
+pub(super) async fn run(
+    application: Arc<Application>,
+    options: Node,
+    more: MoreOptions,
+    log: Option<LineSender>,
+) -> Result<(), Failure> {
+    let (guard, certificates) = load_files(&options, &more)?;
+    let mut signals = prepare_process()?;
+    let out = Output::stdout();
+    let report = StatusPrinter::new(&out, options.json);
+    let listener = listen(options.http, "--http")?;
+    let Node { id, http, listen: raft, ref cluster, .. } = options;
+    let port = more.app.map(|app| listen(app, "--app").map(Arc::new)).transpose()?;
+    let app = more.app.map(|app| format!("; the application on {app}")).unwrap_or_default();
+    let place = NodePlace { id, data_dir: options.data_dir.clone(), access: guard.clone(), port };
+    let (of_transport, of_host) =
+        ((options.clone(), certificates.clone()), (Arc::clone(&application), options.clone()));
+    let (tls, scheme) = (if options.tls.tls_cert.is_some() { ", with TLS" } else { "" }, http_scheme(&options));
+    let urls = options.http_peers.iter().map(|peer| peer.url.clone()).chain(options.readers.allowed_origins.clone());
+    let host_names = HostNames::of_urls(urls.chain([http_url(&options, &more)]));
+    let bind = move || transport(&of_transport.0, &of_transport.1);
+    let build = move || host_builder(&of_host.0, &of_host.1, &more);
+    let slot = NodeSlot::new(Arc::clone(&application), place, options.allow_chaos, bind, build);
+    let running = slot.watch_node();
+    let discover = move || running.borrow().as_ref().map(|node| announced_urls(&node.admin)).unwrap_or_default();
+    let page = options.readers.page(options.http_peers.iter().cloned(), options.allow_chaos).discover_nodes(discover);
+    // Loading a large state takes a while. To end at any moment of that loses nothing.
+    tokio::select! {
+        started = slot.start(slot.bind()?) => started?,
+        () = signals.stop() => return Ok(()),
+    }
+
+    report.print(
+        &format!("node {id} of cluster {cluster:?} serves {scheme}://{http} (raft on {raft}{tls}{app})"),
+        &json!({ "event": "serving", "node_id": id, "http": http.to_string(), "raft": raft.to_string() }),
+    );
+    if slot.node().is_some_and(|node| node.status().voters.is_empty()) && options.joining.join.is_some() {
+        tracing::info!(
+            "this node belongs to no cluster yet, and waits. If its cluster exists, add it through a member: raftctl \
+             --node URL add {id}=HOST:PORT. If the cluster is new, found it once: raftctl --node {scheme}://{http} init"
+        );
+    }
+    if guard.is_none() && !http.ip().is_loopback() {
+        tracing::warn!(
+            "whoever reaches {http} can read and change all data, and remove nodes; --tokens FILE asks for a token"
+        );
+    }
+    tokio::spawn(report.report_leaders(slot.watch_node()));
+    let node = ServedNode { slot: Arc::new(slot), listener, page, certificates, host_names };
+    serve(application, vec![node], log, guard, signals).await
+}
+
+fn http_scheme(options: &Node) -> &'static str {
+    if options.https.https || options.https.https_cert.is_some() { "https" } else { "http" }
+}
+
+/// Returns the URL of this node that it tells the others.
+fn http_url(options: &Node, more: &MoreOptions) -> String {
+    let address = more.http_as_typed.clone().unwrap_or_else(|| options.http.to_string());
+    let own = options.http_peers.iter().find(|peer| peer.id == options.id);
+    own.map_or_else(|| format!("{}://{address}", http_scheme(options)), |own| own.url.trim_end_matches('/').to_owned())
+}
+
+/// Returns the settings of the node, except for its transport.
+fn host_builder(application: &Application, options: &Node, more: &MoreOptions) -> HostBuilder {
+    let host = RaftHost::builder()
+        .node(options.id)
+        .cluster(&options.cluster)
+        .http_url(http_url(options, more))
+        .data_dir(&options.data_dir)
+        .settings(options.timing.settings())
+        .lease_reads(options.timing.lease_reads)
+        .snapshot_every(options.snapshot_every)
+        .session_lifetime(options.timing.session_ttl)
+        .election_priority(options.election_priority)
+        .add_nodes(options.joining.auto)
+        .replace_after(options.joining.replace_after)
+        .peers(options.peers.iter().map(|peer| (peer.id, peer.address.clone())));
+    let host = options.labels.iter().fold(more.apply_to(host), |host, label| host.label(&label.name, &label.value));
+    application.configure(if options.joining.join.is_some() { host.join() } else { host })
+}
+
+impl Timing {
+    /// Returns the raft-actor settings with this election timeout and heartbeat interval.
+    pub(super) fn settings(self) -> Settings {
+        Settings {
+            election_timeout_ms_min: self.election_timeout_ms,
+            heartbeat_ms: self.heartbeat_ms,
+            ..Settings::default()
+        }
+    }
+}

@@ -1,0 +1,228 @@
+//! Starts and stops a single node, while the other nodes of the same process continue.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU16, Ordering};
+
+use raft_actor::transport::Transport;
+use raft_actor::{HostBuilder, RaftAdmin, StopReason};
+use raft_transport::Tcp;
+use serde::{Deserialize, Serialize};
+use tokio::sync::{Mutex, watch};
+
+use super::application::{Application, NodePlace, StartedNode};
+use super::failure::Failure;
+use super::fault_switch::FaultSwitch;
+use super::history::History;
+
+/// A fault that a user can cause or undo on a node, for demonstrations and tests.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(super) enum ChaosAction {
+    /// The node ends without notifying the others, as if its process were killed.
+    Stop,
+    /// The stopped node starts again with the data on its disk.
+    Resume,
+    /// The node stops and then starts again.
+    Restart,
+    /// The node hangs, as if its process were stopped by SIGSTOP.
+    Pause,
+    /// The node continues after a pause.
+    Unpause,
+    /// All messages from and to the node are lost.
+    Isolate,
+    /// Messages from and to the node arrive again.
+    Heal,
+}
+
+/// The present condition of a node.
+#[derive(Debug, PartialEq, Eq, Serialize)]
+pub(super) struct NodeCondition {
+    node_id: u64,
+    is_running: bool,
+    is_paused: bool,
+    is_isolated: bool,
+}
+
+/// Opens the node's Raft port.
+type BindFn = Box<dyn Fn() -> Result<Tcp, Failure> + Send + Sync>;
+/// Returns the settings of the node, except for its transport.
+type BuildFn = Box<dyn Fn() -> HostBuilder + Send + Sync>;
+
+/// A node of this process that can be stopped and started again, with everything that a new start needs.
+pub(super) struct NodeSlot {
+    application: Arc<Application>,
+    place: NodePlace,
+    bind: BindFn,
+    build: BuildFn,
+    /// The switch that pauses or cuts off the node. `None` if users may not stop, pause or cut off the node.
+    switch: Option<Arc<FaultSwitch>>,
+    node: watch::Sender<Option<StartedNode>>,
+    /// See [`NodeSlot::port_without_host`]. Zero stands for `None`.
+    port_without_host: AtomicU16,
+    /// Held while the node is being started or stopped. Has the reason if it could not start again, and has to.
+    turn: Mutex<Option<Failure>>,
+    /// The past of the node, also across its restarts within this process.
+    pub(super) history: Arc<History>,
+}
+
+impl NodeSlot {
+    pub(super) fn new(
+        application: Arc<Application>,
+        place: NodePlace,
+        allows_chaos: bool,
+        bind: impl Fn() -> Result<Tcp, Failure> + Send + Sync + 'static,
+        build: impl Fn() -> HostBuilder + Send + Sync + 'static,
+    ) -> Self {
+        let (bind, build) = (Box::new(bind), Box::new(build));
+        let switch = allows_chaos.then(Arc::default);
+        Self {
+            application,
+            place,
+            bind,
+            build,
+            switch,
+            node: watch::Sender::new(None),
+            port_without_host: AtomicU16::new(0),
+            turn: Mutex::default(),
+            history: Arc::default(),
+        }
+    }
+
+    pub(super) fn id(&self) -> u64 {
+        self.place.id
+    }
+
+    pub(super) fn allows_chaos(&self) -> bool {
+        self.switch.is_some()
+    }
+
+    /// Opens the node's Raft port. The caller then passes the port to [`start`](Self::start).
+    pub(super) fn bind(&self) -> Result<Tcp, Failure> {
+        (self.bind)()
+    }
+
+    pub(super) async fn start(&self, tcp: Tcp) -> Result<(), Failure> {
+        self.start_with_builder((self.build)(), tcp).await
+    }
+
+    /// Returns the node's port if it listens on all interfaces and has no address for the others.
+    pub(super) fn port_without_host(&self) -> Option<u16> {
+        Some(self.port_without_host.load(Ordering::Relaxed)).filter(|port| *port != 0)
+    }
+
+    /// Starts the node again, so that it founds a cluster alone, unless `check` objects. If it cannot start, it has
+    /// [stopped](Self::stopped).
+    pub(super) async fn found_cluster_if(&self, check: fn(&RaftAdmin) -> Result<(), String>) -> Result<(), String> {
+        let mut turn = self.turn.lock().await;
+        let waiting = self.node().ok_or("this node was stopped")?;
+        check(&waiting)?;
+        waiting.shutdown().await;
+        let started = async { self.start_with_builder((self.build)().found(), self.bind()?).await };
+        started.await.map_err(|failure| {
+            self.node.send_replace(None);
+            turn.insert(failure).to_string()
+        })
+    }
+
+    async fn start_with_builder(&self, host: HostBuilder, tcp: Tcp) -> Result<(), Failure> {
+        let anywhere = tcp.address().parse::<SocketAddr>().ok().filter(|address| address.ip().is_unspecified());
+        self.port_without_host.store(anywhere.map_or(0, |address| address.port()), Ordering::Relaxed);
+        let host = match &self.switch {
+            Some(switch) => host.transport(switch.wrap_transport(tcp)),
+            None => host.transport(tcp),
+        };
+        self.node.send_replace(Some((self.application.start)(host, self.place.clone()).await?));
+        // Only advice depends on this file, and a node has to start on a full disk, too.
+        let _ = std::fs::write(self.place.data_dir.join(crate::PROGRAM_FILE), self.application.program.name);
+        Ok(())
+    }
+
+    /// Returns the handle of the running node, or `None` if people have stopped the node.
+    pub(super) fn node(&self) -> Option<RaftAdmin> {
+        self.node.borrow().as_ref().map(|node| node.admin.clone())
+    }
+
+    /// Returns a receiver for the node's handle. The node has a new handle after each start, and `None` while it is
+    /// stopped.
+    pub(super) fn watch_node(&self) -> watch::Receiver<Option<StartedNode>> {
+        self.node.subscribe()
+    }
+
+    /// Waits until the node stops by itself.
+    pub(super) async fn stopped(&self) -> Failure {
+        let mut node = self.watch_node();
+        loop {
+            let stopped = node.borrow_and_update().as_ref().map(|node| node.admin.stopped());
+            if let Some(stopped) = stopped {
+                match stopped.await {
+                    // The node was stopped on purpose, so wait until it starts again.
+                    StopReason::ShutDown => {}
+                    reason => return Failure::Stopped { id: self.place.id, reason },
+                }
+            }
+            if let Some(failure) = self.turn.lock().await.take() {
+                return failure;
+            }
+            if node.changed().await.is_err() {
+                std::future::pending::<()>().await;
+            }
+        }
+    }
+
+    /// Stops the node at the end of the process. It hands over its leadership.
+    pub(super) async fn shut_down(&self) {
+        if let Some(switch) = &self.switch {
+            switch.set_paused(false);
+        }
+        let _turn = self.turn.lock().await;
+        if let Some(raft) = self.node() {
+            raft.shutdown().await;
+        }
+    }
+
+    pub(super) fn condition(&self) -> NodeCondition {
+        NodeCondition {
+            node_id: self.place.id,
+            is_running: self.node.borrow().is_some(),
+            is_paused: self.switch.as_ref().is_some_and(|switch| switch.is_paused()),
+            is_isolated: self.switch.as_ref().is_some_and(|switch| switch.is_cut()),
+        }
+    }
+
+    /// Stops, pauses or isolates the node, or undoes that. Does nothing if the operator has not allowed it, or if the
+    /// node already is in the requested condition.
+    pub(super) async fn apply_action(&self, act: ChaosAction) -> Result<(), Failure> {
+        let Some(switch) = &self.switch else { return Ok(()) };
+        let _turn = self.turn.lock().await;
+        match act {
+            ChaosAction::Stop => self.kill(switch).await,
+            ChaosAction::Resume => self.resume().await?,
+            ChaosAction::Restart => {
+                self.kill(switch).await;
+                self.resume().await?;
+            }
+            ChaosAction::Pause => switch.set_paused(self.node.borrow().is_some()),
+            ChaosAction::Unpause => switch.set_paused(false),
+            ChaosAction::Isolate => switch.set_cut_off(true),
+            ChaosAction::Heal => switch.set_cut_off(false),
+        }
+        Ok(())
+    }
+
+    async fn kill(&self, switch: &FaultSwitch) {
+        if let Some(StartedNode { admin: raft, .. }) = self.node.send_replace(None) {
+            switch.cut_for_kill(true);
+            switch.set_paused(false);
+            raft.shutdown().await;
+            switch.cut_for_kill(false);
+        }
+    }
+
+    async fn resume(&self) -> Result<(), Failure> {
+        if self.node.borrow().is_none() {
+            self.start(self.bind()?).await?;
+        }
+        Ok(())
+    }
+}

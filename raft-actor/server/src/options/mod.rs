@@ -1,0 +1,138 @@
+//! The command lines of a service, and the checks before anything is started. Each group of options has its own file.
+
+use clap::{Arg, CommandFactory, Parser, Subcommand, value_parser};
+
+use crate::application::Program;
+
+mod access;
+mod address;
+mod config_source;
+mod dev;
+mod error;
+mod https;
+mod joining;
+mod label;
+mod node;
+mod timing;
+mod tls;
+
+pub use access::AccessOptions;
+pub(crate) use address::{UNKNOWN_HOST, parse_listen_address};
+pub use config_source::ConfigSourceOptions;
+pub use dev::Dev;
+pub use error::OptionsError;
+pub use https::{Https, HttpsFiles};
+pub use joining::{JoinOptions, Peer};
+pub use label::Label;
+pub use node::Node;
+pub use timing::Timing;
+pub use tls::{Tls, TlsMode};
+
+/// The options that every service has.
+#[derive(Debug, Parser)]
+#[command(args_conflicts_with_subcommands = true)]
+pub(crate) struct CommandLine {
+    #[command(subcommand)]
+    pub(crate) command: Option<Command>,
+    /// `--nodes 5` means `dev --nodes 5`.
+    #[command(flatten)]
+    pub(crate) dev: Dev,
+}
+
+/// The subcommands.
+#[derive(Debug, Subcommand)]
+#[allow(clippy::large_enum_variant, reason = "a process has one")]
+pub enum Command {
+    /// A whole cluster in this process, each node with a directory and an HTTP port of its own
+    Dev(Dev),
+    /// One node of a cluster
+    #[command(arg = commands_version())]
+    Node(Node),
+}
+
+// These options are no fields of `Node` and `Dev`, because programs construct those with all their fields.
+pub(crate) const COMMANDS_VERSION: &str = "commands-version";
+pub(crate) const CHECK_STATE_EVERY: &str = "check-state-every";
+pub(crate) const APP: &str = "app";
+pub(crate) const APP_BASE: &str = "app-base";
+
+fn option(name: &'static str, value: &'static str, help: &'static str) -> Arg {
+    Arg::new(name).long(name).value_name(value).help(help)
+}
+
+/// Returns the option `--commands-version`.
+pub fn commands_version() -> Arg {
+    let help = "Keep the cluster from using a later version of commands than this, so that an upgrade can be undone";
+    option(COMMANDS_VERSION, "VERSION", help).value_parser(value_parser!(u32))
+}
+
+/// Parses `--check-state-every`. Zero means never.
+pub(crate) fn parse_check_interval(text: &str) -> Result<std::time::Duration, String> {
+    if text.trim().eq_ignore_ascii_case("off") {
+        return Ok(std::time::Duration::ZERO);
+    }
+    crate::input::parse_time_within(text, "1s", "365d").map_err(|why| format!("{why}; or off"))
+}
+
+/// Returns the parser of a program. `add_own` adds the application's options.
+pub(crate) fn command_line(program: Program, add_own: fn(clap::Command) -> clap::Command) -> clap::Command {
+    let help =
+        "How often the members compare their states, if the state machine gives a digest; off: only for raftctl check";
+    let check = option(CHECK_STATE_EVERY, "TIME", help).default_value("5m").value_parser(parse_check_interval);
+    let app = option(APP, "HOST:PORT", "Address on which this node serves the application's clients");
+    let app = app.required(true).value_parser(parse_listen_address);
+    let app_base = option(APP_BASE, "PORT", "The application's port of node 1; the other nodes use the ports after it");
+    let app_base = app_base.default_value("9101").value_parser(value_parser!(u16).range(1..=65_526));
+    let complete = |command: clap::Command, port: &Arg, example: String| {
+        // The description of a struct with options would replace that of the command.
+        let about = command.get_about().cloned().unwrap_or_default();
+        let command = command.arg(&check).args(program.has_port.then_some(port));
+        add_own(command).about(about).long_about(None).after_help(example)
+    };
+    let command = CommandLine::command().name(program.name).about(program.about);
+    let command = complete(
+        command.version(program.version.unwrap_or(env!("CARGO_PKG_VERSION"))),
+        &app_base,
+        dev_example(program),
+    )
+    .mut_subcommand("dev", |dev| complete(dev, &app_base, dev_example(program)))
+    .mut_subcommand("node", |node| complete(node, &app, node_example(program)));
+    crate::input::with_path_parsers(command)
+}
+
+fn dev_example(Program { name, example, has_port, .. }: Program) -> String {
+    let requests = if has_port {
+        example("127.0.0.1:9101", "127.0.0.1:9103")
+    } else {
+        example("127.0.0.1:8101", "127.0.0.1:8103")
+    };
+    let requests: String = requests.lines().map(|line| format!("  {line}\n")).collect();
+    format!(
+        "Example:\n  {name} dev    # three nodes, http://127.0.0.1:8101 to 8103: open one in a browser\n{requests}  \
+         curl 127.0.0.1:8102/raft/status    # who leads, what is committed\nRUST_LOG=info (or debug) shows what the nodes do."
+    )
+}
+
+fn node_example(Program { name, has_port, .. }: Program) -> String {
+    let start = |id| {
+        let app = if has_port { format!(" --app 127.0.0.1:910{id}") } else { String::new() };
+        format!(
+            "  {name} node --id {id} --cluster demo --data-dir d{id} --listen 127.0.0.1:710{id} --http 127.0.0.1:810{id}{app} --join $ALL"
+        )
+    };
+    let starts = [1, 2, 3].map(start).join("\n");
+    format!(
+        "\
+Example, a cluster of three on one machine; one command per terminal:
+  ALL=127.0.0.1:7101,127.0.0.1:7102,127.0.0.1:7103
+{starts}
+  raftctl --node http://127.0.0.1:8101 init     # once: founds the cluster, and adds the nodes that wait
+Start each node with the same command all its life. If its directory is empty, it waits for raftctl add.
+If other machines can reach the nodes, encrypt their connections; this creates the files, and shows the options for them:
+  raftctl cert ca && raftctl cert node 1 2 3 --cluster demo
+Options can also come from a file: {name} node --config node-1.toml --check"
+    )
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,119 @@
+//! The options of the command `node`.
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::path::PathBuf;
+
+use clap::Args;
+use raft_transport::tcp::NodeAddress;
+
+use super::address::parse_listen_address;
+use super::timing::SNAPSHOT_EVERY;
+use super::{AccessOptions, ConfigSourceOptions, Https, JoinOptions, Label, OptionsError, Peer, Timing, Tls};
+use crate::browsers::{CorsOptions, HttpPeer};
+
+/// Options of the command `node`.
+#[derive(Debug, Clone, Args)]
+pub struct Node {
+    /// Number of this node in the cluster; never give it to another node
+    #[arg(long, value_parser = clap::value_parser!(u64).range(1..))]
+    pub id: u64,
+    /// Name of the cluster, the same on all nodes
+    #[arg(long, value_name = "NAME")]
+    pub cluster: String,
+    /// Directory for the data of this node
+    #[arg(long, value_name = "DIR")]
+    pub data_dir: PathBuf,
+    /// Address on which this node listens for the other nodes
+    #[arg(long, value_name = "HOST:PORT", value_parser = parse_listen_address)]
+    pub listen: SocketAddr,
+    /// Address on which this node listens for HTTP
+    #[arg(long, value_name = "HOST:PORT", value_parser = parse_listen_address)]
+    pub http: SocketAddr,
+    /// Where nodes are reached, this one included, as 1=HOST:PORT,2=HOST:PORT or with one --peer for each. Without --join,
+    /// these nodes found a cluster whenever their directories are empty, and need the same list
+    #[arg(long = "peer", value_name = "ID=HOST:PORT", value_delimiter = ',', num_args = 1..)]
+    pub peers: Vec<Peer>,
+    /// How a node joins a cluster that runs.
+    #[command(flatten)]
+    pub joining: JoinOptions,
+    /// A label that raftctl members and GET /raft/status show for this node, such as zone=b; up to eight, with commas or with
+    /// one --label for each
+    #[arg(long = "label", value_name = "NAME=VALUE", value_delimiter = ',', num_args = 1..)]
+    pub labels: Vec<Label>,
+    /// How soon this node starts an election, compared with the others: each step below 3 makes it wait one election
+    /// timeout longer
+    #[arg(long, default_value_t = 3, value_name = "0..3", value_parser = clap::value_parser!(u8).range(0..=3))]
+    pub election_priority: u8,
+    /// The election timeout and other times of the Raft protocol.
+    #[command(flatten)]
+    pub timing: Timing,
+    /// Take a snapshot after this many entries and delete the log before it; 0: only on request. Without this option, a
+    /// node also waits until the log is four times as large as the last snapshot, and never for more than 1 GiB of log
+    #[arg(long, default_value_t = SNAPSHOT_EVERY, value_name = "ENTRIES")]
+    pub snapshot_every: u64,
+    /// Where the page at / and raftctl record reach the nodes, if that is not their --http, for example behind a proxy: as
+    /// 1=http://HOST:PORT,2=http://HOST:PORT or with one --http-peer for each
+    #[arg(long = "http-peer", value_name = "ID=URL", value_delimiter = ',', num_args = 1..)]
+    pub http_peers: Vec<HttpPeer>,
+    /// Let people stop, pause and cut off this node on its page, for demonstrations and tests
+    #[arg(long)]
+    pub allow_chaos: bool,
+    /// TLS between the nodes.
+    #[command(flatten)]
+    pub tls: Tls,
+    /// The certificate for HTTPS.
+    #[command(flatten)]
+    pub https: Https,
+    /// Who may use the HTTP interface.
+    #[command(flatten)]
+    pub access: AccessOptions,
+    /// Which other pages may read the nodes.
+    #[command(flatten)]
+    pub readers: CorsOptions,
+    /// Where the other options come from.
+    #[command(flatten)]
+    pub source: ConfigSourceOptions,
+    /// Print one JSON object per line
+    #[arg(long)]
+    pub json: bool,
+}
+
+impl Node {
+    /// Checks the combinations of options that their types cannot express.
+    ///
+    /// # Errors
+    /// The error says what to change.
+    pub fn check(&self) -> Result<(), OptionsError> {
+        self.timing.check()?;
+        self.tls.files()?;
+        self.https.files(&self.tls)?;
+        if self.cluster.trim().is_empty() || self.cluster.chars().count() > 64 {
+            return Err(OptionsError::ClusterName);
+        }
+        if self.listen.port() == 0 {
+            return Err(OptionsError::ListenPort);
+        }
+        if self.listen == self.http {
+            return Err(OptionsError::SamePort { address: self.http });
+        }
+        let mut by_id = BTreeMap::new();
+        let mut by_address = BTreeMap::new();
+        for Peer { id, address } in &self.peers {
+            if by_id.insert(*id, address).is_some() {
+                return Err(OptionsError::PeerTwice { id: *id });
+            }
+            // The command line accepts only valid addresses. If a program has set an invalid one, compare it as text.
+            // The node refuses it when it starts.
+            let place = address.parse::<NodeAddress>().map_err(|_| address);
+            if let Some(first) = by_address.insert(place, *id) {
+                return Err(OptionsError::AddressTwice { first, second: *id, address: address.clone() });
+            }
+        }
+        match (self.joining.join.is_some(), self.peers.is_empty(), by_id.contains_key(&self.id)) {
+            (true, _, _) | (false, false, true) => Ok(()),
+            (false, true, _) => Err(OptionsError::NoPeers),
+            (false, false, false) => Err(OptionsError::NotAmongPeers { id: self.id, listen: self.listen }),
+        }
+    }
+}

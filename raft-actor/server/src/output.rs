@@ -1,0 +1,346 @@
+//! Standard output and standard error for programs whose threads must not wait for a reader.
+//!
+//! A write to a pipe waits while the reader is slow. After the reader has exited, the write fails, and `println!`
+//! panics. So threads put their lines into a bounded queue, and a separate thread writes them. If the queue is full,
+//! the oldest lines are dropped and counted.
+
+use std::backtrace::{Backtrace, BacktraceStatus};
+use std::collections::VecDeque;
+use std::fmt::Display;
+use std::io::{self, ErrorKind, IsTerminal, Write};
+use std::panic::PanicHookInfo;
+use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::thread;
+use std::time::{Duration, Instant};
+
+use tracing_subscriber::fmt::MakeWriter;
+use tracing_subscriber::layer::SubscriberExt;
+use tracing_subscriber::util::SubscriberInitExt;
+
+mod log_filter;
+
+pub use log_filter::{LogFilter, LogLevel, LogLevelError};
+
+/// Maximum size of the lines that wait for the reader, in bytes.
+const WAITING_BYTES_MAX: usize = 1 << 20;
+/// How long a program that ends waits for a reader that has not taken the last lines.
+const LAST_LINES_TIMEOUT: Duration = Duration::from_secs(2);
+/// How long to wait before writing again, if the pipe is full and in non-blocking mode.
+const TRY_AGAIN_AFTER: Duration = Duration::from_millis(10);
+
+/// An output of this program, with the thread that writes it. Dropping it waits until the last lines have been written,
+/// for at most two seconds.
+#[derive(Debug)]
+pub struct Output {
+    lines: LineSender,
+}
+
+/// Puts lines into the queue of an [`Output`]. It never waits and never fails.
+#[derive(Debug, Clone)]
+pub struct LineSender {
+    shared: Arc<OutputState>,
+}
+
+#[derive(Debug, Default)]
+struct OutputState {
+    queue: Mutex<LineQueue>,
+    /// Notified when a line is added, when a line has been written, and when the output is closed.
+    changed: Condvar,
+}
+
+#[derive(Debug, Default)]
+struct LineQueue {
+    /// Messages that have not been written yet, the oldest first. A message may have several lines.
+    waiting: VecDeque<Vec<u8>>,
+    /// Size of `waiting` in bytes.
+    bytes: usize,
+    /// Whether the thread is still writing the message that it took from the queue last.
+    is_writing: bool,
+    /// Number of lines that the reader did not get.
+    dropped: u64,
+    /// How many dropped lines have been reported to the reader so far, in a line of their own.
+    dropped_reported: u64,
+    is_closed: bool,
+    /// The filter that selects which messages are logged, if this output is the program's log.
+    filter: Option<LogFilter>,
+}
+
+/// Sends the log of this program and the messages of its panics to standard error. The variable `RUST_LOG` selects what
+/// is logged, for example `info` or `warn,raft_actor=debug`. Without it, `default_filter` applies.
+///
+/// # Panics
+/// If the program already has a logger.
+pub fn log_to_stderr(default_filter: &str) -> Output {
+    let output = Output::start("stderr", io::stderr(), true);
+    let default = || (default_filter, default_filter.parse().expect("the programs know what a filter is"));
+    let asked = std::env::var("RUST_LOG").ok().filter(|asked| !asked.trim().is_empty());
+    let filter = asked.as_ref().map(|asked| log_filter::parse_variable(asked));
+    let layer = tracing_subscriber::fmt::layer()
+        .with_ansi(io::stderr().is_terminal())
+        .with_writer(output.lines())
+        .log_internal_errors(false);
+    let lines = output.lines();
+    if let (Some(asked), Some(Err(error))) = (&asked, &filter) {
+        lines.push_line(format_args!("RUST_LOG={asked} cannot be read: {error}. Logging {default_filter}"));
+    }
+    let (level, targets) = asked.as_deref().zip(filter.and_then(Result::ok)).unwrap_or_else(default);
+    let (filter, selects) = LogFilter::new(level, targets);
+    if tracing_subscriber::registry().with(selects).with(layer).try_init().is_ok() {
+        lines.shared.lock_queue().filter = Some(filter);
+        std::panic::set_hook(Box::new(move |panic| lines.push_line(panic_message(panic))));
+    }
+    output
+}
+
+/// Returns the text that the default panic hook prints. It does not go through `tracing`, because the panic may have
+/// happened there.
+fn panic_message(panic: &PanicHookInfo<'_>) -> String {
+    let thread = thread::current();
+    let message = format!("thread '{}' {panic}", thread.name().unwrap_or("<unnamed>"));
+    let backtrace = Backtrace::capture();
+    match backtrace.status() {
+        BacktraceStatus::Captured => format!("{message}\nstack backtrace:\n{backtrace}"),
+        _ => message,
+    }
+}
+
+impl Output {
+    /// Standard output, for results.
+    pub fn stdout() -> Self {
+        Self::start("stdout", io::stdout(), false)
+    }
+
+    /// Starts the thread that writes to `out`. With `tells_gaps`, the output contains a line wherever lines are
+    /// missing.
+    fn start(name: &str, out: impl Write + Send + 'static, tells_gaps: bool) -> Self {
+        let shared = Arc::new(OutputState::default());
+        let lines = LineSender { shared: Arc::clone(&shared) };
+        let thread = thread::Builder::new().name(name.to_owned());
+        if thread.spawn(move || shared.write_to(out, tells_gaps)).is_err() {
+            // The thread could not be started, so nothing can be written, and all lines count as dropped.
+            lines.shared.lock_queue().is_closed = true;
+        }
+        Self { lines }
+    }
+
+    /// Returns the queue into which threads put their lines.
+    pub fn lines(&self) -> LineSender {
+        self.lines.clone()
+    }
+}
+
+impl Drop for Output {
+    fn drop(&mut self) {
+        let shared = &self.lines.shared;
+        let give_up_at = Instant::now() + LAST_LINES_TIMEOUT;
+        let mut queue = shared.lock_queue();
+        queue.is_closed = true;
+        shared.changed.notify_all();
+        while queue.is_writing || !queue.waiting.is_empty() {
+            let left = give_up_at.saturating_duration_since(Instant::now());
+            if left.is_zero() {
+                return;
+            }
+            queue = shared.changed.wait_timeout(queue, left).unwrap_or_else(PoisonError::into_inner).0;
+        }
+    }
+}
+
+impl LineSender {
+    /// Adds a message to the queue, followed by a new line.
+    pub fn push_line(&self, message: impl Display) {
+        self.push(format!("{message}\n").into_bytes());
+    }
+
+    /// Returns the filter that selects which messages are logged, or `None` if this output is not the program's log.
+    pub fn filter(&self) -> Option<LogFilter> {
+        self.shared.lock_queue().filter.clone()
+    }
+
+    /// Returns the number of lines that the reader did not get, because it was too slow or had exited.
+    pub fn dropped(&self) -> u64 {
+        self.shared.lock_queue().dropped
+    }
+
+    fn push(&self, message: Vec<u8>) {
+        let mut queue = self.shared.lock_queue();
+        if queue.is_closed {
+            queue.dropped += count_lines(&message);
+            return;
+        }
+        queue.bytes += message.len();
+        queue.waiting.push_back(message);
+        // Keep the newest message, however long it is, because it may say why the program ends.
+        while queue.bytes > WAITING_BYTES_MAX && queue.waiting.len() > 1 {
+            if let Some(oldest) = queue.waiting.pop_front() {
+                queue.bytes -= oldest.len();
+                queue.dropped += count_lines(&oldest);
+            }
+        }
+        drop(queue);
+        self.shared.changed.notify_all();
+    }
+}
+
+impl Write for LineSender {
+    fn write(&mut self, text: &[u8]) -> io::Result<usize> {
+        self.push(text.to_vec());
+        Ok(text.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+impl MakeWriter<'_> for LineSender {
+    type Writer = Self;
+
+    fn make_writer(&self) -> Self {
+        self.clone()
+    }
+}
+
+impl OutputState {
+    fn lock_queue(&self) -> MutexGuard<'_, LineQueue> {
+        self.queue.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Writes the messages in order, until the output is closed and the queue is empty. This is the work of the
+    /// separate thread.
+    fn write_to(&self, mut out: impl Write, tells_gaps: bool) {
+        while let Some((message, missing)) = self.wait_for_message() {
+            let mut told = 0;
+            if tells_gaps && missing > 0 {
+                let gap = format!("({missing} lines are missing here: the reader of this log did not take them)\n");
+                told = if write_all(&mut out, gap.as_bytes()).is_ok() { missing } else { 0 };
+            }
+            let is_written = write_all(&mut out, &message).is_ok();
+            let mut queue = self.lock_queue();
+            queue.is_writing = false;
+            queue.dropped_reported += told;
+            if !is_written {
+                queue.dropped += count_lines(&message);
+            }
+            drop(queue);
+            self.changed.notify_all();
+        }
+    }
+
+    /// Waits for the next message. Returns it with the number of lines that are missing before it, or `None` at the
+    /// end.
+    fn wait_for_message(&self) -> Option<(Vec<u8>, u64)> {
+        let mut queue = self.lock_queue();
+        loop {
+            if let Some(message) = queue.waiting.pop_front() {
+                queue.bytes -= message.len();
+                queue.is_writing = true;
+                return Some((message, queue.dropped - queue.dropped_reported));
+            }
+            if queue.is_closed {
+                return None;
+            }
+            queue = self.changed.wait(queue).unwrap_or_else(PoisonError::into_inner);
+        }
+    }
+}
+
+/// Like [`Write::write_all`], but also works if another process has set the pipe to non-blocking mode.
+fn write_all(out: &mut impl Write, mut text: &[u8]) -> io::Result<()> {
+    while !text.is_empty() {
+        match out.write(text) {
+            Ok(0) => return Err(ErrorKind::WriteZero.into()),
+            Ok(written) => text = &text[written..],
+            Err(error) if error.kind() == ErrorKind::Interrupted => {}
+            Err(error) if error.kind() == ErrorKind::WouldBlock => thread::sleep(TRY_AGAIN_AFTER),
+            Err(error) => return Err(error),
+        }
+    }
+    out.flush()
+}
+
+fn count_lines(message: &[u8]) -> u64 {
+    message.iter().filter(|byte| **byte == b'\n').count() as u64
+}
+
+#[doc(hidden)]
+#[deprecated(note = "use `LineSender`")]
+pub type Lines = LineSender;
+
+#[doc(hidden)]
+impl LineSender {
+    #[deprecated(note = "use `push_line`")]
+    pub fn say(&self, message: impl Display) {
+        self.push_line(message);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::mpsc::{Receiver, Sender, channel};
+
+    use super::*;
+
+    /// A reader that takes a line only when the test allows it.
+    struct SlowReader {
+        allowed: Receiver<()>,
+        heard: Arc<Mutex<String>>,
+    }
+
+    impl Write for SlowReader {
+        fn write(&mut self, text: &[u8]) -> io::Result<usize> {
+            self.allowed.recv().map_err(|_| ErrorKind::BrokenPipe)?;
+            self.heard.lock().expect("no panic").push_str(&String::from_utf8_lossy(text));
+            Ok(text.len())
+        }
+
+        fn flush(&mut self) -> io::Result<()> {
+            Ok(())
+        }
+    }
+
+    fn output_with_slow_reader() -> (Output, Sender<()>, Arc<Mutex<String>>) {
+        let (allow, allowed) = channel();
+        let heard = Arc::default();
+        (Output::start("test", SlowReader { allowed, heard: Arc::clone(&heard) }, true), allow, heard)
+    }
+
+    #[test]
+    fn stalled_reader_loses_oldest_lines_with_a_count() {
+        let (output, allow, heard) = output_with_slow_reader();
+        let lines = output.lines();
+        let long = "x".repeat(WAITING_BYTES_MAX / 4);
+        (0..10).for_each(|number| lines.push_line(format_args!("{number} {long}")));
+        let dropped = lines.dropped();
+        assert!((5..=7).contains(&dropped), "{dropped}");
+        (0..20).for_each(|_| allow.send(()).expect("it listens"));
+        drop(output);
+        let heard = heard.lock().expect("no panic");
+        let words: Vec<&str> = heard.lines().map(|line| line.split(' ').next().unwrap_or_default()).collect();
+        // The output mentions dropped lines like this: `(5 lines are missing here: ...)`. Add up these numbers.
+        let missing = words.iter().filter_map(|word| word.strip_prefix('(')?.parse::<u64>().ok());
+        assert_eq!(missing.sum::<u64>(), dropped, "{words:?}");
+        assert_eq!(words.last(), Some(&"9"), "the last one says why a program ends");
+    }
+
+    #[test]
+    fn lines_for_a_reader_that_has_exited_are_counted() {
+        let (output, allow, _) = output_with_slow_reader();
+        drop(allow);
+        let lines = output.lines();
+        lines.push_line("one");
+        lines.push_line("two\nand three");
+        drop(output);
+        lines.push_line("four");
+        assert_eq!(lines.dropped(), 4);
+    }
+
+    #[test]
+    fn exit_flushes_last_lines() {
+        let (output, allow, heard) = output_with_slow_reader();
+        (0..100).for_each(|number| output.lines().push_line(number));
+        (0..100).for_each(|_| allow.send(()).expect("it listens"));
+        drop(output);
+        assert_eq!(heard.lock().expect("no panic").lines().count(), 100);
+    }
+}

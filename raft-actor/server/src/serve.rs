@@ -1,0 +1,176 @@
+//! Runs the HTTP servers of the nodes in this process, and shuts everything down at the end.
+
+use std::io::ErrorKind;
+use std::net::{SocketAddr, TcpListener};
+use std::sync::Arc;
+use std::time::Duration;
+
+use actix_web::App;
+use actix_web::middleware::from_fn;
+use futures_util::FutureExt;
+use futures_util::future::{join_all, select_all, try_join_all};
+use raft_actor::log_storage::LogError;
+use raft_actor::web::PageOptions;
+use raft_actor::{HostBuilder, StartError};
+use raft_transport::{Tcp, descriptors};
+use tokio::sync::watch;
+use tokio::task::JoinSet;
+
+use super::access::ReloadableAccessList;
+use super::application::Application;
+use super::certificates::Certificates;
+use super::failure::Failure;
+use super::http::answers::AnswerBudget;
+use super::http::current_node::CurrentNode;
+use super::http::host_names::HostNames;
+use super::http::{self, chaos};
+use super::http_server::{StalledReaders, http_server};
+use super::node_slot::NodeSlot;
+use super::signals::{Request, Signals};
+use super::tasks;
+use crate::output::LineSender;
+
+/// How long the tasks of the application may go on after their node has stopped.
+const TASKS_END_WITHIN: Duration = Duration::from_secs(1);
+
+/// A node, and the socket for its HTTP requests.
+pub(super) struct ServedNode {
+    pub(super) slot: Arc<NodeSlot>,
+    pub(super) listener: TcpListener,
+    pub(super) page: PageOptions,
+    pub(super) certificates: Certificates,
+    pub(super) host_names: HostNames,
+}
+
+/// Takes over the signals, and raises the limit of open files. Also makes sure that the process survives if a file reaches
+/// the maximum size.
+pub(super) fn prepare_process() -> Result<Signals, Failure> {
+    let signals = Signals::new()?;
+    if let Err(error) = descriptors::raise_limit() {
+        tracing::warn!(%error, "cannot raise the limit of open files; it stays as it is");
+    }
+    #[cfg(unix)]
+    {
+        use tokio::signal::unix::{SignalKind, signal};
+        // Without a handler, a write beyond the maximum size of a file (ulimit -f) kills the process. With one, the
+        // write fails, and the log continues in its next file.
+        if let Err(error) = signal(SignalKind::from_raw(rustix::process::Signal::XFSZ.as_raw())) {
+            tracing::warn!(%error, "a limit of the size of files will end this process without a word");
+        }
+    }
+    Ok(signals)
+}
+
+/// Opens an HTTP port. This is the first step of a start, so if it fails, nothing has to be undone.
+pub(super) fn listen(address: SocketAddr, option: &'static str) -> Result<TcpListener, Failure> {
+    TcpListener::bind(address).map_err(|source| Failure::Port { address, option, source })
+}
+
+/// Checks a node's settings and data directory, and then its ports, as a start does. Ports may be in use if the node runs.
+pub(super) fn check_start(
+    id: u64,
+    host: HostBuilder,
+    (raft, option): (SocketAddr, &'static str),
+    other_ports: impl Iterator<Item = (SocketAddr, &'static str)>,
+) -> Result<(), Failure> {
+    // The settings include a transport, and the node's own port may be in use.
+    let transport = Tcp::bind(SocketAddr::new(raft.ip(), 0));
+    let runs =
+        match host.transport(transport.map_err(|source| Failure::Port { address: raft, option, source })?).check() {
+            Ok(()) => false,
+            Err(StartError::Log(LogError::Locked { .. })) => true,
+            Err(source) => return Err(Failure::Start { id, source }),
+        };
+    let mut opened = Vec::new();
+    for (address, option) in other_ports.chain([(raft, option)]) {
+        match listen(address, option) {
+            Err(Failure::Port { source, .. }) if runs && source.kind() == ErrorKind::AddrInUse => {}
+            listener => opened.push(listener?),
+        }
+    }
+    Ok(())
+}
+
+/// Serves HTTP until the process is asked to stop, or a node stops by itself. If `guard` is set, clients need a token
+/// or certificate from its access list.
+pub(super) async fn serve(
+    application: Arc<Application>,
+    nodes: Vec<ServedNode>,
+    log: Option<LineSender>,
+    guard: Option<Arc<ReloadableAccessList>>,
+    signals: Signals,
+) -> Result<(), Failure> {
+    let mut background = JoinSet::new();
+    if let Some(guard) = guard.clone() {
+        background.spawn(guard.reload_on_change().map(drop));
+    }
+    if let Some(filter) = log.as_ref().and_then(LineSender::filter) {
+        background.spawn(async move { filter.expire_temporary_levels().map(drop).await });
+    }
+    let slots: Vec<Arc<NodeSlot>> = nodes.iter().map(|node| Arc::clone(&node.slot)).collect();
+    let certificates = nodes.iter().map(|node| node.certificates.clone()).collect();
+    let mut servers = Vec::new();
+    for ServedNode { slot, listener, page, certificates, host_names } in nodes {
+        background.spawn(super::history::record(Arc::clone(&slot), log.clone()));
+        let history = Arc::clone(&slot.history);
+        let page = page.discover_removed_nodes(move || history.removed_urls());
+        let (https, application) = (certificates.start_https(), Arc::clone(&application));
+        // Tokens and certificates keep foreign pages out by themselves.
+        let is_open = guard.is_none() && https.is_none() && listener.local_addr()?.ip().to_canonical().is_loopback();
+        let host_names = host_names.checked_for_all_requests(is_open);
+        let (slots, log) = (chaos::NodeSlots { own: slot, all: slots.clone() }, log.clone());
+        let (guard, answers, stalled) = (guard.clone(), AnswerBudget::default(), StalledReaders::default());
+        let of_server = stalled.clone();
+        let app = move || {
+            let app = App::new().app_data(slots.clone()).app_data(page.clone()).app_data(log.clone());
+            let app =
+                app.app_data(certificates.clone()).app_data(guard.clone()).app_data(CurrentNode::from_slot(&slots.own));
+            let app = app.app_data(host_names.clone()).app_data(Arc::clone(&application));
+            let app = app.app_data(answers.clone()).app_data(stalled.clone());
+            app.wrap(from_fn(http::middleware::check_request)).configure(&application.routes)
+        };
+        let server = http_server(listener, https, of_server, app)?;
+        servers.push((server.handle(), tokio::spawn(server)));
+    }
+
+    let stopped = slots.iter().map(|slot| Box::pin(slot.stopped()));
+    let is_ending = watch::Sender::new(false);
+    let mut tasks = Box::pin(try_join_all(slots.iter().map(|slot| tasks::run(slot, is_ending.subscribe()))).fuse());
+    let result = tokio::select! {
+        () = reload_until_stopped(signals, guard, certificates) => Ok(()),
+        (failure, _, _) = select_all(stopped) => Err(failure),
+        outcome = &mut tasks => outcome.map(drop),
+    };
+
+    // Stop the nodes first. They answer all waiting requests, so that the servers do not have to wait for any.
+    is_ending.send_replace(true);
+    let nodes_stopped = join_all(slots.iter().map(|slot| slot.shut_down())).shared();
+    tokio::select! {
+        _ = tasks => {}
+        () = nodes_stopped.clone().then(|_| tokio::time::sleep(TASKS_END_WITHIN)) => {}
+    }
+    nodes_stopped.await;
+    join_all(servers.into_iter().map(|(handle, server)| async move {
+        handle.stop(true).await;
+        let _ = server.await;
+    }))
+    .await;
+    result
+}
+
+/// Reads the tokens and certificates again at each SIGHUP, until the process is asked to stop.
+async fn reload_until_stopped(
+    mut signals: Signals,
+    guard: Option<Arc<ReloadableAccessList>>,
+    certificates: Vec<Certificates>,
+) {
+    while signals.next().await == Request::Reload {
+        tracing::info!("SIGHUP: reading tokens and certificates again; other options need a restart");
+        let (guard, certificates) = (guard.clone(), certificates.clone());
+        // Reading can take long, for example from a network drive.
+        tokio::task::spawn_blocking(move || {
+            guard.iter().for_each(|guard| guard.reload());
+            certificates.iter().for_each(Certificates::reload);
+        });
+    }
+}

@@ -1,0 +1,259 @@
+//! Hashes a value by what serde writes for it, so that members can compare their states.
+//!
+//! A `HashMap` or a `HashSet` has another order in each process, and serde writes a set like a list. So the order counts
+//! only where it is known to mean something: in tuples, arrays, slices, `Vec` and `VecDeque`.
+
+use std::any::type_name;
+use std::collections::VecDeque;
+use std::io;
+
+use serde::de::value::Error;
+use serde::ser::{self, Error as _, Serialize, Serializer};
+use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
+
+use super::{DEPTH_MAX, on_large_stack};
+
+/// Number of items of a list or a map after which the hasher asks whether its result is still needed.
+const ASK_EVERY: u64 = 4096;
+
+/// Returns the hash of a value. Fails early once `is_needed` returns false.
+pub(crate) fn hash_state(value: impl Serialize + Send, is_needed: &(dyn Fn() -> bool + Sync)) -> io::Result<u64> {
+    on_large_stack(move || value.serialize(ValueHasher { depth: 0, is_needed }))?.map_err(io::Error::other)
+}
+
+#[derive(Clone, Copy)]
+struct ValueHasher<'a> {
+    depth: u16,
+    is_needed: &'a dyn Fn() -> bool,
+}
+
+/// Hashes the items of a list, a map or a struct.
+struct ItemHasher<'a> {
+    outer: ValueHasher<'a>,
+    is_ordered: bool,
+    count: u64,
+    sum: u64,
+    /// In a map, the hash of the key whose value comes next.
+    key: u64,
+}
+
+impl<'a> ValueHasher<'a> {
+    fn nested(self, value: &(impl Serialize + ?Sized), seed: u64) -> Result<u64, Error> {
+        if self.depth > DEPTH_MAX {
+            return Err(Error::custom("the state is nested too deeply"));
+        }
+        let hash = value.serialize(Self { depth: self.depth + 1, ..self })?;
+        Ok(xxh3_64_with_seed(&hash.to_le_bytes(), seed))
+    }
+
+    fn items(self, name: &str, is_ordered: bool) -> Result<ItemHasher<'a>, Error> {
+        Ok(ItemHasher { outer: self, is_ordered, count: 0, sum: xxh3_64(name.as_bytes()), key: 0 })
+    }
+}
+
+impl ItemHasher<'_> {
+    fn add(&mut self, value: &(impl Serialize + ?Sized)) -> Result<(), Error> {
+        self.count += 1;
+        if self.count.is_multiple_of(ASK_EVERY) && !(self.outer.is_needed)() {
+            return Err(Error::custom("the group has stopped"));
+        }
+        let place = if self.is_ordered { self.count } else { self.key };
+        self.sum = self.sum.wrapping_add(self.outer.nested(value, place)?);
+        Ok(())
+    }
+}
+
+/// Returns whether `I` is a reference to a collection of the standard library that keeps its order.
+fn keeps_order<I>() -> bool {
+    let without_items = |name: &'static str| name.split_inclusive(['<', '[']).next();
+    let ordered = [type_name::<&Vec<()>>(), type_name::<&VecDeque<()>>(), type_name::<&[()]>()];
+    ordered.map(without_items).contains(&without_items(type_name::<I>()))
+}
+
+macro_rules! hash_numbers {
+    ($($method:ident: $number:ty),*) => {$(
+        fn $method(self, value: $number) -> Result<u64, Error> {
+            Ok(xxh3_64(&value.to_le_bytes()))
+        }
+    )*};
+}
+
+impl<'a> Serializer for ValueHasher<'a> {
+    type Ok = u64;
+    type Error = Error;
+    type SerializeSeq = ItemHasher<'a>;
+    type SerializeTuple = ItemHasher<'a>;
+    type SerializeTupleStruct = ItemHasher<'a>;
+    type SerializeTupleVariant = ItemHasher<'a>;
+    type SerializeMap = ItemHasher<'a>;
+    type SerializeStruct = ItemHasher<'a>;
+    type SerializeStructVariant = ItemHasher<'a>;
+
+    hash_numbers!(serialize_i8: i8, serialize_i16: i16, serialize_i32: i32, serialize_i64: i64, serialize_i128: i128);
+    hash_numbers!(serialize_u8: u8, serialize_u16: u16, serialize_u32: u32, serialize_u64: u64, serialize_u128: u128);
+    hash_numbers!(serialize_f32: f32, serialize_f64: f64);
+
+    fn serialize_bool(self, value: bool) -> Result<u64, Error> {
+        self.serialize_u8(value.into())
+    }
+
+    fn serialize_char(self, value: char) -> Result<u64, Error> {
+        self.serialize_u32(value.into())
+    }
+
+    fn serialize_str(self, value: &str) -> Result<u64, Error> {
+        self.serialize_bytes(value.as_bytes())
+    }
+
+    fn serialize_bytes(self, value: &[u8]) -> Result<u64, Error> {
+        Ok(xxh3_64(value))
+    }
+
+    fn serialize_none(self) -> Result<u64, Error> {
+        Ok(0)
+    }
+
+    fn serialize_some<T: Serialize + ?Sized>(self, value: &T) -> Result<u64, Error> {
+        self.nested(value, 0)
+    }
+
+    fn serialize_unit(self) -> Result<u64, Error> {
+        Ok(0)
+    }
+
+    fn serialize_unit_struct(self, _: &'static str) -> Result<u64, Error> {
+        Ok(0)
+    }
+
+    fn serialize_unit_variant(self, _: &'static str, _: u32, variant: &'static str) -> Result<u64, Error> {
+        self.serialize_str(variant)
+    }
+
+    fn serialize_newtype_struct<T: Serialize + ?Sized>(self, _: &'static str, value: &T) -> Result<u64, Error> {
+        self.nested(value, 0)
+    }
+
+    fn serialize_newtype_variant<T: Serialize + ?Sized>(
+        self,
+        _: &str,
+        _: u32,
+        variant: &str,
+        value: &T,
+    ) -> Result<u64, Error> {
+        self.nested(value, xxh3_64(variant.as_bytes()))
+    }
+
+    fn serialize_seq(self, _: Option<usize>) -> Result<ItemHasher<'a>, Error> {
+        self.items("[", false)
+    }
+
+    fn collect_seq<I: IntoIterator<Item: Serialize>>(self, list: I) -> Result<u64, Error> {
+        let mut items = self.items("[", keeps_order::<I>())?;
+        list.into_iter().try_for_each(|item| items.add(&item))?;
+        Ok(items.sum)
+    }
+
+    fn serialize_tuple(self, _: usize) -> Result<ItemHasher<'a>, Error> {
+        self.items("(", true)
+    }
+
+    fn serialize_tuple_struct(self, _: &str, _: usize) -> Result<ItemHasher<'a>, Error> {
+        self.items("(", true)
+    }
+
+    fn serialize_tuple_variant(self, _: &str, _: u32, variant: &str, _: usize) -> Result<ItemHasher<'a>, Error> {
+        self.items(variant, true)
+    }
+
+    fn serialize_map(self, _: Option<usize>) -> Result<ItemHasher<'a>, Error> {
+        self.items("{", false)
+    }
+
+    fn serialize_struct(self, _: &str, _: usize) -> Result<ItemHasher<'a>, Error> {
+        self.items("{", false)
+    }
+
+    fn serialize_struct_variant(self, _: &str, _: u32, variant: &str, _: usize) -> Result<ItemHasher<'a>, Error> {
+        self.items(variant, false)
+    }
+
+    fn is_human_readable(&self) -> bool {
+        false
+    }
+}
+
+macro_rules! hash_items {
+    ($($kind:ident::$method:ident($($field:ident)?)),*) => {$(
+        impl ser::$kind for ItemHasher<'_> {
+            type Ok = u64;
+            type Error = Error;
+
+            fn $method<T: Serialize + ?Sized>(&mut self, $($field: &'static str,)? value: &T) -> Result<(), Error> {
+                $(self.key = xxh3_64($field.as_bytes());)?
+                self.add(value)
+            }
+
+            fn end(self) -> Result<u64, Error> {
+                Ok(self.sum)
+            }
+        }
+    )*};
+}
+
+hash_items!(SerializeSeq::serialize_element(), SerializeTuple::serialize_element());
+hash_items!(SerializeTupleStruct::serialize_field(), SerializeTupleVariant::serialize_field());
+hash_items!(SerializeStruct::serialize_field(field), SerializeStructVariant::serialize_field(field));
+
+impl ser::SerializeMap for ItemHasher<'_> {
+    type Ok = u64;
+    type Error = Error;
+
+    fn serialize_key<T: Serialize + ?Sized>(&mut self, key: &T) -> Result<(), Error> {
+        self.outer.nested(key, 0).map(|hash| self.key = hash)
+    }
+
+    fn serialize_value<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<(), Error> {
+        self.add(value)
+    }
+
+    fn end(self) -> Result<u64, Error> {
+        Ok(self.sum)
+    }
+}
+
+#[cfg(test)]
+#[expect(clippy::disallowed_types, reason = "users have such states")]
+mod tests {
+    use std::collections::{HashMap, HashSet};
+
+    use super::*;
+
+    fn hash(value: impl Serialize + Send) -> u64 {
+        hash_state(value, &|| true).expect("it is needed")
+    }
+
+    #[test]
+    fn order_of_hashed_collections_does_not_count() {
+        let state = || {
+            let map: HashMap<_, _> = (0..50).map(|key| (key, (0..key).collect::<HashSet<u32>>())).collect();
+            (map, (0..50).collect::<imbl::HashSet<i32>>())
+        };
+        assert_eq!(hash(state()), hash(state()));
+    }
+
+    #[test]
+    fn order_of_lists_and_places_of_values_count() {
+        assert_ne!(hash(vec![1, 2]), hash(vec![2, 1]));
+        assert_ne!(hash(VecDeque::from([1, 2])), hash(VecDeque::from([2, 1])));
+        assert_ne!(hash(&[1, 2][..]), hash(&[2, 1][..]));
+        assert_ne!(hash((1, 2)), hash((2, 1)));
+        assert_ne!(hash(1..2), hash(std::ops::Range { start: 2, end: 1 }));
+        assert_ne!(hash(HashMap::from([(1, 3), (2, 4)])), hash(HashMap::from([(1, 4), (2, 3)])));
+        assert_ne!(hash(Some(None::<u8>)), hash(None::<Option<u8>>));
+    }
+
+    #[test]
+    fn hash_that_is_not_needed_ends_early() {
+        assert!(hash_state(vec![0; 5000], &|| false).is_err());
+    }
+}

@@ -1,0 +1,202 @@
+//! Compares the states of the members.
+//!
+//! A check begins with an entry in the log, which any member may write like a command. Each state machine takes a digest when
+//! it reaches that entry. Each member then asks the others for theirs, so all of them learn the result. A check changes no
+//! state and stops no member: only an operator can tell which state is right.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use raft_actor_core::{LogIndex, NodeId, Time};
+use tokio::sync::oneshot;
+
+use super::context::PartContext;
+use super::parts::{Part, RoleChange};
+use super::{MemberSetup, MembersChanged, status};
+use crate::envelope::{ID_COUNTER_BITS, MemberDigest, PeerMessage, PeerQuestion};
+use crate::handle::{ReadError, StateCheck, StateCheckError};
+use crate::latency::Histogram;
+use crate::state_machine::{RecentDigests, command};
+
+/// Maximum number of checks in progress, and of callers that wait for them.
+const CHECKS_MAX: usize = 16;
+/// Minimum and maximum time between two questions to a member. In between, it is a quarter of the check's age.
+const ASK_AFTER: [Duration; 2] = [Duration::from_millis(5), Duration::from_millis(500)];
+/// How long a check waits for a member that answers, but has no digest yet.
+const AGE_MAX: Duration = Duration::from_secs(3600);
+/// The pause before an automatic check is at least this many times as long as the last digest took.
+const PAUSE_FACTOR: u32 = 100;
+
+type Answer = oneshot::Sender<Result<StateCheck, StateCheckError>>;
+
+pub(crate) struct StateChecks {
+    /// `None` if the state machine gives no digests.
+    own: Option<Arc<RecentDigests>>,
+    /// The time between two automatic checks, and that before the first one of a leadership. The latter differs from group to
+    /// group, so that they do not all check at once.
+    interval: Duration,
+    first_delay: Duration,
+    due_at: Time,
+    /// Counts the commands that this member has committed as the leader.
+    commits: Arc<Histogram>,
+    /// That count at the last check of this leadership in which all members agreed. An idle group needs no further one.
+    agreed_at_commits: Option<u64>,
+    running: Vec<RunningCheck>,
+    /// Each caller waits for a check after an index, until a deadline.
+    callers: Vec<(LogIndex, Time, Answer)>,
+    last_index: LogIndex,
+    /// A member stays here until a check finds it in agreement, or it leaves the group.
+    diverged: BTreeSet<NodeId>,
+}
+
+struct RunningCheck {
+    index: LogIndex,
+    began: Time,
+    ask_at: Time,
+    /// When a member last said that its digest is still to come.
+    heard_at: Time,
+    /// The count of commits, if no entry has followed the check's own.
+    commits: Option<u64>,
+    digests: BTreeMap<NodeId, MemberDigest>,
+}
+
+impl StateChecks {
+    pub(in crate::node) fn add_caller(&mut self, cx: &PartContext<'_>, timeout: Duration, answer: Answer) {
+        if self.own.is_none() {
+            drop(answer.send(Err(StateCheckError::NoDigest {})));
+        } else if self.callers.len() >= CHECKS_MAX {
+            drop(answer.send(Err(ReadError::Overloaded {}.into())));
+        } else {
+            self.callers.push((cx.raft.applied(), cx.now.after(timeout), answer));
+            cx.links.handles.queue.write_unanswered(command::check_entry().into(), cx.now.after(timeout));
+        }
+    }
+
+    /// The state machine has reached the entry of a check.
+    pub(in crate::node) fn begin(&mut self, cx: &PartContext<'_>, index: LogIndex) {
+        if self.running.len() >= CHECKS_MAX {
+            self.running.remove(0);
+        }
+        let digests =
+            cx.raft.log().configuration().members().into_iter().map(|id| (id, MemberDigest::Pending)).collect();
+        let commits = (cx.raft.commit() == index).then(|| self.commits.read().count);
+        self.running.push(RunningCheck { index, began: cx.now, ask_at: cx.now, heard_at: cx.now, commits, digests });
+    }
+
+    /// Returns this member's answer to the question with this id.
+    pub(in crate::node) fn own_digest(&self, cx: &PartContext<'_>, id: u64) -> MemberDigest {
+        let (Some(own), index) = (&self.own, index_in(id)) else { return MemberDigest::Missing };
+        let may_come = cx.raft.can_apply() && cx.raft.applied() < index;
+        own.at(index).unwrap_or(if may_come { MemberDigest::Pending } else { MemberDigest::Missing })
+    }
+
+    pub(in crate::node) fn on_answer(&mut self, member: NodeId, id: u64, digest: MemberDigest, now: Time) {
+        let Some(check) = self.running.iter_mut().find(|check| check.index == index_in(id)) else { return };
+        if let Some(known @ MemberDigest::Pending) = check.digests.get_mut(&member) {
+            (*known, check.heard_at) = (digest, now);
+        }
+    }
+
+    /// Asks the members whose digests are missing, if that is due. Returns whether the check has ended.
+    fn collect(&mut self, cx: &PartContext<'_>, check: &mut RunningCheck) -> bool {
+        let (age, question) = (cx.now.since(check.began), PeerQuestion::Digest);
+        if check.ask_at <= cx.now {
+            let (id, timeout) =
+                (question.id(index_in(check.index.get()).get()), (age / 4).clamp(ASK_AFTER[0], ASK_AFTER[1]));
+            check.ask_at = cx.now.after(timeout);
+            for (&member, digest) in check.digests.iter_mut().filter(|(_, digest)| **digest == MemberDigest::Pending) {
+                if member == cx.node() {
+                    (*digest, check.heard_at) = (self.own_digest(cx, id), cx.now);
+                    self.due_at = self.due_at.max(cx.now.after(age * PAUSE_FACTOR));
+                } else {
+                    cx.send(member, PeerMessage::Question { id, question, timeout });
+                }
+            }
+        }
+        let silence_max = 2 * (ASK_AFTER[1] + cx.raft.settings().election_timeout_min());
+        check.digests.values().all(|digest| *digest != MemberDigest::Pending)
+            || cx.now.since(check.heard_at) > silence_max
+            || age > AGE_MAX
+    }
+
+    fn finish(&mut self, cx: &mut PartContext<'_>, check: &RunningCheck) {
+        let result = StateCheck::of(check.index, &check.digests);
+        if check.index > self.last_index {
+            if !result.diverged.is_subset(&self.diverged) {
+                let nodes: Vec<u64> = result.diverged.iter().map(|id| id.get()).collect();
+                tracing::error!(node = %cx.node(), group = %cx.group(), index = %check.index,
+                    "the state has diverged on the nodes {nodes:?}: apply is not deterministic, or their data was changed. Correct \
+                     that, and let them join again with empty directories; see docs/operate/RECOVERY.md#a-diverged-member");
+            }
+            self.diverged.retain(|id| result.not_compared.contains_key(id));
+            self.diverged.extend(result.diverged.iter().filter(|id| cx.raft.log().configuration().is_member(**id)));
+            self.agreed_at_commits = check.commits.filter(|_| result.agree && result.not_compared.is_empty());
+            self.last_index = check.index;
+            cx.shared.status.set_diverged(&self.diverged);
+            status::publish(cx);
+        }
+        let callers = self.callers.extract_if(.., |(after, ..)| *after < check.index);
+        callers.for_each(|(.., answer)| drop(answer.send(Ok(result.clone()))));
+    }
+
+    fn automatic_check_at(&self, cx: &PartContext<'_>) -> Time {
+        if self.own.is_some() && !self.interval.is_zero() && cx.is_leader() { self.due_at } else { Time::NEVER }
+    }
+}
+
+fn index_in(id: u64) -> LogIndex {
+    LogIndex::new(id & ((1 << ID_COUNTER_BITS) - 1))
+}
+
+impl Part for StateChecks {
+    fn from_setup(setup: &MemberSetup) -> Self {
+        let interval = setup.check_state_every;
+        Self {
+            own: setup.digests.clone(),
+            interval,
+            first_delay: interval / 1000 * (100 + (setup.run % 900) as u32),
+            due_at: Time::NEVER,
+            commits: Arc::clone(&setup.commit_times),
+            agreed_at_commits: None,
+            running: Vec::new(),
+            callers: Vec::new(),
+            last_index: LogIndex::ZERO,
+            diverged: BTreeSet::new(),
+        }
+    }
+
+    fn next_deadline(&self, cx: &PartContext<'_>) -> Time {
+        let callers = self.callers.iter().map(|(_, deadline, _)| *deadline);
+        self.running.iter().map(|check| check.ask_at).chain(callers).fold(self.automatic_check_at(cx), Time::min)
+    }
+
+    fn run(&mut self, cx: &mut PartContext<'_>) {
+        cx.shared.status.set_diverged(&self.diverged);
+        for mut check in std::mem::take(&mut self.running) {
+            if self.collect(cx, &mut check) { self.finish(cx, &check) } else { self.running.push(check) }
+        }
+        for (after, _, answer) in self.callers.extract_if(.., |(_, deadline, _)| *deadline <= cx.now) {
+            let check = self.running.iter().find(|check| check.index > after);
+            let so_far = check
+                .map(|check| StateCheck::of(check.index, &check.digests))
+                .filter(|result| result.digests.len() > 1);
+            drop(answer.send(so_far.ok_or(StateCheckError::TimedOut {})));
+        }
+        if self.automatic_check_at(cx) <= cx.now {
+            self.due_at = cx.now.after(self.interval);
+            if self.running.is_empty() && self.agreed_at_commits != Some(self.commits.read().count) {
+                cx.links.handles.queue.write_unanswered(command::check_entry().into(), self.due_at);
+            }
+        }
+    }
+
+    fn on_role_change(&mut self, change: &RoleChange) {
+        (self.due_at, self.agreed_at_commits) = (change.now.after(self.first_delay), None);
+    }
+
+    fn on_members_change(&mut self, change: &MembersChanged) {
+        self.diverged.retain(|id| !change.left.contains(id));
+        self.agreed_at_commits = None;
+    }
+}

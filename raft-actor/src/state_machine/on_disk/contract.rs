@@ -1,0 +1,220 @@
+//! The contract of [`OnDisk`], as a test for your own state machine.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::path::Path;
+use std::time::Duration;
+
+use raft_actor_core::LogIndex;
+use tempfile::TempDir;
+
+use super::{OnDisk, Records};
+use crate::encoding::{decode, encode_answer, hash_state};
+use crate::state_machine::{ApplyContext, Digest, StateMachine};
+
+/// Tests a state machine [on disk](OnDisk), without a cluster. Call it from a `#[test]`.
+///
+/// `open` opens the state machine in a directory, which is empty or has its earlier files. `commands` are some typical ones.
+/// **Put each kind of command that is refused after one that changes something.** States are compared by the answers to
+/// `queries`, and by their [digests](StateMachine::digest).
+///
+/// | the test finds | with |
+/// |---|---|
+/// | random numbers or a clock in `apply` | the same commands in a second database |
+/// | a refused command that undoes its batch, and one that does not see the batch | the same commands in larger batches |
+/// | changes that are stored before their `commit`, or not with it | a state machine that is dropped within a batch |
+/// | lost records | records that are written, replaced and removed |
+/// | a snapshot or a digest that shows later commands, and a `load` that keeps old rows | snapshots that are loaded over later states |
+///
+/// It cannot show whether [`sync`](OnDisk::sync) reaches the disk.
+///
+/// # Panics
+/// If the state machine breaks a rule. The message names the rule, and the command by its number, counted from 1.
+#[track_caller]
+pub fn check_on_disk<S: StateMachine>(
+    open: impl Fn(&Path) -> io::Result<S>,
+    commands: impl IntoIterator<Item = S::Command>,
+    queries: impl IntoIterator<Item = S::Query>,
+) {
+    let check = || {
+        let commands = commands.into_iter().map(|mut command| encode_answer(&mut command).map_err(io::Error::other));
+        let queries = queries.into_iter().map(|mut query| encode_answer(&mut query).map_err(io::Error::other));
+        let (commands, queries) = (commands.collect::<io::Result<_>>()?, queries.collect::<io::Result<_>>()?);
+        Contract { open: &open, commands, queries }.check()
+    };
+    if let Err(error) = check() {
+        panic!("the state machine breaks the contract of OnDisk: {error}");
+    }
+}
+
+struct Contract<'a, S> {
+    open: &'a dyn Fn(&Path) -> io::Result<S>,
+    commands: Vec<bytes::Bytes>,
+    queries: Vec<bytes::Bytes>,
+}
+
+/// The hashes of the answers to all queries, and the digest.
+type State = (Vec<u64>, Option<u64>);
+
+/// What happens if each command is a batch of its own. Both lists have an item for each number of commands, from 0 on.
+struct Expected {
+    responses: Vec<u64>,
+    states: Vec<State>,
+}
+
+/// A state machine, and the directory that is removed after it.
+struct Database<S> {
+    machine: S,
+    directory: TempDir,
+}
+
+impl<S: StateMachine> Contract<'_, S> {
+    fn check(&self) -> io::Result<()> {
+        let mut database = self.create()?;
+        let mut expected = Expected { responses: vec![0], states: vec![self.state(&database)?] };
+        for number in 1..=self.commands.len() {
+            expected.responses.push(self.apply(&mut database, number)?);
+            database.commit(number)?;
+            expected.states.push(self.state(&database)?);
+        }
+        let has_changed = expected.states.iter().any(|state| *state != expected.states[0]);
+        require(has_changed, "no query and no digest shows an effect of the commands, so nothing can be tested")?;
+        self.check_batches(&expected, 1, "apply must not depend on random numbers, a clock or the order of a HashMap")?;
+        if !database.disk()?.commits_each_command() {
+            let rule = "a command must see the earlier ones of its batch, and a refused command must not undo them. Use a \
+                        savepoint for each command, or return true from OnDisk::commits_each_command";
+            [2, 3, usize::MAX].into_iter().try_for_each(|size| self.check_batches(&expected, size, rule))?;
+        }
+        self.check_restarts(&expected)?;
+        [0, self.commands.len() / 2].into_iter().try_for_each(|taken_at| self.check_snapshot(&expected, taken_at))
+    }
+
+    fn check_batches(&self, expected: &Expected, size: usize, rule: &str) -> io::Result<()> {
+        let mut database = self.create()?;
+        for batch in Vec::from_iter(1..=self.commands.len()).chunks(size) {
+            let (last, mut is_same) = (batch[batch.len() - 1], true);
+            for number in batch {
+                is_same &= self.apply(&mut database, *number)? == expected.responses[*number];
+            }
+            database.commit(last)?;
+            is_same &= self.state(&database)? == expected.states[last];
+            require(is_same, &format!("a batch of the commands {batch:?} has another result than before: {rule}"))?;
+        }
+        Ok(())
+    }
+
+    /// Loses each command once before its commit, and then applies it again.
+    fn check_restarts(&self, expected: &Expected) -> io::Result<()> {
+        let mut database = self.create()?;
+        for number in 1..=self.commands.len() {
+            self.apply(&mut database, number)?;
+            database = self.reopen(database)?;
+            let rule = format!("command {number} must leave nothing behind without its commit, or it is applied twice");
+            require(self.state(&database)? == expected.states[number - 1], &rule)?;
+            let is_same = self.apply(&mut database, number)? == expected.responses[number];
+            database.commit(number)?;
+            database.disk()?.sync()?;
+            database = self.reopen(database)?;
+            let rule = format!("command {number} must have the same result after a restart, and survive the next one");
+            require(is_same && self.state(&database)? == expected.states[number], &rule)?;
+            require(database.records()? == records_after(number), "commit must write, replace and remove records")?;
+        }
+        Ok(())
+    }
+
+    /// Freezes the state after some commands, applies the others, and then loads the snapshot.
+    fn check_snapshot(&self, expected: &Expected, taken_at: usize) -> io::Result<()> {
+        let (mut database, last, mut saved) = (self.create()?, self.commands.len(), Vec::new());
+        let apply_and_commit =
+            |database: &mut Database<S>, number| self.apply(database, number).and(database.commit(number));
+        (1..=taken_at).try_for_each(|number| apply_and_commit(&mut database, number))?;
+        let (frozen, digest) = (database.machine.freeze(), database.machine.digest());
+        (taken_at + 1..=last).try_for_each(|number| apply_and_commit(&mut database, number))?;
+        require(compute(digest)? == expected.states[taken_at].1, "a digest must not show later commands")?;
+        S::save(frozen, &mut saved)?;
+        S::check_saved(&mut saved.as_slice())?;
+
+        database.disk()?.sync()?;
+        database.machine.load(&mut saved.as_slice())?;
+        database = self.reopen(database)?;
+        let (state, records) = (self.state(&database)?, database.records()?);
+        let belongs_to = |number| state == expected.states[number] && records == records_after(number);
+        let is_consistent = belongs_to(last) || belongs_to(taken_at) || records.is_empty();
+        require(
+            is_consistent,
+            "after a crash between load and commit, the records must be those of the state, or none",
+        )?;
+
+        for mut database in [database, self.create()?] {
+            database.machine.load(&mut saved.as_slice())?;
+            database.commit(taken_at)?;
+            let rule = "a snapshot must hold the state as it was at freeze, and load must replace everything";
+            require(self.state(&database)? == expected.states[taken_at], rule)?;
+            (taken_at + 1..=last).try_for_each(|number| apply_and_commit(&mut database, number))?;
+            let rule = "commands must have the same effects after a load; the snapshot may lack a counter or an index";
+            require(self.state(&database)? == expected.states[last], rule)?;
+        }
+        Ok(())
+    }
+
+    fn create(&self) -> io::Result<Database<S>> {
+        let directory = TempDir::new()?;
+        Ok(Database { machine: (self.open)(directory.path())?, directory })
+    }
+
+    fn reopen(&self, Database { machine, directory }: Database<S>) -> io::Result<Database<S>> {
+        drop(machine);
+        Ok(Database { machine: (self.open)(directory.path())?, directory })
+    }
+
+    /// Returns the hash of the command's response.
+    fn apply(&self, Database { machine, .. }: &mut Database<S>, number: usize) -> io::Result<u64> {
+        let mut ctx =
+            ApplyContext::for_test(number as u64, Duration::from_secs(number as u64)).with_version(machine.version());
+        let response = machine.apply(&mut ctx, decode(&self.commands[number - 1]).map_err(io::Error::other)?);
+        if let Some(error) = ctx.failed {
+            require(false, &format!("command {number} calls ctx.fail, which is only for a failing disk: {error}"))?;
+        }
+        hash_state(response, &|| true)
+    }
+
+    fn state(&self, Database { machine, .. }: &Database<S>) -> io::Result<State> {
+        let answer =
+            |query: &bytes::Bytes| hash_state(machine.query(decode(query).map_err(io::Error::other)?), &|| true);
+        Ok((self.queries.iter().map(answer).collect::<io::Result<_>>()?, compute(machine.digest())?))
+    }
+}
+
+impl<S: StateMachine> Database<S> {
+    fn disk(&mut self) -> io::Result<&mut dyn OnDisk> {
+        self.machine.on_disk().ok_or_else(|| io::Error::other("StateMachine::on_disk must return Some(self)"))
+    }
+
+    /// Commits the batch that ends with this command.
+    fn commit(&mut self, number: usize) -> io::Result<()> {
+        let mut changes: BTreeMap<_, _> =
+            records_after(number.saturating_sub(1)).into_keys().map(|key| (key, None)).collect();
+        changes.extend(records_after(number).into_iter().map(|(key, value)| (key, Some(value.into()))));
+        let records = Records { through: LogIndex::new(number as u64), changes: changes.into_iter().collect() };
+        let failed = |error| io::Error::other(format!("the commit after command {number} fails: {error}"));
+        self.disk()?.commit(&records).map_err(failed)
+    }
+
+    fn records(&mut self) -> io::Result<BTreeMap<Vec<u8>, Vec<u8>>> {
+        Ok(self.disk()?.records()?.into_iter().collect())
+    }
+}
+
+/// Returns a record that each commit replaces, and an empty one that the next commit removes. Their keys are no text.
+fn records_after(number: usize) -> BTreeMap<Vec<u8>, Vec<u8>> {
+    let bytes = (!number).to_le_bytes().to_vec();
+    [(vec![0], bytes.clone()), (bytes, Vec::new())].into_iter().filter(|_| number > 0).collect()
+}
+
+fn compute(digest: Option<Digest>) -> io::Result<Option<u64>> {
+    digest.map(|digest| digest.compute(&|| true)).transpose()
+}
+
+fn require(holds: bool, rule: &str) -> io::Result<()> {
+    if holds { Ok(()) } else { Err(io::Error::other(rule)) }
+}

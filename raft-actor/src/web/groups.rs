@@ -1,0 +1,47 @@
+//! `GET /raft/groups`, `GET /raft/metrics` and `POST /raft/check`.
+
+use actix_web::body::BoxBody;
+use actix_web::{HttpRequest, HttpResponse, Responder};
+use serde_json::json;
+
+use super::{Metrics, Target, explained, request_timeout};
+use crate::RaftAdmin;
+use crate::handle::GroupProblem;
+
+/// Default timeout of a check, which reads the whole state.
+const CHECK_TIMEOUT_MS_DEFAULT: u64 = 60_000;
+
+/// `GET /raft/groups`: the leader, the members and the worst problem of each group. It never waits.
+pub(super) async fn groups(target: Target) -> HttpResponse {
+    let describe = |node: &RaftAdmin| {
+        let status = node.status();
+        json!({
+            "group": node.group(), "leader_id": status.leader_id, "voters": status.voters, "learners": status.learners,
+            "term": status.term, "last_applied": status.last_applied, "problem": node.problem().map(GroupProblem::name),
+        })
+    };
+    HttpResponse::Ok().json(json!({ "groups": target.groups().iter().map(describe).collect::<Vec<_>>() }))
+}
+
+/// `GET /raft/metrics`: the status as numbers. It never waits.
+pub(super) async fn metrics(http: HttpRequest, target: Target) -> HttpResponse {
+    let metrics = match target {
+        Target::Group(node) => Metrics::of(&node),
+        Target::Host(host) => Metrics::of_groups(&host.admins()),
+    };
+    metrics.respond_to(&http)
+}
+
+impl Responder for Metrics {
+    type Body = BoxBody;
+
+    fn respond_to(self, _: &HttpRequest) -> HttpResponse {
+        HttpResponse::Ok().content_type("text/plain; version=0.0.4; charset=utf-8").body(self.to_string())
+    }
+}
+
+/// `POST /raft/check`: compares the states of a group's members. The status is 200 also if they differ.
+pub(super) async fn check(http: HttpRequest, target: Target) -> actix_web::Result<HttpResponse> {
+    let node = target.chosen_group()?.with_timeout(request_timeout(&http, CHECK_TIMEOUT_MS_DEFAULT)?);
+    Ok(HttpResponse::Ok().json(node.check_state().await.map_err(explained(&node))?))
+}

@@ -1,0 +1,255 @@
+//! The life of a cluster, with the same steps of its operator for `raft-kv` and for other applications of `raft-actor-server`.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use serde_json::{Value, json};
+use tempfile::TempDir;
+
+use crate::client::{Client, Response, eventually};
+use crate::examples::example_path;
+use crate::process::{PortBlock, Process, node_args, spawn};
+use crate::raftctl;
+
+/// A program, and how it stores a number under a key, which stands for `{}` in the paths.
+struct Service {
+    program: PathBuf,
+    write: [&'static str; 2],
+    read: &'static str,
+    has_own_port: bool,
+}
+
+#[test]
+fn raft_kv_can_be_operated() {
+    operate(Service {
+        program: env!("CARGO_BIN_EXE_raft-kv").into(),
+        write: ["PUT", "/kv/{}"],
+        read: "/kv/{}",
+        has_own_port: false,
+    });
+}
+
+#[test]
+fn auction_service_can_be_operated() {
+    let (write, read) = (["POST", "/auctions/{}/bids"], "/auctions/{}");
+    operate(Service { program: example_path("auction_service"), write, read, has_own_port: false });
+}
+
+#[test]
+fn sqlite_behind_axum_can_be_operated() {
+    operate(Service {
+        program: example_path("sqlite_service"),
+        write: ["PUT", "/notes/{}"],
+        read: "/notes/{}",
+        has_own_port: true,
+    });
+}
+
+fn operate(service: Service) {
+    let mut site = Site::found(service);
+    site.enforce_and_reload_tokens();
+    site.renew_certificate();
+    site.kill_all();
+    site.replace_lost_disk();
+    site.upgrade();
+    site.restore_under_another_name();
+}
+
+/// Three nodes with TLS and tokens. All commands run in `dir`.
+struct Site {
+    service: Service,
+    name: String,
+    nodes: Vec<Process>,
+    dir: TempDir,
+    ports: PortBlock,
+    own_ports: PortBlock,
+    /// Each number up to this one is stored under itself.
+    written: u64,
+}
+
+impl Site {
+    fn found(service: Service) -> Self {
+        let name = service.program.file_name().expect("a file").to_string_lossy().into_owned();
+        let (dir, ports, own_ports) =
+            (TempDir::new().expect("a directory"), PortBlock::reserve(), PortBlock::reserve());
+        let mut site = Self { service, name, nodes: Vec::new(), dir, ports, own_ports, written: 0 };
+        site.succeed(0, "cert ca");
+        site.succeed(0, "cert node 1,2,3 --cluster test");
+        for role in ["read", "write", "administer"] {
+            fs::write(site.path(role), site.succeed(0, &format!("token {role} {role}er --tokens tokens")))
+                .expect("a file");
+        }
+        let all = [0, 1, 2].map(|at| site.ports.raft(at));
+        fs::write(site.path("all.toml"), format!("join = {all:?}\ntls-ca = 'certs/ca.pem'")).expect("a file");
+        for (at, id) in (0..3).zip(1..) {
+            let mut args = site.args(at, &format!("d{id}"));
+            args.extend([
+                "--config=all.toml".into(),
+                format!("--tls-cert=certs/node-{id}.pem"),
+                format!("--tls-key=certs/node-{id}.key"),
+            ]);
+            site.nodes.push(Process::new(&site.service.program, args, &site.path(&format!("{id}.txt"))));
+            site.start(at);
+        }
+        eventually("the nodes meet", || (site.json(0, "status")?["joining"].as_array()?.len() == 2).then_some(()));
+        assert!(site.succeed(0, "init").contains("voters 1, 2, 3"));
+        (0..3).for_each(|at| site.write(at));
+        assert_eq!(site.json(0, "groups").map(|group| group["voters"].clone()), Some(json!([1, 2, 3])));
+        assert!(site.succeed(1, "log-level debug --for 1s").contains("the node logs debug"));
+        assert!(site.ports.client(0).send("GET", "/", b"").is_ok_and(|page| page.text.contains("raft-node")));
+        site
+    }
+
+    fn enforce_and_reload_tokens(&self) {
+        let status = |is_write, role| self.send(1, is_write, 1, role).map(|answer| answer.status);
+        assert_eq!([status(false, "none"), status(true, "read"), status(false, "read")], [401, 403, 200].map(Some));
+        let tokens = fs::read_to_string(self.path("tokens")).expect("a file");
+        let others: String = tokens.split_inclusive('\n').filter(|line| !line.contains("reader")).collect();
+        fs::write(self.path("new"), others)
+            .and_then(|()| fs::rename(self.path("new"), self.path("tokens")))
+            .expect("a file");
+        self.nodes[1].try_signal("-HUP").expect("it runs");
+        eventually("the token is revoked", || status(false, "read").filter(|status| *status == 401));
+    }
+
+    fn renew_certificate(&self) {
+        let metric = |name: &str| {
+            let metrics = self.request(&self.ports.client(0), ["GET", "/raft/metrics"], "", "write")?.text;
+            metrics.lines().find(|line| line.starts_with(name))?.rsplit(' ').next()?.parse::<u64>().ok()
+        };
+        assert_eq!(metric("raft_unencrypted_connections"), Some(0));
+        let before = metric("raft_tls_certificate_expiry").expect("the alert needs it");
+        self.succeed(0, "cert node 1 --cluster test --days 30 --out short");
+        for file in ["node-1.key", "node-1.pem"] {
+            fs::rename(self.path("short").join(file), self.path("certs").join(file)).expect("a file");
+        }
+        self.nodes[0].try_signal("-HUP").expect("it runs");
+        eventually("the new one is in use", || metric("raft_tls_certificate_expiry").filter(|expiry| *expiry < before));
+    }
+
+    fn kill_all(&mut self) {
+        self.write(2);
+        self.nodes.iter_mut().for_each(Process::kill);
+        (0..3).for_each(|at| self.start(at));
+        (0..3).for_each(|at| self.read_all(at));
+    }
+
+    fn replace_lost_disk(&mut self) {
+        self.nodes[0].kill();
+        fs::remove_dir_all(self.path("d1")).expect("its directory");
+        self.write(1);
+        self.start(0);
+        eventually("a member meets it", || (self.json(1, "status")?["joining"][0]["is_reached"] == true).then_some(()));
+        eventually("it is added", || self.json(1, &format!("add 1={}", self.ports.raft(0))));
+        self.read_all(0);
+    }
+
+    /// Changes to another executable, node by node. No check may report a difference meanwhile.
+    fn upgrade(&mut self) {
+        // If this process wrote the file, a child of another test could inherit it, and it would be too busy to run.
+        let mut copy = std::process::Command::new("sh");
+        copy.args(["-c", r#"cp "$0" next && echo >> next"#]).arg(&self.service.program).current_dir(&self.dir);
+        assert!(spawn(&mut copy).wait().is_ok_and(|status| status.success()));
+        for at in 0..3 {
+            eventually("the others keep a majority", || {
+                self.json(at, &format!("can-stop {}", at + 1))?["can_stop"].as_bool()?.then_some(())
+            });
+            self.succeed(at, "snapshot");
+            assert!(self.nodes[at].terminate().success(), "{}", self.nodes[at].printed());
+            self.write((at + 1) % 3);
+            self.nodes[at].program = self.path("next");
+            self.start(at);
+            self.read_all(at);
+            eventually("all are compared", || {
+                let check = self.json(at, "check --timeout 10s")?;
+                assert_eq!(check["agree"], true, "{check}");
+                (check["not_compared"] == json!({})).then_some(())
+            });
+        }
+    }
+
+    fn restore_under_another_name(&mut self) {
+        self.succeed(1, "backup monday");
+        self.nodes.iter_mut().for_each(Process::kill);
+        for command in ["restore monday --data-dir restored --cluster other", "recover --data-dir d1 --yes"] {
+            let advice = self.succeed(0, command);
+            assert!(advice.contains(&format!("  {} node --id 1 ", self.name)), "{advice}");
+            assert!(self.name == "raft-kv" || !advice.contains("raft-kv"), "{advice}");
+        }
+        self.start(0);
+        self.read_all(0);
+        let args = self.args(0, "restored").into_iter().map(|arg| if arg == "test" { "other".to_owned() } else { arg });
+        self.nodes[0] = Process::new(
+            &self.service.program,
+            args.chain(["--join".to_owned()]).collect(),
+            &self.path("restored.txt"),
+        );
+        for _ in 0..2 {
+            self.start(0);
+            self.write(0);
+            self.read_all(0);
+            self.nodes[0].kill();
+        }
+    }
+
+    fn path(&self, name: &str) -> PathBuf {
+        self.dir.path().join(name)
+    }
+
+    fn args(&self, at: usize, data_dir: &str) -> Vec<String> {
+        let mut args = node_args(at + 1, Path::new(data_dir), &self.ports.raft(at), &self.ports.http(at), 500);
+        args.extend(self.service.has_own_port.then(|| format!("--app={}", self.own_ports.http(at))));
+        args
+    }
+
+    fn start(&mut self, at: usize) {
+        let variable = format!("{}_TOKENS", self.name.to_uppercase().replace('-', "_"));
+        self.nodes[at]
+            .try_start(|command| command.current_dir(&self.dir).env(variable, "tokens"))
+            .expect("it can be started");
+    }
+
+    fn raftctl(&self, at: usize, line: &str) -> std::process::Output {
+        let mut command = raftctl::command(&["--node", &self.ports.http(at), "--token-file", "administer"]);
+        spawn(command.args(line.split(' ')).current_dir(&self.dir)).wait_with_output().expect("a child of ours")
+    }
+
+    #[track_caller]
+    fn succeed(&self, at: usize, line: &str) -> String {
+        let output = self.raftctl(at, line);
+        assert!(output.status.success(), "{line}: {output:?}");
+        String::from_utf8(output.stdout).expect("text")
+    }
+
+    fn json(&self, at: usize, line: &str) -> Option<Value> {
+        serde_json::from_slice(&self.raftctl(at, &format!("{line} --json")).stdout).ok()
+    }
+
+    fn request(&self, node: &Client, [method, path]: [&str; 2], body: &str, role: &str) -> Option<Response> {
+        let bearer = format!("Bearer {}", fs::read_to_string(self.path(role)).unwrap_or_default());
+        node.send_with(method, path, body.as_bytes(), &[("Authorization", bearer.trim())]).ok()
+    }
+
+    fn send(&self, at: usize, is_write: bool, number: u64, role: &str) -> Option<Response> {
+        let (ports, number) =
+            (if self.service.has_own_port { &self.own_ports } else { &self.ports }, number.to_string());
+        let ([method, path], body) =
+            if is_write { (self.service.write, &*number) } else { (["GET", self.service.read], "") };
+        self.request(&ports.client(at), [method, &path.replace("{}", &number)], body, role)
+    }
+
+    fn write(&mut self, at: usize) {
+        self.written += 1;
+        eventually("a write is accepted", || {
+            self.send(at, true, self.written, "write").filter(|answer| answer.status == 200)
+        });
+    }
+
+    fn read_all(&self, at: usize) {
+        for number in 1..=self.written {
+            let answer =
+                eventually("it serves", || self.send(at, false, number, "write").filter(|answer| answer.status != 503));
+            assert_eq!(answer.text.trim_matches('"'), number.to_string());
+        }
+    }
+}
