@@ -67,9 +67,9 @@ impl DamageId {
     }
 
     /// Returns whether the storage found the damage and truncated the log there. Otherwise a leader noticed it, and the
-    /// log is unchanged.
+    /// log is unchanged, or the member rejoins.
     pub fn is_found_by_storage(self) -> bool {
-        self.0 >> 63 == 0
+        self.0 >> 63 == 0 && self.is_fault()
     }
 }
 

@@ -48,6 +48,7 @@
 //! | which members a leader adds and replaces without an operator | `autopilot` |
 //! | when a leader records the new address of a member | `address_changes` |
 //! | the limits of a member with a damaged log, and its repair | `log_repair`, `role/leader/follower_repair` |
+//! | a new member on a server that has destroyed the old one | `rejoin` |
 //! | how messages wait until the state that they promise is durable | `outbox` |
 //! | the state that outlives a role | `common_state`, with the [`Log`]'s terms, sizes and configurations |
 //! | the invariants that every step is checked against | `invariants` |
@@ -128,6 +129,7 @@ mod progress;
 mod quorum;
 mod raft;
 mod read_index;
+mod rejoin;
 mod rng;
 mod role;
 mod settings;

@@ -3,7 +3,7 @@
 use raft_actor_core::{DiskSpace, LocalChange};
 
 use crate::cluster::Budget::{
-    Changes, Crashes, Damages, Heartbeats, LocalChanges, Reads, Snapshots, Transfers, Wipes, Writes,
+    Changes, Crashes, Damages, Heartbeats, LocalChanges, Reads, Rejoins, Snapshots, Transfers, Wipes, Writes,
 };
 use crate::cluster::{self, Bounds, Network, NodeSet};
 use crate::models;
@@ -394,6 +394,44 @@ const SURROUNDING_SCOPES: &[Scope] = &[
             knows_disks: true,
             budgets: &[(Wipes, 1), (Changes, 1), (Heartbeats, 1)],
             changes: &[ALL],
+            ..RUNNING
+        }),
+    },
+    Scope {
+        name: "rejoin",
+        about: "Any voter destroys the group and rejoins it, without having been removed",
+        size: ScopeSize::Medium,
+        witnesses: &[REPAIRS, COMMITS],
+        subject: Subject::Cluster(Bounds {
+            appends: 8,
+            budgets: &[(Rejoins, 1), (Heartbeats, 1), (Writes, 1)],
+            ..RUNNING
+        }),
+    },
+    Scope {
+        name: "two_rejoins",
+        about: "A voter destroys the group and rejoins it twice, with a write",
+        size: ScopeSize::Medium,
+        witnesses: &[REPAIRS, COMMITS],
+        subject: Subject::Cluster(Bounds {
+            appends: 8,
+            damageable: NodeSet::of(&[3]),
+            budgets: &[(Rejoins, 2), (Heartbeats, 1), (Writes, 1)],
+            ..RUNNING
+        }),
+    },
+    Scope {
+        name: "rejoin_and_changes",
+        about: "One of two voters rejoins while it is being removed and added again",
+        size: ScopeSize::Medium,
+        witnesses: &[REPAIRS, COMMITS],
+        subject: Subject::Cluster(Bounds {
+            voters: NodeSet::of(&[1, 2]),
+            appends: 14,
+            knows_disks: true,
+            damageable: NodeSet::of(&[2]),
+            budgets: &[(Rejoins, 1), (Changes, 2), (Heartbeats, 1)],
+            changes: &[NodeSet::of(&[1]), NodeSet::of(&[1, 2])],
             ..RUNNING
         }),
     },

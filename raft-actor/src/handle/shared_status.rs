@@ -39,7 +39,7 @@ impl StatusValues {
             leader_id: raft.leader(),
             voted_for: raft.vote(),
             is_quiescent: raft.is_quiescent(),
-            is_damaged: raft.damage().is_some(),
+            is_damaged: raft.is_damaged(),
             disk_space: raft.disk_space(),
             commit_index: raft.commit(),
             last_applied: raft.applied(),

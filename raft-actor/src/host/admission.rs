@@ -434,8 +434,7 @@ impl AdmissionGate {
     pub(crate) fn forget_group(&self, group: GroupId) -> BTreeSet<NodeId> {
         let mut state = self.state();
         state.groups.remove(&group);
-        // This change need not be written to the disk now. A destroyed group never returns, so an outdated record of it
-        // does no harm.
+        // This change need not be written to the disk now. An outdated record does no harm while the group is destroyed.
         state.identity.configured.remove(&group);
         state.origin.joined.remove(&group);
         state.origin.waiting.remove(&group);
@@ -446,6 +445,14 @@ impl AdmissionGate {
         }
         self.must_check_senders.store(state.must_check_senders(), Ordering::Release);
         self.take_disks_no_longer_refused(&mut state)
+    }
+
+    /// Like [`forget_group`](Self::forget_group), for a group that is about to return. The identity file may still have
+    /// the records of the old member, and a restart may have read them.
+    pub(crate) fn forget_group_durably(&self, group: GroupId) -> BTreeSet<NodeId> {
+        let to_introduce = self.forget_group(group);
+        self.state().store_members();
+        to_introduce
     }
 
     /// Returns the other members of all groups on this host.

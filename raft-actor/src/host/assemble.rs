@@ -24,7 +24,7 @@ use super::raft_host::{GroupDefaults, RaftHost};
 use super::threads::{OwnedThreads, spawn_arbiter};
 use super::{NodeThread, StartError};
 use crate::clock::Clock;
-use crate::log_storage::{LogStorage, LogStorageActor, LogWriter, SharedLogState};
+use crate::log_storage::{LogStorage, LogStorageActor, LogWriter, SharedLogState, tombstone};
 use crate::member_recipient::MemberRecipient;
 use crate::node::{MembersChanged, Timer};
 use crate::transport::Hello;
@@ -152,12 +152,13 @@ fn find_groups(
     for (group, state) in &mut states {
         let recovered = opened.storage.recover(*group)?;
         if recovered.is_destroyed() {
+            tombstone::complete(opened.storage.as_mut(), *group)?;
             opened.home.remove_snapshots(*group);
             *state = GroupState::Destroyed;
             continue;
         }
         // Only an earlier run may have shown which configurations are committed. So include the members of all later ones.
-        let (committed, is_damaged) = (gate.configuration_index(*group), recovered.hard_state.damage.is_some());
+        let (committed, is_damaged) = (gate.configuration_index(*group), recovered.is_damaged());
         let members = recovered.log.members_from(committed);
         let mut change = MembersChanged::new(*group, &recovered.log, committed, members, BTreeSet::new(), is_damaged);
         // The transport gets the addresses later, when it starts.

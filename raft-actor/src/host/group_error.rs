@@ -28,8 +28,18 @@ pub enum GroupError {
     },
     /// The group was destroyed on this host, which has forgotten its votes and the entries that it has acknowledged
     /// there.
-    #[error("group {group} was destroyed on this host for good; take another id")]
+    #[error("group {group} was destroyed on this host; take another id, or create it with GroupOptions::rejoin")]
     Destroyed {
+        /// The id of the destroyed group.
+        group: GroupId,
+    },
+    /// The group cannot [return](super::GroupOptions::rejoin) to this host, because its tombstone lacks the old member's
+    /// term, or the log storage cannot replace a tombstone.
+    #[error(
+        "group {group} cannot return to this host: an earlier release has destroyed it, or the log storage cannot \
+         replace its tombstone; use another host"
+    )]
+    CannotRejoin {
         /// The id of the destroyed group.
         group: GroupId,
     },

@@ -165,7 +165,7 @@ impl HostActor {
         let OpenedGroup { machine, owner, recovered, snapshots } = opened;
         let (resources, gate) = (Arc::clone(&self.resources), &self.inbound.gate);
         let clock = resources.clock.clone();
-        if recovered.log.last() == LogPosition::ZERO && recovered.hard_state.damage.is_none() {
+        if recovered.log.last() == LogPosition::ZERO && !recovered.is_damaged() {
             gate.record_group_join(group);
         }
         let suffrage = gate.voting_permission(group);
@@ -274,11 +274,12 @@ impl HostActor {
         running.stopped.as_ref().map(watch::Sender::subscribe)
     }
 
-    /// Deletes the snapshots of a group that was destroyed in the log, and forgets its members.
+    /// Deletes the snapshots of a group that was destroyed in the log, and forgets its members. Then drops `cleanup`.
     pub(super) fn forget_group(
         &mut self,
         group: GroupId,
         home: StorageLocation,
+        cleanup: watch::Receiver<()>,
         done: oneshot::Sender<()>,
         ctx: &mut Context<Self>,
     ) {
@@ -286,6 +287,7 @@ impl HostActor {
         let remove = move || home.remove_snapshots(group);
         let forget = move |host: &mut Self| {
             host.reconnect(host.inbound.gate.forget_group(group), &BTreeMap::new());
+            drop(cleanup);
             // Sending fails only if the caller no longer waits, so ignore the error.
             let _ = done.send(());
         };

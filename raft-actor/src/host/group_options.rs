@@ -17,6 +17,7 @@ pub struct GroupOptions {
     /// The first members of the group. `None`: the peers that were set for the host.
     pub(super) founders: Option<BTreeMap<NodeId, String>>,
     pub(super) join: bool,
+    pub(super) rejoin: bool,
     pub(super) member: MemberOptions,
 }
 
@@ -42,6 +43,16 @@ impl GroupOptions {
     pub fn join(mut self) -> Self {
         self.join = true;
         self
+    }
+
+    /// Like [`join`](Self::join), but also accepts a group that this host has [destroyed](super::RaftHost::destroy_group).
+    /// The host gets a new member with an empty log, so pass an empty state machine.
+    ///
+    /// This is safe even if the host was never removed from the members. But the new member counts only once a leader has
+    /// brought it up to date, so the others must be able to elect one without it.
+    pub fn rejoin(mut self) -> Self {
+        self.rejoin = true;
+        self.join()
     }
 
     member_option_setters!();

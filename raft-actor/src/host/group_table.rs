@@ -26,7 +26,7 @@ pub(super) enum GroupState {
     Running,
     /// The group was told to stop and still runs. The caller that wanted to destroy it has given up.
     Stopping,
-    /// The group was destroyed on this host. This state is final.
+    /// The group was destroyed on this host. Only rejoining ends this state.
     Destroyed,
 }
 
@@ -39,11 +39,13 @@ pub(super) struct GroupTable {
     /// Each thread that prepares the start of a group, for example by loading its state machine, holds a receiver. So a
     /// stopping host can wait for these threads.
     preparations: watch::Sender<()>,
+    /// The task that deletes the snapshots and records of a destroyed group holds a receiver.
+    cleanups: Mutex<LiteMap<GroupId, watch::Sender<()>>>,
 }
 
 impl GroupTable {
     pub(super) fn new(states: LiteMap<GroupId, GroupState>) -> Self {
-        Self { states: Mutex::new(states), handles: Mutex::default(), preparations: watch::Sender::new(()) }
+        Self { states: Mutex::new(states), ..Self::default() }
     }
 
     fn lock(&self) -> MutexGuard<'_, LiteMap<GroupId, GroupState>> {
@@ -87,6 +89,19 @@ impl GroupTable {
         }
         states.insert(group, GroupState::Busy { is_running: false });
         Ok(GroupClaim { groups: Arc::clone(self), group, on_drop: None })
+    }
+
+    /// Claims a group that does not exist or was destroyed, so that only the caller can create it.
+    pub(super) fn claim_to_rejoin(self: &Arc<Self>, group: GroupId) -> Result<GroupClaim, GroupError> {
+        if let Some(state @ GroupState::Destroyed) = self.lock().get_mut(&group) {
+            *state = GroupState::Busy { is_running: false };
+            return Ok(GroupClaim { groups: Arc::clone(self), group, on_drop: Some(GroupState::Destroyed) });
+        }
+        match self.claim_to_create(group) {
+            // Another caller has destroyed the group just now.
+            Err(GroupError::Destroyed { group }) => Err(GroupError::Busy { group }),
+            claimed => claimed,
+        }
     }
 
     /// Claims a group that exists and does not run, so that only the caller can open it.
@@ -143,6 +158,14 @@ impl GroupTable {
         self.preparations.closed().await;
     }
 
+    /// Waits until the destruction of a group deletes nothing any more, because it would hit a new member as well.
+    pub(super) async fn wait_until_cleaned_up(&self, group: GroupId) {
+        let cleanup = self.cleanups.lock().unwrap_or_else(PoisonError::into_inner).get(&group).cloned();
+        if let Some(cleanup) = cleanup {
+            cleanup.closed().await;
+        }
+    }
+
     /// Records that a group runs.
     pub(super) fn mark_started(&self, group: GroupId) {
         self.lock().insert(group, GroupState::Running);
@@ -174,9 +197,19 @@ impl GroupClaim {
         self.on_drop = Some(GroupState::Closed);
     }
 
-    /// Records that the log says that the group was destroyed.
-    pub(super) fn mark_destroyed(&mut self) {
+    /// Records that the log says that the group was destroyed. It cannot return until the result is dropped.
+    pub(super) fn mark_destroyed(&mut self) -> watch::Receiver<()> {
         self.on_drop = Some(GroupState::Destroyed);
+        let (cleanup, guard) = watch::channel(());
+        let mut cleanups = self.groups.cleanups.lock().unwrap_or_else(PoisonError::into_inner);
+        cleanups.retain(|_, earlier| !earlier.is_closed());
+        cleanups.insert(self.group, cleanup);
+        guard
+    }
+
+    /// Returns whether the log says that the group was destroyed.
+    pub(super) fn is_destroyed(&self) -> bool {
+        self.on_drop == Some(GroupState::Destroyed)
     }
 }
 

@@ -10,6 +10,7 @@
 //! | `raft_host`, `group_table` | [`RaftHost`], and which groups a host has |
 //! | `start_group`, `reconcile_group`, `group_lifecycle` | starts a group: restores its state, runs its node |
 //! | `discarded_entries` | starts a group whose damaged log was given up |
+//! | `rejoin` | lets a destroyed group return |
 //! | `group_threads` | the threads that run groups, and what the groups of one thread share |
 //! | `actor`, `threads` | owns the parts of a host, and takes them down |
 //! | `admission` | which other hosts may connect, and whether this one may vote |
@@ -41,6 +42,7 @@ mod operator_labels;
 mod outbound;
 mod raft_host;
 mod reconcile_group;
+mod rejoin;
 mod start;
 mod start_error;
 mod start_group;

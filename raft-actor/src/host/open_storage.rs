@@ -236,6 +236,18 @@ impl StorageLocation {
         })
     }
 
+    /// Removes the snapshots of a destroyed group that is about to return, so that no crash brings them back.
+    pub(super) fn remove_snapshots_durably(&self, group: GroupId) -> Result<(), SnapshotError> {
+        let Some(path) = &self.path else { return Ok(()) };
+        let path = DataDirectory::snapshot_directory(path, group);
+        let removed = match self.disk.list(&path) {
+            Err(error) if error.kind() == ErrorKind::NotFound => return Ok(()),
+            names => names.and_then(|names| names.iter().try_for_each(|name| self.disk.remove(&path.join(name)))),
+        };
+        let synced = removed.and_then(|()| self.disk.sync_directory(&path));
+        synced.map_err(|source| SnapshotError::Io { action: "empty", path, source })
+    }
+
     /// Removes the snapshots of a destroyed group. A file that cannot be removed does no harm.
     pub(super) fn remove_snapshots(&self, group: GroupId) {
         let Some(path) = self.path.as_ref().map(|path| DataDirectory::snapshot_directory(path, group)) else { return };
@@ -368,12 +380,6 @@ pub(super) fn found_group(
 /// Joins a group: records that it exists, with an empty log. The group's leader will send the entries.
 pub(super) fn join_group(storage: &mut dyn LogStorage, group: GroupId) -> Result<(), StartError> {
     storage.write(&[GroupWrite { group, hard_state: Some(HardState::default()), log: None }])?;
-    Ok(storage.sync()?)
-}
-
-/// Destroys a group for ever, durably.
-pub(super) fn destroy_group(storage: &mut dyn LogStorage, group: GroupId) -> Result<(), StartError> {
-    storage.write(&[GroupWrite::tombstone(group)])?;
     Ok(storage.sync()?)
 }
 

@@ -14,11 +14,11 @@ use super::builder::HostBuilder;
 use super::group_options::GroupOptions;
 use super::group_table::{GroupClaim, GroupTable};
 use super::member_options::{MemberConfig, MemberOptions};
-use super::open_storage::{StorageLocation, destroy_group, found_group, join_group};
+use super::open_storage::{StorageLocation, found_group, join_group};
 use super::start_group::GroupLifetime;
 use super::{GroupError, StartError};
 use crate::handle::{HostShutdownHandle, RaftAdmin, RaftHandle, StopReason};
-use crate::log_storage::{LogStorage, RunOnLog};
+use crate::log_storage::{LogStorage, RunOnLog, tombstone};
 use crate::state_machine::StateMachine;
 
 /// One server of a cluster, with any number of groups. Begin with [`RaftHost::builder`].
@@ -139,7 +139,8 @@ impl RaftHost {
     ///
     /// # Errors
     /// [`GroupError::Exists`], [`GroupError::Destroyed`] or [`GroupError::Busy`] if this host has, had, or is creating
-    /// such a group. [`GroupError::Start`] if it cannot start. [`GroupError::HostStopped`].
+    /// such a group. [`rejoin`](GroupOptions::rejoin) accepts a destroyed one, or fails with [`GroupError::CannotRejoin`].
+    /// [`GroupError::Start`] if it cannot start. [`GroupError::HostStopped`].
     pub async fn create_group<S: StateMachine>(
         &self,
         group: impl Into<GroupId>,
@@ -147,7 +148,8 @@ impl RaftHost {
         options: GroupOptions,
     ) -> Result<RaftHandle<S>, GroupError> {
         let group = group.into();
-        let claim = self.claim(group, GroupTable::claim_to_create).await?;
+        let claim = if options.rejoin { GroupTable::claim_to_rejoin } else { GroupTable::claim_to_create };
+        let claim = self.claim(group, claim).await?;
         let (founders, config) = (self.founders(&options)?, self.resolve_config(&options)?);
         config.check_lease_reads()?;
         if let Some(members) = founders.as_ref().map(|founders| founders.keys().copied().collect()) {
@@ -166,7 +168,11 @@ impl RaftHost {
             claim.mark_created();
             Ok(())
         };
-        let claim = self.create_or_destroy_in_log(claim, create).await?;
+        let claim = if claim.is_destroyed() {
+            self.replace_tombstone(group, claim).await?
+        } else {
+            self.create_or_destroy_in_log(claim, create).await?
+        };
         self.start_group(group, machine, config, claim, GroupLifetime::OfItsOwn).await
     }
 
@@ -199,13 +205,13 @@ impl RaftHost {
         self.start_group(group, machine, config, claim, GroupLifetime::WithHost).await
     }
 
-    /// Destroys a group on this host for ever. If the group runs, stops it first, like
+    /// Destroys a group on this host. If the group runs, stops it first, like
     /// [`shutdown`](RaftHandle::shutdown). Then deletes its log and its snapshots, and returns when that is durable.
     ///
     /// The host always remembers that the group existed. It may have voted there, so neither a late message nor an
-    /// operator can create the group again with an empty log.
+    /// operator can found or join the group again. It returns only with [`GroupOptions::rejoin`].
     ///
-    /// For the other members, this host is then one that never returns. Remove it from the
+    /// For the other members, this host is then one that is down. Remove it from the
     /// [membership](RaftHandle::change_membership) first, or destroy the group on all members.
     ///
     /// If you drop this future, the group is destroyed only if the log has already been told. You can find out by
@@ -223,10 +229,10 @@ impl RaftHost {
         let (home, host) = (self.shared.home.clone(), self.shared.host.clone());
         let (done, is_forgotten) = oneshot::channel();
         let destroy = move |log: &mut dyn LogStorage, claim: &mut GroupClaim| {
-            destroy_group(log, group)?;
-            claim.mark_destroyed();
+            tombstone::destroy(log, group)?;
+            let cleanup = claim.mark_destroyed();
             // The snapshots must now be deleted as well, even if the caller does not wait for that.
-            host.do_send(RunOnHost(Box::new(move |host, ctx| host.forget_group(group, home, done, ctx))));
+            host.do_send(RunOnHost(Box::new(move |host, ctx| host.forget_group(group, home, cleanup, done, ctx))));
             Ok(())
         };
         self.create_or_destroy_in_log(claim, destroy).await?;
@@ -302,7 +308,7 @@ impl RaftHost {
     /// Creates or destroys a group in the log. The log's thread owns the claim meanwhile and records the outcome in it,
     /// even if the caller no longer waits. If the caller gives up before that thread begins with this work, nothing is
     /// written.
-    async fn create_or_destroy_in_log(
+    pub(super) async fn create_or_destroy_in_log(
         &self,
         mut claim: GroupClaim,
         write: impl FnOnce(&mut dyn LogStorage, &mut GroupClaim) -> Result<(), StartError> + Send + 'static,

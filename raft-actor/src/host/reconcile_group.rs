@@ -49,7 +49,8 @@ fn check_repairable(
     snapshot: Option<&SnapshotMeta>,
     home: &StorageLocation,
 ) -> Result<(), StartError> {
-    let Some(damage) = recovered.hard_state.damage.filter(|damage| *damage != DamageId::GIVEN_UP) else {
+    let Some(damage) = recovered.hard_state.damage.filter(|damage| *damage != DamageId::GIVEN_UP && damage.is_fault())
+    else {
         return Ok(());
     };
     let in_log = Some(recovered.log.configuration()).filter(|in_log| !in_log.voters.is_empty());

@@ -82,6 +82,7 @@ async fn stop_on_error<T>(host: &RaftHost, started: Result<T, GroupError>) -> Re
             StartError::Settings { what }
         }
         GroupError::HostStopped
+        | GroupError::CannotRejoin { .. }
         | GroupError::Exists { .. }
         | GroupError::Unknown { .. }
         | GroupError::Running { .. }

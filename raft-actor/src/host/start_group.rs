@@ -58,7 +58,7 @@ impl RaftHost {
             opened.recovered = self.recover(group, &opened.snapshots).await?;
             (opened, claim, loaded)
         } else {
-            if opened.recovered.hard_state.damage.is_some() && !opened.has_discarded_entries() {
+            if opened.recovered.is_damaged() && !opened.has_discarded_entries() {
                 let is_saved;
                 let save = move || opened.snapshot_lost_entries().map(|is_saved| (opened, claim, is_saved));
                 (opened, claim, is_saved) = self.run_blocking(may_block, save).await??;
@@ -97,7 +97,7 @@ impl RaftHost {
     }
 
     /// Runs work. If the work may block, and the host may start threads, runs it on a new thread.
-    async fn run_blocking<T: Send + 'static>(
+    pub(super) async fn run_blocking<T: Send + 'static>(
         &self,
         may_block: bool,
         work: impl FnOnce() -> T + Send + 'static,

@@ -9,6 +9,7 @@
 
 use std::sync::Arc;
 
+use raft_actor_core::DamageId;
 /// The types that an implementation of [`LogStorage`] needs.
 #[doc(hidden)]
 pub use raft_actor_core::Room;
@@ -28,6 +29,7 @@ mod memory;
 mod reclaim_space;
 #[cfg(any(test, feature = "sim"))]
 pub mod sim_disk;
+pub(crate) mod tombstone;
 mod wal;
 
 pub(crate) use actor::{
@@ -220,6 +222,11 @@ pub struct RecoveredGroup {
 impl RecoveredGroup {
     /// Returns whether the group was destroyed on this host; see [`GroupWrite::tombstone`].
     pub fn is_destroyed(&self) -> bool {
-        self.log.base() == TOMBSTONE
+        self.log.base() == TOMBSTONE || tombstone::next_member(self.hard_state).is_some()
+    }
+
+    /// Returns whether the log has lost entries by a fault, and is not repaired yet.
+    pub(crate) fn is_damaged(&self) -> bool {
+        self.hard_state.damage.is_some_and(DamageId::is_fault)
     }
 }

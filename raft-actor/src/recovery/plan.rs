@@ -64,7 +64,7 @@ pub struct GroupRecovery {
 
 /// Returns whether a group waits for its other members to repair the log.
 pub(super) fn awaits_repair(hard_state: HardState) -> bool {
-    hard_state.damage.is_some_and(|damage| damage != DamageId::GIVEN_UP)
+    hard_state.damage.is_some_and(|damage| damage != DamageId::GIVEN_UP && damage.is_fault())
 }
 
 /// The recovery plan for all groups of a host.
@@ -154,7 +154,8 @@ impl<'a> RecoveryPlan<'a> {
                 // The group was destroyed, or has no entries yet.
                 let base = if remains.is_destroyed() { TOMBSTONE } else { remains.base };
                 let through = base.index;
-                let hard_state = HardState { damage: None, ..remains.hard_state };
+                let damage = remains.hard_state.damage.filter(|damage| !damage.is_fault());
+                let hard_state = HardState { damage, ..remains.hard_state };
                 return (*id, KeptGroup { hard_state, base, source: (log, remains), through, configuration: None });
             };
             let KeptRange { source, base, through } = group.choice;

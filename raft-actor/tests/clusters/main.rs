@@ -20,6 +20,7 @@ mod lost_disks;
 mod membership;
 mod on_disk_contract;
 mod outbox_workers;
+mod rejoin;
 mod replicated_actors;
 mod restart;
 mod rolling_upgrades;

@@ -57,6 +57,12 @@ impl Raft {
         self.common.damage()
     }
 
+    /// Returns whether the log has [damage](Self::damage) because of a [fault](DamageId::is_fault).
+    #[inline]
+    pub fn is_damaged(&self) -> bool {
+        self.damage().is_some_and(DamageId::is_fault)
+    }
+
     /// Returns whether this member's votes may count; see [`StartState::suffrage`](crate::StartState) and
     /// [`Configuration::directories`](crate::Configuration).
     pub fn has_suffrage(&self) -> bool {
@@ -163,11 +169,12 @@ impl Raft {
     /// Returns whether this leader knows that `member` lost entries that it had acknowledged. `member` counts towards
     /// no majority until it has them back.
     #[inline]
+    /// Only entries that were lost by a [fault](DamageId::is_fault) count.
     pub fn is_repairing(&self, member: NodeId) -> bool {
         match &self.role {
-            RoleState::Leader(leader) => {
-                leader.peers().any(|(id, progress)| id == member && progress.repair_target().is_some())
-            }
+            RoleState::Leader(leader) => leader.peers().any(|(id, progress)| {
+                id == member && progress.repair_target().is_some_and(|target| target.damage.is_fault())
+            }),
             RoleState::Follower(_) | RoleState::Candidate(_) => false,
         }
     }
@@ -190,7 +197,7 @@ impl Raft {
             term: self.term(),
             leader: self.leader(),
             rests: self.is_quiescent(),
-            damaged: self.damage().is_some(),
+            damaged: self.is_damaged(),
             commit: self.commit(),
             applied: self.applied(),
             last: self.log().last(),

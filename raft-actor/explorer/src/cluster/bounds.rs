@@ -31,7 +31,7 @@ pub(crate) struct Bounds {
     pub(crate) has_slow_disks: bool,
     /// How often each kind of event may happen in the whole cluster. Other kinds never happen.
     pub(crate) budgets: &'static [(Budget, u32)],
-    /// The servers whose disks may be damaged.
+    /// The servers whose disks may be damaged, or that may destroy the group and rejoin it.
     pub(crate) damageable: NodeSet,
     /// The voters that changes of the membership ask for, in this order.
     pub(crate) changes: &'static [NodeSet],
@@ -63,6 +63,7 @@ pub(crate) enum Budget {
     Snapshots,
     Damages,
     Wipes,
+    Rejoins,
     LocalChanges,
 }
 
@@ -151,6 +152,7 @@ impl Bounds {
         events.extend(
             self.local_changes.iter().map(|change| (Event::Local(*change), Cost::Spends(Budget::LocalChanges))),
         );
+        events.extend(self.damageable.contains(me).then_some((Event::Rejoin, Cost::Spends(Budget::Rejoins))));
         if me == WIPED {
             events
                 .extend([false, true].map(|founds_again| (Event::Wipe { founds_again }, Cost::Spends(Budget::Wipes))));

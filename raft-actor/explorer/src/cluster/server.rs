@@ -10,6 +10,7 @@ use raft_actor_core::{
     SendEntriesOrder, Settings, SnapshotMeta, StartState, Time, WriteSeq,
 };
 use raft_actor_spec::refinement::{Observation, StepTranslator};
+use raft_actor_spec::rules::Action;
 
 use super::bounds::{Bounds, Budget, WIPED};
 use super::disk::{Disk, Write};
@@ -100,6 +101,8 @@ pub(crate) enum Event {
     Wipe {
         founds_again: bool,
     },
+    /// The server destroys the group, and rejoins it on the same disk.
+    Rejoin,
     /// The server connects to the disk that has replaced a wiped one.
     MeetNewDisk,
     /// Something changes at the server's own node, such as the space on its disk.
@@ -334,6 +337,7 @@ impl Server {
                 context.outcome.observed.push(Observation::Wipe);
                 return self.restart(context);
             }
+            Event::Rejoin => return self.rejoin(context),
             Event::MeetNewDisk => {
                 self.knows_new_disk = true;
                 Input::Met { peer: node(WIPED), directory: directory(WIPED, true) }
@@ -372,6 +376,15 @@ impl Server {
     fn sync(&mut self, writes: u8) -> WriteSeq {
         let synced = self.unsynced.drain(..usize::from(writes)).inspect(|(_, write)| self.disk.write(write)).last();
         synced.map_or(WriteSeq::ZERO, |(seq, _)| seq)
+    }
+
+    /// To the specification, the new member is the old server, and is bound by all its votes and entries.
+    fn rejoin(&mut self, context: &mut EventContext<'_>) -> Result<(), Violation> {
+        let last = self.disk.open().last();
+        let hard_state = self.disk.hard_state.for_rejoin(last);
+        self.disk = Disk { hard_state, has_joined: self.disk.has_joined, ..Disk::new(self.disk.directory, None) };
+        context.outcome.observed.push(Observation::Act(Action::LoseEntries((0, 0))));
+        self.restart(context)
     }
 
     fn restart(&mut self, context: &mut EventContext<'_>) -> Result<(), Violation> {

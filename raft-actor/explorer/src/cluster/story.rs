@@ -48,6 +48,7 @@ impl Story {
             Event::Wipe { founds_again: true } => {
                 vec![format!("wipe n{id}"), "# It creates the group again.".into(), restart]
             }
+            Event::Rejoin => vec![format!("# n{id} destroys the group, and rejoins it."), restart],
             Event::MeetNewDisk => vec![format!("# n{id} connects to the new disk.")],
             Event::Local(change) => vec![format!("# At n{id}: {change:?}.")],
             Event::Propose => vec![format!("propose n{id} x")],

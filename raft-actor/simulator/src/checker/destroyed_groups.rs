@@ -51,7 +51,8 @@ impl ClusterRecords {
         member: &mut MemberRecord,
         disk: &dyn DurableData,
     ) -> Result<bool, Violation> {
-        let is_there = disk.base() == TOMBSTONE;
+        // A crash may keep only the hard state of a tombstone.
+        let is_there = disk.base() == TOMBSTONE || disk.hard_state().term == TOMBSTONE.term;
         match member.tombstone {
             TombstoneProgress::None => {
                 ensure!("destroyed_on_order", id, !is_there, "n{id} has destroyed the group without an order");

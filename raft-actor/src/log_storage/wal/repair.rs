@@ -17,7 +17,7 @@
 use std::sync::Arc;
 
 use litemap::LiteMap;
-use raft_actor_core::{DamageId, GroupId, HardState};
+use raft_actor_core::{DamageId, GroupId, HardState, LogPosition};
 
 use super::active_segment::{ActiveSegment, RecordToCopy, SegmentContinuation, encode_first_batch};
 use super::batch::RecordContentFields;
@@ -261,6 +261,10 @@ fn mark_damaged(
             group.reset(TOMBSTONE);
             group.shape.hard_state = hard_state;
         } else {
+            if group.shape.base == TOMBSTONE {
+                // The group has returned in the part of the log that is cut off.
+                group.reset(LogPosition::ZERO);
+            }
             group.shape.hard_state = HardState { damage: Some(damage), ..hard_state };
         }
     }

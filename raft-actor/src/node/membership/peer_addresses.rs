@@ -22,7 +22,7 @@ pub(in crate::node) struct ConfigurationMark {
 impl ConfigurationMark {
     pub(in crate::node) fn of(raft: &Raft) -> Self {
         let latest = raft.log().configured_at();
-        Self { latest, is_committed: raft.commit() >= latest.index, is_log_damaged: raft.damage().is_some() }
+        Self { latest, is_committed: raft.commit() >= latest.index, is_log_damaged: raft.is_damaged() }
     }
 }
 
@@ -71,7 +71,7 @@ impl PeerAddresses {
             }
         }
         self.update_addresses(raft.id(), log.configuration(), outbound);
-        MembersChanged::new(group, log, self.committed, members, left, raft.damage().is_some())
+        MembersChanged::new(group, log, self.committed, members, left, raft.is_damaged())
     }
 
     /// Returns the members that were removed by configurations committed since the last call. They may have been added

@@ -46,7 +46,7 @@ impl OwnRemovalState {
             && !latest.voters.is_empty()
             && !latest.is_member(cx.node())
             // A damaged log may have lost the entry that added this node.
-            && cx.raft.damage().is_none()
+            && !cx.raft.is_damaged()
     }
 
     /// Handles another member's answer to whether this node was removed.

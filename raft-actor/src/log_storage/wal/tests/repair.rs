@@ -287,6 +287,24 @@ fn tombstone_and_torn_tail_get_no_damage_mark() {
     assert!(destroyed.is_destroyed() && destroyed.hard_state.damage.is_none());
 }
 
+/// The log is cut after the tombstone of a group, and before its return.
+#[test]
+fn cut_brings_no_tombstone_back() {
+    let disk = SimDisk::new(5);
+    let options = WalOptions { create: true, ..repair_options() };
+    let mut wal = Wal::open_on(disk.process(), WAL, options).expect("the log begins");
+    write_and_sync(&mut wal, &[first_write(1, 1..=3), first_write(2, 1..=3)]);
+    crate::log_storage::tombstone::destroy(&mut wal, 2.into()).expect("a write succeeds");
+    write_and_sync(&mut wal, &[append(1, commands(1, 2..=9))]);
+    assert!(crate::log_storage::tombstone::rejoin(&mut wal, 2.into()).expect("a write succeeds"));
+    wal.close().expect("a write succeeds");
+    drop(wal);
+    damage_entry(&disk, 5, 0);
+    let mut wal = Wal::open_on(disk.process(), WAL, repair_options()).expect("it is repaired");
+    let returned = wal.recover(2.into()).expect("it is there");
+    assert!(returned.is_damaged() && !returned.is_destroyed());
+}
+
 /// Creates a log where group 1 has this many voters, and damages one of its entries while the log is in use. Returns
 /// the reader's error.
 fn corrupted_log(disk: &SimDisk, voters: u64, options: WalOptions) -> (Wal, LogError) {
