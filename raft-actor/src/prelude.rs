@@ -1,13 +1,17 @@
-//! Everything that a replicated actor and its callers need: `use raft_actor::prelude::*`.
+//! Everything that a state machine, its callers and its host need: `use raft_actor::prelude::*`.
+//!
+//! [`Snapshot`](crate::Snapshot) is left out, because it would add the methods `load` and `save` to most types of a program.
 
-pub use raft_actor_core::LogIndex;
-
-pub use crate::client::{DeliveryOptions, FollowError, RaftClient};
-pub use crate::collections::{
-    AskOutbox, Compacted, Delivery, Feed, FeedEvent, FeedPage, Outbox, OutboxFull, OutboxStep, Retry, Timers,
+#[doc(no_inline)]
+pub use crate::{
+    ApplyContext, BecameFollower, BecameLeader, BlockingRuntime, DesiredMembership, Digest, GroupError, GroupId,
+    GroupOptions, HostBuilder, LocalCluster, LogIndex, Metrics, NodeId, QueryContext, RaftAdmin, RaftHandle, RaftHost,
+    ReadError, Stamped, StateMachine, View, WriteError, check_on_disk,
+    client::{DeliveryOptions, FollowError, RaftClient},
+    collections::{
+        AskOutbox, Compacted, Delivery, Feed, FeedEvent, FeedPage, Outbox, OutboxFull, OutboxStep, Retry, Timers,
+    },
+    handle::{Ask, Call},
+    messages::{Answer, Update},
+    replicated_actor,
 };
-pub use crate::handle::{Ask, Call, RaftHandle};
-pub use crate::local_cluster::LocalCluster;
-pub use crate::messages::{Answer, Update};
-pub use crate::replicated_actor;
-pub use crate::state_machine::{ApplyContext, QueryContext, Stamped, StateMachine, View};

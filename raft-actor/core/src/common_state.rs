@@ -7,7 +7,7 @@ use crate::disk_bindings::DiskBindings;
 use crate::disk_space::DiskSpaceState;
 use crate::election::{ElectionTimer, VoterState};
 use crate::leadership_transfer::LeadershipTransfer;
-use crate::outbox::Outbox;
+use crate::outbox::PeerOutbox;
 use crate::quorum::Quorum;
 use crate::role::FollowerEntryLosses;
 use crate::snapshot_install::SnapshotInstall;
@@ -35,7 +35,7 @@ pub(crate) struct CommonState {
     pub(crate) election_timer: ElectionTimer,
     pub(crate) ignored: IgnoredCounts,
     /// Term and vote, how far they and the log are durable, and the messages that wait for that.
-    pub(crate) outbox: Outbox,
+    pub(crate) outbox: PeerOutbox,
     /// The highest index that the state machine was ordered to apply.
     pub(crate) apply_ordered: LogIndex,
     /// The highest index that the state machine has applied.
@@ -119,7 +119,7 @@ impl CommonState {
             quorum,
             election_timer,
             ignored: IgnoredCounts::default(),
-            outbox: Outbox::new(start.hard_state, start.log.last().index),
+            outbox: PeerOutbox::new(start.hard_state, start.log.last().index),
             apply_ordered: commit,
             applied: commit,
             can_apply: true,

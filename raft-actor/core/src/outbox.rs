@@ -21,7 +21,7 @@ use crate::{
 
 /// The writes that were ordered from the storage, how far they are durable, and the messages that wait for them.
 #[derive(Debug, Clone)]
-pub(crate) struct Outbox {
+pub(crate) struct PeerOutbox {
     /// The current term and vote, and whether the log is marked as damaged.
     hard_state: HardState,
     /// The write that makes `hard_state` durable. While `hard_state_changed` is set, that write is not ordered yet.
@@ -40,7 +40,7 @@ pub(crate) struct Outbox {
 }
 
 #[cfg(feature = "explore")]
-crate::state_key::key_fields!(Outbox {
+crate::state_key::key_fields!(PeerOutbox {
     relative: [hard_state_seq, ordered, persisted, writes, held],
     exact: [hard_state, hard_state_changed, hard_state_durable, durable]
 });
@@ -85,7 +85,7 @@ pub(crate) struct UnrequestedWriteError {
     pub(crate) ordered: WriteSeq,
 }
 
-impl Outbox {
+impl PeerOutbox {
     /// Returns an outbox for the state that was read at the start. That state is durable, because opening the storage
     /// made it so.
     pub(crate) fn new(hard_state: HardState, durable: LogIndex) -> Self {
@@ -139,7 +139,7 @@ impl Outbox {
     }
 
     /// Changes the term, the vote, or whether the log is marked as damaged. The next write to the log includes this
-    /// change. If the log does not change, [`Outbox::flush`] writes it.
+    /// change. If the log does not change, [`PeerOutbox::flush`] writes it.
     pub(crate) fn set_hard_state(&mut self, hard_state: HardState) {
         let is_marked = hard_state.damage.is_some() && self.hard_state.damage.is_none();
         if hard_state.term != self.hard_state.term || is_marked {

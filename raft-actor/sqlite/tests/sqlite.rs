@@ -76,7 +76,7 @@ async fn acknowledged_rows_survive_refusals_a_snapshot_and_a_restart() {
     let insert =
         |n: i64| vec![Statement::new("INSERT OR ROLLBACK INTO t (v) VALUES (?)").bind(if n % 4 == 0 { 0 } else { n })];
     let mut acknowledged = 0;
-    for write in Vec::from_iter((0..160).map(|n| RaftClient::write(&raft, insert(n)))) {
+    for write in Vec::from_iter((0..160).map(|n| raft.apply_once(insert(n)))) {
         acknowledged += i64::from(write.await.expect("served").is_ok());
     }
     assert_eq!(acknowledged, 121);
@@ -101,13 +101,13 @@ async fn check_finds_a_random_number() {
     let cluster = start(place.path()).await;
     let raft = cluster.leader().await.with_timeout(PATIENCE);
     for sql in ACCEPTED {
-        RaftClient::write(&raft, command(sql)).await.expect("served").expect(sql);
+        raft.apply_once(command(sql)).await.expect("served").expect(sql);
     }
     let values = [Value::Null, 7.into(), 7.0.into(), "a".into(), b"a".to_vec().into()];
     let select = values.iter().cloned().fold(Statement::new("SELECT ?, ?, ?, ?, ?"), Statement::bind);
-    assert_eq!(RaftClient::write(&raft, vec![select]).await.expect("served").expect("valid")[0].rows, [values]);
+    assert_eq!(raft.apply_once(vec![select]).await.expect("served").expect("valid")[0].rows, [values]);
     assert!(raft.admin().check_state().await.expect("served").agree);
-    RaftClient::write(&raft, command("INSERT INTO t (v) VALUES (random())")).await.expect("served").expect("valid");
+    raft.apply_once(command("INSERT INTO t (v) VALUES (random())")).await.expect("served").expect("valid");
     assert_eq!(raft.admin().check_state().await.expect("served").diverged.len(), 3);
     cluster.shutdown().await;
 }

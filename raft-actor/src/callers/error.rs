@@ -100,7 +100,7 @@ pub enum WriteError {
     UnknownToLeader {},
     /// The command is larger than the [queue's limits](crate::HostBuilder::queue_limits) allow. Nothing was applied.
     #[error(
-        "the command takes {bytes} bytes of at most {bytes_max}; split it, or raise the queue's limit. Binary data takes up to \
+        "the command takes {bytes} bytes of at most {bytes_max}; split it, or raise the queue's limit. In Rust, binary data takes up to \
          twice its size as a Vec<u8>, so use raft_actor::Bytes"
     )]
     #[non_exhaustive]

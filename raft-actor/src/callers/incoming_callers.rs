@@ -7,7 +7,7 @@ use raft_actor_core::Time;
 use super::permits::{AdmissionControl, RequestCountAndBytes};
 use super::request::RequestKind;
 use super::slot_range::{CallersOfSlots, SlotRange, SlotRanges};
-use super::slots::{PAGE_SLOTS_MAX, PAGE_SLOTS_MIN, ReturnedQueryRunner, SlotPage, Waiter};
+use super::slots::{PAGE_SLOTS_MAX, PAGE_SLOTS_MIN, ReturnedQueryRunner, SlotPage, WakeUp};
 use super::waiting::WaitingCallers;
 
 /// The queued callers of one kind of request, in the order in which they came, and the page of slots in which the next
@@ -47,7 +47,7 @@ impl<R: RequestKind> IncomingCallers<R> {
         &mut self,
         deadline: Time,
         input: R::Input,
-        waiter: Waiter<R>,
+        waiter: WakeUp<R>,
         bytes: u64,
     ) -> (&Arc<SlotPage<R>>, usize) {
         if self.next == self.page.len() {

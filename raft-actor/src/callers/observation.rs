@@ -29,6 +29,9 @@ pub struct ObservedAnswer {
     /// Only a group that was restored or recovered has any. Clients of earlier builds skip them.
     #[serde(default, skip_serializing_if = "IndexGaps::is_empty")]
     pub(crate) gaps: IndexGaps,
+    /// The index in the node's log, if the answer was [renumbered](Self::renumbered).
+    #[serde(skip)]
+    index_in_log: Option<LogIndex>,
 }
 
 /// What the caller of a waiting read has seen. It waits for another answer, from a state that is not older.
@@ -43,7 +46,14 @@ pub struct LastSeenAnswer {
 impl ObservedAnswer {
     /// Returns the answer of the state at this index and log time.
     pub fn new(answer: Bytes, index: LogIndex, time: Duration) -> Self {
-        Self { fingerprint: fingerprint(&answer), answer, index, time_ms: millis(time), gaps: IndexGaps::default() }
+        Self {
+            fingerprint: fingerprint(&answer),
+            answer,
+            index,
+            time_ms: millis(time),
+            gaps: IndexGaps::default(),
+            index_in_log: None,
+        }
     }
 
     pub(crate) fn with_gaps(self, gaps: &IndexGaps) -> Self {
@@ -72,13 +82,22 @@ impl ObservedAnswer {
 
     /// Returns what a caller passes to wait for the next answer.
     pub fn seen(&self) -> LastSeenAnswer {
-        LastSeenAnswer { index: self.index, fingerprint: self.fingerprint }
+        LastSeenAnswer { index: self.index_in_log.unwrap_or(self.index), fingerprint: self.fingerprint }
     }
 
     /// Replaces the encoded answer, for a client that wraps the answers of another one.
     #[must_use]
     pub fn with_answer(self, answer: Bytes) -> Self {
         Self { answer, ..self }
+    }
+
+    /// Replaces the index and the time, for a state that counts them in another way than its log. [`seen`](Self::seen) stays as it is.
+    /// Each of the `lost` ranges holds the indexes after its first number, through its second. Feeds refuse positions in them.
+    #[must_use]
+    pub fn renumbered(self, index: LogIndex, time: Duration, lost: &[(LogIndex, LogIndex)]) -> Self {
+        let mut gaps = IndexGaps::default();
+        lost.iter().for_each(|(shared, above)| gaps.add(*shared, *above));
+        Self { index_in_log: Some(self.seen().index), index, time_ms: millis(time), gaps, ..self }
     }
 }
 

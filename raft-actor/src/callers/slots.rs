@@ -57,7 +57,7 @@ enum SlotState<R: RequestKind> {
     /// The slot has not been given to a caller yet.
     Vacant,
     /// The caller of the slot waits for an outcome.
-    Open { input: Option<R::Input>, waiter: Waiter<R> },
+    Open { input: Option<R::Input>, waiter: WakeUp<R> },
     /// The outcome is here, and the caller has yet to take it.
     Settled(Outcome<R>),
     /// The node has confirmed the read and given the query back. The caller runs it itself.
@@ -67,7 +67,7 @@ enum SlotState<R: RequestKind> {
 }
 
 /// The way in which the caller of a slot waits for the outcome.
-pub(crate) enum Waiter<R: RequestKind> {
+pub(crate) enum WakeUp<R: RequestKind> {
     /// The caller has a future, but has not polled it yet.
     Future,
     /// A task that has polled the future. This waker wakes it.
@@ -122,7 +122,7 @@ impl<R: RequestKind> SlotPage<R> {
 
     /// Gives the slot to a caller. The queue calls this once for each index, in order and under its mutex. The mutex
     /// also makes the byte count visible to the thread that takes over the slots.
-    pub(crate) fn fill(&self, index: usize, deadline: Time, input: R::Input, waiter: Waiter<R>, bytes: u64) {
+    pub(crate) fn fill(&self, index: usize, deadline: Time, input: R::Input, waiter: WakeUp<R>, bytes: u64) {
         let before = self.bytes_before(index);
         self.bytes_through[index].store(before + bytes, Ordering::Relaxed);
         *self.slot(index) = Slot { deadline, state: SlotState::Open { input: Some(input), waiter } };
@@ -172,14 +172,14 @@ impl<R: RequestKind> SlotPage<R> {
     /// Takes the input out of the slot, if its caller still waits for an answer.
     pub(crate) fn take_input(&self, index: usize) -> Option<R::Input> {
         match &mut self.slot(index).state {
-            SlotState::Open { waiter: Waiter::Nobody, .. }
+            SlotState::Open { waiter: WakeUp::Nobody, .. }
             | SlotState::Vacant
             | SlotState::Settled(_)
             | SlotState::Returned(_)
             | SlotState::Over => None,
             SlotState::Open {
                 input,
-                waiter: Waiter::Future | Waiter::Task(_) | Waiter::Posted(_) | Waiter::Sender(_),
+                waiter: WakeUp::Future | WakeUp::Task(_) | WakeUp::Posted(_) | WakeUp::Sender(_),
             } => input.take(),
         }
     }
@@ -189,8 +189,8 @@ impl<R: RequestKind> SlotPage<R> {
     pub(crate) fn return_query(&self, index: usize) -> bool {
         let mut slot = self.slot(index);
         let (input, what) = match std::mem::replace(&mut slot.state, SlotState::Over) {
-            SlotState::Open { input: Some(input), waiter: Waiter::Task(waker) } => (input, Wakeup::Wake(waker)),
-            SlotState::Open { input: Some(input), waiter: Waiter::Posted(waker) } => (input, Wakeup::Post(waker)),
+            SlotState::Open { input: Some(input), waiter: WakeUp::Task(waker) } => (input, Wakeup::Wake(waker)),
+            SlotState::Open { input: Some(input), waiter: WakeUp::Posted(waker) } => (input, Wakeup::Post(waker)),
             state => {
                 slot.state = state;
                 return false;
@@ -208,7 +208,7 @@ impl<R: RequestKind> SlotPage<R> {
             let mut slot = self.slot(index);
             if matches!(slot.state, SlotState::Returned(_)) {
                 // The caller has been woken. If it polls before the answer is there, it leaves its waker again.
-                let input = slot.take_returned_query(SlotState::Open { input: None, waiter: Waiter::Future });
+                let input = slot.take_returned_query(SlotState::Open { input: None, waiter: WakeUp::Future });
                 drop(slot);
                 let outcome = answer(input);
                 self.settle(index, || outcome);
@@ -229,11 +229,11 @@ impl<R: RequestKind> SlotPage<R> {
         match &mut slot.state {
             SlotState::Open { waiter, .. } => {
                 match waiter {
-                    Waiter::Task(waker) if !is_posted => waker.clone_from(cx.waker()),
-                    Waiter::Posted(waker) if is_posted => waker.clone_from(cx.waker()),
-                    Waiter::Future | Waiter::Task(_) | Waiter::Posted(_) | Waiter::Sender(_) | Waiter::Nobody => {
+                    WakeUp::Task(waker) if !is_posted => waker.clone_from(cx.waker()),
+                    WakeUp::Posted(waker) if is_posted => waker.clone_from(cx.waker()),
+                    WakeUp::Future | WakeUp::Task(_) | WakeUp::Posted(_) | WakeUp::Sender(_) | WakeUp::Nobody => {
                         let waker = cx.waker().clone();
-                        *waiter = if is_posted { Waiter::Posted(waker) } else { Waiter::Task(waker) };
+                        *waiter = if is_posted { WakeUp::Posted(waker) } else { WakeUp::Task(waker) };
                     }
                 }
                 Poll::Pending
@@ -259,7 +259,7 @@ impl<R: RequestKind> SlotPage<R> {
     fn abandon(&self, index: usize) {
         let mut slot = self.slot(index);
         let dropped = match &mut slot.state {
-            SlotState::Open { waiter, .. } => Err(std::mem::replace(waiter, Waiter::Nobody)),
+            SlotState::Open { waiter, .. } => Err(std::mem::replace(waiter, WakeUp::Nobody)),
             SlotState::Vacant | SlotState::Settled(_) | SlotState::Returned(_) | SlotState::Over => {
                 Ok(std::mem::replace(&mut slot.state, SlotState::Over))
             }
@@ -295,20 +295,20 @@ fn settle_open<R: RequestKind>(slot: &mut Slot<R>, outcome: Outcome<R>) -> Pendi
         unreachable!("only an open slot is settled")
     };
     let what = match waiter {
-        Waiter::Future => {
+        WakeUp::Future => {
             slot.state = SlotState::Settled(outcome);
             Wakeup::Nothing
         }
-        Waiter::Task(waker) => {
+        WakeUp::Task(waker) => {
             slot.state = SlotState::Settled(outcome);
             Wakeup::Wake(waker)
         }
-        Waiter::Posted(waker) => {
+        WakeUp::Posted(waker) => {
             slot.state = SlotState::Settled(outcome);
             Wakeup::Post(waker)
         }
-        Waiter::Sender(sender) => Wakeup::Send(sender, outcome),
-        Waiter::Nobody => Wakeup::Discard { _outcome: outcome },
+        WakeUp::Sender(sender) => Wakeup::Send(sender, outcome),
+        WakeUp::Nobody => Wakeup::Discard { _outcome: outcome },
     };
     PendingWakeups { what, _input: input }
 }
@@ -347,7 +347,7 @@ pub(crate) struct CallerFuture<R: RequestKind> {
 }
 
 impl<R: RequestKind> CallerFuture<R> {
-    /// Returns a future for a slot that was filled with [`Waiter::Future`].
+    /// Returns a future for a slot that was filled with [`WakeUp::Future`].
     pub(crate) fn waiting(page: Arc<SlotPage<R>>, index: usize) -> Self {
         Self { place: Some((page, index)), ready: Mutex::new(None) }
     }

@@ -13,7 +13,7 @@ use super::lent_capacity::SharedQueuePermit;
 use super::permits::{Permit, RequestCountAndBytes};
 use super::request::RequestKind;
 use super::slot_range::{CallersOfSlots, RemoteCallers, ReplySink, SlotRange, SlotRanges};
-use super::slots::{Outcome, SlotPage, Waiter};
+use super::slots::{Outcome, SlotPage, WakeUp};
 use crate::envelope::ForwardError;
 
 /// Consecutive callers that wait for an answer. The node holds this value as long as it is responsible for them.
@@ -58,7 +58,7 @@ impl WaitingCallers {
         (permit, bytes): (Permit, u64),
     ) -> Self {
         let page = SlotPage::<R>::new(1, None);
-        page.fill(0, deadline, input, Waiter::Sender(answer), bytes);
+        page.fill(0, deadline, input, WakeUp::Sender(answer), bytes);
         let segment =
             SlotRange { callers: CallersOfSlots::Local(page), start: 0, end: 1, earliest: deadline, latest: deadline };
         Self::new(SlotRanges::from_buf([segment]), permit)

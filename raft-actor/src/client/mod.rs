@@ -39,10 +39,29 @@ pub trait RaftClient<S: StateMachine>: Clone + Send + Sync + 'static {
 
     /// Replicates a command and applies it **once**: until the timeout, it is repeated in a session as often as
     /// necessary. The command is sent even if the future is never polled.
+    fn apply_once(&self, command: S::Command) -> BoxFuture<'static, Result<S::Response, Self::WriteError>> {
+        #[expect(deprecated, reason = "implementations provide the method under its former name")]
+        self.write(command)
+    }
+
+    /// The former name of [`apply_once`](Self::apply_once). An implementation of this trait still provides this method.
+    #[deprecated(since = "0.1.2", note = "call `apply_once`, because `RaftHandle::write` uses no session")]
     fn write(&self, command: S::Command) -> BoxFuture<'static, Result<S::Response, Self::WriteError>>;
 
     /// Answers a query linearizably.
     fn read(&self, query: S::Query) -> BoxFuture<'static, Result<S::Answer, Self::ReadError>>;
+
+    /// Answers a query with the [leader's lease](crate::RaftHandle::read_lease), which saves a round trip. Without a lease, this is
+    /// an ordinary [`read`](Self::read).
+    fn read_lease(&self, query: S::Query) -> BoxFuture<'static, Result<S::Answer, Self::ReadError>> {
+        self.read(query)
+    }
+
+    /// Answers a query from the state of one node, which [may be stale](crate::RaftHandle::read_local). A client that has no such
+    /// node makes an ordinary [`read`](Self::read).
+    fn read_local(&self, query: S::Query) -> BoxFuture<'static, Result<S::Answer, Self::ReadError>> {
+        self.read(query)
+    }
 
     /// The step from which all waiting reads are made; applications use [`wait_for`](Self::wait_for). Without `seen`, it
     /// answers an encoded query linearizably. With `seen`, it waits until the answer is another one, and never gives
@@ -56,12 +75,12 @@ pub trait RaftClient<S: StateMachine>: Clone + Send + Sync + 'static {
     /// Waits on this client's clock, which is virtual in a simulation. Otherwise it needs a tokio runtime with timers.
     fn sleep(&self, duration: Duration) -> BoxFuture<'static, ()>;
 
-    /// Applies a [typed message](crate::messages) once, as [`write`](Self::write) does, and returns its result.
+    /// Applies a [typed message](crate::messages) once, as [`apply_once`](Self::apply_once) does, and returns its result.
     fn call<M: Message>(&self, message: M) -> BoxFuture<'static, Result<M::Result, Self::WriteError>>
     where
         S: HandlesCommand<M>,
     {
-        let response = self.write(S::wrap_command(message));
+        let response = self.apply_once(S::wrap_command(message));
         Box::pin(async { S::unwrap_response(response.await?).ok_or_else(|| RequestError::malformed(true)) })
     }
 
@@ -75,7 +94,7 @@ pub trait RaftClient<S: StateMachine>: Clone + Send + Sync + 'static {
         S: HandlesCommand<M, Response = Stamped<R>>,
         R: 'static,
     {
-        let response = self.write(S::wrap_command(message));
+        let response = self.apply_once(S::wrap_command(message));
         Box::pin(async {
             let response = response.await?;
             let (index, time) = (response.index, response.time);
@@ -90,6 +109,24 @@ pub trait RaftClient<S: StateMachine>: Clone + Send + Sync + 'static {
         S: HandlesQuery<Q>,
     {
         let answer = self.read(S::wrap_query(query));
+        Box::pin(async { S::unwrap_answer(answer.await?).ok_or_else(|| RequestError::malformed(false)) })
+    }
+
+    /// Like [`read_lease`](Self::read_lease), for a typed query.
+    fn ask_lease<Q: Message>(&self, query: Q) -> BoxFuture<'static, Result<Q::Result, Self::ReadError>>
+    where
+        S: HandlesQuery<Q>,
+    {
+        let answer = self.read_lease(S::wrap_query(query));
+        Box::pin(async { S::unwrap_answer(answer.await?).ok_or_else(|| RequestError::malformed(false)) })
+    }
+
+    /// Like [`read_local`](Self::read_local), for a typed query.
+    fn ask_local<Q: Message>(&self, query: Q) -> BoxFuture<'static, Result<Q::Result, Self::ReadError>>
+    where
+        S: HandlesQuery<Q>,
+    {
+        let answer = self.read_local(S::wrap_query(query));
         Box::pin(async { S::unwrap_answer(answer.await?).ok_or_else(|| RequestError::malformed(false)) })
     }
 

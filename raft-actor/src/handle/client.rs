@@ -18,7 +18,7 @@ use crate::callers::permits::RequestCountAndBytes;
 use crate::callers::{Failure, RequestKind, WaitingCallers};
 use crate::client::RaftClient;
 use crate::messages::HandlesCommand;
-use crate::state_machine::waiters::{Waiter, WaitingCaller};
+use crate::state_machine::waiters::{Waiter, WaiterReply};
 use crate::state_machine::{StateMachine, WriteRequests};
 
 impl<S: StateMachine> RaftClient<S> for RaftHandle<S> {
@@ -31,6 +31,14 @@ impl<S: StateMachine> RaftClient<S> for RaftHandle<S> {
 
     fn read(&self, query: S::Query) -> BoxFuture<'static, Result<S::Answer, ReadError>> {
         Box::pin(Self::read(self, query))
+    }
+
+    fn read_lease(&self, query: S::Query) -> BoxFuture<'static, Result<S::Answer, ReadError>> {
+        Box::pin(Self::read_lease(self, query))
+    }
+
+    fn read_local(&self, query: S::Query) -> BoxFuture<'static, Result<S::Answer, ReadError>> {
+        Box::pin(Self::read_local(self, query))
     }
 
     fn observe(
@@ -47,7 +55,7 @@ impl<S: StateMachine> RaftClient<S> for RaftHandle<S> {
                 raft.send(DirectRequest::Wait(Waiter {
                     query: query.clone(),
                     seen,
-                    caller: WaitingCaller::Local(caller),
+                    caller: WaiterReply::Local(caller),
                 }));
                 if let Either::Left((Ok(observed), _)) = select(changed, interrupted).await {
                     return Ok(observed);

@@ -13,7 +13,7 @@ use super::session::SessionState;
 use super::{ReadError, WriteError};
 use crate::callers::DEFAULT_TIMEOUT;
 use crate::callers::RequestKind;
-use crate::callers::slots::{Outcome, Waiter};
+use crate::callers::slots::{Outcome, WakeUp};
 use crate::messages::{HandlesCommand, HandlesQuery};
 use crate::state_machine::StateMachine;
 use crate::state_machine::views::Consistency;
@@ -203,21 +203,21 @@ impl<S: StateMachine> MessageResponse<Gateway<S>, Read<S>> for QueuedRead<S> {
         let Some(reply) = reply else {
             return; // sent with `do_send`, so nothing waits for the answer
         };
-        let waiter = Waiter::Sender(reply);
+        let waiter = WakeUp::Sender(reply);
         if let Err(refused) = self.queue.push_read(self.query, Consistency::Linearizable, self.timeout, waiter) {
             refuse(refused.waiter, refused.error);
         }
     }
 }
 
-fn waiter_for_reply<R: RequestKind>(reply: Option<OneshotSender<Outcome<R>>>) -> Waiter<R> {
-    reply.map_or(Waiter::Nobody, Waiter::Sender)
+fn waiter_for_reply<R: RequestKind>(reply: Option<OneshotSender<Outcome<R>>>) -> WakeUp<R> {
+    reply.map_or(WakeUp::Nobody, WakeUp::Sender)
 }
 
-fn refuse<R: RequestKind>(waiter: Waiter<R>, error: R::Error) {
+fn refuse<R: RequestKind>(waiter: WakeUp<R>, error: R::Error) {
     match waiter {
         // The sender may have stopped waiting; ignore the error.
-        Waiter::Sender(reply) => drop(reply.send(Err(error))),
-        Waiter::Future | Waiter::Task(_) | Waiter::Posted(_) | Waiter::Nobody => {}
+        WakeUp::Sender(reply) => drop(reply.send(Err(error))),
+        WakeUp::Future | WakeUp::Task(_) | WakeUp::Posted(_) | WakeUp::Nobody => {}
     }
 }

@@ -18,7 +18,7 @@ use super::ClientQueue;
 use crate::busy_poll;
 use crate::callers::incoming_callers::IncomingCallers;
 use crate::callers::permits::{AdmissionControl, Permit, QueueLimits, RequestCountAndBytes};
-use crate::callers::slots::{CallerFuture, ReturnedQueryRunner, SlotPage, Waiter};
+use crate::callers::slots::{CallerFuture, ReturnedQueryRunner, SlotPage, WakeUp};
 use crate::callers::{Failure, RequestKind, WaitingCallers};
 use crate::clock::Clock;
 use crate::encoding::{decode, encode_request, with_scratch, write_to_exact_buffer};
@@ -68,7 +68,7 @@ struct QueueState<S: StateMachine> {
 /// actix's reply channel.
 pub(crate) struct RefusedCaller<R: RequestKind> {
     pub(crate) error: R::Error,
-    pub(crate) waiter: Waiter<R>,
+    pub(crate) waiter: WakeUp<R>,
 }
 
 /// The slot in which a caller waits: the page that contains the slot, and the slot's index in that page.
@@ -123,7 +123,7 @@ impl<S: StateMachine> RequestQueue<S> {
 
     /// Enqueues a command, and returns a future for its outcome.
     pub(crate) fn write(&self, command: S::Command, timeout: Duration) -> CallerFuture<WriteRequests<S>> {
-        pending(self.push_write(command, timeout, Waiter::Future))
+        pending(self.push_write(command, timeout, WakeUp::Future))
     }
 
     /// Enqueues commands one after another, and returns a future for the outcome of each.
@@ -161,7 +161,7 @@ impl<S: StateMachine> RequestQueue<S> {
         let deadline = self.deadline(timeout);
         let mut inner = self.lock();
         lined_up.extend(encoded.into_iter().map(|encoded| match encoded {
-            Ok(encoded) => pending(inner.push_write(encoded, scratch, deadline, Waiter::Future)),
+            Ok(encoded) => pending(inner.push_write(encoded, scratch, deadline, WakeUp::Future)),
             Err(failure) => CallerFuture::ready(Err(failure.into())),
         }));
         inner.wake_node();
@@ -191,7 +191,7 @@ impl<S: StateMachine> RequestQueue<S> {
     /// Enqueues a command that [`encode_session_command`](Self::encode_session_command) has encoded.
     pub(crate) fn enqueue_encoded_command(&self, framed: Bytes, deadline: Time) -> CallerFuture<WriteRequests<S>> {
         let mut inner = self.lock();
-        let place = inner.push_write(EncodedCommand::Own(framed), &[], deadline, Waiter::Future);
+        let place = inner.push_write(EncodedCommand::Own(framed), &[], deadline, WakeUp::Future);
         inner.wake_node();
         pending(place)
     }
@@ -205,7 +205,7 @@ impl<S: StateMachine> RequestQueue<S> {
     ) -> CallerFuture<ReadRequests<S>> {
         match self.views.answer(query, consistency, &self.clock) {
             Ok(outcome) => CallerFuture::ready(outcome),
-            Err(query) => pending(self.push_read(query, consistency, timeout, Waiter::Future)),
+            Err(query) => pending(self.push_read(query, consistency, timeout, WakeUp::Future)),
         }
     }
 
@@ -219,7 +219,7 @@ impl<S: StateMachine> RequestQueue<S> {
         &self,
         command: S::Command,
         timeout: Duration,
-        waiter: Waiter<WriteRequests<S>>,
+        waiter: WakeUp<WriteRequests<S>>,
     ) -> Result<SlotRef<WriteRequests<S>>, RefusedCaller<WriteRequests<S>>> {
         with_scratch(|scratch| {
             let encoded = match self.encode_plain(command, scratch) {
@@ -269,7 +269,7 @@ impl<S: StateMachine> RequestQueue<S> {
         query: S::Query,
         consistency: Consistency,
         timeout: Duration,
-        waiter: Waiter<ReadRequests<S>>,
+        waiter: WakeUp<ReadRequests<S>>,
     ) -> Result<SlotRef<ReadRequests<S>>, RefusedCaller<ReadRequests<S>>> {
         let deadline = self.deadline(timeout);
         let mut inner = self.lock();
@@ -317,7 +317,7 @@ impl<S: StateMachine> RequestQueue<S> {
     }
 }
 
-fn refused<R: RequestKind>(failure: Failure, waiter: Waiter<R>) -> RefusedCaller<R> {
+fn refused<R: RequestKind>(failure: Failure, waiter: WakeUp<R>) -> RefusedCaller<R> {
     RefusedCaller { error: failure.into(), waiter }
 }
 
@@ -342,7 +342,7 @@ impl<S: StateMachine> QueueState<S> {
         command: EncodedCommand,
         buffer: &[u8],
         deadline: Time,
-        waiter: Waiter<WriteRequests<S>>,
+        waiter: WakeUp<WriteRequests<S>>,
     ) -> Result<SlotRef<WriteRequests<S>>, RefusedCaller<WriteRequests<S>>> {
         let bytes = command.len() as u64;
         if let Err(failure) = self.admit(RequestCountAndBytes { requests: 1, bytes }) {

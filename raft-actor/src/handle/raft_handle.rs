@@ -76,6 +76,8 @@ impl<S: StateMachine> RaftHandle<S> {
 
     /// Replicates a command. Resolves to the state machine's response, once the command is committed and applied.
     ///
+    /// It uses no session, so it fails if the leader dies meanwhile. [`apply_once`](crate::RaftClient::apply_once) retries safely.
+    ///
     /// The command is in the queue when this method returns, even if the future is never polled. Commands that are
     /// written one after another through one handle are applied in that order, as long as the leader does not change.
     /// Dropping the future does not cancel the command.

@@ -1,7 +1,7 @@
 //! Receives messages for a host, and passes them to its groups.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 
 use actix::{Addr, Handler};
@@ -11,6 +11,7 @@ use raft_actor_core::{GroupId, Message, MovedServer, NodeId, Time};
 use super::actor::{Disconnect, HostActor, Shutdown};
 use super::admission::{AdmissionGate, GateActions, SenderRole};
 use super::cluster_conflicts::ClusterConflicts;
+use super::extension::{self, HostExtension};
 use super::group_table::GroupTable;
 use super::joining_hosts::{ForgetJoiner, JoiningHosts};
 use super::keep_alive::{PulseReceived, ReportLossAt};
@@ -96,6 +97,7 @@ pub(crate) struct HostInbound {
     losses: Mutex<LossReportThrottle>,
     /// The host's actor. `None` until it has started.
     host: Mutex<Option<Addr<HostActor>>>,
+    pub(super) extension: Mutex<Weak<HostExtension>>,
     clock: Clock,
 }
 
@@ -153,9 +155,22 @@ impl HostInbound {
     pub(super) fn new(gate: AdmissionGate, clock: Clock, labels: KnownLabels, group_table: Arc<GroupTable>) -> Self {
         let (refusing, refused) = (RefusalLogThrottles::new(), RefusalLogThrottles::new());
         let (groups, joining_hosts) = (Registry::default(), JoiningHosts::default());
-        let (losses, host) = (Mutex::default(), Mutex::default());
+        let (losses, host, extension) = Default::default();
         let conflicts = Arc::new(ClusterConflicts::new(clock.clone()));
-        Self { gate, groups, joining_hosts, conflicts, labels, group_table, refusing, refused, losses, host, clock }
+        Self {
+            gate,
+            groups,
+            joining_hosts,
+            conflicts,
+            labels,
+            group_table,
+            refusing,
+            refused,
+            losses,
+            host,
+            extension,
+            clock,
+        }
     }
 
     /// Sets the host's actor.
@@ -165,6 +180,11 @@ impl HostInbound {
 
     fn host(&self) -> MutexGuard<'_, Option<Addr<HostActor>>> {
         self.host.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    #[cold]
+    fn extension(&self) -> Option<Arc<HostExtension>> {
+        self.extension.lock().unwrap_or_else(PoisonError::into_inner).upgrade()
     }
 
     /// Tells all groups that messages to `peer` are lost.
@@ -313,6 +333,11 @@ impl Inbound for HostInbound {
             return self.send_to_host(PulseReceived { from: envelope.from, pulse });
         }
         let (group, from) = (envelope.group, envelope.from);
+        if extension::is_marked(group)
+            && let Some(extension) = self.extension()
+        {
+            return extension.receive(from, group, envelope.body, credit);
+        }
         let Some(message) = PeerMessage::decode(envelope.body) else {
             return tracing::debug!(%group, %from, "dropped a malformed notice");
         };
@@ -323,6 +348,7 @@ impl Inbound for HostInbound {
 
     fn unreachable(&self, peer: NodeId) {
         self.joining_hosts.record_disconnected(peer);
+        self.extension().inspect(|extension| extension.listener.on_loss(peer));
         if self.groups.len() <= 1 {
             return self.report_loss(peer);
         }
@@ -340,6 +366,7 @@ impl Inbound for HostInbound {
     }
 
     fn hung_up(&self, peer: NodeId) {
+        self.extension().inspect(|extension| extension.listener.on_loss(peer));
         if self.joining_hosts.on_peer_exit(peer) {
             self.send_to_host(ForgetJoiner(peer));
         }

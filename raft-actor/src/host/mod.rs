@@ -15,6 +15,7 @@
 //! | `actor`, `threads` | owns the parts of a host, and takes them down |
 //! | `admission` | which other hosts may connect, and whether this one may vote |
 //! | `inbound`, `outbound` | pass messages between the transport and the groups |
+//! | `extension` | lets a layer on top of the groups reach those of other hosts |
 //! | `cluster_conflicts` | the hosts that belong to another cluster than this one |
 //! | `labels` | the labels of this host and of the others |
 //! | `joining_hosts` | the hosts that wait to be added to a group |
@@ -26,6 +27,7 @@ mod assemble;
 mod builder;
 mod cluster_conflicts;
 mod connect;
+mod extension;
 mod group_error;
 mod group_lifecycle;
 mod group_options;
@@ -56,6 +58,7 @@ pub use admission::explored::ExploredGate;
 pub use builder::HostBuilder;
 #[cfg(test)]
 pub(crate) use cluster_conflicts::ClusterConflicts;
+pub use extension::{ExtensionListener, HostExtension};
 pub use group_error::GroupError;
 pub use group_options::GroupOptions;
 pub(crate) use member_options::{MemberOptions, member_option_setters};

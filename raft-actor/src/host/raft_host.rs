@@ -194,15 +194,15 @@ impl RaftHost {
         self.start_group(group, machine, config, claim, GroupLifetime::OfItsOwn).await
     }
 
-    /// Starts the only group of this host, which stops together with it.
-    pub(super) async fn start_only_group<S: StateMachine>(
+    /// Starts the group that is founded or joined together with the cluster.
+    pub(super) async fn start_first_group<S: StateMachine>(
         &self,
-        group: GroupId,
         machine: S,
         config: MemberConfig,
+        lifetime: GroupLifetime,
     ) -> Result<RaftHandle<S>, GroupError> {
-        let claim = self.shared.groups.claim_to_open(group)?;
-        self.start_group(group, machine, config, claim, GroupLifetime::WithHost).await
+        let claim = self.shared.groups.claim_to_open(super::GROUP)?;
+        self.start_group(super::GROUP, machine, config, claim, lifetime).await
     }
 
     /// Destroys a group on this host. If the group runs, stops it first, like

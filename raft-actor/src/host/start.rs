@@ -7,6 +7,7 @@ use super::assemble::assemble;
 use super::builder::HostBuilder;
 use super::open_storage::{GROUP, open};
 use super::raft_host::RaftHost;
+use super::start_group::GroupLifetime;
 use super::threads::run_on_new_thread;
 use super::{GroupError, StartError};
 use crate::handle::RaftHandle;
@@ -24,8 +25,20 @@ impl HostBuilder {
     pub async fn start<S: StateMachine>(self, machine: S) -> Result<RaftHandle<S>, StartError> {
         let config = self.member.for_only_group();
         let host = self.launch(Some(GROUP)).await?;
-        let started = host.start_only_group(GROUP, machine, config).await;
+        let started = host.start_first_group(machine, config, GroupLifetime::WithHost).await;
         stop_on_error(&host, started).await
+    }
+
+    /// Like [`start`](Self::start), and also returns the host, which can create further groups. The first group has the id 1,
+    /// and is founded or joined together with the cluster. So it can hold the directory of the others.
+    ///
+    /// # Errors
+    /// The errors of [`start`](Self::start).
+    pub async fn start_host_with<S: StateMachine>(self, machine: S) -> Result<(RaftHost, RaftHandle<S>), StartError> {
+        let config = self.member.for_only_group();
+        let host = self.launch(Some(GROUP)).await?;
+        let started = host.start_first_group(machine, config, GroupLifetime::OfItsOwn).await;
+        stop_on_error(&host, started).await.map(|first| (host, first))
     }
 
     /// Starts a host without a group. Use the returned handle to create, open and destroy groups. They share one log,

@@ -6,6 +6,7 @@
 //!
 //! The state machine runs in an actor of its own. However long `apply` takes, it does not delay heartbeats.
 
+use std::any::Any;
 use std::io;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -310,6 +311,7 @@ pub struct ApplyContext<'a> {
     /// Whether a collection has asked for a later revision than the group uses. It is atomic so that the type is `Sync`.
     lacks_revision: AtomicBool,
     failed: Option<io::Error>,
+    extension: Option<Box<dyn Any + Send + Sync>>,
     /// Reserved for values that later versions pass to the state machine by reference.
     _scope: std::marker::PhantomData<&'a mut ()>,
 }
@@ -317,7 +319,16 @@ pub struct ApplyContext<'a> {
 impl ApplyContext<'_> {
     pub(crate) const fn new(position: LogPosition, time: Duration, version: u32) -> Self {
         let (revision, lacks_revision) = (REVISION, AtomicBool::new(false));
-        Self { position, time, version, revision, lacks_revision, failed: None, _scope: std::marker::PhantomData }
+        Self {
+            position,
+            time,
+            version,
+            revision,
+            lacks_revision,
+            failed: None,
+            extension: None,
+            _scope: std::marker::PhantomData,
+        }
     }
 
     /// Creates the context of a command with this index and log time, in term 1, for a unit test of `apply`.
@@ -434,6 +445,21 @@ impl ApplyContext<'_> {
     /// Do not use this for invalid commands. Report those in the response, which is the same on all members.
     pub fn fail(&mut self, error: impl Into<io::Error>) {
         self.failed.get_or_insert_with(|| error.into());
+    }
+
+    /// Takes the error of [`fail`](Self::fail), for a state machine that has passed this context to one within itself.
+    pub fn take_failure(&mut self) -> Option<io::Error> {
+        self.failed.take()
+    }
+
+    /// Returns the value that an enclosing state machine has attached, as a shard does for its entities.
+    pub fn extension(&self) -> Option<&(dyn Any + Send + Sync)> {
+        self.extension.as_deref()
+    }
+
+    /// Returns the place of the [`extension`](Self::extension). The framework leaves it empty.
+    pub fn extension_mut(&mut self) -> &mut Option<Box<dyn Any + Send + Sync>> {
+        &mut self.extension
     }
 }
 

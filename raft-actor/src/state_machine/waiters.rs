@@ -102,10 +102,10 @@ impl Drop for WaiterPermit {
 pub(crate) struct Waiter {
     pub(crate) query: Bytes,
     pub(crate) seen: LastSeenAnswer,
-    pub(crate) caller: WaitingCaller,
+    pub(crate) caller: WaiterReply,
 }
 
-pub(crate) enum WaitingCaller {
+pub(crate) enum WaiterReply {
     Local(oneshot::Sender<ObservedAnswer>),
     Remote(RemoteWaiter),
 }
@@ -136,13 +136,13 @@ impl Drop for RemoteWaiter {
 
 impl Waiter {
     fn has_left(&self) -> bool {
-        matches!(&self.caller, WaitingCaller::Local(caller) if caller.is_closed())
+        matches!(&self.caller, WaiterReply::Local(caller) if caller.is_closed())
     }
 
     fn until(&self) -> Time {
         match &self.caller {
-            WaitingCaller::Local(_) => Time::NEVER,
-            WaitingCaller::Remote(remote) => remote.until,
+            WaiterReply::Local(_) => Time::NEVER,
+            WaiterReply::Remote(remote) => remote.until,
         }
     }
 
@@ -157,8 +157,8 @@ impl Waiter {
         }
         let Some(observed) = observe(&self.query, self.seen.fingerprint).ok()? else { return Some(self) };
         match self.caller {
-            WaitingCaller::Local(caller) => drop(caller.send(observed)),
-            WaitingCaller::Remote(mut remote) => remote.set_answer(Some(&observed)),
+            WaiterReply::Local(caller) => drop(caller.send(observed)),
+            WaiterReply::Remote(mut remote) => remote.set_answer(Some(&observed)),
         }
         None
     }
@@ -256,7 +256,7 @@ impl Waiters {
     fn purge(&mut self, now: Time) {
         let mut earliest = Time::NEVER;
         let mut stays = |waiter: &mut Waiter| {
-            if let WaitingCaller::Remote(remote) = &mut waiter.caller
+            if let WaiterReply::Remote(remote) = &mut waiter.caller
                 && remote.until <= now
             {
                 remote.set_answer(None);

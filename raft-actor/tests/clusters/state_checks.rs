@@ -87,7 +87,6 @@ async fn other_builds_and_stopped_members_are_not_compared() {
 }
 
 #[actix_rt::test]
-#[expect(clippy::await_holding_lock, reason = "the digests have to wait meanwhile")]
 async fn writes_go_on_while_digests_are_computed() {
     let gate = Arc::default();
     let cluster = start(Duration::ZERO, 0, &gate).await;

@@ -79,7 +79,7 @@ impl HistoryOptions {
             age: self.history_age.map_or(present.age, |Age(age)| age),
         };
         if wanted != present {
-            RaftClient::write(raft, Command::LimitHistory(wanted)).await.map_err(|error| error.to_string())?;
+            raft.apply_once(Command::LimitHistory(wanted)).await.map_err(|error| error.to_string())?;
             tracing::info!(?wanted, "the history of changes has new limits");
         }
         Ok(())

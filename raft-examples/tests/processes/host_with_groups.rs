@@ -75,7 +75,7 @@ fn tools_speak_for_the_whole_host() {
     assert_eq!(get(0, "/raft/metrics").text.matches("\nraft_term{").count(), 32);
     assert!(get(0, "/raft/metrics?group=49").text.contains(r#"raft_voters{cluster="raft",node="1",group="49"} 3"#));
 
-    runtime.block_on(RaftClient::write(&members[48], (2, false))).expect("served");
+    runtime.block_on(members[48].apply_once((2, false))).expect("served");
     let check = run(&["--node", first.base(), "check"]);
     assert_eq!(check.status.code(), Some(1));
     assert!(
@@ -86,7 +86,7 @@ fn tools_speak_for_the_whole_host() {
         get(0, "/raft/metrics").text.contains(r#"raft_state_diverged{cluster="raft",node="1",group="49",peer="2"} 1"#)
     );
 
-    runtime.block_on(RaftClient::write(&members[49], (3, true))).expect("served");
+    runtime.block_on(members[49].apply_once((3, true))).expect("served");
     eventually("host 3 names its stopped group", || (get(2, "/health/ready").json()["group"] == 50).then_some(()));
     assert_eq!(get(2, "/health/live").status, 200);
     assert!(expect_failure_on(first, &["can-stop", "2"]).contains("group 50: do not stop node 2"));

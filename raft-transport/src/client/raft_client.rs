@@ -27,6 +27,14 @@ impl<S: StateMachine> RaftClient<S> for RemoteClient<S> {
         Box::pin(Self::read(self, query))
     }
 
+    fn read_lease(&self, query: S::Query) -> BoxFuture<'static, Result<S::Answer, RemoteError>> {
+        Box::pin(Self::read_lease(self, query))
+    }
+
+    fn read_local(&self, query: S::Query) -> BoxFuture<'static, Result<S::Answer, RemoteError>> {
+        Box::pin(Self::read_local(self, query))
+    }
+
     fn observe(
         &self,
         query: Bytes,

@@ -11,7 +11,7 @@ use crate::source::{read, workspace};
 /// The project's own licences. A dependency that offers one of them asks nothing further of users.
 const OWN: [&str; 2] = ["MIT", "Apache-2.0"];
 /// Licences that ask at most for a copy of their notice, as MIT does. The README must name each one that is needed.
-const NOTICE_ONLY: [&str; 5] = ["BSD-3-Clause", "CDLA-Permissive-2.0", "ISC", "Unicode-3.0", "Zlib"];
+const NOTICE_ONLY: [&str; 6] = ["BSD-3-Clause", "BSL-1.0", "CDLA-Permissive-2.0", "ISC", "Unicode-3.0", "Zlib"];
 /// The packages that may have another licence. The README must name each one, and the published packages that use it.
 const EXCEPTIONS: [(&str, &str); 2] = [("imbl", "MPL-2.0+"), ("imbl-sized-chunks", "MPL-2.0+")];
 

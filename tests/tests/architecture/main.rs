@@ -10,9 +10,10 @@ mod source;
 use source::{find_forbidden_words, manifest_keys, read, sources};
 
 /// The directories with Rust code of this project.
-const CRATES: [&str; 10] = [
+const CRATES: [&str; 11] = [
     "raft-actor/src",
     "raft-actor/core/src",
+    "raft-actor/entities/src",
     "raft-actor/explorer/src",
     "raft-actor/simulator/src",
     "raft-actor/spec/src",

@@ -5,8 +5,8 @@ use super::*;
 
 const NOW: Time = Time::from_millis(5);
 
-fn outbox() -> Outbox {
-    Outbox::new(HardState { term: Term::new(1), vote: None, damage: None }, LogIndex::new(4))
+fn outbox() -> PeerOutbox {
+    PeerOutbox::new(HardState { term: Term::new(1), vote: None, damage: None }, LogIndex::new(4))
 }
 
 fn effects_of(act: impl FnOnce(&mut Effects)) -> Vec<Effect> {
@@ -15,11 +15,11 @@ fn effects_of(act: impl FnOnce(&mut Effects)) -> Vec<Effect> {
     effects.drain().collect()
 }
 
-fn confirm(outbox: &mut Outbox, seq: u64) -> Vec<Effect> {
+fn confirm(outbox: &mut PeerOutbox, seq: u64) -> Vec<Effect> {
     effects_of(|effects| outbox.confirm(WriteSeq::new(seq), effects).expect("the write was ordered"))
 }
 
-fn write(outbox: &mut Outbox, log: LogWrite) {
+fn write(outbox: &mut PeerOutbox, log: LogWrite) {
     effects_of(|effects| outbox.write_log(NOW, log, effects));
 }
 

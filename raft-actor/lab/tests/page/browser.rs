@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use std::process::{Child, ChildStdin, Command, Stdio};
 use std::sync::mpsc::{self, Receiver};
 use std::sync::{LazyLock, Mutex, MutexGuard};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use std::{env, thread};
 
 use serde_json::{Value, json};
@@ -99,8 +99,13 @@ impl Browser {
             request["sessionId"] = session.into();
         }
         self.requests.write_all(format!("{request}\0").as_bytes()).expect("Chromium runs");
+        // The events of a live page must not prolong the wait.
+        #[allow(clippy::disallowed_methods, reason = "the browser runs in real time")]
+        let sent_at = Instant::now();
         loop {
-            let mut message = self.messages.recv_timeout(TIMEOUT).unwrap_or_else(|_| panic!("no answer to {method}"));
+            #[allow(clippy::disallowed_methods, reason = "the browser runs in real time")]
+            let message = TIMEOUT.checked_sub(sent_at.elapsed()).and_then(|left| self.messages.recv_timeout(left).ok());
+            let mut message = message.unwrap_or_else(|| panic!("no answer to {request}"));
             if message["id"] == id {
                 return message.get("error").cloned().map_or_else(|| Ok(message["result"].take()), Err);
             }

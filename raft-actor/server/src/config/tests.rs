@@ -1,7 +1,5 @@
 use std::path::Path;
 
-use clap::Parser;
-
 use super::*;
 use crate::options::{Node, Peer};
 
@@ -18,12 +16,15 @@ heartbeat-ms = 50
 1 = "db-1:7101"
 "#;
 
+fn parser() -> clap::Command {
+    options::command_line(crate::application::Program::named("raft-kv"), |command| command)
+}
+
 fn read_as_kv(
     args: impl IntoIterator<Item = OsString>,
     variables: impl IntoIterator<Item = (OsString, OsString)>,
 ) -> Result<ValidatedConfig, ConfigError> {
-    let parser = options::command_line(crate::application::Program::named("raft-kv"), |command| command);
-    Ok(ValidatedConfig::read(&parser, Vec::from_iter(args), Vec::from_iter(variables))?.0)
+    Ok(ValidatedConfig::read(&parser(), Vec::from_iter(args), Vec::from_iter(variables))?.0)
 }
 
 /// Reads a configuration with this file, these variables and these arguments.
@@ -110,7 +111,7 @@ fn conflicting_options_are_named_with_sources() {
     let error =
         read_config(FILE, &[("RAFT_KV_ELECTION_TIMEOUT_MS", "60")], "node").expect_err("the heartbeat is too slow");
     assert!(error.contains("has to be at most half of"), "{error}");
-    assert!(error.contains("\n--heartbeat-ms comes from: raft.toml, line 7\n"), "{error}");
+    assert!(error.contains("\n--heartbeat-ms comes from: raft.toml, line 7"), "{error}");
     assert!(error.contains("\n--election-timeout-ms comes from: variable RAFT_KV_ELECTION_TIMEOUT_MS\n"), "{error}");
     let error = read_config("id = 1", &[], "node --data-dir d").expect_err("more is required");
     assert!(error.contains("required arguments were not provided") && error.contains("--cluster <NAME>"), "{error}");
@@ -129,7 +130,7 @@ fn config_file_is_optional() {
     let start = |line: &str| read_as_kv(line.split(' ').map(OsString::from), []);
     assert!(matches!(start("raft-kv --nodes 5").expect("dev").command, Command::Dev(dev) if dev.nodes == 5));
     for line in ["raft-kv node --help", "raft-kv --version", "raft-kv node --id x", "raft-kv node --id 1"] {
-        let strict = CommandLine::try_parse_from(line.split(' ')).expect_err(line).to_string();
+        let strict = parser().try_get_matches_from(line.split(' ')).expect_err(line).to_string();
         assert_eq!(start(line).expect_err(line).to_string(), strict, "{line}");
     }
 }

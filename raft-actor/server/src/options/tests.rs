@@ -32,7 +32,8 @@ fn default_subcommand_is_dev() {
 #[test]
 fn help_shows_an_example() {
     for args in ["--help", "dev --help", "node --help"] {
-        let help = CommandLine::try_parse_from(format!("raft-kv {args}").split_whitespace()).unwrap_err().to_string();
+        let parser = command_line(Program::named("raft-kv"), |command| command);
+        let help = parser.try_get_matches_from(format!("raft-kv {args}").split_whitespace()).unwrap_err().to_string();
         assert!(help.contains("Example"), "{help}");
     }
 }

@@ -102,12 +102,22 @@ impl<S: StateMachine> RaftClient<S> for SimClient<S> {
     type ReadError = ReadError;
 
     fn write(&self, command: S::Command) -> BoxFuture<'static, Result<S::Response, WriteError>> {
-        let response = RaftClient::write(&self.handle, CommandWithRequestId::new(UNREQUESTED, command));
+        let response = self.handle.apply_once(CommandWithRequestId::new(UNREQUESTED, command));
         Box::pin(async { Ok(response.await?.value) })
     }
 
     fn read(&self, query: S::Query) -> BoxFuture<'static, Result<S::Answer, ReadError>> {
         let answer = self.handle.read(ObservedQuery::Read(query));
+        Box::pin(async { Ok(answer.await?.value) })
+    }
+
+    fn read_lease(&self, query: S::Query) -> BoxFuture<'static, Result<S::Answer, ReadError>> {
+        let answer = self.handle.read_lease(ObservedQuery::Read(query));
+        Box::pin(async { Ok(answer.await?.value) })
+    }
+
+    fn read_local(&self, query: S::Query) -> BoxFuture<'static, Result<S::Answer, ReadError>> {
+        let answer = self.handle.read_local(ObservedQuery::Read(query));
         Box::pin(async { Ok(answer.await?.value) })
     }
 

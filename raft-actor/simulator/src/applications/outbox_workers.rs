@@ -211,7 +211,7 @@ fn attempt<S: HandlesCommand<OutboxStep<M>>, M: Serialize + 'static>(
         Behaviour::PanicsAtOnce => resume_unwind(Box::new("a bad message")),
         Behaviour::DropsTheMessage => {
             let is_new = lock(&seen).done.insert(id);
-            let dropped = client.write(S::wrap_command(OutboxStep::<M>::drop_message(id)));
+            let dropped = client.apply_once(S::wrap_command(OutboxStep::<M>::drop_message(id)));
             return Box::pin(async move {
                 if dropped.await.ok().and_then(S::unwrap_response).flatten().is_some() && is_new {
                     let seen = &mut *lock(&seen);

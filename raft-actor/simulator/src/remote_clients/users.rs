@@ -90,7 +90,7 @@ impl User {
             Habit::Writes => {
                 let written = &self.bounds.written;
                 written.set(written.get() + 1);
-                let response = client.write(CommandWithRequestId::new(UNREQUESTED, 1)).await;
+                let response = client.apply_once(CommandWithRequestId::new(UNREQUESTED, 1)).await;
                 let has_failed = response.as_ref().is_err_and(|error| !error.maybe_applied());
                 written.set(written.get() - u64::from(has_failed));
                 return response.map(|response| response.value).map_err(describe);

@@ -19,7 +19,7 @@ use crate::node::MemberSetup;
 use crate::node::commit_notices::NoticeRequests;
 use crate::node::context::PartContext;
 use crate::node::parts::Part;
-use crate::state_machine::waiters::{HOLD_MAX, RemoteWaiter, Waiter, WaiterLimit, WaitingCaller, WaitingReadsNotice};
+use crate::state_machine::waiters::{HOLD_MAX, RemoteWaiter, Waiter, WaiterLimit, WaiterReply, WaitingReadsNotice};
 use crate::transport::ClientRequest;
 
 /// A node counts as stuck if it lacks entries and applies none for this long, or for two election timeouts if that is longer.
@@ -122,7 +122,7 @@ impl WaitingReads {
             remote._permit = Some(self.limit.admit(query).ok()?);
             remote.outcome = Err(ForwardError::Unknown);
             // Copy the query, so that it does not keep the whole message in memory.
-            Some(Waiter { query: Bytes::copy_from_slice(query), seen, caller: WaitingCaller::Remote(remote) })
+            Some(Waiter { query: Bytes::copy_from_slice(query), seen, caller: WaiterReply::Remote(remote) })
         };
         let waiters: Vec<Waiter> = (0..).zip(&forward.requests).filter_map(accept).collect();
         if !waiters.is_empty() {

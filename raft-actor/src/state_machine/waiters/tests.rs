@@ -20,7 +20,7 @@ impl Fixture {
         Self { waiters: Waiters::new(), clock: Arc::default(), queries: Cell::new(0) }
     }
 
-    fn add(&mut self, index: u64, caller: WaitingCaller) {
+    fn add(&mut self, index: u64, caller: WaiterReply) {
         let seen = LastSeenAnswer { index: LogIndex::new(index), fingerprint: fingerprint(b"old") };
         self.waiters.add(Waiter { query: Bytes::new(), seen, caller });
     }
@@ -28,7 +28,7 @@ impl Fixture {
     /// Adds a caller that has seen the answer "old" at this index.
     fn add_local(&mut self, index: u64) -> oneshot::Receiver<ObservedAnswer> {
         let (sender, receiver) = oneshot::channel();
-        self.add(index, WaitingCaller::Local(sender));
+        self.add(index, WaiterReply::Local(sender));
         receiver
     }
 
@@ -110,7 +110,7 @@ fn remote_waiter_gets_one_outcome_on_timeout_or_interrupt() {
         let outcome = Err(ForwardError::Unknown);
         fixture.add(
             1,
-            WaitingCaller::Remote(RemoteWaiter { replies, request: (7, position), until, outcome, _permit: None }),
+            WaiterReply::Remote(RemoteWaiter { replies, request: (7, position), until, outcome, _permit: None }),
         );
     }
     assert_eq!(fixture.check(1, "old"), Time::from_millis(1_000));

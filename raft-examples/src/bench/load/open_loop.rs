@@ -13,7 +13,7 @@ use serde::Serialize;
 use tokio::sync::Notify;
 use tokio::task::{JoinSet, yield_now};
 
-use super::precise_timer::Alarm;
+use super::precise_timer::PreciseTimer;
 use super::{Client, ReadWriteMix, Target};
 
 /// The schedule of an open loop, and how many requests were late or not sent. The row of results contains these fields.
@@ -81,7 +81,7 @@ pub(super) async fn run<T: Target>(
         due: Notify::new(),
         became_idle: Notify::new(),
     });
-    let alarm = Alarm::new()?;
+    let alarm = PreciseTimer::new()?;
     let mut tasks = JoinSet::new();
     for client in clients {
         tasks.spawn_local(run_client(client, Rc::clone(&shared)));
@@ -131,7 +131,7 @@ async fn run_client<T: Target>(client: Client<T>, shared: Rc<OpenLoopState>) {
 
 /// Wakes as many waiting clients as there are requests due. After the last request, wakes all clients. Returns only
 /// after an error.
-async fn wake_clients(shared: &OpenLoopState, alarm: &Alarm) -> io::Error {
+async fn wake_clients(shared: &OpenLoopState, alarm: &PreciseTimer) -> io::Error {
     loop {
         let number = shared.next.get();
         if number >= shared.schedule.count() {

@@ -11,14 +11,14 @@ const SHORT: Duration = Duration::from_micros(5);
 
 /// Wakes a task at a given time. The task can use it again and again.
 #[derive(Debug)]
-pub(super) struct Alarm {
+pub(super) struct PreciseTimer {
     #[cfg(target_os = "linux")]
     /// A timer of the kernel (timerfd). The type is that of a pipe, because tokio can wait until a pipe is readable.
     /// The timer becomes readable when it expires.
     timer: tokio::net::unix::pipe::Receiver,
 }
 
-impl Alarm {
+impl PreciseTimer {
     /// Creates the alarm. Must be called within a tokio runtime.
     ///
     /// # Errors
@@ -81,7 +81,7 @@ mod tests {
 
     #[tokio::test]
     async fn alarm_never_fires_early_and_can_be_reset() {
-        let alarm = Alarm::new().expect("one alarm");
+        let alarm = PreciseTimer::new().expect("one alarm");
         for wait_us in [1, 100, 3_000, 100] {
             let time = Instant::now() + Duration::from_micros(wait_us);
             assert!(alarm.sleep_until(time).await.expect("it rings") >= time);

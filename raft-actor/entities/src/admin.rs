@@ -1,0 +1,228 @@
+//! The operator's handle of a cluster of entities.
+
+use std::fmt;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::try_join_all;
+use raft_actor::{DesiredMembership, GroupId, MembershipError, NodeId, RaftAdmin, RaftHost};
+
+use crate::directory::{Directory, DirectoryCommand, Hosts, Placement};
+use crate::routing::Router;
+use crate::{AdminError, EntityError};
+
+/// Operates the whole cluster, through any of its hosts. It needs a tokio runtime with timers.
+#[derive(Clone)]
+pub struct EntityAdmin {
+    host: RaftHost,
+    pub(crate) router: Arc<Router>,
+    pub(crate) timeout: Duration,
+}
+
+/// Where a shard is, according to the directory.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct ShardPlacement {
+    /// The number of the shard, from 0.
+    pub shard: u32,
+    /// Its Raft group.
+    pub group: GroupId,
+    /// The hosts that hold it. Empty while it is being founded.
+    pub members: Vec<NodeId>,
+    /// The hosts that will hold it, while it moves.
+    pub moving_to: Option<Vec<NodeId>>,
+    /// The member that leads it when all are healthy.
+    pub planned_leader: NodeId,
+}
+
+/// What a shard holds, according to its leader.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct ShardActivity {
+    /// The host that leads the shard.
+    pub leader: NodeId,
+    /// The number of its entities.
+    pub entities: u64,
+    /// The number of messages that it has sent, and does not know to have arrived.
+    pub waiting_messages: u64,
+    /// The size of its longest queue; see [`queue_bytes_max`](crate::EntityOptions::queue_bytes_max).
+    pub longest_queue_bytes: u64,
+}
+
+impl EntityAdmin {
+    pub(crate) fn new(host: RaftHost, router: Arc<Router>) -> Self {
+        Self { host, router, timeout: Duration::from_secs(60) }
+    }
+
+    /// Returns the same handle with another timeout. The default is one minute. A backup or a restore has it for each of its steps.
+    #[must_use]
+    pub fn with_timeout(&self, timeout: Duration) -> Self {
+        Self { timeout: timeout.min(Duration::from_secs(365 * 86_400)), ..self.clone() }
+    }
+
+    /// Returns this host, for the status and the metrics of its groups.
+    pub fn host(&self) -> &RaftHost {
+        &self.host
+    }
+
+    /// Returns this host's member of the directory, which is group 1. Its members are the hosts of the cluster. If it
+    /// [stops](RaftAdmin::stopped), restart the host.
+    pub fn directory(&self) -> RaftAdmin {
+        self.router.directory.raft.admin()
+    }
+
+    /// Returns where the shards are, as far as this host knows. Never waits.
+    pub fn shards(&self) -> Vec<ShardPlacement> {
+        let list = |hosts: &Hosts| hosts.iter().copied().collect();
+        let describe = |(shard, placement): (u32, &Placement)| ShardPlacement {
+            shard,
+            group: placement.group,
+            members: list(&placement.members),
+            moving_to: placement.target.as_ref().map(list),
+            planned_leader: placement.leader,
+        };
+        (0..).zip(&self.router.directory.latest().shards).map(describe).collect()
+    }
+
+    /// Returns the hosts that are [being removed](Self::remove_host). Never waits.
+    pub fn draining(&self) -> Vec<NodeId> {
+        self.router.directory.latest().draining.iter().copied().collect()
+    }
+
+    /// Asks the leader of a shard. That wakes the shard if it is quiescent.
+    ///
+    /// # Errors
+    /// If the shard has no leader within the timeout.
+    pub async fn activity(&self, shard: u32) -> Result<ShardActivity, EntityError> {
+        let (leader, summary) = self.router.summary(shard, self.timeout).await?;
+        Ok(ShardActivity {
+            leader,
+            entities: summary.entities,
+            waiting_messages: summary.waiting_messages,
+            longest_queue_bytes: summary.longest_queue_bytes,
+        })
+    }
+
+    /// Adds a host that was started with [`join`](raft_actor::HostBuilder::join), also one that has lost its disk, or calls off its
+    /// removal. The host then [gets its share](Self::wait_until_balanced) of the shards.
+    ///
+    /// # Errors
+    /// If the directory has no leader, or the address is invalid.
+    pub async fn add_host(&self, host: impl Into<NodeId>, address: &str) -> Result<(), AdminError> {
+        let (host, directory) = (host.into(), self.directory().with_timeout(self.timeout));
+        let deadline = self.router.now().after(self.timeout);
+        self.write(DirectoryCommand::SetDraining(host, false)).await?;
+        // A voter is tied to its disk, so a new disk begins as a learner.
+        let has_other_disk =
+            directory.joining().iter().any(|waiting| waiting.node_id == host && waiting.has_other_disk);
+        loop {
+            directory.read_barrier().await?;
+            let status = directory.status();
+            let (voters, learners) = status
+                .changing_to
+                .as_ref()
+                .map_or((&status.voters, &status.learners), |next| (&next.voters, &next.learners));
+            let former = DesiredMembership::of_voters(voters.clone()).learners(learners.clone());
+            let mut wanted = former.clone().address(host, address);
+            if has_other_disk || !wanted.voters.contains(&host) {
+                wanted.voters.remove(&host);
+                wanted.learners.insert(host);
+            }
+            match directory.replace_membership(former, wanted).await {
+                Err(
+                    MembershipError::Outdated { .. }
+                    | MembershipError::InProgress { .. }
+                    | MembershipError::Superseded { .. }
+                    | MembershipError::Unknown { .. },
+                ) if self.router.now() < deadline => {
+                    self.router.sleep(self.router.election_timeout() / 10).await;
+                }
+                outcome => return Ok(outcome.map(drop)?),
+            }
+        }
+    }
+
+    /// Moves all shards away from a host, and then removes it. The host may be dead. If fewer hosts remain than a shard should have
+    /// members, the shards have fewer members afterwards.
+    ///
+    /// # Errors
+    /// After [`AdminError::StillMoving`], the removal goes on by itself.
+    pub async fn remove_host(&self, host: impl Into<NodeId>) -> Result<(), AdminError> {
+        let (host, directory) = (host.into(), self.router.directory.linearizable().await?);
+        if directory.hosts.keys().all(|other| *other == host || directory.draining.contains(other)) {
+            return Err(AdminError::LastHost(host));
+        }
+        let revision = self.write(DirectoryCommand::SetDraining(host, true)).await?;
+        let is_removed = async {
+            if host == self.router.node {
+                // A removed host gets no further entries of the directory.
+                self.directory()
+                    .watch()
+                    .wait_for(|status| status.was_removed || !status.addresses.contains_key(&host))
+                    .await
+                    .is_ok()
+            } else {
+                let latest = self
+                    .router
+                    .directory
+                    .wait_for(|latest| latest.revision >= revision && !latest.draining.contains(&host))
+                    .await;
+                !latest.hosts.contains_key(&host)
+            }
+        };
+        self.router
+            .within(self.timeout, is_removed)
+            .await
+            .filter(|is_removed| *is_removed)
+            .map(drop)
+            .ok_or(AdminError::StillMoving {})
+    }
+
+    /// Waits until all hosts that were added have joined, and no shard has to move. Their leaders follow within a few seconds.
+    ///
+    /// # Errors
+    /// [`AdminError::StillMoving`] after the timeout.
+    pub async fn wait_until_balanced(&self) -> Result<(), AdminError> {
+        let view = &self.router.directory;
+        let balanced = async {
+            // The leader has to confirm the balance after this call, because a host may just have been added.
+            let revision = self.write(DirectoryCommand::Review).await?;
+            let has_all_hosts =
+                |latest: &Directory| view.raft.status().addresses.keys().all(|host| latest.hosts.contains_key(host));
+            view.wait_for(|latest| latest.revision >= revision && latest.is_balanced && has_all_hosts(latest)).await;
+            Ok(())
+        };
+        self.router.within(self.timeout, balanced).await.unwrap_or(Err(AdminError::StillMoving {}))
+    }
+
+    /// Waits for a moment at which no message between entities is on its way, for example at the end of a test.
+    ///
+    /// # Errors
+    /// If a shard has no leader, or there is no such moment within the timeout.
+    pub async fn wait_until_delivered(&self) -> Result<(), AdminError> {
+        let (shards, deadline) = (self.router.shard_count(self.timeout).await?, self.router.now().after(self.timeout));
+        let mut arrived_before = None;
+        while self.router.now() < deadline {
+            let summaries = try_join_all((0..shards).map(|shard| self.router.summary(shard, self.timeout))).await?;
+            let sent: u64 = summaries.iter().map(|(_, summary)| summary.sent_messages).sum();
+            // The shards answer at different times. So compare what was sent by now with what had arrived a round earlier.
+            if arrived_before == Some(sent) {
+                return Ok(());
+            }
+            arrived_before = Some(sent - summaries.iter().map(|(_, summary)| summary.waiting_messages).sum::<u64>());
+            self.router.sleep(Duration::from_millis(20)).await;
+        }
+        Err(AdminError::StillDelivering {})
+    }
+
+    /// Changes the directory, and returns its revision.
+    pub(crate) async fn write(&self, command: DirectoryCommand) -> Result<u64, AdminError> {
+        Ok(self.router.directory.raft.with_timeout(self.timeout).session().write(command).await?)
+    }
+}
+
+impl fmt::Debug for EntityAdmin {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("EntityAdmin").field("node", &self.router.node).finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,97 @@
+//! Spreads healthy shards and their leaders evenly. These are pure functions.
+//!
+//! **Moves end.** Each one puts fewer members of a shard into one zone, or leaves the zones as they are and goes to a host with at least
+//! two shards less. That lowers the sum of the squared loads, so no shard goes back and forth.
+
+use std::collections::{BTreeMap, VecDeque};
+
+use raft_actor::NodeId;
+
+use super::Hosts;
+use super::plan::Planner;
+
+/// The replacement of one member. The first fields order moves by their use.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Move {
+    zone_gain: usize,
+    load_gain: usize,
+    can_begin: bool,
+    shard: usize,
+    target: Hosts,
+}
+
+impl Planner<'_> {
+    /// Plans the most useful moves. If the best one has to wait, so do the others, because they might have to be undone.
+    pub(super) fn balance_shards(&mut self) {
+        let mut groups = BTreeMap::<Hosts, Vec<usize>>::new();
+        for (shard, placement) in self.shards.iter().enumerate() {
+            if placement.target.is_none()
+                && placement.lost.is_empty()
+                && placement.members.iter().all(|host| self.is_available(*host))
+            {
+                groups.entry(placement.members.clone()).or_default().push(shard);
+            }
+        }
+        // Shards with the same members have the same moves, so one stands for all.
+        while let Some(best) =
+            groups.values().filter_map(|alike| self.best_move(*alike.last()?)).max().filter(|best| best.can_begin)
+        {
+            groups.get_mut(&self.shards[best.shard].members).and_then(Vec::pop);
+            self.set_target(best.shard, best.target);
+        }
+    }
+
+    fn best_move(&self, shard: usize) -> Option<Move> {
+        let members = &self.shards[shard].members;
+        let replace = |&from: &NodeId| {
+            let mut target = members - &Hosts::from([from]);
+            let to = self.best_host(&target, members)?;
+            let zone_gain = self.zone_mates(from, &target).checked_sub(self.zone_mates(to, &target))?;
+            let load_gain = self.load(from).saturating_sub(self.load(to));
+            target.insert(to);
+            (zone_gain > 0 || load_gain >= 2).then(|| Move {
+                zone_gain,
+                load_gain,
+                can_begin: !self.is_busy(to),
+                shard,
+                target,
+            })
+        };
+        members.iter().filter_map(replace).max()
+    }
+
+    /// Chooses the leaders once no shard moves. A host that is down keeps its share for its return.
+    pub(super) fn balance_leaders(&mut self) {
+        if self.shards.iter().any(|placement| placement.is_founded() && placement.target.is_some()) {
+            return;
+        }
+        let mut led = BTreeMap::<NodeId, Vec<usize>>::new();
+        for (shard, placement) in self.shards.iter().enumerate() {
+            led.entry(placement.leader).or_default().push(shard);
+        }
+        while let Some(chain) = led.keys().find_map(|host| self.chain_of_hand_overs(*host, &led)) {
+            for (shard, to) in chain {
+                let from = std::mem::replace(&mut self.shards[shard].leader, to);
+                led.entry(from).or_default().retain(|other| *other != shard);
+                led.entry(to).or_default().push(shard);
+            }
+        }
+    }
+
+    /// Searches for the fewest hand-overs after which `start` leads one shard less, and a host that leads at least two less has one more.
+    fn chain_of_hand_overs(&self, start: NodeId, led: &BTreeMap<NodeId, Vec<usize>>) -> Option<Vec<(usize, NodeId)>> {
+        let is_goal = |host: &NodeId| led.get(host).map_or(0, Vec::len) + 2 <= led[&start].len();
+        self.directory.hosts.keys().find(|host| is_goal(host))?;
+        let (mut seen, mut open) = (Hosts::from([start]), VecDeque::from([(start, Vec::new())]));
+        while let Some((host, chain)) = open.pop_front() {
+            if is_goal(&host) {
+                return Some(chain);
+            }
+            for &shard in led.get(&host).into_iter().flatten() {
+                let others = self.shards[shard].planned().iter().filter(|other| seen.insert(**other));
+                open.extend(others.map(|&other| (other, [&chain[..], &[(shard, other)]].concat())));
+            }
+        }
+        None
+    }
+}

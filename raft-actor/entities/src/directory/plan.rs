@@ -1,0 +1,246 @@
+//! Decides where shards are founded, and replaces the members that they lose. These are pure functions.
+//!
+//! **A move never costs a majority.** A shard moves only if the hosts that answer are a majority before and after the move. Its leader
+//! checks that again, and gives a new member its vote only once that has caught up.
+
+use std::collections::BTreeMap;
+
+use raft_actor::{GroupId, NodeId};
+
+use super::{Directory, FIRST_GROUP, GROUPS_PER_ATTEMPT, Hosts, Placement, Plan};
+use crate::EntityOptions;
+
+/// Maximum number of hosts that vote in the directory. The others are learners.
+const DIRECTORY_VOTERS_MAX: usize = 5;
+
+/// For how long a host has not answered the directory's leader.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Health {
+    Alive,
+    /// For a moment. It gets no further shard.
+    Late,
+    /// For several election timeouts. Moves to it are called off.
+    Silent,
+    /// For [`EntityOptions::rebuild_after`]. Its shards are rebuilt elsewhere.
+    Dead,
+}
+
+/// A host that is a member of the directory.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct HostStatus {
+    pub(crate) health: Health,
+    pub(crate) address: String,
+}
+
+pub(crate) struct Planner<'a> {
+    pub(super) directory: &'a Directory,
+    members: &'a BTreeMap<NodeId, HostStatus>,
+    options: &'a EntityOptions,
+    pub(super) shards: Vec<Placement>,
+    /// How many shards each host has after the planned moves.
+    loads: BTreeMap<NodeId, usize>,
+    /// How many shards move to each host.
+    arriving: BTreeMap<NodeId, usize>,
+}
+
+impl<'a> Planner<'a> {
+    pub(crate) fn new(
+        directory: &'a Directory,
+        members: &'a BTreeMap<NodeId, HostStatus>,
+        options: &'a EntityOptions,
+    ) -> Self {
+        let (shards, loads, arriving) = Default::default();
+        let mut planner = Self { directory, members, options, shards, loads, arriving };
+        for placement in &directory.shards {
+            planner.count(placement, 1);
+            planner.shards.push(placement.clone());
+        }
+        planner
+    }
+
+    /// Returns the next changes of the directory, if there are any.
+    pub(crate) fn plan(mut self) -> Option<Plan> {
+        let is_anyone_late = self.members.values().any(|host| host.health == Health::Late);
+        let shards = if self.shards.is_empty() { self.options.shards as usize } else { self.shards.len() };
+        if self.shards.is_empty() && is_anyone_late {
+            return None;
+        }
+        for shard in 0..shards {
+            match self.shards.get(shard) {
+                Some(placement) if placement.target.is_none() => self.replace_members(shard),
+                Some(placement) if !self.is_move_broken(placement) => {}
+                Some(placement) if placement.is_founded() => {
+                    self.set_target(shard, &placement.members - &placement.lost)
+                }
+                Some(_) | None => self.found(shard)?,
+            }
+        }
+        self.balance_shards();
+        self.balance_leaders();
+
+        let Self { directory, members, shards, .. } = self;
+        let is_balanced = !is_anyone_late && shards.iter().all(|placement| placement.target.is_none());
+        let known = directory.hosts.keys().chain(&directory.draining).copied();
+        let forgotten: Hosts =
+            known.filter(|host| !members.contains_key(host) && !directory.has_shards_on(*host)).collect();
+        let changed: Vec<_> =
+            (0..).zip(shards).filter(|(shard, placement)| directory.shard(*shard) != Some(placement)).collect();
+        let is_needed = !changed.is_empty() || !forgotten.is_empty() || (is_balanced && !directory.is_balanced);
+        is_needed.then_some(Plan { revision: directory.revision, changed, forgotten, is_balanced })
+    }
+
+    /// Returns the voters and the learners that the directory should have. Drained hosts leave it.
+    pub(crate) fn directory_members(&self, voters: &[NodeId], leader: NodeId) -> (Hosts, Hosts) {
+        let stays = |host: &NodeId| !self.is_leaving(*host) || self.directory.has_shards_on(*host);
+        let (mut chosen, mut others): (Hosts, Hosts) =
+            (Hosts::new(), self.members.keys().copied().filter(stays).collect());
+        while chosen.len() < DIRECTORY_VOTERS_MAX {
+            let able = others.iter().copied().filter(|host| voters.contains(host) || self.is_available(*host));
+            let rank = |host: &NodeId| {
+                (
+                    self.health(*host) == Health::Dead,
+                    self.zone_mates(*host, &chosen),
+                    !voters.contains(host),
+                    *host != leader,
+                )
+            };
+            let Some(best) = able.min_by_key(rank) else { break };
+            chosen.extend(others.take(&best));
+        }
+        (chosen, others)
+    }
+
+    fn health(&self, host: NodeId) -> Health {
+        self.members.get(&host).map_or(Health::Dead, |host| host.health)
+    }
+
+    fn is_leaving(&self, host: NodeId) -> bool {
+        self.directory.draining.contains(&host) || !self.members.contains_key(&host)
+    }
+
+    /// Returns whether a host can take shards.
+    pub(super) fn is_available(&self, host: NodeId) -> bool {
+        self.health(host) == Health::Alive && !self.is_leaving(host)
+    }
+
+    pub(super) fn is_busy(&self, host: NodeId) -> bool {
+        self.arriving.get(&host).is_some_and(|moves| *moves >= self.options.moves_max)
+    }
+
+    pub(super) fn load(&self, host: NodeId) -> usize {
+        self.loads.get(&host).copied().unwrap_or(0)
+    }
+
+    /// Returns how many others of these hosts are in the zone of a host. A host without that label is a zone of its own.
+    pub(super) fn zone_mates<'h>(&self, host: NodeId, hosts: impl IntoIterator<Item = &'h NodeId>) -> usize {
+        let zone = |host: &NodeId| self.directory.hosts.get(host)?.zone.as_ref();
+        zone(&host)
+            .map_or(0, |own| hosts.into_iter().filter(|other| **other != host && zone(other) == Some(own)).count())
+    }
+
+    /// A host that was taken out of the directory by force may still run its shards. Their leaders find that out.
+    fn has_majority(&self, hosts: &Hosts, lost: &Hosts) -> bool {
+        let may_answer = |host: &&NodeId| self.members.get(host).is_none_or(|host| host.health == Health::Alive);
+        2 * hosts.difference(lost).filter(may_answer).count() > hosts.len()
+    }
+
+    /// Adds a shard to the figures of its hosts, or takes it out. The move of a shard without a majority holds up no other.
+    fn count(&mut self, placement: &Placement, change: isize) {
+        let is_moving = self.has_majority(&placement.members, &placement.lost);
+        for host in placement.planned() {
+            let arrives = is_moving && !placement.members.contains(host);
+            for counts in [Some(&mut self.loads), arrives.then_some(&mut self.arriving)].into_iter().flatten() {
+                let count = counts.entry(*host).or_default();
+                *count = count.saturating_add_signed(change);
+            }
+        }
+    }
+
+    fn set(&mut self, shard: usize, placement: Placement) {
+        self.count(&placement, 1);
+        match self.shards.get_mut(shard) {
+            Some(place) => {
+                let before = std::mem::replace(place, placement);
+                self.count(&before, -1);
+            }
+            None => self.shards.push(placement),
+        }
+    }
+
+    pub(super) fn set_target(&mut self, shard: usize, target: Hosts) {
+        let before = &self.shards[shard];
+        if let Some(&leader) = target.get(&before.leader).or(target.first()) {
+            self.set(shard, Placement { epoch: before.epoch + 1, target: Some(target), leader, ..before.clone() });
+        }
+    }
+
+    /// Returns the host that should join these others: from the zone that has the fewest of them, and with the fewest shards.
+    pub(super) fn best_host(&self, others: &Hosts, excluded: &Hosts) -> Option<NodeId> {
+        let hosts = self.directory.hosts.keys().copied();
+        let able = hosts.filter(|host| !others.contains(host) && !excluded.contains(host) && self.is_available(*host));
+        able.min_by_key(|host| (self.zone_mates(*host, others), self.load(*host), self.is_busy(*host)))
+    }
+
+    /// Returns `None` if no host is available.
+    fn found(&mut self, shard: usize) -> Option<()> {
+        let mut target = Hosts::new();
+        for _ in 0..self.options.replicas {
+            target.extend(self.best_host(&target, &target));
+        }
+        let before = self.shards.get(shard);
+        let placement = Placement {
+            group: GroupId::new(
+                before.map_or(FIRST_GROUP + shard as u64, |before| before.group.get() + GROUPS_PER_ATTEMPT),
+            ),
+            epoch: before.map_or(0, |before| before.epoch + 1),
+            founders: target.iter().map(|host| (*host, self.members[host].address.clone())).collect(),
+            leader: *target.iter().cycle().nth(shard % self.options.replicas)?,
+            target: Some(target),
+            members: Hosts::new(),
+            prepared: Hosts::new(),
+            lost: Hosts::new(),
+        };
+        self.set(shard, placement);
+        Some(())
+    }
+
+    /// Returns whether a move cannot end, or would leave too few hosts that answer.
+    fn is_move_broken(&self, placement: &Placement) -> bool {
+        let (target, before) = (placement.planned(), &placement.members - &placement.lost);
+        let is_silent = |host: &NodeId| self.health(*host) >= Health::Silent;
+        let is_at_risk = *target != before && 2 * target.iter().filter(|host| is_silent(host)).count() >= target.len();
+        is_at_risk
+            || !target.is_disjoint(&placement.lost)
+            || target.difference(&before).any(|new| is_silent(new) || self.is_leaving(*new))
+    }
+
+    /// Brings a shard to its number of members, without those that are lost, dead or leaving.
+    fn replace_members(&mut self, shard: usize) {
+        let (Placement { members, lost, .. }, replicas) = (&self.shards[shard], self.options.replicas);
+        let is_lasting = |host: &NodeId| !self.is_leaving(*host) && self.health(*host) != Health::Dead;
+        let (mut target, unwanted): (Hosts, Hosts) = members.difference(lost).copied().partition(is_lasting);
+        while target.len() < replicas
+            && let Some(host) = self.best_host(&target, members)
+        {
+            if self.is_busy(host) {
+                return;
+            }
+            target.insert(host);
+        }
+        while target.len() > replicas
+            && let Some(worst) = target
+                .iter()
+                .copied()
+                .max_by_key(|host| (self.health(*host), self.zone_mates(*host, &target), self.load(*host)))
+        {
+            target.remove(&worst);
+        }
+        // Without a replacement, a dead host stays, because it may return. A leaving one stays only if a replacement may return.
+        let awaits_host = || self.members.keys().any(|host| !target.contains(host) && is_lasting(host));
+        let kept = unwanted.into_iter().filter(|host| !self.is_leaving(*host) || awaits_host());
+        target.extend(kept.take(replicas - target.len()).collect::<Vec<_>>());
+        if target != *members && self.has_majority(members, lost) && self.has_majority(&target, lost) {
+            self.set_target(shard, target);
+        }
+    }
+}

@@ -1,0 +1,148 @@
+//! The plans, carried out at once.
+
+use std::time::Duration;
+
+use super::plan::{Health, HostStatus, Planner};
+use super::*;
+use crate::EntityOptions;
+
+struct Cluster {
+    directory: Directory,
+    members: BTreeMap<NodeId, HostStatus>,
+    options: EntityOptions,
+}
+
+impl Cluster {
+    fn of(shards: u32, zones: &[Option<&str>]) -> Self {
+        let mut cluster =
+            Self { directory: Directory::default(), members: BTreeMap::new(), options: EntityOptions::new(shards) };
+        (1..).zip(zones).for_each(|(host, zone)| cluster.add(host, *zone));
+        cluster
+    }
+
+    fn apply(&mut self, command: DirectoryCommand) {
+        self.directory.apply(&mut ApplyContext::for_test(1, Duration::ZERO), command);
+    }
+
+    /// Adds a host, or gives it a new disk.
+    fn add(&mut self, host: u64, zone: Option<&str>) {
+        self.set_health(host, Health::Alive);
+        let record = HostRecord { disk: DirectoryId(self.directory.revision), zone: zone.map(Into::into) };
+        self.apply(DirectoryCommand::Register(host.into(), record));
+    }
+
+    fn set_health(&mut self, host: u64, health: Health) {
+        self.members.insert(host.into(), HostStatus { health, address: host.to_string() });
+    }
+
+    fn plan(&mut self) -> bool {
+        let plan = Planner::new(&self.directory, &self.members, &self.options).plan();
+        plan.map(|plan| self.apply(DirectoryCommand::Plan(plan))).is_some()
+    }
+
+    /// Carries out all moves, and returns how many copies of shards they have made.
+    fn settle(&mut self) -> usize {
+        let mut copies = 0;
+        for _ in 0..1_000 {
+            if !self.plan() && self.directory.is_balanced {
+                return copies;
+            }
+            let mut arrivals = Vec::new();
+            for (shard, placement) in
+                (0..).zip(self.directory.shards.clone()).filter(|(_, placement)| placement.target.is_some())
+            {
+                arrivals.extend(
+                    placement.planned().difference(&placement.members).filter(|_| placement.is_founded()).copied(),
+                );
+                self.apply(DirectoryCommand::Report { shard, epoch: placement.epoch, report: Report::Settled });
+            }
+            assert!(
+                arrivals.iter().all(|host| arrivals.iter().filter(|other| *other == host).count() <= 2),
+                "{arrivals:?}"
+            );
+            copies += arrivals.len();
+        }
+        panic!("the moves do not end");
+    }
+
+    fn count(&self, counts: impl Fn(&Placement, NodeId) -> bool) -> Vec<usize> {
+        self.members
+            .keys()
+            .map(|host| self.directory.shards.iter().filter(|placement| counts(placement, *host)).count())
+            .collect()
+    }
+}
+
+#[test]
+fn new_host_gets_its_share_with_the_fewest_moves() {
+    let mut cluster = Cluster::of(64, &[None]);
+    cluster.settle();
+    for host in 2..=12 {
+        cluster.add(host, None);
+        let (copies, loads) = (cluster.settle(), cluster.count(Placement::names));
+        assert_eq!(Some(&copies), loads.last());
+        for counts in [loads, cluster.count(|placement, host| placement.leader == host)] {
+            assert!(counts.iter().all(|a| counts.iter().all(|b| *a <= b + 1)), "{counts:?}");
+        }
+    }
+}
+
+#[test]
+fn zones_come_before_even_loads() {
+    let mut cluster = Cluster::of(12, &["a", "a", "a", "b", "b"].map(Some));
+    cluster.settle();
+    cluster.add(6, Some("c"));
+    cluster.settle();
+    assert_eq!(cluster.count(Placement::names), [4, 4, 4, 6, 6, 12]);
+    let (voters, _) = Planner::new(&cluster.directory, &cluster.members, &cluster.options)
+        .directory_members(&[1, 2, 3, 4, 5].map(NodeId::from), 3.into());
+    assert_eq!(voters, [1, 3, 4, 5, 6].map(NodeId::from).into());
+}
+
+#[test]
+fn shards_leave_a_dead_host_but_not_a_silent_one() {
+    let mut cluster = Cluster::of(20, &[None; 5]);
+    cluster.settle();
+    cluster.set_health(2, Health::Silent);
+    assert_eq!(cluster.settle(), 0);
+    cluster.set_health(2, Health::Dead);
+    assert!((12..=14).contains(&cluster.settle()));
+    assert_eq!(cluster.count(Placement::names), [15, 0, 15, 15, 15]);
+}
+
+#[test]
+fn drain_waits_while_it_would_cost_the_majority() {
+    let mut cluster = Cluster::of(4, &[None; 3]);
+    cluster.settle();
+    cluster.set_health(2, Health::Dead);
+    cluster.apply(DirectoryCommand::SetDraining(3.into(), true));
+    cluster.settle();
+    assert_eq!(cluster.count(Placement::names), [4, 4, 4]);
+    cluster.set_health(2, Health::Alive);
+    cluster.settle();
+    assert_eq!(cluster.count(Placement::names), [4, 4, 0]);
+}
+
+#[test]
+fn new_disk_is_removed_before_it_is_added_again() {
+    let mut cluster = Cluster::of(4, &[None; 3]);
+    cluster.settle();
+    cluster.add(3, None);
+    cluster.plan();
+    assert_eq!(cluster.count(|placement, host| placement.planned().contains(&host)), [4, 4, 0]);
+    assert_eq!(cluster.settle(), 4);
+}
+
+#[test]
+fn failed_founding_takes_another_group_and_ignores_late_reports() {
+    let mut cluster = Cluster::of(1, &[None; 4]);
+    cluster.plan();
+    cluster.set_health(1, Health::Silent);
+    cluster.plan();
+    cluster.apply(DirectoryCommand::Report { shard: 0, epoch: 0, report: Report::Settled });
+    let placement = &cluster.directory.shards[0];
+    assert_eq!(
+        (placement.group.get(), placement.is_founded(), shard_of_group(placement.group)),
+        (10_002, false, Some(0))
+    );
+}

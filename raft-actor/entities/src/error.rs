@@ -1,0 +1,232 @@
+//! The errors of callers and of operators.
+
+use raft_actor::client::RequestError;
+use raft_actor::{MembershipError, NodeId, ReadError, WriteError};
+use raft_transport::client::RemoteError;
+
+use crate::shard::protocol::Refusal;
+
+/// Why a call or a query to an entity has no result. [`maybe_applied`](Self::maybe_applied) says whether a call may have happened.
+#[derive(Debug, Clone, thiserror::Error)]
+#[non_exhaustive]
+pub enum EntityError {
+    /// The entity's shard has not answered before the deadline.
+    #[error("shard {shard} has not answered in time; check with raftctl groups that it has a leader. {}", advice(*maybe_applied))]
+    #[non_exhaustive]
+    TimedOut {
+        /// The entity's shard.
+        shard: u32,
+        /// Whether the call may have been applied, or may still be.
+        maybe_applied: bool,
+    },
+    /// The shards do not exist yet, or this host has not learned where they are.
+    #[error("no shards are known yet. Found a new cluster with raftctl init, or add this host with raftctl add")]
+    #[non_exhaustive]
+    NoShards {},
+    /// The handler has sent a message to a shard for which too many wait. All that it had done was undone.
+    #[error("too many messages wait for shard {shard}, which is down or slow. Nothing was applied: try again later")]
+    #[non_exhaustive]
+    QueueFull {
+        /// The shard of the message's receiver.
+        shard: u32,
+    },
+    /// Too many requests are in progress, or too many reads wait.
+    #[error("too many requests are in progress. Nothing was applied: slow down and try again")]
+    #[non_exhaustive]
+    Overloaded {},
+    /// The disks of the shard's hosts are nearly full.
+    #[error("the disks of shard {shard} are nearly full. Nothing was applied: delete data, or add space or hosts")]
+    #[non_exhaustive]
+    DiskFull {
+        /// The entity's shard.
+        shard: u32,
+    },
+    /// A restore has begun, and is not complete.
+    #[error("a backup is being restored. Wait for that, or run the restore again if it has failed")]
+    #[non_exhaustive]
+    Restoring {},
+    /// The request cannot be encoded, or the build of the shard's leader does not know it.
+    #[error(
+        "the request cannot be encoded or decoded; check its serde attributes, and that all hosts run a build that knows it"
+    )]
+    #[non_exhaustive]
+    BadRequest {},
+    /// The encoded request is too large.
+    #[error("the request takes {bytes} bytes of at most {bytes_max}; split it")]
+    #[non_exhaustive]
+    TooLarge {
+        /// The size of the request.
+        bytes: usize,
+        /// The limit.
+        bytes_max: usize,
+    },
+    /// The handler of the query has panicked, or its answer cannot be encoded.
+    #[error("the query has panicked, or its answer cannot be encoded; see the log of the shard's leader")]
+    #[non_exhaustive]
+    QueryFailed {},
+    /// The result was lost or cannot be decoded.
+    #[error("the result was lost or cannot be decoded; check that all hosts run compatible builds. {}", advice(*maybe_applied))]
+    #[non_exhaustive]
+    BadResponse {
+        /// Whether the call may have been applied.
+        maybe_applied: bool,
+    },
+    /// This host has stopped.
+    #[error("this host has stopped; use another one. {}", advice(*maybe_applied))]
+    #[non_exhaustive]
+    HostStopped {
+        /// Whether the call may have been applied, or may still be.
+        maybe_applied: bool,
+    },
+    /// The request of a remote client has failed.
+    #[error(transparent)]
+    Remote(#[from] RemoteError),
+}
+
+fn advice(maybe_applied: bool) -> &'static str {
+    if maybe_applied { "The call may have been applied: read before you try again" } else { "Nothing was applied" }
+}
+
+impl EntityError {
+    /// Returns whether the call may have been applied, or may still be. Always `false` for queries.
+    pub fn maybe_applied(&self) -> bool {
+        match self {
+            Self::TimedOut { maybe_applied, .. }
+            | Self::BadResponse { maybe_applied }
+            | Self::HostStopped { maybe_applied } => *maybe_applied,
+            Self::Remote(error) => error.maybe_applied(),
+            Self::NoShards {}
+            | Self::QueueFull { .. }
+            | Self::Overloaded {}
+            | Self::DiskFull { .. }
+            | Self::Restoring {}
+            | Self::BadRequest {}
+            | Self::TooLarge { .. }
+            | Self::QueryFailed {} => false,
+        }
+    }
+}
+
+impl RequestError for EntityError {
+    fn maybe_applied(&self) -> bool {
+        Self::maybe_applied(self)
+    }
+
+    fn is_temporary(&self) -> bool {
+        match self {
+            Self::TimedOut { .. }
+            | Self::NoShards {}
+            | Self::QueueFull { .. }
+            | Self::Overloaded {}
+            | Self::DiskFull { .. }
+            | Self::Restoring {} => true,
+            Self::Remote(error) => error.is_temporary(),
+            Self::BadRequest {}
+            | Self::TooLarge { .. }
+            | Self::QueryFailed {}
+            | Self::BadResponse { .. }
+            | Self::HostStopped { .. } => false,
+        }
+    }
+
+    fn malformed(maybe_applied: bool) -> Self {
+        if maybe_applied { Self::BadResponse { maybe_applied } } else { Self::BadRequest {} }
+    }
+}
+
+#[doc(hidden)]
+impl From<Refusal> for EntityError {
+    fn from(refusal: Refusal) -> Self {
+        match refusal {
+            Refusal::QueueFull(shard) => Self::QueueFull { shard },
+            Refusal::Restoring => Self::Restoring {},
+            Refusal::QueryFailed => Self::QueryFailed {},
+            Refusal::Malformed | Refusal::NotEmpty | Refusal::Superseded | Refusal::OtherBuild => Self::BadRequest {},
+        }
+    }
+}
+
+/// Why a request of an operator has failed. Each of them can be repeated.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum AdminError {
+    /// A shard has not answered.
+    #[error(transparent)]
+    Shard(#[from] EntityError),
+    /// The directory of the shards cannot be read.
+    #[error("the directory of the shards cannot be read: {0}")]
+    DirectoryRead(#[from] ReadError),
+    /// The directory of the shards cannot be changed.
+    #[error("the directory of the shards cannot be changed: {0}")]
+    DirectoryWrite(#[from] WriteError),
+    /// The host was not added.
+    #[error(transparent)]
+    Membership(#[from] MembershipError),
+    /// The host is the last one that is not being removed.
+    #[error("host {0} is the last one that can hold shards; add another host first")]
+    LastHost(NodeId),
+    /// The deadline has passed. The shards go on moving.
+    #[error(
+        "the shards have not finished moving yet, and go on; raftctl groups shows what moves, and which shard has no leader"
+    )]
+    #[non_exhaustive]
+    StillMoving {},
+    /// The deadline has passed, and messages between entities are still on their way.
+    #[error("messages between entities are still on their way")]
+    #[non_exhaustive]
+    StillDelivering {},
+    /// A host of a [`LocalEntityCluster`](crate::LocalEntityCluster) cannot start.
+    #[error(transparent)]
+    Start(#[from] raft_actor::StartError),
+    /// A later backup or restore has taken the place of this one.
+    #[error(
+        "a later backup or restore has begun, or this one has stood still for ten minutes; run only one at a time, and try again"
+    )]
+    #[non_exhaustive]
+    Superseded {},
+    /// A backup can be restored only into a cluster that has handled no call.
+    #[error(
+        "this cluster has data already. Found a new one with empty directories, and keep its clients away until it is restored"
+    )]
+    #[non_exhaustive]
+    NotEmpty {},
+    /// The backup has another number of shards than the cluster.
+    #[error("the backup has {backup} shards, and this cluster {cluster}; found a new cluster with {backup} shards")]
+    #[non_exhaustive]
+    OtherShardCount {
+        /// The number in the backup.
+        backup: u32,
+        /// The number in the cluster.
+        cluster: u32,
+    },
+    /// The hosts cannot read the entities in the backup.
+    #[error("the backup is of another program or of a later build; run the build that has written it on all hosts")]
+    #[non_exhaustive]
+    OtherBuild {},
+    /// The bytes are no complete backup of entities.
+    #[error("the backup cannot be used: {what} (at byte {offset})")]
+    #[non_exhaustive]
+    BadBackup {
+        /// What is wrong.
+        what: &'static str,
+        /// Where the faulty record begins.
+        offset: u64,
+    },
+    /// A file or a stream has failed.
+    #[error(transparent)]
+    Io(#[from] std::io::Error),
+}
+
+#[doc(hidden)]
+impl From<Refusal> for AdminError {
+    fn from(refusal: Refusal) -> Self {
+        match refusal {
+            Refusal::NotEmpty => Self::NotEmpty {},
+            Refusal::Superseded => Self::Superseded {},
+            Refusal::OtherBuild => Self::OtherBuild {},
+            Refusal::QueueFull(_) | Refusal::Restoring | Refusal::QueryFailed | Refusal::Malformed => {
+                Self::Shard(refusal.into())
+            }
+        }
+    }
+}

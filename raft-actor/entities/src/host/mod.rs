@@ -1,0 +1,145 @@
+//! A host of shards, and the tasks on its thread.
+//!
+//! | task | runs | does |
+//! |---|---|---|
+//! | `members` | on each host | creates and destroys this host's members of shards, as the directory says |
+//! | `mover` | beside each member | changes the shard's members and its leader, as the directory says |
+//! | `courier` | beside each shard's leader | delivers the messages that the shard's entities have sent |
+//! | `planning` | beside the directory's leader | watches the hosts, and writes the next plan |
+
+mod courier;
+mod members;
+mod mover;
+mod planning;
+
+use std::sync::Arc;
+
+use raft_actor::{HostBuilder, RaftHost, StartError};
+use tokio::sync::{mpsc, oneshot};
+use tokio::task::{JoinHandle, spawn_local};
+
+use crate::directory::Directory;
+use crate::directory::view::DirectoryView;
+use crate::routing::exchange::Exchange;
+use crate::routing::{QUEUED_MAX, Router, calls};
+use crate::{Entities, EntityAdmin, EntityOptions, EntityTypes};
+use members::LocalMembers;
+
+/// One host of a cluster of entities, for an application that embeds it. The crate `raft-actor-server` makes a whole program of it.
+///
+/// Clones are cheap. The host runs while this value or its [`Entities`] exist.
+#[derive(Debug, Clone)]
+pub struct EntityHost<T: EntityTypes> {
+    entities: Entities<T>,
+    admin: EntityAdmin,
+}
+
+/// A task that ends when this is dropped.
+struct OwnedTask(JoinHandle<()>);
+
+impl OwnedTask {
+    fn spawn(task: impl Future<Output = ()> + 'static) -> Self {
+        Self(spawn_local(task))
+    }
+}
+
+impl Drop for OwnedTask {
+    fn drop(&mut self) {
+        self.0.abort();
+    }
+}
+
+impl<T: EntityTypes> EntityHost<T> {
+    /// Starts a host. It founds or joins its cluster as the builder says, and takes its zone from the label `zone`. Returns when the
+    /// shards on its disk run. Create no groups of your own on it.
+    ///
+    /// # Errors
+    /// The errors of [`HostBuilder::start`], also for invalid options and for a shard that cannot be opened.
+    pub async fn start(builder: HostBuilder, options: EntityOptions) -> Result<Self, StartError> {
+        options.check().and_then(|()| check_versions::<T>()).map_err(|what| StartError::Settings { what })?;
+        let (host, directory) = builder.start_host_with(Directory::default()).await?;
+        let started = Self::start_tasks(host.clone(), DirectoryView::new(directory), options).await;
+        if started.is_err() {
+            host.shutdown().await;
+        }
+        started
+    }
+
+    async fn start_tasks(host: RaftHost, directory: DirectoryView, options: EntityOptions) -> Result<Self, StartError> {
+        let exchange = Arc::new(Exchange::default());
+        let extension = host.extend(Arc::clone(&exchange) as _).await.map_err(|_| StartError::Crashed)?;
+        let ((attempts, to_send), (calls, to_dispatch)) = (mpsc::channel(QUEUED_MAX), mpsc::channel(QUEUED_MAX));
+        let router = Arc::new(Router::new(host.node(), Arc::clone(&extension), directory, attempts));
+        let started = Self {
+            entities: Entities::on_host(Arc::clone(&router), calls),
+            admin: EntityAdmin::new(host.clone(), Arc::clone(&router)),
+        };
+        let (opened, has_opened) = oneshot::channel();
+        extension.spawn(async move || {
+            let [sends, dispatches, follows, saves, plans] = [(); 5].map(|()| Arc::clone(&router));
+            let mut members = LocalMembers::<T>::new(host.clone(), router, options.clone());
+            let mut dispatcher = OwnedTask::spawn(async move { calls::dispatch(&dispatches, to_dispatch).await });
+            let _others = [
+                OwnedTask::spawn(async move { exchange.run(&sends.host, to_send).await }),
+                OwnedTask::spawn(async move { follows.directory.follow().await }),
+                OwnedTask::spawn(async move { save_directory(&saves).await }),
+                OwnedTask::spawn(async move { planning::run(&plans, &options).await }),
+                OwnedTask::spawn(async move {
+                    // The caller may have given up.
+                    let _ = opened.send(members.open_all().await);
+                    members.follow_directory().await;
+                }),
+            ];
+            tokio::select! {
+                biased;
+                _ = host.stopped() => {}
+                _ = &mut dispatcher.0 => {}
+            }
+        });
+        has_opened.await.unwrap_or(Err(StartError::Crashed)).map(|()| started)
+    }
+
+    /// Returns the entities of the whole cluster.
+    pub fn entities(&self) -> &Entities<T> {
+        &self.entities
+    }
+
+    /// Returns the operator's handle.
+    pub fn admin(&self) -> &EntityAdmin {
+        &self.admin
+    }
+
+    /// Stops the host in order. Its leaders hand over first. The host also stops if you drop the future.
+    pub fn shutdown(&self) -> impl Future<Output = ()> + Send + use<T> {
+        self.admin.host().shutdown()
+    }
+}
+
+/// A shard has one version for all types. A type that counted for itself would take its new version for agreed, and diverge.
+fn check_versions<T: EntityTypes>() -> Result<(), String> {
+    let versions: Vec<_> = T::default()
+        .tables()
+        .map(|table| (table.version(), table.name()))
+        .filter(|(version, _)| *version > 0)
+        .collect();
+    match (versions.iter().min(), versions.iter().max()) {
+        (Some((low, older)), Some((high, newer))) if low != high => Err(format!(
+            "the entity type {older} has version {low}, and {newer} has {high}. All types share one version: let each that has one \
+             return the same constant, and raise that for every change"
+        )),
+        _ => Ok(()),
+    }
+}
+
+/// Takes a snapshot of the directory after each change. So a host that restarts finds the shards even if the directory has no leader.
+async fn save_directory(router: &Router) {
+    let mut saved = Arc::default();
+    loop {
+        router.directory.changed_since(&saved).await;
+        let latest = router.directory.latest();
+        if router.directory.raft.snapshot().await.is_ok() {
+            saved = latest;
+        }
+        router.sleep(router.election_timeout()).await;
+    }
+}

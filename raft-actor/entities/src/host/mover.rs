@@ -1,0 +1,124 @@
+//! Gives a shard the members and the leader that the directory has planned.
+//!
+//! The work follows from the directory and the shard's status alone. So any member can take it over, and a change that a former
+//! leader makes too late is corrected like any other difference.
+
+use std::error::Error;
+use std::pin::pin;
+use std::time::Duration;
+
+use futures_util::future::{Either, select};
+use raft_actor::consensus::{PeerState, Time};
+use raft_actor::{DesiredMembership, NodeId, Role, Status};
+
+use super::members::ShardMember;
+use crate::EntityTypes;
+use crate::directory::{Directory, Placement, Report};
+use crate::shard::protocol::{Layout, ShardCommand};
+
+// All these times are in election timeouts.
+/// How long a follower leaves a move to its leader, whose host may not hear the directory.
+const FOLLOWER_WAITS: u32 = 10;
+/// How long one request for a change waits. The change goes on afterwards.
+const CHANGE_TIMEOUT: u32 = 30;
+/// How long a member leads before it hands over. A leader that shuts down has stopped by then.
+const HAND_OVER_AFTER: u32 = 2;
+/// That time doubles with each attempt up to this limit, because a slow leader gives the leadership back.
+const HAND_OVER_AFTER_MAX: u32 = 256;
+/// How long another member has to lead before the attempts are forgotten.
+const FORGET_ATTEMPTS_AFTER: u32 = 60;
+
+/// Tells for how long a value has been the same.
+struct Unchanged<V>(V, Time);
+
+impl<V: PartialEq> Unchanged<V> {
+    fn duration(&mut self, value: V, now: Time) -> Duration {
+        if value != self.0 {
+            *self = Self(value, now);
+        }
+        now.since(self.1)
+    }
+}
+
+pub(super) async fn run<T: EntityTypes>(member: &ShardMember<T>, queue_bytes_max: u64) {
+    let ShardMember { shard, raft, router, elected } = member;
+    let (unit, group, mut hand_over_after) = (router.election_timeout(), raft.admin().group(), HAND_OVER_AFTER);
+    let (mut epoch, mut leader) = (Unchanged(0, router.now()), Unchanged(None, router.now()));
+    loop {
+        let (elected, directory, status) = (pin!(elected.notified()), router.directory.latest(), raft.status());
+        if let Some(placement) =
+            directory.shard(*shard).filter(|placement| placement.group == group && placement.is_prepared())
+        {
+            let (planned_for, led_for) =
+                (epoch.duration(placement.epoch, router.now()), leader.duration(status.leader_id, router.now()));
+            let (leads, is_moving) = (status.role == Role::Leader, placement.target.is_some());
+            let is_as_planned = status.voters.iter().eq(placement.planned())
+                && status.learners.is_empty()
+                && status.changing_to.is_none();
+            if (leads && (is_moving || !is_as_planned)) || (is_moving && planned_for >= unit * FOLLOWER_WAITS) {
+                let layout = Layout { shards: directory.shard_count(), queue_bytes_max };
+                let is_outdated = router.directory.wait_for(|latest| !is_current(latest, *shard, placement));
+                if let Either::Right((Err(error), _)) =
+                    select(pin!(is_outdated), Box::pin(change_members(member, placement, layout))).await
+                    && leads
+                    && planned_for >= unit * CHANGE_TIMEOUT
+                {
+                    epoch.1 = router.now();
+                    tracing::warn!(node = %router.node, shard, to = ?placement.planned(), %error, "a shard has not finished its move yet");
+                }
+            } else if leads && led_for >= unit * hand_over_after && can_take_over(&status, placement.leader, unit) {
+                (hand_over_after, leader.1) = ((2 * hand_over_after).min(HAND_OVER_AFTER_MAX), router.now());
+                if let Err(error) = raft.transfer_leadership(placement.leader).await {
+                    tracing::debug!(shard, %error, "the planned leader has not taken over");
+                }
+            } else if status.leader_id == Some(placement.leader) && led_for >= unit * FORGET_ATTEMPTS_AFTER {
+                hand_over_after = HAND_OVER_AFTER;
+            }
+        }
+        let replanned = router.directory.wait_for(|latest| latest.shard(*shard) != directory.shard(*shard));
+        router.within(unit, select(elected, pin!(replanned))).await;
+    }
+}
+
+fn is_current(directory: &Directory, shard: u32, placement: &Placement) -> bool {
+    directory.shard(shard).is_some_and(|latest| latest.epoch == placement.epoch)
+}
+
+async fn change_members<T: EntityTypes>(
+    member: &ShardMember<T>,
+    placement: &Placement,
+    layout: Layout,
+) -> Result<(), Box<dyn Error>> {
+    let (directory, raft) =
+        (&member.router.directory, member.raft.with_timeout(member.router.election_timeout() * CHANGE_TIMEOUT));
+    if placement.is_founded() {
+        // Read the members before the plan. If the plan still holds then, they are not the result of a later one.
+        raft.admin().read_barrier().await?;
+        let status = raft.status();
+        if !is_current(&*directory.linearizable().await?, member.shard, placement) {
+            return Ok(());
+        }
+        let (voters, learners) = status
+            .changing_to
+            .as_ref()
+            .map_or((&status.voters, &status.learners), |next| (&next.voters, &next.learners));
+        let former = DesiredMembership::of_voters(voters.clone()).learners(learners.clone());
+        let mut wanted = DesiredMembership::of_voters(placement.planned().clone());
+        wanted.addresses = directory.raft.status().addresses.clone();
+        wanted.addresses.retain(|host, _| placement.planned().contains(host));
+        raft.admin().replace_membership(former, wanted).await?;
+    } else {
+        raft.write(ShardCommand::Found(layout)).await?;
+    }
+    directory.report(member.shard, placement.epoch, Report::Settled).await?;
+    Ok(())
+}
+
+fn can_take_over(status: &Status, member: NodeId, election_timeout: Duration) -> bool {
+    let Some(peer) = status.peers.get(&member) else { return false };
+    let answers = status.rests || peer.last_contact.is_some_and(|silence| silence < election_timeout / 2);
+    answers
+        && peer.state == PeerState::Replicate
+        && !peer.damaged
+        && status.slow.iter().all(|slow| slow.node_id != member)
+}

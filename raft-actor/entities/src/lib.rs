@@ -1,0 +1,94 @@
+//! Entities: a replicated actor for each account, room or device, addressed by its key. The entities are divided into shards, which
+//! spread over the hosts by themselves. A message from one entity to another is applied exactly once, and in order.
+//!
+//! ```
+//! use actix::Message;
+//! use raft_actor_entities::prelude::*;
+//! use serde::{Deserialize, Serialize};
+//!
+//! #[derive(Clone, Default, Serialize, Deserialize)]
+//! struct Page {
+//!     visits: u64,
+//! }
+//!
+//! #[derive(Message, Serialize, Deserialize)]
+//! #[rtype(result = "u64")]
+//! struct Visit;
+//!
+//! impl Update<Visit> for Page {
+//!     fn update(&mut self, _: Visit, ctx: &mut ApplyContext<'_>) -> u64 {
+//!         if ctx.key() != "total" {
+//!             ctx.send::<Page>("total", Visit);
+//!         }
+//!         self.visits += 1;
+//!         self.visits
+//!     }
+//! }
+//!
+//! replicated_actor!(Page { commands { visit: Visit } });
+//! entities!(Site { page: Page });
+//!
+//! #[actix::main]
+//! async fn main() -> Result<(), Box<dyn std::error::Error>> {
+//!     let cluster = LocalEntityCluster::<Site>::start(3, EntityOptions::new(8)).await?;
+//!     assert_eq!(cluster.node(1).entity::<Page>("/about").call(Visit).await?, 1);
+//!     assert_eq!(cluster.node(2).entity::<Page>("/about").call(Visit).await?, 2);
+//!     Ok(())
+//! }
+//! ```
+//!
+//! | to | see |
+//! |---|---|
+//! | make entities of replicated actors | [`entities!`], and [`EntityContext`] for their handlers |
+//! | call them, on a host or from a remote client | [`Entities`] |
+//! | run a host | the crate `raft-actor-server`, or [`EntityHost`] |
+//! | add and remove hosts, back up and restore | [`EntityAdmin`] |
+//! | test them | [`LocalEntityCluster`] |
+//!
+//! `docs/guide/ENTITIES.md` of the repository has the guarantees, and `docs/internals/SHARDING.md` the design.
+#![forbid(unsafe_code)]
+#![warn(missing_docs)]
+
+mod admin;
+mod backup;
+mod client;
+mod context;
+mod directory;
+mod error;
+mod host;
+mod local_cluster;
+mod options;
+mod routing;
+mod shard;
+mod types;
+#[cfg(feature = "actix-web")]
+mod web;
+
+pub use admin::{EntityAdmin, ShardActivity, ShardPlacement};
+pub use backup::{BackupCheck, BackupSummary};
+pub use client::{Entities, EntityRef};
+pub use context::{CommandOf, EntityContext};
+pub use error::{AdminError, EntityError};
+pub use host::EntityHost;
+pub use local_cluster::LocalEntityCluster;
+pub use options::EntityOptions;
+pub use types::{Entity, EntityTypes, shard_of};
+
+/// Everything that entities and their callers need, with the prelude of `raft-actor`.
+pub mod prelude {
+    #[doc(no_inline)]
+    pub use raft_actor::prelude::*;
+
+    #[doc(no_inline)]
+    pub use crate::{Entities, EntityContext, EntityError, EntityOptions, LocalEntityCluster, entities};
+}
+
+/// What the expansion of [`entities!`] uses.
+#[doc(hidden)]
+pub mod support {
+    pub use raft_actor::StateMachine;
+
+    pub use crate::shard::protocol::Refusal;
+    pub use crate::shard::table::Table;
+    pub use crate::shard::turn::{AnyTable, Turn};
+}

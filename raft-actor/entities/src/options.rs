@@ -1,0 +1,62 @@
+//! The options of a cluster of entities.
+
+use std::time::Duration;
+
+pub(crate) const SHARDS_MAX: u32 = 4_096;
+
+/// How a cluster divides and places its entities. Give all hosts the same options.
+#[derive(Debug, Clone)]
+#[must_use]
+pub struct EntityOptions {
+    pub(crate) shards: u32,
+    pub(crate) replicas: usize,
+    pub(crate) rebuild_after: Duration,
+    pub(crate) moves_max: usize,
+    pub(crate) queue_bytes_max: u64,
+}
+
+impl EntityOptions {
+    /// Sets the number of shards, from 1 to 4 096. It counts only when the cluster is founded, and can never change. Take about
+    /// four for each host that the cluster may ever have.
+    pub fn new(shards: u32) -> Self {
+        Self { shards, replicas: 3, rebuild_after: Duration::from_secs(300), moves_max: 2, queue_bytes_max: 4 << 20 }
+    }
+
+    /// Sets how many hosts hold each shard, from 1 to 7. Default: 3. A cluster with fewer hosts has each shard on all of them.
+    pub fn replicas(mut self, replicas: usize) -> Self {
+        self.replicas = replicas;
+        self
+    }
+
+    /// Sets how long a host may be down before its shards are rebuilt on other hosts. Default: five minutes.
+    pub fn rebuild_after(mut self, time: Duration) -> Self {
+        self.rebuild_after = time;
+        self
+    }
+
+    /// Sets how many shards may move to one host at the same time. Default: 2.
+    pub fn moves_max(mut self, moves: usize) -> Self {
+        self.moves_max = moves;
+        self
+    }
+
+    /// Sets how many bytes of messages may wait in one shard for another one, before calls that send more are refused. Each message
+    /// counts with 64 bytes beyond its encoded size. Default: 4 MiB. It counts only when the cluster is founded.
+    pub fn queue_bytes_max(mut self, bytes: u64) -> Self {
+        self.queue_bytes_max = bytes;
+        self
+    }
+
+    pub(crate) fn check(&self) -> Result<(), String> {
+        if !(1..=SHARDS_MAX).contains(&self.shards) {
+            return Err(format!("a cluster has 1 to {SHARDS_MAX} shards, not {}", self.shards));
+        }
+        if !(1..=7).contains(&self.replicas) {
+            return Err(format!("a shard has 1 to 7 replicas, not {}", self.replicas));
+        }
+        if self.moves_max == 0 || self.queue_bytes_max == 0 {
+            return Err("moves_max and queue_bytes_max must be at least 1".to_owned());
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,237 @@
+//! Collects the calls of this host into batches for each shard, and writes each batch once.
+//!
+//! A batch is one command of a session, so it needs one log entry and one remembered response. A session has one batch in flight, and
+//! is given up after a failure. Sessions are part of the shard's state, so they move with it.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::pin::pin;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures_util::future::LocalBoxFuture;
+use futures_util::stream::FuturesUnordered;
+use futures_util::{FutureExt, StreamExt};
+use raft_actor::consensus::Time;
+use raft_actor::envelope::ForwardKind;
+use raft_actor::remote::{self, Sequence};
+use serde::de::DeserializeOwned;
+use tokio::sync::{mpsc, oneshot};
+
+use super::{Router, encode};
+use crate::EntityError;
+use crate::shard::batch::{Batch, batch_length};
+use crate::shard::protocol::{ShardCommand, ShardResponse};
+use crate::types::KeyHash;
+
+/// Maximum timeout of a call, and the time after which an idle session is given up. A shard remembers a session for an hour, so no
+/// batch can open its session a second time.
+pub(crate) const TIMEOUT_MAX: Duration = Duration::from_secs(600);
+/// Maximum number of batches in flight to one shard.
+const BATCHES_MAX: usize = 4;
+/// Maximum memory of the calls that wait for one shard. So a shard that is down leaves room for the calls to the others.
+const WAITING_BYTES_MAX: usize = 16 << 20;
+const CALL_OVERHEAD_BYTES: usize = 192;
+/// Maximum number of calls that are taken at once, before other work gets the host's thread.
+const TURN_CALLS_MAX: usize = 4_096;
+/// How often the deadlines of calls are checked.
+const SWEEP_INTERVAL: Duration = Duration::from_millis(50);
+
+pub(crate) struct Call<R> {
+    pub(crate) key: KeyHash,
+    pub(crate) message: Bytes,
+    pub(crate) deadline: Time,
+    /// `None` once the caller has its result.
+    pub(crate) caller: Option<oneshot::Sender<Result<R, EntityError>>>,
+}
+
+impl<R> Call<R> {
+    fn answer(&mut self, result: Result<R, EntityError>) {
+        // The caller may have given up.
+        let _ = self.caller.take().map(|caller| caller.send(result));
+    }
+
+    /// Fails the call if its deadline has passed. Returns whether it still waits.
+    fn expire(&mut self, now: Time, error: &EntityError) -> bool {
+        if self.deadline <= now {
+            self.answer(Err(error.clone()));
+        }
+        self.caller.is_some()
+    }
+
+    fn bytes(&self) -> usize {
+        self.message.len() + CALL_OVERHEAD_BYTES
+    }
+}
+
+/// Calls that have not been sent.
+struct WaitingCalls<R> {
+    calls: VecDeque<Call<R>>,
+    bytes: usize,
+    /// How many of the first calls are sent one by one, because their batch was refused for one of them.
+    singles: usize,
+}
+
+impl<R> WaitingCalls<R> {
+    fn new() -> Self {
+        Self { calls: VecDeque::new(), bytes: 0, singles: 0 }
+    }
+
+    fn push(&mut self, mut call: Call<R>) {
+        if self.bytes >= WAITING_BYTES_MAX {
+            return call.answer(Err(EntityError::Overloaded {}));
+        }
+        self.bytes += call.bytes();
+        self.calls.push_back(call);
+    }
+
+    fn put_back_singly(&mut self, calls: Vec<Call<R>>) {
+        for call in calls.into_iter().rev().filter(|call| call.caller.is_some()) {
+            (self.bytes, self.singles) = (self.bytes + call.bytes(), self.singles + 1);
+            self.calls.push_front(call);
+        }
+    }
+
+    fn take_batch(&mut self) -> Vec<Call<R>> {
+        let length = if self.singles > 0 { 1 } else { batch_length(self.calls.iter().map(|call| call.message.len())) };
+        self.singles = self.singles.saturating_sub(1);
+        self.calls.drain(..length).inspect(|call| self.bytes -= call.bytes()).collect()
+    }
+
+    fn expire(&mut self, now: Time, error: &EntityError) {
+        self.calls.retain_mut(|call| call.expire(now, error));
+        self.bytes = self.calls.iter().map(Call::bytes).sum();
+    }
+}
+
+struct Session {
+    name: String,
+    /// The number of batches so far.
+    sequence: u64,
+    used_at: Time,
+}
+
+struct ShardCalls<R> {
+    waiting: WaitingCalls<R>,
+    idle_sessions: Vec<Session>,
+    in_flight: usize,
+}
+
+struct SentBatch<R> {
+    shard: u32,
+    session: Session,
+    calls: Vec<Call<R>>,
+}
+
+struct Dispatcher<'a, R> {
+    router: &'a Router,
+    shards: Vec<ShardCalls<R>>,
+    /// The batches in flight, by their numbers.
+    sent: BTreeMap<u64, SentBatch<R>>,
+    responses: FuturesUnordered<LocalBoxFuture<'a, (u64, Result<Bytes, EntityError>)>>,
+    batch_count: u64,
+}
+
+/// Serves calls until all handles of the entities are dropped.
+pub(crate) async fn dispatch<R: DeserializeOwned + Send>(router: &Router, mut queue: mpsc::Receiver<Call<R>>) {
+    let Some(mut calls) = hold_until_founded(router, &mut queue).await else { return };
+    let new = |_| ShardCalls { waiting: WaitingCalls::new(), idle_sessions: Vec::new(), in_flight: 0 };
+    let shards = (0..router.directory.latest().shard_count()).map(new).collect();
+    let mut dispatcher =
+        Dispatcher { router, shards, sent: BTreeMap::new(), responses: FuturesUnordered::new(), batch_count: 0 };
+    let mut sweep = pin!(router.sleep(SWEEP_INTERVAL));
+    loop {
+        dispatcher.accept(&mut calls);
+        tokio::select! {
+            biased;
+            () = &mut sweep, if !dispatcher.sent.is_empty() => {
+                dispatcher.expire();
+                sweep.set(router.sleep(SWEEP_INTERVAL));
+            }
+            Some((number, response)) = dispatcher.responses.next() => dispatcher.finish(number, response),
+            taken = queue.recv_many(&mut calls, TURN_CALLS_MAX) => if taken == 0 { return },
+        }
+    }
+}
+
+/// Returns the calls that still wait when the number of shards is known. `None` if all handles were dropped.
+async fn hold_until_founded<R>(router: &Router, queue: &mut mpsc::Receiver<Call<R>>) -> Option<Vec<Call<R>>> {
+    let mut waiting = WaitingCalls::new();
+    while let Err(error) = router.shard_count(SWEEP_INTERVAL).await {
+        if queue.is_closed() {
+            return None;
+        }
+        std::iter::from_fn(|| queue.try_recv().ok()).take(TURN_CALLS_MAX).for_each(|call| waiting.push(call));
+        waiting.expire(router.now(), &error);
+    }
+    Some(waiting.calls.into())
+}
+
+impl<R: DeserializeOwned + Send> Dispatcher<'_, R> {
+    fn accept(&mut self, calls: &mut Vec<Call<R>>) {
+        let mut woken = Vec::new();
+        for call in calls.drain(..) {
+            let shard = call.key.shard(self.shards.len() as u32);
+            let waiting = &mut self.shards[shard as usize].waiting;
+            woken.extend(waiting.calls.is_empty().then_some(shard));
+            waiting.push(call);
+        }
+        woken.into_iter().for_each(|shard| self.send(shard));
+    }
+
+    fn send(&mut self, shard: u32) {
+        let (router, ShardCalls { waiting, idle_sessions, in_flight }) =
+            (self.router, &mut self.shards[shard as usize]);
+        while *in_flight < BATCHES_MAX && !waiting.calls.is_empty() {
+            (*in_flight, self.batch_count) = (*in_flight + 1, self.batch_count + 1);
+            let (calls, number, now) = (waiting.take_batch(), self.batch_count, router.now());
+            let session = match idle_sessions.pop().filter(|idle| now.since(idle.used_at) < TIMEOUT_MAX) {
+                Some(idle) => Session { sequence: idle.sequence + 1, used_at: now, ..idle },
+                None => Session {
+                    name: format!("{}.{:x}.{number:x}", router.node, router.host.seed()),
+                    sequence: 1,
+                    used_at: now,
+                },
+            };
+            let (client, sequence) = (&*session.name, session.sequence);
+            let once = Sequence { client, sequence, acknowledged: sequence - 1, may_open: sequence == 1 };
+            let command =
+                encode(ShardCommand::Calls(Batch::<()>::of(calls.iter().map(|call| &call.message)).into_bytes()));
+            let framed = remote::frame(Some(once), &command).expect("the name is short, and the numbers are in order");
+            let timeout = calls.iter().map(|call| call.deadline).max().unwrap_or(now).since(now);
+            let response = router.request(shard, ForwardKind::Write, framed, timeout);
+            self.responses
+                .push(response.map(move |served| (number, served.map(|(_, response)| response))).boxed_local());
+            self.sent.insert(number, SentBatch { shard, session, calls });
+        }
+    }
+
+    fn finish(&mut self, number: u64, response: Result<Bytes, EntityError>) {
+        let SentBatch { shard, session, mut calls } = self.sent.remove(&number).expect("each batch ends once");
+        let of_shard = &mut self.shards[shard as usize];
+        of_shard.in_flight -= 1;
+        match response.map(|response| remote::decode_answer(&response)) {
+            Ok(Ok(ShardResponse::Calls(results))) if results.len() == calls.len() => {
+                calls.iter_mut().zip(results).for_each(|(call, result)| call.answer(result.map_err(Into::into)));
+                of_shard.idle_sessions.push(session);
+            }
+            Ok(_) => {
+                calls.iter_mut().for_each(|call| call.answer(Err(EntityError::BadResponse { maybe_applied: true })))
+            }
+            Err(EntityError::BadRequest {} | EntityError::DiskFull { .. }) if calls.len() > 1 => {
+                of_shard.waiting.put_back_singly(calls)
+            }
+            Err(error) => calls.iter_mut().for_each(|call| call.answer(Err(error.clone()))),
+        }
+        self.send(shard);
+    }
+
+    fn expire(&mut self) {
+        let now = self.router.now();
+        for SentBatch { shard, calls, .. } in self.sent.values_mut() {
+            let timed_out = |maybe_applied| EntityError::TimedOut { shard: *shard, maybe_applied };
+            calls.iter_mut().for_each(|call| _ = call.expire(now, &timed_out(true)));
+            // Calls wait only for a shard that has batches in flight.
+            self.shards[*shard as usize].waiting.expire(now, &timed_out(false));
+        }
+    }
+}

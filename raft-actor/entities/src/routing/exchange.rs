@@ -1,0 +1,111 @@
+//! Sends requests to the hosts that their senders choose, and returns the replies. Requests for one member travel together.
+
+use std::collections::BTreeMap;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use bytes::Bytes;
+use raft_actor::envelope::{Forward, ForwardError, ForwardKind, ForwardReply};
+use raft_actor::host::{ExtensionListener, HostExtension};
+use raft_actor::remote::ClientNotice;
+use raft_actor::{GroupId, NodeId};
+use tokio::sync::{mpsc, oneshot};
+
+use crate::shard::batch::batch_length;
+
+/// Maximum number of requests that are taken at once, before other work gets the host's thread.
+const TURN_REQUESTS_MAX: usize = 1_024;
+
+/// Why a host has not served a request.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum AttemptError {
+    Member(ForwardError),
+    DiskFull,
+}
+
+pub(crate) type Outcome = Result<Bytes, AttemptError>;
+
+/// One request to one host.
+pub(crate) struct Attempt {
+    pub(crate) host: NodeId,
+    pub(crate) group: GroupId,
+    pub(crate) kind: ForwardKind,
+    pub(crate) request: Bytes,
+    pub(crate) timeout: Duration,
+    /// Dropped if the connection is lost.
+    pub(crate) outcome: oneshot::Sender<Outcome>,
+}
+
+/// The messages that wait for replies, by their host and id.
+#[derive(Default)]
+pub(crate) struct Exchange(Mutex<BTreeMap<(NodeId, u64), SentMessage>>);
+
+struct SentMessage {
+    outcomes: Vec<Option<oneshot::Sender<Outcome>>>,
+    is_disk_full: bool,
+}
+
+impl SentMessage {
+    fn is_awaited(&self) -> bool {
+        self.outcomes.iter().flatten().any(|outcome| !outcome.is_closed())
+    }
+}
+
+impl Exchange {
+    fn sent(&self) -> MutexGuard<'_, BTreeMap<(NodeId, u64), SentMessage>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(crate) async fn run(&self, host: &HostExtension, mut queue: mpsc::Receiver<Attempt>) {
+        // Ids begin at a random number, so that no late reply to an earlier run fits. The highest ones are those of notices.
+        let mut id = xxhash_rust::xxh3::xxh3_64(&host.seed().to_le_bytes()) >> 5;
+        let (mut attempts, mut purge_at) = (Vec::new(), 0);
+        let destination = |attempt: &Attempt| (attempt.host, attempt.group, attempt.kind as u8);
+        while queue.recv_many(&mut attempts, TURN_REQUESTS_MAX).await > 0 {
+            attempts.sort_by_key(destination);
+            let mut rest = attempts.drain(..);
+            while let Some(first) = rest.as_slice().first() {
+                let alike = rest.as_slice().iter().take_while(|other| destination(other) == destination(first));
+                let timeout = alike.clone().map(|attempt| attempt.timeout).max().unwrap_or_default();
+                let (to, group, kind, length) =
+                    (first.host, first.group, first.kind, batch_length(alike.map(|attempt| attempt.request.len())));
+                let (requests, outcomes) =
+                    rest.by_ref().take(length).map(|attempt| (attempt.request, Some(attempt.outcome))).unzip();
+                id += 1;
+                self.sent().insert((to, id), SentMessage { outcomes, is_disk_full: false });
+                let timeout_ms = u32::try_from(timeout.as_millis() + 1).unwrap_or(u32::MAX);
+                host.send(to, group, Forward { id, timeout_ms, kind, term: None, requests });
+            }
+            let mut sent = self.sent();
+            if sent.len() > purge_at {
+                sent.retain(|_, message| message.is_awaited());
+                purge_at = 2 * sent.len() + 64;
+            }
+        }
+    }
+}
+
+impl ExtensionListener for Exchange {
+    fn on_reply(&self, from: NodeId, reply: ForwardReply) {
+        let mut sent = self.sent();
+        if let Some(ClientNotice::DiskFull(id)) = ClientNotice::from_reply(&reply) {
+            sent.entry((from, id)).and_modify(|message| message.is_disk_full = true);
+        }
+        let Some(message) = sent.get_mut(&(from, reply.id)) else { return };
+        for (waiting, outcome) in message.outcomes.iter_mut().skip(reply.first as usize).zip(reply.outcomes) {
+            let explain = |error| match error {
+                ForwardError::Overloaded if message.is_disk_full => AttemptError::DiskFull,
+                other => AttemptError::Member(other),
+            };
+            // The sender may have given up.
+            let _ = waiting.take().map(|waiting| waiting.send(outcome.map_err(explain)));
+        }
+        if !message.is_awaited() {
+            sent.remove(&(from, reply.id));
+        }
+    }
+
+    fn on_loss(&self, host: NodeId) {
+        self.sent().extract_if((host, 0)..=(host, u64::MAX), |_, _| true).for_each(drop);
+    }
+}

@@ -1,0 +1,310 @@
+//! Brings requests to the leaders of shards, wherever these are.
+//!
+//! A request goes to the host that has answered last, follows the hints of members, and otherwise tries the shard's hosts in turn,
+//! until its deadline. Every request may be repeated, so neither a failover nor a move fails one.
+
+pub(crate) mod calls;
+pub(crate) mod exchange;
+
+use std::collections::BTreeMap;
+use std::pin::pin;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures_util::future::{Either, select};
+use raft_actor::consensus::Time;
+use raft_actor::envelope::{ForwardError, ForwardKind};
+use raft_actor::host::HostExtension;
+use raft_actor::remote::{self, HOLD_MAX, ObservedAnswer};
+use raft_actor::{GroupId, NodeId};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use tokio::sync::{mpsc, oneshot};
+
+use crate::EntityError;
+use crate::directory::view::DirectoryView;
+use crate::directory::{Directory, Placement};
+use crate::shard::protocol::{ShardAnswer, ShardCommand, ShardQuery, ShardResponse, ShardSummary};
+use exchange::{Attempt, AttemptError, Outcome};
+
+/// Maximum number of requests that wait for the host's thread.
+pub(crate) const QUEUED_MAX: usize = 1 << 17;
+/// How many attempts follow each other without a pause.
+const QUICK_ATTEMPTS: u32 = 3;
+const LOST: Outcome = Err(AttemptError::Member(ForwardError::Unknown));
+
+/// Encodes a value of this crate.
+pub(crate) fn encode<V: Serialize + DeserializeOwned + Send>(value: V) -> Bytes {
+    remote::encode_request(value).expect("it has only numbers, texts and bytes")
+}
+
+pub(crate) fn decode<V: DeserializeOwned + Send>(answer: &[u8]) -> Result<V, EntityError> {
+    remote::decode_answer(answer).map_err(|_| UNEXPECTED)
+}
+
+/// The error for an answer that does not fit its query.
+pub(crate) const UNEXPECTED: EntityError = EntityError::BadResponse { maybe_applied: false };
+
+pub(crate) struct Router {
+    pub(crate) node: NodeId,
+    pub(crate) host: Arc<HostExtension>,
+    pub(crate) directory: DirectoryView,
+    attempts: mpsc::Sender<Attempt>,
+    /// The host to ask first, for each shard.
+    leaders: Mutex<BTreeMap<u32, NodeId>>,
+}
+
+/// A request on its way.
+struct Request {
+    shard: u32,
+    group: GroupId,
+    kind: ForwardKind,
+    bytes: Bytes,
+    deadline: Time,
+    /// Whether a write has been sent. A refusal does not undo this, because the network may have doubled the message.
+    is_sent: bool,
+    /// Whether an attempt to write has ended without an outcome.
+    is_in_doubt: bool,
+}
+
+impl Router {
+    pub(crate) fn new(
+        node: NodeId,
+        host: Arc<HostExtension>,
+        directory: DirectoryView,
+        attempts: mpsc::Sender<Attempt>,
+    ) -> Self {
+        Self { node, host, directory, attempts, leaders: Mutex::default() }
+    }
+
+    pub(crate) fn now(&self) -> Time {
+        self.host.clock().now()
+    }
+
+    /// Returns the minimum election timeout, from which all other times follow.
+    pub(crate) fn election_timeout(&self) -> Duration {
+        self.host.settings().election_timeout_min()
+    }
+
+    pub(crate) async fn sleep(&self, duration: Duration) {
+        self.host.clock().sleep(duration).await;
+    }
+
+    /// Runs a future for at most this long.
+    pub(crate) async fn within<F: Future>(&self, limit: Duration, future: F) -> Option<F::Output> {
+        match select(pin!(future), pin!(self.sleep(limit))).await {
+            Either::Left((output, _)) => Some(output),
+            Either::Right(_) => None,
+        }
+    }
+
+    pub(crate) async fn shard_count(&self, timeout: Duration) -> Result<u32, EntityError> {
+        let directory = self.within(timeout, self.directory.wait_for(|directory| directory.shard_count() > 0)).await;
+        Ok(directory.ok_or(EntityError::NoShards {})?.shard_count())
+    }
+
+    /// Writes a command that may be applied more than once.
+    pub(crate) async fn write(
+        &self,
+        shard: u32,
+        command: ShardCommand,
+        timeout: Duration,
+    ) -> Result<ShardResponse, EntityError> {
+        let framed = remote::frame(None, &encode(command)).expect("only a session can be malformed");
+        decode(&self.request(shard, ForwardKind::Write, framed, timeout).await?.1)
+    }
+
+    pub(crate) async fn read(
+        &self,
+        shard: u32,
+        query: ShardQuery,
+        timeout: Duration,
+    ) -> Result<ShardAnswer, EntityError> {
+        decode(&self.request(shard, ForwardKind::Read, encode(query), timeout).await?.1)
+    }
+
+    /// Returns the leader of a shard, and its figures.
+    pub(crate) async fn summary(&self, shard: u32, timeout: Duration) -> Result<(NodeId, ShardSummary), EntityError> {
+        let (leader, answer) = self.request(shard, ForwardKind::Read, encode(ShardQuery::Summary), timeout).await?;
+        if let ShardAnswer::Summary(summary) = decode(&answer)? { Ok((leader, summary)) } else { Err(UNEXPECTED) }
+    }
+
+    /// Returns the host that has served a request, and its answer.
+    pub(crate) async fn request(
+        &self,
+        shard: u32,
+        kind: ForwardKind,
+        bytes: Bytes,
+        timeout: Duration,
+    ) -> Result<(NodeId, Bytes), EntityError> {
+        let deadline = self.now().after(timeout);
+        let founded = self.directory.wait_for(|directory| directory.shard(shard).is_some_and(Placement::is_founded));
+        let group = self.within(timeout, founded).await.ok_or(EntityError::NoShards {})?.shards[shard as usize].group;
+        let mut request = Request { shard, group, kind, bytes, deadline, is_sent: false, is_in_doubt: false };
+        let outcome = self.within(deadline.since(self.now()), self.find_leader(&mut request)).await;
+        outcome.unwrap_or(Err(EntityError::TimedOut { shard, maybe_applied: request.is_sent }))
+    }
+
+    async fn find_leader(&self, request: &mut Request) -> Result<(NodeId, Bytes), EntityError> {
+        let (shard, is_write, mut failures) = (request.shard, request.kind == ForwardKind::Write, 0);
+        loop {
+            if self.attempts.is_closed() {
+                return Err(EntityError::HostStopped { maybe_applied: request.is_sent });
+            }
+            let host = self.likely_leader(shard);
+            request.is_sent = is_write;
+            let error = match self.ask_while_leading(host, request).await {
+                Ok(answer) => return Ok((host, answer)),
+                Err(AttemptError::DiskFull) if !request.is_in_doubt => return Err(EntityError::DiskFull { shard }),
+                Err(AttemptError::DiskFull) => ForwardError::Overloaded,
+                Err(AttemptError::Member(error)) => error,
+            };
+            match error {
+                ForwardError::BadRequest if !request.is_in_doubt => return Err(EntityError::BadRequest {}),
+                ForwardError::SessionExpired => return Err(EntityError::BadResponse { maybe_applied: true }),
+                ForwardError::BadRequest | ForwardError::Overloaded => {}
+                ForwardError::NotLeader { leader: Some(leader) } => self.redirect(shard, host, leader),
+                ForwardError::NotLeader { leader: None }
+                | ForwardError::ShuttingDown
+                | ForwardError::Unknown
+                | ForwardError::Forgotten => {
+                    request.is_in_doubt |= is_write && matches!(error, ForwardError::Unknown | ForwardError::Forgotten);
+                    self.redirect(shard, host, other_host(&self.directory.latest(), shard, host, failures));
+                }
+            }
+            failures += 1;
+            if let Some(pauses) = failures.checked_sub(QUICK_ATTEMPTS) {
+                self.sleep(Duration::from_millis(1 << pauses.min(10)).min(self.election_timeout() / 20)).await;
+            }
+        }
+    }
+
+    /// Sends a request to a host, and waits until that answers or another host leads.
+    async fn ask_while_leading(&self, host: NodeId, request: &mut Request) -> Outcome {
+        let mut first = self.attempt(host, request.group, request.kind, request.bytes.clone(), request.deadline);
+        if let Some(outcome) = self.within(self.election_timeout() / 2, &mut first).await {
+            return outcome.unwrap_or(LOST);
+        }
+        request.is_in_doubt |= request.kind == ForwardKind::Write;
+        let (repeated, replaced) =
+            (Box::pin(self.repeat(host, request)), Box::pin(self.wait_for_other_leader(host, request)));
+        tokio::select! {
+            biased;
+            outcome = first => outcome.unwrap_or(LOST),
+            outcome = repeated => outcome,
+            leader = replaced => Err(AttemptError::Member(ForwardError::NotLeader { leader: Some(leader) })),
+        }
+    }
+
+    /// Repeats a request less and less often, because the host may only be slow.
+    async fn repeat(&self, host: NodeId, request: &Request) -> Outcome {
+        let mut patience = self.election_timeout();
+        self.sleep(patience).await;
+        loop {
+            patience *= 2;
+            let again = self.attempt(host, request.group, request.kind, request.bytes.clone(), request.deadline);
+            if let Some(outcome) = self.within(patience, again).await {
+                return outcome.unwrap_or(LOST);
+            }
+        }
+    }
+
+    /// Asks the other members with a small query, until one knows another leader than `silent`.
+    async fn wait_for_other_leader(&self, silent: NodeId, request: &Request) -> NodeId {
+        let (interval, mut turn) = (self.election_timeout() / 4, 0);
+        loop {
+            let (asked, next) =
+                (other_host(&self.directory.latest(), request.shard, silent, turn), self.now().after(interval));
+            let probe =
+                self.attempt(asked, request.group, ForwardKind::Read, encode(ShardQuery::Summary), request.deadline);
+            let leader = match self.within(4 * interval, probe).await.and_then(Result::ok) {
+                Some(Ok(_)) => asked,
+                Some(Err(AttemptError::Member(ForwardError::NotLeader { leader: Some(leader) }))) => leader,
+                Some(Err(_)) | None => silent,
+            };
+            if leader != silent {
+                return leader;
+            }
+            self.host.clock().sleep_until(next).await;
+            turn += 1;
+        }
+    }
+
+    /// Lets a member hold a waiting read until its answer changes. Returns `None` if the wait was interrupted.
+    pub(crate) async fn wait_for_change(
+        &self,
+        shard: u32,
+        request: Bytes,
+    ) -> Result<Option<ObservedAnswer>, EntityError> {
+        loop {
+            let directory = self.directory.latest();
+            let Some(Placement { group, members, .. }) = directory.shard(shard) else { return Ok(None) };
+            let (limit, mut outcome) = (HOLD_MAX + 2 * self.election_timeout(), LOST);
+            // A member on this host notices by itself when its leader is gone.
+            for host in members.get(&self.node).copied().into_iter().chain([self.likely_leader(shard)]) {
+                let began = self.now();
+                let held = self.attempt(host, *group, ForwardKind::ReadLocal, request.clone(), began.after(limit));
+                outcome = self.within(limit, held).await.and_then(Result::ok).unwrap_or(LOST);
+                if outcome.is_ok() || self.now().since(began) > self.election_timeout() / 4 {
+                    break;
+                }
+            }
+            match outcome {
+                Ok(answer) => {
+                    if let Some(changed) = decode(&answer)? {
+                        return Ok(Some(changed));
+                    }
+                }
+                Err(AttemptError::Member(ForwardError::Overloaded)) => return Err(EntityError::Overloaded {}),
+                Err(_) => return Ok(None),
+            }
+        }
+    }
+
+    fn attempt(
+        &self,
+        host: NodeId,
+        group: GroupId,
+        kind: ForwardKind,
+        request: Bytes,
+        deadline: Time,
+    ) -> oneshot::Receiver<Outcome> {
+        let (outcome, awaited) = oneshot::channel();
+        // An attempt that finds no place counts as lost.
+        let _ = self.attempts.try_send(Attempt {
+            host,
+            group,
+            kind,
+            request,
+            timeout: deadline.since(self.now()),
+            outcome,
+        });
+        awaited
+    }
+
+    fn leaders(&self) -> MutexGuard<'_, BTreeMap<u32, NodeId>> {
+        self.leaders.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn likely_leader(&self, shard: u32) -> NodeId {
+        *self
+            .leaders()
+            .entry(shard)
+            .or_insert_with(|| self.directory.latest().shard(shard).map_or(self.node, |placement| placement.leader))
+    }
+
+    /// Sends the next requests to another host, unless a request has already done so.
+    fn redirect(&self, shard: u32, from: NodeId, to: NodeId) {
+        self.leaders().entry(shard).and_modify(|leader| *leader = if *leader == from { to } else { *leader });
+    }
+}
+
+/// Returns the host to ask in this turn instead of `failed`. Every fifth turn goes to any host, because the directory may be outdated.
+fn other_host(directory: &Directory, shard: u32, failed: NodeId, turn: u32) -> NodeId {
+    let is_likely =
+        |host: NodeId| turn % 5 == 4 || directory.shard(shard).is_some_and(|placement| placement.names(host));
+    let hosts: Vec<NodeId> =
+        directory.hosts.keys().copied().filter(|host| *host != failed && is_likely(*host)).collect();
+    ((turn + turn / 5) as usize).checked_rem(hosts.len()).map_or(failed, |at| hosts[at])
+}

@@ -1,0 +1,150 @@
+//! Declares the entity types of an application, and maps keys to shards.
+
+use raft_actor::StateMachine;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use crate::support::{AnyTable, Refusal, Turn};
+
+/// The key of an entity, or the name of its type. Up to 24 bytes need no allocation.
+pub(crate) type Key = compact_str::CompactString;
+
+/// Returns the shard of a key: the XXH3 hash (64 bits, seed 0) of its bytes, modulo the number of shards. This never changes,
+/// because stored data depends on it. Entities of different types with the same key share a shard.
+///
+/// # Panics
+/// If `shards` is 0.
+pub fn shard_of(key: &str, shards: u32) -> u32 {
+    KeyHash::of(key).shard(shards)
+}
+
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct KeyHash(u64);
+
+impl KeyHash {
+    pub(crate) fn of(key: &str) -> Self {
+        Self(xxhash_rust::xxh3::xxh3_64(key.as_bytes()))
+    }
+
+    pub(crate) fn shard(self, shards: u32) -> u32 {
+        (self.0 % u64::from(shards)) as u32
+    }
+}
+
+/// A replicated actor of which there is one for each key. Only [`entities!`](crate::entities) implements this trait.
+#[diagnostic::on_unimplemented(message = "`{Self}` is not an entity type", note = "list it in `entities!`")]
+pub trait Entity: StateMachine + Clone + Default + Serialize + DeserializeOwned + Sync {
+    /// All entity types of the application.
+    type Types: EntityTypes;
+    /// The name under which entities of this type are stored.
+    const NAME: &'static str;
+
+    #[doc(hidden)]
+    fn wrap(command: Self::Command) -> <Self::Types as EntityTypes>::Command;
+    #[doc(hidden)]
+    fn unwrap(response: <Self::Types as EntityTypes>::Response) -> Option<Self::Response>;
+}
+
+/// All entity types of an application. Only [`entities!`](crate::entities) implements this trait.
+pub trait EntityTypes: Clone + Default + Serialize + DeserializeOwned + Send + Sync + 'static {
+    #[doc(hidden)]
+    type Command: Serialize + DeserializeOwned + Send + 'static;
+    #[doc(hidden)]
+    type Response: Serialize + DeserializeOwned + Send + 'static;
+
+    #[doc(hidden)]
+    fn handle(&mut self, key: &str, command: Self::Command, turn: &mut Turn<'_>) -> Result<Self::Response, Refusal>;
+    #[doc(hidden)]
+    fn is_taken_on_low_disk(command: &Self::Command) -> bool;
+    #[doc(hidden)]
+    fn tables(&self) -> impl Iterator<Item = &dyn AnyTable>;
+    #[doc(hidden)]
+    fn table_mut(&mut self, name: &str) -> Option<&mut dyn AnyTable>;
+}
+
+/// Declares the entity types of an application: `entities!(Chat { room: Room, user: User })`.
+///
+/// It defines the type `Chat`, which stands for all of them, as in [`Entities<Chat>`](crate::Entities). Write `pub Chat` if the entity
+/// types are public. Each is a state machine in memory, usually a [`replicated_actor!`](raft_actor::replicated_actor), and begins as
+/// its `Default`.
+///
+/// Logs, snapshots and backups store the names `room` and `user`. So never change or remove a name. You may rename the types,
+/// reorder the list, and add to it.
+#[macro_export]
+macro_rules! entities {
+    ($visibility:vis $types:ident { $($name:ident: $entity:ty),+ $(,)? }) => {
+        /// The entity types of this application.
+        #[derive(Clone, Default, ::serde::Serialize, ::serde::Deserialize)]
+        #[serde(default, deny_unknown_fields)]
+        $visibility struct $types {
+            // A build that lacks a type can load a snapshot without such entities, and refuses any other.
+            $(#[serde(skip_serializing_if = "::raft_actor_entities::support::Table::is_empty")]
+            $name: $crate::support::Table<$entity>,)+
+        }
+
+        #[allow(missing_docs, non_camel_case_types, private_interfaces, unreachable_patterns, unreachable_pub)]
+        #[allow(clippy::large_enum_variant)]
+        const _: () = {
+            use ::core::option::Option::{self, None, Some};
+            use $crate::support as __support;
+
+            #[derive(::serde::Serialize, ::serde::Deserialize)]
+            pub enum __EntityCommand {
+                $($name(<$entity as __support::StateMachine>::Command),)+
+            }
+            #[derive(::serde::Serialize, ::serde::Deserialize)]
+            pub enum __EntityResponse {
+                $($name(<$entity as __support::StateMachine>::Response),)+
+            }
+
+            impl $crate::EntityTypes for $types {
+                type Command = __EntityCommand;
+                type Response = __EntityResponse;
+
+                fn handle(
+                    &mut self,
+                    key: &str,
+                    command: __EntityCommand,
+                    turn: &mut __support::Turn<'_>,
+                ) -> ::core::result::Result<__EntityResponse, __support::Refusal> {
+                    match command {
+                        $(__EntityCommand::$name(command) => turn.handle(&mut self.$name, key, command).map(__EntityResponse::$name),)+
+                    }
+                }
+
+                fn is_taken_on_low_disk(command: &__EntityCommand) -> bool {
+                    match command {
+                        $(__EntityCommand::$name(command) => <$entity as __support::StateMachine>::is_taken_on_low_disk(command),)+
+                    }
+                }
+
+                fn tables(&self) -> impl ::core::iter::Iterator<Item = &dyn __support::AnyTable> {
+                    ::core::iter::IntoIterator::into_iter([$(&self.$name as &dyn __support::AnyTable),+])
+                }
+
+                fn table_mut(&mut self, name: &str) -> Option<&mut dyn __support::AnyTable> {
+                    match name {
+                        $(::core::stringify!($name) => Some(&mut self.$name),)+
+                        _ => None,
+                    }
+                }
+            }
+
+            $(impl $crate::Entity for $entity {
+                type Types = $types;
+                const NAME: &'static str = ::core::stringify!($name);
+
+                fn wrap(command: <Self as __support::StateMachine>::Command) -> __EntityCommand {
+                    __EntityCommand::$name(command)
+                }
+
+                fn unwrap(response: __EntityResponse) -> Option<<Self as __support::StateMachine>::Response> {
+                    match response {
+                        __EntityResponse::$name(response) => Some(response),
+                        _ => None,
+                    }
+                }
+            })+
+        };
+    };
+}

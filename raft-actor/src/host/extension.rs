@@ -1,0 +1,127 @@
+//! Lets a layer on top of a host's groups be a client of any group in the cluster, over the connections between the hosts.
+//!
+//! Its requests and their replies have the highest bit set in the id of their group. So every transport carries them, and the
+//! members of the group never take them for their own.
+
+use std::sync::{Arc, PoisonError};
+
+use actix::Addr;
+use raft_actor_core::{DirectoryId, GroupId, NodeId, Settings};
+
+use super::actor::{HostActor, RunOnHost};
+use super::inbound::HostInbound;
+use super::outbound::Relay;
+use super::{GroupError, RaftHost};
+use crate::clock::Clock;
+use crate::envelope::{Body, Envelope, Forward, ForwardReply};
+use crate::transport::{ClientRequest, FlowControlCredit, Inbound, Outbound};
+
+const MARK: u64 = 1 << 63;
+
+pub(super) fn is_marked(group: GroupId) -> bool {
+    group.get() & MARK != 0
+}
+
+/// Receives what happens to the requests of a [`HostExtension`]. Any thread may call it, and it must not block.
+pub trait ExtensionListener: Send + Sync + 'static {
+    /// A host has answered some requests, or has sent a [notice](crate::remote::ClientNotice).
+    fn on_reply(&self, from: NodeId, reply: ForwardReply);
+
+    /// Messages to or from this host may have been lost. Not every loss is reported.
+    fn on_loss(&self, host: NodeId);
+}
+
+/// What a layer such as `raft-actor-entities` needs of its host: requests to the groups of other hosts, and a thread, a clock and a
+/// seed with which it also runs in a simulation. It does not keep the host running. Applications do not need it.
+pub struct HostExtension {
+    host: Addr<HostActor>,
+    inbound: Arc<HostInbound>,
+    relay: Relay,
+    pub(super) listener: Arc<dyn ExtensionListener>,
+    clock: Clock,
+    settings: Settings,
+    seed: u64,
+}
+
+impl RaftHost {
+    /// Attaches the host's one extension. While that exists, the host serves the extensions of other hosts, and its groups must
+    /// have ids below 2^63.
+    ///
+    /// # Errors
+    /// [`GroupError::HostStopped`].
+    pub async fn extend(&self, listener: Arc<dyn ExtensionListener>) -> Result<Arc<HostExtension>, GroupError> {
+        let (host, defaults) = (self.shared.hold.host.clone(), &self.shared.defaults);
+        let (settings, seed) = (defaults.member.for_only_group().settings, defaults.seed);
+        self.run_on_host(move |actor, _| {
+            let (inbound, relay, clock) =
+                (Arc::clone(&actor.inbound), actor.relay.clone(), actor.resources.clock.clone());
+            let extension = Arc::new(HostExtension { host, inbound, relay, listener, clock, settings, seed });
+            *actor.inbound.extension.lock().unwrap_or_else(PoisonError::into_inner) = Arc::downgrade(&extension);
+            extension
+        })
+        .await
+    }
+}
+
+impl HostExtension {
+    /// Sends requests to a group's member on any host, as a [remote client](crate::remote) does. That host has to be this one, or to
+    /// share a group with it. Unlike those of a remote client, the requests may arrive twice or out of order.
+    pub fn send(&self, to: NodeId, group: GroupId, forward: Forward) {
+        let from = self.inbound.gate.hello().node;
+        if to == from {
+            let listener = Arc::clone(&self.listener);
+            let replies = Arc::new(move |reply| listener.on_reply(to, reply));
+            self.inbound.asked(ClientRequest { group, forward, replies }, FlowControlCredit::none());
+        } else {
+            self.relay.send(Envelope {
+                from,
+                to,
+                group: GroupId::new(group.get() | MARK),
+                body: Body::Forward(forward),
+            });
+        }
+    }
+
+    #[cold]
+    pub(super) fn receive(&self, sender: NodeId, marked: GroupId, body: Body, credit: FlowControlCredit) {
+        match body {
+            Body::Forward(forward) => {
+                let (relay, from) = (self.relay.clone(), self.inbound.gate.hello().node);
+                let replies = Arc::new(move |reply| {
+                    relay.send(Envelope { from, to: sender, group: marked, body: Body::ForwardReply(reply) });
+                });
+                self.inbound
+                    .asked(ClientRequest { group: GroupId::new(marked.get() & !MARK), forward, replies }, credit);
+            }
+            Body::ForwardReply(reply) => self.listener.on_reply(sender, reply),
+            Body::Raft(_) | Body::SnapshotChunk(_) | Body::SnapshotReply(_) | Body::Pulse(_) => {
+                tracing::debug!(%sender, "dropped a message that no client sends");
+            }
+        }
+    }
+
+    /// Starts a task on the host's thread, unless the host is stopping. The task must not block, because that delays heartbeats.
+    pub fn spawn<F: Future<Output = ()> + 'static>(&self, task: impl FnOnce() -> F + Send + 'static) {
+        self.host.do_send(RunOnHost(Box::new(|_, _| drop(actix_rt::spawn(task())))));
+    }
+
+    /// Returns the host's clock.
+    pub fn clock(&self) -> &Clock {
+        &self.clock
+    }
+
+    /// Returns the settings that the host's groups have by default.
+    pub fn settings(&self) -> &Settings {
+        &self.settings
+    }
+
+    /// Returns the host's [seed](super::HostBuilder::seed), which differs for each of its starts.
+    pub fn seed(&self) -> u64 {
+        self.seed
+    }
+
+    /// Returns the id of the host's data directory, which changes when its disk is replaced.
+    pub fn directory(&self) -> DirectoryId {
+        self.inbound.gate.hello().directory
+    }
+}
