@@ -1,0 +1,94 @@
+//! The data that released builds have written keeps opening.
+//!
+//! For a new format, add its number to [`FORMATS`], and run these tests with `WRITE_FIXTURE=NUMBER`. Never write an old one again.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use raft_actor::transport::LocalNetwork;
+use raft_actor_entities::prelude::*;
+use raft_actor_entities::{BackupCheck, EntityHost, shard_of};
+
+use crate::backups::{back_up, restore};
+use crate::office::*;
+
+const FORMATS: [&str; 1] = ["1"];
+
+fn fixture(format: &str) -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released").join(format)
+}
+
+async fn open(data: &Path) -> Outcome<EntityHost<Office>> {
+    let host = RaftHost::builder().node(1).data_dir(data).log_segment_bytes(64 << 10).peers([(1, "local:1")]);
+    Ok(EntityHost::start(host.transport(LocalNetwork::default().transport(1)), EntityOptions::new(2)).await?)
+}
+
+/// Writes the same calls before and after a snapshot, and stops before their timers fire.
+async fn write(to: &Path) -> Outcome {
+    fs::create_dir(to)?;
+    let host = open(&to.join("data")).await?;
+    for round in 0..2 {
+        let others = vec![Step::File("a".into(), round, 3), Step::After(Duration::from_secs(3), add(10 << round).0)];
+        host.entities().entity::<Desk>(key_in(0, 2)).call(Steps([pay(&key_in(1, 2)).0, others].concat())).await?;
+        fs::write(to.join("backup"), back_up(host.admin()).await?)?;
+        for group in host.admin().host().admins().into_iter().filter(|_| round == 0) {
+            group.snapshot().await?;
+        }
+    }
+    host.shutdown().await;
+    Ok(())
+}
+
+async fn check(office: Entities<Office>) -> Outcome {
+    for (shard, expected) in [(0, 28), (1, 2)] {
+        assert_eq!(
+            in_time(office.entity::<Desk>(key_in(shard, 2)).ask_until(Balance, |now| *now >= expected)).await?,
+            expected
+        );
+    }
+    let papers = office.entity::<Archive>("a").ask(PapersAfter(LogIndex::ZERO)).await?.into_events()?;
+    assert_eq!(papers.into_iter().flat_map(|paper| paper.event).collect::<Vec<_>>(), [0, 0, 0, 1, 1, 1]);
+    Ok(())
+}
+
+#[actix_rt::test]
+async fn released_directories_and_backups_open() -> Outcome {
+    if let Ok(format) = std::env::var("WRITE_FIXTURE") {
+        write(&fixture(&format)).await?;
+    }
+    for fixture in FORMATS.map(fixture) {
+        let (copy, restored) = (tempfile::tempdir()?, Cluster::start(1, EntityOptions::new(2)).await?);
+        assert!(
+            std::process::Command::new("cp").arg("-R").arg(fixture.join("data")).arg(copy.path()).status()?.success()
+        );
+        let reopened = open(&copy.path().join("data")).await?;
+        restore(&restored, &fs::read(fixture.join("backup"))?).await?;
+        tokio::try_join!(check(reopened.entities().with_timeout(PATIENCE)), check(office(&restored, 1)))?;
+    }
+    Ok(())
+}
+
+#[test]
+fn every_changed_missing_or_added_byte_of_a_backup_is_noticed() -> Outcome {
+    let is_valid = |bytes: &[u8]| {
+        let mut check = BackupCheck::default();
+        check.push(bytes).is_ok() && check.finish().is_ok()
+    };
+    let backup = fs::read(fixture("1").join("backup"))?;
+    assert!(is_valid(&backup) && !is_valid(&[&backup[..], &[0]].concat()));
+    for at in 0..backup.len() {
+        let mut changed = backup.clone();
+        changed[at] ^= 1 << (at % 8);
+        assert!(!is_valid(&changed) && !is_valid(&backup[..at]), "byte {at}");
+    }
+    Ok(())
+}
+
+#[test]
+fn keys_keep_their_shards() {
+    // These are the XXH3 hashes of the reference implementation.
+    for (key, hash) in [("", 0x2d06_8005_38d3_94c2_u64), ("abc", 0x78af_5f94_892f_3950)] {
+        assert_eq!(u64::from(shard_of(key, 4_093)), hash % 4_093);
+    }
+}

@@ -1,0 +1,73 @@
+//! The life of one entity.
+
+use std::time::Duration;
+
+use futures_util::future::try_join_all;
+use raft_actor_entities::prelude::*;
+
+use crate::office::*;
+
+#[actix_rt::test]
+async fn entity_exists_from_its_first_command_until_it_deletes_itself() -> Outcome {
+    let cluster = Cluster::start(3, EntityOptions::new(1)).await?;
+    let (ada, count) = (office(&cluster, 2).entity::<Desk>("ada"), async || {
+        cluster.admin(1).activity(0).await.map(|shard| shard.entities)
+    });
+    assert_eq!((ada.ask(Balance).await?, count().await?), (0, 0));
+    assert_eq!((ada.call(add(5)).await?, count().await?), (5, 1));
+    ada.call(Steps(vec![Step::After(Duration::ZERO, add(100).0), Step::Delete])).await?;
+    assert_eq!((ada.ask(Balance).await?, count().await?), (0, 0));
+    ada.call(Steps(vec![Step::After(Duration::from_millis(50), add(1).0)])).await?;
+    assert_eq!(in_time(ada.ask_until(Balance, |balance| *balance > 0)).await?, 1, "the old timer is gone");
+    Ok(())
+}
+
+#[actix_rt::test]
+async fn timers_fire_once_after_all_hosts_have_restarted() -> Outcome {
+    let mut cluster = Cluster::start(3, EntityOptions::new(4)).await?;
+    let timer = Steps(vec![Step::After(Duration::from_secs(1), pay("sum").0)]);
+    try_join_all((0..300).map(|key| office(&cluster, 1).entity::<Desk>(key.to_string()).call(timer.clone()))).await?;
+    for host in 1..=3 {
+        cluster.stop(host).await;
+    }
+    for host in 1..=3 {
+        cluster.restart(host).await?;
+    }
+    let sum = office(&cluster, 3).entity::<Desk>("sum");
+    in_time(sum.ask_until(Balance, |sum| *sum >= 300)).await?;
+    cluster.wait_until_delivered().await?;
+    assert_eq!(sum.ask(Balance).await?, 300);
+    Ok(())
+}
+
+#[actix_rt::test]
+async fn each_call_of_a_batch_has_its_own_result_and_index() -> Outcome {
+    let cluster = Cluster::start(3, EntityOptions::new(1)).await?;
+    let mut results =
+        try_join_all((0..2_000).map(|call| office(&cluster, 1 + call % 3).entity::<Desk>("").call_stamped(add(1))))
+            .await?;
+    results.sort_by_key(|result| result.index);
+    results.dedup_by_key(|result| result.index);
+    assert!(results.iter().map(|result| result.value).eq(1..=2_000));
+    Ok(())
+}
+
+#[actix_rt::test]
+async fn bad_requests_fail_alone() -> Outcome {
+    assert!(
+        Cluster::start(1, EntityOptions::new(0))
+            .await
+            .is_err_and(|error| error.to_string().contains("1 to 4096 shards"))
+    );
+    let mut cluster = Cluster::start(1, EntityOptions::new(1)).await?;
+    let (desk, archive) = (office(&cluster, 1).entity::<Desk>("a"), office(&cluster, 1).entity::<Archive>("a"));
+    assert!(matches!(archive.call(Paper(vec![0; 9_000_000].into())).await, Err(EntityError::TooLarge { .. })));
+    archive.call(Paper(vec![0; 7_999_000].into())).await?;
+    desk.call(add(i64::MIN)).await?;
+    assert!(matches!(desk.ask(Balance).await, Err(EntityError::QueryFailed { .. })));
+    assert_eq!(desk.call(add(i64::MAX)).await?, -1);
+    cluster.stop(1).await;
+    assert!(matches!(desk.call(add(1)).await, Err(EntityError::HostStopped { .. })));
+    assert!(matches!(desk.ask(Balance).await, Err(EntityError::HostStopped { .. })));
+    Ok(())
+}
