@@ -23,7 +23,7 @@
 //!   last entry and own mark. If these are equal at two destructions, the server has acknowledged no further entry in
 //!   between, so a target for the first is high enough for the second. Other marks are equal with a chance of 2^-61.
 
-use rand::RngExt;
+use rand::Rng;
 
 use crate::{DamageId, HardState, LogPosition, SeededRng};
 
@@ -37,7 +37,7 @@ impl HardState {
     pub fn for_rejoin(self, last: LogPosition) -> Self {
         // The old mark comes first. At the end, it could cancel out the hash from which it was made.
         let state = self.damage.map(|id| id.0).into_iter().chain([self.term.get(), last.term.get(), last.index.get()]);
-        let hash = state.fold(0, |hash: u64, number| SeededRng::from_seed(hash ^ number).random());
+        let hash = state.fold(0, |hash: u64, number| SeededRng::from_seed(hash ^ number).next_u64());
         Self { term: self.term, vote: None, damage: Some(DamageId(REJOINS | (hash % REJOINS))) }
     }
 }
