@@ -1,8 +1,10 @@
 //! Raft as actix actors. You write a state machine; this crate replicates it, keeps it durable and makes it
 //! linearizable.
 //!
+//! This program runs three nodes in one process. **[The guide](manual::guide)** turns it into a durable service.
+//!
 //! ```
-//! use raft_actor::{ApplyContext, LocalCluster, StateMachine};
+//! use raft_actor::prelude::*;
 //! use serde::{Deserialize, Serialize};
 //!
 //! #[derive(Clone, Default, Serialize, Deserialize)]
@@ -15,7 +17,7 @@
 //!     type Answer = u64;
 //!
 //!     fn apply(&mut self, _: &mut ApplyContext<'_>, add: u64) -> u64 {
-//!         self.0 += add;
+//!         self.0 = self.0.wrapping_add(add);
 //!         self.0
 //!     }
 //!
@@ -27,28 +29,66 @@
 //! #[actix_rt::main]
 //! async fn main() -> Result<(), Box<dyn std::error::Error>> {
 //!     let cluster = LocalCluster::<Counter>::start(3).await?;
-//!     assert_eq!(cluster.node(1).write(5).await?, 5);
+//!     // Any node accepts any request.
+//!     assert_eq!(cluster.node(1).apply_once(5).await?, 5);
 //!     assert_eq!(cluster.node(2).read(()).await?, 5);
 //!     Ok(())
 //! }
 //! ```
 //!
-//! | to | see |
-//! |---|---|
-//! | write the state machine that is replicated | [`StateMachine`], and [`OnDisk`] if its state lives in a database |
-//! | let it handle actix messages, set timers, call workers and publish events | [`messages`], [`collections`], and [`prelude`] for the imports |
-//! | send such messages, and wait for changes | [`RaftClient`] |
-//! | make it a service, with options, TLS, tokens and `raftctl` | the crate `raft-actor-server` |
-//! | start a durable node on each machine | [`RaftHost::builder`], with the transport `Tcp` of the crate `raft-transport` |
-//! | write, read, and use sessions | [`RaftHandle`] |
-//! | watch and operate a node | [`RaftAdmin`], [`events`]; over HTTP `web::admin_routes` (feature `actix-web`) |
-//! | make backups and restore them | [`backup`] |
-//! | serve many groups with one host | [`RaftHost`] |
-//! | look at the data of a stopped node, or go on after a majority was lost | [`recovery`] |
-//! | use a cluster from a program that runs no node | `RemoteClient` of the crate `raft-transport` |
+// The first definition of a link counts, so these replace the links of the included page.
+//! [`StateMachine`]: StateMachine
+//! [replicated actor]: manual::guide::actors
+//! [`Call(message)`]: handle::Call
+//! [`Ask(query)`]: handle::Ask
+//! [`RaftHandle::write`]: RaftHandle::write
+//! [`maybe_applied`]: WriteError::maybe_applied
+//! [`write_once`]: RaftHandle::write_once
+//! [`write_as_leader`]: RaftHandle::write_as_leader
+//! [`call_as_leader`]: RaftHandle::call_as_leader
+//! [`write_many`]: RaftHandle::write_many
+//! [`read`]: RaftHandle::read
+//! [`read_lease`]: RaftHandle::read_lease
+//! [`read_local`]: RaftHandle::read_local
+//! [`apply_once`]: RaftClient::apply_once
+//! [`call`]: RaftClient::call
+//! [`ask`]: RaftClient::ask
+//! [`ask_lease`]: RaftClient::ask_lease
+//! [`ask_local`]: RaftClient::ask_local
+//! [`read_stamped`]: RaftClient::read_stamped
+//! [`ask_stamped`]: RaftClient::ask_stamped
+//! [`wait_for`]: RaftClient::wait_for
+//! [`ask_until`]: RaftClient::ask_until
+//! [`follow`]: RaftClient::follow
+//! [`deliver_to`]: RaftClient::deliver_to
 //!
-//! The folder `docs` of the repository has a page for each of these topics. Nodes log through
-//! [tracing](https://docs.rs/tracing). Without a subscriber, nothing is printed.
+#![cfg_attr(all(doc, unix, not(doctest)), doc = include_str!("../docs/guide/CALLS.md"))]
+//!
+//! # Where to start
+//! The first five rows are the path of the guide. The [manual] also says how to [operate](manual::operate) a cluster.
+//!
+//! | to | use | read |
+//! |---|---|---|
+//! | write and test a state machine | [`StateMachine`], [`LocalCluster`] | [A counter](manual::guide::start) |
+//! | add typed messages, timers and workers | [`replicated_actor!`], [`collections`] | [Actors](manual::guide::actors) |
+//! | make it a program that you can deploy | the crate `raft-actor-server` | [Services](manual::guide::services) |
+//! | run it with TLS and metrics | the tool `raftctl` | [A cluster](manual::guide::cluster) |
+//! | shard it, with an actor for each key | the crate `raft-actor-entities` | [Entities](manual::guide::entities) |
+//! | keep the state in a database | [`OnDisk`], or the crate `raft-actor-sqlite` | [Databases](manual::guide::databases) |
+//! | run a node inside your application | [`RaftHost::builder`], [`RaftHandle`] | [Embedding](manual::guide::embedding) |
+//! | use a cluster without running a node | the crate `raft-transport` | [Clients](manual::guide::clients) |
+//! | test with crashes and partitions | the crate `raft-simulator` | [Simulation](manual::guide::simulation) |
+//! | watch, back up and recover nodes | [`RaftAdmin`], [`events`], [`backup`], [`recovery`] | [Operating](manual::operate::operating) |
+//!
+//! Nodes log through [tracing](https://docs.rs/tracing). Without a subscriber, nothing is printed.
+//!
+//! # Cargo features
+//! No feature is on by default.
+//!
+//! | feature | adds |
+//! |---|---|
+//! | `actix-web` | the module `web` with the routes for operators, [`RaftHandle`] as an extractor, and errors as HTTP responses |
+//! | `sim` | the module `log_storage::sim_disk`, a disk in memory that can crash |
 //!
 //! # The actors
 //! A `RaftNode` runs the members of all groups on its thread. It passes every input to the rules of Raft, which are a pure
@@ -91,8 +131,8 @@
 //! state machine that is [placed](Placement) on its thread. Writes to a log on disk wait in one queue for all groups,
 //! and one `Flush` makes the log take all of them.
 //!
-//! # For authors of transports, logs and simulators
-//! Applications need none of these modules.
+//! # Extending the library
+//! These modules are for authors of transports, logs and simulators. Applications need none of them.
 //!
 //! | to | see |
 //! |---|---|
@@ -103,6 +143,7 @@
 //! | use the rules of Raft without actors | [`consensus`] |
 #![forbid(unsafe_code)]
 #![warn(missing_docs)]
+#![cfg_attr(docsrs, feature(doc_cfg))]
 
 #[cfg(not(any(unix, windows)))]
 compile_error!(
@@ -123,6 +164,7 @@ mod executable;
 #[cfg(test)]
 #[path = "../../tests/src/fuzz.rs"]
 pub mod fuzz;
+pub mod group;
 pub mod handle;
 mod history;
 pub mod host;
@@ -133,6 +175,7 @@ pub mod length;
 mod local_cluster;
 pub mod log_storage;
 mod machine_errors;
+pub mod manual;
 mod member_recipient;
 pub mod messages;
 mod metrics;
@@ -155,32 +198,41 @@ pub mod transport;
 #[allow(clippy::disallowed_methods, reason = "HTTP clients have a time of their own")]
 pub mod web;
 
-pub use busy_poll::busy_poll;
 /// Binary data in a command or a state. A `Vec<u8>` takes up to twice as much space, because serde writes it as a list.
 #[doc(no_inline)]
 pub use bytes::Bytes;
-pub use client::RaftClient;
-pub use handle::{
-    BecameCandidate, BecameFollower, BecameLeader, CanStopError, Gateway, Leadership, MembershipError, NodeStopped,
-    QueueLimits, RaftAdmin, RaftHandle, Read, ReadError, Session, SessionWrite, Status, StopReason, TakeSnapshotError,
-    TransferError, Write, WriteError,
-};
-pub use host::{DiskCheckError, GroupError, GroupOptions, HostBuilder, NodeThread, Placement, RaftHost, StartError};
-pub use latency::{Latencies, Latency};
-pub use local_cluster::{LocalCluster, LocalClusterBuilder};
-pub use metrics::Metrics;
 pub use raft_actor_core as consensus;
+
+// The front page shows the types that most applications use.
+#[doc(inline)]
+pub use self::{
+    client::RaftClient,
+    handle::{RaftAdmin, RaftHandle, ReadError, WriteError},
+    host::{HostBuilder, RaftHost},
+    local_cluster::{LocalCluster, LocalClusterBuilder},
+    state_machine::{ApplyContext, OnDisk, Snapshot, StateMachine},
+};
+
+// These short paths are a part of the API too. They are hidden only because the modules show the same items.
+#[doc(hidden)]
+pub use self::{
+    group::{
+        AbsenceReason, DesiredMembership, ELECTION_PRIORITY_MAX, GroupId, InvalidMembership, LEASE_DRIFT_PERCENT_MAX,
+        LeaseReadSettings, LeaseReadsChange, LogIndex, LogPosition, NodeId, QuorumShortfall, Role, Settings, Term,
+    },
+    handle::{
+        BecameCandidate, BecameFollower, BecameLeader, CanStopError, Gateway, Latencies, Latency, Leadership,
+        MembershipError, Metrics, NodeStopped, QueueLimits, Read, Session, SessionWrite, Status, StopReason,
+        TakeSnapshotError, TransferError, Write,
+    },
+    host::{DiskCheckError, GroupError, GroupOptions, NodeThread, Placement, StartError, busy_poll},
+    state_machine::{
+        BlockingRuntime, Digest, MachineError, QueryContext, Records, SnapshotError, Stamped, View, check_on_disk,
+    },
+};
 #[doc(hidden)]
 #[allow(deprecated, reason = "the former names stay available at this path")]
 pub use raft_actor_core::{Absence, LeaseChange, LeaseReads, Membership, Shortfall};
-pub use raft_actor_core::{
-    AbsenceReason, DesiredMembership, ELECTION_PRIORITY_MAX, GroupId, InvalidMembership, LEASE_DRIFT_PERCENT_MAX,
-    LeaseReadSettings, LeaseReadsChange, LogIndex, LogPosition, NodeId, QuorumShortfall, Role, Settings, Term,
-};
-pub use state_machine::{
-    ApplyContext, BlockingRuntime, Digest, MachineError, OnDisk, QueryContext, Records, Snapshot, SnapshotError,
-    Stamped, StateMachine, View, check_on_disk,
-};
 
 /// Compiles the program in `docs/internals/LAB.md` as a doctest.
 #[cfg(all(doctest, feature = "actix-web"))]
@@ -207,3 +259,7 @@ struct ActorsDoctests;
 #[cfg(doctest)]
 #[doc = include_str!("../../docs/guide/CHANGING_ACTORS.md")]
 struct ChangingActorsDoctests;
+
+#[cfg(doctest)]
+#[doc = include_str!("../../docs/reference/EVENTS.md")]
+struct EventsDoctests;

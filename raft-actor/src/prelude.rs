@@ -2,16 +2,21 @@
 //!
 //! [`Snapshot`](crate::Snapshot) is left out, because it would add the methods `load` and `save` to most types of a program.
 
+#[cfg(feature = "actix-web")]
+#[doc(no_inline)]
+pub use crate::web::{admin_routes, host_routes};
 #[doc(no_inline)]
 pub use crate::{
-    ApplyContext, BecameFollower, BecameLeader, BlockingRuntime, DesiredMembership, Digest, GroupError, GroupId,
-    GroupOptions, HostBuilder, LocalCluster, LogIndex, Metrics, NodeId, QueryContext, RaftAdmin, RaftHandle, RaftHost,
-    ReadError, Stamped, StateMachine, View, WriteError, check_on_disk,
-    client::{DeliveryOptions, FollowError, RaftClient},
+    ApplyContext, HostBuilder, LocalCluster, RaftAdmin, RaftClient, RaftHandle, RaftHost, ReadError, StateMachine,
+    WriteError,
+    client::{DeliveryOptions, FollowError},
     collections::{
         AskOutbox, Compacted, Delivery, Feed, FeedEvent, FeedPage, Outbox, OutboxFull, OutboxStep, Retry, Timers,
     },
-    handle::{Ask, Call},
+    group::{DesiredMembership, GroupId, LeaseReadSettings, LeaseReadsChange, LogIndex, NodeId},
+    handle::{Ask, BecameFollower, BecameLeader, Call, Metrics},
+    host::{GroupError, GroupOptions},
     messages::{Answer, Update},
     replicated_actor,
+    state_machine::{BlockingRuntime, Digest, QueryContext, Stamped, View, check_on_disk},
 };

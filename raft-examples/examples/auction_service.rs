@@ -12,7 +12,6 @@ use std::time::Duration;
 use actix::Message;
 use actix_web::web::{self, Json, Path};
 use actix_web::{Result, error::ErrorBadRequest};
-use raft_actor::Digest;
 use raft_actor::prelude::*;
 use raft_actor_server::Server;
 use serde::{Deserialize, Serialize};

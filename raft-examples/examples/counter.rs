@@ -7,7 +7,7 @@ use std::error::Error;
 use std::time::Instant;
 
 use futures_util::future::try_join_all;
-use raft_actor::{ApplyContext, LocalCluster, StateMachine};
+use raft_actor::prelude::*;
 use serde::{Deserialize, Serialize};
 
 /// The state machine. Each node has a copy of it.
@@ -44,9 +44,9 @@ async fn main() -> Result<(), Box<dyn Error>> {
         let raft = cluster.node(client % 3 + 1);
         async move {
             for _ in 0..10 {
-                raft.write(1).await?;
+                raft.apply_once(1).await?;
             }
-            Ok::<_, raft_actor::WriteError>(())
+            Ok::<_, WriteError>(())
         }
     });
     try_join_all(writes).await?;
@@ -59,7 +59,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
     println!("node {leader} is stopped ...");
     cluster.stop(leader).await;
     let survivor = cluster.node(leader % 3 + 1);
-    println!("... and the others go on counting: {}", survivor.write(1).await?);
+    println!("... and the others go on counting: {}", survivor.apply_once(1).await?);
     cluster.shutdown().await;
     Ok(())
 }

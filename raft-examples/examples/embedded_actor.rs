@@ -6,7 +6,7 @@ use std::error::Error;
 use std::time::Duration;
 
 use actix::prelude::*;
-use raft_actor::{ApplyContext, BecameFollower, BecameLeader, LocalCluster, RaftHandle, StateMachine};
+use raft_actor::prelude::*;
 use serde::{Deserialize, Serialize};
 
 /// The state machine: the number of the worker that did each job, in the same order on every node.

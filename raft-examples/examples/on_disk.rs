@@ -8,9 +8,9 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use raft_actor::transport::LocalNetwork;
-use raft_actor::{HostBuilder, RaftHandle, RaftHost};
+use raft_actor::prelude::*;
 use raft_examples::accounts::{Accounts, Deposit};
+use raft_transport::LocalNetwork;
 
 /// Starts the only node of a cluster. Returns the node, and a counter of the deposits that it applies.
 async fn start(host: HostBuilder, place: &Path) -> Result<(RaftHandle<Accounts>, Arc<AtomicU64>), Box<dyn Error>> {
@@ -48,7 +48,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
     println!("... it holds {balance:?}, with {} deposits applied again", applied.load(Ordering::Relaxed));
     let answer = raft.write_once("till-7", 1, deposit(100)).await?;
     println!("the till, which has lost the answer, asks again: it came to {answer}");
-    raft.write(deposit(1)).await?;
+    raft.apply_once(deposit(1)).await?;
     println!("and one more: {:?}", raft.read("alice".to_owned()).await?);
     raft.shutdown().await;
     Ok(())

@@ -8,6 +8,7 @@
 use std::error::Error;
 
 use futures_util::future::try_join_all;
+use raft_actor::prelude::*;
 use raft_examples::kv::state_machine::{Command, Kv, Outcome, Query};
 use raft_transport::RemoteClient;
 use raft_transport::client::RemoteError;
@@ -18,7 +19,7 @@ const STEPS: u64 = 10;
 /// Sets a key to 1, 2, 3, ... and prints its previous value each time. No write is lost, and none is applied twice.
 async fn count(kv: RemoteClient<Kv>, key: String) -> Result<(), RemoteError> {
     for step in 1..=STEPS {
-        let outcome = kv.write(Command::Put { key: key.clone(), value: step.to_string() }).await?;
+        let outcome = kv.apply_once(Command::Put { key: key.clone(), value: step.to_string() }).await?;
         if let Outcome::Done { index, previous } = outcome {
             println!("{key} = {step} (entry {index}, before that {})", previous.as_deref().unwrap_or("nothing"));
         }

@@ -8,7 +8,7 @@ use std::error::Error;
 use std::io::BufRead;
 use std::time::Duration;
 
-use raft_actor::{ApplyContext, RaftHost, StateMachine};
+use raft_actor::prelude::*;
 use raft_transport::Tcp;
 use serde::{Deserialize, Serialize};
 
@@ -61,7 +61,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
         tokio::select! {
             line = lines.recv() => match line {
                 // A long timeout, because the other nodes may not have been started yet.
-                Some(line) => raft.with_timeout(Duration::from_secs(60)).write(format!("{id}: {line}")).await?,
+                Some(line) => raft.with_timeout(Duration::from_secs(60)).apply_once(format!("{id}: {line}")).await?,
                 None => break,
             },
             changed = status.changed() => { changed?; }

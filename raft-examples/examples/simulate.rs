@@ -5,7 +5,7 @@
 use std::collections::HashSet;
 use std::time::Duration;
 
-use raft_actor::{ApplyContext, StateMachine};
+use raft_actor::prelude::*;
 use raft_simulator::{Failure, Faults, Report, Request, SimCluster, SimRng};
 use serde::{Deserialize, Serialize};
 

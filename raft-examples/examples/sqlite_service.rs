@@ -11,6 +11,7 @@ use axum::http::StatusCode;
 use axum::middleware::map_request_with_state;
 use axum::routing::get;
 use axum::{Json, Router};
+use raft_actor::prelude::*;
 use raft_actor_server::{Role, RunningNode, Server};
 use raft_actor_sqlite::{Sqlite, Statement, Value};
 
@@ -21,7 +22,7 @@ type Reply<T> = Result<T, (StatusCode, String)>;
 
 async fn write_note(node: Node, Path(title): Path<String>, text: String) -> Reply<()> {
     let replace = Statement::new("REPLACE INTO notes VALUES (?, ?)").bind(title).bind(text);
-    node.raft().write(vec![replace]).await.map_err(status(503))?.map(drop).map_err(status(409))
+    node.raft().apply_once(vec![replace]).await.map_err(status(503))?.map(drop).map_err(status(409))
 }
 
 async fn read_note(node: Node, Path(title): Path<String>) -> Reply<Json<Value>> {

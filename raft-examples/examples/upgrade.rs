@@ -6,7 +6,7 @@ use std::error::Error;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 
-use raft_actor::{ApplyContext, LocalCluster, RaftHandle, StateMachine, WriteError};
+use raft_actor::prelude::*;
 use serde::{Deserialize, Serialize};
 
 /// The state machine: the stock of a shop.
@@ -54,7 +54,7 @@ impl StateMachine for Stock {
 /// Takes 100 pieces. Once all nodes understand `TakeUpTo`, takes what is left if the stock has fewer.
 async fn take(raft: &RaftHandle<Stock>) -> Result<u64, WriteError> {
     let is_known_to_all = raft.version() >= 2;
-    raft.write(if is_known_to_all { Command::TakeUpTo(100) } else { Command::Take(100) }).await
+    raft.apply_once(if is_known_to_all { Command::TakeUpTo(100) } else { Command::Take(100) }).await
 }
 
 #[actix_rt::main]
@@ -70,7 +70,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
         cluster.stop(id).await;
         cluster.restart(id).await?;
     }
-    cluster.node(1).watch().wait_for(|status| status.commands_version == 2).await?;
+    cluster.node(1).wait_for_version(2).await?;
     println!("all nodes know the new command: took {} pieces", take(cluster.node(1)).await?);
     cluster.shutdown().await;
     Ok(())

@@ -13,7 +13,7 @@
 use std::collections::BTreeMap;
 
 use actix_web::{App, HttpResponse, HttpServer, Result, web};
-use raft_actor::{ApplyContext, RaftHandle, RaftHost, StateMachine, web::admin_routes};
+use raft_actor::prelude::*;
 use raft_transport::Tcp;
 use serde::{Deserialize, Serialize};
 
@@ -39,7 +39,7 @@ impl StateMachine for Seats {
 
 async fn reserve(raft: RaftHandle<Seats>, path: web::Path<(u32, String)>) -> Result<HttpResponse> {
     let (seat, guest) = path.into_inner();
-    let holder = raft.write((seat, guest.clone())).await?; // 503 if no majority answers in time
+    let holder = raft.apply_once((seat, guest.clone())).await?; // 503 if no majority answers in time
     let taken = format!("{holder} has seat {seat}\n");
     Ok(if holder == guest { HttpResponse::Ok().body("reserved\n") } else { HttpResponse::Conflict().body(taken) })
 }

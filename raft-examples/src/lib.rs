@@ -5,6 +5,7 @@
 //! `redb`) is a state machine that keeps its state in a database. The smaller programs are in `examples/`.
 #![forbid(unsafe_code)]
 #![warn(missing_docs)]
+#![cfg_attr(docsrs, feature(doc_cfg))]
 
 #[cfg(feature = "redb")]
 pub mod accounts;
@@ -52,3 +53,7 @@ struct DatabasesGuideDoctests;
 #[cfg(doctest)]
 #[doc = include_str!("../../docs/guide/EMBEDDING.md")]
 struct EmbeddingGuideDoctests;
+
+#[cfg(doctest)]
+#[doc = include_str!("../../docs/guide/ENTITIES.md")]
+struct EntitiesGuideDoctests;

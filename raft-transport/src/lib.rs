@@ -1,8 +1,11 @@
 //! Connects the hosts and clients of raft-actor across machines.
 //!
-//! [`Tcp`] carries messages over TCP connections; `docs/internals/WIRE.md` describes the bytes. [`LocalNetwork`] connects hosts
-//! within one process. Neither of them interprets the messages. [`RemoteClient`] uses a cluster from a service that runs
-//! no node.
+//! [`Tcp`] carries messages over TCP connections; [WIRE](raft_actor::manual::internals::wire) describes the bytes.
+//! [`LocalNetwork`] connects hosts within one process. Neither of them interprets the messages. [`RemoteClient`] uses a
+//! cluster from a service that runs no node.
+//!
+//! The guide shows how to [start a node with `Tcp`](raft_actor::manual::guide::embedding), and how to
+//! [connect a client](raft_actor::manual::guide::clients#a-client-without-a-node).
 //!
 //! | feature | adds |
 //! |---|---|
@@ -10,6 +13,7 @@
 //! | `sim` | the module `sim`, which is another name for the package `raft-simulator` |
 #![forbid(unsafe_code)]
 #![warn(missing_docs)]
+#![cfg_attr(docsrs, feature(doc_cfg))]
 
 mod backoff;
 pub mod client;
@@ -31,10 +35,12 @@ pub mod tls;
 #[path = "tls/absent.rs"]
 mod tls;
 
+#[doc(inline)]
 pub use client::{ClientOptions, RemoteClient};
 pub use raft_actor::transport::{LocalNetwork, LocalTransport};
 #[cfg(feature = "sim")]
 pub use raft_simulator as sim;
+#[doc(inline)]
 pub use tcp::{Tcp, TcpCounterKind, TcpCounters, TcpOptions};
 
 // The former name.

@@ -45,9 +45,11 @@
 //! | add and remove hosts, back up and restore | [`EntityAdmin`] |
 //! | test them | [`LocalEntityCluster`] |
 //!
-//! `docs/guide/ENTITIES.md` of the repository has the guarantees, and `docs/internals/SHARDING.md` the design.
+//! [ENTITIES](raft_actor::manual::guide::entities) has the guarantees, and
+//! [SHARDING](raft_actor::manual::internals::sharding) the design.
 #![forbid(unsafe_code)]
 #![warn(missing_docs)]
+#![cfg_attr(docsrs, feature(doc_cfg))]
 
 mod admin;
 mod backup;

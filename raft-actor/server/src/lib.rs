@@ -3,12 +3,12 @@
 //!
 //! ```no_run
 //! use actix_web::web::{self, Json};
-//! use raft_actor::RaftHandle;
+//! use raft_actor::prelude::*;
 //! use raft_actor_server::Server;
 //! # use raft_actor::test_counter::Counter;
 //!
 //! async fn add(raft: RaftHandle<Counter>, Json(amount): Json<u64>) -> actix_web::Result<Json<u64>> {
-//!     Ok(Json(raft.write(amount).await?))
+//!     Ok(Json(raft.apply_once(amount).await?))
 //! }
 //!
 //! fn main() -> std::process::ExitCode {
@@ -17,9 +17,10 @@
 //! ```
 //!
 //! `counter dev` then runs a cluster of three in one process, and `counter node` runs one node of a real cluster. Begin with
-//! [`Server`], or with `docs/guide/SERVICES.md` of the repository.
+//! [`Server`], or with [SERVICES](raft_actor::manual::guide::services).
 #![forbid(unsafe_code)]
 #![warn(missing_docs)]
+#![cfg_attr(docsrs, feature(doc_cfg))]
 
 // `server` is the builder. It reads the `config`, and erases the application's types into an `application`. The commands `dev`
 // and `node` start nodes in a `node_slot` each, and `serve` runs their HTTP servers and `tasks` until a signal comes.

@@ -1,7 +1,7 @@
 //! Simulates whole clusters of raft-actor: the real actors, on a network, disks and clocks that a seed determines.
 //!
 //! [`SimCluster`] runs clusters with random faults, or as a script says. The same seed gives the same run on every
-//! machine. `docs/guide/SIMULATION.md` explains how to test a state machine with it.
+//! machine. [SIMULATION](raft_actor::manual::guide::simulation) explains how to test a state machine with it.
 //!
 //! | to see | read |
 //! |---|---|
@@ -20,6 +20,7 @@
 //! | what must hold at every event | `invariant_checks`, which calls [`checker`], [`oracle`] and [`replay`] |
 #![forbid(unsafe_code)]
 #![warn(missing_docs)]
+#![cfg_attr(docsrs, feature(doc_cfg))]
 
 pub mod checker;
 pub mod durable;

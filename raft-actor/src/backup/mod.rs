@@ -3,8 +3,9 @@
 //! [`RaftAdmin::stream_backup`](crate::RaftAdmin::stream_backup) returns a [`BackupStream`], which is a [`Read`](std::io::Read). It holds
 //! the state at one moment after the call, with the sessions of clients. [`BackupWriter`] stores it in a file and checks
 //! every byte. [`restore`] turns the file into the data directory of a node that begins a new cluster alone.
-//! `docs/operate/RECOVERY.md` says when to do what, and `docs/internals/DISK_FORMAT.md` describes the file. `raftctl backup` and
-//! `raftctl restore` do the same from a terminal.
+//! [RECOVERY](crate::manual::operate::recovery) says when to do what, and
+//! [DISK_FORMAT](crate::manual::internals::disk_format) describes the file. `raftctl backup` and `raftctl restore` do
+//! the same from a terminal.
 //!
 //! ```
 //! use raft_actor::backup::{BackupFile, BackupWriter, NewCluster, restore};

@@ -27,10 +27,12 @@ pub use follow::{FeedBatch, FollowError};
 use worker::Worker;
 
 /// Uses a replicated state machine: through a [`RaftHandle`](crate::RaftHandle) of any member, or through the
-/// `RemoteClient` of the crate `raft-transport`. Code that takes an `impl RaftClient<S>` works with both, and in the
-/// simulator.
+/// `RemoteClient` of the crate `raft-transport`.
 ///
-/// `docs/guide/ACTORS.md` shows how the parts work together.
+/// Code that takes an `impl RaftClient<S>` works with both, and in the simulator. The table
+/// [Which call to use](crate#which-call-to-use) compares the methods.
+///
+/// [ACTORS](crate::manual::guide::actors) shows how the parts work together.
 pub trait RaftClient<S: StateMachine>: Clone + Send + Sync + 'static {
     /// Why a command has no response.
     type WriteError: RequestError;
@@ -38,7 +40,22 @@ pub trait RaftClient<S: StateMachine>: Clone + Send + Sync + 'static {
     type ReadError: RequestError;
 
     /// Replicates a command and applies it **once**: until the timeout, it is repeated in a session as often as
-    /// necessary. The command is sent even if the future is never polled.
+    /// necessary. The command is sent even if the future is never polled, but a handle repeats it only while you await it.
+    ///
+    /// # Errors
+    /// The outcome can still be unknown, for example after the timeout. Each call is a new command, so check
+    /// [`maybe_applied`](RequestError::maybe_applied) before you call again.
+    ///
+    /// ```
+    /// use raft_actor::prelude::*;
+    /// # use raft_actor::test_counter::Counter;
+    /// # #[actix_rt::main]
+    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// # let cluster = LocalCluster::<Counter>::start(3).await?;
+    /// assert_eq!(cluster.node(1).apply_once(5).await?, 5); // added once, even if the leader dies meanwhile
+    /// # Ok(())
+    /// # }
+    /// ```
     fn apply_once(&self, command: S::Command) -> BoxFuture<'static, Result<S::Response, Self::WriteError>> {
         #[expect(deprecated, reason = "implementations provide the method under its former name")]
         self.write(command)
@@ -161,8 +178,8 @@ pub trait RaftClient<S: StateMachine>: Clone + Send + Sync + 'static {
     /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
     /// # let cluster = LocalCluster::<Counter>::start(3).await?;
     /// let waiter = actix_rt::spawn(cluster.node(2).wait_for((), |sum| *sum >= 10));
-    /// cluster.node(1).write(5).await?;
-    /// cluster.node(3).write(7).await?;
+    /// cluster.node(1).apply_once(5).await?;
+    /// cluster.node(3).apply_once(7).await?;
     /// assert_eq!(waiter.await??, 12);
     /// # Ok(())
     /// # }

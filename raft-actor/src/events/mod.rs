@@ -6,7 +6,7 @@
 //! a listener. Without a listener, an event costs one check of a flag, and no buffer exists. To observe changes without
 //! loss, [subscribe](crate::RaftAdmin::subscribe) instead.
 //!
-//! An event serializes as one flat JSON object; docs/reference/EVENTS.md lists them.
+//! An event serializes as one flat JSON object; [EVENTS](crate::manual::reference::events) lists them.
 
 use std::collections::{BTreeMap, BTreeSet};
 

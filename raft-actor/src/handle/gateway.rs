@@ -95,6 +95,8 @@ impl<S: HandlesQuery<Q>, Q: Message> Handler<Ask<Q>> for Gateway<S> {
 /// Message to a [`Gateway`]: replicate and apply this command. The answer is that of
 /// [`RaftHandle::write`](super::RaftHandle::write).
 ///
+/// Unlike [`Call`], it uses no session, so it is not retried if the leader fails.
+///
 /// ```
 /// use raft_actor::Write;
 /// # use raft_actor::{LocalCluster, test_counter::Counter};

@@ -43,6 +43,8 @@ mod tests;
 pub use crate::callers::{
     MembershipError, QueueLimits, ReadError, StopReason, TakeSnapshotError, TransferError, WriteError,
 };
+pub use crate::latency::{Latencies, Latency};
+pub use crate::metrics::Metrics;
 pub use admin::RaftAdmin;
 pub use conflict::{Conflict, ConflictReason};
 pub use events::{BecameCandidate, BecameFollower, BecameLeader, NodeStopped, RaftEvent};

@@ -26,13 +26,15 @@ use crate::state_machine::StateMachine;
 use crate::state_machine::views::Consistency;
 use crate::state_machine::{ReadRequests, WriteRequests};
 
-/// The handle of a running node. An application writes and reads through it. It is cheap to clone, `Send` and `Sync`.
-/// The node runs as long as at least one handle of it exists.
+/// The handle of a running node. An application writes and reads through it.
+///
+/// A handle is cheap to clone, `Send` and `Sync`. The node runs as long as at least one handle of it exists.
 ///
 /// The futures work on any runtime, because they contain no timer and spawn no task. The node enforces the deadlines.
 ///
-/// Typed messages, waiting reads, outboxes and feeds are methods of [`RaftClient`](crate::RaftClient), which a remote
-/// client has, too.
+/// Change the state with [`apply_once`](crate::RaftClient::apply_once), and read it with [`read`](Self::read). The table
+/// [Which call to use](crate#which-call-to-use) has the other jobs. Many calls are methods of the trait
+/// [`RaftClient`](crate::RaftClient), which the [prelude](crate::prelude) imports.
 ///
 /// The examples use the `Counter` of [`StateMachine`].
 #[must_use = "the node runs as long as there is a handle"]

@@ -176,6 +176,8 @@ impl<S: StateMachine> fmt::Debug for Session<S> {
 
 impl<S: StateMachine> RaftHandle<S> {
     /// Opens a session, whose commands are applied exactly once. It costs nothing until the first command.
+    ///
+    /// Most programs need no session of their own, because [`apply_once`](crate::RaftClient::apply_once) uses the node's.
     #[must_use]
     pub fn session(&self) -> Session<S> {
         Session::new(self.clone())

@@ -38,16 +38,19 @@ pub struct Status {
     /// [`GroupOptions::quiesce_after`](crate::GroupOptions::quiesce_after).
     pub rests: bool,
     /// Whether the log was damaged and is still being repaired by the peers. Until it is complete, this node has no
-    /// vote, and its copies of entries do not count towards a majority. See docs/operate/RECOVERY.md.
+    /// vote, and its copies of entries do not count towards a majority. See
+    /// [RECOVERY](crate::manual::operate::recovery).
     pub damaged: bool,
     /// The committed entry that this node's build cannot decode, if there is one. The node's state machine then applies
-    /// nothing any more. Such a node still votes and stores the log, but it does not lead. See docs/operate/UPGRADING.md.
+    /// nothing any more. Such a node still votes and stores the log, but it does not lead. See
+    /// [UPGRADING](crate::manual::operate::upgrading).
     pub cannot_apply: Option<UndecodableEntry>,
     /// Whether this node was removed from the group, as far as it knows. A node that was away learns this from other members
     /// within a few seconds.
     pub was_removed: bool,
     /// How much space the disk of this node has for more entries. With `Low` and `Full`, the node takes no commands, and
-    /// leads only if no other voter can. In JSON `enough`, `low` or `full`. See docs/operate/OPERATING.md.
+    /// leads only if no other voter can. In JSON `enough`, `low` or `full`. See
+    /// [OPERATING](crate::manual::operate::operating).
     #[serde(serialize_with = "serialize_disk_space")]
     pub disk_room: DiskSpace,
     /// The version of commands that the group uses, as far as this node has applied the log. See
@@ -88,7 +91,7 @@ pub struct Status {
     #[serde(rename = "longest_silence_ms", serialize_with = "serialize_millis")]
     pub longest_silence: Duration,
     /// The disks, state machines and links of the group that delay entries by 100 ms or more. Only a leader knows of links.
-    /// The JSON leaves out an empty list. See docs/operate/SLOW.md.
+    /// The JSON leaves out an empty list. See [SLOW](crate::manual::operate::slow).
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub slow: Vec<Slowness>,
     /// The members whose states differed from the others in the last [check](super::RaftAdmin::check_state) that compared

@@ -51,6 +51,7 @@ mod start_group;
 mod thread_placement;
 mod threads;
 
+pub use crate::busy_poll::busy_poll;
 pub use crate::handle::disk_check::DiskCheckError;
 #[cfg(feature = "explore")]
 #[doc(hidden)]

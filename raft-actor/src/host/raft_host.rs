@@ -25,7 +25,8 @@ use crate::state_machine::StateMachine;
 ///
 /// Each group is a Raft cluster of its own, with its own leader, log and state machine. The state machines may have
 /// different types. The groups of a host share its log (one sync for everything that was written meanwhile), one
-/// connection to each peer, and its [threads](crate::Placement::group_threads). `docs/guide/GROUPS.md` describes the costs.
+/// connection to each peer, and its [threads](crate::Placement::group_threads). [GROUPS](crate::manual::guide::groups)
+/// describes the costs.
 ///
 /// A `RaftHost` is cheap to clone, `Send` and `Sync`. The host runs as long as there is a handle of it or of one of its
 /// groups.

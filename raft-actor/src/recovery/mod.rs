@@ -1,7 +1,7 @@
 //! Looks at the data of a stopped node, and lets a node serve alone after a majority was lost for good.
 //!
 //! These functions work on the files of a node that does not run. They do not know the state machine. `raftctl inspect`
-//! and `raftctl recover` call them, and `docs/operate/RECOVERY.md` says when to use which.
+//! and `raftctl recover` call them, and [RECOVERY](crate::manual::operate::recovery) says when to use which.
 //!
 //! | file | what it is about |
 //! |---|---|

@@ -72,9 +72,10 @@ pub use view::View;
 ///
 /// Commands, responses, queries and answers travel between nodes as MessagePack with named fields, so a field with
 /// `#[serde(default)]` can be added later. Every value that serde can read back is restored exactly, including
-/// `Some(None)` and `Some(())`; see `docs/reference/STATE_MACHINE_DETAILS.md`. A command that cannot be read back, or is nested deeper
-/// than 4 096 levels, is refused with [`BadRequest`](crate::WriteError::BadRequest) before it reaches the log. Every
-/// member applies a command as it was decoded from the log, even the node that encoded it.
+/// `Some(None)` and `Some(())`; see [STATE_MACHINE_DETAILS](crate::manual::reference::state_machine_details). A command
+/// that cannot be read back, or is nested deeper than 4 096 levels, is refused with
+/// [`BadRequest`](crate::WriteError::BadRequest) before it reaches the log. Every member applies a command as it was
+/// decoded from the log, even the node that encoded it.
 ///
 /// # Panics
 /// A panic in `apply` stops the group on this node, and the error names the index of the entry. The command stays in
@@ -407,7 +408,8 @@ impl ApplyContext<'_> {
 
     /// Returns the version of commands that the group uses at this command: the lowest that its members
     /// [understood](StateMachine::version) when the leader last raised it. It is the same on all members and never
-    /// falls. It is 0 in a new group until all members have connected to the leader.
+    /// falls. The first command of a new group waits for the members' versions, for half an election timeout at most.
+    /// If a member has not answered by then, the version is 0 until all members have answered.
     ///
     /// So `apply` may do something else with an existing command from a version on:
     ///

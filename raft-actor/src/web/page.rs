@@ -124,7 +124,8 @@ impl PageOptions {
     }
 
     /// Lets the page offer actions on nodes, such as stopping them. The application serves the actions at this path,
-    /// relative to the page: docs/reference/HTTP.md describes those of `raft-kv`. By default, the page is read-only.
+    /// relative to the page: [HTTP](crate::manual::reference::http) describes those of `raft-kv`. By default, the page
+    /// is read-only.
     #[must_use]
     pub fn actions(mut self, path: &'static str) -> Self {
         self.actions = Some(path);

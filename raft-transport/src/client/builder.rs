@@ -41,7 +41,7 @@ impl<S: StateMachine> ClientBuilder<S> {
     }
 
     /// Encrypts the connection, and checks that a node of the cluster is at its other end. The certificate has to name a
-    /// client of the cluster, or a node.
+    /// client of the cluster, or a node. Needs the feature `tls`.
     #[cfg(feature = "tls")]
     #[must_use]
     pub fn tls(mut self, tls: Tls) -> Self {

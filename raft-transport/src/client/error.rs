@@ -211,7 +211,7 @@ pub enum AttemptError {
     /// The node does not accept this client.
     #[error("refused: {0}")]
     Refused(Refusal),
-    /// The connection could not be encrypted, or one side does not accept the certificate of the other.
+    /// The connection could not be encrypted, or one side does not accept the certificate of the other (feature `tls`).
     #[cfg(feature = "tls")]
     #[error(transparent)]
     Tls(TlsProblem),

@@ -80,8 +80,8 @@ const FRAME_OVERHEAD_BYTES: u32 = 4096;
 /// clones share one connection and one session.
 ///
 /// Each command is applied **once**. Whatever happens on the way, the client repeats it within its session until the
-/// deadline. [`without_session`](RemoteClient::without_session) switches that off. `docs/guide/CLIENTS.md` explains the
-/// guarantees.
+/// deadline. [`without_session`](RemoteClient::without_session) switches that off.
+/// [CLIENTS](raft_actor::manual::guide::clients) explains the guarantees.
 ///
 /// Typed messages, waiting reads, outboxes and feeds are methods of [`RaftClient`](raft_actor::RaftClient).
 ///
@@ -89,13 +89,14 @@ const FRAME_OVERHEAD_BYTES: u32 = 4096;
 /// kind, and ends with it. Its futures can be awaited on any runtime.
 ///
 /// ```no_run
+/// use raft_actor::prelude::*;
 /// use raft_transport::RemoteClient;
 /// # use raft_actor::test_counter::Counter;
 ///
 /// # async fn example() -> Result<(), Box<dyn std::error::Error>> {
 /// let nodes = ["10.0.0.1:7101", "10.0.0.2:7101", "10.0.0.3:7101"];
 /// let counter = RemoteClient::<Counter>::connect("counters", nodes).await?;
-/// let sum = counter.write(5).await?; // added once, even if the leader dies meanwhile
+/// let sum = counter.apply_once(5).await?; // added once, even if the leader dies meanwhile
 /// assert!(counter.read(()).await? >= sum);
 /// # Ok(())
 /// # }

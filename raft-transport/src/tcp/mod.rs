@@ -153,7 +153,7 @@ impl Tcp {
     }
 
     /// Encrypts the connections, and checks which nodes and clients are at their other ends. The certificate has to name
-    /// this node.
+    /// this node. Needs the feature `tls`.
     #[cfg(feature = "tls")]
     #[must_use]
     pub fn tls(mut self, tls: Tls) -> Self {

@@ -1,11 +1,12 @@
-//! Encrypts the connections between nodes and those of clients, with a certificate on both sides.
+//! Encrypts the connections between nodes and those of clients, with a certificate on both sides (feature `tls`).
 //!
 //! [`Tls`] holds the certificate of one node or client. Give it to [`Tcp::tls`](crate::Tcp::tls) and
 //! [`ClientBuilder::tls`](crate::client::ClientBuilder::tls). All connections use TLS 1.3.
 //!
 //! A certificate says in its [name](CertificateName) which node its holder is. Both sides compare that with what the other
 //! side says in the handshake of the protocol, so a node cannot act as another one, and a client cannot act as a node.
-//! `docs/operate/SECURITY.md` shows how to create certificates and how a running cluster changes to TLS.
+//! [SECURITY](raft_actor::manual::operate::security) shows how to create certificates and how a running cluster changes
+//! to TLS.
 //!
 //! | file | content |
 //! |---|---|

@@ -37,6 +37,11 @@ fn has_anchor(page: &str, anchor: &str) -> bool {
         || headings.any(|heading| heading.to_lowercase().replace(' ', "-").chars().filter(is_kept).eq(anchor.chars()))
 }
 
+/// Splits a line of the form `[label]: link`.
+pub(crate) fn link_definition(line: &str) -> Option<(&str, &str)> {
+    line.strip_prefix('[')?.split_once("]: ")
+}
+
 #[test]
 fn links_and_anchors_resolve() {
     let mut broken = Vec::new();
@@ -44,7 +49,8 @@ fn links_and_anchors_resolve() {
         let own = workspace().join(&page.path);
         let links =
             prose_lines(&page.text).flat_map(|line| line.split("](").skip(1)).filter_map(|rest| rest.split_once(')'));
-        for (link, _) in links.filter(|(link, _)| !link.contains("://")) {
+        let definitions = prose_lines(&page.text).filter_map(link_definition).map(|(_, link)| link);
+        for link in links.map(|(link, _)| link).chain(definitions).filter(|link| !link.contains("://")) {
             let (file, anchor) = link.split_once('#').unwrap_or((link, ""));
             let target = if file.is_empty() { own.clone() } else { own.with_file_name(file) };
             if !target.exists() || !has_anchor(&std::fs::read_to_string(target).unwrap_or_default(), anchor) {

@@ -101,6 +101,14 @@ fn dependencies_have_allowed_licences_and_readme_names_the_exceptions() {
     assert_none(violations(&dependencies, section), "replace these packages, or allow them here and in the README");
     for exception in EXCEPTIONS {
         assert!(dependencies.contains_key(&exception), "{exception:?} is not used; remove it here and in the README");
+        for package in list(&metadata["packages"]) {
+            if dependencies[&exception].iter().any(|user| package["name"] == *user) {
+                let path = package["manifest_path"].as_str().expect("a path").replace("Cargo.toml", "README.md");
+                let (own, (name, licence)) = (read(&path), exception);
+                let is_named = own.contains(&format!("`{name}`")) && own.contains(licence.trim_end_matches('+'));
+                assert!(is_named, "{path} does not say that {name} is under {licence}");
+            }
+        }
     }
     let is_used = |name| dependencies.keys().any(|(package, _)| *package == name);
     assert!(is_used("openraft") && is_used("cc") && !is_used("proptest"), "optional and build, but not for tests");

@@ -1,4 +1,4 @@
-//! The disk of one machine, simulated in memory, for simulations and tests.
+//! The disk of one machine, simulated in memory, for simulations and tests (feature `sim`).
 //!
 //! It behaves as badly as a working disk may. Written bytes go to the page cache, which survives the end of a process
 //! but not a crash of the machine. Such a crash loses any subset of the 512-byte sectors that were not synced. Of the

@@ -13,8 +13,8 @@
 //!
 //! All writes that queue up during a sync form the next *batch*. It is written at once, with one sync for all groups
 //! and their hard states. A batch is written only after the sync of the previous one. This allows [opening](Wal::open)
-//! to distinguish damage from a *torn tail*, which is the rest of an interrupted write. `docs/internals/DISK_FORMAT.md` describes
-//! the format and the guarantees.
+//! to distinguish damage from a *torn tail*, which is the rest of an interrupted write.
+//! [DISK_FORMAT](crate::manual::internals::disk_format) describes the format and the guarantees.
 //!
 //! | file | what it is about |
 //! |---|---|

@@ -10,8 +10,8 @@ pub struct WalOptions {
     /// [`LogError::Damaged`](crate::log_storage::LogError::Damaged).
     pub create: bool,
     /// Whether to repair a log with damage in the middle: it is cut there and marked, so that the other voters of its
-    /// groups restore what was lost (`docs/operate/RECOVERY.md`). If this is unset or a repair is impossible, opening such a log
-    /// fails with [`LogError::Damaged`](crate::log_storage::LogError::Damaged).
+    /// groups restore what was lost ([RECOVERY](crate::manual::operate::recovery)). If this is unset or a repair is
+    /// impossible, opening such a log fails with [`LogError::Damaged`](crate::log_storage::LogError::Damaged).
     pub repair: bool,
 }
 

@@ -1,4 +1,4 @@
-//! State machines that keep their state on a disk of their own. `docs/guide/STATE_MACHINES.md` describes them.
+//! State machines that keep their state on a disk of their own. `docs/reference/ON_DISK.md` has their contract.
 //!
 //! Such a state machine stores the effects of a batch of commands in one transaction with the [`records`] that the
 //! framework needs after a restart.
@@ -23,6 +23,9 @@ pub use contract::check_on_disk;
 pub(crate) use records::StoredRecordTracker;
 
 /// Storage of a state machine that keeps its state in a database or in files of its own.
+///
+/// [DATABASES](crate::manual::guide::databases) is the guide, and [ON_DISK](crate::manual::reference::on_disk) has the
+/// whole contract.
 ///
 /// Commands take effect in transactions, one for each batch: [`apply`] and [`load`] begin a transaction if none is
 /// open, and [`commit`](OnDisk::commit) ends it. The transaction also contains the framework's [`Records`]: the last

@@ -1,0 +1,90 @@
+// Shows the folder `docs` of the repository in the API documentation, with an empty module for each page.
+//
+// Only rustdoc reads the pages, so they cost a build nothing. It reads them through the symbolic link `raft-actor/docs`,
+// which `cargo package` follows, and which a checkout on Windows may lack. The code blocks are no doctests here: the
+// `lib.rs` of a package that has their dependencies includes each page for that.
+
+//! The guide, the pages for operators, and the reference.
+//!
+#![cfg_attr(all(doc, unix, not(doctest)), doc = include_str!("../../docs/README.md"))]
+#![cfg_attr(doc, doc = concat!("\n<script data-page='README.md'>", include_str!("links.js"), "</script>"))]
+#![allow(missing_docs, reason = "only rustdoc sees the pages")]
+
+/// The module must have the name of the file in lower case, because `links.js` relies on that.
+macro_rules! page {
+    ($module:ident, $path:literal) => {
+        #[cfg_attr(all(doc, unix, not(doctest)), doc = include_str!(concat!("../../docs/", $path)))]
+        #[cfg_attr(doc, doc = concat!("\n<script data-page='", $path, "'>", include_str!("links.js"), "</script>"))]
+        pub mod $module {}
+    };
+}
+
+/// How to write an application.
+///
+/// If you are new, read these pages in order: [a counter](guide::start), [a replicated actor](guide::actors),
+/// [a service](guide::services), [a cluster](guide::cluster), and [entities](guide::entities).
+pub mod guide {
+    page!(actors, "guide/ACTORS.md");
+    page!(calls, "guide/CALLS.md");
+    page!(changing_actors, "guide/CHANGING_ACTORS.md");
+    page!(clients, "guide/CLIENTS.md");
+    page!(cluster, "guide/CLUSTER.md");
+    page!(compatibility, "guide/COMPATIBILITY.md");
+    page!(databases, "guide/DATABASES.md");
+    page!(embedding, "guide/EMBEDDING.md");
+    page!(entities, "guide/ENTITIES.md");
+    page!(groups, "guide/GROUPS.md");
+    page!(reads, "guide/READS.md");
+    page!(services, "guide/SERVICES.md");
+    page!(simulation, "guide/SIMULATION.md");
+    page!(start, "guide/START.md");
+    page!(state_machines, "guide/STATE_MACHINES.md");
+}
+
+/// How to operate a cluster. Begin with [OPERATING](operate::operating).
+pub mod operate {
+    page!(backups, "operate/BACKUPS.md");
+    page!(failover, "operate/FAILOVER.md");
+    page!(membership, "operate/MEMBERSHIP.md");
+    page!(operating, "operate/OPERATING.md");
+    page!(recovery, "operate/RECOVERY.md");
+    page!(scale, "operate/SCALE.md");
+    page!(security, "operate/SECURITY.md");
+    page!(slow, "operate/SLOW.md");
+    page!(upgrading, "operate/UPGRADING.md");
+}
+
+page!(deploy, "deploy/README.md");
+
+/// Settings, errors, routes, metrics and limits.
+pub mod reference {
+    page!(comparison, "reference/COMPARISON.md");
+    page!(errors, "reference/ERRORS.md");
+    page!(events, "reference/EVENTS.md");
+    page!(glossary, "reference/GLOSSARY.md");
+    page!(http, "reference/HTTP.md");
+    page!(kv, "reference/KV.md");
+    page!(lease_reads, "reference/LEASE_READS.md");
+    page!(metrics, "reference/METRICS.md");
+    page!(on_disk, "reference/ON_DISK.md");
+    page!(outboxes_and_feeds, "reference/OUTBOXES_AND_FEEDS.md");
+    page!(raftctl, "reference/RAFTCTL.md");
+    page!(sessions, "reference/SESSIONS.md");
+    page!(settings, "reference/SETTINGS.md");
+    page!(simulator, "reference/SIMULATOR.md");
+    page!(state_machine_details, "reference/STATE_MACHINE_DETAILS.md");
+    page!(versions, "reference/VERSIONS.md");
+}
+
+/// How the library works, and how it is tested. Begin with [ARCHITECTURE](internals::architecture).
+pub mod internals {
+    page!(architecture, "internals/ARCHITECTURE.md");
+    page!(benchmarks, "internals/BENCHMARKS.md");
+    page!(disk_format, "internals/DISK_FORMAT.md");
+    page!(lab, "internals/LAB.md");
+    page!(protocol, "internals/PROTOCOL.md");
+    page!(sharding, "internals/SHARDING.md");
+    page!(testing, "internals/TESTING.md");
+    page!(verification, "internals/VERIFICATION.md");
+    page!(wire, "internals/WIRE.md");
+}
