@@ -98,6 +98,19 @@ async fn first_command_sees_version_of_founders() {
     cluster.shutdown().await;
 }
 
+#[tokio::test]
+async fn only_a_local_typed_query_needs_no_majority() {
+    let mut cluster = durable_cluster().await;
+    let raft = handle_with_long_timeout(&cluster, 1);
+    raft.call(Set(1, 3_600_000)).await.expect("served");
+    assert_eq!(raft.ask_lease(Pending).await.expect("served"), 1);
+    cluster.stop(2).await;
+    cluster.stop(3).await;
+    assert_eq!(raft.ask_local(Pending).await.expect("served"), 1);
+    assert!(raft.with_timeout(Duration::from_millis(100)).ask_lease(Pending).await.is_err());
+    cluster.shutdown().await;
+}
+
 /// The timer is only in snapshots when all nodes start again, and no client writes afterwards.
 #[tokio::test]
 async fn timer_survives_snapshot_and_restart() {
