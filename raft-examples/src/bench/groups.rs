@@ -3,14 +3,12 @@
 use std::time::{Duration, Instant};
 
 use futures_util::future::{join_all, try_join_all};
-use raft_actor::transport::{LocalNetwork, Transport as _};
-use raft_actor::{GroupOptions, NodeThread, Placement, RaftHandle, RaftHost, Role};
-use raft_transport::Tcp;
+use raft_actor::{GroupOptions, RaftHandle, RaftHost, Role};
 use serde::Serialize;
-use tempfile::TempDir;
 
 use super::cluster::SLOW_TIMING;
 use super::heartbeat_gaps::{HeartbeatGaps, LeaderContact};
+use super::host_setup::HostSetup;
 use super::load::LoadResult;
 use super::options::{LogStorageKind, RaftBench, ThreadLayout, Transport};
 use super::report::Report;
@@ -42,13 +40,11 @@ pub(super) struct IdleRow {
 }
 
 /// The measured hosts, each with a node of every Raft group, and their data directory.
-struct Hosts {
-    /// The threads that all hosts share, if they do.
-    threads: Vec<NodeThread>,
+pub(super) struct PlainGroups {
     hosts: Vec<RaftHost>,
     /// For each Raft group, the handles of its nodes.
     groups: Vec<Vec<RaftHandle<WriteCounter>>>,
-    _directory: TempDir,
+    setup: HostSetup,
 }
 
 /// Creates the groups, measures them while they are idle, and then lets clients write to all of them.
@@ -59,11 +55,9 @@ pub(super) async fn run(
     report: &mut Report,
 ) -> Result<(), BenchError> {
     report.show_progress(&format!("creating {groups} groups"));
-    let mut hosts = Hosts::start(options, threads).await?;
+    let mut hosts = PlainGroups::start(options, threads).await?;
     let (before, begun) = (resource_usage::resident_bytes(), Instant::now());
-    for group in 1..=groups {
-        hosts.create_group(group, options).await?;
-    }
+    hosts.create(groups, options).await?;
     hosts.await_leaders().await?;
     let created_s = begun.elapsed().as_secs_f64();
     report.show_progress("waiting until all rest");
@@ -87,78 +81,58 @@ pub(super) async fn run(
         let mut runs = Vec::new();
         for run in 1..=options.repeat {
             report.show_progress(&format!("{clients} clients, run {run} of {}", options.repeat));
-            let memory = resource_usage::MemoryUsage::watch();
-            let leaders = hosts.await_leaders().await?;
-            let log = leaders[0].log_counts();
-            let log_of = leaders[0].clone();
-            let before = hosts.leader_contacts();
-            let result = match options.threads() {
-                ThreadLayout::One => hosts.run_clients_beside_leaders(&leaders, options, *clients).await?,
-                _ => load::run(&leaders, options, *clients, &ResourceMeter::default()).await?,
-            };
-            let row =
-                Row::new(options, MeasuredSystem::raft_actor(options), *clients, &result, memory.read_peak(), None);
-            let heartbeats = HeartbeatGaps::between(
-                &before,
-                &hosts.leader_contacts(),
-                options.timing(SLOW_TIMING).election_timeout_ms,
-            );
-            runs.push(row.with_heartbeats(heartbeats).with_log(log, log_of.log_counts()));
+            runs.push(hosts.measure(options, *clients).await?);
         }
         report.print_row(&Row::median_of(runs));
     }
-    drop(hosts.groups);
-    join_all(hosts.hosts.iter().map(RaftHost::shutdown)).await;
+    hosts.shutdown().await;
     Ok(())
 }
 
-impl Hosts {
-    async fn start(options: &RaftBench, group_threads: usize) -> Result<Self, BenchError> {
-        let parent = options.data_dir.clone().unwrap_or_else(std::env::temp_dir);
-        let directory = tempfile::Builder::new().prefix("raft-bench-").tempdir_in(parent)?;
-        let threads = match options.threads() {
-            ThreadLayout::Separate | ThreadLayout::Processes => Vec::new(),
-            ThreadLayout::Nodes | ThreadLayout::One => {
-                (0..group_threads).map(|_| NodeThread::spawn("raft-nodes")).collect::<Result<_, _>>()?
-            }
-        };
-        let network = LocalNetwork::default();
-        // Open all ports first, because every host has to know all addresses.
-        let mut builders = Vec::new();
-        for id in 1..=options.nodes() {
-            let builder = RaftHost::builder().node(id).cluster("bench");
-            builders.push(match options.transport {
-                Transport::Local => (format!("local:{id}"), builder.transport(network.transport(id))),
-                Transport::Tcp => {
-                    let transport = Tcp::bind("127.0.0.1:0")?;
-                    (transport.address(), builder.transport(transport))
-                }
-            });
-        }
-        let peers: Vec<(u64, String)> = (1..).zip(builders.iter().map(|(address, _)| address.clone())).collect();
+impl PlainGroups {
+    pub(super) async fn start(options: &RaftBench, group_threads: usize) -> Result<Self, BenchError> {
+        let (setup, founders) = HostSetup::new(options, group_threads)?;
         let mut hosts = Vec::new();
-        for (id, (_, builder)) in (1..).zip(builders) {
-            let placement = Placement::on_threads(&threads).group_threads(group_threads);
-            let builder = builder.peers(peers.clone()).settings(options.settings(SLOW_TIMING));
-            let builder = builder.placement(placement.apply_inline());
-            let builder = match options.store {
-                LogStorageKind::Memory => builder.in_memory(),
-                LogStorageKind::Wal => builder.data_dir(directory.path().join(id.to_string())),
-            };
-            hosts.push(builder.start_host().await.map_err(|source| BenchError::Start { node: id, source })?);
+        for (node, builder) in (1..).zip(founders) {
+            hosts.push(builder.start_host().await.map_err(|source| BenchError::Start { node, source })?);
         }
-        Ok(Self { threads, hosts, groups: Vec::new(), _directory: directory })
+        Ok(Self { hosts, groups: Vec::new(), setup })
     }
 
-    async fn create_group(&mut self, group: u64, options: &RaftBench) -> Result<(), BenchError> {
-        let mut members = Vec::new();
-        for host in &self.hosts {
-            let group_options = GroupOptions::default()
-                .queue_limits(options.queue_limits())
-                .snapshot_every(options.snapshot_every.unwrap_or(0));
-            members.push(host.create_group(group, WriteCounter::default(), group_options).await?);
+    /// Measures the throughput once.
+    pub(super) async fn measure(&self, options: &RaftBench, clients: usize) -> Result<Row, BenchError> {
+        let memory = resource_usage::MemoryUsage::watch();
+        let leaders = self.await_leaders().await?;
+        let log = leaders[0].log_counts();
+        let log_of = leaders[0].clone();
+        let before = self.leader_contacts();
+        let result = match options.threads() {
+            ThreadLayout::One => self.run_clients_beside_leaders(&leaders, options, clients).await?,
+            _ => load::run(&leaders, options, clients, &ResourceMeter::default()).await?,
+        };
+        let row = Row::new(options, MeasuredSystem::raft_actor(options), clients, &result, memory.read_peak(), None);
+        let heartbeats =
+            HeartbeatGaps::between(&before, &self.leader_contacts(), options.timing(SLOW_TIMING).election_timeout_ms);
+        Ok(row.with_heartbeats(heartbeats).with_log(log, log_of.log_counts()))
+    }
+
+    pub(super) async fn shutdown(self) {
+        drop(self.groups);
+        join_all(self.hosts.iter().map(RaftHost::shutdown)).await;
+    }
+
+    /// Creates this many groups on all hosts.
+    pub(super) async fn create(&mut self, groups: u64, options: &RaftBench) -> Result<(), BenchError> {
+        for group in 1..=groups {
+            let mut members = Vec::new();
+            for host in &self.hosts {
+                let group_options = GroupOptions::default()
+                    .queue_limits(options.queue_limits())
+                    .snapshot_every(options.snapshot_every.unwrap_or(0));
+                members.push(host.create_group(group, WriteCounter::default(), group_options).await?);
+            }
+            self.groups.push(members);
         }
-        self.groups.push(members);
         Ok(())
     }
 
@@ -169,9 +143,9 @@ impl Hosts {
         options: &RaftBench,
         clients: usize,
     ) -> Result<LoadResult, BenchError> {
-        let used = self.threads.len().min(leaders.len()).min(clients);
-        let runs = self.threads[..used].iter().enumerate().map(|(number, thread)| {
-            let own = leaders.iter().skip(number).step_by(self.threads.len()).cloned().collect();
+        let used = self.setup.threads.len().min(leaders.len()).min(clients);
+        let runs = self.setup.threads[..used].iter().enumerate().map(|(number, thread)| {
+            let own = leaders.iter().skip(number).step_by(self.setup.threads.len()).cloned().collect();
             load::run_on_node_thread(thread, own, options.for_one_of(used), (clients + number) / used)
         });
         Ok(try_join_all(runs).await?.into_iter().reduce(LoadResult::add).expect("there is a thread"))

@@ -16,9 +16,12 @@ mod certificates;
 mod cluster;
 mod comparison;
 mod disk_latency;
+#[doc(hidden)]
+pub mod entities;
 mod failover;
 mod groups;
 mod heartbeat_gaps;
+mod host_setup;
 mod http_client;
 mod key_sequence;
 pub mod large_state;

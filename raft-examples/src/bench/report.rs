@@ -115,6 +115,15 @@ impl Report {
         );
     }
 
+    /// Prints a result that fits no table, as JSON or as text.
+    pub(super) fn print_either(&self, row: &impl Serialize, text: &str) {
+        clear_progress();
+        if self.json {
+            return print_json(row);
+        }
+        println!("{text}");
+    }
+
     pub(super) fn print_idle(&self, row: &IdleRow) {
         clear_progress();
         if self.json {

@@ -4,6 +4,7 @@ use std::process::ExitCode;
 
 use clap::Parser;
 use raft_examples::bench::bare_http::{self, HttpBench};
+use raft_examples::bench::entities::{self, EntitiesBench};
 use raft_examples::bench::large_state::{self, StateBench};
 use raft_examples::bench::options::RaftBench;
 use raft_examples::bench::run_with_group_threads;
@@ -22,11 +23,12 @@ struct CommandLine {
     group_threads: u16,
 }
 
-/// `actors`, `http` and `state` are no variants of the other commands' enum, because programs match all variants of that.
+/// These commands are not variants of `options::Command`, because programs match all variants of that enum.
 async fn run_command() -> Result<(), Box<dyn std::error::Error>> {
     let rest = || std::env::args_os().skip(1);
     match rest().next().as_ref().and_then(|command| command.to_str()) {
         Some("actors") => waiters_and_timers::run(ActorsBench::parse_from(rest())).await,
+        Some("entities") => entities::run(EntitiesBench::parse_from(rest())).await,
         Some("http") => bare_http::run(HttpBench::parse_from(rest())).await,
         Some("state") => large_state::run(StateBench::parse_from(rest())).await,
         _ => {

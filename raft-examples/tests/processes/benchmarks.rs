@@ -28,3 +28,20 @@ fn state_benchmark_times_each_step() {
         assert!(row["steps"][step]["seconds"].is_f64(), "{row}");
     }
 }
+
+#[test]
+fn entities_benchmark_compares_and_moves_shards() {
+    let rows = rows_of("entities --entities 500 --shards 4 --clients 4 --seconds 1 --repeat 1 --timeout-ms 120000");
+    let row = |field: &str, name: &str| {
+        rows.iter().find(|row| row[field] == name).unwrap_or_else(|| panic!("no {name} in {rows:?}"))
+    };
+    for ratio in ["calls/groups", "transfers/calls"] {
+        assert!(row("of", ratio)["median"].is_f64(), "{rows:?}");
+    }
+    if cfg!(target_os = "linux") {
+        assert_eq!(row("measured", "idle_entity")["entities"], 500);
+    }
+    let moved = row("measured", "move");
+    assert!(moved["calls"].as_u64() > Some(0) && moved["failed_calls"] == 0, "{moved}");
+    assert!(moved["moved_shards"] == 3 && moved["entities"] == 500, "{moved}");
+}

@@ -142,7 +142,7 @@ pub(super) struct RatioRow {
 
 impl RatioRow {
     /// Computes the ratios from pairs of runs. The two runs of a pair were made directly after each other.
-    fn from_run_pairs(of: &'static str, ours: &[Row], theirs: &[Row]) -> Self {
+    pub(super) fn from_run_pairs(of: &'static str, ours: &[Row], theirs: &[Row]) -> Self {
         let turns = || ours.iter().zip(theirs);
         let ops = turns().map(|(ours, theirs)| ours.ops_per_s / theirs.ops_per_s).collect::<Vec<_>>();
         let cpu = turns().map(|(ours, theirs)| ours.cpu_us_per_op / theirs.cpu_us_per_op).collect::<Vec<_>>();

@@ -1,0 +1,143 @@
+//! `raft-bench entities`: what entities cost, compared with plain groups on the same kind of hosts.
+
+use std::error::Error;
+use std::path::PathBuf;
+
+use clap::{Parser, value_parser};
+
+use super::comparison::RatioRow;
+use super::groups::PlainGroups;
+use super::options::{LogStorageKind, RaftBench, ThreadLayout, Transport};
+use super::report::Report;
+use super::result_row::Row;
+
+mod accounts;
+mod cluster;
+mod idle_memory;
+mod moves;
+
+use accounts::Work;
+use cluster::EntityCluster;
+
+type Outcome<T> = Result<T, Box<dyn Error>>;
+
+const METHOD: &str = "\
+The rows:
+  idle entity  Growth of the resident memory of one host for each new entity. This host has its log on disk and a small log
+               cache, whatever --store says, because a log does not grow with the number of entities. Needs Linux.
+  groups       Writes to as many plain groups as there are shards. Each client writes to one group, at its leader.
+  calls        Calls to random entities. Each client uses one host, which passes most calls on to another host.
+  transfers    Calls that send a message to an entity of another shard. A run lasts until all messages have arrived. The
+               latencies are those of the calls alone.
+  move         Calls that fail while a fourth host is added, and gets its share of the shards and of the leaders.
+
+Example:
+  raft-bench entities --store wal --transport tcp --clients 256,4096";
+
+/// Measures entities beside plain groups, in alternating runs. Both have three hosts in this process.
+#[derive(Debug, Clone, Parser)]
+#[command(name = "raft-bench entities", bin_name = "raft-bench entities", version, after_help = METHOD)]
+pub struct EntitiesBench {
+    /// Number of entities
+    #[arg(long, default_value_t = 1_000_000, value_name = "N", value_parser = value_parser!(u64).range(100..=accounts::ACCOUNTS_MAX))]
+    entities: u64,
+    /// Number of shards, and of plain groups
+    #[arg(long, default_value_t = 64, value_name = "N", value_parser = value_parser!(u32).range(2..=4_096))]
+    shards: u32,
+    /// Number of clients; rows for each number. The shards move under the load of the last number
+    #[arg(long, default_value = "4096", value_delimiter = ',', value_name = "N,N,..", value_parser = value_parser!(u32).range(1..=100_000))]
+    clients: Vec<u32>,
+    /// Size of the data in each write, call and message, in bytes
+    #[arg(long, default_value_t = 16, value_name = "BYTES")]
+    payload: u16,
+    /// Where the hosts store their logs
+    #[arg(long, value_enum, default_value_t = LogStorageKind::Memory)]
+    store: LogStorageKind,
+    /// How the hosts are connected
+    #[arg(long, value_enum, default_value_t = Transport::Local)]
+    transport: Transport,
+    /// How hosts and clients share threads: one, nodes or separate, as for raft-bench without a command
+    #[arg(long, value_enum, default_value_t = ThreadLayout::One, hide_possible_values = true)]
+    threads: ThreadLayout,
+    /// Duration of each run in seconds, after a warm-up of one second
+    #[arg(long, default_value_t = 3, value_parser = value_parser!(u64).range(1..=3600))]
+    seconds: u64,
+    /// Number of runs for each row; the row shows the run with the median throughput
+    #[arg(long, default_value_t = 3, value_name = "RUNS", value_parser = value_parser!(u32).range(1..=1000))]
+    repeat: u32,
+    /// Time after which a call fails; the default is the library's
+    #[arg(long, default_value_t = 5_000, value_name = "MS", value_parser = value_parser!(u64).range(1..=600_000))]
+    timeout_ms: u64,
+    /// Directory for the logs. They are stored in new subdirectories, which are removed at the end
+    /// [default: the system's directory for temporary files, which should be on the disk that you want to measure]
+    #[arg(long, value_name = "DIR")]
+    data_dir: Option<PathBuf>,
+    /// Print one JSON object per line
+    #[arg(long)]
+    json: bool,
+}
+
+impl EntitiesBench {
+    /// Returns the options of the hosts and the clients, which both clusters share.
+    fn common_options(&self) -> RaftBench {
+        RaftBench {
+            clients: self.clients.iter().map(|clients| *clients as usize).collect(),
+            payload: vec![self.payload.into()],
+            store: self.store,
+            transport: self.transport,
+            threads: Some(self.threads),
+            seconds: self.seconds,
+            repeat: self.repeat,
+            groups: Some(self.shards.into()),
+            data_dir: self.data_dir.clone(),
+            ..RaftBench::parse_from(["raft-bench"])
+        }
+    }
+}
+
+/// Measures everything, and prints a row for each result. Call it within a `LocalSet`.
+///
+/// # Errors
+/// If a host cannot start, the entities cannot be created, or messages or shards do not arrive.
+pub async fn run(bench: EntitiesBench) -> Result<(), Box<dyn Error>> {
+    if bench.threads == ThreadLayout::Processes {
+        return Err("entities are measured in this process: use --threads one, nodes or separate".into());
+    }
+    let (options, mut report) = (bench.common_options(), Report::new(bench.json));
+    // This comes first, because later entities would reuse memory that the allocator has kept.
+    idle_memory::measure(&bench, &report).await?;
+
+    report.show_progress(&format!("creating {} entities on {} hosts", bench.entities, options.nodes()));
+    let mut cluster = EntityCluster::start(&bench, &options, |builder| builder).await?;
+    cluster.deposit_into(0..bench.entities).await?;
+    compare_with_groups(&cluster, &options, &mut report).await?;
+    moves::measure(&mut cluster, &options, &report).await?;
+    cluster.shutdown().await;
+    Ok(())
+}
+
+async fn compare_with_groups(cluster: &EntityCluster, options: &RaftBench, report: &mut Report) -> Outcome<()> {
+    let mut groups = PlainGroups::start(options, 1).await?;
+    groups.create(cluster.admin().shards().len() as u64, options).await?;
+    for &clients in &options.clients {
+        let (mut writes, mut calls, mut transfers) = (Vec::new(), Vec::new(), Vec::new());
+        for run in 1..=options.repeat {
+            report.show_progress(&format!("{clients} clients, run {run} of {}", options.repeat));
+            let mut row = groups.measure(options, clients).await?;
+            row.system = "groups";
+            writes.push(row);
+            calls.push(cluster.measure(Work::Calls, options, clients).await?);
+            transfers.push(cluster.measure(Work::Transfers, options, clients).await?);
+        }
+        for runs in [&writes, &calls, &transfers] {
+            report.print_row(&Row::median_of(runs.clone()));
+        }
+        report.print_ratio(&RatioRow::from_run_pairs("calls/groups", &calls, &writes));
+        report.print_ratio(&RatioRow::from_run_pairs("transfers/calls", &transfers, &calls));
+    }
+    if report.check_reliable().is_err() {
+        eprintln!("raft-bench: leaders changed or were late during these runs; measure again on an idle machine");
+    }
+    groups.shutdown().await;
+    Ok(())
+}
