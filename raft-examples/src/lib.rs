@@ -1,15 +1,13 @@
 //! Runnable programs that use `raft-actor`, only through its public API.
 //!
 //! [`kv`] is a replicated, durable key-value service. The binary `raft-kv` runs it, and `raftctl` ([`ctl`]) operates
-//! its clusters. `bench` (feature `bench`) measures clusters, and the binary `raft-bench` runs it. `accounts` (feature
-//! `redb`) is a state machine that keeps its state in a database. The smaller programs are in `examples/`.
+//! its clusters. `accounts` (feature `redb`) is a state machine that keeps its state in a database. The smaller programs
+//! are in `examples/`. The binary `raft-bench` (feature `bench`) runs the measurements of the package `raft-actor-bench`.
 #![forbid(unsafe_code)]
 #![warn(missing_docs)]
 
 #[cfg(feature = "redb")]
 pub mod accounts;
-#[cfg(feature = "bench")]
-pub mod bench;
 pub mod ctl;
 #[cfg(test)]
 #[path = "../../tests/src/fuzz.rs"]
@@ -21,6 +19,8 @@ pub mod length;
 #[doc(hidden)]
 pub mod rebuild;
 
+#[cfg(feature = "bench")]
+pub use raft_actor_bench as bench;
 #[doc(inline)]
 pub use raft_actor_server::output;
 use raft_actor_server::{input, private_files};

@@ -3,12 +3,12 @@
 use std::process::ExitCode;
 
 use clap::Parser;
-use raft_examples::bench::bare_http::{self, HttpBench};
-use raft_examples::bench::entities::{self, EntitiesBench};
-use raft_examples::bench::large_state::{self, StateBench};
-use raft_examples::bench::options::RaftBench;
-use raft_examples::bench::run_with_group_threads;
-use raft_examples::bench::waiters_and_timers::{self, ActorsBench};
+use raft_actor_bench::bare_http::{self, HttpBench};
+use raft_actor_bench::entities::{self, EntitiesBench};
+use raft_actor_bench::large_state::{self, StateBench};
+use raft_actor_bench::options::RaftBench;
+use raft_actor_bench::run_with_group_threads;
+use raft_actor_bench::waiters_and_timers::{self, ActorsBench};
 use raft_examples::output::log_to_stderr;
 use tokio::task::LocalSet;
 

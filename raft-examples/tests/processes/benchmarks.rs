@@ -45,3 +45,10 @@ fn entities_benchmark_compares_and_moves_shards() {
     assert!(moved["calls"].as_u64() > Some(0) && moved["failed_calls"] == 0, "{moved}");
     assert!(moved["moved_shards"] == 3 && moved["entities"] == 500, "{moved}");
 }
+
+/// The benchmark issues its own certificates, and has its own types for the requests of `raft-kv`.
+#[test]
+fn benchmark_reads_and_writes_processes_over_tls() {
+    let row = rows_of("--threads processes --tls --nodes 1 --clients 2 --reads 50 --entries 20").remove(0);
+    assert!(row["tls"] == true && row["errors"] == 0, "{row}");
+}

@@ -10,7 +10,7 @@ mod source;
 use source::{find_forbidden_words, manifest_keys, read, sources};
 
 /// The directories with Rust code of this project.
-const CRATES: [&str; 11] = [
+const CRATES: [&str; 12] = [
     "raft-actor/src",
     "raft-actor/core/src",
     "raft-actor/entities/src",
@@ -21,6 +21,7 @@ const CRATES: [&str; 11] = [
     "raft-actor/sqlite/src",
     "raft-transport/src",
     "raft-examples/src",
+    "raft-examples/bench/src",
     "tests",
 ];
 
@@ -221,7 +222,7 @@ fn specification_is_short_and_independent() {
 #[test]
 fn examples_use_only_public_api() {
     let mut found = find_forbidden_words("raft-examples/src", &["consensus::", "raft_actor_core"]);
-    for folder in ["raft-examples/examples", "raft-actor/server/src", "raft-actor/sqlite/src"] {
+    for folder in ["raft-examples/examples", "raft-examples/bench/src", "raft-actor/server/src", "raft-actor/sqlite/src"] {
         found.extend(find_forbidden_words(folder, &["consensus::", "raft_actor_core"]));
     }
     assert_none(found, "if an example needs an internal item, a user would need it as well");

@@ -103,12 +103,6 @@ fn parse_client_name(text: &str) -> Result<String, String> {
     }
 }
 
-/// Creates certificates, and prints nothing.
-#[cfg(all(feature = "tls", feature = "bench"))]
-pub(crate) fn create_files(kind: &Kind) -> Result<(), Failure> {
-    issue::create(kind).map(drop)
-}
-
 #[cfg(feature = "tls")]
 pub(super) fn create(cert: &CertOptions, out: Printer) -> Result<(), Failure> {
     let created = issue::create(&cert.kind)?;

@@ -9,9 +9,9 @@ use raft_actor_entities::prelude::*;
 use raft_actor_entities::shard_of;
 use serde::{Deserialize, Serialize};
 
-use super::super::options::ReadKind;
-use super::super::target_system::Target;
-use super::super::write_counter::Payload;
+use crate::options::ReadKind;
+use crate::target_system::Target;
+use crate::write_counter::Payload;
 
 /// Maximum number of accounts, because a key has eight digits.
 pub(super) const ACCOUNTS_MAX: u64 = 100_000_000;

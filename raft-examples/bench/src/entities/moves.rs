@@ -8,14 +8,14 @@ use bytes::Bytes;
 use serde_json::json;
 use tokio::task::{JoinSet, yield_now};
 
-use super::super::options::RaftBench;
-use super::super::report::Report;
-use super::super::result_row::rounded;
-use super::super::target_system::Target;
-use super::super::write_counter::Payload;
 use super::Outcome;
 use super::accounts::{BankClient, Work};
 use super::cluster::EntityCluster;
+use crate::options::RaftBench;
+use crate::report::Report;
+use crate::result_row::rounded;
+use crate::target_system::Target;
+use crate::write_counter::Payload;
 
 /// What all clients have seen. There is no warm-up, so every call counts.
 #[derive(Default)]

@@ -14,12 +14,12 @@ use tokio::time::sleep;
 use super::heartbeat_gaps::LeaderContact;
 use super::http_client::HttpClient;
 use super::key_sequence::KeySequence;
+use super::kv_protocol::{self, Kv, Query};
 use super::options::{RaftBench, ReadKind, Timing};
 use super::resource_usage::ResourceMeter;
 use super::target_system::Target;
 use super::write_counter::Payload;
 use super::{BenchError, certificates};
-use crate::kv::state_machine::{self, Kv, Query};
 
 const CLUSTER: &str = "bench";
 
@@ -244,9 +244,9 @@ impl KvClient {
         self.kv
     }
 
-    fn put_command(&self, data: &Payload) -> state_machine::Command {
+    fn put_command(&self, data: &Payload) -> kv_protocol::Command {
         let value = str::from_utf8(&data.0).expect("the payload is letters").to_owned();
-        state_machine::Command::Put { key: self.keys.next(), value }
+        kv_protocol::Command::Put { key: self.keys.next(), value }
     }
 }
 

@@ -2,13 +2,13 @@
 
 use serde_json::json;
 
-use super::super::options::{LogStorageKind, RaftBench};
-use super::super::report::Report;
-use super::super::resource_usage::resident_bytes;
-use super::super::result_row::rounded;
 use super::accounts::{Account, AccountKey};
 use super::cluster::{CREATING_CALLS, EntityCluster};
 use super::{EntitiesBench, Outcome};
+use crate::options::{LogStorageKind, RaftBench};
+use crate::report::Report;
+use crate::resource_usage::resident_bytes;
+use crate::result_row::rounded;
 
 /// Size of each shard's log cache. The default cache would fill while the entities are created, and count as their memory.
 const LOG_CACHE_BYTES: u64 = 16 << 10;

@@ -8,16 +8,16 @@ use futures_util::{StreamExt, TryStreamExt, stream};
 use raft_actor::{HostBuilder, RaftAdmin, RaftClient, Role};
 use raft_actor_entities::{EntityAdmin, EntityHost, EntityOptions, ShardPlacement};
 
-use super::super::cluster::SLOW_TIMING;
-use super::super::heartbeat_gaps::{HeartbeatGaps, LeaderContact};
-use super::super::host_setup::HostSetup;
-use super::super::load;
-use super::super::options::{RaftBench, ThreadLayout};
-use super::super::resource_usage::{MemoryUsage, ResourceMeter, cpu_seconds};
-use super::super::result_row::{MeasuredSystem, Row};
-use super::super::write_counter::Payload;
 use super::accounts::{Account, AccountKey, AccountSequence, Bank, BankClient, Deposit, Work};
 use super::{EntitiesBench, Outcome};
+use crate::cluster::SLOW_TIMING;
+use crate::heartbeat_gaps::{HeartbeatGaps, LeaderContact};
+use crate::host_setup::HostSetup;
+use crate::load;
+use crate::options::{RaftBench, ThreadLayout};
+use crate::resource_usage::{MemoryUsage, ResourceMeter, cpu_seconds};
+use crate::result_row::{MeasuredSystem, Row};
+use crate::write_counter::Payload;
 
 /// Number of calls in progress while the entities are created.
 pub(super) const CREATING_CALLS: u64 = 4_096;

@@ -17,10 +17,10 @@ use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 
 use super::cluster::SLOW_TIMING;
+use super::kv_protocol::{Command::Put, Kv};
 use super::options::RaftBench;
 use super::process_cluster::ProcessCluster;
 use super::result_row::rounded;
-use crate::kv::state_machine::{Command::Put, Kv};
 
 /// The pause between two writes of the client whose longest wait is measured.
 const PROBE_EVERY: Duration = Duration::from_millis(5);

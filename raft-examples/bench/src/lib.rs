@@ -3,6 +3,10 @@
 //! In a closed loop, each client has one write in progress and sends the next one when it has the state machine's
 //! answer. In an open loop, requests are sent on a schedule. Only requests that were committed and applied are counted.
 //! The same work can also be measured on another system, in alternating runs.
+//!
+//! The package `raft-examples` builds the program `raft-bench` from this crate.
+#![forbid(unsafe_code)]
+#![warn(missing_docs)]
 
 use std::ffi::OsStr;
 use std::io;
@@ -24,6 +28,7 @@ mod heartbeat_gaps;
 mod host_setup;
 mod http_client;
 mod key_sequence;
+mod kv_protocol;
 pub mod large_state;
 mod load;
 mod log_throughput;
