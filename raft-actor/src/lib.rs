@@ -120,16 +120,10 @@ mod encoding;
 pub mod envelope;
 pub mod events;
 mod executable;
-#[cfg(test)]
-#[path = "../../tests/src/fuzz.rs"]
-pub mod fuzz;
 pub mod handle;
 mod history;
 pub mod host;
 mod latency;
-#[cfg(test)]
-#[path = "../../tests/src/length.rs"]
-pub mod length;
 mod local_cluster;
 pub mod log_storage;
 mod machine_errors;
@@ -154,6 +148,9 @@ pub mod transport;
 #[cfg(feature = "actix-web")]
 #[allow(clippy::disallowed_methods, reason = "HTTP clients have a time of their own")]
 pub mod web;
+
+#[cfg(test)]
+use raft_test_support::{fuzz, length};
 
 pub use busy_poll::busy_poll;
 /// Binary data in a command or a state. A `Vec<u8>` takes up to twice as much space, because serde writes it as a list.

@@ -9,15 +9,12 @@
 #[cfg(feature = "redb")]
 pub mod accounts;
 pub mod ctl;
-#[cfg(test)]
-#[path = "../../tests/src/fuzz.rs"]
-pub mod fuzz;
 pub mod kv;
-#[cfg(test)]
-#[path = "../../tests/src/length.rs"]
-pub mod length;
 #[doc(hidden)]
 pub mod rebuild;
+
+#[cfg(test)]
+use raft_test_support::fuzz;
 
 #[cfg(feature = "bench")]
 pub use raft_actor_bench as bench;

@@ -15,12 +15,6 @@ mod backoff;
 pub mod client;
 pub mod descriptors;
 mod dial;
-#[cfg(test)]
-#[path = "../../tests/src/fuzz.rs"]
-pub mod fuzz;
-#[cfg(test)]
-#[path = "../../tests/src/length.rs"]
-pub mod length;
 mod resolver;
 mod shared_writer;
 mod stream;
@@ -30,6 +24,9 @@ pub mod tls;
 #[cfg(not(feature = "tls"))]
 #[path = "tls/absent.rs"]
 mod tls;
+
+#[cfg(test)]
+use raft_test_support::fuzz;
 
 pub use client::{ClientOptions, RemoteClient};
 pub use raft_actor::transport::{LocalNetwork, LocalTransport};

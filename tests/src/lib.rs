@@ -5,9 +5,7 @@
 mod chart;
 pub mod counter;
 pub mod elections;
-pub mod fuzz;
 pub mod kv;
-pub mod length;
 pub mod log_order;
 pub mod mutants;
 pub mod proxy;
@@ -17,3 +15,5 @@ pub mod released;
 pub mod scale;
 pub mod upgrade;
 pub mod verify;
+
+pub use raft_test_support::{fuzz, length};

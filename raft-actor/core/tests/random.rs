@@ -5,13 +5,12 @@
 //! failure prints its seed.
 mod support;
 
-#[path = "../../../tests/src/length.rs"]
-pub mod length;
-
 #[path = "random/chaos.rs"]
 mod chaos;
 #[path = "random/event_counts.rs"]
 mod event_counts;
+
+use raft_test_support::length;
 
 use std::ops::Range;
 

@@ -65,11 +65,7 @@ pub mod private_files;
 pub mod signals;
 
 #[cfg(test)]
-#[path = "../../../tests/src/fuzz.rs"]
-pub mod fuzz;
-#[cfg(test)]
-#[path = "../../../tests/src/length.rs"]
-pub mod length;
+use raft_test_support::fuzz;
 
 #[doc(inline)]
 pub use access::Role;

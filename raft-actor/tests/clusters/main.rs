@@ -11,8 +11,6 @@ mod full_disk;
 mod group_threads;
 mod groups;
 mod leadership_transfer;
-#[path = "../../../tests/src/length.rs"]
-pub mod length;
 mod local_cluster;
 mod log_repair;
 mod log_time;
@@ -34,3 +32,5 @@ mod support;
 mod undecodable_command;
 mod value_encoding;
 mod waiting_reads;
+
+use raft_test_support::length;

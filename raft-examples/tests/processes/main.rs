@@ -8,9 +8,6 @@ mod background_writers;
 mod backup;
 mod benchmarks;
 mod blocked_output;
-/// A real browser, as the tests of the page use it.
-#[path = "../../../raft-actor/lab/tests/page/browser.rs"]
-mod browser;
 mod cluster;
 mod cluster_founding;
 #[cfg(target_os = "linux")]
@@ -35,9 +32,6 @@ mod rolling_restart;
 mod services;
 mod slow_parts;
 mod stalled_readers;
-#[allow(dead_code, reason = "other tests use the rest of it")]
-#[path = "../../../raft-actor/lab/tests/page/tab.rs"]
-mod tab;
 mod tls;
 mod transactions;
 mod watches;
@@ -45,4 +39,5 @@ mod web_page;
 mod web_page_in_browser;
 mod without_majority;
 
+use raft_test_support::tab;
 use raft_tests::kv::{client, process};

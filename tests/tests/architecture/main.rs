@@ -222,7 +222,9 @@ fn specification_is_short_and_independent() {
 #[test]
 fn examples_use_only_public_api() {
     let mut found = find_forbidden_words("raft-examples/src", &["consensus::", "raft_actor_core"]);
-    for folder in ["raft-examples/examples", "raft-examples/bench/src", "raft-actor/server/src", "raft-actor/sqlite/src"] {
+    for folder in
+        ["raft-examples/examples", "raft-examples/bench/src", "raft-actor/server/src", "raft-actor/sqlite/src"]
+    {
         found.extend(find_forbidden_words(folder, &["consensus::", "raft_actor_core"]));
     }
     assert_none(found, "if an example needs an internal item, a user would need it as well");

@@ -3,10 +3,10 @@
 mod actions;
 mod docs_match_code;
 mod event_hashes;
-#[path = "../../../../tests/src/length.rs"]
-pub mod length;
 mod paper_rules;
 mod random_actions;
 mod scenes;
 mod support;
 mod timeline;
+
+use raft_test_support::length;

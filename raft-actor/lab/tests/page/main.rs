@@ -2,15 +2,13 @@
 
 mod actions;
 mod alerts;
-mod browser;
 mod layout;
-#[path = "../../../../tests/src/length.rs"]
-pub mod length;
 mod live;
 mod members;
 mod recordings;
 mod rendering;
 mod sentences;
-mod tab;
 mod tasks;
 mod tour;
+
+use raft_test_support::{length, tab};

@@ -1,4 +1,4 @@
-//! Seeded input for fuzz tests of parsers. The tests of other packages include this file.
+//! Seeded input for fuzz tests of parsers.
 
 use rand::rngs::ChaCha8Rng;
 use rand::{RngExt, SeedableRng};

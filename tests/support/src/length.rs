@@ -1,4 +1,4 @@
-//! The length of long test runs. The tests of other packages include this file.
+//! The length of long test runs.
 
 /// Returns how many seeds, cases or seconds a long run has, given its full length. `RAFT_TEST_PERCENT` scales it: 2 by
 /// default, 100 in `.ci/run`, and more for a soak test.

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use crate::browser::Browser;
 
 /// An open page. Its virtual time stands still until a test advances it.
-pub(crate) struct Tab {
+pub struct Tab {
     browser: MutexGuard<'static, Browser>,
     target: Value,
     session: String,
@@ -16,18 +16,18 @@ pub(crate) struct Tab {
 
 impl Tab {
     /// Opens the file `raft.html`, with `hash` at the end of its address. Returns `None` if there is no browser.
-    pub(crate) fn open(hash: &str) -> Option<Self> {
+    pub fn open(hash: &str) -> Option<Self> {
         Self::open_with(hash, 1280, 800)
     }
 
     /// Opens the page like [`open`](Self::open), in a window of this size.
-    pub(crate) fn open_with(hash: &str, width: u64, height: u64) -> Option<Self> {
-        let page = concat!("file://", env!("CARGO_MANIFEST_DIR"), "/../page/raft.html");
+    pub fn open_with(hash: &str, width: u64, height: u64) -> Option<Self> {
+        let page = concat!("file://", env!("CARGO_MANIFEST_DIR"), "/../../raft-actor/page/raft.html");
         Self::navigate(&format!("{page}{hash}"), width, height)
     }
 
     /// Opens the page at this address. Returns `None` if there is no browser.
-    pub(crate) fn navigate(address: &str, width: u64, height: u64) -> Option<Self> {
+    pub fn navigate(address: &str, width: u64, height: u64) -> Option<Self> {
         let mut browser = Browser::get()?;
         let target = browser.ask(None, "Target.createTarget", json!({ "url": "about:blank" }))["targetId"].take();
         let attached = browser.ask(None, "Target.attachToTarget", json!({ "targetId": target, "flatten": true }));
@@ -49,12 +49,12 @@ impl Tab {
     }
 
     /// Lets the page animate its steps, which is the default for most users.
-    pub(crate) fn allow_motion(&mut self) {
+    pub fn allow_motion(&mut self) {
         self.prefer_motion("no-preference");
     }
 
     /// Turns animations off, so that the page shows only the last picture of each step.
-    pub(crate) fn forbid_motion(&mut self) {
+    pub fn forbid_motion(&mut self) {
         self.prefer_motion("reduce");
     }
 
@@ -64,7 +64,7 @@ impl Tab {
     }
 
     /// Returns the value of a JavaScript expression in the page. If it is a promise, waits for its result.
-    pub(crate) fn get<T: DeserializeOwned>(&mut self, expression: &str) -> T {
+    pub fn get<T: DeserializeOwned>(&mut self, expression: &str) -> T {
         let answer = self
             .ask("Runtime.evaluate", json!({ "expression": expression, "awaitPromise": true, "returnByValue": true }));
         assert!(answer.get("exceptionDetails").is_none(), "{expression}: {}", answer["exceptionDetails"]);
@@ -73,7 +73,7 @@ impl Tab {
     }
 
     /// Waits until a JavaScript expression is true in the page.
-    pub(crate) fn wait_for(&mut self, expression: &str) {
+    pub fn wait_for(&mut self, expression: &str) {
         let poll = format!(
             "new Promise((done) => {{ const look = () => ({expression}) ? done(true) : setTimeout(look, 5); look(); }})"
         );
@@ -92,23 +92,23 @@ impl Tab {
     }
 
     /// Makes the page draw its current state.
-    pub(crate) fn draw(&mut self) {
+    pub fn draw(&mut self) {
         let _: bool = self.get("raft.show(), true");
     }
 
     /// Runs JavaScript statements in the page. They may use `await`.
-    pub(crate) fn run(&mut self, script: &str) {
+    pub fn run(&mut self, script: &str) {
         let _: bool = self.get(&format!("(async () => {{ {script}\n return true; }})()"));
     }
 
     /// Returns the text of an element, with plain spaces.
-    pub(crate) fn text(&mut self, selector: &str) -> String {
+    pub fn text(&mut self, selector: &str) -> String {
         let text: String = self.get(&format!("raft.show(), document.querySelector({}).textContent", json!(selector)));
         text.replace(['\u{a0}', '\u{202f}'], " ")
     }
 
     /// Returns how many elements that can be seen match a selector.
-    pub(crate) fn count(&mut self, selector: &str) -> u64 {
+    pub fn count(&mut self, selector: &str) -> u64 {
         let all = format!("[...document.querySelectorAll({})]", json!(selector));
         self.get(&format!(
             "raft.show(), {all}.filter((one) => one.checkVisibility({{visibilityProperty: true}})).length"
@@ -117,25 +117,25 @@ impl Tab {
 
     /// Lets the page move as for most users, but only during [`watch`](Self::watch). So the test decides how much time
     /// passes between two actions, however busy the machine is.
-    pub(crate) fn take_over_frames(&mut self) {
+    pub fn take_over_frames(&mut self) {
         self.run("window.requestAnimationFrame = ((frame) => { window.lastFrame = new Promise((done) => frame(done)); return () => {}; })(requestAnimationFrame); await lastFrame;");
         self.allow_motion();
     }
 
     /// Plays the frames of this many milliseconds on the screen.
-    pub(crate) fn watch(&mut self, ms: u64) {
+    pub fn watch(&mut self, ms: u64) {
         self.run(&format!(
             "for (let ms = 100; ms <= {ms}; ms += 100) {{ raft.player.tick(100); if (ms % 1000 === 100) raft.show(); }} raft.show();"
         ));
     }
 
     /// Changes the end of the address, as a link that is pasted into the tab does, and waits until the page has followed.
-    pub(crate) fn go_to(&mut self, hash: &str) {
+    pub fn go_to(&mut self, hash: &str) {
         self.run(&format!("history.replaceState(null, '', {}); await raft.followAddress(); raft.show();", json!(hash)));
     }
 
     /// Loads the page anew in this tab, with `hash` at the end of its address.
-    pub(crate) fn reload(&mut self, hash: &str) {
+    pub fn reload(&mut self, hash: &str) {
         let page: String = self.get("location.href.split('#')[0]");
         for url in ["about:blank".to_owned(), format!("{page}{hash}")] {
             self.ask("Page.navigate", json!({ "url": url }));
@@ -144,7 +144,7 @@ impl Tab {
     }
 
     /// Opens a file in the page, whose content is the value of a JavaScript expression. Waits until the page has read it.
-    pub(crate) fn open_file(&mut self, name: &str, content: &str) {
+    pub fn open_file(&mut self, name: &str, content: &str) {
         self.run(&format!(
             "await raft.open(new File([{content}].flat(), {})); raft.player.pause(); raft.show();",
             json!(name)
@@ -152,24 +152,24 @@ impl Tab {
     }
 
     /// Gives the window another size.
-    pub(crate) fn resize(&mut self, width: u64, height: u64) {
+    pub fn resize(&mut self, width: u64, height: u64) {
         let size = json!({ "width": width, "height": height, "deviceScaleFactor": 1, "mobile": false });
         self.ask("Emulation.setDeviceMetricsOverride", size);
     }
 
     /// Moves the run to this virtual time.
-    pub(crate) fn seek(&mut self, us: u64) {
+    pub fn seek(&mut self, us: u64) {
         let _: bool = self.get(&format!("raft.player.seek({us}), true"));
         self.draw();
     }
 
     /// Sends a request to the lab in the page, and returns the answer.
-    pub(crate) fn call(&mut self, request: &Value) -> Value {
+    pub fn call(&mut self, request: &Value) -> Value {
         self.get(&format!("raft.call({request})"))
     }
 
     /// Scrolls an element into view, and returns the position of its centre.
-    pub(crate) fn middle(&mut self, selector: &str) -> (f64, f64) {
+    pub fn middle(&mut self, selector: &str) -> (f64, f64) {
         let selector = json!(selector);
         // Draw first, and twice: a change may move the element, and a text of another length may move it again.
         self.get(&format!(
@@ -180,13 +180,14 @@ impl Tab {
         ))
     }
 
-    pub(crate) fn click(&mut self, selector: &str) {
+    /// Clicks on the centre of the first element that matches `selector`.
+    pub fn click(&mut self, selector: &str) {
         let at = self.middle(selector);
         self.drag(at, at, 0);
     }
 
     /// Clicks on the first element that matches `selector` and has this text.
-    pub(crate) fn click_text(&mut self, selector: &str, text: &str) {
+    pub fn click_text(&mut self, selector: &str, text: &str) {
         let (selector, label) = (json!(selector), json!(text));
         let marked: bool = self.get(&format!(
             "(() => {{ for (const old of document.querySelectorAll('[data-clicked]')) delete old.dataset.clicked; \
@@ -199,7 +200,7 @@ impl Tab {
     }
 
     /// Drags the mouse from one point to another. `modifiers` says which keys are held down: 8 is Shift.
-    pub(crate) fn drag(&mut self, from: (f64, f64), to: (f64, f64), modifiers: u64) {
+    pub fn drag(&mut self, from: (f64, f64), to: (f64, f64), modifiers: u64) {
         let middle = (f64::midpoint(from.0, to.0), f64::midpoint(from.1, to.1));
         let way = [("mouseMoved", middle), ("mouseMoved", to)].into_iter().filter(|_| from != to);
         for (kind, (x, y)) in
@@ -213,7 +214,7 @@ impl Tab {
     }
 
     /// Presses a key: a character, or a key with a name such as `Enter`.
-    pub(crate) fn press(&mut self, key: &str) {
+    pub fn press(&mut self, key: &str) {
         let (code, text) = match key {
             "Enter" => (13, "\r"),
             "Escape" => (27, ""),
@@ -235,7 +236,7 @@ impl Tab {
     }
 
     /// Returns the page's errors and console messages, and its requests to the network. There should be none.
-    pub(crate) fn console_errors(&mut self) -> Vec<String> {
+    pub fn console_errors(&mut self) -> Vec<String> {
         let events = self.browser.take_events(&self.session);
         let bad = events.iter().filter(|event| match event["method"].as_str() {
             Some("Runtime.exceptionThrown" | "Runtime.consoleAPICalled" | "Log.entryAdded") => true,
@@ -248,7 +249,8 @@ impl Tab {
         bad.map(|event| event["params"].to_string()).collect()
     }
 
-    pub(crate) fn accessibility(&mut self) -> Vec<Value> {
+    /// Returns the nodes of the accessibility tree, which screen readers use.
+    pub fn accessibility(&mut self) -> Vec<Value> {
         let mut tree = self.ask("Accessibility.getFullAXTree", json!({}));
         tree["nodes"].as_array_mut().map(std::mem::take).unwrap_or_default()
     }
