@@ -67,6 +67,21 @@ fn node_out_of_descriptors_refuses_new_clients() {
     assert!(cluster.nodes.iter_mut().all(Process::is_running));
 }
 
+/// Returns how many bytes wait in the node's socket, or `None` while the client's socket can take more.
+fn bytes_waiting_for(client: &TcpStream) -> Option<u64> {
+    /// The timer that runs while the receiver's window is closed.
+    const ZERO_WINDOW_PROBE: &str = "04:";
+    let port = |address: std::io::Result<std::net::SocketAddr>| format!(":{:04X}", address.expect("a socket").port());
+    let (node, client) = (port(client.peer_addr()), port(client.local_addr()));
+    std::fs::read_to_string("/proc/net/tcp").expect("Linux lists its sockets").lines().find_map(|line| {
+        let [_, local, remote, _, queues, timer, ..] = line.split_whitespace().collect::<Vec<_>>()[..] else {
+            return None;
+        };
+        let is_blocked = local.ends_with(&node) && remote.ends_with(&client) && timer.starts_with(ZERO_WINDOW_PROBE);
+        u64::from_str_radix(queues.split_once(':')?.0, 16).ok().filter(|_| is_blocked)
+    })
+}
+
 /// The client asks for many large values before it reads the first one. They do not fit into the buffers of the
 /// operating system, so the node has to wait for the client.
 #[test]
@@ -84,8 +99,11 @@ fn large_responses_arrive_complete_and_in_order() {
         let end = if at + 1 == values.len() { "Connection: close\r\n" } else { "" };
         write!(connection, "GET /kv/{at} HTTP/1.1\r\nHost: node\r\n{end}\r\n").expect("a socket");
     }
-    // Give the node enough time to fill these buffers.
-    std::thread::sleep(Duration::from_millis(200));
+    let mut unsent_before = None;
+    eventually("the client's buffer is full, and the node adds nothing to its own", || {
+        let unsent = bytes_waiting_for(&connection)?;
+        (unsent_before.replace(unsent) == Some(unsent)).then_some(())
+    });
     let mut answers = String::new();
     connection.read_to_string(&mut answers).expect("all answers, and the end of the connection");
     let places: Vec<Option<usize>> = values.iter().map(|value| answers.find(value.as_str())).collect();

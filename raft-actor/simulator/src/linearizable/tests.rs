@@ -217,9 +217,11 @@ proptest! {
         let pick = |after: u64, not: &[Option<Value>], from: &[(usize, u64, u64, Option<Value>)]| {
             from.iter().find(|read| read.1 > after && read.3.is_some() && !not.contains(&read.3)).copied()
         };
-        let Some(first) = pick(0, &[], &reads) else { return Ok(()) };
-        let Some(second) = pick(first.2, &[first.3], &reads) else { return Ok(()) };
-        let Some(third) = pick(second.2, &[], &reads) else { return Ok(()) };
+        // The test fails if too many histories are rejected, so it cannot pass without checking any.
+        let too_few = || TestCaseError::reject("the history has no three such reads");
+        let first = pick(0, &[], &reads).ok_or_else(too_few)?;
+        let second = pick(first.2, &[first.3], &reads).ok_or_else(too_few)?;
+        let third = pick(second.2, &[], &reads).ok_or_else(too_few)?;
         history[third.0].outcome = Outcome::Done(Answer::Found(first.3));
         prop_assert_eq!(find_linearization(&history, &mut { STEPS_MAX }), SearchResult::NotLinearizable);
     }
@@ -233,7 +235,7 @@ proptest! {
             Outcome::Done(Answer::Found(_)) => Answer::Found(Some(u64::MAX)),
             Outcome::Done(Answer::Changed { index, .. }) => Answer::Changed { index, previous: Some(u64::MAX) },
             Outcome::Done(Answer::Mismatch { .. }) => Answer::Mismatch { current: Some(u64::MAX) },
-            Outcome::Failed | Outcome::Unknown => return Ok(()),
+            Outcome::Failed | Outcome::Unknown => return Err(TestCaseError::reject("the operation has no answer")),
         };
         history[at].outcome = Outcome::Done(answer);
         prop_assert_eq!(find_linearization(&history, &mut { STEPS_MAX }), SearchResult::NotLinearizable);
@@ -249,7 +251,7 @@ proptest! {
         let previous = match history[at].outcome {
             Outcome::Done(Answer::Found(value) | Answer::Mismatch { current: value }) => value,
             Outcome::Done(Answer::Changed { previous, .. }) => previous,
-            Outcome::Failed | Outcome::Unknown => return Ok(()),
+            Outcome::Failed | Outcome::Unknown => return Err(TestCaseError::reject("the operation has no answer")),
         };
         let answer = Answer::Changed { index: None, previous };
         history[at] = Operation { action, outcome: Outcome::Done(answer), ..history[at] };
