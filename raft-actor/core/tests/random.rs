@@ -10,12 +10,11 @@ mod chaos;
 #[path = "random/event_counts.rs"]
 mod event_counts;
 
-use raft_test_support::length;
-
 use std::ops::Range;
 
 use chaos::FaultyCluster;
 use event_counts::EventCounts;
+use raft_test_support::length;
 
 /// Returns the seeds to run: a part of `default`, or those in the environment.
 fn seeds(default: Range<u64>) -> Range<u64> {

@@ -27,8 +27,8 @@ use crate::search::{self, Report, SearchOptions};
 pub(crate) fn explore(bounds: &Bounds, options: SearchOptions<'_>) -> Report {
     let table = step_table::StepTable::new(bounds);
     match bounds.network {
-        Network::Holds(capacity) => search::explore(&few_messages::FewMessages::new(table, capacity), options),
-        Network::KeepsAll => search::explore(&any_messages::AnyMessages::new(table), options),
+        Network::Holds(capacity) => search::explore(&few_messages::BoundedNetwork::new(table, capacity), options),
+        Network::KeepsAll => search::explore(&any_messages::UnboundedNetwork::new(table), options),
     }
 }
 

@@ -26,8 +26,8 @@ pub(crate) trait Model: Sync {
     /// What each thread remembers for itself.
     type Cache: Default + Send;
 
-    /// Whether states with the same fingerprint may differ, and have to be compared with [`covers`](Self::covers).
-    const HAS_COVERING: bool = false;
+    /// Whether states with the same fingerprint may differ, and have to be compared with [`subsumes`](Self::subsumes).
+    const HAS_SUBSUMPTION: bool = false;
 
     fn initial(&self) -> Self::State;
 
@@ -37,7 +37,7 @@ pub(crate) trait Model: Sync {
     fn expand(&self, cache: &mut Self::Cache, state: &Self::State, next: &mut Successors<Self>) -> Expanded<Self>;
 
     /// Returns whether everything that can follow `other` can follow `state`, which has the same fingerprint.
-    fn covers(&self, _state: &Self::State, _other: &Self::State) -> bool {
+    fn subsumes(&self, _state: &Self::State, _other: &Self::State) -> bool {
         true
     }
 
@@ -236,7 +236,7 @@ fn path_to<M: Model>(
             next.clear();
             model.expand(&mut cache, &state, &mut next).ok()?;
             let (step, _) =
-                next.iter().find(|(_, next)| model.fingerprint(next) == wanted && model.covers(next, child))?;
+                next.iter().find(|(_, next)| model.fingerprint(next) == wanted && model.subsumes(next, child))?;
             Some((state, step.clone()))
         });
         path.push(parent.expect("every state was reached from the level before"));
@@ -286,7 +286,7 @@ impl<'a, M: Model> Search<'a, M> {
             let workers: Vec<_> = caches.iter_mut().map(|cache| scope.spawn(|| self.work(cache, take_chunk))).collect();
             workers.into_iter().flat_map(|worker| worker.join().expect("no thread has panicked")).collect()
         });
-        next.iter_mut().for_each(|chunk| self.visited.remove_covered(self.model, chunk));
+        next.iter_mut().for_each(|chunk| self.visited.remove_subsumed(self.model, chunk));
         next.retain(|chunk| !chunk.is_empty());
         next
     }

@@ -64,7 +64,7 @@ impl<S: StateMachine> Sim<S> {
     pub(super) fn schedule_next_request(&mut self, client: usize) {
         let asks_again = self.sessions.must_retry(client) || self.repeats.next.contains_key(&client);
         let delay = match () {
-            () if asks_again && self.hurries > 0 => RETRY_DELAY_US,
+            () if asks_again && self.retry_storms > 0 => RETRY_DELAY_US,
             () if self.is_in_retry_storm() => SHORT_THINK_TIME_US,
             () => THINK_TIME_US,
         };
@@ -106,7 +106,7 @@ impl<S: StateMachine> Sim<S> {
 
     /// Returns whether clients give up early and ask again at once.
     fn is_in_retry_storm(&self) -> bool {
-        self.hurries > 0 || self.crowd.is_some()
+        self.retry_storms > 0 || self.crowd.is_some()
     }
 
     /// Chooses a random server for a request. In runs with membership changes it is mostly a voter, because servers
@@ -272,7 +272,7 @@ impl<S: StateMachine> Sim<S> {
             Outcome::Failed | Outcome::Unknown => self.unanswered += 1,
         }
         let is_answered = matches!(shown, Outcome::Applied(_) | Outcome::Answered(_));
-        let is_over = is_answered || is_numbered || self.hurries == 0;
+        let is_over = is_answered || is_numbered || self.retry_storms == 0;
         let again = if is_over { None } else { self.group().replay.pending_request(request) };
         let ctx = if let Outcome::Answered(told) = &outcome { told.context() } else { QueryContext::default() };
         self.check_answer(request, (index.unwrap_or_default(), ctx), &shown);

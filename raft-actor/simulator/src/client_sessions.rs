@@ -219,7 +219,7 @@ impl<S: StateMachine> Sim<S> {
         if !number.may_have_happened {
             self.checks.check_not_applied(self.group().id, request);
         }
-        if self.hurries > 0 {
+        if self.retry_storms > 0 {
             self.tally.count(FaultKind::RetryStorm);
         }
         self.send_attempt(client, node, request, what, Some(number));

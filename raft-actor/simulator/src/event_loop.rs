@@ -83,7 +83,7 @@ pub struct Sim<S: StateMachine> {
     /// How to repair each fault that is in force, by the number of the fault.
     pub(super) repairs: BTreeMap<usize, FaultUndo>,
     /// Number of retry storms in progress. During one, clients give up early and retry at once.
-    pub(super) hurries: u32,
+    pub(super) retry_storms: u32,
     /// The node to which all clients send their requests without pauses, and the number of requests until that ends.
     pub(super) crowd: Option<(NodeId, u32)>,
     pub(super) acked_writes: u64,
@@ -259,7 +259,7 @@ impl<S: StateMachine> Sim<S> {
             situations: RareSituationCounts::default(),
             events: 0,
             repairs: BTreeMap::new(),
-            hurries: 0,
+            retry_storms: 0,
             crowd: None,
             acked_writes: 0,
             answered_reads: 0,

@@ -22,7 +22,7 @@ pub(super) enum FaultUndo {
     Apply(SlowServerFault),
     Room(NodeId),
     Rate(NodeId),
-    Hurry,
+    RetryStorm,
     /// Undo two effects of one fault, in this order.
     Both(Box<(Self, Self)>),
     /// The fault has slowed the disk down. Now the machine loses power.
@@ -58,7 +58,7 @@ const FAULTS_FROM: u64 = 1 << 32;
 const POWER_LOSS_DELAY_US: u64 = 60_000;
 /// Maximum duration of a retry storm, in microseconds. It is short, because each client sends as many requests as
 /// dozens do otherwise.
-const HURRY_US_MAX: u64 = 600_000;
+const RETRY_STORM_US_MAX: u64 = 600_000;
 /// Number of log entries at the end of the log that bit flips prefer: half of all flips in entries hit one of them.
 const LATEST: usize = 16;
 /// Number of requests that go to a leader after it was cut off.
@@ -69,7 +69,7 @@ impl FaultUndo {
     fn delay_us(&self, duration_us: u64) -> u64 {
         match self {
             Self::Power(_) => duration_us % POWER_LOSS_DELAY_US,
-            Self::Hurry => duration_us.min(HURRY_US_MAX),
+            Self::RetryStorm => duration_us.min(RETRY_STORM_US_MAX),
             _ => duration_us,
         }
     }
@@ -340,8 +340,8 @@ impl<S: StateMachine> Sim<S> {
                 Some(FaultUndo::Apply(SlowServerFault { node: victim, begun, kind }))
             }
             FaultKind::RetryStorm => {
-                self.hurries += 1;
-                Some(FaultUndo::Hurry)
+                self.retry_storms += 1;
+                Some(FaultUndo::RetryStorm)
             }
             _ => None,
         }
@@ -451,7 +451,7 @@ impl<S: StateMachine> Sim<S> {
                 self.node_mut(id).broken.rate.deactivate(fault);
                 self.apply_clock_rate(id);
             }
-            FaultUndo::Hurry => self.hurries = self.hurries.saturating_sub(1),
+            FaultUndo::RetryStorm => self.retry_storms = self.retry_storms.saturating_sub(1),
             FaultUndo::Power(id) => {
                 let node = self.node_mut(id);
                 node.broken.sync.deactivate(fault);
@@ -495,7 +495,7 @@ impl<S: StateMachine> Sim<S> {
         self.noises = ActiveFaults::default();
         self.apply_network_faults();
         self.drop_held();
-        self.hurries = 0;
+        self.retry_storms = 0;
         self.crowd = None;
         for id in self.ids() {
             let node = self.node_mut(id);

@@ -49,7 +49,7 @@ struct ConflictRecord {
     first: Time,
     last: Time,
     /// Whether the other host [is from before](predates_restore_or_recovery) a restore or a recovery of this one.
-    is_older: bool,
+    predates_restore: bool,
 }
 
 impl ConflictRecord {
@@ -58,11 +58,17 @@ impl ConflictRecord {
     }
 }
 
-fn add(list: &mut BTreeMap<NodeId, ConflictRecord>, node: NodeId, reason: ConflictReason, is_older: bool, now: Time) {
+fn add(
+    list: &mut BTreeMap<NodeId, ConflictRecord>,
+    node: NodeId,
+    reason: ConflictReason,
+    predates_restore: bool,
+    now: Time,
+) {
     list.retain(|_, record| record.is_current(now));
     let first = list.remove(&node).filter(|before| before.reason == reason).map_or(now, |before| before.first);
     if list.len() < HOSTS_MAX {
-        list.insert(node, ConflictRecord { reason, first, last: now, is_older });
+        list.insert(node, ConflictRecord { reason, first, last: now, predates_restore });
     }
 }
 
@@ -125,8 +131,8 @@ impl ClusterConflicts {
             Err(None | Some(ConflictReason::OtherDisk)) => {}
             Err(Some(reason)) => {
                 let (own, ours) = ours();
-                let is_older = predates_restore_or_recovery((hello, theirs), (own, &ours));
-                add(&mut self.state().refused, node, reason, is_older, self.clock.now());
+                let predates_restore = predates_restore_or_recovery((hello, theirs), (own, &ours));
+                add(&mut self.state().refused, node, reason, predates_restore, self.clock.now());
             }
         }
     }
@@ -193,7 +199,7 @@ fn is_in_wrong_cluster(state: &ConflictState, members: &[NodeId], has_leader: bo
     let is_rival = |(node, record): &(&NodeId, &ConflictRecord)| {
         let met = state.refused.get(node).filter(|met| met.is_current(now) && met.reason == record.reason);
         record.reason != ConflictReason::OtherName
-            && met.map_or(now.since(record.first) >= INTRODUCES_WITHIN, |met| !met.is_older)
+            && met.map_or(now.since(record.first) >= INTRODUCES_WITHIN, |met| !met.predates_restore)
     };
     let own_side = members.iter().filter(|member| state.refusal_of(**member, now).is_none()).count();
     refusing.filter(is_rival).count() >= own_side.max(1)

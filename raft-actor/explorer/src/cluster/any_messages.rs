@@ -11,7 +11,7 @@ use super::live::LiveCluster;
 use super::step_table::{Cluster, PacketId, Step, StepTable, ThreadCache, receiver};
 use crate::search::{Expanded, Failure, Model, Path, Replay, Successors, Witnesses};
 
-pub(super) struct AnyMessages<'a> {
+pub(super) struct UnboundedNetwork<'a> {
     table: StepTable<'a>,
 }
 
@@ -47,7 +47,7 @@ pub(super) struct Worker {
     quiet: Vec<Step>,
 }
 
-impl<'a> AnyMessages<'a> {
+impl<'a> UnboundedNetwork<'a> {
     pub(super) fn new(table: StepTable<'a>) -> Self {
         Self { table }
     }
@@ -72,12 +72,12 @@ impl<'a> AnyMessages<'a> {
     }
 }
 
-impl Model for AnyMessages<'_> {
+impl Model for UnboundedNetwork<'_> {
     type State = (Cluster, PacketSet);
     type Step = Step;
     type Cache = Worker;
 
-    const HAS_COVERING: bool = true;
+    const HAS_SUBSUMPTION: bool = true;
 
     fn initial(&self) -> Self::State {
         (self.table.initial(), PacketSet::default())
@@ -87,7 +87,7 @@ impl Model for AnyMessages<'_> {
         xxh3_128(&cluster.pack().to_le_bytes())
     }
 
-    fn covers(&self, (_, ours): &Self::State, (_, theirs): &Self::State) -> bool {
+    fn subsumes(&self, (_, ours): &Self::State, (_, theirs): &Self::State) -> bool {
         ours.0.iter().zip(theirs.0).all(|(ours, theirs)| theirs & !ours == 0)
     }
 

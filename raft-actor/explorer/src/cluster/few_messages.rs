@@ -13,7 +13,7 @@ use super::server::Packet;
 use super::step_table::{Cluster, PacketId, Step, StepTable, ThreadCache};
 use crate::search::{Expanded, Failure, Model, Path, Replay, Successors, Witnesses};
 
-pub(super) struct FewMessages<'a> {
+pub(super) struct BoundedNetwork<'a> {
     pub(super) table: StepTable<'a>,
     capacity: usize,
 }
@@ -35,7 +35,7 @@ fn in_flight(state: u128) -> impl Iterator<Item = PacketId> {
     [(state >> 16) as PacketId, state as PacketId].into_iter().filter(|packet| *packet != 0)
 }
 
-impl<'a> FewMessages<'a> {
+impl<'a> BoundedNetwork<'a> {
     pub(super) fn new(table: StepTable<'a>, capacity: usize) -> Self {
         assert!((1..=2).contains(&capacity), "a packed state has two places for messages");
         Self { table, capacity }
@@ -49,7 +49,7 @@ impl<'a> FewMessages<'a> {
     }
 }
 
-impl Model for FewMessages<'_> {
+impl Model for BoundedNetwork<'_> {
     type State = u128;
     type Step = Step;
     type Cache = Worker;

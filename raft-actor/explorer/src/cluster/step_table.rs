@@ -52,12 +52,12 @@ impl Cluster {
 }
 
 /// Gives equal values the same number.
-struct Numbered<Key, Value> {
+struct Interner<Key, Value> {
     numbers: DashMap<Key, u32, FxBuildHasher>,
     values: RwLock<Vec<Value>>,
 }
 
-impl<Key: Eq + Hash, Value: Clone> Numbered<Key, Value> {
+impl<Key: Eq + Hash, Value: Clone> Interner<Key, Value> {
     fn new() -> Self {
         Self { numbers: DashMap::default(), values: RwLock::default() }
     }
@@ -103,14 +103,14 @@ pub(super) type Step = (usize, Event);
 
 pub(super) struct StepTable<'a> {
     pub(super) bounds: &'a Bounds,
-    servers: Numbered<u128, Arc<Server>>,
-    packets: [Numbered<Packet, Packet>; SERVERS],
-    observations: Numbered<Vec<Observation>, Arc<[Observation]>>,
+    servers: Interner<u128, Arc<Server>>,
+    packets: [Interner<Packet, Packet>; SERVERS],
+    observations: Interner<Vec<Observation>, Arc<[Observation]>>,
     /// There are millions of states of the specification. So each is a list of numbers: that of all but its terms, then
     /// those of its terms.
-    refinements: Numbered<[u32; TERMS_MAX + 2], [u32; TERMS_MAX + 2]>,
-    without_terms: Numbered<u128, Arc<Refinement>>,
-    term_histories: Numbered<u128, Arc<TermHistory>>,
+    refinements: Interner<[u32; TERMS_MAX + 2], [u32; TERMS_MAX + 2]>,
+    without_terms: Interner<u128, Arc<Refinement>>,
+    term_histories: Interner<u128, Arc<TermHistory>>,
     /// `None` stands for a step that leaves the bounds.
     steps: DashMap<(u32, Event), Option<ServerStep>, FxBuildHasher>,
     /// The next state of the specification for a state, a server and its observations.
@@ -124,12 +124,12 @@ impl<'a> StepTable<'a> {
         assert!(bounds.budget(super::Budget::Heartbeats) <= 2, "keys do not tell ages above two heartbeats apart");
         Self {
             bounds,
-            servers: Numbered::new(),
-            packets: [(); SERVERS].map(|()| Numbered::new()),
-            observations: Numbered::new(),
-            refinements: Numbered::new(),
-            without_terms: Numbered::new(),
-            term_histories: Numbered::new(),
+            servers: Interner::new(),
+            packets: [(); SERVERS].map(|()| Interner::new()),
+            observations: Interner::new(),
+            refinements: Interner::new(),
+            without_terms: Interner::new(),
+            term_histories: Interner::new(),
             steps: DashMap::default(),
             refinement_steps: DashMap::default(),
             witnesses: Witnesses::default(),

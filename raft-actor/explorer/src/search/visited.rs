@@ -18,13 +18,13 @@ pub(super) struct Visited<M: Model> {
 
 struct Shard<State> {
     fingerprints: FxHashSet<u64>,
-    /// Used instead if states can cover each other: for each fingerprint, the states that no other covers.
-    uncovered: FxHashMap<u64, Vec<State>>,
+    /// Used instead if states can subsume each other: for each fingerprint, the states that no other subsumes.
+    maximal_states: FxHashMap<u64, Vec<State>>,
 }
 
 impl<M: Model> Visited<M> {
     pub(super) fn new() -> Self {
-        let empty = |_| Mutex::new(Shard { fingerprints: FxHashSet::default(), uncovered: FxHashMap::default() });
+        let empty = |_| Mutex::new(Shard { fingerprints: FxHashSet::default(), maximal_states: FxHashMap::default() });
         Self { shards: (0..SHARDS).map(empty).collect() }
     }
 
@@ -49,14 +49,14 @@ impl<M: Model> Visited<M> {
         new.extend(reached.drain(..).zip(is_new).filter_map(|((_, state), is_new)| is_new.then_some(state)));
     }
 
-    /// Removes the states that a later one of the same level covers. So the result does not depend on the order.
-    pub(super) fn remove_covered(&self, model: &M, states: &mut Vec<M::State>) {
-        if M::HAS_COVERING {
+    /// Removes the states that a later one of the same level subsumes. So the result does not depend on the order.
+    pub(super) fn remove_subsumed(&self, model: &M, states: &mut Vec<M::State>) {
+        if M::HAS_SUBSUMPTION {
             states.retain(|state| {
                 let fingerprint = model.fingerprint(state);
-                self.lock(fingerprint).uncovered[&((fingerprint >> 64) as u64)]
+                self.lock(fingerprint).maximal_states[&((fingerprint >> 64) as u64)]
                     .iter()
-                    .any(|kept| model.covers(state, kept))
+                    .any(|kept| model.subsumes(state, kept))
             });
         }
     }
@@ -64,13 +64,13 @@ impl<M: Model> Visited<M> {
 
 impl<State: Clone> Shard<State> {
     fn insert<M: Model<State = State>>(&mut self, model: &M, fingerprint: u64, state: &State) -> bool {
-        if !M::HAS_COVERING {
+        if !M::HAS_SUBSUMPTION {
             return self.fingerprints.insert(fingerprint);
         }
-        let known = self.uncovered.entry(fingerprint).or_default();
-        let is_new = !known.iter().any(|known| model.covers(known, state));
+        let known = self.maximal_states.entry(fingerprint).or_default();
+        let is_new = !known.iter().any(|known| model.subsumes(known, state));
         if is_new {
-            known.retain(|known| !model.covers(state, known));
+            known.retain(|known| !model.subsumes(state, known));
             known.push(state.clone());
         }
         is_new

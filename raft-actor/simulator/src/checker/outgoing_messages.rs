@@ -189,11 +189,11 @@ impl ClusterRecords {
             "n{from} claims that {claimed} is durable, but its disk ends at {}",
             disk.last()
         );
-        let is_older = here.is_none_or(|here| here.term <= term);
+        let has_no_later_term = here.is_none_or(|here| here.term <= term);
         ensure!(
             "match_is_the_leaders",
             from,
-            is_older,
+            has_no_later_term,
             "n{from} claims in term {term} to match the leader at {here:?}"
         );
         let leader = self.elections.leader_of(term);

@@ -47,7 +47,7 @@ impl Wal {
         if obsolete_bytes < piece_bytes + beginning_bytes {
             return Ok(false);
         }
-        // A copy that stops halfway only takes space. And votes must fit until the segment is removed.
+        // Move the entries only if the whole copy fits, and leaves space for votes until the segment is removed.
         let fits = |bytes: u64, space: u64| bytes + beginning_bytes + piece_bytes / 4 <= space;
         let Some((oldest, _)) = self.older.front() else {
             return Ok(fits(live_bytes, self.free_bytes) && self.roll_segment()?.is_none());

@@ -54,7 +54,7 @@ impl SharedLease {
     }
 
     /// Returns whether a lease read may be answered from a state that contains all entries through `through`.
-    pub(super) fn covers(&self, through: LogIndex, clock: &Clock) -> bool {
+    pub(super) fn allows_read(&self, through: LogIndex, clock: &Clock) -> bool {
         let until = Time::from_micros(self.until_us.load(Ordering::Acquire));
         // Read the commit index after the lease. An earlier commit index might not cover entries that reads at other
         // nodes have seen since.

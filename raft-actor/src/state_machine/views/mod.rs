@@ -101,7 +101,7 @@ impl<S: StateMachine> Views<S> {
         }
         let latest = self.latest.load();
         let Some(PublishedView { view, ctx, .. }) = latest.as_deref() else { return Err(query) };
-        if consistency == Consistency::Lease && !self.lease.covers(ctx.index(), clock) {
+        if consistency == Consistency::Lease && !self.lease.allows_read(ctx.index(), clock) {
             return Err(query);
         }
         Ok(run_query(|| view.query_at(ctx, query)).map_err(Into::into))

@@ -21,15 +21,15 @@ fn lease() -> (SharedLease, Arc<ManualClock>, Clock) {
 #[test]
 fn view_answers_lease_reads_until_the_lease_ends() {
     let (lease, hands, clock) = lease();
-    let covers = |lease: &SharedLease| lease.covers(LogIndex::new(5), &clock);
+    let allows_read = |lease: &SharedLease| lease.allows_read(LogIndex::new(5), &clock);
     hands.now_us.store(799_000, Ordering::Relaxed);
-    assert!(covers(&lease));
+    assert!(allows_read(&lease));
     hands.now_us.store(800_000, Ordering::Relaxed);
-    assert!(!covers(&lease));
+    assert!(!allows_read(&lease));
     lease.extend(Time::from_millis(900));
-    assert!(covers(&lease));
+    assert!(allows_read(&lease));
     lease.end();
-    assert!(!covers(&lease), "the leader has begun a transfer, or no longer leads");
+    assert!(!allows_read(&lease), "the leader has begun a transfer, or no longer leads");
 }
 
 /// A follower may have answered a read of an entry as soon as that is committed. So an older view is stale, even at the
@@ -37,17 +37,17 @@ fn view_answers_lease_reads_until_the_lease_ends() {
 #[test]
 fn view_behind_commit_answers_no_lease_read() {
     let (lease, _, clock) = lease();
-    assert!(!lease.covers(LogIndex::new(4), &clock));
-    assert!(lease.covers(LogIndex::new(6), &clock), "other entries may have been committed since");
+    assert!(!lease.allows_read(LogIndex::new(4), &clock));
+    assert!(lease.allows_read(LogIndex::new(6), &clock), "other entries may have been committed since");
     lease.commit(LogIndex::new(7));
-    assert!(!lease.covers(LogIndex::new(6), &clock));
+    assert!(!lease.allows_read(LogIndex::new(6), &clock));
 }
 
 #[test]
 fn lease_from_before_a_suspension_does_not_count() {
     let (lease, hands, clock) = lease();
     hands.suspended_ms.store(3_600_000, Ordering::Relaxed);
-    assert!(!lease.covers(LogIndex::new(5), &clock));
+    assert!(!lease.allows_read(LogIndex::new(5), &clock));
     lease.extend(Time::from_millis(3_600_900));
-    assert!(lease.covers(LogIndex::new(5), &clock), "a later lease does");
+    assert!(lease.allows_read(LogIndex::new(5), &clock), "a later lease does");
 }
