@@ -21,7 +21,7 @@ fn backquoted_texts(page: &str) -> impl Iterator<Item = &str> {
 
 /// Returns the pages in `docs` and those at the root.
 fn pages() -> Vec<SourceFile> {
-    let root = ["README.md", "CHANGELOG.md", "CONTRIBUTING.md"];
+    let root = ["README.md", "CHANGELOG.md", "CONTRIBUTING.md", ".github/SECURITY.md"];
     root.map(|path| SourceFile { path: path.into(), text: read(path) })
         .into_iter()
         .chain(files("docs", ".md"))
