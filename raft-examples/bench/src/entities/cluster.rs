@@ -150,7 +150,8 @@ impl EntityCluster {
         self.admin().shards().iter().map(contacts).collect()
     }
 
+    /// Stops all hosts at once. In an orderly shutdown, leaders would hand over to hosts that stop, and warn about that.
     pub(super) async fn shutdown(self) {
-        join_all(self.hosts.iter().map(EntityHost::shutdown)).await;
+        join_all(self.hosts.into_iter().map(|host| host.admin().host().stopped())).await;
     }
 }
