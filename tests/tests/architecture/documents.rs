@@ -63,8 +63,9 @@ fn pages_named_in_code_exist() {
         for word in source.text.split(|c: char| !c.is_ascii_alphanumeric() && !"_-./#".contains(c)) {
             let (path, anchor) = word.trim_end_matches('.').split_once('#').unwrap_or((word.trim_end_matches('.'), ""));
             let path = format!("/{}", path.find("docs/").map_or(path.trim_start_matches(['.', '/']), |at| &path[at..]));
-            let is_named =
-                |page: &SourceFile| format!("/{}", page.path).ends_with(&path) && has_anchor(&page.text, anchor);
+            let is_named = |page: &SourceFile| {
+                format!("/{}", page.path.trim_start_matches('.')).ends_with(&path) && has_anchor(&page.text, anchor)
+            };
             if path.ends_with(".md") && !pages.iter().any(is_named) {
                 broken.push(format!("{}: {word}", source.path));
             }
