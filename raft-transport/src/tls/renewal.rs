@@ -89,9 +89,8 @@ impl Tls {
 /// Loads changed files, and logs what the operator has to know.
 pub(super) async fn keep_current(holder: impl Renewable) -> Infallible {
     let (mut watch, mut ca_watch) = (CertificateWarningThrottle::default(), CertificateWarningThrottle::default());
-    if let (file, validity) = holder.certificate()
-        && validity.begins_at > SystemTime::now()
-    {
+    let (file, validity) = holder.certificate();
+    if validity.begins_at > SystemTime::now() {
         tracing::warn!("the certificate in {} is not valid yet, so others refuse it. Check the clocks", file.display());
     }
     loop {
