@@ -272,7 +272,7 @@ impl<'a> StepTable<'a> {
 /// events and all packets of the scope alike. Returns the number of comparisons.
 #[cfg(test)]
 pub(crate) fn audit_keys(bounds: &Bounds, options: crate::SearchOptions<'_>) -> usize {
-    let model = super::few_messages::FewMessages::new(StepTable::new(bounds), 1);
+    let model = super::few_messages::BoundedNetwork::new(StepTable::new(bounds), 1);
     assert!(crate::search::explore(&model, options).is_exhausted);
     let table = &model.table;
     let packets: Vec<Packet> = table
