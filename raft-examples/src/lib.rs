@@ -1,27 +1,24 @@
 //! Runnable programs that use `raft-actor`, only through its public API.
 //!
 //! [`kv`] is a replicated, durable key-value service. The binary `raft-kv` runs it, and `raftctl` ([`ctl`]) operates
-//! its clusters. `bench` (feature `bench`) measures clusters, and the binary `raft-bench` runs it. `accounts` (feature
-//! `redb`) is a state machine that keeps its state in a database. The smaller programs are in `examples/`.
+//! its clusters. `accounts` (feature `redb`) is a state machine that keeps its state in a database. The smaller programs
+//! are in `examples/`. The binary `raft-bench` (feature `bench`) runs the measurements of the package `raft-actor-bench`.
 #![forbid(unsafe_code)]
 #![warn(missing_docs)]
 #![cfg_attr(docsrs, feature(doc_cfg))]
 
 #[cfg(feature = "redb")]
 pub mod accounts;
-#[cfg(feature = "bench")]
-pub mod bench;
 pub mod ctl;
-#[cfg(test)]
-#[path = "../../tests/src/fuzz.rs"]
-pub mod fuzz;
 pub mod kv;
-#[cfg(test)]
-#[path = "../../tests/src/length.rs"]
-pub mod length;
 #[doc(hidden)]
 pub mod rebuild;
 
+#[cfg(test)]
+use raft_test_support::fuzz;
+
+#[cfg(feature = "bench")]
+pub use raft_actor_bench as bench;
 #[doc(inline)]
 pub use raft_actor_server::output;
 use raft_actor_server::{input, private_files};

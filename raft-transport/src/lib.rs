@@ -19,12 +19,6 @@ mod backoff;
 pub mod client;
 pub mod descriptors;
 mod dial;
-#[cfg(test)]
-#[path = "../../tests/src/fuzz.rs"]
-pub mod fuzz;
-#[cfg(test)]
-#[path = "../../tests/src/length.rs"]
-pub mod length;
 mod resolver;
 mod shared_writer;
 mod stream;
@@ -34,6 +28,9 @@ pub mod tls;
 #[cfg(not(feature = "tls"))]
 #[path = "tls/absent.rs"]
 mod tls;
+
+#[cfg(test)]
+use raft_test_support::fuzz;
 
 #[doc(inline)]
 pub use client::{ClientOptions, RemoteClient};

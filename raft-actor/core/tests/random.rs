@@ -5,9 +5,6 @@
 //! failure prints its seed.
 mod support;
 
-#[path = "../../../tests/src/length.rs"]
-pub mod length;
-
 #[path = "random/chaos.rs"]
 mod chaos;
 #[path = "random/event_counts.rs"]
@@ -17,6 +14,7 @@ use std::ops::Range;
 
 use chaos::FaultyCluster;
 use event_counts::EventCounts;
+use raft_test_support::length;
 
 /// Returns the seeds to run: a part of `default`, or those in the environment.
 fn seeds(default: Range<u64>) -> Range<u64> {
