@@ -4,11 +4,12 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures_util::future::try_join_all;
-use raft_actor::{DesiredMembership, GroupId, MembershipError, NodeId, RaftAdmin, RaftHost};
+use futures_util::future::{join_all, try_join_all};
+use raft_actor::{DesiredMembership, GroupId, MembershipError, NodeId, RaftAdmin, RaftHost, Role};
 
-use crate::directory::{Directory, DirectoryCommand, Hosts, Placement};
+use crate::directory::{Directory, DirectoryCommand, Hosts, Placement, shard_of_group};
 use crate::routing::Router;
+use crate::shard::protocol::ShardSummary;
 use crate::{AdminError, EntityError};
 
 /// Operates the whole cluster, through any of its hosts. It needs a tokio runtime with timers.
@@ -47,6 +48,13 @@ pub struct ShardActivity {
     pub waiting_messages: u64,
     /// The size of its longest queue; see [`queue_bytes_max`](crate::EntityOptions::queue_bytes_max).
     pub longest_queue_bytes: u64,
+}
+
+impl ShardActivity {
+    fn of(leader: NodeId, summary: &ShardSummary) -> Self {
+        let ShardSummary { entities, waiting_messages, longest_queue_bytes, .. } = *summary;
+        Self { leader, entities, waiting_messages, longest_queue_bytes }
+    }
 }
 
 impl EntityAdmin {
@@ -95,12 +103,17 @@ impl EntityAdmin {
     /// If the shard has no leader within the timeout.
     pub async fn activity(&self, shard: u32) -> Result<ShardActivity, EntityError> {
         let (leader, summary) = self.router.summary(shard, self.timeout).await?;
-        Ok(ShardActivity {
-            leader,
-            entities: summary.entities,
-            waiting_messages: summary.waiting_messages,
-            longest_queue_bytes: summary.longest_queue_bytes,
-        })
+        Ok(ShardActivity::of(leader, &summary))
+    }
+
+    /// Returns what the shards hold that this host leads, for metrics. It asks no other host, and wakes no shard. A shard that does not
+    /// answer within the timeout is left out.
+    pub async fn local_activity(&self) -> Vec<ShardActivity> {
+        let mut led = self.host.admins();
+        led.retain(|member| shard_of_group(member.group()).is_some() && member.status().role == Role::Leader);
+        let summaries =
+            join_all(led.iter().map(|member| self.router.local_summary(member.group(), self.timeout))).await;
+        summaries.iter().flatten().map(|summary| ShardActivity::of(self.router.node, summary)).collect()
     }
 
     /// Adds a host that was started with [`join`](raft_actor::HostBuilder::join), also one that has lost its disk, or calls off its

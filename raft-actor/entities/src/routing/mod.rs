@@ -130,6 +130,14 @@ impl Router {
         if let ShardAnswer::Summary(summary) = decode(&answer)? { Ok((leader, summary)) } else { Err(UNEXPECTED) }
     }
 
+    /// Returns the figures of this host's member of a group. That sends no message, so a quiescent shard stays so.
+    pub(crate) async fn local_summary(&self, group: GroupId, timeout: Duration) -> Option<ShardSummary> {
+        let (query, deadline) = (encode(ShardQuery::Summary), self.now().after(timeout));
+        let outcome = self.within(timeout, self.attempt(self.node, group, ForwardKind::ReadLocal, query, deadline));
+        let answer = outcome.await?.unwrap_or(LOST).ok()?;
+        if let Ok(ShardAnswer::Summary(summary)) = decode(&answer) { Some(summary) } else { None }
+    }
+
     /// Returns the host that has served a request, and its answer.
     pub(crate) async fn request(
         &self,
