@@ -49,6 +49,13 @@ groups:
         annotations:
           summary: "{{ $value }} groups do not serve on node {{ $labels.node }} of {{ $labels.cluster }}: {{ $labels.problem }}."
           what_to_do: docs/reference/METRICS.md#groups-unavailable
+      - alert: Messages wait
+        expr: raft_entity_longest_queue_bytes > 2000000
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: "Messages between entities pile up on node {{ $labels.node }} of {{ $labels.cluster }}."
+          what_to_do: docs/reference/METRICS.md#messages-wait
       - alert: Another cluster
         expr: raft_nodes_of_other_clusters > 0
         for: 5m

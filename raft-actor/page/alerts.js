@@ -31,6 +31,7 @@ export const ALERTS = new Map(
     "Wrong cluster": [(m) => m("raft_wrong_cluster") === 1, "Clients may be writing to two clusters.", "bad"],
     "State diverged": [divergedPeers, "Its state differs from the others. raftctl check says what to do.", "bad"],
     "Groups unavailable": [hasUnavailableGroups, "Some groups do not serve. raftctl groups names them.", "bad"],
+    "Messages wait": [(m) => m("raft_entity_longest_queue_bytes") > 2_000_000, "Look for a shard that is down or slow."],
     "Another cluster": [(m) => m("raft_nodes_of_other_clusters") > 0, "A node of another cluster connects. Stop it."],
     "Node removed": [(m) => m("raft_removed") === 1, "A removed node serves nothing. Stop it."],
     "Follower far behind": [peersFarBehind, "The disk or the network does not keep up with the leader."],

@@ -24,15 +24,17 @@ use super::status_output::StatusPrinter;
 use crate::output::{LineSender, Output};
 
 /// Checks the options, and loads the files that they name.
-fn load_files(options: &Dev) -> Result<Option<Arc<ReloadableAccessList>>, Failure> {
+fn load_files(application: &Application, options: &Dev) -> Result<Option<Arc<ReloadableAccessList>>, Failure> {
     options.check()?;
+    let program = application.program.record();
+    (1..=options.nodes).try_for_each(|id| program.check_owns(&options.data_dir.join(id.to_string())))?;
     check_node_count(&options.data_dir, options.nodes)?;
     Ok(options.access.load_access_list()?)
 }
 
 /// Checks what [`run`] does before the nodes read their logs.
 pub(super) fn check(application: &Application, options: &Dev, more: &MoreOptions) -> Result<(), Failure> {
-    load_files(options)?;
+    load_files(application, options)?;
     options.members().into_iter().try_for_each(|(id, raft, http)| {
         let others = [(http, "--http-base")].into_iter().chain(app_address(id, more).map(|app| (app, "--app-base")));
         check_start(id, host_builder(application, id, options, more), (raft, "--raft-base"), others)
@@ -51,7 +53,7 @@ pub(super) async fn run(
     more: MoreOptions,
     log: Option<LineSender>,
 ) -> Result<(), Failure> {
-    let guard = load_files(&options)?;
+    let guard = load_files(&application, &options)?;
     let signals = prepare_process()?.stopping_with_terminal();
     let out = Output::stdout();
     let report = StatusPrinter::new(&out, options.json);
@@ -76,7 +78,8 @@ pub(super) async fn run(
     for (id, raft, http) in members {
         let listener = listen(http, "--http-base")?;
         let port = app_address(id, &more).map(|app| listen(app, "--app-base").map(Arc::new)).transpose()?;
-        let place = NodePlace { id, data_dir: options.data_dir.join(id.to_string()), access: guard.clone(), port };
+        let data_dir = options.data_dir.join(id.to_string());
+        let place = NodePlace { id, data_dir, access: guard.clone(), port, replace_after: None };
         let (host_names, certificates) =
             (HostNames::of_urls(options.readers.allowed_origins.clone()), Certificates::default());
         let (of_host, options, more) = (Arc::clone(&application), options.clone(), more.clone());

@@ -61,6 +61,31 @@ pub enum Failure {
         /// The requested number of nodes.
         asked: u16,
     },
+    /// The data directory belongs to another program.
+    #[error(
+        "{path} holds the data of {owner}; choose another --data-dir. Only if this is the same program under a new name, \
+         delete the file {record}"
+    )]
+    #[non_exhaustive]
+    OtherProgram {
+        /// Path of the data directory.
+        path: PathBuf,
+        /// A description of the other program.
+        owner: String,
+        /// Path of the file that names it.
+        record: PathBuf,
+    },
+    /// The backup of entities in a new data directory cannot be restored.
+    #[error(
+        "cannot restore {path}: {reason}. Start again to retry, or run raftctl restore with another empty directory"
+    )]
+    #[non_exhaustive]
+    Restore {
+        /// Path of the backup.
+        path: PathBuf,
+        /// Why it cannot be restored.
+        reason: String,
+    },
     /// The data directory cannot be used.
     #[error("cannot use {path} as --data-dir: {source}")]
     Directory {
@@ -116,6 +141,7 @@ impl Failure {
             Self::Options(_)
                 | Self::NoTls
                 | Self::OtherSize { .. }
+                | Self::OtherProgram { .. }
                 | Self::Start { source: StartError::Settings { .. } | StartError::NotAPeer { .. }, .. }
         );
         if is_wrong_option { 2 } else { 1 }

@@ -17,7 +17,7 @@
 //! ```
 //!
 //! `counter dev` then runs a cluster of three in one process, and `counter node` runs one node of a real cluster. Begin with
-//! [`Server`], or with `docs/guide/SERVICES.md` of the repository.
+//! [`Server`], or with `docs/guide/SERVICES.md` of the repository. [`Server::entities`] runs entities in shards in the same way.
 #![forbid(unsafe_code)]
 #![warn(missing_docs)]
 
@@ -28,6 +28,7 @@ mod application;
 mod certificates;
 mod connection_limit;
 mod dev;
+mod entities;
 mod fault_switch;
 mod history;
 mod http_server;
@@ -62,6 +63,8 @@ pub mod output;
 #[doc(hidden)]
 pub mod private_files;
 #[doc(hidden)]
+pub mod program_record;
+#[doc(hidden)]
 pub mod signals;
 
 #[cfg(test)]
@@ -75,7 +78,3 @@ pub mod length;
 pub use access::Role;
 pub use node_context::{AccessDenied, NodeSetup, RunningNode};
 pub use server::{BoxError, Server};
-
-/// The file in a data directory that has the name of its program, for the advice of `raftctl`.
-#[doc(hidden)]
-pub const PROGRAM_FILE: &str = "program";

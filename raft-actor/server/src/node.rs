@@ -22,17 +22,19 @@ use crate::output::{LineSender, Output};
 
 /// Checks the options, and loads the files that they name.
 fn load_files(
+    application: &Application,
     options: &Node,
     more: &MoreOptions,
 ) -> Result<(Option<Arc<ReloadableAccessList>>, Certificates), Failure> {
     options.check()?;
+    application.program.record().check_owns(&options.data_dir)?;
     let url = http_url(options, more).parse::<Uri>().unwrap_or_default();
     Ok((options.access.load_access_list()?, Certificates::load(options, url.host().unwrap_or_default())?))
 }
 
 /// Checks what [`run`] does before the node reads its log.
 pub(super) fn check(application: &Application, options: &Node, more: &MoreOptions) -> Result<(), Failure> {
-    let (_, certificates) = load_files(options, more)?;
+    let (_, certificates) = load_files(application, options, more)?;
     certificates.warn_if_expired();
     let others = [(options.http, "--http")].into_iter().chain(more.app.map(|app| (app, "--app")));
     check_start(options.id, host_builder(application, options, more), (options.listen, "--listen"), others)
@@ -45,7 +47,7 @@ pub(super) async fn run(
     more: MoreOptions,
     log: Option<LineSender>,
 ) -> Result<(), Failure> {
-    let (guard, certificates) = load_files(&options, &more)?;
+    let (guard, certificates) = load_files(&application, &options, &more)?;
     let mut signals = prepare_process()?;
     let out = Output::stdout();
     let report = StatusPrinter::new(&out, options.json);
@@ -53,7 +55,8 @@ pub(super) async fn run(
     let Node { id, http, listen: raft, ref cluster, .. } = options;
     let port = more.app.map(|app| listen(app, "--app").map(Arc::new)).transpose()?;
     let app = more.app.map(|app| format!("; the application on {app}")).unwrap_or_default();
-    let place = NodePlace { id, data_dir: options.data_dir.clone(), access: guard.clone(), port };
+    let replace_after = options.joining.replace_after;
+    let place = NodePlace { id, data_dir: options.data_dir.clone(), access: guard.clone(), port, replace_after };
     let (of_transport, of_host) =
         ((options.clone(), certificates.clone()), (Arc::clone(&application), options.clone()));
     let (tls, scheme) = (if options.tls.tls_cert.is_some() { ", with TLS" } else { "" }, http_scheme(&options));

@@ -1,11 +1,14 @@
 //! What the application gets to know of each node.
 
+use std::any::Any;
 use std::io;
+use std::marker::PhantomData;
 use std::path::PathBuf;
 use std::sync::Arc;
 
 use actix_web::ResponseError;
 use raft_actor::{NodeId, RaftHandle, StateMachine};
+use raft_actor_entities::{Entities, EntityAdmin, EntityHost, EntityTypes};
 
 use crate::access::{ReloadableAccessList, Role};
 use crate::http::InvalidRequest;
@@ -42,17 +45,37 @@ impl<O> NodeSetup<O> {
     }
 }
 
-/// A node that runs, for the application's [tasks](crate::Server::task). Clones are cheap.
-pub struct RunningNode<S: StateMachine, O = ()> {
-    pub(crate) raft: RaftHandle<S>,
+/// A node that runs, for the application's [tasks](crate::Server::task). `S` is its state machine, or its [`Entities`]. Clones are cheap.
+pub struct RunningNode<S, O = ()> {
+    /// A `RaftHandle<S>`, or the `EntityHost` of these entities.
+    pub(crate) handle: Arc<dyn Any + Send + Sync>,
     pub(crate) options: Arc<O>,
     pub(crate) access: Option<Arc<ReloadableAccessList>>,
+    pub(crate) state: PhantomData<fn() -> S>,
 }
 
 impl<S: StateMachine, O> RunningNode<S, O> {
     /// Returns the handle through which the application writes and reads.
     pub fn raft(&self) -> &RaftHandle<S> {
-        &self.raft
+        self.handle()
+    }
+}
+
+impl<T: EntityTypes, O> RunningNode<Entities<T>, O> {
+    /// Returns the entities of the whole cluster.
+    pub fn entities(&self) -> &Entities<T> {
+        self.handle::<EntityHost<T>>().entities()
+    }
+
+    /// Returns the operator's handle of the cluster, which also knows this host.
+    pub fn admin(&self) -> &EntityAdmin {
+        self.handle::<EntityHost<T>>().admin()
+    }
+}
+
+impl<S, O> RunningNode<S, O> {
+    fn handle<H: Any>(&self) -> &H {
+        self.handle.downcast_ref().expect("each constructor of a server starts the handle that fits its type")
     }
 
     /// Returns the application's options.
@@ -72,9 +95,14 @@ impl<S: StateMachine, O> RunningNode<S, O> {
     }
 }
 
-impl<S: StateMachine, O> Clone for RunningNode<S, O> {
+impl<S, O> Clone for RunningNode<S, O> {
     fn clone(&self) -> Self {
-        Self { raft: self.raft.clone(), options: Arc::clone(&self.options), access: self.access.clone() }
+        Self {
+            handle: Arc::clone(&self.handle),
+            options: Arc::clone(&self.options),
+            access: self.access.clone(),
+            state: PhantomData,
+        }
     }
 }
 

@@ -58,7 +58,7 @@ pub(super) struct NodeSlot {
     /// The switch that pauses or cuts off the node. `None` if users may not stop, pause or cut off the node.
     switch: Option<Arc<FaultSwitch>>,
     node: watch::Sender<Option<StartedNode>>,
-    /// See [`NodeSlot::port_without_host`]. Zero stands for `None`.
+    /// The node's port if it listens on all interfaces and has no address for the others. Otherwise zero.
     port_without_host: AtomicU16,
     /// Held while the node is being started or stopped. Has the reason if it could not start again, and has to.
     turn: Mutex<Option<Failure>>,
@@ -106,18 +106,25 @@ impl NodeSlot {
         self.start_with_builder((self.build)(), tcp).await
     }
 
-    /// Returns the node's port if it listens on all interfaces and has no address for the others.
-    pub(super) fn port_without_host(&self) -> Option<u16> {
-        Some(self.port_without_host.load(Ordering::Relaxed)).filter(|port| *port != 0)
+    /// Checks that the node knows where others reach it, which a founder has to.
+    pub(super) fn check_address(&self) -> Result<(), String> {
+        match self.port_without_host.load(Ordering::Relaxed) {
+            0 => Ok(()),
+            port => Err(format!(
+                "this node listens on all interfaces, so it does not know where the others reach it. Start it with --peer \
+                 {}=HOST:{port} beside --join",
+                self.id()
+            )),
+        }
     }
 
     /// Starts the node again, so that it founds a cluster alone, unless `check` objects. If it cannot start, it has
     /// [stopped](Self::stopped).
     pub(super) async fn found_cluster_if(&self, check: fn(&RaftAdmin) -> Result<(), String>) -> Result<(), String> {
         let mut turn = self.turn.lock().await;
-        let waiting = self.node().ok_or("this node was stopped")?;
-        check(&waiting)?;
-        waiting.shutdown().await;
+        let waiting = self.started().ok_or("this node was stopped")?;
+        check(&waiting.admin)?;
+        waiting.shut_down().await;
         let started = async { self.start_with_builder((self.build)().found(), self.bind()?).await };
         started.await.map_err(|failure| {
             self.node.send_replace(None);
@@ -128,14 +135,21 @@ impl NodeSlot {
     async fn start_with_builder(&self, host: HostBuilder, tcp: Tcp) -> Result<(), Failure> {
         let anywhere = tcp.address().parse::<SocketAddr>().ok().filter(|address| address.ip().is_unspecified());
         self.port_without_host.store(anywhere.map_or(0, |address| address.port()), Ordering::Relaxed);
+        if let Some((path, reason)) = super::entities::pending_restore(&self.place).zip(self.check_address().err()) {
+            return Err(Failure::Restore { path, reason });
+        }
         let host = match &self.switch {
             Some(switch) => host.transport(switch.wrap_transport(tcp)),
             None => host.transport(tcp),
         };
         self.node.send_replace(Some((self.application.start)(host, self.place.clone()).await?));
-        // Only advice depends on this file, and a node has to start on a full disk, too.
-        let _ = std::fs::write(self.place.data_dir.join(crate::PROGRAM_FILE), self.application.program.name);
+        // Ignore an error, because a node has to start on a full disk, too.
+        let _ = self.application.program.record().write(&self.place.data_dir);
         Ok(())
+    }
+
+    fn started(&self) -> Option<StartedNode> {
+        self.node.borrow().clone()
     }
 
     /// Returns the handle of the running node, or `None` if people have stopped the node.
@@ -176,8 +190,8 @@ impl NodeSlot {
             switch.set_paused(false);
         }
         let _turn = self.turn.lock().await;
-        if let Some(raft) = self.node() {
-            raft.shutdown().await;
+        if let Some(node) = self.started() {
+            node.shut_down().await;
         }
     }
 
@@ -211,10 +225,10 @@ impl NodeSlot {
     }
 
     async fn kill(&self, switch: &FaultSwitch) {
-        if let Some(StartedNode { admin: raft, .. }) = self.node.send_replace(None) {
+        if let Some(node) = self.node.send_replace(None) {
             switch.cut_for_kill(true);
             switch.set_paused(false);
-            raft.shutdown().await;
+            node.shut_down().await;
             switch.cut_for_kill(false);
         }
     }

@@ -1,7 +1,9 @@
 //! The builder of a service.
 
+use std::any::{type_name, type_name_of_val};
 use std::ffi::OsString;
 use std::io::{self, Write, stderr, stdout};
+use std::marker::PhantomData;
 use std::process::ExitCode;
 use std::sync::Arc;
 
@@ -9,11 +11,13 @@ use actix_web::web::{Data, ServiceConfig};
 use futures_util::future::try_join_all;
 use futures_util::{FutureExt, TryFutureExt};
 use raft_actor::{HostBuilder, StateMachine};
+use raft_actor_entities::{Entities, EntityOptions, EntityTypes};
 use tokio::net::TcpListener;
 
 use crate::access::Role;
-use crate::application::{Application, NodePlace, Program, Roles, Routes, StartedNode, TaskFuture};
+use crate::application::{Application, NodePlace, Program, Roles, Routes, StartFuture, StartedNode, TaskFuture};
 use crate::config::{ConfigError, ValidatedConfig};
+use crate::entities;
 use crate::failure::Failure;
 use crate::node_context::{NodeSetup, RunningNode};
 use crate::options::{Command, command_line};
@@ -23,17 +27,19 @@ use crate::output::{LineSender, log_to_stderr};
 pub type BoxError = Box<dyn std::error::Error + Send + Sync>;
 
 type Open<S, O> = dyn Fn(&NodeSetup<O>) -> Result<S, BoxError> + Send + Sync;
+type Start<O> = dyn Fn(HostBuilder, NodePlace, Arc<O>) -> StartFuture + Send + Sync;
 type Task<S, O> = dyn Fn(RunningNode<S, O>, &NodePlace) -> TaskFuture + Send + Sync;
 type AdjustHost<O> = dyn Fn(HostBuilder, &O) -> HostBuilder + Send + Sync;
 
-/// A program with the commands `dev` and `node` that runs the state machine `S`. `O` are the application's own options. The
-/// [crate's page](crate) has an example.
+/// A program with the commands `dev` and `node` that runs the state machine `S`, or [entities](Server::entities). `O` are the
+/// application's own options. The [crate's page](crate) has an example.
 #[must_use = "call main or run"]
-pub struct Server<S: StateMachine, O = ()> {
+pub struct Server<S, O = ()> {
     program: Program,
     /// The crate that builds this server. Its messages are logged like those of the library.
     log_target: &'static str,
-    open: Arc<Open<S, O>>,
+    start: Box<Start<O>>,
+    operator_routes: fn(&mut ServiceConfig),
     adjust_host: Vec<Box<AdjustHost<O>>>,
     routes: Vec<Box<Routes>>,
     roles: Option<Arc<Roles>>,
@@ -58,10 +64,54 @@ impl<S: StateMachine, O: clap::Args + Send + Sync + 'static> Server<S, O> {
         name: &'static str,
         open: impl Fn(&NodeSetup<O>) -> Result<S, BoxError> + Send + Sync + 'static,
     ) -> Self {
-        let path = std::any::type_name_of_val(&open).trim_start_matches(['<', '&']);
-        let log_target = path.split(|letter: char| !letter.is_alphanumeric() && letter != '_').next().unwrap_or(name);
-        let (program, open) = (Program::named(name), Arc::new(open));
-        Self { program, log_target, open, adjust_host: Vec::new(), routes: Vec::new(), roles: None, tasks: Vec::new() }
+        let (path, open) = (type_name_of_val(&open), Arc::new(open));
+        let start = move |host, place, options| start_node(host, place, open.clone(), options).boxed();
+        Self::begin(Program::named(name), path, Box::new(start), crate::http::operator_routes::<S>)
+    }
+}
+
+impl Server<()> {
+    /// Begins a program that runs the entities `T` of the crate `raft-actor-entities`. Routes take [`Entities<T>`] as an argument, and
+    /// tasks call [`RunningNode::entities`]. `raftctl` then acts on the whole cluster, as `docs/operate/SHARDS.md` describes.
+    ///
+    /// The option `--replace-after` overrides [`EntityOptions::rebuild_after`].
+    ///
+    /// ```no_run
+    /// use raft_actor_entities::prelude::*;
+    /// use raft_actor_server::Server;
+    /// # fn run<Bank: raft_actor_entities::EntityTypes>() -> std::process::ExitCode {
+    ///
+    /// Server::entities::<Bank>("bank", EntityOptions::new(16)).main()
+    /// # }
+    /// ```
+    pub fn entities<T: EntityTypes>(name: &'static str, shards: EntityOptions) -> Server<Entities<T>> {
+        Self::entities_with_options(name, move |_: &()| shards.clone())
+    }
+
+    /// Like [`entities`](Self::entities), for an application with [options of its own](Server::with_options). These may choose the
+    /// number of shards, for example.
+    pub fn entities_with_options<T: EntityTypes, O: clap::Args + Send + Sync + 'static>(
+        name: &'static str,
+        shards: impl Fn(&O) -> EntityOptions + Send + Sync + 'static,
+    ) -> Server<Entities<T>, O> {
+        let start = move |host, place, options: Arc<O>| entities::start::<T>(host, place, shards(&options)).boxed();
+        let program = Program { has_entities: true, ..Program::named(name) };
+        Server::begin(program, type_name::<T>(), Box::new(start), crate::http::shards::operator_routes)
+    }
+}
+
+impl<S: 'static, O: clap::Args + Send + Sync + 'static> Server<S, O> {
+    /// `path` is the name of any type of the application's crate.
+    fn begin(
+        program: Program,
+        path: &'static str,
+        start: Box<Start<O>>,
+        operator_routes: fn(&mut ServiceConfig),
+    ) -> Self {
+        let mut words = path.split(|letter: char| !letter.is_alphanumeric() && letter != '_');
+        let log_target = words.find(|word| !word.is_empty()).unwrap_or(program.name);
+        let (adjust_host, routes, roles, tasks) = Default::default();
+        Self { program, log_target, start, operator_routes, adjust_host, routes, roles, tasks }
     }
 
     /// Sets the version that `--version` and `raftctl members` show, usually `env!("CARGO_PKG_VERSION")`. Default: that of the
@@ -85,6 +135,7 @@ impl<S: StateMachine, O: clap::Args + Send + Sync + 'static> Server<S, O> {
 
     /// Adds routes of actix-web to the port of `--http`. Handlers take the node's `RaftHandle<S>` as an argument. They share one
     /// thread with the health checks, so they must not block. The paths `/`, `/raft/..` and `/health/..` are taken.
+    /// `web::Json` takes a body of any content type, so that `curl -d` works.
     ///
     /// With `--tokens`, `GET` and `HEAD` need the role `read`, and all other methods `write`; see [`roles`](Self::roles).
     pub fn routes(mut self, routes: impl Fn(&mut ServiceConfig) -> &mut ServiceConfig + Send + Sync + 'static) -> Self {
@@ -179,17 +230,21 @@ impl<S: StateMachine, O: clap::Args + Send + Sync + 'static> Server<S, O> {
     }
 
     fn into_application(self, options: O) -> Application {
-        let Self { program, open, adjust_host, routes, roles, tasks, log_target: _ } = self;
+        let Self { program, start, operator_routes, adjust_host, routes, roles, tasks, log_target: _ } = self;
         let (options, tasks) = (Arc::new(options), Arc::<[_]>::from(tasks));
         let (of_host, of_routes) = (Arc::clone(&options), Data::from(Arc::clone(&options)));
         Application {
             program,
             adjust_host: Box::new(move |host| adjust_host.iter().fold(host, |host, adjust| adjust(host, &of_host))),
             start: Box::new(move |host, place| {
-                start_node(host, place, open.clone(), tasks.clone(), options.clone()).boxed()
+                let (tasks, options) = (Arc::clone(&tasks), Arc::clone(&options));
+                start(host, place.clone(), Arc::clone(&options))
+                    .map_ok(|node| with_tasks(node, place, tasks, options))
+                    .boxed()
             }),
             routes: Box::new(move |config| {
-                crate::http::add_operator_scope(config.app_data(of_routes.clone()), crate::http::operator_routes::<S>);
+                config.app_data(of_routes.clone()).app_data(crate::http::json_config());
+                crate::http::add_operator_scope(config, operator_routes);
                 routes.iter().for_each(|add| add(config));
             }),
             roles,
@@ -201,22 +256,25 @@ async fn start_node<S: StateMachine, O: Send + Sync + 'static>(
     host: HostBuilder,
     place: NodePlace,
     open: Arc<Open<S, O>>,
-    tasks: Arc<[Box<Task<S, O>>]>,
     options: Arc<O>,
 ) -> Result<StartedNode, Failure> {
-    let (id, setup) =
-        (place.id, NodeSetup { id: place.id.into(), data_dir: place.data_dir.clone(), options: Arc::clone(&options) });
+    let (id, setup) = (place.id, NodeSetup { id: place.id.into(), data_dir: place.data_dir, options });
     let machine = tokio::task::spawn_blocking(move || open(&setup)).await.map_err(io::Error::other)?;
     let machine = machine.map_err(|source| Failure::Machine { id, source })?;
     let raft = host.start(machine).await.map_err(|source| Failure::Start { id, source })?;
-    let node = RunningNode { raft: raft.clone(), options, access: place.access.clone() };
-    Ok(StartedNode {
-        admin: raft.admin(),
-        add_handle: Arc::new(move |data| drop(data.insert(raft.clone()))),
-        run_tasks: Arc::new(move || {
-            try_join_all(tasks.iter().map(|task| task(node.clone(), &place))).map_ok(drop).boxed()
-        }),
-    })
+    Ok(StartedNode::new(raft.admin(), raft, |raft, data| drop(data.insert(raft.clone()))))
+}
+
+fn with_tasks<S: 'static, O: Send + Sync + 'static>(
+    started: StartedNode,
+    place: NodePlace,
+    tasks: Arc<[Box<Task<S, O>>]>,
+    options: Arc<O>,
+) -> StartedNode {
+    let node =
+        RunningNode { handle: Arc::clone(&started.handle), options, access: place.access.clone(), state: PhantomData };
+    let run_tasks = move || try_join_all(tasks.iter().map(|task| task(node.clone(), &place))).map_ok(drop).boxed();
+    StartedNode { run_tasks: Arc::new(run_tasks), ..started }
 }
 
 async fn run_program(config: ValidatedConfig, application: Application, log_target: &str) -> ExitCode {

@@ -24,7 +24,8 @@ pub struct BackupInfo {
     pub configuration: Configuration,
     /// The name and the version of the program that wrote the backup.
     pub written_by: String,
-    /// The [name of the application](crate::HostBuilder::program_name), if it has given one.
+    /// The [name of the application](crate::HostBuilder::program_name), if it has given one. A service of
+    /// `raft-actor-server` may add further lines, which say how it is started.
     pub program: Option<String>,
     /// Size of the file in bytes.
     pub size_bytes: u64,

@@ -93,9 +93,7 @@ impl BackupWriter {
     /// [`BackupError::Io`] if they cannot be written, and the errors of [`BackupFile::open`](super::BackupFile::open) if
     /// they are no backup.
     pub fn append(&mut self, bytes: &[u8]) -> Result<(), BackupError> {
-        self.file.file.write_at(bytes, self.length).map_err(io_error("write to", &self.path))?;
-        self.sync.record_write(self.file.file.as_ref(), bytes.len()).map_err(io_error("sync", &self.path))?;
-        self.length += bytes.len() as u64;
+        self.append_unchecked(bytes)?;
         if self.header.is_none() && self.length >= BEGINNING_BYTES_MAX {
             self.read_header()?;
         }
@@ -103,6 +101,15 @@ impl BackupWriter {
             let length = self.length.saturating_sub(self.file.start);
             self.checked.verify_up_to(&self.file, &self.path, length).map_err(from_snapshot_error(self.file.start))?;
         }
+        Ok(())
+    }
+
+    /// Appends bytes of a backup in another format, which the caller checks.
+    #[doc(hidden)]
+    pub fn append_unchecked(&mut self, bytes: &[u8]) -> Result<(), BackupError> {
+        self.file.file.write_at(bytes, self.length).map_err(io_error("write to", &self.path))?;
+        self.sync.record_write(self.file.file.as_ref(), bytes.len()).map_err(io_error("sync", &self.path))?;
+        self.length += bytes.len() as u64;
         Ok(())
     }
 
@@ -124,16 +131,22 @@ impl BackupWriter {
             self.read_header()?;
         }
         let (header, start) = (self.header.take().expect("it was just read"), self.file.start);
-        self.sync.end(self.file.file.as_ref()).map_err(io_error("sync", &self.path))?;
         let checked = std::mem::take(&mut self.checked);
         let checked = checked.finish(&self.file, &self.path, header.group, header.snapshot);
         let (id, _) = checked.map_err(from_snapshot_error(start))?;
+        self.finish_unchecked()?;
+        Ok(BackupInfo::of(header, id, start))
+    }
+
+    /// Makes the file durable, and gives it its final name.
+    #[doc(hidden)]
+    pub fn finish_unchecked(mut self) -> Result<(), BackupError> {
+        self.sync.end(self.file.file.as_ref()).map_err(io_error("sync", &self.path))?;
         check_may_create_file(self.disk.as_ref(), &self.path, self.replaces)?;
         self.disk.rename(&self.partial, &self.path).map_err(io_error("rename", &self.partial))?;
         self.is_complete = true;
         let directory = self.path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."));
-        self.disk.sync_directory(directory).map_err(io_error("sync", directory))?;
-        Ok(BackupInfo::of(header, id, start))
+        self.disk.sync_directory(directory).map_err(io_error("sync", directory))
     }
 }
 

@@ -12,6 +12,8 @@ use crate::state_machine::snapshots::FoundSnapshot;
 
 /// Prefix of the names of the data directory's copies. A number follows.
 const PREFIX: &str = "before-recovery-";
+/// What a service keeps in the data directory: the database of its state machine, and the name of its program.
+const OF_SERVICE: [&str; 2] = ["state", "program"];
 
 /// Returns the newest complete copy in a data directory.
 pub(super) fn newest(disk: &dyn Disk, path: &Path) -> Result<Option<PathBuf>, LogError> {
@@ -37,9 +39,9 @@ fn find(disk: &dyn Disk, path: &Path) -> Result<(Option<PathBuf>, PathBuf), LogE
     unreachable!("there are fewer copies than numbers")
 }
 
-/// Copies the identity file, the log and the snapshots into a directory below the data directory, and returns its path.
-/// The copy is a complete data directory. Snapshots never change, so they are hard-linked instead, if the file system
-/// supports that.
+/// Copies the identity file, the log, the snapshots and the files of a service into a directory below the data directory, and
+/// returns its path. The copy is a complete data directory. Snapshots never change, so they are hard-linked instead, if
+/// the file system supports that.
 pub(super) fn copy_directory<'a>(
     disk: &dyn Disk,
     path: &Path,
@@ -63,8 +65,30 @@ pub(super) fn copy_directory<'a>(
         disk.sync_directory(&directory).map_err(io_error("sync", &directory))?;
     }
     debug_assert!(target.join(SNAPSHOTS_DIRECTORY).starts_with(path), "the copy is inside of the data directory");
+    OF_SERVICE.iter().try_for_each(|name| copy_tree(disk, &path.join(name), &target.join(name)))?;
     let identity = path.join(IDENTITY_FILE);
     copy(disk, &identity, &target.join(IDENTITY_FILE)).map_err(io_error("copy", &identity))?;
     disk.sync_directory(&target).map_err(io_error("sync", &target))?;
     Ok(target)
+}
+
+/// Copies a file, or a directory with all below it, if it exists. Leaves out links, pipes and sockets.
+fn copy_tree(disk: &dyn Disk, from: &Path, to: &Path) -> Result<(), LogError> {
+    let names = match disk.list(from) {
+        _ if from.is_symlink() => return Ok(()),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
+        Err(error) if error.kind() == io::ErrorKind::NotADirectory => {
+            return if disk.is_special(from) { Ok(()) } else { copy(disk, from, to).map_err(io_error("copy", from)) };
+        }
+        names => names.map_err(io_error("list", from))?,
+    };
+    disk.create_directory(to).map_err(io_error("create the directory", to))?;
+    // An interrupted copy may have left a journal that does not fit the database any more.
+    for left in disk.list(to).map_err(io_error("list", to))?.iter().map(|name| to.join(name)) {
+        if !disk.is_special(&left) {
+            disk.remove(&left).map_err(io_error("remove", &left))?;
+        }
+    }
+    names.iter().try_for_each(|name| copy_tree(disk, &from.join(name), &to.join(name)))?;
+    disk.sync_directory(to).map_err(io_error("sync", to))
 }

@@ -29,7 +29,7 @@ pub(super) enum BadRequest {
     #[error("this path does not support the header {header}, so nothing was done")]
     Precondition { header: HeaderName },
     /// The host does not run the group, or none at all.
-    #[error("this host runs no such group; raftctl groups lists those that it runs")]
+    #[error("this host runs no such group; raftctl groups lists the groups and their members")]
     NoSuchGroup,
     /// The request is for one group, and does not say which.
     #[error("this host has {count} groups; choose one with ?group=N, or with --group N of raftctl")]

@@ -13,14 +13,16 @@ const CHECK_TIMEOUT_MS_DEFAULT: u64 = 60_000;
 
 /// `GET /raft/groups`: the leader, the members and the worst problem of each group. It never waits.
 pub(super) async fn groups(target: Target) -> HttpResponse {
-    let describe = |node: &RaftAdmin| {
-        let status = node.status();
-        json!({
-            "group": node.group(), "leader_id": status.leader_id, "voters": status.voters, "learners": status.learners,
-            "term": status.term, "last_applied": status.last_applied, "problem": node.problem().map(GroupProblem::name),
-        })
-    };
-    HttpResponse::Ok().json(json!({ "groups": target.groups().iter().map(describe).collect::<Vec<_>>() }))
+    HttpResponse::Ok().json(json!({ "groups": target.groups().iter().map(describe_group).collect::<Vec<_>>() }))
+}
+
+/// Returns the entry of a group in `GET /raft/groups`.
+pub fn describe_group(node: &RaftAdmin) -> serde_json::Value {
+    let status = node.status();
+    json!({
+        "group": node.group(), "leader_id": status.leader_id, "voters": status.voters, "learners": status.learners,
+        "term": status.term, "last_applied": status.last_applied, "problem": node.problem().map(GroupProblem::name),
+    })
 }
 
 /// `GET /raft/metrics`: the status as numbers. It never waits.

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
+use std::time::Duration;
 
 use actix_web::{HttpRequest, HttpResponse, web};
 use futures_util::future::join_all;
@@ -71,6 +72,30 @@ fn deserialize_unique_keys<'de, D: Deserializer<'de>>(deserializer: D) -> Result
     deserializer.deserialize_map(UniqueKeyMap)
 }
 
+/// The valid body of `POST /raft/membership`.
+#[derive(Debug)]
+#[non_exhaustive]
+pub struct MembershipChange {
+    /// The members that the caller has seen.
+    pub former: Option<DesiredMembership>,
+    /// The members afterwards.
+    pub wanted: DesiredMembership,
+    /// Whether the change may cost the majority.
+    pub is_forced: bool,
+}
+
+impl MembershipChange {
+    /// Reads and checks a body.
+    pub async fn read(body: web::Payload, timeout: Duration) -> actix_web::Result<Self> {
+        let bad = |detail: String| BadRequest::Membership { detail };
+        let body = read_body(body, BODY_BYTES_MAX, timeout, bad).await?;
+        let mut wanted: MembershipRequest = serde_json::from_slice(&body).map_err(|error| bad(error.to_string()))?;
+        let former =
+            wanted.instead_of.take().map(|was| DesiredMembership::of_voters(was.voters).learners(was.learners));
+        Ok(Self { former, is_forced: wanted.force, wanted: validate(wanted).map_err(bad)? })
+    }
+}
+
 /// `POST /raft/membership`: 200 once the cluster has these members. Any node accepts the request.
 pub(super) async fn membership(
     http: HttpRequest,
@@ -79,12 +104,7 @@ pub(super) async fn membership(
 ) -> actix_web::Result<HttpResponse> {
     let node = target.chosen_group()?;
     let timeout = request_timeout(&http, TIMEOUT_MS_DEFAULT)?;
-    let bad = |detail: String| BadRequest::Membership { detail };
-    let body = read_body(body, BODY_BYTES_MAX, timeout, bad).await?;
-    let mut wanted: MembershipRequest = serde_json::from_slice(&body).map_err(|error| bad(error.to_string()))?;
-    let former = wanted.instead_of.take().map(|was| DesiredMembership::of_voters(was.voters).learners(was.learners));
-    let is_forced = wanted.force;
-    let wanted = validate(wanted).map_err(bad)?;
+    let MembershipChange { former, wanted, is_forced } = MembershipChange::read(body, timeout).await?;
     let (voters, learners) = (wanted.voters.clone(), wanted.learners.clone());
     let in_time = node.with_timeout(timeout);
     let at = match former {

@@ -49,6 +49,8 @@ mod page;
 mod request_checks;
 mod snapshot;
 mod status;
+#[doc(hidden)]
+pub mod support;
 mod targets;
 mod transfer;
 

@@ -12,6 +12,7 @@ use serde_json::{Value, json};
 
 use super::backup_file::{file_error, is_stdio_name};
 use super::backup_series::BackupSeries;
+use super::entity_backup::{self, DownloadCheck};
 use super::node_client::NodeClient;
 use super::progress::{ProgressLine, format_size};
 use super::unfinished_file::UnfinishedFile;
@@ -69,8 +70,7 @@ pub(super) fn backup(
         if is_stdio_name(&options.file) {
             return stream_to_stdout(node, more.possibly_old);
         }
-        let info = save(node, out, &options.file, options.force, more.possibly_old)?;
-        return report(node, out, &options.file, &info, &[]);
+        return report(out, save(node, out, &options.file, options.force, more.possibly_old)?, &[]);
     };
     if is_stdio_name(&options.file) {
         return Err(Failure::KeepWithoutDirectory);
@@ -82,40 +82,45 @@ pub(super) fn backup(
         thread::sleep(Duration::from_secs(1));
         file = series.path_at(SystemTime::now());
     }
-    let info = save(node, out, &file, options.force, false)?;
-    report(node, out, &file, &info, &series.prune(&file, keep.into())?)
+    let saved = save(node, out, &file, options.force, false)?;
+    report(out, saved, &series.prune(&file, keep.into())?)
 }
 
+/// Returns the description of the saved backup, as text and as JSON.
 fn save(
     node: &NodeClient,
     out: Printer,
     file: &Path,
     replaces: bool,
     possibly_old: bool,
-) -> Result<BackupInfo, Failure> {
+) -> Result<(String, Value), Failure> {
     let mut partial = file.as_os_str().to_owned();
     partial.push(".partial");
     // Create the file first, so that a wrong name is noticed before the node saves its state.
     let (mut writer, _unfinished) = UnfinishedFile::create(partial.into(), || {
         if replaces { BackupWriter::replace(file) } else { BackupWriter::create(file) }
     })?;
-    download_backup(node, !out.json, possibly_old, |piece| Ok(writer.append(piece)?))?;
-    Ok(writer.finish()?)
+    let mut entities = DownloadCheck::default();
+    download_backup(node, !out.json, possibly_old, |piece| {
+        Ok(if entities.takes(piece)? { writer.append_unchecked(piece) } else { writer.append(piece) }?)
+    })?;
+    let Some(summary) = entities.finish()? else { return Ok(describe(node, file, &writer.finish()?)) };
+    writer.finish_unchecked()?;
+    Ok(entity_backup::describe(file, &summary))
 }
 
-fn report(node: &NodeClient, out: Printer, file: &Path, info: &BackupInfo, removed: &[PathBuf]) -> Result<(), Failure> {
-    let (cluster, index) = (&info.cluster, info.position.index.get());
-    let sentence = || {
-        let (file, size) = (file.display(), format_size(info.size_bytes));
-        let mut lines =
-            vec![format!("{file} has the state of cluster {cluster:?} after entry {index} ({size}, checked)")];
-        lines.extend(info.may_be_old.then(|| describe_age(node)));
-        lines.extend(removed.iter().map(|path| format!("removed {}", path.display())));
-        lines.join("\n")
-    };
+fn describe(node: &NodeClient, file: &Path, info: &BackupInfo) -> (String, Value) {
+    let (cluster, index, size) = (&info.cluster, info.position.index.get(), format_size(info.size_bytes));
+    let text = format!("{} has the state of cluster {cluster:?} after entry {index} ({size}, checked)", file.display());
     let object = json!({ "file": file, "cluster": cluster, "index": index, "term": info.position.term.get(),
-        "bytes": info.size_bytes, "may_be_old": info.may_be_old, "removed": removed });
-    out.print(sentence, [object])
+        "bytes": info.size_bytes, "may_be_old": info.may_be_old });
+    (if info.may_be_old { format!("{text}\n{}", describe_age(node)) } else { text }, object)
+}
+
+fn report(out: Printer, (mut text, mut object): (String, Value), removed: &[PathBuf]) -> Result<(), Failure> {
+    text.extend(removed.iter().map(|path| format!("\nremoved {}", path.display())));
+    object["removed"] = json!(removed);
+    out.print(|| text, [object])
 }
 
 /// Says what a backup without a leader may lack.
@@ -138,12 +143,14 @@ fn stream_to_stdout(node: &NodeClient, possibly_old: bool) -> Result<(), Failure
         return Err(failed()(io::Error::other("it is a terminal; name a file, or add a pipe")));
     }
     let file = restrict_stdout();
-    let mut end = BackupEndCheck::default();
+    let (mut end, mut entities) = (BackupEndCheck::default(), DownloadCheck::default());
     download_backup(node, true, possibly_old, |piece| {
-        end.append(piece);
+        if !entities.takes(piece)? {
+            end.append(piece);
+        }
         stdout.write_all(piece).map_err(failed())
     })?;
-    if !end.is_complete() {
+    if entities.finish()?.is_none() && !end.is_complete() {
         return Err(Failure::BackupBroke { url: node.url().to_owned(), source: ErrorKind::UnexpectedEof.into() });
     }
     if possibly_old {

@@ -6,9 +6,16 @@ use std::path::Path;
 
 use raft_actor::backup::{BackupError, BackupFile};
 
+use super::entity_backup::EntityBackup;
 use super::progress::ProgressLine;
 use super::unfinished_file::UnfinishedFile;
 use super::{Failure, Printer};
+
+/// A backup that was checked.
+pub(super) enum CheckedBackup {
+    Group(Box<BackupFile>),
+    Entities(EntityBackup),
+}
 
 /// Returns whether this name stands for standard input or output.
 pub(super) fn is_stdio_name(path: &Path) -> bool {
@@ -17,7 +24,7 @@ pub(super) fn is_stdio_name(path: &Path) -> bool {
 
 /// Opens a backup, and checks all of it. A pipe can be read only once, so its content is first copied to the directory
 /// `scratch`. The copy has no name any more when this returns.
-pub(super) fn open(path: &Path, scratch: &Path, out: Printer) -> Result<BackupFile, Failure> {
+pub(super) fn open(path: &Path, scratch: &Path, out: Printer) -> Result<CheckedBackup, Failure> {
     let mut pipe: Box<dyn Read> = if is_stdio_name(path) {
         Box::new(io::stdin())
     } else if path.metadata().is_ok_and(|found| !found.is_file() && !found.is_dir()) {
@@ -51,12 +58,15 @@ fn name_source(mut failure: Failure, source: &Path) -> Failure {
     failure
 }
 
-fn open_file(path: &Path, out: Printer) -> Result<BackupFile, Failure> {
+fn open_file(path: &Path, out: Printer) -> Result<CheckedBackup, Failure> {
     if path.metadata().is_ok_and(|found| found.is_file() && found.len() == 0) {
         return Err(Failure::EmptyBackup { path: path.to_owned() });
     }
     let progress = ProgressLine::new("read", path.metadata().map_or(0, |found| found.len()), !out.json);
-    Ok(BackupFile::open_with(path, move |position| progress.update(position))?)
+    if let Some(backup) = EntityBackup::open(path, &progress)? {
+        return Ok(CheckedBackup::Entities(backup));
+    }
+    Ok(CheckedBackup::Group(Box::new(BackupFile::open_with(path, move |position| progress.update(position))?)))
 }
 
 /// Returns a function that adds the attempted operation and the path to an error of the operating system.

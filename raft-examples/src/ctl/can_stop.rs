@@ -50,11 +50,7 @@ pub(super) fn can_stop(node: &NodeClient, out: Printer, id: u64) -> Result<(), F
     let answer = match ask(node) {
         // A host with groups knows only those that it shares with the node. So ask that one too, if it runs.
         Ok(shared) if shared["http"].is_string() => {
-            let own = NodeClient::new(
-                shared["http"].as_str().unwrap_or_default(),
-                node.time_left(),
-                node.credentials().clone(),
-            );
+            let own = node.at(shared["http"].as_str().unwrap_or_default(), node.time_left());
             own.and_then(|own| ask(&own))
                 .or_else(|failure| if matches!(failure, Failure::Refused { .. }) { Err(failure) } else { Ok(shared) })
         }

@@ -2,13 +2,15 @@
 //!
 //! Other programs construct [`RaftCtl`] and match on its commands, so it cannot grow. Later options are added here.
 
+use std::path::PathBuf;
+
 use clap::parser::ValueSource;
 use clap::{Arg, Args, CommandFactory, FromArgMatches, Parser};
 
 use super::backup::MoreBackupOptions;
 use super::can_stop::MajorityCheckOptions;
 use super::node_client::NodeClient;
-use super::restore::StartIndexOptions;
+use super::restore::{StartIndexOptions, with_optional_directory};
 use super::{Failure, Printer, RaftCtl, groups, init};
 
 type RunCommand = fn(&NodeClient, Printer) -> Result<(), Failure>;
@@ -26,6 +28,8 @@ pub struct CommandLine {
 pub(super) struct CommandExtras {
     pub(super) added_command: Option<RunCommand>,
     pub(super) group: Option<u64>,
+    /// The backup of a `restore` without `--data-dir`.
+    pub(super) upload: Option<PathBuf>,
     pub(super) indexes: StartIndexOptions,
     pub(super) backup: MoreBackupOptions,
     pub(super) majority: MajorityCheckOptions,
@@ -47,7 +51,7 @@ impl CommandLine {
     /// Parses the arguments of the process. If they are not valid, or ask for help, prints that and exits.
     pub fn parse() -> Self {
         let command = RaftCtl::command()
-            .mut_subcommand("restore", add_options::<StartIndexOptions>)
+            .mut_subcommand("restore", |restore| with_optional_directory(add_options::<StartIndexOptions>(restore)))
             .mut_subcommand("backup", add_options::<MoreBackupOptions>);
         let command =
             MajorityCheckOptions::add_to_command(command).subcommand(init::command()).subcommands(groups::commands());
@@ -61,13 +65,15 @@ impl CommandLine {
             Some("groups") => Some(groups::groups),
             Some("check") => Some(groups::check),
             Some(name @ ("restore" | "recover")) if group.is_some() => {
-                let message = format!("{name} acts on a whole data directory, so it takes no --group");
+                let message = format!("{name} acts on a whole data directory or cluster, so it takes no --group");
                 RaftCtl::command().error(clap::error::ErrorKind::ArgumentConflict, message).exit()
             }
             Some(_) | None => None,
         };
         let majority = MajorityCheckOptions::from_matches(&matches);
-        let options = if added_command.is_some() || majority.can_stop.is_some() {
+        let upload = matches.subcommand_matches("restore").filter(|restore| !restore.contains_id("data_dir"));
+        let upload = upload.and_then(|restore| restore.get_one::<PathBuf>("file").cloned());
+        let options = if added_command.is_some() || upload.is_some() || majority.can_stop.is_some() {
             // `RaftCtl` has no such command, so it carries only the options of all commands.
             matches.remove_subcommand();
             let mut options = RaftCtl::parse_from(["raftctl", "status"]);
@@ -81,7 +87,7 @@ impl CommandLine {
             options.node = options.node.trim_start_matches("http://").to_owned();
         }
         let (indexes, backup) = (added_options(&matches, "restore"), added_options(&matches, "backup"));
-        Self { options, extras: CommandExtras { added_command, group, indexes, backup, majority } }
+        Self { options, extras: CommandExtras { added_command, group, upload, indexes, backup, majority } }
     }
 
     /// Runs the command.

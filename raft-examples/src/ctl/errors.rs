@@ -226,6 +226,19 @@ pub enum Failure {
     /// The data directory cannot be inspected or recovered.
     #[error(transparent)]
     Recovery(#[from] raft_actor::recovery::RecoveryError),
+    /// The data directory is that of a host of entities.
+    #[error(
+        "this host has shards of entities, and recovering them would lose or repeat messages between them. Nothing was \
+         changed. If each shard still has a majority, raftctl remove the lost hosts. Otherwise start them again, or restore \
+         a backup; see docs/operate/SHARDS.md#a-lost-majority"
+    )]
+    RecoveryOfShards,
+    /// A backup of entities is damaged or incomplete.
+    #[error(transparent)]
+    EntityBackup(Box<raft_actor_entities::AdminError>),
+    /// The options do not fit the kind of the backup or of the cluster. The text says what to type instead.
+    #[error("{0}")]
+    WrongOptions(&'static str),
     /// The result cannot be written.
     #[error("cannot write to standard output: {0}")]
     Output(io::Error),
@@ -234,7 +247,14 @@ pub enum Failure {
 impl Failure {
     /// Returns the exit code of the program: 2 for a wrong command line, otherwise 1.
     pub fn exit_code(&self) -> u8 {
-        if matches!(self, Self::BadNode { .. } | Self::Unencrypted { .. } | Self::KeepWithoutDirectory) { 2 } else { 1 }
+        if matches!(
+            self,
+            Self::BadNode { .. } | Self::Unencrypted { .. } | Self::KeepWithoutDirectory | Self::WrongOptions(_)
+        ) {
+            2
+        } else {
+            1
+        }
     }
 }
 

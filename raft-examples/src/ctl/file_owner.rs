@@ -4,6 +4,9 @@
 
 use std::path::Path;
 
+#[cfg(unix)]
+use raft_actor_server::program_record::PENDING_RESTORE_FILE;
+
 use super::Failure;
 
 /// Runs `work`, which writes into `data_dir`. If this process is root's, gives what it has written to the owner of the
@@ -17,7 +20,7 @@ pub(super) fn run_preserving_owner<T>(
 
     let absolute = std::path::absolute(data_dir).unwrap_or_else(|_| data_dir.to_owned());
     let owner = absolute.ancestors().find_map(|path| path.metadata().ok()).map(|found| (found.uid(), found.gid()));
-    let is_data_dir = || data_dir.join("identity").exists();
+    let is_data_dir = || ["identity", PENDING_RESTORE_FILE].iter().any(|name| data_dir.join(name).exists());
     let result = work();
     let Some(owner) = owner.filter(|_| rustix::process::geteuid().is_root()) else {
         return Ok((result?, String::new()));
@@ -46,7 +49,9 @@ fn change_owner(path: &Path, (user, group): (u32, u32)) -> std::io::Result<()> {
     use std::os::unix::fs::{MetadataExt, lchown};
 
     let is_of_node = |name: &str| {
-        ["identity", "lock", "wal", "snapshots", "before-recovery-"].iter().any(|prefix| name.starts_with(prefix))
+        ["identity", "lock", "wal", "snapshots", "program", PENDING_RESTORE_FILE, "before-recovery-"]
+            .iter()
+            .any(|prefix| name.starts_with(prefix))
     };
     let mut open = vec![path.to_owned()];
     while let Some(next) = open.pop() {

@@ -4,45 +4,77 @@ use serde_json::Value;
 
 use super::node_client::NodeClient;
 use super::tables::{format_cell, format_ids, new_table};
-use super::{Failure, Printer};
+use super::{Failure, Printer, shards};
 
 /// Returns the subcommands.
 pub(super) fn commands() -> [clap::Command; 2] {
     [
         clap::Command::new("groups")
-            .about("Shows the Raft groups of the node given by --node, with their leaders and problems"),
+            .about("Shows the Raft groups of the node given by --node, or all shards of its cluster, with their leaders and problems"),
         clap::Command::new("check")
             .about("Compares the states of all members at one index, in each group. The exit code is 1 if they differ"),
     ]
 }
 
-fn list(node: &NodeClient) -> Result<Vec<Value>, Failure> {
-    Ok(node.get("/raft/groups")?["groups"].as_array().cloned().unwrap_or_default())
+fn rows(listing: &Value) -> Vec<Value> {
+    listing["groups"].as_array().cloned().unwrap_or_default()
 }
 
 pub(super) fn groups(node: &NodeClient, out: Printer) -> Result<(), Failure> {
-    let (groups, mut table) =
-        (list(node)?, new_table(["GROUP", "LEADER", "VOTERS", "LEARNERS", "TERM", "APPLIED", "PROBLEM"]));
-    for group in &groups {
-        table.add_row(["group", "leader_id", "voters", "learners", "term", "last_applied", "problem"].map(|field| {
-            match &group[field] {
-                ids @ Value::Array(_) => format_ids(ids).unwrap_or_else(|| "-".to_owned()),
-                value => format_cell(value).replace('_', " "),
-            }
+    let listing = node.get("/raft/groups")?;
+    let text = || {
+        if !shards::are_in(&listing) {
+            let header = ["GROUP", "LEADER", "VOTERS", "LEARNERS", "TERM", "APPLIED", "PROBLEM"];
+            return format_table(&listing, header, "group leader_id voters learners term last_applied problem");
+        }
+        let header = ["SHARD", "GROUP", "LEADER", "HOSTS", "MOVING TO", "ENTITIES", "WAITING", "PROBLEM"];
+        let mut lines = vec![format_table(
+            &listing,
+            header,
+            "shard group leader_id voters moving_to entities waiting_messages problem",
+        )];
+        lines.extend(node.credentials().group.is_none().then(|| shards::format_shares(&listing)));
+        lines.extend(listing["directory"]["problem"].as_str().map(|problem| {
+            format!("The directory (group 1) has a problem: {}. raftctl status says more.", problem.replace('_', " "))
+        }));
+        lines.join("\n")
+    };
+    out.print(text, rows(&listing))
+}
+
+/// `fields` names the field of each column, with spaces between them.
+fn format_table<const N: usize>(listing: &Value, header: [&str; N], fields: &str) -> String {
+    let mut table = new_table(header);
+    for group in rows(listing) {
+        table.add_row(fields.split(' ').map(|field| match &group[field] {
+            ids @ Value::Array(_) => format_ids(ids).unwrap_or_else(|| "-".to_owned()),
+            value => format_cell(value).replace('_', " "),
         }));
     }
-    out.print(|| table.trim_fmt(), groups)
+    table.trim_fmt()
+}
+
+/// Lets the members of a group compare their states. A shard may be on other hosts than `node`.
+fn check_group(node: &NodeClient, group: &Value) -> Result<Value, Failure> {
+    let member = match group["voters"].as_array().filter(|_| group["shard"].is_u64()) {
+        Some(hosts) => shards::client_of(node, hosts)?,
+        None => node.clone(),
+    };
+    member.for_group(group["group"].as_u64()).post("/raft/check", &Value::Null)
 }
 
 /// Checks one group after another, so that no node holds copies of all their states at once.
 pub(super) fn check(node: &NodeClient, out: Printer) -> Result<(), Failure> {
-    let (groups, mut problems, mut checked) = (list(node)?, Vec::new(), 0);
+    let listing = node.get("/raft/groups")?;
+    let (mut groups, mut problems, mut checked) = (rows(&listing), Vec::new(), 0);
+    if shards::are_in(&listing) && node.credentials().group.is_none() {
+        groups.insert(0, listing["directory"].clone());
+    }
     let has_several = groups.len() > 1;
-    for group in
-        groups.iter().filter(|group| !has_several || group["problem"] != "not_member").map(|group| &group["group"])
-    {
+    for row in groups.iter().filter(|row| !has_several || row["problem"] != "not_member") {
+        let group = &row["group"];
         let prefix = if has_several { format!("group {group}: ") } else { String::new() };
-        let mut result = match node.clone().for_group(group.as_u64()).post("/raft/check", &Value::Null) {
+        let mut result = match check_group(node, row) {
             Err(Failure::Refused { error, .. }) if has_several && error == "no_digest" => continue,
             Err(Failure::Refused { detail, .. }) if has_several => {
                 problems.push(format!("{prefix}{detail}"));

@@ -7,8 +7,9 @@ use raft_actor::backup::BackupInfo;
 use raft_actor::recovery::{InspectedGroup, InspectedIdentity, InspectedSegment, Inspection, inspect};
 use serde_json::json;
 
+use super::backup_file::CheckedBackup;
 use super::progress::format_size;
-use super::{Failure, Printer, backup_file, tables};
+use super::{Failure, Printer, backup_file, entity_backup, tables};
 
 /// Options of `raftctl inspect`.
 #[derive(Debug, Args)]
@@ -28,7 +29,13 @@ pub(super) fn run(options: &InspectOptions, out: Printer) -> Result<(), Failure>
     let path = options.data_dir.as_deref().or(options.dir.as_deref()).unwrap_or(Path::new("."));
     let is_file = backup_file::is_stdio_name(path) || path.metadata().is_ok_and(|found| !found.is_dir());
     if is_file {
-        return describe_backup(path, backup_file::open(path, &std::env::temp_dir(), out)?.info(), out);
+        return match backup_file::open(path, &std::env::temp_dir(), out)? {
+            CheckedBackup::Group(backup) => describe_backup(path, backup.info(), out),
+            CheckedBackup::Entities(backup) => {
+                let (text, object) = entity_backup::describe(path, &backup.summary);
+                out.print(|| format!("{text}.\n\nNothing is damaged."), [object])
+            }
+        };
     }
     let found = inspect(path)?;
     out.print(|| format_inspection(&found), [json!(found)])

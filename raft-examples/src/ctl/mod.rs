@@ -11,6 +11,7 @@
 //! - [`cert`] creates certificates for TLS.
 //! - `backup` and `restore` save the state of a cluster to a file, and begin a new cluster with it. `backup_series`
 //!   keeps the newest of several.
+//! - `shards` and `entity_backup` do all this for a whole cluster of entities.
 //! - `record_events` saves the events of all nodes to a file.
 //! - `inspect` and `recover` work on the data directory of a stopped node.
 //! - `tables` and `watch_events` print results for people. With `--json`, the program prints the node's answers, one
@@ -30,6 +31,7 @@ mod can_stop_by_status;
 pub mod cert;
 mod command_line;
 mod credentials;
+mod entity_backup;
 mod errors;
 mod file_owner;
 mod groups;
@@ -44,6 +46,7 @@ mod progress;
 mod record_events;
 pub mod recover;
 mod restore;
+mod shards;
 mod tables;
 pub mod token;
 mod unfinished_file;
@@ -96,12 +99,15 @@ fn run_command(options: &RaftCtl, extras: &CommandExtras) -> Result<(), Failure>
 /// Runs a command that needs a node.
 fn ask_node(
     options: &RaftCtl,
-    CommandExtras { backup, majority, added_command, group, .. }: &CommandExtras,
+    CommandExtras { backup, majority, added_command, group, upload, .. }: &CommandExtras,
     out: Printer,
 ) -> Result<(), Failure> {
     let node = NodeClient::new(&options.node, options.timeout, Credentials::from_options(options)?)?.for_group(*group);
     if let Some(run) = added_command {
         return run(&node, out);
+    }
+    if let Some(file) = upload {
+        return entity_backup::upload(&node, out, file);
     }
     if let Some(id) = majority.can_stop {
         return can_stop::can_stop(&node, out, id);
@@ -119,6 +125,10 @@ fn ask_node(
             let objects = members.iter().map(|member| member.json(is_latest));
             out.print(text, objects.chain(waiting.iter().map(JoiningMember::json)))
         }
+        Command::Add { peer, learner } if shards::exist(&node)? => {
+            shards::add_host(&node, out, peer, *learner, majority.is_forced)
+        }
+        Command::Remove { id } if shards::exist(&node)? => shards::remove_host(&node, out, *id, majority.is_forced),
         Command::Add { peer, learner } => add_member(&node, out, peer, *learner, majority.is_forced),
         Command::Remove { id } => {
             let (_, answer) =
@@ -131,10 +141,11 @@ fn ask_node(
         }
         Command::Snapshot => {
             let answer = node.post("/raft/snapshot", &Value::Null)?;
-            out.print(
-                || format!("there is a snapshot of everything through entry {}", answer["index"]),
-                [answer.clone()],
-            )
+            let text = match answer["groups"].as_u64() {
+                Some(groups @ 2..) => format!("there is a snapshot of each of the {groups} groups of this host"),
+                Some(_) | None => format!("there is a snapshot of everything through entry {}", answer["index"]),
+            };
+            out.print(|| text, [answer])
         }
         Command::Watch { only } => watch_events::watch(&node, out, only),
         Command::LogLevel(options) => log_level::log_level(&node, out, options),

@@ -1,9 +1,11 @@
 //! The commands that begin a cluster with the data of one node, after a restore or a recovery.
 
+use raft_actor_server::program_record::ProgramRecord;
+
 /// The only node of a restored or recovered cluster, and the former members that may join it.
 pub(super) struct NewClusterPlan<'a> {
-    /// The name of the program, if its data says that.
-    pub(super) program: Option<&'a str>,
+    /// What the data says about its program.
+    pub(super) program: &'a ProgramRecord,
     pub(super) cluster: &'a str,
     pub(super) node: u64,
     /// Where the node listens for other nodes.
@@ -17,41 +19,50 @@ impl NewClusterPlan<'_> {
     /// Returns the shell commands that start the cluster, with instructions for the operator.
     pub(super) fn commands(&self) -> String {
         let Self { program, cluster, node, address, data_dir, others } = *self;
-        let name = shell_quote(program.unwrap_or("raft-kv"));
+        let name = shell_quote(program.name.as_deref().unwrap_or("raft-kv"));
+        let app = |address| {
+            if program.has_port { format!(" --app {}", guess_address(address, 2_000)) } else { String::new() }
+        };
+        let own_app = app(address);
         let (cluster, data_dir, http) = (shell_quote(cluster), shell_quote(data_dir), guess_http_address(address));
         let peers: Vec<String> = [(node, address)].iter().chain(others).map(|(id, at)| format!("{id}={at}")).collect();
         let peers = shell_quote(&peers.join(","));
         // With `--join`, no node founds a cluster if its directory is empty one day.
         let mut text = format!(
             "Start this node:\n  \
-             {name} node --id {node} --cluster {cluster} --data-dir {data_dir} --listen {address} --http {http} --join --peer {peers}\n\
+             {name} node --id {node} --cluster {cluster} --data-dir {data_dir} --listen {address} --http {http}{own_app} --join --peer {peers}\n\
              Start each other node with --join and an empty directory, and add it:"
         );
         let example = [(node + 1, "HOST:PORT")];
         for (id, address) in if others.is_empty() { &example } else { others } {
-            let its_http = guess_http_address(address);
+            let (its_http, its_app) = (guess_http_address(address), app(address));
             text.push_str(&format!(
-                "\n  {name} node --join --id {id} --cluster {cluster} --data-dir NEW_DIRECTORY --listen {address} --http {its_http} --peer {peers}\n  \
+                "\n  {name} node --join --id {id} --cluster {cluster} --data-dir NEW_DIRECTORY --listen {address} --http {its_http}{its_app} --peer {peers}\n  \
                  raftctl --node http://{http} add {id}={address}"
             ));
         }
-        if program.is_none() {
+        if program.name.is_none() {
             text.push_str(
                 "\nThe data does not name its program. If that is another one, start it with these settings instead.",
             );
         }
-        text.push_str(
-            "\nAdd your other options, such as those for TLS. The addresses after --http are guesses.\n\
+        let guessed = if program.has_port { "--http and --app" } else { "--http" };
+        text.push_str(&format!(
+            "\nAdd your other options, such as those for TLS. The addresses after {guessed} are guesses.\n\
              Do not start nodes with their old directories: a majority of them would continue the old cluster.",
-        );
+        ));
         text
     }
 }
 
 /// Guesses where a node serves HTTP. The manual has 8101 for the node that listens on 7101, and so on.
-fn guess_http_address(address: &str) -> String {
+pub(super) fn guess_http_address(address: &str) -> String {
+    guess_address(address, 1_000)
+}
+
+fn guess_address(address: &str, ports_above: u16) -> String {
     let (host, port) = address.rsplit_once(':').unwrap_or((address, ""));
-    let port = port.parse::<u16>().ok().and_then(|port| port.checked_add(1_000));
+    let port = port.parse::<u16>().ok().and_then(|port| port.checked_add(ports_above));
     port.map_or_else(|| "HOST:PORT".to_owned(), |port| format!("{host}:{port}"))
 }
 
@@ -72,7 +83,7 @@ mod tests {
     #[test]
     fn no_printed_command_founds_a_cluster() {
         let text = NewClusterPlan {
-            program: None,
+            program: &ProgramRecord::default(),
             cluster: "c",
             node: 1,
             address: "a:1",

@@ -181,6 +181,19 @@ impl NodeClient {
         Err(Failure::NoNode { url: self.url.clone(), status: status.as_u16(), text: answer.to_string() })
     }
 
+    /// Sends a `POST` with a body of any length. The timeout holds for each step of the node, and not for the whole request.
+    pub(super) fn upload(&self, path: &str, body: &mut dyn Read) -> Result<Value, Failure> {
+        let request = Request::post(self.url_of(&format!("{path}?{}", self.timeout_ms())));
+        let request = self.reach.authorize(request).body(ureq::SendBody::from_reader(body));
+        let request = request.map_err(|_| Failure::BadNode { url: self.url.clone() })?;
+        self.parse_response(self.agent.run(request).map_err(|error| self.connection_error(error))?)
+    }
+
+    /// Returns a client of this or another node of the cluster, with the same credentials.
+    pub(super) fn at(&self, url: &str, timeout: Duration) -> Result<Self, Failure> {
+        Self::new(url, timeout, self.reach.clone())
+    }
+
     /// Returns the events of the node as JSON, as they happen. Ends with the stream.
     pub(super) fn events(&self) -> Result<impl Iterator<Item = Value>, Failure> {
         Ok(self.event_lines(None)?.filter_map(|line| serde_json::from_str(&line).ok()))

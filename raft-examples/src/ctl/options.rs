@@ -84,7 +84,7 @@ pub enum Command {
     /// Shows the members of the cluster, and how much of the log each of them has
     Members,
     /// Adds a node that was started with --join. It first receives the log, and gets its vote as soon as it has caught
-    /// up
+    /// up. A host of entities gets its share of the shards
     Add {
         /// Number of the node, and the address where it listens for the other nodes (its --listen)
         #[arg(value_name = "ID=HOST:PORT")]
@@ -93,7 +93,7 @@ pub enum Command {
         #[arg(long)]
         learner: bool,
     },
-    /// Removes a node, which may be the leader; stop its process afterwards
+    /// Removes a node, which may be the leader; stop its process afterwards. A host of entities first gives up its shards
     Remove {
         /// Number of the node
         id: u64,
@@ -117,7 +117,7 @@ pub enum Command {
     Cert(CertOptions),
     /// Saves the state of the cluster to a file, while the cluster serves
     Backup(BackupOptions),
-    /// Begins a new cluster with a backup: fills the data directory of its first node
+    /// Begins a new cluster with a backup: fills the data directory of its first node, or a new cluster of entities that runs
     Restore(RestoreOptions),
     /// Shows or changes what the node given by --node logs, without a restart
     #[command(after_help = LOG_LEVEL_EXAMPLE)]

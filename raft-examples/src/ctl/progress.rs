@@ -1,6 +1,6 @@
 //! Shows on a terminal how far a long command is.
 
-use std::io::{IsTerminal, Write, stderr};
+use std::io::{self, IsTerminal, Read, Write, stderr};
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -27,13 +27,23 @@ impl ProgressLine {
 
     /// Updates the progress line with the number of bytes that have been processed.
     pub(super) fn update(&self, bytes: u64) {
+        self.show(|| self.format_line(bytes));
+    }
+
+    /// Replaces the progress line with any text.
+    pub(super) fn show(&self, text: impl FnOnce() -> String) {
         let mut next = self.next.lock().unwrap_or_else(PoisonError::into_inner);
         let now = Instant::now();
         if next.is_some_and(|next| next <= now) {
             *next = Some(now + SHOWN_FOR);
             // The progress line is only informative, so ignore a failure to write it.
-            let _ = write!(stderr(), "\r\x1b[K{}", self.format_line(bytes));
+            let _ = write!(stderr(), "\r\x1b[K{}", text());
         }
+    }
+
+    /// Returns a reader that updates the progress line.
+    pub(super) fn reading(&self, source: impl Read) -> impl Read {
+        ProgressReader { source, line: self, bytes: 0 }
     }
 
     fn format_line(&self, bytes: u64) -> String {
@@ -43,6 +53,21 @@ impl ProgressLine {
         let percent = u128::from(bytes) * 100 / u128::from(self.total_bytes);
         let bar: String = (0..20).map(|at| if at * 5 < percent { '#' } else { '.' }).collect();
         format!("{bar} {percent:3} %  {} of {} {}", format_size(bytes), format_size(self.total_bytes), self.done)
+    }
+}
+
+struct ProgressReader<'a, R> {
+    source: R,
+    line: &'a ProgressLine,
+    bytes: u64,
+}
+
+impl<R: Read> Read for ProgressReader<'_, R> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        let length = self.source.read(buffer)?;
+        self.bytes += length as u64;
+        self.line.update(self.bytes);
+        Ok(length)
     }
 }
 

@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use raft_actor::recovery::{self, GroupRecovery, RecoveryReport};
+use raft_actor_server::program_record::ProgramRecord;
 use serde_json::json;
 
 use super::file_owner::run_preserving_owner;
@@ -29,6 +30,9 @@ pub struct RecoverOptions {
 
 pub(super) fn run(options: &RecoverOptions, out: Printer) -> Result<(), Failure> {
     let path = &options.data_dir;
+    if ProgramRecord::read(path).has_entities {
+        return Err(Failure::RecoveryOfShards);
+    }
     let (recovery, note) = if options.yes {
         run_preserving_owner(path, || Ok(recovery::recover(path)?))?
     } else {
@@ -137,8 +141,7 @@ fn describe_result(recovery: &RecoveryReport, path: &Path, note: &str) -> String
     let others = addresses.into_iter().flatten().filter(|(id, _)| *id != node_id);
     let others: Vec<(u64, &str)> = others.map(|(id, address)| (id.get(), address.as_str())).collect();
     let data_dir = &path.to_string_lossy();
-    let program = crate::input::read_text_file(&path.join(raft_actor_server::PROGRAM_FILE)).ok();
-    let program = program.as_deref().map(str::trim).filter(|name| !name.is_empty());
+    let program = &ProgramRecord::read(path);
     let beginning = NewClusterPlan { program, cluster, node: node_id.get(), address: own, data_dir, others: &others };
     text + &beginning.commands()
 }

@@ -4,9 +4,10 @@ use tempfile::TempDir;
 
 use crate::client::{Client, eventually};
 use crate::cluster::start_kv;
+use crate::examples::example_path;
 use crate::process::{PortBlock, Process};
 
-fn dev_args(dir: &TempDir, ports: &PortBlock, nodes: usize) -> Vec<String> {
+pub(crate) fn dev_args(dir: &TempDir, ports: &PortBlock, nodes: usize) -> Vec<String> {
     let mut args: Vec<String> = ["dev"].map(str::to_owned).into();
     let mut option = |name: &str, value: String| args.extend([name.to_owned(), value]);
     option("--nodes", nodes.to_string());
@@ -38,7 +39,7 @@ fn dev_serves_through_every_node_and_keeps_its_data() {
     assert!(put.json()["index"].is_u64() && put.json()["previous"].is_null(), "{put:?}");
     assert_eq!(nodes[2].get("x", 5000).expect("an answer").text, "3");
     let printed = process.printed();
-    assert!(printed.contains("starting a key-value service of 3 nodes") && printed.contains("leads"), "{printed}");
+    assert!(printed.contains("starting raft-kv with 3 nodes") && printed.contains("leads"), "{printed}");
     let first_try = format!("curl -X PUT {}/kv/x -d 3", ports.http(0));
     assert!(printed.contains(&first_try), "{printed}");
 
@@ -56,6 +57,36 @@ fn dev_refuses_changed_node_count_on_same_data() {
     let mut process = start_kv(dev_args(&dir, &ports, 3), &dir.path().join("dev.txt"));
     assert!(!process.exited().success());
     assert!(process.printed().contains("--nodes 1"), "{}", process.printed());
+}
+
+#[test]
+fn program_refuses_the_directory_of_another_one_unless_it_was_renamed() {
+    let (dir, ports) = (TempDir::new().expect("a temporary directory"), PortBlock::reserve());
+    let (mut process, nodes) = start_dev_cluster(&dir, &ports, 1);
+    assert_eq!(nodes[0].put("x", "3", 20_000).expect("an answer").status, 200);
+    assert!(process.terminate().success());
+    let mut other = Process::new(example_path("bank"), dev_args(&dir, &ports, 1), &dir.path().join("bank.txt"));
+    other.restart();
+    assert_eq!(other.exited().code(), Some(2));
+    assert!(other.printed().contains("holds the data of the program raft-kv"), "{}", other.printed());
+
+    let record = dir.path().join("data/1/program");
+    std::fs::write(&record, "former-name").expect("a file");
+    process.restart();
+    assert_eq!(process.exited().code(), Some(2));
+    assert!(process.printed().contains(&format!("delete the file {}", record.display())), "{}", process.printed());
+    std::fs::remove_file(record).expect("a file");
+    process.restart();
+    eventually("it has its data", || nodes[0].get("x", 5000).ok().filter(|get| get.text == "3"));
+}
+
+#[test]
+fn dev_keeps_the_version_of_commands_that_it_is_given() {
+    let (dir, ports) = (TempDir::new().expect("a temporary directory"), PortBlock::reserve());
+    let args = [dev_args(&dir, &ports, 1), vec!["--commands-version=1".to_owned()]].concat();
+    let _process = start_kv(args, &dir.path().join("dev.txt"));
+    let version = || ports.client(0).status().ok()?["commands_version"].as_u64().filter(|version| *version > 0);
+    assert_eq!(eventually("a version is agreed", version), 1);
 }
 
 #[test]

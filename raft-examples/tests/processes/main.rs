@@ -6,6 +6,7 @@
 mod access_tokens;
 mod background_writers;
 mod backup;
+mod bank;
 mod benchmarks;
 mod blocked_output;
 /// A real browser, as the tests of the page use it.

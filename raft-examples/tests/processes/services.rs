@@ -175,6 +175,12 @@ impl Site {
             let advice = self.succeed(0, command);
             assert!(advice.contains(&format!("  {} node --id 1 ", self.name)), "{advice}");
             assert!(self.name == "raft-kv" || !advice.contains("raft-kv"), "{advice}");
+            let mut starts = advice.lines().filter(|line| line.contains(" --listen "));
+            assert!(starts.all(|line| line.contains(" --app ") == self.service.has_own_port), "{advice}");
+        }
+        for file in fs::read_dir(self.path("d1/state")).into_iter().flatten().flatten() {
+            let copy = self.path("d1/before-recovery-1/state").join(file.file_name());
+            assert!(fs::read(&copy).ok() == fs::read(file.path()).ok(), "{copy:?} differs");
         }
         self.start(0);
         self.read_all(0);

@@ -7,6 +7,9 @@ use serde_json::{Value, json};
 
 use crate::browser::Browser;
 
+/// Maximum number of times that the script of one wait may fail. With the pauses between them, that takes a minute.
+const WAIT_ATTEMPTS_MAX: u32 = 3_000;
+
 /// An open page. Its virtual time stands still until a test advances it.
 pub(crate) struct Tab {
     browser: MutexGuard<'static, Browser>,
@@ -78,17 +81,22 @@ impl Tab {
             "new Promise((done) => {{ const look = () => ({expression}) ? done(true) : setTimeout(look, 5); look(); }})"
         );
         let request = json!({ "expression": poll, "awaitPromise": true });
-        loop {
+        let mut last = Value::Null;
+        for _ in 0..WAIT_ATTEMPTS_MAX {
             // If the page loads another document, this script ends with an error or without a result. Start it again then.
             match self.browser.try_ask(Some(&self.session), "Runtime.evaluate", request.clone()) {
                 Ok(answer) if answer["result"]["value"] == true => return,
-                Ok(_) => {}
+                Ok(answer) => last = answer,
                 Err(error) => {
                     let has_left = ["navigated", "context"].iter().any(|word| error.to_string().contains(word));
                     assert!(has_left, "{expression}: {error}");
+                    last = error;
                 }
             }
+            #[allow(clippy::disallowed_methods, reason = "the browser runs in real time")]
+            std::thread::sleep(std::time::Duration::from_millis(20));
         }
+        panic!("{expression} fails again and again: {last}");
     }
 
     /// Makes the page draw its current state.

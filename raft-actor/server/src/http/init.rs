@@ -36,13 +36,7 @@ async fn found_cluster(slot: &NodeSlot) -> Result<Value, String> {
     let running = || slot.node().ok_or_else(|| "this node was stopped".to_owned());
     let waiting = running()?;
     founding_obstacle(&waiting)?;
-    if let Some(port) = slot.port_without_host() {
-        let id = slot.id();
-        return Err(format!(
-            "this node listens on all interfaces, so it does not know where the others reach it. Start it with --peer \
-             {id}=HOST:{port} beside --join, and run this again"
-        ));
-    }
+    slot.check_address().map_err(|advice| format!("{advice}, and run this again"))?;
     tokio::time::sleep(LISTENS_FOR).await;
     // If several nodes are asked at once, the lowest id goes first, and the others meet it as a member.
     let before = waiting.joining().into_iter().filter(|other| other.node_id.get() < slot.id());

@@ -12,7 +12,10 @@ use crate::output::LineSender;
 
 /// Answers `GET /raft/metrics` with the node's status as numbers. It never waits for other nodes.
 pub(super) async fn metrics<S: StateMachine>(http: HttpRequest, raft: RaftHandle<S>) -> Metrics {
-    let mut metrics = Metrics::of(&raft.admin());
+    with_those_of_server(&http, Metrics::of(&raft.admin()))
+}
+
+pub(super) fn with_those_of_server(http: &HttpRequest, mut metrics: Metrics) -> Metrics {
     if let Some(log) = http.app_data::<Option<LineSender>>().and_then(Option::as_ref) {
         metrics.counter(
             "raft_stderr_lines_dropped_total",

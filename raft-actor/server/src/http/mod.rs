@@ -1,6 +1,7 @@
 //! The routes for operators, and the checks before every request. `docs/reference/HTTP.md` describes them.
 
 use actix_web::dev::Url;
+use actix_web::error::JsonPayloadError;
 use actix_web::guard::{GuardContext, fn_guard};
 use actix_web::http::header::{ALLOW, HeaderValue};
 use actix_web::middleware::from_fn;
@@ -21,6 +22,7 @@ mod metrics_history;
 pub(crate) mod middleware;
 mod request_errors;
 mod revocable_body;
+pub(crate) mod shards;
 
 pub use middleware::retry_if_unavailable;
 pub(crate) use request_errors::InvalidRequest;
@@ -85,6 +87,17 @@ fn add_own_routes(config: &mut web::ServiceConfig, to_metrics: fn(actix_web::Rou
                 .route(web::post().to(init::init))
                 .default_service(web::to(|| wrong_method("POST"))),
         );
+}
+
+/// Lets `web::Json` take any content type, and answer errors as all other routes do. The content type need not keep the forms of
+/// other sites out, because the middleware does.
+pub(crate) fn json_config() -> web::JsonConfig {
+    web::JsonConfig::default().content_type_required(false).error_handler(|error, _| match error {
+        JsonPayloadError::Overflow { limit } | JsonPayloadError::OverflowKnownLength { limit, .. } => {
+            InvalidRequest::TooLarge { bytes_max: limit }.into()
+        }
+        other => InvalidRequest::BadJson { detail: other.to_string() }.into(),
+    })
 }
 
 /// Answers a request whose path exists only with other methods.

@@ -52,6 +52,18 @@ pub(crate) enum InvalidRequest {
     WrongMethod { allowed: &'static str },
     #[error("{detail}")]
     CannotFound { detail: String },
+    #[error("{detail}")]
+    BadJson { detail: String },
+    #[error("the body has more than {bytes_max} bytes")]
+    TooLarge { bytes_max: usize },
+    #[error("{advice}")]
+    NotForShards { advice: &'static str },
+    #[error("host {host} is new, so it needs an address in \"peers\"")]
+    NoAddress { host: u64 },
+    #[error("there is no such group here; raftctl groups lists the groups and their members")]
+    NoSuchGroup,
+    #[error("the hosts are not those in \"instead_of\" any more, so nothing was changed; read them again")]
+    Outdated,
 }
 
 impl InvalidRequest {
@@ -74,6 +86,12 @@ impl InvalidRequest {
             Self::NoSuchRoute { .. } => (StatusCode::NOT_FOUND, "no_such_route"),
             Self::WrongMethod { .. } => (StatusCode::METHOD_NOT_ALLOWED, "wrong_method"),
             Self::CannotFound { .. } => (StatusCode::CONFLICT, "cannot_found"),
+            Self::BadJson { .. } => (StatusCode::BAD_REQUEST, "bad_json"),
+            Self::TooLarge { .. } => (StatusCode::PAYLOAD_TOO_LARGE, "too_large"),
+            Self::NotForShards { .. } => (StatusCode::BAD_REQUEST, "not_for_shards"),
+            Self::NoAddress { .. } => (StatusCode::BAD_REQUEST, "bad_membership"),
+            Self::NoSuchGroup => (StatusCode::NOT_FOUND, "no_such_group"),
+            Self::Outdated => (StatusCode::CONFLICT, "outdated"),
         }
     }
 }

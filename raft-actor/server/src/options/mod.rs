@@ -46,7 +46,6 @@ pub enum Command {
     /// A whole cluster in this process, each node with a directory and an HTTP port of its own
     Dev(Dev),
     /// One node of a cluster
-    #[command(arg = commands_version())]
     Node(Node),
 }
 
@@ -86,7 +85,7 @@ pub(crate) fn command_line(program: Program, add_own: fn(clap::Command) -> clap:
     let complete = |command: clap::Command, port: &Arg, example: String| {
         // The description of a struct with options would replace that of the command.
         let about = command.get_about().cloned().unwrap_or_default();
-        let command = command.arg(&check).args(program.has_port.then_some(port));
+        let command = command.arg(commands_version()).arg(&check).args(program.has_port.then_some(port));
         add_own(command).about(about).long_about(None).after_help(example)
     };
     let command = CommandLine::command().name(program.name).about(program.about);
@@ -97,7 +96,27 @@ pub(crate) fn command_line(program: Program, add_own: fn(clap::Command) -> clap:
     )
     .mut_subcommand("dev", |dev| complete(dev, &app_base, dev_example(program)))
     .mut_subcommand("node", |node| complete(node, &app, node_example(program)));
-    crate::input::with_path_parsers(command)
+    crate::input::with_path_parsers(if program.has_entities {
+        command.mut_subcommand("node", explain_shards)
+    } else {
+        command
+    })
+}
+
+/// Says what the options of `node` mean for entities.
+fn explain_shards(node: clap::Command) -> clap::Command {
+    node.mut_args(|option| {
+        let more = match option.get_long() {
+            Some("replace-after") => {
+                "The shards of a host that has been gone for this time are rebuilt on the other hosts. \
+                 Without this option, that happens after five minutes, unless the program sets another time"
+            }
+            Some("label") => "The members of each shard are placed in different zones",
+            _ => return option,
+        };
+        let help = format!("{}. {more}", option.get_help().cloned().unwrap_or_default());
+        option.help(help)
+    })
 }
 
 fn dev_example(Program { name, example, has_port, .. }: Program) -> String {

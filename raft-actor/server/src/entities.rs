@@ -1,0 +1,70 @@
+//! Starts a host of entities.
+//!
+//! `raftctl restore --data-dir` cannot build shards, because it does not know the types of the entities. So it leaves the backup in
+//! the directory. The host then founds a cluster alone, and restores the backup before its routes and tasks can make a call.
+
+use std::fs::{self, File};
+use std::io::{self, Read};
+use std::path::{Path, PathBuf};
+use std::time::SystemTime;
+
+use futures_util::stream;
+use raft_actor::{Bytes, HostBuilder};
+use raft_actor_entities::{AdminError, EntityAdmin, EntityHost, EntityOptions, EntityTypes};
+
+use crate::application::{NodePlace, StartedNode};
+use crate::failure::Failure;
+use crate::program_record::PENDING_RESTORE_FILE;
+
+/// Number of bytes of a backup that are read at once.
+const PIECE_BYTES: u64 = 256 << 10;
+
+pub(crate) async fn start<T: EntityTypes>(
+    builder: HostBuilder,
+    place: NodePlace,
+    options: EntityOptions,
+) -> Result<StartedNode, Failure> {
+    let (options, backup) =
+        (place.replace_after.into_iter().fold(options, EntityOptions::rebuild_after), pending_restore(&place));
+    let builder = if backup.is_some() { builder.found() } else { builder };
+    let host =
+        EntityHost::<T>::start(builder, options).await.map_err(|source| Failure::Start { id: place.id, source })?;
+    let admin = host.admin().clone();
+    if let Some(path) = backup
+        && let Err(error) = restore(&admin, &path, &place.data_dir).await
+    {
+        host.shutdown().await;
+        return Err(Failure::Restore { path, reason: error.to_string() });
+    }
+    let node = StartedNode::new(admin.directory(), host, |host, data| {
+        data.insert(host.entities().clone());
+        data.insert(host.admin().clone());
+        data.insert(host.admin().host().clone());
+    });
+    Ok(StartedNode { host: Some(admin.host().clone()), ..node })
+}
+
+/// Returns the backup that the node has to restore before it serves.
+pub(crate) fn pending_restore(place: &NodePlace) -> Option<PathBuf> {
+    Some(place.data_dir.join(PENDING_RESTORE_FILE)).filter(|path| path.exists())
+}
+
+/// Restores a backup, and deletes it.
+async fn restore(admin: &EntityAdmin, path: &Path, data_dir: &Path) -> Result<(), AdminError> {
+    tracing::info!("this host founds a new cluster, and restores {} before it serves", path.display());
+    let pieces = stream::try_unfold(File::open(path)?, |file| async {
+        let read = move || {
+            let mut piece = Vec::new();
+            let length = (&file).take(PIECE_BYTES).read_to_end(&mut piece)?;
+            io::Result::Ok((length > 0).then(|| (Bytes::from(piece), file)))
+        };
+        tokio::task::spawn_blocking(read).await?
+    });
+    let restored = admin.restore(pieces, SystemTime::now()).await?;
+    fs::remove_file(path)?;
+    if cfg!(unix) {
+        File::open(data_dir)?.sync_all()?;
+    }
+    tracing::info!("{} entities are restored; add the other hosts with raftctl add", restored.entities);
+    Ok(())
+}

@@ -1,0 +1,28 @@
+//! Parts of the routes, with which `raft-actor-server` serves the same paths for a cluster of entities.
+
+use std::time::Duration;
+
+use actix_web::{HttpRequest, HttpResponse, Result, web};
+
+use super::Target;
+pub use super::groups::describe_group;
+pub use super::membership::MembershipChange;
+use super::status::{Freshness, FreshnessQuery};
+use crate::RaftAdmin;
+
+/// Returns the timeout of a request that has no other parameter.
+pub fn timeout(http: &HttpRequest, default_ms: u64) -> Result<Duration> {
+    Ok(super::request_timeout(http, default_ms)?)
+}
+
+/// Returns the timeout of a request, or `None` if it has `consistency=stale`.
+pub fn timeout_unless_stale(http: &HttpRequest, default_ms: u64) -> Result<Option<Duration>> {
+    let FreshnessQuery { consistency, timeout_ms } = FreshnessQuery::of(http)?;
+    let timeout = super::timeout(timeout_ms.unwrap_or(default_ms))?;
+    Ok((!matches!(consistency, Some(Freshness::Stale))).then_some(timeout))
+}
+
+/// Answers `POST /raft/transfer` for this group.
+pub async fn transfer(http: HttpRequest, node: RaftAdmin, body: web::Payload) -> Result<HttpResponse> {
+    super::transfer::transfer(http, Target::Group(node), body).await
+}

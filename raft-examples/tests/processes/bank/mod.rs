@@ -1,0 +1,165 @@
+//! The example `bank`: a cluster of entities, operated as `docs/operate/SHARDS.md` describes. No money appears or disappears.
+
+mod site;
+
+use std::fs;
+
+use serde_json::json;
+
+use crate::client::eventually;
+use crate::dev_cluster::dev_args;
+use crate::examples::example_path;
+use crate::process::{PortBlock, Process};
+use crate::raftctl::json_output;
+use crate::tab::Tab;
+use site::{ACCOUNTS, Site};
+
+fn bank_of(hosts: usize, options: &[&str]) -> Site {
+    let mut site = Site::new(options);
+    site.found(hosts);
+    site.open_accounts();
+    site
+}
+
+#[test]
+fn sum_survives_kills_restarts_and_a_lost_disk() {
+    let mut site = bank_of(3, &[]);
+    assert_eq!(site.shares(1), [16, 16, 16, 0, 0]);
+    site.under_load(&[2, 1, 3], |site| site.host(1).kill());
+    site.fail(2, "can-stop 3", "do not stop node 3");
+    site.under_load(&[2, 1, 3], |site| {
+        (2..=3).for_each(|id| site.host(id).kill());
+        (1..=3).for_each(|id| site.start(id));
+    });
+    site.under_load(&[1, 2, 3], |site| {
+        site.destroy(2);
+        site.start_and_add(3, 2);
+        // The shards keep their majorities only if the command has waited until the new disk holds them.
+        assert!(site.host(3).terminate().success());
+    });
+}
+
+#[test]
+fn sum_survives_hosts_that_come_go_and_die() {
+    let mut site = bank_of(3, &["--replace-after=10s"]);
+    site.under_load(&[1, 2, 3], |site| site.start_and_add(2, 4));
+    assert_eq!(site.shares(2), [8, 16, 16, 8, 0], "hosts 1 and 4 share a zone");
+    let checks = site.json(4, "check");
+    assert_eq!(checks.iter().filter(|check| check["agree"] == true).count(), 17, "all shards, and the directory");
+
+    site.under_load(&[2, 3, 4], |site| {
+        site.succeed(1, "remove 1");
+        site.destroy(1);
+    });
+    assert_eq!(site.shares(2), [0, 16, 16, 16, 0]);
+
+    site.start(5);
+    let hosts = json!({ "voters": [2, 3, 4, 5], "peers": { "5": site.address(5) } }).to_string();
+    eventually("host 5 is added", || {
+        (site.http.post(3, "/raft/membership?timeout_ms=20000", &hosts).status == 200).then_some(())
+    });
+    assert_eq!(site.shares(3), [0, 8, 16, 16, 8]);
+    site.under_load(&[3, 4, 5], |site| {
+        site.destroy(2);
+        eventually("its shards are rebuilt", || (site.shares(3) == [0, 0, 16, 16, 16]).then_some(()));
+        assert_eq!(site.json(3, "remove 2")[0]["voters"], json!([3, 4, 5]));
+    });
+}
+
+#[test]
+fn backup_under_load_is_restored_onto_other_numbers_of_hosts() {
+    let mut site = bank_of(3, &[]);
+    site.under_load(&[1, 2, 3], |site| assert_eq!(site.json(2, "backup monday")[0]["entities"], ACCOUNTS));
+    site.fail(1, "restore monday", "has data already");
+    site.fail(1, "restore monday --data-dir d1", "not empty");
+    (1..=3).for_each(|id| site.destroy(id));
+
+    site.found(4);
+    let backup = fs::read(site.path("monday")).expect("a file");
+    let half = &backup[..backup.len() / 2];
+    fs::write(site.path("half"), half).expect("a file");
+    site.fail(1, "restore half", "cut short");
+    assert_eq!(site.http.post(1, "/raft/restore", half).json()["error"], "bad_backup");
+    assert_eq!(site.http.post(2, "/accounts/0/deposit", r#"{"amount":1}"#).json()["error"], "restoring");
+    site.succeed(4, "restore monday");
+    let restored = site.audit(3);
+    site.under_load(&[1, 2, 3, 4], |_| ());
+    (1..=4).for_each(|id| site.destroy(id));
+
+    site.succeed(1, "restore monday --data-dir d1");
+    site.start(1);
+    assert_eq!(site.audit(1), restored);
+    site.under_load(&[1], |site| {
+        site.host(1).kill();
+        site.start(1);
+        site.start_and_add(1, 2);
+    });
+    assert_eq!(site.shares(1), [16, 16, 0, 0, 0]);
+}
+
+#[test]
+fn requests_that_do_not_fit_get_advice() {
+    let site = bank_of(1, &[]);
+    let new = format!("add 2={}", site.address(2));
+    for (line, advice) in [
+        ("recover --data-dir d1 --yes", "restore a backup"),
+        (&format!("{new} --group 3"), "whole host"),
+        (&format!("{new} --learner"), "as a voter"),
+        (&format!("{new} --force"), "by force"),
+        (&format!("{new} --timeout 3s"), "host 2 holds no shard"),
+        ("transfer 1 --group 3", "SIGTERM"),
+        ("backup one --group 3", "all shards"),
+        ("backup one --possibly-old", "leaders of all shards"),
+        ("groups --group 99", "no such group"),
+        ("remove 1", "last"),
+    ] {
+        site.fail(1, line, advice);
+    }
+    site.succeed(1, "remove 2");
+    for (path, body, status, error) in [
+        ("/raft/membership?group=3", r#"{"voters":[1]}"#, 400, "not_for_shards"),
+        ("/raft/membership", r#"{"voters":[3]}"#, 400, "bad_membership"),
+        ("/raft/membership", r#"{"voters":[1],"instead_of":{"voters":[3]}}"#, 409, "outdated"),
+        ("/accounts/0/deposit", r#"{"amount":-1}"#, 400, "bad_json"),
+        ("/accounts/0/transfer", r#"{"to":"","amount":1}"#, 400, "bad_name"),
+        ("/accounts/0/transfer", r#"{"to":"1","amount":1000001}"#, 409, "balance_too_low"),
+    ] {
+        let answer = site.http.post(1, path, body);
+        assert_eq!((answer.status, &answer.json()["error"]), (status, &json!(error)), "{body}");
+    }
+    assert_eq!(site.http.clients[0].send("POST", "/raft/restore", b"").expect("an answer").status, 401);
+    site.audit(1);
+}
+
+#[test]
+fn dev_holds_large_balances_and_shows_its_shards() {
+    let (dir, ports) = (tempfile::tempdir().expect("a directory"), PortBlock::reserve());
+    let args = dev_args(&dir, &ports, 3);
+    let mut process = Process::new(example_path("bank"), args, &dir.path().join("out"));
+    process.restart();
+    let get = |at, path: &str| ports.client(at).send("GET", path, b"").ok().filter(|answer| answer.status == 200);
+    let metric = |at, name: &str| -> Option<u64> {
+        let text = get(at, "/raft/metrics")?.text;
+        text.lines().find(|line| line.starts_with(&format!("{name}{{")))?.rsplit(' ').next()?.parse().ok()
+    };
+    eventually("the shards are founded", || {
+        (metric(0, "raft_shards")? == 16 && metric(0, "raft_shards_moving")? == 0).then_some(())
+    });
+    let (host, body) = (ports.client(0), json!({ "to": "b", "amount": u64::MAX }).to_string());
+    for path in ["/accounts/a/deposit", "/accounts/b/deposit", "/accounts/a/transfer"] {
+        assert_eq!(host.send("POST", path, body.as_bytes()).expect("an answer").status, 200);
+    }
+    let both = format!(r#"{{"balance":{}}}"#, 2 * u128::from(u64::MAX));
+    eventually("nothing is lost", || get(1, "/accounts/b").filter(|answer| answer.text == both));
+    assert_eq!(json_output(&host, &["snapshot"])[0]["groups"], 17);
+    assert!(process.terminate().success());
+    process.restart();
+    assert_eq!(eventually("it serves again", || get(0, "/accounts/b")).text, both);
+    eventually("each entity is counted once", || {
+        (0..3).map(|at| metric(at, "raft_entities")).sum::<Option<u64>>().filter(|sum| *sum == 2)
+    });
+    eventually("it is ready", || get(2, "/health/ready"));
+
+    let Some(mut tab) = Tab::navigate(host.base(), 1280, 800) else { return };
+    tab.wait_for("raft.show(), document.querySelectorAll('[data-node][data-role=follower]').length >= 2");
+}
