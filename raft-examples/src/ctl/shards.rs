@@ -13,12 +13,14 @@ use super::tables::format_ids;
 use super::{Failure, Printer, ProbeResult, change_membership, members, probe_member};
 use crate::kv::options::Peer;
 
+/// The group whose members are the hosts.
+const DIRECTORY: u64 = 1;
 /// How often the progress of moves is shown.
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Returns where the shards are, without waking them.
 fn places(node: &NodeClient) -> Result<Value, Failure> {
-    node.get("/raft/groups?consistency=stale")
+    node.clone().for_group(None).get("/raft/groups?consistency=stale")
 }
 
 /// Returns whether an answer of `GET /raft/groups` lists shards.
@@ -28,8 +30,7 @@ pub(super) fn are_in(listing: &Value) -> bool {
 
 /// Returns whether the node is a host of entities.
 pub(super) fn exist(node: &NodeClient) -> Result<bool, Failure> {
-    let host = node.clone().for_group(None);
-    Ok(!host.status()?["group"].is_null() && are_in(&places(&host)?))
+    Ok(!node.clone().for_group(None).status()?["group"].is_null() && are_in(&places(node)?))
 }
 
 /// Adds a host, also one that has lost its disk, and waits until it has its share.
@@ -71,7 +72,7 @@ pub(super) fn add_first_hosts(node: &NodeClient, out: Printer, founder: &Value, 
 /// Moves all shards away from a host, and removes it.
 pub(super) fn remove_host(node: &NodeClient, out: Printer, id: u64, is_forced: bool) -> Result<(), Failure> {
     let (_, answer) = change_hosts(node, out, is_forced, |status| members::remove_request(status, id))?;
-    out.print(|| format!("host {id} is drained and removed; stop its process\n{}", present_shares(node)), [answer])
+    out.print(|| format!("host {id} is drained and removed; stop its process"), [answer])
 }
 
 /// Like [`change_membership`], and shows the moves meanwhile.
@@ -81,7 +82,7 @@ fn change_hosts(
     is_forced: bool,
     next: impl Fn(&Value) -> Result<Value, Failure>,
 ) -> Result<(Value, Value), Failure> {
-    if node.credentials().group.is_some() {
+    if node.credentials().group.is_some_and(|group| group != DIRECTORY) {
         return Err(Failure::WrongOptions(
             "the cluster chooses the members of each shard; leave out --group, to add or remove a whole host",
         ));

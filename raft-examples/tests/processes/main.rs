@@ -19,6 +19,7 @@ mod connection_limits;
 mod crashes;
 mod data_directories;
 mod dev_cluster;
+mod entity_tasks;
 mod examples;
 mod host_with_groups;
 mod http_api;

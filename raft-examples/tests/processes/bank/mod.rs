@@ -115,7 +115,8 @@ fn requests_that_do_not_fit_get_advice() {
     ] {
         site.fail(1, line, advice);
     }
-    site.succeed(1, "remove 2");
+    // The advice of a host that waits names the group of the directory.
+    site.succeed(1, "remove 2 --group 1");
     for (path, body, status, error) in [
         ("/raft/membership?group=3", r#"{"voters":[1]}"#, 400, "not_for_shards"),
         ("/raft/membership", r#"{"voters":[3]}"#, 400, "bad_membership"),

@@ -12,12 +12,12 @@ use raft_actor_entities::{AdminError, EntityAdmin};
 use serde_json::json;
 use tokio::time::{Instant, timeout_at};
 
-use super::{InvalidRequest, TIMEOUT_MS_DEFAULT, admin_of, chosen_group, http_error, refuse_if, timed_out};
+use super::{InvalidRequest, TIMEOUT_MS_DEFAULT, admin_of, http_error, is_for_one_shard, refuse_if, timed_out};
 
 /// Adds the hosts in `peers`, and then drains and removes those that the request does not name. Answers when the shards have moved.
 pub(super) async fn membership(http: HttpRequest, body: Payload) -> Result<HttpResponse> {
     refuse_if(
-        chosen_group(&http)?.is_some(),
+        is_for_one_shard(&http)?,
         "the cluster chooses the members of each shard. Choose no group, and add or remove a whole host",
     )?;
     let timeout = support::timeout(&http, TIMEOUT_MS_DEFAULT)?;

@@ -53,12 +53,12 @@ async fn snapshot(http: HttpRequest) -> Result<HttpResponse> {
 
 /// `POST /raft/transfer`: moves the leadership of the directory.
 async fn transfer(http: HttpRequest, body: Payload) -> Result<HttpResponse> {
-    let directory = admin_of(&http).directory();
     refuse_if(
-        chosen_group(&http)?.is_some_and(|group| group != directory.group().get()),
+        is_for_one_shard(&http)?,
         "the cluster chooses the leaders of its shards, and would undo this. A host hands them over when it gets SIGTERM, \
          and raftctl remove takes all its shards away",
     )?;
+    let directory = admin_of(&http).directory();
     support::transfer(http, directory, body).await
 }
 
@@ -73,6 +73,11 @@ fn chosen_group(http: &HttpRequest) -> Result<Option<u64>, InvalidRequest> {
         (Ok(group), None) => Ok(group),
         _ => Err(InvalidRequest::BadParameter { detail: "group takes the number of one group".to_owned() }),
     }
+}
+
+/// Returns whether `?group=` names another group than the directory, whose members are the hosts.
+fn is_for_one_shard(http: &HttpRequest) -> Result<bool, InvalidRequest> {
+    Ok(chosen_group(http)?.is_some_and(|group| group != admin_of(http).directory().group().get()))
 }
 
 /// Returns this host's member of the group in `?group=`.
