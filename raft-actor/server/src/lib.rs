@@ -17,7 +17,7 @@
 //! ```
 //!
 //! `counter dev` then runs a cluster of three in one process, and `counter node` runs one node of a real cluster. Begin with
-//! [`Server`], or with [SERVICES](raft_actor::manual::guide::services).
+//! [`Server`], or with [SERVICES](raft_actor::manual::guide::services). [`Server::entities`] runs entities in shards in the same way.
 #![forbid(unsafe_code)]
 #![warn(missing_docs)]
 #![cfg_attr(docsrs, feature(doc_cfg))]
@@ -29,6 +29,7 @@ mod application;
 mod certificates;
 mod connection_limit;
 mod dev;
+mod entities;
 mod fault_switch;
 mod history;
 mod http_server;
@@ -63,6 +64,8 @@ pub mod output;
 #[doc(hidden)]
 pub mod private_files;
 #[doc(hidden)]
+pub mod program_record;
+#[doc(hidden)]
 pub mod signals;
 
 #[cfg(test)]
@@ -72,7 +75,3 @@ use raft_test_support::fuzz;
 pub use access::Role;
 pub use node_context::{AccessDenied, NodeSetup, RunningNode};
 pub use server::{BoxError, Server};
-
-/// The file in a data directory that has the name of its program, for the advice of `raftctl`.
-#[doc(hidden)]
-pub const PROGRAM_FILE: &str = "program";

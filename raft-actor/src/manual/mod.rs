@@ -50,6 +50,7 @@ pub mod operate {
     page!(recovery, "operate/RECOVERY.md");
     page!(scale, "operate/SCALE.md");
     page!(security, "operate/SECURITY.md");
+    page!(shards, "operate/SHARDS.md");
     page!(slow, "operate/SLOW.md");
     page!(upgrading, "operate/UPGRADING.md");
 }

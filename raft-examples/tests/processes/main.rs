@@ -6,6 +6,7 @@
 mod access_tokens;
 mod background_writers;
 mod backup;
+mod bank;
 mod benchmarks;
 mod blocked_output;
 mod cluster;
@@ -15,6 +16,7 @@ mod connection_limits;
 mod crashes;
 mod data_directories;
 mod dev_cluster;
+mod entity_tasks;
 mod examples;
 mod host_with_groups;
 mod http_api;

@@ -53,6 +53,9 @@ impl<T: EntityTypes> EntityHost<T> {
     /// Starts a host. It founds or joins its cluster as the builder says, and takes its zone from the label `zone`. Returns when the
     /// shards on its disk run. Create no groups of your own on it.
     ///
+    /// Each shard takes snapshots as the builder says. Without [`snapshot_every`](HostBuilder::snapshot_every), the logs grow for ever.
+    /// An entry holds up to 256 calls, so `.snapshot_every(10_000).snapshot_expansion(4)` suits most applications.
+    ///
     /// # Errors
     /// The errors of [`HostBuilder::start`], also for invalid options and for a shard that cannot be opened.
     pub async fn start(builder: HostBuilder, options: EntityOptions) -> Result<Self, StartError> {
