@@ -35,7 +35,7 @@ pub struct Output {
     lines: LineSender,
 }
 
-/// Puts lines into the queue of an [`Output`]. It never waits and never fails.
+/// Puts lines into the queue of an `Output`. It never waits and never fails.
 #[derive(Debug, Clone)]
 pub struct LineSender {
     shared: Arc<OutputState>,

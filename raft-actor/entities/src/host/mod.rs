@@ -53,7 +53,7 @@ impl<T: EntityTypes> EntityHost<T> {
     /// Starts a host. It founds or joins its cluster as the builder says, and takes its zone from the label `zone`. Returns when the
     /// shards on its disk run. Create no groups of your own on it.
     ///
-    /// Each shard takes snapshots as the builder says. Without [`snapshot_every`](HostBuilder::snapshot_every), the logs grow for ever.
+    /// Each shard takes snapshots as the builder says. Without [`snapshot_every`](HostBuilder::snapshot_every), the logs fill the disk.
     /// An entry holds up to 256 calls, so `.snapshot_every(10_000).snapshot_expansion(4)` suits most applications.
     ///
     /// # Errors

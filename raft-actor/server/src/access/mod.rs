@@ -1,7 +1,7 @@
 //! Access control for the HTTP interface of a node. `--tokens` names the file that lists the clients and their roles.
 //!
 //! The module `list` parses the token file, and finds the holder of a token. This module keeps the access list up to
-//! date while the node runs. [`http`](super::http) says which role a request needs.
+//! date while the node runs. The module `http` says which role a request needs.
 
 use std::convert::Infallible;
 use std::io;

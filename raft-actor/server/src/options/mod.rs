@@ -86,6 +86,11 @@ pub(crate) fn command_line(program: Program, add_own: fn(clap::Command) -> clap:
         // The description of a struct with options would replace that of the command.
         let about = command.get_about().cloned().unwrap_or_default();
         let command = command.arg(commands_version()).arg(&check).args(program.has_port.then_some(port));
+        // An entry of a shard holds up to 256 calls, and a host has many shards.
+        let command = command.mut_args(|option| match option.get_long() {
+            Some("snapshot-every") if program.has_entities => option.default_value("10000"),
+            _ => option,
+        });
         add_own(command).about(about).long_about(None).after_help(example)
     };
     let command = CommandLine::command().name(program.name).about(program.about);
