@@ -1,6 +1,7 @@
 //! The program `raft-sim`: simulates whole clusters from seeds, one at a time or many in parallel.
 
 mod command;
+mod entities;
 mod event_recording;
 mod member_replacement;
 mod options;

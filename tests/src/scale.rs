@@ -4,6 +4,7 @@
 //! explains the results.
 
 mod command;
+mod entity_traffic;
 mod group_cost_model;
 mod group_cost_report;
 mod latency_model;
@@ -18,7 +19,7 @@ pub use command::main;
 pub use group_cost_model::{FleetWorkload, MeasuredRates, measure};
 pub use latency_model::{Deployment, Operation};
 pub use latency_simulation::simulate;
-pub use options::{GroupsOptions, Options, RegionsOptions, ScaleSubcommand};
+pub use options::{EntitiesOptions, GroupsOptions, Options, RegionsOptions, ScaleSubcommand};
 pub use round_trips::RoundTripTimes;
 
 // Former names.

@@ -43,7 +43,7 @@
 //! | call them, on a host or from a remote client | [`Entities`] |
 //! | run a host | the crate `raft-actor-server`, or [`EntityHost`] |
 //! | add and remove hosts, back up and restore | [`EntityAdmin`] |
-//! | test them | [`LocalEntityCluster`] |
+//! | test them | [`LocalEntityCluster`], and the module `sim` of the feature `sim` |
 //!
 //! `docs/guide/ENTITIES.md` of the repository has the guarantees, and `docs/internals/SHARDING.md` the design.
 #![forbid(unsafe_code)]
@@ -60,6 +60,8 @@ mod local_cluster;
 mod options;
 mod routing;
 mod shard;
+#[cfg(feature = "sim")]
+pub mod sim;
 mod types;
 #[cfg(feature = "actix-web")]
 mod web;

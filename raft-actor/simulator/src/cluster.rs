@@ -67,7 +67,7 @@ pub struct SimCluster<S> {
     faults: Faults,
     left_out: Option<Vec<usize>>,
     lasting: Duration,
-    settings: Option<Settings>,
+    pub(super) settings: Option<Settings>,
     lease_drift_percent_max: Option<u8>,
     session_lifetime: Option<Duration>,
     autopilot: AutopilotSetup,
@@ -334,7 +334,7 @@ impl<S: StateMachine> SimCluster<S> {
         self
     }
 
-    fn setup(&self, seed: u64) -> SimSetup<S> {
+    pub(super) fn setup(&self, seed: u64) -> SimSetup<S> {
         let is_drawn = self.settings.is_none();
         let settings = self.settings.clone().unwrap_or_else(|| random_settings(&mut SimRng::for_purpose(seed, 2)));
         let settings =
@@ -382,6 +382,7 @@ impl<S: StateMachine> SimCluster<S> {
             autopilot: self.autopilot,
             session_silence_us: is_short.then(|| micros(session_lifetime)),
             upgrades: false,
+            runs_program: false,
             listener: self.listener.clone(),
             applications: self.applications.clone(),
         }
@@ -493,7 +494,7 @@ impl<S: StateMachine> SimCluster<S> {
         self.run_on_own_thread(self.setup(seed), seed, workload, script)
     }
 
-    fn run_on_own_thread(
+    pub(super) fn run_on_own_thread(
         &self,
         setup: SimSetup<S>,
         seed: u64,

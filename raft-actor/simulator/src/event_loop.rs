@@ -35,6 +35,7 @@ use super::membership_changes::PendingChanges;
 use super::message_interception::ActiveInterceptRule;
 use super::network::{Link, Network, OutgoingPacket};
 use super::observed_machine::MachineFactory;
+use super::programs::Program;
 use super::script_requests::ScriptClient;
 use super::seeded_rng::SimRng;
 use super::server_process::Process;
@@ -103,6 +104,7 @@ pub struct Sim<S: StateMachine> {
     /// The state of the recovery, once the cluster has lost its majority and was recovered from one server.
     pub(super) recovered: Option<RecoveredCluster>,
     pub(super) life: ClusterLifecycleState,
+    pub(super) program: Option<Program>,
     /// Whether the workload has made its last checks. Its clients may still send requests.
     pub(super) workload_is_over: bool,
 }
@@ -151,6 +153,8 @@ pub(super) struct SimSetup<S> {
     pub(super) session_silence_us: Option<u64>,
     /// Whether the first members begin with the previous version of commands, and are upgraded when they restart.
     pub(super) upgrades: bool,
+    /// Whether the servers run a [program](crate::programs) that creates their groups.
+    pub(super) runs_program: bool,
     pub(super) listener: Option<Listener>,
     pub(super) applications: Vec<ApplicationFactory<S>>,
 }
@@ -272,6 +276,7 @@ impl<S: StateMachine> Sim<S> {
             snapshots_sent: 0,
             outage: None,
             recovered: None,
+            program: None,
             life: ClusterLifecycleState::new(setup.seed),
             workload_is_over: false,
             setup,
@@ -475,6 +480,7 @@ impl<S: StateMachine> Sim<S> {
         }
         self.forward_events(at);
         self.handle_reports(at);
+        self.watch_new_members(at);
         self.schedule_timer(at);
     }
 

@@ -161,6 +161,12 @@ impl<S: StateMachine> Sim<S> {
     fn inject(&mut self, fault: &Fault, victim: NodeId) -> Option<FaultUndo> {
         let [_, how, more] = fault.rng;
         match fault.kind {
+            // A program has an operator of its own for these.
+            FaultKind::MembershipChange | FaultKind::WipedDisk if self.setup.runs_program => None,
+            FaultKind::LeadershipTransfer if self.setup.runs_program => {
+                self.transfer_all_leaderships(victim);
+                None
+            }
             FaultKind::Loss => self.activate_network_noise(
                 fault,
                 NetworkFaultRates { loss: 10_000 + (how % 290_000) as u32, ..NetworkFaultRates::default() },
@@ -520,6 +526,9 @@ impl<S: StateMachine> Sim<S> {
 
     /// Returns whether the other servers would still be a majority without this one.
     pub(super) fn has_majority_without(&self, victim: NodeId) -> bool {
+        if self.setup.runs_program {
+            return self.all_groups_can_spare(victim);
+        }
         // If the membership changes during the run, a group may have only three voters. If leaders replace voters, their
         // number stays as it is.
         let voters = match self.setup.autopilot.replaces_after {

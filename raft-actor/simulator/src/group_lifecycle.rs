@@ -283,6 +283,18 @@ impl<S: StateMachine> Sim<S> {
         self.tally.group_stops += 1;
         let place = super::invariant_checks::group_index(group);
         let is_held = self.groups[place].stopped_on == Some(node);
+        self.check_group_stop(node, group, reason, is_held);
+        let is_held = is_held && !std::mem::take(&mut self.groups[place].opens_again);
+        if !is_held {
+            self.groups[place].stopped_on.take_if(|stopped| *stopped == node);
+        }
+        if !self.node(node).is_leaving && !is_held && !self.groups[place].ends.contains_key(&node) {
+            self.with_group(place, |sim| sim.start_hosting_group(node));
+        }
+    }
+
+    /// Checks that an order or a fault explains why a group has stopped. `is_held` says that its handles were dropped on purpose.
+    pub(super) fn check_group_stop(&self, node: NodeId, group: GroupId, reason: &StopReason, is_held: bool) {
         let may_be = match reason {
             StopReason::Log(error) => self.node(node).may_stop_for_log(error),
             StopReason::Snapshot(error) => self.node(node).may_report_snapshot_damage(error),
@@ -293,13 +305,6 @@ impl<S: StateMachine> Sim<S> {
         };
         if !may_be {
             self.checks.flag_violation("stop", Some(node), format!("group {group} of n{node} stopped: {reason}"));
-        }
-        let is_held = is_held && !std::mem::take(&mut self.groups[place].opens_again);
-        if !is_held {
-            self.groups[place].stopped_on.take_if(|stopped| *stopped == node);
-        }
-        if !self.node(node).is_leaving && !is_held && !self.groups[place].ends.contains_key(&node) {
-            self.with_group(place, |sim| sim.start_hosting_group(node));
         }
     }
 

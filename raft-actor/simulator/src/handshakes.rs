@@ -53,7 +53,7 @@ impl<S: StateMachine> Sim<S> {
             Err(refusal) if is_answered && refusal != Refusal::Busy => {
                 self.network.refuse(link, refusal.clone());
                 sender.inbound.refused(link.1, refusal);
-                let may_change = self.has_operator() && !self.is_foreign(link.1);
+                let may_change = (self.has_operator() || self.setup.runs_program) && !self.is_foreign(link.1);
                 if may_change || !sender.inbound.credentials().joining.is_empty() {
                     // The refused node may want to join. It keeps trying until an operator or the leader has changed the
                     // membership so that it is accepted.

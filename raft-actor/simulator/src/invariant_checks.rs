@@ -3,6 +3,7 @@
 mod alarms_and_waiters;
 mod committed_membership;
 mod majority_loss_recovery;
+mod program_groups;
 mod step_observer;
 
 use std::collections::BTreeMap;
@@ -55,6 +56,10 @@ struct ClusterChecksState {
     replacing: VoterReplacementCheck,
     /// The checks of each group. The first group has the id 1.
     cases: Vec<GroupChecks>,
+    /// The index of each group in `cases`.
+    places: BTreeMap<GroupId, usize>,
+    /// The members of a [program](crate::programs) that have started, and whose ends are not watched yet. `None` without a program.
+    new_members: Option<Vec<GroupMemberKey>>,
 }
 
 /// The checks of one group.
@@ -86,7 +91,8 @@ struct GroupChecks {
 impl Default for ClusterChecksState {
     fn default() -> Self {
         let (now, trace, replacing) = (Time::ZERO, Trace::with_capacity(0), VoterReplacementCheck::default());
-        Self { is_muted: false, now, violation: None, before: None, trace, steps: 0, replacing, cases: Vec::new() }
+        let (violation, before, cases, places, new_members) = Default::default();
+        Self { is_muted: false, now, violation, before, trace, steps: 0, replacing, cases, places, new_members }
     }
 }
 
@@ -103,7 +109,8 @@ impl ClusterChecksState {
     /// Returns the checks of a group.
     fn group_checks(&mut self, group: GroupId) -> &mut GroupChecks {
         self.trace.set_group(group);
-        &mut self.cases[group_index(group)]
+        let place = self.places.get(&group).copied().unwrap_or_else(|| self.add_group(group));
+        &mut self.cases[place]
     }
 
     /// Reads what has become durable on a server's disk.
@@ -252,11 +259,7 @@ impl ClusterChecks {
 
     /// Begins to check another Raft group, which was just created.
     pub(super) fn add_group(&self, group: GroupId) {
-        let state = &mut *self.lock_state();
-        let disks = state.cases.first().map_or_else(GroupDiskReaders::default, |first| first.disks.for_group(group));
-        let mut case = GroupChecks { disks, ..GroupChecks::default() };
-        case.checker.at(state.now);
-        state.cases.push(case);
+        self.lock_state().add_group(group);
     }
 
     pub(super) fn on_join(&self, node: NodeId, disk: &SimDisk) {

@@ -12,6 +12,7 @@
 //! | what a server consists of | `server_process`, `observed_machine`, `disk_readers`, `virtual_time`, `network`, `bandwidth`, `handshakes` |
 //! | what clients do | `clients`, `client_behaviour`, `client_sessions`, `workload` |
 //! | how clients without a node are tested | `remote_clients` |
+//! | how hosts run that create their groups themselves, as those of entities do | `programs` |
 //! | what runs beside each node: waiting reads, workers of outboxes, consumers of feeds | `applications` |
 //! | which faults there are, and how they are carried out | `faults`, `fault_injection`, `bit_rot`, `delayed_election_messages`, `clock_faults`, `small_disks` |
 //! | how an operator grows a cluster, replaces disks and restores backups | `lifecycle` |
@@ -26,6 +27,8 @@ pub mod durable;
 pub mod history;
 pub mod linearizable;
 pub mod oracle;
+#[doc(hidden)]
+pub mod programs;
 #[doc(hidden)]
 pub mod remote_clients;
 pub mod replay;

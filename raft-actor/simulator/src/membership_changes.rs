@@ -98,6 +98,15 @@ impl<S: StateMachine> Sim<S> {
         true
     }
 
+    /// Lets the host of a [program](crate::programs) hand over all groups that it leads.
+    pub(super) fn transfer_all_leaderships(&mut self, node: NodeId) {
+        let admins = self.node(node).process.as_ref().and_then(|process| Some(process.host.get()?.admins()));
+        for admin in admins.into_iter().flatten().filter(|admin| admin.status().leader_id == Some(node)) {
+            let transfer = admin.transfer_leadership(None);
+            self.changes.add(FaultKind::LeadershipTransfer, Box::pin(async { transfer.await.is_ok() }));
+        }
+    }
+
     /// Counts the requests that have succeeded.
     pub(super) fn poll_changes(&mut self) {
         for kind in self.changes.poll() {

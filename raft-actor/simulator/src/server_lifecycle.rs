@@ -75,7 +75,7 @@ impl<S: StateMachine> Sim<S> {
     /// confused them.
     pub fn start_in(&mut self, node: impl Into<NodeId>, cluster: &str) {
         let id = node.into();
-        if self.node(id).is_up() || self.node(id).is_lost {
+        if self.node(id).is_up() || self.node(id).is_lost || (self.setup.runs_program && self.program.is_none()) {
             return;
         }
         let seed = self.chance.number();
@@ -99,7 +99,7 @@ impl<S: StateMachine> Sim<S> {
                 .with_version(version)
                 .with_decoder(node.build.machine.map(|(_, decoder)| decoder))
         };
-        let machine = (self.setup.groups == 1).then(|| machine(&disk));
+        let machine = (self.setup.groups == 1 && !self.setup.runs_program).then(|| machine(&disk));
         let builder = RaftHost::builder()
             .node(id)
             .cluster(cluster)
@@ -124,9 +124,10 @@ impl<S: StateMachine> Sim<S> {
             .seed(seed);
         let builder = if node.build.holds_revision { builder.commands_version_max(u32::MAX - 1) } else { builder };
         let builder = if joins { builder.join() } else { builder };
-        node.process = Some(match machine {
-            Some(machine) => Process::new(builder, disk, machine),
-            None => Process::with_groups(builder, disk),
+        node.process = Some(match (machine, &self.program) {
+            (_, Some(program)) => Process::with_program(program(id, builder), disk),
+            (Some(machine), None) => Process::new(builder, disk, machine),
+            (None, None) => Process::with_groups(builder, disk),
         });
         if self.setup.groups > 1 {
             self.send_groups_to_host(id);
@@ -299,6 +300,10 @@ impl<S: StateMachine> Sim<S> {
 
     fn on_report(&mut self, id: NodeId, report: ProcessReport<S>) {
         match report {
+            ProcessReport::Started(_) if self.setup.runs_program => self.checks.on_log_opened(id),
+            ProcessReport::GroupStopped(group, reason) if self.setup.runs_program => {
+                self.on_member_stopped(id, group, &reason)
+            }
             ProcessReport::Started(groups) => self.check_hosted_groups(id, &groups),
             ProcessReport::Fails(error) => {
                 self.on_start_failure(id, &error);
@@ -347,6 +352,8 @@ impl<S: StateMachine> Sim<S> {
             StartError::Log(LogError::Damaged { .. }) | StartError::NobodyToRepair { .. } => node.disk_is_damaged,
             StartError::Snapshot(error) => node.may_report_snapshot_damage(error) || node.build.may_refuse(error),
             StartError::Log(_) | StartError::Machine(_) => node.disk_has_failed(),
+            // The host has stopped while the program opened its groups.
+            StartError::Crashed if self.setup.runs_program => node.disk_has_failed(),
             _ => false,
         };
         if !may_be {
@@ -356,7 +363,7 @@ impl<S: StateMachine> Sim<S> {
         node.exit_reason = Some(error.to_string());
     }
 
-    fn on_stopped(&mut self, id: NodeId, reason: &StopReason) {
+    pub(super) fn on_stopped(&mut self, id: NodeId, reason: &StopReason) {
         let node = &mut self.nodes[node_index(id)];
         let may_be = match &reason {
             StopReason::Log(error) => node.may_stop_for_log(error),

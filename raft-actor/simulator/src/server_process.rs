@@ -1,6 +1,6 @@
 //! One run of a simulated server's process: its tasks, and nothing that survives a crash.
 
-use std::cell::RefCell;
+use std::cell::{OnceCell, RefCell};
 use std::collections::{BTreeMap, VecDeque};
 use std::pin::Pin;
 use std::rc::Rc;
@@ -71,6 +71,8 @@ pub(super) struct Process<S: StateMachine> {
     pub(super) handles: BTreeMap<GroupId, Handle<S>>,
     /// The event stream of each group's member, if the simulation has a listener for events.
     pub(super) events: BTreeMap<GroupId, Events>,
+    /// The host of a [program](crate::programs), once that has started.
+    pub(super) host: Rc<OnceCell<RaftHost>>,
     commands: Option<Sender<HostCommand<S>>>,
     /// The disk of the server, as this process sees it.
     disk: Arc<dyn Disk>,
@@ -139,11 +141,55 @@ impl<S: StateMachine> Process<S> {
         process
     }
 
+    /// Creates a process in which a [program](crate::programs) starts the host.
+    pub(super) fn with_program(
+        start: impl Future<Output = Result<RaftHost, StartError>> + 'static,
+        disk: Arc<dyn Disk>,
+    ) -> Self {
+        let process = Self::without_tasks(disk, None);
+        let (reports, started) = (Rc::clone(&process.reports), Rc::clone(&process.host));
+        process.tasks.spawn_local(async move {
+            let host = match start.await {
+                Ok(host) => started.get_or_init(|| host),
+                Err(error) => return reports.borrow_mut().push_back(ProcessReport::Fails(error)),
+            };
+            reports.borrow_mut().push_back(ProcessReport::Started(host.groups().into_keys().collect()));
+            let reason = host.stopped().await;
+            reports.borrow_mut().push_back(ProcessReport::Stopped(reason));
+        });
+        process
+    }
+
+    /// Runs a task that ends with a report.
+    pub(super) fn spawn_report(&self, task: impl Future<Output = ProcessReport<S>> + 'static) {
+        let reports = Rc::clone(&self.reports);
+        self.spawn(async move {
+            let report = task.await;
+            reports.borrow_mut().push_back(report);
+        });
+    }
+
+    pub(super) fn spawn(&self, task: impl Future<Output = ()> + 'static) {
+        self.tasks.spawn_local(task);
+        self.waker.wake_by_ref();
+    }
+
     fn without_tasks(disk: Arc<dyn Disk>, commands: Option<Sender<HostCommand<S>>>) -> Self {
         let flag = Arc::new(WakeFlag(AtomicBool::new(true)));
         let waker = Waker::from(Arc::clone(&flag));
         let (handles, events, reports) = (BTreeMap::new(), BTreeMap::new(), ReportQueue::default());
-        Self { handles, events, commands, disk, reports, applications: Vec::new(), tasks: LocalSet::new(), flag, waker }
+        Self {
+            handles,
+            events,
+            host: Rc::default(),
+            commands,
+            disk,
+            reports,
+            applications: Vec::new(),
+            tasks: LocalSet::new(),
+            flag,
+            waker,
+        }
     }
 
     pub(super) fn spawn_application(&mut self, group: GroupId, task: impl Future<Output = ()> + 'static) {
@@ -186,12 +232,14 @@ impl<S: StateMachine> Process<S> {
 
     /// Returns whether a group is running, so that the process can be asked to shut down.
     pub(super) fn has_started(&self) -> bool {
-        !self.handles.is_empty()
+        !self.handles.is_empty() || self.host.get().is_some()
     }
 
     /// Asks the process to stop, like SIGTERM.
     pub(super) fn shut_down(&self) {
-        if !self.send_command(HostCommand::ShutDown)
+        if let Some(host) = self.host.get() {
+            drop(host.shutdown());
+        } else if !self.send_command(HostCommand::ShutDown)
             && let Some(handle) = self.handles.get(&GROUP)
         {
             // Dropping the future does not cancel the shutdown.

@@ -133,7 +133,7 @@ impl WorkspaceCopy {
     /// # Errors
     /// If they do not.
     pub fn check(&self) -> Result<(), WorkspaceCopyError> {
-        self.run_cargo(&["check", "-p", "raft-actor", "--features", "sim"])
+        self.run_cargo(&["check", "-p", "raft-actor", "-p", "raft-actor-entities", "--features", "raft-actor/sim"])
     }
 
     fn run_cargo(&self, arguments: &[&str]) -> Result<(), WorkspaceCopyError> {

@@ -28,6 +28,7 @@ pub struct Options {
     pub seeds: Option<SeedRange>,
     /// How long faults occur in each run, in virtual time; the recovery comes after that
     #[arg(long, value_name = "SECONDS", default_value = "60", value_parser = parse_seconds)]
+    #[arg(default_value_if("entities", "true", "15"))]
     pub virtual_seconds: Duration,
     /// The faults: all, none, or some of net, disk, crash, clock, membership, leadership, or single kinds (any other
     /// word lists them). With lost, more disks are lost than a majority can bear, and the only check is that no answer
@@ -51,6 +52,10 @@ pub struct Options {
     /// Run a replicated actor instead of the register: alarms, waiting reads, an outbox and a feed
     #[arg(long, conflicts_with = "on_disk")]
     pub actors: bool,
+    /// Run entities in shards, while hosts come and go, and restore a backup of them. --clients then counts for each host, and
+    /// --virtual-seconds is 15 by default
+    #[arg(long, conflicts_with_all = ["on_disk", "actors", "replace", "groups", "events"])]
+    pub entities: bool,
     /// Disks and state machines complete their work at once, so that servers do not have to wait for them [default:
     /// determined by the seed, mostly false]
     #[arg(long, value_name = "true | false", num_args = 0..=1, default_missing_value = "true")]
@@ -100,6 +105,7 @@ Examples:
   raft-sim --seeds 0..100 --faults all,lost
   raft-sim --seeds 0..100 --faults all,recovery
   raft-sim --seeds 0..100 --replace
+  raft-sim --seeds 0..100 --entities
   raft-sim --seed 42 --shrink
   raft-sim --seed 42 --trace
   raft-sim --seed 42 --events run.jsonl";
@@ -181,7 +187,7 @@ impl Options {
 
     /// Returns the run of a seed. The command line overrides what the seed would determine.
     pub fn run(&self, seed: u64) -> RunConfig {
-        let drawn = RunConfig::of(seed);
+        let drawn = if self.entities { RunConfig::of_entities(seed) } else { RunConfig::of(seed) };
         RunConfig {
             seed,
             on_disk: self.on_disk,
@@ -194,6 +200,7 @@ impl Options {
             faults: self.faults.clone().unwrap_or(drawn.faults),
             replaces: self.replace,
             actors: self.actors,
+            entities: self.entities,
             only_faults: self.only_faults.clone().map(|FaultNumbers(numbers)| numbers),
         }
     }

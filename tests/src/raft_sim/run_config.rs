@@ -31,6 +31,8 @@ pub struct RunConfig {
     pub replaces: bool,
     /// Whether the state machine is a replicated actor with timers, an outbox and a feed, instead of the register.
     pub actors: bool,
+    /// Whether the servers are hosts of entities.
+    pub entities: bool,
     /// If set, only the planned faults with these numbers occur.
     pub only_faults: Option<Vec<usize>>,
 }
@@ -119,7 +121,24 @@ impl RunConfig {
             faults,
             replaces: false,
             actors: false,
+            entities: false,
             only_faults: None,
+        }
+    }
+
+    /// Returns the run of a seed with entities. In one of eight, shards move without any other fault, so that no call may fail.
+    pub fn of_entities(seed: u64) -> Self {
+        let drawn = Self::of(seed);
+        let faults =
+            if seed % 8 == 7 { Faults::of([FaultKind::MembershipChange]) } else { Faults::of(drawn.faults.kinds()) };
+        Self {
+            entities: true,
+            nodes: drawn.nodes.min(5),
+            groups: 1,
+            clients: 2,
+            lasting: Duration::from_secs(15),
+            faults,
+            ..drawn
         }
     }
 
@@ -177,12 +196,25 @@ fn group_count_for(seed: u64) -> u64 {
 /// Formats the command line for this run.
 impl fmt::Display for RunConfig {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { seed, on_disk, nodes, groups, no_time, clients, lasting, faults, replaces, actors, only_faults } =
-            self;
-        let drawn = Self::of(*seed);
+        let Self {
+            seed,
+            on_disk,
+            nodes,
+            groups,
+            no_time,
+            clients,
+            lasting,
+            faults,
+            replaces,
+            actors,
+            entities,
+            only_faults,
+        } = self;
+        let drawn = if *entities { Self::of_entities(*seed) } else { Self::of(*seed) };
         write!(f, "raft-sim --seed {seed}{}", if *on_disk { " --on-disk" } else { "" })?;
         write!(f, "{}", if *replaces { " --replace" } else { "" })?;
         write!(f, "{}", if *actors { " --actors" } else { "" })?;
+        write!(f, "{}", if *entities { " --entities" } else { "" })?;
         if *lasting != drawn.lasting {
             write!(f, " --virtual-seconds {}", lasting.as_secs_f64())?;
         }

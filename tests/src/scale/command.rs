@@ -14,6 +14,7 @@ use crate::chart::Figure;
 /// If a place or a table is invalid, a simulation fails, or the output cannot be written.
 pub fn main(options: &Options, out: &mut dyn Write) -> io::Result<()> {
     let (name, figure) = match &options.subject {
+        ScaleSubcommand::Entities(entities) => return super::entity_traffic::print(entities, options, out),
         ScaleSubcommand::Regions(regions) => ("regions", latency_report::print_and_chart(regions, options, out)?),
         ScaleSubcommand::Groups(groups) => ("groups", group_cost_report::print_and_chart(groups, options, out)?),
     };

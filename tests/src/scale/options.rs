@@ -30,6 +30,25 @@ pub enum ScaleSubcommand {
     Regions(RegionsOptions),
     /// What many groups cost in messages, memory and syncs
     Groups(GroupsOptions),
+    /// How the traffic of the busiest host grows with a cluster of entities
+    Entities(EntitiesOptions),
+}
+
+/// The options of `raft-scale entities`.
+#[derive(Debug, Clone, Args)]
+pub struct EntitiesOptions {
+    /// The sizes of the clusters, with commas
+    #[arg(long, value_name = "N,..", default_value = "3,10,30", value_delimiter = ',', value_parser = clap::value_parser!(u64).range(2..=100))]
+    pub hosts: Vec<u64>,
+    /// Number of shards for each host
+    #[arg(long, value_name = "N", default_value_t = 4, value_parser = clap::value_parser!(u64).range(1..=40))]
+    pub shards_per_host: u64,
+    /// Calls that each host takes in a second, rounded up to a multiple of four
+    #[arg(long, value_name = "N", default_value_t = 400, value_parser = clap::value_parser!(u64).range(0..=100_000))]
+    pub calls_per_s: u64,
+    /// Percentage of the calls that send a message to another entity
+    #[arg(long, value_name = "N", default_value_t = 50, value_parser = clap::value_parser!(u64).range(0..=100))]
+    pub sending_percent: u64,
 }
 
 /// The options of `raft-scale regions`.
@@ -75,4 +94,5 @@ Examples:
   raft-scale regions --members virginia,dublin,frankfurt --clients london,tokyo
   raft-scale regions --round-trips mine.csv --members a,b,c --json
   raft-scale groups --hosts 50 --groups 10000
+  raft-scale entities --hosts 3,10,30
   raft-scale regions --plot docs/plots      (built with --features plot)";

@@ -1,11 +1,12 @@
-//! Checks that a group stays destroyed on a server that has destroyed it.
+//! Checks that a destroyed member never returns. A server that may rejoin gets a new one, which has no entries, is marked for repair,
+//! and begins no earlier than in the old one's term. The checks of `log_repair` and `elections` then hold it to the old one's promises.
 
 use raft_actor::consensus::{LogIndex, LogPosition, NodeId, Term};
 
 use super::disk_interface::DurableData;
 use super::member_record::MemberRecord;
 use super::violation::{Verdict, ensure};
-use super::{ClusterRecords, Violation};
+use super::{Checker, ClusterRecords, Violation};
 
 /// The base of a log whose Raft group was destroyed. It has the maximum term and index, which no other log reaches.
 const TOMBSTONE: LogPosition = LogPosition::new(Term::new(u64::MAX), LogIndex::new(u64::MAX));
@@ -25,7 +26,7 @@ pub(super) enum TombstoneProgress {
 }
 
 impl TombstoneProgress {
-    /// Returns whether the server has left the group for ever.
+    /// Returns whether the server has destroyed its member, and has no new one.
     pub(super) fn is_destroyed(self) -> bool {
         match self {
             Self::None | Self::Ordered => false,
@@ -53,21 +54,24 @@ impl ClusterRecords {
     ) -> Result<bool, Violation> {
         // A crash may keep only the hard state of a tombstone.
         let is_there = disk.base() == TOMBSTONE || disk.hard_state().term == TOMBSTONE.term;
+        if self.allows_moves && !member.tombstone.is_destroyed() {
+            // A tombstone may come and go between two readings. It then leaves a new mark whose highest bits are 001.
+            let new_mark = disk.hard_state().damage.filter(|mark| Some(*mark) != member.durable.hard_state.damage);
+            if is_there || (member.run.is_none() && new_mark.is_some_and(|mark| mark.0 >> 61 == 1)) {
+                self.record_destruction(id, member);
+            }
+        }
         match member.tombstone {
+            TombstoneProgress::Closed if self.allows_moves && !is_there => {
+                self.check_rejoin(id, member, disk).map(|()| false)
+            }
             TombstoneProgress::None => {
                 ensure!("destroyed_on_order", id, !is_there, "n{id} has destroyed the group without an order");
                 Ok(false)
             }
             TombstoneProgress::Ordered if !is_there => Ok(false),
             TombstoneProgress::Ordered => {
-                // Remember the destroyed entries, because they may have counted for commits. The recorded votes can
-                // stay, because this member will not vote again.
-                let gone = std::mem::take(&mut member.durable);
-                let gone = self.lost.remove(&id).unwrap_or(gone);
-                self.wiped.insert(id, gone);
-                member.writes.clear();
-                member.run = None;
-                member.tombstone = TombstoneProgress::Closed;
+                self.record_destruction(id, member);
                 Ok(true)
             }
             TombstoneProgress::Closed => {
@@ -84,9 +88,69 @@ impl ClusterRecords {
         }
     }
 
+    fn record_destruction(&mut self, id: NodeId, member: &mut MemberRecord) {
+        // Remember the destroyed entries, because they may have counted for commits. The recorded votes stay, because they bind a
+        // new member too.
+        let last = std::mem::take(&mut member.durable);
+        member.durable.hard_state = last.hard_state;
+        let gone = self.lost.remove(&id).unwrap_or(last);
+        self.wiped.insert(id, gone);
+        member.writes.clear();
+        (member.run, member.is_stored, member.tombstone) = (None, false, TombstoneProgress::Closed);
+        self.destroyed_voter = self.destroyed_voter.or(self.is_voter(id).then_some(id));
+    }
+
+    fn check_rejoin(&mut self, id: NodeId, member: &mut MemberRecord, disk: &dyn DurableData) -> Verdict {
+        let (old, new, last) = (member.durable.hard_state, disk.hard_state(), disk.last().max(disk.snapshot()));
+        ensure!(
+            "destroyed_for_good",
+            id,
+            last == LogPosition::ZERO,
+            "n{id} had destroyed the group, but rejoins with {last}"
+        );
+        let is_bound = new.term >= old.term && new.vote.is_none() && new.damage.is_some() && new.damage != old.damage;
+        ensure!(
+            "rejoins_as_a_new_member",
+            id,
+            is_bound,
+            "n{id} has destroyed a member with {old:?}, and rejoins with {new:?}"
+        );
+        self.lost.extend(self.wiped.get(&id).map(|gone| (id, gone.clone())));
+        (member.durable.hard_state, member.covered, member.tombstone) = (new, LogIndex::ZERO, TombstoneProgress::None);
+        self.situations.destroyed_group_rejoined += 1;
+        Ok(())
+    }
+
     /// Checks that a server does nothing in a Raft group after it has destroyed its part of that group.
     pub(super) fn check_not_destroyed(&self, id: NodeId, tombstone: TombstoneProgress, does: &str) -> Verdict {
         ensure!("destroyed_for_good", id, !tombstone.is_destroyed(), "n{id} has destroyed the group, but {does}");
         Ok(())
+    }
+}
+
+impl Checker {
+    /// Lets servers destroy their members without an order, and rejoin.
+    pub(crate) fn allow_moves(&mut self) {
+        self.known.allows_moves = true;
+    }
+
+    pub(crate) fn destroyed_voter(&self) -> Option<NodeId> {
+        self.known.destroyed_voter
+    }
+
+    pub(crate) fn holds_member(&self, node: NodeId) -> bool {
+        self.members.get(&node).is_some_and(|member| member.is_stored)
+    }
+
+    pub(crate) fn had_suffrage(&self, node: NodeId) -> bool {
+        self.members.get(&node).is_some_and(|member| member.had_suffrage)
+    }
+
+    /// Returns whether a server holds a member that has entries, needs no repair, and is not taken for one with a lost disk.
+    pub(crate) fn has_lost_nothing(&self, node: NodeId) -> bool {
+        let Some(MemberRecord { durable, .. }) = self.members.get(&node) else { return false };
+        durable.log.last() > LogPosition::ZERO
+            && durable.hard_state.damage.is_none()
+            && self.known.has_all_durable_state(node)
     }
 }

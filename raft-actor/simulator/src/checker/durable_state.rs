@@ -151,6 +151,7 @@ impl ClusterRecords {
         run.recheck_at = next_full_check_step(0, state.last.index);
         member.run = Some(run);
         member.runs += 1;
+        member.is_stored = true;
         Ok(())
     }
 

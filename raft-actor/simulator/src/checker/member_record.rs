@@ -36,6 +36,8 @@ pub(super) struct MemberRecord {
     /// up to that entry.
     pub(super) covered: LogIndex,
     pub(super) tombstone: TombstoneProgress,
+    /// Whether the server's present disk holds a member that has run.
+    pub(super) is_stored: bool,
 }
 
 /// The checker's copy of a disk's content: term and vote, the shape of the log, and the end of the snapshot.

@@ -22,7 +22,7 @@
 //! | what a damaged disk may lose, and when its log counts as repaired | `log_repair` |
 //! | the membership | `membership` |
 //! | limits of memory | `flow_control` |
-//! | destroyed groups stay destroyed | `destroyed_groups` |
+//! | destroyed members stay destroyed, and how a server rejoins | `destroyed_groups` |
 //! | which rare situations have occurred | `rare_situations` |
 //! | what counts after a node was recovered | `majority_loss_recovery` |
 
@@ -94,6 +94,10 @@ struct ClusterRecords {
     /// Whether the state machines report to this checker which commands they apply.
     watches_machines: bool,
     limits: Settings,
+    /// Whether servers may destroy their members without an order, and rejoin.
+    allows_moves: bool,
+    /// The first server that has destroyed its member while that was a voter.
+    destroyed_voter: Option<NodeId>,
     /// The contents that wiped disks had before.
     wiped: BTreeMap<NodeId, DurableSummary>,
     /// For each disk whose log is marked as damaged: the content before the damage.
@@ -160,7 +164,10 @@ impl Checker {
             }
             member.writes.clear();
             member.covered = LogIndex::ZERO;
-            if member.tombstone.is_destroyed() {
+            member.is_stored = false;
+            if self.known.allows_moves {
+                member.tombstone = TombstoneProgress::None;
+            } else if member.tombstone.is_destroyed() {
                 member.tombstone = TombstoneProgress::Forgotten;
                 return;
             }
@@ -199,10 +206,10 @@ impl Checker {
     /// damage.
     pub fn damaged(&mut self, node: NodeId) {
         let member = self.members.entry(node).or_default();
+        member.may_have_lost = true;
         if member.tombstone.is_destroyed() {
             return;
         }
-        member.may_have_lost = true;
         // If the disk was damaged before, keep the older content. The server has acknowledged nothing that it stored
         // since then.
         self.known.lost.entry(node).or_insert_with(|| member.durable.clone());

@@ -194,6 +194,24 @@ situations! {
     feed_position_lost,
     /// A consumer resumed a feed after a restore or a recovery, from a position that both histories share.
     feed_position_kept,
+    /// A group returned to a server that had destroyed it.
+    destroyed_group_rejoined,
+    /// A host was added to a cluster of entities.
+    entity_host_added,
+    /// A host of entities was drained and removed.
+    entity_host_removed,
+    /// A host of entities died for good.
+    entity_host_died,
+    /// A shard of entities got other voters.
+    entity_shard_moved,
+    /// A call to an entity was refused because too many messages waited.
+    entity_call_met_full_queue,
+    /// An entity deleted itself.
+    entity_deleted,
+    /// A rolling upgrade brought all shards to a later version of commands.
+    entities_upgraded,
+    /// A backup of entities was restored into a new cluster.
+    entities_restored,
 }
 
 /// The counts of rare situations, and the state that the checker needs to detect them.

@@ -47,6 +47,7 @@ impl Observer for StepObserver {
         {
             let verdict = case.checker.started(self.node, raft, disk);
             state.record_result(verdict);
+            state.new_members.iter_mut().for_each(|new| new.push((group, self.node)));
         }
         state.group_checks(group).checker.before(self.node, input, self.clock.now());
         state.before = Some(TracedMemberState::from(raft));

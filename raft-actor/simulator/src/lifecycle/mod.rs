@@ -165,7 +165,8 @@ impl<S: StateMachine> Sim<S> {
         let all = || (1..=self.setup.founders).map(NodeId::from).collect();
         let founders = self.life.reborn.map_or_else(all, |reborn| vec![reborn]);
         let joins = !founders.contains(&id) || self.life.joiners.contains(&id);
-        (founders, joins)
+        // The founders of a program may all have left.
+        (if joins && self.setup.runs_program { self.ids() } else { founders }, joins)
     }
 
     /// Changes a server's options, so that it joins the cluster if its disk is empty.

@@ -68,3 +68,23 @@ fn message_of_destroyed_group_is_caught() {
     let sent = envelope(3, 1, Message::RequestVote(request));
     assert_violation(world.checker.check_sent_message(&sent, &world.disks), "destroyed_for_good");
 }
+
+#[test]
+fn only_a_new_member_may_rejoin() {
+    let rejoin = |is_allowed, term, mark: Option<u64>, last| {
+        let mut world = with_destroyed_member();
+        if is_allowed {
+            world.checker.allow_moves();
+        }
+        let hard_state =
+            HardState { term: Term::new(term), vote: None, damage: mark.map(raft_actor::consensus::DamageId) };
+        *world.disk(3) = Default::default();
+        world.disk(3).apply(Some(hard_state), Some(&LogWrite::Reset { to: last }));
+        world.check_disk(3)
+    };
+    rejoin(true, 9, Some(1 << 61), at(0, 0)).expect("it is empty, marked, and in no earlier term");
+    assert_violation(rejoin(false, 9, Some(1 << 61), at(0, 0)), "destroyed_for_good");
+    assert_violation(rejoin(true, 9, Some(1 << 61), at(1, 1)), "destroyed_for_good");
+    assert_violation(rejoin(true, 0, Some(1 << 61), at(0, 0)), "rejoins_as_a_new_member");
+    assert_violation(rejoin(true, 9, None, at(0, 0)), "rejoins_as_a_new_member");
+}

@@ -1,0 +1,171 @@
+//! Runs entities in the deterministic simulator: the real hosts, on a network, disks and clocks that a seed determines.
+//!
+//! [`SimEntityCluster`] configures a run, and your [`EntityWorkload`] sends the requests and checks the results.
+//! `docs/reference/SIMULATOR.md` of the repository has an example, and lists what each run checks.
+
+mod hosts;
+mod operator;
+mod placement_checks;
+mod run;
+mod traffic;
+mod workload;
+
+use std::marker::PhantomData;
+use std::sync::Arc;
+use std::time::Duration;
+
+use raft_simulator::SimCluster;
+use raft_simulator::programs::NoMachine;
+#[doc(no_inline)]
+pub use raft_simulator::{Failure, Faults, Report, Violation};
+
+use crate::{EntityOptions, EntityTypes};
+use run::Run;
+#[doc(hidden)]
+pub use traffic::Traffic;
+pub use workload::{CheckResult, EntityWorkload, SimCaller};
+
+/// How long faults disturb a restore.
+const RESTORE_FAULT_DURATION: Duration = Duration::from_secs(3);
+
+/// Configures simulated clusters of entities, as [`SimCluster`] does for one state machine. The same seed gives the same run.
+#[derive(Debug, Clone)]
+#[must_use]
+pub struct SimEntityCluster<T> {
+    plan: RunPlan,
+    types: PhantomData<fn() -> T>,
+}
+
+#[derive(Debug, Clone)]
+struct RunPlan {
+    hosts: u64,
+    options: EntityOptions,
+    zones: Option<u64>,
+    clients: usize,
+    faults: Faults,
+    only_faults: Option<Vec<usize>>,
+    fault_duration: Duration,
+    restore_onto: Option<u64>,
+    work_takes_no_time: bool,
+    traced: bool,
+}
+
+impl RunPlan {
+    fn servers(&self) -> SimCluster<NoMachine> {
+        let servers = SimCluster::of(self.hosts)
+            .faults(self.faults.clone())
+            .fault_duration(self.fault_duration)
+            .work_takes_no_time(self.work_takes_no_time);
+        let servers = self.only_faults.clone().into_iter().fold(servers, SimCluster::only_faults);
+        if self.traced { servers.traced() } else { servers }
+    }
+}
+
+impl<T: EntityTypes> SimEntityCluster<T> {
+    /// Configures clusters that this many hosts found, at least one.
+    pub fn of(hosts: u64, options: EntityOptions) -> Self {
+        let plan = RunPlan {
+            hosts: hosts.max(1),
+            options,
+            zones: None,
+            clients: 2,
+            faults: Faults::none(),
+            only_faults: None,
+            fault_duration: Duration::from_secs(20),
+            restore_onto: None,
+            work_takes_no_time: false,
+            traced: false,
+        };
+        Self { plan, types: PhantomData }
+    }
+
+    /// Sets the kinds of faults. With changes of the membership, two more hosts wait, and an operator adds and removes hosts. With wiped
+    /// disks, hosts also die for good. No group loses its majority for good. Default: none.
+    pub fn faults(mut self, faults: Faults) -> Self {
+        self.plan.faults = Faults::of(faults.kinds());
+        self
+    }
+
+    /// Keeps only the [planned faults](Failure::faults) with these numbers, to find out which of them a failure needs.
+    pub fn only_faults(mut self, numbers: Vec<usize>) -> Self {
+        self.plan.only_faults = Some(numbers);
+        self
+    }
+
+    /// Sets how long clients send requests and faults occur, in virtual time. Default: 20 seconds.
+    pub fn fault_duration(mut self, duration: Duration) -> Self {
+        self.plan.fault_duration = duration;
+        self
+    }
+
+    /// Sets the number of clients on each host. Each sends about four requests in a second. Default: 2.
+    pub fn clients(mut self, clients: usize) -> Self {
+        self.plan.clients = clients;
+        self
+    }
+
+    /// Spreads the hosts over this many zones. Default: 0, so that no host has that label.
+    pub fn zones(mut self, zones: u64) -> Self {
+        self.plan.zones = (zones > 0).then_some(zones);
+        self
+    }
+
+    /// Takes backups amid the faults. After the run, one of them is restored onto this many new hosts, at least one, and
+    /// [checked](EntityWorkload::check) as well. Default: no backups.
+    pub fn restore_onto(mut self, hosts: u64) -> Self {
+        self.plan.restore_onto = Some(hosts.max(1));
+        self
+    }
+
+    /// Sets whether disks sync and shards apply without delay. Default: both take time.
+    pub fn work_takes_no_time(mut self, takes_none: bool) -> Self {
+        self.plan.work_takes_no_time = takes_none;
+        self
+    }
+
+    /// Prints every event, not only the last ones before a failure.
+    pub fn traced(mut self) -> Self {
+        self.plan.traced = true;
+        self
+    }
+
+    /// Runs the simulation once, on a thread of its own. After the faults, the shards must spread evenly and all messages must arrive.
+    /// The report does not count requests, because only the workload sees them.
+    ///
+    /// # Errors
+    /// If a check of the simulator or of the workload fails.
+    pub fn run(&self, seed: u64, workload: impl EntityWorkload<T>) -> Result<Report, Box<Failure>> {
+        let (plan, workload, mut backup) = (&self.plan, Arc::new(workload), None);
+        let served = plan.servers().run_program(seed, |world| {
+            Run::start(world, plan, seed, &workload, true).serve().map(|taken| backup = taken)
+        });
+        let with_faults =
+            |failure: Box<Failure>| Box::new(Failure { seed, faults: plan.servers().planned(seed), ..*failure });
+        let mut report = served.map_err(with_faults)?;
+        let Some((backup, hosts)) = backup.zip(plan.restore_onto) else { return Ok(report) };
+
+        let faults = plan.faults.clone().without(raft_simulator::FaultKind::MembershipChange);
+        let new = RunPlan {
+            hosts,
+            faults,
+            clients: 0,
+            only_faults: None,
+            fault_duration: RESTORE_FAULT_DURATION,
+            ..plan.clone()
+        };
+        let restored =
+            new.servers().run_program(!seed, |world| Run::start(world, &new, !seed, &workload, false).restore(backup));
+        let restored = restored.map_err(|mut failure| {
+            failure.at += report.lasted;
+            failure.violation.what += " (in the restored cluster)";
+            with_faults(failure)
+        })?;
+        report.lasted += restored.lasted;
+        report.events += restored.events;
+        report.steps += restored.steps;
+        report.hash ^= restored.hash;
+        report.tally.merge(&restored.tally);
+        report.situations.add(&restored.situations);
+        Ok(report)
+    }
+}

@@ -1,0 +1,261 @@
+//! The course of a simulated run: faults, recovery and checks, in the original cluster and in a restored one.
+
+use std::collections::BTreeSet;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::{Duration, SystemTime};
+
+use bytes::Bytes;
+use futures_util::{StreamExt, TryStreamExt, stream};
+use raft_simulator::programs::World;
+use raft_simulator::{FaultKind, InterceptAction, Violation};
+use tokio::sync::oneshot::{self, error::TryRecvError};
+
+use super::hosts::{Hosts, RunningHost, version_of};
+use super::operator::Operator;
+use super::placement_checks::{PlacementChecks, require};
+use super::{EntityWorkload, RunPlan};
+use crate::{AdminError, EntityAdmin, EntityTypes};
+
+/// How often the operator and the checks of the placement look at the cluster.
+const TICK: Duration = Duration::from_millis(100);
+/// Maximum time for each step after the faults. It includes the longest pause between two hand-overs of a leader.
+const RECOVERY_MAX: Duration = Duration::from_secs(180);
+/// Maximum length of the outage after which no shard may have moved.
+const SHORT_OUTAGE_MAX: Duration = Duration::from_secs(3);
+/// The date of a restore, which is in 2027.
+const RESTORE_UNIX_TIME: Duration = Duration::from_secs(1_800_000_000);
+
+#[derive(Clone)]
+pub(super) struct Backup {
+    began: Duration,
+    /// How long it took until all shards had made their copies.
+    cut_duration: Duration,
+    records: Vec<Bytes>,
+}
+
+pub(super) struct Run<'a> {
+    world: &'a mut World,
+    plan: &'a RunPlan,
+    hosts: Rc<Hosts>,
+    operator: Operator,
+    placement: PlacementChecks,
+    version: u32,
+}
+
+impl<'a> Run<'a> {
+    pub(super) fn start<T: EntityTypes>(
+        world: &'a mut World,
+        plan: &'a RunPlan,
+        seed: u64,
+        workload: &Arc<impl EntityWorkload<T>>,
+        may_upgrade: bool,
+    ) -> Self {
+        let (hosts, version) = (Hosts::new(world, seed), version_of::<T>());
+        if may_upgrade && version > 0 && plan.faults.contains(FaultKind::CleanShutdown) {
+            hosts.not_upgraded.replace(world.ids().into_iter().take(plan.hosts as usize).collect());
+            world.situations_mut().entities_upgraded += 1;
+        }
+        world.install_program(hosts.program(plan, workload), &plan.servers().planned(seed));
+        let shared = Rc::clone(&hosts);
+        world.intercept(move |sent| {
+            if shared.stalled.get() == Some(sent.group) { InterceptAction::Lost } else { InterceptAction::Arrives }
+        });
+        Self {
+            world,
+            plan,
+            operator: Operator::new(Rc::clone(&hosts), plan.hosts),
+            hosts,
+            placement: PlacementChecks::default(),
+            version,
+        }
+    }
+
+    /// Runs the original cluster. Returns the backup whose cut took longest, because most messages have crossed that one.
+    pub(super) fn serve(mut self) -> Result<Option<Backup>, Violation> {
+        let (mut best, mut taking) = (None::<Backup>, oneshot::channel().1);
+        while self.world.now() < self.plan.fault_duration {
+            self.operator.disturb(self.world, self.plan);
+            self.tick()?;
+            self.hosts.serving.replace(self.operator.ready.clone());
+            match taking.try_recv() {
+                Ok(Ok(backup)) => best = best.into_iter().chain([backup]).max_by_key(|backup| backup.cut_duration),
+                Err(TryRecvError::Closed)
+                    if self.plan.restore_onto.is_some()
+                        && self.placement.voters.len() == self.plan.options.shards as usize =>
+                {
+                    let hosts = Rc::clone(&self.hosts);
+                    taking = self.hosts.spawn(self.world, &self.operator.ready, async move |host| {
+                        take_backup(&host.admin, &hosts).await
+                    });
+                }
+                Ok(Err(_)) | Err(_) => {}
+            }
+        }
+        self.hosts.serving.replace(BTreeSet::new());
+        self.recover()?;
+        if self.plan.restore_onto.is_some() && best.is_none() {
+            let hosts = Rc::clone(&self.hosts);
+            self.wait_for(|_| {
+                require(!matches!(taking.try_recv(), Err(TryRecvError::Empty)), "backup_ends", || {
+                    "a backup hangs".to_owned()
+                })
+            })?;
+            best = Some(self.complete("backup_ends", async move |host| take_backup(&host.admin, &hosts).await)?);
+        }
+        self.check_entities()?;
+        if self.plan.faults.contains(FaultKind::PowerLoss) {
+            self.check_short_outage()?;
+        }
+        Ok(best)
+    }
+
+    /// Restores a backup amid faults. If that fails, it has to succeed after them.
+    pub(super) fn restore(mut self, backup: Backup) -> Result<(), Violation> {
+        self.hosts.restored_from.set(Some(backup.began));
+        let (mut attempt, mut attempts, version) = (oneshot::channel().1, 0, self.version);
+        let mut is_restored = false;
+        while !is_restored && self.world.now() < self.plan.fault_duration {
+            self.tick()?;
+            match attempt.try_recv() {
+                Err(TryRecvError::Closed) if !self.operator.ready.is_empty() => {
+                    let backup = backup.clone();
+                    attempt = self.hosts.spawn(self.world, &self.operator.ready, async move |host| {
+                        restore(&host.admin, backup, version).await
+                    });
+                    attempts += 1;
+                }
+                result => is_restored = matches!(result, Ok(Ok(()))),
+            }
+        }
+        self.recover()?;
+        self.wait_for(|_| {
+            require(!matches!(attempt.try_recv(), Err(TryRecvError::Empty)), "restore_ends", || {
+                "a restore hangs".to_owned()
+            })
+        })?;
+        if !is_restored {
+            self.complete("restore_ends", async move |host| match restore(&host.admin, backup, version).await {
+                // An earlier attempt has succeeded after all. The workload checks that.
+                Err(AdminError::NotEmpty {}) if attempts > 0 => Ok(()),
+                result => result,
+            })?;
+        }
+        self.world.situations_mut().entities_restored += 1;
+        self.check_entities()
+    }
+
+    fn tick(&mut self) -> Result<(), Violation> {
+        self.world.run_until(TICK, |_| self.hosts.violation.borrow().is_some())?;
+        self.hosts.violation.take().map_or(Ok(()), Err)?;
+        self.operator.reconcile(self.world);
+        self.placement.follow(self.world, &self.hosts, self.plan)
+    }
+
+    /// Runs until a check passes. Returns its violation if that takes too long.
+    fn wait_for<R>(&mut self, mut check: impl FnMut(&Self) -> Result<R, Violation>) -> Result<R, Violation> {
+        let deadline =
+            self.world.now() + RECOVERY_MAX + self.plan.options.rebuild_after.min(Duration::from_secs(3_600));
+        loop {
+            self.tick()?;
+            match check(self) {
+                Err(_) if self.world.now() < deadline => {}
+                verdict => return verdict,
+            }
+        }
+    }
+
+    /// Runs a task on any host, where it has to succeed.
+    fn complete<R: 'static>(
+        &mut self,
+        invariant: &'static str,
+        task: impl AsyncFnOnce(Rc<RunningHost>) -> Result<R, AdminError> + 'static,
+    ) -> Result<R, Violation> {
+        let mut result = self.hosts.spawn(self.world, &self.operator.ready, task);
+        let violation = |what| Violation { invariant, node: None, what };
+        let result = self.wait_for(|_| {
+            result.try_recv().map_err(|_| violation("there is no result long after the faults".to_owned()))
+        })?;
+        result.map_err(|error| violation(error.to_string()))
+    }
+
+    fn recover(&mut self) -> Result<(), Violation> {
+        self.world.heal_all();
+        self.world.restart_damaged_servers();
+        self.operator.end_faults(self.world);
+        self.wait_for(|run| {
+            require(run.world.is_calm(), "hosts_recover", || {
+                "a host does not finish its shutdown, or a sync".to_owned()
+            })
+        })?;
+        self.wait_for(|run| {
+            require(Rc::strong_count(&run.hosts.requests) == 1, "every_caller_is_answered", || {
+                "a request hangs".to_owned()
+            })
+        })?;
+        self.wait_for(Self::check_settled)?;
+        self.complete("moves_end", async |host| host.admin.wait_until_balanced().await)?;
+        self.wait_for(Self::check_settled)?;
+        let version = self.version;
+        self.complete("upgrade_ends", async move |host| wait_for_version(&host.admin, version).await)
+    }
+
+    fn check_settled(&self) -> Result<(), Violation> {
+        let unfinished = self.operator.unfinished();
+        require(unfinished.is_none(), "hosts_are_added_and_removed", || unfinished.unwrap_or_default())?;
+        self.placement.check_settled(self.world, &self.operator.lasting(), self.plan)
+    }
+
+    fn check_entities(&mut self) -> Result<(), Violation> {
+        self.complete("messages_arrive", async |host| host.admin.wait_until_delivered().await)?;
+        self.complete("workload", async |host| {
+            (host.check)().await;
+            Ok(())
+        })?;
+        self.hosts.stalled.set(None);
+        Ok(())
+    }
+
+    /// Checks that a balanced cluster stays as it is, although a host is down for most of the time that it may be.
+    fn check_short_outage(&mut self) -> Result<(), Violation> {
+        self.complete("moves_end", async |host| host.admin.wait_until_balanced().await)?;
+        let Some(host) = self.hosts.pick(self.operator.lasting()) else { return Ok(()) };
+        let (before, outage) =
+            (self.placement.voters.clone(), (self.plan.options.rebuild_after / 4 * 3).min(SHORT_OUTAGE_MAX));
+        self.operator.switch_off(self.world, host, Some(outage));
+        while self.world.is_lost(host) {
+            self.tick()?;
+        }
+        let after = &self.placement.voters;
+        require(before == *after, "no_needless_move", || {
+            format!("n{host} was down for {outage:?}, and {before:?} became {after:?}")
+        })
+    }
+}
+
+async fn take_backup(admin: &EntityAdmin, hosts: &Hosts) -> Result<Backup, AdminError> {
+    admin.router.sleep(Duration::from_millis(hosts.between(0..=1_500))).await;
+    let began = (hosts.now)();
+    let records = admin.with_timeout(Duration::from_secs(5)).backup().await?;
+    Ok(Backup { began, cut_duration: (hosts.now)() - began, records: records.try_collect().await? })
+}
+
+async fn restore(admin: &EntityAdmin, backup: Backup, version: u32) -> Result<(), AdminError> {
+    wait_for_version(admin, version).await?;
+    // The file is read slowly, so that faults meet the restore.
+    let pause = Duration::from_secs(1) / backup.records.len() as u32;
+    let file = stream::iter(backup.records).then(async |record| {
+        admin.router.sleep(pause).await;
+        Ok(record)
+    });
+    admin.restore(file, SystemTime::UNIX_EPOCH + RESTORE_UNIX_TIME).await.map(drop)
+}
+
+async fn wait_for_version(EntityAdmin { router, timeout, .. }: &EntityAdmin, version: u32) -> Result<(), AdminError> {
+    for shard in 0..router.shard_count(*timeout).await? {
+        while router.summary(shard, *timeout).await?.1.version < version {
+            router.sleep(TICK).await;
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,212 @@
+//! Runs a program on each server that starts the host and manages its groups itself. The feature `sim` of `raft-actor-entities` is built
+//! on this. It is no part of the API.
+//!
+//! The faults and the checks of Raft are those of every run. The checks of state machines and clients are left to the program.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use futures_util::future::LocalBoxFuture;
+use raft_actor::consensus::{Configuration, GroupId, NodeId};
+use raft_actor::{ApplyContext, HostBuilder, RaftHost, StartError, StateMachine, StopReason};
+use serde::{Deserialize, Serialize};
+
+use crate::disk_readers::GROUP;
+use crate::event_loop::{Node, SimSetup};
+use crate::server_process::ProcessReport;
+use crate::{
+    Failure, Fault, FaultKind, ObservedState, RareSituationCounts, Report, Request, Sim, SimCluster, SimRng, Violation,
+};
+
+/// Starts a host. The builder has the server's network, disk and clock.
+pub type Program = Box<dyn Fn(NodeId, HostBuilder) -> LocalBoxFuture<'static, Result<RaftHost, StartError>>>;
+
+/// Servers that run a program.
+pub type World = Sim<NoMachine>;
+
+/// Takes the place of the state machine, because the program brings its own.
+#[derive(Clone, Default, Serialize, Deserialize)]
+pub struct NoMachine;
+
+impl StateMachine for NoMachine {
+    type Command = ();
+    type Response = ();
+    type Query = ();
+    type Answer = ();
+
+    fn apply(&mut self, _: &mut ApplyContext<'_>, (): ()) {}
+
+    fn query(&self, (): ()) {}
+}
+
+/// What the checks have seen of a group, in its steps and on the disks.
+#[derive(Debug)]
+pub struct ObservedGroup {
+    /// The last committed configuration, and the later ones that may still be committed.
+    pub configurations: Vec<Configuration>,
+    /// The members that run.
+    pub running: Vec<ObservedState>,
+    /// The servers whose disks hold a member.
+    pub stored: BTreeSet<NodeId>,
+    /// The servers whose members have entries, and have lost none that the group counts on.
+    pub complete: BTreeSet<NodeId>,
+    pub(crate) with_suffrage: BTreeSet<NodeId>,
+    /// A server that has destroyed its member while that was a voter.
+    pub destroyed_voter: Option<NodeId>,
+}
+
+impl SimCluster<NoMachine> {
+    /// Runs a script, which has to [install](World::install_program) the program.
+    pub fn run_program(
+        &self,
+        seed: u64,
+        script: impl FnOnce(&mut World) -> Result<(), Violation> + Send,
+    ) -> Result<Report, Box<Failure>> {
+        let mut setup = SimSetup { runs_program: true, members_change: false, ..self.setup(seed) };
+        if self.settings.is_none() {
+            // Programs have many groups, whose heartbeats would take most of the run. They also count in election timeouts.
+            let timeout_ms = setup.settings.election_timeout_ms_min.clamp(300, 500);
+            (setup.settings.election_timeout_ms_min, setup.settings.heartbeat_ms) = (timeout_ms, timeout_ms / 3);
+            setup.group_threads = *SimRng::for_purpose(seed, 8).pick(&[1, 1, 2]);
+        }
+        (setup.lease_drift_percent_max, setup.clock_bound, setup.session_lifetime) =
+            (None, None, Duration::from_secs(3_600));
+        self.run_on_own_thread(setup, seed, |_: usize, _: &mut SimRng| Request::Read(()), script)
+    }
+}
+
+#[doc(hidden)]
+impl World {
+    /// Starts the program on all servers, and schedules the faults. The script has to change the members and to wipe disks itself.
+    pub fn install_program(&mut self, program: Program, faults: &[Fault]) {
+        self.program = Some(program);
+        self.checks.expect_program();
+        self.plan_faults(faults);
+        self.ids().into_iter().for_each(|id| self.start(id));
+    }
+
+    /// Returns a function that tells the virtual time.
+    pub fn true_clock(&self) -> Box<dyn Fn() -> Duration> {
+        let time = self.time.clone();
+        Box::new(move || Duration::from_micros(time.now()))
+    }
+
+    /// Runs a task in a server's process. It is dropped when that ends.
+    pub fn spawn_on(&self, node: NodeId, task: LocalBoxFuture<'static, ()>) {
+        if let Some(process) = &self.node(node).process {
+            process.spawn(task);
+        }
+    }
+
+    /// Adds a line to the trace.
+    pub fn note(&self, node: NodeId, what: &'static str) {
+        self.checks.trace_event(Some(node), what, 0);
+    }
+
+    /// Returns the counts of rare situations, so that the script can add its own.
+    pub fn situations_mut(&mut self) -> &mut RareSituationCounts {
+        &mut self.situations
+    }
+
+    /// Counts a fault that the script has caused.
+    pub fn count_fault(&mut self, kind: FaultKind) {
+        self.tally.count(kind);
+    }
+
+    /// Returns what the checks have seen of a group.
+    pub fn observe_group(&self, group: GroupId) -> ObservedGroup {
+        self.checks.observe_group(group, &self.ids())
+    }
+
+    /// Returns whether each group keeps a majority if this server is lost for good.
+    pub fn can_spare(&self, node: NodeId) -> bool {
+        self.all_groups_can_spare(node)
+    }
+
+    /// Returns whether no server is shutting down, or waits for a sync that a fault has delayed.
+    pub fn is_calm(&self) -> bool {
+        self.nodes.iter().all(|node| !node.is_leaving && node.clock.sync_time_left() < Duration::from_millis(1))
+    }
+
+    /// Cuts a server's power, until it is [switched on](Self::switch_on).
+    pub fn switch_off(&mut self, node: NodeId) {
+        self.crash_machine(node);
+        self.node_mut(node).is_lost = true;
+    }
+
+    /// Starts a server that was switched off.
+    pub fn switch_on(&mut self, node: NodeId) {
+        self.node_mut(node).is_lost = false;
+        self.start(node);
+    }
+
+    /// Starts a server with an empty disk, and with the option to join.
+    pub fn join_with_new_disk(&mut self, id: NodeId) {
+        self.wipe(id);
+        self.checks.on_log_opened(id);
+        self.configure_to_join(id);
+        let node = self.node_mut(id);
+        (node.is_wiped, node.disk_is_damaged, node.rot) = Default::default();
+        self.switch_on(id);
+    }
+
+    /// Restarts the servers that have not found the flipped bits on their disks yet.
+    pub fn restart_damaged_servers(&mut self) {
+        for id in self.ids() {
+            if self.node(id).rot.has_damaged_log() || self.node(id).rot.has_damaged_snapshot() {
+                self.crash(id);
+                self.start(id);
+            }
+        }
+    }
+}
+
+impl<S: StateMachine> Sim<S> {
+    pub(super) fn all_groups_can_spare(&self, victim: NodeId) -> bool {
+        let can_spare = |group| {
+            let seen = self.checks.observe_group(group, &self.ids());
+            let stays = |id: &&NodeId| {
+                **id != victim
+                    && self.node(**id).is_intact()
+                    && seen.complete.contains(id)
+                    && seen.with_suffrage.contains(id)
+            };
+            let wishes = seen.configurations.iter().filter_map(|next| Some(&next.wish.as_ref()?.voters));
+            let mut sets = seen.configurations.iter().flat_map(Configuration::voter_sets).chain(wishes);
+            (group != GROUP && seen.stored.is_empty())
+                || sets.all(|voters| 2 * voters.iter().filter(stays).count() > voters.len())
+        };
+        // A group may yet move to a server that has not found the damage on its disk.
+        let hides_damage = |node: &Node<S>| !node.is_lost && !node.is_intact();
+        self.node(victim).is_intact()
+            && !self.nodes.iter().any(hides_damage)
+            && self.checks.groups().into_iter().all(can_spare)
+    }
+
+    /// Waits for the end of each member that a program has started, because the checks must know of it before the next one starts.
+    pub(super) fn watch_new_members(&self, at: usize) {
+        let Node { id, process: Some(process), .. } = &self.nodes[at] else { return };
+        let (node, Some(host)) = (*id, process.host.get()) else { return };
+        for group in self.checks.take_new_members(node) {
+            let Some(admin) = host.admins().into_iter().find(|admin| admin.group() == group) else {
+                self.checks.on_member_end(group, node);
+                continue;
+            };
+            let (stopped, checks) = (admin.stopped(), self.checks.clone());
+            process.spawn_report(async move {
+                let reason = stopped.await;
+                checks.on_member_end(group, node);
+                ProcessReport::GroupStopped(group, reason)
+            });
+        }
+    }
+
+    /// A program starts its members again by itself, except for that of the first group, without which it ends.
+    pub(super) fn on_member_stopped(&mut self, node: NodeId, group: GroupId, reason: &StopReason) {
+        if group == GROUP && !matches!(reason, StopReason::ShutDown) {
+            self.on_stopped(node, reason);
+        } else {
+            self.check_group_stop(node, group, reason, false);
+        }
+    }
+}

@@ -1,0 +1,66 @@
+//! The runs of `--entities`. The simulator checks Raft and the placement of the shards, and this module calls, messages and backups.
+
+mod clients;
+mod history;
+mod post;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use raft_actor_entities::EntityOptions;
+use raft_actor_entities::sim::SimEntityCluster;
+use raft_simulator::{Failure, FaultKind, Report, SimRng};
+
+use super::RunConfig;
+use clients::Clients;
+
+/// Runs the cluster of this seed. If `traced`, every event goes to standard output.
+pub(super) fn run(run: &RunConfig, traced: bool) -> Result<Report, Box<Failure>> {
+    let mut chance = SimRng::new(run.seed ^ u64::from_be_bytes(*b"shards  "));
+    let (shards, queue_bytes_max) = (*chance.pick(&[1, 2, 3, 3, 4, 4, 6]), *chance.pick(&[100, 400, 1_000, 4 << 20]));
+    let options = EntityOptions::new(shards)
+        .replicas(*chance.pick(&[3, 3, 3, 3, 3, 3, 3, 5]))
+        .queue_bytes_max(queue_bytes_max)
+        .moves_max(*chance.pick(&[1, 2]))
+        .rebuild_after(Duration::from_secs(3));
+    let other_sizes: Vec<u64> = (1..=6).filter(|hosts| *hosts != run.nodes).collect();
+    let cluster = SimEntityCluster::of(run.nodes, options)
+        .zones(*chance.pick(&[0, 0, 0, 2, 3]))
+        .restore_onto(*chance.pick(&other_sizes))
+        .clients(run.clients)
+        .faults(run.faults.clone())
+        .fault_duration(run.lasting)
+        .work_takes_no_time(run.no_time);
+    let cluster = run.only_faults.clone().into_iter().fold(cluster, SimEntityCluster::only_faults);
+    let cluster = if traced { cluster.traced() } else { cluster };
+
+    let only_moves = run.faults.kinds().all(|kind| kind == FaultKind::MembershipChange);
+    let clients =
+        Clients { shards, queue_bytes_max, hops_max: *chance.pick(&[1, 3]), only_moves, history: Arc::default() };
+    let mut report = cluster.run(run.seed, clients.clone())?;
+    clients.history().add_counts(&mut report);
+    Ok(report)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn report(seed: u64) -> Report {
+        run(&RunConfig::of_entities(seed), false).unwrap_or_else(|failure| panic!("{failure}"))
+    }
+
+    #[test]
+    fn entities_keep_their_guarantees_amid_faults() {
+        let (mut seen, seeds) = (raft_simulator::RareSituationCounts::default(), crate::length::scaled(16));
+        (0..seeds).for_each(|seed| seen.add(&report(seed).situations));
+        for (name, count) in seen.rows().filter(|(name, _)| name.starts_with("entit") || name.ends_with("rejoined")) {
+            assert!(seeds < 16 || count > 0, "{name} has never happened");
+        }
+    }
+
+    #[test]
+    fn same_seed_repeats_the_entities() {
+        (0..crate::length::scaled(3)).for_each(|seed| assert_eq!(report(seed), report(seed)));
+    }
+}
