@@ -19,7 +19,7 @@ use tokio::sync::{mpsc, oneshot};
 
 use super::{Router, encode};
 use crate::EntityError;
-use crate::shard::batch::{Batch, batch_length};
+use crate::shard::batch::{Batch, MESSAGES_MAX, batch_length};
 use crate::shard::protocol::{ShardCommand, ShardResponse};
 use crate::types::KeyHash;
 
@@ -28,6 +28,10 @@ use crate::types::KeyHash;
 pub(crate) const TIMEOUT_MAX: Duration = Duration::from_secs(600);
 /// Maximum number of batches in flight to one shard.
 const BATCHES_MAX: usize = 4;
+/// The size that the results of one batch should not exceed. They travel in one message, so large results make the next batches shorter.
+const RESULTS_BYTES: usize = 2 << 20;
+/// Maximum number of calls in a batch while no result is known.
+const FIRST_BATCH_LENGTH: usize = 16;
 /// Maximum memory of the calls that wait for one shard. So a shard that is down leaves room for the calls to the others.
 const WAITING_BYTES_MAX: usize = 16 << 20;
 const CALL_OVERHEAD_BYTES: usize = 192;
@@ -69,11 +73,12 @@ struct WaitingCalls<R> {
     bytes: usize,
     /// How many of the first calls are sent one by one, because their batch was refused for one of them.
     singles: usize,
+    batch_length_max: usize,
 }
 
 impl<R> WaitingCalls<R> {
     fn new() -> Self {
-        Self { calls: VecDeque::new(), bytes: 0, singles: 0 }
+        Self { calls: VecDeque::new(), bytes: 0, singles: 0, batch_length_max: FIRST_BATCH_LENGTH }
     }
 
     fn push(&mut self, mut call: Call<R>) {
@@ -92,9 +97,16 @@ impl<R> WaitingCalls<R> {
     }
 
     fn take_batch(&mut self) -> Vec<Call<R>> {
-        let length = if self.singles > 0 { 1 } else { batch_length(self.calls.iter().map(|call| call.message.len())) };
+        let first = self.calls.iter().take(if self.singles > 0 { 1 } else { self.batch_length_max });
+        let length = batch_length(first.map(|call| call.message.len()));
         self.singles = self.singles.saturating_sub(1);
         self.calls.drain(..length).inspect(|call| self.bytes -= call.bytes()).collect()
+    }
+
+    /// Adapts the next batches to the size of the results of these calls. They grow only as fast as results confirm that.
+    fn record_results(&mut self, calls: usize, bytes: usize) {
+        let fitting = calls * RESULTS_BYTES / bytes.max(1);
+        self.batch_length_max = self.batch_length_max.max(2 * calls).min(fitting).clamp(1, MESSAGES_MAX);
     }
 
     fn expire(&mut self, now: Time, error: &EntityError) {
@@ -209,6 +221,7 @@ impl<R: DeserializeOwned + Send> Dispatcher<'_, R> {
         let SentBatch { shard, session, mut calls } = self.sent.remove(&number).expect("each batch ends once");
         let of_shard = &mut self.shards[shard as usize];
         of_shard.in_flight -= 1;
+        let response = response.inspect(|response| of_shard.waiting.record_results(calls.len(), response.len()));
         match response.map(|response| remote::decode_answer(&response)) {
             Ok(Ok(ShardResponse::Calls(results))) if results.len() == calls.len() => {
                 calls.iter_mut().zip(results).for_each(|(call, result)| call.answer(result.map_err(Into::into)));
