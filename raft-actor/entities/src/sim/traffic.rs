@@ -54,7 +54,7 @@ impl<T: EntityTypes> SimEntityCluster<T> {
             let program = hosts.program(&self.plan, &Arc::new(workload));
             world.install_program(
                 Box::new(move |node, builder| {
-                    program(node, builder.observer(Arc::new(Unchecked)).check_state_every(Duration::from_secs(3_600)))
+                    program(node, builder.observer(Arc::new(Unchecked)).check_state_every(Duration::ZERO))
                 }),
                 &[],
             );
