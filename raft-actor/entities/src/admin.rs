@@ -112,6 +112,8 @@ impl EntityAdmin {
         let (host, directory) = (host.into(), self.directory().with_timeout(self.timeout));
         let deadline = self.router.now().after(self.timeout);
         self.write(DirectoryCommand::SetDraining(host, false)).await?;
+        let disk_in = |directory: &Directory| directory.hosts.get(&host).map(|record| record.disk);
+        let former_disk = disk_in(&*self.router.directory.linearizable().await?);
         // A voter is tied to its disk, so a new disk begins as a learner.
         let has_other_disk =
             directory.joining().iter().any(|waiting| waiting.node_id == host && waiting.has_other_disk);
@@ -137,9 +139,12 @@ impl EntityAdmin {
                 ) if self.router.now() < deadline => {
                     self.router.sleep(self.router.election_timeout() / 10).await;
                 }
-                outcome => return Ok(outcome.map(drop)?),
+                outcome => break outcome.map(drop)?,
             }
         }
+        // Until the new disk is registered, the shards look complete, and a caller would not wait for them to be rebuilt.
+        let is_registered = self.router.directory.wait_for(|latest| !has_other_disk || disk_in(latest) != former_disk);
+        self.router.within(self.timeout, is_registered).await.map(drop).ok_or(AdminError::StillMoving {})
     }
 
     /// Moves all shards away from a host, and then removes it. The host may be dead. If fewer hosts remain than a shard should have
