@@ -14,6 +14,7 @@ mod planning;
 
 use std::sync::Arc;
 
+use futures_util::future::join;
 use raft_actor::{HostBuilder, RaftHost, StartError};
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::{JoinHandle, spawn_local};
@@ -76,14 +77,16 @@ impl<T: EntityTypes> EntityHost<T> {
         };
         let (opened, has_opened) = oneshot::channel();
         extension.spawn(async move || {
-            let [sends, dispatches, follows, saves, plans] = [(); 5].map(|()| Arc::clone(&router));
+            let [sends, dispatches, follows, saves] = [(); 4].map(|()| Arc::clone(&router));
             let mut members = LocalMembers::<T>::new(host.clone(), router, options.clone());
             let mut dispatcher = OwnedTask::spawn(async move { calls::dispatch(&dispatches, to_dispatch).await });
             let _others = [
                 OwnedTask::spawn(async move { exchange.run(&sends.host, to_send).await }),
-                OwnedTask::spawn(async move { follows.directory.follow().await }),
+                // Both watch the directory's status. As two tasks, they would wake in a random order, and a seed would not repeat.
+                OwnedTask::spawn(
+                    async move { join(follows.directory.follow(), planning::run(&follows, &options)).await.0 },
+                ),
                 OwnedTask::spawn(async move { save_directory(&saves).await }),
-                OwnedTask::spawn(async move { planning::run(&plans, &options).await }),
                 OwnedTask::spawn(async move {
                     // The caller may have given up.
                     let _ = opened.send(members.open_all().await);
