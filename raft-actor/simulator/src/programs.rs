@@ -64,9 +64,10 @@ impl SimCluster<NoMachine> {
     ) -> Result<Report, Box<Failure>> {
         let mut setup = SimSetup { runs_program: true, members_change: false, ..self.setup(seed) };
         if self.settings.is_none() {
-            // Programs have many groups, whose heartbeats would take most of the run. They also count in election timeouts.
+            // Programs have many groups, whose heartbeats and tiny chunks would take most of the run. They also count in election timeouts.
             let timeout_ms = setup.settings.election_timeout_ms_min.clamp(300, 500);
             (setup.settings.election_timeout_ms_min, setup.settings.heartbeat_ms) = (timeout_ms, timeout_ms / 3);
+            setup.piece_bytes_max += 1_000;
             setup.group_threads = *SimRng::for_purpose(seed, 8).pick(&[1, 1, 2]);
         }
         (setup.lease_drift_percent_max, setup.clock_bound, setup.session_lifetime) =

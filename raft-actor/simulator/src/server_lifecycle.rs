@@ -118,7 +118,7 @@ impl<S: StateMachine> Sim<S> {
             .replace_after(self.setup.autopilot.replaces_after)
             .stagger_snapshots_from(if self.setup.staggers_snapshots { 0 } else { u64::MAX })
             .spread_leaders(self.setup.spreads_leaders)
-            .check_state_every(std::time::Duration::from_secs(1))
+            .check_state_every(std::time::Duration::from_secs(if self.setup.runs_program { 4 } else { 1 }))
             .placement(Placement::current_thread().group_threads(self.setup.group_threads))
             .index_after_recovery(Some(self.checks.history_begins_after(GROUP)).filter(|index| index.get() > 0))
             .seed(seed);

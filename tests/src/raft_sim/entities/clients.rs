@@ -34,6 +34,11 @@ pub(super) struct Clients {
 
 impl EntityWorkload<Post> for Clients {
     async fn request(&self, caller: &Caller) -> CheckResult {
+        // A host that is removed while the shards are founded never learns where they are.
+        let shards = caller.admin().shards();
+        if self.only_moves && (shards.is_empty() || shards.iter().any(|shard| shard.members.is_empty())) {
+            return Ok(());
+        }
         // Requests at the same moment travel in one batch.
         let burst = if caller.between(0..=9) == 0 { 4 } else { 1 };
         try_join_all((0..burst).map(|_| self.send_random_request(caller))).await.map(drop)
