@@ -539,6 +539,7 @@ impl ClusterChecks {
     /// Checks all logs again from the beginning.
     pub(super) fn finish(&self) -> Verdict {
         let state = &mut *self.lock_state();
+        state.follow_program_groups();
         for case in &mut state.cases {
             case.disks.check().map_err(|(node, damage)| unreadable_log_violation(node, &damage))?;
         }

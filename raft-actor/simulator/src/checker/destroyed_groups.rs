@@ -1,6 +1,8 @@
 //! Checks that a destroyed member never returns. A server that may rejoin gets a new one, which has no entries, is marked for repair,
 //! and begins no earlier than in the old one's term. The checks of `log_repair` and `elections` then hold it to the old one's promises.
 
+use std::collections::BTreeSet;
+
 use raft_actor::consensus::{LogIndex, LogPosition, NodeId, Term};
 
 use super::disk_interface::DurableData;
@@ -138,8 +140,8 @@ impl Checker {
         self.known.destroyed_voter
     }
 
-    pub(crate) fn holds_member(&self, node: NodeId) -> bool {
-        self.members.get(&node).is_some_and(|member| member.is_stored)
+    pub(crate) fn stored_members(&self) -> BTreeSet<NodeId> {
+        self.members.iter().filter(|(_, member)| member.is_stored).map(|(node, _)| *node).collect()
     }
 
     pub(crate) fn had_suffrage(&self, node: NodeId) -> bool {

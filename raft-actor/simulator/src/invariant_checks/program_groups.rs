@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use raft_actor::consensus::{GroupId, NodeId};
 
 use super::{ClusterChecks, ClusterChecksState, GroupChecks, unreadable_log_violation};
+use crate::checker::Verdict;
 use crate::disk_readers::GroupDiskReaders;
 use crate::programs::ObservedGroup;
 
@@ -20,6 +21,19 @@ impl ClusterChecksState {
         self.places.insert(group, self.cases.len());
         self.cases.push(case);
         self.cases.len() - 1
+    }
+
+    /// Reads the tombstones that no step has shown, such as those of a group that was given up during its founding.
+    pub(super) fn follow_program_groups(&mut self) {
+        if self.new_members.is_some() {
+            self.check_each_group(GroupChecks::follow_stored_members);
+        }
+    }
+}
+
+impl GroupChecks {
+    fn follow_stored_members(&mut self) -> Verdict {
+        self.checker.stored_members().into_iter().try_for_each(|node| self.follow(node))
     }
 }
 
@@ -62,16 +76,13 @@ impl ClusterChecks {
     pub(crate) fn observe_group(&self, group: GroupId, servers: &[NodeId]) -> ObservedGroup {
         let state = &mut *self.lock_state();
         // A member that has stopped takes no step at which its tombstone would be read.
-        for node in servers {
-            if state.group_checks(group).checker.holds_member(*node) {
-                state.follow(group, *node);
-            }
-        }
+        let verdict = state.group_checks(group).follow_stored_members();
+        state.record_result(verdict);
         let GroupChecks { checker, seen, .. } = state.group_checks(group);
         ObservedGroup {
             configurations: checker.configurations().cloned().collect(),
             running: seen.values().copied().collect(),
-            stored: servers.iter().copied().filter(|node| checker.holds_member(*node)).collect(),
+            stored: checker.stored_members(),
             complete: servers.iter().copied().filter(|node| checker.has_lost_nothing(*node)).collect(),
             with_suffrage: servers.iter().copied().filter(|node| checker.had_suffrage(*node)).collect(),
             destroyed_voter: checker.destroyed_voter(),
