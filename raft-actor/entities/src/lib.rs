@@ -43,7 +43,7 @@
 //! | call them, on a host or from a remote client | [`Entities`] |
 //! | run a host | the crate `raft-actor-server`, or [`EntityHost`] |
 //! | add and remove hosts, back up and restore | [`EntityAdmin`] |
-//! | test them | [`LocalEntityCluster`] |
+//! | test them | [`LocalEntityCluster`], and the module `sim` of the feature `sim` |
 //!
 //! [ENTITIES](raft_actor::manual::guide::entities) has the guarantees, and
 //! [SHARDING](raft_actor::manual::internals::sharding) the design.
@@ -62,6 +62,8 @@ mod local_cluster;
 mod options;
 mod routing;
 mod shard;
+#[cfg(feature = "sim")]
+pub mod sim;
 mod types;
 #[cfg(feature = "actix-web")]
 mod web;
