@@ -151,7 +151,7 @@ impl From<Refusal> for EntityError {
 #[non_exhaustive]
 pub enum AdminError {
     /// A shard has not answered.
-    #[error(transparent)]
+    #[error("{}", without_advice_for_calls(.0))]
     Shard(#[from] EntityError),
     /// The directory of the shards cannot be read.
     #[error("the directory of the shards cannot be read: {0}")]
@@ -215,6 +215,10 @@ pub enum AdminError {
     /// A file or a stream has failed.
     #[error(transparent)]
     Io(#[from] std::io::Error),
+}
+
+fn without_advice_for_calls(error: &EntityError) -> String {
+    error.to_string().replace(advice(error.maybe_applied()), "The request can be repeated")
 }
 
 #[doc(hidden)]

@@ -88,7 +88,10 @@ pub struct FeedEvent<E> {
 /// The error for a consumer that needs events which the feed has forgotten, or whose index belongs to another history,
 /// such as the one before a restore. It has to read the state, and then follow the feed from the index of that answer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
-#[error("the events before index {oldest} are compacted; read the present state, and follow the feed from its index")]
+#[error(
+    "the events before index {oldest} are compacted, or the cluster never had the given index; read the present \
+     state, and follow the feed from its index"
+)]
 #[non_exhaustive]
 pub struct Compacted {
     /// The lowest index from which on the feed has all events. For a consumer from another history, the next index.

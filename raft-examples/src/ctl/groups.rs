@@ -6,6 +6,9 @@ use super::node_client::NodeClient;
 use super::tables::{format_cell, format_ids, new_table};
 use super::{Failure, Printer, shards};
 
+/// How many groups wait together for a member that does not answer.
+const GROUPS_AT_ONCE: usize = 16;
+
 /// Returns the subcommands.
 pub(super) fn commands() -> [clap::Command; 2] {
     [
@@ -63,7 +66,28 @@ fn check_group(node: &NodeClient, group: &Value) -> Result<Value, Failure> {
     member.for_group(group["group"].as_u64()).post("/raft/check", &Value::Null)
 }
 
-/// Checks one group after another, so that no node holds copies of all their states at once.
+/// Checks one group after another, so that no node holds copies of all their states at once. Once a member has not answered,
+/// checks several together, because each would wait for it again.
+fn check_groups<'a>(
+    node: &'a NodeClient,
+    mut groups: &'a [Value],
+) -> impl Iterator<Item = Result<Value, Failure>> + 'a {
+    let mut at_once = 1;
+    let check_next = move || {
+        let next = groups.split_off(..at_once.min(groups.len())).filter(|next| !next.is_empty())?;
+        let results: Vec<_> = std::thread::scope(|scope| {
+            let checks: Vec<_> = next.iter().map(|group| scope.spawn(move || check_group(node, group))).collect();
+            checks.into_iter().map(|check| check.join().expect("a request does not panic")).collect()
+        });
+        let mut left_out = results.iter().flatten().filter_map(|result| result["not_compared"].as_object()).flatten();
+        if left_out.any(|(_, reason)| reason == "no_answer") {
+            at_once = GROUPS_AT_ONCE;
+        }
+        Some(results)
+    };
+    std::iter::from_fn(check_next).flatten()
+}
+
 pub(super) fn check(node: &NodeClient, out: Printer) -> Result<(), Failure> {
     let listing = node.get("/raft/groups")?;
     let (mut groups, mut problems, mut checked) = (rows(&listing), Vec::new(), 0);
@@ -71,10 +95,11 @@ pub(super) fn check(node: &NodeClient, out: Printer) -> Result<(), Failure> {
         groups.insert(0, listing["directory"].clone());
     }
     let has_several = groups.len() > 1;
-    for row in groups.iter().filter(|row| !has_several || row["problem"] != "not_member") {
+    groups.retain(|row| !has_several || row["problem"] != "not_member");
+    for (row, result) in groups.iter().zip(check_groups(node, &groups)) {
         let group = &row["group"];
         let prefix = if has_several { format!("group {group}: ") } else { String::new() };
-        let mut result = match check_group(node, row) {
+        let mut result = match result {
             Err(Failure::Refused { error, .. }) if has_several && error == "no_digest" => continue,
             Err(Failure::Refused { detail, .. }) if has_several => {
                 problems.push(format!("{prefix}{detail}"));
@@ -83,7 +108,10 @@ pub(super) fn check(node: &NodeClient, out: Printer) -> Result<(), Failure> {
             result => result?,
         };
         (result["group"], checked) = (group.clone(), checked + 1);
-        problems.extend(format_ids(&result["diverged"]).map(|ids| format!("{prefix}{}", advice(&ids, &result))));
+        problems.extend(
+            format_ids(&result["diverged"])
+                .map(|ids| format!("{prefix}{}", advice(&ids, &result, shards::are_in(&listing)))),
+        );
         // Ignore a closed output, because the exit code has to report a difference in any case.
         let _ = out.print(|| format!("{prefix}{}", describe(&result)), [result.clone()]);
     }
@@ -120,10 +148,11 @@ fn describe(result: &Value) -> String {
     lines.join("\n")
 }
 
-fn advice(diverged: &str, result: &Value) -> String {
+fn advice(diverged: &str, result: &Value, has_shards: bool) -> String {
     let has_majority = result["diverged"].as_array().map(Vec::len) < result["digests"].as_object().map(|all| all.len());
     let way_out = match has_majority {
         true => "take a snapshot on the other nodes, and let each of these join again with an empty directory",
+        false if has_shards => "make a backup, which has the state of each shard's leader, and restore it",
         false => "make a backup of the node whose state you want to keep, and restore it",
     };
     format!(

@@ -151,8 +151,10 @@ fn member_at_address(status: &Value, peer: &Peer) -> Option<u64> {
 pub(super) fn has_member(status: &Value, peer: &Peer, as_learner: bool) -> bool {
     let role = if as_learner { "learners" } else { "voters" };
     let address = status["addresses"][peer.id.to_string()].as_str();
-    let is_same = |address: &str| address.parse::<NodeAddress>() == peer.address.parse();
-    status["changing_to"].is_null() && parse_id_set(&status[role]).contains(&peer.id) && address.is_some_and(is_same)
+    // The log records another name for the same address too, such as localhost for 127.0.0.1.
+    status["changing_to"].is_null()
+        && parse_id_set(&status[role]).contains(&peer.id)
+        && address.is_some_and(|address| address.eq_ignore_ascii_case(&peer.address))
 }
 
 /// Returns whether the leader has heard from a member within this time. `None` if the status is not from the leader, or

@@ -72,7 +72,9 @@ pub(super) fn add_first_hosts(node: &NodeClient, out: Printer, founder: &Value, 
 /// Moves all shards away from a host, and removes it.
 pub(super) fn remove_host(node: &NodeClient, out: Printer, id: u64, is_forced: bool) -> Result<(), Failure> {
     let (_, answer) = change_hosts(node, out, is_forced, |status| members::remove_request(status, id))?;
-    out.print(|| format!("host {id} is drained and removed; stop its process"), [answer])
+    let are_few = answer["voters"].as_array().is_some_and(|hosts| hosts.len() < 3);
+    let warning = if are_few { "\nFewer than three hosts remain, so the cluster survives no failure." } else { "" };
+    out.print(|| format!("host {id} is drained and removed; stop its process{warning}"), [answer])
 }
 
 /// Like [`change_membership`], and shows the moves meanwhile.

@@ -78,6 +78,7 @@ impl<T: EntityTypes> EntityHost<T> {
             entities: Entities::on_host(Arc::clone(&router), calls),
             admin: EntityAdmin::new(host.clone(), Arc::clone(&router)),
         };
+        let shards = options.shards;
         let (opened, has_opened) = oneshot::channel();
         extension.spawn(async move || {
             let [sends, dispatches, follows, saves] = [(); 4].map(|()| Arc::clone(&router));
@@ -89,7 +90,10 @@ impl<T: EntityTypes> EntityHost<T> {
                 OwnedTask::spawn(
                     async move { join(follows.directory.follow(), planning::run(&follows, &options)).await.0 },
                 ),
-                OwnedTask::spawn(async move { save_directory(&saves).await }),
+                OwnedTask::spawn(async move {
+                    warn_of_other_shard_count(&saves, shards).await;
+                    save_directory(&saves).await;
+                }),
                 OwnedTask::spawn(async move {
                     // The caller may have given up.
                     let _ = opened.send(members.open_all().await);
@@ -134,6 +138,13 @@ fn check_versions<T: EntityTypes>() -> Result<(), String> {
              return the same constant, and raise that for every change"
         )),
         _ => Ok(()),
+    }
+}
+
+async fn warn_of_other_shard_count(router: &Router, wanted: u32) {
+    let shards = router.directory.wait_for(|directory| directory.shard_count() > 0).await.shard_count();
+    if shards != wanted {
+        tracing::warn!(node = %router.node, "this program asks for {wanted} shards, but the cluster keeps the {shards} of its founding");
     }
 }
 

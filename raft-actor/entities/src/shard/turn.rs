@@ -6,7 +6,7 @@
 
 use std::any::{Any, TypeId};
 use std::io;
-use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -61,7 +61,8 @@ impl Turn<'_> {
         let entity = &mut table.at_mut(position).1;
         let before = (found.is_some() && self.queues.longest_bytes() >= self.queue_bytes_max).then(|| entity.clone());
         let mut ctx = self.begin(TypeId::of::<E::Types>(), key);
-        let response = entity.apply(&mut ctx, command);
+        let response = catch_unwind(AssertUnwindSafe(|| entity.apply(&mut ctx, command)))
+            .unwrap_or_else(|panic| resume_with_name(&*panic, E::NAME, key));
         match self.finish(&mut ctx) {
             Ok(Fate::Stays) => self.follow_alarm(key, entity),
             Ok(Fate::Deleted) => {
@@ -126,6 +127,13 @@ impl Turn<'_> {
             None => _ = self.deadlines.cancel(&entity),
         }
     }
+}
+
+/// Lets the panic of a handler stop the member, and adds the entity to its message.
+#[cold]
+fn resume_with_name(panic: &(dyn Any + Send), name: &str, key: &str) -> ! {
+    let text = panic.downcast_ref::<String>().map(String::as_str).or(panic.downcast_ref::<&str>().copied());
+    resume_unwind(Box::new(format!("{} (in the entity {name} {:?})", text.unwrap_or("a panic"), format!("{key:.200}"))))
 }
 
 /// What becomes of an entity after its handler.

@@ -71,3 +71,15 @@ async fn bad_requests_fail_alone() -> Outcome {
     assert!(matches!(desk.ask(Balance).await, Err(EntityError::HostStopped { .. })));
     Ok(())
 }
+
+#[actix_rt::test]
+async fn panic_names_its_entity_and_stops_only_its_shard() -> Outcome {
+    let cluster = Cluster::start(1, EntityOptions::new(2)).await?;
+    let [faulty, other] = [0, 1].map(|shard| office(&cluster, 1).entity::<Desk>(key_in(shard, 2)));
+    let stopped = cluster.admin(1).host().admins()[1].stopped();
+    drop(faulty.call(Steps(vec![Step::Add(i64::MAX); 2])));
+    let reason = in_time(stopped).await.to_string();
+    assert!(reason.contains(&format!("the sum fits (in the entity desk {:?})", faulty.key())), "{reason}");
+    assert_eq!(other.call(add(1)).await?, 1);
+    Ok(())
+}

@@ -62,7 +62,7 @@ impl Update<Steps> for Desk {
     fn update(&mut self, Steps(steps): Steps, ctx: &mut ApplyContext<'_>) -> i64 {
         for step in steps {
             match step {
-                Step::Add(amount) => self.balance += amount,
+                Step::Add(amount) => self.balance = self.balance.checked_add(amount).expect("the sum fits"),
                 Step::Send(to, steps) => ctx.send::<Desk>(to, Steps(steps)),
                 Step::File(to, byte, length) => ctx.send::<Archive>(to, Paper(vec![byte; length].into())),
                 Step::After(delay, steps) => self.later.set(Steps(steps), delay, ctx),

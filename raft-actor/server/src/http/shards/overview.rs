@@ -49,6 +49,10 @@ async fn describe_shard(shard: &ShardPlacement, member: Option<&RaftAdmin>, aski
     row["waiting_messages"] = json!(activity.map(|activity| activity.waiting_messages));
     match answer {
         Some(Ok(activity)) => row["leader_id"] = json!(activity.leader),
+        // These problems explain why no leader answers.
+        Some(Err(_)) if row["problem"] == "stopped" || row["problem"] == "cannot_apply" => {
+            row["leader_id"] = Value::Null
+        }
         Some(Err(_)) => (row["leader_id"], row["problem"]) = (Value::Null, json!("no_leader")),
         None => {}
     }
