@@ -57,6 +57,8 @@ pub trait EntityTypes: Clone + Default + Serialize + DeserializeOwned + Send + S
     #[doc(hidden)]
     fn is_taken_on_low_disk(command: &Self::Command) -> bool;
     #[doc(hidden)]
+    fn table_name(command: &Self::Command) -> &'static str;
+    #[doc(hidden)]
     fn tables(&self) -> impl Iterator<Item = &dyn AnyTable>;
     #[doc(hidden)]
     fn table_mut(&mut self, name: &str) -> Option<&mut dyn AnyTable>;
@@ -115,6 +117,12 @@ macro_rules! entities {
                 fn is_taken_on_low_disk(command: &__EntityCommand) -> bool {
                     match command {
                         $(__EntityCommand::$name(command) => <$entity as __support::StateMachine>::is_taken_on_low_disk(command),)+
+                    }
+                }
+
+                fn table_name(command: &__EntityCommand) -> &'static str {
+                    match command {
+                        $(__EntityCommand::$name(_) => ::core::stringify!($name),)+
                     }
                 }
 

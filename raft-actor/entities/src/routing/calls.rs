@@ -19,7 +19,7 @@ use tokio::sync::{mpsc, oneshot};
 
 use super::{Router, encode};
 use crate::EntityError;
-use crate::shard::batch::{Batch, MESSAGES_MAX, batch_length};
+use crate::shard::batch::{BYTES_MAX, Batch, MESSAGES_MAX, batch_length};
 use crate::shard::protocol::{ShardCommand, ShardResponse};
 use crate::types::KeyHash;
 
@@ -28,6 +28,8 @@ use crate::types::KeyHash;
 pub(crate) const TIMEOUT_MAX: Duration = Duration::from_secs(600);
 /// Maximum number of batches in flight to one shard.
 const BATCHES_MAX: usize = 4;
+/// A further batch leaves only with this many calls for each batch in flight, because a batch costs as much as several calls.
+const CALLS_PER_BATCH_IN_FLIGHT: usize = 32;
 /// The size that the results of one batch should not exceed. They travel in one message, so large results make the next batches shorter.
 const RESULTS_BYTES: usize = 2 << 20;
 /// Maximum number of calls in a batch while no result is known.
@@ -94,6 +96,10 @@ impl<R> WaitingCalls<R> {
             (self.bytes, self.singles) = (self.bytes + call.bytes(), self.singles + 1);
             self.calls.push_front(call);
         }
+    }
+
+    fn is_worth_sending(&self, in_flight: usize) -> bool {
+        self.calls.len() > in_flight * CALLS_PER_BATCH_IN_FLIGHT || self.bytes >= BYTES_MAX
     }
 
     fn take_batch(&mut self) -> Vec<Call<R>> {
@@ -184,7 +190,7 @@ impl<R: DeserializeOwned + Send> Dispatcher<'_, R> {
         for call in calls.drain(..) {
             let shard = call.key.shard(self.shards.len() as u32);
             let waiting = &mut self.shards[shard as usize].waiting;
-            woken.extend(waiting.calls.is_empty().then_some(shard));
+            woken.extend(waiting.calls.len().is_multiple_of(CALLS_PER_BATCH_IN_FLIGHT).then_some(shard));
             waiting.push(call);
         }
         woken.into_iter().for_each(|shard| self.send(shard));
@@ -193,7 +199,7 @@ impl<R: DeserializeOwned + Send> Dispatcher<'_, R> {
     fn send(&mut self, shard: u32) {
         let (router, ShardCalls { waiting, idle_sessions, in_flight }) =
             (self.router, &mut self.shards[shard as usize]);
-        while *in_flight < BATCHES_MAX && !waiting.calls.is_empty() {
+        while *in_flight < BATCHES_MAX && waiting.is_worth_sending(*in_flight) {
             (*in_flight, self.batch_count) = (*in_flight + 1, self.batch_count + 1);
             let (calls, number, now) = (waiting.take_batch(), self.batch_count, router.now());
             let session = match idle_sessions.pop().filter(|idle| now.since(idle.used_at) < TIMEOUT_MAX) {

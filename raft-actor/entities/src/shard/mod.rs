@@ -83,6 +83,15 @@ impl<T: EntityTypes> Shard<T> {
         result
     }
 
+    fn prefetch(&self, messages: &[(Key, T::Command)]) {
+        for table in self.state.contents.entities.tables().take_while(|_| messages.len() > 1) {
+            let name = table.name();
+            table.prefetch(
+                &mut messages.iter().filter(|(_, command)| T::table_name(command) == name).map(|(key, _)| &**key),
+            );
+        }
+    }
+
     fn check_serving(&self) -> Result<(), Refusal> {
         match self.state.stage {
             _ if self.state.layout.shards == 0 => Err(Refusal::Malformed),
@@ -103,6 +112,7 @@ impl<T: EntityTypes> Shard<T> {
         if let Err(refusal) = self.mark_used() {
             return calls.iter().map(|_| Err(refusal)).collect();
         }
+        self.prefetch(&calls);
         self.in_turn(ctx, self.state.layout.queue_bytes_max, |entities, turn| {
             calls.into_iter().map(|(key, command)| entities.handle(&key, command, turn)).collect()
         })
@@ -135,6 +145,7 @@ impl<T: EntityTypes> Shard<T> {
                     .collect()
             }
         };
+        self.prefetch(&messages);
         let queue_bytes_max = if delivery.breaks_deadlock { u64::MAX } else { self.delivery_bytes_max() };
         self.in_turn(ctx, queue_bytes_max, |entities, turn| {
             for (number, (key, command)) in (delivery.first..u64::MAX).zip(messages) {

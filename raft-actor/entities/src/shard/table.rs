@@ -44,6 +44,16 @@ impl<E: Clone> Table<E> {
         self.positions.find(self.hasher.hash_one(key), |at| entry(&self.chunks, *at).0 == key).copied()
     }
 
+    /// Loads the entities with these keys into the processor's caches. A single lookup waits for four cache misses in a row. Here each
+    /// loop takes one step for all keys, so that their misses overlap.
+    pub(crate) fn load_into_caches(&self, keys: &mut dyn Iterator<Item = &str>) {
+        let mut hashes = Vec::with_capacity(keys.size_hint().1.unwrap_or(0));
+        hashes.extend(keys.map(|key| self.hasher.hash_one(key)));
+        let positions: Vec<&u32> =
+            hashes.into_iter().filter_map(|hash| self.positions.iter_hash(hash).next()).collect();
+        std::hint::black_box(positions.into_iter().map(|at| entry(&self.chunks, *at).0.len()).sum::<usize>());
+    }
+
     pub(crate) fn get(&self, key: &str) -> Option<&E> {
         Some(&entry(&self.chunks, self.position(key)?).1)
     }

@@ -152,6 +152,8 @@ pub trait AnyTable {
     fn version(&self) -> u32;
     /// Answers an encoded query. An entity that does not exist answers as a new one would.
     fn answer(&self, key: &str, query: &[u8], ctx: &QueryContext) -> Result<Bytes, Refusal>;
+    /// Prepares the lookup of these keys.
+    fn prefetch(&self, keys: &mut dyn Iterator<Item = &str>);
     /// Applies the next timer of an entity.
     fn fire_timer(&mut self, key: &str, turn: &mut Turn<'_>);
     /// Encodes the entities from this position on, as many as fill a page of a backup.
@@ -180,6 +182,10 @@ impl<E: Entity> AnyTable for Table<E> {
             None => E::default().query_at(ctx, query),
         }));
         answer.ok().and_then(|mut answer| remote::encode_answer(&mut answer).ok()).ok_or(Refusal::QueryFailed)
+    }
+
+    fn prefetch(&self, keys: &mut dyn Iterator<Item = &str>) {
+        self.load_into_caches(keys);
     }
 
     fn fire_timer(&mut self, key: &str, turn: &mut Turn<'_>) {
