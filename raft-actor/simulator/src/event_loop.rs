@@ -480,7 +480,6 @@ impl<S: StateMachine> Sim<S> {
         }
         self.forward_events(at);
         self.handle_reports(at);
-        self.watch_new_members(at);
         self.schedule_timer(at);
     }
 

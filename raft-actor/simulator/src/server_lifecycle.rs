@@ -290,6 +290,7 @@ impl<S: StateMachine> Sim<S> {
         while let Some(report) = self.nodes[at].process.as_mut().and_then(Process::take_report) {
             if self.is_foreign(id) { self.on_foreign_report(id, report) } else { self.on_report(id, report) }
         }
+        self.watch_new_members(at);
     }
 
     /// Ends a process that cannot continue, and schedules its restart.
