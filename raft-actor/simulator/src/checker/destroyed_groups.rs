@@ -11,7 +11,7 @@ use super::violation::{Verdict, ensure};
 use super::{Checker, ClusterRecords, Violation};
 
 /// The base of a log whose Raft group was destroyed. It has the maximum term and index, which no other log reaches.
-const TOMBSTONE: LogPosition = LogPosition::new(Term::new(u64::MAX), LogIndex::new(u64::MAX));
+pub(super) const TOMBSTONE: LogPosition = LogPosition::new(Term::new(u64::MAX), LogIndex::new(u64::MAX));
 
 /// Progress of a server in destroying its part of a group.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]

@@ -69,7 +69,10 @@ impl ClusterRecords {
     /// entry just before. Such a voter does not vote until it is repaired, so a new leader needs the votes of other
     /// members, and one of those holds the entry.
     pub(super) fn counts_for_commit(&self, id: NodeId, position: LogPosition, disks: &dyn Disks) -> bool {
-        let is_marked = disks.disk(id).is_some_and(|disk| disk.hard_state().damage.is_some());
+        // The mark in a tombstone is that of the next member. The destroyed member's entries are recorded as wiped.
+        let hard_state = disks.disk(id).map(|disk| disk.hard_state());
+        let is_marked = hard_state
+            .is_some_and(|state| state.damage.is_some() && state.term != super::destroyed_groups::TOMBSTONE.term);
         let held =
             |images: &BTreeMap<NodeId, DurableSummary>| images.get(&id).is_some_and(|image| image.holds(position));
         if is_marked { held(&self.lost) } else { holds(disks, id, position) || held(&self.wiped) }

@@ -33,6 +33,18 @@ fn destroying_a_group_spares_the_others() {
 }
 
 #[test]
+fn destroyed_member_counts_only_for_the_entries_that_it_held() {
+    for mark in [None, Some(raft_actor::consensus::DamageId(1 << 61))] {
+        let mut world = with_destroyed_member();
+        let held = world.raft(1).log().last();
+        world.write(1, &["c"]);
+        world.disk(3).hard_state.damage = mark;
+        let counts = |position| world.checker.known.counts_for_commit(node(3), position, &world.disks);
+        assert!(counts(held) && !counts(world.raft(1).log().last()), "{mark:?}");
+    }
+}
+
+#[test]
 fn unrequested_group_destruction_is_caught() {
     let mut world = ModelCluster::led_by_1();
     assert_violation(world.write_tombstone(3), "destroyed_on_order");
