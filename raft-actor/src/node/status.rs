@@ -122,6 +122,9 @@ fn log_step_down(cx: &PartContext<'_>, is_own_decision: bool) {
         "its state machine cannot apply the log"
     } else if cx.raft.is_storage_stuck() {
         "its disk has not confirmed a write for too long"
+    } else if cx.shared.is_shutting_down {
+        // This is no fault if the whole cluster stops.
+        return tracing::info!(%node, %group, "this leader steps down, because it shuts down and too few voters answer");
     } else {
         "too few voters have answered it within an election timeout. Check the network, and whether the nodes run and get processor time"
     };
