@@ -17,6 +17,7 @@ use raft_actor::Role;
 use tokio::sync::Notify;
 
 use super::members::ShardMember;
+use super::pacing::Pacing;
 use crate::routing::{Router, UNEXPECTED};
 use crate::shard::batch::{BYTES_MAX, Batch, MESSAGES_MAX, Piece};
 use crate::shard::protocol::{
@@ -27,11 +28,6 @@ use crate::{EntityError, EntityTypes};
 
 /// How long receipts are collected for one entry in the sender's log.
 const ACKNOWLEDGE_AFTER: Duration = Duration::from_millis(50);
-/// A busy shard sends about one partly filled batch to each other shard in this time, because a batch costs as much as several
-/// messages. A shard that has sent fewer lately does not wait, and neither does a full batch.
-const PACING_WINDOW: Duration = Duration::from_millis(200);
-/// With few shards, the window has room for this many batches nevertheless.
-const PACED_BATCHES_MIN: u32 = 64;
 /// How long one request to a receiver may take, and how long messages wait before a warning, in election timeouts.
 const PATIENCE: u32 = 30;
 /// Skips all messages for a shard that has a batch in flight.
@@ -58,26 +54,26 @@ async fn deliver_all<T: EntityTypes>(member: &ShardMember<T>, has_sent: &Notify,
     let (mut skipped, mut versions) = (vec![0; shards as usize], vec![0; shards as usize]);
     let (mut deliveries, mut unacknowledged) = (FuturesUnordered::new(), BTreeMap::<u32, Receipt>::new());
     let (mut acknowledging, mut pause) = (pin!(Fuse::terminated()), pin!(Fuse::terminated()));
-    let mut paced_until = router.now();
+    let mut pacing = Pacing::new(shards);
     loop {
         let only_full = !pause.is_terminated();
         let Ok(answer) = raft.read_local(ShardQuery::Pending { skipped: skipped.clone(), only_full }).await else {
             return;
         };
+        let now = router.now();
         if let ShardAnswer::Pending { cut, batches } = answer {
             for batch in batches.into_iter().filter(|batch| batch.to < shards) {
                 if !only_full && batch.messages.len() < MESSAGES_MAX {
-                    paced_until = paced_until.max(router.now()).after(PACING_WINDOW / shards.max(PACED_BATCHES_MIN));
+                    pacing.record_partial_batch(now);
                 }
                 skipped[batch.to as usize] = IN_FLIGHT;
                 let is_new_version = batch.version > std::mem::replace(&mut versions[batch.to as usize], batch.version);
-                deliveries.push(Shipment { router, from: member.shard, cut, batch }.deliver(is_new_version));
+                let delivery = Shipment { router, from: member.shard, cut, batch }.deliver(is_new_version);
+                deliveries.push(delivery.map(move |(to, receipt)| (to, receipt, router.now().since(now))));
             }
         }
-        if let Some(ahead) =
-            paced_until.since(router.now()).checked_sub(PACING_WINDOW).filter(|ahead| !only_full && !ahead.is_zero())
-        {
-            pause.set(clock.sleep(ahead).fuse());
+        if !only_full && !pacing.pause(now).is_zero() {
+            pause.set(clock.sleep(pacing.pause(now)).fuse());
         }
         if acknowledging.is_terminated() && !unacknowledged.is_empty() {
             acknowledging.set(acknowledge(member, std::mem::take(&mut unacknowledged)).fuse());
@@ -89,7 +85,8 @@ async fn deliver_all<T: EntityTypes>(member: &ShardMember<T>, has_sent: &Notify,
             Some(delivered) = deliveries.next() => Some(delivered),
             () = has_sent.notified() => None,
         };
-        while let Some((to, receipt)) = delivered {
+        while let Some((to, receipt, took)) = delivered {
+            pacing.record_delivery(took);
             skipped[to as usize] = receipt.received;
             unacknowledged.insert(to, receipt);
             delivered = deliveries.next().now_or_never().flatten();

@@ -10,6 +10,7 @@
 mod courier;
 mod members;
 mod mover;
+mod pacing;
 mod planning;
 
 use std::sync::Arc;
