@@ -133,11 +133,8 @@ impl EntityAdmin {
         loop {
             directory.read_barrier().await?;
             let status = directory.status();
-            let (voters, learners) = status
-                .changing_to
-                .as_ref()
-                .map_or((&status.voters, &status.learners), |next| (&next.voters, &next.learners));
-            let former = DesiredMembership::of_voters(voters.clone()).learners(learners.clone());
+            let (voters, learners) = status.members_after_change();
+            let former = DesiredMembership::of_voters(voters.to_vec()).learners(learners.to_vec());
             let mut wanted = former.clone().address(host, address);
             if has_other_disk || !wanted.voters.contains(&host) {
                 wanted.voters.remove(&host);

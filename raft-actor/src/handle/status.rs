@@ -177,6 +177,12 @@ impl Serialize for PeerStatus {
 }
 
 impl Status {
+    /// Returns the voters and the learners that the cluster has when the change in progress is complete. Without such a change,
+    /// these are the present ones.
+    pub fn members_after_change(&self) -> (&[NodeId], &[NodeId]) {
+        self.changing_to.as_ref().map_or((&self.voters, &self.learners), |next| (&next.voters, &next.learners))
+    }
+
     /// Returns the status that the core reports at `now`. The core does not report damaged peers, the vote, the terms
     /// in the log, the free space on the disk, and entries that cannot be applied; the module `shared_status` and
     /// [`set_log_terms`](Self::set_log_terms) add these.

@@ -98,11 +98,8 @@ async fn change_members<T: EntityTypes>(
         if !is_current(&*directory.linearizable().await?, member.shard, placement) {
             return Ok(());
         }
-        let (voters, learners) = status
-            .changing_to
-            .as_ref()
-            .map_or((&status.voters, &status.learners), |next| (&next.voters, &next.learners));
-        let former = DesiredMembership::of_voters(voters.clone()).learners(learners.clone());
+        let (voters, learners) = status.members_after_change();
+        let former = DesiredMembership::of_voters(voters.to_vec()).learners(learners.to_vec());
         let mut wanted = DesiredMembership::of_voters(placement.planned().clone());
         wanted.addresses = directory.raft.status().addresses.clone();
         wanted.addresses.retain(|host, _| placement.planned().contains(host));

@@ -115,8 +115,7 @@ async fn adjust_directory(
     hosts: &BTreeMap<NodeId, HostStatus>,
 ) -> bool {
     let (voters, learners) = planner.directory_members(&status.voters, router.node);
-    let (next_voters, next_learners) =
-        status.changing_to.as_ref().map_or((&status.voters, &status.learners), |next| (&next.voters, &next.learners));
+    let (next_voters, next_learners) = status.members_after_change();
     // Leave a change alone while the hosts that it waits for may catch up.
     let may_catch_up = |host: &NodeId| {
         !directory.draining.contains(host) && hosts.get(host).is_none_or(|host| host.health != Health::Dead)
@@ -128,7 +127,7 @@ async fn adjust_directory(
     }
     // A new leader may not have applied yet that a host was added again.
     if router.directory.linearizable().await.is_ok_and(|latest| latest.draining == directory.draining) {
-        let former = DesiredMembership::of_voters(next_voters.clone()).learners(next_learners.clone());
+        let former = DesiredMembership::of_voters(next_voters.to_vec()).learners(next_learners.to_vec());
         let admin = router.directory.raft.admin().with_timeout(2 * router.election_timeout());
         if let Err(error) =
             admin.replace_membership(former, DesiredMembership::of_voters(voters).learners(learners)).await

@@ -52,8 +52,7 @@ pub(super) async fn membership(http: HttpRequest, body: Payload) -> Result<HttpR
 /// Returns the voters and the learners of the directory, after the change that is in progress.
 fn directory_members(admin: &EntityAdmin) -> (BTreeSet<NodeId>, BTreeSet<NodeId>) {
     let status = admin.directory().status();
-    let (voters, learners) =
-        status.changing_to.as_ref().map_or((&status.voters, &status.learners), |next| (&next.voters, &next.learners));
+    let (voters, learners) = status.members_after_change();
     (voters.iter().copied().collect(), learners.iter().copied().collect())
 }
 
