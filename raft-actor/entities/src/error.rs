@@ -189,7 +189,10 @@ pub enum AdminError {
         "this cluster has data already. Found a new one with empty directories, and keep its clients away until it is restored"
     )]
     #[non_exhaustive]
-    NotEmpty {},
+    NotEmpty {
+        /// Whether an earlier restore of the same backup was completed. Calls may have changed the entities since then.
+        has_this_backup: bool,
+    },
     /// The backup has another number of shards than the cluster.
     #[error("the backup has {backup} shards, and this cluster {cluster}; found a new cluster with {backup} shards")]
     #[non_exhaustive]
@@ -225,7 +228,7 @@ fn without_advice_for_calls(error: &EntityError) -> String {
 impl From<Refusal> for AdminError {
     fn from(refusal: Refusal) -> Self {
         match refusal {
-            Refusal::NotEmpty => Self::NotEmpty {},
+            Refusal::NotEmpty => Self::NotEmpty { has_this_backup: false },
             Refusal::Superseded => Self::Superseded {},
             Refusal::OtherBuild => Self::OtherBuild {},
             Refusal::QueueFull(_) | Refusal::Restoring | Refusal::QueryFailed | Refusal::Malformed => {

@@ -60,11 +60,18 @@ async fn restore(admin: &EntityAdmin, path: &Path, data_dir: &Path) -> Result<()
         };
         tokio::task::spawn_blocking(read).await?
     });
-    let restored = admin.restore(pieces, SystemTime::now()).await?;
+    let restored = match admin.restore(pieces, SystemTime::now()).await {
+        Ok(restored) => format!("{} entities are restored", restored.entities),
+        // The host has crashed between the restore and the deletion.
+        Err(AdminError::NotEmpty { has_this_backup: true, .. }) => {
+            "an earlier start has restored this backup".to_owned()
+        }
+        Err(error) => return Err(error),
+    };
     fs::remove_file(path)?;
     if cfg!(unix) {
         File::open(data_dir)?.sync_all()?;
     }
-    tracing::info!("{} entities are restored; add the other hosts with raftctl add", restored.entities);
+    tracing::info!("{restored}; add the other hosts with raftctl add");
     Ok(())
 }

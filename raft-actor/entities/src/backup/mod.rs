@@ -169,7 +169,10 @@ impl Import {
             match summary.stage {
                 Stage::Unused | Stage::Restoring { .. } => _ = pages.insert(shard, 0),
                 Stage::Restored { backup: done } if done == backup && shard + 1 < shards => {}
-                Stage::Used | Stage::Restored { .. } => return Err(AdminError::NotEmpty {}),
+                Stage::Used | Stage::Restored { .. } => {
+                    let has_this_backup = pages.is_empty() && summary.stage == Stage::Restored { backup };
+                    return Err(AdminError::NotEmpty { has_this_backup });
+                }
             }
         }
         let import = Self { restore: admin.write(DirectoryCommand::Review).await?, backup, pages };

@@ -137,7 +137,7 @@ impl<'a> Run<'a> {
         if !is_restored {
             self.complete("restore_ends", async move |host| match restore(&host.admin, backup, version).await {
                 // An earlier attempt has succeeded after all. The workload checks that.
-                Err(AdminError::NotEmpty {}) if attempts > 0 => Ok(()),
+                Err(AdminError::NotEmpty { .. }) if attempts > 0 => Ok(()),
                 result => result,
             })?;
         }

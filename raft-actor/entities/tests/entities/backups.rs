@@ -25,12 +25,13 @@ async fn backup_under_load_restores_onto_another_number_of_hosts() -> Outcome {
     archive.call(Paper(large.clone())).await?;
     let backup = under_load(&office(&old, 1), back_up(old.admin(2))).await?;
     let lost = archive.call_stamped(Paper("lost".into())).await?.index;
-    assert!(matches!(restore(&old, &backup).await, Err(AdminError::NotEmpty { .. })));
+    assert!(matches!(restore(&old, &backup).await, Err(AdminError::NotEmpty { has_this_backup: false, .. })));
     old.shutdown().await;
 
     for hosts in [1, 4] {
         let new = Cluster::start(hosts, EntityOptions::new(5)).await?;
         assert_eq!(restore(&new, &backup).await?.size_bytes, backup.len() as u64);
+        assert!(matches!(restore(&new, &backup).await, Err(AdminError::NotEmpty { has_this_backup: true, .. })));
         check_payments(&new, hosts).await?;
         let archive = office(&new, 1).entity::<Archive>("a");
         assert!(archive.call_stamped(Paper("new".into())).await?.index > lost);

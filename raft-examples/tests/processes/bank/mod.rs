@@ -89,6 +89,12 @@ fn backup_under_load_is_restored_onto_other_numbers_of_hosts() {
     site.succeed(1, "restore monday --data-dir d1");
     site.start(1);
     assert_eq!(site.audit(1), restored);
+    // The host dies after the restore, before it has deleted the backup.
+    site.host(1).kill();
+    fs::write(site.path("d1/restore.backup"), &backup).expect("a file");
+    site.start(1);
+    assert_eq!(site.audit(1), restored);
+    assert!(!site.path("d1/restore.backup").exists());
     site.under_load(&[1], |site| {
         site.host(1).kill();
         site.start(1);

@@ -17,6 +17,8 @@ use super::{InvalidRequest, TIMEOUT_MS_DEFAULT, admin_of, chosen_group, http_err
 
 /// How long a restore waits for the next bytes.
 const SILENCE_MAX: Duration = Duration::from_secs(60);
+/// How long the rest of a refused backup is read and discarded.
+const DISCARD_MAX: Duration = Duration::from_secs(60);
 
 const ALL_SHARDS: &str =
     "a backup holds all shards, because the messages between them have to fit together; choose no group";
@@ -53,7 +55,7 @@ pub(super) async fn restore(http: HttpRequest, body: Payload) -> Result<HttpResp
     let mut pieces = pin!(pieces.fuse());
     let outcome = admin.restore(&mut pieces, SystemTime::now()).await;
     // Many clients read the answer only when they have sent everything. They would see a broken pipe in place of the error.
-    pieces.count().await;
+    let _ = tokio::time::timeout(DISCARD_MAX, pieces.count()).await;
     let BackupSummary { cluster, shards, entities, size_bytes, .. } =
         outcome.map_err(|error| http_error(&admin, error))?;
     tracing::info!("{entities} entities are restored from a backup of cluster {cluster:?}");
