@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use futures_util::future::{join_all, try_join_all};
-use raft_actor::{GroupOptions, RaftHandle, RaftHost, Role};
+use raft_actor::{GroupOptions, RaftHandle, RaftHost, Role, Snapshot, StateMachine};
 use serde::Serialize;
 
 use super::cluster::SLOW_TIMING;
@@ -14,6 +14,7 @@ use super::options::{LogStorageKind, RaftBench, ThreadLayout, Transport};
 use super::report::Report;
 use super::resource_usage::ResourceMeter;
 use super::result_row::{MeasuredSystem, Row, rounded};
+use super::target_system::Target;
 use super::write_counter::WriteCounter;
 use super::{BenchError, load, resource_usage};
 
@@ -40,10 +41,10 @@ pub(super) struct IdleRow {
 }
 
 /// The measured hosts, each with a node of every Raft group, and their data directory.
-pub(super) struct PlainGroups {
+pub(super) struct PlainGroups<S: StateMachine = WriteCounter> {
     hosts: Vec<RaftHost>,
     /// For each Raft group, the handles of its nodes.
-    groups: Vec<Vec<RaftHandle<WriteCounter>>>,
+    groups: Vec<Vec<RaftHandle<S>>>,
     setup: HostSetup,
 }
 
@@ -55,7 +56,7 @@ pub(super) async fn run(
     report: &mut Report,
 ) -> Result<(), BenchError> {
     report.show_progress(&format!("creating {groups} groups"));
-    let mut hosts = PlainGroups::start(options, threads).await?;
+    let mut hosts: PlainGroups = PlainGroups::start(options, threads).await?;
     let (before, begun) = (resource_usage::resident_bytes(), Instant::now());
     hosts.create(groups, options).await?;
     hosts.await_leaders().await?;
@@ -81,7 +82,7 @@ pub(super) async fn run(
         let mut runs = Vec::new();
         for run in 1..=options.repeat {
             report.show_progress(&format!("{clients} clients, run {run} of {}", options.repeat));
-            runs.push(hosts.measure(options, *clients).await?);
+            runs.push(hosts.measure(options, *clients, |leaders| leaders).await?);
         }
         report.print_row(&Row::median_of(runs));
     }
@@ -89,7 +90,7 @@ pub(super) async fn run(
     Ok(())
 }
 
-impl PlainGroups {
+impl<S: StateMachine + Snapshot + Default> PlainGroups<S> {
     pub(super) async fn start(options: &RaftBench, group_threads: usize) -> Result<Self, BenchError> {
         let (setup, founders) = HostSetup::new(options, group_threads)?;
         let mut hosts = Vec::new();
@@ -99,13 +100,18 @@ impl PlainGroups {
         Ok(Self { hosts, groups: Vec::new(), setup })
     }
 
-    /// Measures the throughput once.
-    pub(super) async fn measure(&self, options: &RaftBench, clients: usize) -> Result<Row, BenchError> {
+    /// Measures the throughput once. `targets` gets the leaders, and returns what the clients write to.
+    pub(super) async fn measure<T: Target + Send>(
+        &self,
+        options: &RaftBench,
+        clients: usize,
+        targets: impl FnOnce(Vec<RaftHandle<S>>) -> Vec<T>,
+    ) -> Result<Row, BenchError> {
         let memory = resource_usage::MemoryUsage::watch();
         let leaders = self.await_leaders().await?;
         let log = leaders[0].log_counts();
         let log_of = leaders[0].clone();
-        let before = self.leader_contacts();
+        let (leaders, before) = (targets(leaders), self.leader_contacts());
         let result = match options.threads() {
             ThreadLayout::One => self.run_clients_beside_leaders(&leaders, options, clients).await?,
             _ => load::run(&leaders, options, clients, &ResourceMeter::default()).await?,
@@ -129,7 +135,7 @@ impl PlainGroups {
                 let group_options = GroupOptions::default()
                     .queue_limits(options.queue_limits())
                     .snapshot_every(options.snapshot_every.unwrap_or(0));
-                members.push(host.create_group(group, WriteCounter::default(), group_options).await?);
+                members.push(host.create_group(group, S::default(), group_options).await?);
             }
             self.groups.push(members);
         }
@@ -139,7 +145,7 @@ impl PlainGroups {
     /// Runs each client on the thread of its group. The hosts have given the groups to their threads in turn.
     async fn run_clients_beside_leaders(
         &self,
-        leaders: &[RaftHandle<WriteCounter>],
+        leaders: &[impl Target + Send],
         options: &RaftBench,
         clients: usize,
     ) -> Result<LoadResult, BenchError> {
@@ -153,20 +159,19 @@ impl PlainGroups {
 
     /// Returns what the members of each group report about their leader.
     fn leader_contacts(&self) -> Vec<Vec<LeaderContact>> {
-        let members = |group: &Vec<RaftHandle<WriteCounter>>| {
-            group.iter().map(|raft| LeaderContact::from(&*raft.status())).collect()
-        };
+        let members =
+            |group: &Vec<RaftHandle<S>>| group.iter().map(|raft| LeaderContact::from(&*raft.status())).collect();
         self.groups.iter().map(members).collect()
     }
 
     /// Waits until each group has a leader, and returns the leaders' handles.
-    async fn await_leaders(&self) -> Result<Vec<RaftHandle<WriteCounter>>, BenchError> {
+    pub(super) async fn await_leaders(&self) -> Result<Vec<RaftHandle<S>>, BenchError> {
         let mut leaders = Vec::new();
         for members in &self.groups {
             let mut watch = members[0].watch();
             let status = watch.wait_for(|status| status.leader_id.is_some()).await;
             let status = status.map_err(|reason| BenchError::Stopped { node: 1, reason })?;
-            let leads = |raft: &&RaftHandle<WriteCounter>| {
+            let leads = |raft: &&RaftHandle<S>| {
                 raft.status().role == Role::Leader || Some(raft.status().node_id) == status.leader_id
             };
             leaders.push(members.iter().find(leads).unwrap_or(&members[0]).clone());

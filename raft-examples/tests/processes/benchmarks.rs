@@ -35,7 +35,7 @@ fn entities_benchmark_compares_and_moves_shards() {
     let row = |field: &str, name: &str| {
         rows.iter().find(|row| row[field] == name).unwrap_or_else(|| panic!("no {name} in {rows:?}"))
     };
-    for ratio in ["calls/groups", "transfers/calls"] {
+    for ratio in ["calls/groups", "calls/keyed", "transfers/calls"] {
         assert!(row("of", ratio)["median"].is_f64(), "{rows:?}");
     }
     if cfg!(target_os = "linux") {

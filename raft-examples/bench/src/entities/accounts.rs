@@ -81,7 +81,7 @@ impl AccountSequence {
         Self { accounts, shards, position: Arc::default() }
     }
 
-    fn next(&self) -> u64 {
+    pub(super) fn next(&self) -> u64 {
         // The step is 2^64 divided by the golden ratio.
         let position = self.position.fetch_add(0x9e37_79b9_7f4a_7c15, Ordering::Relaxed);
         ((position >> 32) * self.accounts) >> 32

@@ -14,10 +14,12 @@ use super::result_row::Row;
 mod accounts;
 mod cluster;
 mod idle_memory;
+mod keyed_groups;
 mod moves;
 
-use accounts::Work;
+use accounts::{AccountSequence, Work};
 use cluster::EntityCluster;
+use keyed_groups::{Balances, KeyedClient};
 
 type Outcome<T> = Result<T, Box<dyn Error>>;
 
@@ -25,7 +27,9 @@ const METHOD: &str = "\
 The rows:
   idle entity  Growth of the resident memory of one host for each new entity. This host has its log on disk and a small log
                cache, whatever --store says, because a log does not grow with the number of entities. Needs Linux.
-  groups       Writes to as many plain groups as there are shards. Each client writes to one group, at its leader.
+  groups       Writes to as many plain groups as there are shards. Each client raises the counter of one group, at its leader.
+  keyed        Writes to random keys in as many plain groups, which hold the keys of the entities in hash maps. Each write goes
+               straight to its leader, and uses no session.
   calls        Calls to random entities. Each client uses one host, which passes most calls on to another host.
   transfers    Calls that send a message to an entity of another shard. A run lasts until all messages have arrived. The
                latencies are those of the calls alone.
@@ -110,34 +114,49 @@ pub async fn run(bench: EntitiesBench) -> Result<(), Box<dyn Error>> {
     report.show_progress(&format!("creating {} entities on {} hosts", bench.entities, options.nodes()));
     let mut cluster = EntityCluster::start(&bench, &options, |builder| builder).await?;
     cluster.deposit_into(0..bench.entities).await?;
-    compare_with_groups(&cluster, &options, &mut report).await?;
+    compare_with_groups(&bench, &cluster, &options, &mut report).await?;
     moves::measure(&mut cluster, &options, &report).await?;
     cluster.shutdown().await;
     Ok(())
 }
 
-async fn compare_with_groups(cluster: &EntityCluster, options: &RaftBench, report: &mut Report) -> Outcome<()> {
-    let mut groups = PlainGroups::start(options, 1).await?;
-    groups.create(cluster.admin().shards().len() as u64, options).await?;
+async fn compare_with_groups(
+    bench: &EntitiesBench,
+    cluster: &EntityCluster,
+    options: &RaftBench,
+    report: &mut Report,
+) -> Outcome<()> {
+    let mut groups: PlainGroups = PlainGroups::start(options, 1).await?;
+    groups.create(bench.shards.into(), options).await?;
+    let mut keyed = PlainGroups::<Balances>::start(options, 1).await?;
+    keyed.create(bench.shards.into(), options).await?;
+    let accounts = AccountSequence::new(bench.entities, bench.shards);
+    let client_of = |leaders: Vec<_>| KeyedClient { leaders: leaders.into(), accounts: accounts.clone() };
+    client_of(keyed.await_leaders().await?).create_accounts(bench.entities).await?;
     for &clients in &options.clients {
-        let (mut writes, mut calls, mut transfers) = (Vec::new(), Vec::new(), Vec::new());
+        let [mut writes, mut keyed_writes, mut calls, mut transfers]: [Vec<Row>; 4] = Default::default();
         for run in 1..=options.repeat {
             report.show_progress(&format!("{clients} clients, run {run} of {}", options.repeat));
-            let mut row = groups.measure(options, clients).await?;
+            let mut row = groups.measure(options, clients, |leaders| leaders).await?;
             row.system = "groups";
             writes.push(row);
+            let mut row = keyed.measure(options, clients, |leaders| vec![client_of(leaders)]).await?;
+            row.system = "keyed";
+            keyed_writes.push(row);
             calls.push(cluster.measure(Work::Calls, options, clients).await?);
             transfers.push(cluster.measure(Work::Transfers, options, clients).await?);
         }
-        for runs in [&writes, &calls, &transfers] {
+        for runs in [&writes, &keyed_writes, &calls, &transfers] {
             report.print_row(&Row::median_of(runs.clone()));
         }
         report.print_ratio(&RatioRow::from_run_pairs("calls/groups", &calls, &writes));
+        report.print_ratio(&RatioRow::from_run_pairs("calls/keyed", &calls, &keyed_writes));
         report.print_ratio(&RatioRow::from_run_pairs("transfers/calls", &transfers, &calls));
     }
     if report.check_reliable().is_err() {
         eprintln!("raft-bench: leaders changed or were late during these runs; measure again on an idle machine");
     }
     groups.shutdown().await;
+    keyed.shutdown().await;
     Ok(())
 }
