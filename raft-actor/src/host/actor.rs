@@ -197,7 +197,7 @@ impl Handler<MembersChanged> for HostActor {
         let replaced = self.inbound.gate.on_members_changed(&changed);
         self.inbound.joining_hosts.on_members_changed(changed.group, &changed.members, &changed.placed);
         self.reconnect(replaced, &changed.addresses);
-        self.update_pulse_peers();
+        self.update_pulse_peers(&changed.members);
     }
 }
 

@@ -460,6 +460,12 @@ impl AdmissionGate {
         self.state().others()
     }
 
+    /// Returns those of these hosts that are other members of any group on this host.
+    pub(crate) fn others_among(&self, hosts: impl Iterator<Item = NodeId>) -> BTreeSet<NodeId> {
+        let state = self.state();
+        hosts.filter(|host| *host != self.hello.node && state.is_member(*host)).collect()
+    }
+
     /// Returns whether a host is a member of another group than this one.
     pub(crate) fn is_member_of_other_group(&self, group: GroupId, node: NodeId) -> bool {
         self.state().is_member_of_other_group(group, node)

@@ -152,7 +152,7 @@ impl HostActor {
         };
         self.groups
             .insert(group, RunningGroup { node, thread: started.thread, snapshots, machine: started.machine, stopped });
-        self.update_pulse_peers();
+        self.update_pulse_peers(&[].into());
         self.send_pulse_if_due();
         let face = Arc::new(face);
         self.resources.groups.record_handle(group, &face);

@@ -2,6 +2,7 @@
 //!
 //! [`Liveness`](super::liveness::Liveness) contains the rules.
 
+use std::collections::BTreeSet;
 use std::pin::Pin;
 use std::task::{self, Poll};
 
@@ -51,8 +52,12 @@ impl HostActor {
     }
 
     /// Updates which hosts get signs of life from this one, after the members of a group may have changed.
-    pub(super) fn update_pulse_peers(&mut self) {
-        self.liveness.set_peers(&self.inbound.gate.others(), self.resources.clock.now());
+    ///
+    /// Only the present peers and the hosts in `added` are checked. A search of all groups for each new group would take quadratic time.
+    pub(super) fn update_pulse_peers(&mut self, added: &BTreeSet<NodeId>) {
+        let (gate, present) = (&self.inbound.gate, self.liveness.peers());
+        let peers = if present.is_empty() { gate.others() } else { gate.others_among(present.union(added).copied()) };
+        self.liveness.set_peers(&peers, self.resources.clock.now());
     }
 
     fn send_to_groups(&self, silent: HostSilent) {

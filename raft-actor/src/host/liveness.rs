@@ -79,6 +79,11 @@ impl Liveness {
         self.at = self.at.min(now);
     }
 
+    /// Returns the hosts that get signs of life.
+    pub(super) fn peers(&self) -> BTreeSet<NodeId> {
+        self.peers.keys().copied().collect()
+    }
+
     /// Sets the other hosts that are members of any group here.
     pub(super) fn set_peers(&mut self, members: &BTreeSet<NodeId>, now: Time) {
         self.peers.retain(|peer, _| members.contains(peer));

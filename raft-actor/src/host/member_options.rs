@@ -234,7 +234,8 @@ macro_rules! member_option_setters {
         }
 
         /// Lets the members take turns with automatic snapshots of at least this many bytes, so that a majority is free
-        /// for requests. A member waits for its turn only until its log has doubled. Default: 4 MiB.
+        /// for requests. A member waits for its turn only until its log has doubled, and at most five minutes.
+        /// Default: 4 MiB.
         pub fn stagger_snapshots_from(mut self, bytes: u64) -> Self {
             self.member.staggers_snapshots_from_bytes = Some(bytes);
             self
