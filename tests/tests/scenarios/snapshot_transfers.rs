@@ -13,7 +13,8 @@ use crate::support::*;
 /// one.
 fn purging_cluster() -> SimCluster<Journal> {
     let settings = Settings { snapshot_entries: 20, log_tail_entries: 0, ..settings() };
-    SimCluster::of(3).settings(settings)
+    // The seed would choose tiny chunks, of which this snapshot needs tens of thousands.
+    SimCluster::of(3).settings(settings).snapshot_message_bytes_max(8 << 10)
 }
 
 /// Returns a long line, so that a snapshot of a few lines needs several chunks.

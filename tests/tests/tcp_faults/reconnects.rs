@@ -18,13 +18,14 @@ async fn thousands_of_reconnects_leak_nothing() {
     let quick = TcpOptions { reconnect_delay_max: Duration::from_millis(2), ..options() };
     let (cluster, reign) = Cluster::start(SLOW_ELECTIONS, quick).await;
     let descriptors_before = open_descriptors();
+    let reconnects = raft_tests::length::scaled(RECONNECTS).max(200);
     let connected_before = cluster.total_count(TcpCounterKind::Connected);
     let stop = AtomicBool::new(false);
     let fire = async {
         let mut welcomed = BTreeMap::new();
         let lines = cluster.mesh.links().cycle();
         let storm =
-            lines.take_while(|_| cluster.total_count(TcpCounterKind::Connected) < connected_before + RECONNECTS);
+            lines.take_while(|_| cluster.total_count(TcpCounterKind::Connected) < connected_before + reconnects);
         for (turn, (from, to, line)) in storm.enumerate() {
             // Reset the connections in turn, and only those whose handshake was completed since the last reset.
             let heard = line.counts().back_bytes;
