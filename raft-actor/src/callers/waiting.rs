@@ -152,13 +152,16 @@ impl WaitingCallers {
     }
 
     /// Fails all callers that have no answer yet.
+    #[inline]
     pub(crate) fn fail(mut self, failure: Failure) {
         self.fail_all(&failure);
     }
 
+    #[inline]
     fn fail_all(&mut self, failure: &Failure) {
-        for segment in self.segments.drain(..) {
-            segment.fail(failure);
+        // Each write leaves several empty remainders behind.
+        if !self.segments.is_empty() {
+            self.segments.drain(..).for_each(|segment| segment.fail(failure));
         }
     }
 

@@ -95,6 +95,7 @@ impl WorkQueue {
 }
 
 /// The input of one step of the core. Those of every write have variants of their own, because an [`Input`] is slow to move.
+#[repr(u8)] // A tag of its own is faster to test.
 pub(super) enum CoreInput {
     Propose(ProposalId, Commands),
     Persisted(WriteSeq),
@@ -104,6 +105,7 @@ pub(super) enum CoreInput {
 }
 
 /// Work for another part, or for the same one after its inputs were stepped.
+#[repr(u8)] // A tag of its own is faster to test.
 pub(super) enum Order {
     /// Serve this request, or forward it to the leader.
     Dispatch(LeaderRequest),

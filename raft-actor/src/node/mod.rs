@@ -77,8 +77,8 @@ pub(crate) use time::timer::Timer;
 const BEHIND_FROM_MEMBERS: usize = 8;
 
 /// Maximum number of members whose client queues are taken in one turn. Their data is then still in the processor's caches
-/// when their followers answer.
-const REQUESTING_MEMBERS_MAX: usize = 64;
+/// when their followers answer. With 512 KiB of L2 cache, 12 to 24 are equally fast, and 64 are a seventh slower.
+const REQUESTING_MEMBERS_MAX: usize = 16;
 
 /// Number of members that do the first half of their turn before they do the second. With more, their data would leave
 /// the processor's caches between the halves. With fewer, the code of each half would be fetched more often.

@@ -55,7 +55,7 @@ pub(crate) struct Sessions {
     /// Clients that were evicted before their lifetime was over. [`look_up`](Self::look_up) does not depend on them, so
     /// a build that does not record them applies the log in the same way. The leader checks them before it lets a
     /// client open a session.
-    evicted: Arc<EvictedClients>,
+    evicted: EvictedClients,
     /// The keys of the records that a state machine on disk has to store again. `None` if the state machine is not on
     /// disk.
     changed: Option<BTreeSet<SessionKey>>,
@@ -299,10 +299,8 @@ impl Sessions {
         while self.ends.first().is_some_and(|(ends_ms, _)| *ends_ms < self.time_ms) {
             self.forget_longest_idle();
         }
-        if self.evicted.has_expired_client(self.time_ms) {
-            for hash in Arc::make_mut(&mut self.evicted).forget_ended(self.time_ms) {
-                record_changed_key(&mut self.changed, || SessionKey::Evicted(hash));
-            }
+        for hash in self.evicted.forget_ended(self.time_ms) {
+            record_changed_key(&mut self.changed, || SessionKey::Evicted(hash));
         }
     }
 
@@ -316,7 +314,7 @@ impl Sessions {
     /// sends again may have been applied.
     fn evict_longest_idle(&mut self) {
         let Some((ends_ms, name)) = self.ends.first() else { return };
-        for hash in Arc::make_mut(&mut self.evicted).insert(name, *ends_ms) {
+        for hash in self.evicted.insert(name, *ends_ms) {
             record_changed_key(&mut self.changed, || SessionKey::Evicted(hash));
         }
         self.forget_longest_idle();
@@ -420,14 +418,14 @@ impl Sessions {
     fn from_clients(time_ms: u64, clients: BTreeMap<String, Arc<ClientSession>>, evicted: BTreeMap<u64, u64>) -> Self {
         let ends = clients.iter().map(|(name, client)| (client.ends_ms, name.clone())).collect();
         let bytes = clients.values().map(|client| client.size()).sum();
-        Self { time_ms, clients, ends, bytes, evicted: Arc::new(evicted.into()), ..Self::default() }
+        Self { time_ms, clients, ends, bytes, evicted: evicted.into(), ..Self::default() }
     }
 
     /// Copies what a snapshot needs. Clients and answers are shared, not copied.
     pub(crate) fn frozen(&self) -> Self {
         let Self { time_ms, version, revision, bytes, .. } = *self;
         let variants = self.variants.clone();
-        let (ends, changed, evicted) = (BTreeSet::new(), None, Arc::clone(&self.evicted));
+        let (ends, changed, evicted) = (BTreeSet::new(), None, self.evicted.frozen());
         Self {
             time_ms,
             version,

@@ -39,6 +39,8 @@ pub(crate) trait Handle<M> {
 
 /// The role of a member, with its state.
 #[derive(Debug, Clone)]
+// Each step tests the role several times. Without a tag of its own, that takes more instructions.
+#[repr(u8)]
 pub(crate) enum RoleState {
     Follower(Follower),
     Candidate(Candidate),

@@ -262,13 +262,14 @@ impl Member {
 
     fn after_step(&mut self, before: Option<StateBeforeStep>, turn: &mut Turn) {
         let (links, effects) = (&self.links, turn.effects.as_slice());
-        let cx = context!(self, turn);
-        lease::publish(cx);
+        if self.shared.lease.is_in_use(&self.raft) {
+            lease::publish(context!(self, turn));
+        }
         links.observer.iter().for_each(|observer| observer.after(links.streams.group, &self.raft, effects));
         if let Some(before) = before {
             links.handles.events.after(before, turn.now, &self.raft, effects);
         }
-        status::note_step(cx);
+        status::note_step(context!(self, turn));
         let configuration = Some(ConfigurationMark::of(&self.raft));
         if self.configuration != configuration {
             self.configuration = configuration;

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use raft_actor_core::LogPosition;
+use raft_actor_core::{LogPosition, Raft};
 
 use super::suspension::SuspendDetector;
 use crate::clock::Clock;
@@ -24,6 +24,11 @@ impl LeasePublisher {
     pub(crate) fn new(clock: &Clock) -> Self {
         Self { without_leases: None, suspension: SuspendDetector::new(clock.suspended()) }
     }
+
+    /// Returns false if the group has no leases, and the last one has been ended. [`publish`] would then only cause cache misses.
+    pub(in crate::node) fn is_in_use(&self, raft: &Raft) -> bool {
+        self.without_leases != Some(raft.log().configured_at())
+    }
 }
 
 /// Returns whether the member may rely on its clock for a lease of this duration.
@@ -33,12 +38,9 @@ pub(in crate::node) fn is_allowed(cx: &mut PartContext<'_>, lease: Duration) -> 
 
 /// Publishes the lease after a step of the core. Must be called before the effects of the step are carried out: a
 /// message may start an election, or tell a follower about a commit that no reader here may miss from then on.
+#[inline(never)]
 pub(in crate::node) fn publish(cx: &mut PartContext<'_>) {
-    // Without leases, and once the last one has been ended, read no further memory: it would cause cache misses.
     let configured_at = Some(cx.raft.log().configured_at());
-    if cx.shared.lease.without_leases == configured_at {
-        return;
-    }
     let lease = cx.raft.log().configuration().lease_reads.map(|reads| reads.lease());
     cx.shared.lease.without_leases = configured_at.filter(|_| lease.is_none());
     let shared = cx.links.handles.queue.lease();

@@ -189,7 +189,9 @@ fn tick_entry(stamp: LeaderStamp, uncommitted: u64) -> [u8; command::TICK_BYTES]
 /// Sends a reading to the member that has sent `message`, if that member needs one.
 pub(in crate::node) fn send_reading_if_needed(cx: &mut PartContext<'_>, to: NodeId, message: &RaftMessage) {
     let time = &cx.shared.log_time;
-    if let Some(reading) = time.clock.reading_for(message, time.readings_sent.get(&to).copied(), cx.now)
+    // The first test is false in a busy group. It saves the lookup, which would wait for memory.
+    if time.clock.reading_for(message, None, cx.now).is_some()
+        && let Some(reading) = time.clock.reading_for(message, time.readings_sent.get(&to).copied(), cx.now)
         && cx.send(to, PeerMessage::LogTime(reading))
     {
         cx.shared.log_time.readings_sent.insert(to, cx.now);

@@ -4,6 +4,7 @@
 //! of the client's name is kept until the end of its lifetime.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use super::CLIENTS_MAX;
 
@@ -14,18 +15,23 @@ const EVICTED_MAX: usize = 1 << 19;
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct EvictedClients {
     /// The end of each client's lifetime, in milliseconds of log time, by hash.
-    ends: BTreeMap<u64, u64>,
+    ends: Arc<BTreeMap<u64, u64>>,
     /// The evicted clients as pairs of the end of their lifetime and the hash of their name, earliest end first.
     order: BTreeSet<(u64, u64)>,
 }
 
 impl From<BTreeMap<u64, u64>> for EvictedClients {
     fn from(ends: BTreeMap<u64, u64>) -> Self {
-        Self { order: ends.iter().map(|(hash, ends_ms)| (*ends_ms, *hash)).collect(), ends }
+        Self { order: ends.iter().map(|(hash, ends_ms)| (*ends_ms, *hash)).collect(), ends: Arc::new(ends) }
     }
 }
 
 impl EvictedClients {
+    /// Returns a copy that is only good for saving. It shares the clients, and lacks their order.
+    pub(super) fn frozen(&self) -> Self {
+        Self { ends: Arc::clone(&self.ends), order: BTreeSet::new() }
+    }
+
     /// Returns the end of each client's lifetime, by the hash of its name.
     pub(super) fn all(&self) -> &BTreeMap<u64, u64> {
         &self.ends
@@ -45,7 +51,7 @@ impl EvictedClients {
     /// Records an evicted client. Returns the hashes whose record has changed.
     pub(super) fn insert(&mut self, client: &str, ends_ms: u64) -> impl Iterator<Item = u64> + use<> {
         let hash = hash(client);
-        if let Some(before) = self.ends.insert(hash, ends_ms) {
+        if let Some(before) = Arc::make_mut(&mut self.ends).insert(hash, ends_ms) {
             self.order.remove(&(before, hash));
         }
         self.order.insert((ends_ms, hash));
@@ -58,7 +64,7 @@ impl EvictedClients {
     }
 
     /// Returns whether the lifetime of any evicted client is over.
-    pub(super) fn has_expired_client(&self, time_ms: u64) -> bool {
+    fn has_expired_client(&self, time_ms: u64) -> bool {
         self.order.first().is_some_and(|(ends_ms, _)| *ends_ms < time_ms)
     }
 
@@ -69,7 +75,7 @@ impl EvictedClients {
 
     fn pop_first(&mut self) -> Option<u64> {
         let (_, hash) = self.order.pop_first()?;
-        self.ends.remove(&hash);
+        Arc::make_mut(&mut self.ends).remove(&hash);
         Some(hash)
     }
 }

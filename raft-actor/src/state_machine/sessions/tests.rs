@@ -225,7 +225,7 @@ fn full_eviction_list_refuses_new_clients() {
         }
         assert_eq!(evicted.insert(&number.to_string(), number).count(), 1);
     }
-    let sessions = Sessions { evicted: Arc::new(evicted), ..Sessions::default() };
+    let sessions = Sessions { evicted, ..Sessions::default() };
     assert!(!sessions.may_begin("new", 0, true));
 }
 
