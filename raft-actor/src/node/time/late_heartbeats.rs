@@ -15,7 +15,7 @@ use raft_actor_core::{Raft, Role, Time};
 const HEARTBEATS_MIN: u64 = 3;
 
 /// Returns when the core has to be told that its deadline has passed. Whether that is late is decided only at the core's
-/// deadline, because the node may have caught up by then.
+/// deadline, and again after each heartbeat interval, because the node may have caught up by then.
 #[inline]
 pub(crate) fn next_deadline(raft: &Raft, now: Time, is_behind: bool) -> Time {
     let (deadline, settings) = (raft.next_deadline(), raft.settings());
@@ -23,5 +23,5 @@ pub(crate) fn next_deadline(raft: &Raft, now: Time, is_behind: bool) -> Time {
         return deadline;
     }
     let delay_ms = (settings.election_timeout_ms_min / HEARTBEATS_MIN).saturating_sub(settings.heartbeat_ms);
-    deadline.after(Duration::from_millis(delay_ms))
+    deadline.after(Duration::from_millis(delay_ms)).min(now.after(Duration::from_millis(settings.heartbeat_ms)))
 }
