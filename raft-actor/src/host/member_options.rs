@@ -301,8 +301,9 @@ macro_rules! member_option_setters {
             self
         }
 
-        /// Sets how many bytes of its newest entries a group keeps in memory, in addition to entries that are not
+        /// Sets how many bytes of its newest entries a group may keep in memory, in addition to entries that are not
         /// durable yet. The state machine and peers that lag a little get these entries without reading the log.
+        /// A member drops an entry earlier if it has applied it, and need not send it to any peer.
         ///
         /// Default: 16 MiB for a host's only group, 1 MiB for each of several groups.
         pub fn log_cache_bytes(mut self, bytes: u64) -> Self {

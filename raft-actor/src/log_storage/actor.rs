@@ -1,11 +1,12 @@
 //! The actor that owns a host's log.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use actix::prelude::*;
+use indexmap::IndexMap;
 use raft_actor_core::{GroupId, Time, WriteSeq};
+use rustc_hash::FxBuildHasher;
 
 use super::{GroupWrite, LogCounts, LogError, LogStorage};
 use crate::busy_poll::CpuYielder;
@@ -77,7 +78,7 @@ pub(crate) struct ReleaseSpace;
 /// or sync, and is never restarted.
 pub(crate) struct LogStorageActor {
     storage: SharedStorage,
-    clients: BTreeMap<GroupId, LogReplyRecipients>,
+    clients: IndexMap<GroupId, LogReplyRecipients, FxBuildHasher>,
     clock: Clock,
     /// Writes of groups whose [`LogReplyRecipients`] has not arrived yet. Writes do not go through the actor's mailbox, so they
     /// may overtake that message. They wait here for it, each with the number of its thread.
@@ -115,7 +116,7 @@ impl LogStorageActor {
         Self {
             storage: SharedStorage::new(storage),
             clock,
-            clients: BTreeMap::new(),
+            clients: IndexMap::default(),
             early: Vec::new(),
             queue: Vec::new(),
             confirmations: Vec::new(),
@@ -322,7 +323,7 @@ impl Handler<ForgetLogReplyRecipients> for LogStorageActor {
     fn handle(&mut self, ForgetLogReplyRecipients(group): ForgetLogReplyRecipients, _: &mut Context<Self>) {
         self.take_writes();
         self.early.retain(|(_, order)| order.write.group != group);
-        self.clients.remove(&group);
+        self.clients.swap_remove(&group);
     }
 }
 

@@ -7,14 +7,24 @@ use raft_actor_core::{Entries, LogIndex, LogPosition, LogWrite, prefetch};
 /// The most recently written entries, which are read most often.
 ///
 /// The node adds new entries at once, before the log has written them, so that replication and the state machine can
-/// read entries that are not durable yet. Beyond the size limit, the oldest durable entries are dropped. They are read
-/// from the log storage if they are needed again.
+/// read entries that are not durable yet. It drops them as soon as neither needs them, so that the next entries reuse
+/// their memory. Beyond the size limit, it also drops the oldest durable entries. They are read from the log storage if
+/// they are needed again.
 #[derive(Debug, Default)]
 pub(crate) struct LogCache {
     /// The entries, oldest first, in the pieces in which the node added them. No piece is empty.
-    pieces: VecDeque<Entries>,
+    pieces: VecDeque<CachedPiece>,
     bytes: u64,
     bytes_max: u64,
+}
+
+/// Entries with their first index, last index and size, which take a while to compute.
+#[derive(Debug)]
+struct CachedPiece {
+    first: LogIndex,
+    last: LogIndex,
+    bytes: u64,
+    entries: Entries,
 }
 
 impl LogCache {
@@ -44,10 +54,12 @@ impl LogCache {
     /// Returns the entries `from ..= through`, up to about `bytes_max` bytes but at least one entry. Returns `None` if
     /// the cache does not hold the first of them.
     pub(crate) fn read(&self, from: LogIndex, through: LogIndex, bytes_max: u64) -> Option<Entries> {
-        // A leader usually reads the last piece, and a follower applies the one before it.
-        match self.pieces.iter().rev().take(2).find(|piece| piece.first_index() == Some(from)) {
-            Some(piece) if last_index(piece) == through => Some(piece.clone()),
-            Some(_) | None => self.read_pieces(from, through, bytes_max),
+        // Replication usually reads the newest piece, and the state machine the oldest.
+        match (self.pieces.back(), self.pieces.front()) {
+            (Some(piece), _) | (_, Some(piece)) if (piece.first, piece.last) == (from, through) => {
+                Some(piece.entries.clone())
+            }
+            _ => self.read_pieces(from, through, bytes_max),
         }
     }
 
@@ -55,20 +67,20 @@ impl LogCache {
     fn read_pieces(&self, from: LogIndex, through: LogIndex, bytes_max: u64) -> Option<Entries> {
         let start = self.find_chunk(from);
         let first = self.pieces.get(start)?;
-        if first.first_index()? > from || from > through {
+        if first.first > from || from > through {
             return None;
         }
-        if last_index(first) >= through {
-            return Some(first.range(from, through));
+        if first.last >= through {
+            return Some(first.entries.range(from, through));
         }
         let mut found = Entries::new();
         let mut bytes = 0;
         for piece in self.pieces.range(start..) {
-            if piece.first_index()? > through || (bytes > 0 && bytes >= bytes_max) {
+            if piece.first > through || (bytes > 0 && bytes >= bytes_max) {
                 break;
             }
-            bytes += piece.size_bytes();
-            found.append(piece.range(from, through));
+            bytes += piece.bytes;
+            found.append(piece.entries.range(from, through));
         }
         Some(found)
     }
@@ -77,7 +89,7 @@ impl LogCache {
     /// last few, so search from the end in steps that double. A binary search over all pieces would touch memory that
     /// is not in the processor's caches.
     fn find_chunk(&self, from: LogIndex) -> usize {
-        let ends_before = |at: usize| last_index(&self.pieces[at]) < from;
+        let ends_before = |at: usize| self.pieces[at].last < from;
         let (mut end, mut step) = (self.pieces.len(), 1);
         let mut start = loop {
             match end.checked_sub(step) {
@@ -107,39 +119,39 @@ impl LogCache {
     /// Drops the oldest entries until the cache is within its size limit. Entries after index `durable` stay, because
     /// the log may not be able to return them yet.
     pub(crate) fn shrink(&mut self, durable: LogIndex) {
-        while self.bytes > self.bytes_max && self.pieces.front().is_some_and(|piece| last_index(piece) <= durable) {
+        while self.bytes > self.bytes_max && self.pieces.front().is_some_and(|piece| piece.last <= durable) {
             self.pop_front();
         }
     }
 
     fn push(&mut self, entries: Entries) {
-        if entries.is_empty() {
-            return;
-        }
-        self.bytes += entries.size_bytes();
-        self.pieces.push_back(entries);
+        let (Some(first), Some(last)) = (entries.first_index(), entries.last_position()) else { return };
+        let bytes = entries.size_bytes();
+        self.bytes += bytes;
+        self.pieces.push_back(CachedPiece { first, last: last.index, bytes, entries });
     }
 
     fn truncate_after(&mut self, through: LogIndex) {
         while let Some(mut piece) = self.pieces.pop_back() {
-            self.bytes -= piece.size_bytes();
-            piece.truncate_after(through);
-            if !piece.is_empty() {
-                self.push(piece);
+            self.bytes -= piece.bytes;
+            piece.entries.truncate_after(through);
+            if !piece.entries.is_empty() {
+                self.push(piece.entries);
                 return;
             }
         }
     }
 
-    fn drop_through(&mut self, through: LogIndex) {
-        while self.pieces.front().is_some_and(|piece| last_index(piece) <= through) {
+    /// Drops the pieces that end at or before `through`. The log must have them, unless no reader needs them any more.
+    pub(crate) fn drop_through(&mut self, through: LogIndex) {
+        while self.pieces.front().is_some_and(|piece| piece.last <= through) {
             self.pop_front();
         }
     }
 
     fn pop_front(&mut self) {
         if let Some(piece) = self.pieces.pop_front() {
-            self.bytes -= piece.size_bytes();
+            self.bytes -= piece.bytes;
         }
     }
 
@@ -148,10 +160,6 @@ impl LogCache {
     pub(crate) fn prefetch(&self) {
         prefetch::back(&self.pieces);
     }
-}
-
-fn last_index(piece: &Entries) -> LogIndex {
-    piece.last_position().map_or(LogIndex::ZERO, |last| last.index)
 }
 
 #[cfg(test)]
@@ -199,6 +207,16 @@ mod tests {
         assert_eq!(cache.read_exactly(position(1, 2), position(1, 4)), None);
         assert_eq!(cache.read_exactly(position(1, 2), position(2, 4)).map(|found| found.len()), Some(2));
         assert_eq!(cache.read(LogIndex::new(5), LogIndex::new(5), 1), None);
+    }
+
+    #[test]
+    fn cache_keeps_a_piece_that_is_partly_needed() {
+        let mut cache = LogCache::new(u64::MAX);
+        cache.write(&LogWrite::Append(entries(1, 1..=2)));
+        cache.write(&LogWrite::Append(entries(1, 3..=4)));
+        cache.drop_through(LogIndex::new(3));
+        assert_eq!(cache.bytes, entries(1, 3..=4).size_bytes());
+        assert_eq!(cache.read_exactly(position(1, 3), position(1, 4)), Some(entries(1, 4..=4)));
     }
 
     #[test]

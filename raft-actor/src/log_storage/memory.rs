@@ -7,7 +7,9 @@
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use raft_actor_core::{Configuration, Entries, GroupId, HardState, Log, LogIndex, LogPosition, LogWrite, SameTermRun};
+use raft_actor_core::{
+    Configuration, Entries, GroupId, HardState, Log, LogIndex, LogPosition, LogWrite, SameTermRun, prefetch,
+};
 
 use super::{GroupWrite, LogError, LogReader, LogStorage, RecoveredGroup};
 
@@ -77,6 +79,15 @@ impl LogStorage for MemoryLog {
 
     fn reader(&self) -> Arc<dyn LogReader> {
         Arc::clone(&self.shared) as Arc<dyn LogReader>
+    }
+
+    fn prefetch(&self, groups: &[GroupId]) {
+        // The lookups do not depend on each other, so their cache misses overlap.
+        let logs = self.shared.lock();
+        for log in groups.iter().filter_map(|group| logs.get(group)) {
+            prefetch::line(&log.last);
+            prefetch::back(&log.pieces);
+        }
     }
 
     fn is_volatile(&self) -> bool {

@@ -84,6 +84,10 @@ pub trait LogStorage: Send + 'static {
     /// Returns a reader for other threads.
     fn reader(&self) -> Arc<dyn LogReader>;
 
+    /// Asks the processor for the memory that the next writes of these groups need.
+    #[doc(hidden)]
+    fn prefetch(&self, _groups: &[GroupId]) {}
+
     /// Returns whether `sync` costs nothing, so that the log can run on the node's own thread.
     fn is_volatile(&self) -> bool {
         false

@@ -192,6 +192,13 @@ pub(super) fn send_entries_to_machine(cx: &mut PartContext<'_>, pending: &mut Pe
     reads::serve_confirmed_reads(cx, pending);
 }
 
+/// Drops the entries from the cache that are applied and durable. A leader keeps those that a peer lacks.
+pub(super) fn drop_unneeded_entries(cx: &PartContext<'_>) {
+    let own = cx.raft.applied().min(cx.raft.durable());
+    let through = cx.raft.peers().map(|(_, peer)| peer.matched).fold(own, LogIndex::min);
+    cx.links.streams.cache.borrow_mut().drop_through(through);
+}
+
 #[cold]
 fn read_from_disk(cx: &mut PartContext<'_>, batch: NextBatch) {
     cx.shared.apply.record_read_started();

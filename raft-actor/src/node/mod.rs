@@ -116,7 +116,7 @@ pub(crate) struct RaftNode {
 }
 
 /// A piece of work for one member. A member does its tasks in this order.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, Copy)]
 enum Task {
     /// Handle the message at this position of the mail.
     Message(usize),
@@ -205,7 +205,8 @@ impl RaftNode {
             }
             self.arrivals[slot] = position;
         }
-        tasks.sort_by_key(|&(slot, task)| (self.arrivals[slot], task));
+        // The sort is stable, so the tasks of one member keep their order.
+        tasks.sort_by_key(|&(slot, _)| self.arrivals[slot]);
     }
 
     /// Collects requests from the client queues, until there are as many writes as one group may propose at once. So a
@@ -231,7 +232,7 @@ impl RaftNode {
     fn prefetch(&self, slots: impl Iterator<Item = usize>) {
         if self.members.len() > PREFETCH_FROM_MEMBERS {
             let members = slots.filter_map(|slot| self.members.get(slot)?.as_deref());
-            member::prefetch_members(&members.collect::<SmallVec<[_; REQUESTING_MEMBERS_MAX]>>());
+            member::prefetch_members(&members.collect::<SmallVec<[_; REQUESTING_MEMBERS_MAX]>>(), &self.turn.log);
         }
     }
 

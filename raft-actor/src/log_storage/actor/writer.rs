@@ -4,7 +4,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use actix::prelude::*;
-use raft_actor_core::WriteSeq;
+use raft_actor_core::{GroupId, WriteSeq};
+use smallvec::SmallVec;
 
 use super::Confirmation;
 use crate::log_storage::{GroupWrite, LogCounters, LogCounts, LogError, LogStorage};
@@ -170,6 +171,13 @@ impl LogWriter {
                 refused.do_send(WriteRefused(error));
                 false
             }
+        }
+    }
+
+    /// Asks the processor for the memory that the next writes of these groups need, if they happen on this thread.
+    pub(crate) fn prefetch(&self, groups: impl Iterator<Item = GroupId>) {
+        if let Self::Here { storage, .. } = self {
+            storage.lock().prefetch(&groups.collect::<SmallVec<[_; 16]>>());
         }
     }
 

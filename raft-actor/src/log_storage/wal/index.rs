@@ -4,10 +4,12 @@
 //! that are in one segment. It is updated from the encoded records, so that writing a record has the same effect as
 //! reading it when the log is opened.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::sync::Arc;
 
+use indexmap::IndexMap;
 use raft_actor_core::{Configuration, DamageId, Entry, GroupId, HardState, Log, LogIndex, LogPosition, NodeId, Term};
+use rustc_hash::FxBuildHasher;
 
 use super::log_metadata::LogMetadata;
 use super::record::{self, DAMAGED, MOVED, RecordHeader, RecordKind, VOTED};
@@ -214,10 +216,18 @@ pub(super) fn hard_state(header: &RecordHeader, payload: &[u8]) -> Result<HardSt
 /// The entries of all groups and their locations.
 #[derive(Debug, Default)]
 pub(super) struct WalIndex {
-    pub(super) groups: BTreeMap<GroupId, GroupIndex>,
+    /// Sorted by id. Every record looks up its group, and a tree would cost a cache miss on each of its levels.
+    pub(super) groups: IndexMap<GroupId, GroupIndex, FxBuildHasher>,
 }
 
 impl WalIndex {
+    /// Returns the index of a group, and adds an empty one if the group is new.
+    pub(super) fn group_mut(&mut self, id: GroupId) -> &mut GroupIndex {
+        let found = self.groups.get_index_of(&id);
+        let position = found.unwrap_or_else(|| self.groups.insert_sorted(id, GroupIndex::default()).0);
+        &mut self.groups[position]
+    }
+
     /// Updates the index with a record.
     ///
     /// # Errors
@@ -236,7 +246,7 @@ impl WalIndex {
         {
             return Ok(());
         }
-        let group = self.groups.entry(header.group.into()).or_default();
+        let group = self.group_mut(header.group.into());
         match header.kind {
             RecordKind::HardState => group.shape.hard_state = hard_state(header, payload)?,
             RecordKind::Noop | RecordKind::Command | RecordKind::Configuration if header.flags & MOVED != 0 => {
@@ -272,7 +282,7 @@ impl WalIndex {
     pub(super) fn restore(&mut self, group: GroupId, shape: LogMetadata) -> Result<(), &'static str> {
         let count = usize::try_from(shape.last.since(shape.base.index)).unwrap_or(usize::MAX);
         let runs = (count > 0).then(|| EntryRun::missing(shape.base.index.next(), count)).into_iter().collect();
-        if self.groups.insert(group, GroupIndex { shape, runs }).is_some() {
+        if self.groups.insert_sorted(group, GroupIndex { shape, runs }).1.is_some() {
             return Err("a group is restated twice");
         }
         Ok(())

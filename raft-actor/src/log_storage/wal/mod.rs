@@ -32,12 +32,13 @@
 //! | `release_space` | giving space back to a disk that is short of it |
 //! | `reader` | reading entries while the writer continues |
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use bytes::Bytes;
 use raft_actor_core::{DiskSpace, GroupId, HardState, LogIndex, LogWrite};
+use rustc_hash::{FxBuildHasher, FxHashMap};
 
 mod active_segment;
 mod batch;
@@ -487,7 +488,7 @@ fn add_batch_to_index(
 /// # Panics
 /// Panics if a write of the batch does not fit the log of its group.
 fn check(index: &WalIndex, writes: &[GroupWrite]) {
-    let mut bounds: BTreeMap<GroupId, (LogIndex, LogIndex)> = BTreeMap::new();
+    let mut bounds = FxHashMap::<GroupId, (LogIndex, LogIndex)>::with_capacity_and_hasher(writes.len(), FxBuildHasher);
     for write in writes {
         let group = write.group;
         let (base, last) = bounds.entry(group).or_insert_with(|| {

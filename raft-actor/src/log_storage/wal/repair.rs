@@ -256,7 +256,7 @@ fn mark_damaged(
 ) {
     index.groups.retain(|group, _| hard_states.contains_key(group));
     for (id, hard_state) in hard_states {
-        let (group, damage) = (index.groups.entry(id).or_default(), damage_of(id));
+        let (group, damage) = (index.group_mut(id), damage_of(id));
         if hard_state.term == TOMBSTONE.term {
             group.reset(TOMBSTONE);
             group.shape.hard_state = hard_state;

@@ -172,6 +172,7 @@ impl Member {
         self.commit_notices.send_if_due(cx);
         if std::mem::replace(&mut self.reported_applied, self.raft.applied()) != self.raft.applied() {
             disk_space::report_log_size(cx);
+            apply::drop_unneeded_entries(cx);
         }
         let deadlines = [
             late_heartbeats::next_deadline(cx.raft, cx.now, cx.is_behind),

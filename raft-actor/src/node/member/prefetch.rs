@@ -3,10 +3,14 @@
 use raft_actor_core::prefetch;
 
 use super::Member;
+use crate::log_storage::LogWriter;
 
 /// Asks for the memory that a write needs. Each pass follows the pointers that the one before has loaded, and covers all
 /// members, so that none of them has to wait.
-pub(in crate::node) fn prefetch_members(members: &[&Member]) {
+pub(in crate::node) fn prefetch_members(members: &[&Member], log: &LogWriter) {
+    if members.is_empty() {
+        return;
+    }
     members.iter().for_each(|member| prefetch::value(*member));
     for Member { raft, shared, links, pending, proposals, .. } in members {
         raft.prefetch();
@@ -24,6 +28,8 @@ pub(in crate::node) fn prefetch_members(members: &[&Member]) {
             proposals.prefetch();
         }
     }
+    // A leader that waits for its followers usually has nothing to write.
+    log.prefetch(members.iter().filter(|member| !member.is_busy()).map(|member| member.links.streams.group));
     for Member { raft, links, .. } in members {
         raft.prefetch_indirect();
         links.streams.cache.borrow().prefetch();

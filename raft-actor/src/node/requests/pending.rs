@@ -139,6 +139,9 @@ impl PendingRequests {
 
     /// Removes the reads that may be answered once all entries through `sent` are applied.
     pub(crate) fn take_answerable_reads(&mut self, sent: LogIndex) -> Vec<WaitingCallers> {
+        if self.confirmed.is_empty() {
+            return Vec::new();
+        }
         self.confirmed.extract_if(.., |(index, _)| *index <= sent).map(|(_, waiting)| waiting).collect()
     }
 
