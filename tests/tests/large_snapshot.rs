@@ -35,8 +35,12 @@ struct LargeState {
 const BLOCK_BYTES: usize = 1 << 16;
 
 fn block_bytes(number: u64) -> Vec<u8> {
-    let words = (0..BLOCK_BYTES as u64 / 8).map(|word| (number << 32 | word).wrapping_mul(0x9e37_79b9_7f4a_7c15));
-    words.flat_map(u64::to_le_bytes).collect()
+    // The pattern has a prime number of words, so a piece that is shifted by a power of two differs.
+    let words = (0..61).map(|word| (number << 32 | word).wrapping_mul(0x9e37_79b9_7f4a_7c15));
+    let pattern: Vec<u8> = words.flat_map(u64::to_le_bytes).collect();
+    let mut block = pattern.repeat(BLOCK_BYTES.div_ceil(pattern.len()));
+    block.truncate(BLOCK_BYTES);
+    block
 }
 
 fn block_count(mib: u64) -> u64 {

@@ -15,8 +15,8 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 use tokio::task::{JoinSet, spawn_local};
 
-/// Number of samples of each latency.
-const SAMPLES: u64 = 500;
+/// Number of samples of each latency, for each of the repetitions.
+const SAMPLES_PER_REPEAT: u64 = 50;
 const TIMERS_PER_COMMAND: u64 = 10_000;
 
 /// Measures waiting reads and timers, on three nodes in this process with logs in memory, connected by TCP.
@@ -162,7 +162,7 @@ fn sorted(mut values: Vec<f64>) -> Vec<f64> {
 /// If a node cannot start, or a request fails.
 pub async fn run(options: ActorsBench) -> Result<(), Box<dyn Error>> {
     let (plain, with_timers) = (Nodes::start().await?, Nodes::start().await?);
-    measure_wake_ups(&plain, options.json).await?;
+    measure_wake_ups(&plain, SAMPLES_PER_REPEAT * options.repeat, options.json).await?;
     for first in (0..options.timers).step_by(TIMERS_PER_COMMAND as usize) {
         with_timers.leader().write(Command::SetTimers(first..options.timers.min(first + TIMERS_PER_COMMAND))).await?;
     }
@@ -196,9 +196,9 @@ pub async fn run(options: ActorsBench) -> Result<(), Box<dyn Error>> {
 }
 
 /// A round trip is measured as a linearizable read at the leader, which asks its followers once.
-async fn measure_wake_ups(nodes: &Nodes, as_json: bool) -> Result<(), Box<dyn Error>> {
+async fn measure_wake_ups(nodes: &Nodes, count: u64, as_json: bool) -> Result<(), Box<dyn Error>> {
     let (mut round_trips, mut wake_ups) = (Vec::new(), Vec::new());
-    for signal in 1..=SAMPLES {
+    for signal in 1..=count {
         let waiter = nodes.0[1].0.wait_for(signal, |is_reached| *is_reached);
         let waiter = spawn_local(async { waiter.await.map(|_| Instant::now()) });
         tokio::time::sleep(Duration::from_millis(2)).await;
@@ -211,7 +211,7 @@ async fn measure_wake_ups(nodes: &Nodes, as_json: bool) -> Result<(), Box<dyn Er
         let committed_at = *nodes.0[0].1.signalled_at.lock().unwrap_or_else(PoisonError::into_inner);
         wake_ups.extend(committed_at.map(|at| woken_at.saturating_duration_since(at).as_secs_f64() * 1e6));
     }
-    let [round_trip, wake_up] = [round_trips, wake_ups].map(|samples| sorted(samples)[SAMPLES as usize / 2]);
+    let [round_trip, wake_up] = [round_trips, wake_ups].map(|samples| sorted(samples)[count as usize / 2]);
     let row = json!({ "measured": "wake_up", "round_trip_p50_us": round_trip, "wake_up_p50_us": wake_up });
     let text = format!(
         "a waiter on a follower wakes {wake_up:.0} us after the commit; a round trip takes {round_trip:.0} us (medians)"

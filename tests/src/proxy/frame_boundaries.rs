@@ -18,11 +18,18 @@ impl FrameTracker {
     /// Advances through `chunk`, the next bytes of the stream, and stops at `cut`, the position of a requested reset.
     /// That position is counted after the first `since` frames. Returns its offset in `chunk`, if it lies there.
     pub(super) fn advance(&mut self, chunk: &[u8], cut: Option<CutPoint>, since: u64) -> Option<usize> {
-        for (at, byte) in chunk.iter().enumerate() {
+        let mut at = 0;
+        while at < chunk.len() {
             if cut.is_some_and(|cut| self.is_at(cut, since)) {
                 return Some(at);
             }
-            self.push_byte(*byte);
+            self.push_byte(chunk[at]);
+            at += 1;
+            if let (None, Some(length)) = (cut, self.length()) {
+                // Without a cut, only the last byte of the frame matters.
+                let skipped = (chunk.len() - at).min((length - self.seen - 1) as usize);
+                (at, self.seen) = (at + skipped, self.seen + skipped as u64);
+            }
         }
         None
     }
@@ -75,6 +82,15 @@ mod tests {
                 }
                 assert_eq!(found, Some(expected), "{cut:?} in pieces of {piece}");
             }
+        }
+    }
+
+    #[test]
+    fn frames_are_counted_for_any_chunking() {
+        for piece in 1..=STREAM.len() {
+            let mut frames = FrameTracker::default();
+            STREAM.chunks(piece).for_each(|chunk| assert_eq!(frames.advance(chunk, None, 0), None));
+            assert_eq!((frames.complete, frames.seen), (3, 0), "in pieces of {piece}");
         }
     }
 

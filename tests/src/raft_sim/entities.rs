@@ -47,7 +47,9 @@ mod tests {
     use super::*;
 
     fn report(seed: u64) -> Report {
-        run(&RunConfig::of_entities(seed), false).unwrap_or_else(|failure| panic!("{failure}"))
+        let drawn = RunConfig::of_entities(seed);
+        let lasting = drawn.lasting.min(Duration::from_secs(crate::length::scaled(drawn.lasting.as_secs()).max(4)));
+        run(&RunConfig { lasting, ..drawn }, false).unwrap_or_else(|failure| panic!("{failure}"))
     }
 
     #[test]

@@ -56,6 +56,10 @@ pub struct Options {
     /// --virtual-seconds is 15 by default
     #[arg(long, conflicts_with_all = ["on_disk", "actors", "replace", "groups", "events"])]
     pub entities: bool,
+    /// Run only the main cluster. Otherwise, some seeds also run scripts with replaced members, returning hosts, slow parts or
+    /// remote clients, which ignore --nodes and --virtual-seconds
+    #[arg(long)]
+    pub no_scripts: bool,
     /// Disks and state machines complete their work at once, so that servers do not have to wait for them [default:
     /// determined by the seed, mostly false]
     #[arg(long, value_name = "true | false", num_args = 0..=1, default_missing_value = "true")]
@@ -201,6 +205,7 @@ impl Options {
             replaces: self.replace,
             actors: self.actors,
             entities: self.entities,
+            no_scripts: self.no_scripts,
             only_faults: self.only_faults.clone().map(|FaultNumbers(numbers)| numbers),
         }
     }

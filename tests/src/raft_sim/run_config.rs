@@ -33,6 +33,8 @@ pub struct RunConfig {
     pub actors: bool,
     /// Whether the servers are hosts of entities.
     pub entities: bool,
+    /// Whether to leave out the scripted clusters that follow the main one for some seeds.
+    pub no_scripts: bool,
     /// If set, only the planned faults with these numbers occur.
     pub only_faults: Option<Vec<usize>>,
 }
@@ -122,6 +124,7 @@ impl RunConfig {
             replaces: false,
             actors: false,
             entities: false,
+            no_scripts: false,
             only_faults: None,
         }
     }
@@ -208,6 +211,7 @@ impl fmt::Display for RunConfig {
             replaces,
             actors,
             entities,
+            no_scripts,
             only_faults,
         } = self;
         let drawn = if *entities { Self::of_entities(*seed) } else { Self::of(*seed) };
@@ -215,6 +219,7 @@ impl fmt::Display for RunConfig {
         write!(f, "{}", if *replaces { " --replace" } else { "" })?;
         write!(f, "{}", if *actors { " --actors" } else { "" })?;
         write!(f, "{}", if *entities { " --entities" } else { "" })?;
+        write!(f, "{}", if *no_scripts { " --no-scripts" } else { "" })?;
         if *lasting != drawn.lasting {
             write!(f, " --virtual-seconds {}", lasting.as_secs_f64())?;
         }

@@ -91,6 +91,9 @@ pub fn attempt_recorded<S: Machine>(run: &RunConfig, traced: bool, recording: Op
             return Ok(report);
         }
         let mut report = with_output(run.cluster::<S>(), traced, recording.clone()).run(run.seed, clients)?;
+        if run.no_scripts {
+            return Ok(report);
+        }
         if member_replacement::runs_for_seed(run) {
             report.situations.add(&member_replacement::run(run.seed, traced)?.situations);
         }

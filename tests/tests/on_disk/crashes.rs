@@ -1,6 +1,7 @@
 //! Crashes of processes and machines, and failures of disks, at any point. Each command of the client is applied once.
 
 use raft_actor::log_storage::sim_disk::{KeepUnsynced, SimDisk};
+use raft_tests::length::scaled;
 
 use crate::register_host::{SessionClient, kill, start};
 
@@ -51,7 +52,7 @@ async fn crash_at_any_disk_change_applies_exactly_once() {
         while !assert_survives(u64::from(changes), keep, |disk| disk.kill_process_after(changes)).await {
             // The first changes to the disk belong to the start. Kill the process at each of them, and later only at
             // some.
-            changes += 1 + changes / 24;
+            changes += 1 + changes / scaled(24).max(6) as u32;
         }
         assert!(changes > 40, "{changes}");
     }

@@ -6,7 +6,7 @@ use raft_tests::length::scaled;
 use serde_json::Value;
 
 /// A small cluster, for tests of the output.
-const SMALL: [&str; 6] = ["--nodes", "3", "--groups", "1", "--clients", "2"];
+const SMALL: [&str; 7] = ["--nodes", "3", "--groups", "1", "--clients", "2", "--no-scripts"];
 
 fn raft_sim(arguments: &[&str]) -> Output {
     Command::new(env!("CARGO_BIN_EXE_raft-sim")).args(arguments).output().expect("it was built")

@@ -16,6 +16,8 @@ pub(crate) fn assert_seeds_pass(seeds: Range<u64>, arguments: &[&str]) -> Option
     let mut arguments = [&["raft-sim", "--json", "--seeds", &range], arguments].concat();
     if let Some(at) = arguments.iter().position(|word| *word == "--virtual-seconds").filter(|_| end < seeds.end) {
         arguments[at + 1] = "4";
+        // The scripts depend only on the seed, so each test would repeat them. They have tests of their own.
+        arguments.push("--no-scripts");
     }
     let options = Options::try_parse_from(arguments).unwrap_or_else(|error| panic!("{error}"));
     let mut out = Vec::new();
@@ -68,7 +70,9 @@ fn seeds_with_several_groups_pass() {
 #[test]
 fn seed_with_a_hundred_groups_and_late_heartbeats_passes() {
     let groups = scaled(100).max(12);
-    let flags = format!("--virtual-seconds 2 --groups {groups} --nodes 3 --clients 2 --faults net,disk,crash,clock");
+    let flags = format!(
+        "--virtual-seconds 2 --groups {groups} --nodes 3 --clients 2 --faults net,disk,crash,clock --no-scripts"
+    );
     let summary = assert_seeds_pass(1..2, &flags.split(' ').collect::<Vec<_>>()).expect("one seed is never left out");
     assert!(groups < 100 || summary["situations"]["late_heartbeat"].as_u64() >= Some(10), "{summary}");
 }
@@ -76,7 +80,7 @@ fn seed_with_a_hundred_groups_and_late_heartbeats_passes() {
 /// The run ends before its first fault, so the spare servers never become members.
 #[test]
 fn seed_without_its_planned_membership_changes_passes() {
-    assert_seeds_pass(33..34, &["--virtual-seconds", "1", "--faults", "membership", "--clients", "1"]);
+    assert_seeds_pass(33..34, &["--virtual-seconds", "1", "--faults", "membership", "--clients", "1", "--no-scripts"]);
 }
 
 #[test]
