@@ -112,8 +112,6 @@ fn page_has_a_rule_for_every_alert() {
 #[test]
 fn health_line_names_every_alert() {
     let Some(mut tab) = open_with_nodes() else { return };
-    // The test moves the page's clock faster than real time, so the page has to look at the clock more often.
-    tab.run("const repeat = setInterval; window.setInterval = (work, ms) => repeat(work, ms / 10);");
     let has_scene = |name: &str| SCENES.iter().any(|(known, ..)| *known == name);
     let simple = alerts().into_iter().filter(|(name, _)| !has_scene(name));
     let simple = simple.filter_map(|(name, expression)| Some((name, None, scene_of_comparison(expression)?)));
