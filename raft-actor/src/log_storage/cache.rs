@@ -7,9 +7,9 @@ use raft_actor_core::{Entries, LogIndex, LogPosition, LogWrite, prefetch};
 /// The most recently written entries, which are read most often.
 ///
 /// The node adds new entries at once, before the log has written them, so that replication and the state machine can
-/// read entries that are not durable yet. It drops them as soon as neither needs them, so that the next entries reuse
-/// their memory. Beyond the size limit, it also drops the oldest durable entries. They are read from the log storage if
-/// they are needed again.
+/// read entries that are not durable yet. Whenever it has applied entries, it drops those that neither needs, so that
+/// the next entries reuse their memory. Beyond the size limit, it also drops the oldest durable entries. They are read
+/// from the log storage if they are needed again.
 #[derive(Debug, Default)]
 pub(crate) struct LogCache {
     /// The entries, oldest first, in the pieces in which the node added them. No piece is empty.

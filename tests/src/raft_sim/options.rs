@@ -57,7 +57,7 @@ pub struct Options {
     #[arg(long, conflicts_with_all = ["on_disk", "actors", "replace", "groups", "events"])]
     pub entities: bool,
     /// Run only the main cluster. Otherwise, some seeds also run scripts with replaced members, returning hosts, slow parts or
-    /// remote clients, which ignore --nodes and --virtual-seconds
+    /// remote clients, which ignore --nodes and --virtual-seconds. It has no effect with --actors or --entities
     #[arg(long)]
     pub no_scripts: bool,
     /// Disks and state machines complete their work at once, so that servers do not have to wait for them [default:
