@@ -56,6 +56,8 @@ impl Browser {
             "--disable-sync",
             "--mute-audio",
         ]);
+        // Without this, Chromium ignores changes of the address beyond 200 in ten seconds. Tests are faster than that.
+        command.arg("--disable-ipc-flooding-protection");
         command.arg(format!("--user-data-dir={}", profile.path().display()));
         if is_root() {
             // Chromium refuses to start as root unless its sandbox is off.
