@@ -65,8 +65,6 @@ fn tools_speak_for_the_whole_host() {
     let (hosts, members) = runtime.block_on(start());
     let (first, get) = (&hosts[0], |at: usize, path: &str| send(&hosts[at], "GET", path, ""));
     eventually("all groups serve", || (0..3).all(|at| get(at, "/health/ready").status == 200).then_some(()));
-    // Just after an election, a leader may wrongly take a follower's disk for full, for three heartbeats.
-    eventually("node 2 may stop", || run(&["--node", first.base(), "can-stop", "2"]).status.success().then_some(()));
     assert_eq!(json_output(first, &["can-stop", "2"]), [json!({ "id": 2, "can_stop": true, "groups": GROUPS })]);
     assert_eq!(json_output(first, &["check"]).len(), json_output(first, &["groups"]).len());
     assert!(expect_failure_on(first, &["transfer", "1"]).contains("--group N"));

@@ -1,9 +1,10 @@
 //! Members whose disks have no space for more entries. A write that fails ends a member, so it has to stop taking
 //! commands before that, and keep its vote (etcd #2819).
 
-use raft_actor_core::{DiskSpace, Role, TransferOutcome, TransferRefusal};
+use raft_actor_core::{DiskSpace, Input, ProposalId, Role, TransferOutcome, TransferRefusal};
 
 use crate::led_by_node_1;
+use crate::support::single_node::{SingleNode, pre_vote_reply};
 use crate::support::{Cluster, ClusterSetup, node};
 
 /// Returns how often n1 has sent entries to `to`.
@@ -32,6 +33,45 @@ fn leadership_goes_to_member_with_free_space() {
     let second = cluster.transfer(3, None);
     cluster.run(500);
     assert!(matches!(cluster.transfers[&second], TransferOutcome::Done { leader, .. } if leader == node(2)));
+}
+
+/// Lets the leader send heartbeats, and plays its followers, which answer all that it sends.
+fn answer_heartbeats(leader: &mut SingleNode) {
+    for _ in 0..3 {
+        leader.deadline();
+        for (to, append) in leader.take_sent_appends() {
+            leader.acknowledge(to, &append);
+        }
+    }
+}
+
+/// Delivers a denied pre-vote from n3. Returns whether the leader then takes the disk of n3 for full.
+fn is_full_after_denial(leader: &mut SingleNode) -> bool {
+    leader.receive(3, pre_vote_reply(leader.status().term.get(), false));
+    leader.member.core().is_full(node(3))
+}
+
+/// n3 was a candidate in the same term, and its answer to the pre-vote arrives after the election.
+#[test]
+fn late_denial_of_pre_vote_is_not_a_full_disk() {
+    let mut leader = SingleNode::leader(&ClusterSetup::of(3), 3);
+    assert!(!is_full_after_denial(&mut leader));
+    answer_heartbeats(&mut leader);
+    assert!(is_full_after_denial(&mut leader));
+}
+
+/// The link to n3 is slow, so the leader has repeated its TimeoutNow before the first refusal arrives.
+#[test]
+fn second_refusal_to_lead_is_not_a_full_disk() {
+    let mut leader = SingleNode::leader(&ClusterSetup::of(3), 3);
+    answer_heartbeats(&mut leader);
+    leader.input(Input::TransferLeadership { id: ProposalId(1), to: Some(node(3)) });
+    leader.deadline();
+    assert_eq!(leader.take_sent().iter().filter(|(_, message)| message.name() == "TimeoutNow").count(), 2);
+    assert!(!is_full_after_denial(&mut leader), "the first refusal ends the transfer");
+    assert!(!is_full_after_denial(&mut leader));
+    answer_heartbeats(&mut leader);
+    assert!(is_full_after_denial(&mut leader));
 }
 
 #[test]

@@ -173,8 +173,11 @@ impl Leader {
     pub(super) fn send_timeout_now(&mut self, common: &mut CommonState, effects: &mut Effects) {
         let last = common.log().last().index;
         let Some(transfer) = &mut common.transfer else { return };
-        let target = transfer.target;
-        if self.progress(target).is_some_and(|progress| progress.matched() == last) {
+        let (target, last_round) = (transfer.target, self.rounds.last());
+        if let Some(peer) = self.peers.iter_mut().find(|peer| peer.id == target && peer.progress.matched() == last) {
+            if transfer.timeout_now_sent {
+                peer.progress.record_repeated_timeout_now(last_round);
+            }
             transfer.timeout_now_sent = true;
             self.timeout_now_sent_to = (!common.can_apply).then_some(target);
             self.has_called_election = true;
