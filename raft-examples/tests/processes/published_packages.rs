@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use raft_tests::length::scaled;
+use raft_tests::length::is_short_run;
 use tempfile::TempDir;
 
 use crate::examples::seats_are_reserved_once;
@@ -65,7 +65,7 @@ tokio = {{ version = "1", features = ["macros"] }}
     write("Cargo.toml", manifest.as_bytes());
     write("Cargo.lock", &read("Cargo.lock"));
     write("src/main.rs", &read("raft-examples/examples/web_service.rs"));
-    if scaled(100) < 100 {
+    if is_short_run() {
         // A short run only packs, because the application builds all its dependencies again.
         return;
     }

@@ -19,7 +19,9 @@ fn ms(value: Option<Duration>) -> u128 {
 /// "... leader election consistently took longer than 10 seconds in our tests due to many split votes."
 #[test]
 fn fixed_timeouts_split_votes_for_over_ten_seconds() {
-    assert_eq!(measure_elections((150, 150), ElectionRules::Paper).elected_within(Duration::from_secs(10)), 0);
+    let experiment = Experiment { timeouts_ms: (150, 150), variant: ElectionRules::Paper };
+    let summary = measure(&experiment, &NetworkDelays::new(BROADCAST, 20), 1, crate::length::scaled(50) as u32);
+    assert_eq!(summary.elected_within(Duration::from_secs(10)), 0);
 }
 
 /// "Adding just 5ms of randomness helps significantly, resulting in a median downtime of 287ms."

@@ -98,8 +98,12 @@ mod tests {
     #[test]
     fn twice_the_hosts_add_little_traffic_to_each() {
         let load = EntitiesOptions { hosts: Vec::new(), shards_per_host: 2, calls_per_s: 100, sending_percent: 50 };
-        let [few, many] = [3, 6].map(|hosts| measure(&load, hosts, 1).unwrap());
+        let few = measure(&load, 3, 1).unwrap();
         assert!(few[0] > 4 * load.calls_per_s, "each call is replicated: {few:?}");
+        if crate::length::is_short_run() {
+            return;
+        }
+        let many = measure(&load, 6, 1).unwrap();
         assert!(few.iter().zip(many).all(|(few, many)| 2 * many <= 3 * few), "{few:?} becomes {many:?}");
     }
 }

@@ -16,8 +16,9 @@ const TIMEOUT: Duration = Duration::from_secs(120);
 
 const NAMES: [&str; 4] = ["chromium", "chromium-browser", "google-chrome", "chrome"];
 
-/// The browser that all tests use, one after the other. It ends when its pipe to this process is closed.
-static BROWSER: LazyLock<Option<Mutex<Browser>>> = LazyLock::new(|| Browser::start().map(Mutex::new));
+/// A test has a browser to itself, because tabs share their storage, and only one of them is visible. Each browser starts
+/// when it is first needed, and ends when its pipe to this process is closed.
+static BROWSERS: [LazyLock<Mutex<Browser>>; 4] = [const { LazyLock::new(|| Mutex::new(Browser::start())) }; 4];
 
 pub(crate) struct Browser {
     _process: Child,
@@ -30,21 +31,25 @@ pub(crate) struct Browser {
 }
 
 impl Browser {
-    /// Returns the browser, or `None` if Chromium is not installed. The tests are then skipped, but in CI they fail.
+    /// Returns a free browser, or `None` if Chromium is not installed. The tests are then skipped, but in CI they fail.
     pub(crate) fn get() -> Option<MutexGuard<'static, Self>> {
-        let Some(browser) = &*BROWSER else {
+        if find().is_none() {
             assert!(env::var_os("CI").is_none(), "CI needs Chromium: apt-get install chromium");
             // Do not use `eprintln!`, because the test runner hides its output when a test passes.
             let test = std::thread::current().name().unwrap_or("a test").to_owned();
             let _ = writeln!(std::io::stderr(), "SKIPPED {test}: there is no Chromium on the PATH");
             return None;
-        };
+        }
         // Ignore a poisoned lock. The test that panicked has only left its page open, so the browser is still usable.
-        Some(browser.lock().unwrap_or_else(std::sync::PoisonError::into_inner))
+        let free = BROWSERS.iter().find_map(|browser| {
+            browser.clear_poison();
+            browser.try_lock().ok()
+        });
+        Some(free.unwrap_or_else(|| BROWSERS[0].lock().unwrap_or_else(std::sync::PoisonError::into_inner)))
     }
 
-    fn start() -> Option<Self> {
-        let program = find()?;
+    fn start() -> Self {
+        let program = find().expect("Chromium is installed");
         let profile = tempfile::tempdir().expect("a folder for the profile");
         // Chromium reads requests from file descriptor 3 and writes its answers to 4.
         let mut command = Command::new("sh");
@@ -84,7 +89,7 @@ impl Browser {
                 }
             }
         });
-        Some(Self { _process: process, _profile: profile, requests, messages, last_id: 0, events: Vec::new() })
+        Self { _process: process, _profile: profile, requests, messages, last_id: 0, events: Vec::new() }
     }
 
     /// Sends a request to the browser and returns its answer.

@@ -4,6 +4,7 @@ mod site;
 
 use std::fs;
 
+use raft_tests::length::is_short_run;
 use serde_json::json;
 
 use crate::client::eventually;
@@ -27,6 +28,9 @@ fn sum_survives_kills_restarts_and_a_lost_disk() {
     assert_eq!(site.shares(1), [16, 16, 16, 0, 0]);
     site.under_load(&[2, 1, 3], |site| site.host(1).kill());
     site.fail(2, "can-stop 3", "do not stop node 3");
+    if is_short_run() {
+        return;
+    }
     site.under_load(&[2, 1, 3], |site| {
         (2..=3).for_each(|id| site.host(id).kill());
         (1..=3).for_each(|id| site.start(id));
@@ -46,6 +50,9 @@ fn sum_survives_hosts_that_come_go_and_die() {
     assert_eq!(site.shares(2), [8, 16, 16, 8, 0], "hosts 1 and 4 share a zone");
     let checks = site.json(4, "check");
     assert_eq!(checks.iter().filter(|check| check["agree"] == true).count(), 17, "all shards, and the directory");
+    if is_short_run() {
+        return;
+    }
 
     site.under_load(&[2, 3, 4], |site| {
         site.succeed(1, "remove 1");
@@ -83,6 +90,9 @@ fn backup_under_load_is_restored_onto_other_numbers_of_hosts() {
     assert_eq!(site.http.post(2, "/accounts/0/deposit", r#"{"amount":1}"#).json()["error"], "restoring");
     site.succeed(4, "restore monday");
     let restored = site.audit(3);
+    if is_short_run() {
+        return;
+    }
     site.under_load(&[1, 2, 3, 4], |_| ());
     (1..=4).for_each(|id| site.destroy(id));
 
