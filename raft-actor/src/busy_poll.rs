@@ -36,6 +36,8 @@ struct BusyPollState {
     gathering: Vec<Waker>,
     /// Number of further requests after which the nodes in `gathering` are woken.
     gathers: u64,
+    /// Number of tasks that the busy-polling task has woken in its last turn, because their answers had arrived.
+    answered_tasks: u64,
     /// Identifies the wakers of this runtime's tasks. A future with another kind of waker may not be a task of this
     /// runtime, and may block it.
     wakes_by: Option<&'static RawWakerVTable>,
@@ -98,10 +100,20 @@ pub(crate) fn wake_node(node: Waker, gathers: u64) {
     now.into_iter().for_each(Waker::wake);
 }
 
-/// Returns an identifier of this thread if it is busy-polling. Such a thread can delay waking a node until more
-/// requests have been made.
-pub(crate) fn polling_thread_id() -> Option<usize> {
-    WATCH.with_borrow(|watch| watch.is_awake().then(|| Arc::as_ptr(&watch.post).addr()))
+/// A thread that is busy-polling. It can delay waking a node until more requests have been made.
+#[derive(Clone, Copy)]
+pub(crate) struct PollingThread {
+    pub(crate) id: usize,
+    /// Number of its tasks that have just got answers from other threads, and so will probably make requests.
+    pub(crate) answered_tasks: u64,
+}
+
+/// Returns this thread if it is busy-polling.
+pub(crate) fn polling_thread() -> Option<PollingThread> {
+    WATCH.with_borrow(|watch| {
+        let id = Arc::as_ptr(&watch.post).addr();
+        watch.is_awake().then_some(PollingThread { id, answered_tasks: watch.answered_tasks })
+    })
 }
 
 /// Wakes the nodes that are still waiting for more requests. Also called when a caller may block this thread until it
@@ -204,10 +216,12 @@ async fn run_poll_loop(limit: Duration, mut give_way: impl FnMut() -> bool) {
         let mut last = Instant::now();
         loop {
             wake_nodes();
-            let is_news = post.wake_all(&mut spare);
+            let answered_tasks = post.wake_all(&mut spare);
             let now = Instant::now();
-            let (has_new_request, limit) = WATCH
-                .with_borrow_mut(|watch| (std::mem::take(&mut watch.has_new_request), watch.limit.unwrap_or_default()));
+            let (has_new_request, limit) = WATCH.with_borrow_mut(|watch| {
+                watch.answered_tasks = answered_tasks;
+                (std::mem::take(&mut watch.has_new_request), watch.limit.unwrap_or_default())
+            });
             if has_new_request {
                 last = now;
             }
@@ -215,7 +229,7 @@ async fn run_poll_loop(limit: Duration, mut give_way: impl FnMut() -> bool) {
                 break;
             }
             // If tasks were woken, let them run at once. Otherwise let other threads use this processor.
-            if !is_news && !give_way() {
+            if answered_tasks == 0 && !give_way() {
                 break;
             }
             yield_now().await;
@@ -350,6 +364,9 @@ mod tests {
         assert_eq!(woken(), 1, "left for the thread");
         poll_once(&turns, polling.as_mut());
         assert_eq!(woken(), 2, "and done by it");
+        assert_eq!(polling_thread().map(|thread| thread.answered_tasks), Some(1));
+        poll_once(&turns, polling.as_mut());
+        assert_eq!(polling_thread().map(|thread| thread.answered_tasks), Some(0), "the task has had its turn");
         wake_through_inbox(&post, Waker::from(Arc::clone(&task)));
         assert_eq!(woken(), 3, "what this thread itself has to say is not left anywhere");
         queue_waker_from_other_thread(&post, Waker::from(Arc::clone(&task)));
@@ -372,13 +389,12 @@ mod tests {
             note_activity();
             poll_once(&turns, polling.as_mut());
             assert!(
-                polling_thread_id().is_some()
-                    && can_wake_through_inbox(&waker_inbox().expect("it looks for work"), &task)
+                polling_thread().is_some() && can_wake_through_inbox(&waker_inbox().expect("it looks for work"), &task)
             );
         });
         second.block_on(async {
             assert!(
-                polling_thread_id().is_none()
+                polling_thread().is_none()
                     && !can_wake_through_inbox(&waker_inbox().expect("it looked for work"), &task)
             );
             wake_node(Waker::from(Arc::clone(&node)), 3);

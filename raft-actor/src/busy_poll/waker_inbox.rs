@@ -43,12 +43,12 @@ impl WakerInbox {
     }
 
     /// Wakes the tasks of all wakers that were left. Called on the thread that owns this list of wakers. Returns
-    /// whether there were any. `spare` is an empty list whose capacity is reused.
-    pub(super) fn wake_all(&self, spare: &mut Vec<Waker>) -> bool {
+    /// their number. `spare` is an empty list whose capacity is reused.
+    pub(super) fn wake_all(&self, spare: &mut Vec<Waker>) -> u64 {
         std::mem::swap(&mut self.lock().wakers, spare);
-        let is_any = !spare.is_empty();
+        let count = spare.len() as u64;
         spare.drain(..).for_each(Waker::wake);
-        is_any
+        count
     }
 
     /// Accepts no more wakers, and wakes the tasks of those that were left.

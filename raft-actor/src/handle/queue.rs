@@ -365,8 +365,11 @@ trait PendingNodeWakeup {
 
 impl<S: StateMachine> PendingNodeWakeup for MutexGuard<'_, QueueState<S>> {
     fn wake_node(mut self) {
-        let gathers = if self.closed.is_some() { 0 } else { self.admission.in_use().requests / GATHERED_SHARE };
-        let here = busy_poll::polling_thread_id().filter(|_| gathers > 0);
+        let thread = busy_poll::polling_thread();
+        // If the node is faster than its callers, few of them wait for the node. Most wait for their own thread.
+        let callers = self.admission.in_use().requests.max(thread.map_or(0, |thread| thread.answered_tasks));
+        let gathers = if self.closed.is_some() { 0 } else { callers / GATHERED_SHARE };
+        let here = thread.filter(|_| gathers > 0).map(|thread| thread.id);
         let (node, gathers) = match self.gatherer {
             // This thread is already going to wake the node, once its other tasks have sent their requests, too.
             Some(_) if self.gatherer == here => (None, 0),
