@@ -89,7 +89,7 @@ impl FileContent {
         if self.cached.len() < end {
             // If the write leaves a hole before the new bytes, the zeros that fill the hole have to reach the disk as
             // well.
-            self.cached.resize(end, 0);
+            resize_with_zeros(&mut self.cached, end);
         }
         self.cached[start..end].copy_from_slice(bytes);
         self.dirty.insert(start / SECTOR_BYTES..end.div_ceil(SECTOR_BYTES));
@@ -114,7 +114,7 @@ impl FileContent {
             persist_sector(cached, durable, sector);
             stray.remove(sector);
         });
-        durable.resize(cached.len(), 0);
+        resize_with_zeros(durable, cached.len());
     }
 
     /// Fails a sync. The page cache still marks its pages as clean, as Linux does.
@@ -166,11 +166,17 @@ impl FileContent {
     }
 }
 
+/// Does what `Vec::resize` does. That function takes several calls for each byte in tests without optimisation.
+fn resize_with_zeros(bytes: &mut Vec<u8>, length: usize) {
+    bytes.truncate(length);
+    bytes.extend_from_slice(&vec![0; length - bytes.len()]);
+}
+
 /// Writes a sector to the disk.
 fn persist_sector(cached: &[u8], durable: &mut Vec<u8>, sector: usize) {
     let range = sector * SECTOR_BYTES..((sector + 1) * SECTOR_BYTES).min(cached.len());
     if durable.len() < range.end {
-        durable.resize(range.end, 0);
+        resize_with_zeros(durable, range.end);
     }
     durable[range.clone()].copy_from_slice(&cached[range]);
 }

@@ -1,6 +1,7 @@
 //! The checker accepts everything that correct cores do, whatever faults occur.
 
 use raft_actor::consensus::Settings;
+use raft_test_support::length::{is_short_run, scaled};
 
 use super::model_cluster::ModelCluster;
 use super::node;
@@ -120,7 +121,7 @@ const SEEDS: u64 = 60;
 fn random_faults_are_safe_and_reach_rare_cases() {
     let mut seen = RareSituationCounts::default();
     let mut committed = 0;
-    for seed in 1..=SEEDS {
+    for seed in 1..=scaled(SEEDS) {
         let mut rng = TestRng(seed);
         let settings = Settings { inflight_appends_max: 3, ..Settings::default() };
         let new = if seed % 2 == 0 { ModelCluster::with } else { ModelCluster::with_leases };
@@ -138,6 +139,9 @@ fn random_faults_are_safe_and_reach_rare_cases() {
         world.checker.recheck(&world.disks).unwrap_or_else(|violation| panic!("seed {seed}, at the end: {violation}"));
         seen.add(world.checker.situations());
         committed += world.checker.committed().index.get();
+    }
+    if is_short_run() {
+        return;
     }
     // This test has no snapshots, sessions, versions, hosts or operators. The last part of Figure 8 and the removal of
     // a leader are so rare that they have their own tests.
