@@ -6,7 +6,7 @@
 //! |---|---|---|
 //! | `message_sent`, `message_received`, `snapshot_sent` | `message_id` | the number of the message in the picture |
 //! | `message_sent` | `reason` | why a vote is refused: `term_passed`, `leader_alive`, `cannot_vote`, `voted_for_another` or `log_outdated` |
-//! | `message_received` | `ignored` | why the receiver ignores the message, by the names of docs/reference/METRICS.md |
+//! | `message_received` | `ignored` | why the receiver ignores the message, by the name of its `IgnoreReason` |
 //!
 //! The lab also adds events that production nodes do not have:
 //!
