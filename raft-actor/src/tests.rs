@@ -15,6 +15,8 @@ pub(crate) fn position(term: u64, index: u64) -> LogPosition {
 
 /// Runs a test in virtual time: when all tasks wait, the clock jumps to the next timer.
 pub(crate) fn in_virtual_time(test: impl Future<Output = ()>) {
+    // With one type for all tests, the runtime is compiled only once.
+    let test: std::pin::Pin<&mut dyn Future<Output = ()>> = std::pin::pin!(test);
     let paused = || tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build();
     actix_rt::System::with_tokio_rt(|| paused().expect("a runtime")).block_on(test);
 }

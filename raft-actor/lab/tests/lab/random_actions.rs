@@ -72,8 +72,8 @@ fn random_runs_break_no_safety_rule() {
 
 #[test]
 fn only_refused_votes_have_a_reason() {
-    let mut refused = 0;
-    for seed in 0..40 {
+    let (mut refused, seeds) = (0, crate::length::scaled(40).max(8));
+    for seed in 0..seeds {
         let mut random = Random(seed);
         let mut lab = JsonLab::with(seed, 5);
         for _ in 0..20 {
@@ -89,7 +89,7 @@ fn only_refused_votes_have_a_reason() {
             }
         }
     }
-    assert!(refused > 50, "{refused} votes were refused");
+    assert!(refused > seeds * 5 / 4, "{refused} votes were refused");
 }
 
 #[test]
@@ -110,7 +110,7 @@ fn no_request_makes_the_lab_panic() {
         ["18446744073709551615", "0", "-1", "1.5", "null", "[]", "{}", "\"\"", "\"\u{1f600}\"", "true", "]", ",", ":"];
     let mut random = Random(1);
     let mut lab = raft_lab::Lab::default();
-    for _ in 0..20_000 {
+    for _ in 0..crate::length::scaled(20_000) {
         let choose = |random: &mut Random, len: usize| usize::try_from(random.below(len as u64)).expect("small");
         let mut text = good[choose(&mut random, good.len())].to_owned();
         for _ in 0..random.below(3) {

@@ -3,6 +3,7 @@
 //! The test reaches these parts through what an application provides to a host: the state machine, the log and the
 //! transport. They run inside of the actors and threads that are to die. A panic ends the calling actor. Stopping the
 //! arbiter or the System ends the whole thread.
+#![allow(clippy::disallowed_methods, reason = "the hosts run on their own threads, in real time")]
 
 use std::io;
 use std::rc::Rc;
