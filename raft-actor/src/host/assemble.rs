@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use actix::prelude::*;
 use litemap::LiteMap;
-use raft_actor_core::{GroupId, NodeId};
+use raft_actor_core::{Configuration, GroupId, Log, LogSnapshotRelation, NodeId};
 use tokio::sync::watch;
 
 use super::actor::{HostActor, LogAccess, SharedHostResources};
@@ -17,7 +17,7 @@ use super::group_table::{GroupState, GroupTable};
 use super::group_threads::GroupThreads;
 use super::inbound::HostInbound;
 use super::liveness::Liveness;
-use super::open_storage::HostStorage;
+use super::open_storage::{HostStorage, StorageLocation};
 use super::operator_labels::KnownLabels;
 use super::outbound::Relay;
 use super::raft_host::{GroupDefaults, RaftHost};
@@ -150,15 +150,16 @@ fn find_groups(
     // something. So add it here.
     states.extend(opened.storage.groups().into_iter().chain(only_group).map(|group| (group, GroupState::Closed)));
     for (group, state) in &mut states {
-        let recovered = opened.storage.recover(*group)?;
+        let mut recovered = opened.storage.recover(*group)?;
         if recovered.is_destroyed() {
             tombstone::complete(opened.storage.as_mut(), *group)?;
             opened.home.remove_snapshots(*group);
             *state = GroupState::Destroyed;
             continue;
         }
+        let has_all_members = add_members_of_snapshot(&mut recovered.log, *group, &opened.home);
         // Only an earlier run may have shown which configurations are committed. So include the members of all later ones.
-        let (committed, is_damaged) = (gate.configuration_index(*group), recovered.is_damaged());
+        let (committed, is_damaged) = (gate.configuration_index(*group), recovered.is_damaged() || !has_all_members);
         let members = recovered.log.members_from(committed);
         let mut change = MembersChanged::new(*group, &recovered.log, committed, members, BTreeSet::new(), is_damaged);
         // The transport gets the addresses later, when it starts.
@@ -167,6 +168,28 @@ fn find_groups(
     }
     gate.load_groups(&groups);
     Ok(StoredGroups { states, addresses })
+}
+
+/// Completes a log that was reset to a snapshot, because only that snapshot has the configuration at the log's beginning.
+/// Returns `false` if the snapshot cannot be read.
+///
+/// The gate forgets the disks of nodes that are no members. If it missed a member, it would count that member's vote
+/// even with a wiped disk.
+fn add_members_of_snapshot(log: &mut Log, group: GroupId, home: &StorageLocation) -> bool {
+    if log.configurations_from(log.base().index).next().is_some_and(|first| !first.voters.is_empty()) {
+        return true;
+    }
+    let snapshot = home.newest_snapshot_meta(group);
+    match LogSnapshotRelation::of(log, snapshot.as_ref()) {
+        LogSnapshotRelation::Continues => {}
+        // The stored log is reset when the group starts.
+        LogSnapshotRelation::LacksSnapshot { reset_to } => *log = Log::new(reset_to, Configuration::default()),
+        LogSnapshotRelation::BeginsAboveSnapshot => return false,
+    }
+    if let Some(snapshot) = &snapshot {
+        log.adopt_snapshot_configuration(snapshot);
+    }
+    true
 }
 
 /// Starts the log's actor, on its own thread if there is one for it. Also returns a writer for each thread of groups.

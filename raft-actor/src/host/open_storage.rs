@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use raft_actor_core::{
     Configuration, Entries, Entry, GroupId, HardState, LeaseReadSettings, LogIndex, LogPosition, LogWrite, NodeId,
-    Payload, Term,
+    Payload, SnapshotMeta, Term,
 };
 use rand::rngs::ChaCha8Rng;
 use rand::{RngExt, SeedableRng};
@@ -226,6 +226,11 @@ impl StorageLocation {
             }
             None => Ok(SnapshotStore::in_memory(group)),
         }
+    }
+
+    /// Reads what the newest snapshot of a group covers, without reading the state.
+    pub(super) fn newest_snapshot_meta(&self, group: GroupId) -> Option<SnapshotMeta> {
+        SnapshotStore::read_newest_meta(&*self.disk, &DataDirectory::snapshot_directory(self.path.as_ref()?, group))
     }
 
     /// Returns whether a group has a snapshot or a part of one, or whether that is unknown.

@@ -145,6 +145,40 @@ async fn new_disk_that_founds_a_group_again_gets_no_entries() {
     assert_eq!(founded.status().last_log_index.get(), 1, "with the entries, it could be elected");
 }
 
+/// After a snapshot was installed, only the snapshot names the members.
+#[tokio::test]
+async fn host_with_installed_snapshot_remembers_disks_after_restart() {
+    let (network, place) = (LocalNetwork::default(), tempfile::tempdir().expect("a directory"));
+    let no_tail = raft_actor::Settings { log_tail_entries: 0, log_tail_bytes_max: 0, ..Default::default() };
+    let founder = |id| host_on_disk(&network, place.path(), id).peers(local_peers(1..=3)).settings(no_tail.clone());
+    let mut nodes = Vec::new();
+    for id in 1..=3 {
+        nodes.push(start_counter(founder(id)).await);
+    }
+    nodes[0].transfer_leadership(raft_actor::NodeId::new(1)).await.expect("all run");
+    nodes[1].shutdown().await;
+    nodes[0].write(5).await.expect("hosts 1 and 3 run");
+    let written = nodes[0].status().last_log_index;
+    for node in [&nodes[0], &nodes[2]] {
+        wait_until(|| node.status().last_applied >= written).await;
+        node.admin().snapshot().await.expect("the disk has room");
+        wait_until(|| node.status().first_log_index > written).await;
+    }
+    nodes[1] = start_counter(founder(2)).await;
+    wait_until(|| nodes[1].status().snapshot_index >= written).await;
+    for node in &nodes {
+        node.shutdown().await;
+    }
+
+    let known_disks = || {
+        let directory = raft_actor::log_storage::DataDirectory::open(place.path().join("2")).expect("it is free");
+        directory.identity().expect("the host has run").peers.clone()
+    };
+    let before = known_disks();
+    start_counter(founder(2)).await.shutdown().await;
+    assert_eq!((before.len(), known_disks()), (2, before));
+}
+
 #[tokio::test]
 async fn node_stops_when_a_copy_takes_the_place_of_its_log() {
     let (network, place) = (LocalNetwork::default(), tempfile::tempdir().expect("a directory"));

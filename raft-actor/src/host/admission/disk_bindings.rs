@@ -143,9 +143,12 @@ impl DiskBindings<'_> {
 
     /// Returns the groups that have to keep the disk with which this host knows `node`, before that is replaced. These
     /// are the groups in which the node is a voter without a record, or may be one again if entries are overwritten.
+    /// A log that damage has emptied may have named any node.
     pub(super) fn bindings_to_keep(&self, node: NodeId) -> Vec<GroupId> {
         let is_recorded = |members: &GroupMembers| members.is_committed && members.directories.contains_key(&node);
-        let unrecorded = self.groups.iter().filter(|(_, members)| members.all.contains(&node) && !is_recorded(members));
+        let may_name =
+            |members: &GroupMembers| members.all.contains(&node) || (members.is_damaged && members.all.is_empty());
+        let unrecorded = self.groups.iter().filter(|(_, members)| may_name(members) && !is_recorded(members));
         unrecorded.filter(|(group, members)| !self.is_unmet(**group, members, node)).map(|(group, _)| *group).collect()
     }
 }

@@ -10,9 +10,9 @@ use raft_actor_core::{GroupId, SnapshotMeta};
 
 use super::SnapshotError;
 use super::file::SnapshotFile;
-use super::format::SnapshotWriter;
 #[cfg(test)]
 use super::format::format_version_for;
+use super::format::{SnapshotParser, SnapshotWriter};
 use super::id::{SnapshotFileName, SnapshotId, name_while_writing};
 use super::memory_disk::MemoryDisk;
 use super::partial::{IncomingSnapshots, PartialSnapshot, ReceivedSnapshot, receive};
@@ -162,6 +162,20 @@ impl SnapshotStore {
             disk.remove(&path).map_err(io_error("remove", &path))?;
         }
         Ok(Self::new(disk, directory, group, newest, IncomingSnapshots::new(leftover)))
+    }
+
+    /// Reads only the header of the newest snapshot in a directory. Returns `None` if there is no snapshot, or if its
+    /// header cannot be read. [`open`](Self::open) reports such an error.
+    pub(crate) fn read_newest_meta(disk: &dyn Disk, directory: &Path) -> Option<SnapshotMeta> {
+        let mut whole = Vec::new();
+        for name in disk.list(directory).ok()? {
+            if let SnapshotFileName::Whole(id) = SnapshotFileName::parse(&name) {
+                whole.push(id);
+            }
+        }
+        SnapshotId::sort(&mut whole);
+        let file = disk.open(&directory.join(whole.last()?.final_name())).ok()?;
+        Some(SnapshotParser::begin(file.as_ref()).ok()?.header().meta.clone())
     }
 
     /// Creates a store in memory, for a host that keeps no data on disk.

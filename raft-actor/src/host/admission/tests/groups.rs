@@ -50,3 +50,15 @@ fn learner_disk_changes_only_if_old_one_is_silent() {
     assert_eq!(refused, Err(Refusal::Wiped { node: 4.into(), known: DirectoryId(44) }));
     gate.verdict(&hello(4, 45), &NOTHING).expect("the old disk is silent");
 }
+
+#[test]
+fn group_that_has_lost_its_members_keeps_their_disks() {
+    let place = tempfile::tempdir().expect("a directory");
+    gate_in_two_groups(place.path()).verdict(&hello(3, 33), &NOTHING).expect("a member");
+    let gate = new_gate_in(place.path());
+    let emptied = MembersChanged { group: OTHER, is_damaged: true, ..members(0, &[], &[]) };
+    gate.load_groups(&[members(1, &[], &[1, 2, 3]), emptied]);
+    gate.verdict(&hello(3, 34), &credentials_with_disk(9)).expect("our log of the first group is behind");
+    gate.on_members_changed(&MembersChanged { group: OTHER, ..members(1, &[], &[1, 2, 3]) });
+    assert_eq!(gate.peer_info(OTHER, 3.into(), DirectoryId(34)).bound, DirectoryId(33));
+}
