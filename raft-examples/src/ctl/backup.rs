@@ -76,7 +76,7 @@ pub(super) fn backup(
         return Err(Failure::KeepWithoutDirectory);
     }
     create_directory(&options.file).map_err(file_error("keep backups in the directory", &options.file))?;
-    let series = BackupSeries::new(&options.file, node.status()?["cluster"].as_str().unwrap_or_default());
+    let series = BackupSeries::new(&options.file, node.status()?["cluster"].as_str().unwrap_or_default(), node.group());
     let mut file = series.path_at(SystemTime::now());
     if file.exists() {
         thread::sleep(Duration::from_secs(1));

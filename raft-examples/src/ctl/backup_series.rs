@@ -7,20 +7,23 @@ use std::time::SystemTime;
 use super::Failure;
 use super::backup_file::file_error;
 
-/// The backups of one cluster in a directory.
+/// The backups of one cluster, or of one of its groups, in a directory.
 pub(super) struct BackupSeries<'a> {
     directory: &'a Path,
-    /// The beginning of their names: that of the cluster, as far as it is safe in the name of a file.
+    /// The beginning of their names: the cluster's name, escaped for use in a file name, and the group.
     prefix: String,
 }
 
 impl<'a> BackupSeries<'a> {
-    pub(super) fn new(directory: &'a Path, cluster: &str) -> Self {
+    pub(super) fn new(directory: &'a Path, cluster: &str, group: Option<u64>) -> Self {
         let safe = |byte: u8| match byte {
             b'a'..=b'z' | b'A'..=b'Z' | b'0'..=b'9' | b'-' | b'_' => char::from(byte).to_string(),
             _ => format!("%{byte:02X}"),
         };
-        Self { directory, prefix: cluster.bytes().map(safe).chain(["-".to_owned()]).collect() }
+        let cluster: String = cluster.bytes().map(safe).collect();
+        // An escaped name has no dot, so no other cluster has the same prefix.
+        let group = group.map(|group| format!(".group-{group}")).unwrap_or_default();
+        Self { directory, prefix: format!("{cluster}{group}-") }
     }
 
     /// Returns the path of a backup that begins at this time, such as `shop-20260131T020000Z.backup`.
@@ -63,7 +66,7 @@ mod tests {
     #[test]
     fn only_old_backups_of_the_same_cluster_are_removed() {
         let dir = tempfile::tempdir().expect("a temporary directory");
-        let (series, other) = (BackupSeries::new(dir.path(), "shop"), BackupSeries::new(dir.path(), "shop-2/a"));
+        let [series, other] = ["shop", "shop-2/a"].map(|cluster| BackupSeries::new(dir.path(), cluster, None));
         let day = |number: u64| SystemTime::UNIX_EPOCH + Duration::from_secs(number * 86_400);
         let days = [1, 2, 3, 4].map(|number| series.path_at(day(number)));
         assert!(days[0].ends_with("shop-19700102T000000Z.backup"), "{days:?}");

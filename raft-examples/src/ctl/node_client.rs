@@ -53,6 +53,11 @@ impl NodeClient {
         self
     }
 
+    /// Returns the group that `--group` has selected.
+    pub(super) fn group(&self) -> Option<u64> {
+        self.reach.group
+    }
+
     fn url_of(&self, path: &str) -> String {
         let group = self.reach.group.filter(|_| !is_route_of_server(path));
         let group = group.map(|group| format!("{}group={group}", if path.contains('?') { '&' } else { '?' }));

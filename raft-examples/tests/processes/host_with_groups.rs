@@ -60,6 +60,22 @@ async fn start() -> (Vec<Client>, Vec<RaftHandle<Faulty>>) {
 }
 
 #[test]
+fn backup_of_one_group_deletes_no_backup_of_another() {
+    let runtime = tokio::runtime::Runtime::new().expect("a runtime");
+    let (hosts, _members) = runtime.block_on(start());
+    eventually("all groups serve", || (send(&hosts[0], "GET", "/health/ready", "").status == 200).then_some(()));
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    for group in ["7", "8", "7"] {
+        expect_success_on(&hosts[0], &["--group", group, "backup", &dir.path().to_string_lossy(), "--keep", "1"]);
+    }
+    let files = std::fs::read_dir(&dir).expect("a directory").flatten();
+    let mut names: Vec<_> = files.map(|file| file.file_name().to_string_lossy().into_owned()).collect();
+    names.sort();
+    let series: Vec<_> = names.iter().filter_map(|name| Some(name.rsplit_once('-')?.0)).collect();
+    assert_eq!(series, ["raft.group-7", "raft.group-8"]);
+}
+
+#[test]
 fn tools_speak_for_the_whole_host() {
     let runtime = tokio::runtime::Runtime::new().expect("a runtime");
     let (hosts, members) = runtime.block_on(start());
