@@ -149,7 +149,8 @@ impl<S: StateMachine> Session<S> {
     /// of the handle, it is sent again as often as necessary.
     ///
     /// # Errors
-    /// The errors of [`RaftHandle::write`]. The outcome is unknown only if the deadline passes or this node stops.
+    /// The errors of [`RaftHandle::write`]. The outcome is unknown only if the deadline passes, this node stops, or a
+    /// retry is refused after an attempt that may have been applied.
     /// [`WriteError::SessionExpired`] if the cluster has forgotten the session.
     pub fn write(&self, command: S::Command) -> SessionWrite<S> {
         self.client.write(self.raft.queue(), self.raft.timeout(), command)

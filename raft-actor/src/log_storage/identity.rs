@@ -21,7 +21,7 @@ pub struct Identity {
     /// Distinguishes this cluster from others that were founded under the same name. Zero for a joining node that does
     /// not know the value yet.
     pub incarnation: ClusterIncarnationId,
-    /// The random id of this data directory. It never changes, so peers can distinguish a restart from a wiped disk,
+    /// The random id of this data directory. A restart keeps it, so peers can tell a restart from a wiped disk,
     /// which gets a new id.
     pub directory: DirectoryId,
     /// Whether every other founder of the cluster has durably recorded `directory`. Until then the node does not vote.

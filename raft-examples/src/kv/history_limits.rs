@@ -67,9 +67,10 @@ impl HistoryOptions {
 
     async fn write(self, raft: &RaftHandle<Store>) -> Result<(), String> {
         let Ok(Ok(())) = tokio::time::timeout(WARN_AFTER, raft.wait_for_version(HISTORY_VERSION)).await else {
-            return Err(
-                "they need all members to run, each with a build that has them and without --commands-version".into()
-            );
+            return Err(format!(
+                "they need all members to run, each with a build that has them and with no \
+                 --commands-version below {HISTORY_VERSION}"
+            ));
         };
         let answer = raft.read(Query::HistoryLimits).await.map_err(|error| error.to_string())?;
         let Answer::HistoryLimits(present) = answer else { return Err("the limits cannot be read".into()) };

@@ -132,14 +132,15 @@ fn no_static_variables_exist() {
             &["static mut", "thread_local!", "lazy_static!", "OnceLock", "LazyLock"],
         ));
         for source in sources(folder).iter().filter(|source| !source.is_test()) {
-            let items = source.product_code().filter(|(_, line)| {
-                let line = line.trim_start().trim_start_matches("pub(crate) ").trim_start_matches("pub ");
-                line.starts_with("static ")
-            });
+            let items = source
+                .product_code()
+                .filter(|(_, line)| line.split_whitespace().find(|word| !word.starts_with("pub")) == Some("static"));
             found.extend(items.map(|(number, line)| format!("{}:{number}: {}", source.path, line.trim())));
         }
     }
     found.retain(|place| !THREAD_LOCAL_FILES.iter().any(|file| place.starts_with(file)));
+    // A constant block of bytes is no state.
+    found.retain(|place| !place.contains("static ZEROS: [u8;"));
     // A program chooses its allocator with a static.
     found.retain(|place| !(place.contains("/src/bin/") && place.contains("static ALLOCATOR:")));
     assert_none(found, "hosts, clusters and tests run in one process, so there must be no global state");

@@ -28,7 +28,7 @@
 //! | `salvage`, `salvaged_group` | reading what is left of a log, whatever is damaged |
 //! | `rewrite` | a new log from what is left |
 //! | `recycle` | moving entries and recycling segments |
-//! | `space_level` | space in reserve for a full disk |
+//! | `space_reserve` | space in reserve for a full disk |
 //! | `release_space` | giving space back to a disk that is short of it |
 //! | `reader` | reading entries while the writer continues |
 
