@@ -70,14 +70,15 @@ impl Checker {
         let kept = known.written.retain_log_ending_at(before);
         ensure!("log_matching", node, kept.is_some(), "the recovered log of n{node} has {before}, which nobody wrote");
         let kept = kept.unwrap_or_default();
-        let had = self.members.get(&node).map(|member| member.durable.log.last()).unwrap_or_default();
+        let member = self.members.get(&node);
+        let had = member.map(|member| member.durable.log.last()).unwrap_or_default();
         // The recovered log may hold more than was durable. If the process ended while it installed a snapshot, the log
         // may also continue from that snapshot.
         let has_all = had == LogPosition::ZERO || kept.contains(&had) || before == disk.snapshot();
         ensure!(
             "recovery_keeps_the_log",
             node,
-            is_damaged || has_all,
+            is_damaged || has_all || member.is_some_and(|member| member.has_replaced_suffix(&kept)),
             "the disk of n{node} had a log through {had}, and the recovered one ends with {before}"
         );
         known.written.record_stored_entry(node, &entry, 0, before)?;
@@ -173,6 +174,16 @@ impl Checker {
         *promises = Default::default();
         forgetful.clear();
         quiescent_at.clear();
+    }
+}
+
+impl MemberRecord {
+    /// Returns whether `log` is the durable log after an unconfirmed write has replaced its end with a leader's entries.
+    /// Such a write may survive a crash. It replaces nothing committed, which was checked when it was ordered.
+    fn has_replaced_suffix(&self, log: &BTreeSet<LogPosition>) -> bool {
+        let durable = &self.durable.log;
+        let first_new = log.iter().find(|entry| entry.index > durable.base().index && !durable.contains(**entry));
+        first_new.is_some_and(|entry| self.writes.iter().any(|write| write.removes_from == Some(entry.index)))
     }
 }
 

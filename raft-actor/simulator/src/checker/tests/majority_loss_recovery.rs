@@ -97,6 +97,32 @@ fn recovery_keeps_all_of_an_intact_log() {
     assert_violation(world.checker.begin_new_history(node(1), &disk, false), "recovery_keeps_the_log");
 }
 
+#[test]
+fn recovered_log_may_end_with_an_unconfirmed_replacement() {
+    let recover = |missing_entries: u64| {
+        let mut world = ModelCluster::of(5);
+        world.elect(1);
+        world.tick(1);
+        world.cut = vec![node(3), node(4), node(5)];
+        world.write(1, &["never", "committed"]);
+        world.crash(1, usize::MAX, 0).unwrap();
+        world.cut.clear();
+        world.held.push(node(2));
+        world.elect(3);
+        (2..=5).for_each(|n| world.checker.crashed(node(n)));
+        let mut disk = world.server(2).written.clone();
+        assert_eq!((world.disk(2).last(), disk.last()), (at(4, 2), at(3, 3)));
+        let kept = 3 - missing_entries;
+        disk.truncate(LogIndex::new(kept));
+        let alone = Configuration::of_voters([(node(2), "n2".to_owned())]);
+        disk.entries.push(Entry { position: at(kept + 1, TERM), payload: Payload::Configuration(Box::new(alone)) });
+        world.checker.begin_new_history(node(2), &disk, false)
+    };
+    recover(0).unwrap();
+    assert_violation(recover(1), "recovery_keeps_the_log");
+    assert_violation(recover(2), "recovery_keeps_the_log");
+}
+
 /// Only the recovery commits the last command, so no state machine has come to it before.
 #[test]
 fn recovered_machine_may_skip_last_command_only_if_it_is_a_repetition() {
