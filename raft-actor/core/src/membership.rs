@@ -188,12 +188,16 @@ pub(crate) fn promote_future_voters(
     if changes_majorities && !voters.difference(&current.voters).all(|id| is_ready(*id)) {
         return None;
     }
+    // Outgoing voters count until the joint configuration ends, and a new voter may never have met them. So record their
+    // disks too. Do not wait for a disk that is unknown, because a dead voter must be replaceable.
+    let mut outgoing = current.clone();
+    directories.record(&mut outgoing);
     let mut next = Configuration {
         voters: voters.clone(),
         voters_outgoing: if changes_majorities { current.voters.clone() } else { BTreeSet::new() },
         learners: learners.clone(),
         addresses: current.addresses.clone(),
-        directories: current.directories.clone(),
+        directories: outgoing.directories,
         wish: None,
         lease_reads: current.lease_reads,
     };

@@ -232,6 +232,20 @@ fn promotion_waits_until_all_voter_disks_are_known() {
     assert_eq!(voters(&cluster, 4), [1, 2, 4].map(node));
 }
 
+/// The vote of n3 counts until the joint configuration ends, and n4 may never have met the disk that has this vote.
+#[test]
+fn joint_configuration_records_disks_of_outgoing_voters() {
+    let mut cluster = ClusterSetup::of(3).joining(4).disks().start_led_by_1();
+    cluster.run(200);
+    cluster.change_membership(1, &[1, 2, 4], &[]);
+    while !cluster.status(1).configuration.is_joint() {
+        cluster.deliver_round();
+    }
+    assert_eq!(recorded_disks(&cluster, 1), [(1, 10), (2, 20), (3, 30), (4, 40)]);
+    cluster.run(500);
+    assert_eq!(recorded_disks(&cluster, 4), [(1, 10), (2, 20), (4, 40)]);
+}
+
 #[test]
 fn snapshot_carries_recorded_disks() {
     let mut cluster = ClusterSetup::of(3)
