@@ -178,6 +178,7 @@ pub(crate) fn begin_change(
 
 /// Returns the next configuration if `current` waits for future voters and all of them have caught up. A server gets a
 /// vote only in a configuration that records the disks of all voters; see `disk_bindings`.
+#[cold]
 pub(crate) fn promote_future_voters(
     current: &Configuration,
     directories: &DiskBindings,
