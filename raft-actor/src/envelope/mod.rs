@@ -2,20 +2,24 @@
 //!
 //! An [`Envelope`] names the sender, the receiver and the group of a message. Its [`Body`] is a message of the
 //! consensus core, client requests that a follower forwards to the leader, a chunk of a snapshot, or the reply to one
-//! of these. Programs match all variants of `Body`, so members send their other messages within these, and decode them into
-//! the private enum `PeerMessage`.
+//! of these. Programs match all variants of `Body`, so all other messages travel in one [`ForwardReply`] with a reserved id,
+//! the *carrier*. A transport passes it like any other reply.
 
 use bytes::Bytes;
 use raft_actor_core::{GroupId, Message, NodeId, Term};
 use serde::{Deserialize, Serialize};
 
+mod carrier;
 pub mod codec;
 mod keep_alive;
 mod peer_message;
+mod released_forms;
 mod snapshot;
 
+pub(crate) use carrier::{Carried, CarrierReaders, MemberDigest, PeerAnswer, PeerQuestion, SpeedReport};
 pub use keep_alive::Pulse;
-pub(crate) use peer_message::{ID_COUNTER_BITS, MemberDigest, PeerAnswer, PeerMessage, PeerQuestion, SpeedReport};
+pub(crate) use peer_message::PeerMessage;
+pub(crate) use released_forms::ID_COUNTER_BITS;
 pub use snapshot::{SnapshotChunk, SnapshotId, SnapshotOutcome, SnapshotReply};
 
 /// A message on its way from one host to another.

@@ -401,7 +401,7 @@ impl AdmissionGate {
             .take(FoundingWithPeers::DIRECTORIES_MAX)
             .collect();
         let ancestry = Some(FoundingWithPeers { founding, peers });
-        MembershipClaims { configured, incarnation, joining, ancestry, labels: BTreeMap::new(), program: None }
+        MembershipClaims { configured, incarnation, joining, ancestry, carrier: true, ..MembershipClaims::default() }
     }
 
     /// Returns what a group has to know of a host that has connected with this directory.

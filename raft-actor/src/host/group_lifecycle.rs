@@ -232,6 +232,7 @@ impl HostActor {
                 address: node,
                 observer: resources.observer.clone(),
                 streams,
+                carrier_readers: Arc::clone(&inbound.carrier_readers),
                 machine,
                 handles,
                 log_counters: Arc::clone(&resources.log.counters),

@@ -17,7 +17,7 @@ use super::joining_hosts::{ForgetJoiner, JoiningHosts};
 use super::keep_alive::{PulseReceived, ReportLossAt};
 use super::operator_labels::KnownLabels;
 use crate::clock::Clock;
-use crate::envelope::{Body, Envelope, ForwardError, PeerMessage};
+use crate::envelope::{Body, CarrierReaders, Envelope, ForwardError, PeerMessage};
 use crate::handle::{JoiningNode, StopReason};
 use crate::node::{MemberAddress, PeerExited, PeerMessageReceived, PeerMoved, RemoteClientRequest};
 use crate::registry::Registry;
@@ -89,6 +89,7 @@ pub(crate) struct HostInbound {
     pub(super) joining_hosts: JoiningHosts,
     pub(super) conflicts: Arc<ClusterConflicts>,
     labels: KnownLabels,
+    pub(super) carrier_readers: Arc<CarrierReaders>,
     group_table: Arc<GroupTable>,
     /// Limits log messages about other hosts that this one refuses.
     refusing: RefusalLogThrottles,
@@ -163,6 +164,7 @@ impl HostInbound {
             joining_hosts,
             conflicts,
             labels,
+            carrier_readers: Arc::default(),
             group_table,
             refusing,
             refused,
@@ -274,6 +276,7 @@ impl HostInbound {
         let credentials = presented.unwrap_or(&none);
         self.conflicts.record_verdict(hello, credentials, &verdict, || (self.gate.hello(), self.gate.credentials()));
         if verdict.is_ok() {
+            self.carrier_readers.record(hello.node, credentials.carrier, || self.gate.others());
             self.labels.record(hello.node, credentials, || self.gate.others());
             for (group, node) in self.groups.entries() {
                 node.do_send(self.gate.peer_info(group, hello.node, hello.directory));
@@ -339,7 +342,7 @@ impl Inbound for HostInbound {
             return extension.receive(from, group, envelope.body, credit);
         }
         let Some(message) = PeerMessage::decode(envelope.body) else {
-            return tracing::debug!(%group, %from, "dropped a malformed notice");
+            return tracing::debug!(%group, %from, "dropped a message that is malformed or unknown");
         };
         if self.groups.with(&group, |member| member.do_send(PeerMessageReceived { from, message, credit })).is_none() {
             tracing::debug!(%group, %from, "message for an unknown group");

@@ -16,7 +16,7 @@ use std::time::Duration;
 use raft_actor_core::{Input, LogIndex, NodeId, PeerState, PeerStatus, Term, Time};
 
 use super::context::PartContext;
-use crate::envelope::PeerMessage;
+use crate::envelope::Carried;
 
 /// A group counts as busy for this long after a commit.
 const BUSY_FOR: Duration = Duration::from_millis(2);
@@ -107,7 +107,7 @@ impl NoticeRequests {
             && let Some(leader) = cx.raft.leader().filter(|_| !cx.is_leader() && !cx.raft.is_quiescent())
         {
             (self.ask_at, self.asked) = (cx.now.after(ASK_INTERVAL), (commit, arrived));
-            cx.send(leader, PeerMessage::HasWaiters);
+            cx.send(leader, Carried::HasWaiters);
         }
     }
 }
@@ -115,7 +115,7 @@ impl NoticeRequests {
 /// Sends this leader's commit index to the peers for which `needs_it` holds.
 fn send_notice(cx: &PartContext<'_>, needs_it: impl Fn(NodeId, &PeerStatus) -> bool) {
     for (peer, _) in cx.raft.peers().filter(|(peer, status)| needs_it(*peer, status)) {
-        cx.send(peer, PeerMessage::CommitNotice { term: cx.raft.term(), through: cx.raft.commit() });
+        cx.send(peer, Carried::CommitNotice(cx.raft.term(), cx.raft.commit()));
     }
 }
 

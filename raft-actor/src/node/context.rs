@@ -189,8 +189,9 @@ impl PartContext<'_> {
     }
 
     /// Sends a message to another member. Returns false if the message certainly does not arrive.
-    pub(super) fn send(&self, to: NodeId, message: PeerMessage) -> bool {
-        self.send_body(to, message.is_urgent(), message.encode())
+    pub(super) fn send(&self, to: NodeId, message: impl Into<PeerMessage>) -> bool {
+        let message = message.into();
+        self.send_body(to, message.is_urgent(), message.encode(|| self.links.carrier_readers.contains(to)))
     }
 
     /// Like [`send`](Self::send), for a message that needs no encoding. An urgent one passes the data that waits for the link.

@@ -10,6 +10,7 @@ use raft_actor_core::{AutopilotRules, LogIndex, NodeId, Raft, Term, Time};
 
 use super::{GroupStopped, MemberAddress, MembersChanged};
 use crate::callers::Failure;
+use crate::envelope::CarrierReaders;
 use crate::events::EventPublisher;
 use crate::handle::{ClientQueue, JoiningNode, NodeStopped, StatusWriter, StopReason, Subscriptions};
 use crate::latency::Histogram;
@@ -63,6 +64,7 @@ pub(crate) struct MemberLinks {
     pub(crate) observer: Option<Arc<dyn Observer>>,
     /// The transport, the log and the snapshots, which the member shares with its replication streams.
     pub(crate) streams: StreamContext,
+    pub(crate) carrier_readers: Arc<CarrierReaders>,
     pub(crate) machine: MachineAddresses,
     pub(crate) handles: HandleChannels,
     pub(crate) log_counters: Arc<LogCounters>,

@@ -14,7 +14,7 @@ use tokio::sync::oneshot;
 use super::context::PartContext;
 use super::parts::{Part, RoleChange};
 use super::{MemberSetup, MembersChanged, status};
-use crate::envelope::{ID_COUNTER_BITS, MemberDigest, PeerMessage, PeerQuestion};
+use crate::envelope::{Carried, ID_COUNTER_BITS, MemberDigest, PeerQuestion};
 use crate::handle::{ReadError, StateCheck, StateCheckError};
 use crate::latency::Histogram;
 use crate::state_machine::{RecentDigests, command};
@@ -110,7 +110,7 @@ impl StateChecks {
                     (*digest, check.heard_at) = (self.own_digest(cx, id), cx.now);
                     self.due_at = self.due_at.max(cx.now.after(age * PAUSE_FACTOR));
                 } else {
-                    cx.send(member, PeerMessage::Question { id, question, timeout });
+                    cx.send(member, Carried::Question { id, question, timeout });
                 }
             }
         }

@@ -31,7 +31,7 @@ use super::context::{Order, PartContext};
 use super::parts::RoleChange;
 use super::requests::proposals::{self, OwnEntry};
 use super::status::StatusPublisher;
-use crate::envelope::{PeerAnswer, PeerMessage, PeerQuestion};
+use crate::envelope::{Carried, PeerAnswer, PeerQuestion};
 use crate::state_machine::{Applied, REVISION, Versions};
 
 /// How long the leader waits before it asks a member again that has not answered.
@@ -264,7 +264,7 @@ impl CommandVersions {
         let question = PeerQuestion::Version;
         let id = question.id(cx.shared.ids.next_id());
         if cx.raft.log().configuration().is_member(member)
-            && cx.send(member, PeerMessage::Question { id, question, timeout: ASK_AGAIN_AFTER })
+            && cx.send(member, Carried::Question { id, question, timeout: ASK_AGAIN_AFTER })
         {
             self.others.insert(member, PeerVersion::Asked { id, at: cx.now });
         }

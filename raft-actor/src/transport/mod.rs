@@ -275,6 +275,9 @@ pub struct MembershipClaims {
     /// The founding of the host's cluster. Commit f00ddb2 and earlier builds send none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) ancestry: Option<FoundingWithPeers>,
+    /// Whether the host reads the carrier of messages. 0.1.2 and earlier releases do not.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) carrier: bool,
 }
 
 impl MembershipClaims {

@@ -180,8 +180,8 @@ fn lost_reply_fails_no_retryable_request() {
         let lose_one_answer = |sim: &mut Script| {
             let lost = Cell::new(false);
             sim.intercept(move |sent| {
-                // The highest ids are those of commit notices and clock readings.
-                let is_answer = matches!(&sent.body, Body::ForwardReply(reply) if reply.id < u64::MAX - 2);
+                // The highest ids are those of the carrier and of notices.
+                let is_answer = matches!(&sent.body, Body::ForwardReply(reply) if reply.id < u64::MAX - 5);
                 if is_answer && sent.to == 2.into() && !lost.replace(true) {
                     InterceptAction::Lost
                 } else {

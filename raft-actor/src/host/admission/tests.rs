@@ -16,6 +16,7 @@ const NOTHING: MembershipClaims = MembershipClaims {
     labels: BTreeMap::new(),
     program: None,
     ancestry: None,
+    carrier: false,
 };
 
 impl AdmissionGate {
@@ -40,7 +41,7 @@ impl AdmissionGate {
 
     /// Returns what the credentials say about the groups.
     fn claims(&self) -> MembershipClaims {
-        MembershipClaims { ancestry: None, ..self.credentials() }
+        MembershipClaims { ancestry: None, carrier: false, ..self.credentials() }
     }
 }
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use raft_actor_core::{Input, InstallSnapshot, LocalChange, Message as RaftMessage, NodeId};
 
 use super::Member;
-use crate::envelope::{Forward, ForwardKind, PeerAnswer, PeerMessage, PeerQuestion};
+use crate::envelope::{Carried, Forward, ForwardKind, PeerAnswer, PeerMessage, PeerQuestion};
 use crate::handle::{ChangeMembership, DirectRequest, StopReason, TakeSnapshotError, TransferLeadership};
 use crate::log_storage::DiskSpaceNotice;
 use crate::node::context::Order;
@@ -134,8 +134,15 @@ impl Member {
                     self.parts.autopilot().record_snapshot_progress(from, received);
                 }
             }
+            PeerMessage::Carried(message) => self.receive_carried(from, message, turn),
+        }
+    }
+
+    fn receive_carried(&mut self, from: NodeId, message: Carried, turn: &mut Turn) {
+        let cx = context!(self, turn);
+        match message {
             // A member may repeat a question with the same id, and needs an answer each time.
-            PeerMessage::Question { id, question, timeout: _ } => {
+            Carried::Question { id, question, timeout: _ } => {
                 let answer = match question {
                     PeerQuestion::Version => self.versions.answer(),
                     PeerQuestion::Membership => removal::answer_whether_removed(cx.raft, from),
@@ -146,20 +153,20 @@ impl Member {
                     PeerQuestion::CanApply => PeerAnswer::CanApply(cx.raft.can_apply()),
                     PeerQuestion::Digest => PeerAnswer::Digest(self.parts.state_checks().own_digest(cx, id)),
                 };
-                cx.send(from, PeerMessage::Answer { id, answer });
+                cx.send(from, Carried::Answer { id, answer });
             }
-            PeerMessage::Answer { id, answer } => match answer {
+            Carried::Answer { id, answer } => match answer {
                 PeerAnswer::Version { commands, revision } => self.versions.on_answer(from, id, commands, revision),
                 PeerAnswer::Membership { removed_at } => self.parts.removal().on_answer(cx, from, id, removed_at),
                 PeerAnswer::SnapshotTurn { may_write } => self.parts.snapshots().turns().on_answer(cx, id, may_write),
                 PeerAnswer::CanApply(can_apply) => self.parts.changes().successors().on_answer(from, id, can_apply),
                 PeerAnswer::Digest(digest) => self.parts.state_checks().on_answer(from, id, digest, cx.now),
             },
-            PeerMessage::LogTime(reading) => log_time::receive_reading(cx, from, reading),
-            PeerMessage::RecordLogTime => log_time::receive_request_to_record(cx, from),
-            PeerMessage::CommitNotice { term, through } => commit_notices::receive_notice(cx, from, term, through),
-            PeerMessage::HasWaiters => self.commit_notices.record_follower_waiters(cx, from),
-            PeerMessage::Speed(report) => self.parts.speeds().on_report(cx, from, report),
+            Carried::LogTime(reading) => log_time::receive_reading(cx, from, reading),
+            Carried::RecordLogTime => log_time::receive_request_to_record(cx, from),
+            Carried::CommitNotice(term, through) => commit_notices::receive_notice(cx, from, term, through),
+            Carried::HasWaiters => self.commit_notices.record_follower_waiters(cx, from),
+            Carried::Speed(report) => self.parts.speeds().on_report(cx, from, report),
         }
     }
 

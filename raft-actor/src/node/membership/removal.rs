@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use raft_actor_core::{LogIndex, NodeId, Raft, Time};
 
-use crate::envelope::{PeerAnswer, PeerMessage, PeerQuestion};
+use crate::envelope::{Carried, PeerAnswer, PeerQuestion};
 use crate::node::context::PartContext;
 use crate::node::parts::Part;
 use crate::node::{MemberSetup, MembersChanged};
@@ -103,7 +103,7 @@ impl Part for OwnRemovalState {
         let id = question.id(cx.shared.ids.next_id());
         self.asked = Some(id);
         for member in latest.members().into_iter().filter(|member| *member != own) {
-            cx.send(member, PeerMessage::Question { id, question, timeout: ASK_EVERY });
+            cx.send(member, Carried::Question { id, question, timeout: ASK_EVERY });
         }
     }
 

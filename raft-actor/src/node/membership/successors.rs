@@ -6,7 +6,7 @@
 use litemap::LiteMap;
 use raft_actor_core::NodeId;
 
-use crate::envelope::{PeerMessage, PeerQuestion};
+use crate::envelope::{Carried, PeerQuestion};
 use crate::node::context::PartContext;
 
 /// The latest question of this leader, and the answers so far.
@@ -23,7 +23,7 @@ impl Successors {
         let id = question.id(cx.shared.ids.next_id());
         *self = Self { asked: Some(id), can_apply: LiteMap::new() };
         for &voter in cx.raft.log().configuration().voters.iter().filter(|voter| **voter != cx.node()) {
-            cx.send(voter, PeerMessage::Question { id, question, timeout });
+            cx.send(voter, Carried::Question { id, question, timeout });
         }
     }
 

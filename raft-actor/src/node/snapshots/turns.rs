@@ -13,7 +13,7 @@ use std::time::Duration;
 use litemap::LiteMap;
 use raft_actor_core::{NodeId, Time};
 
-use crate::envelope::{PeerMessage, PeerQuestion};
+use crate::envelope::{Carried, PeerQuestion};
 use crate::node::context::PartContext;
 use crate::state_machine::TakeSnapshot;
 
@@ -105,7 +105,7 @@ impl SnapshotTurns {
             let may_write = self.may_write(cx, leader, question);
             self.on_answer(cx, id, Some(may_write));
         } else {
-            cx.send(leader, PeerMessage::Question { id, question, timeout });
+            cx.send(leader, Carried::Question { id, question, timeout });
         }
     }
 

@@ -13,7 +13,7 @@ use super::context::{Order, PartContext};
 use super::membership::leader_spread;
 use super::parts::{Part, RoleChange};
 use super::{MemberSetup, MembersChanged};
-use crate::envelope::{PeerMessage, SpeedReport};
+use crate::envelope::{Carried, SpeedReport};
 use crate::handle::{SlowPart, Slowness};
 
 mod own;
@@ -187,7 +187,7 @@ impl Speeds {
         let report = self.own_report(cx.now);
         self.reported = (report.delay(), cx.now);
         for &voter in cx.raft.log().configuration().voters.iter().filter(|voter| **voter != cx.node()) {
-            cx.send(voter, PeerMessage::Speed(report));
+            cx.send(voter, Carried::Speed(report));
         }
     }
 

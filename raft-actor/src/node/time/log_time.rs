@@ -8,7 +8,7 @@ use raft_actor_core::{
 };
 
 use crate::clock::millis;
-use crate::envelope::PeerMessage;
+use crate::envelope::Carried;
 use crate::node::MemberSetup;
 use crate::node::context::{Order, PartContext};
 use crate::node::requests::proposals::{self, OwnEntry};
@@ -192,7 +192,7 @@ pub(in crate::node) fn send_reading_if_needed(cx: &mut PartContext<'_>, to: Node
     // The first test is false in a busy group. It saves the lookup, which would wait for memory.
     if time.clock.reading_for(message, None, cx.now).is_some()
         && let Some(reading) = time.clock.reading_for(message, time.readings_sent.get(&to).copied(), cx.now)
-        && cx.send(to, PeerMessage::LogTime(reading))
+        && cx.send(to, Carried::LogTime(reading))
     {
         cx.shared.log_time.readings_sent.insert(to, cx.now);
     }
@@ -223,7 +223,7 @@ pub(in crate::node) fn record_before_shutdown(cx: &mut PartContext<'_>) {
     if cx.is_leader() {
         cx.shared.log_time.is_record_requested = true;
         record_if_due(cx);
-    } else if cx.shared.log_time.alarm_ms.is_some() && cx.send(leader, PeerMessage::RecordLogTime) {
+    } else if cx.shared.log_time.alarm_ms.is_some() && cx.send(leader, Carried::RecordLogTime) {
         let until = cx.now.after(cx.raft.settings().heartbeat());
         cx.shared.log_time.awaited_record = (cx.raft.log().last().index.next(), until);
     }

@@ -1,0 +1,269 @@
+//! The forms in which 0.1.2 and earlier releases send the messages that now travel in the [carrier](super::carrier).
+//!
+//! A host sends them only to peers that have not announced the carrier. No form is ever added or changed.
+//!
+//! | message | travels as |
+//! |---|---|
+//! | a question | a request for the read index with a text, where real requests have no content |
+//! | an answer | the reply to that request. Its id is the asker's choice, and names the question |
+//! | a notice, which needs no answer | a reply with an id that no request has |
+//!
+//! Numbers are little-endian. A build that does not know a question answers with a read index, or that it does not lead.
+
+use std::time::Duration;
+
+use bytes::{Buf, Bytes};
+use raft_actor_core::{ClockReading, LogIndex, Term};
+
+use super::{
+    Body, Carried, Forward, ForwardKind, ForwardReply, MemberDigest, PeerAnswer, PeerMessage, PeerQuestion, SpeedReport,
+};
+use crate::clock::millis;
+
+/// The id of a reading of the log time. Without a reading, the reply asks the leader to record the time.
+const LOG_TIME_ID: u64 = u64::MAX;
+const COMMIT_NOTICE_ID: u64 = u64::MAX - 1;
+const HAS_WAITERS_ID: u64 = u64::MAX - 2;
+/// The id in between is that of notices to clients.
+const SPEED_ID: u64 = u64::MAX - 4;
+
+/// Number of the low bits of an id, in which a member counts its requests and questions. The bits above them are 0 for a
+/// request. For a question, they say which kind of answer the asker expects.
+pub(crate) const ID_COUNTER_BITS: u32 = 60;
+const VERSION_ANSWER: u64 = 1;
+const MEMBERSHIP_ANSWER: u64 = 2;
+const SNAPSHOT_TURN_ANSWER: u64 = 3;
+const CAN_APPLY_ANSWER: u64 = 4;
+const DIGEST_ANSWER: u64 = 5;
+
+/// The first byte of the answer to a removed member. The index of the configuration without that member follows.
+const REMOVED: u8 = 1;
+
+impl PeerQuestion {
+    const ALL: [Self; 6] =
+        [Self::Version, Self::Membership, Self::SnapshotTurn, Self::KeepSnapshotTurn, Self::CanApply, Self::Digest];
+
+    /// Returns an id for this question. `counter` has to fit into [`ID_COUNTER_BITS`].
+    pub(crate) fn id(self, counter: u64) -> u64 {
+        let kind = match self {
+            Self::Version => VERSION_ANSWER,
+            Self::Membership => MEMBERSHIP_ANSWER,
+            Self::SnapshotTurn | Self::KeepSnapshotTurn => SNAPSHOT_TURN_ANSWER,
+            Self::CanApply => CAN_APPLY_ANSWER,
+            Self::Digest => DIGEST_ANSWER,
+        };
+        kind << ID_COUNTER_BITS | counter
+    }
+
+    fn text(self) -> &'static [u8] {
+        match self {
+            Self::Version => b"version",
+            Self::Membership => b"member",
+            Self::SnapshotTurn => b"turn",
+            Self::KeepSnapshotTurn => b"keep turn",
+            Self::CanApply => b"can apply",
+            Self::Digest => b"digest",
+        }
+    }
+
+    fn decode(forward: &Forward) -> Option<Self> {
+        let (ForwardKind::ReadIndex, [request]) = (forward.kind, &forward.requests[..]) else { return None };
+        Self::ALL.into_iter().find(|question| question.text() == request)
+    }
+}
+
+impl PeerAnswer {
+    fn encode(self) -> Vec<Vec<u8>> {
+        match self {
+            // Builds that know no revisions read only the first outcome, and require it to have four bytes.
+            Self::Version { commands, revision } => [commands, revision].map(|n| n.to_le_bytes().to_vec()).into(),
+            Self::Membership { removed_at: None } | Self::SnapshotTurn { may_write: None } => vec![Vec::new()],
+            Self::Membership { removed_at: Some(index) } => vec![[&[REMOVED][..], &index.get().to_le_bytes()].concat()],
+            Self::SnapshotTurn { may_write: Some(may_write) } => vec![vec![may_write.into()]],
+            Self::CanApply(can_apply) => vec![if can_apply { b"yes".to_vec() } else { b"no".to_vec() }],
+            Self::Digest(MemberDigest::Pending) => vec![b"pending".to_vec()],
+            Self::Digest(MemberDigest::Missing) => vec![Vec::new()],
+            Self::Digest(MemberDigest::Ready { build, hash }) => vec![[build, hash].map(u64::to_le_bytes).concat()],
+        }
+    }
+
+    /// Returns `None` if the id of the reply belongs to no question.
+    fn decode(reply: &ForwardReply) -> Option<Self> {
+        let number = |at| outcome(reply, at).and_then(|bytes| bytes.try_into().ok()).map_or(0, u32::from_le_bytes);
+        Some(match (reply.id >> ID_COUNTER_BITS, outcome(reply, 0)) {
+            (VERSION_ANSWER, _) => Self::Version { commands: number(0), revision: number(1) },
+            (MEMBERSHIP_ANSWER, Some([REMOVED, index @ ..])) => {
+                Self::Membership { removed_at: index.try_into().ok().map(u64::from_le_bytes).map(LogIndex::new) }
+            }
+            (MEMBERSHIP_ANSWER, _) => Self::Membership { removed_at: None },
+            (SNAPSHOT_TURN_ANSWER, Some(&[answer])) => Self::SnapshotTurn { may_write: Some(answer != 0) },
+            (SNAPSHOT_TURN_ANSWER, _) => Self::SnapshotTurn { may_write: None },
+            (CAN_APPLY_ANSWER, answer) => Self::CanApply(answer != Some(b"no")),
+            (DIGEST_ANSWER, Some(b"pending")) => Self::Digest(MemberDigest::Pending),
+            (DIGEST_ANSWER, Some(mut bytes)) if bytes.len() == 16 => {
+                Self::Digest(MemberDigest::Ready { build: bytes.get_u64_le(), hash: bytes.get_u64_le() })
+            }
+            (DIGEST_ANSWER, _) => Self::Digest(MemberDigest::Missing),
+            _ => return None,
+        })
+    }
+}
+
+/// Returns the message that a request stands for, which is usually the request itself.
+pub(super) fn decode_forward(forward: Forward) -> PeerMessage {
+    let Some(question) = PeerQuestion::decode(&forward) else { return PeerMessage::Forward(forward) };
+    Carried::Question { id: forward.id, question, timeout: Duration::from_millis(forward.timeout_ms.into()) }.into()
+}
+
+/// Returns the message that a reply stands for, which is usually the reply itself. Returns `None` for a malformed notice.
+pub(super) fn decode_reply(reply: ForwardReply) -> Option<PeerMessage> {
+    let two_numbers = || outcome(&reply, 0)?.get(..16).map(|mut bytes| (bytes.get_u64_le(), bytes.get_u64_le()));
+    Some(PeerMessage::Carried(match reply.id {
+        LOG_TIME_ID if reply.outcomes.is_empty() => Carried::RecordLogTime,
+        LOG_TIME_ID => {
+            let (time_ms, index) = two_numbers()?;
+            Carried::LogTime(ClockReading { time: Duration::from_millis(time_ms), valid_through: LogIndex::new(index) })
+        }
+        COMMIT_NOTICE_ID => {
+            let (term, index) = two_numbers()?;
+            Carried::CommitNotice(Term::new(term), LogIndex::new(index))
+        }
+        HAS_WAITERS_ID => Carried::HasWaiters,
+        SPEED_ID => {
+            let mut bytes = outcome(&reply, 0)?.get(..12)?;
+            let [disk, machine, declines_for] = [(); 3].map(|()| Duration::from_millis(bytes.get_u32_le().into()));
+            Carried::Speed(SpeedReport { disk, machine, declines_for })
+        }
+        id => match PeerAnswer::decode(&reply) {
+            Some(answer) => Carried::Answer { id, answer },
+            None => return Some(PeerMessage::ForwardReply(reply)),
+        },
+    }))
+}
+
+/// Encodes a message for a peer that has not announced the carrier.
+pub(super) fn encode(message: Carried) -> Body {
+    let reply = |id, outcomes: Vec<Vec<u8>>| {
+        let outcomes = outcomes.into_iter().map(|outcome| Ok(outcome.into())).collect();
+        Body::ForwardReply(ForwardReply { id, first: 0, outcomes })
+    };
+    let two_numbers = |numbers: [u64; 2]| vec![numbers.map(u64::to_le_bytes).concat()];
+    match message {
+        Carried::Question { id, question, timeout } => {
+            let timeout_ms = u32::try_from(timeout.as_millis()).unwrap_or(u32::MAX);
+            let requests = vec![Bytes::from_static(question.text())];
+            Body::Forward(Forward { id, timeout_ms, kind: ForwardKind::ReadIndex, term: None, requests })
+        }
+        Carried::Answer { id, answer } => reply(id, answer.encode()),
+        Carried::LogTime(reading) => {
+            reply(LOG_TIME_ID, two_numbers([millis(reading.time), reading.valid_through.get()]))
+        }
+        Carried::RecordLogTime => reply(LOG_TIME_ID, Vec::new()),
+        Carried::CommitNotice(term, through) => reply(COMMIT_NOTICE_ID, two_numbers([term.get(), through.get()])),
+        Carried::HasWaiters => reply(HAS_WAITERS_ID, Vec::new()),
+        Carried::Speed(SpeedReport { disk, machine, declines_for }) => {
+            let encode = |time: Duration| u32::try_from(time.as_millis()).unwrap_or(u32::MAX).to_le_bytes();
+            reply(SPEED_ID, vec![[disk, machine, declines_for].map(encode).concat()])
+        }
+        // A later message has no released form. The peer reads it if it can, and ignores it otherwise.
+        #[allow(unreachable_patterns, reason = "a new message needs no change in this file")]
+        later => later.encode(),
+    }
+}
+
+/// Returns the outcome at this position of a reply, unless it is missing or an error.
+fn outcome(reply: &ForwardReply, at: usize) -> Option<&[u8]> {
+    reply.outcomes.get(at)?.as_deref().ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::envelope::ForwardError;
+
+    fn reply(id: u64, outcomes: &[&[u8]]) -> Body {
+        let outcomes = outcomes.iter().map(|outcome| Ok(Bytes::copy_from_slice(outcome))).collect();
+        Body::ForwardReply(ForwardReply { id, first: 0, outcomes })
+    }
+
+    fn answer(question: PeerQuestion, answer: PeerAnswer, outcomes: &[&[u8]]) -> (Carried, Body) {
+        let id = question.id(7);
+        (Carried::Answer { id, answer }, reply(id, outcomes))
+    }
+
+    #[test]
+    fn messages_have_their_released_bytes() {
+        let five_and_nine: &[u8] = &[5, 0, 0, 0, 0, 0, 0, 0, 9, 0, 0, 0, 0, 0, 0, 0];
+        let reading = ClockReading { time: Duration::from_millis(5), valid_through: LogIndex::new(9) };
+        let notice = Carried::CommitNotice(Term::new(5), LogIndex::new(9));
+        let removed = PeerAnswer::Membership { removed_at: Some(LogIndex::new(7)) };
+        let version = PeerAnswer::Version { commands: 3, revision: 1 };
+        let [disk, machine, declines_for] = [5, 0, 9].map(Duration::from_millis);
+        let mut forms = vec![
+            (Carried::Speed(SpeedReport { disk, machine, declines_for }), reply(u64::MAX - 4, &[&five_and_nine[..12]])),
+            (Carried::LogTime(reading), reply(u64::MAX, &[five_and_nine])),
+            (Carried::RecordLogTime, reply(u64::MAX, &[])),
+            (notice, reply(u64::MAX - 1, &[five_and_nine])),
+            (Carried::HasWaiters, reply(u64::MAX - 2, &[])),
+            answer(PeerQuestion::Version, version, &[&[3, 0, 0, 0], &[1, 0, 0, 0]]),
+            answer(PeerQuestion::Membership, removed, &[&[1, 7, 0, 0, 0, 0, 0, 0, 0]]),
+            answer(PeerQuestion::Membership, PeerAnswer::Membership { removed_at: None }, &[&[]]),
+            answer(PeerQuestion::SnapshotTurn, PeerAnswer::SnapshotTurn { may_write: Some(false) }, &[&[0]]),
+            answer(PeerQuestion::KeepSnapshotTurn, PeerAnswer::SnapshotTurn { may_write: Some(true) }, &[&[1]]),
+            answer(PeerQuestion::CanApply, PeerAnswer::CanApply(true), &[b"yes"]),
+            answer(PeerQuestion::CanApply, PeerAnswer::CanApply(false), &[b"no"]),
+        ];
+        for (question, text) in
+            PeerQuestion::ALL.into_iter().zip(["version", "member", "turn", "keep turn", "can apply"])
+        {
+            let requests = vec![Bytes::from(text)];
+            let forward = Forward { id: 7, timeout_ms: 1_000, kind: ForwardKind::ReadIndex, term: None, requests };
+            let write = Forward { kind: ForwardKind::Write, ..forward.clone() };
+            forms
+                .push((Carried::Question { id: 7, question, timeout: Duration::from_secs(1) }, Body::Forward(forward)));
+            assert_eq!(PeerMessage::decode(Body::Forward(write.clone())), Some(PeerMessage::Forward(write)));
+        }
+        for (message, body) in forms {
+            assert_eq!(PeerMessage::from(message.clone()).encode(|| false), body);
+            assert_eq!(PeerMessage::decode(body), Some(message.into()));
+        }
+    }
+
+    /// Such a build answers that it does not lead, or takes the question for a request for the read index.
+    #[test]
+    fn build_that_knows_no_question_gives_harmless_answer() {
+        for (question, answer) in [
+            (PeerQuestion::Version, PeerAnswer::Version { commands: 0, revision: 0 }),
+            (PeerQuestion::Membership, PeerAnswer::Membership { removed_at: None }),
+            (PeerQuestion::SnapshotTurn, PeerAnswer::SnapshotTurn { may_write: None }),
+            (PeerQuestion::CanApply, PeerAnswer::CanApply(true)),
+        ] {
+            let id = question.id(7);
+            for outcome in [Err(ForwardError::NotLeader { leader: None }), Ok(Bytes::from_static(&[1; 16]))] {
+                let body = Body::ForwardReply(ForwardReply { id, first: 0, outcomes: vec![outcome] });
+                assert_eq!(PeerMessage::decode(body), Some(Carried::Answer { id, answer }.into()));
+            }
+        }
+    }
+
+    #[test]
+    fn version_without_revision_means_revision_0() {
+        let (message, body) =
+            answer(PeerQuestion::Version, PeerAnswer::Version { commands: 3, revision: 0 }, &[&[3, 0, 0, 0]]);
+        assert_eq!(PeerMessage::decode(body), Some(message.into()));
+    }
+
+    #[test]
+    fn mutated_replies_are_refused_or_decode_the_same_again() {
+        let questions = PeerQuestion::ALL.map(|question| question.id(7));
+        let mut decoded = 0;
+        for bytes in crate::fuzz::mutations(&[&[1, 7, 0, 0, 0, 0, 0, 0, 0], &[5; 16], &[3, 0, 0, 0], &[1]]) {
+            for id in questions.into_iter().chain([LOG_TIME_ID, COMMIT_NOTICE_ID, HAS_WAITERS_ID, 7]) {
+                let Some(message) = PeerMessage::decode(reply(id, &[&bytes])) else { continue };
+                assert_eq!(PeerMessage::decode(message.clone().encode(|| false)), Some(message));
+                decoded += 1;
+            }
+        }
+        assert!(decoded > 0);
+    }
+}
