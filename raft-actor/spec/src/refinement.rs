@@ -11,6 +11,9 @@ pub use translator::StepTranslator;
 
 use crate::rules::{Action, BrokenRule, Cluster, Index, Log, Position, Read, Server, ServerId, Term, Voters, require};
 
+/// The entry that founders write without a leader.
+const FIRST_ENTRY: Position = (1, 1);
+
 /// What a node has done, as far as the specification is concerned.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub enum Observation {
@@ -21,7 +24,7 @@ pub enum Observation {
     Restart(Position),
     /// The node has lost its disk.
     Wipe,
-    /// An action, in which ids are those of nodes.
+    /// An action, in which ids are those of nodes. To append in term 0 is to store the first entry as a founder.
     Act(Action),
     /// The read with this id has arrived at the leader of this term.
     ReadArrived(u64, Term),
@@ -57,8 +60,10 @@ impl Refinement {
             }
             Observation::Wipe => {
                 self.reads.retain(|(of, _), _| *of != node);
-                self.later_disks.insert(ServerId::MAX - self.later_disks.len() as u64, node);
+                let disk = self.later_disks.keys().next().map_or(ServerId::MAX, |latest| latest - 1);
+                self.later_disks.insert(disk, node);
             }
+            Observation::Act(Action::Append(0, Some(voters))) => self.store_first_entry(node, voters)?,
             Observation::Act(Action::Vote(candidate)) => {
                 self.cluster.act(me, &Action::Vote(self.disk_that_campaigned(me, *candidate)))?;
             }
@@ -87,6 +92,22 @@ impl Refinement {
         require(is_of_founding, "log_matching", "begin with an empty log, or with that of the founders")?;
         self.cluster.servers.insert(me, server.clone());
         Ok(())
+    }
+
+    /// Follows a blank member that founds the cluster, or copies the first entry from another founder.
+    fn store_first_entry(&mut self, node: u64, voters: &Voters) -> Result<(), BrokenRule> {
+        let log = Log { terms: vec![FIRST_ENTRY.0], configurations: [(FIRST_ENTRY.1, voters.clone())].into() };
+        let blank = self.cluster.servers.remove(&self.present_disk(node)).unwrap_or_default();
+        require(blank.log.terms.is_empty(), "log_matching", "write the first entry only into an empty log")?;
+        // Disks that were lost before they promised anything leave the founder's vote to this one.
+        let promises = self.cluster.terms.values().flat_map(|then| then.votes.keys().chain(then.stored.keys()));
+        if !promises.copied().any(|disk| self.node_of(disk) == node) {
+            self.later_disks.retain(|_, of| *of != node);
+        }
+        let lost = blank.lost.filter(|lost| FIRST_ENTRY < *lost);
+        self.add_server(self.present_disk(node), &Server { log: log.clone(), lost, ..blank }, 0)?;
+        let is_same = self.cluster.terms[&0].log.through(FIRST_ENTRY.1) == log;
+        require(is_same, "log_matching", "write the same first entry as the other founders")
     }
 
     fn node_of(&self, disk: ServerId) -> u64 {

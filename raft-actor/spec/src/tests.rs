@@ -81,6 +81,20 @@ fn new_disk_lacks_the_vote_of_the_old_one() {
 }
 
 #[test]
+fn blank_disk_becomes_founder_unless_its_node_has_promised() {
+    let found = |node, nodes: &[ServerId]| (node, Append(0, voters(&[nodes])));
+    let mut run = Refinement::default();
+    run.observe(2, &Observation::Wipe).expect("a disk may be lost");
+    act(&mut run, &[1, 2, 3].map(|node| found(node, &[1, 2, 3]))).expect("they are blank");
+    assert_eq!(act(&mut run, &election(1, 2, 2)), Ok(()));
+    assert_eq!(act(&mut run.clone(), &[found(2, &[1, 2, 3])]), Err("log_matching"));
+    run.observe(2, &Observation::Wipe).expect("a disk may be lost");
+    assert_eq!(act(&mut run.clone(), &[found(2, &[2])]), Err("log_matching"));
+    act(&mut run, &[found(2, &[1, 2, 3])]).expect("it is blank");
+    assert_eq!(act(&mut run, &election(3, 2, 3)), Err("elected_by_a_majority"));
+}
+
+#[test]
 fn each_property_notices_its_violation() {
     let mut run = led_by_1();
     act(&mut run, &election(2, 3, 3)).expect("this is allowed");

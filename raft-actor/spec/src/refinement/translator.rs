@@ -1,7 +1,8 @@
 //! Translates the steps of one core into observations.
 //!
 //! A write counts when the storage confirms it, or when the server restarts with it. Pre-votes, heartbeats and probes
-//! amount to nothing.
+//! amount to nothing. A configuration that only records disks is an ordinary entry, because the specification knows the
+//! disks of the voters by itself.
 
 use std::collections::VecDeque;
 use std::hash::{Hash, Hasher};
@@ -11,7 +12,7 @@ use raft_actor_core::{
     WriteSeq,
 };
 
-use super::Observation;
+use super::{FIRST_ENTRY, Observation};
 use crate::rules::{Action, Index, Log, Position, Server, Term, Voters};
 
 /// Follows one disk, and the cores that run on it one after another.
@@ -96,7 +97,12 @@ impl StepTranslator {
     /// Translates the result of a step.
     pub fn after(&mut self, raft: &Raft, effects: &[Effect], observed: &mut Vec<Observation>) {
         let (term, leads) = (raft.term().get(), raft.role() == Role::Leader);
-        let appends = |effect: &Effect| matches!(effect, Effect::Persist { log: Some(LogWrite::Append(_)), .. });
+        let appends = |effect: &Effect| match effect {
+            Effect::Persist { log: Some(LogWrite::Append(entries)), .. } => {
+                entries.iter().any(|entry| position(entry.position) != FIRST_ENTRY)
+            }
+            _ => false,
+        };
         // A leader may step down in the step in which it is elected, commits or appends.
         let creates_entries = !self.follows_another && effects.iter().any(appends);
         if (leads || creates_entries) && self.leads.replace(term) != Some(term) {
@@ -126,7 +132,7 @@ impl StepTranslator {
                         let kept = entry_at(raft, first.prev());
                         self.order(*seq, Action::Truncate(index(first)), |disk| disk.end = kept);
                     }
-                    log.iter().for_each(|write| self.order_log_write(*seq, write, creates_entries, observed));
+                    log.iter().for_each(|write| self.order_log_write(*seq, write, raft, observed));
                 }
                 Effect::Apply { through } => observed.push(Observation::Act(Action::Apply(entry_at(raft, *through)))),
                 Effect::ReadReady { id, index: at } => observed.push(Observation::ReadEnded(id.0, Some(index(*at)))),
@@ -158,16 +164,24 @@ impl StepTranslator {
         }
     }
 
-    fn order_log_write(&mut self, write: WriteSeq, log: &LogWrite, is_own: bool, observed: &mut Vec<Observation>) {
+    fn order_log_write(&mut self, write: WriteSeq, log: &LogWrite, raft: &Raft, observed: &mut Vec<Observation>) {
+        let is_own = !self.follows_another && matches!(log, LogWrite::Append(_));
         match log {
             LogWrite::Append(entries) | LogWrite::Replace(entries) => {
                 for entry in entries.iter() {
                     let at = position(entry.position);
                     if is_own {
                         let voters = match &entry.payload {
-                            Payload::Configuration(configuration) => Some(voters_of(configuration)),
+                            Payload::Configuration(next) if only_records_disks(raft, entry.position.index, next) => {
+                                None
+                            }
+                            Payload::Configuration(next) => Some(voters_of(next)),
                             Payload::Noop | Payload::Command(_) => None,
                         };
+                        if at == FIRST_ENTRY {
+                            self.order(write, Action::Append(0, voters), |disk| disk.end = at);
+                            continue;
+                        }
                         observed.push(Observation::Act(Action::Append(at.0, voters)));
                     }
                     self.order(write, Action::Store(at), |disk| disk.end = at);
@@ -207,6 +221,13 @@ fn entry_at(raft: &Raft, at: LogIndex) -> Position {
 
 fn snapshot_of(raft: &Raft) -> LogPosition {
     raft.snapshot().map_or(LogPosition::ZERO, |snapshot| snapshot.position)
+}
+
+/// Returns whether the configuration at this index differs from the one before it in its disks, and in nothing else.
+fn only_records_disks(raft: &Raft, at: LogIndex, next: &Configuration) -> bool {
+    raft.log().configurations(LogIndex::ZERO, at.prev()).last().is_some_and(|(_, before)| {
+        before != next && *before == Configuration { directories: before.directories.clone(), ..next.clone() }
+    })
 }
 
 fn voters_of(configuration: &Configuration) -> Voters {
