@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use crate::compaction::Compaction;
-use crate::disk_bindings::DiskBindings;
 use crate::disk_space::DiskSpaceState;
 use crate::election::{ElectionTimer, VoterState};
+use crate::identity::Identities;
 use crate::leadership_transfer::LeadershipTransfer;
 use crate::outbox::PeerOutbox;
 use crate::quorum::Quorum;
@@ -26,8 +26,8 @@ pub(crate) struct CommonState {
     pub(crate) now: Time,
     /// Whether this member was granted the right to vote and campaign.
     pub(crate) suffrage: bool,
-    /// The ids of the disks of this member and of the other servers.
-    pub(crate) directories: DiskBindings,
+    /// The disks and the foundings of this member and of the other servers.
+    pub(crate) identities: Identities,
     /// The voters of the latest configuration in the log.
     pub(crate) quorum: Quorum,
     /// Whether this member is one of them. Every step needs that several times.
@@ -90,7 +90,7 @@ pub(crate) struct CommonState {
 #[cfg(feature = "explore")]
 crate::state_key::key_fields!(CommonState {
     relative: [election_timer, outbox, outdated_candidate, transfer, leader_heard],
-    exact: [id, suffrage, directories, quorum, is_voter, apply_ordered, applied, can_apply, checks_presence, space, compaction,
+    exact: [id, suffrage, identities, quorum, is_voter, apply_ordered, applied, can_apply, checks_presence, space, compaction,
         installation, log, commit, leader_of_term, verified, announced, repair_target, pledge, is_far_behind],
     // Constants, the origin of all times, and statistics.
     left_out: [settings, now, ignored, losses, waits_since, longest_silence],
@@ -114,7 +114,7 @@ impl CommonState {
             settings: start.settings,
             now: start.now,
             suffrage: start.suffrage,
-            directories: DiskBindings::new(start.id, start.directory),
+            identities: Identities::new(start.id, start.directory),
             is_voter: quorum.contains(start.id),
             quorum,
             election_timer,
@@ -158,22 +158,13 @@ impl CommonState {
     /// Returns whether this member's votes may count: it has the right to vote, and still the disk with which it got
     /// its vote.
     pub(crate) fn has_suffrage(&self) -> bool {
-        self.suffrage && !self.has_other_directory(self.id) && !self.has_vote_of_founder()
+        self.suffrage && !self.identities.lacks_own_vote(self.log.configuration())
     }
 
-    /// Returns whether the latest configuration gives this member the vote of a first member whose disk it has replaced.
-    pub(crate) fn has_vote_of_founder(&self) -> bool {
-        self.directories.has_joined && self.directories.has_vote_of_founder(self.id, self.log.configuration())
-    }
-
-    /// Returns whether this server is a voter that has connected with a new disk.
-    pub(crate) fn has_replaced_disk(&self, id: NodeId) -> bool {
-        self.directories.is_replaced(id, self.log.configuration())
-    }
-
-    /// Returns whether this server is a voter that is tied to another disk than its current one.
-    pub(crate) fn has_other_directory(&self, id: NodeId) -> bool {
-        self.directories.has_other_disk(id, self.log.configuration())
+    /// Tells `identities` that the log may belong to another founding, or has another configuration.
+    pub(crate) fn update_identities(&mut self) {
+        let installing = self.installation.as_ref().map(|installation| &installation.snapshot.configuration);
+        self.identities.follow_log(&self.log, installing);
     }
 
     /// Returns whether `id` is a member of the latest configuration. The voters come first, because they are quick to search.
@@ -414,6 +405,7 @@ impl CommonState {
             && log_repair::may_campaign(self.damage())
             && self.log.may_be_voter(self.id, self.commit)
             && self.may_lead()
+            && self.identities.awaited_founders(&self.log, self.term()).is_empty()
             // There is no term after the highest one to campaign in.
             && self.term().next() > self.term()
     }
@@ -457,10 +449,10 @@ impl CommonState {
 
     /// Appends entries after the last one.
     pub(crate) fn append(&mut self, entries: Entries, effects: &mut Effects) {
-        let configured_at = self.log.configured_at();
+        let (configured_at, was_initial) = (self.log.configured_at(), self.log.last().index.get() <= 1);
         self.log.append(&entries);
         self.outbox.write_log(self.now, LogWrite::Append(entries), effects);
-        if self.log.configured_at() != configured_at {
+        if self.log.configured_at() != configured_at || was_initial {
             self.update_quorum();
         }
     }
@@ -497,6 +489,7 @@ impl CommonState {
             Some(_) => {}
             None => self.installation = Some(SnapshotInstall { snapshot, leader, term, round, is_ordered: false }),
         }
+        self.update_identities();
     }
 
     /// Handles an installed snapshot. It is durable, and the state machine has loaded it (Figure 13).
@@ -524,6 +517,7 @@ impl CommonState {
 
     /// Updates the voters. A server always uses the latest configuration in its log, committed or not (§6).
     fn update_quorum(&mut self) {
+        self.update_identities();
         let configuration = self.log.configuration();
         if !self.quorum.matches_configuration(configuration) {
             self.quorum = Quorum::of(configuration);

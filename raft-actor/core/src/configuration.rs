@@ -1,10 +1,16 @@
 //! The configuration: the members of a cluster, with their addresses and disks.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::RangeInclusive;
 
 use serde::{Deserialize, Serialize};
 
 use crate::{DesiredMembership, DirectoryId, LeaseReadSettings, LeaseReadsChange, NodeId};
+
+/// The keys of [`Configuration::directories`] that hold the name of the founding. Their first bytes spell "founder". Programs
+/// list all fields of a configuration, so it cannot get one for the name. Every build and every log storage keeps these.
+pub(crate) const FOUNDING_KEYS: RangeInclusive<NodeId> =
+    NodeId::new(0x666f_756e_6465_7200)..=NodeId::new(0x666f_756e_6465_72ff);
 
 /// The members of a cluster (§6, dissertation chapter 4).
 ///
@@ -26,8 +32,8 @@ pub struct Configuration {
     pub addresses: BTreeMap<NodeId, String>,
     /// The id of the data directory that each voter had when it became a voter. If a voter comes back with another
     /// directory, its votes and acknowledgements do not count. Each configuration copies these ids from the one before,
-    /// and a voter that becomes a learner keeps its id. The founders of a cluster have no id here until the membership
-    /// changes for the first time. Configurations that earlier versions wrote may lack the ids, too.
+    /// and a voter that becomes a learner keeps its id. A founder may have no id here until a leader has heard from it.
+    /// Keys that are no members hold the name of the [founding](Self::founding).
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub directories: BTreeMap<NodeId, DirectoryId>,
     /// The membership to change to once the future voters have caught up. Never set while joint.
@@ -64,6 +70,16 @@ impl Configuration {
     #[must_use]
     pub fn with_lease_reads(self, lease_reads: impl Into<Option<LeaseReadSettings>>) -> Self {
         Self { lease_reads: lease_reads.into(), ..self }
+    }
+
+    /// Returns the ids that name the founding of the group. Two groups with the same id that were founded apart share none.
+    /// A group that was founded before version 0.1.3, restored or recovered has no name.
+    pub fn founding(&self) -> impl Iterator<Item = DirectoryId> {
+        self.directories.range(FOUNDING_KEYS).map(|(_, id)| *id)
+    }
+
+    pub(crate) fn name_founding(&mut self, name: impl IntoIterator<Item = DirectoryId>) {
+        self.directories.extend((FOUNDING_KEYS.start().get()..=FOUNDING_KEYS.end().get()).map(NodeId::new).zip(name));
     }
 
     /// Returns whether this is a joint configuration (§6).

@@ -26,7 +26,7 @@ pub enum IgnoreReason {
     /// A reply from a server outside the configuration.
     UnknownSender,
     /// A reply or a candidacy of a member whose disk is not the one that the configuration records. The disk with which it got its
-    /// vote was wiped or replaced.
+    /// vote was wiped or replaced. Also a message from another founding of the group.
     OtherDirectory,
     /// A RequestVote while a leader is alive (dissertation 4.2.3). It comes from a removed or isolated member that
     /// would disturb the cluster.

@@ -97,9 +97,8 @@ pub enum Input {
     /// Wakes a quiescent member, because a local request needs the group. The member then expects heartbeats from its
     /// leader again.
     Stirred,
-    /// A server has connected, for the first time or again, and has reported the id of its data directory. The node
-    /// sends this input before any message that it [receives](Input::Received) from that server. After a restart, it
-    /// also sends this input for the servers that had connected before.
+    /// The next messages of a server come from this data directory. The node sends this input when a server connects, and
+    /// before each message that it [receives](Input::Received) from another directory than the last one.
     Met {
         /// The id of the server that has connected.
         peer: NodeId,

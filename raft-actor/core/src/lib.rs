@@ -100,12 +100,12 @@ mod common_state;
 mod compaction;
 mod configuration;
 mod deprecated;
-mod disk_bindings;
 mod disk_space;
 mod effect;
 mod election;
 mod entries;
 mod entry;
+mod identity;
 mod ids;
 mod ignored_messages;
 mod inflight_window;
@@ -153,6 +153,7 @@ pub use disk_space::DiskSpace;
 pub use effect::{Effect, Effects, LogWrite, ProposalOutcome, SendEntriesOrder, SendSnapshotOrder};
 pub use entries::{Entries, EntryPacker, SameTermRun};
 pub use entry::{Entry, HardState, Payload};
+pub use identity::{Introduction, IntroductionRules, SenderObjection};
 pub use ids::{
     DamageId, DirectoryId, GroupId, LogIndex, LogPosition, NodeId, ProposalId, ReadId, Round, Term, Time, WriteSeq,
 };

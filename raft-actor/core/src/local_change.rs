@@ -14,8 +14,8 @@ pub enum LocalChange {
     /// and acknowledges as before, but it does not lead; see the rules in `leader_eligibility`.
     CannotApply,
     /// The host first met `peer` with this disk. The peer counts with that disk as long as it is a voter whose disk no
-    /// configuration records. The host has to remember the disk across restarts, and to report it before it reports the
-    /// peer as [met](crate::Input::Met). Otherwise such a voter counts with any disk.
+    /// configuration records. This is only for peers that send no [`Introduction`](crate::Introduction). The host has to
+    /// remember the disk across restarts, and to report it before it reports the peer as [met](crate::Input::Met).
     DiskBound {
         /// The server that the disk belongs to.
         peer: NodeId,
@@ -25,6 +25,15 @@ pub enum LocalChange {
     /// Whether this member's disk has joined the group instead of founding it. Such a disk does not get the vote that a
     /// first member with the same id had. The host has to remember this across restarts.
     Joined(bool),
+    /// This member's node has had another disk before, which may have founded this group, too.
+    ReplacesDisk,
+    /// Which build runs on the disk with which `peer` was last [met](crate::Input::Met).
+    PeerBuild {
+        /// The server that has connected.
+        peer: NodeId,
+        /// Whether it sends an [`Introduction`](crate::Introduction). If not, its founding is taken on trust.
+        sends_introductions: bool,
+    },
     /// How much space the storage has for more entries. At the start it is [`DiskSpace::Enough`]. With less, the member
     /// leaves the leadership to others. With [`DiskSpace::Full`], it stores only the commands that the leader cannot
     /// commit without it.

@@ -15,7 +15,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
-use crate::disk_bindings::DiskBindings;
+use crate::configuration::FOUNDING_KEYS;
+use crate::identity::Identities;
 use crate::{Configuration, LeaseReadsChange, Log, LogIndex, LogPosition, NodeId, TargetMembership};
 
 /// The wanted members of a cluster; see [`Input::ChangeMembership`](crate::Input::ChangeMembership).
@@ -139,7 +140,7 @@ pub enum MembershipRefusal {
 pub(crate) fn begin_change(
     current: &Configuration,
     wanted: DesiredMembership,
-    directories: &DiskBindings,
+    identities: &Identities,
     is_ready: impl Fn(NodeId) -> bool,
 ) -> Result<Configuration, MembershipRefusal> {
     debug_assert!(!current.is_joint(), "a change begins only when the last one has ended");
@@ -169,7 +170,7 @@ pub(crate) fn begin_change(
         wish: Some(TargetMembership { voters, learners }),
         lease_reads,
     };
-    let next = promote_future_voters(&with_wish, directories, is_ready).unwrap_or(with_wish);
+    let next = promote_future_voters(&with_wish, identities, is_ready).unwrap_or(with_wish);
     let next = retain_members(next);
     // A configuration that differs only in the recorded disks of the voters changes no membership.
     let is_same = Configuration { directories: current.directories.clone(), ..next.clone() } == *current;
@@ -177,11 +178,11 @@ pub(crate) fn begin_change(
 }
 
 /// Returns the next configuration if `current` waits for future voters and all of them have caught up. A server gets a
-/// vote only in a configuration that records the disks of all voters; see `disk_bindings`.
+/// vote only in a configuration that records its disk; see `identity`.
 #[cold]
 pub(crate) fn promote_future_voters(
     current: &Configuration,
-    directories: &DiskBindings,
+    identities: &Identities,
     is_ready: impl Fn(NodeId) -> bool,
 ) -> Option<Configuration> {
     let TargetMembership { voters, learners } = current.wish.as_ref()?;
@@ -192,7 +193,7 @@ pub(crate) fn promote_future_voters(
     // Outgoing voters count until the joint configuration ends, and a new voter may never have met them. So record their
     // disks too. Do not wait for a disk that is unknown, because a dead voter must be replaceable.
     let mut outgoing = current.clone();
-    directories.record(&mut outgoing);
+    identities.record(&mut outgoing);
     let mut next = Configuration {
         voters: voters.clone(),
         voters_outgoing: if changes_majorities { current.voters.clone() } else { BTreeSet::new() },
@@ -202,7 +203,7 @@ pub(crate) fn promote_future_voters(
         wish: None,
         lease_reads: current.lease_reads,
     };
-    let are_recorded = directories.record(&mut next);
+    let are_recorded = identities.record(&mut next);
     if !are_recorded && !voters.is_subset(&current.voters) {
         return None;
     }
@@ -263,7 +264,7 @@ fn validate_configuration(next: Configuration) -> Option<Configuration> {
 fn retain_members(mut configuration: Configuration) -> Configuration {
     let members = configuration.members();
     configuration.addresses.retain(|id, _| members.contains(id));
-    configuration.directories.retain(|id, _| members.contains(id));
+    configuration.directories.retain(|id, _| members.contains(id) || FOUNDING_KEYS.contains(id));
     configuration
 }
 

@@ -12,6 +12,7 @@ use crate::{
 
 mod accessors;
 mod disk_space;
+mod introductions;
 mod local_changes;
 mod presence_check;
 mod snapshots;
@@ -299,7 +300,7 @@ impl Raft {
             },
             Input::Stirred => self.stop_campaign_unless_applying(effects),
             Input::Met { peer, directory } => {
-                if peer != common.id && common.directories.record_connection(peer, directory) {
+                if peer != common.id && common.identities.meet(peer, directory) {
                     match &mut self.role {
                         RoleState::Leader(leader) => leader.on_peer_disk_changed(peer),
                         // Votes that the peer gave with its old disk stay valid.
@@ -415,16 +416,8 @@ impl Raft {
         if is_reply && !common.is_member(from) && !is_notified() {
             return Err(IgnoreReason::UnknownSender);
         }
-        if is_reply && common.has_other_directory(from) {
-            return Err(IgnoreReason::OtherDirectory);
-        }
+        common.identities.judge(from, message, common.log()).map_err(|_| IgnoreReason::OtherDirectory)?;
         match message {
-            // The candidate counts its own vote, and its log cannot hold a configuration that gives its new disk one.
-            Message::PreVote(PreVote { last, .. }) | Message::RequestVote(RequestVote { last, .. })
-                if *last <= common.log().last() && common.has_replaced_disk(from) =>
-            {
-                Err(IgnoreReason::OtherDirectory)
-            }
             // While a leader is alive, a server may not disturb it, unless that leader told it to campaign
             // (dissertation 4.2.3). So this request is ignored, its term included.
             Message::RequestVote(m)
@@ -474,7 +467,8 @@ impl Raft {
                 // This member leads again, which decides any transfer that it began in an earlier leadership.
                 common.resolve_transfer(Some(common.id), effects);
                 self.first_led.get_or_insert(common.term());
-                self.role = RoleState::Leader(Box::new(Leader::elected(common, effects)));
+                let electors: Vec<NodeId> = self.votes_granted().collect();
+                self.role = RoleState::Leader(Box::new(Leader::elected(&mut self.common, &electors, effects)));
             }
         }
     }

@@ -12,7 +12,7 @@ fn begin_change_without_disks(
     current: &Configuration,
     wanted: DesiredMembership,
 ) -> Result<Configuration, MembershipRefusal> {
-    super::begin_change(current, wanted, &DiskBindings::default(), |_| true)
+    super::begin_change(current, wanted, &Identities::new(id(1), None), |_| true)
 }
 
 #[test]
@@ -78,31 +78,33 @@ fn addresses_of_non_members_are_ignored() {
 #[test]
 fn lagging_future_voters_are_learners_first() {
     let current = configuration([1, 2, 3]);
-    let waiting = super::begin_change(&current, membership(&[1, 4], &[3, 5]), &DiskBindings::default(), |_| false)
+    let waiting = super::begin_change(&current, membership(&[1, 4], &[3, 5]), &Identities::new(id(1), None), |_| false)
         .expect("a valid change");
     assert!(!waiting.is_joint() && !waiting.is_settled());
     assert_eq!(waiting.voters, current.voters, "no voter loses its vote before the new ones are ready");
     assert_eq!(waiting.learners, [id(4), id(5)].into());
-    assert_eq!(promote_future_voters(&waiting, &DiskBindings::default(), |_| false), None);
+    assert_eq!(promote_future_voters(&waiting, &Identities::new(id(1), None), |_| false), None);
 
-    let joint = promote_future_voters(&waiting, &DiskBindings::default(), |ready| ready == id(4))
+    let joint = promote_future_voters(&waiting, &Identities::new(id(1), None), |ready| ready == id(4))
         .expect("all future voters are ready");
     assert_eq!((&joint.voters, &joint.voters_outgoing), (&[id(1), id(4)].into(), &current.voters));
     assert_eq!(joint.learners, [id(3), id(5)].into());
-    let at_once = super::begin_change(&current, membership(&[1, 4], &[3, 5]), &DiskBindings::default(), |_| true);
+    let at_once = super::begin_change(&current, membership(&[1, 4], &[3, 5]), &Identities::new(id(1), None), |_| true);
     assert_eq!(at_once, Ok(joint), "if all are ready from the beginning, the result is the same");
 }
 
 #[test]
 fn target_membership_can_be_withdrawn_or_replaced() {
     let waiting =
-        super::begin_change(&configuration([1, 2]), membership(&[1, 2, 3], &[]), &DiskBindings::default(), |_| false)
-            .expect("a valid change");
-    let again = super::begin_change(&waiting, membership(&[1, 2, 3], &[]), &DiskBindings::default(), |_| false);
+        super::begin_change(&configuration([1, 2]), membership(&[1, 2, 3], &[]), &Identities::new(id(1), None), |_| {
+            false
+        })
+        .expect("a valid change");
+    let again = super::begin_change(&waiting, membership(&[1, 2, 3], &[]), &Identities::new(id(1), None), |_| false);
     assert_eq!(again, Err(MembershipRefusal::Unchanged));
-    let withdrawn = super::begin_change(&waiting, membership(&[1, 2], &[]), &DiskBindings::default(), |_| false);
+    let withdrawn = super::begin_change(&waiting, membership(&[1, 2], &[]), &Identities::new(id(1), None), |_| false);
     assert_eq!(withdrawn, Ok(configuration([1, 2])));
-    let replaced = super::begin_change(&waiting, membership(&[2], &[]), &DiskBindings::default(), |_| false)
+    let replaced = super::begin_change(&waiting, membership(&[2], &[]), &Identities::new(id(1), None), |_| false)
         .expect("a valid change");
     assert!(replaced.is_joint() && !replaced.is_member(id(3)));
 }
@@ -117,7 +119,7 @@ fn no_change_continues_from_an_invalid_configuration() {
     assert_eq!(leave_joint(&joint), None);
     let mut waiting = configuration([1, 2]);
     waiting.wish = Some(TargetMembership::default());
-    assert_eq!(promote_future_voters(&waiting, &DiskBindings::default(), |_| true), None);
+    assert_eq!(promote_future_voters(&waiting, &Identities::new(id(1), None), |_| true), None);
 }
 
 mod membership_change_state {
@@ -144,11 +146,11 @@ mod membership_change_state {
         let waiting = super::super::begin_change(
             &configuration([1, 2, 3]),
             membership(&[1, 4], &[]),
-            &DiskBindings::default(),
+            &Identities::new(id(1), None),
             |_| false,
         );
         let waiting = waiting.expect("a valid change");
-        let joint = promote_future_voters(&waiting, &DiskBindings::default(), |_| true).expect("ready");
+        let joint = promote_future_voters(&waiting, &Identities::new(id(1), None), |_| true).expect("ready");
         let last = leave_joint(&joint).expect("sound");
         [waiting, joint, last]
     }
@@ -203,7 +205,7 @@ mod membership_change_state {
     fn superseded_change_does_not_revive() {
         let [waiting, ..] = configurations_of_change();
         let withdrawn =
-            super::super::begin_change(&waiting, membership(&[1, 2, 3], &[]), &DiskBindings::default(), |_| false)
+            super::super::begin_change(&waiting, membership(&[1, 2, 3], &[]), &Identities::new(id(1), None), |_| false)
                 .expect("a valid change");
         let log = log(&[(1, Some(&waiting)), (1, Some(&withdrawn)), (1, Some(&waiting))]);
         assert_eq!(state(&log, 2, at(2, 1)), MembershipChangeState::UnderWay, "the other change is not committed");

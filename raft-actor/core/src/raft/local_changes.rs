@@ -14,6 +14,9 @@ impl Raft {
             self.role.wake(&mut self.common);
             self.stop_campaign_unless_applying(effects);
         }
+        if matches!(change, LocalChange::DiskBound { .. } | LocalChange::Joined(_)) {
+            self.act_on_identities(effects);
+        }
         self.end_step(Ok(()), effects, first_effect);
     }
 
@@ -30,10 +33,14 @@ impl Raft {
             LocalChange::CannotApply => common.can_apply = false,
             LocalChange::DiskBound { peer, directory } => {
                 if peer != common.id {
-                    common.directories.bind(peer, directory);
+                    common.identities.bind(peer, directory);
                 }
             }
-            LocalChange::Joined(has_joined) => common.directories.has_joined = has_joined,
+            LocalChange::Joined(has_joined) => common.identities.has_joined = has_joined,
+            LocalChange::ReplacesDisk => common.identities.replaces_disk = true,
+            LocalChange::PeerBuild { peer, sends_introductions } => {
+                common.identities.set_build(peer, sends_introductions)
+            }
             LocalChange::DiskSpace(level) => {
                 if std::mem::replace(&mut common.space.level, level) != level {
                     common.space.set_allowance(common.settings.uncommitted_bytes_max / 2);

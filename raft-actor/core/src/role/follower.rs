@@ -177,10 +177,13 @@ impl Handle<AppendEntries> for Follower {
                 }
                 common.record_verified_through(verified);
                 common.commit_through(commit::follower_commit_index(common.commit(), leader_commit, verified));
-                // If this disk has a founder's vote, the leader may take it for that of a first member, so no commit may rely
-                // on it. If it was added again instead, the entries up to its removal are committed (see `disk_bindings`).
-                let acknowledged_max =
-                    if common.has_vote_of_founder() { common.commit() } else { common.log().last().index };
+                // If this disk has a founder's vote, a leader with an earlier build may count it, so no commit may rely
+                // on it. If it was added again instead, the entries up to its removal are committed (see `identity`).
+                let acknowledged_max = if common.identities.has_vote_of_founder(common.log().configuration()) {
+                    common.commit()
+                } else {
+                    common.log().last().index
+                };
                 if is_heartbeat {
                     // Answer a heartbeat without waiting for the disk, and acknowledge only what is already durable.
                     // Committed entries are in this leader's log (Leader Completeness, §5.4), even if they came with

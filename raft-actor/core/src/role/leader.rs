@@ -10,9 +10,9 @@ use crate::read_index::ReadIndex;
 use crate::unable_notice::UnableNotice;
 use crate::{
     AppendEntries, AppendEntriesReply, AppendOutcome, Commands, Effect, Effects, Entries, Entry, IgnoreReason,
-    InstallSnapshot, LogIndex, LogPosition, Message, NodeId, Payload, PreVote, PreVoteReply, ProposalId,
-    ProposalOutcome, ReadId, RepairTarget, RequestVote, RequestVoteReply, Round, SendEntriesOrder, SuccessorRank, Time,
-    TimeoutNow, commit, prefetch,
+    InstallSnapshot, LogIndex, LogPosition, Message, NodeId, PreVote, PreVoteReply, ProposalId, ProposalOutcome,
+    ReadId, RepairTarget, RequestVote, RequestVoteReply, Round, SendEntriesOrder, SuccessorRank, Time, TimeoutNow,
+    commit, prefetch,
 };
 
 mod disk_space;
@@ -39,8 +39,8 @@ pub(crate) struct Leader {
     peers: Vec<ReplicatedPeer>,
     /// Removed members that may not know about their removal yet.
     removed: Vec<RemovedMember>,
-    /// Whether the latest configuration waits for future voters to catch up.
-    has_target_membership: bool,
+    /// Whether the latest configuration may wait for future voters to catch up, or lack the record of a disk.
+    may_need_configuration: bool,
     change: membership::PendingChange,
     rounds: AppendRoundTracker,
     heartbeat_at: Time,
@@ -73,7 +73,7 @@ crate::state_key::key_fields!(Leader {
     relative: [peers, removed, change, rounds, heartbeat_at, quorum_check_at, full],
     exact: [
         noop,
-        has_target_membership,
+        may_need_configuration,
         reads,
         unwilling,
         ranks,
@@ -116,18 +116,19 @@ impl From<NextRole> for Transition {
 
 impl Leader {
     /// Begins the leadership of the current term by appending an empty entry of that term (§8).
-    pub(crate) fn elected(common: &mut CommonState, effects: &mut Effects) -> Self {
+    pub(crate) fn elected(common: &mut CommonState, electors: &[NodeId], effects: &mut Effects) -> Self {
         let last = common.log().last().index;
         let peers = membership::peers(common, Vec::new(), last, Round::ZERO);
         let removed = removed_members::removed_by_predecessors(common, last);
         common.note_leader_contact(common.id);
         let position = LogPosition::new(common.term(), last.next());
-        common.append(Entries::from_iter([Entry { position, payload: Payload::Noop }]), effects);
+        let payload = membership::first_payload(common, electors);
+        common.append(Entries::from_iter([Entry { position, payload }]), effects);
         Self {
             noop: position.index,
             peers,
             removed,
-            has_target_membership: common.log().configuration().wish.is_some(),
+            may_need_configuration: true,
             change: membership::PendingChange::default(),
             rounds: AppendRoundTracker::new(&common.settings, common.now),
             heartbeat_at: common.now.after(common.settings.heartbeat()),
@@ -343,8 +344,9 @@ impl Leader {
             if progress.has_nothing_to_get(common.log()) {
                 continue;
             }
-            // With entries, a new disk could win an election with a vote that it was never given (`disk_bindings`).
-            if progress.acked_index() == LogIndex::ZERO && common.has_replaced_disk(*id) {
+            if progress.acked_index() == LogIndex::ZERO
+                && !common.identities.may_get_entries(*id, common.log().configuration())
+            {
                 continue;
             }
             while let Some(batch) = progress.next_batch(common.log(), &common.settings, common.now) {

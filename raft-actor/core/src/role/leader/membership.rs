@@ -80,6 +80,13 @@ impl Leader {
         // One change at a time: the majorities of two consecutive configurations overlap, but not those of more distant
         // ones (§6).
         if index > common.commit() || current.is_joint() {
+            // The record of a founder's disk is no change that the caller has to know about.
+            let is_record = |before: &Configuration| {
+                Configuration { directories: current.directories.clone(), ..before.clone() } == *current
+            };
+            if common.log().configuration_through(index.prev()).is_some_and(is_record) {
+                return Err(MembershipRefusal::NotReady);
+            }
             return Err(MembershipRefusal::InProgress);
         }
         // If the change to these voters is already waiting, only `continue_change` gives them their votes, after its
@@ -91,7 +98,7 @@ impl Leader {
         let last_contact = |id| self.progress(id).and_then(|progress| progress.status().last_contact);
         let answers = |id| last_contact(id).is_some_and(|at| common.now.since(at) < lately);
         let is_ready = |id| (!common.checks_presence || (!is_waiting && answers(id))) && self.has_caught_up(common, id);
-        let mut next = membership::begin_change(current, wanted, &common.directories, is_ready)?;
+        let mut next = membership::begin_change(current, wanted, &common.identities, is_ready)?;
         if next.wish.is_some() && !is_waiting {
             mark_if_automatic(&mut next, origin, common);
         }
@@ -139,8 +146,7 @@ impl Leader {
         // Take the check out, so that its answers are not used later if a future voter has fallen behind.
         let check = self.change.check.take();
         let current = common.log().configuration();
-        let next =
-            membership::promote_future_voters(current, &common.directories, |id| self.has_caught_up(common, id))?;
+        let next = membership::promote_future_voters(current, &common.identities, |id| self.has_caught_up(common, id))?;
         if self.change.forced.is_some() || !common.checks_presence {
             return Some(next);
         }
@@ -161,6 +167,14 @@ impl Leader {
         None
     }
 
+    /// Prepares to record the founders that have become known.
+    pub(crate) fn check_records(&mut self, common: &mut CommonState) {
+        if common.identities.with_missing_records(common.log().configuration()).is_some() {
+            self.may_need_configuration = true;
+            self.wake(common);
+        }
+    }
+
     /// Restarts replication to a peer that has come back with a different disk. What it acknowledged before no longer
     /// counts.
     pub(crate) fn on_peer_disk_changed(&mut self, peer: NodeId) {
@@ -175,7 +189,7 @@ impl Leader {
     /// while no change is in progress.
     pub(super) fn continue_change(&mut self, common: &mut CommonState, effects: &mut Effects) -> NextRole {
         let is_voter = common.quorum.contains(common.id);
-        if is_voter && !common.quorum.is_joint() && !self.has_target_membership {
+        if is_voter && !common.quorum.is_joint() && !self.may_need_configuration {
             return NextRole::Stay;
         }
         let (index, configuration) = common.log().configuration_entry();
@@ -186,7 +200,9 @@ impl Leader {
             // End the joint configuration even if an earlier leader wrote it, because that leader may be gone.
             membership::leave_joint(configuration)
         } else if is_voter {
-            self.joint_configuration_if_ready(common, effects)
+            let recorded = common.identities.with_missing_records(configuration);
+            self.may_need_configuration = recorded.is_some() || configuration.wish.is_some();
+            recorded.or_else(|| self.joint_configuration_if_ready(common, effects))
         } else {
             None
         };
@@ -222,11 +238,17 @@ impl Leader {
         self.track_removed_peers(common, &mut known);
         self.peers = peers(common, known, before, self.rounds.last());
         let wish = common.log().configuration().wish.as_ref();
-        self.has_target_membership = wish.is_some();
+        self.may_need_configuration = true;
         let forced = self.change.forced.take().filter(|voters| wish.is_some_and(|wish| wish.voters == *voters));
         self.change = PendingChange { forced, ..PendingChange::default() };
         position
     }
+}
+
+/// Returns the content of a leader's first entry. The group's first leader records the disks and the founding in it.
+pub(super) fn first_payload(common: &CommonState, electors: &[NodeId]) -> Payload {
+    let recorded = common.identities.entry_of_first_leader(common.log(), electors);
+    recorded.map_or(Payload::Noop, |configuration| Payload::Configuration(Box::new(configuration)))
 }
 
 /// Records in a configuration that waits for future voters whether a leader has chosen them by itself; see
@@ -236,7 +258,7 @@ fn mark_if_automatic(waiting: &mut Configuration, origin: ChangeOrigin, common: 
     future.voters.extend(waiting.future_voters());
     waiting.directories.retain(|id, _| !future.voters.contains(id));
     if origin == ChangeOrigin::Automatic {
-        common.directories.record(&mut future);
+        common.identities.record(&mut future);
         waiting.directories.extend(future.directories);
     }
 }

@@ -114,7 +114,7 @@ impl Leader {
             && common.transfer.is_none()
             && self.reads.is_empty()
             && self.removed.is_empty()
-            && !self.has_target_membership
+            && !self.may_need_configuration
             && common.log().configuration().is_settled()
             && self.peers.iter().all(|peer| peer.progress.matched() == last)
     }

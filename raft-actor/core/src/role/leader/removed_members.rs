@@ -78,7 +78,7 @@ pub(super) fn removed_by_predecessors(common: &CommonState, last: LogIndex) -> V
 /// Returns whether a server was last met with another disk than it had in the committed configuration.
 fn has_other_disk(common: &CommonState, id: NodeId) -> bool {
     let committed = common.log().configuration_through(common.commit());
-    committed.is_some_and(|committed| common.directories.has_other_disk(id, committed))
+    committed.is_some_and(|committed| common.identities.check_disk(id, committed).is_err())
 }
 
 impl Leader {

@@ -1,0 +1,131 @@
+//! The two ways in which a group is founded and gets its name.
+//!
+//! # All founders agree
+//!
+//! 1. Each founder begins with a blank log, and says with which voters it is ready to found the group.
+//! 2. When the founder with the lowest id has heard that from all others, it writes the first entry. This entry records all
+//!    their disks, and the hash of these disks is the name. The others copy the entry if it records their own disk.
+//! 3. A founder campaigns only when each other node has stored that entry durably, or has answered with another disk.
+//!
+//! A disk stores one first entry for a group id, ever. So while one of these nodes keeps its disk, only the founding on that
+//! disk passes step 3. A new disk that tries again stays blank, and waits to be added. No voter is ever without a record.
+//!
+//! # A majority agrees
+//!
+//! Each founder's host writes a first entry without disks. The first leader writes a configuration in place of its no-op,
+//! and the disks that have elected it are the name. If that entry is lost, the next first leader's majority shares a disk with
+//! it. Two foundings share none, because a disk founds a group id only once.
+//!
+//! No node may do this again on a new disk. For the group that is founded with its cluster, the host ensures that. For others,
+//! nothing can: with a member that has missed the first election, the new disk is a majority like any other. So a disk that is
+//! known to replace another at least waits for the answers of all voters.
+
+use rand::Rng;
+
+use super::introduction::has_only_first_entry;
+use super::{Identities, KnownPeer, LogOrigin};
+use crate::{Configuration, DirectoryId, Log, NodeId, SeededRng, Term};
+
+impl Identities {
+    /// Returns the configuration with which this member is ready to found the group. A member with a term has heard of an
+    /// existing group, or has belonged to one.
+    pub(super) fn proposed_founding(&self, term: Term) -> Option<&Configuration> {
+        self.founds.as_deref().filter(|_| self.origin == LogOrigin::Blank && term == Term::ZERO)
+    }
+
+    /// Returns the first entry that this member should write now, if any (step 2).
+    pub(crate) fn first_entry(&self, term: Term) -> Option<Configuration> {
+        if !self.uses_introductions || self.origin != LogOrigin::Blank || term != Term::ZERO {
+            return None;
+        }
+        let mut offered = self.peers.iter().filter_map(|peer| peer.introduction.as_ref()?.first_entry.as_ref());
+        if let Some(first) = offered.find(|first| first.directories.get(&self.id) == self.disk.as_ref()) {
+            return Some(first.clone()).filter(|first| first.is_settled() && first.voters.contains(&self.id));
+        }
+        let mut first = self.proposed_founding(term).filter(|first| first.voters.first() == Some(&self.id))?.clone();
+        if !self.voters_without(&first, |peer| is_ready_to_found(peer, &first)).is_empty() {
+            return None;
+        }
+        first.directories.extend(first.voters.iter().filter_map(|id| Some((*id, self.present_disk(*id)?))));
+        let hash = first.directories.values().fold(0, |hash, disk| SeededRng::from_seed(hash ^ disk.0).next_u64());
+        first.name_founding([DirectoryId(hash)]);
+        Some(first)
+    }
+
+    /// Returns whether this member is between steps 2 and 3. A later term shows that a founder has passed step 3.
+    pub(super) fn awaits_first_election(&self, log: &Log, term: Term) -> bool {
+        term == Term::new(1) && has_only_first_entry(log) && matches!(self.origin, LogOrigin::Named(_))
+    }
+
+    /// Returns the nodes whose answers this member needs before it may campaign for the first time.
+    pub(crate) fn awaited_founders(&self, log: &Log, term: Term) -> Vec<NodeId> {
+        let latest = log.configuration();
+        if let Some(first) = self.proposed_founding(term) {
+            let unready = self.voters_without(first, |peer| is_ready_to_found(peer, first));
+            if unready.is_empty() {
+                self.voters_without(first, |peer| first.voters.first() != Some(&peer.id))
+            } else {
+                unready
+            }
+        } else if self.awaits_first_election(log, term) {
+            self.voters_without(latest, |peer| {
+                let has_other_disk = peer.disk.as_ref() != latest.directories.get(&peer.id);
+                peer.introduction.as_ref().is_some_and(|theirs| theirs.origin == self.origin || has_other_disk)
+            })
+        } else if !self.has_joined && self.may_found_again(latest) {
+            self.voters_without(latest, |peer| self.knows_no_other_founder(peer))
+        } else {
+            Vec::new()
+        }
+    }
+
+    /// Returns whether this disk may have written a first entry that an earlier disk of its node has written, too.
+    pub(super) fn may_found_again(&self, first: &Configuration) -> bool {
+        let counts_this_disk =
+            |peer: &KnownPeer| peer.introduction.as_ref().is_some_and(|theirs| theirs.receiver_disk == self.disk);
+        self.replaces_disk
+            && self.origin == LogOrigin::Initial
+            && !self.peers.iter().any(counts_this_disk)
+            && !self.voters_without(first, |peer| self.knows_no_other_founder(peer)).is_empty()
+    }
+
+    fn knows_no_other_founder(&self, peer: &KnownPeer) -> bool {
+        peer.introduction.as_ref().map_or(peer.runs_earlier_build(), |theirs| match theirs.origin {
+            LogOrigin::Blank => true,
+            LogOrigin::Initial | LogOrigin::Named(_) => {
+                theirs.voters.contains_key(&self.id) && theirs.receiver_disk.is_none()
+            }
+            // Earlier builds have counted founders without recording them.
+            LogOrigin::Unnamed => false,
+        })
+    }
+
+    /// Returns the other voters that have not given this answer.
+    fn voters_without(&self, configuration: &Configuration, answer: impl Fn(&KnownPeer) -> bool) -> Vec<NodeId> {
+        configuration
+            .voters
+            .iter()
+            .copied()
+            .filter(|id| *id != self.id && !self.peer(*id).is_some_and(&answer))
+            .collect()
+    }
+
+    /// Returns the configuration that a leader writes in place of its no-op, if it is the group's first.
+    pub(crate) fn entry_of_first_leader(&self, log: &Log, electors: &[NodeId]) -> Option<Configuration> {
+        if !self.uses_introductions || !has_only_first_entry(log) {
+            return None;
+        }
+        let mut next = log.configuration().clone();
+        self.record(&mut next);
+        if self.origin == LogOrigin::Initial {
+            let disks: Vec<DirectoryId> = electors.iter().filter_map(|id| next.directories.get(id).copied()).collect();
+            next.name_founding(disks);
+        }
+        Some(next)
+    }
+}
+
+fn is_ready_to_found(peer: &KnownPeer, first: &Configuration) -> bool {
+    let theirs = peer.introduction.as_ref().filter(|_| peer.disk.is_some());
+    theirs.is_some_and(|theirs| theirs.origin == LogOrigin::Blank && theirs.voters.keys().eq(&first.voters))
+}

@@ -1,0 +1,186 @@
+//! What members tell each other about their disks and their foundings, and how they compare foundings.
+//!
+//! The *name* of a founding is a set of ids, which every configuration carries ([`Configuration::founding`]). Two logs belong
+//! to the same founding if their names share an id. `founding` says who chooses a name, and why that test is exact.
+//!
+//! A group that an earlier build has founded has no name, and never gets one. So it differs from every later founding.
+//! But a leader with such a build also drops the name when it changes the members. Therefore a log without a name matches
+//! a named one if their records show that they have been one group.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::{Deserialize, Serialize};
+
+use super::Identities;
+use crate::{Configuration, DirectoryId, Log, LogIndex, NodeId, Term};
+
+/// What a member tells another one about its disk and its founding; see [`Raft::introduction`](crate::Raft::introduction).
+/// Like any message, it may be lost, late or repeated.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct Introduction {
+    pub(super) origin: LogOrigin,
+    /// The voters of the sender's latest configuration, with their recorded disks. If its log is blank, the voters with
+    /// which it is ready to found the group.
+    pub(super) voters: BTreeMap<NodeId, Option<DirectoryId>>,
+    /// Whether the sender's disk has the vote of its node where no configuration records one.
+    pub(super) is_founder: bool,
+    /// The disk with which the sender counts the receiver's node.
+    pub(super) receiver_disk: Option<DirectoryId>,
+    /// The sender's term, if it has campaigned in it.
+    pub(super) campaigned_in: Option<Term>,
+    /// The group's first entry, while the sender waits for all founders to store it.
+    pub(super) first_entry: Option<Configuration>,
+}
+
+/// What a log shows about its founding.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(super) enum LogOrigin {
+    /// The log has no entries.
+    Blank,
+    /// The log has only a first entry without a name. The first leader of any founding replaces that configuration.
+    Initial,
+    /// An earlier build has founded the group, or has dropped its name. Or the group was restored or recovered.
+    Unnamed,
+    Named(BTreeSet<DirectoryId>),
+}
+
+impl LogOrigin {
+    fn of(log: &Log, installing: Option<&Configuration>) -> Self {
+        let in_log = log.configurations(LogIndex::ZERO, log.last().index).map(|(_, configuration)| configuration);
+        let name: BTreeSet<DirectoryId> = in_log.chain(installing).flat_map(Configuration::founding).collect();
+        if !name.is_empty() {
+            Self::Named(name)
+        } else if installing.is_some() || !has_only_first_entry(log) {
+            Self::Unnamed
+        } else if log.configuration().voters.is_empty() {
+            Self::Blank
+        } else {
+            Self::Initial
+        }
+    }
+
+    fn has_founding(&self) -> bool {
+        matches!(self, Self::Unnamed | Self::Named(_))
+    }
+}
+
+/// Returns whether no leader has added anything to this log.
+pub(super) fn has_only_first_entry(log: &Log) -> bool {
+    log.last().index <= log.configured_at().index.min(LogIndex::new(1))
+}
+
+/// Whether a member may take the entries of another one.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub(super) enum FoundingMatch {
+    Same,
+    Other,
+    /// The other log belonged to no founding yet.
+    Unknown,
+}
+
+/// One side of a comparison of foundings.
+struct ComparedLog<'a> {
+    disk: Option<DirectoryId>,
+    origin: &'a LogOrigin,
+    voters: &'a BTreeMap<NodeId, Option<DirectoryId>>,
+}
+
+fn compare(ours: &ComparedLog<'_>, theirs: &ComparedLog<'_>) -> FoundingMatch {
+    use LogOrigin::{Blank, Initial, Named, Unnamed};
+    // A founder's disk has had no earlier group with this id, and a leader records only disks of its own founding.
+    let has_lost_name = |name: &BTreeSet<DirectoryId>, named: &ComparedLog<'_>, unnamed: &ComparedLog<'_>| {
+        unnamed.voters.values().chain([&unnamed.disk]).flatten().any(|disk| name.contains(disk))
+            || named.voters.values().flatten().any(|disk| unnamed.disk == Some(*disk))
+    };
+    let is_same = match (ours.origin, theirs.origin) {
+        (_, Blank) | (Unnamed | Named(_), Initial) => return FoundingMatch::Unknown,
+        (Blank, _) | (Initial, Unnamed | Named(_)) | (Unnamed, Unnamed) => true,
+        (Initial, Initial) => ours.voters == theirs.voters,
+        (Named(our_name), Named(their_name)) => !our_name.is_disjoint(their_name),
+        (Named(name), Unnamed) => has_lost_name(name, ours, theirs),
+        (Unnamed, Named(name)) => has_lost_name(name, theirs, ours),
+    };
+    if is_same { FoundingMatch::Same } else { FoundingMatch::Other }
+}
+
+fn recorded_voters(configuration: &Configuration) -> BTreeMap<NodeId, Option<DirectoryId>> {
+    configuration.voter_sets().flatten().map(|id| (*id, configuration.directories.get(id).copied())).collect()
+}
+
+impl Identities {
+    /// Returns this member's introduction to the server `to`.
+    pub(crate) fn introduction(
+        &self,
+        to: NodeId,
+        log: &Log,
+        term: Term,
+        may_vote: bool,
+        has_campaigned: bool,
+    ) -> Introduction {
+        let configuration = log.configuration();
+        Introduction {
+            origin: self.origin.clone(),
+            voters: recorded_voters(self.proposed_founding(term).unwrap_or(configuration)),
+            // The other host may know an earlier disk of this node, and says so when it is met.
+            is_founder: may_vote && !self.has_joined && self.present_disk(to).is_some(),
+            receiver_disk: self.disk_of_voter(to, configuration),
+            campaigned_in: has_campaigned.then_some(term),
+            first_entry: self.awaits_first_election(log, term).then(|| configuration.clone()),
+        }
+    }
+
+    /// Returns whether the other members need this member's introduction before they count its messages.
+    pub(crate) fn is_introduction_needed(&self, log: &Log, term: Term, has_campaigned: bool) -> bool {
+        let latest = log.configuration();
+        let is_unrecorded = latest.is_voter(self.id) && !latest.directories.contains_key(&self.id);
+        self.uses_introductions
+            && (is_unrecorded || (has_campaigned && self.compares_foundings) || self.awaits_first_election(log, term))
+    }
+
+    /// Keeps the introduction of the present disk of `from`. Call [`follow_log`](Self::follow_log) afterwards.
+    pub(crate) fn keep_introduction(&mut self, from: NodeId, introduction: Introduction) {
+        let peer = self.peer_mut(from);
+        if peer.runs_earlier_build() {
+            // The transport could not say which build the peer runs, so the host has bound a disk that can speak for itself.
+            (peer.earlier_build, peer.founder) = (None, peer.founder.filter(|bound| peer.disk != Some(*bound)));
+        }
+        peer.campaigned_in = introduction.campaigned_in;
+        peer.introduction = Some(Box::new(introduction));
+    }
+
+    /// Judges all introductions again, after one of them or the log's configurations have changed. `installing` is the
+    /// configuration of a snapshot that is about to replace the log.
+    #[cold]
+    pub(crate) fn follow_log(&mut self, log: &Log, installing: Option<&Configuration>) {
+        if !self.uses_introductions {
+            return;
+        }
+        self.origin = LogOrigin::of(log, installing);
+        let voters = &recorded_voters(log.configuration());
+        let ours = ComparedLog { disk: self.disk, origin: &self.origin, voters };
+        for peer in &mut self.peers {
+            let Some(Introduction { origin, voters, is_founder, .. }) = peer.introduction.as_deref() else { continue };
+            peer.founding = compare(&ours, &ComparedLog { disk: peer.disk, origin, voters });
+            // A log without a founding cannot tell whether the peer has founded this group or an earlier one.
+            let may_be_foreign =
+                peer.founding == FoundingMatch::Other || (origin.has_founding() && !ours.origin.has_founding());
+            if *is_founder && !(may_be_foreign && self.compares_foundings) && ours.voters.get(&peer.id) == Some(&None) {
+                peer.founder = peer.founder.or(peer.disk);
+            }
+        }
+    }
+
+    /// Returns whether `configuration` names another founding than this member's log.
+    pub(super) fn is_of_other_founding(&self, configuration: &Configuration) -> bool {
+        let LogOrigin::Named(name) = &self.origin else { return false };
+        self.compares_foundings
+            && configuration.founding().next().is_some()
+            && !configuration.founding().any(|id| name.contains(&id))
+    }
+
+    /// Returns whether the present disk of `id` has said that it is no founder.
+    pub(crate) fn denies_founding(&self, id: NodeId) -> bool {
+        self.peer(id).and_then(|peer| peer.introduction.as_ref()).is_some_and(|theirs| !theirs.is_founder)
+    }
+}

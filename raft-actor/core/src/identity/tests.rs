@@ -1,0 +1,105 @@
+use super::*;
+use crate::testing::{configuration, id};
+
+/// Returns what member 1 knows after it has met these nodes with these disks.
+fn having_met(met: &[(u64, u64)]) -> Identities {
+    let mut identities = Identities::new(id(1), Some(DirectoryId(11)));
+    met.iter().for_each(|(n, disk)| assert!(!identities.meet(id(*n), DirectoryId(*disk))));
+    identities
+}
+
+#[test]
+fn met_disk_neither_counts_nor_is_recorded() {
+    let (mut identities, mut first) = (having_met(&[(2, 22)]), configuration([1, 2]));
+    identities.use_introductions(IntroductionRules::default());
+    assert_eq!(identities.check_disk(id(2), &first), Err(SenderObjection::NeedsIntroduction));
+    assert!(identities.record(&mut first), "the vote stays with the founder, so no change has to wait");
+    assert_eq!(first.directories, [(id(1), DirectoryId(11))].into());
+}
+
+#[test]
+fn without_introductions_met_disks_are_recorded() {
+    let mut recorded = configuration([1, 2, 3]);
+    assert_eq!(having_met(&[(2, 22)]).check_disk(id(2), &recorded), Ok(()));
+    assert!(!having_met(&[(2, 22), (9, 99)]).record(&mut recorded), "server 3 was not met");
+    assert_eq!(recorded.directories, [(id(1), DirectoryId(11)), (id(2), DirectoryId(22))].into());
+    assert!(having_met(&[(2, 23), (3, 33)]).record(&mut recorded));
+    assert_eq!(recorded.directories[&id(2)], DirectoryId(22), "a record is never replaced");
+    assert_eq!(having_met(&[(2, 23)]).check_disk(id(2), &recorded), Err(SenderObjection::OtherDisk));
+}
+
+#[test]
+fn founder_is_recorded_with_its_bound_disk() {
+    let (mut identities, mut first) = (having_met(&[(2, 23)]), configuration([1, 2]));
+    identities.bind(id(2), DirectoryId(22));
+    assert_eq!(identities.check_disk(id(2), &first), Err(SenderObjection::OtherDisk));
+    identities.record(&mut first);
+    assert_eq!(first.directories[&id(2)], DirectoryId(22));
+    assert!(identities.meet(id(2), DirectoryId(22)));
+    assert_eq!(identities.check_disk(id(2), &first), Ok(()));
+}
+
+#[test]
+fn learner_is_promoted_with_disk_that_caught_up() {
+    let identities = having_met(&[(2, 23)]);
+    let directories = [(id(2), DirectoryId(22))].into();
+    let demoted = Configuration { learners: [id(2)].into(), directories, ..configuration([1]) };
+    assert_eq!(identities.check_disk(id(2), &demoted), Ok(()));
+    let (voters_outgoing, directories) = (demoted.voters, demoted.directories);
+    let mut joint = Configuration { voters_outgoing, directories, ..configuration([1, 2]) };
+    assert!(identities.record(&mut joint));
+    assert_eq!(joint.directories[&id(2)], DirectoryId(23));
+}
+
+#[test]
+fn joined_disk_never_votes_as_founder() {
+    let (mut identities, mut first) = (having_met(&[(2, 22)]), configuration([1, 2]));
+    assert!(!identities.lacks_own_vote(&first), "it has founded the group");
+    identities.has_joined = true;
+    assert!(identities.lacks_own_vote(&first));
+    assert!(!identities.lacks_own_vote(&configuration([2])), "it was removed");
+    first.directories.insert(id(1), DirectoryId(11));
+    assert!(!identities.lacks_own_vote(&first), "it was added again");
+}
+
+/// Returns whether member 1 with the log `ours` follows member 2, whose disk is 22, with the log `theirs`.
+fn follows(ours: &Configuration, theirs: &Configuration) -> Result<(), SenderObjection> {
+    let term = Term::new(2);
+    let log = |configuration: &Configuration| {
+        Log::new(crate::LogPosition::new(term, crate::LogIndex::new(9)), configuration.clone())
+    };
+    let (mut follower, mut leader) = (having_met(&[(2, 22)]), Identities::new(id(2), Some(DirectoryId(22))));
+    follower.use_introductions(IntroductionRules::default());
+    leader.use_introductions(IntroductionRules::default());
+    leader.follow_log(&log(theirs), None);
+    follower.keep_introduction(id(2), leader.introduction(id(1), &log(theirs), term, true, true));
+    follower.follow_log(&log(ours), None);
+    assert!(follower.check_founding(id(2), Some(term.next())).is_err(), "an introduction holds for one term");
+    follower.check_founding(id(2), Some(term))
+}
+
+fn named(name: &[u64]) -> Configuration {
+    let mut configuration = configuration([1, 2]);
+    configuration.name_founding(name.iter().copied().map(DirectoryId));
+    configuration
+}
+
+#[test]
+fn foundings_are_equal_if_their_names_share_an_id() {
+    assert_eq!(follows(&named(&[5, 6]), &named(&[6, 7])), Ok(()));
+    assert_eq!(follows(&named(&[5, 6]), &named(&[7, 8])), Err(SenderObjection::OtherFounding));
+}
+
+#[test]
+fn group_of_an_earlier_build_differs_from_a_later_founding() {
+    assert_eq!(follows(&named(&[]), &named(&[])), Ok(()));
+    assert_eq!(follows(&named(&[]), &named(&[22])), Err(SenderObjection::OtherFounding));
+    assert_eq!(follows(&named(&[11]), &named(&[])), Err(SenderObjection::OtherFounding));
+}
+
+#[test]
+fn recorded_voter_is_followed_after_an_earlier_build_has_dropped_the_name() {
+    let mut ours = named(&[5]);
+    ours.directories.insert(id(2), DirectoryId(22));
+    assert_eq!(follows(&ours, &named(&[])), Ok(()));
+}

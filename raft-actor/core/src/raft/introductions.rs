@@ -1,0 +1,101 @@
+//! How a driver exchanges the introductions of members, and asks whose messages count. `identity` has the rules.
+
+use super::Raft;
+use crate::role::RoleState;
+use crate::{
+    DirectoryId, Effects, Entries, Entry, Introduction, IntroductionRules, LogIndex, LogPosition, Message, NodeId,
+    Payload, SenderObjection, Term, Time,
+};
+
+impl Raft {
+    /// Lets a new member count only the disks that are recorded or have founded the group, and only servers of its own
+    /// founding. It needs a [`directory`](crate::StartState::directory), and the driver has to carry
+    /// [introductions](Self::introduction).
+    #[must_use]
+    pub fn with_introductions(mut self, rules: IntroductionRules) -> Self {
+        self.common.identities.use_introductions(rules);
+        self.common.update_identities();
+        self
+    }
+
+    /// Returns this member's introduction to the server `to`, or `None` until its first entry is durable. Send it when `to`
+    /// asks for it, and when it [is needed](Self::is_introduction_needed).
+    pub fn introduction(&self, to: NodeId) -> Option<Introduction> {
+        let (common, last) = (&self.common, self.log().last().index);
+        (last != LogIndex::new(1) || self.durable() == last).then(|| {
+            common.identities.introduction(to, self.log(), self.term(), common.has_suffrage(), self.has_campaigned())
+        })
+    }
+
+    /// Returns whether the other members would have to ask for this member's introduction before they count its messages.
+    pub fn is_introduction_needed(&self) -> bool {
+        self.common.identities.is_introduction_needed(self.log(), self.term(), self.has_campaigned())
+    }
+
+    fn has_campaigned(&self) -> bool {
+        self.vote() == Some(self.id()) && self.common.outbox.is_hard_state_durable()
+    }
+
+    /// Processes an introduction from the disk with which `from` was last [met](crate::Input::Met). It is a
+    /// [`step`](Self::step) like any other.
+    pub fn step_introduction(&mut self, now: Time, from: NodeId, introduction: Introduction, effects: &mut Effects) {
+        let Some(first_effect) = self.begin_step(now, effects) else { return };
+        if from != self.id() {
+            self.common.identities.keep_introduction(from, introduction);
+            self.common.update_identities();
+            self.act_on_identities(effects);
+        }
+        self.end_step(Ok(()), effects, first_effect);
+    }
+
+    /// Founds the group if all founders agree now. Lets a leader record the founders that it knows now.
+    pub(super) fn act_on_identities(&mut self, effects: &mut Effects) {
+        let common = &mut self.common;
+        if let RoleState::Leader(leader) = &mut self.role {
+            leader.check_records(common);
+        } else if let Some(first) = common.identities.first_entry(common.term()).filter(|_| common.damage().is_none()) {
+            common.enter_term(Term::new(1));
+            let position = LogPosition::new(common.term(), LogIndex::new(1));
+            common.append(
+                Entries::from_iter([Entry { position, payload: Payload::Configuration(Box::new(first)) }]),
+                effects,
+            );
+            common.expire_timer_if_only_voter();
+        }
+    }
+
+    /// Returns the nodes whose introductions this member needs before the group can begin. Ask them again and again.
+    pub fn awaited_founders(&self) -> Vec<NodeId> {
+        self.common.identities.awaited_founders(self.log(), self.term())
+    }
+
+    /// Returns the disk with which `peer` was last [met](crate::Input::Met).
+    #[inline]
+    pub fn disk_of(&self, peer: NodeId) -> Option<DirectoryId> {
+        self.common.identities.present_disk(peer)
+    }
+
+    /// Returns why [`step`](Self::step) would drop this message because of its sender, if it would.
+    #[inline]
+    pub fn objection_to_message(&self, from: NodeId, message: &Message) -> Option<SenderObjection> {
+        self.common.identities.judge(from, message, self.log()).err()
+    }
+
+    /// Returns why this member would not take the entries of `from` as the leader of `term`, if it would not.
+    pub fn objection_to_leader(&self, from: NodeId, term: Term) -> Option<SenderObjection> {
+        self.common.identities.check_founding(from, Some(term)).err()
+    }
+
+    /// Returns why a server, which may be this member, is known not to count. Returns `None` for a server that was not met.
+    pub fn objection_to(&self, id: NodeId) -> Option<SenderObjection> {
+        let (identities, latest) = (&self.common.identities, self.log().configuration());
+        if id == self.id() {
+            return identities.lacks_own_vote(latest).then_some(SenderObjection::OtherDisk);
+        }
+        identities.present_disk(id)?;
+        match identities.check_founding(id, None).and(identities.check_disk(id, latest)).err()? {
+            SenderObjection::NeedsIntroduction => identities.denies_founding(id).then_some(SenderObjection::OtherDisk),
+            known @ (SenderObjection::OtherDisk | SenderObjection::OtherFounding) => Some(known),
+        }
+    }
+}
