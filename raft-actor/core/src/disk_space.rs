@@ -14,7 +14,7 @@
 //! A log has no gaps. So if the others cannot commit an ignored command, it blocks all entries behind it: a change of
 //! the membership, and the no-op without which a new leader answers no read. Three rules prevent that.
 //!
-//! 1. A full follower says so after each AppendEntries, with a denying [`PreVoteReply`]. While the leader cannot commit
+//! 1. A full follower says so for each AppendEntries, with a `FollowerNotice`. While the leader cannot commit
 //!    without full followers, its node takes no commands. So only those that were on their way remain to be stored.
 //! 2. The leader then asks these followers whether they hold its last entry (`role/leader/disk_space`).
 //! 3. A question about an entry that is still not committed shows a full follower that it is needed. It answers, and
@@ -27,8 +27,7 @@
 //! `reclaim_space` of `raft-actor` decides how a member gets space back.
 
 use crate::common_state::CommonState;
-use crate::unable_notice::UnableNotice;
-use crate::{Effects, Entries, LogIndex, NodeId, SameTermRun, Term};
+use crate::{Entries, LogIndex, SameTermRun, Term};
 
 /// How much space the storage of a member has for more entries; see [`LocalChange::DiskSpace`](crate::LocalChange::DiskSpace).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
@@ -78,11 +77,9 @@ impl DiskSpaceState {
 }
 
 impl CommonState {
-    /// Tells the leader if this member's disk is full (rule 1). Builds without that rule ignore the message.
-    pub(crate) fn report_if_full(&mut self, leader: NodeId, effects: &mut Effects) {
-        if self.space.level == DiskSpace::Full {
-            self.send(leader, UnableNotice::encode(self.term()), effects);
-        }
+    /// Returns whether this member's disk and state machine allow it to take over the leadership.
+    pub(crate) fn is_able_to_lead(&self) -> bool {
+        self.can_apply && !self.is_far_behind && self.space.level == DiskSpace::Enough
     }
 
     /// Handles the leader's question whether this member holds the entry at `asked` (rule 3). `commit` is the commit

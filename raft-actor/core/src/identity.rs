@@ -136,8 +136,7 @@ impl Identities {
         let configuration = log.configuration();
         match message {
             Message::PreVoteReply(_) | Message::RequestVoteReply(_) | Message::AppendEntriesReply(_) => {
-                self.check_founding(from, None)?;
-                self.check_disk(from, configuration)
+                self.judge_reply(from, configuration)
             }
             // The candidate counts its own vote, and its log cannot hold a configuration that gives its disk one.
             Message::PreVote(PreVote { last, .. }) | Message::RequestVote(RequestVote { last, .. })
@@ -155,6 +154,13 @@ impl Identities {
             | Message::InstallSnapshot(_)
             | Message::TimeoutNow(_) => self.check_founding(from, Some(message.term())),
         }
+    }
+
+    /// Checks the invariant for a reply, or for a follower's notice.
+    #[inline]
+    pub(crate) fn judge_reply(&self, from: NodeId, configuration: &Configuration) -> Result<(), SenderObjection> {
+        self.check_founding(from, None)?;
+        self.check_disk(from, configuration)
     }
 
     /// The first half of the invariant: if `id` is a voter, its present disk must have that vote.

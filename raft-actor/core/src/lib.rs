@@ -105,6 +105,7 @@ mod effect;
 mod election;
 mod entries;
 mod entry;
+mod follower_notice;
 mod identity;
 mod ids;
 mod ignored_messages;
@@ -140,7 +141,6 @@ mod state_key;
 mod status;
 #[cfg(test)]
 mod testing;
-mod unable_notice;
 mod vote_refusal;
 mod voter_presence;
 
@@ -153,6 +153,7 @@ pub use disk_space::DiskSpace;
 pub use effect::{Effect, Effects, LogWrite, ProposalOutcome, SendEntriesOrder, SendSnapshotOrder};
 pub use entries::{Entries, EntryPacker, SameTermRun};
 pub use entry::{Entry, HardState, Payload};
+pub use follower_notice::FollowerNotice;
 pub use identity::{Introduction, IntroductionRules, SenderObjection};
 pub use ids::{
     DamageId, DirectoryId, GroupId, LogIndex, LogPosition, NodeId, ProposalId, ReadId, Round, Term, Time, WriteSeq,

@@ -1,6 +1,6 @@
-//! Changes at a member's own node, which no other member has caused and no client has requested.
+//! Changes at a member's own node, and in what that node knows of others.
 
-use crate::{ChangeOrigin, DirectoryId, DiskSpace, NodeId, SuccessorRank};
+use crate::{ChangeOrigin, DirectoryId, DiskSpace, FollowerNotice, NodeId, SuccessorRank, Term};
 
 /// A change at a member's own node; the argument of [`Raft::step_local`](crate::Raft::step_local).
 ///
@@ -71,5 +71,14 @@ pub enum LocalChange {
         voter: NodeId,
         /// The judgement.
         rank: SuccessorRank,
+    },
+    /// The node has received a follower's notice. Only the leader of `term` uses it.
+    FollowerNotice {
+        /// The follower.
+        from: NodeId,
+        /// The follower's term.
+        term: Term,
+        /// What the follower says.
+        notice: FollowerNotice,
     },
 }

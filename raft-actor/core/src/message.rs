@@ -135,7 +135,7 @@ pub struct AppendEntriesReply {
 
 /// Tells a voter to campaign at once, without waiting for an election timeout (dissertation 3.10).
 ///
-/// The target answers by campaigning in a later term, or with a denying [`PreVoteReply`] if it must not lead.
+/// The target answers by campaigning in a later term, or with a [`FollowerNotice`](crate::FollowerNotice) if it must not lead.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct TimeoutNow {
     /// The leader's term.

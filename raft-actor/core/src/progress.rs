@@ -64,15 +64,13 @@ pub(crate) struct Progress {
     contact: Time,
     /// When the peer was last heard from.
     heard_at: Option<Time>,
-    /// Until the peer has answered a message with a higher number, its refusal of an earlier request may still arrive.
-    may_refuse_through: Round,
 }
 
 #[cfg(feature = "explore")]
 crate::state_key::key_fields!(Progress {
     relative: [inflight, asked, contact],
     exact: [matched, matched_since, repair, next, state, snapshot, unreachable, inflight_bytes, joined_after,
-        state_since, round_trip, echoed, may_refuse_through],
+        state_since, round_trip, echoed],
     // No explored log fills the smallest window, and no explored snapshot has a size.
     left_out: [window, follows_snapshot],
     // Otherwise it only serves the status.
@@ -158,7 +156,6 @@ impl Progress {
             echoed: Round::ZERO,
             contact: now,
             heard_at: None,
-            may_refuse_through: Round::ZERO,
         }
     }
 
@@ -332,16 +329,6 @@ impl Progress {
         });
         self.inflight_bytes += bytes;
         self.next = through.index.next();
-    }
-
-    /// Records that the peer is told to campaign once more, after message number `last_round`. It may refuse each time.
-    pub(crate) fn record_repeated_timeout_now(&mut self, last_round: Round) {
-        self.may_refuse_through = last_round;
-    }
-
-    /// Returns whether the peer's refusal of this member's PreVote, or of a repeated TimeoutNow, may still arrive.
-    pub(crate) fn may_refuse_late(&self) -> bool {
-        self.echoed <= self.may_refuse_through
     }
 
     /// Records that the peer has answered message number `round`, which was sent at `sent_at`.

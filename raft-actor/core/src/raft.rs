@@ -12,6 +12,7 @@ use crate::{
 
 mod accessors;
 mod disk_space;
+mod follower_notices;
 mod introductions;
 mod local_changes;
 mod presence_check;

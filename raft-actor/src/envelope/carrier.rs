@@ -2,7 +2,8 @@
 //!
 //! Transports match all variants of `Body`, so that enum cannot grow. A [`Carried`] message travels in MessagePack, as the
 //! first outcome of a reply with an id that no request has. Every transport passes such a reply. A build that does not know
-//! the carrier, or the variant, ignores it.
+//! the carrier, or the variant, ignores it. The requests and answers of a client follow as further outcomes, so that their
+//! bytes are not copied.
 //!
 //! A new message needs a variant here and a handler in the member. The names of variants and fields are on the wire, so they
 //! never change, and a new field needs a default. Put a large value into a `Box`, because all messages have the size of the
@@ -11,10 +12,11 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use raft_actor_core::{ClockReading, LogIndex, NodeId, Term};
+use bytes::Bytes;
+use raft_actor_core::{ClockReading, FollowerNotice, LogIndex, NodeId, Term};
 use serde::{Deserialize, Serialize};
 
-use super::{Body, ForwardReply};
+use super::{Body, Forward, ForwardError, ForwardKind, ForwardReply};
 use crate::encoding::{decode_record, encode_to_bytes};
 use crate::registry::Registry;
 
@@ -49,6 +51,43 @@ pub(crate) enum Carried {
     HasWaiters,
     /// The sender is slow, or no longer is.
     Speed(SpeedReport),
+    /// A follower cannot do what the leader of `term` asks of it.
+    FollowerNotice {
+        term: Term,
+        notice: FollowerNotice,
+    },
+    /// Asks the leader whether the group keeps a majority without `member`. The other fields and the reply are those of a
+    /// forwarded change of the membership.
+    CanStop {
+        id: u64,
+        timeout_ms: u32,
+        term: Option<Term>,
+        member: NodeId,
+    },
+    /// Requests that a host sends as a client of the group, such as calls to entities.
+    ClientRequest(#[serde(with = "ForwardHead")] Forward),
+    /// What a remote client would get in reply to such requests.
+    ClientReply(#[serde(with = "ReplyHead")] ForwardReply),
+}
+
+#[derive(Serialize, Deserialize)]
+#[serde(remote = "Forward")]
+struct ForwardHead {
+    id: u64,
+    timeout_ms: u32,
+    kind: ForwardKind,
+    term: Option<Term>,
+    #[serde(skip)]
+    requests: Vec<Bytes>,
+}
+
+#[derive(Serialize, Deserialize)]
+#[serde(remote = "ForwardReply")]
+struct ReplyHead {
+    id: u64,
+    first: u32,
+    #[serde(skip)]
+    outcomes: Vec<Result<Bytes, ForwardError>>,
 }
 
 /// How slow a member is. A member that sends no report counts as quick.
@@ -115,14 +154,27 @@ pub(crate) enum MemberDigest {
 }
 
 impl Carried {
-    pub(super) fn encode(self) -> Body {
+    pub(crate) fn encode(self) -> Body {
         let head = encode_to_bytes(&self).expect("a message has only what MessagePack can hold");
-        Body::ForwardReply(ForwardReply { id: CARRIER_ID, first: 0, outcomes: vec![Ok(head)] })
+        let head = std::iter::once(Ok(head));
+        let outcomes = match self {
+            Self::ClientRequest(forward) => head.chain(forward.requests.into_iter().map(Ok)).collect(),
+            Self::ClientReply(reply) => head.chain(reply.outcomes).collect(),
+            _ => head.collect(),
+        };
+        Body::ForwardReply(ForwardReply { id: CARRIER_ID, first: 0, outcomes })
     }
 
     /// Returns `None` if the message is malformed, or if only later builds know it.
     pub(super) fn decode(reply: ForwardReply) -> Option<Self> {
-        decode_record(&reply.outcomes.into_iter().next()?.ok()?).ok()
+        let mut items = reply.outcomes.into_iter();
+        let mut message = decode_record(&items.next()?.ok()?).ok()?;
+        if let Self::ClientRequest(forward) = &mut message {
+            forward.requests = items.map(Result::ok).collect::<Option<_>>()?;
+        } else if let Self::ClientReply(reply) = &mut message {
+            reply.outcomes = items.collect();
+        }
+        Some(message)
     }
 }
 
@@ -183,5 +235,88 @@ mod clock_reading {
     pub(super) fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<ClockReading, D::Error> {
         let (time_ms, valid_through) = Deserialize::deserialize(from)?;
         Ok(ClockReading { time: Duration::from_millis(time_ms), valid_through })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::envelope::PeerMessage;
+
+    fn carrier(head: &[u8]) -> Body {
+        let outcomes = vec![Ok(Bytes::copy_from_slice(head))];
+        Body::ForwardReply(ForwardReply { id: 0xffff_ffff_ffff_fffa, first: 0, outcomes })
+    }
+
+    fn client_request(requests: Vec<Bytes>) -> Carried {
+        Carried::ClientRequest(Forward { id: 7, timeout_ms: 5, kind: ForwardKind::Write, term: None, requests })
+    }
+
+    #[rustfmt::skip]
+    fn samples() -> Vec<(Carried, &'static [u8])> {
+        let (term, index, time) = (Term::new(3), LogIndex::new(9), Duration::from_millis(5));
+        vec![
+            (Carried::Question { id: 7, question: PeerQuestion::Digest, timeout: time },
+                b"\x81\xa8Question\x83\xa2id\x07\xa8question\xa6Digest\xa7timeout\x05"),
+            (Carried::Answer { id: 7, answer: PeerAnswer::Digest(MemberDigest::Ready { build: 1, hash: 2 }) },
+                b"\x81\xa6Answer\x82\xa2id\x07\xa6answer\x81\xa6Digest\x81\xa5Ready\x82\xa5build\x01\xa4hash\x02"),
+            (Carried::LogTime(ClockReading { time, valid_through: index }), b"\x81\xa7LogTime\x92\x05\x09"),
+            (Carried::RecordLogTime, b"\xadRecordLogTime"),
+            (Carried::CommitNotice(term, index), b"\x81\xacCommitNotice\x92\x03\x09"),
+            (Carried::HasWaiters, b"\xaaHasWaiters"),
+            (Carried::Speed(SpeedReport { disk: time, ..SpeedReport::default() }),
+                b"\x81\xa5Speed\x83\xa4disk\x05\xa7machine\x00\xacdeclines_for\x00"),
+            (Carried::FollowerNotice { term, notice: FollowerNotice::DiskFull },
+                b"\x81\xaeFollowerNotice\x82\xa4term\x03\xa6notice\xa8DiskFull"),
+            (Carried::CanStop { id: 7, timeout_ms: 5, term: Some(term), member: NodeId::new(2) },
+                b"\x81\xa7CanStop\x84\xa2id\x07\xaatimeout_ms\x05\xa4term\x03\xa6member\x02"),
+            (client_request(Vec::new()),
+                b"\x81\xadClientRequest\x84\xa2id\x07\xaatimeout_ms\x05\xa4kind\xa5Write\xa4term\xc0"),
+            (Carried::ClientReply(ForwardReply { id: 7, first: 2, outcomes: Vec::new() }),
+                b"\x81\xabClientReply\x82\xa2id\x07\xa5first\x02"),
+        ]
+    }
+
+    #[test]
+    fn messages_have_their_documented_bytes() {
+        for (message, bytes) in samples() {
+            assert_eq!(PeerMessage::from(message.clone()).encode(|| true), carrier(bytes));
+            assert_eq!(PeerMessage::decode(carrier(bytes)), Some(message.into()));
+        }
+    }
+
+    #[test]
+    fn unknown_variant_is_dropped_and_unknown_field_is_skipped() {
+        assert_eq!(PeerMessage::decode(carrier(b"\x81\xa5Later\x07")), None);
+        assert!(PeerMessage::decode(carrier(b"\x81\xabClientReply\x83\xa2id\x07\xa1x\x01\xa5first\x02")).is_some());
+    }
+
+    #[test]
+    fn payloads_pass_without_a_copy() {
+        let payload = Bytes::from(vec![1; 100]);
+        let decoded = PeerMessage::decode(client_request(vec![payload.clone()]).encode());
+        assert!(matches!(decoded, Some(PeerMessage::Carried(Carried::ClientRequest(forward)))
+            if forward.requests[0].as_ptr() == payload.as_ptr()));
+        let outcomes = vec![Err(ForwardError::Overloaded), Ok(payload)];
+        let reply = Carried::ClientReply(ForwardReply { id: 7, first: 2, outcomes });
+        assert_eq!(PeerMessage::decode(reply.clone().encode()), Some(reply.into()));
+    }
+
+    #[test]
+    fn mutated_messages_are_dropped_or_decode_the_same_again() {
+        let samples: Vec<&[u8]> = samples().into_iter().map(|(_, bytes)| bytes).collect();
+        for bytes in crate::fuzz::mutations(&samples) {
+            let Some(message) = PeerMessage::decode(carrier(&bytes)) else { continue };
+            assert_eq!(PeerMessage::decode(message.clone().encode(|| true)), Some(message));
+        }
+    }
+
+    #[test]
+    fn latest_announcement_counts_and_memory_is_bounded() {
+        let (readers, member) = (CarrierReaders::default(), NodeId::new(2));
+        (1..3_000).for_each(|host| readers.record(NodeId::new(host), true, || [member].into()));
+        assert!(readers.contains(member) && readers.0.len() <= READERS_MAX);
+        readers.record(member, false, BTreeSet::new);
+        assert!(!readers.contains(member), "it was rolled back");
     }
 }

@@ -13,7 +13,7 @@ mod carrier;
 pub mod codec;
 mod keep_alive;
 mod peer_message;
-mod released_forms;
+pub(crate) mod released_forms;
 mod snapshot;
 
 pub(crate) use carrier::{Carried, CarrierReaders, MemberDigest, PeerAnswer, PeerQuestion, SpeedReport};

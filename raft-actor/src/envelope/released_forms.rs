@@ -7,13 +7,19 @@
 //! | a question | a request for the read index with a text, where real requests have no content |
 //! | an answer | the reply to that request. Its id is the asker's choice, and names the question |
 //! | a notice, which needs no answer | a reply with an id that no request has |
+//! | a follower's notice | a denied pre-vote in the leader's term |
+//! | the question whether a member can stop | a change of the membership with a text in place of the members |
+//! | a host's request as a client, and its reply | a request or a reply with the highest bit set in the id of the group |
 //!
 //! Numbers are little-endian. A build that does not know a question answers with a read index, or that it does not lead.
 
 use std::time::Duration;
 
 use bytes::{Buf, Bytes};
-use raft_actor_core::{ClockReading, LogIndex, Term};
+use litemap::LiteMap;
+use raft_actor_core::{
+    ClockReading, FollowerNotice, GroupId, LogIndex, Message, NodeId, PreVoteReply, Raft, Role, Term,
+};
 
 use super::{
     Body, Carried, Forward, ForwardKind, ForwardReply, MemberDigest, PeerAnswer, PeerMessage, PeerQuestion, SpeedReport,
@@ -38,6 +44,58 @@ const DIGEST_ANSWER: u64 = 5;
 
 /// The first byte of the answer to a removed member. The index of the configuration without that member follows.
 const REMOVED: u8 = 1;
+
+/// The first item of the question whether a member can stop. A build that does not know the question refuses it.
+const STOP: &[u8] = b"stop";
+
+/// The bit in the id of a group that marks the requests which a host sends as a client, and their replies.
+const CLIENT_MARK: u64 = 1 << 63;
+
+pub(crate) fn has_client_mark(group: GroupId) -> bool {
+    group.get() & CLIENT_MARK != 0
+}
+
+/// Encodes a host's request as a client, or the reply, for a peer that has not announced the carrier.
+pub(crate) fn encode_for_client(group: GroupId, message: Carried) -> (GroupId, Body) {
+    let marked = GroupId::new(group.get() | CLIENT_MARK);
+    match message {
+        Carried::ClientRequest(forward) => (marked, Body::Forward(forward)),
+        Carried::ClientReply(reply) => (marked, Body::ForwardReply(reply)),
+        other => (group, encode(other)),
+    }
+}
+
+/// Returns the group and the message that were sent with the client's mark, or `None` if no client sends such a body.
+pub(crate) fn decode_for_client(marked: GroupId, body: Body) -> Option<(GroupId, Carried)> {
+    let group = GroupId::new(marked.get() & !CLIENT_MARK);
+    match body {
+        Body::Forward(forward) => Some((group, Carried::ClientRequest(forward))),
+        Body::ForwardReply(reply) => Some((group, Carried::ClientReply(reply))),
+        Body::Raft(_) | Body::SnapshotChunk(_) | Body::SnapshotReply(_) | Body::Pulse(_) => None,
+    }
+}
+
+/// Finds the notices among the denied pre-votes that a leader gets from peers that have not announced the carrier.
+///
+/// The form does not say which notice it is, or whether it is a late answer. But a follower with a full disk repeats it for
+/// each AppendEntries, so its first denial can be ignored. The map has the term of each member's last denial.
+#[derive(Debug, Default)]
+pub(crate) struct DeniedPreVotes(LiteMap<NodeId, Term>);
+
+impl DeniedPreVotes {
+    pub(crate) fn decode(&mut self, raft: &Raft, from: NodeId, reply: &PreVoteReply) -> Option<FollowerNotice> {
+        if reply.granted || reply.term != raft.term() || raft.role() != Role::Leader {
+            return None;
+        }
+        self.0.retain(|peer, _| raft.log().configuration().is_member(*peer));
+        if raft.transfer_target() == Some(from) {
+            // The target may refuse a repeated TimeoutNow as well, so its next denial counts as a first one.
+            self.0.remove(&from);
+            return Some(FollowerNotice::CannotLead);
+        }
+        (self.0.insert(from, reply.term) == Some(reply.term)).then_some(FollowerNotice::DiskFull)
+    }
+}
 
 impl PeerQuestion {
     const ALL: [Self; 6] =
@@ -111,6 +169,13 @@ impl PeerAnswer {
 
 /// Returns the message that a request stands for, which is usually the request itself.
 pub(super) fn decode_forward(forward: Forward) -> PeerMessage {
+    if let (ForwardKind::Membership, [text, member]) = (forward.kind, &forward.requests[..])
+        && text == STOP
+        && let Ok(member) = member.as_ref().try_into().map(u64::from_le_bytes)
+    {
+        let Forward { id, timeout_ms, term, .. } = forward;
+        return Carried::CanStop { id, timeout_ms, term, member: member.into() }.into();
+    }
     let Some(question) = PeerQuestion::decode(&forward) else { return PeerMessage::Forward(forward) };
     Carried::Question { id: forward.id, question, timeout: Duration::from_millis(forward.timeout_ms.into()) }.into()
 }
@@ -165,8 +230,14 @@ pub(super) fn encode(message: Carried) -> Body {
             let encode = |time: Duration| u32::try_from(time.as_millis()).unwrap_or(u32::MAX).to_le_bytes();
             reply(SPEED_ID, vec![[disk, machine, declines_for].map(encode).concat()])
         }
+        Carried::FollowerNotice { term, notice: FollowerNotice::DiskFull | FollowerNotice::CannotLead } => {
+            Body::Raft(Message::PreVoteReply(PreVoteReply { term, granted: false }))
+        }
+        Carried::CanStop { id, timeout_ms, term, member } => {
+            let requests = vec![Bytes::from_static(STOP), Bytes::copy_from_slice(&member.get().to_le_bytes())];
+            Body::Forward(Forward { id, timeout_ms, kind: ForwardKind::Membership, term, requests })
+        }
         // A later message has no released form. The peer reads it if it can, and ignores it otherwise.
-        #[allow(unreachable_patterns, reason = "a new message needs no change in this file")]
         later => later.encode(),
     }
 }
@@ -223,9 +294,29 @@ mod tests {
                 .push((Carried::Question { id: 7, question, timeout: Duration::from_secs(1) }, Body::Forward(forward)));
             assert_eq!(PeerMessage::decode(Body::Forward(write.clone())), Some(PeerMessage::Forward(write)));
         }
+        let (term, requests) = (Some(Term::new(5)), vec![Bytes::from("stop"), Bytes::from(&five_and_nine[..8])]);
+        forms.push((
+            Carried::CanStop { id: 7, timeout_ms: 9, term, member: NodeId::new(5) },
+            Body::Forward(Forward { id: 7, timeout_ms: 9, kind: ForwardKind::Membership, term, requests }),
+        ));
         for (message, body) in forms {
             assert_eq!(PeerMessage::from(message.clone()).encode(|| false), body);
             assert_eq!(PeerMessage::decode(body), Some(message.into()));
+        }
+    }
+
+    #[test]
+    fn messages_of_clients_have_bit_63_in_their_group() {
+        let (group, marked) = (GroupId::new(5), GroupId::new(0x8000_0000_0000_0005));
+        let forward =
+            Forward { id: 7, timeout_ms: 9, kind: ForwardKind::Write, term: None, requests: vec!["a".into()] };
+        let reply = ForwardReply { id: 7, first: 0, outcomes: vec![Ok("b".into())] };
+        for (message, body) in [
+            (Carried::ClientRequest(forward.clone()), Body::Forward(forward)),
+            (Carried::ClientReply(reply.clone()), Body::ForwardReply(reply)),
+        ] {
+            assert_eq!(encode_for_client(group, message.clone()), (marked, body.clone()));
+            assert_eq!(decode_for_client(marked, body), Some((group, message)));
         }
     }
 

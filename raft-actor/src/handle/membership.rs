@@ -138,10 +138,6 @@ pub(crate) fn from_wire(outcome: Result<Bytes, ForwardError>) -> Option<Result<L
     })
 }
 
-/// The first item of a forwarded question whether a member may be stopped. It is no membership, so a build that does
-/// not know the question refuses it.
-const STOP: &[u8] = b"stop";
-
 /// A forwarded [`DesiredMembership`] with a field that builds without a check of the majority ignore.
 #[derive(Serialize)]
 struct ForcedMembership<'a> {
@@ -167,9 +163,8 @@ pub(crate) fn encode(
 ) -> Vec<Bytes> {
     let DesiredMembership { voters, learners, addresses, lease_reads } = wanted;
     let first = match purpose {
-        ChangePurpose::AskToStop(id) => {
-            return vec![Bytes::from_static(STOP), Bytes::from(id.get().to_le_bytes().to_vec())];
-        }
+        // The question is a message of its own, without items.
+        ChangePurpose::AskToStop(_) => return Vec::new(),
         ChangePurpose::Change(ChangeOrigin::Forced) => {
             encode_to_bytes(&ForcedMembership { voters, learners, addresses, lease_reads: *lease_reads, force: true })
         }
@@ -184,10 +179,6 @@ pub(crate) fn decode_request(
     requests: &[Bytes],
 ) -> Option<(DesiredMembership, Option<DesiredMembership>, ChangePurpose)> {
     let (wanted, instead_of) = match requests {
-        [question, id] if question == STOP => {
-            let id = NodeId::from(u64::from_le_bytes(id.as_ref().try_into().ok()?));
-            return Some((DesiredMembership::default(), None, ChangePurpose::AskToStop(id)));
-        }
         [wanted] => (wanted, None),
         [wanted, instead_of] => (wanted, Some(decode_record(instead_of).ok()?)),
         [] | [_, _, _, ..] => return None,
@@ -211,9 +202,9 @@ mod tests {
         check_addresses(&wanted, &known, rule).map_err(|error| error.to_string())
     }
 
-    /// A build without the majority check makes a forced change, and refuses the question whether a node may stop.
+    /// A build without the majority check makes a forced change.
     #[test]
-    fn older_build_forces_change_and_refuses_stop_check() {
+    fn older_build_forces_change() {
         let (wanted, former) =
             (DesiredMembership::of_voters([1, 2]).learners([3]).address(3, "c:1"), DesiredMembership::of_voters([1]));
         for purpose in [ChangeOrigin::Operator, ChangeOrigin::Forced].map(ChangePurpose::Change) {
@@ -221,10 +212,6 @@ mod tests {
             assert_eq!(decode_request(&items), Some((wanted.clone(), Some(former.clone()), purpose)));
             assert_eq!(decode_record::<DesiredMembership>(&items[0]).ok(), Some(wanted.clone()));
         }
-        let question = ChangePurpose::AskToStop(NodeId::from(2));
-        let items = encode(&DesiredMembership::default(), None, question);
-        assert_eq!(decode_request(&items), Some((DesiredMembership::default(), None, question)));
-        assert!(decode_record::<DesiredMembership>(&items[0]).is_err());
     }
 
     #[test]

@@ -1,7 +1,4 @@
 //! Lets a layer on top of a host's groups be a client of any group in the cluster, over the connections between the hosts.
-//!
-//! Its requests and their replies have the highest bit set in the id of their group. So every transport carries them, and the
-//! members of the group never take them for their own.
 
 use std::sync::{Arc, PoisonError};
 
@@ -13,14 +10,8 @@ use super::inbound::HostInbound;
 use super::outbound::Relay;
 use super::{GroupError, RaftHost};
 use crate::clock::Clock;
-use crate::envelope::{Body, Envelope, Forward, ForwardReply};
+use crate::envelope::{Body, Carried, CarrierReaders, Envelope, Forward, ForwardReply, released_forms};
 use crate::transport::{ClientRequest, FlowControlCredit, Inbound, Outbound};
-
-const MARK: u64 = 1 << 63;
-
-pub(super) fn is_marked(group: GroupId) -> bool {
-    group.get() & MARK != 0
-}
 
 /// Receives what happens to the requests of a [`HostExtension`]. Any thread may call it, and it must not block.
 pub trait ExtensionListener: Send + Sync + 'static {
@@ -73,30 +64,29 @@ impl HostExtension {
             let replies = Arc::new(move |reply| listener.on_reply(to, reply));
             self.inbound.asked(ClientRequest { group, forward, replies }, FlowControlCredit::none());
         } else {
-            self.relay.send(Envelope {
-                from,
-                to,
-                group: GroupId::new(group.get() | MARK),
-                body: Body::Forward(forward),
-            });
+            self.relay.send(envelope(&self.inbound.carrier_readers, from, to, group, Carried::ClientRequest(forward)));
         }
     }
 
     #[cold]
-    pub(super) fn receive(&self, sender: NodeId, marked: GroupId, body: Body, credit: FlowControlCredit) {
-        match body {
-            Body::Forward(forward) => {
-                let (relay, from) = (self.relay.clone(), self.inbound.gate.hello().node);
-                let replies = Arc::new(move |reply| {
-                    relay.send(Envelope { from, to: sender, group: marked, body: Body::ForwardReply(reply) });
-                });
-                self.inbound
-                    .asked(ClientRequest { group: GroupId::new(marked.get() & !MARK), forward, replies }, credit);
-            }
-            Body::ForwardReply(reply) => self.listener.on_reply(sender, reply),
-            Body::Raft(_) | Body::SnapshotChunk(_) | Body::SnapshotReply(_) | Body::Pulse(_) => {
-                tracing::debug!(%sender, "dropped a message that no client sends");
-            }
+    pub(super) fn receive(&self, sender: NodeId, group: GroupId, message: Carried, credit: FlowControlCredit) {
+        if let Carried::ClientRequest(forward) = message {
+            let (relay, from) = (self.relay.clone(), self.inbound.gate.hello().node);
+            let readers = Arc::clone(&self.inbound.carrier_readers);
+            let replies = Arc::new(move |reply| {
+                relay.send(envelope(&readers, from, sender, group, Carried::ClientReply(reply)));
+            });
+            self.inbound.asked(ClientRequest { group, forward, replies }, credit);
+        } else if let Carried::ClientReply(reply) = message {
+            self.listener.on_reply(sender, reply);
+        }
+    }
+
+    #[cold]
+    pub(super) fn receive_released_form(&self, sender: NodeId, marked: GroupId, body: Body, credit: FlowControlCredit) {
+        match released_forms::decode_for_client(marked, body) {
+            Some((group, message)) => self.receive(sender, group, message, credit),
+            None => tracing::debug!(%sender, "dropped a message that no client sends"),
         }
     }
 
@@ -124,4 +114,14 @@ impl HostExtension {
     pub fn directory(&self) -> DirectoryId {
         self.inbound.gate.hello().directory
     }
+}
+
+/// Encodes a request or a reply in the form that the host `to` reads.
+fn envelope(readers: &CarrierReaders, from: NodeId, to: NodeId, group: GroupId, message: Carried) -> Envelope {
+    let (group, body) = if readers.contains(to) {
+        (group, message.encode())
+    } else {
+        released_forms::encode_for_client(group, message)
+    };
+    Envelope { from, to, group, body }
 }

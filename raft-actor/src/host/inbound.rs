@@ -11,13 +11,13 @@ use raft_actor_core::{GroupId, Message, MovedServer, NodeId, Time};
 use super::actor::{Disconnect, HostActor, Shutdown};
 use super::admission::{AdmissionGate, GateActions, SenderRole};
 use super::cluster_conflicts::ClusterConflicts;
-use super::extension::{self, HostExtension};
+use super::extension::HostExtension;
 use super::group_table::GroupTable;
 use super::joining_hosts::{ForgetJoiner, JoiningHosts};
 use super::keep_alive::{PulseReceived, ReportLossAt};
 use super::operator_labels::KnownLabels;
 use crate::clock::Clock;
-use crate::envelope::{Body, CarrierReaders, Envelope, ForwardError, PeerMessage};
+use crate::envelope::{Body, Carried, CarrierReaders, Envelope, ForwardError, PeerMessage, released_forms};
 use crate::handle::{JoiningNode, StopReason};
 use crate::node::{MemberAddress, PeerExited, PeerMessageReceived, PeerMoved, RemoteClientRequest};
 use crate::registry::Registry;
@@ -336,14 +336,17 @@ impl Inbound for HostInbound {
             return self.send_to_host(PulseReceived { from: envelope.from, pulse });
         }
         let (group, from) = (envelope.group, envelope.from);
-        if extension::is_marked(group)
+        if released_forms::has_client_mark(group)
             && let Some(extension) = self.extension()
         {
-            return extension.receive(from, group, envelope.body, credit);
+            return extension.receive_released_form(from, group, envelope.body, credit);
         }
         let Some(message) = PeerMessage::decode(envelope.body) else {
             return tracing::debug!(%group, %from, "dropped a message that is malformed or unknown");
         };
+        if let PeerMessage::Carried(message @ (Carried::ClientRequest(_) | Carried::ClientReply(_))) = message {
+            return self.extension().map_or((), |extension| extension.receive(from, group, message, credit));
+        }
         if self.groups.with(&group, |member| member.do_send(PeerMessageReceived { from, message, credit })).is_none() {
             tracing::debug!(%group, %from, "message for an unknown group");
         }

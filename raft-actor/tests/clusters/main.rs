@@ -16,6 +16,7 @@ mod log_repair;
 mod log_time;
 mod lost_disks;
 mod membership;
+mod message_forms;
 mod no_caller_hangs;
 mod on_disk_contract;
 mod outbox_workers;

@@ -17,6 +17,9 @@ impl Raft {
         if matches!(change, LocalChange::DiskBound { .. } | LocalChange::Joined(_)) {
             self.act_on_identities(effects);
         }
+        if let LocalChange::FollowerNotice { from, term, notice } = change {
+            self.receive_notice(from, term, notice, effects);
+        }
         self.end_step(Ok(()), effects, first_effect);
     }
 
@@ -52,6 +55,8 @@ impl Raft {
             LocalChange::CheckPresenceBeforePromotions => common.checks_presence = true,
             LocalChange::SnapshotSize(bytes) => common.compaction.snapshot_bytes = bytes,
             LocalChange::FarBehind(is_far_behind) => common.is_far_behind = is_far_behind,
+            // A notice can have effects, so `step_local` handles it.
+            LocalChange::FollowerNotice { .. } => {}
             LocalChange::Successor { voter, rank } => match &mut self.role {
                 RoleState::Leader(leader) => leader.rank_successor(voter, rank),
                 // Only a leader hands over.

@@ -5,10 +5,9 @@ use super::{Handle, Transition, answer_pre_vote, answer_request_vote};
 use crate::append::{self, LogMatch, ReceiverLogChange};
 use crate::common_state::CommonState;
 use crate::snapshot_install::{self, SnapshotComparison};
-use crate::unable_notice::UnableNotice;
 use crate::{
-    AppendEntries, AppendEntriesReply, AppendOutcome, DiskSpace, Effects, IgnoreReason, InstallSnapshot, NodeId,
-    PreVote, PreVoteReply, RequestVote, RequestVoteReply, TimeoutNow, commit,
+    AppendEntries, AppendEntriesReply, AppendOutcome, Effects, IgnoreReason, InstallSnapshot, NodeId, PreVote,
+    PreVoteReply, RequestVote, RequestVoteReply, TimeoutNow, commit,
 };
 
 #[derive(Debug, Clone, Hash, Default)]
@@ -140,7 +139,6 @@ impl Handle<AppendEntries> for Follower {
             common.count_ignored(IgnoreReason::SecondLeader);
             return NextRole::Stay;
         }
-        common.report_if_full(from, effects);
         if common.lacks_space_for(&entries) {
             self.accept_leader(from, common);
             return NextRole::Stay;
@@ -284,13 +282,11 @@ impl Handle<AppendEntriesReply> for Follower {
 impl Handle<TimeoutNow> for Follower {
     type Next = NextRole;
 
-    fn handle(&mut self, common: &mut CommonState, from: NodeId, _: TimeoutNow, effects: &mut Effects) -> NextRole {
+    fn handle(&mut self, common: &mut CommonState, from: NodeId, _: TimeoutNow, _: &mut Effects) -> NextRole {
         // Obey only the leader that this member follows, because any other sender could make it disturb that leader
         // (dissertation 3.10). Obey only if this member is a voter whose storage works.
-        let is_able = common.can_apply && !common.is_far_behind && common.space.level == DiskSpace::Enough;
-        if self.leader == Some(from) && !is_able {
-            // Refuse, so that the leader can choose another voter at once.
-            common.send(from, UnableNotice::encode(common.term()), effects);
+        if self.leader == Some(from) && !common.is_able_to_lead() {
+            // The leader learns of the refusal from a `FollowerNotice`.
             return NextRole::Stay;
         }
         if self.leader == Some(from) && common.may_campaign() && common.quorum.contains(common.id) {

@@ -7,7 +7,6 @@ use crate::check_quorum::AppendRoundTracker;
 use crate::common_state::CommonState;
 use crate::progress::{AppendBatch, Progress, RejectionAction};
 use crate::read_index::ReadIndex;
-use crate::unable_notice::UnableNotice;
 use crate::{
     AppendEntries, AppendEntriesReply, AppendOutcome, Commands, Effect, Effects, Entries, Entry, IgnoreReason,
     InstallSnapshot, LogIndex, LogPosition, Message, NodeId, PreVote, PreVoteReply, ProposalId, ProposalOutcome,
@@ -561,16 +560,7 @@ impl Handle<InstallSnapshot> for Leader {
 impl Handle<PreVoteReply> for Leader {
     type Next = NextRole;
 
-    fn handle(
-        &mut self,
-        common: &mut CommonState,
-        from: NodeId,
-        message: PreVoteReply,
-        effects: &mut Effects,
-    ) -> NextRole {
-        if let Some(notice) = UnableNotice::decode(message, common.term()) {
-            return self.handle(common, from, notice, effects);
-        }
+    fn handle(&mut self, common: &mut CommonState, _: NodeId, _: PreVoteReply, _: &mut Effects) -> NextRole {
         // This leader is already elected, so another pre-vote does not matter.
         common.count_ignored(IgnoreReason::UnexpectedReply);
         NextRole::Stay

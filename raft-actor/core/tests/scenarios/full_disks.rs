@@ -1,10 +1,10 @@
 //! Members whose disks have no space for more entries. A write that fails ends a member, so it has to stop taking
 //! commands before that, and keep its vote (etcd #2819).
 
-use raft_actor_core::{DiskSpace, Input, ProposalId, Role, TransferOutcome, TransferRefusal};
+use raft_actor_core::{DiskSpace, FollowerNotice, LocalChange, Role, Term, TransferOutcome, TransferRefusal};
 
 use crate::led_by_node_1;
-use crate::support::single_node::{SingleNode, pre_vote_reply};
+use crate::support::single_node::pre_vote_reply;
 use crate::support::{Cluster, ClusterSetup, node};
 
 /// Returns how often n1 has sent entries to `to`.
@@ -35,43 +35,37 @@ fn leadership_goes_to_member_with_free_space() {
     assert!(matches!(cluster.transfers[&second], TransferOutcome::Done { leader, .. } if leader == node(2)));
 }
 
-/// Lets the leader send heartbeats, and plays its followers, which answer all that it sends.
-fn answer_heartbeats(leader: &mut SingleNode) {
-    for _ in 0..3 {
-        leader.deadline();
-        for (to, append) in leader.take_sent_appends() {
-            leader.acknowledge(to, &append);
-        }
-    }
-}
-
-/// Delivers a denied pre-vote from n3. Returns whether the leader then takes the disk of n3 for full.
-fn is_full_after_denial(leader: &mut SingleNode) -> bool {
-    leader.receive(3, pre_vote_reply(leader.status().term.get(), false));
-    leader.member.core().is_full(node(3))
-}
-
-/// n3 was a candidate in the same term, and its answer to the pre-vote arrives after the election.
+/// The network delivers the leader's PreVote again, long after the election. Both followers deny it.
 #[test]
 fn late_denial_of_pre_vote_is_not_a_full_disk() {
-    let mut leader = SingleNode::leader(&ClusterSetup::of(3), 3);
-    assert!(!is_full_after_denial(&mut leader));
-    answer_heartbeats(&mut leader);
-    assert!(is_full_after_denial(&mut leader));
+    let mut cluster = Cluster::of(3);
+    cluster.deadline(1);
+    let pre_votes = cluster.network.in_flight.clone();
+    cluster.run(500);
+    assert_eq!((cluster.leader(), pre_votes.len()), (Some(1), 2));
+    cluster.network.in_flight.extend(pre_votes);
+    cluster.settle();
+    assert_eq!(cluster.delivered.last().map(|packet| &packet.message), Some(&pre_vote_reply(1, false)));
+    assert!(!cluster.raft(1).is_full(node(2)) && !cluster.raft(1).is_full(node(3)));
 }
 
 /// The link to n3 is slow, so the leader has repeated its TimeoutNow before the first refusal arrives.
 #[test]
-fn second_refusal_to_lead_is_not_a_full_disk() {
-    let mut leader = SingleNode::leader(&ClusterSetup::of(3), 3);
-    answer_heartbeats(&mut leader);
-    leader.input(Input::TransferLeadership { id: ProposalId(1), to: Some(node(3)) });
-    leader.deadline();
-    assert_eq!(leader.take_sent().iter().filter(|(_, message)| message.name() == "TimeoutNow").count(), 2);
-    assert!(!is_full_after_denial(&mut leader), "the first refusal ends the transfer");
-    assert!(!is_full_after_denial(&mut leader));
-    answer_heartbeats(&mut leader);
-    assert!(is_full_after_denial(&mut leader));
+fn each_notice_has_one_meaning_and_counts_only_in_its_term() {
+    let mut cluster = led_by_node_1(3);
+    let term = cluster.term(1);
+    let from_3 = |term, notice| LocalChange::FollowerNotice { from: node(3), term, notice };
+    let transfer = cluster.transfer(1, Some(3));
+    cluster.receive(1, 3, pre_vote_reply(term.get(), false));
+    cluster.change_locally(1, from_3(Term::ZERO, FollowerNotice::CannotLead));
+    assert_eq!(cluster.raft(1).transfer_target(), Some(node(3)));
+
+    (0..2).for_each(|_| cluster.change_locally(1, from_3(term, FollowerNotice::CannotLead)));
+    assert_eq!(cluster.transfers[&transfer], TransferOutcome::Refused(TransferRefusal::CannotApply { to: node(3) }));
+    cluster.change_locally(1, from_3(Term::ZERO, FollowerNotice::DiskFull));
+    assert!(!cluster.raft(1).is_full(node(3)));
+    cluster.change_locally(1, from_3(term, FollowerNotice::DiskFull));
+    assert!(cluster.raft(1).is_full(node(3)));
 }
 
 #[test]

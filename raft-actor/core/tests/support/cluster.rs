@@ -467,6 +467,7 @@ impl Cluster {
         if self.members.get(&to).is_some_and(Member::is_up) {
             self.delivered.push(packet);
             self.announce_disk_id(from, to);
+            self.answer_with_notice(to, from, &message);
             self.input(to, Input::Received { from, message });
         } else if let Message::InstallSnapshot(_) = message {
             self.on_snapshot_lost(from, to);

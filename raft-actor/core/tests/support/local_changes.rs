@@ -1,10 +1,20 @@
 //! Changes at a member's own node that many tests make.
 
-use raft_actor_core::{DiskSpace, LocalChange};
+use raft_actor_core::{DiskSpace, LocalChange, Message, NodeId};
 
 use super::cluster::Cluster;
 
 impl Cluster {
+    /// Delivers the notice, if any, with which a member answers a message. It arrives at once, unless the link is cut.
+    pub(super) fn answer_with_notice(&mut self, from: NodeId, leader: NodeId, message: &Message) {
+        let Some(notice) = self.raft(from.get()).notice_for(leader, message) else { return };
+        if self.network.is_link_up(from, leader) && self.running_ids().contains(&leader) {
+            let term = self.term(from.get());
+            self.trace.push(format!("n{from}@{term} -> n{leader} {notice:?}"));
+            self.change_locally(leader.get(), LocalChange::FollowerNotice { from, term, notice });
+        }
+    }
+
     /// Makes the state machine of a member fail on a committed command, as if its build did not understand it.
     pub fn cannot_apply(&mut self, n: u64) {
         self.change_locally(n, LocalChange::CannotApply);

@@ -165,6 +165,18 @@ impl Member {
             Carried::LogTime(reading) => log_time::receive_reading(cx, from, reading),
             Carried::RecordLogTime => log_time::receive_request_to_record(cx, from),
             Carried::CommitNotice(term, through) => commit_notices::receive_notice(cx, from, term, through),
+            Carried::FollowerNotice { term, notice } => cx.change(LocalChange::FollowerNotice { from, term, notice }),
+            Carried::CanStop { id, timeout_ms, term, member } => {
+                // The question is accepted or refused like one forwarded change.
+                let requests = vec![bytes::Bytes::new()];
+                let forward = Forward { id, timeout_ms, kind: ForwardKind::Membership, term, requests };
+                if incoming::may_serve_forward(cx, self.parts.forwarding().recent(), from, &forward) {
+                    let request = changes::question_to_stop(cx, from, &forward, member);
+                    self.accept_change(request, turn);
+                }
+            }
+            // The host passes these to its extension.
+            Carried::ClientRequest(_) | Carried::ClientReply(_) => {}
             Carried::HasWaiters => self.commit_notices.record_follower_waiters(cx, from),
             Carried::Speed(report) => self.parts.speeds().on_report(cx, from, report),
         }
@@ -186,7 +198,19 @@ impl Member {
             if speed::may_be_far_behind(cx) {
                 return;
             }
-            return cx.input(Input::Received { from, message });
+            self.work(turn);
+            if self.stopped.is_some() {
+                return;
+            }
+        } else if let RaftMessage::PreVoteReply(reply) = &message
+            && !cx.links.carrier_readers.contains(from)
+            && let Some(notice) = self.denied_pre_votes.decode(cx.raft, from, reply)
+        {
+            return cx.change(LocalChange::FollowerNotice { from, term: reply.term, notice });
+        }
+        if let Some(notice) = self.raft.notice_for(from, &message) {
+            let cx = context!(self, turn);
+            cx.send(from, Carried::FollowerNotice { term: cx.raft.term(), notice });
         }
         self.step(|| Input::Received { from, message }, turn);
         self.work(turn);

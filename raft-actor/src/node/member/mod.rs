@@ -25,6 +25,7 @@ use super::time::{late_heartbeats, lease, log_time};
 use super::versions::CommandVersions;
 use super::{GroupStopped, MemberLinks, MemberSetup, Turn, apply, speed, status};
 use crate::callers::Failure;
+use crate::envelope::released_forms::DeniedPreVotes;
 use crate::events::StateBeforeStep;
 use crate::handle::{CollectedRequests, StopReason};
 use crate::member_recipient::MemberKey;
@@ -69,6 +70,7 @@ pub(super) struct Member {
     configuration: Option<ConfigurationMark>,
     /// The last applied entry when the log's actor was told how much log a snapshot would free.
     reported_applied: LogIndex,
+    denied_pre_votes: DeniedPreVotes,
     has_joined: bool,
     stopped: Option<StopReason>,
 }
@@ -87,6 +89,7 @@ impl Member {
             requests_waker: setup.links.address.requests_waker(),
             configuration: None,
             reported_applied: LogIndex::ZERO,
+            denied_pre_votes: DeniedPreVotes::default(),
             has_joined: setup.has_joined,
             stopped: None,
             raft: setup.raft,

@@ -359,6 +359,19 @@ pub(in crate::node) fn decode_forward(
     Some(ChangeMembership { wanted, instead_of, purpose, timeout, responder })
 }
 
+/// Returns the request for another node's question whether `member` can stop.
+pub(in crate::node) fn question_to_stop(
+    cx: &PartContext<'_>,
+    origin: NodeId,
+    forward: &Forward,
+    member: NodeId,
+) -> ChangeMembership {
+    let (wanted, purpose) = (DesiredMembership::default(), ChangePurpose::AskToStop(member));
+    let timeout = Duration::from_millis(u64::from(forward.timeout_ms));
+    let responder = Responder::remote(forward.id, incoming::reply_sender(cx, origin));
+    ChangeMembership { wanted, instead_of: None, purpose, timeout, responder }
+}
+
 /// Decodes a forwarded change, unless it is too large. A decoded membership takes up to ten times its bytes.
 fn decode_forwarded(requests: &[Bytes]) -> Option<(DesiredMembership, Option<DesiredMembership>, ChangePurpose)> {
     if requests.iter().any(|request| request.len() > MEMBERSHIP_BYTES_MAX) { None } else { decode_request(requests) }

@@ -30,7 +30,7 @@ use super::leader_request::LeaderRequest;
 use super::pending::decode_read_index;
 use super::reply_timeouts::{ReplyTimeouts, transfer_time};
 use crate::callers::{Failure, WaitingCallers};
-use crate::envelope::{Forward, ForwardError, ForwardReply, PeerMessage};
+use crate::envelope::{Carried, Forward, ForwardError, ForwardReply, PeerMessage};
 use crate::handle::{
     ChangePurpose, Leadership, StopReason, UndecodableEntry, WriteBatch, change_from_wire, transfer_from_wire,
 };
@@ -322,8 +322,14 @@ impl Forwarding {
         // its callers a more exact error than the leader could.
         let timeout_ms = request.latest_deadline().since(sent_at).as_millis() + 1;
         let timeout_ms = u32::try_from(timeout_ms).unwrap_or(u32::MAX);
-        let forward = Forward { id, timeout_ms, kind: request.kind(), term: Some(term), requests };
-        if cx.send(leader, PeerMessage::Forward(forward)) {
+        let message = if let LeaderRequest::Change(change) = &request
+            && let ChangePurpose::AskToStop(member) = change.purpose
+        {
+            Carried::CanStop { id, timeout_ms, term: Some(term), member }.into()
+        } else {
+            PeerMessage::Forward(Forward { id, timeout_ms, kind: request.kind(), term: Some(term), requests })
+        };
+        if cx.send(leader, message) {
             let overdue_at = sent_at.after(self.reply_timeout(cx, &request));
             let (is_disconnected, abandon_at) = (false, None);
             let forwarded =

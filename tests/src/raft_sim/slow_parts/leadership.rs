@@ -105,8 +105,13 @@ pub(super) fn replaying_member(scene: &mut Scene<'_>) -> CheckResult {
     scene.keep_writing(leader, 3 * SECOND, SECOND / 10)?;
     if scene.chance.happens(500_000) {
         // A leader of an older build reads no reports. So the member has to refuse by itself.
-        scene.sim.intercept(move |envelope| match envelope.body {
-            Body::ForwardReply(_) if envelope.from == member => InterceptAction::Lost,
+        scene.sim.intercept(move |envelope| match &envelope.body {
+            Body::ForwardReply(reply)
+                if envelope.from == member
+                    && !reply.outcomes.iter().flatten().any(|item| item.starts_with(b"\x81\xaeFollowerNotice")) =>
+            {
+                InterceptAction::Lost
+            }
             _ => InterceptAction::Arrives,
         });
         scene.keep_writing(leader, 4 * SECOND, SECOND / 10)?;

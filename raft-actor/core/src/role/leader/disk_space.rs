@@ -2,7 +2,6 @@
 
 use super::Leader;
 use crate::common_state::CommonState;
-use crate::progress::Progress;
 use crate::{LogIndex, NodeId};
 
 /// Number of heartbeat intervals for which a follower counts as full after it has said so. It repeats that with each
@@ -11,13 +10,7 @@ const FULL_FOR_HEARTBEATS: u32 = 3;
 
 impl Leader {
     /// Records that a follower has said that its disk is full.
-    ///
-    /// A late refusal of a PreVote or a TimeoutNow looks the same. So a follower does not begin to count as full while
-    /// such a refusal may still arrive. If it is full, it says so again after the next AppendEntries.
-    pub(super) fn mark_follower_full(&mut self, common: &CommonState, id: NodeId) {
-        if !self.is_full(common, id) && self.progress(id).is_some_and(Progress::may_refuse_late) {
-            return;
-        }
+    pub(crate) fn mark_follower_full(&mut self, common: &CommonState, id: NodeId) {
         self.full.retain(|_, until| common.now < *until);
         self.full.insert(id, common.now.after(common.settings.heartbeat() * FULL_FOR_HEARTBEATS));
     }

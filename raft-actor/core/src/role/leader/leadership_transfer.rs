@@ -20,11 +20,10 @@
 //! from step 1 on. After step 3 it has none for the rest of its term, because the message may arrive late (dissertation
 //! 6.4.1).
 
-use super::{Handle, Leader, NextRole};
+use super::Leader;
 use crate::common_state::CommonState;
 use crate::leadership_transfer::LeadershipTransfer;
 use crate::progress::Progress;
-use crate::unable_notice::UnableNotice;
 use crate::{
     Effect, Effects, Message, NodeId, PeerState, ProposalId, SuccessorRank, Time, TimeoutNow, TransferOutcome,
     TransferRefusal,
@@ -89,13 +88,12 @@ impl Leader {
         true
     }
 
-    /// Handles a denying PreVoteReply of `from`. Returns whether it means that the target of a leadership transfer
-    /// refuses to lead.
-    fn on_transfer_refusal(&mut self, common: &mut CommonState, from: NodeId, effects: &mut Effects) -> bool {
+    /// Handles the refusal of `from` to lead. It counts only if `from` is the target, and was told to campaign.
+    pub(crate) fn on_transfer_refusal(&mut self, common: &mut CommonState, from: NodeId, effects: &mut Effects) {
         let Some(mut refused) =
             common.transfer.take_if(|transfer| transfer.timeout_now_sent && transfer.target == from)
         else {
-            return false;
+            return;
         };
         self.unwilling.insert(from);
         match self.choose_transfer_target(common, None) {
@@ -111,7 +109,6 @@ impl Leader {
                 refused.end(TransferOutcome::Refused(TransferRefusal::CannotApply { to: from }), effects);
             }
         }
-        true
     }
 
     /// Forgets which voters have refused to take over the leadership, because no other voter is left to ask. The next
@@ -173,28 +170,14 @@ impl Leader {
     pub(super) fn send_timeout_now(&mut self, common: &mut CommonState, effects: &mut Effects) {
         let last = common.log().last().index;
         let Some(transfer) = &mut common.transfer else { return };
-        let (target, last_round) = (transfer.target, self.rounds.last());
-        if let Some(peer) = self.peers.iter_mut().find(|peer| peer.id == target && peer.progress.matched() == last) {
-            if transfer.timeout_now_sent {
-                peer.progress.record_repeated_timeout_now(last_round);
-            }
+        let target = transfer.target;
+        if self.progress(target).is_some_and(|progress| progress.matched() == last) {
             transfer.timeout_now_sent = true;
             self.timeout_now_sent_to = (!common.can_apply).then_some(target);
             self.has_called_election = true;
             let term = common.term();
             common.send(target, Message::TimeoutNow(TimeoutNow { term }), effects);
         }
-    }
-}
-
-impl Handle<UnableNotice> for Leader {
-    type Next = NextRole;
-
-    fn handle(&mut self, common: &mut CommonState, from: NodeId, _: UnableNotice, effects: &mut Effects) -> NextRole {
-        if !self.on_transfer_refusal(common, from, effects) {
-            self.mark_follower_full(common, from);
-        }
-        NextRole::Stay
     }
 }
 
