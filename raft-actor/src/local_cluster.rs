@@ -348,6 +348,7 @@ impl<S: StateMachine> LocalCluster<S> {
             let (machine, options) = ((self.machine)(), GroupOptions::from_member_options(self.builder.member.clone()));
             let started = match (known.contains_key(&group), founds) {
                 (true, _) => host.open_group(group, machine, options).await,
+                #[expect(deprecated, reason = "a test may stop a host at once, and the others are to go on")]
                 (false, true) => host.create_group(group, machine, options.members(self.addresses())).await,
                 (false, false) => host.create_group(group, machine, options.join()).await,
             };

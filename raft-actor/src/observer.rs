@@ -1,6 +1,6 @@
 //! Observers of the consensus core.
 
-use raft_actor_core::{Effect, GroupId, Input, LocalChange, Raft};
+use raft_actor_core::{Effect, GroupId, Input, Introduction, LocalChange, NodeId, Raft};
 
 use crate::envelope::Envelope;
 
@@ -15,6 +15,12 @@ pub trait Observer: Send + Sync + 'static {
     /// Called in place of [`before`](Self::before) if the input of a step is a change at the node itself, for example of
     /// its disk space. By default, `before` sees such a step as an [`Input::Applied`] that tells nothing new.
     fn before_local(&self, group: GroupId, raft: &Raft, _change: &LocalChange) {
+        self.before(group, raft, &Input::Applied(raft.applied()));
+    }
+
+    /// Called in place of [`before`](Self::before) if the input of a step is the introduction of another member. The default
+    /// is that of [`before_local`](Self::before_local).
+    fn before_introduction(&self, group: GroupId, raft: &Raft, _from: NodeId, _introduction: &Introduction) {
         self.before(group, raft, &Input::Applied(raft.applied()));
     }
 

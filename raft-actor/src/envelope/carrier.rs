@@ -13,7 +13,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use bytes::Bytes;
-use raft_actor_core::{ClockReading, FollowerNotice, LogIndex, NodeId, Term};
+use raft_actor_core::{ClockReading, FollowerNotice, Introduction, LogIndex, NodeId, Term};
 use serde::{Deserialize, Serialize};
 
 use super::{Body, Forward, ForwardError, ForwardKind, ForwardReply};
@@ -51,6 +51,17 @@ pub(crate) enum Carried {
     HasWaiters,
     /// The sender is slow, or no longer is.
     Speed(SpeedReport),
+    /// The sender's disk and founding. With `wants_answer`, the receiver sends its own.
+    Introduction {
+        introduction: Box<Introduction>,
+        wants_answer: bool,
+    },
+    /// The sender waits to be added to the group. It repeats this for as long as it waits.
+    WaitsToBeAdded,
+    /// Asks a host whether its process still works, because another disk wants its place.
+    Ping,
+    /// The answer to [`Ping`](Self::Ping).
+    Pong,
     /// A follower cannot do what the leader of `term` asks of it.
     FollowerNotice {
         term: Term,

@@ -185,8 +185,11 @@ impl RaftAdmin {
     ///
     /// The list is empty from then on, and always for a node that [joins](crate::HostBuilder::join). It is also empty
     /// while the host is writing to disk which peer it has met. Never waits.
+    ///
+    /// For a new group of an existing cluster, returns the [founders](crate::GroupOptions::founders) that have yet to answer.
     pub fn waiting_for(&self) -> Vec<NodeId> {
-        (self.node.waiting_for)().into_iter().flatten().map(NodeId::from).collect()
+        let of_cluster: Vec<_> = (self.node.waiting_for)().into_iter().flatten().map(NodeId::from).collect();
+        if of_cluster.is_empty() { self.status().awaited_founders.clone() } else { of_cluster }
     }
 
     /// Returns the nodes that wait to be added to the group, as far as this node has met them. A node that was started

@@ -53,7 +53,10 @@ impl GroupProblem {
             Self::LogDamaged => status.damaged,
             Self::DiskFull => status.disk_room != DiskSpace::Enough,
             Self::MemberMissing => {
-                !status.rests && peers.any(|peer| peer.last_contact.is_none_or(|ago| ago >= Duration::from_secs(10)))
+                let is_silent =
+                    |peer: &super::PeerStatus| peer.last_contact.is_none_or(|ago| ago >= Duration::from_secs(10));
+                let lacks_vote = status.lacks_own_vote() || (!status.peers.is_empty() && !status.uncounted.is_empty());
+                lacks_vote || (!status.rests && peers.any(is_silent))
             }
             Self::Slow => {
                 let lag = |index: raft_actor_core::LogIndex| status.commit_index.get().saturating_sub(index.get());

@@ -54,7 +54,9 @@ pub use raft_handle::{PendingRead, PendingWrite, PendingWrites, RaftHandle};
 pub use session::{Session, SessionWrite};
 pub use slowness::{SlowPart, Slowness};
 pub use state_check::{NotCompared, StateCheck, StateCheckError};
-pub use status::{JoiningNode, MembershipStatus, PeerStatus, Status, UndecodableEntry};
+pub use status::{
+    JoiningNode, MembershipStatus, PeerStatus, Status, UncountedMember, UncountedReason, UndecodableEntry,
+};
 pub use status_report::StatusReport;
 pub use status_watch::StatusWatch;
 pub use transfer::Leadership;

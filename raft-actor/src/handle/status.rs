@@ -98,6 +98,35 @@ pub struct Status {
     /// them. The JSON leaves out an empty list.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub diverged: Vec<NodeId>,
+    /// The members, possibly including this one, whose present process counts towards no majority although the configuration
+    /// names its node. The JSON leaves out an empty list.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub uncounted: Vec<UncountedMember>,
+    /// The founders whose answers this member needs before the group can begin.
+    #[serde(skip)]
+    pub(crate) awaited_founders: Vec<NodeId>,
+}
+
+/// A member whose messages do not count.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[non_exhaustive]
+pub struct UncountedMember {
+    /// The id of the member.
+    pub node_id: NodeId,
+    /// Why its messages do not count.
+    pub reason: UncountedReason,
+}
+
+/// The reason why the messages of a member do not count.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum UncountedReason {
+    /// The node's vote belongs to another disk. Remove the node from the group, and add it again.
+    OtherDisk,
+    /// The node has another group with the same id. Destroy the outdated one, and let its host
+    /// [rejoin](crate::GroupOptions::rejoin).
+    OtherFounding,
 }
 
 /// The membership to which a cluster is changing.
@@ -221,7 +250,14 @@ impl Status {
             longest_silence: core.longest_silence,
             slow: Vec::new(),
             diverged: Vec::new(),
+            uncounted: Vec::new(),
+            awaited_founders: Vec::new(),
         }
+    }
+
+    /// Returns whether the configuration gives this node a vote that belongs to another disk.
+    pub(crate) fn lacks_own_vote(&self) -> bool {
+        self.uncounted.iter().any(|member| member.node_id == self.node_id)
     }
 
     /// Copies the terms of the log's entries.

@@ -195,7 +195,7 @@ impl Handler<MembersChanged> for HostActor {
 
     fn handle(&mut self, changed: MembersChanged, _: &mut Context<Self>) {
         let replaced = self.inbound.gate.on_members_changed(&changed);
-        self.inbound.joining_hosts.on_members_changed(changed.group, &changed.members, &changed.placed);
+        self.inbound.joining_hosts.on_members_changed(&changed);
         self.reconnect(replaced, &changed.addresses);
         self.update_pulse_peers(&changed.members);
     }
@@ -208,7 +208,7 @@ impl HostActor {
         let Some(outbound) = &self.outbound else { return };
         for peer in peers {
             outbound.forget(peer);
-            self.inbound.joining_hosts.record_forgotten(peer);
+            self.inbound.joining_hosts.record_disconnected(peer);
             for address in [addresses, &self.resources.peers].into_iter().filter_map(|known| known.get(&peer)) {
                 outbound.set_address(peer, address);
             }

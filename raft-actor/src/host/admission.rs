@@ -1,14 +1,14 @@
 //! Decides which other hosts may connect, and whether this host may vote. Stores what these decisions rely on.
 //!
-//! Two rules decide: [`founding`] keeps the hosts of other foundings out, and [`disk_bindings`] ties each voter of each
-//! group to one disk. This file applies them to hosts that connect and to members that change. [`founding_progress`]
-//! applies them to this host itself, until it belongs to a founding. [`remembered_disks`] says how long a disk counts.
+//! Two rules decide: [`founding`] keeps the hosts of other foundings out, and [`other_disks`] a second process of a
+//! member. This file applies them to hosts that connect and to members that change. [`founding_progress`]
+//! applies them to this host itself, until it belongs to a founding. [`remembered_disks`] says how long a disk is known.
 
-mod disk_bindings;
 #[cfg(feature = "explore")]
 pub(super) mod explored;
 mod founding;
 mod founding_progress;
+mod other_disks;
 mod remembered_disks;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -18,15 +18,14 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use litemap::LiteMap;
 use raft_actor_core::{GroupId, LeaseReadSettings, LogIndex, NodeId};
 
-use crate::handle::JoiningNode;
 use crate::log_storage::directory::DiskOrigin;
 use crate::log_storage::{DataDirectory, Identity, LogError};
 use crate::node::{MembersChanged, PeerIntroduced};
 use crate::transport::{
     ClusterIncarnationId, DirectoryId, Founding, FoundingWithPeers, Hello, MembershipClaims, Refusal,
 };
-use disk_bindings::{DiskBindings, GroupMembers, PresentedDisk};
 use founding::{ClaimedLogHistory, FoundingEvidence, UNKNOWN};
+use other_disks::{GroupMembers, KnownDisks, PresentedDisk};
 
 pub(super) use founding_progress::SenderRole;
 
@@ -37,6 +36,8 @@ const PEERS_MAX: usize = 1024;
 pub(crate) struct AdmissionGate {
     hello: Hello,
     founders: BTreeSet<NodeId>,
+    /// Whether the host can run several groups. It then has a use for a disk that none of its present groups counts.
+    pub(super) has_many_groups: bool,
     state: Mutex<AdmissionState>,
     /// Whether a message may come from a host of another founding; see [`AdmissionState::must_check_senders`].
     must_check_senders: AtomicBool,
@@ -60,11 +61,12 @@ struct AdmittedHost {
     history: ClaimedLogHistory,
     configured: BTreeMap<GroupId, LogIndex>,
     joining: BTreeSet<GroupId>,
+    sends_introductions: bool,
 }
 
 impl AdmittedHost {
     fn disk(&self) -> PresentedDisk<'_> {
-        PresentedDisk { directory: self.history.directory, configured: &self.configured, joining: &self.joining }
+        PresentedDisk { directory: self.history.directory, configured: &self.configured }
     }
 }
 
@@ -87,8 +89,24 @@ struct AdmissionState {
 }
 
 impl AdmissionState {
-    fn bindings(&self) -> DiskBindings<'_> {
-        DiskBindings { groups: &self.groups, identity: &self.identity, origin: &self.origin }
+    fn disks(&self) -> KnownDisks<'_> {
+        KnownDisks { groups: &self.groups, identity: &self.identity }
+    }
+
+    /// Returns whether this host waits to be added to a group: it has no entries, has not got its place yet, or finds that its
+    /// vote may belong to its former disk.
+    fn waits_for(&self, group: GroupId) -> bool {
+        let Identity { node, directory, .. } = &self.identity;
+        let has_former_vote = |members: &GroupMembers| {
+            let may_found_again = self.origin.replaces_disk && members.latest <= LogIndex::new(1);
+            let is_others = members
+                .directories
+                .get(node)
+                .map_or(self.has_joined(group) || may_found_again, |disk| disk != directory);
+            members.voters.contains(node) && is_others
+        };
+        self.origin.waiting.contains(&group)
+            || self.groups.get(&group).is_some_and(|members| members.all.is_empty() || has_former_vote(members))
     }
 
     /// Returns whether a host is a member of another group than this one.
@@ -167,6 +185,7 @@ impl AdmissionGate {
         Self {
             hello,
             founders,
+            has_many_groups: false,
             must_check_senders: AtomicBool::new(state.must_check_senders()),
             state: Mutex::new(state),
         }
@@ -206,12 +225,21 @@ impl AdmissionGate {
             orders = state.stop_permanently(other.node);
             Err(Refusal::Incarnation)
         } else {
-            let MembershipClaims { configured, joining, .. } = credentials.cloned().unwrap_or_default();
-            let admitted = AdmittedHost { address: other.address.clone(), history, configured, joining };
+            let MembershipClaims { configured, joining, carrier, .. } = credentials.cloned().unwrap_or_default();
+            let admitted = AdmittedHost {
+                address: other.address.clone(),
+                history,
+                configured,
+                joining,
+                sends_introductions: carrier,
+            };
             self.admit_disk(&mut state, other.node, admitted, answers)
         };
         if verdict.is_ok() {
             orders = self.allow_voting_if_founders_met(&mut state);
+            let known_as = credentials.and_then(|theirs| theirs.ancestry.as_ref()?.peers.get(&self.hello.node));
+            orders.update_groups |=
+                known_as.is_some_and(|disk| *disk != self.hello.directory) && state.note_earlier_disk();
         }
         self.must_check_senders.store(state.must_check_senders(), Ordering::Release);
         (verdict, orders)
@@ -226,7 +254,8 @@ impl AdmissionGate {
         answers: Option<DirectoryId>,
     ) -> Result<(), Refusal> {
         let directory = admitted.history.directory;
-        if let Some(known) = self.conflicting_disk(state, node, admitted.disk(), answers) {
+        let expected = self.conflicting_disk(state, node, admitted.disk(), answers);
+        if let Some(known) = expected.filter(|_| !self.takes_uncounted_disk(state, node, admitted.disk(), answers)) {
             state.refused.insert(node, directory);
             return Err(Refusal::Wiped { node, known });
         }
@@ -237,13 +266,14 @@ impl AdmissionGate {
         // Only the directories of members are remembered, because no other votes count. So a node with a wiped disk is
         // admitted once it was removed.
         let is_member = state.is_member(node) || self.may_be_unnamed_member(state, node);
-        let is_recorded = is_member && self.may_record_directory(state, node, &admitted.history);
-        let is_binding = is_recorded && (!state.identity.confirmed || state.bindings().is_first_binding(node));
+        let is_recorded = is_member && expected.is_none() && self.may_record_directory(state, node, &admitted.history);
+        let is_binding = is_recorded
+            && (!state.identity.confirmed
+                || (!is_known && !admitted.sends_introductions && state.disks().may_lack_record(node)));
         let record = |state: &mut AdmissionState| {
             if is_recorded {
                 state.set_peer_directory(node, directory);
             }
-            state.mark_met(node, directory);
             // This host has lost the record of its founding, because it has run an earlier build in between.
             if state.origin.founding == Founding::Unrecorded && *admitted.history.founding() != Founding::Pending {
                 state.origin.founding = admitted.history.founding().clone();
@@ -253,8 +283,7 @@ impl AdmissionGate {
             if is_binding || state.closed {
                 return Err(Refusal::Busy);
             }
-            // No vote depends on this record. A learner is tied to no disk, a configuration records the disk of a new
-            // voter, and the file still has the disks that the groups have bound. So a full disk keeps no new member out.
+            // No vote depends on this record, so a full disk keeps no new member out.
             record(state);
         }
         state.admitted.insert(node, admitted);
@@ -264,7 +293,19 @@ impl AdmissionGate {
         Ok(())
     }
 
-    /// Returns the disk because of which `node` may not connect with `theirs`. `None` if it may.
+    /// Returns whether a disk that no group counts may connect all the same, so that each group can add it or be founded with it.
+    fn takes_uncounted_disk(
+        &self,
+        state: &AdmissionState,
+        node: NodeId,
+        theirs: PresentedDisk<'_>,
+        answers: Option<DirectoryId>,
+    ) -> bool {
+        let displaces = answers.is_some_and(|disk| disk != theirs.directory);
+        self.has_many_groups && state.identity.confirmed && !displaces && !state.disks().is_retired(node, theirs)
+    }
+
+    /// Returns the disk that the groups of `node` expect, unless one of them takes `theirs`.
     fn conflicting_disk(
         &self,
         state: &AdmissionState,
@@ -272,7 +313,7 @@ impl AdmissionGate {
         theirs: PresentedDisk<'_>,
         answers: Option<DirectoryId>,
     ) -> Option<DirectoryId> {
-        state.bindings().conflicting_disk(node, theirs, answers, || self.may_be_unnamed_member(state, node))
+        state.disks().conflicting_disk(node, theirs, answers, || self.may_be_unnamed_member(state, node))
     }
 
     /// Returns the index of the last committed configuration of a group that this host has processed, in this run or an
@@ -326,11 +367,14 @@ impl AdmissionGate {
         let mut to_introduce: BTreeSet<NodeId> = state.departed.extract_if(.., |peer| members.contains(peer)).collect();
         for member in members.iter().copied().filter(|member| *member != own) {
             let admitted = state.admitted.get(&member);
-            let is_wrong =
-                admitted.is_some_and(|peer| self.conflicting_disk(&state, member, peer.disk(), None).is_some());
-            let met = admitted.filter(|peer| !is_wrong && self.may_record_directory(&state, member, &peer.history));
-            if let Some(directory) = met.map(|peer| peer.history.directory).or(directories.get(&member).copied()) {
-                state.identity.peers.entry(member).or_insert(directory);
+            let uncounted = admitted.filter(|peer| self.conflicting_disk(&state, member, peer.disk(), None).is_some());
+            let is_wrong = uncounted.is_some_and(|peer| !self.takes_uncounted_disk(&state, member, peer.disk(), None));
+            let met =
+                admitted.filter(|peer| uncounted.is_none() && self.may_record_directory(&state, member, &peer.history));
+            match (met.map(|peer| peer.history.directory), directories.get(&member).copied()) {
+                (Some(met), Some(recorded)) if met == recorded => state.set_peer_directory(member, met),
+                (Some(disk), _) | (None, Some(disk)) => _ = state.identity.peers.entry(member).or_insert(disk),
+                (None, None) => {}
             }
             if is_wrong {
                 state.refused.remove(&member);
@@ -339,8 +383,9 @@ impl AdmissionGate {
         }
         to_introduce.extend(self.take_disks_no_longer_refused(&mut state));
         if let Some(directory) =
-            state.bindings().disk_of_voter(*group, own).filter(|disk| *disk != self.hello.directory)
+            directories.get(&own).filter(|disk| changed.voters.contains(&own) && **disk != self.hello.directory)
         {
+            state.note_earlier_disk();
             tracing::warn!(node = %own, %group, %directory, ours = %self.hello.directory,
                 "this node once got its vote with another directory, which was wiped or replaced. If it was removed \
                  from the cluster and added again since, it gets its vote back when it has caught up; if not, do so \
@@ -358,9 +403,9 @@ impl AdmissionGate {
 
     /// Returns the nodes whose disks were refused, and would be admitted now. They have to introduce themselves again.
     fn take_disks_no_longer_refused(&self, state: &mut AdmissionState) -> BTreeSet<NodeId> {
-        let (configured, joining) = (&BTreeMap::new(), &BTreeSet::new());
+        let configured = &BTreeMap::new();
         let is_right = |&(node, &directory): &(&NodeId, &DirectoryId)| {
-            self.conflicting_disk(state, *node, PresentedDisk { directory, configured, joining }, None).is_none()
+            self.conflicting_disk(state, *node, PresentedDisk { directory, configured }, None).is_none()
         };
         let right: BTreeSet<NodeId> = state.refused.iter().filter(is_right).map(|(node, _)| *node).collect();
         state.refused.retain(|node, _| !right.contains(node));
@@ -371,15 +416,8 @@ impl AdmissionGate {
     pub(crate) fn credentials(&self) -> MembershipClaims {
         let (Hello { node, directory, .. }, state) = (&self.hello, self.state());
         let names_us = |members: &GroupMembers| members.directories.get(node) == Some(directory);
-        // This host waits for a group if it has no entries, or only those in which the vote belongs to its former disk.
-        let has_former_vote = |group: &GroupId, members: &GroupMembers| {
-            let is_recorded = members.directories.contains_key(node);
-            members.voters.contains(node) && !names_us(members) && (is_recorded || state.has_joined(*group))
-        };
-        let waiting = state.groups.iter().filter(|(group, members)| {
-            members.all.is_empty() || state.origin.waiting.contains(group) || has_former_vote(group, members)
-        });
-        let joining = waiting.map(|(group, _)| *group).take(MembershipClaims::GROUPS_MAX).collect();
+        let waiting = state.groups.keys().copied().filter(|group| state.waits_for(*group));
+        let joining = waiting.take(MembershipClaims::GROUPS_MAX).collect();
         let named = state.groups.iter().filter(|(_, members)| names_us(members));
         let configured =
             named.map(|(group, members)| (*group, members.latest)).take(MembershipClaims::GROUPS_MAX).collect();
@@ -404,13 +442,16 @@ impl AdmissionGate {
         MembershipClaims { configured, incarnation, joining, ancestry, carrier: true, ..MembershipClaims::default() }
     }
 
-    /// Returns what a group has to know of a host that has connected with this directory.
-    pub(crate) fn peer_info(&self, group: GroupId, peer: NodeId, directory: DirectoryId) -> PeerIntroduced {
-        PeerIntroduced {
-            peer,
-            directory,
-            bound: self.state().bindings().initial_disk(group, peer).unwrap_or(directory),
-        }
+    /// Returns what a group has to know of a host, if that is admitted.
+    pub(crate) fn peer_info(&self, group: GroupId, peer: NodeId) -> Option<PeerIntroduced> {
+        let state = self.state();
+        let AdmittedHost { history, joining, sends_introductions, .. } = state.admitted.get(&peer)?;
+        let (directory, sends_introductions) = (history.directory, *sends_introductions);
+        // An earlier build does not say whether it has founded the group. So take the disk that was known first, unless it joins.
+        let first_known = state.identity.peers.get(&peer).copied().unwrap_or(directory);
+        let is_assumed = !sends_introductions && (first_known != directory || !joining.contains(&group));
+        let kept = state.origin.bound.get(&group).and_then(|bound| bound.get(&peer)).copied();
+        Some(PeerIntroduced { peer, directory, sends_introductions, bound: kept.or(is_assumed.then_some(first_known)) })
     }
 
     /// Returns the directories of all hosts that this one has met.
@@ -418,15 +459,14 @@ impl AdmissionGate {
         self.state().peer_directories()
     }
 
-    /// Returns the hosts that were admitted for another group, and that wait for this one with a new disk.
-    pub(crate) fn joiners_with_new_disk(&self, group: GroupId) -> Vec<JoiningNode> {
-        let state = self.state();
-        let is_replaced = |(node, peer): &(&NodeId, &AdmittedHost)| {
-            let bound = state.bindings().disk_of_voter(group, **node);
-            peer.joining.contains(&group) && bound.is_some_and(|bound| bound != peer.history.directory)
-        };
-        let replaced = state.admitted.iter().filter(is_replaced);
-        replaced.map(|(node, peer)| JoiningNode::new(*node, &peer.address, true, true)).collect()
+    /// Returns the directory and the address with which a host was last admitted.
+    pub(crate) fn admitted_host(&self, node: NodeId) -> Option<(DirectoryId, String)> {
+        self.state().admitted.get(&node).map(|peer| (peer.history.directory, peer.address.clone()))
+    }
+
+    /// Returns whether this host waits to be added to a group.
+    pub(crate) fn waits_for(&self, group: GroupId) -> bool {
+        self.state().waits_for(group)
     }
 
     /// Forgets a group that was destroyed on this host, and the disks of the nodes that were members of no other.
@@ -439,7 +479,6 @@ impl AdmissionGate {
         state.origin.joined.remove(&group);
         state.origin.waiting.remove(&group);
         state.origin.bound.remove(&group);
-        state.retain_unmet(group, |_| false);
         if self.forget_non_members(&mut state) {
             state.store_members();
         }

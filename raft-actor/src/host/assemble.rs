@@ -21,6 +21,7 @@ use super::open_storage::{HostStorage, StorageLocation};
 use super::operator_labels::KnownLabels;
 use super::outbound::Relay;
 use super::raft_host::{GroupDefaults, RaftHost};
+use super::start_group::GroupLifetime;
 use super::threads::{OwnedThreads, spawn_arbiter};
 use super::{NodeThread, StartError};
 use crate::clock::Clock;
@@ -38,6 +39,7 @@ pub(super) fn assemble(
     mut builder: HostBuilder,
     mut opened: HostStorage,
     only_group: Option<GroupId>,
+    lifetime: GroupLifetime,
     own_thread: Option<NodeThread>,
 ) -> Result<RaftHost, StartError> {
     let node = builder.node.expect("validated before");
@@ -45,7 +47,8 @@ pub(super) fn assemble(
     let transport = builder.transport.take().expect("validated before");
     let clock = builder.clock.take().unwrap_or_else(Clock::start);
     let (seed, placement) = (builder.draw_seed(), builder.placement.clone());
-    let gate = new_gate(&builder, &founders, transport.address(), &mut opened);
+    let mut gate = new_gate(&builder, &founders, transport.address(), &mut opened);
+    gate.has_many_groups = lifetime == GroupLifetime::OfItsOwn;
     // Half as much again leaves time for the connection itself.
     let listens_for =
         if opened.must_listen { transport.reconnect_delay_max().min(LISTEN_MAX) * 3 / 2 } else { Duration::ZERO };
@@ -173,8 +176,8 @@ fn find_groups(
 /// Completes a log that was reset to a snapshot, because only that snapshot has the configuration at the log's beginning.
 /// Returns `false` if the snapshot cannot be read.
 ///
-/// The gate forgets the disks of nodes that are no members. If it missed a member, it would count that member's vote
-/// even with a wiped disk.
+/// The gate forgets the disks of nodes that are no members. If it missed a member with an earlier build, that member's
+/// vote would count even with a wiped disk.
 fn add_members_of_snapshot(log: &mut Log, group: GroupId, home: &StorageLocation) -> bool {
     if log.configurations_from(log.base().index).next().is_some_and(|first| !first.voters.is_empty()) {
         return true;

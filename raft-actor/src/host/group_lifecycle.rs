@@ -7,7 +7,7 @@ use std::rc::Rc;
 use std::sync::{Arc, Mutex};
 
 use actix::prelude::*;
-use raft_actor_core::{GroupId, LogPosition, NodeId, Raft, StartState};
+use raft_actor_core::{GroupId, HardState, IntroductionRules, LogPosition, NodeId, Raft, StartState};
 use tokio::sync::{Semaphore, oneshot, watch};
 
 use super::actor::{HostActor, HostLifetimeGuard, RunningGroup, SharedHostResources};
@@ -161,13 +161,12 @@ impl HostActor {
 
     /// Starts a group's member on one of the host's nodes, and the actor of its state machine.
     fn start_node(&mut self, host: &Addr<Self>, new: GroupToStart<MachineToStart>) -> StartedNode {
-        let GroupToStart { group, opened, loaded, config, has_digest, seed, .. } = new;
+        let GroupToStart { group, opened, loaded, config, has_digest, seed, lifetime, .. } = new;
         let OpenedGroup { machine, owner, recovered, snapshots } = opened;
         let (resources, gate) = (Arc::clone(&self.resources), &self.inbound.gate);
         let clock = resources.clock.clone();
-        if recovered.log.last() == LogPosition::ZERO && !recovered.is_damaged() {
-            gate.record_group_join(group);
-        }
+        let rules = self.prepare_introductions(group, &recovered, &config, lifetime);
+        let may_found = rules.founds.is_some();
         let suffrage = gate.voting_permission(group);
         let raft = Raft::new(StartState {
             id: resources.node,
@@ -180,7 +179,8 @@ impl HostActor {
             directory: Some(gate.hello().directory),
             seed,
             now: clock.now(),
-        });
+        })
+        .with_introductions(rules);
         let versions = (loaded.sessions.version(), machine.version);
         let revision_max = if config.commands_version_max == u32::MAX { machine.revision } else { 0 };
         let cluster = Arc::clone(&resources.cluster);
@@ -242,7 +242,9 @@ impl HostActor {
             Some(MemberSetup {
                 raft,
                 links,
-                has_joined: suffrage.has_joined,
+                host: Arc::clone(&inbound) as _,
+                permission: suffrage,
+                may_found,
                 addresses: resources.peers.clone(),
                 configured,
                 commit_times,
@@ -268,6 +270,33 @@ impl HostActor {
         StartedNode { node, thread, status, subscriptions, events, latencies, waiter_limit, machine }
     }
 
+    /// Connects to the other founders if a member may found its group. Any other member with a blank log joins.
+    fn prepare_introductions(
+        &self,
+        group: GroupId,
+        recovered: &crate::log_storage::RecoveredGroup,
+        config: &MemberConfig,
+        lifetime: GroupLifetime,
+    ) -> IntroductionRules {
+        let (is_blank, mut rules) = (recovered.log.last() == LogPosition::ZERO, IntroductionRules::default());
+        // A host's only group is founded together with its cluster, and the gate keeps other foundings out.
+        rules.trusts_founding = lifetime == GroupLifetime::WithHost;
+        rules.founds = config.founds.clone().filter(|_| is_blank && recovered.hard_state == HardState::default());
+        if let Some((first, outbound)) = config.founds.as_ref().filter(|_| is_blank).zip(self.outbound.as_ref()) {
+            let is_unreached =
+                |peer| peer != self.resources.node && self.inbound.joining_hosts.connected_directory_of(peer).is_none();
+            first
+                .addresses
+                .iter()
+                .filter(|(peer, _)| is_unreached(**peer))
+                .for_each(|(peer, address)| outbound.set_address(*peer, address));
+        }
+        if is_blank && !recovered.is_damaged() && rules.founds.is_none() {
+            self.inbound.gate.record_group_join(group);
+        }
+        rules
+    }
+
     /// Tells a group to stop. Returns a receiver that learns when it has stopped. `None` if the group does not run.
     pub(super) fn stop_group(&mut self, group: GroupId) -> Option<watch::Receiver<Option<StopReason>>> {
         let running = self.groups.get(&group)?;
@@ -288,6 +317,7 @@ impl HostActor {
         let remove = move || home.remove_snapshots(group);
         let forget = move |host: &mut Self| {
             host.reconnect(host.inbound.gate.forget_group(group), &BTreeMap::new());
+            host.inbound.joining_hosts.forget_group(group);
             drop(cleanup);
             // Sending fails only if the caller no longer waits, so ignore the error.
             let _ = done.send(());

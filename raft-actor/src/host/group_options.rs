@@ -8,7 +8,8 @@ use super::member_options::{MemberOptions, member_option_setters};
 
 /// Options of one of several groups on a host; see [`RaftHost::create_group`](super::RaftHost::create_group).
 ///
-/// By default, the [peers](super::HostBuilder::peers) of the host found the group, and most options are those of the
+/// Say with [`founders`](Self::founders) or [`join`](Self::join) how the group begins. Without either, the
+/// [peers](super::HostBuilder::peers) of the host are its [`members`](Self::members). Most other options default to those of the
 /// host's builder. [`settings`](Self::settings) replaces all settings of the host, including those for snapshots.
 /// [`queue_limits`](Self::queue_limits) and [`session_lifetime`](Self::session_lifetime) are not taken from the host.
 #[derive(Debug, Clone, Default)]
@@ -16,6 +17,8 @@ use super::member_options::{MemberOptions, member_option_setters};
 pub struct GroupOptions {
     /// The first members of the group. `None`: the peers that were set for the host.
     pub(super) founders: Option<BTreeMap<NodeId, String>>,
+    /// Whether all founders have to agree, and not only a majority.
+    pub(super) is_unanimous: bool,
     pub(super) join: bool,
     pub(super) rejoin: bool,
     pub(super) member: MemberOptions,
@@ -26,16 +29,36 @@ impl GroupOptions {
         Self { member, ..Self::default() }
     }
 
-    /// Sets the first members of the group with their addresses, including this host. The list must be the same on all
-    /// of them. It has an effect only when the group is created; after that, the group's log contains the members.
-    pub fn members<I, N, A>(mut self, members: I) -> Self
+    /// Sets the hosts that found the group, with their addresses. Pass the same list on every host and at every start, also after
+    /// a lost disk, to [`open_or_create_group`](super::RaftHost::open_or_create_group).
+    ///
+    /// The group is founded only when all these hosts have created it and none of them has had it before. In any other case,
+    /// and on a host that the list does not name, this works like [`join`](Self::join). So the group is never founded twice
+    /// while one of these hosts keeps its disk.
+    pub fn founders<I, N, A>(mut self, founders: I) -> Self
     where
         I: IntoIterator<Item = (N, A)>,
         N: Into<NodeId>,
         A: Into<String>,
     {
-        self.founders = Some(members.into_iter().map(|(id, address)| (id.into(), address.into())).collect());
+        self.founders = Some(founders.into_iter().map(|(id, address)| (id.into(), address.into())).collect());
+        self.is_unanimous = true;
         self
+    }
+
+    /// Sets the first members of the group with their addresses, including this host. The list must be the same on all
+    /// of them. It has an effect only when the group is created; after that, the group's log contains the members.
+    ///
+    /// A majority of these members founds the group. So a host that has lost its disk must not create the group in this way
+    /// again: with a member that has missed the founding, it could found a second one.
+    #[deprecated(since = "0.1.3", note = "use `founders`, which is also safe after a lost disk")]
+    pub fn members<I, N, A>(self, members: I) -> Self
+    where
+        I: IntoIterator<Item = (N, A)>,
+        N: Into<NodeId>,
+        A: Into<String>,
+    {
+        Self { is_unanimous: false, ..self.founders(members) }
     }
 
     /// Makes this host join a group that runs on other hosts, instead of founding one. It waits until it is added to

@@ -13,13 +13,13 @@ use super::admission::{AdmissionGate, GateActions, SenderRole};
 use super::cluster_conflicts::ClusterConflicts;
 use super::extension::HostExtension;
 use super::group_table::GroupTable;
-use super::joining_hosts::{ForgetJoiner, JoiningHosts};
+use super::joining_hosts::{ForgetJoiner, JoiningHosts, SendToHost};
 use super::keep_alive::{PulseReceived, ReportLossAt};
 use super::operator_labels::KnownLabels;
 use crate::clock::Clock;
 use crate::envelope::{Body, Carried, CarrierReaders, Envelope, ForwardError, PeerMessage, released_forms};
 use crate::handle::{JoiningNode, StopReason};
-use crate::node::{MemberAddress, PeerExited, PeerMessageReceived, PeerMoved, RemoteClientRequest};
+use crate::node::{JoiningHost, MemberAddress, PeerExited, PeerMessageReceived, PeerMoved, RemoteClientRequest};
 use crate::registry::Registry;
 use crate::replication::PeerUnreachable;
 use crate::transport::{ClientRequest, FlowControlCredit, Hello, Inbound, MembershipClaims, Refusal};
@@ -221,9 +221,26 @@ impl HostInbound {
 
     /// Returns the hosts that wait to be added to this group.
     pub(super) fn joining(&self, group: GroupId) -> Vec<JoiningNode> {
-        let mut joining = self.joining_hosts.of(group, self.clock.now());
-        joining.extend(self.gate.joiners_with_new_disk(group));
-        joining
+        self.joining_hosts.of(group, self.clock.now())
+    }
+
+    /// Handles a message that concerns this host, and none of its members.
+    #[cold]
+    fn receive_at_host(&self, from: NodeId, group: GroupId, message: &Carried, credit: &FlowControlCredit) {
+        let Some((directory, address)) = self.gate.admitted_host(from) else {
+            // The sender has left all groups since it connected, so it has to connect again and name its address.
+            return self.send_to_host(ForgetJoiner(from));
+        };
+        if *message == Carried::Ping {
+            self.send_to_host(SendToHost { to: from, message: Carried::Pong });
+        } else if credit.sender_disk.is_some_and(|disk| disk != directory) {
+            tracing::debug!(%from, "dropped a message of a process that another one has displaced");
+        } else if *message == Carried::Pong {
+            self.joining_hosts.record_answer(from, directory);
+        } else if let Some(meet) = self.joining_hosts.record_waiting(from, directory, &address, group, self.clock.now())
+        {
+            self.send_to_host(meet);
+        }
     }
 
     /// Returns the descriptions of all hosts that this one has met, and its own.
@@ -262,10 +279,11 @@ impl HostInbound {
 
     /// Tells a group which hosts this one has met, with which data directories, and whether it may vote.
     pub(super) fn update_group(&self, group: GroupId, node: &MemberAddress) {
-        for (peer, directory) in self.gate.known_directories() {
-            node.do_send(self.gate.peer_info(group, peer, directory));
-        }
+        // A member must know that its disk replaces another before it introduces itself to the host that has said so.
+        let peers: Vec<_> =
+            self.gate.known_directories().into_keys().filter_map(|peer| self.gate.peer_info(group, peer)).collect();
         node.do_send(self.gate.voting_permission(group));
+        peers.into_iter().for_each(|peer| node.do_send(peer));
     }
 
     /// Decides whether another host may connect. `presented` is `None` if the transport carries no credentials.
@@ -278,21 +296,40 @@ impl HostInbound {
         if verdict.is_ok() {
             self.carrier_readers.record(hello.node, credentials.carrier, || self.gate.others());
             self.labels.record(hello.node, credentials, || self.gate.others());
-            for (group, node) in self.groups.entries() {
-                node.do_send(self.gate.peer_info(group, hello.node, hello.directory));
+            if !orders.update_groups {
+                for (group, node) in self.groups.entries() {
+                    self.gate.peer_info(group, hello.node).into_iter().for_each(|peer| node.do_send(peer));
+                }
             }
-            if let Some(meet) = self.joining_hosts.record_admitted(hello, credentials.joining.clone()) {
+            if let Some(meet) = self.joining_hosts.record_admitted(hello, credentials, self.clock.now()) {
                 self.send_to_host(meet);
             }
         }
         if let Err(Refusal::Wiped { .. }) = &verdict {
-            self.joining_hosts.refused(hello, credentials.joining.clone(), self.clock.now());
+            self.joining_hosts.record_refused(hello, credentials, self.clock.now());
+            if self.carrier_readers.contains(hello.node) && self.joining_hosts.doubt_member(hello, self.clock.now()) {
+                self.send_to_host(SendToHost { to: hello.node, message: Carried::Ping });
+            }
         }
         if let Err(refusal) = &verdict {
             log_limited!(warn, self, self.refusing.of(refusal), node = %self.gate.hello().node, from = %hello.node, "this node refuses another one: {refusal}");
         }
         self.execute_gate_actions(orders);
         verdict
+    }
+}
+
+impl JoiningHost for HostInbound {
+    fn hosts_to_ask(&self, group: GroupId) -> Option<Vec<NodeId>> {
+        self.gate.waits_for(group).then(|| {
+            let mut hosts = self.joining_hosts.reached();
+            hosts.append(&mut self.gate.known_directories());
+            hosts.into_keys().collect()
+        })
+    }
+
+    fn record_join(&self, group: GroupId) {
+        self.gate.record_group_join(group);
     }
 }
 
@@ -346,6 +383,9 @@ impl Inbound for HostInbound {
         };
         if let PeerMessage::Carried(message @ (Carried::ClientRequest(_) | Carried::ClientReply(_))) = message {
             return self.extension().map_or((), |extension| extension.receive(from, group, message, credit));
+        }
+        if let PeerMessage::Carried(message @ (Carried::WaitsToBeAdded | Carried::Ping | Carried::Pong)) = &message {
+            return self.receive_at_host(from, group, message, &credit);
         }
         if self.groups.with(&group, |member| member.do_send(PeerMessageReceived { from, message, credit })).is_none() {
             tracing::debug!(%group, %from, "message for an unknown group");

@@ -1,18 +1,17 @@
 //! The hosts that wait to be added to a group.
 //!
-//! A host that joins a group says so when it connects ([`MembershipClaims::joining`](crate::transport::MembershipClaims)). This host
-//! then connects to it in return. So it knows whether the newcomer can be reached at its address, as the group's leader
-//! will have to, and it notices when the newcomer's process ends.
+//! A member that waits says so again and again, in a message of its group. This host then connects to it in return. So it knows
+//! whether the newcomer can be reached at its address, as the group's leader will have to, and it notices when the newcomer's
+//! process ends. A host that is refused, or runs an earlier build, can say it only in its handshake
+//! ([`MembershipClaims::joining`]).
 //!
 //! A host waits until it has got its place in the group. While it catches up for a vote it is not listed, but it is
 //! remembered, because its addition may be called off.
 //!
-//! A voter whose disk was replaced joins under its old id. It is refused, because the member with that id had another
-//! disk. It counts as waiting all the same, unless the old disk answers: then it is a second process with the same id,
-//! started by mistake. For the same reason this host does not connect to the address that such a process names. The
-//! connection to the member with the old disk could be lost to it.
+//! A voter whose disk was replaced waits under its old id. It is listed unless the old disk answers: then it is a second process
+//! with the same id, started by mistake. An open connection is no answer, because a process that hangs keeps it open.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -21,13 +20,20 @@ use litemap::LiteMap;
 use raft_actor_core::{GroupId, NodeId, Time};
 
 use super::actor::HostActor;
+use super::keep_alive::NO_GROUP;
+use crate::envelope::{Carried, Envelope};
 use crate::handle::JoiningNode;
-use crate::transport::{DirectoryId, Hello};
+use crate::node::MembersChanged;
+use crate::transport::{DirectoryId, Hello, MembershipClaims};
 
 /// Maximum number of waiting hosts to remember.
 const JOINS_MAX: usize = 64;
-/// How long a refused host counts as waiting. It tries again much more often, as long as it runs.
-const REFUSED_FOR_MAX: Duration = Duration::from_secs(10);
+
+/// How long a host counts as waiting after it has said so. It repeats that much more often, as long as it runs.
+const WAITS_FOR_MAX: Duration = Duration::from_secs(10);
+
+/// How long a process may leave pings unanswered before another disk may take its place.
+const UNANSWERED_MAX: Duration = Duration::from_secs(2);
 
 /// All known hosts that wait to be added to a group. Any thread may use this.
 #[derive(Debug, Default)]
@@ -38,16 +44,24 @@ struct JoiningHostsState {
     waiting: LiteMap<NodeId, PendingJoin>,
     /// The hosts that this one is connected to, each with the id of its data directory.
     reached: BTreeMap<NodeId, DirectoryId>,
-    /// Those of the reached hosts to which this one has closed its connection. The transport no longer reports their end.
-    forgotten: BTreeSet<NodeId>,
-    /// The members of each group, each with whether it has got its place.
-    members: LiteMap<GroupId, BTreeMap<NodeId, bool>>,
+    /// The hosts that have yet to answer a ping, each with the time of the first.
+    pinged: BTreeMap<NodeId, Time>,
+    members: LiteMap<GroupId, LiteMap<NodeId, Place>>,
 }
 
-impl JoiningHostsState {
-    /// Returns whether a host has got its place in a group, or `None` if it is no member.
-    fn has_joined(&self, group: GroupId, node: NodeId) -> Option<bool> {
-        self.members.get(&group)?.get(&node).copied()
+/// The place of a member in its group.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Place {
+    /// It is being added or removed.
+    Changing,
+    Learner,
+    /// It is a voter, with this recorded disk.
+    Voter(Option<DirectoryId>),
+}
+
+impl Place {
+    fn is_held_by(self, directory: DirectoryId) -> bool {
+        self == Self::Learner || self == Self::Voter(Some(directory))
     }
 }
 
@@ -55,11 +69,45 @@ impl JoiningHostsState {
 struct PendingJoin {
     directory: DirectoryId,
     address: String,
-    /// The groups to which this waiting host wants to be added. Never empty.
-    groups: BTreeSet<GroupId>,
-    /// When the waiting host was last refused, because it has the id of a member and another disk. `None` if it was
-    /// admitted.
-    refused_at: Option<Time>,
+    /// The groups to which this host wants to be added, and until when each request counts.
+    groups: LiteMap<GroupId, Time>,
+    /// Whether it was refused, because it has the id of a member and another disk.
+    is_refused: bool,
+}
+
+impl JoiningHostsState {
+    fn place(&self, group: GroupId, node: NodeId) -> Option<Place> {
+        self.members.get(&group)?.get(&node).copied()
+    }
+
+    /// Returns the record of a waiting disk, or `None` if too many hosts wait.
+    fn pending(&mut self, node: NodeId, directory: DirectoryId, address: &str, now: Time) -> Option<&mut PendingJoin> {
+        if self.waiting.get(&node).is_none_or(|known| known.directory != directory) {
+            self.waiting.retain(|other, known| *other != node && known.groups.values().any(|until| now < *until));
+            if self.waiting.len() < JOINS_MAX {
+                let (address, groups) = (address.to_owned(), LiteMap::new());
+                self.waiting.insert(node, PendingJoin { directory, address, groups, is_refused: false });
+            }
+        }
+        self.waiting.get_mut(&node)
+    }
+
+    /// Records that an admitted host waits for a group. Returns whether it is no member of that group.
+    fn add(
+        &mut self,
+        (node, directory, address): (NodeId, DirectoryId, &str),
+        group: GroupId,
+        now: Time,
+        until: Time,
+    ) -> bool {
+        let place = self.place(group, node);
+        if place.is_some_and(|place| place.is_held_by(directory)) {
+            return false;
+        }
+        let Some(pending) = self.pending(node, directory, address, now) else { return false };
+        pending.groups.insert(group, until);
+        place.is_none()
+    }
 }
 
 impl JoiningHosts {
@@ -68,57 +116,80 @@ impl JoiningHosts {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Records an admitted host, and the groups that it says it is `joining`. If it is no member of one of them, returns
-    /// the message that makes this host connect to it.
-    pub(super) fn record_admitted(&self, hello: &Hello, mut joining: BTreeSet<GroupId>) -> Option<ConnectToJoiner> {
-        let state = self.state();
-        joining.retain(|group| state.has_joined(*group, hello.node) != Some(true));
-        let is_outside = joining.iter().any(|group| state.has_joined(*group, hello.node).is_none());
-        drop(state);
-        let is_known = self.record_introduction(hello, joining, None) && is_outside;
-        is_known.then(|| ConnectToJoiner { peer: hello.node, address: hello.address.clone() })
-    }
-
-    /// Handles the introduction of a host that was refused at `now`, because it has the id of a member and another disk.
-    pub(super) fn refused(&self, hello: &Hello, joining: BTreeSet<GroupId>, now: Time) {
-        self.record_introduction(hello, joining, Some(now));
-    }
-
-    fn record_introduction(&self, hello: &Hello, groups: BTreeSet<GroupId>, refused_at: Option<Time>) -> bool {
+    /// Records that a member has said that it waits. Returns the message that makes this host connect to it, if that is due.
+    pub(super) fn record_waiting(
+        &self,
+        peer: NodeId,
+        directory: DirectoryId,
+        address: &str,
+        group: GroupId,
+        now: Time,
+    ) -> Option<ConnectToJoiner> {
         let mut state = self.state();
-        state.waiting.remove(&hello.node);
-        let is_waiting = !groups.is_empty() && state.waiting.len() < JOINS_MAX;
-        if is_waiting {
-            let (directory, address) = (hello.directory, hello.address.clone());
-            state.waiting.insert(hello.node, PendingJoin { directory, address, groups, refused_at });
+        let is_outside = state.members.contains_key(&group)
+            && state.add((peer, directory, address), group, now, now.after(WAITS_FOR_MAX));
+        (is_outside && state.reached.get(&peer) != Some(&directory))
+            .then(|| ConnectToJoiner { peer, address: address.to_owned() })
+    }
+
+    /// Like [`record_waiting`](Self::record_waiting), for the groups in the handshake of an admitted host.
+    pub(super) fn record_admitted(
+        &self,
+        hello: &Hello,
+        claims: &MembershipClaims,
+        now: Time,
+    ) -> Option<ConnectToJoiner> {
+        let (mut state, Hello { node, directory, address, .. }) = (self.state(), hello);
+        // An earlier build does not repeat its request, so that holds until its next handshake.
+        let until = if claims.carrier { now.after(WAITS_FOR_MAX) } else { Time::NEVER };
+        let is_same =
+            |known: &PendingJoin| (&known.directory, &known.address) == (directory, address) && !known.is_refused;
+        if !claims.carrier || claims.joining.is_empty() || !state.waiting.get(node).is_some_and(is_same) {
+            state.waiting.remove(node);
         }
-        is_waiting
+        let outside =
+            claims.joining.iter().filter(|group| state.add((*node, *directory, address), **group, now, until));
+        (outside.count() > 0).then(|| ConnectToJoiner { peer: *node, address: address.clone() })
+    }
+
+    /// Records a host that was refused, because it has the id of a member and another disk. This host does not connect to the
+    /// address that it names, because the connection to the member could be lost to it.
+    pub(super) fn record_refused(&self, hello: &Hello, claims: &MembershipClaims, now: Time) {
+        if !claims.joining.is_empty()
+            && let Some(pending) = self.state().pending(hello.node, hello.directory, &hello.address, now)
+        {
+            pending.groups = claims.joining.iter().map(|group| (*group, now.after(WAITS_FOR_MAX))).collect();
+            (pending.address, pending.is_refused) = (hello.address.clone(), true);
+        }
+    }
+
+    /// Returns whether to ping the process whose place a refused host wants. If that has left the pings unanswered for too long,
+    /// it no longer counts as reached.
+    pub(super) fn doubt_member(&self, refused: &Hello, now: Time) -> bool {
+        let mut state = self.state();
+        if state.reached.get(&refused.node).is_some_and(|disk| *disk != refused.directory)
+            && now.since(*state.pinged.entry(refused.node).or_insert(now)) >= UNANSWERED_MAX
+        {
+            state.reached.remove(&refused.node);
+        }
+        state.pinged.contains_key(&refused.node)
     }
 
     /// Records that this host has connected to another one.
     pub(super) fn record_connected(&self, by: &Hello) {
-        let mut state = self.state();
-        state.reached.insert(by.node, by.directory);
-        state.forgotten.remove(&by.node);
+        self.record_answer(by.node, by.directory);
     }
 
-    /// Records that this host has closed its connection to another one.
-    pub(super) fn record_forgotten(&self, peer: NodeId) {
+    /// Records that a host has answered this one from this disk.
+    pub(super) fn record_answer(&self, peer: NodeId, directory: DirectoryId) {
         let mut state = self.state();
-        if state.reached.contains_key(&peer) {
-            state.forgotten.insert(peer);
-        }
+        state.reached.insert(peer, directory);
+        state.pinged.remove(&peer);
     }
 
-    /// Returns the hosts to which this one has an open connection, with their directories.
-    pub(super) fn answering(&self) -> BTreeMap<NodeId, DirectoryId> {
-        let state = self.state();
-        state
-            .reached
-            .iter()
-            .filter(|(peer, _)| !state.forgotten.contains(peer))
-            .map(|(peer, disk)| (*peer, *disk))
-            .collect()
+    /// Returns the hosts that answer this one at present, with their directories.
+    pub(super) fn reached(&self) -> BTreeMap<NodeId, DirectoryId> {
+        self.state().reached.clone()
     }
 
     /// Returns the directory with which another host answers this one at present.
@@ -136,38 +207,66 @@ impl JoiningHosts {
     pub(super) fn on_peer_exit(&self, peer: NodeId) -> bool {
         let mut state = self.state();
         state.reached.remove(&peer);
-        let is_newcomer = state.waiting.get(&peer).is_some_and(|newcomer| newcomer.refused_at.is_none());
+        state.pinged.remove(&peer);
+        let is_newcomer = state.waiting.get(&peer).is_some_and(|newcomer| !newcomer.is_refused);
         is_newcomer && state.waiting.remove(&peer).is_some()
     }
 
     /// The members of a group have changed. Newcomers that have got their places no longer wait.
-    pub(super) fn on_members_changed(&self, group: GroupId, members: &BTreeSet<NodeId>, placed: &BTreeSet<NodeId>) {
+    pub(super) fn on_members_changed(&self, changed: &MembersChanged) {
+        let MembersChanged { group, members, voters, placed, directories, .. } = changed;
+        let place = |node: &NodeId| match (voters.contains(node), placed.contains(node)) {
+            (true, _) => Place::Voter(directories.get(node).copied()),
+            (false, true) => Place::Learner,
+            (false, false) => Place::Changing,
+        };
         let mut state = self.state();
-        state.members.insert(group, members.iter().map(|member| (*member, placed.contains(member))).collect());
-        let waiting = &mut state.waiting;
-        for (node, newcomer) in waiting.iter_mut() {
-            if newcomer.refused_at.is_none() && placed.contains(node) {
-                newcomer.groups.remove(&group);
+        state.members.insert(*group, members.iter().map(|member| (*member, place(member))).collect());
+        for (node, newcomer) in state.waiting.iter_mut() {
+            if !newcomer.is_refused && place(node).is_held_by(newcomer.directory) {
+                newcomer.groups.remove(group);
             }
         }
-        waiting.retain(|_, newcomer| !newcomer.groups.is_empty());
+        state.waiting.retain(|_, newcomer| !newcomer.groups.is_empty());
+    }
+
+    /// Forgets a group that was destroyed on this host.
+    pub(super) fn forget_group(&self, group: GroupId) {
+        let mut state = self.state();
+        state.members.remove(&group);
+        state.waiting.iter_mut().for_each(|(_, newcomer)| _ = newcomer.groups.remove(&group));
     }
 
     /// Returns the hosts that wait to be added to this group.
     pub(super) fn of(&self, group: GroupId, now: Time) -> Vec<JoiningNode> {
         let state = self.state();
         let joining = |(node, newcomer): (&NodeId, &PendingJoin)| {
-            let reached = state.reached.get(node);
+            let (reached, place) = (state.reached.get(node), state.place(group, *node));
             let is_reached = reached == Some(&newcomer.directory);
-            let counts = match newcomer.refused_at {
-                None => state.has_joined(group, *node).is_none(),
-                Some(at) => now.since(at) < REFUSED_FOR_MAX && (is_reached || reached.is_none()),
-            };
-            let has_other_disk = newcomer.refused_at.is_some();
-            (counts && newcomer.groups.contains(&group))
+            let has_other_disk = newcomer.is_refused || matches!(place, Some(Place::Voter(_)));
+            let counts = if has_other_disk { is_reached || reached.is_none() } else { place.is_none() };
+            (counts && now < *newcomer.groups.get(&group)?)
                 .then(|| JoiningNode::new(*node, &newcomer.address, is_reached, has_other_disk))
         };
         state.waiting.iter().filter_map(joining).collect()
+    }
+}
+
+/// Send a message that concerns no group to another host.
+#[derive(Debug, Message)]
+#[rtype(result = "()")]
+pub(super) struct SendToHost {
+    pub(super) to: NodeId,
+    pub(super) message: Carried,
+}
+
+impl Handler<SendToHost> for HostActor {
+    type Result = ();
+
+    fn handle(&mut self, SendToHost { to, message }: SendToHost, _: &mut Context<Self>) {
+        if let Some(outbound) = &self.outbound {
+            outbound.send_urgent(Envelope { from: self.resources.node, to, group: NO_GROUP, body: message.encode() });
+        }
     }
 }
 
@@ -179,7 +278,7 @@ pub(super) struct ConnectToJoiner {
     address: String,
 }
 
-/// Do not connect to this host again, because its process has ended while it waited to be added to a group.
+/// Close the connections with a host that has waited to be added, and do not connect to it again.
 #[derive(Debug, Message)]
 #[rtype(result = "()")]
 pub(super) struct ForgetJoiner(pub(super) NodeId);
@@ -201,97 +300,10 @@ impl Handler<ForgetJoiner> for HostActor {
         // Keep the connection if the waiting host has become a member meanwhile.
         if let Some(outbound) = self.outbound.as_ref().filter(|_| !self.inbound.gate.others().contains(&peer)) {
             outbound.forget(peer);
+            self.inbound.joining_hosts.record_disconnected(peer);
         }
     }
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::transport::ClusterIncarnationId;
-
-    const GROUP: GroupId = GroupId::new(1);
-
-    fn hello(node: u64, directory: u64) -> Hello {
-        Hello {
-            node: node.into(),
-            cluster: "c".to_owned(),
-            incarnation: ClusterIncarnationId::default(),
-            directory: DirectoryId(directory),
-            address: format!("local:{node}"),
-        }
-    }
-
-    /// Returns the nodes that wait to be added to the group, and whether this host is connected to each of them.
-    fn waiting(joining_hosts: &JoiningHosts) -> Vec<(u64, bool)> {
-        joining_hosts.of(GROUP, Time::ZERO).iter().map(|node| (node.node_id.get(), node.is_reached)).collect()
-    }
-
-    #[test]
-    fn join_is_pending_until_host_is_member_or_gone() {
-        let joining_hosts = JoiningHosts::default();
-        assert!(joining_hosts.record_admitted(&hello(3, 33), BTreeSet::new()).is_none(), "it waits for nothing");
-        for node in [4, 5] {
-            joining_hosts.record_admitted(&hello(node, node), [GROUP].into()).expect("it is to be met");
-        }
-        assert_eq!(waiting(&joining_hosts), [(4, false), (5, false)]);
-        joining_hosts.record_connected(&hello(4, 4));
-        joining_hosts.record_connected(&hello(5, 55));
-        assert_eq!(waiting(&joining_hosts), [(4, true), (5, false)], "another process answers as node 5");
-        let (without, with) = ([1.into()].into(), [1.into(), 4.into()].into());
-        joining_hosts.on_members_changed(GROUP, &with, &without);
-        assert_eq!(waiting(&joining_hosts), [(5, false)], "node 4 catches up");
-        joining_hosts.on_members_changed(GROUP, &without, &without);
-        assert_eq!(waiting(&joining_hosts), [(4, true), (5, false)], "its addition was called off");
-        joining_hosts.on_members_changed(GROUP, &with, &with);
-        joining_hosts.on_members_changed(GROUP, &without, &without);
-        assert_eq!(waiting(&joining_hosts), [(5, false)]);
-        assert!(joining_hosts.on_peer_exit(5.into()) && !joining_hosts.on_peer_exit(5.into()));
-        assert_eq!(waiting(&joining_hosts), []);
-    }
-
-    #[test]
-    fn pending_join_shows_lost_connection() {
-        let joining_hosts = JoiningHosts::default();
-        joining_hosts.record_admitted(&hello(4, 4), [GROUP].into());
-        joining_hosts.record_connected(&hello(4, 4));
-        joining_hosts.record_admitted(&hello(4, 4), [GROUP].into());
-        assert_eq!(waiting(&joining_hosts), [(4, true)], "it has connected again, and our connection is still there");
-        joining_hosts.record_disconnected(4.into());
-        assert_eq!(waiting(&joining_hosts), [(4, false)]);
-        joining_hosts.record_connected(&hello(4, 4));
-        joining_hosts.record_admitted(&hello(4, 44), [GROUP].into());
-        assert_eq!(waiting(&joining_hosts), [(4, false)], "it has another disk");
-    }
-
-    #[test]
-    fn new_disk_is_pending_only_while_old_one_is_silent() {
-        let joining_hosts = JoiningHosts::default();
-        let waits_at = |seconds: u64| {
-            let nodes = joining_hosts.of(GROUP, Time::from_millis(seconds * 1_000));
-            nodes.first().map(|node| node.has_other_disk)
-        };
-        joining_hosts.record_connected(&hello(3, 33));
-        joining_hosts.refused(&hello(3, 34), [GROUP].into(), Time::ZERO);
-        assert_eq!(waits_at(1), None, "the old disk answers");
-        let members = [1.into(), 3.into()].into();
-        joining_hosts.on_members_changed(GROUP, &members, &members);
-        joining_hosts.record_disconnected(3.into());
-        assert_eq!(waits_at(1), Some(true));
-        assert_eq!(waits_at(11), None, "its process has probably ended");
-        joining_hosts.refused(&hello(3, 34), [GROUP].into(), Time::from_millis(11_000));
-        joining_hosts.record_connected(&hello(3, 34));
-        assert_eq!(waits_at(11), Some(true), "it answers at the member's address");
-        joining_hosts.record_admitted(&hello(3, 33), BTreeSet::new());
-        assert_eq!(waits_at(11), None, "the old disk is back");
-    }
-
-    #[test]
-    fn pending_joins_are_bounded() {
-        let joining_hosts = JoiningHosts::default();
-        for node in 1..=2 * JOINS_MAX as u64 {
-            joining_hosts.record_admitted(&hello(node, node), [GROUP].into());
-        }
-        assert_eq!(waiting(&joining_hosts).len(), JOINS_MAX);
-    }
-}
+mod tests;

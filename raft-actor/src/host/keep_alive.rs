@@ -32,7 +32,7 @@ pub(super) struct ReportLossAt {
 }
 
 /// The group id in the envelope of a host's sign of life. It names no group, because that message concerns all of them.
-const NO_GROUP: GroupId = GroupId::new(0);
+pub(super) const NO_GROUP: GroupId = GroupId::new(0);
 
 impl HostActor {
     /// If a sign of life is due, sends it to the other hosts, and tells the groups which hosts are silent.

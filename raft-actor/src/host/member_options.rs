@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-use raft_actor_core::{AutopilotRules, LeaseReadSettings, Settings};
+use raft_actor_core::{AutopilotRules, Configuration, LeaseReadSettings, Settings};
 
 use super::StartError;
 use crate::handle::{DEFAULT_LIFETIME, QueueLimits};
@@ -55,6 +55,8 @@ pub(crate) struct MemberOptions {
 /// How this host's member of a group runs: [`MemberOptions`] with all defaults applied.
 #[derive(Debug, Clone)]
 pub(super) struct MemberConfig {
+    /// The first configuration, if this member founds the group once all its voters agree.
+    pub(super) founds: Option<Configuration>,
     pub(super) settings: Settings,
     /// The settings for lease reads that the group gets if this host founds it. `None`: no lease reads.
     pub(super) lease_reads: Option<LeaseReadSettings>,
@@ -122,6 +124,7 @@ impl MemberOptions {
         let election_timeout_ms_min = settings.election_timeout_ms_min;
         let lease_reads = |drift_percent_max| LeaseReadSettings { election_timeout_ms_min, drift_percent_max };
         MemberConfig {
+            founds: None,
             settings,
             lease_reads: self.lease_drift_percent_max.flatten().map(lease_reads),
             log_cache_bytes: self.log_cache_bytes.unwrap_or(log_cache_bytes),

@@ -58,7 +58,7 @@ impl Outbound for GroupOutbound {
     fn forget(&self, peer: NodeId) {
         if !self.inbound.gate.is_member_of_other_group(self.group, peer) {
             self.outbound.forget(peer);
-            self.inbound.joining_hosts.record_forgotten(peer);
+            self.inbound.joining_hosts.record_disconnected(peer);
         }
     }
 }

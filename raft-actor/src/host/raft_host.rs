@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 
 use actix::prelude::*;
-use raft_actor_core::{GroupId, NodeId};
+use raft_actor_core::{Configuration, GroupId, NodeId};
 use tokio::sync::oneshot;
 
 use super::actor::{HostActor, HostLifetimeGuard, RunOnHost};
@@ -39,15 +39,16 @@ use crate::state_machine::StateMachine;
 /// # #[actix_rt::main]
 /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
 /// let network = LocalNetwork::default();
+/// let peers = [(1, "local:1"), (2, "local:2"), (3, "local:3")];
 /// let mut hosts = Vec::new();
 /// for id in 1..=3 {
-///     let peers = (1..=3).map(|peer| (peer, format!("local:{peer}")));
 ///     let builder = RaftHost::builder().node(id).in_memory().transport(network.transport(id)).peers(peers);
 ///     hosts.push(builder.start_host().await?);
 /// }
 /// let mut members = Vec::new();
 /// for host in &hosts {
-///     members.push(host.create_group(7, Counter::default(), GroupOptions::default()).await?);
+///     let options = GroupOptions::default().founders(peers);
+///     members.push(host.open_or_create_group(7, Counter::default(), options).await?);
 /// }
 /// assert_eq!(members[0].write(5).await?, 5);
 /// for host in &hosts {
@@ -129,12 +130,34 @@ impl RaftHost {
         self.shared.groups.admins()
     }
 
+    /// [Opens](Self::open_group) a group if this host has it, and [creates](Self::create_group) it otherwise. A program can call
+    /// this for each of its groups at every start, also after a lost disk. Unless the options say otherwise, the
+    /// [peers](HostBuilder::peers) of the host are the group's [`founders`](GroupOptions::founders).
+    ///
+    /// # Errors
+    /// Those of the two functions.
+    pub async fn open_or_create_group<S: StateMachine>(
+        &self,
+        group: impl Into<GroupId>,
+        machine: S,
+        options: GroupOptions,
+    ) -> Result<RaftHandle<S>, GroupError> {
+        let (group, options) = (group.into(), GroupOptions { is_unanimous: true, ..options });
+        match self.claim(group, GroupTable::claim_to_open).await {
+            Ok(claim) => {
+                self.start_group(group, machine, self.resolve_config(&options)?, claim, GroupLifetime::OfItsOwn).await
+            }
+            Err(GroupError::Unknown { .. } | GroupError::Destroyed { .. }) => {
+                self.create_group(group, machine, options).await
+            }
+            Err(error) => Err(error),
+        }
+    }
+
     /// Creates a group that this host does not have, and starts it with this state machine. Returns when the group
     /// runs, even if it has no leader yet. Requests wait for a leader.
     ///
-    /// Create the group on every founder, with the same members. It has no leader before a majority of the founders has
-    /// created it. If a host has lost its disk, do not create its groups there again, but [join](GroupOptions::join)
-    /// them.
+    /// The options say whether the host [founds](GroupOptions::founders) the group or [joins](GroupOptions::join) it.
     ///
     /// The group runs until its last handle is dropped, it is shut down, or the host stops.
     ///
@@ -153,13 +176,6 @@ impl RaftHost {
         let claim = self.claim(group, claim).await?;
         let (founders, config) = (self.founders(&options)?, self.resolve_config(&options)?);
         config.check_lease_reads()?;
-        if let Some(members) = founders.as_ref().map(|founders| founders.keys().copied().collect()) {
-            // This comes before the log has the group, so that a crash in between binds no outdated disk.
-            self.run_on_host(move |host, _| {
-                host.inbound.gate.record_group_founding(group, &members, &host.inbound.joining_hosts.answering());
-            })
-            .await?;
-        }
         let lease_reads = config.lease_reads;
         let create = move |log: &mut dyn LogStorage, claim: &mut GroupClaim| {
             match founders {
@@ -257,9 +273,9 @@ impl RaftHost {
         }
     }
 
-    /// Returns the founders of a group. `None` if this host joins the group.
+    /// Returns the founders of a group. `None` if its log begins blank on this host.
     fn founders(&self, options: &GroupOptions) -> Result<Option<BTreeMap<NodeId, String>>, StartError> {
-        if options.join {
+        if options.join || options.is_unanimous {
             return Ok(None);
         }
         let founders = options.founders.as_ref().unwrap_or(&self.shared.defaults.founders);
@@ -273,7 +289,11 @@ impl RaftHost {
     /// Completes the options of a group with those of the host, and checks them.
     fn resolve_config(&self, options: &GroupOptions) -> Result<MemberConfig, StartError> {
         let defaults = &self.shared.defaults;
-        let config = options.member.for_one_of_many(&defaults.member);
+        let mut config = options.member.for_one_of_many(&defaults.member);
+        let founders = options.founders.as_ref().unwrap_or(&defaults.founders);
+        if options.is_unanimous && !options.join && founders.contains_key(&self.shared.node) {
+            config.founds = Some(Configuration::of_voters(founders.clone()).with_lease_reads(config.lease_reads));
+        }
         config.check(defaults.message_bytes_max)?;
         Ok(config)
     }

@@ -24,7 +24,7 @@ impl HostBuilder {
     /// or if the transport cannot listen. Directory and address are then free again.
     pub async fn start<S: StateMachine>(self, machine: S) -> Result<RaftHandle<S>, StartError> {
         let config = self.member.for_only_group();
-        let host = self.launch(Some(GROUP)).await?;
+        let host = self.launch(Some(GROUP), GroupLifetime::WithHost).await?;
         let started = host.start_first_group(machine, config, GroupLifetime::WithHost).await;
         stop_on_error(&host, started).await
     }
@@ -36,7 +36,7 @@ impl HostBuilder {
     /// The errors of [`start`](Self::start).
     pub async fn start_host_with<S: StateMachine>(self, machine: S) -> Result<(RaftHost, RaftHandle<S>), StartError> {
         let config = self.member.for_only_group();
-        let host = self.launch(Some(GROUP)).await?;
+        let host = self.launch(Some(GROUP), GroupLifetime::OfItsOwn).await?;
         let started = host.start_first_group(machine, config, GroupLifetime::OfItsOwn).await;
         stop_on_error(&host, started).await.map(|first| (host, first))
     }
@@ -51,7 +51,7 @@ impl HostBuilder {
     /// # Examples
     /// The documentation of [`RaftHost`] has an example.
     pub async fn start_host(self) -> Result<RaftHost, StartError> {
-        let host = self.launch(None).await?;
+        let host = self.launch(None, GroupLifetime::OfItsOwn).await?;
         let connected = host.run_on_host(|host, _| host.connect()).await;
         stop_on_error(&host, connected.and_then(|connected| Ok(connected?))).await?;
         Ok(host)
@@ -59,11 +59,11 @@ impl HostBuilder {
 
     /// Opens the directory and the log, and starts a host that is not connected to others yet. If the caller gives up,
     /// the returned handle is dropped, which stops the host.
-    async fn launch(mut self, only_group: Option<GroupId>) -> Result<RaftHost, StartError> {
+    async fn launch(mut self, only_group: Option<GroupId>, lifetime: GroupLifetime) -> Result<RaftHost, StartError> {
         self.validate()?;
         if self.placement.is_current_thread() {
             let opened = open(&mut self, only_group)?;
-            return assemble(self, opened, only_group, None);
+            return assemble(self, opened, only_group, lifetime, None);
         }
         // Reading the disk may take long and must not block the caller's runtime.
         let (opened, builder) = run_on_new_thread("raft-open", move || (open(&mut self, only_group), self)).await?;
@@ -73,7 +73,7 @@ impl HostBuilder {
         let own_thread = builder.placement.owns_node_thread().then(|| thread.clone());
         let (done, started) = oneshot::channel();
         thread.run(move || {
-            let _ = done.send(assemble(builder, opened, only_group, own_thread));
+            let _ = done.send(assemble(builder, opened, only_group, lifetime, own_thread));
         });
         started.await.map_err(|_| StartError::Crashed)?
     }

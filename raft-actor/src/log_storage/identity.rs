@@ -90,13 +90,12 @@ pub(crate) struct DiskOrigin {
     /// The joined groups in which no configuration has given this directory a place yet. It waits to be added to them
     /// even if it has a part of their logs, from an addition that was called off.
     pub(crate) waiting: BTreeSet<GroupId>,
-    /// For each group, the directories to which it has bound members whose directory in [`Identity::peers`] has been
-    /// replaced since.
+    /// For each group, the directories to which an earlier build has bound members whose directory in [`Identity::peers`] it has
+    /// replaced since. This build adds none.
     pub(crate) bound: BTreeMap<GroupId, BTreeMap<NodeId, DirectoryId>>,
-    /// For each node, the groups with it as a first member that were founded here since this host has last met it. They
-    /// bind the directory with which it is met next, whichever one [`Identity::peers`] has.
-    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
-    pub(crate) unmet: BTreeMap<NodeId, BTreeSet<GroupId>>,
+    /// Whether this node is known to have had another directory in this cluster.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) replaces_disk: bool,
 }
 
 /// The content of the identity file.

@@ -8,8 +8,8 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use raft_actor_core::{
-    Commands, DesiredMembership, GroupId, Input, LocalChange, LogIndex, LogPosition, NodeId, ProposalId, Raft, Role,
-    Term, Time, WriteSeq,
+    Commands, DesiredMembership, GroupId, Input, Introduction, LocalChange, LogIndex, LogPosition, NodeId, ProposalId,
+    Raft, Role, Term, Time, WriteSeq,
 };
 
 use super::apply::ApplyProgress;
@@ -102,6 +102,7 @@ pub(super) enum CoreInput {
     Applied(LogIndex),
     Other(Box<Input>),
     Local(LocalChange),
+    Introduction(NodeId, Box<Introduction>),
 }
 
 /// Work for another part, or for the same one after its inputs were stepped.
@@ -169,6 +170,11 @@ impl PartContext<'_> {
     /// Queues a change at this node for the core.
     pub(super) fn change(&mut self, change: LocalChange) {
         self.queue.inputs.push_back(CoreInput::Local(change));
+    }
+
+    /// Queues the introduction of another member for the core.
+    pub(super) fn introduction(&mut self, from: NodeId, introduction: Box<Introduction>) {
+        self.queue.inputs.push_back(CoreInput::Introduction(from, introduction));
     }
 
     pub(super) fn order(&mut self, order: Order) {

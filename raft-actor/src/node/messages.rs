@@ -96,12 +96,14 @@ pub(crate) struct PeerExited(pub(crate) NodeId);
 pub(crate) struct HostSilent(pub(crate) NodeId);
 
 /// Whether this host may vote and campaign in the group.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct VotingPermission {
     /// Whether this host's part in the founding of its cluster is complete.
     pub(crate) is_granted: bool,
     /// Whether this host's data directory has joined the group, and may have replaced that of an initial member.
     pub(crate) has_joined: bool,
+    /// Whether this host's node is known to have had another data directory.
+    pub(crate) replaces_disk: bool,
 }
 
 /// Another host has connected. `directory` is the id of its data directory. This message comes before any that the
@@ -110,8 +112,9 @@ pub(crate) struct VotingPermission {
 pub(crate) struct PeerIntroduced {
     pub(crate) peer: NodeId,
     pub(crate) directory: DirectoryId,
-    /// The directory with which the peer counts in this group as long as no configuration records one.
-    pub(crate) bound: DirectoryId,
+    pub(crate) sends_introductions: bool,
+    /// The directory with which the peer counts while no configuration records one, if an earlier build is involved.
+    pub(crate) bound: Option<DirectoryId>,
 }
 
 /// This host is connected to another one that has moved to a new address.

@@ -65,6 +65,7 @@ use member::Member;
 use messages::MemberMessage;
 
 pub(crate) use inbox::{Inbox, MemberAddress};
+pub(crate) use membership::introductions::JoiningHost;
 pub(crate) use messages::{
     ForwardNotSent, GroupStopped, HostSilent, MembersChanged, PeerExited, PeerIntroduced, PeerMessageReceived,
     PeerMoved, RemoteClientRequest, StartMember, StopMember, VotingPermission,

@@ -53,7 +53,7 @@ pub(super) struct RoleChange {
 }
 
 /// A set of parts, with one bit for each.
-type PartSet = u16;
+type PartSet = u32;
 
 /// The parts of a member, and which of them have to run.
 pub(super) struct Parts {
@@ -181,6 +181,7 @@ parts! {
     changes: membership::changes::Changes,
     leadership: membership::leadership::LeadershipTransfers,
     peer_addresses: membership::peer_addresses::PeerAddresses,
+    introductions: membership::introductions::Introductions,
     autopilot: membership::autopilot::AutopilotDriver,
     removal: membership::removal::OwnRemovalState,
     leader_only: requests::leader_only::WritesHeldAtLeader,

@@ -77,8 +77,10 @@ pub(crate) struct MemberLinks {
 pub(crate) struct MemberSetup {
     pub(crate) raft: Raft,
     pub(crate) links: MemberLinks,
-    /// Whether this host's data directory has joined the group, and may have replaced that of an initial member.
-    pub(crate) has_joined: bool,
+    pub(crate) host: Arc<dyn super::JoiningHost>,
+    pub(crate) permission: super::VotingPermission,
+    /// Whether the member starts with a blank log, to found its group if all founders agree.
+    pub(crate) may_found: bool,
     /// The addresses of other nodes that were given at the start.
     pub(crate) addresses: BTreeMap<NodeId, String>,
     /// The index of the last committed configuration that the host has handled in an earlier run.

@@ -10,7 +10,7 @@ use super::MemberSetup;
 use super::context::PartContext;
 use super::parts::RoleChange;
 use crate::events::EventKind;
-use crate::handle::{BecameCandidate, BecameFollower, Slowness, Status, SubscribeWithStatus};
+use crate::handle::{BecameCandidate, BecameFollower, Slowness, Status, SubscribeWithStatus, UncountedMember};
 
 /// Minimum time between two notifications of the watchers, unless the change is urgent.
 const NOTIFY_EVERY: Duration = Duration::from_millis(10);
@@ -34,6 +34,8 @@ pub(super) struct StatusPublisher {
     losses_reported: u64,
     slow: Vec<Slowness>,
     diverged: Box<[NodeId]>,
+    uncounted: Box<[UncountedMember]>,
+    awaited_founders: Box<[NodeId]>,
     /// The term that this member leads.
     led_term: Option<Term>,
 }
@@ -50,6 +52,8 @@ impl StatusPublisher {
             losses_reported: 0,
             slow: Vec::new(),
             diverged: Box::default(),
+            uncounted: Box::default(),
+            awaited_founders: Box::default(),
             led_term: None,
         }
     }
@@ -74,6 +78,13 @@ impl StatusPublisher {
     pub(super) fn set_diverged(&mut self, members: &BTreeSet<NodeId>) {
         if !members.iter().eq(&self.diverged) {
             self.diverged = members.iter().copied().collect();
+            self.mark_urgent();
+        }
+    }
+
+    pub(super) fn set_uncounted(&mut self, uncounted: Vec<UncountedMember>, awaited_founders: Vec<NodeId>) {
+        if *self.uncounted != uncounted || *self.awaited_founders != awaited_founders {
+            (self.uncounted, self.awaited_founders) = (uncounted.into(), awaited_founders.into());
             self.mark_urgent();
         }
     }
@@ -180,6 +191,8 @@ fn build(cx: &PartContext<'_>) -> Arc<Status> {
     status.was_removed = cx.shared.status.was_removed;
     status.slow.clone_from(&cx.shared.status.slow);
     status.diverged = cx.shared.status.diverged.to_vec();
+    status.uncounted = cx.shared.status.uncounted.to_vec();
+    status.awaited_founders = cx.shared.status.awaited_founders.to_vec();
     Arc::new(status)
 }
 

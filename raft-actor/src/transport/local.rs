@@ -245,13 +245,13 @@ impl Outbound for LocalOutbound {
     fn send(&self, envelope: Envelope) -> bool {
         let to = envelope.to;
         if let Some(receiver) = self.cached_host(to) {
-            receiver.inbound.deliver(envelope, FlowControlCredit::none());
+            receiver.inbound.deliver(envelope, FlowControlCredit::none().sent_from(self.station.hello.directory));
             return true;
         }
         match self.network.shared.stations.get(&to) {
             Some(receiver) if self.network.handshake(&self.station, &receiver) => {
                 self.reached.borrow_mut().insert(to, Arc::downgrade(&receiver));
-                receiver.inbound.deliver(envelope, FlowControlCredit::none());
+                receiver.inbound.deliver(envelope, FlowControlCredit::none().sent_from(self.station.hello.directory));
                 true
             }
             Some(_) | None => {

@@ -156,7 +156,7 @@ pub trait Inbound: Send + Sync {
     }
 
     /// A message arrived from an admitted host. The receiver drops `credit` once it has processed the message, and the
-    /// transport continues to read as credit is returned.
+    /// transport continues to read as credit is returned. It should [name the sender's disk](FlowControlCredit::sent_from).
     fn deliver(&self, envelope: Envelope, credit: FlowControlCredit);
 
     /// Reports that messages to `peer` are being lost, because there is no connection or its queue is full.
@@ -213,19 +213,32 @@ impl fmt::Debug for ClientRequest {
 }
 
 /// A received message's share of the transport's flow control. It limits how much a sender may send before the receiver
-/// has processed it.
+/// has processed it. It also names the disk that has sent the message, so that a transport which wraps another passes that on.
 #[derive(Debug, Default)]
-pub struct FlowControlCredit(#[allow(dead_code, reason = "held for its Drop")] Option<OwnedSemaphorePermit>);
+pub struct FlowControlCredit {
+    _permit: Option<OwnedSemaphorePermit>,
+    pub(crate) sender_disk: Option<DirectoryId>,
+}
 
 impl FlowControlCredit {
     /// Creates a credit that limits nothing, for a message whose sender needs no limit.
     pub const fn none() -> Self {
-        Self(None)
+        Self { _permit: None, sender_disk: None }
     }
 
     /// Creates a flow-control credit that returns `permit` to its semaphore when it is dropped.
     pub const fn new(permit: OwnedSemaphorePermit) -> Self {
-        Self(Some(permit))
+        Self { _permit: Some(permit), sender_disk: None }
+    }
+
+    /// Names the [data directory](Hello::directory) of the connection on which the message has arrived.
+    ///
+    /// Without this, the message counts for the directory with which its node was last admitted. A transport must then deliver
+    /// nothing more from an earlier connection of a node once that has connected with another directory.
+    #[must_use]
+    pub const fn sent_from(mut self, directory: DirectoryId) -> Self {
+        self.sender_disk = Some(directory);
+        self
     }
 }
 
@@ -263,7 +276,7 @@ pub struct MembershipClaims {
     #[serde(default, skip_serializing_if = "ClusterIncarnationId::is_unknown")]
     pub incarnation: ClusterIncarnationId,
     /// The groups that the host waits to be added to: it has joined them, and has nothing of their logs yet. At most
-    /// [`GROUPS_MAX`](MembershipClaims::GROUPS_MAX) groups.
+    /// [`GROUPS_MAX`](MembershipClaims::GROUPS_MAX) groups. Once it is admitted, each of its members says so itself.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub joining: BTreeSet<GroupId>,
     /// The [labels](crate::HostBuilder::label) of the host. They do not prove that it is a member.

@@ -54,7 +54,8 @@ pub(super) async fn ready(http: HttpRequest, target: Target) -> actix_web::Resul
     let is_in_doubt = |node: &&RaftAdmin| match node.problem() {
         Some(GroupProblem::NotMember) => false,
         Some(problem) if problem <= GroupProblem::DiskFull => true,
-        Some(_) | None => Some(node.status()).is_some_and(|status| status.last_applied < status.last_log_index),
+        Some(_) | None => Some(node.status())
+            .is_some_and(|status| status.last_applied < status.last_log_index || status.lacks_own_vote()),
     };
     let asked: Vec<_> = [first].into_iter().chain(others.iter().filter(is_in_doubt)).collect();
     for (node, response) in asked.iter().zip(join_all(asked.iter().map(|node| group_ready(node, timeout))).await) {
@@ -96,6 +97,11 @@ fn degraded_reason(status: &Status) -> Option<(&'static str, &'static str)> {
         let detail = "this node was removed from its cluster, and its data is not used any more. To let it join again, start \
                       it with an empty data directory, and add it";
         return Some(("removed", detail));
+    }
+    if status.lacks_own_vote() {
+        let detail = "the vote of this node belongs to another disk than its present one. Unless it is being added at this \
+                      moment, add it again (raftctl add)";
+        return Some(("no_vote", detail));
     }
     let detail = "the disk of this node is full, so it takes no entries and falls behind. Free some space";
     (status.disk_room == DiskSpace::Full).then_some(("disk_full", detail))

@@ -73,6 +73,13 @@ pub(super) fn wrong_cluster(node: &RaftAdmin) -> Option<String> {
 /// belongs to it, as far as this node knows.
 fn not_ready_reason(node: &RaftAdmin) -> Option<String> {
     let missing: Vec<String> = node.waiting_for().iter().map(ToString::to_string).collect();
+    if !missing.is_empty() && node.waiting_for() == node.status().awaited_founders {
+        return Some(format!(
+            "this group has not begun here: all its founders have to create it, with the same list, and this node waits for node \
+             {}. If the group exists already, add this node to it",
+            missing.join(", ")
+        ));
+    }
     if !missing.is_empty() {
         return Some(format!(
             "this cluster has not begun yet: at the first start all its first members have to run at the same time, \

@@ -240,6 +240,7 @@ async fn invalid_lease_options_create_no_group() {
 #[actix_rt::test]
 async fn non_initial_member_cannot_found_group() {
     let hosts = MultiGroupCluster::start().await;
+    #[expect(deprecated, reason = "with `founders`, this host would join")]
     let options = GroupOptions::default().members([(2, "local:2"), (3, "local:3")]);
     let error = hosts.host(1).create_group(7, Counter::default(), options).await.map(|_| ()).expect_err("not listed");
     assert!(matches!(error, GroupError::Start(_)), "{error}");
@@ -402,7 +403,7 @@ fn poll_once_and_drop(begun: impl Future) {
 async fn cancelled_create_or_destroy_stays_consistent() {
     let hosts = MultiGroupCluster::start().await;
     let host = hosts.host(1);
-    let alone = || GroupOptions::default().members([(1, "local:1")]);
+    let alone = || GroupOptions::default().founders([(1, "local:1")]);
     for group in 10..30_u64 {
         poll_once_and_drop(host.create_group(group, Counter::default(), alone()));
         let counter = match host.open_group(group, Counter::default(), alone()).await {

@@ -1,4 +1,5 @@
 //! Hosts that come back with an empty directory, or with one of another founding.
+#![expect(deprecated, reason = "released programs create groups with `members`")]
 
 use std::time::Duration;
 
@@ -252,6 +253,7 @@ async fn replaced_host_takes_part_in_a_new_group() {
     for at in [1, 2, 4] {
         new.push(create_counter_group(&hosts[at], 3, GroupOptions::default().members(local_peers([2, 3, 5]))).await);
     }
+    new[2].read(()).await.expect("all founders answer the new disk");
     hosts[1].shutdown().await;
     new[2].read(()).await.expect("hosts 3 and 5 are a majority");
     assert_eq!(new[2].write(7).await.expect("both run"), 7);

@@ -34,5 +34,6 @@ mod support;
 mod undecodable_command;
 mod value_encoding;
 mod waiting_reads;
+mod who_counts;
 
 use raft_test_support::length;

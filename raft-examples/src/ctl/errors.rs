@@ -89,6 +89,15 @@ pub enum Failure {
         /// The address that both nodes would have.
         address: String,
     },
+    /// A voter has got a new address, but the leader hears nothing from it there.
+    #[error(
+        "the new address of node {id} is recorded, but the leader hears nothing from that voter. Start it there. If its \
+         disk was replaced, start it with --join HOST:PORT and an empty --data-dir, and run this again"
+    )]
+    MovedMemberIsSilent {
+        /// The id of the voter that the leader does not hear from.
+        id: u64,
+    },
     /// The node to add is already a member, but the leader hears nothing from it. Adding it again does not help.
     #[error(
         "node {id} was a member already, so nothing was changed; but the leader hears nothing from it. Start it if it \

@@ -17,6 +17,8 @@ pub(super) struct Member {
     /// The member's next role, if a membership change is changing it: "voter", "learner" or "removed".
     pub(super) becomes: Option<&'static str>,
     pub(super) leads: bool,
+    /// Why the process that runs under this id does not count, if it does not.
+    pub(super) uncounted: Option<String>,
     pub(super) address: Option<String>,
     /// The version of the member's program, or null if the node does not know it.
     pub(super) version: Value,
@@ -34,7 +36,7 @@ impl Member {
     /// Returns the member as JSON. `is_latest` says that the status contains everything that was committed. Otherwise,
     /// the node may be behind.
     pub(super) fn json(&self, is_latest: bool) -> Value {
-        json!({
+        let mut member = json!({
             "id": self.id,
             "role": self.role(),
             "becomes": self.becomes,
@@ -46,7 +48,11 @@ impl Member {
             "version": self.version,
             "labels": self.labels,
             "latest": is_latest,
-        })
+        });
+        if let Some(reason) = &self.uncounted {
+            member["uncounted"] = reason.as_str().into();
+        }
+        member
     }
 }
 
@@ -90,6 +96,17 @@ pub(super) fn has_other_disk(status: &Value, id: u64) -> bool {
     joining_nodes(status).iter().any(|newcomer| newcomer.id == id && newcomer.has_other_disk)
 }
 
+/// Returns whether the configuration gives node `id` a vote.
+pub(super) fn has_voter(status: &Value, id: u64) -> bool {
+    parse_id_set(&status["voters"]).contains(&id)
+}
+
+/// Returns why the process that runs as member `id` does not count, if it does not.
+pub(super) fn uncounted_reason(status: &Value, id: u64) -> Option<&str> {
+    let listed = status["uncounted"].as_array().into_iter().flatten().find(|member| member["node_id"] == id);
+    listed.and_then(|member| member["reason"].as_str()).or(has_other_disk(status, id).then_some("other_disk"))
+}
+
 /// Returns all members in a status.
 pub(super) fn members_in_status(status: &Value) -> Vec<Member> {
     let (voters, learners) = (parse_id_set(&status["voters"]), parse_id_set(&status["learners"]));
@@ -108,6 +125,7 @@ pub(super) fn members_in_status(status: &Value) -> Vec<Member> {
             id,
             is_voter,
             becomes,
+            uncounted: uncounted_reason(status, id).map(str::to_owned),
             // A removed node hears of no later election.
             leads: status["leader_id"].as_u64() == Some(id) && status["was_removed"] != true,
             address: status["addresses"][&key].as_str().map(str::to_owned),

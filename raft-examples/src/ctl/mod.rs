@@ -65,8 +65,8 @@ use crate::kv::options::Peer;
 
 /// How long to wait before asking for the status again.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
-/// How long to wait until the leader has heard from a member. Heartbeats are sent many times per second.
-const CONTACT_TIMEOUT: Duration = Duration::from_secs(3);
+/// How long to wait until the leader has heard from a member. A node needs less to notice that a member hangs.
+const CONTACT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Runs the command of the command line.
 ///
@@ -160,22 +160,29 @@ fn ask_node(
 /// Adds a node. If the node already is a member, reports that, because people try to add a node again if it does not
 /// work. If the disk of a member was replaced, removes the member first: its number belongs to the old disk.
 fn add_member(node: &NodeClient, out: Printer, peer: &Peer, learner: bool, is_forced: bool) -> Result<(), Failure> {
-    let contact = probe_member(node, peer.id)?;
-    if contact == ProbeResult::OtherDisk {
-        change_membership(node, is_forced, |status| members::remove_request(status, peer.id))?;
-    }
-    let (before, mut answer) =
-        match change_membership(node, is_forced, |status| members::add_request(status, peer, learner)) {
-            Err(Failure::Refused { error, detail }) if error == "timeout" => {
-                return Err(Failure::NotAddedYet { id: peer.id, detail });
-            }
-            outcome => outcome?,
-        };
+    let add = || match change_membership(node, is_forced, |status| members::add_request(status, peer, learner)) {
+        Err(Failure::Refused { error, detail }) if error == "timeout" => {
+            Err(Failure::NotAddedYet { id: peer.id, detail })
+        }
+        outcome => outcome,
+    };
+    let replace =
+        || change_membership(node, is_forced, |status| members::remove_request(status, peer.id)).and_then(|_| add());
+    let contact = probe_member(&leader_or(node)?, peer.id)?;
+    let (before, mut answer) = if contact == ProbeResult::OtherDisk { replace() } else { add() }?;
     let is_new = !members::has_member(&before, peer, learner);
-    answer["changed"] = is_new.into();
     if !is_new && contact == ProbeResult::Nothing {
         return Err(Failure::MemberIsSilent { id: peer.id });
     }
+    // A promotion shows that the disk votes. A new address of a voter does not.
+    if is_new && !learner && members::has_voter(&before, peer.id) {
+        match probe_member(&leader_or(node)?, peer.id)? {
+            ProbeResult::Member => {}
+            ProbeResult::OtherDisk => (_, answer) = replace()?,
+            ProbeResult::Nothing => return Err(Failure::MovedMemberIsSilent { id: peer.id }),
+        }
+    }
+    answer["changed"] = is_new.into();
     let sentence = || {
         if is_new {
             return format_membership(&answer);
@@ -187,6 +194,13 @@ fn add_member(node: &NodeClient, out: Printer, peer: &Peer, learner: bool, is_fo
         )
     };
     out.print(sentence, [answer.clone()])
+}
+
+/// Returns a client for the leader of the node's group, or for that node if the leader cannot be reached from here.
+fn leader_or(node: &NodeClient) -> Result<NodeClient, Failure> {
+    let mut status = node.status()?;
+    let leader = shards::client_of(node, &[status["leader_id"].take()]);
+    Ok(leader.map_or_else(|_| node.clone(), |leader| leader.for_group(status["group"].as_u64())))
 }
 
 /// Which node, if any, answers under the id of a member.
@@ -210,10 +224,15 @@ fn probe_member(node: &NodeClient, id: u64) -> Result<ProbeResult, Failure> {
         if members::has_other_disk(&status, id) {
             return Ok(ProbeResult::OtherDisk);
         }
+        let is_over = begun.elapsed() >= timeout;
+        let is_other_voter = members::has_voter(&status, id) && status["leader_id"] != id && status["node_id"] != id;
         match members::is_in_contact(&status, id, begun.elapsed()) {
-            Some(false) if begun.elapsed() < timeout => thread::sleep(POLL_INTERVAL),
-            Some(false) => return Ok(ProbeResult::Nothing),
-            Some(true) | None => return Ok(ProbeResult::Member),
+            Some(true) => return Ok(ProbeResult::Member),
+            Some(false) if is_over => return Ok(ProbeResult::Nothing),
+            None if is_over && members::uncounted_reason(&status, id).is_some() => return Ok(ProbeResult::Nothing),
+            // Any node hears of a new disk, but that takes a moment.
+            None if is_over || !is_other_voter => return Ok(ProbeResult::Member),
+            Some(false) | None => thread::sleep(POLL_INTERVAL),
         }
     }
 }

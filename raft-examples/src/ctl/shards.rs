@@ -48,8 +48,17 @@ pub(super) fn add_host(
     let (before, mut answer) =
         change_hosts(node, out, is_forced, |status| members::add_request(status, peer, learner))?;
     let was_member = [false, true].iter().any(|learner| members::has_member(&before, peer, *learner));
-    if was_member && is_silent && probe_member(&leader, peer.id)? == ProbeResult::Nothing {
-        return Err(Failure::MemberIsSilent { id: peer.id });
+    let has_moved = !was_member && members::has_voter(&before, peer.id);
+    if has_moved || (was_member && is_silent) {
+        match probe_member(&leader, peer.id)? {
+            ProbeResult::Member => {}
+            // The new disk has shown up only at the new address.
+            ProbeResult::OtherDisk => {
+                (_, answer) = change_hosts(node, out, is_forced, |status| members::add_request(status, peer, learner))?
+            }
+            ProbeResult::Nothing if has_moved => return Err(Failure::MovedMemberIsSilent { id: peer.id }),
+            ProbeResult::Nothing => return Err(Failure::MemberIsSilent { id: peer.id }),
+        }
     }
     answer["changed"] = (!was_member || members::has_other_disk(&before, peer.id)).into();
     out.print(|| format!("host {} has its share\n{}", peer.id, present_shares(node)), [answer])

@@ -111,6 +111,9 @@ pub(super) fn format_members(status: &Value, members: &[Member], is_latest: bool
         if member.leads {
             role.push_str(", leads");
         }
+        if let Some(reason) = &member.uncounted {
+            role.push_str(&format!(", does not count ({})", reason.replace('_', " ")));
+        }
         if let Some(next) = member.becomes {
             role.push_str(" => ");
             role.push_str(next);

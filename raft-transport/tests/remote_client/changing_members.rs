@@ -32,7 +32,7 @@ impl Pair {
         let founder = [(1, first.address())];
         let first =
             host_builder(1, first).in_memory().peers(founder.clone()).join().found().start_host().await.unwrap();
-        let options = GroupOptions::default().members(founder);
+        let options = GroupOptions::default().founders(founder);
         let one = first.create_group(1, Counter::default(), options.clone()).await.unwrap().with_timeout(LONG);
         let client = RemoteClient::connect("sum", [addresses[&1].clone()]).await.unwrap().with_timeout(LONG);
         assert_eq!(client.write(1).await.unwrap(), 1);

@@ -177,6 +177,7 @@ impl<T: EntityTypes> LocalMembers<T> {
                 continue;
             }
             if !stored.contains_key(&group) {
+                #[expect(deprecated, reason = "the directory lets only one disk of each host found a group")]
                 let options = if placement.is_founded() {
                     group_options().rejoin()
                 } else {

@@ -6,8 +6,8 @@ use std::sync::PoisonError;
 use litemap::LiteMap;
 use raft_actor_core::{Configuration, DirectoryId, GroupId, LogIndex, NodeId};
 
-use super::disk_bindings::GroupMembers;
 use super::founding_progress::FoundingProgress;
+use super::other_disks::GroupMembers;
 use super::{AdmissionGate, AdmissionState, AdmittedHost, SenderRole};
 use crate::host::open_storage::identity_of_new_directory;
 use crate::log_storage::Identity;
@@ -45,7 +45,7 @@ impl ExploredGate {
     }
 
     fn of(gate: AdmissionGate) -> Self {
-        let AdmissionGate { hello, founders, state, must_check_senders: _ } = gate;
+        let AdmissionGate { hello, founders, state, has_many_groups: _, must_check_senders: _ } = gate;
         let AdmissionState { identity, origin, directory: _, closed: _, groups, admitted, departed, refused, entry } =
             state.into_inner().unwrap_or_else(PoisonError::into_inner);
         Self { hello, founders, stored: (identity, origin), groups, admitted, departed, refused, entry }

@@ -55,14 +55,11 @@ impl AdmissionState {
         self.origin.founding == Founding::Pending
     }
 
-    /// Returns whether each incoming message must be checked, because its sender may belong to another founding, or may
-    /// be a member whose disk a new group has yet to bind.
+    /// Returns whether each incoming message must be checked, because its sender may belong to another founding.
     pub(super) fn must_check_senders(&self) -> bool {
         let may_be_foreign =
             self.is_pending() || self.identity.incarnation == UNKNOWN || !self.entry.foreign_hosts.is_empty();
-        may_be_foreign
-            || self.awaits_admitted_member()
-            || self.admitted.keys().any(|peer| self.may_have_joined_others(*peer))
+        may_be_foreign || self.admitted.keys().any(|peer| self.may_have_joined_others(*peer))
     }
 
     /// Returns whether a peer had no founding when it connected, and is no member here. It may have entered another
@@ -105,6 +102,7 @@ impl AdmissionState {
             // This host was started as a founder, but it replaces one. So it has to be added like a host that joins.
             self.identity.confirmed = true;
             self.origin.joined.extend(self.groups.keys());
+            self.origin.replaces_disk = true;
         }
     }
 
@@ -184,10 +182,6 @@ impl AdmissionGate {
     /// Processes the message that another host has recorded our directory.
     pub(crate) fn on_admitted_by(&self, by: &Hello) -> GateActions {
         let mut state = self.state();
-        if state.admitted.get(&by.node).is_some_and(|peer| peer.history.directory == by.directory) {
-            state.on_sign_of_life(by.node);
-            self.must_check_senders.store(state.must_check_senders(), Ordering::Release);
-        }
         if state.identity.confirmed || !self.founders.contains(&by.node) {
             return GateActions::default();
         }
@@ -280,7 +274,7 @@ impl AdmissionGate {
     pub(crate) fn voting_permission(&self, group: GroupId) -> VotingPermission {
         let state = self.state();
         let is_granted = state.identity.confirmed && !state.entry.is_listening && state.origin.stopped_by.is_none();
-        VotingPermission { is_granted, has_joined: state.has_joined(group) }
+        VotingPermission { is_granted, has_joined: state.has_joined(group), replaces_disk: state.origin.replaces_disk }
     }
 
     /// Returns whether each incoming message must be checked with [`accepts_message_from`](Self::accepts_message_from). Nearly always
@@ -293,7 +287,6 @@ impl AdmissionGate {
     /// own founding.
     pub(crate) fn accepts_message_from(&self, peer: NodeId, sender: SenderRole) -> (bool, GateActions) {
         let mut state = self.state();
-        state.on_sign_of_life(peer);
         let verdict = match state.admitted.get(&peer) {
             Some(_) if state.is_pending() || state.identity.incarnation == UNKNOWN => {
                 Self::learn_founding(&mut state, peer, sender)

@@ -1,23 +1,8 @@
 //! When a host begins to remember the disk of another one, and when it forgets it.
 //!
-//! **A disk is remembered only while its node is a member.** The votes of other nodes count nowhere, so they may connect
-//! with any disk. **A new group binds the disks that its members have now.** If a member answers when the group is
-//! created, that is the disk with which it answers. Otherwise the member is *unmet* in this group
-//! ([`DiskOrigin::unmet`](crate::log_storage::directory::DiskOrigin::unmet)), and the group binds the first disk that this
-//! host meets afterwards.
-//!
-//! # Why this is safe
-//!
-//! A node that has left all groups gets a vote in two ways. A configuration promotes it, and then records its disk. Or it
-//! is a first member of a new group, in which no earlier disk has promised anything to this host: this host has not had
-//! the group before, and binds the member's disk before the group gets a message from it.
-//!
-//! A first member may have lost its disk before this host has met it in the group. The new disk then has to *join* the
-//! group, which gives it no vote (`disk_bindings` in the core). If it founds the group again by mistake, only the members
-//! that have met the old disk in the group can notice that.
-
-use std::collections::{BTreeMap, BTreeSet};
-use std::sync::atomic::Ordering;
+//! A disk is remembered only while its node is a member. It gives no vote to a peer that sends introductions. It serves as
+//! evidence of the cluster's founding, tells a new disk that it replaces another, and stands in for the introduction of a peer
+//! with an earlier build. After a rollback, that build relies on it, too.
 
 use raft_actor_core::{DirectoryId, GroupId, NodeId};
 
@@ -30,43 +15,21 @@ impl AdmissionState {
         self.groups.values().any(|members| members.all.contains(&node))
     }
 
-    /// Sets the directory with which this host knows another one. The groups keep the one that they have bound.
+    /// Sets the directory with which this host knows another one, unless a group still needs the one that it has known first.
     pub(super) fn set_peer_directory(&mut self, node: NodeId, directory: DirectoryId) {
-        if let Some(before) = self.identity.peers.insert(node, directory).filter(|before| *before != directory) {
-            for group in self.bindings().bindings_to_keep(node) {
-                self.origin.bound.entry(group).or_default().entry(node).or_insert(before);
-            }
+        if self.identity.peers.get(&node).is_none_or(|known| *known != directory && !self.disks().may_lack_record(node))
+        {
+            self.identity.peers.insert(node, directory);
         }
     }
 
-    /// Lets the groups in which a node was unmet bind the disk with which it was met, unless this host still knows another.
-    /// Returns whether there were any.
-    pub(super) fn mark_met(&mut self, node: NodeId, directory: DirectoryId) -> bool {
-        self.identity.peers.get(&node).is_none_or(|known| *known == directory)
-            && self.origin.unmet.remove(&node).is_some()
-    }
-
-    /// Keeps only those nodes as unmet in a group for which `stays` holds. Returns whether there were others.
-    pub(super) fn retain_unmet(&mut self, group: GroupId, stays: impl Fn(NodeId) -> bool) -> bool {
-        let mut is_changed = false;
-        self.origin.unmet.retain(|node, groups| {
-            is_changed |= !stays(*node) && groups.remove(&group);
-            !groups.is_empty()
-        });
-        is_changed
-    }
-
-    /// Returns whether a group waits for a sign of life from a node that was admitted before the group was created.
-    pub(super) fn awaits_admitted_member(&self) -> bool {
-        self.origin.unmet.keys().any(|node| self.admitted.contains_key(node))
-    }
-
-    /// Records that a node still has the disk with which it was admitted.
-    pub(super) fn on_sign_of_life(&mut self, node: NodeId) {
-        let directory = self.admitted.get(&node).map(|peer| peer.history.directory);
-        if directory.is_some_and(|directory| self.mark_met(node, directory)) {
+    /// Records that this node has had another disk. Returns whether that is news.
+    pub(super) fn note_earlier_disk(&mut self) -> bool {
+        let is_news = !std::mem::replace(&mut self.origin.replaces_disk, true);
+        if is_news {
             self.store_members();
         }
+        is_news
     }
 
     /// Records the disks of the members that were admitted while this host belonged to no founding.
@@ -83,10 +46,8 @@ impl AdmissionState {
     /// Forgets what a group has bound for nodes that are no longer among its members. Returns whether there were any.
     pub(super) fn forget_former_members(&mut self, group: GroupId) -> bool {
         let Some(members) = self.groups.get(&group).filter(|members| !members.is_damaged) else { return false };
-        let members = members.all.clone();
         let bound = self.origin.bound.get_mut(&group);
-        let bound = bound.map_or(0, |bound| bound.extract_if(.., |node, _| !members.contains(node)).count());
-        self.retain_unmet(group, |node| members.contains(&node)) || bound > 0
+        bound.is_some_and(|bound| bound.extract_if(.., |node, _| !members.all.contains(node)).count() > 0)
     }
 
     /// Stores the identity after a change that holds in memory in any case. A restart reads the members from the log
@@ -121,30 +82,5 @@ impl AdmissionGate {
         }
         state.identity.peers.retain(|node, _| !outside.contains(node));
         true
-    }
-
-    /// Records that this host is about to create a group with these first members. `answering` has the disks with which
-    /// other hosts answer this one at present.
-    pub(crate) fn record_group_founding(
-        &self,
-        group: GroupId,
-        members: &BTreeSet<NodeId>,
-        answering: &BTreeMap<NodeId, DirectoryId>,
-    ) {
-        let mut state = self.state();
-        let is_met = |node: &NodeId| {
-            state.admitted.get(node).is_some_and(|peer| answering.get(node) == Some(&peer.history.directory))
-        };
-        let unmet: BTreeSet<NodeId> =
-            members.iter().copied().filter(|node| *node != self.hello.node && !is_met(node)).collect();
-        // An earlier attempt to create the group may have failed.
-        let mut is_changed = state.retain_unmet(group, |node| unmet.contains(&node));
-        for node in unmet {
-            is_changed |= state.origin.unmet.entry(node).or_default().insert(group);
-        }
-        if is_changed {
-            state.store_members();
-        }
-        self.must_check_senders.store(state.must_check_senders(), Ordering::Release);
     }
 }

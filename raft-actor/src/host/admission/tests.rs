@@ -45,6 +45,11 @@ impl AdmissionGate {
     }
 }
 
+/// Returns the disk with which node 3 counts in a group that records none.
+fn bound_disk(gate: &AdmissionGate, group: GroupId) -> Option<u64> {
+    gate.peer_info(group, 3.into()).expect("it is admitted").bound.map(|disk| disk.0)
+}
+
 fn pending_origin() -> DiskOrigin {
     DiskOrigin { founding: Founding::Pending, ..DiskOrigin::default() }
 }

@@ -16,7 +16,7 @@ fn temp_dir() -> tempfile::TempDir {
 
 fn origin() -> DiskOrigin {
     DiskOrigin {
-        unmet: [(3.into(), [8.into()].into())].into(),
+        replaces_disk: true,
         founding: crate::transport::Founding::Directories([DirectoryId(5), DirectoryId(u64::MAX)].into()),
         founded_alone: true,
         stopped_by: Some(2.into()),

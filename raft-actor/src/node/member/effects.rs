@@ -1,6 +1,6 @@
 //! Passes each effect of the core to the actor or the part that it is meant for.
 
-use raft_actor_core::{Effect, Input, LogIndex, ProposalOutcome};
+use raft_actor_core::{Effect, Input, LogIndex, Message, ProposalOutcome};
 
 use super::Member;
 use crate::envelope::Body;
@@ -29,6 +29,9 @@ impl Member {
                 }
             }
             Effect::Send { to, message } => {
+                if matches!(message, Message::RequestVote(_)) {
+                    self.parts.introductions().offer(cx);
+                }
                 // Ignore a failure: the core sends lost messages again.
                 cx.send_body(to, cx.raft.is_urgent(to, &message), Body::Raft(message));
             }
@@ -101,6 +104,8 @@ impl Member {
         cx.shared.status.mark_urgent();
         self.versions.on_members_change();
         self.parts.on_members_change(&change);
+        // A new member needs the introduction before the first entries.
+        self.parts.introductions().offer(cx);
         if self.parts.removal().update_from_members(cx, &change) {
             reads::fail_reads_after_removal(cx, &mut self.pending);
         }

@@ -2,14 +2,14 @@
 
 use std::sync::Arc;
 
-use raft_actor_core::{Input, InstallSnapshot, LocalChange, Message as RaftMessage, NodeId};
+use raft_actor_core::{Input, InstallSnapshot, LocalChange, LogIndex, Message as RaftMessage, NodeId, SenderObjection};
 
 use super::Member;
 use crate::envelope::{Carried, Forward, ForwardKind, PeerAnswer, PeerMessage, PeerQuestion};
 use crate::handle::{ChangeMembership, DirectRequest, StopReason, TakeSnapshotError, TransferLeadership};
 use crate::log_storage::DiskSpaceNotice;
 use crate::node::context::Order;
-use crate::node::membership::{changes, leadership, removal};
+use crate::node::membership::{changes, introductions, leadership, removal};
 use crate::node::messages::{MemberMessage, SendReply};
 use crate::node::requests::incoming::{self, AcceptedClientRequest};
 use crate::node::requests::leader_request::LeaderRequest;
@@ -17,8 +17,8 @@ use crate::node::requests::reads;
 use crate::node::snapshots::SnapshotDamaged;
 use crate::node::time::log_time;
 use crate::node::{
-    ForwardNotSent, HostSilent, PeerExited, PeerIntroduced, PeerMessageReceived, PeerMoved, RemoteClientRequest,
-    StopMember, Turn, VotingPermission, apply, commit_notices, speed, status,
+    ForwardNotSent, HostSilent, PeerExited, PeerMessageReceived, PeerMoved, RemoteClientRequest, StopMember, Turn,
+    apply, commit_notices, speed, status,
 };
 use crate::replication::{DataForPeerUnreadable, PeerUnreachable, SnapshotReceived};
 use crate::state_machine::{CheckReached, SnapshotDone, StateMachineStopped, TakeSnapshot};
@@ -50,19 +50,16 @@ impl Member {
                     self.parts.mark_all();
                 }
             }
-            MemberMessage::PeerIntroduced(PeerIntroduced { peer, directory, bound }) => {
-                // The peer may have restarted, even with another build.
-                self.versions.forget_peer(peer);
-                cx.shared.log_time.on_peer_connected(peer);
-                cx.change(LocalChange::DiskBound { peer, directory: bound });
-                cx.input(Input::Met { peer, directory });
-            }
-            MemberMessage::PeerMoved(PeerMoved(server)) => self.parts.autopilot().peer_moved(server),
-            MemberMessage::VotingPermission(VotingPermission { is_granted, has_joined }) => {
-                if std::mem::replace(&mut self.has_joined, has_joined) != has_joined {
-                    cx.change(LocalChange::Joined(has_joined));
+            MemberMessage::PeerIntroduced(connected) => self.on_peer_connected(connected, turn),
+            MemberMessage::PeerMoved(PeerMoved(server)) => {
+                // The address of a disk that does not count must not replace that of the member.
+                if cx.raft.objection_to(server.id).is_none() {
+                    self.parts.autopilot().peer_moved(server);
                 }
-                if is_granted {
+            }
+            MemberMessage::VotingPermission(permission) => {
+                self.parts.introductions().on_permission(cx, permission);
+                if permission.is_granted {
                     cx.input(Input::SuffrageGranted);
                 }
             }
@@ -117,12 +114,24 @@ impl Member {
     #[inline]
     fn receive_from_peer(&mut self, received: PeerMessageReceived, turn: &mut Turn) {
         let PeerMessageReceived { from, message, credit } = received;
+        if let Some(disk) = credit.sender_disk.filter(|disk| self.raft.disk_of(from) != Some(*disk)) {
+            self.on_other_disk(from, disk, turn);
+            if self.stopped.is_some() {
+                return;
+            }
+        }
         let cx = context!(self, turn);
+        if !matches!(message, PeerMessage::Raft(_)) && introductions::objection_to(cx.raft, from, &message).is_some() {
+            return self.parts.introductions().ask(cx, from);
+        }
         match message {
             PeerMessage::Raft(message) => self.receive_raft_message(from, message.into(), turn),
             PeerMessage::Forward(forward) => self.serve_forward(from, forward, turn),
             PeerMessage::ForwardReply(reply) => self.parts.forwarding().on_reply(cx, from, reply),
             PeerMessage::SnapshotChunk(chunk) => {
+                if cx.raft.log().last().index == LogIndex::ZERO {
+                    self.parts.introductions().on_leader_found(cx);
+                }
                 cx.shared.note_leader_entry(chunk.id.position.index);
                 // The sender of the snapshot may send more once its flow control credit is released. So keep the credit
                 // until the chunk is written.
@@ -177,13 +186,33 @@ impl Member {
             }
             // The host passes these to its extension.
             Carried::ClientRequest(_) | Carried::ClientReply(_) => {}
+            Carried::Introduction { introduction, wants_answer } => {
+                self.on_introduction(from, introduction, wants_answer, turn)
+            }
+            // The host handles these itself.
+            Carried::WaitsToBeAdded | Carried::Ping | Carried::Pong => {}
             Carried::HasWaiters => self.commit_notices.record_follower_waiters(cx, from),
             Carried::Speed(report) => self.parts.speeds().on_report(cx, from, report),
         }
     }
 
-    fn receive_raft_message(&mut self, from: NodeId, message: RaftMessage, turn: &mut Turn) {
+    pub(super) fn receive_raft_message(&mut self, from: NodeId, message: RaftMessage, turn: &mut Turn) {
         let cx = context!(self, turn);
+        match cx.raft.objection_to_message(from, &message) {
+            None => {}
+            Some(SenderObjection::NeedsIntroduction) => return self.parts.introductions().hold(cx, from, message),
+            Some(objection) => {
+                // The sender may have rejoined since its last introduction.
+                if objection == SenderObjection::OtherFounding {
+                    self.parts.introductions().ask(cx, from);
+                }
+                // The core drops and counts the message. No part may act on it.
+                return cx.input(Input::Received { from, message });
+            }
+        }
+        if cx.raft.log().last().index == LogIndex::ZERO && matches!(message, RaftMessage::AppendEntries(_)) {
+            self.parts.introductions().on_leader_found(cx);
+        }
         cx.shared.log_time.count_time_if_quiescent(cx.raft, cx.now);
         // Send the reading first, so that a candidate has it before the vote.
         log_time::send_reading_if_needed(cx, from, &message);

@@ -12,7 +12,7 @@
 use std::task::Waker;
 
 use litemap::LiteMap;
-use raft_actor_core::{Input, LocalChange, LogIndex, NodeId, Raft, Role, Time};
+use raft_actor_core::{Input, Introduction, LocalChange, LogIndex, NodeId, Raft, Role, Time};
 
 use super::commit_notices::CommitNoticeSchedule;
 use super::context::{CoreInput, Order, SharedState};
@@ -49,6 +49,7 @@ mod effects;
 mod messages;
 mod orders;
 mod prefetch;
+mod senders;
 
 pub(super) use prefetch::prefetch_members;
 
@@ -71,7 +72,6 @@ pub(super) struct Member {
     /// The last applied entry when the log's actor was told how much log a snapshot would free.
     reported_applied: LogIndex,
     denied_pre_votes: DeniedPreVotes,
-    has_joined: bool,
     stopped: Option<StopReason>,
 }
 
@@ -90,7 +90,6 @@ impl Member {
             configuration: None,
             reported_applied: LogIndex::ZERO,
             denied_pre_votes: DeniedPreVotes::default(),
-            has_joined: setup.has_joined,
             stopped: None,
             raft: setup.raft,
             links: setup.links,
@@ -100,7 +99,7 @@ impl Member {
     /// Takes the first steps, which tell the core what it cannot read from its log.
     pub(super) fn start(&mut self, turn: &mut Turn) {
         let cx = context!(self, turn);
-        cx.change(LocalChange::Joined(self.has_joined));
+        self.parts.introductions().start(cx);
         cx.change(LocalChange::CheckPresenceBeforePromotions);
         self.parts.snapshots().report_size(cx);
         self.requests_waker.wake_by_ref();
@@ -223,6 +222,7 @@ impl Member {
                     CoreInput::Applied(index) => self.step(|| Input::Applied(index), turn),
                     CoreInput::Other(input) => self.step(|| *input, turn),
                     CoreInput::Local(change) => self.step_local(change, turn),
+                    CoreInput::Introduction(from, introduction) => self.step_introduction(from, *introduction, turn),
                 }
             } else if let Some(order) = turn.queue.orders.pop_front() {
                 self.carry_out(order, turn);
@@ -261,6 +261,17 @@ impl Member {
         links.observer.iter().for_each(|observer| observer.before_local(group, &self.raft, &change));
         let before = links.handles.events.before(&self.raft, None);
         self.raft.step_local(turn.now, change, &mut turn.effects);
+        self.after_step(before, turn);
+    }
+
+    /// Like [`step`](Self::step), for the introduction of another member.
+    #[cold]
+    fn step_introduction(&mut self, from: NodeId, introduction: Introduction, turn: &mut Turn) {
+        let (links, group) = (&self.links, self.links.streams.group);
+        self.shared.log_time.count_time_if_quiescent(&self.raft, turn.now);
+        links.observer.iter().for_each(|observer| observer.before_introduction(group, &self.raft, from, &introduction));
+        let before = links.handles.events.before(&self.raft, None);
+        self.raft.step_introduction(turn.now, from, introduction, &mut turn.effects);
         self.after_step(before, turn);
     }
 

@@ -2,10 +2,11 @@
 //!
 //! Callers ask for `changes` of the members and for transfers of the `leadership`, and the `autopilot` makes changes
 //! without a caller. `peer_addresses` tells the host and the transport the outcome. `removal` knows whether this node was
-//! removed.
+//! removed. With `introductions`, the members learn whose messages count.
 
 pub(super) mod autopilot;
 pub(super) mod changes;
+pub(super) mod introductions;
 pub(super) mod leader_spread;
 pub(super) mod leadership;
 pub(super) mod peer_addresses;

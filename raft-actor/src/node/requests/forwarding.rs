@@ -386,7 +386,7 @@ impl Forwarding {
             }
             LeaderRequest::Read { waiting, by_lease } => {
                 self.reply_timeouts.record_reply_time(true, waited);
-                self.on_read_index_reply(cx, waiting, by_lease, only_outcome(outcomes));
+                self.on_read_index_reply(cx, from, waiting, by_lease, only_outcome(outcomes));
             }
             LeaderRequest::Change(change) if has_restarted => cx.order(Order::ChangeInDoubt(forwarded.term, change)),
             LeaderRequest::Change(change) => match change_from_wire(only_outcome(outcomes)) {
@@ -429,12 +429,17 @@ impl Forwarding {
     fn on_read_index_reply(
         &mut self,
         cx: &mut PartContext<'_>,
+        from: NodeId,
         waiting: WaitingCallers,
         by_lease: bool,
         answer: Result<Bytes, ForwardError>,
     ) {
         let read_index = answer.and_then(|answer| decode_read_index(&answer).ok_or(ForwardError::Unknown));
         match read_index.map_err(Failure::from_wire) {
+            // The sender may lead another group with this id by now.
+            Ok((term, _)) if cx.raft.objection_to_leader(from, term).is_some() => {
+                self.park_for_retry(cx, LeaderRequest::Read { waiting, by_lease })
+            }
             // The log of a removed node does not grow any more.
             Ok((_, index)) if index > cx.raft.log().last().index && removal::is_removed(cx) => {
                 waiting.fail(Failure::NotMember)

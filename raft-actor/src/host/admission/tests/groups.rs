@@ -26,10 +26,10 @@ fn disk_admitted_by_one_group_is_no_voter_of_other() {
     gate.on_members_changed(&members(5, &[3], &[1, 2]));
     assert_eq!(gate.on_members_changed(&with_learner(6, 3)), [3.into()].into(), "it was refused, and has to ask again");
     gate.verdict(&hello(3, 34), &waits).expect("a learner may have any disk");
-    assert_eq!((gate.joiners_with_new_disk(GROUP).len(), gate.joiners_with_new_disk(OTHER).len()), (0, 1));
     drop(gate);
     let gate = gate_in_two_groups(place.path());
-    assert_eq!(gate.peer_info(OTHER, 3.into(), DirectoryId(34)).bound, DirectoryId(33), "also after a restart");
+    gate.verdict(&hello(3, 34), &credentials_with_disk(9)).expect("the first group has added it");
+    assert_eq!(bound_disk(&gate, OTHER), Some(33), "also after a restart");
 }
 
 #[test]
@@ -38,7 +38,7 @@ fn disk_replaced_in_one_group_stays_bound_in_others() {
     let gate = gate_in_two_groups(place.path());
     gate.verdict(&hello(3, 33), &NOTHING).expect("a member");
     gate.verdict(&hello(3, 34), &credentials_with_disk(9)).expect("our log of the first group is behind");
-    assert_eq!(gate.peer_info(OTHER, 3.into(), DirectoryId(34)).bound, DirectoryId(33));
+    assert_eq!(bound_disk(&gate, OTHER), Some(33));
 }
 
 #[test]
@@ -60,5 +60,28 @@ fn group_that_has_lost_its_members_keeps_their_disks() {
     gate.load_groups(&[members(1, &[], &[1, 2, 3]), emptied]);
     gate.verdict(&hello(3, 34), &credentials_with_disk(9)).expect("our log of the first group is behind");
     gate.on_members_changed(&MembersChanged { group: OTHER, ..members(1, &[], &[1, 2, 3]) });
-    assert_eq!(gate.peer_info(OTHER, 3.into(), DirectoryId(34)).bound, DirectoryId(33));
+    assert_eq!(bound_disk(&gate, OTHER), Some(33));
+}
+
+#[test]
+fn host_with_many_groups_admits_a_new_disk_unless_the_old_one_answers() {
+    let mut gate = new_gate();
+    (gate.has_many_groups, gate.state().identity.confirmed) = (true, true);
+    gate.on_members_changed(&members_with_disks(5, &[1, 2, 3], &[(3, 33)]));
+    let refused = |known| Err(Refusal::Wiped { node: 3.into(), known: DirectoryId(known) });
+    assert_eq!(gate.admit(&hello(3, 34), Some(&NOTHING), Some(DirectoryId(33))).0, refused(33));
+    assert_eq!(gate.verdict(&hello(3, 34), &NOTHING), Ok(()));
+    gate.on_members_changed(&members_with_disks(9, &[1, 2, 3], &[(3, 34)]));
+    assert_eq!(gate.verdict(&hello(3, 33), &credentials_with_disk(5)), refused(34), "the old disk returns");
+}
+
+#[test]
+fn disk_is_bound_only_for_an_earlier_build_that_does_not_join() {
+    let joins = MembershipClaims { joining: [GROUP].into(), ..NOTHING };
+    for (claims, bound) in [(NOTHING, Some(33)), (joins, None), (MembershipClaims { carrier: true, ..NOTHING }, None)] {
+        let gate = new_gate();
+        gate.on_members_changed(&members(1, &[], &[1, 2, 3]));
+        gate.verdict(&hello(3, 33), &claims).expect("a member");
+        assert_eq!(bound_disk(&gate, GROUP), bound);
+    }
 }

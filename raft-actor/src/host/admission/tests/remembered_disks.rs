@@ -1,4 +1,4 @@
-//! Tests of how long a host remembers a disk, and of the disks that a new group binds.
+//! Tests of how long a host remembers a disk.
 
 use super::*;
 use crate::log_storage::sim_disk::SimDisk;
@@ -20,17 +20,6 @@ fn start(disk: &SimDisk, peers: &[(u64, u64)], groups: &[MembersChanged]) -> Adm
 
 fn new_group() -> MembersChanged {
     MembersChanged { group: NEW, ..members(1, &[], &[1, 2, 3]) }
-}
-
-/// Creates a group of nodes 1 to 3, while node 3 answers with this disk or not at all.
-fn create_group(gate: &AdmissionGate, answers: Option<u64>) {
-    let answering = answers.map(|disk| (NodeId::from(3), DirectoryId(disk))).into_iter().collect();
-    gate.record_group_founding(NEW, &founders(3), &answering);
-    gate.on_members_changed(&new_group());
-}
-
-fn bound_disk(gate: &AdmissionGate, group: GroupId) -> u64 {
-    gate.peer_info(group, 3.into(), DirectoryId(0)).bound.0
 }
 
 fn stored_peers(gate: &AdmissionGate) -> Vec<u64> {
@@ -74,7 +63,7 @@ fn log_that_damage_has_emptied_forgets_no_disk() {
     let gate = start(&SimDisk::new(0), &[(3, 33)], &[emptied]);
     assert_eq!(gate.verdict(&hello(3, 34), &NOTHING), REFUSED);
     gate.on_members_changed(&MembersChanged { is_damaged: true, ..members(1, &[], &[1, 2, 3]) });
-    assert_eq!(bound_disk(&gate, GROUP), 33);
+    assert_eq!(gate.verdict(&hello(3, 34), &NOTHING), REFUSED);
 }
 
 #[test]
@@ -85,56 +74,6 @@ fn waiting_host_refuses_no_disk_of_the_leader_that_it_has_heard() {
     gate.verdict(&hello(3, 33), &NOTHING).expect("it knows no founding yet");
     assert!(gate.accepts(3.into(), SenderRole::Leader).0);
     assert_eq!(gate.verdict(&Hello { incarnation: UNKNOWN, ..hello(3, 34) }, &NOTHING), Ok(()));
-}
-
-#[test]
-fn new_group_binds_the_disk_that_answers() {
-    let disk = SimDisk::new(0);
-    let gate = start(&disk, &[], &[]);
-    for directory in [32, 33] {
-        gate.verdict(&hello(3, directory), &NOTHING).expect("it is no member");
-    }
-    create_group(&gate, Some(33));
-    let waits = MembershipClaims { joining: [NEW].into(), ..NOTHING };
-    assert_eq!(gate.verdict(&hello(3, 34), &waits), REFUSED);
-    assert_eq!(start(&disk, &[], &[new_group()]).verdict(&hello(3, 34), &NOTHING), REFUSED);
-}
-
-/// This host was down while the first group replaced the disk of node 3, and restarts again before it meets that node.
-#[test]
-fn new_group_binds_the_first_disk_that_it_meets() {
-    let (disk, old) = (SimDisk::new(0), members(1, &[], &[1, 2, 3]));
-    create_group(&start(&disk, &[(3, 32)], std::slice::from_ref(&old)), None);
-    let gate = start(&disk, &[], &[old, new_group()]);
-    gate.verdict(&hello(3, 33), &credentials_with_disk(9)).expect("the first group has added it");
-    assert_eq!((bound_disk(&gate, GROUP), bound_disk(&gate, NEW)), (32, 33));
-    gate.verdict(&hello(3, 34), &credentials_with_disk(12)).expect("the first group has added this one, too");
-    assert_eq!(bound_disk(&gate, NEW), 33, "the new group has not");
-}
-
-#[test]
-fn new_group_takes_a_disk_that_waits_for_the_older_groups() {
-    let gate = start(&SimDisk::new(0), &[(3, 33)], &[members(1, &[], &[1, 2, 3])]);
-    create_group(&gate, None);
-    assert_eq!(gate.verdict(&hello(3, 34), &NOTHING), REFUSED, "it may have founded both groups again");
-    gate.verdict(&hello(3, 34), &MembershipClaims { joining: [GROUP].into(), ..NOTHING }).expect("it joins");
-    assert_eq!((bound_disk(&gate, GROUP), bound_disk(&gate, NEW)), (33, 34));
-}
-
-#[test]
-fn group_that_has_removed_this_host_keeps_no_disk_out_of_a_new_one() {
-    let gate = start(&SimDisk::new(0), &[(3, 33)], &[members(5, &[], &[2, 3])]);
-    create_group(&gate, None);
-    assert_eq!((gate.verdict(&hello(3, 34), &NOTHING), bound_disk(&gate, NEW)), (Ok(()), 34));
-}
-
-#[test]
-fn message_over_an_earlier_connection_binds_its_disk() {
-    let gate = start(&SimDisk::new(0), &[], &[]);
-    gate.verdict(&hello(3, 33), &NOTHING).expect("it is no member");
-    create_group(&gate, None);
-    assert!(gate.must_check_senders() && gate.accepts(3.into(), SenderRole::Any).0 && !gate.must_check_senders());
-    assert_eq!(gate.verdict(&hello(3, 34), &NOTHING), REFUSED);
 }
 
 /// The disk has no reserve, as after an upgrade on a full disk.

@@ -1,0 +1,59 @@
+//! Tells the core from which disk and which founding the messages of a peer come.
+
+use raft_actor_core::{DirectoryId, Input, Introduction, LocalChange, NodeId, SenderObjection};
+
+use super::Member;
+use crate::node::membership::introductions;
+use crate::node::{PeerIntroduced, Turn};
+
+impl Member {
+    pub(super) fn on_peer_connected(&mut self, connected: PeerIntroduced, turn: &mut Turn) {
+        let PeerIntroduced { peer, directory, sends_introductions, bound } = connected;
+        // The peer may have restarted, even with another build.
+        self.versions.forget_peer(peer);
+        self.parts.introductions().on_peer_connected(peer);
+        let cx = context!(self, turn);
+        cx.shared.log_time.on_peer_connected(peer);
+        if let Some(directory) = bound {
+            cx.change(LocalChange::DiskBound { peer, directory });
+        }
+        cx.input(Input::Met { peer, directory });
+        cx.change(LocalChange::PeerBuild { peer, sends_introductions });
+    }
+
+    /// The next message comes from another disk than the last one of this peer.
+    #[cold]
+    pub(super) fn on_other_disk(&mut self, peer: NodeId, directory: DirectoryId, turn: &mut Turn) {
+        self.versions.forget_peer(peer);
+        self.parts.introductions().on_peer_connected(peer);
+        context!(self, turn).input(Input::Met { peer, directory });
+        self.work(turn);
+    }
+
+    /// Passes an introduction to the core, and then the messages that have waited for it.
+    #[cold]
+    pub(super) fn on_introduction(
+        &mut self,
+        from: NodeId,
+        introduction: Box<Introduction>,
+        wants_answer: bool,
+        turn: &mut Turn,
+    ) {
+        let is_foreign = |member: &Self| member.raft.objection_to(from) == Some(SenderObjection::OtherFounding);
+        let was_foreign = is_foreign(self);
+        context!(self, turn).introduction(from, introduction);
+        self.work(turn);
+        if is_foreign(self) && !was_foreign {
+            introductions::warn_of_other_founding(context!(self, turn), from);
+        }
+        if wants_answer && self.stopped.is_none() {
+            self.parts.introductions().answer(context!(self, turn), from);
+        }
+        while self.stopped.is_none()
+            && let Some(message) = self.parts.introductions().release(&self.raft, from)
+        {
+            self.receive_raft_message(from, message, turn);
+            self.work(turn);
+        }
+    }
+}

@@ -1,0 +1,234 @@
+//! A message counts only if its disk has a vote, and its sender belongs to the same founding of the group.
+#![expect(deprecated, reason = "released programs create groups with `members`")]
+
+use std::io;
+use std::rc::Rc;
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use raft_actor::handle::UncountedReason;
+use raft_actor::test_counter::Counter;
+use raft_actor::transport::{Hello, Inbound, LocalNetwork, LocalTransport, Outbound, Transport};
+use raft_actor::{DesiredMembership, GroupOptions, NodeId, RaftHandle, RaftHost};
+use tokio::time::sleep;
+
+use crate::support::{LONG_TIMEOUT, host_on_this_thread, in_virtual_time, local_peers, wait_until};
+
+type Member = RaftHandle<Counter>;
+type Started = Arc<OnceLock<(Hello, Arc<dyn Inbound>)>>;
+
+/// A transport that lets the test make handshakes of its own.
+struct Exposed(LocalTransport, Started);
+
+impl Transport for Exposed {
+    fn start(self: Box<Self>, hello: Hello, inbound: Arc<dyn Inbound>) -> io::Result<Rc<dyn Outbound>> {
+        self.1.get_or_init(|| (hello.clone(), Arc::clone(&inbound)));
+        Box::new(self.0).start(hello, inbound)
+    }
+
+    fn address(&self) -> String {
+        self.0.address()
+    }
+}
+
+/// Hosts that share group 1. Node n is at position n - 1.
+#[derive(Default)]
+struct Hosts {
+    network: LocalNetwork,
+    all: Vec<RaftHost>,
+    started: Vec<Started>,
+    first_group: Vec<Member>,
+}
+
+impl Hosts {
+    async fn start(count: u64) -> Self {
+        let mut hosts = Self::default();
+        for id in 1..=count {
+            let started = Started::default();
+            let transport = Exposed(hosts.network.transport(id), Arc::clone(&started));
+            let builder = host_on_this_thread(&hosts.network, id, count).transport(transport);
+            hosts.all.push(builder.start_host().await.expect("starts"));
+            hosts.started.push(started);
+        }
+        hosts.first_group = hosts.create_on(1..=count, 1, founders(1..=count)).await;
+        hosts.first_group[0].write(1).await.expect("all run");
+        hosts
+    }
+
+    async fn create(&self, id: u64, group: u64, options: GroupOptions) -> Member {
+        let created = self.all[id as usize - 1].create_group(group, Counter::default(), options).await;
+        created.expect("is created").with_timeout(LONG_TIMEOUT)
+    }
+
+    async fn create_on(&self, ids: impl IntoIterator<Item = u64>, group: u64, options: GroupOptions) -> Vec<Member> {
+        let mut members = Vec::new();
+        for id in ids {
+            members.push(self.create(id, group, options.clone()).await);
+        }
+        members
+    }
+
+    async fn replace_disk(&mut self, id: u64) {
+        let host = &mut self.all[id as usize - 1];
+        host.shutdown().await;
+        *host = host_on_this_thread(&self.network, id, 3).join().start_host().await.expect("starts");
+    }
+}
+
+fn founders(ids: impl IntoIterator<Item = u64>) -> GroupOptions {
+    GroupOptions::default().founders(local_peers(ids))
+}
+
+fn members(ids: impl IntoIterator<Item = u64>) -> GroupOptions {
+    GroupOptions::default().members(local_peers(ids))
+}
+
+fn voters(ids: &[u64]) -> DesiredMembership {
+    let voters = DesiredMembership::of_voters(ids.iter().copied());
+    ids.iter().fold(voters, |voters, id| voters.address(*id, format!("local:{id}")))
+}
+
+fn uncounted(member: &Member) -> Vec<(u64, UncountedReason)> {
+    member.status().uncounted.iter().map(|member| (member.node_id.get(), member.reason)).collect()
+}
+
+#[test]
+fn joined_disk_does_not_get_the_vote_of_a_founder_that_was_never_met() {
+    in_virtual_time(async {
+        let mut hosts = Hosts::start(3).await;
+        let group = hosts.create_on([1, 2], 7, members(1..=3)).await;
+        group[0].transfer_leadership(NodeId::new(1)).await.expect("two run");
+        hosts.replace_disk(3).await;
+        let _joined = hosts.create(3, 7, GroupOptions::default().join()).await;
+        wait_until(|| uncounted(&group[0]) == [(3, UncountedReason::OtherDisk)]).await;
+        assert!(group[0].admin().joining()[0].has_other_disk);
+        assert!(group[0].admin().can_stop(NodeId::new(2)).await.is_err());
+        group[0].change_membership(voters(&[1, 2, 3]).address(3, "elsewhere")).await.expect("two run");
+        hosts.network.isolate(2);
+        assert!(group[0].read(()).await.is_err() && group[0].write(1).await.is_err());
+    });
+}
+
+#[test]
+fn late_founder_counts() {
+    in_virtual_time(async {
+        let hosts = Hosts::start(3).await;
+        let group = hosts.create_on([1, 2], 7, members(1..=3)).await;
+        group[0].write(5).await.expect("two run");
+        hosts.network.isolate(1);
+        let late = hosts.create(3, 7, members(1..=3)).await;
+        assert_eq!(late.read(()).await.expect("hosts 2 and 3 are a majority"), 5);
+    });
+}
+
+#[test]
+fn member_of_an_earlier_group_is_added_only_after_it_has_rejoined() {
+    for (old, new) in [(founders(1..=3), founders([4])), (members(1..=3), members([4]))] {
+        in_virtual_time(async {
+            let hosts = Hosts::start(4).await;
+            let old = hosts.create_on(1..=3, 7, old).await;
+            old[2].write(100).await.expect("all run");
+            assert_eq!(old[2].read(()).await.expect("all run"), 100);
+            for host in &hosts.all[..2] {
+                host.destroy_group(7).await.expect("is destroyed");
+            }
+            let new = hosts.create(4, 7, new).await;
+            for _ in 0..10 {
+                new.write(1).await.expect("it leads");
+            }
+            assert!(new.change_membership(voters(&[3, 4])).await.is_err());
+            assert_eq!(uncounted(&new), [(3, UncountedReason::OtherFounding)]);
+            assert_eq!(old[2].read_local(()).await.expect("it runs"), 100);
+
+            hosts.all[2].destroy_group(7).await.expect("is destroyed");
+            let rejoined = hosts.create(3, 7, GroupOptions::default().rejoin()).await;
+            wait_until(|| rejoined.status().voters.len() == 2).await;
+            assert_eq!((rejoined.read(()).await.expect("both run"), uncounted(&new)), (10, vec![]));
+        });
+    }
+}
+
+#[test]
+fn reply_counts_for_its_own_disk_after_a_handshake_of_another() {
+    in_virtual_time(async {
+        let mut hosts = Hosts::start(3).await;
+        let leader = hosts.first_group[0].clone();
+        leader.transfer_leadership(NodeId::new(1)).await.expect("all run");
+        let (old_hello, old) = hosts.started[2].get().cloned().expect("it runs");
+        hosts.replace_disk(3).await;
+        let joined = hosts.create(3, 1, GroupOptions::default().join()).await;
+        wait_until(|| joined.status().leader_id.is_some()).await;
+        let (_, of_leader) = hosts.started[0].get().expect("it runs");
+        of_leader.admit_with(&old_hello, &old.credentials()).expect("the group records this disk");
+        hosts.network.isolate(2);
+        assert!(leader.write(1).await.is_err());
+    });
+}
+
+#[test]
+fn group_is_founded_when_all_founders_have_created_it() {
+    in_virtual_time(async {
+        let hosts = Hosts::start(3).await;
+        let group = hosts.create_on([1, 2], 7, founders(1..=3)).await;
+        assert!(group[0].read(()).await.is_err());
+        assert_eq!(group[1].admin().waiting_for(), [NodeId::new(3)]);
+        let last = hosts.all[2].open_or_create_group(7, Counter::default(), GroupOptions::default()).await;
+        assert_eq!(last.expect("is created").with_timeout(LONG_TIMEOUT).write(5).await.expect("all run"), 5);
+    });
+}
+
+/// Only host 2 keeps its disk, and it is cut off while the two others create the group again.
+#[test]
+fn new_disks_do_not_found_a_group_again() {
+    in_virtual_time(async {
+        let mut hosts = Hosts::start(3).await;
+        hosts.network.isolate(2);
+        hosts.replace_disk(1).await;
+        hosts.replace_disk(3).await;
+        let again = hosts.create_on([1, 3], 1, founders(1..=3)).await;
+        assert!(again[0].read(()).await.is_err());
+        hosts.network.rejoin(2);
+        assert!(again[0].read(()).await.is_err());
+        assert_eq!(again[0].status().last_log_index.get(), 0);
+    });
+}
+
+#[test]
+fn replaced_disk_and_late_member_do_not_found_a_group_again() {
+    in_virtual_time(async {
+        let mut hosts = Hosts::start(3).await;
+        let group = hosts.create_on([2, 3], 7, members(1..=3)).await;
+        group[0].write(5).await.expect("two run");
+        hosts.network.isolate(2);
+        hosts.replace_disk(3).await;
+        let again = hosts.create_on([1, 3], 7, members(1..=3)).await;
+        assert!(again[0].read(()).await.is_err());
+        hosts.network.rejoin(2);
+        assert_eq!(again[0].read(()).await.expect("hosts 1 and 2 are a majority"), 5);
+    });
+}
+
+/// The new disk creates its groups long after it has connected. Group 1 never adds it.
+#[test]
+fn forty_groups_add_a_new_disk_by_themselves() {
+    in_virtual_time(async {
+        let (mut hosts, options) = (Hosts::start(3).await, founders(1..=3).add_nodes(true));
+        let mut groups = Vec::new();
+        for group in 2..42 {
+            groups.push(hosts.create_on(1..=3, group, options.clone()).await);
+        }
+        for group in &groups {
+            group[0].write(5).await.expect("all run");
+        }
+        hosts.replace_disk(3).await;
+        sleep(Duration::from_secs(3)).await;
+        for (id, group) in (2..).zip(&mut groups) {
+            group[2] = hosts.create(3, id, options.clone()).await;
+        }
+        sleep(Duration::from_secs(20)).await;
+        hosts.all[0].shutdown().await;
+        for group in &groups {
+            assert_eq!(group[2].read(()).await.expect("host 2 and the new disk are a majority"), 5);
+        }
+    });
+}
