@@ -1,7 +1,7 @@
 //! The operator's handle of a cluster of entities.
 
 use std::fmt;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use futures_util::future::{join_all, try_join_all};
@@ -18,6 +18,8 @@ pub struct EntityAdmin {
     host: RaftHost,
     pub(crate) router: Arc<Router>,
     pub(crate) timeout: Duration,
+    /// The hosts that were added through this handle or its clones.
+    added: Arc<Mutex<Hosts>>,
 }
 
 /// Where a shard is, according to the directory.
@@ -59,7 +61,11 @@ impl ShardActivity {
 
 impl EntityAdmin {
     pub(crate) fn new(host: RaftHost, router: Arc<Router>) -> Self {
-        Self { host, router, timeout: Duration::from_secs(60) }
+        Self { host, router, timeout: Duration::from_secs(60), added: Arc::default() }
+    }
+
+    fn added(&self) -> MutexGuard<'_, Hosts> {
+        self.added.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Returns the same handle with another timeout. The default is one minute. A backup or a restore has it for each of its steps.
@@ -124,6 +130,7 @@ impl EntityAdmin {
     pub async fn add_host(&self, host: impl Into<NodeId>, address: &str) -> Result<(), AdminError> {
         let (host, directory) = (host.into(), self.directory().with_timeout(self.timeout));
         let deadline = self.router.now().after(self.timeout);
+        self.added().insert(host);
         self.write(DirectoryCommand::SetDraining(host, false)).await?;
         let disk_in = |directory: &Directory| directory.hosts.get(&host).map(|record| record.disk);
         let former_disk = disk_in(&*self.router.directory.linearizable().await?);
@@ -194,6 +201,8 @@ impl EntityAdmin {
     }
 
     /// Waits until all hosts that were added have joined, and no shard has to move. Their leaders follow within a few seconds.
+    /// It does not wait for a host that has been absent for [`rebuild_after`](crate::EntityOptions::rebuild_after), unless that
+    /// host was [added](Self::add_host) through this one and has never joined, for example because its address is wrong.
     ///
     /// # Errors
     /// [`AdminError::StillMoving`] after the timeout.
@@ -202,9 +211,11 @@ impl EntityAdmin {
         let balanced = async {
             // The leader has to confirm the balance after this call, because a host may just have been added.
             let revision = self.write(DirectoryCommand::Review).await?;
-            let has_all_hosts =
-                |latest: &Directory| view.raft.status().addresses.keys().all(|host| latest.hosts.contains_key(host));
-            view.wait_for(|latest| latest.revision >= revision && latest.is_balanced && has_all_hosts(latest)).await;
+            let have_joined = |latest: &Directory| {
+                let members = &view.raft.status().addresses;
+                self.added().iter().all(|host| latest.hosts.contains_key(host) || !members.contains_key(host))
+            };
+            view.wait_for(|latest| latest.revision >= revision && latest.is_balanced && have_joined(latest)).await;
             Ok(())
         };
         self.router.within(self.timeout, balanced).await.unwrap_or(Err(AdminError::StillMoving {}))

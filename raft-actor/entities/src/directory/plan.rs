@@ -69,9 +69,7 @@ impl<'a> Planner<'a> {
             match self.shards.get(shard) {
                 Some(placement) if placement.target.is_none() => self.replace_members(shard),
                 Some(placement) if !self.is_move_broken(placement) => {}
-                Some(placement) if placement.is_founded() => {
-                    self.set_target(shard, &placement.members - &placement.lost)
-                }
+                Some(placement) if placement.is_founded() => self.set_target(shard, self.fallback(placement)),
                 Some(_) | None => self.found(shard)?,
             }
         }
@@ -79,7 +77,10 @@ impl<'a> Planner<'a> {
         self.balance_leaders();
 
         let Self { directory, members, shards, .. } = self;
-        let is_balanced = !is_anyone_late && shards.iter().all(|placement| placement.target.is_none());
+        // A host that has not registered yet will get shards, unless it is dead.
+        let awaits_host =
+            members.iter().any(|(id, host)| !directory.hosts.contains_key(id) && host.health != Health::Dead);
+        let is_balanced = !is_anyone_late && !awaits_host && shards.iter().all(|placement| placement.target.is_none());
         let known = directory.hosts.keys().chain(&directory.draining).copied();
         let forgotten: Hosts =
             known.filter(|host| !members.contains_key(host) && !directory.has_shards_on(*host)).collect();
@@ -204,12 +205,24 @@ impl<'a> Planner<'a> {
         Some(())
     }
 
+    /// Returns the members to which a shard returns if its move is called off. The shard may have completed that move already, and
+    /// cannot give a dead host its vote back. So such a host is left out, if the others are a majority.
+    fn fallback(&self, placement: &Placement) -> Hosts {
+        let mut hosts = &placement.members - &placement.lost;
+        if 2 * hosts.iter().filter(|host| self.health(**host) == Health::Alive).count() > hosts.len() {
+            hosts
+                .retain(|host| self.health(*host) < if self.is_leaving(*host) { Health::Silent } else { Health::Dead });
+        }
+        hosts
+    }
+
     /// Returns whether a move cannot end, or would leave too few hosts that answer.
     fn is_move_broken(&self, placement: &Placement) -> bool {
         let (target, before) = (placement.planned(), &placement.members - &placement.lost);
         let is_silent = |host: &NodeId| self.health(*host) >= Health::Silent;
         let is_at_risk = *target != before && 2 * target.iter().filter(|host| is_silent(host)).count() >= target.len();
         is_at_risk
+            || (target.is_subset(&before) && !target.is_subset(&self.fallback(placement)))
             || !target.is_disjoint(&placement.lost)
             || target.difference(&before).any(|new| is_silent(new) || self.is_leaving(*new))
     }

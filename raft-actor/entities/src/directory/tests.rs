@@ -146,3 +146,33 @@ fn failed_founding_takes_another_group_and_ignores_late_reports() {
         (10_002, false, Some(0))
     );
 }
+
+#[test]
+fn unregistered_host_delays_the_balance_until_it_is_dead() {
+    let mut cluster = Cluster::of(3, &[None; 3]);
+    cluster.settle();
+    for health in [Health::Late, Health::Silent, Health::Dead] {
+        cluster.set_health(4, health);
+        cluster.apply(DirectoryCommand::Review);
+        cluster.plan();
+        assert_eq!(cluster.directory.is_balanced, health == Health::Dead, "{health:?}");
+    }
+}
+
+/// The shard may have removed host 3 before it learned that the move was called off.
+#[test]
+fn move_that_is_called_off_does_not_wait_for_a_dead_host() {
+    let mut cluster = Cluster::of(1, &[None; 4]);
+    cluster.settle();
+    let mut target_after = |host, health, is_draining| {
+        cluster.set_health(host, health);
+        cluster.apply(DirectoryCommand::SetDraining(host.into(), is_draining));
+        cluster.plan();
+        assert!(!cluster.plan(), "the plan is stable");
+        cluster.directory.shards[0].target.iter().flatten().map(|host| host.get()).collect::<Vec<_>>()
+    };
+    assert_eq!(target_after(3, Health::Alive, true), [1, 2, 4]);
+    assert_eq!(target_after(4, Health::Alive, true), [1, 2, 3]);
+    assert_eq!(target_after(3, Health::Silent, false), [1, 2, 3]);
+    assert_eq!(target_after(3, Health::Dead, false), [1, 2]);
+}

@@ -77,7 +77,8 @@ async fn lead(router: &Router, options: &EntityOptions, term: Term) {
     let (raft, unit) = (&router.directory.raft, router.election_timeout());
     let (mut absences, mut checked_at, mut needs_no_plan) = (Absences::default(), router.now(), None);
     loop {
-        let (status, directory, now) = (raft.status(), router.directory.latest(), router.now());
+        // Read the members after the directory, so that they include each host that was added before this revision.
+        let (directory, status, now) = (router.directory.latest(), raft.status(), router.now());
         absences.update(&status, &directory, now.since(std::mem::replace(&mut checked_at, now)), unit);
         let facts = (
             directory.revision,

@@ -12,7 +12,7 @@ use raft_simulator::{FaultKind, Faults};
 use tokio::sync::oneshot::{self, error::TryRecvError};
 
 use super::RunPlan;
-use super::hosts::Hosts;
+use super::hosts::{Hosts, RunningHost};
 
 /// No host is removed or dies while there are only this many.
 const HOSTS_MIN: usize = 3;
@@ -28,6 +28,8 @@ pub(super) struct Operator {
     pub(super) ready: BTreeSet<NodeId>,
     /// The hosts without power, and when it returns. `None` if they are dead for good.
     off: BTreeMap<NodeId, Option<Duration>>,
+    /// The hosts that the operator has ever asked to add.
+    added: BTreeSet<NodeId>,
     requests: BTreeMap<NodeId, oneshot::Receiver<()>>,
     slow_link: Option<(NodeId, NodeId)>,
     next_change_at: Duration,
@@ -36,8 +38,8 @@ pub(super) struct Operator {
 impl Operator {
     pub(super) fn new(hosts: Rc<Hosts>, founders: u64) -> Self {
         let wanted: BTreeSet<_> = (1..=founders).map(NodeId::new).collect();
-        let (ready, off, requests, slow_link, next_change_at) = Default::default();
-        Self { hosts, members: wanted.clone(), wanted, ready, off, requests, slow_link, next_change_at }
+        let (ready, off, added, requests, slow_link, next_change_at) = Default::default();
+        Self { hosts, members: wanted.clone(), wanted, ready, off, added, requests, slow_link, next_change_at }
     }
 
     /// Returns the hosts that should hold shards in the end.
@@ -76,8 +78,12 @@ impl Operator {
             9 if loses && may_leave && world.can_spare(host) => {
                 world.note(host, "dies for good");
                 world.situations_mut().entity_host_died += 1;
+                // An addition that can never be completed has to be called off.
+                let is_registered =
+                    |own: Rc<RunningHost>| own.admin.router.directory.latest().hosts.contains_key(&host);
+                let is_half_added = self.added.contains(&host) && !self.hosts.get(host).is_some_and(is_registered);
                 self.switch_off(world, host, None);
-                if self.hosts.between(0..=1) == 0 {
+                if self.hosts.between(0..=1) == 0 || is_half_added {
                     self.wanted.remove(&host);
                 }
             }
@@ -166,6 +172,7 @@ impl Operator {
                     };
                     admin.router.sleep(REQUEST_TIMEOUT / 4).await;
                 });
+                self.added.extend(is_missing.then_some(host));
                 self.requests.insert(host, request);
             }
         }

@@ -64,3 +64,12 @@ async fn requests_go_on_while_the_directory_has_no_leader() -> Outcome {
     assert_eq!(in_time(payee.ask_until(Balance, |balance| *balance > 0)).await?, 1);
     Ok(())
 }
+
+#[actix_rt::test]
+async fn dead_host_that_never_joined_holds_up_only_the_caller_that_added_it() -> Outcome {
+    let cluster = Cluster::start(2, EntityOptions::new(1).rebuild_after(Duration::from_secs(3))).await?;
+    cluster.admin(1).add_host(3, "local:3").await?;
+    cluster.admin(2).wait_until_balanced().await?;
+    assert!(cluster.admin(1).with_timeout(Duration::from_millis(500)).wait_until_balanced().await.is_err());
+    Ok(())
+}
