@@ -226,7 +226,9 @@ fn snapshot_of(raft: &Raft) -> LogPosition {
 /// Returns whether the configuration at this index differs from the one before it in its disks, and in nothing else.
 fn only_records_disks(raft: &Raft, at: LogIndex, next: &Configuration) -> bool {
     raft.log().configurations(LogIndex::ZERO, at.prev()).last().is_some_and(|(_, before)| {
-        before != next && *before == Configuration { directories: before.directories.clone(), ..next.clone() }
+        // The first leader writes a configuration even if the first entry records all disks.
+        let may_be_record = before != next || index(at.prev()) == FIRST_ENTRY.1;
+        may_be_record && *before == Configuration { directories: before.directories.clone(), ..next.clone() }
     })
 }
 
