@@ -1,5 +1,6 @@
-//! Uses every public item that raft-examples and `raft_transport::tls` had in commit f00ddb2, and in `a7a3dc3d`
-//! what that commit added. Programs that compiled with these commits must still compile.
+//! Uses every public item that raft-examples and `raft_transport::tls` had in commit f00ddb2, and in a folder for each
+//! later release what it added, also to the server and SQLite. Programs that compiled with these commits must still
+//! compile.
 //!
 //! If a line no longer compiles, correct the API, not this list. `tests/tests/released/api` has the other crates.
 #![allow(dead_code, deprecated, clippy::all, reason = "it is compiled, and that is all")]
@@ -13,6 +14,8 @@ macro_rules! implements {
 }
 
 mod a7a3dc3d;
+#[path = "5cf14c36/mod.rs"]
+mod added_in_5cf14c36;
 mod bench;
 mod ctl;
 mod kv;

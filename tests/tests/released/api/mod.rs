@@ -1,4 +1,4 @@
-//! A program that uses every public item of commit 440ca29, and in `f00ddb2` and `a7a3dc3d` what those commits added.
+//! A program that uses every public item of commit 440ca29, and in a folder for each later release what it added.
 //! Programs that compiled with these commits must still compile.
 //!
 //! Each function uses one type, trait or function. It constructs and destructures what users could, matches without a
@@ -28,6 +28,8 @@ macro_rules! implements {
 mod a7a3dc3d;
 mod actor_1;
 mod actor_2;
+#[path = "5cf14c36/mod.rs"]
+mod added_in_5cf14c36;
 mod consensus_1;
 mod consensus_2;
 mod consensus_3;
