@@ -13,6 +13,9 @@
 //! | `grown` | voters 1, 5 and 6 | node 1 was the only founder; the disk of node 6 was replaced |
 //! | `restored` | voters 1 and 5; node 3 of the old cluster | node 1 was restored from the backup that is on the disk of node 3 |
 //! | `recovered` | voters 1 and 5; node 3 of the old cluster | node 1 was recovered |
+//! | `shared_groups` | 1 to 3 | four groups, of which three were created with `members`; a backup of each |
+//! | `entities` | 1 to 3 | two shards with messages on their way, and their backup |
+//! | `sqlite` | a process of `sqlite_service` | a database, a snapshot and a backup; the process was killed; see [`NotesService`] |
 //! | `actor_log`, `actor_snapshot`, `actor_restored` | 1 | a replicated actor with timers, an outbox and a feed; see [`ActorScenario`] |
 //! | `kv` | a process of `raft-kv` | times to live and a history, in a snapshot and the log after it; see [`KvView`] |
 
@@ -26,24 +29,30 @@ mod actor_fixture;
 mod client_answers;
 mod data_dir_contents;
 mod disk_archive;
+mod entity_fixture;
 mod grown_cluster_fixtures;
 mod join_handshake;
 mod kv_fixture;
 mod multi_group_fixture;
 mod sample_messages;
+mod shared_groups_fixture;
 mod shop;
 mod single_group_fixture;
+mod sqlite_fixture;
 
 pub use actor_fixture::{ActorScenario, ActorView};
 pub use client_answers::{AnyRegister, ClientView};
 pub use data_dir_contents::{contents, is_within};
 pub use disk_archive::{pack, unpack, unpack_directory};
+pub use entity_fixture::continue_entities;
 pub use grown_cluster_fixtures::{IN_BACKUP, restore_backup};
 pub use join_handshake::{LABELS, greeted_host, greeting};
 pub use kv_fixture::KvView;
 pub use multi_group_fixture::RunningGroups;
 pub use sample_messages::{frame_bytes, frame_digits, messages};
+pub use shared_groups_fixture::continue_shared_groups;
 pub use single_group_fixture::RunningHosts;
+pub use sqlite_fixture::NotesService;
 
 /// The disk of each host, by its node id.
 pub type Disks = BTreeMap<u64, SimDisk>;
@@ -61,11 +70,16 @@ pub enum Scenario {
     Restored,
     /// A cluster that has grown from a recovered node.
     Recovered,
+    /// Three hosts with several groups.
+    SharedGroups,
+    /// Three hosts of entities.
+    Entities,
 }
 
 impl Scenario {
     /// All scenarios for which data directories are written.
-    pub const ALL: [Self; 5] = [Self::Members, Self::Groups, Self::Grown, Self::Restored, Self::Recovered];
+    pub const ALL: [Self; 7] =
+        [Self::Members, Self::Groups, Self::Grown, Self::Restored, Self::Recovered, Self::SharedGroups, Self::Entities];
 
     /// Returns the name of the scenario's files, without `.pack` and `.json`.
     pub const fn name(self) -> &'static str {
@@ -75,6 +89,8 @@ impl Scenario {
             Self::Grown => "grown",
             Self::Restored => "restored",
             Self::Recovered => "recovered",
+            Self::SharedGroups => "shared_groups",
+            Self::Entities => "entities",
         }
     }
 
@@ -86,6 +102,8 @@ impl Scenario {
             Self::Grown => grown_cluster_fixtures::write_founded().await,
             Self::Restored => grown_cluster_fixtures::write_restored().await,
             Self::Recovered => grown_cluster_fixtures::write_recovered().await,
+            Self::SharedGroups => shared_groups_fixture::write().await,
+            Self::Entities => (entity_fixture::write().await, BTreeMap::new()),
         };
         let contents = disks.iter().map(|(node, disk)| (*node, contents(disk))).collect();
         (disks, Expected { contents, told })

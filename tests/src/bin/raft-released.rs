@@ -6,11 +6,11 @@ use std::process::ExitCode;
 use std::{fs, io};
 
 use clap::Parser;
-use raft_tests::released::{ActorScenario, KvView, Scenario, frame_digits, greeting, messages, pack};
+use raft_tests::released::{ActorScenario, KvView, NotesService, Scenario, frame_digits, greeting, messages, pack};
 use serde::Serialize;
 
 /// Writes data directories with this build (logs, snapshots, sessions, a state machine on disk, a backup, timers, an
-/// outbox and a feed), and the bytes of its messages.
+/// outbox, a feed, entities and SQLite), and the bytes of its messages.
 ///
 /// The tests of every later build read them. So write them with the build that is released, and commit them.
 #[derive(Debug, Parser)]
@@ -19,14 +19,14 @@ struct Options {
     /// The directory to create and write to; name it after the commit
     #[arg(value_name = "DIRECTORY")]
     directory: PathBuf,
-    /// The `raft-kv` of the same commit, which writes one of the data directories
-    #[arg(long, value_name = "FILE", default_value = "target/debug/raft-kv")]
-    raft_kv: PathBuf,
+    /// The directory with `raft-kv`, `raftctl` and `examples/sqlite_service` of the same commit, which write some of the data
+    #[arg(long, value_name = "DIR", default_value = "target/debug")]
+    programs: PathBuf,
 }
 
 const EXAMPLE: &str = "\
 Example, within the repository:
-  cargo build -p raft-examples --bin raft-kv
+  cargo build -p raft-examples --bins --example sqlite_service
   cargo run -p raft-tests --bin raft-released -- tests/released/$(git rev-parse --short=7 HEAD)";
 
 fn main() -> ExitCode {
@@ -40,11 +40,13 @@ fn main() -> ExitCode {
     }
 }
 
-fn write_fixtures(Options { directory, raft_kv }: &Options) -> io::Result<()> {
+fn write_fixtures(Options { directory, programs }: &Options) -> io::Result<()> {
     let system = actix::System::new();
     fs::create_dir_all(directory)?;
-    let (packed, view) = KvView::write(raft_kv)?;
+    let (packed, view) = KvView::write(&programs.join("raft-kv"))?;
     save(&directory.join("kv"), &packed, &view)?;
+    let notes = NotesService { program: programs.join("examples/sqlite_service"), raftctl: programs.join("raftctl") };
+    fs::write(directory.join("sqlite.pack"), notes.write()?)?;
     for scenario in Scenario::ALL {
         let (disks, expected) = system.block_on(scenario.write());
         save(&directory.join(scenario.name()), &pack(&disks), &expected)?;

@@ -92,7 +92,7 @@ pub fn unpack_directory(packed: &[u8], root: &Path) -> io::Result<()> {
     Ok(())
 }
 
-fn write_file(disk: &SimDisk, path: &Path, bytes: &[u8]) {
+pub(super) fn write_file(disk: &SimDisk, path: &Path, bytes: &[u8]) {
     let (process, directory) = (disk.process(), path.parent().expect("a file is in a directory"));
     let written = process.create_directory(directory).and_then(|()| {
         let file = process.create(path)?;

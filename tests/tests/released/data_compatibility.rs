@@ -7,8 +7,8 @@ use std::path::{Path, PathBuf};
 use raft_actor::OnDisk;
 use raft_tests::register::DiskRegister;
 use raft_tests::released::{
-    ClientView, Disks, Expected, IN_BACKUP, RunningGroups, RunningHosts, Scenario, contents, is_within, pack,
-    restore_backup, unpack,
+    ClientView, Disks, Expected, IN_BACKUP, RunningGroups, RunningHosts, Scenario, contents, continue_entities,
+    continue_shared_groups, is_within, pack, restore_backup, unpack,
 };
 
 /// Returns the directories of all builds whose data is kept.
@@ -46,8 +46,11 @@ fn check_contents(disks: &Disks, expected: &Expected) {
 
 async fn continue_cluster(scenario: Scenario, mut disks: Disks, mut expected: Expected) {
     check_contents(&disks, &expected);
-    if scenario == Scenario::Groups {
-        return continue_groups(&disks, &mut expected).await;
+    match scenario {
+        Scenario::Groups => return continue_groups(&disks, &mut expected).await,
+        Scenario::SharedGroups => return continue_shared_groups(&disks, &mut expected.told).await,
+        Scenario::Entities => return continue_entities(&disks).await,
+        Scenario::Members | Scenario::Grown | Scenario::Restored | Scenario::Recovered => {}
     }
     let told = expected.told.get_mut(&1).expect("the only group");
     let old_disk = if scenario == Scenario::Members { None } else { disks.remove(&3) };
@@ -114,6 +117,16 @@ async fn released_cluster_keeps_log_members_and_sessions() {
 #[actix_rt::test]
 async fn released_groups_resume_after_kill() {
     assert_fixture_resumes(Scenario::Groups).await;
+}
+
+#[actix_rt::test]
+async fn released_shared_groups_keep_values_voters_and_backups() {
+    assert_fixture_resumes(Scenario::SharedGroups).await;
+}
+
+#[actix_rt::test]
+async fn released_entities_and_their_backup_deliver_each_message_once() {
+    assert_fixture_resumes(Scenario::Entities).await;
 }
 
 #[actix_rt::test]
