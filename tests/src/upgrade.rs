@@ -7,12 +7,15 @@
 //! | the processes | `cluster` |
 //! | the watch, and what it must have seen | `watcher` |
 //! | the clients, and what must hold at the end | [`kv`](crate::kv) |
+//! | the same for 40 groups or for entities, and their clients | `many_groups`, `accounts` |
 
+mod accounts;
 mod build_binaries;
 mod cluster;
 mod command;
+mod many_groups;
 mod options;
 mod watcher;
 
 pub use command::{Error, main};
-pub use options::Options;
+pub use options::{Options, Program};

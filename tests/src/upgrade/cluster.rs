@@ -1,12 +1,13 @@
-//! Three `raft-kv` processes, each of which can run another build after a restart.
+//! Three processes, each of which can run another build after a restart.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 use std::{fs, io};
 
 use serde_json::Value;
 
 use super::build_binaries::Build;
+use super::options::{Options, Program};
 use crate::kv::client::{Client, DEADLINE, poll};
 use crate::kv::process::{PortBlock, Process, node_args};
 
@@ -16,6 +17,8 @@ pub(super) const NODES: usize = 3;
 const WAIT_MAX: Duration = Duration::from_secs(10);
 /// Number of entries after which a node takes a snapshot. It is small, so that nodes get snapshots of the other build.
 const SNAPSHOT_EVERY: u64 = 300;
+/// The same for one of many groups, which gets only a small share of the writes.
+const SNAPSHOT_EVERY_IN_GROUP: u64 = 20;
 /// How many entries a node that returns may lack and still count as caught up. Clients write continually.
 const LAG_MAX: u64 = 200;
 
@@ -61,25 +64,31 @@ pub(super) struct Cluster {
     /// The highest version of commands that nodes may use from their next start on. Without a limit, the cluster begins
     /// the version of the new build, and cannot go back.
     pub(super) commands_version_max: Option<u64>,
-    _ports: PortBlock,
+    pub(super) ports: PortBlock,
+    data_dirs: [PathBuf; NODES],
+    /// Whether a node has lost its disk, so that it must start with `--join`.
+    joins: [bool; NODES],
 }
 
 impl Cluster {
     /// Prepares a cluster that keeps its data and its output in `dir`. Starts no node.
-    pub(super) fn new(dir: &Path, election_timeout_ms: u64) -> Result<Self, ClusterError> {
+    pub(super) fn new(dir: &Path, options: &Options) -> Result<Self, ClusterError> {
         fs::create_dir_all(dir).map_err(io_error(format!("create {}", dir.display())))?;
         let ports = PortBlock::reserve();
+        let data_dirs: [_; NODES] = std::array::from_fn(|at| dir.join(format!("data-{}", at + 1)));
+        let snapshot_every = if options.program == Program::Kv { SNAPSHOT_EVERY } else { SNAPSHOT_EVERY_IN_GROUP };
         let node = |at: usize| {
-            let data_dir = dir.join(format!("data-{}", at + 1));
-            let mut args = node_args(at + 1, &data_dir, &ports.raft(at), &ports.http(at), election_timeout_ms);
-            args.extend(["--snapshot-every".to_owned(), SNAPSHOT_EVERY.to_string()]);
+            let mut args =
+                node_args(at + 1, &data_dirs[at], &ports.raft(at), &ports.http(at), options.election_timeout_ms);
+            args.extend(["--snapshot-every".to_owned(), snapshot_every.to_string()]);
             args.extend(
                 (0..NODES).flat_map(|peer| ["--peer".to_owned(), format!("{}={}", peer + 1, ports.raft(peer))]),
             );
             (Process::new("raft-kv", args, &dir.join(format!("node-{}.txt", at + 1))), String::new())
         };
         let clients = (0..NODES).map(|at| ports.client(at).impatient(WAIT_MAX)).collect();
-        Ok(Self { nodes: (0..NODES).map(node).collect(), clients, commands_version_max: None, _ports: ports })
+        let nodes = (0..NODES).map(node).collect();
+        Ok(Self { nodes, clients, commands_version_max: None, ports, data_dirs, joins: [false; NODES] })
     }
 
     /// Starts a node with this build.
@@ -88,7 +97,9 @@ impl Cluster {
         (process.program, *name) = (build.program.clone(), build.name.clone());
         // Builds without this option ignore the variable.
         let limit = self.commands_version_max.map(|version| ("RAFT_KV_COMMANDS_VERSION", version.to_string()));
-        process.try_start(|command| command.envs(limit)).map_err(io_error(format!("run {}", build.program.display())))
+        process
+            .try_start(|command| command.envs(limit).args(self.joins[at].then_some("--join")))
+            .map_err(io_error(format!("run {}", build.program.display())))
     }
 
     /// Stops a node, and waits until its process has ended.
@@ -101,6 +112,12 @@ impl Cluster {
         }
         process.kill();
         Ok(())
+    }
+
+    /// Deletes the data directory of a stopped node.
+    pub(super) fn delete_data(&mut self, at: usize) -> Result<(), ClusterError> {
+        self.joins[at] = true;
+        fs::remove_dir_all(&self.data_dirs[at]).map_err(io_error(format!("delete {}", self.data_dirs[at].display())))
     }
 
     /// Polls until `found` returns a value. Fails if a node ends meanwhile.

@@ -9,7 +9,8 @@ use serde_json::json;
 
 use super::build_binaries::{Build, BuildError};
 use super::cluster::{Cluster, ClusterError, NODES};
-use super::options::Options;
+use super::many_groups;
+use super::options::{Options, Program};
 use super::watcher::{WatchRecord, Watcher};
 use crate::kv::checks;
 use crate::kv::load::{IntervalStats, Load, LoadPlan};
@@ -28,6 +29,9 @@ const ERRORS_MAX: usize = 10;
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum Error {
+    /// The trial of `raft-kv` replaces no disks.
+    #[error("--replace-disks needs --program groups or --program bank")]
+    DisksOfKv,
     /// A program cannot be built.
     #[error(transparent)]
     Build(#[from] BuildError),
@@ -57,18 +61,24 @@ struct UpgradeStep {
 /// # Errors
 /// If a build fails, the cluster stops working, or the results cannot be written.
 pub fn main(options: &Options, out: &mut dyn Write) -> Result<ExitCode, Error> {
+    if options.replace_disks && options.program == Program::Kv {
+        return Err(Error::DisksOfKv);
+    }
     let workspace = &workspace();
     let workshop = options.workshop.clone().unwrap_or_else(|| workspace.join("target/upgrade"));
-    let from = Build::from_path_or_commit(workspace, &workshop, &options.from)?;
+    let from = Build::from_path_or_commit(workspace, &workshop, &options.from, options.program)?;
     let to = match &options.to {
-        Some(source) => Build::from_path_or_commit(workspace, &workshop, source)?,
-        None => Build::of_workspace(workspace)?,
+        Some(source) => Build::from_path_or_commit(workspace, &workshop, source, options.program)?,
+        None => Build::of_workspace(workspace, options.program)?,
     };
     let temporary = tempfile::Builder::new().prefix("raft-upgrade-").tempdir()?;
     let dir: PathBuf = options.data_dir.clone().unwrap_or_else(|| temporary.path().to_owned());
-    let mut cluster = Cluster::new(&dir, options.election_timeout_ms)?;
+    let mut cluster = Cluster::new(&dir, options)?;
     for node in 0..NODES {
         cluster.start(node, &from)?;
+    }
+    if options.program != Program::Kv {
+        return many_groups::run(&mut cluster, (&from, &to), options, out);
     }
     cluster.wait_for("a leader is elected", Cluster::leader)?;
     let (nodes, clients, pause) = (cluster.clients.clone(), options.clients.into(), Duration::from_millis(1));

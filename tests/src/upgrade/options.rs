@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use clap::Parser;
+use clap::{Parser, ValueEnum};
 
 /// Upgrades a cluster of three `raft-kv` processes under load, node by node, goes back, and upgrades it for good.
 ///
@@ -19,17 +19,26 @@ use clap::Parser;
 /// The exit code is 0 if nothing acknowledged was lost, nothing was applied twice, all answers are linearizable, all
 /// nodes end with the same data, the watch got each change once and in order, and no write waited longer than two
 /// election timeouts. Otherwise it is 1.
+///
+/// With another `--program`, the nodes are replaced in the order of their ids, while clients write to 40 accounts. Each
+/// account must accept writes while a node is down, and none may lose or repeat a write. There is no watch.
 #[derive(Debug, Clone, Parser)]
 #[command(name = "raft-upgrade", version, after_help = EXAMPLE)]
 pub struct Options {
-    /// The old build: a commit, or a `raft-kv` that is built already
-    #[arg(long, value_name = "COMMIT|FILE", default_value = "a7a3dc3d")]
+    /// The program that the nodes run. All but `kv` need version 0.1.2 or later
+    #[arg(long, value_enum, default_value_t = Program::Kv)]
+    pub program: Program,
+    /// Replaces two disks in the middle of each upgrade and each rollback, one under each build. Not for `kv`
+    #[arg(long)]
+    pub replace_disks: bool,
+    /// The old build: a commit, or a program that is built already
+    #[arg(long, value_name = "COMMIT|FILE", default_value = "5cf14c36")]
     pub from: String,
     /// The new build, likewise [default: the files of the workspace as they are]
     #[arg(long, value_name = "COMMIT|FILE")]
     pub to: Option<String>,
     /// How often to upgrade all nodes and to go back, before the last upgrade
-    #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..))]
+    #[arg(long, value_name = "N", default_value_t = 1)]
     pub rounds: u32,
     /// Number of clients. Each sends one request at a time
     #[arg(long, value_name = "N", default_value_t = 6, value_parser = clap::value_parser!(u16).range(1..=256))]
@@ -52,10 +61,22 @@ pub struct Options {
     pub json: bool,
 }
 
+/// A program whose upgrade can be tested.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+pub enum Program {
+    /// `raft-kv`, with one group
+    Kv,
+    /// The example `many_groups` of raft-tests, with 40 groups
+    Groups,
+    /// The example `bank`, with entities in 16 shards
+    Bank,
+}
+
 const EXAMPLE: &str = "\
 Examples, within the repository:
   cargo run -p raft-tests --bin raft-upgrade
   cargo run -p raft-tests --bin raft-upgrade -- --from f00ddb2
+  cargo run -p raft-tests --bin raft-upgrade -- --program groups --replace-disks
   cargo run -p raft-tests --bin raft-upgrade -- --from 440ca29 --rounds 3 --kill --json
   cargo run -p raft-tests --bin raft-upgrade -- --from /usr/local/bin/raft-kv --to target/release/raft-kv";
 
