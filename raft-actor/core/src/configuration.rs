@@ -12,6 +12,19 @@ use crate::{DesiredMembership, DirectoryId, LeaseReadSettings, LeaseReadsChange,
 pub(crate) const FOUNDING_KEYS: RangeInclusive<NodeId> =
     NodeId::new(0x666f_756e_6465_7200)..=NodeId::new(0x666f_756e_6465_72ff);
 
+/// The last two of these keys hold the [`FoundingNotes`].
+const FIRST_VOTERS_KEY: NodeId = NodeId::new(FOUNDING_KEYS.end().get() - 1);
+const WAS_DROPPED_KEY: NodeId = *FOUNDING_KEYS.end();
+
+/// What lets a named founding recognize those of its logs that lack the name.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
+pub(crate) struct FoundingNotes {
+    /// The hash of the voters in the group's first entry, if that has no name.
+    pub(crate) first_voters: Option<u64>,
+    /// Whether a leader with an earlier build has ever dropped the name.
+    pub(crate) was_dropped: bool,
+}
+
 /// The members of a cluster (§6, dissertation chapter 4).
 ///
 /// A server uses the latest configuration in its log, committed or not. While
@@ -75,11 +88,21 @@ impl Configuration {
     /// Returns the ids that name the founding of the group. Two groups with the same id that were founded apart share none.
     /// A group that was founded before version 0.1.3, restored or recovered has no name.
     pub fn founding(&self) -> impl Iterator<Item = DirectoryId> {
-        self.directories.range(FOUNDING_KEYS).map(|(_, id)| *id)
+        self.directories.range(*FOUNDING_KEYS.start()..FIRST_VOTERS_KEY).map(|(_, id)| *id)
     }
 
     pub(crate) fn name_founding(&mut self, name: impl IntoIterator<Item = DirectoryId>) {
-        self.directories.extend((FOUNDING_KEYS.start().get()..=FOUNDING_KEYS.end().get()).map(NodeId::new).zip(name));
+        self.directories.extend((FOUNDING_KEYS.start().get()..FIRST_VOTERS_KEY.get()).map(NodeId::new).zip(name));
+    }
+
+    pub(crate) fn founding_notes(&self) -> FoundingNotes {
+        let first_voters = self.directories.get(&FIRST_VOTERS_KEY).map(|hash| hash.0);
+        FoundingNotes { first_voters, was_dropped: self.directories.contains_key(&WAS_DROPPED_KEY) }
+    }
+
+    pub(crate) fn add_founding_notes(&mut self, notes: FoundingNotes) {
+        self.directories.extend(notes.first_voters.map(|hash| (FIRST_VOTERS_KEY, DirectoryId(hash))));
+        self.directories.extend(notes.was_dropped.then_some((WAS_DROPPED_KEY, DirectoryId(1))));
     }
 
     /// Returns whether this is a joint configuration (§6).

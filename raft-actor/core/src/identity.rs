@@ -267,7 +267,8 @@ impl Identities {
     /// Notes whether the present disk of `id` runs a build with introductions.
     pub(crate) fn set_build(&mut self, id: NodeId, sends_introductions: bool) {
         let peer = self.peer_mut(id);
-        if !sends_introductions {
+        // A transport without credentials reports an earlier build at each handshake. A foreign member stays foreign.
+        if !sends_introductions && peer.founding != FoundingMatch::Other {
             peer.earlier_build = peer.disk;
             peer.forget_introduction();
         } else if peer.runs_earlier_build() {
@@ -305,10 +306,11 @@ impl Identities {
         }
         let mut next = latest.clone();
         self.record(&mut next);
-        if let LogOrigin::Named(name) = &self.origin
+        if let LogOrigin::Named(name, notes) = &self.origin
             && next.founding().next().is_none()
         {
             next.name_founding(name.iter().copied());
+            next.add_founding_notes(*notes);
         }
         (next != *latest).then_some(next)
     }

@@ -18,7 +18,7 @@ mod snapshot;
 
 pub(crate) use carrier::{Carried, CarrierReaders, MemberDigest, PeerAnswer, PeerQuestion, SpeedReport};
 pub use keep_alive::Pulse;
-pub(crate) use peer_message::PeerMessage;
+pub(crate) use peer_message::{CompactMessage, PeerMessage};
 pub(crate) use released_forms::ID_COUNTER_BITS;
 pub use snapshot::{SnapshotChunk, SnapshotId, SnapshotOutcome, SnapshotReply};
 

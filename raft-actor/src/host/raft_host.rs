@@ -131,18 +131,22 @@ impl RaftHost {
     }
 
     /// [Opens](Self::open_group) a group if this host has it, and [creates](Self::create_group) it otherwise. A program can call
-    /// this for each of its groups at every start, also after a lost disk. Unless the options say otherwise, the
-    /// [peers](HostBuilder::peers) of the host are the group's [`founders`](GroupOptions::founders).
+    /// this for each of its groups at every start, also after a lost disk.
     ///
     /// # Errors
-    /// Those of the two functions.
+    /// Those of the two functions. [`GroupError::Start`] unless the options have [`founders`](GroupOptions::founders) or
+    /// [`join`](GroupOptions::join).
     pub async fn open_or_create_group<S: StateMachine>(
         &self,
         group: impl Into<GroupId>,
         machine: S,
         options: GroupOptions,
     ) -> Result<RaftHandle<S>, GroupError> {
-        let (group, options) = (group.into(), GroupOptions { is_unanimous: true, ..options });
+        let group = group.into();
+        if !options.is_unanimous && !options.join {
+            let what = format!("say how group {group} begins, with GroupOptions::founders or GroupOptions::join");
+            return Err(StartError::Settings { what }.into());
+        }
         match self.claim(group, GroupTable::claim_to_open).await {
             Ok(claim) => {
                 self.start_group(group, machine, self.resolve_config(&options)?, claim, GroupLifetime::OfItsOwn).await

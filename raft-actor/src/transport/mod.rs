@@ -127,7 +127,8 @@ pub trait Inbound: Send + Sync {
     fn admit(&self, hello: &Hello) -> Result<(), Refusal>;
 
     /// Like [`admit`](Inbound::admit), for a host that also presents [`MembershipClaims`]. The default ignores the
-    /// credentials and calls `admit`. A transport that cannot carry credentials calls `admit` directly.
+    /// credentials and calls `admit`. A transport that cannot carry credentials calls `admit` directly. Its peers are then
+    /// [trusted like earlier builds](crate::manual::internals::protocol#who-counts) until their members have introduced themselves.
     ///
     /// # Errors
     /// Why the other host may not connect.

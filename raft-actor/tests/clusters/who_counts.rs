@@ -6,6 +6,7 @@ use std::rc::Rc;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use raft_actor::consensus::{Effect, Input, Raft};
 use raft_actor::handle::UncountedReason;
 use raft_actor::test_counter::Counter;
 use raft_actor::transport::{Hello, Inbound, LocalNetwork, LocalTransport, Outbound, Transport};
@@ -172,7 +173,8 @@ fn group_is_founded_when_all_founders_have_created_it() {
         let group = hosts.create_on([1, 2], 7, founders(1..=3)).await;
         assert!(group[0].read(()).await.is_err());
         assert_eq!(group[1].admin().waiting_for(), [NodeId::new(3)]);
-        let last = hosts.all[2].open_or_create_group(7, Counter::default(), GroupOptions::default()).await;
+        assert!(hosts.all[2].open_or_create_group(7, Counter::default(), GroupOptions::default()).await.is_err());
+        let last = hosts.all[2].open_or_create_group(7, Counter::default(), founders(1..=3)).await;
         assert_eq!(last.expect("is created").with_timeout(LONG_TIMEOUT).write(5).await.expect("all run"), 5);
     });
 }
@@ -230,5 +232,109 @@ fn forty_groups_add_a_new_disk_by_themselves() {
         for group in &groups {
             assert_eq!(group[2].read(()).await.expect("host 2 and the new disk are a majority"), 5);
         }
+    });
+}
+
+/// Cuts host 1 off as soon as the observed member of group 7 has got an entry from a leader.
+struct CutsDuringReplay(LocalNetwork, OnceLock<()>);
+
+impl raft_actor::observer::Observer for CutsDuringReplay {
+    fn before(&self, _: raft_actor::GroupId, _: &Raft, _: &Input) {}
+
+    fn after(&self, group: raft_actor::GroupId, raft: &Raft, _: &[Effect]) {
+        if group.get() == 7 && raft.log().last().index.get() > 1 {
+            self.1.get_or_init(|| self.0.isolate(1));
+        }
+    }
+}
+
+fn replay_on_new_disk(options: GroupOptions) {
+    in_virtual_time(async {
+        let mut hosts = Hosts::start(3).await;
+        let small = raft_actor::Settings { append_batch_bytes_max: 64, ..raft_actor::Settings::default() };
+        let group = hosts.create_on([1, 2], 7, members(1..=3).settings(small)).await;
+        group[0].transfer_leadership(NodeId::new(1)).await.expect("two run");
+        for _ in 0..200 {
+            group[0].write(1).await.expect("two run");
+        }
+        let mut late = Vec::new();
+        hosts.network.isolate(2);
+        late.push(hosts.create(3, 7, members(1..=3)).await);
+        assert_eq!(group[0].write(1000).await.expect("hosts 1 and 3 run"), 1200);
+        group[0].change_membership(voters(&[1])).await.expect("hosts 1 and 3 run");
+
+        hosts.all[2].shutdown().await;
+        let cuts = Arc::new(CutsDuringReplay(hosts.network.clone(), OnceLock::new()));
+        let host = host_on_this_thread(&hosts.network, 3, 3).join().observer(cuts.clone());
+        hosts.all[2] = host.start_host().await.expect("starts");
+        late.push(hosts.create(3, 7, options).await);
+        assert!(group[0].change_membership(voters(&[1, 3])).await.is_err() && cuts.1.get().is_some(), "setup");
+        hosts.network.heal(2, 3);
+        hosts.network.heal(3, 2);
+        assert_ne!(group[1].read(()).await.ok(), Some(200), "an acknowledged write is missing");
+    });
+}
+
+#[test]
+fn new_disk_is_no_founder_while_it_replays_the_log() {
+    replay_on_new_disk(members(1..=3));
+
+    replay_on_new_disk(GroupOptions::default().join());
+}
+
+#[test]
+fn leftover_member_does_not_capture_a_founder_of_a_new_group() {
+    in_virtual_time(async {
+        let hosts = Hosts::start(5).await;
+        let old = hosts.create_on([1, 2], 7, members(1..=3)).await;
+        old[1].write(100).await.expect("two run");
+        hosts.all[0].destroy_group(7).await.expect("is destroyed");
+        let first = hosts.create(3, 7, members(3..=5)).await;
+        sleep(Duration::from_secs(10)).await;
+        let others = hosts.create_on([4, 5], 7, members(3..=5)).await;
+        first.write(1).await.expect("all run");
+        assert_eq!((first.read(()).await.ok(), others[0].read(()).await.ok()), (Some(1), Some(1)));
+    });
+}
+
+#[test]
+fn write_to_an_earlier_group_does_not_reach_the_new_one() {
+    in_virtual_time(async {
+        let mut hosts = Hosts::start(3).await;
+        let old = hosts.create(1, 7, founders([1])).await;
+        let learner = hosts.create(3, 7, GroupOptions::default().join()).await;
+        old.change_membership(voters(&[1]).learners([3]).address(3, "local:3")).await.expect("both run");
+        learner.write(100).await.expect("both run");
+        hosts.replace_disk(1).await;
+        let new = hosts.create(1, 7, founders([1])).await;
+        assert_eq!(new.write(1).await.expect("it leads"), 1);
+        let _ = learner.write(50).await;
+        assert_eq!(new.read(()).await.expect("it leads"), 1);
+    });
+}
+
+#[test]
+fn replaced_disk_knows_that_it_has_no_vote() {
+    in_virtual_time(async {
+        let mut hosts = Hosts::start(3).await;
+        hosts.replace_disk(3).await;
+        let new = hosts.create(3, 1, founders(1..=3)).await;
+        sleep(Duration::from_secs(20)).await;
+        assert_eq!(uncounted(&hosts.first_group[0]), [(3, UncountedReason::OtherDisk)], "setup");
+        assert_eq!(uncounted(&new), [(3, UncountedReason::OtherDisk)]);
+    });
+}
+
+#[test]
+fn founder_that_rejoins_does_not_block_the_first_election() {
+    in_virtual_time(async {
+        let hosts = Hosts::start(3).await;
+        let group = hosts.create_on([1, 3], 7, founders(1..=3)).await;
+        sleep(Duration::from_secs(3)).await;
+        hosts.all[2].destroy_group(7).await.expect("is destroyed");
+        let _second = hosts.create(2, 7, founders(1..=3)).await;
+        sleep(Duration::from_secs(3)).await;
+        let _third = hosts.create(3, 7, founders(1..=3).rejoin()).await;
+        group[0].write(1).await.expect("all run, and a majority has the first entry");
     });
 }

@@ -24,6 +24,7 @@ use rand::Rng;
 
 use super::introduction::has_only_first_entry;
 use super::{Identities, KnownPeer, LogOrigin};
+use crate::configuration::FoundingNotes;
 use crate::{Configuration, DirectoryId, Log, NodeId, SeededRng, Term};
 
 impl Identities {
@@ -47,14 +48,14 @@ impl Identities {
             return None;
         }
         first.directories.extend(first.voters.iter().filter_map(|id| Some((*id, self.present_disk(*id)?))));
-        let hash = first.directories.values().fold(0, |hash, disk| SeededRng::from_seed(hash ^ disk.0).next_u64());
+        let hash = hash_of(first.directories.values().map(|disk| disk.0));
         first.name_founding([DirectoryId(hash)]);
         Some(first)
     }
 
     /// Returns whether this member is between steps 2 and 3. A later term shows that a founder has passed step 3.
     pub(super) fn awaits_first_election(&self, log: &Log, term: Term) -> bool {
-        term == Term::new(1) && has_only_first_entry(log) && matches!(self.origin, LogOrigin::Named(_))
+        term == Term::new(1) && has_only_first_entry(log) && matches!(self.origin, LogOrigin::Named(..))
     }
 
     /// Returns the nodes whose answers this member needs before it may campaign for the first time.
@@ -90,9 +91,9 @@ impl Identities {
     }
 
     fn knows_no_other_founder(&self, peer: &KnownPeer) -> bool {
-        peer.introduction.as_ref().map_or(peer.runs_earlier_build(), |theirs| match theirs.origin {
+        peer.introduction.as_ref().is_some_and(|theirs| match theirs.origin {
             LogOrigin::Blank => true,
-            LogOrigin::Initial | LogOrigin::Named(_) => {
+            LogOrigin::Initial | LogOrigin::Named(..) => {
                 theirs.voters.contains_key(&self.id) && theirs.receiver_disk.is_none()
             }
             // Earlier builds have counted founders without recording them.
@@ -120,9 +121,16 @@ impl Identities {
         if self.origin == LogOrigin::Initial {
             let disks: Vec<DirectoryId> = electors.iter().filter_map(|id| next.directories.get(id).copied()).collect();
             next.name_founding(disks);
+            let first_voters = Some(hash_of(next.voters.iter().map(|id| id.get())));
+            next.add_founding_notes(FoundingNotes { first_voters, was_dropped: false });
         }
         Some(next)
     }
+}
+
+/// Returns a hash that is the same in all builds.
+pub(super) fn hash_of(numbers: impl Iterator<Item = u64>) -> u64 {
+    numbers.fold(0, |hash, number| SeededRng::from_seed(hash ^ number).next_u64())
 }
 
 fn is_ready_to_found(peer: &KnownPeer, first: &Configuration) -> bool {

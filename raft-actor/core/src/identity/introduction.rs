@@ -5,13 +5,15 @@
 //!
 //! A group that an earlier build has founded has no name, and never gets one. So it differs from every later founding.
 //! But a leader with such a build also drops the name when it changes the members. Therefore a log without a name matches
-//! a named one if their records show that they have been one group.
+//! a named one if that has seen its name dropped, or if their records show that they have been one group.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
 use super::Identities;
+use super::founding::hash_of;
+use crate::configuration::FoundingNotes;
 use crate::{Configuration, DirectoryId, Log, LogIndex, NodeId, Term};
 
 /// What a member tells another one about its disk and its founding; see [`Raft::introduction`](crate::Raft::introduction).
@@ -42,15 +44,21 @@ pub(super) enum LogOrigin {
     Initial,
     /// An earlier build has founded the group, or has dropped its name. Or the group was restored or recovered.
     Unnamed,
-    Named(BTreeSet<DirectoryId>),
+    Named(BTreeSet<DirectoryId>, FoundingNotes),
 }
 
 impl LogOrigin {
     fn of(log: &Log, installing: Option<&Configuration>) -> Self {
         let in_log = log.configurations(LogIndex::ZERO, log.last().index).map(|(_, configuration)| configuration);
-        let name: BTreeSet<DirectoryId> = in_log.chain(installing).flat_map(Configuration::founding).collect();
+        let (mut name, mut notes) = (BTreeSet::new(), FoundingNotes::default());
+        for configuration in in_log.chain(installing) {
+            let FoundingNotes { first_voters, was_dropped } = configuration.founding_notes();
+            notes.first_voters = notes.first_voters.or(first_voters);
+            notes.was_dropped |= was_dropped || (!name.is_empty() && configuration.founding().next().is_none());
+            name.extend(configuration.founding());
+        }
         if !name.is_empty() {
-            Self::Named(name)
+            Self::Named(name, notes)
         } else if installing.is_some() || !has_only_first_entry(log) {
             Self::Unnamed
         } else if log.configuration().voters.is_empty() {
@@ -61,7 +69,7 @@ impl LogOrigin {
     }
 
     fn has_founding(&self) -> bool {
-        matches!(self, Self::Unnamed | Self::Named(_))
+        matches!(self, Self::Unnamed | Self::Named(..))
     }
 }
 
@@ -81,6 +89,7 @@ pub(super) enum FoundingMatch {
 
 /// One side of a comparison of foundings.
 struct ComparedLog<'a> {
+    node: NodeId,
     disk: Option<DirectoryId>,
     origin: &'a LogOrigin,
     voters: &'a BTreeMap<NodeId, Option<DirectoryId>>,
@@ -94,14 +103,32 @@ fn compare(ours: &ComparedLog<'_>, theirs: &ComparedLog<'_>) -> FoundingMatch {
             || named.voters.values().flatten().any(|disk| unnamed.disk == Some(*disk))
     };
     let is_same = match (ours.origin, theirs.origin) {
-        (_, Blank) | (Unnamed | Named(_), Initial) => return FoundingMatch::Unknown,
-        (Blank, _) | (Initial, Unnamed | Named(_)) | (Unnamed, Unnamed) => true,
-        (Initial, Initial) => ours.voters == theirs.voters,
-        (Named(our_name), Named(their_name)) => !our_name.is_disjoint(their_name),
-        (Named(name), Unnamed) => has_lost_name(name, ours, theirs),
-        (Unnamed, Named(name)) => has_lost_name(name, theirs, ours),
+        (Unnamed | Named(..), Initial) if began_otherwise(ours, theirs) => false,
+        (_, Blank) | (Unnamed | Named(..), Initial) => return FoundingMatch::Unknown,
+        (Initial, _) => !began_otherwise(theirs, ours),
+        (Blank, _) | (Unnamed, Unnamed) => true,
+        (Named(our_name, _), Named(their_name, _)) => !our_name.is_disjoint(their_name),
+        (Named(name, notes), Unnamed) => notes.was_dropped || has_lost_name(name, ours, theirs),
+        (Unnamed, Named(name, notes)) => notes.was_dropped || has_lost_name(name, theirs, ours),
     };
     if is_same { FoundingMatch::Same } else { FoundingMatch::Other }
+}
+
+/// Returns whether `log` is known to begin with other voters than `initial`, which has only its first entry.
+fn began_otherwise(log: &ComparedLog<'_>, initial: &ComparedLog<'_>) -> bool {
+    match log.origin {
+        LogOrigin::Blank => false,
+        LogOrigin::Initial => log.voters != initial.voters,
+        LogOrigin::Named(_, notes) => {
+            notes.first_voters.is_some_and(|hash| hash != hash_of(initial.voters.keys().map(|id| id.get())))
+        }
+        // A voter without a record is a first voter.
+        LogOrigin::Unnamed => {
+            let is_unknown =
+                |(id, disk): (&NodeId, &Option<DirectoryId>)| disk.is_none() && !initial.voters.contains_key(id);
+            log.voters.get(&initial.node) == Some(&None) && log.voters.iter().any(is_unknown)
+        }
+    }
 }
 
 fn recorded_voters(configuration: &Configuration) -> BTreeMap<NodeId, Option<DirectoryId>> {
@@ -158,10 +185,10 @@ impl Identities {
         }
         self.origin = LogOrigin::of(log, installing);
         let voters = &recorded_voters(log.configuration());
-        let ours = ComparedLog { disk: self.disk, origin: &self.origin, voters };
+        let ours = ComparedLog { node: self.id, disk: self.disk, origin: &self.origin, voters };
         for peer in &mut self.peers {
             let Some(Introduction { origin, voters, is_founder, .. }) = peer.introduction.as_deref() else { continue };
-            peer.founding = compare(&ours, &ComparedLog { disk: peer.disk, origin, voters });
+            peer.founding = compare(&ours, &ComparedLog { node: peer.id, disk: peer.disk, origin, voters });
             // A log without a founding cannot tell whether the peer has founded this group or an earlier one.
             let may_be_foreign =
                 peer.founding == FoundingMatch::Other || (origin.has_founding() && !ours.origin.has_founding());
@@ -173,10 +200,27 @@ impl Identities {
 
     /// Returns whether `configuration` names another founding than this member's log.
     pub(super) fn is_of_other_founding(&self, configuration: &Configuration) -> bool {
-        let LogOrigin::Named(name) = &self.origin else { return false };
+        let LogOrigin::Named(name, _) = &self.origin else { return false };
         self.compares_foundings
             && configuration.founding().next().is_some()
             && !configuration.founding().any(|id| name.contains(&id))
+    }
+
+    /// Returns whether `id` is no voter with a known disk, and has not said to which founding it belongs.
+    pub(crate) fn is_stranger(&self, id: NodeId, configuration: &Configuration) -> bool {
+        let is_known = |peer: &super::KnownPeer| peer.introduction.is_some() || peer.runs_earlier_build();
+        let is_counted = || configuration.is_voter(id) && self.check_disk(id, configuration).is_ok();
+        self.compares_foundings && !self.peer(id).is_some_and(is_known) && !is_counted()
+    }
+
+    /// Returns whether this member has no log to say so, but its leader has given its node a vote that is not this disk's.
+    pub(crate) fn lacks_vote_at(&self, leader: NodeId) -> bool {
+        let theirs =
+            self.peer(leader).and_then(|peer| peer.introduction.as_ref()).filter(|_| !self.origin.has_founding());
+        theirs.is_some_and(|theirs| {
+            theirs.voters.contains_key(&self.id)
+                && theirs.receiver_disk.map_or(self.has_joined, |disk| self.disk != Some(disk))
+        })
     }
 
     /// Returns whether the present disk of `id` has said that it is no founder.

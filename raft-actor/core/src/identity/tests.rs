@@ -103,3 +103,16 @@ fn recorded_voter_is_followed_after_an_earlier_build_has_dropped_the_name() {
     ours.directories.insert(id(2), DirectoryId(22));
     assert_eq!(follows(&ours, &named(&[])), Ok(()));
 }
+
+#[test]
+fn name_is_restored_with_a_note_that_some_logs_lack_it() {
+    let position = |index| crate::LogPosition::new(Term::new(2), crate::LogIndex::new(index));
+    let (mut log, mut leader) = (Log::new(position(9), named(&[5])), Identities::new(id(2), Some(DirectoryId(22))));
+    let dropped = crate::Entry { position: position(10), payload: crate::Payload::Configuration(Box::new(named(&[]))) };
+    log.append(&crate::Entries::from_iter([dropped]));
+    leader.use_introductions(IntroductionRules::default());
+    leader.follow_log(&log, None);
+    let restored = leader.with_missing_records(log.configuration()).expect("it lacks the name");
+    assert_eq!(follows(&named(&[]), &restored), Ok(()));
+    assert_eq!(follows(&named(&[6]), &restored), Err(SenderObjection::OtherFounding));
+}

@@ -53,7 +53,11 @@ impl Raft {
         let common = &mut self.common;
         if let RoleState::Leader(leader) = &mut self.role {
             leader.check_records(common);
-        } else if let Some(first) = common.identities.first_entry(common.term()).filter(|_| common.damage().is_none()) {
+        } else if let Some(first) = common
+            .identities
+            .first_entry(common.term())
+            .filter(|_| !common.damage().is_some_and(crate::DamageId::is_fault))
+        {
             common.enter_term(Term::new(1));
             let position = LogPosition::new(common.term(), LogIndex::new(1));
             common.append(
@@ -86,11 +90,21 @@ impl Raft {
         self.common.identities.check_founding(from, Some(term)).err()
     }
 
+    /// Returns why this member should not serve the requests of clients that `from` forwards, if it should not. They need no
+    /// vote, but they may be meant for another group with this id.
+    pub fn objection_to_forwarder(&self, from: NodeId) -> Option<SenderObjection> {
+        let identities = &self.common.identities;
+        let is_stranger = identities.is_stranger(from, self.log().configuration());
+        identities.check_founding(from, None).err().or(is_stranger.then_some(SenderObjection::NeedsIntroduction))
+    }
+
     /// Returns why a server, which may be this member, is known not to count. Returns `None` for a server that was not met.
     pub fn objection_to(&self, id: NodeId) -> Option<SenderObjection> {
         let (identities, latest) = (&self.common.identities, self.log().configuration());
         if id == self.id() {
-            return identities.lacks_own_vote(latest).then_some(SenderObjection::OtherDisk);
+            let lacks_vote = identities.lacks_own_vote(latest)
+                || self.leader().is_some_and(|leader| identities.lacks_vote_at(leader));
+            return lacks_vote.then_some(SenderObjection::OtherDisk);
         }
         identities.present_disk(id)?;
         match identities.check_founding(id, None).and(identities.check_disk(id, latest)).err()? {

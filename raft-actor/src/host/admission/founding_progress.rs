@@ -87,7 +87,12 @@ impl AdmissionState {
 
     /// Returns whether this directory has joined a group, and may have replaced the directory of a first member.
     pub(super) fn has_joined(&self, group: GroupId) -> bool {
-        self.origin.joined.contains(&group) && !self.is_first_directory()
+        self.origin.joined.contains(&group) && !self.is_founder_by_cluster(group)
+    }
+
+    /// Returns whether the founders of the cluster have taken this directory for a founder of its first group.
+    fn is_founder_by_cluster(&self, group: GroupId) -> bool {
+        group == crate::host::GROUP && self.is_first_directory()
     }
 
     /// Takes over the founding of another host, in memory.
@@ -263,7 +268,7 @@ impl AdmissionGate {
     /// Records that a group starts with an empty log, so that this directory is not among its founders.
     pub(crate) fn record_group_join(&self, group: GroupId) {
         let mut state = self.state();
-        let has_joined = !state.is_first_directory() && state.origin.joined.insert(group);
+        let has_joined = !state.is_founder_by_cluster(group) && state.origin.joined.insert(group);
         if state.origin.waiting.insert(group) || has_joined {
             // Continue despite an error: a disk that cannot take this takes no entries either, so the next start tries again.
             state.store_or_log("record on its disk that it joins a group");

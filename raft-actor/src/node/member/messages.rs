@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
-use raft_actor_core::{Input, InstallSnapshot, LocalChange, LogIndex, Message as RaftMessage, NodeId, SenderObjection};
+use raft_actor_core::{Input, InstallSnapshot, LocalChange, Message as RaftMessage, NodeId, SenderObjection};
 
 use super::Member;
-use crate::envelope::{Carried, Forward, ForwardKind, PeerAnswer, PeerMessage, PeerQuestion};
+use crate::envelope::{Carried, CompactMessage, Forward, ForwardKind, PeerAnswer, PeerMessage, PeerQuestion};
 use crate::handle::{ChangeMembership, DirectRequest, StopReason, TakeSnapshotError, TransferLeadership};
 use crate::log_storage::DiskSpaceNotice;
 use crate::node::context::Order;
@@ -121,16 +121,21 @@ impl Member {
             }
         }
         let cx = context!(self, turn);
-        if !matches!(message, PeerMessage::Raft(_)) && introductions::objection_to(cx.raft, from, &message).is_some() {
-            return self.parts.introductions().ask(cx, from);
+        if !matches!(message, PeerMessage::Raft(_))
+            && let Some(objection) = introductions::objection_to(cx.raft, from, &message)
+        {
+            return match objection {
+                SenderObjection::NeedsIntroduction => self.parts.introductions().hold(cx, from, message),
+                _ => self.parts.introductions().ask(cx, from),
+            };
         }
         match message {
             PeerMessage::Raft(message) => self.receive_raft_message(from, message.into(), turn),
             PeerMessage::Forward(forward) => self.serve_forward(from, forward, turn),
             PeerMessage::ForwardReply(reply) => self.parts.forwarding().on_reply(cx, from, reply),
             PeerMessage::SnapshotChunk(chunk) => {
-                if cx.raft.log().last().index == LogIndex::ZERO {
-                    self.parts.introductions().on_leader_found(cx);
+                if cx.raft.log().last().index.get() <= 1 {
+                    self.parts.introductions().on_leader_found(cx, true);
                 }
                 cx.shared.note_leader_entry(chunk.id.position.index);
                 // The sender of the snapshot may send more once its flow control credit is released. So keep the credit
@@ -196,11 +201,17 @@ impl Member {
         }
     }
 
-    pub(super) fn receive_raft_message(&mut self, from: NodeId, message: RaftMessage, turn: &mut Turn) {
+    fn receive_raft_message(&mut self, from: NodeId, message: RaftMessage, turn: &mut Turn) {
         let cx = context!(self, turn);
         match cx.raft.objection_to_message(from, &message) {
             None => {}
-            Some(SenderObjection::NeedsIntroduction) => return self.parts.introductions().hold(cx, from, message),
+            Some(SenderObjection::NeedsIntroduction) => {
+                return self.parts.introductions().hold(
+                    cx,
+                    from,
+                    PeerMessage::Raft(CompactMessage::Other(Box::new(message))),
+                );
+            }
             Some(objection) => {
                 // The sender may have rejoined since its last introduction.
                 if objection == SenderObjection::OtherFounding {
@@ -210,9 +221,16 @@ impl Member {
                 return cx.input(Input::Received { from, message });
             }
         }
-        if cx.raft.log().last().index == LogIndex::ZERO && matches!(message, RaftMessage::AppendEntries(_)) {
-            self.parts.introductions().on_leader_found(cx);
+        if cx.raft.log().last().index.get() <= 1
+            && let RaftMessage::AppendEntries(append) = &message
+        {
+            self.parts.introductions().on_leader_found(cx, !append.entries.is_empty());
+            self.work(turn);
+            if self.stopped.is_some() {
+                return;
+            }
         }
+        let cx = context!(self, turn);
         cx.shared.log_time.count_time_if_quiescent(cx.raft, cx.now);
         // Send the reading first, so that a candidate has it before the vote.
         log_time::send_reading_if_needed(cx, from, &message);

@@ -4,7 +4,8 @@ use raft_actor_core::{DirectoryId, Input, Introduction, LocalChange, NodeId, Sen
 
 use super::Member;
 use crate::node::membership::introductions;
-use crate::node::{PeerIntroduced, Turn};
+use crate::node::{PeerIntroduced, PeerMessageReceived, Turn};
+use crate::transport::FlowControlCredit;
 
 impl Member {
     pub(super) fn on_peer_connected(&mut self, connected: PeerIntroduced, turn: &mut Turn) {
@@ -52,8 +53,8 @@ impl Member {
         while self.stopped.is_none()
             && let Some(message) = self.parts.introductions().release(&self.raft, from)
         {
-            self.receive_raft_message(from, message, turn);
-            self.work(turn);
+            let held = PeerMessageReceived { from, message, credit: FlowControlCredit::none() };
+            self.receive(&mut Some(held.into()), turn);
         }
     }
 }

@@ -9,9 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use litemap::LiteMap;
-use raft_actor_core::{
-    DirectoryId, GroupId, Introduction, LocalChange, LogIndex, Message, NodeId, Raft, SenderObjection, Time,
-};
+use raft_actor_core::{DirectoryId, GroupId, Introduction, LocalChange, LogIndex, NodeId, Raft, SenderObjection, Time};
 
 use crate::envelope::{Carried, PeerMessage};
 use crate::handle::{UncountedMember, UncountedReason};
@@ -22,8 +20,8 @@ use crate::node::{MemberSetup, VotingPermission};
 /// How often a member says that it waits to be added.
 const ANNOUNCE_EVERY: Duration = Duration::from_secs(1);
 
-/// Maximum number of messages that wait for an introduction. Raft repeats those that are dropped.
-const HELD_MAX: usize = 8;
+/// Maximum number of messages that wait for an introduction. Older ones are lost, as on a network.
+const HELD_MAX: usize = 32;
 
 /// What a member needs of its host while it has no place in its group.
 pub(crate) trait JoiningHost: Send + Sync {
@@ -37,7 +35,7 @@ pub(crate) trait JoiningHost: Send + Sync {
 /// A message whose sender has yet to introduce itself.
 struct HeldMessage {
     sender: (NodeId, Option<DirectoryId>),
-    message: Message,
+    message: PeerMessage,
     until: Time,
 }
 
@@ -46,8 +44,8 @@ pub(crate) struct Introductions {
     permission: VotingPermission,
     /// Whether this member has started blank to found its group, and has heard no leader since.
     may_found: bool,
-    /// Whether it has started in that way. It then has a vote only by a record.
-    has_started_blank: bool,
+    /// Whether it has a vote only by a record, whatever the host has said so far.
+    needs_record: bool,
     /// The hash of the last introduction that each member has got.
     sent: LiteMap<NodeId, u64>,
     /// The servers that were asked lately, and when they may be asked again.
@@ -75,13 +73,18 @@ impl Introductions {
         if self.permission.replaces_disk {
             cx.change(LocalChange::ReplacesDisk);
         }
-        cx.change(LocalChange::Joined(self.permission.has_joined || self.has_started_blank));
+        cx.change(LocalChange::Joined(self.permission.has_joined || self.needs_record));
     }
 
-    /// A leader has reached this member while its log is blank. So the group exists, and this disk joins it.
-    pub(in crate::node) fn on_leader_found(&mut self, cx: &PartContext<'_>) {
-        if std::mem::take(&mut self.may_found) {
+    /// A leader has reached this member before it has got any entry from one. So the group exists, and this disk joins it, unless
+    /// it has a vote. Otherwise it could take itself for a founder while it replays configurations that record no disk.
+    pub(in crate::node) fn on_leader_found(&mut self, cx: &mut PartContext<'_>, brings_entries: bool) {
+        let is_blank_founder = cx.raft.log().last().index == LogIndex::ZERO && std::mem::take(&mut self.may_found);
+        let is_joining = self.permission.has_joined || self.needs_record;
+        if is_blank_founder || (brings_entries && !is_joining && cx.raft.objection_to(cx.node()).is_some()) {
             self.host.record_join(cx.group());
+            self.needs_record = true;
+            self.tell_core(cx);
         }
     }
 
@@ -135,7 +138,7 @@ impl Introductions {
     }
 
     /// Keeps a message until its sender has introduced itself. To the core, that is a delay in the network.
-    pub(in crate::node) fn hold(&mut self, cx: &PartContext<'_>, from: NodeId, message: Message) {
+    pub(in crate::node) fn hold(&mut self, cx: &PartContext<'_>, from: NodeId, message: PeerMessage) {
         if self.held.len() == HELD_MAX {
             self.held.pop_front();
         }
@@ -145,15 +148,19 @@ impl Introductions {
     }
 
     /// Returns the oldest held message of the present disk of `from` that counts now.
-    pub(in crate::node) fn release(&mut self, raft: &Raft, from: NodeId) -> Option<Message> {
+    pub(in crate::node) fn release(&mut self, raft: &Raft, from: NodeId) -> Option<PeerMessage> {
         let counts = |held: &HeldMessage| {
-            held.sender == (from, raft.disk_of(from)) && raft.objection_to_message(from, &held.message).is_none()
+            held.sender == (from, raft.disk_of(from)) && objection_to(raft, from, &held.message).is_none()
         };
         self.held.remove(self.held.iter().position(counts)?).map(|held| held.message)
     }
 
     fn announce_if_waiting(&mut self, cx: &PartContext<'_>) {
         let hosts = self.host.hosts_to_ask(cx.group());
+        // Only the leader can tell a member without entries that another disk has its vote.
+        if let Some(leader) = cx.raft.leader().filter(|_| hosts.is_some() && cx.raft.log().last().index.get() <= 1) {
+            self.ask(cx, leader);
+        }
         self.announce_at = if hosts.is_some() { cx.now.after(ANNOUNCE_EVERY) } else { Time::NEVER };
         for to in hosts.into_iter().flatten() {
             cx.send(to, Carried::WaitsToBeAdded);
@@ -167,7 +174,7 @@ impl Part for Introductions {
             host: Arc::clone(&setup.host),
             permission: setup.permission,
             may_found: setup.may_found,
-            has_started_blank: setup.may_found,
+            needs_record: setup.may_found,
             sent: LiteMap::new(),
             asked: LiteMap::new(),
             held: VecDeque::new(),
@@ -205,15 +212,15 @@ impl Part for Introductions {
     }
 }
 
-/// Returns why a message that is not for the core has to be dropped because of its sender, if it has to.
+/// Returns why a message does not count because of its sender, if it does not.
 pub(in crate::node) fn objection_to(raft: &Raft, from: NodeId, message: &PeerMessage) -> Option<SenderObjection> {
     match message {
-        PeerMessage::Raft(_) | PeerMessage::Carried(Carried::Introduction { .. }) => None,
+        PeerMessage::Raft(message) => raft.objection_to_message(from, &message.clone().into()),
+        PeerMessage::Carried(Carried::Introduction { .. }) => None,
         PeerMessage::SnapshotChunk(chunk) => raft.objection_to_leader(from, chunk.term),
         PeerMessage::Carried(Carried::CommitNotice(term, _)) => raft.objection_to_leader(from, *term),
-        // A request needs no vote.
         PeerMessage::Forward(_) | PeerMessage::Carried(Carried::Question { .. } | Carried::CanStop { .. }) => {
-            raft.objection_to(from).filter(|objection| *objection == SenderObjection::OtherFounding)
+            raft.objection_to_forwarder(from)
         }
         PeerMessage::ForwardReply(_) | PeerMessage::SnapshotReply(_) | PeerMessage::Carried(_) => {
             // This member's configuration may be too old to record its leader's disk.
@@ -237,7 +244,9 @@ fn report_uncounted(cx: &mut PartContext<'_>, awaited_founders: Vec<NodeId>) {
         // Before the first election, founders may only be waiting for each other.
         (is_foreign || cx.raft.term().get() > 1).then_some(UncountedMember { node_id, reason })
     };
-    let uncounted = cx.raft.log().configuration().members().into_iter().filter_map(uncounted).collect();
+    let mut members = cx.raft.log().configuration().members();
+    members.insert(cx.node());
+    let uncounted = members.into_iter().filter_map(uncounted).collect();
     cx.shared.status.set_uncounted(uncounted, awaited_founders);
 }
 
