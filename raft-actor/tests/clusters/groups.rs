@@ -223,8 +223,9 @@ async fn group_options_enable_lease_reads_from_start() {
         assert_eq!(members[0].write(5).await.expect("a majority is there"), 5);
         assert_eq!(members[1].read_lease(()).await.expect("a majority is there"), 5);
         let wanted = DesiredMembership::of_voters([1, 2, 3]).lease_reads(LeaseReadsChange::On(lease_reads));
+        let written = members[1].status().last_applied;
         let configured = members[2].change_membership(wanted).await.expect("a majority is there");
-        assert_eq!(configured.index.get() == 1, drift_percent.is_some(), "{group}: {configured}");
+        assert_eq!(configured.index < written, drift_percent.is_some(), "{group}: {configured}");
     }
 }
 

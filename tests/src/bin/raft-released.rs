@@ -19,9 +19,9 @@ struct Options {
     /// The directory to create and write to; name it after the commit
     #[arg(value_name = "DIRECTORY")]
     directory: PathBuf,
-    /// The directory with `raft-kv`, `raftctl` and `examples/sqlite_service` of the same commit, which write some of the data
-    #[arg(long, value_name = "DIR", default_value = "target/debug")]
-    programs: PathBuf,
+    /// The `raft-kv` of the same commit, with `raftctl` and `examples/sqlite_service` beside it. They write some of the data
+    #[arg(long, value_name = "FILE", default_value = "target/debug/raft-kv")]
+    raft_kv: PathBuf,
 }
 
 const EXAMPLE: &str = "\
@@ -40,12 +40,15 @@ fn main() -> ExitCode {
     }
 }
 
-fn write_fixtures(Options { directory, programs }: &Options) -> io::Result<()> {
+fn write_fixtures(Options { directory, raft_kv }: &Options) -> io::Result<()> {
     let system = actix::System::new();
     fs::create_dir_all(directory)?;
-    let (packed, view) = KvView::write(&programs.join("raft-kv"))?;
+    let (packed, view) = KvView::write(raft_kv)?;
     save(&directory.join("kv"), &packed, &view)?;
-    let notes = NotesService { program: programs.join("examples/sqlite_service"), raftctl: programs.join("raftctl") };
+    let notes = NotesService {
+        program: raft_kv.with_file_name("examples/sqlite_service"),
+        raftctl: raft_kv.with_file_name("raftctl"),
+    };
     fs::write(directory.join("sqlite.pack"), notes.write()?)?;
     for scenario in Scenario::ALL {
         let (disks, expected) = system.block_on(scenario.write());
