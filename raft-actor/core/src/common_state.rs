@@ -274,6 +274,7 @@ impl CommonState {
     /// Votes for a candidate in the current term, in which it may vote for only one (§5.2).
     pub(crate) fn vote_for(&mut self, candidate: NodeId) {
         if self.vote().is_none() {
+            self.identities.note_vote(self.term(), candidate);
             self.election_timer.begin_election(self.now);
         }
         let HardState { term, vote, damage } = self.outbox.hard_state();

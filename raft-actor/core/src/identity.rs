@@ -17,6 +17,8 @@
 //!   may have any disk, because no majority includes it.
 //! - Requests of another disk are served, because the receiver's configuration may be outdated (dissertation 4.1). The
 //!   sender has applied the rule to its own vote: a member neither votes nor campaigns while another disk has its vote.
+//! - A reply is addressed to a node, so it may reach another disk than the one that has asked. Therefore a vote counts only
+//!   if the voter's introduction names the candidate's disk. A term then has one leader, to which all acknowledgements belong.
 //!
 //! This needs one founder for each node. [`founding`] says how a group ensures that.
 //!
@@ -27,7 +29,7 @@
 //!
 //! - A disk campaigns at most once in a term, even if it destroys its member and rejoins (`rejoin`). So disk and term
 //!   determine the founding, however late or often an introduction or a request arrives.
-//! - A reply needs no introduction, because its sender has checked the request. Nor does a PreVote, which changes nothing.
+//! - The sender of a reply has compared the foundings for the request. A PreVote needs no comparison: it changes nothing.
 //! - A member without entries serves any leader. The first entries that it stores give it their founding.
 //!
 //! A build that sends no introductions cannot be checked. Its host names its founder's disk
@@ -42,12 +44,16 @@ use crate::{Configuration, DirectoryId, Log, Message, NodeId, PreVote, RequestVo
 pub use introduction::Introduction;
 use introduction::{FoundingMatch, LogOrigin};
 
+/// The term of a group's first election. No node can have a second disk in the group before it.
+const FIRST_ELECTION: Term = Term::new(2);
+
 /// How a member that exchanges [introductions](Introduction) begins; see
 /// [`Raft::with_introductions`](crate::Raft::with_introductions).
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
 #[non_exhaustive]
 pub struct IntroductionRules {
-    /// Set if the transport connects only members of one founding, so that the member need not compare foundings.
+    /// Set if the transport connects only members of one founding, and only one disk of each node. The member then
+    /// compares no foundings, and does not ask for which disk a vote is meant.
     pub trusts_founding: bool,
     /// The first configuration, if a member without entries should found the group once all its voters agree.
     pub founds: Option<Configuration>,
@@ -105,6 +111,8 @@ pub(crate) struct Identities {
     compares_foundings: bool,
     founds: Option<Box<Configuration>>,
     origin: LogOrigin,
+    /// The term of the last vote that this member has given since its start, and the disk that has got it.
+    vote: Option<(Term, DirectoryId)>,
     /// By ascending id.
     peers: SmallVec<[KnownPeer; 2]>,
 }
@@ -120,6 +128,7 @@ impl Identities {
             compares_foundings: false,
             founds: None,
             origin: LogOrigin::Blank,
+            vote: None,
             peers: SmallVec::new(),
         }
     }
@@ -136,7 +145,8 @@ impl Identities {
         let configuration = log.configuration();
         match message {
             Message::PreVoteReply(_) | Message::RequestVoteReply(_) | Message::AppendEntriesReply(_) => {
-                self.judge_reply(from, configuration)
+                self.judge_reply(from, configuration)?;
+                self.check_addressee(from, message, log)
             }
             // The candidate counts its own vote, and its log cannot hold a configuration that gives its disk one.
             Message::PreVote(PreVote { last, .. }) | Message::RequestVote(RequestVote { last, .. })
@@ -188,6 +198,33 @@ impl Identities {
             _ if campaigned_in.is_none() || self.origin == LogOrigin::Blank => Ok(()),
             _ => Err(SenderObjection::NeedsIntroduction),
         }
+    }
+
+    /// Checks that a reply is not meant for another disk of this member's node.
+    #[inline]
+    fn check_addressee(&self, from: NodeId, reply: &Message, log: &Log) -> Result<(), SenderObjection> {
+        if !self.compares_foundings {
+            return Ok(());
+        }
+        let shows = |proof: &dyn Fn(&KnownPeer) -> bool| match self.peer(from) {
+            Some(peer) if peer.runs_earlier_build() || proof(peer) => Ok(()),
+            Some(_) | None => Err(SenderObjection::NeedsIntroduction),
+        };
+        // The term of a reply from another founding would end the wait for the other founders.
+        if self.has_only_named_first_entry(log) {
+            shows(&|peer| peer.founding == FoundingMatch::Same)?;
+        }
+        if matches!(reply, Message::RequestVoteReply(vote) if vote.granted && vote.term > FIRST_ELECTION) {
+            let own = self.disk.map(|disk| (reply.term(), disk));
+            shows(&|peer| peer.introduction.as_ref().is_some_and(|theirs| theirs.vote == own))?;
+        }
+        Ok(())
+    }
+
+    /// Notes that this member gives its vote of `term` to the present disk of `candidate`.
+    pub(crate) fn note_vote(&mut self, term: Term, candidate: NodeId) {
+        let is_checked = self.uses_introductions && term > FIRST_ELECTION && candidate != self.id;
+        self.vote = self.present_disk(candidate).filter(|_| is_checked).map(|disk| (term, disk));
     }
 
     /// Applies the first half to this member itself: returns whether its node has a vote that is not this disk's.

@@ -55,7 +55,12 @@ impl Identities {
 
     /// Returns whether this member is between steps 2 and 3. A later term shows that a founder has passed step 3.
     pub(super) fn awaits_first_election(&self, log: &Log, term: Term) -> bool {
-        term == Term::new(1) && has_only_first_entry(log) && matches!(self.origin, LogOrigin::Named(..))
+        term == Term::new(1) && self.has_only_named_first_entry(log)
+    }
+
+    #[inline]
+    pub(super) fn has_only_named_first_entry(&self, log: &Log) -> bool {
+        has_only_first_entry(log) && matches!(self.origin, LogOrigin::Named(..))
     }
 
     /// Returns the nodes whose answers this member needs before it may campaign for the first time.

@@ -30,6 +30,8 @@ pub struct Introduction {
     pub(super) receiver_disk: Option<DirectoryId>,
     /// The sender's term, if it has campaigned in it.
     pub(super) campaigned_in: Option<Term>,
+    /// The term of the sender's last vote, and the disk that has got it. The sender forgets this when it restarts.
+    pub(crate) vote: Option<(Term, DirectoryId)>,
     /// The group's first entry, while the sender waits for all founders to store it.
     pub(super) first_entry: Option<Configuration>,
 }
@@ -74,8 +76,9 @@ impl LogOrigin {
 }
 
 /// Returns whether no leader has added anything to this log.
+#[inline]
 pub(super) fn has_only_first_entry(log: &Log) -> bool {
-    log.last().index <= log.configured_at().index.min(LogIndex::new(1))
+    log.last().index <= LogIndex::new(1) && log.last().index <= log.configured_at().index
 }
 
 /// Whether a member may take the entries of another one.
@@ -153,6 +156,7 @@ impl Identities {
             is_founder: may_vote && !self.has_joined && self.present_disk(to).is_some(),
             receiver_disk: self.disk_of_voter(to, configuration),
             campaigned_in: has_campaigned.then_some(term),
+            vote: self.vote,
             first_entry: self.awaits_first_election(log, term).then(|| configuration.clone()),
         }
     }
@@ -163,6 +167,11 @@ impl Identities {
         let is_unrecorded = latest.is_voter(self.id) && !latest.directories.contains_key(&self.id);
         self.uses_introductions
             && (is_unrecorded || (has_campaigned && self.compares_foundings) || self.awaits_first_election(log, term))
+    }
+
+    /// Returns whether a candidate needs this member's introduction before it counts the vote of `term`.
+    pub(crate) fn must_confirm_vote(&self, term: Term) -> bool {
+        self.compares_foundings && self.vote.is_some_and(|(voted_in, _)| voted_in == term)
     }
 
     /// Keeps the introduction of the present disk of `from`. Call [`follow_log`](Self::follow_log) afterwards.

@@ -116,3 +116,45 @@ fn name_is_restored_with_a_note_that_some_logs_lack_it() {
     assert_eq!(follows(&named(&[]), &restored), Ok(()));
     assert_eq!(follows(&named(&[6]), &restored), Err(SenderObjection::OtherFounding));
 }
+
+/// Returns what a member knows whose log ends with this configuration, at the index that equals its term.
+fn member_with(node: u64, disk: u64, last: u64, configuration: Configuration) -> (Identities, Log) {
+    let mut log = Log::new(crate::LogPosition::ZERO, Configuration::default());
+    for at in 1..=last {
+        let position = crate::LogPosition::new(Term::new(at), crate::LogIndex::new(at));
+        log.push(&crate::Entry { position, payload: crate::Payload::Configuration(Box::new(configuration.clone())) });
+    }
+    let mut identities = Identities::new(id(node), Some(DirectoryId(disk)));
+    identities.use_introductions(IntroductionRules::default());
+    identities.follow_log(&log, None);
+    (identities, log)
+}
+
+fn with_disk_of_member_2() -> Configuration {
+    let mut configuration = named(&[5]);
+    configuration.directories.insert(id(2), DirectoryId(22));
+    configuration
+}
+
+#[test]
+fn vote_counts_only_for_the_disk_that_has_got_it() {
+    let (term, (mut voter, _)) = (Term::new(3), member_with(2, 22, 2, with_disk_of_member_2()));
+    voter.meet(id(1), DirectoryId(12));
+    voter.note_vote(term, id(1));
+    let vote = Message::RequestVoteReply(crate::RequestVoteReply { term, granted: true });
+    for (disk, verdict) in [(11, Err(SenderObjection::NeedsIntroduction)), (12, Ok(()))] {
+        let (mut candidate, log) = member_with(1, disk, 2, with_disk_of_member_2());
+        candidate.meet(id(2), DirectoryId(22));
+        candidate.keep_introduction(id(2), voter.introduction(id(1), &log, term, true, false));
+        candidate.follow_log(&log, None);
+        assert_eq!(candidate.judge(id(2), &vote, &log), verdict);
+    }
+}
+
+#[test]
+fn waiting_founder_takes_no_term_from_an_unknown_founding() {
+    let (mut founder, log) = member_with(1, 11, 1, with_disk_of_member_2());
+    founder.meet(id(2), DirectoryId(22));
+    let stray = Message::RequestVoteReply(crate::RequestVoteReply { term: Term::new(2), granted: false });
+    assert_eq!(founder.judge(id(2), &stray, &log), Err(SenderObjection::NeedsIntroduction));
+}

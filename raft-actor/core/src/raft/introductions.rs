@@ -23,13 +23,27 @@ impl Raft {
     pub fn introduction(&self, to: NodeId) -> Option<Introduction> {
         let (common, last) = (&self.common, self.log().last().index);
         (last != LogIndex::new(1) || self.durable() == last).then(|| {
-            common.identities.introduction(to, self.log(), self.term(), common.has_suffrage(), self.has_campaigned())
+            let mut own = common.identities.introduction(
+                to,
+                self.log(),
+                self.term(),
+                common.has_suffrage(),
+                self.has_campaigned(),
+            );
+            own.vote = own.vote.filter(|_| common.outbox.is_hard_state_durable());
+            own
         })
     }
 
     /// Returns whether the other members would have to ask for this member's introduction before they count its messages.
     pub fn is_introduction_needed(&self) -> bool {
         self.common.identities.is_introduction_needed(self.log(), self.term(), self.has_campaigned())
+    }
+
+    /// Returns whether this message of this member is a vote that counts only after a new introduction.
+    #[inline]
+    pub fn must_confirm_vote(&self, message: &Message) -> bool {
+        matches!(message, Message::RequestVoteReply(vote) if vote.granted && self.common.identities.must_confirm_vote(vote.term))
     }
 
     fn has_campaigned(&self) -> bool {

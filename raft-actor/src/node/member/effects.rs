@@ -31,6 +31,8 @@ impl Member {
             Effect::Send { to, message } => {
                 if matches!(message, Message::RequestVote(_)) {
                     self.parts.introductions().offer(cx);
+                } else if cx.raft.must_confirm_vote(&message) {
+                    self.parts.introductions().answer(cx, to);
                 }
                 // Ignore a failure: the core sends lost messages again.
                 cx.send_body(to, cx.raft.is_urgent(to, &message), Body::Raft(message));
