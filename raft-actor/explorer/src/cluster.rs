@@ -17,9 +17,12 @@ mod server;
 mod step_table;
 mod story;
 
-pub(crate) use bounds::{Bounds, Budget, Network};
+pub(crate) use bounds::{Bounds, Budget, Cost, FOUNDING_TERM, Network, Spent, is_refusal, spend};
+pub(crate) use disk::Disk;
 pub(crate) use live::LiveCluster;
-pub(crate) use server::{Event, NodeSet, Packet, node};
+pub(crate) use server::{Event, NodeSet, Packet, START, TIMEOUT, catch_panic, node};
+pub(crate) use step_table::Interner;
+pub(crate) use story::Story;
 
 use crate::search::{self, Report, SearchOptions};
 

@@ -7,6 +7,7 @@
 //! | the scopes and their bounds | `scopes` |
 //! | the breadth-first search, which knows nothing of Raft | `search` |
 //! | real cores with their disks and network | `cluster` |
+//! | nodes with two disks, and group ids with two foundings | `models::identities` |
 //! | the specification alone, and the rules around the core | `models` |
 #![forbid(unsafe_code)]
 #![warn(missing_docs)]

@@ -1,7 +1,8 @@
-//! Systems whose states are small enough to be copied whole: the specification alone, and the rules around the core.
+//! Systems other than a cluster of three servers: the specification alone, and the rules around the core.
 
 pub(crate) mod autopilot;
 pub(crate) mod foundings;
+pub(crate) mod identities;
 pub(crate) mod log_time;
 pub(crate) mod specification;
 

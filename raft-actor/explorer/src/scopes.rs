@@ -1,5 +1,7 @@
 //! The named searches, each with its bounds and with the things that have to happen in it.
 
+mod identities;
+
 use raft_actor_core::{DiskSpace, LocalChange};
 
 use crate::cluster::Budget::{
@@ -9,9 +11,10 @@ use crate::cluster::{self, Bounds, Network, NodeSet};
 use crate::models;
 use crate::models::autopilot::AutomaticMembership;
 use crate::models::foundings::Foundings;
+use crate::models::identities::{Identities, IdentityBounds};
 use crate::models::log_time::{LogTime, LogTimeBounds};
 use crate::models::specification::{Specification, SpecificationBounds};
-use crate::search::{Report, SearchOptions};
+use crate::search::{self, Report, SearchOptions};
 
 /// One exhaustive search.
 #[derive(Debug, Clone, Copy)]
@@ -45,6 +48,7 @@ enum Subject {
     Cluster(Bounds),
     Specification(SpecificationBounds),
     LogTime(LogTimeBounds),
+    Identities(IdentityBounds),
     Foundings { wipes: u8 },
     AutomaticMembership { seconds: u8, faults: u8 },
 }
@@ -56,6 +60,7 @@ impl Scope {
             Subject::Cluster(bounds) => cluster::explore(&bounds, options),
             Subject::Specification(bounds) => models::explore(Specification::new(bounds), options),
             Subject::LogTime(bounds) => models::explore(LogTime::new(bounds), options),
+            Subject::Identities(bounds) => search::explore(&Identities::new(bounds), options),
             Subject::Foundings { wipes } => models::explore(Foundings::new(wipes), options),
             Subject::AutomaticMembership { seconds, faults } => {
                 models::explore(AutomaticMembership::new(seconds, faults), options)
@@ -93,7 +98,7 @@ const READS: &str = "a read is answered";
 
 /// Returns all scopes.
 pub fn scopes() -> Vec<Scope> {
-    [SPECIFICATION_SCOPES, CORE_SCOPES, SURROUNDING_SCOPES].concat()
+    [SPECIFICATION_SCOPES, CORE_SCOPES, SURROUNDING_SCOPES, identities::SCOPES].concat()
 }
 
 const SPECIFICATION_SCOPES: &[Scope] = &[

@@ -5,7 +5,7 @@ use raft_actor_core::{AppendOutcome, LocalChange, Message, Role};
 use super::server::{Event, NodeSet, Server, place};
 
 /// The term of the first entry. The first election is for the term after it.
-pub(super) const FOUNDING_TERM: u64 = 1;
+pub(crate) const FOUNDING_TERM: u64 = 1;
 /// The place of the only server whose disk may be wiped.
 pub(super) const WIPED: usize = 1;
 
@@ -65,14 +65,19 @@ pub(crate) enum Budget {
     Wipes,
     Rejoins,
     LocalChanges,
+    /// Introductions that no core waits for. Only `models::identities` has this budget and the following ones.
+    Introductions,
+    Delays,
+    LostReplies,
+    Campaigns,
 }
 
 /// How much of each budget is spent, as the digits of one number.
-pub(super) type Spent = u32;
+pub(crate) type Spent = u32;
 
 /// What an event needs of the budgets.
 #[derive(Debug, Clone, Copy)]
-pub(super) enum Cost {
+pub(crate) enum Cost {
     Free,
     Spends(Budget),
     /// The event is the one with this number, from 0, among those of its kind.
@@ -83,6 +88,37 @@ pub(super) enum Cost {
 
 /// Maximum number of messages that wait for the disk of one server. They multiply the states like nothing else.
 const HELD_MESSAGES_MAX: usize = 2;
+
+fn budget(budgets: &[(Budget, u32)], kind: Budget) -> u32 {
+    budgets.iter().find(|(of, _)| *of == kind).map_or(0, |(_, count)| *count)
+}
+
+/// Returns what is spent after an event, or `None` if the budgets do not allow it.
+pub(crate) fn spend(budgets: &[(Budget, u32)], spent: Spent, cost: Cost) -> Option<Spent> {
+    let (Cost::Spends(kind) | Cost::SpendsNth(kind, _) | Cost::Follows(kind)) = cost else { return Some(spent) };
+    let unit: u32 = budgets.iter().take_while(|(of, _)| *of != kind).map(|(_, count)| count + 1).product();
+    let budget = budget(budgets, kind);
+    let used = spent / unit % (budget + 1);
+    match cost {
+        Cost::Follows(_) => (used > 0).then_some(spent),
+        Cost::SpendsNth(_, nth) if used != nth => None,
+        Cost::Free | Cost::Spends(_) | Cost::SpendsNth(..) => (used < budget).then_some(spent + unit),
+    }
+}
+
+/// Returns whether a message refuses a vote, or a request of an earlier term.
+pub(crate) fn is_refusal(message: &Message) -> bool {
+    match message {
+        Message::PreVoteReply(reply) => !reply.granted,
+        Message::RequestVoteReply(reply) => !reply.granted,
+        Message::AppendEntriesReply(reply) => reply.outcome == AppendOutcome::Stale,
+        Message::PreVote(_)
+        | Message::RequestVote(_)
+        | Message::AppendEntries(_)
+        | Message::InstallSnapshot(_)
+        | Message::TimeoutNow(_) => false,
+    }
+}
 
 impl Bounds {
     /// Three voters, two terms, one message in flight and no budgets.
@@ -106,20 +142,7 @@ impl Bounds {
     };
 
     pub(super) fn budget(&self, kind: Budget) -> u32 {
-        self.budgets.iter().find(|(of, _)| *of == kind).map_or(0, |(_, count)| *count)
-    }
-
-    /// Returns what is spent after an event, or `None` if the budgets do not allow it.
-    pub(super) fn spend(&self, spent: Spent, cost: Cost) -> Option<Spent> {
-        let (Cost::Spends(kind) | Cost::SpendsNth(kind, _) | Cost::Follows(kind)) = cost else { return Some(spent) };
-        let unit: u32 = self.budgets.iter().take_while(|(of, _)| *of != kind).map(|(_, count)| count + 1).product();
-        let budget = self.budget(kind);
-        let used = spent / unit % (budget + 1);
-        match cost {
-            Cost::Follows(_) => (used > 0).then_some(spent),
-            Cost::SpendsNth(_, nth) if used != nth => None,
-            Cost::Free | Cost::Spends(_) | Cost::SpendsNth(..) => (used < budget).then_some(spent + unit),
-        }
+        budget(self.budgets, kind)
     }
 
     /// Returns what can happen at a server, apart from messages.
@@ -176,14 +199,7 @@ impl Bounds {
 
     /// Returns whether a message may arrive.
     pub(super) fn delivers(&self, message: &Message) -> bool {
-        match message {
-            Message::AppendEntries(append) => append.round.get() <= self.appends,
-            Message::PreVoteReply(reply) => self.has_refusals || reply.granted,
-            Message::RequestVoteReply(reply) => self.has_refusals || reply.granted,
-            Message::AppendEntriesReply(reply) => self.has_refusals || reply.outcome != AppendOutcome::Stale,
-            Message::PreVote(_) | Message::RequestVote(_) | Message::InstallSnapshot(_) | Message::TimeoutNow(_) => {
-                true
-            }
-        }
+        let is_late = matches!(message, Message::AppendEntries(append) if append.round.get() > self.appends);
+        !is_late && (self.has_refusals || !is_refusal(message))
     }
 }

@@ -1,30 +1,31 @@
 //! The content of a server's disk.
 
 use raft_actor_core::{
-    Configuration, DirectoryId, Entry, HardState, Log, LogIndex, LogPosition, LogSnapshotRelation, LogWrite, Payload,
-    SnapshotMeta, Term,
+    AppendEntries, Configuration, DirectoryId, Entry, HardState, Log, LogIndex, LogPosition, LogSnapshotRelation,
+    LogWrite, Message, NodeId, Payload, SendEntriesOrder, SnapshotMeta, StartState, Term,
 };
 
 use super::bounds::FOUNDING_TERM;
+use super::server::{SETTINGS, START};
 
 #[derive(Clone, Hash)]
-pub(super) struct Disk {
-    pub(super) directory: DirectoryId,
+pub(crate) struct Disk {
+    pub(crate) directory: DirectoryId,
     /// Whether the server joined the group with this disk, instead of founding it.
-    pub(super) has_joined: bool,
-    pub(super) hard_state: HardState,
+    pub(crate) has_joined: bool,
+    pub(crate) hard_state: HardState,
     /// The last entry that was purged.
-    pub(super) base: LogPosition,
-    pub(super) entries: Vec<Entry>,
-    pub(super) snapshot: Option<SnapshotMeta>,
+    pub(crate) base: LogPosition,
+    pub(crate) entries: Vec<Entry>,
+    pub(crate) snapshot: Option<SnapshotMeta>,
 }
 
 /// A write that the core has ordered.
-pub(super) type Write = (Option<HardState>, Option<LogWrite>);
+pub(crate) type Write = (Option<HardState>, Option<LogWrite>);
 
 impl Disk {
     /// Returns a disk as a host prepares it: with the first configuration, or else empty.
-    pub(super) fn new(directory: DirectoryId, founders: Option<Configuration>) -> Self {
+    pub(crate) fn new(directory: DirectoryId, founders: Option<Configuration>) -> Self {
         let term = Term::new(if founders.is_some() { FOUNDING_TERM } else { 0 });
         let position = LogPosition::new(term, LogIndex::new(1));
         let first = founders.map(|founders| Entry { position, payload: Payload::Configuration(Box::new(founders)) });
@@ -38,7 +39,7 @@ impl Disk {
         }
     }
 
-    pub(super) fn write(&mut self, (hard_state, log): &Write) {
+    pub(crate) fn write(&mut self, (hard_state, log): &Write) {
         self.hard_state = hard_state.unwrap_or(self.hard_state);
         match log {
             None => {}
@@ -55,7 +56,7 @@ impl Disk {
     }
 
     /// Keeps the term and vote of a write, and perhaps its removal of entries, but no new entry.
-    pub(super) fn write_torn(&mut self, (hard_state, log): &Write, truncates: bool) {
+    pub(crate) fn write_torn(&mut self, (hard_state, log): &Write, truncates: bool) {
         self.hard_state = hard_state.unwrap_or(self.hard_state);
         if let Some(LogWrite::Replace(entries)) = log.as_ref().filter(|_| truncates) {
             self.entries.retain(|entry| Some(entry.position.index) < entries.first_index());
@@ -63,7 +64,7 @@ impl Disk {
     }
 
     /// Reads the log for a start. Like a host, it first resets a log that lacks entries of the snapshot.
-    pub(super) fn open(&mut self) -> Log {
+    fn open(&mut self) -> Log {
         let mut log = Log::new(self.base, Configuration::default());
         self.entries.iter().for_each(|entry| log.push(entry));
         if let LogSnapshotRelation::LacksSnapshot { reset_to } = LogSnapshotRelation::of(&log, self.snapshot.as_ref()) {
@@ -73,8 +74,38 @@ impl Disk {
         log
     }
 
+    /// Reads the state with which the core of node `id` starts.
+    pub(crate) fn start_state(&mut self, id: NodeId) -> StartState {
+        StartState {
+            id,
+            settings: SETTINGS,
+            hard_state: self.hard_state,
+            log: self.open(),
+            snapshot: self.snapshot.clone(),
+            applied: LogIndex::ZERO,
+            suffrage: true,
+            directory: Some(self.directory),
+            seed: 0,
+            now: START,
+        }
+    }
+
+    /// Destroys the group, and prepares a member that rejoins it.
+    pub(crate) fn rejoin(&mut self) {
+        let hard_state = self.hard_state.for_rejoin(self.open().last());
+        *self = Self { hard_state, has_joined: self.has_joined, ..Self::new(self.directory, None) };
+    }
+
+    /// Reads the entries that the core has ordered to be sent.
+    pub(crate) fn append_entries(&self, order: &SendEntriesOrder) -> Message {
+        let SendEntriesOrder { peer: _, term, prev, through, commit, round } = *order;
+        let is_ordered = |entry: &&Entry| (prev.index.next()..=through.index).contains(&entry.position.index);
+        let entries = self.entries.iter().filter(is_ordered).cloned().collect();
+        Message::AppendEntries(AppendEntries { term, prev, entries, commit, round, rest: false, repair: None })
+    }
+
     /// Stores a snapshot. A start uses the newest one.
-    pub(super) fn store_snapshot(&mut self, snapshot: &SnapshotMeta) {
+    pub(crate) fn store_snapshot(&mut self, snapshot: &SnapshotMeta) {
         if self.snapshot.as_ref().is_none_or(|stored| stored.position.index < snapshot.position.index) {
             self.snapshot = Some(snapshot.clone());
         }

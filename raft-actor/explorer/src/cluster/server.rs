@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use raft_actor_core::{
-    AppendEntries, ChangeOrigin, Configuration, DamageId, DesiredMembership, DirectoryId, DiskSpace, Effect, Effects,
-    Input, InstallSnapshot, LocalChange, LogIndex, LogPosition, LogWrite, Message, NodeId, ProposalId, Raft, ReadId,
-    SendEntriesOrder, Settings, SnapshotMeta, StartState, Time, WriteSeq,
+    ChangeOrigin, Configuration, DamageId, DesiredMembership, DirectoryId, DiskSpace, Effect, Effects, Input,
+    InstallSnapshot, Introduction, IntroductionRules, LocalChange, LogIndex, LogPosition, LogWrite, Message, NodeId,
+    ProposalId, Raft, ReadId, SendEntriesOrder, SenderObjection, Settings, SnapshotMeta, StartState, Time, WriteSeq,
 };
 use raft_actor_spec::refinement::{Observation, StepTranslator};
 use raft_actor_spec::rules::Action;
@@ -18,8 +18,10 @@ use super::story::Story;
 use crate::search::{self, Violation};
 
 /// The election timeout. Its range is empty, so the search alone decides which server times out.
-const TIMEOUT: Duration = Duration::from_millis(SETTINGS.election_timeout_ms_min);
-const SETTINGS: Settings = Settings {
+pub(crate) const TIMEOUT: Duration = Duration::from_millis(SETTINGS.election_timeout_ms_min);
+/// The time at which a core starts.
+pub(crate) const START: Time = Time::from_millis(10_000);
+pub(super) const SETTINGS: Settings = Settings {
     election_timeout_ms_min: 1_000,
     election_timeout_ms_max: 1_000,
     heartbeat_ms: 500,
@@ -55,7 +57,7 @@ impl NodeSet {
         self.0 >> place & 1 == 1
     }
 
-    pub(super) fn nodes(self) -> impl Iterator<Item = NodeId> {
+    pub(crate) fn nodes(self) -> impl Iterator<Item = NodeId> {
         (0..8).filter(move |place| self.contains(*place)).map(node)
     }
 }
@@ -68,6 +70,8 @@ pub(crate) struct Packet {
     /// Whether it travels on a connection with the disk that has replaced a wiped one. It arrives on no other.
     is_for_new_disk: bool,
     pub(crate) message: Message,
+    /// This arrives before the message, if the receiver asks for it.
+    introduction: Option<Introduction>,
 }
 
 /// Something that happens at one server.
@@ -164,6 +168,14 @@ fn founders(bounds: &Bounds) -> Configuration {
     Configuration::of_voters(bounds.voters.nodes().map(|id| (id, "a")))
 }
 
+/// Runs steps of a core, and reports a panic as a violation.
+pub(crate) fn catch_panic(run: impl FnOnce() -> Result<(), Violation>) -> Result<(), Violation> {
+    catch_unwind(AssertUnwindSafe(run)).unwrap_or_else(|panic| {
+        let text = panic.downcast_ref::<String>().map(String::as_str).or(panic.downcast_ref::<&str>().copied());
+        Err(Violation { invariant: "panicked", what: text.unwrap_or_default().to_owned() })
+    })
+}
+
 impl Server {
     pub(super) fn new(me: usize, context: &mut EventContext<'_>) -> Result<Self, Violation> {
         let first = context.bounds.voters.contains(me).then(|| founders(context.bounds));
@@ -177,19 +189,12 @@ impl Server {
         mut translator: StepTranslator,
         context: &mut EventContext<'_>,
     ) -> Result<Self, Violation> {
-        let (bounds, now, log) = (context.bounds, Time::from_millis(10_000), disk.open());
-        let raft = Raft::new(StartState {
-            id,
-            settings: SETTINGS,
-            hard_state: disk.hard_state,
-            log,
-            snapshot: disk.snapshot.clone(),
-            applied: LogIndex::ZERO,
-            suffrage: true,
-            directory: bounds.knows_disks.then_some(disk.directory),
-            seed: 0,
-            now,
-        });
+        let (bounds, now) = (context.bounds, START);
+        let own = bounds.knows_disks.then_some(disk.directory);
+        // This is a host with one group. `models::identities` has those with several.
+        let mut rules = IntroductionRules::default();
+        rules.trusts_founding = true;
+        let raft = Raft::new(StartState { directory: own, ..disk.start_state(id) }).with_introductions(rules);
         translator.started(&raft, &mut context.outcome.observed);
         context.story.iter_mut().for_each(|story| story.started(&raft));
         let (unsynced, taking, installing) = (Vec::new(), None, None);
@@ -199,12 +204,6 @@ impl Server {
             server.step_local(LocalChange::CheckPresenceBeforePromotions, context)?;
         }
         for other in (0..bounds.servers).filter(|other| bounds.knows_disks && node(*other) != id) {
-            if bounds.voters.contains(other) {
-                server.step_local(
-                    LocalChange::DiskBound { peer: node(other), directory: directory(other, false) },
-                    context,
-                )?;
-            }
             let directory = directory(other, other == WIPED && knows_new_disk);
             server.step(Input::Met { peer: node(other), directory }, context)?;
         }
@@ -279,16 +278,12 @@ impl Server {
         packet: Option<&Packet>,
         context: &mut EventContext<'_>,
     ) -> Result<(), Violation> {
-        let taken = catch_unwind(AssertUnwindSafe(|| {
+        catch_panic(|| {
             self.take_unguarded(event, packet, context)?;
             while !context.bounds.has_slow_disks && !self.unsynced.is_empty() {
                 self.take_unguarded(Event::Sync(self.unsynced_writes()), None, context)?;
             }
             Ok(())
-        }));
-        taken.unwrap_or_else(|panic| {
-            let text = panic.downcast_ref::<String>().map(String::as_str).or(panic.downcast_ref::<&str>().copied());
-            Err(Violation { invariant: "panicked", what: text.unwrap_or_default().to_owned() })
         })
     }
 
@@ -307,9 +302,17 @@ impl Server {
         };
         let input = match event {
             Event::Receive(_) => {
-                let Packet { from, is_for_new_disk, message, .. } = packet.expect("the caller has the packet").clone();
+                let Packet { from, is_for_new_disk, message, introduction, .. } =
+                    packet.expect("the caller has the packet").clone();
                 if is_for_new_disk != self.is_connected_by_new_disk(from) {
                     return Ok(());
+                }
+                let asks = self.raft.objection_to_message(from, &message) == Some(SenderObjection::NeedsIntroduction);
+                if let Some(theirs) = introduction.filter(|_| asks) {
+                    self.step_without_input(
+                        |raft, now, effects| raft.step_introduction(now, from, theirs, effects),
+                        context,
+                    )?;
                 }
                 Input::Received { from, message }
             }
@@ -380,9 +383,7 @@ impl Server {
 
     /// To the specification, the new member is the old server, and is bound by all its votes and entries.
     fn rejoin(&mut self, context: &mut EventContext<'_>) -> Result<(), Violation> {
-        let last = self.disk.open().last();
-        let hard_state = self.disk.hard_state.for_rejoin(last);
-        self.disk = Disk { hard_state, has_joined: self.disk.has_joined, ..Disk::new(self.disk.directory, None) };
+        self.disk.rejoin();
         context.outcome.observed.push(Observation::Act(Action::LoseEntries((0, 0))));
         self.restart(context)
     }
@@ -397,28 +398,33 @@ impl Server {
     }
 
     fn step(&mut self, input: Input, context: &mut EventContext<'_>) -> Result<(), Violation> {
-        self.run_step(input, None, context)
+        self.run_step(input, Raft::step, context)
+    }
+
+    fn step_local(&mut self, change: LocalChange, context: &mut EventContext<'_>) -> Result<(), Violation> {
+        self.step_without_input(|raft, now, effects| raft.step_local(now, change, effects), context)
     }
 
     /// The specification and the story know only inputs. To them, this step looks like one that applies nothing.
-    fn step_local(&mut self, change: LocalChange, context: &mut EventContext<'_>) -> Result<(), Violation> {
-        self.run_step(Input::Applied(self.raft.applied()), Some(change), context)
+    fn step_without_input(
+        &mut self,
+        step: impl FnOnce(&mut Raft, Time, &mut Effects),
+        context: &mut EventContext<'_>,
+    ) -> Result<(), Violation> {
+        self.run_step(Input::Applied(self.raft.applied()), |raft, now, _, effects| step(raft, now, effects), context)
     }
 
-    /// Runs one step of the core with the change, or else with the input, and carries out its effects.
+    /// Runs one step of the core, and carries out its effects.
     fn run_step(
         &mut self,
         input: Input,
-        change: Option<LocalChange>,
+        step: impl FnOnce(&mut Raft, Time, Input, &mut Effects),
         context: &mut EventContext<'_>,
     ) -> Result<(), Violation> {
         let before = context.story.is_some().then(|| (self.raft.clone(), input.clone()));
         let (damage, mut effects) = (self.raft.damage(), Effects::new());
         self.translator.before(&input, &mut context.outcome.observed);
-        match change {
-            Some(change) => self.raft.step_local(self.now, change, &mut effects),
-            None => self.raft.step(self.now, input, &mut effects),
-        }
+        step(&mut self.raft, self.now, input, &mut effects);
         if let (Some(story), Some((raft, input))) = (&mut context.story, before) {
             story.stepped(&raft, &input, &self.raft, effects.as_slice());
         }
@@ -485,16 +491,14 @@ impl Server {
 
     fn send(&self, to: NodeId, message: Message, context: &mut EventContext<'_>) {
         let is_for_new_disk = self.is_connected_by_new_disk(to);
-        context.outcome.sent.push(Packet { from: self.raft.id(), to, is_for_new_disk, message });
+        let introduction = self.raft.introduction(to).filter(|_| self.raft.is_introduction_needed());
+        context.outcome.sent.push(Packet { from: self.raft.id(), to, is_for_new_disk, message, introduction });
     }
 
     fn append_entries(&self, order: &SendEntriesOrder) -> Message {
-        let SendEntriesOrder { peer: _, term, prev, through, commit, round } = *order;
         let mut written = self.disk.clone();
         self.unsynced.iter().for_each(|(_, write)| written.write(write));
-        written.entries.retain(|entry| (prev.index.next()..=through.index).contains(&entry.position.index));
-        let entries = written.entries.into();
-        Message::AppendEntries(AppendEntries { term, prev, entries, commit, round, rest: false, repair: None })
+        written.append_entries(order)
     }
 
     fn snapshot_of_applied(&self) -> SnapshotMeta {

@@ -11,7 +11,7 @@ use raft_actor_spec::refinement::{Observation, Refinement};
 use raft_actor_spec::rules::TermHistory;
 use rustc_hash::{FxBuildHasher, FxHashMap};
 
-use super::bounds::{Bounds, Cost, FOUNDING_TERM, Spent};
+use super::bounds::{Bounds, Cost, FOUNDING_TERM, Spent, spend};
 use super::live::{LiveCluster, Move, observe};
 use super::server::{Event, EventContext, Outcome, Packet, Server, place};
 use crate::search::{Violation, Witnesses, fingerprint};
@@ -52,17 +52,17 @@ impl Cluster {
 }
 
 /// Gives equal values the same number.
-struct Interner<Key, Value> {
+pub(crate) struct Interner<Key, Value> {
     numbers: DashMap<Key, u32, FxBuildHasher>,
     values: RwLock<Vec<Value>>,
 }
 
 impl<Key: Eq + Hash, Value: Clone> Interner<Key, Value> {
-    fn new() -> Self {
+    pub(crate) fn new() -> Self {
         Self { numbers: DashMap::default(), values: RwLock::default() }
     }
 
-    fn number(&self, key: Key, value: impl FnOnce() -> Value) -> u32 {
+    pub(crate) fn number(&self, key: Key, value: impl FnOnce() -> Value) -> u32 {
         *self.numbers.entry(key).or_insert_with(|| {
             let mut values = self.values.write().expect("no thread has panicked");
             values.push(value());
@@ -70,7 +70,7 @@ impl<Key: Eq + Hash, Value: Clone> Interner<Key, Value> {
         })
     }
 
-    fn get(&self, number: u32) -> Value {
+    pub(crate) fn get(&self, number: u32) -> Value {
         self.values.read().expect("no thread has panicked")[number as usize].clone()
     }
 }
@@ -194,7 +194,8 @@ impl<'a> StepTable<'a> {
     pub(super) fn events(&self, cache: &mut ThreadCache, cluster: Cluster, events: &mut Vec<(Step, Spent)>) {
         for (me, server) in cluster.servers.into_iter().enumerate() {
             let own = cache.events.entry(server).or_insert_with(|| self.bounds.events(&self.server(server)).into());
-            let afford = |(event, cost): &(Event, Cost)| Some(((me, *event), self.bounds.spend(cluster.spent, *cost)?));
+            let afford =
+                |(event, cost): &(Event, Cost)| Some(((me, *event), spend(self.bounds.budgets, cluster.spent, *cost)?));
             events.extend(own.iter().filter_map(afford));
         }
     }

@@ -10,8 +10,8 @@ use super::server::{Event, Packet};
 const EVENT_SPACING_US: u64 = 20_000;
 
 #[derive(Clone, Default)]
-pub(super) struct Story {
-    pub(super) lines: Vec<String>,
+pub(crate) struct Story {
+    pub(crate) lines: Vec<String>,
     pub(super) recording: Vec<Value>,
     at_us: u64,
 }
@@ -86,12 +86,17 @@ impl Story {
 
     /// Adds a step of a core.
     pub(super) fn stepped(&mut self, before: &Raft, input: &Input, after: &Raft, effects: &[Effect]) {
-        let (from, to) = (TracedMemberState::from(before), TracedMemberState::from(after));
-        let commit = (to.commit != from.commit).then(|| notation::commit(&to, from.commit));
-        let lines = effects.iter().filter_map(|effect| notation::effect(&from, &to, effect)).chain(commit);
-        self.lines.extend(lines.map(|line| format!("    {line}")));
+        self.tell_effects(&before.into(), after, effects);
         let events = raft_actor::events::of_step(before, input, Time::from_micros(self.at_us), after, effects);
         self.recording.extend(events.iter().map(|event| json!(event)));
+    }
+
+    /// Adds the effects of a step to the text.
+    pub(crate) fn tell_effects(&mut self, from: &TracedMemberState, after: &Raft, effects: &[Effect]) {
+        let to = TracedMemberState::from(after);
+        let commit = (to.commit != from.commit).then(|| notation::commit(&to, from.commit));
+        let lines = effects.iter().filter_map(|effect| notation::effect(from, &to, effect)).chain(commit);
+        self.lines.extend(lines.map(|line| format!("    {line}")));
     }
 
     /// Adds the entries that a server sends, which the effects of its core only name.
