@@ -19,7 +19,7 @@ const WAS_DROPPED_KEY: NodeId = *FOUNDING_KEYS.end();
 /// What lets a named founding recognize those of its logs that lack the name.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
 pub(crate) struct FoundingNotes {
-    /// The hash of the voters in the group's first entry, if that has no name.
+    /// The hash of the voters in the group's first entry.
     pub(crate) first_voters: Option<u64>,
     /// Whether a leader with an earlier build has ever dropped the name.
     pub(crate) was_dropped: bool,

@@ -52,8 +52,7 @@ const FIRST_ELECTION: Term = Term::new(2);
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
 #[non_exhaustive]
 pub struct IntroductionRules {
-    /// Set if the transport connects only members of one founding, and only one disk of each node. The member then
-    /// compares no foundings, and does not ask for which disk a vote is meant.
+    /// Set if the transport connects only members of one founding, so that the member need not compare foundings.
     pub trusts_founding: bool,
     /// The first configuration, if a member without entries should found the group once all its voters agree.
     pub founds: Option<Configuration>,
@@ -203,7 +202,7 @@ impl Identities {
     /// Checks that a reply is not meant for another disk of this member's node.
     #[inline]
     fn check_addressee(&self, from: NodeId, reply: &Message, log: &Log) -> Result<(), SenderObjection> {
-        if !self.compares_foundings {
+        if !self.uses_introductions {
             return Ok(());
         }
         let shows = |proof: &dyn Fn(&KnownPeer) -> bool| match self.peer(from) {

@@ -5,7 +5,8 @@ use std::path::Path;
 
 use crate::client::eventually;
 use crate::cluster::{Cluster, start_kv};
-use crate::process::PortBlock;
+use crate::process::{PortBlock, node_args};
+use crate::raftctl::run_expecting_success;
 
 /// Replaces the value of an option.
 fn with_option(mut args: Vec<String>, option: &str, value: &str) -> Vec<String> {
@@ -49,6 +50,29 @@ fn wiped_directory_under_known_id_gets_no_vote() {
 
     cluster.nodes[other].restart();
     cluster.write_until_accepted("x", "4");
+}
+
+/// The old process keeps its connections open, as on a dead disk.
+#[test]
+fn add_gives_the_vote_to_a_new_disk_while_the_old_process_hangs() {
+    let mut cluster = Cluster::start(3);
+    let leader = cluster.await_leader();
+    let (hung, other) = ((leader + 1) % 3, (leader + 2) % 3);
+    cluster.write_until_accepted("x", "3");
+    cluster.nodes[hung].pause();
+    let ports = PortBlock::reserve();
+    let (node, new_address) = (cluster.clients[other].base().to_owned(), format!("{}={}", hung + 1, ports.raft(0)));
+    let mut args = node_args(hung + 1, &cluster.dir.path().join("new"), &ports.raft(0), &ports.http(0), 1_000);
+    args.extend(["--join".to_owned(), cluster.raft_address(leader)]);
+    let _new = start_kv(args, &cluster.dir.path().join("new.txt"));
+    eventually("the members show that the new disk has no vote", || {
+        run_expecting_success(&["--node", &node, "members"]).contains("does not count (other disk)").then_some(())
+    });
+    run_expecting_success(&["--node", &node, "--timeout", "1m", "add", &new_address]);
+    cluster.nodes[other].kill();
+    eventually("the new disk votes", || {
+        cluster.clients[leader].put("x", "4", 1_000).ok().filter(|answer| answer.status == 200)
+    });
 }
 
 #[test]

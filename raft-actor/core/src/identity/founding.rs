@@ -49,7 +49,7 @@ impl Identities {
         }
         first.directories.extend(first.voters.iter().filter_map(|id| Some((*id, self.present_disk(*id)?))));
         let hash = hash_of(first.directories.values().map(|disk| disk.0));
-        first.name_founding([DirectoryId(hash)]);
+        name_first_configuration(&mut first, vec![DirectoryId(hash)]);
         Some(first)
     }
 
@@ -125,12 +125,16 @@ impl Identities {
         self.record(&mut next);
         if self.origin == LogOrigin::Initial {
             let disks: Vec<DirectoryId> = electors.iter().filter_map(|id| next.directories.get(id).copied()).collect();
-            next.name_founding(disks);
-            let first_voters = Some(hash_of(next.voters.iter().map(|id| id.get())));
-            next.add_founding_notes(FoundingNotes { first_voters, was_dropped: false });
+            name_first_configuration(&mut next, disks);
         }
         Some(next)
     }
+}
+
+fn name_first_configuration(first: &mut Configuration, name: Vec<DirectoryId>) {
+    first.name_founding(name);
+    let first_voters = Some(hash_of(first.voters.iter().map(|id| id.get())));
+    first.add_founding_notes(FoundingNotes { first_voters, was_dropped: false });
 }
 
 /// Returns a hash that is the same in all builds.

@@ -171,7 +171,7 @@ impl Identities {
 
     /// Returns whether a candidate needs this member's introduction before it counts the vote of `term`.
     pub(crate) fn must_confirm_vote(&self, term: Term) -> bool {
-        self.compares_foundings && self.vote.is_some_and(|(voted_in, _)| voted_in == term)
+        self.vote.is_some_and(|(voted_in, _)| voted_in == term)
     }
 
     /// Keeps the introduction of the present disk of `from`. Call [`follow_log`](Self::follow_log) afterwards.

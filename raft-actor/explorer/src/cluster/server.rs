@@ -491,7 +491,8 @@ impl Server {
 
     fn send(&self, to: NodeId, message: Message, context: &mut EventContext<'_>) {
         let is_for_new_disk = self.is_connected_by_new_disk(to);
-        let introduction = self.raft.introduction(to).filter(|_| self.raft.is_introduction_needed());
+        let is_needed = self.raft.is_introduction_needed() || self.raft.must_confirm_vote(&message);
+        let introduction = is_needed.then(|| self.raft.introduction(to)).flatten();
         context.outcome.sent.push(Packet { from: self.raft.id(), to, is_for_new_disk, message, introduction });
     }
 

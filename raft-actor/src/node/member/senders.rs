@@ -44,11 +44,13 @@ impl Member {
         let was_foreign = is_foreign(self);
         context!(self, turn).introduction(from, introduction);
         self.work(turn);
-        if is_foreign(self) && !was_foreign {
-            introductions::warn_of_other_founding(context!(self, turn), from);
+        let is_foreign = is_foreign(self);
+        let cx = context!(self, turn);
+        if is_foreign && !was_foreign {
+            introductions::warn_of_other_founding(cx, from);
         }
         if wants_answer && self.stopped.is_none() {
-            self.parts.introductions().answer(context!(self, turn), from);
+            self.parts.introductions().answer(cx, from);
         }
         while self.stopped.is_none()
             && let Some(message) = self.parts.introductions().release(&self.raft, from)
