@@ -453,22 +453,33 @@ impl CommonState {
     }
 
     /// Appends entries after the last one.
-    pub(crate) fn append(&mut self, entries: Entries, effects: &mut Effects) {
+    pub(crate) fn append(&mut self, mut entries: Entries, effects: &mut Effects) {
         let (configured_at, was_initial) = (self.log.configured_at(), self.log.last().index.get() <= 1);
         self.log.append(&entries);
-        self.outbox.write_log(self.now, LogWrite::Append(entries), effects);
         if self.log.configured_at() != configured_at || was_initial {
-            self.update_quorum();
+            self.adopt_configurations(&mut entries);
         }
+        self.outbox.write_log(self.now, LogWrite::Append(entries), effects);
     }
 
     /// Removes all existing entries from the first index of `entries` on, then appends `entries` (§5.3).
-    pub(crate) fn replace(&mut self, entries: Entries, effects: &mut Effects) {
+    pub(crate) fn replace(&mut self, mut entries: Entries, effects: &mut Effects) {
         let first = entries.first_index().expect("a replacement is never empty");
         assert!(first > self.commit, "entry {first} is committed (through {})", self.commit);
         self.log.truncate_after(first.prev());
         self.log.append(&entries);
+        self.adopt_configurations(&mut entries);
         self.outbox.write_log(self.now, LogWrite::Replace(entries), effects);
+    }
+
+    /// Handles the configurations among the entries that were just appended, before those are stored.
+    #[cold]
+    fn adopt_configurations(&mut self, entries: &mut Entries) {
+        if let Some((kept, first)) = crate::own_addresses::keep(&self.log, entries).zip(entries.first_index()) {
+            self.log.truncate_after(first.prev());
+            self.log.append(&kept);
+            *entries = kept;
+        }
         self.update_quorum();
     }
 

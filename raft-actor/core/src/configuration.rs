@@ -16,6 +16,9 @@ pub(crate) const FOUNDING_KEYS: RangeInclusive<NodeId> =
 const FIRST_VOTERS_KEY: NodeId = NodeId::new(FOUNDING_KEYS.end().get() - 1);
 const WAS_DROPPED_KEY: NodeId = *FOUNDING_KEYS.end();
 
+/// This key of `directories` marks a configuration that only records disks. The next change of the membership drops it.
+const ONLY_RECORDS_KEY: NodeId = NodeId::new(FOUNDING_KEYS.end().get() + 1);
+
 /// What lets a named founding recognize those of its logs that lack the name.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
 pub(crate) struct FoundingNotes {
@@ -93,6 +96,16 @@ impl Configuration {
 
     pub(crate) fn name_founding(&mut self, name: impl IntoIterator<Item = DirectoryId>) {
         self.directories.extend((FOUNDING_KEYS.start().get()..FIRST_VOTERS_KEY.get()).map(NodeId::new).zip(name));
+    }
+
+    /// Returns whether this configuration has the members and the addresses of the one before.
+    pub(crate) fn only_records(&self) -> bool {
+        self.directories.contains_key(&ONLY_RECORDS_KEY)
+    }
+
+    pub(crate) fn marked_as_record(mut self) -> Self {
+        self.directories.insert(ONLY_RECORDS_KEY, DirectoryId(1));
+        self
     }
 
     pub(crate) fn founding_notes(&self) -> FoundingNotes {

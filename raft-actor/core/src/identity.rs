@@ -30,7 +30,7 @@
 //! - A disk campaigns at most once in a term, even if it destroys its member and rejoins (`rejoin`). So disk and term
 //!   determine the founding, however late or often an introduction or a request arrives.
 //! - The sender of a reply has compared the foundings for the request. A PreVote needs no comparison: it changes nothing.
-//! - A member without entries serves any leader. The first entries that it stores give it their founding.
+//! - A member without entries gets the founding of the first entries that it stores.
 //!
 //! A build that sends no introductions cannot be checked. Its host names its founder's disk
 //! ([`LocalChange::DiskBound`](crate::LocalChange::DiskBound)), and its founding is taken on trust.
@@ -89,6 +89,11 @@ struct KnownPeer {
 impl KnownPeer {
     fn runs_earlier_build(&self) -> bool {
         self.earlier_build.is_some() && self.earlier_build == self.disk
+    }
+
+    /// The present disk can now say for itself whether it is the founder.
+    fn end_earlier_build(&mut self) {
+        (self.earlier_build, self.founder) = (None, self.founder.filter(|bound| self.disk != Some(*bound)));
     }
 
     fn forget_introduction(&mut self) {
@@ -192,6 +197,9 @@ impl Identities {
         }
         match self.peer(id) {
             Some(peer) if peer.founding == FoundingMatch::Other => Err(SenderObjection::OtherFounding),
+            _ if self.origin == LogOrigin::Blank && campaigned_in.is_some() && !self.may_join(id) => {
+                Err(SenderObjection::NeedsIntroduction)
+            }
             Some(peer) if peer.founding == FoundingMatch::Same && peer.campaigned_in == campaigned_in => Ok(()),
             Some(peer) if peer.runs_earlier_build() => Ok(()),
             _ if campaigned_in.is_none() || self.origin == LogOrigin::Blank => Ok(()),
@@ -308,7 +316,7 @@ impl Identities {
             peer.earlier_build = peer.disk;
             peer.forget_introduction();
         } else if peer.runs_earlier_build() {
-            peer.earlier_build = None;
+            peer.end_earlier_build();
         }
     }
 
@@ -342,13 +350,16 @@ impl Identities {
         }
         let mut next = latest.clone();
         self.record(&mut next);
+        // The host only assumes which disk of an earlier build is the founder. The disk itself says so after its upgrade.
+        let is_assumed = |id| self.peer(id).is_some_and(|peer| peer.earlier_build.is_some());
+        next.directories.retain(|id, _| latest.directories.contains_key(id) || !is_assumed(*id));
         if let LogOrigin::Named(name, notes) = &self.origin
             && next.founding().next().is_none()
         {
             next.name_founding(name.iter().copied());
             next.add_founding_notes(*notes);
         }
-        (next != *latest).then_some(next)
+        (next != *latest).then(|| next.marked_as_record())
     }
 }
 

@@ -124,6 +124,7 @@ mod message;
 mod message_summary;
 pub mod notation;
 mod outbox;
+mod own_addresses;
 #[doc(hidden)]
 pub mod prefetch;
 mod progress;

@@ -68,7 +68,7 @@ impl GroupProblem {
                 status.last_applied.get().saturating_sub(status.snapshot_index.get()) > 500_000
                     && !status.snapshot_postponed
             }
-            Self::NotMember => status.was_removed || status.voters.is_empty(),
+            Self::NotMember => status.was_removed || (status.voters.is_empty() && status.awaited_founders.is_empty()),
         }
     }
 }

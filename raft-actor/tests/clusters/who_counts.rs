@@ -338,3 +338,81 @@ fn founder_that_rejoins_does_not_block_the_first_election() {
         group[0].write(1).await.expect("all run, and a majority has the first entry");
     });
 }
+
+/// Like `replay_on_new_disk`, but the leader adds the disk by itself, which records it before it has a vote.
+#[test]
+fn new_disk_is_no_founder_while_it_is_added_automatically() {
+    in_virtual_time(async {
+        let mut hosts = Hosts::start(3).await;
+        let small = raft_actor::Settings { append_batch_bytes_max: 64, ..raft_actor::Settings::default() };
+        let first = hosts.create(1, 7, members(1..=3).settings(small).add_nodes(true)).await;
+        let second = hosts.create(2, 7, members(1..=3)).await;
+        first.transfer_leadership(NodeId::new(1)).await.expect("two run");
+        for _ in 0..200 {
+            first.write(1).await.expect("two run");
+        }
+        hosts.network.isolate(2);
+        let _late = hosts.create(3, 7, members(1..=3)).await;
+        assert_eq!(first.write(1000).await.expect("hosts 1 and 3 run"), 1200);
+        first.change_membership(voters(&[1])).await.expect("hosts 1 and 3 run");
+
+        hosts.all[2].shutdown().await;
+        let cuts = Arc::new(CutsDuringReplay(hosts.network.clone(), OnceLock::new()));
+        let host = host_on_this_thread(&hosts.network, 3, 3).join().observer(cuts.clone());
+        hosts.all[2] = host.start_host().await.expect("starts");
+        let _new = hosts.create(3, 7, members(1..=3)).await;
+        sleep(Duration::from_secs(60)).await;
+        assert!(cuts.1.get().is_some(), "setup");
+        hosts.network.heal(2, 3);
+        hosts.network.heal(3, 2);
+        assert_ne!(second.read(()).await.ok(), Some(200), "an acknowledged write is missing");
+    });
+}
+
+#[test]
+fn leftover_leader_does_not_capture_a_blank_founder() {
+    in_virtual_time(async {
+        let mut hosts = Hosts::start(3).await;
+        let old = hosts.create(1, 7, founders([1])).await;
+        let learner = hosts.create(3, 7, GroupOptions::default().join()).await;
+        old.change_membership(voters(&[1]).learners([3]).address(3, "local:3")).await.expect("both run");
+        learner.write(100).await.expect("both run");
+        hosts.replace_disk(3).await;
+        let third = hosts.create(3, 7, founders([2, 3])).await;
+        old.write(1).await.expect("it leads");
+        sleep(Duration::from_secs(10)).await;
+        let second = hosts.create(2, 7, founders([2, 3])).await;
+        assert_eq!((third.read(()).await.ok(), second.read(()).await.ok()), (Some(0), Some(0)));
+    });
+}
+
+#[test]
+fn heartbeat_of_an_earlier_group_does_not_block_a_founding_for_ever() {
+    in_virtual_time(async {
+        let hosts = Hosts::start(5).await;
+        let old = hosts.create_on([1, 2], 7, members(1..=3)).await;
+        old[0].write(100).await.expect("two run");
+        let first = hosts.create(3, 7, founders(3..=5)).await;
+        sleep(Duration::from_secs(3)).await;
+        for host in &hosts.all[..2] {
+            host.destroy_group(7).await.expect("is destroyed");
+        }
+        let _others = hosts.create_on([4, 5], 7, founders(3..=5)).await;
+        first.write(1).await.expect("all founders run, and none has had the group");
+    });
+}
+
+#[test]
+fn founders_keep_their_own_addresses_of_each_other() {
+    in_virtual_time(async {
+        let (hosts, mut group) = (Hosts::start(3).await, Vec::new());
+        let tunnels = |from| [1, 2, 3].map(|to| (NodeId::new(to), format!("tunnel from {from} to {to}")));
+        for id in 1..=3 {
+            group.push(hosts.create(id, 7, GroupOptions::default().members(tunnels(id))).await);
+        }
+        for (id, member) in (1..).zip(&group) {
+            member.read(()).await.expect("all run");
+            assert_eq!(member.status().addresses, tunnels(id).into());
+        }
+    });
+}

@@ -34,6 +34,29 @@ impl Identities {
         self.founds.as_deref().filter(|_| self.origin == LogOrigin::Blank && term == Term::ZERO)
     }
 
+    /// Returns whether this blank member may follow `leader`. One that is ready to found the group does not follow a leftover of
+    /// an earlier group with other founders, unless one of its own founders has such a group.
+    #[cold]
+    pub(super) fn may_join(&self, leader: NodeId) -> bool {
+        let Some(first) = self.founds.as_deref() else { return true };
+        let began_alike = |theirs: &super::Introduction| match theirs.origin {
+            LogOrigin::Named(_, notes) => notes.first_voters == Some(hash_of(first.voters.iter().map(|id| id.get()))),
+            LogOrigin::Unnamed => true,
+            LogOrigin::Blank | LogOrigin::Initial => false,
+        };
+        first.voters.contains(&leader)
+            || self.is_founded(first)
+            || self
+                .peer(leader)
+                .is_some_and(|peer| peer.runs_earlier_build() || peer.introduction.as_deref().is_some_and(began_alike))
+    }
+
+    /// Returns whether one of the voters of `first` has shown that it has the group, and that its founding is over.
+    fn is_founded(&self, first: &Configuration) -> bool {
+        let mut introductions = first.voters.iter().filter_map(|id| self.peer(*id)?.introduction.as_ref());
+        introductions.any(|theirs| theirs.origin.has_founding() && theirs.first_entry.is_none())
+    }
+
     /// Returns the first entry that this member should write now, if any (step 2).
     pub(crate) fn first_entry(&self, term: Term) -> Option<Configuration> {
         if !self.uses_introductions || self.origin != LogOrigin::Blank || term != Term::ZERO {
@@ -66,7 +89,7 @@ impl Identities {
     /// Returns the nodes whose answers this member needs before it may campaign for the first time.
     pub(crate) fn awaited_founders(&self, log: &Log, term: Term) -> Vec<NodeId> {
         let latest = log.configuration();
-        if let Some(first) = self.proposed_founding(term) {
+        if let Some(first) = self.proposed_founding(term).filter(|first| !self.is_founded(first)) {
             let unready = self.voters_without(first, |peer| is_ready_to_found(peer, first));
             if unready.is_empty() {
                 self.voters_without(first, |peer| first.voters.first() != Some(&peer.id))
@@ -127,7 +150,7 @@ impl Identities {
             let disks: Vec<DirectoryId> = electors.iter().filter_map(|id| next.directories.get(id).copied()).collect();
             name_first_configuration(&mut next, disks);
         }
-        Some(next)
+        Some(next.marked_as_record())
     }
 }
 

@@ -70,7 +70,7 @@ impl LogOrigin {
         }
     }
 
-    fn has_founding(&self) -> bool {
+    pub(super) fn has_founding(&self) -> bool {
         matches!(self, Self::Unnamed | Self::Named(..))
     }
 }
@@ -154,7 +154,7 @@ impl Identities {
             voters: recorded_voters(self.proposed_founding(term).unwrap_or(configuration)),
             // The other host may know an earlier disk of this node, and says so when it is met.
             is_founder: may_vote && !self.has_joined && self.present_disk(to).is_some(),
-            receiver_disk: self.disk_of_voter(to, configuration),
+            receiver_disk: self.disk_of_voter(to, configuration).filter(|_| configuration.is_voter(to)),
             campaigned_in: has_campaigned.then_some(term),
             vote: self.vote,
             first_entry: self.awaits_first_election(log, term).then(|| configuration.clone()),
@@ -178,8 +178,8 @@ impl Identities {
     pub(crate) fn keep_introduction(&mut self, from: NodeId, introduction: Introduction) {
         let peer = self.peer_mut(from);
         if peer.runs_earlier_build() {
-            // The transport could not say which build the peer runs, so the host has bound a disk that can speak for itself.
-            (peer.earlier_build, peer.founder) = (None, peer.founder.filter(|bound| peer.disk != Some(*bound)));
+            // The transport could not say which build the peer runs.
+            peer.end_earlier_build();
         }
         peer.campaigned_in = introduction.campaigned_in;
         peer.introduction = Some(Box::new(introduction));

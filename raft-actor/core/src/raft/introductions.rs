@@ -46,6 +46,12 @@ impl Raft {
         matches!(message, Message::RequestVoteReply(vote) if vote.granted && self.common.identities.must_confirm_vote(vote.term))
     }
 
+    /// Returns whether this message of this member begins a campaign, so that its introduction should go ahead.
+    #[inline]
+    pub fn must_introduce_candidate(&self, message: &Message) -> bool {
+        matches!(message, Message::RequestVote(_)) && self.is_introduction_needed()
+    }
+
     fn has_campaigned(&self) -> bool {
         self.vote() == Some(self.id()) && self.common.outbox.is_hard_state_durable()
     }

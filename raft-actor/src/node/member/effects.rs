@@ -1,6 +1,6 @@
 //! Passes each effect of the core to the actor or the part that it is meant for.
 
-use raft_actor_core::{Effect, Input, LogIndex, Message, ProposalOutcome};
+use raft_actor_core::{Effect, Input, LogIndex, ProposalOutcome};
 
 use super::Member;
 use crate::envelope::Body;
@@ -29,7 +29,7 @@ impl Member {
                 }
             }
             Effect::Send { to, message } => {
-                if matches!(message, Message::RequestVote(_)) {
+                if cx.raft.must_introduce_candidate(&message) {
                     self.parts.introductions().offer(cx);
                 } else if cx.raft.must_confirm_vote(&message) {
                     self.parts.introductions().answer(cx, to);
