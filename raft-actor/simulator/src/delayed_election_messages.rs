@@ -5,7 +5,7 @@
 
 use raft_actor::NodeId;
 use raft_actor::StateMachine;
-use raft_actor::consensus::{Message, Term};
+use raft_actor::consensus::{DirectoryId, Message, Term};
 use raft_actor::envelope::{Body, Envelope};
 
 use super::event_loop::{DeliveryFault, Event, Sim};
@@ -22,6 +22,7 @@ pub(super) struct HeldMessages {
 struct HeldMessage {
     envelope: Box<Envelope>,
     number: u64,
+    disk: DirectoryId,
     until: HeldMessageTrigger,
 }
 
@@ -54,7 +55,12 @@ impl HeldMessages {
 
 impl<S: StateMachine> Sim<S> {
     /// Holds back a message, at random. Returns the message if it is to travel as usual.
-    pub(super) fn maybe_hold_message(&mut self, envelope: Box<Envelope>, number: u64) -> Option<Box<Envelope>> {
+    pub(super) fn maybe_hold_message(
+        &mut self,
+        envelope: Box<Envelope>,
+        number: u64,
+        disk: DirectoryId,
+    ) -> Option<Box<Envelope>> {
         let until = match &envelope.body {
             Body::Raft(message @ (Message::RequestVoteReply(_) | Message::TimeoutNow(_))) => {
                 HeldMessageTrigger::Campaigns(message.term())
@@ -65,18 +71,18 @@ impl<S: StateMachine> Sim<S> {
         if !self.chance.happens(self.noise.holding) || self.held.messages.len() == HELD_MAX {
             return Some(envelope);
         }
-        self.held.messages.push(HeldMessage { envelope, number, until });
+        self.held.messages.push(HeldMessage { envelope, number, disk, until });
         None
     }
 
     /// Delivers the held-back messages that waited for their receiver to send a message like `sent`.
     pub(super) fn release_held(&mut self, sent: &Envelope) {
         let Body::Raft(message) = &sent.body else { return };
-        for HeldMessage { envelope, number, until: _ } in self.held.take(sent.from, message) {
+        for HeldMessage { envelope, number, disk, until: _ } in self.held.take(sent.from, message) {
             let (delay, _) = self.link_delay((envelope.from, envelope.to), false);
             self.schedule_in(
                 delay,
-                Event::Deliver { envelope, number, why: DeliveryFault { is_late: true, is_again: false } },
+                Event::Deliver { envelope, number, disk, why: DeliveryFault { is_late: true, is_again: false } },
             );
         }
     }
@@ -86,5 +92,17 @@ impl<S: StateMachine> Sim<S> {
         for held in std::mem::take(&mut self.held).messages {
             self.checks.on_drop(&held.envelope);
         }
+    }
+}
+
+pub(super) fn is_about_an_election(envelope: &Envelope) -> bool {
+    let Body::Raft(message) = &envelope.body else { return false };
+    match message {
+        Message::PreVote(_)
+        | Message::PreVoteReply(_)
+        | Message::RequestVote(_)
+        | Message::RequestVoteReply(_)
+        | Message::TimeoutNow(_) => true,
+        Message::AppendEntries(_) | Message::AppendEntriesReply(_) | Message::InstallSnapshot(_) => false,
     }
 }

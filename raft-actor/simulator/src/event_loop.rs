@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use raft_actor::consensus::{Message, NodeId};
+use raft_actor::consensus::{DirectoryId, NodeId};
 use raft_actor::envelope::{Body, Envelope};
 use raft_actor::log_storage::sim_disk::SimDisk;
 use raft_actor::transport::{FlowControlCredit, Hello, Refusal};
@@ -21,7 +21,7 @@ use super::client_behaviour::RetryStorm;
 use super::client_sessions::Sessions;
 use super::clients::Clients;
 use super::clock_faults::ClockErrorBound;
-use super::delayed_election_messages::HeldMessages;
+use super::delayed_election_messages::{HeldMessages, is_about_an_election};
 use super::event_listener::Listener;
 use super::event_queue::EventQueue;
 use super::fault_injection::FaultUndo;
@@ -218,8 +218,8 @@ pub(super) struct DeliveryFault {
 
 /// An event that can be scheduled.
 pub(super) enum Event {
-    /// A message arrives.
-    Deliver { envelope: Box<Envelope>, number: u64, why: DeliveryFault },
+    /// A message arrives. `disk` is the one with which its node has sent it.
+    Deliver { envelope: Box<Envelope>, number: u64, disk: DirectoryId, why: DeliveryFault },
     /// A node introduces itself to a peer. `run` says which start of the node this is.
     Hello { link: Link, run: u64 },
     /// The peer's answer to the introduction arrives.
@@ -396,7 +396,7 @@ impl<S: StateMachine> Sim<S> {
 
     fn handle_event(&mut self, event: Event) {
         match event {
-            Event::Deliver { envelope, number, why } => self.deliver(*envelope, number, why),
+            Event::Deliver { envelope, number, disk, why } => self.deliver(*envelope, number, disk, why),
             Event::Hello { link, run } => self.deliver_hello(link, run),
             Event::Admitted { link, run, verdict } => self.on_handshake_reply(link, run, verdict),
             Event::Alarm { node } => {
@@ -539,6 +539,7 @@ impl<S: StateMachine> Sim<S> {
         self.sent += 1;
         let queued = self.occupy_link(&envelope, is_urgent);
         let (number, link) = (self.sent, (envelope.from, envelope.to));
+        let disk = self.network.last_disk(link.0);
         if self.chance.happens(self.noise.loss) {
             self.tally.count(FaultKind::Loss);
             self.checks.on_drop(&envelope);
@@ -547,14 +548,14 @@ impl<S: StateMachine> Sim<S> {
         if self.chance.happens(self.noise.repetition) {
             let (delay, is_late) = self.link_delay(link, is_about_an_election(&envelope));
             let why = DeliveryFault { is_late, is_again: true };
-            self.schedule_in(queued + delay, Event::Deliver { envelope: envelope.clone(), number, why });
+            self.schedule_in(queued + delay, Event::Deliver { envelope: envelope.clone(), number, disk, why });
         }
         self.release_held(&envelope);
-        let Some(envelope) = self.maybe_hold_message(envelope, number) else { return };
+        let Some(envelope) = self.maybe_hold_message(envelope, number, disk) else { return };
         let (delay, is_late) = self.link_delay(link, is_about_an_election(&envelope));
         self.schedule_in(
             queued + delay,
-            Event::Deliver { envelope, number, why: DeliveryFault { is_late, is_again: false } },
+            Event::Deliver { envelope, number, disk, why: DeliveryFault { is_late, is_again: false } },
         );
     }
 
@@ -568,7 +569,7 @@ impl<S: StateMachine> Sim<S> {
         (self.chance.between(self.noise.delay_us.clone()), false)
     }
 
-    fn deliver(&mut self, envelope: Envelope, number: u64, why: DeliveryFault) {
+    fn deliver(&mut self, envelope: Envelope, number: u64, disk: DirectoryId, why: DeliveryFault) {
         let link = (envelope.from, envelope.to);
         let Some(station) = self.network.listening_host(link.1) else { return };
         self.checks.on_arrival(&envelope);
@@ -578,23 +579,11 @@ impl<S: StateMachine> Sim<S> {
         if self.network.arrives_out_of_order(number, link) {
             self.tally.count(FaultKind::Reordering);
         }
-        station.inbound.deliver(envelope, FlowControlCredit::none());
+        station.inbound.deliver(envelope, FlowControlCredit::none().sent_from(disk));
     }
 }
 
 /// Returns the index of a node in the simulation's list of servers.
 pub(super) fn node_index(id: NodeId) -> usize {
     usize::try_from(id.get()).expect("there are few nodes") - 1
-}
-
-fn is_about_an_election(envelope: &Envelope) -> bool {
-    let Body::Raft(message) = &envelope.body else { return false };
-    match message {
-        Message::PreVote(_)
-        | Message::PreVoteReply(_)
-        | Message::RequestVote(_)
-        | Message::RequestVoteReply(_)
-        | Message::TimeoutNow(_) => true,
-        Message::AppendEntries(_) | Message::AppendEntriesReply(_) | Message::InstallSnapshot(_) => false,
-    }
 }

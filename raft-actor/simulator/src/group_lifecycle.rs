@@ -237,6 +237,7 @@ impl<S: StateMachine> Sim<S> {
     /// founder that has not met the lost disk since then cannot tell it from a new group on a replaced host.
     fn group_options(&self, node: NodeId) -> GroupOptions {
         let Group { founders, first_disks, .. } = self.group();
+        #[allow(deprecated, reason = "released programs create their groups in this way")]
         let options = GroupOptions::default()
             .members(founders.iter().map(|id| (*id, format!("sim:{id}"))))
             .session_lifetime(self.setup.session_lifetime)

@@ -9,10 +9,11 @@
 //! | how events are processed | `event_loop`, with the queue in `event_queue` |
 //! | what a script can do | `script_requests`, `message_interception`, `scripted_faults`, `server_lifecycle`, `group_lifecycle`, `membership_changes` |
 //! | what scripts can measure | `script_measurements` |
-//! | what a server consists of | `server_process`, `observed_machine`, `disk_readers`, `virtual_time`, `network`, `bandwidth`, `handshakes` |
+//! | what a server consists of | `server_process`, `task_set`, `observed_machine`, `disk_readers`, `virtual_time`, `network`, `bandwidth`, `handshakes` |
 //! | what clients do | `clients`, `client_behaviour`, `client_sessions`, `workload` |
 //! | how clients without a node are tested | `remote_clients` |
 //! | how hosts run that create their groups themselves, as those of entities do | `programs` |
+//! | how two processes with one node id, and two groups with one id, are tested | `disk_changes` |
 //! | what runs beside each node: waiting reads, workers of outboxes, consumers of feeds | `applications` |
 //! | which faults there are, and how they are carried out | `faults`, `fault_injection`, `bit_rot`, `delayed_election_messages`, `clock_faults`, `small_disks` |
 //! | how an operator grows a cluster, replaces disks and restores backups | `lifecycle` |
@@ -24,6 +25,8 @@
 #![cfg_attr(docsrs, feature(doc_cfg))]
 
 pub mod checker;
+#[doc(hidden)]
+pub mod disk_changes;
 pub mod durable;
 pub mod history;
 pub mod linearizable;
@@ -75,6 +78,7 @@ mod server_lifecycle;
 mod server_process;
 mod small_disks;
 mod stable_hash;
+mod task_set;
 mod virtual_time;
 mod voter_replacement_check;
 mod workload;

@@ -13,7 +13,7 @@ use raft_actor::{DesiredMembership, LeaseReadSettings, LeaseReadsChange, StateMa
 use super::checker::Violation;
 use super::event_loop::Sim;
 use super::faults::FaultKind;
-use super::server_process::WakeFlag;
+use super::task_set::WakeFlag;
 
 /// Minimum number of voters in each membership, so that a majority remains if one voter loses its disk.
 const VOTERS_MIN: usize = 3;

@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use raft_actor::NodeId;
 use raft_actor::envelope::Envelope;
-use raft_actor::transport::{Hello, Inbound, Outbound, Refusal, Transport};
+use raft_actor::transport::{DirectoryId, Hello, Inbound, Outbound, Refusal, Transport};
 
 use super::invariant_checks::ClusterChecks;
 
@@ -25,6 +25,8 @@ pub(super) struct Network {
 #[derive(Default)]
 struct NetworkState {
     hosts: BTreeMap<NodeId, ListeningHost>,
+    /// The data directory with which each node has last started.
+    disks: BTreeMap<NodeId, DirectoryId>,
     /// Links on which the receiver has accepted the sender, and the sender knows it.
     connected: BTreeSet<Link>,
     /// Links on which the sender tries to connect, or was refused. A refused link stays in this set until one of its
@@ -84,6 +86,11 @@ impl Network {
 
     pub(super) fn listening_host(&self, node: NodeId) -> Option<ListeningHost> {
         self.lock_state().hosts.get(&node).cloned()
+    }
+
+    /// Returns the data directory with which a node has last started.
+    pub(super) fn last_disk(&self, node: NodeId) -> DirectoryId {
+        self.lock_state().disks[&node]
     }
 
     /// Returns the hosts whose addresses a node has.
@@ -224,6 +231,7 @@ pub(super) struct SimTransport {
 impl Transport for SimTransport {
     fn start(self: Box<Self>, hello: Hello, inbound: Arc<dyn Inbound>) -> io::Result<Rc<dyn Outbound>> {
         let Self { network, node, run, piece_bytes_max: _ } = *self;
+        network.lock_state().disks.insert(node, hello.directory);
         network.lock_state().hosts.insert(node, ListeningHost { hello, inbound: Arc::clone(&inbound), run });
         Ok(Rc::new(SimOutbound { network, node, run, inbound }))
     }

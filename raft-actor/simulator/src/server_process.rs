@@ -2,25 +2,20 @@
 
 use std::cell::{OnceCell, RefCell};
 use std::collections::{BTreeMap, VecDeque};
-use std::pin::Pin;
 use std::rc::Rc;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::task::{Context, Wake, Waker};
 
 use raft_actor::consensus::GroupId;
 use raft_actor::events::Events;
 use raft_actor::log_storage::disk::Disk;
 use raft_actor::{GroupError, GroupOptions, HostBuilder, RaftHandle, RaftHost, StartError, StateMachine, StopReason};
 use tokio::sync::mpsc::{Sender, channel};
-use tokio::task::{AbortHandle, LocalSet, spawn_local};
+use tokio::task::{AbortHandle, spawn_local};
 
 use super::disk_readers::GROUP;
 use super::observed_machine::ObservedMachine;
+use super::task_set::{LivelockError, TaskSet};
 
-/// Maximum number of times that the tasks of a process are polled at one moment. If they need more, they are in an
-/// endless loop.
-const TURNS_MAX: u32 = 100_000;
 /// Maximum number of orders from the simulation, such as to run or destroy a group, that can wait for a process.
 const ORDERS_MAX: usize = 256;
 
@@ -65,7 +60,7 @@ type ReportQueue<S> = Rc<RefCell<VecDeque<ProcessReport<S>>>>;
 
 /// A simulated process. Dropping it is a crash: everything that runs in it ends at once.
 ///
-/// The tasks of the process run in their own `LocalSet`. Not polling that set pauses the process, like SIGSTOP.
+/// The tasks of the process run in their own set. Not polling that set pauses the process, like SIGSTOP.
 pub(super) struct Process<S: StateMachine> {
     // The handles are dropped first, because dropping one may still send a message to the tasks.
     pub(super) handles: BTreeMap<GroupId, Handle<S>>,
@@ -79,33 +74,15 @@ pub(super) struct Process<S: StateMachine> {
     reports: ReportQueue<S>,
     /// The tasks of the applications of each group.
     applications: Vec<(GroupId, AbortHandle)>,
-    tasks: LocalSet,
-    flag: Arc<WakeFlag>,
-    waker: Waker,
+    tasks: TaskSet,
 }
-
-/// Whether one of the futures that have this waker can continue.
-pub(super) struct WakeFlag(pub(super) AtomicBool);
-
-impl Wake for WakeFlag {
-    fn wake(self: Arc<Self>) {
-        self.0.store(true, Ordering::Relaxed);
-    }
-
-    fn wake_by_ref(self: &Arc<Self>) {
-        self.0.store(true, Ordering::Relaxed);
-    }
-}
-
-/// The error of a process whose tasks never finish their work.
-pub(super) struct LivelockError;
 
 impl<S: StateMachine> Process<S> {
     /// Creates a process that will start a host with one group.
     pub(super) fn new(builder: HostBuilder, disk: Arc<dyn Disk>, machine: ObservedMachine<S>) -> Self {
         let process = Self::without_tasks(disk, None);
         let reports = Rc::clone(&process.reports);
-        process.tasks.spawn_local(async move {
+        process.tasks.spawn(async move {
             let handle = match builder.start(machine).await {
                 Ok(handle) => handle,
                 Err(error) => return reports.borrow_mut().push_back(ProcessReport::Fails(error)),
@@ -123,7 +100,7 @@ impl<S: StateMachine> Process<S> {
         let (commands, mut told) = channel(ORDERS_MAX);
         let process = Self::without_tasks(disk, Some(commands));
         let reports = Rc::clone(&process.reports);
-        process.tasks.spawn_local(async move {
+        process.tasks.spawn(async move {
             let host = match builder.start_host().await {
                 Ok(host) => host,
                 Err(error) => return reports.borrow_mut().push_back(ProcessReport::Fails(error)),
@@ -148,7 +125,7 @@ impl<S: StateMachine> Process<S> {
     ) -> Self {
         let process = Self::without_tasks(disk, None);
         let (reports, started) = (Rc::clone(&process.reports), Rc::clone(&process.host));
-        process.tasks.spawn_local(async move {
+        process.tasks.spawn(async move {
             let host = match start.await {
                 Ok(host) => started.get_or_init(|| host),
                 Err(error) => return reports.borrow_mut().push_back(ProcessReport::Fails(error)),
@@ -170,13 +147,10 @@ impl<S: StateMachine> Process<S> {
     }
 
     pub(super) fn spawn(&self, task: impl Future<Output = ()> + 'static) {
-        self.tasks.spawn_local(task);
-        self.waker.wake_by_ref();
+        self.tasks.spawn(task);
     }
 
     fn without_tasks(disk: Arc<dyn Disk>, commands: Option<Sender<HostCommand<S>>>) -> Self {
-        let flag = Arc::new(WakeFlag(AtomicBool::new(true)));
-        let waker = Waker::from(Arc::clone(&flag));
         let (handles, events, reports) = (BTreeMap::new(), BTreeMap::new(), ReportQueue::default());
         Self {
             handles,
@@ -186,15 +160,12 @@ impl<S: StateMachine> Process<S> {
             disk,
             reports,
             applications: Vec::new(),
-            tasks: LocalSet::new(),
-            flag,
-            waker,
+            tasks: TaskSet::new(),
         }
     }
 
     pub(super) fn spawn_application(&mut self, group: GroupId, task: impl Future<Output = ()> + 'static) {
-        self.applications.push((group, self.tasks.spawn_local(task).abort_handle()));
-        self.waker.wake_by_ref();
+        self.applications.push((group, self.tasks.spawn(task)));
     }
 
     /// Drops all handles of a group, which stops it.
@@ -214,20 +185,12 @@ impl<S: StateMachine> Process<S> {
 
     /// Returns whether a task can continue.
     pub(super) fn is_runnable(&self) -> bool {
-        self.flag.0.load(Ordering::Relaxed)
+        self.tasks.is_runnable()
     }
 
     /// Runs the tasks until none can continue.
     pub(super) fn run(&mut self) -> Result<(), LivelockError> {
-        let mut cx = Context::from_waker(&self.waker);
-        for _ in 0..TURNS_MAX {
-            if !self.flag.0.swap(false, Ordering::Relaxed) {
-                return Ok(());
-            }
-            // Ignore the result. The set of tasks never completes, because some actors wait for ever.
-            let _ = Pin::new(&mut self.tasks).poll(&mut cx);
-        }
-        Err(LivelockError)
+        self.tasks.run()
     }
 
     /// Returns whether a group is running, so that the process can be asked to shut down.

@@ -28,7 +28,7 @@ pub struct Options {
     pub seeds: Option<SeedRange>,
     /// How long faults occur in each run, in virtual time; the recovery comes after that
     #[arg(long, value_name = "SECONDS", default_value = "60", value_parser = parse_seconds)]
-    #[arg(default_value_if("entities", "true", "15"))]
+    #[arg(default_value_if("entities", "true", "15"), default_value_if("disks", "true", "8"))]
     pub virtual_seconds: Duration,
     /// The faults: all, none, or some of net, disk, crash, clock, membership, leadership, or single kinds (any other
     /// word lists them). With lost, more disks are lost than a majority can bear, and the only check is that no answer
@@ -56,6 +56,11 @@ pub struct Options {
     /// --virtual-seconds is 15 by default
     #[arg(long, conflicts_with_all = ["on_disk", "actors", "replace", "groups", "events"])]
     pub entities: bool,
+    /// Run several groups with few writes, while disks are replaced, old processes keep running, and group ids are used again.
+    /// The seed chooses the servers and the faults, and --virtual-seconds is 8 by default
+    #[arg(long, conflicts_with_all = ["on_disk", "actors", "entities", "replace", "groups", "nodes", "clients"])]
+    #[arg(conflicts_with_all = ["faults", "only_faults", "no_time", "events", "shrink"])]
+    pub disks: bool,
     /// Run only the main cluster. Otherwise, some seeds also run scripts with replaced members, returning hosts, slow parts or
     /// remote clients, which ignore --nodes and --virtual-seconds. It has no effect with --actors or --entities
     #[arg(long)]
@@ -110,6 +115,7 @@ Examples:
   raft-sim --seeds 0..100 --faults all,recovery
   raft-sim --seeds 0..100 --replace
   raft-sim --seeds 0..100 --entities
+  raft-sim --seeds 0..10000 --disks
   raft-sim --seed 42 --shrink
   raft-sim --seed 42 --trace
   raft-sim --seed 42 --events run.jsonl";
@@ -179,7 +185,7 @@ impl Options {
 
     /// Returns whether to look for a smaller run after a failure.
     pub fn shrinks(&self) -> bool {
-        self.shrink || (self.seeds.is_some() && !self.no_shrink)
+        self.shrink || (self.seeds.is_some() && !self.no_shrink && !self.disks)
     }
 
     /// Returns a number from the command line that no planned fault of the run has, if there is one.
@@ -191,7 +197,7 @@ impl Options {
 
     /// Returns the run of a seed. The command line overrides what the seed would determine.
     pub fn run(&self, seed: u64) -> RunConfig {
-        let drawn = if self.entities { RunConfig::of_entities(seed) } else { RunConfig::of(seed) };
+        let drawn = RunConfig::of_mix(seed, self.entities, self.disks);
         RunConfig {
             seed,
             on_disk: self.on_disk,
@@ -205,6 +211,7 @@ impl Options {
             replaces: self.replace,
             actors: self.actors,
             entities: self.entities,
+            disks: self.disks,
             no_scripts: self.no_scripts,
             only_faults: self.only_faults.clone().map(|FaultNumbers(numbers)| numbers),
         }

@@ -33,6 +33,8 @@ pub struct RunConfig {
     pub actors: bool,
     /// Whether the servers are hosts of entities.
     pub entities: bool,
+    /// Whether this is a short run with many changes of disks. Only the seed and the duration apply to it.
+    pub disks: bool,
     /// Whether to leave out the scripted clusters that follow the main one for some seeds.
     pub no_scripts: bool,
     /// If set, only the planned faults with these numbers occur.
@@ -124,6 +126,7 @@ impl RunConfig {
             replaces: false,
             actors: false,
             entities: false,
+            disks: false,
             no_scripts: false,
             only_faults: None,
         }
@@ -142,6 +145,20 @@ impl RunConfig {
             lasting: Duration::from_secs(15),
             faults,
             ..drawn
+        }
+    }
+
+    /// Returns the run of a seed with many changes of disks.
+    pub fn of_disks(seed: u64) -> Self {
+        let faults = Faults::of([FaultKind::WipedDisk]);
+        Self { disks: true, groups: 4, lasting: Duration::from_secs(8), faults, ..Self::of(seed) }
+    }
+
+    pub(super) fn of_mix(seed: u64, entities: bool, disks: bool) -> Self {
+        match (entities, disks) {
+            (true, _) => Self::of_entities(seed),
+            (false, true) => Self::of_disks(seed),
+            (false, false) => Self::of(seed),
         }
     }
 
@@ -211,14 +228,16 @@ impl fmt::Display for RunConfig {
             replaces,
             actors,
             entities,
+            disks,
             no_scripts,
             only_faults,
         } = self;
-        let drawn = if *entities { Self::of_entities(*seed) } else { Self::of(*seed) };
+        let drawn = Self::of_mix(*seed, *entities, *disks);
         write!(f, "raft-sim --seed {seed}{}", if *on_disk { " --on-disk" } else { "" })?;
         write!(f, "{}", if *replaces { " --replace" } else { "" })?;
         write!(f, "{}", if *actors { " --actors" } else { "" })?;
         write!(f, "{}", if *entities { " --entities" } else { "" })?;
+        write!(f, "{}", if *disks { " --disks" } else { "" })?;
         write!(f, "{}", if *no_scripts { " --no-scripts" } else { "" })?;
         if *lasting != drawn.lasting {
             write!(f, " --virtual-seconds {}", lasting.as_secs_f64())?;

@@ -81,6 +81,9 @@ pub fn attempt_recorded<S: Machine>(run: &RunConfig, traced: bool, recording: Op
         if run.entities {
             return super::entities::run(run, traced);
         }
+        if run.disks {
+            return raft_simulator::disk_changes::run(run.seed, run.lasting, traced);
+        }
         if run.actors {
             let cluster = run.configure(replicated_actor::cluster(run.nodes));
             let mut report =

@@ -196,6 +196,14 @@ situations! {
     feed_position_kept,
     /// A group returned to a server that had destroyed it.
     destroyed_group_rejoined,
+    /// A new group got the id of a destroyed one.
+    group_id_reused,
+    /// A member got a message from another group with the same id.
+    message_of_another_founding,
+    /// A host admitted a process whose node had got another disk.
+    replaced_process_admitted,
+    /// A message arrived while the two connections from its node came from different disks.
+    lanes_from_different_disks,
     /// A host was added to a cluster of entities.
     entity_host_added,
     /// A host of entities was drained and removed.

@@ -25,7 +25,7 @@ use crate::checker::{Verdict, Violation};
 use crate::cluster::{Failure, Report, SimCluster};
 use crate::event_loop::Sim;
 use crate::seeded_rng::SimRng;
-use crate::server_process::WakeFlag;
+use crate::task_set::WakeFlag;
 use crate::virtual_time::{NodeClock, WorkDurationRange};
 
 /// Number of servers that stay switched off until they become members.

@@ -1,0 +1,242 @@
+//! The operator, which decides where each tenant's group should run, and the programs, which follow it.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Write;
+use std::rc::Rc;
+use std::time::Duration;
+
+use raft_actor::consensus::Configuration;
+use raft_actor::{DesiredMembership, GroupError, GroupId, GroupOptions, NodeId, RaftHandle, RaftHost};
+
+use super::checks::Member;
+use super::clients::Journal;
+use super::{ServerId, TenantId, World};
+
+/// One use of a group id.
+#[derive(Debug)]
+pub(super) struct Tenant {
+    pub(super) group: GroupId,
+    pub(super) founders: BTreeMap<NodeId, String>,
+    /// The voters that the group should have.
+    pub(super) wanted: BTreeSet<NodeId>,
+    /// Whether the founders make the same call at each start, also with a new disk. Otherwise new disks join.
+    pub(super) is_created_at_each_start: bool,
+    /// Whether the leaders add hosts and new disks without the operator.
+    pub(super) adds_nodes: bool,
+    pub(super) is_deleted: bool,
+    /// The servers that keep their members after the deletion, until the faults end.
+    pub(super) overlooked: BTreeSet<ServerId>,
+    /// The servers that have been told to destroy a member with this group id.
+    pub(super) destroyed_on: BTreeSet<ServerId>,
+}
+
+/// What a program does with one of its groups.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Action {
+    Open,
+    OpenOrCreate,
+    Found,
+    Join,
+    Rejoin,
+    Destroy,
+}
+
+impl Action {
+    fn describe(self) -> &'static str {
+        match self {
+            Self::Open => "opens group",
+            Self::OpenOrCreate => "opens or creates group",
+            Self::Found => "founds group",
+            Self::Join => "joins group",
+            Self::Rejoin => "rejoins group",
+            Self::Destroy => "destroys group",
+        }
+    }
+
+    async fn execute(
+        self,
+        host: &RaftHost,
+        group: GroupId,
+        options: GroupOptions,
+        founders: BTreeMap<NodeId, String>,
+    ) -> Result<Option<RaftHandle<Journal>>, GroupError> {
+        let machine = Journal::default();
+        let options = match self {
+            Self::Destroy => return host.destroy_group(group).await.map(|()| None),
+            Self::Open => return host.open_group(group, machine, options).await.map(Some),
+            Self::OpenOrCreate => {
+                return host.open_or_create_group(group, machine, options.founders(founders)).await.map(Some);
+            }
+            #[allow(deprecated, reason = "released programs create their groups in this way")]
+            Self::Found => options.members(founders),
+            Self::Join => options.join(),
+            Self::Rejoin => options.rejoin(),
+        };
+        host.create_group(group, machine, options).await.map(Some)
+    }
+}
+
+impl World {
+    pub(super) fn live_tenants(&self) -> Vec<TenantId> {
+        (0..self.tenants.len()).filter(|tenant| !self.tenants[*tenant].is_deleted).collect()
+    }
+
+    /// Lets the program on a server open, create and destroy its members.
+    pub(super) fn manage_groups(&mut self, server: ServerId) {
+        let Some(program) = self.running(server).map(|process| Rc::clone(&process.program)) else { return };
+        let Some(stored) = program.host.get().map(RaftHost::groups) else { return };
+        let latest: BTreeMap<_, _> = self.tenants.iter().enumerate().map(|(id, tenant)| (tenant.group, id)).collect();
+        for (group, tenant) in latest {
+            if let Some((action, tenant)) = self.next_action(server, tenant, stored.get(&group).copied())
+                && self.percent(60)
+            {
+                self.act(server, tenant, action);
+            }
+        }
+    }
+
+    /// Returns what a server has to do with the group id whose `latest` tenant this is, and for which tenant. `runs` is
+    /// `None` if the server has no member.
+    fn next_action(&self, server: ServerId, latest: TenantId, runs: Option<bool>) -> Option<(Action, TenantId)> {
+        let (checks, node, group) = (self.checks.lock(), self.servers[server].node, self.tenants[latest].group);
+        let member = checks.members.get(&(server, group)).filter(|_| runs.is_some());
+        let id = member.map_or(latest, |member| member.tenant.unwrap_or(member.created_for));
+        let (tenant, history) = (&self.tenants[id], &checks.histories[id]);
+        let was_destroyed = self.tenants[latest].destroyed_on.contains(&server);
+        let is_removed = history.configuration.as_ref().is_some_and(|last| !last.is_member(node));
+        let is_needed = !tenant.is_deleted && (tenant.wanted.contains(&node) || (runs.is_some() && !is_removed));
+        // The operator no longer reaches a server that it has replaced.
+        let is_reached = !self.is_replaced(server) && (self.is_calm || !tenant.overlooked.contains(&server));
+        let action = match runs {
+            Some(_) if is_reached && !is_needed => Action::Destroy,
+            Some(true) => return None,
+            None if !is_reached || !is_needed => return None,
+            None if was_destroyed => Action::Rejoin,
+            _ if tenant.is_created_at_each_start && tenant.founders.contains_key(&node) => Action::OpenOrCreate,
+            Some(false) => Action::Open,
+            None if history.founders.get(&node) == Some(&server) => Action::Found,
+            None => Action::Join,
+        };
+        Some((action, id))
+    }
+
+    pub(super) fn act(&mut self, server: ServerId, id: TenantId, action: Action) {
+        let (Some(process), tenant) = (self.running(server), &self.tenants[id]) else { return };
+        let (program, checks, group) = (Rc::clone(&process.program), self.checks.clone(), tenant.group);
+        let Some(host) = program.host.get().filter(|_| program.busy.borrow_mut().insert(group)).cloned() else {
+            return;
+        };
+        self.note(server, action.describe(), group.get());
+        let is_new = !host.groups().contains_key(&group);
+        if is_new {
+            let member = Member { created_for: id, is_damaged: action == Action::Rejoin, ..Member::default() };
+            checks.lock().members.insert((server, group), member);
+        }
+        let (options, founders) = (GroupOptions::default().add_nodes(tenant.adds_nodes), tenant.founders.clone());
+        process.tasks.spawn(async move {
+            let _running = program.handles.borrow_mut().remove(&group);
+            match action.execute(&host, group, options, founders).await {
+                Ok(Some(handle)) => drop(program.handles.borrow_mut().insert(group, handle)),
+                Ok(None) => drop(checks.lock().members.remove(&(server, group))),
+                Err(error) => {
+                    checks.lock().flag("start", server, format!("fails at {action:?} of group {group}: {error}"))
+                }
+            }
+            program.busy.borrow_mut().remove(&group);
+        });
+        let is_founder = self.checks.lock().histories[id].founders.values().any(|founder| *founder == server);
+        self.situations.groups_created_again += u64::from(action == Action::OpenOrCreate && is_new && !is_founder);
+        self.situations.destroyed_group_rejoined += u64::from(action == Action::Rejoin);
+        for tenant in self.tenants.iter_mut().filter(|tenant| tenant.group == group && action == Action::Destroy) {
+            tenant.destroyed_on.insert(server);
+        }
+    }
+
+    /// Returns the running members that take themselves for the leader of this tenant's group.
+    fn leaders(&self, tenant: TenantId) -> Vec<ServerId> {
+        let checks = self.checks.lock();
+        let leaders =
+            checks.members.iter().filter(|(_, member)| member.tenant == Some(tenant) && member.leads.is_some());
+        leaders.map(|((server, _), _)| *server).filter(|server| self.running(*server).is_some()).collect()
+    }
+
+    /// Asks a leader for the next change towards the wanted voters. A voter with a new disk is removed first.
+    pub(super) fn change_members(&mut self, id: TenantId) {
+        let percent = if self.is_calm { 30 } else { self.habits.change_percent };
+        let Some(leader) = self.pick(&self.leaders(id)).filter(|_| self.percent(percent)) else { return };
+        // The operator may take a replaced host for one that has only moved.
+        let skips_removal = !self.is_calm && self.percent(25);
+        let (checks, tenant) = (self.checks.lock(), &self.tenants[id]);
+        let latest = &checks.members[&(leader, tenant.group)].configuration;
+        let has_its_disk = |voter: &NodeId| checks.owner(id, latest, *voter) == Some(self.current(*voter));
+        let kept: BTreeSet<_> = latest.voters.iter().copied().filter(has_its_disk).collect();
+        if tenant.adds_nodes || (kept == latest.voters && kept == tenant.wanted && latest.is_settled()) {
+            return;
+        }
+        let voters = if kept == latest.voters || skips_removal { tenant.wanted.clone() } else { kept };
+        let wanted =
+            DesiredMembership { addresses: self.addresses(voters.clone()), ..DesiredMembership::of_voters(voters) };
+        if let Some(process) = self.running(leader)
+            && let Some(handle) = process.program.handles.borrow().get(&tenant.group)
+        {
+            let admin = handle.admin().with_timeout(Duration::from_millis(500));
+            // The next look shows whether it has worked.
+            process.tasks.spawn(async move { drop(admin.change_membership(wanted).await) });
+        }
+    }
+
+    /// Returns whether each configuration that may be in force keeps a majority of its disks, even `without` a server.
+    pub(super) fn has_majority(&self, id: TenantId, without: Option<ServerId>) -> bool {
+        let (checks, tenant) = (self.checks.lock(), &self.tenants[id]);
+        let is_intact = |server: ServerId| {
+            let has_lost_nothing = match checks.members.get(&(server, tenant.group)) {
+                Some(member) => !member.is_damaged && member.tenant.is_none_or(|own| own == id),
+                None => !tenant.destroyed_on.contains(&server),
+            };
+            has_lost_nothing && Some(server) != without && !self.is_replaced(server)
+        };
+        let (history, first) = (&checks.histories[id], Configuration::of_voters(tenant.founders.clone()));
+        let later = checks
+            .members
+            .values()
+            .filter(|member| member.tenant == Some(id) && member.configured_at.index > history.commit());
+        let mut all =
+            later.map(|member| &member.configuration).chain([history.configuration.as_ref().unwrap_or(&first)]);
+        all.all(|configuration| checks.is_majority(id, configuration, is_intact))
+    }
+
+    /// Returns whether the group has the wanted voters with their present disks, and each of them votes and serves.
+    pub(super) fn has_healed(&self, id: TenantId) -> bool {
+        let (checks, tenant) = (self.checks.lock(), &self.tenants[id]);
+        let Some(last) = checks.histories[id].configuration.as_ref().filter(|last| last.is_settled()) else {
+            return false;
+        };
+        let is_healthy = |voter: &NodeId| {
+            let server = self.current(*voter);
+            let votes = |member: &Member| member.configuration == *last && member.has_suffrage && !member.is_damaged;
+            checks.owner(id, last, *voter) == Some(server)
+                && checks.members.get(&(server, tenant.group)).is_some_and(votes)
+                && checks.histories[id].served.iter().all(|served| served.contains(&server))
+        };
+        last.voters == tenant.wanted && last.voters.iter().all(is_healthy)
+    }
+
+    pub(super) fn describe(&self, id: TenantId) -> String {
+        let (checks, tenant) = (self.checks.lock(), &self.tenants[id]);
+        let mut text = format!("tenant {id} has a majority of its disks, but does not heal: {tenant:?}");
+        for (node, server) in self.nodes().into_iter().map(|node| (node, self.current(node))) {
+            let Some(member) = checks.members.get(&(server, tenant.group)) else { continue };
+            let Member { tenant, leads, configured_at, configuration, is_damaged, has_suffrage, .. } = member;
+            let seat = |voter: &NodeId| (voter.get(), checks.owner(id, configuration, *voter));
+            let seats: Vec<BTreeMap<_, _>> =
+                configuration.voter_sets().map(|set| set.iter().map(seat).collect()).collect();
+            let _ = write!(
+                text,
+                "\n  n{node} on server {server}: tenant {tenant:?}, leads {leads:?}, damaged {is_damaged}, votes {has_suffrage}, \
+                 entry {configured_at} has the seats {seats:?} and the learners {:?}",
+                configuration.learners
+            );
+        }
+        text
+    }
+}
