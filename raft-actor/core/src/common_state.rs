@@ -260,6 +260,26 @@ impl CommonState {
         assert!(term > self.term(), "a term never decreases: {term} after {}", self.term());
         // A log that is marked as damaged stays marked in the new term.
         self.outbox.set_hard_state(HardState { term, vote: None, damage: self.damage() });
+        self.forget_leader_of_term();
+        self.leader_heard = None;
+        self.restart_silence_timer(None);
+        self.election_timer.randomize();
+        self.election_timer.begin_election(self.now);
+    }
+
+    /// Lets a member without entries turn to another leader of this term, because the two may belong to different
+    /// foundings. It forgets no more than in a restart. Returns whether it has done so.
+    #[cold]
+    pub(crate) fn leave_leader_if_blank(&mut self) -> bool {
+        let is_blank = self.identities.may_enter_any_founding();
+        if is_blank {
+            self.forget_leader_of_term();
+        }
+        is_blank
+    }
+
+    /// Forgets the leader of this term, and what it has said about its log.
+    fn forget_leader_of_term(&mut self) {
         self.leader_of_term = None;
         self.verified = LogIndex::ZERO;
         self.announced = LogIndex::ZERO;
@@ -269,10 +289,6 @@ impl CommonState {
             // This member rejoins and has no entries yet, so the next leader may belong to another founding.
             self.pledge = None;
         }
-        self.leader_heard = None;
-        self.restart_silence_timer(None);
-        self.election_timer.randomize();
-        self.election_timer.begin_election(self.now);
     }
 
     /// Votes for a candidate in the current term, in which it may vote for only one (§5.2).

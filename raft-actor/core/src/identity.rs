@@ -234,6 +234,11 @@ impl Identities {
         self.vote = self.present_disk(candidate).filter(|_| is_checked).map(|disk| (term, disk));
     }
 
+    /// Returns whether leaders of several foundings may reach this member, and it has the entries of none.
+    pub(crate) fn may_enter_any_founding(&self) -> bool {
+        self.compares_foundings && self.origin == LogOrigin::Blank
+    }
+
     /// Applies the first half to this member itself: returns whether its node has a vote that is not this disk's.
     pub(crate) fn lacks_own_vote(&self, configuration: &Configuration) -> bool {
         configuration.is_voter(self.id)

@@ -304,6 +304,9 @@ impl Raft {
                 if peer != common.id && common.identities.meet(peer, directory) {
                     match &mut self.role {
                         RoleState::Leader(leader) => leader.on_peer_disk_changed(peer),
+                        RoleState::Follower(_) if common.leader_of_term() == Some(peer) => {
+                            common.leave_leader_if_blank();
+                        }
                         // Votes that the peer gave with its old disk stay valid.
                         RoleState::Follower(_) | RoleState::Candidate(_) => {}
                     }

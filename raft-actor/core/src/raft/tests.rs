@@ -48,3 +48,18 @@ fn new_disk_of_founder_is_quiescent_when_it_acknowledges_that() {
     assert_eq!(reply.outcome, AppendOutcome::Matched { durable: LogIndex::new(1) });
     assert!(raft.is_quiescent());
 }
+
+/// The second leader is another node, or another disk of the first leader's node.
+#[test]
+fn blank_member_follows_another_founding_in_the_same_term() {
+    for second in [2, 1] {
+        let state = StartState { directory: Some(DirectoryId(44)), ..start(4, [], &[]) };
+        let (mut raft, now) = (Raft::new(state).with_introductions(IntroductionRules::default()), Time::from_millis(1));
+        let probe = AppendEntries { commit: LogIndex::new(9), ..append_entries(2, at(0, 0), Entries::default()) };
+        for (leader, disk, append) in [(1, 11, probe), (second, 22, append_entries(2, at(0, 0), entries(1, &[2])))] {
+            step(&mut raft, now, Input::Met { peer: id(leader), directory: DirectoryId(disk) });
+            step(&mut raft, now, received(leader, Message::AppendEntries(append)));
+        }
+        assert_eq!((raft.leader(), raft.log().last().index.get(), raft.commit().get()), (Some(id(second)), 1, 0));
+    }
+}

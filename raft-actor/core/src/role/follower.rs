@@ -135,7 +135,7 @@ impl Handle<AppendEntries> for Follower {
         effects: &mut Effects,
     ) -> NextRole {
         let AppendEntries { term: _, prev, entries, commit: leader_commit, round, rest, repair } = message;
-        if common.leader_of_term().is_some_and(|leader| leader != from) {
+        if common.leader_of_term().is_some_and(|leader| leader != from) && !common.leave_leader_if_blank() {
             common.count_ignored(IgnoreReason::SecondLeader);
             return NextRole::Stay;
         }
@@ -217,7 +217,7 @@ impl Handle<InstallSnapshot> for Follower {
         effects: &mut Effects,
     ) -> NextRole {
         let InstallSnapshot { term: _, round, snapshot } = message;
-        if common.leader_of_term().is_some_and(|leader| leader != from) {
+        if common.leader_of_term().is_some_and(|leader| leader != from) && !common.leave_leader_if_blank() {
             common.count_ignored(IgnoreReason::SecondLeader);
             return NextRole::Stay;
         }
