@@ -155,7 +155,10 @@ impl AdmissionState {
                 return false;
             };
             let has_had_others = self.identity.configured.contains_key(group) || self.has_joined(*group);
-            founding::is_outdated_directory_copy(!has_had_others && self.is_alone(), members.latest, *index)
+            // On a host that has begun with others, a later group may only share its id with the group that they name.
+            let is_same_group = *group == crate::host::GROUP || self.origin.founded_alone;
+            is_same_group
+                && founding::is_outdated_directory_copy(!has_had_others && self.is_alone(), members.latest, *index)
         })
     }
 

@@ -168,6 +168,15 @@ fn stale_single_node_copy_stops_on_meeting_later_voter() {
 }
 
 #[test]
+fn old_member_of_a_reused_group_id_stops_no_host() {
+    let (group, old) = (GroupId::new(7), sole_founder(101));
+    old.on_members_changed(&MembersChanged { group, ..members_with_disks(9, &[1, 2], &[(1, 101)]) });
+    let new = host(4, 104, BTreeSet::new(), pending_origin());
+    new.on_members_changed(&MembersChanged { group, ..members(1, &[], &[4]) });
+    assert_eq!(connect(&old, &new).1.stop_for, None);
+}
+
+#[test]
 fn waiting_host_drops_messages_of_unadmitted_hosts() {
     let joiner = host(4, 4, BTreeSet::new(), pending_origin());
     assert!([SenderRole::Leader, SenderRole::Candidate].iter().all(|sender| !joiner.accepts(1.into(), *sender).0));
