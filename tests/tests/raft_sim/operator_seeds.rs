@@ -36,3 +36,22 @@ fn restored_clusters_outlive_old_members_and_disks() {
     assert_pass_and_cover("all,restore,new_disks", "1", &["restored_amid_faults", after[0], after[1]]);
     assert_pass_and_cover("all,early_recovery,new_disks", "1", &["recovered_amid_faults", after[0], after[1]]);
 }
+
+#[test]
+fn groups_keep_their_writes_and_heal_amid_changes_of_disks() {
+    let Some(summary) = assert_seeds_pass(0..100, &["--disks"]) else { return };
+    for situation in [
+        "groups_created_again",
+        "message_of_another_founding",
+        "lanes_from_different_disks",
+        "destroyed_group_rejoined",
+    ] {
+        assert!(summary["situations"][situation].as_u64() >= Some(1), "{situation}: {summary}");
+    }
+}
+
+#[test]
+fn same_seed_repeats_the_changes_of_disks() {
+    let run = || raft_simulator::disk_changes::run(0, std::time::Duration::from_secs(8), false);
+    assert_eq!(run(), run());
+}

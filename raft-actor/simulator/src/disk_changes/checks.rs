@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use raft_actor::consensus::notation::TracedMemberState;
 use raft_actor::consensus::{
-    Configuration, DirectoryId, Effect, GroupId, Input, LogIndex, LogPosition, NodeId, Raft, Role, Term, Time,
+    Configuration, DirectoryId, Effect, GroupId, Input, LogIndex, LogPosition, Message, NodeId, Raft, Role, Term, Time,
 };
 use raft_actor::envelope::{Body, Envelope};
 use raft_actor::observer::Observer;
@@ -33,6 +33,10 @@ pub(super) struct Checks {
     pub(super) members: BTreeMap<(ServerId, GroupId), Member>,
     /// The group of the message that is being processed, and the tenant whose log its sender had.
     pub(super) arriving: Option<(GroupId, TenantId)>,
+    /// The server that has sent that message.
+    pub(super) sender: Option<ServerId>,
+    /// Set in a step that processes a reply from a disk without its node's vote: that node, and when it was last heard.
+    uncounted: Option<(NodeId, Option<Time>)>,
     /// For each node, the server to which its last line in the trace belongs.
     traced: BTreeMap<NodeId, ServerId>,
     /// The state of the member that takes a step, and the end of its log.
@@ -100,6 +104,8 @@ impl SharedChecks {
             arriving,
             traced,
             before,
+            sender: None,
+            uncounted: None,
             steps: 0,
             acked_writes: 0,
             answered_reads: 0,
@@ -119,13 +125,26 @@ impl SharedChecks {
 struct StepObserver(SharedChecks, ServerId);
 
 impl Observer for StepObserver {
-    fn before(&self, _: GroupId, raft: &Raft, _: &Input) {
-        self.0.lock().before = Some((raft.into(), raft.log().last()));
+    fn before(&self, group: GroupId, raft: &Raft, input: &Input) {
+        let (checks, latest) = (&mut *self.0.lock(), raft.log().configuration());
+        checks.before = Some((raft.into(), raft.log().last()));
+        if let Input::Received { from, message: Message::AppendEntriesReply(_) } = *input
+            && let Some((tenant, sender)) = checks.tenant_of(self.1, group).zip(checks.sender)
+            && latest.is_voter(from)
+            && checks.owner(tenant, latest, from) != Some(sender)
+        {
+            checks.uncounted = Some((from, last_contact(raft, from)));
+        }
     }
 
     fn after(&self, group: GroupId, raft: &Raft, effects: &[Effect]) {
         self.0.lock().on_step(self.1, group, raft, effects);
     }
+}
+
+/// Returns when a leader has last counted a reply of this peer.
+fn last_contact(raft: &Raft, peer: NodeId) -> Option<Time> {
+    raft.peers().find(|(id, _)| *id == peer)?.1.last_contact
 }
 
 impl Checks {
@@ -197,13 +216,18 @@ impl Checks {
             self.trace_member(server, group);
             self.trace.step(self.now, before, after, effects);
         }
+        if let Some((voter, _)) = self.uncounted.take().filter(|(voter, heard)| last_contact(raft, *voter) > *heard) {
+            let owner = if log.configuration().directories.contains_key(&voter) { "recorded" } else { "first" };
+            let what = format!("counts a reply in group {group} that is not from the {owner} disk of n{voter}");
+            self.flag("only_the_voters_disk_counts", server, what);
+        }
         let sender = self.arriving.filter(|(of, _)| *of == group).map(|(_, tenant)| tenant);
         let Some(member) = self.members.get_mut(&(server, group)) else { return };
         let source = if log.base().index > LogIndex::ZERO { member.snapshot_from } else { sender };
         member.tenant =
             (log.last().index > LogIndex::ZERO).then(|| member.tenant.or(source).unwrap_or(member.created_for));
         member.leads = (after.role == Role::Leader).then_some(after.term);
-        (member.is_damaged, member.has_suffrage) = (raft.is_damaged(), raft.has_suffrage());
+        (member.is_damaged, member.has_suffrage) = (raft.damage().is_some(), raft.has_suffrage());
         if std::mem::replace(&mut member.configured_at, log.configured_at()) != log.configured_at() {
             member.configuration = log.configuration().clone();
         }

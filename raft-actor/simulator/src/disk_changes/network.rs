@@ -289,7 +289,8 @@ impl World {
             Content::Closed => self.retry(id),
         }
         self.run_server(server);
-        self.checks.lock().arriving = None;
+        let checks = &mut *self.checks.lock();
+        (checks.arriving, checks.sender) = (None, None);
     }
 
     fn retry(&mut self, id: ConnectionId) {
@@ -360,12 +361,13 @@ impl World {
     }
 
     fn on_message(&mut self, server: ServerId, id: ConnectionId, envelope: Envelope, tenant: Option<TenantId>) {
-        let lane = self.network.connections[id].lane;
+        let Connection { from, lane, .. } = self.network.connections[id];
         let incoming = &self.endpoint(server).incoming;
         let Some((_, hello)) = incoming.get(&(envelope.from, lane)).filter(|(open, _)| *open == id) else { return };
         let disk = hello.directory;
         let has_two_disks = incoming.values().any(|(_, other)| other.node == hello.node && other.directory != disk);
         self.situations.lanes_from_different_disks += u64::from(has_two_disks);
+        self.checks.lock().sender = Some(from);
         let is_foreign = self.checks.lock().on_arrival(server, &envelope, tenant);
         self.situations.message_of_another_founding += u64::from(is_foreign);
         self.host(server).deliver(envelope, FlowControlCredit::none().sent_from(disk));
