@@ -267,19 +267,8 @@ impl CommonState {
         self.election_timer.begin_election(self.now);
     }
 
-    /// Lets a member without entries turn to another leader of this term, because the two may belong to different
-    /// foundings. It forgets no more than in a restart. Returns whether it has done so.
-    #[cold]
-    pub(crate) fn leave_leader_if_blank(&mut self) -> bool {
-        let is_blank = self.identities.may_enter_any_founding();
-        if is_blank {
-            self.forget_leader_of_term();
-        }
-        is_blank
-    }
-
     /// Forgets the leader of this term, and what it has said about its log.
-    fn forget_leader_of_term(&mut self) {
+    pub(crate) fn forget_leader_of_term(&mut self) {
         self.leader_of_term = None;
         self.verified = LogIndex::ZERO;
         self.announced = LogIndex::ZERO;

@@ -51,6 +51,8 @@ pub(super) struct Checks {
 pub(super) struct History {
     /// The servers that the operator has chosen as the first members.
     pub(super) founders: BTreeMap<NodeId, ServerId>,
+    /// The servers whose blank members have taken their first term from another tenant.
+    pub(super) misled: BTreeSet<ServerId>,
     leaders: BTreeMap<Term, ServerId>,
     committed: BTreeMap<LogIndex, Term>,
     /// The last committed configuration.
@@ -223,6 +225,9 @@ impl Checks {
         }
         let sender = self.arriving.filter(|(of, _)| *of == group).map(|(_, tenant)| tenant);
         let Some(member) = self.members.get_mut(&(server, group)) else { return };
+        if before.term == Term::ZERO && after.term > Term::ZERO && sender.is_some_and(|of| of != member.created_for) {
+            self.histories[member.created_for].misled.insert(server);
+        }
         let source = if log.base().index > LogIndex::ZERO { member.snapshot_from } else { sender };
         member.tenant =
             (log.last().index > LogIndex::ZERO).then(|| member.tenant.or(source).unwrap_or(member.created_for));

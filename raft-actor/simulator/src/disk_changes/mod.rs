@@ -107,7 +107,9 @@ impl World {
         self.end_faults();
         (0..SETTLING_US / TICK_US).try_for_each(|_| self.tick())?;
         let mut waiting = self.live_tenants();
-        self.tally.standstills = waiting.extract_if(.., |tenant| !self.has_majority(*tenant, None)).count() as u64;
+        let is_beyond_help =
+            |tenant: &mut TenantId| !self.has_majority(*tenant, None) || self.cannot_be_founded(*tenant);
+        self.tally.standstills = waiting.extract_if(.., is_beyond_help).count() as u64;
         let deadline_us = self.time.now() + HEALING_US_MAX;
         while let Some(&tenant) = waiting.last() {
             if self.has_healed(tenant) {

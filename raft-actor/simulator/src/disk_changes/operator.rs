@@ -138,6 +138,8 @@ impl World {
             match action.execute(&host, group, options, founders).await {
                 Ok(Some(handle)) => drop(program.handles.borrow_mut().insert(group, handle)),
                 Ok(None) => drop(checks.lock().members.remove(&(server, group))),
+                // The supervisor judges the reason.
+                Err(GroupError::HostStopped) => {}
                 Err(error) => {
                     checks.lock().flag("start", server, format!("fails at {action:?} of group {group}: {error}"))
                 }
@@ -168,7 +170,12 @@ impl World {
         let skips_removal = !self.is_calm && self.percent(25);
         let (checks, tenant) = (self.checks.lock(), &self.tenants[id]);
         let latest = &checks.members[&(leader, tenant.group)].configuration;
-        let has_its_disk = |voter: &NodeId| checks.owner(id, latest, *voter) == Some(self.current(*voter));
+        let has_its_disk = |voter: &NodeId| {
+            let server = self.current(*voter);
+            // A founder that rejoins before its disk was recorded no longer knows that it is one.
+            let is_known = latest.directories.contains_key(voter) || !tenant.destroyed_on.contains(&server);
+            is_known && checks.owner(id, latest, *voter) == Some(server)
+        };
         let kept: BTreeSet<_> = latest.voters.iter().copied().filter(has_its_disk).collect();
         if tenant.adds_nodes || (kept == latest.voters && kept == tenant.wanted && latest.is_settled()) {
             return;
@@ -203,6 +210,16 @@ impl World {
         let mut all =
             later.map(|member| &member.configuration).chain([history.configuration.as_ref().unwrap_or(&first)]);
         all.all(|configuration| checks.is_majority(id, configuration, is_intact))
+    }
+
+    /// Returns whether the founders have to take their group for an existing one, because an old member has reached one first.
+    pub(super) fn cannot_be_founded(&self, id: TenantId) -> bool {
+        let (checks, tenant) = (self.checks.lock(), &self.tenants[id]);
+        let history = &checks.histories[id];
+        let has_met_old_member = |node: &NodeId| history.misled.contains(&self.current(*node));
+        tenant.is_created_at_each_start
+            && history.configuration.is_none()
+            && tenant.founders.keys().any(has_met_old_member)
     }
 
     /// Returns whether the group has the wanted voters with their present disks, and each of them votes and serves.

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use futures_util::FutureExt;
 use raft_actor::clock::Clock;
 use raft_actor::log_storage::sim_disk::SimDisk;
-use raft_actor::{GroupId, NodeId, Placement, RaftHandle, RaftHost};
+use raft_actor::{GroupId, NodeId, Placement, RaftHandle, RaftHost, StartError, StopReason};
 
 use super::clients::Journal;
 use super::network::Endpoint;
@@ -44,6 +44,14 @@ pub(super) struct Program {
     pub(super) handles: RefCell<BTreeMap<GroupId, RaftHandle<Journal>>>,
     /// The groups that are being opened, created or destroyed.
     pub(super) busy: RefCell<BTreeSet<GroupId>>,
+}
+
+impl Program {
+    /// Returns why the host or one of its members has stopped.
+    fn stop_reason(&self) -> Option<StopReason> {
+        let of_member = || self.handles.borrow().values().find_map(|handle| handle.stopped().now_or_never());
+        self.host.get()?.stopped().now_or_never().or_else(of_member)
+    }
 }
 
 impl World {
@@ -89,16 +97,14 @@ impl World {
         id
     }
 
-    /// Starts a process whose time has come. No fault of these runs gives a member a reason to stop by itself.
+    /// Starts a process whose time has come. Only a replaced server may stop by itself, when the others refuse its disk.
     pub(super) fn supervise(&mut self, id: ServerId) {
         match &self.servers[id].process {
-            Some(process) => {
-                for (group, handle) in process.program.handles.borrow().iter() {
-                    if let Some(reason) = handle.stopped().now_or_never() {
-                        self.checks.lock().flag("stop", id, format!("has stopped group {group}: {reason}"));
-                    }
-                }
-            }
+            Some(process) => match process.program.stop_reason() {
+                Some(StopReason::SecondFounding { .. }) if self.is_replaced(id) => self.crash(id, true, u64::MAX),
+                Some(reason) => self.checks.lock().flag("stop", id, format!("has stopped: {reason}")),
+                None => {}
+            },
             None if self.servers[id].starts_at_us <= self.time.now() => self.start(id),
             None => {}
         }
@@ -123,9 +129,11 @@ impl World {
         let builder = if id as u64 >= self.habits.hosts { builder.join() } else { builder };
         let process = Process { program: Rc::default(), endpoint, tasks: TaskSet::new() };
         let (program, checks) = (Rc::clone(&process.program), self.checks.clone());
+        let is_replaced = self.is_replaced(id);
         process.tasks.spawn(async move {
             match builder.start_host().await {
                 Ok(host) => drop(program.host.set(host)),
+                Err(StartError::SecondFounding { .. }) if is_replaced => {}
                 Err(error) => checks.lock().flag("start", id, format!("does not start: {error}")),
             }
         });
