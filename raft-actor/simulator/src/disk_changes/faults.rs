@@ -150,7 +150,11 @@ impl World {
             founders: self.addresses(nodes[..founders].to_vec()),
             wanted: nodes[..size].iter().copied().collect(),
             is_created_at_each_start: founders > 1 && self.percent(self.habits.each_start_percent),
-            adds_nodes: self.percent(25),
+            // A blank member of the former tenant may enter this group, and keeps its options.
+            adds_nodes: {
+                let drawn = self.percent(25);
+                self.tenants.iter().find(|former| former.group == group).map_or(drawn, |former| former.adds_nodes)
+            },
             is_deleted: false,
             overlooked: BTreeSet::new(),
             destroyed_on,

@@ -164,6 +164,12 @@ impl World {
 
     /// Asks a leader for the next change towards the wanted voters. A voter with a new disk is removed first.
     pub(super) fn change_members(&mut self, id: TenantId) {
+        if self.tenants[id].adds_nodes
+            && let Some(last) = &self.checks.lock().histories[id].configuration
+        {
+            // The leaders also add blank members that a former tenant has left behind.
+            self.tenants[id].wanted.extend(last.members());
+        }
         let percent = if self.is_calm { 30 } else { self.habits.change_percent };
         let Some(leader) = self.pick(&self.leaders(id)).filter(|_| self.percent(percent)) else { return };
         // The operator may take a replaced host for one that has only moved.
