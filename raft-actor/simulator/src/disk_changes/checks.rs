@@ -88,6 +88,15 @@ pub(super) struct Member {
     pub(super) has_suffrage: bool,
 }
 
+impl Member {
+    /// Returns whether this member has only a first entry, from another attempt to found the group than `configuration`. That
+    /// happens if the founder which writes this entry is replaced meanwhile.
+    pub(super) fn is_of_other_attempt(&self, configuration: &Configuration) -> bool {
+        let names = self.configuration.founding().next().zip(configuration.founding().next());
+        self.configured_at.index == LogIndex::new(1) && names.is_some_and(|(own, other)| own != other)
+    }
+}
+
 impl SharedChecks {
     pub(super) fn new(is_traced: bool) -> Self {
         let mut trace = Trace::with_capacity(EVENTS_KEPT);

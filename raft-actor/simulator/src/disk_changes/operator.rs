@@ -107,8 +107,11 @@ impl World {
         let is_needed = !tenant.is_deleted && (tenant.wanted.contains(&node) || (runs.is_some() && !is_removed));
         // The operator no longer reaches a server that it has replaced.
         let is_reached = !self.is_replaced(server) && (self.is_calm || !tenant.overlooked.contains(&server));
+        // The warning of such a member tells the operator to destroy it, and to rejoin.
+        let is_stray =
+            member.zip(history.configuration.as_ref()).is_some_and(|(own, last)| own.is_of_other_attempt(last));
         let action = match runs {
-            Some(_) if is_reached && !is_needed => Action::Destroy,
+            Some(_) if is_reached && (!is_needed || (is_stray && self.is_calm)) => Action::Destroy,
             Some(true) => return None,
             None if !is_reached || !is_needed => return None,
             None if was_destroyed => Action::Rejoin,
@@ -201,8 +204,9 @@ impl World {
     /// Returns whether each configuration that may be in force keeps a majority of its disks, even `without` a server.
     pub(super) fn has_majority(&self, id: TenantId, without: Option<ServerId>) -> bool {
         let (checks, tenant) = (self.checks.lock(), &self.tenants[id]);
-        let is_intact = |server: ServerId| {
+        let is_intact = |server: ServerId, configuration: &Configuration| {
             let has_lost_nothing = match checks.members.get(&(server, tenant.group)) {
+                Some(member) if member.is_of_other_attempt(configuration) => false,
                 Some(member) => !member.is_damaged && member.tenant.is_none_or(|own| own == id),
                 None => !tenant.destroyed_on.contains(&server),
             };
@@ -215,7 +219,7 @@ impl World {
             .filter(|member| member.tenant == Some(id) && member.configured_at.index > history.commit());
         let mut all =
             later.map(|member| &member.configuration).chain([history.configuration.as_ref().unwrap_or(&first)]);
-        all.all(|configuration| checks.is_majority(id, configuration, is_intact))
+        all.all(|configuration| checks.is_majority(id, configuration, |server| is_intact(server, configuration)))
     }
 
     /// Returns whether the founders have to take their group for an existing one, because an old member has reached one first.
