@@ -4,7 +4,7 @@
 //! a tunnel. Only a change of the membership may replace them with those of the leader. No rule of Raft reads an address, so
 //! logs may differ in them.
 
-use crate::{Entries, Log, Payload};
+use crate::{Configuration, Entries, Log, Payload};
 
 /// Returns `entries`, which `log` already holds, with this member's addresses in each configuration that only records disks.
 /// Returns `None` if they have these addresses anyway.
@@ -25,4 +25,10 @@ pub(crate) fn keep(log: &Log, entries: &Entries) -> Option<Entries> {
         }
     }
     is_changed.then(|| kept.into())
+}
+
+/// Returns whether two configurations differ at most in their addresses. A leader's snapshot has the leader's addresses, and the
+/// log of the member that has installed it may keep its own.
+pub(crate) fn is_same_otherwise(one: &Configuration, other: &Configuration) -> bool {
+    *one == Configuration { addresses: one.addresses.clone(), ..other.clone() }
 }

@@ -58,7 +58,8 @@ impl Raft {
         if position.index > common.apply_ordered || !common.log().contains(*position) {
             return Err(format!("a snapshot was taken through {position}, ordered was {}", common.apply_ordered));
         }
-        if common.log().configuration_through(position.index) != Some(configuration) {
+        let in_log = common.log().configuration_through(position.index);
+        if !in_log.is_some_and(|in_log| crate::own_addresses::is_same_otherwise(in_log, configuration)) {
             // The snapshot holds a configuration that was not in force at its last entry. A member that starts from the
             // snapshot would use that wrong configuration.
             return Err(format!("the snapshot through {position} has another configuration: {configuration:?}"));

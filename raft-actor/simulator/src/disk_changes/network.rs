@@ -7,8 +7,8 @@
 use std::collections::BTreeMap;
 use std::io;
 use std::rc::Rc;
+use std::sync::Arc;
 use std::sync::mpsc::{Receiver, Sender, channel};
-use std::sync::{Arc, OnceLock};
 
 use raft_actor::NodeId;
 use raft_actor::envelope::Envelope;
@@ -62,16 +62,17 @@ enum Content {
 
 /// A call of the host to its transport.
 enum Call {
+    Listen(Box<Listener>),
     Send(Box<Envelope>, Lane),
     SetAddress(NodeId, String),
     Forget(NodeId),
 }
 
-type Listener = Arc<OnceLock<(Hello, Arc<dyn Inbound>)>>;
+type Listener = (Hello, Arc<dyn Inbound>);
 
 /// The state of the transport of one process.
 pub(super) struct Endpoint {
-    listener: Listener,
+    listener: Option<Box<Listener>>,
     calls: (Sender<Call>, Receiver<Call>),
     peers: BTreeMap<NodeId, Peer>,
     incoming: BTreeMap<(NodeId, Lane), (ConnectionId, Hello)>,
@@ -100,25 +101,24 @@ impl Peer {
 
 impl Default for Endpoint {
     fn default() -> Self {
-        Self { listener: Listener::default(), calls: channel(), peers: BTreeMap::new(), incoming: BTreeMap::new() }
+        Self { listener: None, calls: channel(), peers: BTreeMap::new(), incoming: BTreeMap::new() }
     }
 }
 
 impl Endpoint {
     pub(super) fn transport(&self, address: &str) -> impl Transport + use<> {
-        Socket { address: address.to_owned(), listener: Arc::clone(&self.listener), calls: self.calls.0.clone() }
+        Socket { address: address.to_owned(), calls: self.calls.0.clone() }
     }
 }
 
 struct Socket {
     address: String,
-    listener: Listener,
     calls: Sender<Call>,
 }
 
 impl Transport for Socket {
     fn start(self: Box<Self>, hello: Hello, inbound: Arc<dyn Inbound>) -> io::Result<Rc<dyn Outbound>> {
-        self.listener.get_or_init(|| (hello, inbound));
+        let _ = self.calls.send(Call::Listen(Box::new((hello, inbound))));
         Ok(Rc::new(*self))
     }
 
@@ -154,8 +154,8 @@ impl World {
         self.endpoint(server).peers.entry(peer).or_default()
     }
 
-    fn listener(&self, server: ServerId) -> Option<&(Hello, Arc<dyn Inbound>)> {
-        self.servers[server].process.as_ref()?.endpoint.listener.get()
+    fn listener(&self, server: ServerId) -> Option<&Listener> {
+        self.servers[server].process.as_ref()?.endpoint.listener.as_deref()
     }
 
     fn host(&self, server: ServerId) -> &dyn Inbound {
@@ -172,11 +172,12 @@ impl World {
     }
 
     pub(super) fn execute_transport_calls(&mut self, server: ServerId) {
-        if let Some((hello, _)) = self.listener(server) {
-            self.checks.lock().disks.insert(hello.directory, server);
-        }
         while let Ok(call) = self.endpoint(server).calls.1.try_recv() {
             match call {
+                Call::Listen(listener) => {
+                    self.checks.lock().disks.insert(listener.0.directory, server);
+                    self.endpoint(server).listener = Some(listener);
+                }
                 Call::Send(envelope, lane) => self.send(server, envelope, lane),
                 Call::SetAddress(peer, _) if peer == self.servers[server].node => {}
                 Call::SetAddress(peer, address) => {

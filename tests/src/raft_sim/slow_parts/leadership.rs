@@ -108,7 +108,7 @@ pub(super) fn replaying_member(scene: &mut Scene<'_>) -> CheckResult {
         scene.sim.intercept(move |envelope| match &envelope.body {
             Body::ForwardReply(reply)
                 if envelope.from == member
-                    && !reply.outcomes.iter().flatten().any(|item| item.starts_with(b"\x81\xaeFollowerNotice")) =>
+                    && reply.outcomes.iter().flatten().any(|item| item.starts_with(b"\x81\xa5Speed")) =>
             {
                 InterceptAction::Lost
             }
