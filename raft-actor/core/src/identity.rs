@@ -38,6 +38,8 @@
 mod founding;
 mod introduction;
 
+use std::collections::BTreeSet;
+
 use smallvec::SmallVec;
 
 use crate::{Configuration, DirectoryId, Log, Message, NodeId, PreVote, RequestVote, Term};
@@ -56,6 +58,11 @@ pub struct IntroductionRules {
     pub trusts_founding: bool,
     /// The first configuration, if a member without entries should found the group once all its voters agree.
     pub founds: Option<Configuration>,
+    /// The founders of the group that a member without entries should enter. Default: the voters of `founds`, or else any.
+    pub expected_founders: BTreeSet<NodeId>,
+    /// Set if the group may exist on other nodes than its founders. It is then founded only once the driver of one founder has
+    /// reported [`LocalChange::GroupIsNew`](crate::LocalChange::GroupIsNew).
+    pub searches_group: bool,
 }
 
 /// The reason why the messages of a server do not count.
@@ -114,6 +121,9 @@ pub(crate) struct Identities {
     uses_introductions: bool,
     compares_foundings: bool,
     founds: Option<Box<Configuration>>,
+    expected_founders: Box<[NodeId]>,
+    /// Whether this member's driver has yet to find out that no other node has the group.
+    pub(crate) searches_group: bool,
     origin: LogOrigin,
     /// The term of the last vote that this member has given since its start, and the disk that has got it.
     vote: Option<(Term, DirectoryId)>,
@@ -131,6 +141,8 @@ impl Identities {
             uses_introductions: false,
             compares_foundings: false,
             founds: None,
+            expected_founders: Box::default(),
+            searches_group: false,
             origin: LogOrigin::Blank,
             vote: None,
             peers: SmallVec::new(),
@@ -141,6 +153,9 @@ impl Identities {
         self.uses_introductions = self.disk.is_some();
         self.compares_foundings = self.uses_introductions && !rules.trusts_founding;
         self.founds = rules.founds.filter(|first| first.voters.contains(&self.id)).map(Box::new);
+        self.expected_founders =
+            self.founds.as_ref().map_or(&rules.expected_founders, |first| &first.voters).iter().copied().collect();
+        self.searches_group = rules.searches_group;
     }
 
     /// Checks the invariant for a message from the disk with which `from` was last met.

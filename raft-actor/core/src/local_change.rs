@@ -27,6 +27,8 @@ pub enum LocalChange {
     Joined(bool),
     /// This member's node has had another disk before, which may have founded this group, too.
     ReplacesDisk,
+    /// No other node has the group; see [`IntroductionRules::searches_group`](crate::IntroductionRules::searches_group).
+    GroupIsNew,
     /// Which build runs on the disk with which `peer` was last [met](crate::Input::Met).
     PeerBuild {
         /// The server that has connected.

@@ -56,6 +56,8 @@ pub(crate) enum Carried {
         introduction: Box<Introduction>,
         wants_answer: bool,
     },
+    /// The answer of a host without this group to the introduction of a founder that searches it.
+    NoSuchGroup,
     /// The sender waits to be added to the group. It repeats this for as long as it waits.
     WaitsToBeAdded,
     /// Asks a host whether its process still works, because another disk wants its place.

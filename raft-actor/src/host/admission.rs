@@ -473,9 +473,10 @@ impl AdmissionGate {
     /// Returns the hosts that must introduce themselves again.
     pub(crate) fn forget_group(&self, group: GroupId) -> BTreeSet<NodeId> {
         let mut state = self.state();
-        state.groups.remove(&group);
+        let has_others = |members: GroupMembers| members.all.iter().any(|node| *node != self.hello.node);
+        state.origin.has_shared_group |= state.groups.remove(&group).is_some_and(has_others);
         // This change need not be written to the disk now. An outdated record does no harm while the group is destroyed.
-        state.identity.configured.remove(&group);
+        state.origin.has_shared_group |= state.identity.configured.remove(&group).is_some();
         state.origin.joined.remove(&group);
         state.origin.waiting.remove(&group);
         state.origin.bound.remove(&group);

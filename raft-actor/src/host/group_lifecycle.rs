@@ -282,6 +282,8 @@ impl HostActor {
         // A host's only group is founded together with its cluster, and the gate keeps other foundings out.
         rules.trusts_founding = lifetime == GroupLifetime::WithHost;
         rules.founds = config.founds.clone().filter(|_| is_blank && recovered.hard_state == HardState::default());
+        rules.searches_group = rules.founds.is_some();
+        rules.expected_founders.extend(&config.founders);
         if let Some((first, outbound)) = config.founds.as_ref().filter(|_| is_blank).zip(self.outbound.as_ref()) {
             let is_unreached =
                 |peer| peer != self.resources.node && self.inbound.joining_hosts.connected_directory_of(peer).is_none();

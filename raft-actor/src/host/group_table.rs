@@ -137,6 +137,11 @@ impl GroupTable {
         self.lock().get(&group) == Some(&GroupState::Stopping)
     }
 
+    /// Returns whether this host has no data of a group.
+    pub(super) fn lacks(&self, group: GroupId) -> bool {
+        matches!(self.lock().get(&group), None | Some(GroupState::Destroyed))
+    }
+
     /// Tells a remote client whose group does not run here whether it is of no use to wait for it on this host.
     pub(super) fn explain_absence(&self, request: &ClientRequest) {
         let state = self.lock().get(&request.group).copied();

@@ -224,6 +224,12 @@ impl HostInbound {
         self.joining_hosts.of(group, self.clock.now())
     }
 
+    fn known_hosts(&self) -> Vec<NodeId> {
+        let mut hosts = self.joining_hosts.reached();
+        hosts.append(&mut self.gate.known_directories());
+        hosts.into_keys().collect()
+    }
+
     /// Handles a message that concerns this host, and none of its members.
     #[cold]
     fn receive_at_host(&self, from: NodeId, group: GroupId, message: &Carried, credit: &FlowControlCredit) {
@@ -232,7 +238,7 @@ impl HostInbound {
             return self.send_to_host(ForgetJoiner(from));
         };
         if *message == Carried::Ping {
-            self.send_to_host(SendToHost { to: from, message: Carried::Pong });
+            self.send_to_host(SendToHost { to: from, group: None, message: Carried::Pong });
         } else if credit.sender_disk.is_some_and(|disk| disk != directory) {
             tracing::debug!(%from, "dropped a message of a process that another one has displaced");
         } else if *message == Carried::Pong {
@@ -308,7 +314,7 @@ impl HostInbound {
         if let Err(Refusal::Wiped { .. }) = &verdict {
             self.joining_hosts.record_refused(hello, credentials, self.clock.now());
             if self.carrier_readers.contains(hello.node) && self.joining_hosts.doubt_member(hello, self.clock.now()) {
-                self.send_to_host(SendToHost { to: hello.node, message: Carried::Ping });
+                self.send_to_host(SendToHost { to: hello.node, group: None, message: Carried::Ping });
             }
         }
         if let Err(refusal) = &verdict {
@@ -321,11 +327,14 @@ impl HostInbound {
 
 impl JoiningHost for HostInbound {
     fn hosts_to_ask(&self, group: GroupId) -> Option<Vec<NodeId>> {
-        self.gate.waits_for(group).then(|| {
-            let mut hosts = self.joining_hosts.reached();
-            hosts.append(&mut self.gate.known_directories());
-            hosts.into_keys().collect()
-        })
+        self.gate.waits_for(group).then(|| self.known_hosts())
+    }
+
+    fn hosts_to_search(&self) -> Option<Vec<NodeId>> {
+        if self.gate.has_founded_cluster() {
+            return Some(Vec::new());
+        }
+        self.gate.is_in_cluster().then(|| self.known_hosts())
     }
 
     fn record_join(&self, group: GroupId) {
@@ -386,6 +395,11 @@ impl Inbound for HostInbound {
         }
         if let PeerMessage::Carried(message @ (Carried::WaitsToBeAdded | Carried::Ping | Carried::Pong)) = &message {
             return self.receive_at_host(from, group, message, &credit);
+        }
+        if matches!(&message, PeerMessage::Carried(Carried::Introduction { introduction, .. }) if introduction.searches_group())
+            && self.group_table.lacks(group)
+        {
+            return self.send_to_host(SendToHost { to: from, group: Some(group), message: Carried::NoSuchGroup });
         }
         if self.groups.with(&group, |member| member.do_send(PeerMessageReceived { from, message, credit })).is_none() {
             tracing::debug!(%group, %from, "message for an unknown group");

@@ -257,15 +257,21 @@ impl JoiningHosts {
 #[rtype(result = "()")]
 pub(super) struct SendToHost {
     pub(super) to: NodeId,
+    pub(super) group: Option<GroupId>,
     pub(super) message: Carried,
 }
 
 impl Handler<SendToHost> for HostActor {
     type Result = ();
 
-    fn handle(&mut self, SendToHost { to, message }: SendToHost, _: &mut Context<Self>) {
+    fn handle(&mut self, SendToHost { to, group, message }: SendToHost, _: &mut Context<Self>) {
         if let Some(outbound) = &self.outbound {
-            outbound.send_urgent(Envelope { from: self.resources.node, to, group: NO_GROUP, body: message.encode() });
+            outbound.send_urgent(Envelope {
+                from: self.resources.node,
+                to,
+                group: group.unwrap_or(NO_GROUP),
+                body: message.encode(),
+            });
         }
     }
 }

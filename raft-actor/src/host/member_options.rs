@@ -57,6 +57,8 @@ pub(crate) struct MemberOptions {
 pub(super) struct MemberConfig {
     /// The first configuration, if this member founds the group once all its voters agree.
     pub(super) founds: Option<Configuration>,
+    /// The founders that the application has named, if any.
+    pub(super) founders: Vec<raft_actor_core::NodeId>,
     pub(super) settings: Settings,
     /// The settings for lease reads that the group gets if this host founds it. `None`: no lease reads.
     pub(super) lease_reads: Option<LeaseReadSettings>,
@@ -125,6 +127,7 @@ impl MemberOptions {
         let lease_reads = |drift_percent_max| LeaseReadSettings { election_timeout_ms_min, drift_percent_max };
         MemberConfig {
             founds: None,
+            founders: Vec::new(),
             settings,
             lease_reads: self.lease_drift_percent_max.flatten().map(lease_reads),
             log_cache_bytes: self.log_cache_bytes.unwrap_or(log_cache_bytes),

@@ -96,6 +96,9 @@ pub(crate) struct DiskOrigin {
     /// Whether this node is known to have had another directory in this cluster.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub(crate) replaces_disk: bool,
+    /// Whether this directory has destroyed a group that has had other members.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) has_shared_group: bool,
 }
 
 /// The content of the identity file.

@@ -1,4 +1,5 @@
 //! Clusters in which all, some or none of the hosts announce the carrier, in virtual time.
+#![expect(clippy::disallowed_methods, reason = "the time of these tests is virtual")]
 
 use std::io;
 use std::rc::Rc;

@@ -1,4 +1,5 @@
 //! A message counts only if its disk has a vote, and its sender belongs to the same founding of the group.
+#![expect(clippy::disallowed_methods, reason = "the time of these tests is virtual")]
 #![expect(deprecated, reason = "released programs create groups with `members`")]
 
 use std::io;
@@ -414,5 +415,55 @@ fn founders_keep_their_own_addresses_of_each_other() {
             member.read(()).await.expect("all run");
             assert_eq!(member.status().addresses, tunnels(id).into());
         }
+    });
+}
+
+/// The new disk first knows no other host, and is then added to another group.
+#[test]
+fn group_that_has_outlived_all_its_founders_is_not_founded_again() {
+    in_virtual_time(async {
+        let mut hosts = Hosts::start(3).await;
+        let group = hosts.create_on([1, 3], 7, founders([3])).await;
+        group[1].write(100).await.expect("it leads");
+        group[1].change_membership(voters(&[1])).await.expect("both run");
+        hosts.first_group[0].change_membership(voters(&[1, 2])).await.expect("all run");
+        hosts.replace_disk(3).await;
+        let (_first, again) = (hosts.create(3, 1, founders(1..=3)).await, hosts.create(3, 7, founders([3])).await);
+        assert!(again.read(()).await.is_err());
+        hosts.first_group[0].change_membership(voters(&[1, 2, 3])).await.expect("all run");
+        assert!(again.read(()).await.is_err());
+        group[0].change_membership(voters(&[1, 3])).await.expect("both run");
+        assert_eq!(again.read(()).await.expect("both run"), 100);
+
+        let new = hosts.create(3, 8, founders([3])).await.with_timeout(Duration::from_millis(200));
+        new.write(1).await.expect("the other hosts say that they lack this group");
+        hosts.network.isolate(2);
+        hosts.create(3, 9, founders([3])).await.write(1).await.expect("a host that is down blocks no founding");
+    });
+}
+
+#[test]
+fn leftover_majority_does_not_capture_a_member_that_rejoins() {
+    in_virtual_time(async {
+        let hosts = Hosts::start(4).await;
+        let old = hosts.create_on(1..=3, 7, founders(1..=3)).await;
+        old[0].write(100).await.expect("all run");
+        hosts.all[0].destroy_group(7).await.expect("is destroyed");
+        let (new, back) = (hosts.create(4, 7, founders([4])).await, hosts.create(1, 7, founders([4]).rejoin()).await);
+        assert!(back.read(()).await.is_err());
+        new.change_membership(voters(&[1, 4])).await.expect("both run");
+        assert_eq!(back.read(()).await.expect("both run"), 0);
+    });
+}
+
+#[test]
+fn founder_that_was_left_out_is_added_after_the_group_has_moved() {
+    in_virtual_time(async {
+        let hosts = Hosts::start(3).await;
+        let group = hosts.create_on([1, 3], 7, founders([1])).await;
+        group[0].change_membership(voters(&[3])).await.expect("both run");
+        hosts.all[0].destroy_group(7).await.expect("is destroyed");
+        let _late = hosts.create(2, 7, founders([1, 2])).await;
+        group[1].change_membership(voters(&[2, 3])).await.expect("both run");
     });
 }

@@ -34,21 +34,40 @@ impl Identities {
         self.founds.as_deref().filter(|_| self.origin == LogOrigin::Blank && term == Term::ZERO)
     }
 
-    /// Returns whether this blank member may follow `leader`. One that is ready to found the group does not follow a leftover of
-    /// an earlier group with other founders, unless one of its own founders has such a group.
+    /// Returns whether this blank member may follow `leader`. One that knows the founders does not follow a leftover of an earlier
+    /// group with other founders, unless one of its own founders belongs to that group.
     #[cold]
     pub(super) fn may_join(&self, leader: NodeId) -> bool {
-        let Some(first) = self.founds.as_deref() else { return true };
-        let began_alike = |theirs: &super::Introduction| match theirs.origin {
-            LogOrigin::Named(_, notes) => notes.first_voters == Some(hash_of(first.voters.iter().map(|id| id.get()))),
+        let name_at = |id| match &self.peer(id)?.introduction.as_ref()?.origin {
+            LogOrigin::Named(name, _) => Some(name),
+            LogOrigin::Blank | LogOrigin::Initial | LogOrigin::Unnamed => None,
+        };
+        let shares_group =
+            |id| id == leader || name_at(id).zip(name_at(leader)).is_some_and(|(a, b)| !a.is_disjoint(b));
+        self.expected_founders.is_empty()
+            || self.expected_founders.iter().copied().any(shares_group)
+            || self.peer(leader).is_some_and(KnownPeer::runs_earlier_build)
+            || self.has_expected_group(leader) == Some(true)
+    }
+
+    /// Returns whether `id` has campaigned in a group that this blank member does not enter.
+    pub(crate) fn leads_unexpected_group(&self, id: NodeId) -> bool {
+        let theirs =
+            self.peer(id).and_then(|peer| peer.introduction.as_ref()).filter(|_| self.may_enter_any_founding());
+        theirs.is_some_and(|theirs| theirs.origin.has_founding() && theirs.campaigned_in.is_some())
+            && !self.may_join(id)
+    }
+
+    /// Returns whether the expected founders, or some of them, may have founded the group of `id`. Returns `None` before its
+    /// introduction.
+    pub(crate) fn has_expected_group(&self, id: NodeId) -> Option<bool> {
+        Some(match self.peer(id)?.introduction.as_ref()?.origin {
+            LogOrigin::Named(_, notes) => {
+                notes.first_voters.is_some_and(|hash| is_hash_of_subset(hash, &self.expected_founders))
+            }
             LogOrigin::Unnamed => true,
             LogOrigin::Blank | LogOrigin::Initial => false,
-        };
-        first.voters.contains(&leader)
-            || self.is_founded(first)
-            || self
-                .peer(leader)
-                .is_some_and(|peer| peer.runs_earlier_build() || peer.introduction.as_deref().is_some_and(began_alike))
+        })
     }
 
     /// Returns whether one of the voters of `first` has shown that it has the group, and that its founding is over.
@@ -68,6 +87,10 @@ impl Identities {
         }
         let mut first = self.proposed_founding(term).filter(|first| first.voters.first() == Some(&self.id))?.clone();
         if !self.voters_without(&first, |peer| is_ready_to_found(peer, &first)).is_empty() {
+            return None;
+        }
+        let mut introductions = first.voters.iter().filter_map(|id| self.peer(*id)?.introduction.as_ref());
+        if self.searches_group && introductions.all(|theirs| theirs.searches_group) {
             return None;
         }
         first.directories.extend(first.voters.iter().filter_map(|id| Some((*id, self.present_disk(*id)?))));
@@ -163,6 +186,15 @@ fn name_first_configuration(first: &mut Configuration, name: Vec<DirectoryId>) {
 /// Returns a hash that is the same in all builds.
 pub(super) fn hash_of(numbers: impl Iterator<Item = u64>) -> u64 {
     numbers.fold(0, |hash, number| SeededRng::from_seed(hash ^ number).next_u64())
+}
+
+/// Returns whether `hash` is that of some of these nodes. To bound the work, only the first ten may be missing.
+fn is_hash_of_subset(hash: u64, nodes: &[NodeId]) -> bool {
+    let optional = nodes.len().min(10);
+    (0..1_u32 << optional).any(|missing| {
+        let subset = nodes.iter().enumerate().filter(|(at, _)| *at >= optional || missing & (1 << at) == 0);
+        hash_of(subset.map(|(_, id)| id.get())) == hash
+    })
 }
 
 fn is_ready_to_found(peer: &KnownPeer, first: &Configuration) -> bool {

@@ -5,7 +5,7 @@
 //!
 //! A group that an earlier build has founded has no name, and never gets one. So it differs from every later founding.
 //! But a leader with such a build also drops the name when it changes the members. Therefore a log without a name matches
-//! a named one if that has seen its name dropped, or if their records show that they have been one group.
+//! a named one if that has seen its name dropped, or if it is on the disk of one of its founders.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -34,6 +34,14 @@ pub struct Introduction {
     pub(crate) vote: Option<(Term, DirectoryId)>,
     /// The group's first entry, while the sender waits for all founders to store it.
     pub(super) first_entry: Option<Configuration>,
+    pub(super) searches_group: bool,
+}
+
+impl Introduction {
+    /// Returns whether the sender has yet to find out that no other node has the group.
+    pub fn searches_group(&self) -> bool {
+        self.searches_group
+    }
 }
 
 /// What a log shows about its founding.
@@ -93,17 +101,18 @@ pub(super) enum FoundingMatch {
 /// One side of a comparison of foundings.
 struct ComparedLog<'a> {
     node: NodeId,
-    disk: Option<DirectoryId>,
+    /// The disk of the log, unless it has joined the group.
+    founder_disk: Option<DirectoryId>,
     origin: &'a LogOrigin,
     voters: &'a BTreeMap<NodeId, Option<DirectoryId>>,
 }
 
 fn compare(ours: &ComparedLog<'_>, theirs: &ComparedLog<'_>) -> FoundingMatch {
     use LogOrigin::{Blank, Initial, Named, Unnamed};
-    // A founder's disk has had no earlier group with this id, and a leader records only disks of its own founding.
+    // A disk that has never joined has had only one group with this id. Any other may have rejoined another founding since it
+    // was recorded.
     let has_lost_name = |name: &BTreeSet<DirectoryId>, named: &ComparedLog<'_>, unnamed: &ComparedLog<'_>| {
-        unnamed.voters.values().chain([&unnamed.disk]).flatten().any(|disk| name.contains(disk))
-            || named.voters.values().flatten().any(|disk| unnamed.disk == Some(*disk))
+        name.iter().chain(named.voters.values().flatten()).any(|disk| unnamed.founder_disk == Some(*disk))
     };
     let is_same = match (ours.origin, theirs.origin) {
         (Unnamed | Named(..), Initial) if began_otherwise(ours, theirs) => false,
@@ -157,6 +166,7 @@ impl Identities {
             receiver_disk: self.disk_of_voter(to, configuration).filter(|_| configuration.is_voter(to)),
             campaigned_in: has_campaigned.then_some(term),
             vote: self.vote,
+            searches_group: self.searches_group && self.proposed_founding(term).is_some(),
             first_entry: self.awaits_first_election(log, term).then(|| configuration.clone()),
         }
     }
@@ -194,10 +204,18 @@ impl Identities {
         }
         self.origin = LogOrigin::of(log, installing);
         let voters = &recorded_voters(log.configuration());
-        let ours = ComparedLog { node: self.id, disk: self.disk, origin: &self.origin, voters };
+        let ours = ComparedLog {
+            node: self.id,
+            founder_disk: self.disk.filter(|_| !self.has_joined),
+            origin: &self.origin,
+            voters,
+        };
         for peer in &mut self.peers {
             let Some(Introduction { origin, voters, is_founder, .. }) = peer.introduction.as_deref() else { continue };
-            peer.founding = compare(&ours, &ComparedLog { node: peer.id, disk: peer.disk, origin, voters });
+            peer.founding = compare(
+                &ours,
+                &ComparedLog { node: peer.id, founder_disk: peer.disk.filter(|_| *is_founder), origin, voters },
+            );
             // A log without a founding cannot tell whether the peer has founded this group or an earlier one.
             let may_be_foreign =
                 peer.founding == FoundingMatch::Other || (origin.has_founding() && !ours.origin.has_founding());

@@ -71,6 +71,7 @@ fn follows(ours: &Configuration, theirs: &Configuration) -> Result<(), SenderObj
     let (mut follower, mut leader) = (having_met(&[(2, 22)]), Identities::new(id(2), Some(DirectoryId(22))));
     follower.use_introductions(IntroductionRules::default());
     leader.use_introductions(IntroductionRules::default());
+    leader.meet(id(1), DirectoryId(11));
     leader.follow_log(&log(theirs), None);
     follower.keep_introduction(id(2), leader.introduction(id(1), &log(theirs), term, true, true));
     follower.follow_log(&log(ours), None);
@@ -102,6 +103,22 @@ fn recorded_voter_is_followed_after_an_earlier_build_has_dropped_the_name() {
     let mut ours = named(&[5]);
     ours.directories.insert(id(2), DirectoryId(22));
     assert_eq!(follows(&ours, &named(&[])), Ok(()));
+}
+
+/// Member 2 has destroyed the group, and a leftover of an earlier build has reached its next member first.
+#[test]
+fn recorded_disk_that_has_rejoined_an_unnamed_group_is_foreign() {
+    let mut members = [member_with(1, 11, 2, with_disk_of_member_2()), member_with(2, 22, 2, named(&[]))];
+    members[0].0.meet(id(2), DirectoryId(22));
+    members[1].0.meet(id(1), DirectoryId(11));
+    members[1].0.has_joined = true;
+    for _ in 0..2 {
+        let [(sender, sender_log), (receiver, log)] = &mut members;
+        receiver.keep_introduction(sender.id, sender.introduction(receiver.id, sender_log, Term::new(2), true, true));
+        receiver.follow_log(log, None);
+        assert_eq!(receiver.check_founding(sender.id, None), Err(SenderObjection::OtherFounding));
+        members.reverse();
+    }
 }
 
 #[test]

@@ -93,6 +93,12 @@ impl Raft {
         self.common.identities.awaited_founders(self.log(), self.term())
     }
 
+    /// Returns whether `peer` has a group that the [expected founders](IntroductionRules::expected_founders) may have founded.
+    /// Returns `None` until it has introduced itself.
+    pub fn has_expected_group(&self, peer: NodeId) -> Option<bool> {
+        self.common.identities.has_expected_group(peer)
+    }
+
     /// Returns the disk with which `peer` was last [met](crate::Input::Met).
     #[inline]
     pub fn disk_of(&self, peer: NodeId) -> Option<DirectoryId> {
@@ -127,6 +133,9 @@ impl Raft {
             return lacks_vote.then_some(SenderObjection::OtherDisk);
         }
         identities.present_disk(id)?;
+        if identities.leads_unexpected_group(id) {
+            return Some(SenderObjection::OtherFounding);
+        }
         match identities.check_founding(id, None).and(identities.check_disk(id, latest)).err()? {
             SenderObjection::NeedsIntroduction => identities.denies_founding(id).then_some(SenderObjection::OtherDisk),
             known @ (SenderObjection::OtherDisk | SenderObjection::OtherFounding) => Some(known),

@@ -14,7 +14,7 @@ impl Raft {
             self.role.wake(&mut self.common);
             self.stop_campaign_unless_applying(effects);
         }
-        if matches!(change, LocalChange::DiskBound { .. } | LocalChange::Joined(_)) {
+        if matches!(change, LocalChange::DiskBound { .. } | LocalChange::Joined(_) | LocalChange::GroupIsNew) {
             self.act_on_identities(effects);
         }
         if let LocalChange::FollowerNotice { from, term, notice } = change {
@@ -41,6 +41,7 @@ impl Raft {
             }
             LocalChange::Joined(has_joined) => common.identities.has_joined = has_joined,
             LocalChange::ReplacesDisk => common.identities.replaces_disk = true,
+            LocalChange::GroupIsNew => common.identities.searches_group = false,
             LocalChange::PeerBuild { peer, sends_introductions } => {
                 common.identities.set_build(peer, sends_introductions)
             }

@@ -154,7 +154,8 @@ impl AdmissionState {
             let Some(members) = self.groups.get(group).filter(|members| !members.voters.is_empty()) else {
                 return false;
             };
-            let has_had_others = self.identity.configured.contains_key(group) || self.has_joined(*group);
+            let has_had_others =
+                self.origin.has_shared_group || !self.identity.configured.is_empty() || self.has_joined(*group);
             // On a host that has begun with others, a later group may only share its id with the group that they name.
             let is_same_group = *group == crate::host::GROUP || self.origin.founded_alone;
             is_same_group
@@ -276,6 +277,19 @@ impl AdmissionGate {
             // Continue despite an error: a disk that cannot take this takes no entries either, so the next start tries again.
             state.store_or_log("record on its disk that it joins a group");
         }
+    }
+
+    /// Returns whether the cluster was founded on this directory.
+    pub(crate) fn has_founded_cluster(&self) -> bool {
+        self.state().is_first_directory()
+    }
+
+    /// Returns whether this host has met the other founders of its cluster, or has entered one of its groups.
+    pub(crate) fn is_in_cluster(&self) -> bool {
+        let state = self.state();
+        !state.is_pending()
+            || (state.identity.confirmed && self.founders.contains(&self.hello.node))
+            || state.groups.values().any(|members| members.latest > LogIndex::ZERO)
     }
 
     /// Returns whether this host may vote in a group.

@@ -17,6 +17,7 @@ fn temp_dir() -> tempfile::TempDir {
 fn origin() -> DiskOrigin {
     DiskOrigin {
         replaces_disk: true,
+        has_shared_group: true,
         founding: crate::transport::Founding::Directories([DirectoryId(5), DirectoryId(u64::MAX)].into()),
         founded_alone: true,
         stopped_by: Some(2.into()),

@@ -194,6 +194,7 @@ impl Member {
             Carried::Introduction { introduction, wants_answer } => {
                 self.on_introduction(from, introduction, wants_answer, turn)
             }
+            Carried::NoSuchGroup => self.parts.introductions().on_host_without_group(from),
             // The host handles these itself.
             Carried::WaitsToBeAdded | Carried::Ping | Carried::Pong => {}
             Carried::HasWaiters => self.commit_notices.record_follower_waiters(cx, from),

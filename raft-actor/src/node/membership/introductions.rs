@@ -11,6 +11,7 @@ use std::time::Duration;
 use litemap::LiteMap;
 use raft_actor_core::{DirectoryId, GroupId, Introduction, LocalChange, LogIndex, NodeId, Raft, SenderObjection, Time};
 
+use super::group_search::GroupSearch;
 use crate::envelope::{Carried, PeerMessage};
 use crate::handle::{UncountedMember, UncountedReason};
 use crate::node::context::PartContext;
@@ -28,6 +29,10 @@ pub(crate) trait JoiningHost: Send + Sync {
     /// Returns the hosts that should hear that this one waits to be added to the group, or `None` if it does not wait.
     fn hosts_to_ask(&self, group: GroupId) -> Option<Vec<NodeId>>;
 
+    /// Returns the hosts that may have a group which an earlier disk of this node has founded. Returns `None` while this host is
+    /// no part of the cluster, and so does not know them.
+    fn hosts_to_search(&self) -> Option<Vec<NodeId>>;
+
     /// Records durably that this host's disk is not among the founders of the group.
     fn record_join(&self, group: GroupId);
 }
@@ -44,6 +49,7 @@ pub(crate) struct Introductions {
     permission: VotingPermission,
     /// Whether this member has started blank to found its group, and has heard no leader since.
     may_found: bool,
+    search: Option<Box<GroupSearch>>,
     /// Whether it has a vote only by a record, whatever the host has said so far.
     needs_record: bool,
     /// The hash of the last introduction that each member has got.
@@ -58,6 +64,7 @@ impl Introductions {
     /// Tells the core what the host has known about its disk at the start.
     pub(in crate::node) fn start(&mut self, cx: &mut PartContext<'_>) {
         self.tell_core(cx);
+        self.search.take_if(|search| search.run(cx, &*self.host).is_none());
         // A founding is usually over before the first announcement.
         self.announce_at = if self.may_found { cx.now.after(ANNOUNCE_EVERY) } else { cx.now };
     }
@@ -155,6 +162,24 @@ impl Introductions {
         self.held.remove(self.held.iter().position(counts)?).map(|held| held.message)
     }
 
+    pub(in crate::node) fn on_host_without_group(&mut self, host: NodeId) {
+        if let Some(search) = &mut self.search {
+            search.hosts_without.insert(host);
+        }
+    }
+
+    fn search_group(&mut self, cx: &mut PartContext<'_>) {
+        let Some(mut search) = self.search.take().filter(|_| cx.raft.term().get() == 0) else { return };
+        let Some(hosts) = search.run(cx, &*self.host) else {
+            // The other founders wait for the news, which the core has after this run.
+            return self.asked.iter_mut().for_each(|(_, again_at)| *again_at = cx.now.after(Duration::from_millis(1)));
+        };
+        for host in hosts {
+            self.ask_and_pause(cx, host, cx.raft.settings().election_timeout_min() / 2);
+        }
+        self.search = Some(search);
+    }
+
     fn announce_if_waiting(&mut self, cx: &PartContext<'_>) {
         let hosts = self.host.hosts_to_ask(cx.group());
         // Only the leader can tell a member without entries that another disk has its vote.
@@ -174,6 +199,7 @@ impl Part for Introductions {
             host: Arc::clone(&setup.host),
             permission: setup.permission,
             may_found: setup.may_found,
+            search: setup.may_found.then(Box::default),
             needs_record: setup.may_found,
             sent: LiteMap::new(),
             asked: LiteMap::new(),
@@ -190,6 +216,7 @@ impl Part for Introductions {
         for founder in &awaited {
             self.ask_and_pause(cx, *founder, cx.raft.settings().election_timeout_min() / 2);
         }
+        self.search_group(cx);
         for sender in self.held.iter().map(|held| held.sender.0).collect::<Vec<_>>() {
             self.ask(cx, sender);
         }
@@ -234,7 +261,8 @@ pub(in crate::node) fn objection_to(raft: &Raft, from: NodeId, message: &PeerMes
 pub(in crate::node) fn warn_of_other_founding(cx: &PartContext<'_>, peer: NodeId) {
     tracing::warn!(node = %cx.node(), group = %cx.group(),
         "node {peer} has another group with this id, which was founded apart from the one on this node. The two ignore each \
-        other. On the node with the outdated group, destroy that group, create it with GroupOptions::rejoin, and add the node");
+        other. Destroy the outdated group on all nodes that have it. Then create it there with GroupOptions::rejoin and the \
+        founders of the present group, and add these nodes");
 }
 
 fn report_uncounted(cx: &mut PartContext<'_>, awaited_founders: Vec<NodeId>) {

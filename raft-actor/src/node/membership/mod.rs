@@ -6,6 +6,7 @@
 
 pub(super) mod autopilot;
 pub(super) mod changes;
+mod group_search;
 pub(super) mod introductions;
 pub(super) mod leader_spread;
 pub(super) mod leadership;

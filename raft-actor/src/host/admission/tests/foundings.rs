@@ -174,6 +174,14 @@ fn old_member_of_a_reused_group_id_stops_no_host() {
     let new = host(4, 104, BTreeSet::new(), pending_origin());
     new.on_members_changed(&MembersChanged { group, ..members(1, &[], &[4]) });
     assert_eq!(connect(&old, &new).1.stop_for, None);
+
+    let founder = sole_founder(101);
+    let leftover = follower_of(&founder, 3, 103);
+    leftover.on_members_changed(&MembersChanged { group, ..members_with_disks(9, &[2, 3], &[(3, 103)]) });
+    founder.on_members_changed(&members(5, &[], &[1, 3]));
+    founder.forget_group(GROUP);
+    founder.on_members_changed(&MembersChanged { group, ..members(1, &[], &[1]) });
+    assert_eq!(connect(&leftover, &founder).1.stop_for, None);
 }
 
 #[test]

@@ -1,0 +1,63 @@
+//! Looks for a group on the other hosts, before founders that may all have new disks found it again.
+//!
+//! The core founds a group only once while one founder keeps its disk. But a group can outlive all these disks, for example in a
+//! recovery. So one founder must also know that the group is new. A disk that has founded the cluster knows that, because its
+//! node has had no other. Any other disk first becomes a part of the cluster, and then asks the hosts that it knows.
+
+use std::collections::BTreeSet;
+
+use raft_actor_core::{LocalChange, NodeId, Time};
+
+use super::introductions::JoiningHost;
+use crate::node::context::PartContext;
+
+/// A host that does not answer within so many election timeouts counts as down. It must not block all new groups.
+const ANSWER_TIMEOUTS: u32 = 3;
+/// After so many election timeouts, the log says why the search has not ended.
+const WARNING_TIMEOUTS: u32 = 10;
+
+#[derive(Default)]
+pub(super) struct GroupSearch {
+    /// The hosts that have said that they have no group with this id.
+    pub(super) hosts_without: BTreeSet<NodeId>,
+    answers_due_at: Option<Time>,
+    warn_at: Option<Time>,
+}
+
+impl GroupSearch {
+    /// Returns the hosts to ask for their introductions. Tells the core, and returns `None`, once the group is known to be new.
+    pub(super) fn run(&mut self, cx: &mut PartContext<'_>, host: &dyn JoiningHost) -> Option<Vec<NodeId>> {
+        let Some(mut hosts) = host.hosts_to_search() else {
+            self.warn_once(
+                cx,
+                "this host is not yet a part of the cluster. If the group exists, add this host to it. If it is \
+                new, one of its founders must have called found(), or must have been added to another group",
+            );
+            return Some(Vec::new());
+        };
+        let patience = cx.raft.settings().election_timeout_min() * ANSWER_TIMEOUTS;
+        let is_patient = cx.now < *self.answers_due_at.get_or_insert(cx.now.after(patience));
+        hosts.retain(|host| {
+            !self.hosts_without.contains(host) && cx.raft.has_expected_group(*host).unwrap_or(is_patient)
+        });
+        let Some(first) = hosts.first() else {
+            cx.change(LocalChange::GroupIsNew);
+            return None;
+        };
+        if !is_patient {
+            self.warn_once(
+                cx,
+                format_args!("node {first} has it. Add this host to it, or destroy it there if it is outdated"),
+            );
+        }
+        Some(hosts)
+    }
+
+    fn warn_once(&mut self, cx: &PartContext<'_>, reason: impl std::fmt::Display) {
+        let delay = cx.raft.settings().election_timeout_min() * WARNING_TIMEOUTS;
+        if cx.now >= *self.warn_at.get_or_insert(cx.now.after(delay)) {
+            self.warn_at = Some(Time::NEVER);
+            tracing::warn!(node = %cx.node(), group = %cx.group(), "this host does not found the group, because {reason}");
+        }
+    }
+}
