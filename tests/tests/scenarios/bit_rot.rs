@@ -109,6 +109,8 @@ fn sole_voter_with_damage_advises_backup() {
 fn corrupt_needed_snapshot(sim: &mut Script) -> ScriptResult {
     elect_and_converge(sim, 1)?;
     sim.isolate(3);
+    // While the leader takes 3 for active, it may begin to send an earlier snapshot, and keep the entries after that.
+    sim.run_for(2 * TIMEOUT)?;
     write_many(sim, 1, 35)?;
     sim.run_for(ms(500))?;
     assert!(sim.corrupt_snapshot(1), "a bit flips");
