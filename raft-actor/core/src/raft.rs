@@ -285,10 +285,13 @@ impl Raft {
             Input::Unreachable(peer) => match &mut self.role {
                 RoleState::Leader(leader) => leader.on_peer_unreachable(peer),
                 // Only a leader sends entries, so this report is about an earlier leadership of this member.
-                RoleState::Follower(_) | RoleState::Candidate(_) => {}
+                RoleState::Follower(_) | RoleState::Candidate(_) => common.identities.forget_readiness(peer),
             },
             Input::HungUp(host) => match &mut self.role {
-                RoleState::Follower(follower) => follower.on_peer_exit(host, common),
+                RoleState::Follower(follower) => {
+                    common.identities.forget_readiness(host);
+                    follower.on_peer_exit(host, common);
+                }
                 RoleState::Leader(leader) => leader.on_peer_unreachable(host),
                 // A candidate already asks for votes, so it does not matter that the process of a leader has ended.
                 RoleState::Candidate(_) => {}

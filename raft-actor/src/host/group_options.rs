@@ -34,7 +34,8 @@ impl GroupOptions {
     ///
     /// The group is founded only when all these hosts have created it and none of them has had it before. In any other case,
     /// and on a host that the list does not name, this works like [`join`](Self::join). So the group is never founded twice
-    /// while one of these hosts keeps its disk.
+    /// while one of these hosts keeps its disk. One of them must already belong to the cluster: it has founded the cluster, or is a
+    /// member of another group.
     pub fn founders<I, N, A>(mut self, founders: I) -> Self
     where
         I: IntoIterator<Item = (N, A)>,
@@ -69,7 +70,8 @@ impl GroupOptions {
     }
 
     /// Like [`join`](Self::join), but also accepts a group that this host has [destroyed](super::RaftHost::destroy_group).
-    /// The host gets a new member with an empty log, so pass an empty state machine.
+    /// The host gets a new member with an empty log, so pass an empty state machine. With [`founders`](Self::founders), it follows
+    /// no leftover of an earlier group with the same id.
     ///
     /// This is safe even if the host was never removed from the members. But the new member counts only once a leader has
     /// brought it up to date, so the others must be able to elect one without it.

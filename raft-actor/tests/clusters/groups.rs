@@ -223,9 +223,13 @@ async fn group_options_enable_lease_reads_from_start() {
         assert_eq!(members[0].write(5).await.expect("a majority is there"), 5);
         assert_eq!(members[1].read_lease(()).await.expect("a majority is there"), 5);
         let wanted = DesiredMembership::of_voters([1, 2, 3]).lease_reads(LeaseReadsChange::On(lease_reads));
-        let written = members[1].status().last_applied;
+        // After these reads, the leader has recorded all disks.
+        for member in &members {
+            member.read(()).await.expect("all run");
+        }
+        let before = members[2].change_membership(DesiredMembership::of_voters([1, 2, 3])).await.expect("all run");
         let configured = members[2].change_membership(wanted).await.expect("a majority is there");
-        assert_eq!(configured.index < written, drift_percent.is_some(), "{group}: {configured}");
+        assert_eq!(configured == before, drift_percent.is_some(), "{group}: {configured}");
     }
 }
 

@@ -307,7 +307,7 @@ fn write_to_an_earlier_group_does_not_reach_the_new_one() {
         old.change_membership(voters(&[1]).learners([3]).address(3, "local:3")).await.expect("both run");
         learner.write(100).await.expect("both run");
         hosts.replace_disk(1).await;
-        let new = hosts.create(1, 7, founders([1])).await;
+        let new = hosts.create(1, 7, members([1])).await;
         assert_eq!(new.write(1).await.expect("it leads"), 1);
         let _ = learner.write(50).await;
         assert_eq!(new.read(()).await.expect("it leads"), 1);
@@ -465,5 +465,19 @@ fn founder_that_was_left_out_is_added_after_the_group_has_moved() {
         hosts.all[0].destroy_group(7).await.expect("is destroyed");
         let _late = hosts.create(2, 7, founders([1, 2])).await;
         group[1].change_membership(voters(&[2, 3])).await.expect("both run");
+    });
+}
+
+#[test]
+fn founder_that_has_stopped_is_no_longer_ready() {
+    in_virtual_time(async {
+        let hosts = Hosts::start(3).await;
+        let early = hosts.create_on([1, 3], 7, founders(1..=3)).await;
+        sleep(Duration::from_secs(2)).await;
+        hosts.all[2].shutdown().await;
+        sleep(Duration::from_secs(2)).await;
+        let _late = hosts.create(2, 7, founders(1..=3)).await;
+        sleep(Duration::from_secs(2)).await;
+        assert_eq!(early[0].status().last_log_index.get(), 0, "a shorter list can still found the group");
     });
 }

@@ -76,6 +76,14 @@ impl Identities {
         introductions.any(|theirs| theirs.origin.has_founding() && theirs.first_entry.is_none())
     }
 
+    /// Forgets that a server which may be down was ready to found the group. After step 2, the group would have to wait for it.
+    pub(crate) fn forget_readiness(&mut self, id: NodeId) {
+        let theirs = self.peer(id).and_then(|peer| peer.introduction.as_ref());
+        if self.origin == LogOrigin::Blank && theirs.is_some_and(|theirs| theirs.origin == LogOrigin::Blank) {
+            self.peer_mut(id).forget_introduction();
+        }
+    }
+
     /// Returns the first entry that this member should write now, if any (step 2).
     pub(crate) fn first_entry(&self, term: Term) -> Option<Configuration> {
         if !self.uses_introductions || self.origin != LogOrigin::Blank || term != Term::ZERO {

@@ -33,6 +33,8 @@ pub(super) struct Checks {
     pub(super) members: BTreeMap<(ServerId, GroupId), Member>,
     /// The group of the message that is being processed, and the tenant whose log its sender had.
     pub(super) arriving: Option<(GroupId, TenantId)>,
+    /// Whether that message is a reply to AppendEntries.
+    is_acknowledgement: bool,
     /// The server that has sent that message.
     pub(super) sender: Option<ServerId>,
     /// Set in a step that processes a reply from a disk without its node's vote: that node, and when it was last heard.
@@ -113,6 +115,7 @@ impl SharedChecks {
             histories,
             members,
             arriving,
+            is_acknowledgement: false,
             traced,
             before,
             sender: None,
@@ -199,6 +202,7 @@ impl Checks {
         }
         let Some((member, tenant)) = self.members.get_mut(&(server, envelope.group)).zip(tenant) else { return false };
         self.arriving = Some((envelope.group, tenant));
+        self.is_acknowledgement = matches!(envelope.body, Body::Raft(Message::AppendEntriesReply(_)));
         if matches!(envelope.body, Body::SnapshotChunk(_)) {
             member.snapshot_from = Some(tenant);
         }
@@ -257,7 +261,12 @@ impl Checks {
                 format!("is the second leader of term {} in group {group}", after.term),
             );
         }
-        let has_advanced = log.last() != last_before || after.commit != before.commit;
+        // Once the wait for absent voters has run out, a leader promotes in its next step, whatever message causes that step.
+        let promotes_by_itself = (before.role, after.role) == (Role::Leader, Role::Leader)
+            && !self.is_acknowledgement
+            && log.configuration().is_joint()
+            && log.configured_at().index == last_before.index.next();
+        let has_advanced = (log.last() != last_before && !promotes_by_itself) || after.commit != before.commit;
         if let Some(other) = sender.filter(|other| *other != tenant && has_advanced) {
             let what =
                 format!("has the log of tenant {tenant} in group {group}, and a message of tenant {other} advances it");

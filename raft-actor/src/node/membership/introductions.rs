@@ -220,6 +220,12 @@ impl Part for Introductions {
         for sender in self.held.iter().map(|held| held.sender.0).collect::<Vec<_>>() {
             self.ask(cx, sender);
         }
+        // A member of another founding may have rejoined, and followers do not hear from each other.
+        let members = cx.raft.log().configuration().members();
+        for member in members.into_iter().filter(|id| cx.raft.objection_to(*id) == Some(SenderObjection::OtherFounding))
+        {
+            self.ask_and_pause(cx, member, cx.raft.settings().election_timeout_min());
+        }
         self.offer(cx);
         if cx.now >= self.announce_at {
             self.announce_if_waiting(cx);
