@@ -207,6 +207,14 @@ impl World {
         let is_intact = |server: ServerId, configuration: &Configuration| {
             let has_lost_nothing = match checks.members.get(&(server, tenant.group)) {
                 Some(member) if member.is_of_other_attempt(configuration) => false,
+                // The others have begun without this founder, because an old process has answered for its node. It has no log yet.
+                Some(member)
+                    if member.tenant.is_none()
+                        && !configuration.directories.is_empty()
+                        && checks.histories[id].commit().get() > 0 =>
+                {
+                    false
+                }
                 Some(member) => !member.is_damaged && member.tenant.is_none_or(|own| own == id),
                 None => !tenant.destroyed_on.contains(&server),
             };
@@ -222,14 +230,20 @@ impl World {
         all.all(|configuration| checks.is_majority(id, configuration, |server| is_intact(server, configuration)))
     }
 
-    /// Returns whether the founders have to take their group for an existing one, because an old member has reached one first.
+    /// Returns whether the founders have to take their group for an existing one, because an old member has reached one first,
+    /// or because all have new disks that no group has added.
     pub(super) fn cannot_be_founded(&self, id: TenantId) -> bool {
         let (checks, tenant) = (self.checks.lock(), &self.tenants[id]);
         let history = &checks.histories[id];
         let has_met_old_member = |node: &NodeId| history.misled.contains(&self.current(*node));
+        let is_outside_cluster = |node: &NodeId| {
+            let server = self.current(*node);
+            server as u64 >= self.habits.hosts
+                && checks.members.iter().all(|((at, _), member)| *at != server || member.tenant.is_none())
+        };
         tenant.is_created_at_each_start
             && history.configuration.is_none()
-            && tenant.founders.keys().any(has_met_old_member)
+            && (tenant.founders.keys().any(has_met_old_member) || tenant.founders.keys().all(is_outside_cluster))
     }
 
     /// Returns whether the group has the wanted voters with their present disks, and each of them votes and serves.
