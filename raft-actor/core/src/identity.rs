@@ -56,7 +56,8 @@ const FIRST_ELECTION: Term = Term::new(2);
 pub struct IntroductionRules {
     /// Set if the transport connects only members of one founding, so that the member need not compare foundings.
     pub trusts_founding: bool,
-    /// The first configuration, if a member without entries should found the group once all its voters agree.
+    /// The first configuration, if a member without entries should found the group once all its voters agree. Do not set
+    /// it for a member that rejoins, or whose log was damaged.
     pub founds: Option<Configuration>,
     /// The founders of the group that a member without entries should enter. Default: the voters of `founds`, or else any.
     pub expected_founders: BTreeSet<NodeId>,

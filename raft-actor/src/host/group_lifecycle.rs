@@ -281,7 +281,9 @@ impl HostActor {
         let (is_blank, mut rules) = (recovered.log.last() == LogPosition::ZERO, IntroductionRules::default());
         // A host's only group is founded together with its cluster, and the gate keeps other foundings out.
         rules.trusts_founding = lifetime == GroupLifetime::WithHost;
-        rules.founds = config.founds.clone().filter(|_| is_blank && recovered.hard_state == HardState::default());
+        // A crash may have kept the term of the first entry, and lost the entry.
+        let is_unused = matches!(recovered.hard_state, HardState { term, vote: None, damage: None } if term.get() <= 1);
+        rules.founds = config.founds.clone().filter(|_| is_blank && is_unused);
         rules.searches_group = rules.founds.is_some();
         rules.expected_founders.extend(&config.founders);
         if let Some((first, outbound)) = config.founds.as_ref().filter(|_| is_blank).zip(self.outbound.as_ref()) {

@@ -243,9 +243,14 @@ impl HostInbound {
             tracing::debug!(%from, "dropped a message of a process that another one has displaced");
         } else if *message == Carried::Pong {
             self.joining_hosts.record_answer(from, directory);
-        } else if let Some(meet) = self.joining_hosts.record_waiting(from, directory, &address, group, self.clock.now())
-        {
-            self.send_to_host(meet);
+        } else {
+            if let Some(meet) = self.joining_hosts.record_waiting(from, directory, &address, group, self.clock.now()) {
+                self.send_to_host(meet);
+            }
+            // Its answer may have been lost on a connection that stays open, and a host is added only while it counts as reached.
+            if self.joining_hosts.is_doubted(from) {
+                self.send_to_host(SendToHost { to: from, group: None, message: Carried::Ping });
+            }
         }
     }
 

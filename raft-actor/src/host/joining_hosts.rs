@@ -175,6 +175,11 @@ impl JoiningHosts {
         state.pinged.contains_key(&refused.node)
     }
 
+    /// Returns whether a host has yet to answer a ping.
+    pub(super) fn is_doubted(&self, peer: NodeId) -> bool {
+        self.state().pinged.contains_key(&peer)
+    }
+
     /// Records that this host has connected to another one.
     pub(super) fn record_connected(&self, by: &Hello) {
         self.record_answer(by.node, by.directory);

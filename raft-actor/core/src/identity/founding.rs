@@ -28,10 +28,10 @@ use crate::configuration::FoundingNotes;
 use crate::{Configuration, DirectoryId, Log, NodeId, SeededRng, Term};
 
 impl Identities {
-    /// Returns the configuration with which this member is ready to found the group. A member with a term has heard of an
-    /// existing group, or has belonged to one.
+    /// Returns the configuration with which this member is ready to found the group. A member with the term of an election has
+    /// heard of an existing group. One with term 1 has only crashed while it stored a first entry, which it had not announced yet.
     pub(super) fn proposed_founding(&self, term: Term) -> Option<&Configuration> {
-        self.founds.as_deref().filter(|_| self.origin == LogOrigin::Blank && term == Term::ZERO)
+        self.founds.as_deref().filter(|_| self.origin == LogOrigin::Blank && term < super::FIRST_ELECTION)
     }
 
     /// Returns whether this blank member may follow `leader`. One that knows the founders does not follow a leftover of an earlier
@@ -86,7 +86,8 @@ impl Identities {
 
     /// Returns the first entry that this member should write now, if any (step 2).
     pub(crate) fn first_entry(&self, term: Term) -> Option<Configuration> {
-        if !self.uses_introductions || self.origin != LogOrigin::Blank || term != Term::ZERO {
+        let is_unused = term == Term::ZERO || self.proposed_founding(term).is_some();
+        if !self.uses_introductions || self.origin != LogOrigin::Blank || !is_unused {
             return None;
         }
         let mut offered = self.peers.iter().filter_map(|peer| peer.introduction.as_ref()?.first_entry.as_ref());

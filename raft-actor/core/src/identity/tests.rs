@@ -175,3 +175,10 @@ fn waiting_founder_takes_no_term_from_an_unknown_founding() {
     let stray = Message::RequestVoteReply(crate::RequestVoteReply { term: Term::new(2), granted: false });
     assert_eq!(founder.judge(id(2), &stray, &log), Err(SenderObjection::NeedsIntroduction));
 }
+
+#[test]
+fn founder_that_has_stored_only_the_first_term_still_founds() {
+    let mut founder = having_met(&[]);
+    founder.use_introductions(IntroductionRules { founds: Some(configuration([1])), ..IntroductionRules::default() });
+    assert_eq!([0, 1, 2].map(|term| founder.first_entry(Term::new(term)).is_some()), [true, true, false]);
+}

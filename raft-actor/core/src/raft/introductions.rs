@@ -78,7 +78,9 @@ impl Raft {
             .first_entry(common.term())
             .filter(|_| !common.damage().is_some_and(crate::DamageId::is_fault))
         {
-            common.enter_term(Term::new(1));
+            if common.term() == Term::ZERO {
+                common.enter_term(Term::new(1));
+            }
             let position = LogPosition::new(common.term(), LogIndex::new(1));
             common.append(
                 Entries::from_iter([Entry { position, payload: Payload::Configuration(Box::new(first)) }]),

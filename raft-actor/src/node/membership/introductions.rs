@@ -169,7 +169,7 @@ impl Introductions {
     }
 
     fn search_group(&mut self, cx: &mut PartContext<'_>) {
-        let Some(mut search) = self.search.take().filter(|_| cx.raft.term().get() == 0) else { return };
+        let Some(mut search) = self.search.take().filter(|_| cx.raft.term().get() <= 1) else { return };
         let Some(hosts) = search.run(cx, &*self.host) else {
             // The other founders wait for the news, which the core has after this run.
             return self.asked.iter_mut().for_each(|(_, again_at)| *again_at = cx.now.after(Duration::from_millis(1)));
