@@ -50,6 +50,15 @@ fn groups_keep_their_writes_and_heal_amid_changes_of_disks() {
     }
 }
 
+/// In the first seed, a founder crashes between its term and its first entry. In the second, an old process displaces a waiting
+/// host while that answers a ping.
+#[test]
+fn groups_heal_after_a_torn_founding_and_a_lost_pong() {
+    for seed in [8_103_943, 8_104_765] {
+        assert_seeds_pass(seed..seed + 1, &["--disks"]);
+    }
+}
+
 #[test]
 fn same_seed_repeats_the_changes_of_disks() {
     let run = || raft_simulator::disk_changes::run(0, std::time::Duration::from_secs(8), false);
