@@ -60,6 +60,13 @@ fn groups_heal_after_a_torn_founding_and_a_lost_pong() {
 }
 
 #[test]
+fn only_founder_on_a_new_disk_follows_the_group_that_it_has_founded_before() {
+    for seed in [8_200_292, 8_201_162] {
+        assert_seeds_pass(seed..seed + 1, &["--disks"]);
+    }
+}
+
+#[test]
 fn same_seed_repeats_the_changes_of_disks() {
     let run = || raft_simulator::disk_changes::run(0, std::time::Duration::from_secs(8), false);
     assert_eq!(run(), run());

@@ -241,6 +241,16 @@ impl Checks {
         if before.term == Term::ZERO && after.term > Term::ZERO && sender.is_some_and(|of| of != member.created_for) {
             self.histories[member.created_for].misled.insert(server);
         }
+        // The deprecated `members` writes a first entry that names only nodes. If another tenant began with the same entry, this log
+        // is also the beginning of that tenant's, and the program has made the same calls as after a lost disk. The first leader decides.
+        if let Some(other) =
+            sender.filter(|of| *of != member.created_for && before.term == Term::new(1) && raft.leader().is_some())
+            && member.configuration.directories.is_empty()
+            && member.configuration.voters.iter().eq(self.histories[other].founders.keys())
+        {
+            self.histories[member.created_for].misled.insert(server);
+            member.tenant = Some(other);
+        }
         let source = if log.base().index > LogIndex::ZERO { member.snapshot_from } else { sender };
         member.tenant =
             (log.last().index > LogIndex::ZERO).then(|| member.tenant.or(source).unwrap_or(member.created_for));

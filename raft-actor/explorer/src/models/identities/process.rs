@@ -100,10 +100,14 @@ fn configuration(voters: NodeSet) -> Configuration {
 /// Starts a core, which knows only its disk and its options.
 fn start_core(me: usize, disk: &mut Disk, bounds: &IdentityBounds) -> Raft {
     let (setup, mut rules) = (bounds.processes[me], IntroductionRules::default());
-    if let Creation::Founders(voters) = setup.creation {
+    let start = disk.start_state(setup.id());
+    // A member that rejoins names no founders, so it may follow the leader of any founding.
+    if let Creation::Founders(voters) = setup.creation
+        && start.hard_state.damage.is_none()
+    {
         rules.founds = Some(configuration(voters));
     }
-    Raft::new(disk.start_state(setup.id())).with_introductions(rules)
+    Raft::new(start).with_introductions(rules)
 }
 
 impl Process {
