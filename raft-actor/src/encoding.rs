@@ -6,6 +6,9 @@
 //! written, the writer notes constructs that plain MessagePack may lose. A value with such constructs is then read back
 //! and compared, because many of them survive in the plain form. A value that cannot be read back in any form is
 //! refused.
+//!
+//! The compiler generates one encoder and one decoder for each type. All other code sees a value as an [`Encodable`] object, or
+//! fills it through a [`Decode`] function.
 
 use std::cell::Cell;
 use std::io::Write;
@@ -18,11 +21,14 @@ use serde::de::DeserializeOwned;
 mod fingerprint;
 mod head;
 mod large_stack;
+#[cfg(test)]
+mod oracle_tests;
 mod reader;
 mod state_hash;
 mod stream;
 #[cfg(test)]
 mod tests;
+mod tokens;
 pub(crate) mod walk;
 mod writer;
 
@@ -32,7 +38,8 @@ use large_stack::on_large_stack;
 use reader::Reader;
 pub(crate) use state_hash::hash_state;
 pub(crate) use stream::{check, read_state, write_state};
-use writer::{EncodingForm, LossyConstructs, write};
+use tokens::{Dialect, Tokens};
+use writer::{EncodingForm, LossyConstructs, Writable, write, write_stream};
 
 /// Maximum capacity of the scratch buffer that a thread keeps.
 const SCRATCH_BYTES_MAX: usize = 64 * 1024;
@@ -81,10 +88,30 @@ pub(crate) fn write_to_exact_buffer<E>(write: impl FnOnce(&mut Vec<u8>) -> Resul
     })
 }
 
-/// The requirements for the users' types that are encoded here.
-pub(crate) trait Encodable: Serialize + DeserializeOwned + Send {}
+/// A value of any of the users' types.
+pub(crate) trait Encodable: Writable + Send {
+    /// Decodes another value of this type, and returns what `compare` says of it.
+    fn read_back(
+        &self,
+        bytes: &[u8],
+        depth_max: u16,
+        compare: &dyn Fn(&dyn Writable) -> bool,
+    ) -> Result<bool, decode::Error>;
+}
 
-impl<T: Serialize + DeserializeOwned + Send> Encodable for T {}
+impl<T: Serialize + DeserializeOwned + Send> Encodable for T {
+    fn read_back(
+        &self,
+        bytes: &[u8],
+        depth_max: u16,
+        compare: &dyn Fn(&dyn Writable) -> bool,
+    ) -> Result<bool, decode::Error> {
+        Ok(compare(&decode_on_this_stack::<T>(bytes, depth_max)?))
+    }
+}
+
+/// Decodes bytes with a limit of nesting, and keeps the value for its caller.
+type Decode<'a> = dyn FnMut(&[u8], u16) -> Result<(), decode::Error> + Send + 'a;
 
 /// Whether a value is read back before it is sent or stored, to check that nothing was lost.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -96,12 +123,18 @@ enum ReadBackPolicy {
 }
 
 /// Appends one of the framework's own values to `out`. They are plain data, which MessagePack keeps without loss.
-pub(crate) fn encode_into<T: Serialize>(value: &T, out: &mut Vec<u8>) -> Result<(), encode::Error> {
-    encode::write_named(out, value)
+pub(crate) fn encode_into(value: &dyn Writable, out: &mut Vec<u8>) -> Result<(), encode::Error> {
+    write(value, EncodingForm::Plain, u16::MAX, out).1
+}
+
+/// Like [`encode_into`], in a vector of its own.
+pub(crate) fn encode_to_vec(value: &dyn Writable) -> Result<Vec<u8>, encode::Error> {
+    let mut out = Vec::with_capacity(128);
+    encode_into(value, &mut out).map(|()| out)
 }
 
 /// Like [`encode_into`], in a buffer of its own.
-pub(crate) fn encode_to_bytes<T: Serialize>(value: &T) -> Result<Bytes, encode::Error> {
+pub(crate) fn encode_to_bytes(value: &dyn Writable) -> Result<Bytes, encode::Error> {
     write_to_exact_buffer(|out| encode_into(value, out))
 }
 
@@ -110,7 +143,7 @@ pub(crate) fn encode_to_bytes<T: Serialize>(value: &T) -> Result<Bytes, encode::
 /// # Errors
 /// If the bytes are not a `T`, or are nested deeper than the framework's values. The bytes may come from anywhere.
 pub(crate) fn decode_record<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, decode::Error> {
-    T::deserialize(&mut Reader::new(bytes, RECORD_DEPTH_MAX))
+    T::deserialize(&mut Reader::<false>(Tokens::new(bytes, Dialect::Record, RECORD_DEPTH_MAX)))
 }
 
 /// Encodes a response or an answer. If there is no large stack, the value is encoded on this one. An
@@ -118,13 +151,13 @@ pub(crate) fn decode_record<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, deco
 ///
 /// # Errors
 /// If the value cannot be encoded, or if plain MessagePack may lose it and no other form keeps it.
-pub(crate) fn encode_answer<T: Encodable>(answer: &mut T) -> Result<Bytes, encode::Error> {
+pub(crate) fn encode_answer(answer: &mut dyn Encodable) -> Result<Bytes, encode::Error> {
     with_encoded_answer(answer, Bytes::copy_from_slice)
 }
 
 /// Like [`encode_answer`], but only lends the bytes to `look`.
-pub(crate) fn with_encoded_answer<T: Encodable, R>(
-    answer: &mut T,
+pub(crate) fn with_encoded_answer<R>(
+    answer: &mut dyn Encodable,
     look: impl FnOnce(&[u8]) -> R,
 ) -> Result<R, encode::Error> {
     with_scratch(|out| encode(answer, ReadBackPolicy::Doubtful, out).map(|()| look(out)))
@@ -132,16 +165,16 @@ pub(crate) fn with_encoded_answer<T: Encodable, R>(
 
 /// Returns how many bytes a value has in plain MessagePack. Counting ends at a part that is nested too deeply for any
 /// thread's stack.
-pub(crate) fn encoded_size<T: Serialize>(value: &T) -> u64 {
+pub(crate) fn encoded_size(value: &dyn Writable) -> u64 {
     let mut bytes = ByteCounter(0);
-    drop(write(value, EncodingForm::Plain, SHALLOW, &mut bytes));
+    drop(write_stream(value, EncodingForm::Plain, SHALLOW, &mut bytes));
     bytes.0
 }
 
 /// Returns whether a value can be written in plain MessagePack with at most this many bytes. It stops at that size.
-pub(crate) fn is_encoded_size_at_most<T: Serialize>(value: &T, bytes_max: usize) -> bool {
+pub(crate) fn is_encoded_size_at_most(value: &dyn Writable, bytes_max: usize) -> bool {
     let mut buffer = vec![0_u8; bytes_max];
-    let (notes, written) = write(value, EncodingForm::Plain, SHALLOW, &mut &mut buffer[..] as &mut dyn Write);
+    let (notes, written) = write_stream(value, EncodingForm::Plain, SHALLOW, &mut &mut buffer[..]);
     written.is_ok() && !notes.is_too_deep()
 }
 
@@ -155,17 +188,17 @@ pub(crate) fn encode_request<T: Encodable>(request: T, out: &mut Vec<u8>) -> Res
     match try_encode(&request, ReadBackPolicy::None, SHALLOW, out) {
         Err(encode::Error::DepthLimitExceeded) => {
             out.truncate(begin);
-            encode_on_large_stack(move || {
+            encode_on_large_stack(Box::new(move || {
                 let outcome = try_encode(&request, ReadBackPolicy::None, DEPTH_MAX, out);
                 drop(request);
                 outcome
-            })
+            }))
         }
         outcome => outcome,
     }
 }
 
-fn encode<T: Encodable>(value: &mut T, trust: ReadBackPolicy, out: &mut Vec<u8>) -> Result<(), encode::Error> {
+fn encode(value: &mut dyn Encodable, trust: ReadBackPolicy, out: &mut Vec<u8>) -> Result<(), encode::Error> {
     let begin = out.len();
     match try_encode(value, trust, SHALLOW, out) {
         Err(encode::Error::DepthLimitExceeded) => {
@@ -173,7 +206,7 @@ fn encode<T: Encodable>(value: &mut T, trust: ReadBackPolicy, out: &mut Vec<u8>)
             let mut again = || {
                 out.truncate(begin);
                 // Lend the value with a mutable reference, because it may not be `Sync`.
-                let value: &mut T = &mut *value;
+                let value: &mut dyn Encodable = &mut *value;
                 try_encode(value, trust, DEPTH_MAX, out)
             };
             let outcome = on_large_stack(&mut again).unwrap_or_else(|_| again());
@@ -184,7 +217,9 @@ fn encode<T: Encodable>(value: &mut T, trust: ReadBackPolicy, out: &mut Vec<u8>)
 }
 
 /// Runs `work`, which encodes a value, on a large stack.
-fn encode_on_large_stack(work: impl FnOnce() -> Result<(), encode::Error> + Send) -> Result<(), encode::Error> {
+fn encode_on_large_stack(
+    work: Box<dyn FnOnce() -> Result<(), encode::Error> + Send + '_>,
+) -> Result<(), encode::Error> {
     let no_stack = |error| format!("there is no stack for a value that is nested so deeply: {error}");
     let outcome = on_large_stack(work).map_err(|error| encode::Error::Syntax(no_stack(error)))?;
     outcome.map_err(too_deep)
@@ -200,8 +235,8 @@ fn too_deep(error: encode::Error) -> encode::Error {
 }
 
 /// Appends the encoded `value` to `out`, in the plain form unless that loses something.
-fn try_encode<T: Encodable>(
-    value: &T,
+fn try_encode(
+    value: &dyn Encodable,
     trust: ReadBackPolicy,
     depth_max: u16,
     out: &mut Vec<u8>,
@@ -213,7 +248,7 @@ fn try_encode<T: Encodable>(
     }
     written?;
     if !notes.may_be_lossy()
-        && (trust == ReadBackPolicy::Doubtful || decode_on_this_stack::<T>(&out[begin..], depth_max).is_ok())
+        && (trust == ReadBackPolicy::Doubtful || value.read_back(&out[begin..], depth_max, &|_| true).is_ok())
     {
         return Ok(());
     }
@@ -222,18 +257,21 @@ fn try_encode<T: Encodable>(
 
 /// Writes the value in the first form that loses nothing. `out` already contains the plain form, from `begin` on.
 #[cold]
-fn encode_losslessly<T: Encodable>(
-    value: &T,
+fn encode_losslessly(
+    value: &dyn Encodable,
     notes: &LossyConstructs,
     depth_max: u16,
     begin: usize,
     out: &mut Vec<u8>,
 ) -> Result<(), encode::Error> {
-    let mut why = match decode_on_this_stack::<T>(&out[begin..], depth_max) {
-        // Values that are written with the same bytes are equal. This check is faster than `serializes_equally`.
-        Ok(read) if reencodes_equally(&out[begin..], value, &read, notes, depth_max) => return Ok(()),
-        Ok(read) if serializes_equally(value, &read, depth_max) => return Ok(()),
-        Ok(_) => None,
+    let plain = &out[begin..];
+    // Values that are written with the same bytes are equal. This check is faster than `serializes_equally`.
+    let is_equal = |read: &dyn Writable| {
+        reencodes_equally(plain, value, read, notes, depth_max) || serializes_equally(value, read, depth_max)
+    };
+    let mut why = match value.read_back(plain, depth_max, &is_equal) {
+        Ok(true) => return Ok(()),
+        Ok(false) => None,
         Err(decode::Error::DepthLimitExceeded) => return Err(encode::Error::DepthLimitExceeded),
         Err(error) => Some(error),
     };
@@ -241,9 +279,9 @@ fn encode_losslessly<T: Encodable>(
         out.truncate(begin);
         out.extend([NOT_PLAIN, name]);
         write(value, form, depth_max, out).1?;
-        match decode_on_this_stack::<T>(&out[begin..], depth_max) {
-            Ok(read) if serializes_equally(value, &read, depth_max) => return Ok(()),
-            Ok(_) => {}
+        match value.read_back(&out[begin..], depth_max, &|read| serializes_equally(value, read, depth_max)) {
+            Ok(true) => return Ok(()),
+            Ok(false) => {}
             Err(decode::Error::DepthLimitExceeded) => return Err(encode::Error::DepthLimitExceeded),
             Err(error) => why = Some(error),
         }
@@ -255,10 +293,10 @@ fn encode_losslessly<T: Encodable>(
 
 /// Returns whether serde writes the same for both values. It compares fingerprints instead of bytes, because the values
 /// may be whole states that are too large to be held in memory twice.
-fn serializes_equally<T: Serialize>(one: &T, other: &T, depth_max: u16) -> bool {
-    let fingerprint = |value: &T, form| {
+fn serializes_equally(one: &dyn Writable, other: &dyn Writable, depth_max: u16) -> bool {
+    let fingerprint = |value, form| {
         let mut fingerprint = Fingerprint::new();
-        write(value, form, depth_max, &mut fingerprint as &mut dyn Write).1.ok()?;
+        write_stream(value, form, depth_max, &mut fingerprint).1.ok()?;
         fingerprint.end()
     };
     let marked = fingerprint(one, EncodingForm::Marked);
@@ -270,8 +308,14 @@ fn serializes_equally<T: Serialize>(one: &T, other: &T, depth_max: u16) -> bool 
 /// Returns whether the decoded copy `read` is encoded to exactly the same bytes as the original `value`, in every form
 /// of encoding that matters. `plain` is `value` in plain MessagePack. If the result is `false`, the values may still be
 /// equal.
-fn reencodes_equally<T: Serialize>(plain: &[u8], value: &T, read: &T, notes: &LossyConstructs, depth_max: u16) -> bool {
-    let written = |value: &T, form| {
+fn reencodes_equally(
+    plain: &[u8],
+    value: &dyn Writable,
+    read: &dyn Writable,
+    notes: &LossyConstructs,
+    depth_max: u16,
+) -> bool {
+    let written = |value, form| {
         let mut bytes = Vec::with_capacity(plain.len());
         write(value, form, depth_max, &mut bytes).1.ok().map(|()| bytes)
     };
@@ -284,7 +328,7 @@ fn reencodes_equally<T: Serialize>(plain: &[u8], value: &T, read: &T, notes: &Lo
 /// Returns the bytes that members remember of an answer, given its encoding. Members forget clients when the remembered
 /// answers take too many bytes. All members must count the same, and earlier builds store every answer in the plain
 /// form. So an answer in another form is followed by the length of its plain form.
-pub(crate) fn bytes_to_remember<T: Encodable>(answer: &mut T, encoded: Result<Bytes, encode::Error>) -> Bytes {
+pub(crate) fn bytes_to_remember(answer: &mut dyn Encodable, encoded: Result<Bytes, encode::Error>) -> Bytes {
     let encoded = match encoded {
         Ok(encoded) if encoded.first() != Some(&NOT_PLAIN) => return encoded,
         Ok(encoded) => encoded,
@@ -292,12 +336,12 @@ pub(crate) fn bytes_to_remember<T: Encodable>(answer: &mut T, encoded: Result<By
         Err(_) => Bytes::from_static(&[NOT_PLAIN, NO_FORM]),
     };
     let mut plain = ByteCounter(0);
-    let mut outcome = write(answer, EncodingForm::Plain, SHALLOW, &mut plain as &mut dyn Write);
+    let mut outcome = write_stream(answer, EncodingForm::Plain, SHALLOW, &mut plain);
     if outcome.0.is_too_deep() {
         plain = ByteCounter(0);
         let mut again = || {
-            let answer: &mut T = &mut *answer;
-            write(answer, EncodingForm::Plain, DEPTH_MAX, &mut plain as &mut dyn Write).1
+            let answer: &mut dyn Encodable = &mut *answer;
+            write_stream(answer, EncodingForm::Plain, DEPTH_MAX, &mut plain).1
         };
         outcome.1 = on_large_stack(&mut again).unwrap_or_else(|_| again());
     }
@@ -330,54 +374,62 @@ impl Write for ByteCounter {
 
 /// Reads a value that this build or an earlier one encoded.
 pub(crate) fn decode<T: DeserializeOwned + Send>(bytes: &[u8]) -> Result<T, decode::Error> {
-    decode_shallow(bytes).unwrap_or_else(|| {
-        // If there is no large stack, decode on this one. Failing would be worse: a member that
-        // cannot decode a command applies nothing any more.
-        on_large_stack(|| decode_deep(bytes)).unwrap_or_else(|_| decode_deep(bytes))
-    })
+    if is_plain_and_shallow(bytes) {
+        return decode_on_this_stack(bytes, SHALLOW);
+    }
+    let mut value = None;
+    decode_on_fitting_stack(bytes, &mut |bytes, depth_max| {
+        value = Some(decode_on_this_stack(bytes, depth_max)?);
+        Ok(())
+    })?;
+    Ok(value.expect("it was decoded"))
 }
 
-/// Reads a value on the stack of any thread. Returns `None` if it is nested too deeply for that.
+/// Returns whether the stack of any thread is known to be large enough for decoding these bytes.
 #[inline]
-fn decode_shallow<T: DeserializeOwned>(bytes: &[u8]) -> Option<Result<T, decode::Error>> {
+fn is_plain_and_shallow(bytes: &[u8]) -> bool {
+    bytes.first() != Some(&NOT_PLAIN) && is_nested_less_than::<{ SHALLOW as usize }>(bytes)
+}
+
+fn decode_on_fitting_stack(bytes: &[u8], decode: &mut Decode<'_>) -> Result<(), decode::Error> {
     if bytes.first() == Some(&NOT_PLAIN) {
-        match decode_on_this_stack(bytes, SHALLOW) {
-            Err(decode::Error::DepthLimitExceeded) => None,
-            outcome => Some(outcome),
+        match decode(bytes, SHALLOW) {
+            Err(decode::Error::DepthLimitExceeded) => {}
+            outcome => return outcome,
         }
-    } else if is_nested_less_than::<{ SHALLOW as usize }>(bytes) {
-        Some(decode_on_this_stack(bytes, SHALLOW))
-    } else {
-        None
     }
+    let mut deep = || check_levels(bytes).and_then(|()| decode(bytes, DEPTH_MAX));
+    // If there is no large stack, decode on this one. Failing would be worse: a member that
+    // cannot decode a command applies nothing any more.
+    on_large_stack(&mut deep).unwrap_or_else(|_| deep())
 }
 
 /// Reads a value on this thread, for types that cannot be sent to another one. The stack must be large enough for the
 /// nesting of the value.
 pub(crate) fn decode_deep<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, decode::Error> {
-    if is_nested_less_than::<LEVELS_MAX>(bytes) {
-        decode_on_this_stack(bytes, DEPTH_MAX)
-    } else {
-        Err(decode::Error::DepthLimitExceeded)
-    }
+    check_levels(bytes)?;
+    decode_on_this_stack(bytes, DEPTH_MAX)
 }
 
-/// Reads a value on this stack. `depth_max` only applies to the forms that rmp-serde does not read.
+fn check_levels(bytes: &[u8]) -> Result<(), decode::Error> {
+    if is_nested_less_than::<LEVELS_MAX>(bytes) { Ok(()) } else { Err(decode::Error::DepthLimitExceeded) }
+}
+
+/// Reads a value on this stack. `depth_max` does not apply to the plain form.
 fn decode_on_this_stack<T: DeserializeOwned>(bytes: &[u8], depth_max: u16) -> Result<T, decode::Error> {
-    match bytes {
-        [NOT_PLAIN, form, body @ ..] => {
-            let mut reader = Reader::for_user_value(body, is_readable(*form)?, depth_max);
-            let value = T::deserialize(&mut reader);
-            if reader.is_too_deep() { Err(decode::Error::DepthLimitExceeded) } else { value }
-        }
-        _ => rmp_serde::from_slice(bytes),
-    }
+    let (dialect, body) = match bytes {
+        [NOT_PLAIN, form, body @ ..] => (dialect_of(*form)?, body),
+        _ => (Dialect::Plain, bytes),
+    };
+    let mut reader = Reader::<true>(Tokens::new(body, dialect, depth_max));
+    let value = T::deserialize(&mut reader);
+    if reader.0.is_too_deep { Err(decode::Error::DepthLimitExceeded) } else { value }
 }
 
-fn is_readable(form: u8) -> Result<bool, decode::Error> {
+fn dialect_of(form: u8) -> Result<Dialect, decode::Error> {
     match form {
-        MARKED => Ok(false),
-        READABLE => Ok(true),
+        MARKED => Ok(Dialect::Marked),
+        READABLE => Ok(Dialect::Readable),
         _ => Err(decode::Error::Syntax(format!("its form {form} is unknown here; a newer build wrote it"))),
     }
 }

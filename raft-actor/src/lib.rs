@@ -183,7 +183,6 @@ mod replication;
 pub mod state_machine;
 mod tasks;
 #[cfg(any(test, feature = "sim"))]
-#[doc(hidden)]
 pub mod test_counter;
 #[cfg(test)]
 mod tests;

@@ -9,7 +9,7 @@ use std::error::Error;
 
 use futures_util::future::try_join_all;
 use raft_actor::prelude::*;
-use raft_examples::kv::state_machine::{Command, Kv, Outcome, Query};
+use raft_kv::state_machine::{Command, Kv, Outcome, Query};
 use raft_transport::RemoteClient;
 use raft_transport::client::RemoteError;
 

@@ -9,22 +9,15 @@
 
 #[cfg(feature = "redb")]
 pub mod accounts;
-pub mod ctl;
-pub mod kv;
 #[doc(hidden)]
 pub mod rebuild;
 
-#[cfg(test)]
-use raft_test_support::fuzz;
-
 #[cfg(feature = "bench")]
 pub use raft_actor_bench as bench;
+pub use raft_actor_ctl as ctl;
 #[doc(inline)]
 pub use raft_actor_server::output;
-use raft_actor_server::{input, private_files};
-
-/// The version of the programs, and their commit if that is known: `0.1.2 (4f2a9c1e)`.
-const VERSION: &str = env!("VERSION_AND_COMMIT");
+pub use raft_kv as kv;
 
 /// Compiles and runs the programs of the README as doc-tests.
 #[cfg(doctest)]

@@ -125,7 +125,6 @@ mod message_summary;
 pub mod notation;
 mod outbox;
 mod own_addresses;
-#[doc(hidden)]
 pub mod prefetch;
 mod progress;
 mod quorum;
@@ -160,7 +159,6 @@ pub use ids::{
     DamageId, DirectoryId, GroupId, LogIndex, LogPosition, NodeId, ProposalId, ReadId, Round, Term, Time, WriteSeq,
 };
 pub use ignored_messages::{IgnoreReason, IgnoredCounts};
-#[doc(hidden)]
 pub use inflight_window::InflightWindow;
 pub use input::Input;
 pub use leadership_transfer::{SuccessorRank, TransferOutcome, TransferRefusal};

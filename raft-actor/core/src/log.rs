@@ -50,7 +50,6 @@ impl Log {
 
     /// Copies from a snapshot the configuration that is in force at the last purged entry. A log that was read from the
     /// disk may lack that configuration, because its entry can be purged.
-    #[doc(hidden)]
     pub fn adopt_snapshot_configuration(&mut self, snapshot: &SnapshotMeta) {
         if snapshot.configured_at.index <= self.base.index {
             self.configurations = self.configurations.split_off(&self.base.index.next());

@@ -6,45 +6,59 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
-use raft_actor::envelope::ForwardKind;
 use raft_actor::remote::{self, LastSeenAnswer, ObservedAnswer};
 use raft_actor::{RaftClient, StateMachine};
 use raft_transport::RemoteClient;
+use raft_transport::client::RemoteAnswer;
 use tokio::sync::mpsc::error::TrySendError;
 use tokio::sync::{mpsc, oneshot};
 
 use crate::EntityError;
-use crate::directory::Directory;
 use crate::routing::calls::{Call, TIMEOUT_MAX};
-use crate::routing::{Router, UNEXPECTED, decode, encode};
+use crate::routing::{Router, decode};
 use crate::shard::Shard;
 use crate::shard::batch::{Batch, encode_message};
-use crate::shard::protocol::{ShardAnswer, ShardCommand, ShardQuery, ShardResponse};
+use crate::shard::protocol::{ShardCommand, ShardResponse};
+use crate::shard_reader::{Access, Pending, ShardReader, check_size, find_groups};
 use crate::types::{Entity, EntityTypes, Key, KeyHash};
 
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(5);
-/// Maximum size of a call or a query. With its headers, it stays below the 8 MiB of a command.
-const REQUEST_BYTES_MAX: usize = 8_000_000;
-const VERSION_POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// All entities of a cluster. Any host takes any request, and passes it to the leader of the entity's shard.
 ///
 /// Clones are cheap, and keep the host running. Queries need a tokio runtime with timers.
 #[derive(Clone)]
 pub struct Entities<T: EntityTypes> {
-    access: Arc<Access<T>>,
+    shared: Arc<Shared<T>>,
     timeout: Duration,
 }
 
-enum Access<T: EntityTypes> {
-    Host(Arc<Router>, mpsc::Sender<Call<T::Response>>),
-    /// A client for each shard. They share their connections.
-    Remote(Vec<RemoteClient<Shard<T>>>),
+struct Shared<T: EntityTypes> {
+    access: Access,
+    calls: Calls<T::Response>,
+}
+
+enum Calls<R> {
+    Host(Arc<Router>, mpsc::Sender<Call<R>>),
+    Remote(Box<RemoteCall<R>>),
+}
+
+/// Sends an encoded call to the shard of its key. Only a program with a remote client compiles this function.
+type RemoteCall<R> = dyn Fn(KeyHash, &Bytes, Duration) -> RemoteAnswer<ShardResponse<R>> + Send + Sync;
+
+impl<T: EntityTypes> AsRef<Access> for Shared<T> {
+    fn as_ref(&self) -> &Access {
+        &self.access
+    }
 }
 
 impl<T: EntityTypes> Entities<T> {
+    fn new(access: Access, calls: Calls<T::Response>) -> Self {
+        Self { shared: Arc::new(Shared { access, calls }), timeout: DEFAULT_TIMEOUT }
+    }
+
     pub(crate) fn on_host(router: Arc<Router>, calls: mpsc::Sender<Call<T::Response>>) -> Self {
-        Self { access: Arc::new(Access::Host(router, calls)), timeout: DEFAULT_TIMEOUT }
+        Self::new(Access::Host(Arc::clone(&router)), Calls::Host(router, calls))
     }
 
     /// Returns the entities for a program that is no host. Connect the client as usual, with any of your entity types:
@@ -53,14 +67,15 @@ impl<T: EntityTypes> Entities<T> {
     /// # Errors
     /// If the cluster does not answer, or its shards are not founded yet.
     pub async fn through<E: Entity<Types = T>>(client: &RemoteClient<E>) -> Result<Self, EntityError> {
-        let of_directory = client.group::<Directory>(remote::GROUP);
-        // The groups of founded shards never change, so an old directory will do.
-        let directory = match of_directory.read_local(()).await? {
-            known if known.is_founded() => known,
-            _ => Some(of_directory.read(()).await?).filter(Directory::is_founded).ok_or(EntityError::NoShards {})?,
+        let groups = find_groups(client.group(remote::GROUP)).await?;
+        // All these clients share their connections.
+        let shards: Vec<RemoteClient<Shard<T>>> = groups.iter().map(|group| client.group(*group)).collect();
+        let access = Access::Remote(groups.iter().map(|group| client.group(*group).without_session()).collect());
+        let call = move |key: KeyHash, message: &Bytes, timeout| {
+            let client = shards[key.shard(shards.len() as u32) as usize].with_timeout(timeout);
+            client.write(ShardCommand::Calls(Batch::of([message].into_iter())))
         };
-        let shards = directory.shards.iter().map(|placement| client.group(placement.group)).collect();
-        Ok(Self { access: Arc::new(Access::Remote(shards)), timeout: DEFAULT_TIMEOUT })
+        Ok(Self::new(access, Calls::Remote(Box::new(call))))
     }
 
     /// Returns the address of the entity of type `E` with this key. That sends nothing, and creates no entity.
@@ -71,7 +86,7 @@ impl<T: EntityTypes> Entities<T> {
     /// Returns the same entities with another timeout for each request. The default is five seconds, and the maximum ten minutes.
     #[must_use]
     pub fn with_timeout(&self, timeout: Duration) -> Self {
-        Self { access: Arc::clone(&self.access), timeout: timeout.min(TIMEOUT_MAX) }
+        Self { shared: Arc::clone(&self.shared), timeout: timeout.min(TIMEOUT_MAX) }
     }
 
     /// Waits until all shards use this [version of commands](StateMachine::version), which they do once all hosts are upgraded.
@@ -79,67 +94,11 @@ impl<T: EntityTypes> Entities<T> {
     /// # Errors
     /// If this host or client has stopped.
     pub async fn wait_for_version(&self, version: u32) -> Result<(), EntityError> {
-        use raft_actor::client::RequestError;
-        let mut shard = 0;
-        loop {
-            match async {
-                Ok::<_, EntityError>((self.shard_count().await?, self.read(shard, ShardQuery::Summary).await?))
-            }
-            .await
-            {
-                Ok((shards, ShardAnswer::Summary(summary))) if summary.version >= version => {
-                    shard += 1;
-                    if shard == shards {
-                        return Ok(());
-                    }
-                }
-                Err(error) if !error.is_temporary() => return Err(error),
-                Ok(_) | Err(_) => self.sleep(VERSION_POLL_INTERVAL).await,
-            }
-        }
+        self.reader().wait_for_version(version).await
     }
 
-    async fn shard_count(&self) -> Result<u32, EntityError> {
-        match &*self.access {
-            Access::Host(router, _) => router.shard_count(self.timeout).await,
-            Access::Remote(shards) => Ok(shards.len() as u32),
-        }
-    }
-
-    async fn read(&self, shard: u32, query: ShardQuery) -> Result<ShardAnswer, EntityError> {
-        match &*self.access {
-            Access::Host(router, _) => router.read(shard, query, self.timeout).await,
-            Access::Remote(shards) => Ok(shards[shard as usize].with_timeout(self.timeout).read(query).await?),
-        }
-    }
-
-    async fn observe(
-        &self,
-        shard: u32,
-        query: Bytes,
-        seen: Option<LastSeenAnswer>,
-    ) -> Result<ObservedAnswer, EntityError> {
-        let router = match &*self.access {
-            Access::Host(router, _) => router,
-            Access::Remote(shards) => {
-                return Ok(shards[shard as usize].with_timeout(self.timeout).observe(query, seen).await?);
-            }
-        };
-        if seen.is_some()
-            && let Some(changed) = router.wait_for_change(shard, remote::encode_observation(&query, seen)).await?
-        {
-            return Ok(changed);
-        }
-        decode(
-            &router.request(shard, ForwardKind::Read, remote::encode_observation(&query, None), self.timeout).await?.1,
-        )
-    }
-
-    async fn sleep(&self, duration: Duration) {
-        match &*self.access {
-            Access::Host(router, _) => router.sleep(duration).await,
-            Access::Remote(shards) => shards[0].sleep(duration).await,
-        }
+    fn reader(&self) -> ShardReader {
+        ShardReader { entities: Arc::clone(&self.shared) as _, timeout: self.timeout }
     }
 }
 
@@ -159,12 +118,6 @@ pub struct EntityRef<E: Entity> {
     key: Key,
 }
 
-type Pending<V> = BoxFuture<'static, Result<V, EntityError>>;
-
-fn check_size(bytes: usize) -> Result<(), EntityError> {
-    if bytes > REQUEST_BYTES_MAX { Err(EntityError::TooLarge { bytes, bytes_max: REQUEST_BYTES_MAX }) } else { Ok(()) }
-}
-
 impl<E: Entity> EntityRef<E> {
     /// Returns the key of the entity.
     pub fn key(&self) -> &str {
@@ -176,8 +129,8 @@ impl<E: Entity> EntityRef<E> {
         let (key, timeout) = (KeyHash::of(&self.key), self.entities.timeout);
         let message = encode_message::<E>(&self.key, command).map_err(|_| EntityError::BadRequest {})?;
         check_size(message.len())?;
-        Ok(match &*self.entities.access {
-            Access::Host(router, calls) => {
+        Ok(match &self.entities.shared.calls {
+            Calls::Host(router, calls) => {
                 let (caller, result) = oneshot::channel();
                 let call = Call { key, message, deadline: router.now().after(timeout), caller: Some(caller) };
                 calls.try_send(call).map_err(|refused| match refused {
@@ -189,9 +142,8 @@ impl<E: Entity> EntityRef<E> {
                         .ok_or(MISFIT)
                 })
             }
-            Access::Remote(shards) => {
-                let client = shards[key.shard(shards.len() as u32) as usize].with_timeout(timeout);
-                let response = client.write(ShardCommand::Calls(Batch::of([&message].into_iter())));
+            Calls::Remote(call) => {
+                let response = call(key, &message, timeout);
                 Box::pin(async {
                     let ShardResponse::Calls(mut results) = response.await? else { return Err(MISFIT) };
                     E::unwrap(results.pop().ok_or(MISFIT)??).ok_or(MISFIT)
@@ -215,28 +167,11 @@ impl<E: Entity> RaftClient<E> for EntityRef<E> {
     }
 
     fn observe(&self, query: Bytes, seen: Option<LastSeenAnswer>) -> Pending<ObservedAnswer> {
-        let Self { entities, key } = self.clone();
-        Box::pin(async move {
-            check_size(key.len() + query.len())?;
-            let shard = KeyHash::of(&key).shard(entities.shard_count().await?);
-            let observed =
-                entities.observe(shard, encode(ShardQuery::Entity { name: E::NAME.into(), key, query }), seen).await?;
-            let (answer, timeline) = match decode(observed.answer())? {
-                ShardAnswer::Entity(answer, timeline) => (answer, timeline.unwrap_or_default()),
-                ShardAnswer::Refused(refusal) => return Err(refusal.into()),
-                ShardAnswer::Summary(_)
-                | ShardAnswer::Pending { .. }
-                | ShardAnswer::BlockedBy(_)
-                | ShardAnswer::Export(_) => return Err(UNEXPECTED),
-            };
-            let (index, time) = (timeline.index_after(observed.index()), timeline.time(observed.time()));
-            Ok(observed.with_answer(answer).renumbered(index, time, &timeline.lost))
-        })
+        self.entities.reader().observe_entity(E::NAME, self.key.clone(), query, seen)
     }
 
     fn sleep(&self, duration: Duration) -> BoxFuture<'static, ()> {
-        let entities = self.entities.clone();
-        Box::pin(async move { entities.sleep(duration).await })
+        self.entities.reader().into_sleep(duration)
     }
 }
 

@@ -20,7 +20,9 @@ pub enum EntityError {
         maybe_applied: bool,
     },
     /// The shards do not exist yet, or this host has not learned where they are.
-    #[error("no shards are known yet. Found a new cluster with raftctl init, or add this host with raftctl add")]
+    #[error(
+        "no shards are known yet. Found a new cluster (for a service: raftctl init), or add this host (raftctl add)"
+    )]
     #[non_exhaustive]
     NoShards {},
     /// The handler has sent a message to a shard for which too many wait. All that it had done was undone.

@@ -62,6 +62,7 @@ mod local_cluster;
 mod options;
 mod routing;
 mod shard;
+mod shard_reader;
 #[cfg(feature = "sim")]
 pub mod sim;
 mod types;

@@ -10,7 +10,7 @@ use raft_actor::{HostBuilder, RaftHost};
 use serde_json::json;
 
 use super::access::ReloadableAccessList;
-use super::application::{Application, NodePlace};
+use super::application::Application;
 use super::browsers::HttpPeer;
 use super::certificates::Certificates;
 use super::config::MoreOptions;
@@ -20,13 +20,14 @@ use super::node_slot::NodeSlot;
 use super::options::Dev;
 use super::raft_transport_setup::bind;
 use super::serve::{ServedNode, check_start, listen, prepare_process, serve};
+use super::service::NodePlace;
 use super::status_output::StatusPrinter;
 use crate::output::{LineSender, Output};
 
 /// Checks the options, and loads the files that they name.
 fn load_files(application: &Application, options: &Dev) -> Result<Option<Arc<ReloadableAccessList>>, Failure> {
     options.check()?;
-    let program = application.program.record();
+    let program = application.record();
     (1..=options.nodes).try_for_each(|id| program.check_owns(&options.data_dir.join(id.to_string())))?;
     check_node_count(&options.data_dir, options.nodes)?;
     Ok(options.access.load_access_list()?)
@@ -159,6 +160,6 @@ fn check_node_count(data_dir: &Path, asked: u16) -> Result<(), Failure> {
 /// of the cluster, even if this start fails.
 fn make_directories(data_dir: &Path, nodes: u16) -> Result<(), Failure> {
     (1..=nodes)
-        .try_for_each(|id| crate::private_files::create_directory(&data_dir.join(id.to_string())))
+        .try_for_each(|id| crate::data_dir::create_directory(&data_dir.join(id.to_string())))
         .map_err(|source| Failure::Directory { path: data_dir.to_owned(), source })
 }

@@ -1,6 +1,5 @@
 //! The errors with which a program ends, with an exit code other than 0.
 
-use std::error::Error;
 use std::io;
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -9,7 +8,11 @@ use raft_actor::log_storage::LogError;
 use raft_actor::{StartError, StopReason};
 
 use super::access::AccessError;
+use super::advice::{owner_advice, with_options};
 use super::options::OptionsError;
+
+/// Any error of the application.
+pub type BoxError = Box<dyn std::error::Error + Send + Sync>;
 
 /// The reason why the program could not start or continue. The text says what to do.
 #[derive(Debug, thiserror::Error)]
@@ -95,7 +98,7 @@ pub enum Failure {
         source: io::Error,
     },
     /// The node could not start.
-    #[error("node {id} cannot start: {source}{}", owner_advice(source).unwrap_or_default())]
+    #[error("node {id} cannot start: {}{}", with_options(source), owner_advice(source).unwrap_or_default())]
     Start {
         /// The id of the node that could not start.
         id: u64,
@@ -109,7 +112,7 @@ pub enum Failure {
         /// The id of the node.
         id: u64,
         /// The application's error.
-        source: crate::BoxError,
+        source: BoxError,
     },
     /// A task of the application has failed.
     #[error("a task of node {id} has failed: {reason}")]
@@ -121,7 +124,7 @@ pub enum Failure {
         reason: String,
     },
     /// The node stopped without being asked to.
-    #[error("node {id} stopped: {reason}{}", stop_advice(reason))]
+    #[error("node {id} stopped: {}{}", with_options(reason), stop_advice(reason))]
     Stopped {
         /// The id of the node that stopped.
         id: u64,
@@ -146,15 +149,6 @@ impl Failure {
         );
         if is_wrong_option { 2 } else { 1 }
     }
-}
-
-/// Returns advice if the cause of an error is that this user may not use a file.
-pub(super) fn owner_advice(error: &(dyn Error + 'static)) -> Option<&'static str> {
-    let mut causes = std::iter::successors(Some(error), |error| (*error).source())
-        .filter_map(|cause| cause.downcast_ref::<io::Error>());
-    causes
-        .any(|cause| cause.kind() == io::ErrorKind::PermissionDenied)
-        .then_some("; give it to the user of the node (chown)")
 }
 
 /// Returns advice for an address that cannot be opened.

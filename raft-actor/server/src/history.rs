@@ -8,7 +8,6 @@ use std::time::{Duration, Instant};
 use raft_actor::{NodeId, RaftAdmin};
 
 use super::browsers::announced_urls;
-use super::node_slot::NodeSlot;
 use crate::output::LineSender;
 
 /// Time between two samples.
@@ -39,10 +38,10 @@ struct Past {
 }
 
 /// Takes samples of a node for as long as the process runs.
-pub(super) async fn record(slot: Arc<NodeSlot>, log: Option<LineSender>) {
+pub(super) async fn record(history: Arc<History>, running: impl Fn() -> Option<RaftAdmin>, log: Option<LineSender>) {
     loop {
-        if let Some(node) = slot.node() {
-            slot.history.lock().sample(&node, log.as_ref());
+        if let Some(node) = running() {
+            history.lock().sample(&node, log.as_ref());
         }
         tokio::time::sleep(INTERVAL).await;
     }

@@ -12,6 +12,10 @@ pub(super) type Config = raft_transport::tls::rustls::ServerConfig;
 #[cfg(not(feature = "tls"))]
 pub(super) type Config = std::convert::Infallible;
 
+/// The names in the certificate of the client on this connection.
+#[derive(Debug, Clone)]
+pub(crate) struct CertificateNames(pub(crate) Vec<String>);
+
 /// Returns the socket of a connection. If the client has shown a certificate, its names are added to `data`.
 pub(super) fn socket<'a>(connection: &'a dyn Any, data: &mut Extensions) -> Option<&'a TcpStream> {
     #[cfg(feature = "tls")]
@@ -19,7 +23,7 @@ pub(super) fn socket<'a>(connection: &'a dyn Any, data: &mut Extensions) -> Opti
         let (socket, session) = stream.get_ref();
         let names = session.peer_certificates().and_then(<[_]>::first).map(raft_transport::tls::names_of);
         if let Some(names) = names.filter(|names| !names.is_empty()) {
-            data.insert(super::http::access::CertificateNames(names.iter().map(ToString::to_string).collect()));
+            data.insert(CertificateNames(names.iter().map(ToString::to_string).collect()));
         }
         return Some(socket);
     }

@@ -18,17 +18,26 @@
 //!
 //! `counter dev` then runs a cluster of three in one process, and `counter node` runs one node of a real cluster. Begin with
 //! [`Server`], or with [SERVICES](raft_actor::manual::guide::services). [`Server::entities`] runs entities in shards in the same way.
+//!
+//! Most programs need none of the modules. [`http`] and [`input`] help with routes and options of your own, and [`data_dir`],
+//! [`access`] and [`signals`] with tools for operators. The others let a program [run with options](Server::run_config) that it has built itself.
+//!
+//! The features `tls` and `entities` are on by default. A program that needs neither builds faster without them.
 #![forbid(unsafe_code)]
 #![warn(missing_docs)]
 #![cfg_attr(docsrs, feature(doc_cfg))]
 
 // `server` is the builder. It reads the `config`, and erases the application's types into an `application`. The commands `dev`
-// and `node` start nodes in a `node_slot` each, and `serve` runs their HTTP servers and `tasks` until a signal comes.
+// and `node` start nodes in a `node_slot` each, and `serve` runs their HTTP servers and `tasks` until a signal comes. All that
+// differs between `one_group` and `entities` is behind the trait in `service`.
+mod advice;
 mod application;
 #[cfg_attr(not(feature = "tls"), path = "certificates_absent.rs")]
 mod certificates;
+mod commands;
 mod connection_limit;
 mod dev;
+#[cfg(feature = "entities")]
 mod entities;
 mod fault_switch;
 mod history;
@@ -37,35 +46,26 @@ mod https;
 mod node;
 mod node_context;
 mod node_slot;
+mod one_group;
+mod program;
 mod raft_transport_setup;
+mod released_paths;
 mod serve;
 mod server;
+mod service;
 mod snapshot_policy;
 mod status_output;
 mod tasks;
 
-// These modules are public only for the package `raft-examples`, which has released some of their items under its own paths.
-#[doc(hidden)]
 pub mod access;
-#[doc(hidden)]
 pub mod browsers;
-#[doc(hidden)]
 pub mod config;
-#[doc(hidden)]
+pub mod data_dir;
 pub mod failure;
-#[doc(hidden)]
 pub mod http;
-#[doc(hidden)]
 pub mod input;
-#[doc(hidden)]
 pub mod options;
-#[doc(hidden)]
 pub mod output;
-#[doc(hidden)]
-pub mod private_files;
-#[doc(hidden)]
-pub mod program_record;
-#[doc(hidden)]
 pub mod signals;
 
 #[cfg(test)]
@@ -73,5 +73,9 @@ use raft_test_support::fuzz;
 
 #[doc(inline)]
 pub use access::Role;
+#[doc(inline)]
+pub use failure::BoxError;
 pub use node_context::{AccessDenied, NodeSetup, RunningNode};
-pub use server::{BoxError, Server};
+#[doc(hidden)]
+pub use released_paths::{private_files, program_record};
+pub use server::Server;

@@ -7,7 +7,7 @@ use raft_actor::{HostBuilder, RaftHost, Settings};
 use serde_json::json;
 
 use super::access::ReloadableAccessList;
-use super::application::{Application, NodePlace};
+use super::application::Application;
 use super::browsers::announced_urls;
 use super::certificates::Certificates;
 use super::config::MoreOptions;
@@ -17,6 +17,7 @@ use super::node_slot::NodeSlot;
 use super::options::{Node, Timing};
 use super::raft_transport_setup::transport;
 use super::serve::{ServedNode, check_start, listen, prepare_process, serve};
+use super::service::NodePlace;
 use super::status_output::StatusPrinter;
 use crate::output::{LineSender, Output};
 
@@ -27,7 +28,7 @@ fn load_files(
     more: &MoreOptions,
 ) -> Result<(Option<Arc<ReloadableAccessList>>, Certificates), Failure> {
     options.check()?;
-    application.program.record().check_owns(&options.data_dir)?;
+    application.record().check_owns(&options.data_dir)?;
     let url = http_url(options, more).parse::<Uri>().unwrap_or_default();
     Ok((options.access.load_access_list()?, Certificates::load(options, url.host().unwrap_or_default())?))
 }

@@ -8,11 +8,10 @@ use std::sync::Arc;
 
 use actix_web::ResponseError;
 use raft_actor::{NodeId, RaftHandle, StateMachine};
-use raft_actor_entities::{Entities, EntityAdmin, EntityHost, EntityTypes};
 
 use crate::access::{ReloadableAccessList, Role};
-use crate::http::InvalidRequest;
 use crate::http::access::{holder_with_role, token_in};
+use crate::http::request_errors::InvalidRequest;
 
 /// A node that is about to start. `O` are the [application's options](crate::Server::with_options).
 #[derive(Debug)]
@@ -39,13 +38,13 @@ impl<O> NodeSetup<O> {
     /// # Errors
     /// If it cannot be created.
     pub fn state_dir(&self) -> io::Result<PathBuf> {
-        let path = self.data_dir.join("state");
-        [&self.data_dir, &path].into_iter().try_for_each(|path| crate::private_files::create_directory(path))?;
+        let path = self.data_dir.join(crate::data_dir::STATE_DIRECTORY);
+        [&self.data_dir, &path].into_iter().try_for_each(|path| crate::data_dir::create_directory(path))?;
         Ok(path)
     }
 }
 
-/// A node that runs, for the application's [tasks](crate::Server::task). `S` is its state machine, or its [`Entities`]. Clones are cheap.
+/// A node that runs, for the application's [tasks](crate::Server::task). `S` is its state machine, or its `Entities`. Clones are cheap.
 pub struct RunningNode<S, O = ()> {
     /// A `RaftHandle<S>`, or the `EntityHost` of these entities.
     pub(crate) handle: Arc<dyn Any + Send + Sync>,
@@ -61,20 +60,8 @@ impl<S: StateMachine, O> RunningNode<S, O> {
     }
 }
 
-impl<T: EntityTypes, O> RunningNode<Entities<T>, O> {
-    /// Returns the entities of the whole cluster.
-    pub fn entities(&self) -> &Entities<T> {
-        self.handle::<EntityHost<T>>().entities()
-    }
-
-    /// Returns the operator's handle of the cluster, which also knows this host.
-    pub fn admin(&self) -> &EntityAdmin {
-        self.handle::<EntityHost<T>>().admin()
-    }
-}
-
 impl<S, O> RunningNode<S, O> {
-    fn handle<H: Any>(&self) -> &H {
+    pub(crate) fn handle<H: Any>(&self) -> &H {
         self.handle.downcast_ref().expect("each constructor of a server starts the handle that fits its type")
     }
 

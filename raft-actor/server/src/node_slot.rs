@@ -4,16 +4,18 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU16, Ordering};
 
+use futures_util::future::try_join_all;
 use raft_actor::transport::Transport;
 use raft_actor::{HostBuilder, RaftAdmin, StopReason};
 use raft_transport::Tcp;
 use serde::{Deserialize, Serialize};
 use tokio::sync::{Mutex, watch};
 
-use super::application::{Application, NodePlace, StartedNode};
-use super::failure::Failure;
+use super::application::Application;
+use super::failure::{BoxError, Failure};
 use super::fault_switch::FaultSwitch;
 use super::history::History;
+use super::service::{NodePlace, StartedNode};
 
 /// A fault that a user can cause or undo on a node, for demonstrations and tests.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
@@ -133,19 +135,25 @@ impl NodeSlot {
     }
 
     async fn start_with_builder(&self, host: HostBuilder, tcp: Tcp) -> Result<(), Failure> {
+        let Application { service, launch, .. } = &*self.application;
         let anywhere = tcp.address().parse::<SocketAddr>().ok().filter(|address| address.ip().is_unspecified());
         self.port_without_host.store(anywhere.map_or(0, |address| address.port()), Ordering::Relaxed);
-        if let Some((path, reason)) = super::entities::pending_restore(&self.place).zip(self.check_address().err()) {
+        if let Some((path, reason)) = service.pending_restore(&self.place).zip(self.check_address().err()) {
             return Err(Failure::Restore { path, reason });
         }
         let host = match &self.switch {
             Some(switch) => host.transport(switch.wrap_transport(tcp)),
             None => host.transport(tcp),
         };
-        self.node.send_replace(Some((self.application.start)(host, self.place.clone()).await?));
+        self.node.send_replace(Some(service.start(host, self.place.clone(), launch).await?));
         // Ignore an error, because a node has to start on a full disk, too.
-        let _ = self.application.program.record().write(&self.place.data_dir);
+        let _ = self.application.record().write(&self.place.data_dir);
         Ok(())
+    }
+
+    /// Runs the application's tasks. Ends with the first error, or when all have ended.
+    pub(super) async fn run_tasks(&self, node: &StartedNode) -> Result<(), BoxError> {
+        try_join_all(self.application.tasks.iter().map(|task| task(node, &self.place))).await.map(drop)
     }
 
     fn started(&self) -> Option<StartedNode> {

@@ -7,6 +7,7 @@
 use std::backtrace::{Backtrace, BacktraceStatus};
 use std::collections::VecDeque;
 use std::fmt::Display;
+use std::fs::File;
 use std::io::{self, ErrorKind, IsTerminal, Write};
 use std::panic::PanicHookInfo;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
@@ -16,6 +17,8 @@ use std::time::{Duration, Instant};
 use tracing_subscriber::fmt::MakeWriter;
 use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::util::SubscriberInitExt;
+
+use crate::advice::with_options;
 
 mod log_filter;
 
@@ -77,7 +80,7 @@ pub fn log_to_stderr(default_filter: &str) -> Output {
     let filter = asked.as_ref().map(|asked| log_filter::parse_variable(asked));
     let layer = tracing_subscriber::fmt::layer()
         .with_ansi(io::stderr().is_terminal())
-        .with_writer(output.lines())
+        .with_writer(LogWriter { lines: output.lines(), may_advise: false })
         .log_internal_errors(false);
     let lines = output.lines();
     if let (Some(asked), Some(Err(error))) = (&asked, &filter) {
@@ -201,6 +204,40 @@ impl MakeWriter<'_> for LineSender {
     }
 }
 
+/// The writer of the log. It names the options that belong to the advice in the library's warnings and errors.
+struct LogWriter {
+    lines: LineSender,
+    may_advise: bool,
+}
+
+impl Write for LogWriter {
+    fn write(&mut self, text: &[u8]) -> io::Result<usize> {
+        self.lines.push(if self.may_advise {
+            with_options(&String::from_utf8_lossy(text)).into()
+        } else {
+            text.to_vec()
+        });
+        Ok(text.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+impl MakeWriter<'_> for LogWriter {
+    type Writer = Self;
+
+    fn make_writer(&self) -> Self {
+        Self { lines: self.lines.clone(), may_advise: false }
+    }
+
+    fn make_writer_for(&self, event: &tracing::Metadata<'_>) -> Self {
+        let is_of_library = ["raft_actor::", "raft_transport::"].iter().any(|name| event.target().starts_with(name));
+        Self { lines: self.lines.clone(), may_advise: is_of_library && *event.level() <= tracing::Level::WARN }
+    }
+}
+
 impl OutputState {
     fn lock_queue(&self) -> MutexGuard<'_, LineQueue> {
         self.queue.lock().unwrap_or_else(PoisonError::into_inner)
@@ -273,6 +310,26 @@ impl LineSender {
     pub fn say(&self, message: impl Display) {
         self.push_line(message);
     }
+}
+
+/// If standard output is a plain file, lets only its owner read it, and returns it.
+#[cfg(unix)]
+pub fn restrict_stdout() -> Option<File> {
+    use std::os::fd::AsFd;
+    use std::os::unix::fs::PermissionsExt;
+
+    let file = File::from(std::io::stdout().as_fd().try_clone_to_owned().ok()?);
+    // A file that has content already is a log, which others may need.
+    let found = file.metadata().ok().filter(|found| found.is_file() && found.len() == 0)?;
+    // Ignore an error, because the file may belong to another user.
+    let _ = file.set_permissions(PermissionsExt::from_mode(found.permissions().mode() & 0o700));
+    Some(file)
+}
+
+/// Does nothing on this system.
+#[cfg(not(unix))]
+pub fn restrict_stdout() -> Option<File> {
+    None
 }
 
 #[cfg(test)]

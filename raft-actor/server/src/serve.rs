@@ -111,7 +111,8 @@ pub(super) async fn serve(
     let certificates = nodes.iter().map(|node| node.certificates.clone()).collect();
     let mut servers = Vec::new();
     for ServedNode { slot, listener, page, certificates, host_names } in nodes {
-        background.spawn(super::history::record(Arc::clone(&slot), log.clone()));
+        let recorded = Arc::clone(&slot);
+        background.spawn(super::history::record(Arc::clone(&slot.history), move || recorded.node(), log.clone()));
         let history = Arc::clone(&slot.history);
         let page = page.discover_removed_nodes(move || history.removed_urls());
         let (https, application) = (certificates.start_https(), Arc::clone(&application));
@@ -127,7 +128,8 @@ pub(super) async fn serve(
                 app.app_data(certificates.clone()).app_data(guard.clone()).app_data(CurrentNode::from_slot(&slots.own));
             let app = app.app_data(host_names.clone()).app_data(Arc::clone(&application));
             let app = app.app_data(answers.clone()).app_data(stalled.clone());
-            app.wrap(from_fn(http::middleware::check_request)).configure(&application.routes)
+            app.wrap(from_fn(http::middleware::check_request))
+                .configure(|config| http::routes::add_all(config, &application))
         };
         let server = http_server(listener, https, of_server, app)?;
         servers.push((server.handle(), tokio::spawn(server)));

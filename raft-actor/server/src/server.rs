@@ -1,33 +1,30 @@
 //! The builder of a service.
 
-use std::any::{type_name, type_name_of_val};
+use std::any::type_name_of_val;
 use std::ffi::OsString;
-use std::io::{self, Write, stderr, stdout};
+use std::io::Write;
 use std::marker::PhantomData;
 use std::process::ExitCode;
 use std::sync::Arc;
 
 use actix_web::web::{Data, ServiceConfig};
-use futures_util::future::try_join_all;
 use futures_util::{FutureExt, TryFutureExt};
 use raft_actor::{HostBuilder, StateMachine};
-use raft_actor_entities::{Entities, EntityOptions, EntityTypes};
 use tokio::net::TcpListener;
 
 use crate::access::Role;
-use crate::application::{Application, NodePlace, Program, Roles, Routes, StartFuture, StartedNode, TaskFuture};
+use crate::application::{self, Application, Roles, Routes};
+use crate::commands;
 use crate::config::{ConfigError, ValidatedConfig};
-use crate::entities;
-use crate::failure::Failure;
+use crate::failure::{BoxError, Failure};
 use crate::node_context::{NodeSetup, RunningNode};
-use crate::options::{Command, command_line};
-use crate::output::{LineSender, log_to_stderr};
+use crate::one_group::{self, OneGroup};
+use crate::options::command_line;
+use crate::output::LineSender;
+use crate::program::Program;
+use crate::service::{NodePlace, Service, StartFuture, TaskFuture};
 
-/// Any error of the application.
-pub type BoxError = Box<dyn std::error::Error + Send + Sync>;
-
-type Open<S, O> = dyn Fn(&NodeSetup<O>) -> Result<S, BoxError> + Send + Sync;
-type Start<O> = dyn Fn(HostBuilder, NodePlace, Arc<O>) -> StartFuture + Send + Sync;
+type Launch<O> = dyn Fn(HostBuilder, NodePlace, Arc<O>) -> StartFuture + Send + Sync;
 type Task<S, O> = dyn Fn(RunningNode<S, O>, &NodePlace) -> TaskFuture + Send + Sync;
 type AdjustHost<O> = dyn Fn(HostBuilder, &O) -> HostBuilder + Send + Sync;
 
@@ -38,8 +35,8 @@ pub struct Server<S, O = ()> {
     program: Program,
     /// The crate that builds this server. Its messages are logged like those of the library.
     log_target: &'static str,
-    start: Box<Start<O>>,
-    operator_routes: fn(&mut ServiceConfig),
+    service: &'static dyn Service,
+    launch: Box<Launch<O>>,
     adjust_host: Vec<Box<AdjustHost<O>>>,
     routes: Vec<Box<Routes>>,
     roles: Option<Arc<Roles>>,
@@ -65,53 +62,26 @@ impl<S: StateMachine, O: clap::Args + Send + Sync + 'static> Server<S, O> {
         open: impl Fn(&NodeSetup<O>) -> Result<S, BoxError> + Send + Sync + 'static,
     ) -> Self {
         let (path, open) = (type_name_of_val(&open), Arc::new(open));
-        let start = move |host, place, options| start_node(host, place, open.clone(), options).boxed();
-        Self::begin(Program::named(name), path, Box::new(start), crate::http::operator_routes::<S>)
-    }
-}
-
-impl Server<()> {
-    /// Begins a program that runs the entities `T` of the crate `raft-actor-entities`. Routes take [`Entities<T>`] as an argument, and
-    /// tasks call [`RunningNode::entities`]. `raftctl` then acts on the whole cluster, as `docs/operate/SHARDS.md` describes.
-    ///
-    /// The option `--replace-after` overrides [`EntityOptions::rebuild_after`].
-    ///
-    /// ```no_run
-    /// use raft_actor_entities::prelude::*;
-    /// use raft_actor_server::Server;
-    /// # fn run<Bank: raft_actor_entities::EntityTypes>() -> std::process::ExitCode {
-    ///
-    /// Server::entities::<Bank>("bank", EntityOptions::new(16)).main()
-    /// # }
-    /// ```
-    pub fn entities<T: EntityTypes>(name: &'static str, shards: EntityOptions) -> Server<Entities<T>> {
-        Self::entities_with_options(name, move |_: &()| shards.clone())
-    }
-
-    /// Like [`entities`](Self::entities), for an application with [options of its own](Server::with_options). These may choose the
-    /// number of shards, for example.
-    pub fn entities_with_options<T: EntityTypes, O: clap::Args + Send + Sync + 'static>(
-        name: &'static str,
-        shards: impl Fn(&O) -> EntityOptions + Send + Sync + 'static,
-    ) -> Server<Entities<T>, O> {
-        let start = move |host, place, options: Arc<O>| entities::start::<T>(host, place, shards(&options)).boxed();
-        let program = Program { has_entities: true, ..Program::named(name) };
-        Server::begin(program, type_name::<T>(), Box::new(start), crate::http::shards::operator_routes)
+        let launch = move |host, NodePlace { id, data_dir, .. }, options| {
+            let (open, setup) = (Arc::clone(&open), NodeSetup { id: id.into(), data_dir, options });
+            one_group::launch(host, id, move || open(&setup)).boxed()
+        };
+        Self::begin(name, path, OneGroup::of::<S>(), Box::new(launch))
     }
 }
 
 impl<S: 'static, O: clap::Args + Send + Sync + 'static> Server<S, O> {
     /// `path` is the name of any type of the application's crate.
-    fn begin(
-        program: Program,
+    pub(crate) fn begin(
+        name: &'static str,
         path: &'static str,
-        start: Box<Start<O>>,
-        operator_routes: fn(&mut ServiceConfig),
+        service: &'static dyn Service,
+        launch: Box<Launch<O>>,
     ) -> Self {
         let mut words = path.split(|letter: char| !letter.is_alphanumeric() && letter != '_');
-        let log_target = words.find(|word| !word.is_empty()).unwrap_or(program.name);
+        let log_target = words.find(|word| !word.is_empty()).unwrap_or(name);
         let (adjust_host, routes, roles, tasks) = Default::default();
-        Self { program, log_target, start, operator_routes, adjust_host, routes, roles, tasks }
+        Self { program: Program::named(name), log_target, service, launch, adjust_host, routes, roles, tasks }
     }
 
     /// Sets the version that `--version` and `raftctl members` show, usually `env!("CARGO_PKG_VERSION")`. Default: that of the
@@ -194,7 +164,7 @@ impl<S: 'static, O: clap::Args + Send + Sync + 'static> Server<S, O> {
 
     /// Like [`run`](Self::run), for a plain `fn main`. The tasks run on this thread, in an actix System.
     pub fn main(self) -> ExitCode {
-        actix_rt::System::new().block_on(self.run())
+        commands::block_on(Box::pin(self.run()))
     }
 
     /// Reads the options of the process, and runs its command until SIGTERM or Ctrl-C. It works in any tokio runtime with timers
@@ -204,101 +174,62 @@ impl<S: 'static, O: clap::Args + Send + Sync + 'static> Server<S, O> {
     pub async fn run(self) -> ExitCode {
         let (name, log_target) = (self.program.name, self.log_target);
         match self.read_config(std::env::args_os().collect(), std::env::vars_os().collect()) {
-            Ok((config, options)) => run_program(config, self.into_application(options), log_target).await,
+            Ok((config, options)) => commands::run_program(config, self.into_application(options), log_target).await,
             Err(error) => ExitCode::from(error.print_as(name)),
         }
     }
 
-    #[doc(hidden)]
+    /// Reads the options from `args`, which begin with the program's name, from these variables, and from the file that they name.
+    ///
+    /// # Errors
+    /// The error names the option, where its value comes from, and what is allowed.
     pub fn read_config(
         &self,
         args: Vec<OsString>,
         variables: Vec<(OsString, OsString)>,
     ) -> Result<(ValidatedConfig, O), ConfigError> {
-        let (config, matches) = ValidatedConfig::read(&command_line(self.program, O::augment_args), args, variables)?;
+        let parser = command_line(self.program, &|option| self.service.adapt_option(option), O::augment_args);
+        let (config, matches) = ValidatedConfig::read(&parser, args, variables)?;
         Ok((config, O::from_arg_matches(&matches).map_err(|error| ConfigError::usage(error, String::new()))?))
     }
 
-    #[doc(hidden)]
+    /// Checks what a start does, up to reading the log: the files that the options name, the data directory and the ports.
+    /// Changes nothing. The node may be running meanwhile.
+    ///
+    /// # Errors
+    /// The error of a start.
     pub fn check_config(self, config: &ValidatedConfig, options: O) -> Result<(), Failure> {
-        config.check_files(&self.into_application(options))
+        commands::check(config, &self.into_application(options))
     }
 
-    #[doc(hidden)]
+    /// Like [`run`](Self::run), with options that the program has [read](Self::read_config) or built. `log` is where it logs.
+    ///
+    /// # Errors
+    /// The reason why a node cannot start or continue.
     pub async fn run_config(self, config: ValidatedConfig, options: O, log: Option<LineSender>) -> Result<(), Failure> {
-        config.run(self.into_application(options), log).await
+        commands::run(config, self.into_application(options), log).await
     }
 
     fn into_application(self, options: O) -> Application {
-        let Self { program, start, operator_routes, adjust_host, routes, roles, tasks, log_target: _ } = self;
-        let (options, tasks) = (Arc::new(options), Arc::<[_]>::from(tasks));
+        let Self { program, service, launch, adjust_host, mut routes, roles, tasks, log_target: _ } = self;
+        let options = Arc::new(options);
         let (of_host, of_routes) = (Arc::clone(&options), Data::from(Arc::clone(&options)));
+        routes.insert(0, Box::new(move |config| _ = config.app_data(of_routes.clone())));
+        let tasks = tasks.into_iter().map(|task| -> Box<application::Task> {
+            let options = Arc::clone(&options);
+            Box::new(move |node, place| {
+                let (handle, options, access) = (Arc::clone(&node.handle), Arc::clone(&options), place.access.clone());
+                task(RunningNode { handle, options, access, state: PhantomData }, place)
+            })
+        });
         Application {
             program,
+            service,
             adjust_host: Box::new(move |host| adjust_host.iter().fold(host, |host, adjust| adjust(host, &of_host))),
-            start: Box::new(move |host, place| {
-                let (tasks, options) = (Arc::clone(&tasks), Arc::clone(&options));
-                start(host, place.clone(), Arc::clone(&options))
-                    .map_ok(|node| with_tasks(node, place, tasks, options))
-                    .boxed()
-            }),
-            routes: Box::new(move |config| {
-                config.app_data(of_routes.clone()).app_data(crate::http::json_config());
-                crate::http::add_operator_scope(config, operator_routes);
-                routes.iter().for_each(|add| add(config));
-            }),
+            tasks: tasks.collect(),
+            launch: Box::new(move |host, place| launch(host, place, Arc::clone(&options))),
+            routes,
             roles,
-        }
-    }
-}
-
-async fn start_node<S: StateMachine, O: Send + Sync + 'static>(
-    host: HostBuilder,
-    place: NodePlace,
-    open: Arc<Open<S, O>>,
-    options: Arc<O>,
-) -> Result<StartedNode, Failure> {
-    let (id, setup) = (place.id, NodeSetup { id: place.id.into(), data_dir: place.data_dir, options });
-    let machine = tokio::task::spawn_blocking(move || open(&setup)).await.map_err(io::Error::other)?;
-    let machine = machine.map_err(|source| Failure::Machine { id, source })?;
-    let raft = host.start(machine).await.map_err(|source| Failure::Start { id, source })?;
-    Ok(StartedNode::new(raft.admin(), raft, |raft, data| drop(data.insert(raft.clone()))))
-}
-
-fn with_tasks<S: 'static, O: Send + Sync + 'static>(
-    started: StartedNode,
-    place: NodePlace,
-    tasks: Arc<[Box<Task<S, O>>]>,
-    options: Arc<O>,
-) -> StartedNode {
-    let node =
-        RunningNode { handle: Arc::clone(&started.handle), options, access: place.access.clone(), state: PhantomData };
-    let run_tasks = move || try_join_all(tasks.iter().map(|task| task(node.clone(), &place))).map_ok(drop).boxed();
-    StartedNode { run_tasks: Arc::new(run_tasks), ..started }
-}
-
-async fn run_program(config: ValidatedConfig, application: Application, log_target: &str) -> ExitCode {
-    let name = application.program.name;
-    if config.is_check() {
-        let _warnings = log_to_stderr("warn");
-        // Ignore a failure to write: the reader has exited, as with `| head -1`.
-        let (_, code) = match config.check_files(&application) {
-            Ok(()) => (writeln!(stdout(), "{}", config.overview()), ExitCode::SUCCESS),
-            Err(failure) => (writeln!(stderr(), "{name}: {failure}"), ExitCode::from(failure.exit_code())),
-        };
-        return code;
-    }
-    // `dev` prints the important events itself, so the library logs only warnings. `node` also logs its role, which members it
-    // waits for, and what administrators do.
-    let log = log_to_stderr(&match config.command {
-        Command::Node(_) => format!("warn,raft_actor=info,{log_target}=info,raft_transport::tls=info"),
-        Command::Dev(_) => "warn".to_owned(),
-    });
-    match config.run(application, Some(log.lines())).await {
-        Ok(()) => ExitCode::SUCCESS,
-        Err(failure) => {
-            log.lines().push_line(format_args!("{name}: {failure}"));
-            ExitCode::from(failure.exit_code())
         }
     }
 }

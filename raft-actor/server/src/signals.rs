@@ -5,8 +5,9 @@ use std::io;
 /// What a signal asks for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Request {
+    /// SIGTERM or Ctrl-C.
     Stop,
-    #[cfg_attr(not(unix), allow(dead_code, reason = "there is no such signal"))]
+    /// SIGHUP.
     Reload,
 }
 
@@ -23,6 +24,7 @@ pub struct Signals {
 
 #[cfg(unix)]
 impl Signals {
+    /// Takes over the signals. Call it within a tokio runtime.
     pub fn new() -> io::Result<Self> {
         use tokio::signal::unix::{SignalKind, signal};
         let streams =
@@ -35,6 +37,7 @@ impl Signals {
         Self { stops_with_terminal: has_terminal(), ..self }
     }
 
+    /// Waits for the next signal.
     pub async fn next(&mut self) -> Request {
         let [interrupt, terminate, hangup] = &mut self.streams;
         tokio::select! {
@@ -54,14 +57,17 @@ fn has_terminal() -> bool {
 
 #[cfg(not(unix))]
 impl Signals {
+    /// Takes over the signals. Call it within a tokio runtime.
     pub fn new() -> io::Result<Self> {
         Ok(Self {})
     }
 
+    /// Does nothing on this system.
     pub fn stopping_with_terminal(self) -> Self {
         self
     }
 
+    /// Waits for the next signal.
     pub async fn next(&mut self) -> Request {
         let _ = tokio::signal::ctrl_c().await;
         Request::Stop

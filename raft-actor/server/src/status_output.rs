@@ -6,7 +6,7 @@ use raft_actor::{NodeId, Status, Term};
 use serde_json::{Value, json};
 use tokio::sync::watch;
 
-use super::application::StartedNode;
+use super::service::StartedNode;
 use crate::output::{LineSender, Output};
 
 /// The output for the reports. If the reader exits, as with `| head`, the program continues.

@@ -31,9 +31,7 @@ pub mod durable;
 pub mod history;
 pub mod linearizable;
 pub mod oracle;
-#[doc(hidden)]
 pub mod programs;
-#[doc(hidden)]
 pub mod remote_clients;
 pub mod replay;
 pub mod trace;

@@ -76,7 +76,6 @@ impl SimCluster<NoMachine> {
     }
 }
 
-#[doc(hidden)]
 impl World {
     /// Starts the program on all servers, and schedules the faults. The script has to change the members and to wipe disks itself.
     pub fn install_program(&mut self, program: Program, faults: &[Fault]) {

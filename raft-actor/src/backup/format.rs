@@ -8,7 +8,7 @@ use raft_actor_core::{Configuration, GroupId};
 use serde::{Deserialize, Serialize};
 
 use super::error::{BackupError, io_error};
-use crate::encoding::decode_record;
+use crate::encoding::{decode_record, encode_to_vec};
 use crate::log_storage::disk::DiskFile;
 use crate::state_machine::snapshots::{SNAPSHOT_FORMAT, SnapshotId};
 
@@ -55,7 +55,7 @@ struct WrittenBy {
 /// Encodes everything before the snapshot.
 pub(super) fn encode(header: &BackupHeader) -> Vec<u8> {
     let version = if header.snapshot.is_some() { VERSION_WITH_ID } else { VERSION };
-    let header = rmp_serde::to_vec_named(header).expect("a header has only fields that MessagePack can hold");
+    let header = encode_to_vec(header).expect("a header has only fields that MessagePack can hold");
     let mut start = Vec::with_capacity(PREAMBLE_BYTES + header.len() + 4);
     start.extend_from_slice(MAGIC);
     start.extend_from_slice(&version.to_le_bytes());

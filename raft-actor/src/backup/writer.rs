@@ -105,7 +105,9 @@ impl BackupWriter {
     }
 
     /// Appends bytes of a backup in another format, which the caller checks.
-    #[doc(hidden)]
+    ///
+    /// # Errors
+    /// [`BackupError::Io`] if they cannot be written.
     pub fn append_unchecked(&mut self, bytes: &[u8]) -> Result<(), BackupError> {
         self.file.file.write_at(bytes, self.length).map_err(io_error("write to", &self.path))?;
         self.sync.record_write(self.file.file.as_ref(), bytes.len()).map_err(io_error("sync", &self.path))?;
@@ -138,8 +140,10 @@ impl BackupWriter {
         Ok(BackupInfo::of(header, id, start))
     }
 
-    /// Makes the file durable, and gives it its final name.
-    #[doc(hidden)]
+    /// Makes the file durable, and gives it its final name. This ends a file of [`append_unchecked`](Self::append_unchecked).
+    ///
+    /// # Errors
+    /// If it cannot be synced or renamed.
     pub fn finish_unchecked(mut self) -> Result<(), BackupError> {
         self.sync.end(self.file.file.as_ref()).map_err(io_error("sync", &self.path))?;
         check_may_create_file(self.disk.as_ref(), &self.path, self.replaces)?;

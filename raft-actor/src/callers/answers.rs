@@ -120,6 +120,11 @@ impl AnswerSink {
         self.advance();
     }
 
+    /// Answers the caller of [`next_observed_query`](Self::next_observed_query).
+    pub(crate) fn answer_observed(&mut self, observed: observation::ObservedAnswer) {
+        self.answer::<ObservedReads>(observed);
+    }
+
     /// Answers the next caller with an answer that is already encoded, such as a read index. Only other nodes send such
     /// requests.
     pub(crate) fn answer_encoded(&mut self, answer: Result<Bytes, rmp_serde::encode::Error>) {

@@ -51,7 +51,7 @@ pub enum MembershipError {
     /// become voters as soon as all of them have caught up.
     #[error(
         "node {} did not catch up before the deadline and has no vote yet. Check that it runs, that it was started to join \
-         (--join) with an empty directory, and that it can be reached at its address. Its log says so if other nodes refuse \
+         with an empty directory, and that it can be reached at its address. Its log says so if other nodes refuse \
          it, for example without a certificate. It gets its vote as soon as it has caught up and a majority of the new \
          voters answers; until then, \
          asking for the former members calls it off",

@@ -67,7 +67,7 @@ pub(crate) fn second_founding_message(member: NodeId) -> String {
     format!(
         "it has founded a new cluster on an empty directory or on an older copy, but it is a member of an existing one, as \
          node {member} is. The existing cluster has nothing that was written here. If the right volume is only missing, \
-         bring it back. Otherwise empty the directory, start this node with --join and the address of node {member}, and \
+         bring it back. Otherwise let this node join with an empty directory and the address of node {member}, and \
          add it again (raftctl add). If the new cluster is the right one, stop the members of the old one, and run raftctl \
          recover on this directory"
     )

@@ -1,19 +1,19 @@
 //! Encodes and decodes whole states as streams, because a state and its encoding may be too large to be in memory
 //! together.
 
-use std::io::{self, BufRead, BufReader, BufWriter, Read, Write};
+use std::io::{self, BufRead, BufReader, Read, Write};
 use std::sync::mpsc::{Receiver, sync_channel};
 use std::thread::scope;
 
 use rmp_serde::decode;
-use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::fingerprint::Fingerprint;
 use super::large_stack::{join, on_large_stack, spawn_with_large_stack};
 use super::reader::Reader;
-use super::writer::{EncodingForm, write};
-use super::{DEPTH_MAX, Encodable, MARKED, NOT_PLAIN, READABLE, ReadBackPolicy, SHALLOW, encode, is_readable};
+use super::tokens::{Dialect, Tokens};
+use super::writer::{EncodingForm, Writable, write_stream};
+use super::{DEPTH_MAX, Encodable, MARKED, NOT_PLAIN, READABLE, ReadBackPolicy, SHALLOW, dialect_of, encode};
 
 /// Size of the pieces in which a state is read. A smaller state is decoded in one piece.
 const PIECE_BYTES: usize = 64 << 10;
@@ -25,18 +25,17 @@ const PIECES_MAX: usize = 4;
 /// # Errors
 /// If `out` fails, if the state cannot be encoded, or if plain MessagePack may lose something and no other form keeps
 /// it.
-pub(crate) fn write_state<T: Encodable>(state: &mut T, out: &mut dyn Write) -> io::Result<()> {
+pub(crate) fn write_state(state: &mut dyn Encodable, out: &mut dyn Write) -> io::Result<()> {
     // First write the state to nowhere, only to find out whether the plain form may lose something. What has been
     // written to `out` could not be replaced by another form.
-    let (notes, written) = write(state, EncodingForm::Plain, SHALLOW, &mut io::sink() as &mut dyn Write);
+    let (notes, written) = write_stream(state, EncodingForm::Plain, SHALLOW, &mut io::sink());
     if notes.is_too_deep() || notes.may_be_lossy() {
         let mut encoded = Vec::new();
         encode(state, ReadBackPolicy::Doubtful, &mut encoded).map_err(io::Error::other)?;
         return out.write_all(&encoded);
     }
     written.map_err(io::Error::other)?;
-    let mut out = BufWriter::new(out);
-    write(state, EncodingForm::Plain, SHALLOW, &mut out as &mut dyn Write).1.map_err(io::Error::other)?;
+    write_stream(state, EncodingForm::Plain, SHALLOW, out).1.map_err(io::Error::other)?;
     out.flush()
 }
 
@@ -108,14 +107,18 @@ impl Read for ChunkReader {
 }
 
 fn decode_stream<T: DeserializeOwned>(input: &mut dyn Read) -> Result<T, decode::Error> {
+    T::deserialize(&mut Reader::<true>(open_stream(input)?))
+}
+
+fn open_stream(input: &mut dyn Read) -> Result<Tokens<'_>, decode::Error> {
     let mut input = BufReader::new(input);
     let first = input.fill_buf().map_err(decode::Error::InvalidDataRead)?.first().copied();
     if first != Some(NOT_PLAIN) {
-        return rmp_serde::from_read(input);
+        return Ok(Tokens::from_stream(input, Dialect::Plain, DEPTH_MAX));
     }
     let mut head = [0; 2];
     input.read_exact(&mut head).map_err(decode::Error::InvalidDataRead)?;
-    T::deserialize(&mut Reader::from_stream(&mut input, is_readable(head[1])?, DEPTH_MAX))
+    Ok(Tokens::from_stream(input, dialect_of(head[1])?, DEPTH_MAX))
 }
 
 /// Reads a state and checks that it equals the one that was written. Writing it again must give the same bytes, apart
@@ -123,15 +126,19 @@ fn decode_stream<T: DeserializeOwned>(input: &mut dyn Read) -> Result<T, decode:
 ///
 /// # Errors
 /// The errors of [`read_state`], and an error if the state that was read differs from the one that was written.
-pub(crate) fn check<T: Encodable>(input: &mut dyn Read) -> io::Result<()> {
+pub(crate) fn check<T: Encodable + DeserializeOwned + 'static>(input: &mut dyn Read) -> io::Result<()> {
+    check_with(input, |input| Ok(Box::new(read_state::<T>(input)?)))
+}
+
+fn check_with(input: &mut dyn Read, read: fn(&mut dyn Read) -> io::Result<Box<dyn Encodable>>) -> io::Result<()> {
     let mut seen = FingerprintReader { input, fingerprint: Fingerprint::new(), head: [0; 2], read: 0 };
-    let mut state = read_state::<T>(&mut seen)?;
+    let mut state = read(&mut seen)?;
     io::copy(&mut seen, &mut io::sink())?;
     let (expected, head) = (seen.fingerprint.end(), seen.head);
-    let mut found = reencoded_hash(&state, head, SHALLOW);
+    let mut found = reencoded_hash(&*state, head, SHALLOW);
     if found.is_none() {
         // The state may be nested too deeply for this thread.
-        let state = &mut state;
+        let state = &mut *state;
         found = on_large_stack(move || reencoded_hash(&*state, head, DEPTH_MAX))?;
     }
     if found.is_some() && found == expected {
@@ -145,7 +152,7 @@ pub(crate) fn check<T: Encodable>(input: &mut dyn Read) -> io::Result<()> {
 
 /// Encodes a state again and returns the hash of that encoding, or `None` if the state cannot be encoded. `head`, the
 /// first two bytes of the original encoding, selects the form of encoding.
-fn reencoded_hash<T: Serialize>(state: &T, head: [u8; 2], depth_max: u16) -> Option<u64> {
+fn reencoded_hash(state: &dyn Writable, head: [u8; 2], depth_max: u16) -> Option<u64> {
     let mut fingerprint = Fingerprint::new();
     let form = match head {
         [NOT_PLAIN, MARKED] => EncodingForm::Marked,
@@ -155,7 +162,7 @@ fn reencoded_hash<T: Serialize>(state: &T, head: [u8; 2], depth_max: u16) -> Opt
     if form != EncodingForm::Plain {
         fingerprint.write_all(&head).ok()?;
     }
-    write(state, form, depth_max, &mut fingerprint as &mut dyn Write).1.ok()?;
+    write_stream(state, form, depth_max, &mut fingerprint).1.ok()?;
     fingerprint.end()
 }
 

@@ -13,9 +13,13 @@ use serde::Deserialize;
 
 use super::*;
 
+trait Value: Serialize + DeserializeOwned + Send + 'static {}
+
+impl<T: Serialize + DeserializeOwned + Send + 'static> Value for T {}
+
 /// Returns the encoded value, after checking that every way of encoding reads it back unchanged.
 #[track_caller]
-fn assert_round_trip<T: Encodable + Clone + Debug + PartialEq>(value: T) -> Vec<u8> {
+fn assert_round_trip<T: Value + Clone + Debug + PartialEq>(value: T) -> Vec<u8> {
     let mut request = Vec::new();
     encode_request(value.clone(), &mut request).unwrap_or_else(|error| panic!("{value:?}: {error}"));
     assert_eq!(decode::<T>(&request).expect("it was read before"), value);
@@ -30,13 +34,13 @@ fn assert_round_trip<T: Encodable + Clone + Debug + PartialEq>(value: T) -> Vec<
 
 /// Checks that a value is read back unchanged, and is written in plain MessagePack as released builds wrote it.
 #[track_caller]
-fn plain<T: Encodable + Clone + Debug + PartialEq>(value: T) {
+fn plain<T: Value + Clone + Debug + PartialEq>(value: T) {
     assert_eq!(assert_round_trip(value.clone()), rmp_serde::to_vec_named(&value).unwrap(), "{value:?}");
 }
 
 /// Checks a value that plain MessagePack loses.
 #[track_caller]
-fn lost<T: Encodable + Clone + Debug + PartialEq>(value: T) {
+fn lost<T: Value + Clone + Debug + PartialEq>(value: T) {
     let read = rmp_serde::from_slice::<T>(&rmp_serde::to_vec_named(&value).unwrap());
     assert!(read.is_err() || read.unwrap() != value, "{value:?} was not lost");
     assert_eq!(assert_round_trip(value)[0], NOT_PLAIN);
@@ -44,7 +48,7 @@ fn lost<T: Encodable + Clone + Debug + PartialEq>(value: T) {
 
 /// Checks that every way of encoding refuses a value that serde itself cannot read back. Returns the error.
 #[track_caller]
-fn refused<T: Encodable + Clone + Debug>(value: T) -> String {
+fn refused<T: Value + Clone + Debug>(value: T) -> String {
     let mut out = b"before".to_vec();
     let error = encode_request(value.clone(), &mut out).expect_err("it cannot be read");
     assert!(write_state(&mut value.clone(), &mut Vec::new()).is_err(), "{value:?}");
@@ -103,7 +107,7 @@ struct Flattened<T> {
 }
 
 /// Returns a value that contains `value` in tuples, options, lists, maps, structs and enum variants.
-fn direct<T: Encodable + Clone + Debug + Ord>(value: T) -> impl Encodable + Clone + Debug + PartialEq {
+fn direct<T: Value + Clone + Debug + Ord>(value: T) -> impl Value + Clone + Debug + PartialEq {
     (
         (value.clone(), Newtype(value.clone()), Some(value.clone()), vec![value.clone(); 2]),
         BTreeMap::from([(value.clone(), Pair { first: value.clone(), second: 1 })]),
@@ -117,9 +121,7 @@ fn direct<T: Encodable + Clone + Debug + Ord>(value: T) -> impl Encodable + Clon
 }
 
 /// Wraps the value in every kind of type that serde buffers before it knows the content's type, such as untagged enums.
-fn in_buffering_types<T: Encodable + Clone + Debug + PartialEq>(
-    value: T,
-) -> impl Encodable + Clone + Debug + PartialEq {
+fn in_buffering_types<T: Value + Clone + Debug + PartialEq>(value: T) -> impl Value + Clone + Debug + PartialEq {
     let pair = |first: T| Pair { first, second: 1 };
     (
         [Internal::Newtype(pair(value.clone())), Internal::Struct { value: value.clone() }],
@@ -246,7 +248,7 @@ fn struct_variants_nest_as_deeply_as_others() {
 
 /// Every kind of value, nested in each other.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-enum AnyValue {
+pub(super) enum AnyValue {
     Nothing,
     Unit(()),
     Maybe(Option<Option<Box<AnyValue>>>),
@@ -266,7 +268,7 @@ enum AnyValue {
     },
 }
 
-fn sample_values() -> impl Strategy<Value = AnyValue> {
+pub(super) fn sample_values() -> impl Strategy<Value = AnyValue> {
     let leaf = prop_oneof![
         Just(AnyValue::Nothing),
         Just(AnyValue::Unit(())),
@@ -385,8 +387,13 @@ fn mutated_value_is_read_alike_from_memory_and_stream() {
     let mut accepted = 0;
     for bytes in crate::fuzz::mutations(&[&sample[2..]]) {
         let mut input = bytes.as_slice();
-        let streamed = AnyValue::deserialize(&mut Reader::from_stream(&mut input, false, SHALLOW)).ok();
-        let in_memory = AnyValue::deserialize(&mut Reader::for_user_value(&bytes, false, SHALLOW)).ok();
+        let streamed = AnyValue::deserialize(&mut Reader::<true>(Tokens::from_stream(
+            std::io::BufReader::new(&mut input),
+            Dialect::Marked,
+            SHALLOW,
+        )))
+        .ok();
+        let in_memory = AnyValue::deserialize(&mut Reader::<true>(Tokens::new(&bytes, Dialect::Marked, SHALLOW))).ok();
         assert_eq!(streamed, in_memory);
         accepted += usize::from(in_memory.is_some());
     }

@@ -1,22 +1,20 @@
-//! Writes a value with rmp-serde, and notes constructs that plain MessagePack may lose.
+//! The one encoder of each type. It writes what rmp-serde writes with named fields, and notes constructs that plain MessagePack may lose.
 //!
 //! rmp-serde writes `Some(x)` as `x`. So `Some(None)` and `Some(())` become a nil, which is read as `None`. There is a
 //! second problem with values inside of `flatten`, untagged enums and internally tagged enums. serde holds such a value
 //! in memory before it knows its type. From there it reads `IpAddr` and similar types only in their human-readable
 //! form, but rmp-serde writes the binary form.
-//!
-//! [`LossDetector`] passes everything on to rmp-serde's serializer and notes such constructs on the way. Values without them
-//! cost nothing more.
 
 use std::cell::Cell;
 use std::io::Write;
 
+use rmp::encode::{self, ValueWriteError};
 use rmp_serde::MSGPACK_EXT_STRUCT_NAME;
 use rmp_serde::encode::Error;
-use serde::ser::{
-    Error as _, Serialize, SerializeMap, SerializeSeq, SerializeStruct, SerializeStructVariant, SerializeTuple,
-    SerializeTupleStruct, SerializeTupleVariant, Serializer,
-};
+use serde::ser::{self, Error as _, Serialize, Serializer};
+
+/// Number of bytes that are collected before they go to a stream.
+const FLUSH_BYTES: usize = 8 << 10;
 
 /// Type of the MessagePack extension for a `Some` around a nil. Its data is the number of `Some` around the nil, as a
 /// big-endian `u16`.
@@ -34,26 +32,23 @@ pub(super) enum EncodingForm {
 }
 
 /// The constructs that plain MessagePack may lose, noted while a value was written.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct LossyConstructs {
-    form: EncodingForm,
-    /// How deeply calls of `serialize` may be nested.
-    depth_max: u16,
-    is_too_deep: Cell<bool>,
-    has_some_around_nil: Cell<bool>,
-    has_other_doubts: Cell<bool>,
+    is_too_deep: bool,
+    has_some_around_nil: bool,
+    has_other_doubts: bool,
     has_two_forms: Cell<bool>,
 }
 
 impl LossyConstructs {
     /// Returns whether writing stopped because the value is nested deeper than allowed.
     pub(super) fn is_too_deep(&self) -> bool {
-        self.is_too_deep.get()
+        self.is_too_deep
     }
 
     /// Returns whether plain MessagePack has a nil where the value has a `Some`.
     pub(super) fn has_some_around_nil(&self) -> bool {
-        self.has_some_around_nil.get()
+        self.has_some_around_nil
     }
 
     /// Returns whether [`EncodingForm::Plain`] and [`EncodingForm::Readable`] write parts of the value differently. Two values may then
@@ -64,262 +59,354 @@ impl LossyConstructs {
 
     /// Returns whether the value may be read back as another value, or not at all.
     pub(super) fn may_be_lossy(&self) -> bool {
-        self.has_some_around_nil.get() || self.has_two_forms.get() || self.has_other_doubts.get()
+        self.has_some_around_nil || self.has_two_forms.get() || self.has_other_doubts
     }
 }
 
-/// Writes `value` in a form. After an error, `out` still contains what was written before it.
-pub(super) fn write<T, W>(
-    value: &T,
-    form: EncodingForm,
-    depth_max: u16,
-    out: &mut W,
-) -> (LossyConstructs, Result<(), Error>)
-where
-    T: Serialize + ?Sized,
-    W: Write + ?Sized,
-{
-    let notes = LossyConstructs {
-        form,
-        depth_max,
-        is_too_deep: Cell::new(false),
-        has_some_around_nil: Cell::new(false),
-        has_other_doubts: Cell::new(false),
-        has_two_forms: Cell::new(false),
-    };
-    let mut inner = rmp_serde::Serializer::new(out).with_struct_map();
-    let outcome = value.serialize(LossDetector { inner: &mut inner, notes: &notes, depth: 0, somes: 0 });
-    (notes, outcome)
+/// A value of any type that can be written.
+pub(crate) trait Writable {
+    fn write_to(&self, writer: ValueWriter<'_, '_>) -> Result<(), Error>;
 }
 
-/// Wraps a serializer of rmp-serde and notes constructs that may be lost.
-struct LossDetector<'a, S> {
-    inner: S,
-    notes: &'a LossyConstructs,
-    /// The nesting depth: the number of `serialize` calls that enclose the current one.
-    depth: u16,
-    /// The number of `Some` directly around the next value.
+impl<T: Serialize> Writable for T {
+    fn write_to(&self, writer: ValueWriter<'_, '_>) -> Result<(), Error> {
+        self.serialize(writer)
+    }
+}
+
+type Outcome = (LossyConstructs, Result<(), Error>);
+
+/// Appends `value` to `bytes`, in a form. `depth_max`: how deeply calls of `serialize` may be nested.
+pub(super) fn write(value: &dyn Writable, form: EncodingForm, depth_max: u16, bytes: &mut Vec<u8>) -> Outcome {
+    let mut out = Output { bytes, stream: None, held_from: None, form, notes: LossyConstructs::default() };
+    let written = value.write_to(ValueWriter { out: &mut out, depth_left: depth_max, somes: 0 });
+    (out.notes, written)
+}
+
+/// Like [`write`], to a stream. After an error, the stream has what came before it, except for a list or a map of unknown length.
+pub(super) fn write_stream(
+    value: &dyn Writable,
+    form: EncodingForm,
+    depth_max: u16,
+    stream: &mut dyn Write,
+) -> Outcome {
+    super::with_scratch(|bytes| {
+        let mut out = Output { bytes, stream: Some(stream), held_from: None, form, notes: LossyConstructs::default() };
+        let written = value.write_to(ValueWriter { out: &mut out, depth_left: depth_max, somes: 0 });
+        out.bytes.truncate(out.held_from.unwrap_or(usize::MAX));
+        let flushed = out.flush(&[]);
+        (out.notes, written.and(flushed))
+    })
+}
+
+struct Output<'a> {
+    bytes: &'a mut Vec<u8>,
+    stream: Option<&'a mut dyn Write>,
+    /// Where the first value begins whose header is not known yet. No bytes go to the stream until it is.
+    held_from: Option<usize>,
+    form: EncodingForm,
+    notes: LossyConstructs,
+}
+
+impl Output<'_> {
+    /// Appends bytes. If a stream is due to get them, they are not copied.
+    fn append(&mut self, content: &[u8]) -> Result<(), Error> {
+        if self.stream.is_some() && self.held_from.is_none() && self.bytes.len() + content.len() >= FLUSH_BYTES {
+            return self.flush(content);
+        }
+        self.bytes.extend_from_slice(content);
+        Ok(())
+    }
+
+    fn flush(&mut self, rest: &[u8]) -> Result<(), Error> {
+        let Some(stream) = &mut self.stream else { return Ok(()) };
+        let written = stream.write_all(self.bytes).and_then(|()| stream.write_all(rest));
+        self.bytes.clear();
+        Ok(written.map_err(ValueWriteError::InvalidDataWrite)?)
+    }
+
+    fn text(&mut self, text: &str) -> Result<(), Error> {
+        encode::write_str_len(self.bytes, header_count(text.len())?)?;
+        self.append(text.as_bytes())
+    }
+
+    /// Keeps the next value in memory, because its header comes later.
+    fn hold(&mut self) -> Held {
+        let held = Held { from: self.bytes.len(), outer: self.held_from };
+        self.held_from.get_or_insert(held.from);
+        held
+    }
+
+    fn header(&mut self, is_map: bool, count: usize) -> Result<(), Error> {
+        let count = header_count(count)?;
+        if is_map {
+            encode::write_map_len(self.bytes, count)?
+        } else {
+            encode::write_array_len(self.bytes, count)?
+        };
+        Ok(())
+    }
+
+    /// Replaces a pair of a type and bytes by the extension that it stands for.
+    fn end_extension(&mut self, held: Held) -> Result<(), Error> {
+        self.held_from = held.outer;
+        let pair = self.bytes.split_off(held.from);
+        let mut rest = pair.strip_prefix(&[0x92]).unwrap_or_default();
+        let (Ok(kind), Ok(length)) = (rmp::decode::read_int(&mut rest), rmp::decode::read_bin_len(&mut rest)) else {
+            return Err(Error::InvalidDataModel("expected i8 and bytes"));
+        };
+        encode::write_ext_meta(self.bytes, length, kind)?;
+        self.append(rest)
+    }
+}
+
+fn header_count(count: usize) -> Result<u32, Error> {
+    count.try_into().map_err(|_| Error::InvalidDataModel("a text, a list or a map is longer than 4 294 967 295"))
+}
+
+#[derive(Clone, Copy)]
+struct Held {
+    from: usize,
+    /// The earlier value of [`Output::held_from`].
+    outer: Option<usize>,
+}
+
+/// Writes one value.
+pub(crate) struct ValueWriter<'w, 'a> {
+    out: &'w mut Output<'a>,
+    depth_left: u16,
+    /// The number of `Some` directly around the value.
     somes: u16,
 }
 
-impl<'a, S: Serializer> LossDetector<'a, S> {
-    /// Returns the depth of the parts of this value.
-    #[inline]
-    fn child_depth(&self) -> Result<u16, S::Error> {
-        if self.depth < self.notes.depth_max {
-            return Ok(self.depth + 1);
-        }
-        self.notes.is_too_deep.set(true);
-        Err(S::Error::custom("it is nested too deeply"))
+impl<'w, 'a> ValueWriter<'w, 'a> {
+    /// Returns the writer for the content of this value.
+    fn nested(self, somes: u16) -> Result<Self, Error> {
+        let Some(depth_left) = self.depth_left.checked_sub(1) else {
+            self.out.notes.is_too_deep = true;
+            return Err(Error::custom("it is nested too deeply"));
+        };
+        // The count of `Some` cannot overflow, because each one also adds to the depth.
+        Ok(Self { depth_left, somes: self.somes + somes, ..self })
     }
 
-    #[inline]
-    fn watch_element<'v, T: ?Sized>(&self, value: &'v T) -> Result<LossCheckedElement<'v, 'a, T>, S::Error> {
-        Ok(LossCheckedElement { value, notes: self.notes, depth: self.child_depth()? })
+    fn variant(self, name: &str) -> Result<Self, Error> {
+        let content = self.nested(0)?;
+        content.out.header(true, 1)?;
+        content.out.text(name)?;
+        Ok(Self { somes: 0, ..content })
     }
 
-    fn write_nil(self) -> Result<S::Ok, S::Error> {
-        if self.somes == 0 {
-            return self.inner.serialize_unit();
-        }
-        self.notes.has_some_around_nil.set(true);
-        match self.notes.form {
-            EncodingForm::Plain => self.inner.serialize_unit(),
-            EncodingForm::Marked | EncodingForm::Readable => {
-                let data = TwoByteBinary(self.somes.to_be_bytes());
-                self.inner.serialize_newtype_struct(MSGPACK_EXT_STRUCT_NAME, &(SOME_AROUND_NIL, data))
-            }
-        }
+    fn items(self, is_map: bool, count: Option<usize>) -> Result<ItemWriter<'w, 'a>, Error> {
+        let Self { out, depth_left, .. } = self;
+        let held = match count {
+            Some(count) => out.header(is_map, count).map(|()| None)?,
+            None => Some(out.hold()),
+        };
+        Ok(ItemWriter { out, depth_left, is_map, held, count: 0 })
     }
-}
 
-/// Two bytes that are written as binary data, not as a list of numbers.
-struct TwoByteBinary([u8; 2]);
-
-impl Serialize for TwoByteBinary {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.serialize_bytes(&self.0)
+    fn extension(self, pair: &dyn Writable) -> Result<(), Error> {
+        let held = self.out.hold();
+        pair.write_to(ValueWriter { out: self.out, depth_left: 1, somes: 0 })?;
+        self.out.end_extension(held)
     }
 }
 
-/// An element or field. rmp-serde calls its `serialize` with a serializer, which is then wrapped as well.
-struct LossCheckedElement<'v, 'a, T: ?Sized> {
-    value: &'v T,
-    notes: &'a LossyConstructs,
-    depth: u16,
-}
-
-impl<T: Serialize + ?Sized> Serialize for LossCheckedElement<'_, '_, T> {
-    #[inline]
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        self.value.serialize(LossDetector { inner: serializer, notes: self.notes, depth: self.depth, somes: 0 })
-    }
-}
-
-/// A list, map or structure of rmp-serde whose elements are wrapped.
-struct LossCheckedCompound<'a, C> {
-    inner: C,
-    notes: &'a LossyConstructs,
-    depth: u16,
-}
-
-macro_rules! pass_on {
-    ($($method:ident($($argument:ident: $type:ty),*);)*) => {$(
-        #[inline]
-        fn $method(self, $($argument: $type),*) -> Result<S::Ok, S::Error> {
-            self.inner.$method($($argument),*)
+macro_rules! write_numbers {
+    ($write:ident: $($method:ident($type:ty))*) => {$(
+        fn $method(self, number: $type) -> Result<(), Error> {
+            encode::$write(self.out.bytes, number.into())?;
+            Ok(())
         }
     )*};
 }
 
-macro_rules! pass_on_with_parts {
-    ($($method:ident($($argument:ident: $type:ty),*) -> $parts:ident;)*) => {$(
-        #[inline]
-        fn $method(self, $($argument: $type),*) -> Result<Self::$parts, S::Error> {
-            let (depth, notes) = (self.child_depth()?, self.notes);
-            Ok(LossCheckedCompound { inner: self.inner.$method($($argument),*)?, notes, depth })
-        }
-    )*};
-}
+impl<'w, 'a> Serializer for ValueWriter<'w, 'a> {
+    type Ok = ();
+    type Error = Error;
+    type SerializeSeq = ItemWriter<'w, 'a>;
+    type SerializeTuple = ItemWriter<'w, 'a>;
+    type SerializeTupleStruct = ItemWriter<'w, 'a>;
+    type SerializeTupleVariant = ItemWriter<'w, 'a>;
+    type SerializeMap = ItemWriter<'w, 'a>;
+    type SerializeStruct = ItemWriter<'w, 'a>;
+    type SerializeStructVariant = ItemWriter<'w, 'a>;
 
-impl<'a, S: Serializer> Serializer for LossDetector<'a, S> {
-    type Ok = S::Ok;
-    type Error = S::Error;
-    type SerializeSeq = LossCheckedCompound<'a, S::SerializeSeq>;
-    type SerializeTuple = LossCheckedCompound<'a, S::SerializeTuple>;
-    type SerializeTupleStruct = LossCheckedCompound<'a, S::SerializeTupleStruct>;
-    type SerializeTupleVariant = LossCheckedCompound<'a, S::SerializeTupleVariant>;
-    type SerializeMap = LossCheckedCompound<'a, S::SerializeMap>;
-    type SerializeStruct = LossCheckedCompound<'a, S::SerializeStruct>;
-    type SerializeStructVariant = LossCheckedCompound<'a, S::SerializeStructVariant>;
+    write_numbers!(write_uint: serialize_u8(u8) serialize_u16(u16) serialize_u32(u32) serialize_u64(u64));
+    write_numbers!(write_sint: serialize_i8(i8) serialize_i16(i16) serialize_i32(i32) serialize_i64(i64));
+    write_numbers!(write_f32: serialize_f32(f32));
+    write_numbers!(write_f64: serialize_f64(f64));
 
     /// Notes that the value asks whether the format is human-readable, so it may be written in two ways. Values inside
     /// of `flatten` and tagged enums are read in the human-readable form.
-    #[inline]
     fn is_human_readable(&self) -> bool {
-        self.notes.has_two_forms.set(true);
-        self.notes.form == EncodingForm::Readable
+        self.out.notes.has_two_forms.set(true);
+        self.out.form == EncodingForm::Readable
     }
 
-    pass_on! {
-        serialize_bool(v: bool);
-        serialize_i8(v: i8);
-        serialize_i16(v: i16);
-        serialize_i32(v: i32);
-        serialize_i64(v: i64);
-        serialize_u8(v: u8);
-        serialize_u16(v: u16);
-        serialize_u32(v: u32);
-        serialize_u64(v: u64);
-        serialize_f32(v: f32);
-        serialize_f64(v: f64);
-        serialize_char(v: char);
-        serialize_str(v: &str);
-        serialize_bytes(v: &[u8]);
-        serialize_unit_variant(name: &'static str, index: u32, variant: &'static str);
+    fn serialize_bool(self, value: bool) -> Result<(), Error> {
+        Ok(encode::write_bool(self.out.bytes, value).map_err(ValueWriteError::InvalidMarkerWrite)?)
+    }
+
+    fn serialize_i128(self, number: i128) -> Result<(), Error> {
+        self.serialize_u128(number.cast_unsigned())
     }
 
     /// Notes that the value may not be read back, because serde cannot read 128-bit numbers inside of `flatten` and
     /// tagged enums.
-    #[inline]
-    fn serialize_i128(self, v: i128) -> Result<S::Ok, S::Error> {
-        self.notes.has_other_doubts.set(true);
-        self.inner.serialize_i128(v)
+    fn serialize_u128(self, number: u128) -> Result<(), Error> {
+        self.out.notes.has_other_doubts = true;
+        self.serialize_bytes(&number.to_be_bytes())
     }
 
-    #[inline]
-    fn serialize_u128(self, v: u128) -> Result<S::Ok, S::Error> {
-        self.notes.has_other_doubts.set(true);
-        self.inner.serialize_u128(v)
+    fn serialize_char(self, letter: char) -> Result<(), Error> {
+        self.out.text(letter.encode_utf8(&mut [0; 4]))
+    }
+
+    fn serialize_str(self, text: &str) -> Result<(), Error> {
+        self.out.text(text)
+    }
+
+    fn serialize_bytes(self, bytes: &[u8]) -> Result<(), Error> {
+        encode::write_bin_len(self.out.bytes, header_count(bytes.len())?)?;
+        self.out.append(bytes)
+    }
+
+    fn serialize_unit(self) -> Result<(), Error> {
+        self.out.notes.has_some_around_nil |= self.somes > 0;
+        if self.somes == 0 || self.out.form == EncodingForm::Plain {
+            return Ok(encode::write_nil(self.out.bytes).map_err(ValueWriteError::InvalidMarkerWrite)?);
+        }
+        encode::write_ext_meta(self.out.bytes, 2, SOME_AROUND_NIL)?;
+        self.out.append(&self.somes.to_be_bytes())
     }
 
     /// In other forms than the plain one, writes a nil instead of rmp-serde's empty list, because serde cannot read
     /// that list back inside of untagged enums.
-    fn serialize_unit_struct(self, name: &'static str) -> Result<S::Ok, S::Error> {
-        self.notes.has_two_forms.set(true);
-        match self.notes.form {
-            EncodingForm::Plain => self.inner.serialize_unit_struct(name),
-            EncodingForm::Marked | EncodingForm::Readable => self.write_nil(),
+    fn serialize_unit_struct(self, _: &str) -> Result<(), Error> {
+        self.out.notes.has_two_forms.set(true);
+        match self.out.form {
+            EncodingForm::Plain => self.out.header(false, 0),
+            EncodingForm::Marked | EncodingForm::Readable => self.serialize_unit(),
         }
     }
 
-    #[inline]
-    fn serialize_unit(self) -> Result<S::Ok, S::Error> {
-        self.write_nil()
+    fn serialize_unit_variant(self, _: &str, _: u32, variant: &str) -> Result<(), Error> {
+        self.out.text(variant)
     }
 
-    #[inline]
-    fn serialize_none(self) -> Result<S::Ok, S::Error> {
-        self.write_nil()
+    fn serialize_none(self) -> Result<(), Error> {
+        self.serialize_unit()
     }
 
-    #[inline]
-    fn serialize_some<T: Serialize + ?Sized>(self, value: &T) -> Result<S::Ok, S::Error> {
-        let depth = self.child_depth()?;
-        // The count of `Some` cannot overflow, because each one also adds to the depth, which is limited.
-        value.serialize(LossDetector { somes: self.somes + 1, depth, ..self })
+    fn serialize_some<T: Serialize + ?Sized>(self, value: &T) -> Result<(), Error> {
+        value.serialize(self.nested(1)?)
     }
 
-    #[inline]
-    fn serialize_newtype_struct<T: Serialize + ?Sized>(self, name: &'static str, value: &T) -> Result<S::Ok, S::Error> {
-        if name == MSGPACK_EXT_STRUCT_NAME {
-            return self.inner.serialize_newtype_struct(name, value);
-        }
-        // rmp-serde writes only the content of a newtype.
-        let depth = self.child_depth()?;
-        value.serialize(LossDetector { depth, ..self })
+    fn serialize_newtype_struct<T: Serialize + ?Sized>(self, name: &str, value: &T) -> Result<(), Error> {
+        if name == MSGPACK_EXT_STRUCT_NAME { self.extension(&value) } else { value.serialize(self.nested(0)?) }
     }
 
-    #[inline]
     fn serialize_newtype_variant<T: Serialize + ?Sized>(
         self,
-        name: &'static str,
-        index: u32,
-        variant: &'static str,
+        _: &str,
+        _: u32,
+        name: &str,
         value: &T,
-    ) -> Result<S::Ok, S::Error> {
-        let part = self.watch_element(value)?;
-        self.inner.serialize_newtype_variant(name, index, variant, &part)
+    ) -> Result<(), Error> {
+        value.serialize(self.variant(name)?)
     }
 
-    pass_on_with_parts! {
-        serialize_seq(length: Option<usize>) -> SerializeSeq;
-        serialize_tuple(length: usize) -> SerializeTuple;
-        serialize_tuple_struct(name: &'static str, length: usize) -> SerializeTupleStruct;
-        serialize_tuple_variant(name: &'static str, index: u32, variant: &'static str, length: usize)
-            -> SerializeTupleVariant;
-        serialize_map(length: Option<usize>) -> SerializeMap;
-        serialize_struct(name: &'static str, length: usize) -> SerializeStruct;
-        serialize_struct_variant(name: &'static str, index: u32, variant: &'static str, length: usize)
-            -> SerializeStructVariant;
+    fn serialize_seq(self, count: Option<usize>) -> Result<ItemWriter<'w, 'a>, Error> {
+        self.nested(0)?.items(false, count)
+    }
+
+    fn serialize_tuple(self, count: usize) -> Result<ItemWriter<'w, 'a>, Error> {
+        self.serialize_seq(Some(count))
+    }
+
+    fn serialize_tuple_struct(self, _: &str, count: usize) -> Result<ItemWriter<'w, 'a>, Error> {
+        self.serialize_seq(Some(count))
+    }
+
+    fn serialize_tuple_variant(self, _: &str, _: u32, name: &str, count: usize) -> Result<ItemWriter<'w, 'a>, Error> {
+        self.variant(name)?.items(false, Some(count))
+    }
+
+    fn serialize_map(self, count: Option<usize>) -> Result<ItemWriter<'w, 'a>, Error> {
+        self.nested(0)?.items(true, count)
+    }
+
+    fn serialize_struct(self, _: &str, count: usize) -> Result<ItemWriter<'w, 'a>, Error> {
+        self.serialize_map(Some(count))
+    }
+
+    fn serialize_struct_variant(self, _: &str, _: u32, name: &str, count: usize) -> Result<ItemWriter<'w, 'a>, Error> {
+        self.variant(name)?.items(true, Some(count))
     }
 }
 
-macro_rules! watch_parts {
-    ($($kind:ident: $($method:ident($($key:ident)?),)+;)*) => {$(
-        impl<C: $kind> $kind for LossCheckedCompound<'_, C> {
-            type Ok = C::Ok;
-            type Error = C::Error;
+/// Writes the items of a list, a map or a struct.
+pub(crate) struct ItemWriter<'w, 'a> {
+    out: &'w mut Output<'a>,
+    depth_left: u16,
+    is_map: bool,
+    /// Set if the length was unknown at the beginning.
+    held: Option<Held>,
+    /// The number of elements, keys and values so far.
+    count: usize,
+}
 
-            $(#[inline]
-            fn $method<T: Serialize + ?Sized>(&mut self, $($key: &'static str,)? value: &T) -> Result<(), C::Error> {
-                self.inner.$method($($key,)? &LossCheckedElement { value, notes: self.notes, depth: self.depth })
+impl<'a> ItemWriter<'_, 'a> {
+    #[inline]
+    fn item(&mut self) -> Result<ValueWriter<'_, 'a>, Error> {
+        self.count += 1;
+        if self.out.stream.is_some() && self.out.bytes.len() >= FLUSH_BYTES {
+            self.out.append(&[])?;
+        }
+        Ok(ValueWriter { out: self.out, depth_left: self.depth_left, somes: 0 })
+    }
+
+    fn field(&mut self, name: &str) -> Result<ValueWriter<'_, 'a>, Error> {
+        self.out.text(name)?;
+        Ok(ValueWriter { out: self.out, depth_left: self.depth_left, somes: 0 })
+    }
+
+    /// Puts the header before the items, unless it is there.
+    fn finish(self) -> Result<(), Error> {
+        let Self { out, held: Some(held), is_map, count, .. } = self else { return Ok(()) };
+        let items_bytes = out.bytes.len() - held.from;
+        out.header(is_map, if is_map { count / 2 } else { count })?;
+        out.bytes[held.from..].rotate_left(items_bytes);
+        out.held_from = held.outer;
+        Ok(())
+    }
+}
+
+macro_rules! write_items {
+    ($($kind:ident: $($method:ident => $next:ident($($name:ident)?)),+;)*) => {$(
+        impl ser::$kind for ItemWriter<'_, '_> {
+            type Ok = ();
+            type Error = Error;
+
+            $(fn $method<T: Serialize + ?Sized>(&mut self, $($name: &'static str,)? value: &T) -> Result<(), Error> {
+                value.serialize(self.$next($($name)?)?)
             })+
 
-            #[inline]
-            fn end(self) -> Result<C::Ok, C::Error> {
-                self.inner.end()
+            fn end(self) -> Result<(), Error> {
+                self.finish()
             }
         }
     )*};
 }
 
-watch_parts! {
-    SerializeSeq: serialize_element(),;
-    SerializeTuple: serialize_element(),;
-    SerializeTupleStruct: serialize_field(),;
-    SerializeTupleVariant: serialize_field(),;
-    SerializeMap: serialize_key(), serialize_value(),;
-    SerializeStruct: serialize_field(key),;
-    SerializeStructVariant: serialize_field(key),;
+write_items! {
+    SerializeSeq: serialize_element => item();
+    SerializeTuple: serialize_element => item();
+    SerializeTupleStruct: serialize_field => item();
+    SerializeTupleVariant: serialize_field => item();
+    SerializeMap: serialize_key => item(), serialize_value => item();
+    SerializeStruct: serialize_field => field(name);
+    SerializeStructVariant: serialize_field => field(name);
 }

@@ -43,15 +43,15 @@ impl fmt::Display for Conflict {
         f.write_str(if self.refuses_this_node { " refuses this node: " } else { " is refused: " })?;
         f.write_str(match self.reason {
             ConflictReason::OtherName => {
-                "it belongs to a different cluster with another name. Correct the name (--cluster) or the addresses"
+                "it belongs to a different cluster with another name. Correct the name of the cluster or the addresses"
             }
             ConflictReason::OtherHistory => {
                 "it belongs to a different cluster of the same name, which was founded, restored or recovered \
-                 separately. Keep one cluster. Start the nodes of the other with empty directories (--join), and add them"
+                 separately. Keep one cluster. Let each node of the other join with an empty directory, and add them"
             }
             ConflictReason::OtherDisk => {
-                "it knows this id with another data directory. Mount that one, or let this node join with an empty one \
-                 (--join), and add it again through a member (raftctl add)"
+                "it knows this id with another data directory. Mount that one, or let this node join with an empty one, \
+                 and add it again through a member (raftctl add)"
             }
         })
     }

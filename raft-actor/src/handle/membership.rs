@@ -170,7 +170,7 @@ pub(crate) fn encode(
         }
         ChangePurpose::Change(_) => encode_to_bytes(wanted),
     };
-    let items = std::iter::once(first).chain(instead_of.map(encode_to_bytes));
+    let items = std::iter::once(first).chain(instead_of.map(|former| encode_to_bytes(former)));
     items.map(|item| item.expect("a membership has only what MessagePack can hold")).collect()
 }
 

@@ -85,7 +85,6 @@ impl HostBuilder {
     /// Lets a recovered group continue above this index, instead of one that follows from the clock. The checks of the
     /// simulator need memory for each index.
     #[cfg(feature = "sim")]
-    #[doc(hidden)]
     pub fn index_after_recovery(mut self, index: Option<LogIndex>) -> Self {
         self.index_after_recovery = index;
         self

@@ -4,13 +4,14 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::pin::Pin;
 use std::rc::Rc;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use actix::prelude::*;
 use raft_actor_core::{GroupId, HardState, IntroductionRules, LogPosition, NodeId, Raft, StartState};
 use tokio::sync::{Semaphore, oneshot, watch};
 
 use super::actor::{HostActor, HostLifetimeGuard, RunningGroup, SharedHostResources};
+use super::any_machine::{AnyMachine, MachineToStart, StartedGroup};
 use super::cluster_conflicts::ClusterConflicts;
 use super::group_threads::MemberPlace;
 use super::member_options::MemberConfig;
@@ -21,8 +22,8 @@ use super::start_group::GroupLifetime;
 use super::threads::run_on_new_thread;
 use crate::events::EventPublisher;
 use crate::handle::{
-    ClientQueue, Conflict, ConflictSource, HandleParts, HostShutdownHandle, NodeChannels, RaftHandle, RequestQueue,
-    SessionState, Status, StatusReader, StopReason, Subscriptions, shared_status,
+    Conflict, ConflictSource, HostShutdownHandle, NodeChannels, SessionState, Status, StatusReader, StopReason,
+    Subscriptions, shared_status,
 };
 use crate::latency::GroupLatencies;
 use crate::log_storage::{LogCache, LogReplyRecipients};
@@ -31,8 +32,8 @@ use crate::replication::{SnapshotSendLimits, StreamContext};
 use crate::state_machine::snapshots::SnapshotStore;
 use crate::state_machine::waiters::WaiterLimit;
 use crate::state_machine::{
-    InitialState, LoadedMachineProgress, MachineActorSetup, MachineReportRecipients, REVISION, RecentDigests,
-    SharedSessions, StateMachine, StateMachineActor, command,
+    InitialState, LoadedMachineProgress, MachineActorSetup, MachineReportRecipients, RecentDigests, SharedSessions,
+    StateMachine, StateMachineActor, command,
 };
 use crate::transport::Outbound;
 
@@ -47,18 +48,6 @@ pub(super) struct GroupToStart<S> {
     pub(super) seed: u64,
     pub(super) lifetime: GroupLifetime,
     pub(super) hold: Arc<HostLifetimeGuard>,
-}
-
-/// A state machine without its type, so that the compiler generates the code that starts a node only once.
-struct MachineToStart {
-    /// The version of commands that the state machine understands.
-    version: u32,
-    /// The newest revision that the state machine can use.
-    revision: u32,
-    /// What a state machine that has applied nothing contains.
-    initial: InitialState,
-    queue: ClientQueue,
-    into_actor: Box<dyn FnOnce(MachineActorSetup) -> StateMachineActor + Send>,
 }
 
 /// A node that was just started, and what its handles need.
@@ -76,23 +65,16 @@ struct StartedNode {
 
 impl HostActor {
     /// Starts a group, and returns its handle.
-    pub(super) fn add_group<S: StateMachine>(&mut self, host: &Addr<Self>, new: GroupToStart<S>) -> RaftHandle<S> {
+    pub(super) fn add_group(&mut self, host: &Addr<Self>, new: GroupToStart<AnyMachine>) -> StartedGroup {
         let GroupToStart { group, opened, loaded, config, has_digest, seed, lifetime, hold } = new;
-        let OpenedGroup { mut machine, owner, recovered, snapshots } = opened;
-        let (queue, node_queue) = RequestQueue::<S>::new(config.queue_limits, self.resources.clock.clone());
-        let (version, views) = (machine.version(), Arc::clone(queue.views()));
+        let OpenedGroup { machine, owner, recovered, snapshots } = opened;
         let is_new = loaded.covered.position == LogPosition::ZERO;
-        let mut initial = if is_new { InitialState::of(&machine) } else { InitialState::default() };
-        initial.needs_revision |= S::needs_revision();
-        // A machine that is durable without the framework's records would forget the revision at its next start.
-        let revision = if machine.on_disk().is_none() && machine.durable_through().is_some() { 0 } else { REVISION };
-        let into_actor = Box::new(|parts| StateMachineActor::new(machine, views, parts));
-        let machine = MachineToStart { version, revision, initial, queue: node_queue, into_actor };
+        let (machine, queue) = machine.prepare(config.queue_limits, self.resources.clock.clone(), is_new);
         let opened = OpenedGroup { machine, owner, recovered, snapshots };
         let session = SessionState::shared(seed, config.session_lifetime);
         let node =
             self.run_group(host, GroupToStart { group, opened, loaded, config, has_digest, seed, lifetime, hold });
-        RaftHandle::new(HandleParts { gateway: Mutex::default(), queue, node, session })
+        StartedGroup { queue, node, session }
     }
 
     /// Starts a group, and returns the part of its handle that does not depend on the state machine.

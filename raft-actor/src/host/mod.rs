@@ -23,6 +23,7 @@
 
 mod actor;
 mod admission;
+mod any_machine;
 mod assemble;
 mod builder;
 mod cluster_conflicts;

@@ -15,19 +15,18 @@ use std::io;
 use raft_actor_core::{DamageId, GroupId, HardState, LogIndex, LogPosition, Payload, SnapshotMeta};
 
 use super::StartError;
+use super::any_machine::AnyMachine;
 use super::open_storage::StorageLocation;
 use super::reconcile_group::{OpenedGroup, stored_state};
 use crate::clock::Clock;
 use crate::history::{TERMS_APART, index_above};
 use crate::log_storage::{GroupWrite, LogReader, LogStorage};
-use crate::state_machine::{
-    LoadedMachineProgress, MachineError, Replay, SnapshotError, StateMachine, command, freeze, on_disk, save,
-};
+use crate::state_machine::{LoadedMachineProgress, MachineError, SnapshotError, StateMachine, command, on_disk};
 
 /// Maximum size of the entries that are read and applied at a time.
 const BATCH_BYTES_MAX: u64 = 4 << 20;
 
-impl<S: StateMachine> OpenedGroup<S> {
+impl OpenedGroup<AnyMachine> {
     /// Returns whether an operator's recovery has discarded entries of the log since the last start.
     pub(super) fn has_discarded_entries(&self) -> bool {
         self.recovered.hard_state.damage == Some(DamageId::GIVEN_UP)
@@ -66,7 +65,7 @@ impl<S: StateMachine> OpenedGroup<S> {
         let mut sessions = loaded.sessions.frozen();
         sessions.gaps.add(committed, above);
         machine.on_disk().map_or(Ok(()), on_disk::sync)?;
-        match freeze(machine).and_then(|frozen| save::<S>(snapshots, covered.clone(), &sessions, frozen)) {
+        match machine.save(snapshots, covered.clone(), &sessions) {
             Ok(_) => {}
             // Another attempt would fail too, and the data would be out of reach.
             Err(error @ SnapshotError::Machine { .. }) if loaded.covered.position == configured_at => {
@@ -127,8 +126,11 @@ impl<S: StateMachine> OpenedGroup<S> {
         // A state machine on disk may have applied uncommitted entries in an earlier attempt, so it proves nothing.
         let mut committed = snapshots.newest().map_or(LogIndex::ZERO, |file| file.meta().position.index);
         let mut next = committed.next();
-        let mut replay = Replay::new(machine, loaded, owner.clone(), snapshots.clone(), clock);
-        while next <= last {
+        let setup = loaded.into_replay_setup(owner.clone(), snapshots.clone(), clock);
+        let (machine, loaded) = machine.replay(setup, &mut || {
+            if next > last {
+                return Ok(None);
+            }
             let entries = reader.read(group, next, last, BATCH_BYTES_MAX)?;
             if entries.is_empty() {
                 let source = io::Error::other(format!("the log does not return its entry {next}"));
@@ -142,9 +144,8 @@ impl<S: StateMachine> OpenedGroup<S> {
                 }
                 next = next.next();
             }
-            replay.apply(entries)?;
-        }
-        let (machine, loaded) = replay.finish();
+            Ok(Some(entries))
+        })?;
         Ok((Self { machine, owner, recovered, snapshots }, loaded, committed))
     }
 }

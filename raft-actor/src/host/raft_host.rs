@@ -6,10 +6,12 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 
 use actix::prelude::*;
+use futures_util::future::BoxFuture;
 use raft_actor_core::{Configuration, GroupId, NodeId};
 use tokio::sync::oneshot;
 
 use super::actor::{HostActor, HostLifetimeGuard, RunOnHost};
+use super::any_machine::{AnyMachine, StartedGroup, erase};
 use super::builder::HostBuilder;
 use super::group_options::GroupOptions;
 use super::group_table::{GroupClaim, GroupTable};
@@ -85,6 +87,12 @@ pub(super) struct GroupDefaults {
     pub(super) seed: u64,
 }
 
+enum GroupStart {
+    OpenOrCreate,
+    Create,
+    Open,
+}
+
 impl RaftHost {
     /// Returns a builder for a host. It needs at least a [`node`](HostBuilder::node) id, a place for the log, a
     /// [`transport`](HostBuilder::transport), and the [`peers`](HostBuilder::peers).
@@ -142,20 +150,7 @@ impl RaftHost {
         machine: S,
         options: GroupOptions,
     ) -> Result<RaftHandle<S>, GroupError> {
-        let group = group.into();
-        if !options.is_unanimous && !options.join {
-            let what = format!("say how group {group} begins, with GroupOptions::founders or GroupOptions::join");
-            return Err(StartError::Settings { what }.into());
-        }
-        match self.claim(group, GroupTable::claim_to_open).await {
-            Ok(claim) => {
-                self.start_group(group, machine, self.resolve_config(&options)?, claim, GroupLifetime::OfItsOwn).await
-            }
-            Err(GroupError::Unknown { .. } | GroupError::Destroyed { .. }) => {
-                self.create_group(group, machine, options).await
-            }
-            Err(error) => Err(error),
-        }
+        Ok(self.start_any(GroupStart::OpenOrCreate, group.into(), erase(machine), options).await?.into_handle())
     }
 
     /// Creates a group that this host does not have, and starts it with this state machine. Returns when the group
@@ -175,7 +170,65 @@ impl RaftHost {
         machine: S,
         options: GroupOptions,
     ) -> Result<RaftHandle<S>, GroupError> {
-        let group = group.into();
+        Ok(self.start_any(GroupStart::Create, group.into(), erase(machine), options).await?.into_handle())
+    }
+
+    /// Starts a group that this host has, from an earlier run of the host or of the group. The state machine continues
+    /// with its previous state. The group's log contains the members.
+    ///
+    /// # Errors
+    /// [`GroupError::Unknown`], [`GroupError::Running`], [`GroupError::Destroyed`] or [`GroupError::Busy`] if the group
+    /// cannot be opened. [`GroupError::Start`] if it cannot start. [`GroupError::HostStopped`].
+    pub async fn open_group<S: StateMachine>(
+        &self,
+        group: impl Into<GroupId>,
+        machine: S,
+        options: GroupOptions,
+    ) -> Result<RaftHandle<S>, GroupError> {
+        Ok(self.start_any(GroupStart::Open, group.into(), erase(machine), options).await?.into_handle())
+    }
+
+    fn start_any(
+        &self,
+        start: GroupStart,
+        group: GroupId,
+        machine: AnyMachine,
+        options: GroupOptions,
+    ) -> BoxFuture<'_, Result<StartedGroup, GroupError>> {
+        match start {
+            GroupStart::OpenOrCreate => Box::pin(self.open_or_create(group, machine, options)),
+            GroupStart::Create => Box::pin(self.create(group, machine, options)),
+            GroupStart::Open => Box::pin(self.open(group, machine, options)),
+        }
+    }
+
+    async fn open_or_create(
+        &self,
+        group: GroupId,
+        machine: AnyMachine,
+        options: GroupOptions,
+    ) -> Result<StartedGroup, GroupError> {
+        if !options.is_unanimous && !options.join {
+            let what = format!("say how group {group} begins, with GroupOptions::founders or GroupOptions::join");
+            return Err(StartError::Settings { what }.into());
+        }
+        match self.claim(group, GroupTable::claim_to_open).await {
+            Ok(claim) => {
+                self.start_group(group, machine, self.resolve_config(&options)?, claim, GroupLifetime::OfItsOwn).await
+            }
+            Err(GroupError::Unknown { .. } | GroupError::Destroyed { .. }) => {
+                self.create(group, machine, options).await
+            }
+            Err(error) => Err(error),
+        }
+    }
+
+    async fn create(
+        &self,
+        group: GroupId,
+        machine: AnyMachine,
+        options: GroupOptions,
+    ) -> Result<StartedGroup, GroupError> {
         let claim = if options.rejoin { GroupTable::claim_to_rejoin } else { GroupTable::claim_to_create };
         let claim = self.claim(group, claim).await?;
         let (founders, config) = (self.founders(&options)?, self.resolve_config(&options)?);
@@ -197,31 +250,24 @@ impl RaftHost {
         self.start_group(group, machine, config, claim, GroupLifetime::OfItsOwn).await
     }
 
-    /// Starts a group that this host has, from an earlier run of the host or of the group. The state machine continues
-    /// with its previous state. The group's log contains the members.
-    ///
-    /// # Errors
-    /// [`GroupError::Unknown`], [`GroupError::Running`], [`GroupError::Destroyed`] or [`GroupError::Busy`] if the group
-    /// cannot be opened. [`GroupError::Start`] if it cannot start. [`GroupError::HostStopped`].
-    pub async fn open_group<S: StateMachine>(
+    async fn open(
         &self,
-        group: impl Into<GroupId>,
-        machine: S,
+        group: GroupId,
+        machine: AnyMachine,
         options: GroupOptions,
-    ) -> Result<RaftHandle<S>, GroupError> {
-        let group = group.into();
+    ) -> Result<StartedGroup, GroupError> {
         let claim = self.claim(group, GroupTable::claim_to_open).await?;
         let config = self.resolve_config(&options)?;
         self.start_group(group, machine, config, claim, GroupLifetime::OfItsOwn).await
     }
 
     /// Starts the group that is founded or joined together with the cluster.
-    pub(super) async fn start_first_group<S: StateMachine>(
+    pub(super) async fn start_first_group(
         &self,
-        machine: S,
+        machine: AnyMachine,
         config: MemberConfig,
         lifetime: GroupLifetime,
-    ) -> Result<RaftHandle<S>, GroupError> {
+    ) -> Result<StartedGroup, GroupError> {
         let claim = self.shared.groups.claim_to_open(super::GROUP)?;
         self.start_group(super::GROUP, machine, config, claim, lifetime).await
     }

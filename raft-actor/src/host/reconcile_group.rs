@@ -11,13 +11,12 @@ use raft_actor_core::{
 };
 
 use super::StartError;
+use super::any_machine::AnyMachine;
 use super::open_storage::StorageLocation;
 use crate::log_storage::{GroupWrite, LogStorage, RecoveredGroup, is_configured_in_snapshot};
 use crate::state_machine::on_disk::{self, StoredRecordTracker, StoredState};
 use crate::state_machine::snapshots::{SnapshotFile, SnapshotStore};
-use crate::state_machine::{
-    LoadedMachineProgress, MachineError, StateMachine, StateOwner, check_stored, freeze, load, save,
-};
+use crate::state_machine::{LoadedMachineProgress, MachineError, StateMachine, StateOwner};
 
 /// Reads a group's log. If a crash prevented the log from being reset to the newest snapshot, resets it first.
 pub(super) fn recover(
@@ -89,7 +88,7 @@ pub(super) struct OpenedGroup<S> {
     pub(super) snapshots: SnapshotStore,
 }
 
-impl<S: StateMachine> OpenedGroup<S> {
+impl OpenedGroup<AnyMachine> {
     /// Saves a snapshot of a state machine on disk, if that has applied entries that a damaged log has lost. The log
     /// can then continue from this snapshot, as if the leader had sent it.
     ///
@@ -108,7 +107,7 @@ impl<S: StateMachine> OpenedGroup<S> {
         }
         tracing::info!(position = %covered.position, "the state machine holds what the damaged log has lost");
         machine.on_disk().map_or(Ok(()), on_disk::sync)?;
-        save::<S>(snapshots, covered, &sessions, freeze(machine)?)?;
+        machine.save(snapshots, covered, &sessions)?;
         Ok(true)
     }
 
@@ -135,8 +134,7 @@ impl<S: StateMachine> OpenedGroup<S> {
             if !has_given_up {
                 check_not_from_before_restore(file.meta(), &recovered.log, held.as_ref(), applied)?;
             }
-            let known = machine.version();
-            sessions.replace(load(machine, known, &mut file.body())?);
+            sessions.replace(machine.load(&mut file.body())?);
             // The state machine may have replaced its files, and its records with them.
             let mut loaded = LoadedMachineProgress { covered: file.meta().clone(), sessions, stored: None };
             loaded.persist_loaded_snapshot(machine, owner)?;
@@ -165,9 +163,9 @@ impl<S: StateMachine> OpenedGroup<S> {
 
 impl LoadedMachineProgress {
     /// Makes a loaded snapshot durable in a state machine on disk. Does nothing for a state machine in memory.
-    pub(super) fn persist_loaded_snapshot<S: StateMachine>(
+    pub(super) fn persist_loaded_snapshot(
         &mut self,
-        machine: &mut S,
+        machine: &mut AnyMachine,
         owner: &StateOwner,
     ) -> Result<(), MachineError> {
         let Some(disk) = machine.on_disk() else { return Ok(()) };
@@ -178,13 +176,10 @@ impl LoadedMachineProgress {
 
 /// Returns the position and the sessions that a state machine on disk has stored. `None` if the state machine is in
 /// memory, is new, or stores no such records.
-pub(super) fn stored_state<S: StateMachine>(
-    machine: &mut S,
-    owner: &StateOwner,
-) -> Result<Option<StoredState>, MachineError> {
+pub(super) fn stored_state(machine: &mut AnyMachine, owner: &StateOwner) -> Result<Option<StoredState>, MachineError> {
     let Some(disk) = machine.on_disk() else { return Ok(None) };
     let Some(mut held) = on_disk::read_stored(disk, owner)? else { return Ok(None) };
-    check_stored(machine, &mut held.sessions).map_err(|source| MachineError::Failed { action: "continue", source })?;
+    machine.check_stored(&mut held.sessions).map_err(|source| MachineError::Failed { action: "continue", source })?;
     let records = held.covered.position.index;
     match machine.durable_through() {
         Some(machine) if machine > records => Err(MachineError::Apart { machine, records }),

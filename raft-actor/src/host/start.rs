@@ -1,8 +1,10 @@
 //! Starts hosts.
 
+use futures_util::future::BoxFuture;
 use raft_actor_core::GroupId;
 use tokio::sync::oneshot;
 
+use super::any_machine::{AnyMachine, StartedGroup, erase};
 use super::assemble::assemble;
 use super::builder::HostBuilder;
 use super::open_storage::{GROUP, open};
@@ -23,10 +25,7 @@ impl HostBuilder {
     /// If an option is missing or invalid, if the directory, the log, the snapshot or the state machine cannot be used,
     /// or if the transport cannot listen. Directory and address are then free again.
     pub async fn start<S: StateMachine>(self, machine: S) -> Result<RaftHandle<S>, StartError> {
-        let config = self.member.for_only_group();
-        let host = self.launch(Some(GROUP), GroupLifetime::WithHost).await?;
-        let started = host.start_first_group(machine, config, GroupLifetime::WithHost).await;
-        stop_on_error(&host, started).await
+        Ok(self.start_with(erase(machine), GroupLifetime::WithHost).await?.1.into_handle())
     }
 
     /// Like [`start`](Self::start), and also returns the host, which can create further groups. The first group has the id 1,
@@ -35,10 +34,21 @@ impl HostBuilder {
     /// # Errors
     /// The errors of [`start`](Self::start).
     pub async fn start_host_with<S: StateMachine>(self, machine: S) -> Result<(RaftHost, RaftHandle<S>), StartError> {
-        let config = self.member.for_only_group();
-        let host = self.launch(Some(GROUP), GroupLifetime::OfItsOwn).await?;
-        let started = host.start_first_group(machine, config, GroupLifetime::OfItsOwn).await;
-        stop_on_error(&host, started).await.map(|first| (host, first))
+        let (host, first) = self.start_with(erase(machine), GroupLifetime::OfItsOwn).await?;
+        Ok((host, first.into_handle()))
+    }
+
+    fn start_with(
+        self,
+        machine: AnyMachine,
+        lifetime: GroupLifetime,
+    ) -> BoxFuture<'static, Result<(RaftHost, StartedGroup), StartError>> {
+        Box::pin(async move {
+            let config = self.member.for_only_group();
+            let host = self.launch(Some(GROUP), lifetime).await?;
+            let started = host.start_first_group(machine, config, lifetime).await;
+            stop_on_error(&host, started).await.map(|first| (host, first))
+        })
     }
 
     /// Starts a host without a group. Use the returned handle to create, open and destroy groups. They share one log,
@@ -51,10 +61,16 @@ impl HostBuilder {
     /// # Examples
     /// The documentation of [`RaftHost`] has an example.
     pub async fn start_host(self) -> Result<RaftHost, StartError> {
-        let host = self.launch(None, GroupLifetime::OfItsOwn).await?;
-        let connected = host.run_on_host(|host, _| host.connect()).await;
-        stop_on_error(&host, connected.and_then(|connected| Ok(connected?))).await?;
-        Ok(host)
+        self.start_empty().await
+    }
+
+    fn start_empty(self) -> BoxFuture<'static, Result<RaftHost, StartError>> {
+        Box::pin(async move {
+            let host = self.launch(None, GroupLifetime::OfItsOwn).await?;
+            let connected = host.run_on_host(|host, _| host.connect()).await;
+            stop_on_error(&host, connected.and_then(|connected| Ok(connected?))).await?;
+            Ok(host)
+        })
     }
 
     /// Opens the directory and the log, and starts a host that is not connected to others yet. If the caller gives up,

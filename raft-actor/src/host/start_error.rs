@@ -39,7 +39,7 @@ pub enum StartError {
     /// The entries between the end of the snapshot and the beginning of the log are lost.
     #[error(
         "the log in {path} begins after {log_base}, but the snapshot covers only {}; put the snapshot back, or remove \
-         node {node} from the cluster, let it join with an empty directory (--join) and add it again; if it is the only \
+         node {node} from the cluster, let it join with an empty directory and add it again; if it is the only \
          voter, restore a backup (raftctl restore)",
         if snapshot.get() == 0 { "nothing".to_owned() } else { format!("everything through {snapshot}") }
     )]
@@ -57,7 +57,7 @@ pub enum StartError {
     /// forgotten its votes and the entries that it has acknowledged.
     #[error(
         "the log in {path} is gone although node {node} has used it; put the log back, or remove the node from the \
-         cluster, let it join with an empty directory (--join) and add it again"
+         cluster, let it join with an empty directory and add it again"
     )]
     LogMissing {
         /// Path of the data directory whose log is gone.

@@ -7,6 +7,7 @@ use actix::prelude::*;
 use raft_actor_core::GroupId;
 
 use super::actor::HostActor;
+use super::any_machine::{AnyMachine, StartedGroup};
 use super::group_lifecycle::GroupToStart;
 use super::group_table::GroupClaim;
 use super::member_options::MemberConfig;
@@ -15,7 +16,6 @@ use super::raft_host::RaftHost;
 use super::reconcile_group::{OpenedGroup, recover};
 use super::threads::run_on_new_thread;
 use super::{GroupError, StartError};
-use crate::handle::RaftHandle;
 use crate::log_storage::RecoveredGroup;
 use crate::state_machine::StateMachine;
 use crate::state_machine::snapshots::SnapshotStore;
@@ -32,18 +32,18 @@ pub(super) enum GroupLifetime {
 impl RaftHost {
     /// Starts a group that exists in the log. The group stays claimed until it runs or until all work on it has ended,
     /// even if the caller gives up.
-    pub(super) async fn start_group<S: StateMachine>(
+    pub(super) async fn start_group(
         &self,
         group: GroupId,
-        mut machine: S,
+        mut machine: AnyMachine,
         config: MemberConfig,
         mut claim: GroupClaim,
         lifetime: GroupLifetime,
-    ) -> Result<RaftHandle<S>, GroupError> {
+    ) -> Result<StartedGroup, GroupError> {
         let home = &self.shared.home;
         let may_block = !home.is_memory() || machine.on_disk().is_some();
         // Ask before the state is loaded, because the answer may be a copy of it.
-        let has_digest = machine.digest().is_some();
+        let has_digest = machine.has_digest();
         let snapshots = {
             let home = home.clone();
             self.run_blocking(may_block, move || home.snapshots(group)).await?.map_err(StartError::from)?

@@ -39,7 +39,9 @@ pub enum LogError {
         path: PathBuf,
     },
     /// The directory belongs to another node or cluster.
-    #[error("{path} belongs to {found}, not to {expected}; check --data-dir, --id and --cluster")]
+    #[error(
+        "{path} belongs to {found}, not to {expected}; check the data directory, the id of the node and the name of the cluster"
+    )]
     Foreign {
         /// Path of the directory that has another owner.
         path: PathBuf,
@@ -51,7 +53,7 @@ pub enum LogError {
     /// The log in a data directory was written in another one.
     #[error(
         "{path} was written by node {node} in another data directory, so it lacks what this node has promised. Bring back \
-         the original. Otherwise remove this node from the cluster, let it join with an empty directory (--join) and add \
+         the original. Otherwise remove this node from the cluster, let it join with an empty directory and add \
          it again"
     )]
     #[non_exhaustive]
@@ -66,7 +68,7 @@ pub enum LogError {
         "{path} was deleted or moved while this node ran, so nothing that it writes would survive a restart. If the \
          directory was moved, move it back. A copy in its place may lack what this node has promised. \
          Otherwise remove this node from the cluster, let it join with an empty \
-         directory (--join) and add it again"
+         directory and add it again"
     )]
     #[non_exhaustive]
     Deleted {

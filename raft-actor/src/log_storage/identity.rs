@@ -7,7 +7,7 @@ use raft_actor_core::{GroupId, LogIndex, NodeId};
 use serde::{Deserialize, Serialize};
 
 use super::LogError;
-use crate::encoding::decode_record;
+use crate::encoding::{decode_record, encode_to_vec};
 use crate::transport::{ClusterIncarnationId, DirectoryId, Founding};
 
 /// Identifies a host and the peers that it has met. Stored in the host's data directory, or only in memory if the log
@@ -113,13 +113,13 @@ struct IdentityFile<'a> {
 const MAGIC: &[u8; 8] = b"raft-id\n";
 const FORMAT_VERSION: u32 = 1;
 const HEADER_BYTES: usize = 16;
-pub(super) const ADVICE: &str = "Remove this node from the cluster, let it join with an empty directory (--join) and add it \
+pub(super) const ADVICE: &str = "Remove this node from the cluster, let it join with an empty directory and add it \
                       again. If it is the only voter, restore a backup (raftctl restore)";
 
 /// Encodes the identity file: magic bytes, format version, length, MessagePack with named fields, and a CRC of
 /// everything before it.
 pub(super) fn encode(identity: &Identity, origin: &DiskOrigin) -> Vec<u8> {
-    let body = rmp_serde::to_vec_named(&IdentityFile { identity, origin })
+    let body = encode_to_vec(&IdentityFile { identity, origin })
         .expect("an identity has only fields that MessagePack can hold");
     let mut file = Vec::with_capacity(HEADER_BYTES + body.len() + 4);
     file.extend_from_slice(MAGIC);

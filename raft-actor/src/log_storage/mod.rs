@@ -85,7 +85,6 @@ pub trait LogStorage: Send + 'static {
     fn reader(&self) -> Arc<dyn LogReader>;
 
     /// Asks the processor for the memory that the next writes of these groups need.
-    #[doc(hidden)]
     fn prefetch(&self, _groups: &[GroupId]) {}
 
     /// Returns whether `sync` costs nothing, so that the log can run on the node's own thread.

@@ -30,7 +30,7 @@ pub use inspection::{
     InspectedDamage, InspectedGroup, InspectedIdentity, InspectedSegment, InspectedSnapshot, Inspection,
 };
 pub use plan::{GroupRecovery, RecoveryReport};
-pub use recover::{plan, recover, recover_on};
+pub use recover::{plan, recover, recover_copying, recover_on};
 
 #[doc(hidden)]
 #[deprecated(note = "use `RecoveryReport`")]

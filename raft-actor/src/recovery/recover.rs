@@ -47,7 +47,7 @@ pub fn plan(path: impl AsRef<Path>) -> Result<RecoveryReport, RecoveryError> {
 }
 
 /// Lets a stopped node serve alone, after a majority of its cluster was lost for good. In every group of the host, the
-/// node becomes the only member. A copy of the data directory is kept.
+/// node becomes the only member. A copy of the data directory is kept, with the application's files in it.
 ///
 /// Writes that were acknowledged may be missing, if this node did not have them. Writes that were in progress may have
 /// happened. If several nodes are left, recover only one: the one whose last entry has the highest term, and among
@@ -62,10 +62,22 @@ pub fn plan(path: impl AsRef<Path>) -> Result<RecoveryReport, RecoveryError> {
 ///
 /// # Errors
 /// If the directory is in use, if it has lost too much, or if it cannot be written to.
-#[expect(clippy::disallowed_methods, reason = "the new incarnation and terms must differ from all others")]
 pub fn recover(path: impl AsRef<Path>) -> Result<RecoveryReport, RecoveryError> {
+    recover_now(path.as_ref(), None)
+}
+
+/// Like [`recover`]. Of the application's files and directories in the data directory, the copy has only those with these names.
+///
+/// # Errors
+/// As for [`recover`].
+pub fn recover_copying(path: impl AsRef<Path>, names: &[&str]) -> Result<RecoveryReport, RecoveryError> {
+    recover_now(path.as_ref(), Some(names))
+}
+
+#[expect(clippy::disallowed_methods, reason = "the new incarnation and terms must differ from all others")]
+fn recover_now(path: &Path, copied: Option<&[&str]>) -> Result<RecoveryReport, RecoveryError> {
     let disk: Arc<dyn Disk> = Arc::new(HostDisk::default());
-    recover_at(&disk, path.as_ref(), rand::random(), Some(SystemTime::now()))
+    recover_at(&disk, path, rand::random(), Some(SystemTime::now()), copied)
 }
 
 /// Like [`recover`], on a given disk instead of the machine's file system, and without its clock. `seed` must be a new
@@ -74,7 +86,7 @@ pub fn recover(path: impl AsRef<Path>) -> Result<RecoveryReport, RecoveryError> 
 /// # Errors
 /// As for [`recover`].
 pub fn recover_on(disk: &Arc<dyn Disk>, path: impl AsRef<Path>, seed: u64) -> Result<RecoveryReport, RecoveryError> {
-    recover_at(disk, path.as_ref(), seed, None)
+    recover_at(disk, path.as_ref(), seed, None, None)
 }
 
 fn recover_at(
@@ -82,6 +94,7 @@ fn recover_at(
     path: &Path,
     seed: u64,
     now: Option<SystemTime>,
+    copied: Option<&[&str]>,
 ) -> Result<RecoveryReport, RecoveryError> {
     let no_data = || RecoveryError::NoData { path: path.to_owned() };
     if !DirectoryContents::has_node_data(disk.as_ref(), path)? {
@@ -98,7 +111,7 @@ fn recover_at(
     let snapshots = survey.snapshots.iter().flat_map(|(group, all)| all.iter().map(|snapshot| (*group, snapshot)));
     recovery.copy = match plan.begun_with {
         Some(_) => directory_copy::newest(disk.as_ref(), path)?,
-        None => Some(directory_copy::copy_directory(disk.as_ref(), path, snapshots.clone())?),
+        None => Some(directory_copy::copy_directory(disk.as_ref(), path, snapshots.clone(), copied)?),
     };
     let mut next = new_cluster_identity(identity.node, &identity.cluster, seed);
     next.directory = plan.begun_with.unwrap_or(next.directory);

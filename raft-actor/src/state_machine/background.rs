@@ -9,6 +9,11 @@ use std::thread::{Builder, scope};
 
 use tokio::runtime::Handle;
 
+/// Like [`run_at_low_priority`], without waiting.
+pub(super) fn start_in_background(work: Box<dyn FnOnce() + Send>) {
+    drop(crate::tasks::start_blocking(|| run_at_low_priority(work)));
+}
+
 /// Runs `work` on a thread that gets little time while others need the processors, and waits for the result. If no
 /// thread can be started, runs it on this one.
 pub(super) fn run_at_low_priority<T: Send>(work: impl FnOnce() -> T + Send) -> T {

@@ -34,7 +34,6 @@ impl QueryContext {
     }
 
     /// Returns the same context with another revision of the library's own rules than the newest.
-    #[doc(hidden)]
     #[must_use]
     pub const fn with_revision(mut self, revision: u32) -> Self {
         self.revision = revision;

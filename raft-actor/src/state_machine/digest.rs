@@ -10,14 +10,13 @@ use raft_actor_core::LogIndex;
 use serde::Serialize;
 use xxhash_rust::xxh3::{Xxh3, xxh3_64_with_seed};
 
-use super::background::run_at_low_priority;
+use super::background::start_in_background;
 use super::runner::MachineRunner;
 use super::{MachineError, StateMachine, panic_message};
 use crate::encoding::hash_state;
 use crate::envelope::MemberDigest;
 use crate::executable::executable_hash;
 use crate::member_recipient::MemberRecipient;
-use crate::tasks::start_blocking;
 
 /// Maximum number of digests that a member computes at a time. Each may hold a copy of the state.
 const COMPUTING_MAX: usize = 2;
@@ -148,7 +147,7 @@ impl<S: StateMachine> MachineRunner<S> {
                 digests.compute(index, digest, machine);
                 drop(guard);
             };
-            if self.saves_here { work() } else { drop(start_blocking(|| run_at_low_priority(work))) }
+            if self.saves_here { work() } else { start_in_background(Box::new(work)) }
         }
         Ok(())
     }

@@ -19,7 +19,6 @@ use crate::encoding::{Encodable, is_encoded_size_at_most, write_state};
 const BYTES_MAX: usize = 64 << 10;
 
 /// What the library needs to know of a state that has applied nothing.
-#[doc(hidden)]
 #[derive(Debug, Default)]
 pub struct InitialState {
     /// The saved state, if it contains an outbox or a feed.
@@ -34,7 +33,7 @@ impl InitialState {
         catch_unwind(AssertUnwindSafe(|| machine.describe_initial_state())).unwrap_or_default()
     }
 
-    pub(super) fn describe<T: Encodable + Clone>(state: &T) -> Self {
+    pub(super) fn describe<T: Encodable + Serialize + Clone>(state: &T) -> Self {
         let found = Collections::within(state);
         let mut saved = Vec::new();
         let is_saved = found.has_limits && write_state(&mut state.clone(), &mut saved).is_ok();

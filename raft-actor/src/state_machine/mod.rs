@@ -51,7 +51,6 @@ pub use blocking_runtime::BlockingRuntime;
 pub use context::{QueryContext, Stamped};
 pub use digest::Digest;
 pub(crate) use digest::{CheckReached, RecentDigests};
-#[doc(hidden)]
 pub use initial_state::InitialState;
 pub use on_disk::{MachineError, OnDisk, Records, StateOwner, check_on_disk};
 pub(crate) use replay::{LoadedMachineProgress, Replay};
@@ -219,19 +218,16 @@ pub trait StateMachine: Snapshot + Send + 'static {
 
     /// Returns whether a leader whose disk is nearly full takes this command. `replicated_actor!` adds its own commands
     /// here, and leaves [`frees_space`](Self::frees_space) to its user.
-    #[doc(hidden)]
     fn is_taken_on_low_disk(command: &Self::Command) -> bool {
         Self::frees_space(command)
     }
 
     /// Returns whether the group should use the newest revision before a collection has asked for it.
-    #[doc(hidden)]
     fn needs_revision() -> bool {
         false
     }
 
     /// Returns how this build decodes a command from the log. The simulator replaces it to run an older build.
-    #[doc(hidden)]
     fn command_decoder(&self) -> CommandDecoder<Self::Command> {
         decode_command
     }
@@ -296,7 +292,6 @@ pub trait StateMachine: Snapshot + Send + 'static {
 type CommandDecoder<C> = fn(&[u8]) -> Result<C, String>;
 
 /// Decodes a command as it is stored in the log.
-#[doc(hidden)]
 #[inline]
 pub fn decode_command<C: DeserializeOwned + Send>(bytes: &[u8]) -> Result<C, String> {
     crate::encoding::decode(bytes).map_err(|error| error.to_string())
@@ -355,7 +350,6 @@ impl ApplyContext<'_> {
     }
 
     /// Returns the same context with another revision than the newest, for tests and the simulator.
-    #[doc(hidden)]
     #[must_use]
     pub const fn with_revision(mut self, revision: u32) -> Self {
         self.revision = revision;
@@ -363,7 +357,6 @@ impl ApplyContext<'_> {
     }
 
     /// Returns the revision of the library's own rules that the group uses at this command.
-    #[doc(hidden)]
     pub const fn revision(&self) -> u32 {
         self.revision
     }

@@ -26,23 +26,21 @@ pub(crate) struct LoadedMachineProgress {
     pub(crate) stored: Option<StoredRecordTracker>,
 }
 
-/// Applies entries with the code that a running member uses, but without callers and without a node.
-pub(crate) struct Replay<S: StateMachine>(MachineRunner<S>);
-
-impl<S: StateMachine> Replay<S> {
-    pub(crate) fn new(
-        machine: S,
-        LoadedMachineProgress { covered, sessions, stored }: LoadedMachineProgress,
+impl LoadedMachineProgress {
+    /// Returns the setup for a [`Replay`] from here.
+    pub(crate) fn into_replay_setup(
+        self,
         owner: StateOwner,
         snapshots: SnapshotStore,
         clock: Clock,
-    ) -> Self {
+    ) -> MachineActorSetup {
+        let Self { covered, sessions, stored } = self;
         let feedback = MachineReportRecipients {
             applied: MemberRecipient::absent(),
             stopped: MemberRecipient::absent(),
             snapshots: MemberRecipient::absent(),
         };
-        let setup = MachineActorSetup {
+        MachineActorSetup {
             owner,
             covered,
             sessions: sessions.into(),
@@ -54,7 +52,15 @@ impl<S: StateMachine> Replay<S> {
             clock,
             apply_times: Arc::default(),
             exists: watch::Sender::new(()),
-        };
+        }
+    }
+}
+
+/// Applies entries with the code that a running member uses, but without callers and without a node.
+pub(crate) struct Replay<S: StateMachine>(MachineRunner<S>);
+
+impl<S: StateMachine> Replay<S> {
+    pub(crate) fn new(machine: S, setup: MachineActorSetup) -> Self {
         Self(MachineRunner::new(machine, Arc::new(Views::new()), setup))
     }
 

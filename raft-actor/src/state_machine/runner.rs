@@ -21,7 +21,7 @@ use super::streaming::StreamedSnapshot;
 use super::variants::{ProbeDecoder, VariantRecorder};
 use super::waiters::Waiters;
 use super::{ApplyContext, DueAlarm, QueryContext, ReadRequests, RecentDigests, StateMachine, Versions, alarm};
-use crate::callers::observation::{ObservedAnswer, ObservedReads, fingerprint};
+use crate::callers::observation::{ObservedAnswer, fingerprint};
 use crate::callers::{AnswerSink, Failure, StopReason};
 use crate::clock::Clock;
 use crate::encoding::{bytes_to_remember, decode, encode_answer, with_encoded_answer};
@@ -379,7 +379,7 @@ impl<S: StateMachine> TypeErasedMachine for MachineRunner<S> {
                 match run_encoded_query(&self.machine, (&ctx, &self.gaps), &query, 0)
                     .and_then(|observed| observed.ok_or(Failure::Unknown))
                 {
-                    Ok(observed) => callers.answer::<ObservedReads>(observed),
+                    Ok(observed) => callers.answer_observed(observed),
                     Err(failure) => callers.fail_next(&failure),
                 }
                 continue;

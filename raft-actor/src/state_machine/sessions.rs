@@ -17,6 +17,7 @@ use serde::{Deserialize, Serialize};
 use super::command::{LeaderStamp, SessionHeader};
 use super::variants::AppliedVariants;
 use super::versions::Versions;
+use crate::encoding::encode_to_vec;
 use crate::encoding::{accounted_answer_size, decode_record};
 use crate::history::IndexGaps;
 
@@ -447,7 +448,7 @@ impl Sessions {
         let (revision, variants) = (self.revision, &self.variants);
         let saving =
             SessionsToSave { time_ms, version, revision, variants, clients: &self.clients, evicted, gaps: &self.gaps };
-        let saved = rmp_serde::to_vec_named(&saving);
+        let saved = encode_to_vec(&saving);
         let saved = saved.map_err(io::Error::other)?;
         out.write_all(&(saved.len() as u64).to_le_bytes())?;
         out.write_all(&saved)

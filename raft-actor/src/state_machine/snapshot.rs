@@ -87,13 +87,11 @@ pub trait Snapshot: Sized {
     }
 
     /// Looks for collections in a state that has applied nothing. Only the automatic implementation can see them.
-    #[doc(hidden)]
     fn describe_initial_state(&self) -> InitialState {
         InitialState::default()
     }
 
     /// Continues from the initial state that a leader has written into the log.
-    #[doc(hidden)]
     fn adopt_initial_state(&mut self, saved: &[u8]) -> io::Result<()> {
         initial_state::adopt(self, saved)
     }

@@ -7,11 +7,10 @@ use std::thread::{Builder, scope};
 use raft_actor_core::{GroupId, SnapshotMeta};
 
 use super::StateMachine;
-use super::background::run_at_low_priority;
+use super::background::start_in_background;
 use super::runner::MachineRunner;
 use super::saving::{check, panicked};
 use super::snapshots::{PipeReader, SnapshotError, SnapshotStore, format_version_for, pipe, write_snapshot};
-use crate::tasks::start_blocking;
 
 /// A snapshot that is being written to a pipe.
 pub(crate) struct StreamedSnapshot {
@@ -85,7 +84,7 @@ fn stream(
         drop((write, guard));
         writer.end(written);
     };
-    drop(start_blocking(move || run_at_low_priority(work)));
+    start_in_background(Box::new(work));
     reader
 }
 

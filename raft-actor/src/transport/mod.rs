@@ -334,7 +334,7 @@ impl ClusterIncarnationId {
 pub enum Refusal {
     /// The other host belongs to another cluster.
     #[error(
-        "the node that refuses belongs to cluster {ours:?}, the other one does not; correct the name of the cluster (--cluster) or the addresses of the peers"
+        "the node that refuses belongs to cluster {ours:?}, the other one does not; correct the name of the cluster or the addresses of the peers"
     )]
     Cluster {
         /// The name of the refusing host's cluster.
@@ -343,7 +343,7 @@ pub enum Refusal {
     /// The cluster has the same name, but was founded at another time, or was restored or recovered since.
     #[error(
         "the two nodes belong to different clusters of the same name. If the cluster was founded again, restored from a backup \
-         or recovered, one of the two has the data from before that: start that one with an empty directory (--join), and add it. Leave the \
+         or recovered, one of the two has the data from before that: let that one join with an empty directory, and add it. Leave the \
          directory of the other one as it is. If the cluster is new, start all its first members with the same list of \
          members, the same lease reads and empty directories"
     )]
@@ -351,14 +351,14 @@ pub enum Refusal {
     /// The message was addressed to another node.
     #[error(
         "node {ours} listens at this address, not the node that was meant; correct the addresses of the peers, or the number \
-         that one of the nodes was started with (--id)"
+         that one of the nodes was started with"
     )]
     Target {
         /// The id of the host that refuses the connection.
         ours: NodeId,
     },
     /// The other host has the same id as this one, or an invalid id.
-    #[error("both nodes are started as node {node}; each needs a number of its own (--id)")]
+    #[error("both nodes are started as node {node}; each needs a number of its own")]
     Identity {
         /// The id that both hosts use, or that is invalid.
         node: NodeId,
@@ -367,7 +367,7 @@ pub enum Refusal {
     #[error(
         "node {node} has another data directory than the one it was known with ({known}). If a second process runs as node \
          {node}, stop it. If the disk of node {node} was wiped or replaced, remove it from the cluster, let it join with the \
-         empty directory (--join), and add it again. If the whole cluster is new, the node that refuses has kept an old \
+         empty directory, and add it again. If the whole cluster is new, the node that refuses has kept an old \
          directory: empty that one"
     )]
     Wiped {
@@ -383,10 +383,7 @@ pub enum Refusal {
     #[error("this node serves as many clients as it may (client_connections_max); try another one")]
     Crowded,
     /// The host accepts only connections with TLS.
-    #[error(
-        "the node that refuses accepts only connections with TLS; start the other side with a certificate (--tls-ca, \
-         --tls-cert, --tls-key)"
-    )]
+    #[error("the node that refuses accepts only connections with TLS; start the other side with a certificate")]
     Unencrypted,
     /// The certificate of the other side is not that of the node or client that it claims to be.
     #[error("the certificate of the refused side is for {names}, not for {claimed}; give it a certificate of its own")]

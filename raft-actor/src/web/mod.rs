@@ -27,16 +27,13 @@
 //!
 //! [`page`] shows all of this to people: the cluster while it runs, in a browser.
 
+use std::rc::Rc;
 use std::time::Duration;
 
-use actix_web::dev::HttpServiceFactory;
-use actix_web::http::header::{ALLOW, HeaderValue};
-use actix_web::middleware::from_fn;
-use actix_web::{Error, FromRequest, HttpRequest, HttpResponse, Resource, ResponseError, Route, web};
-use futures_util::future::{FutureExt, LocalBoxFuture};
+use actix_web::{Error, HttpRequest, web};
 use serde::Deserialize;
 
-use crate::{RaftHandle, StateMachine};
+use crate::StateMachine;
 
 mod backup;
 mod bad_request;
@@ -47,9 +44,9 @@ mod membership;
 mod not_ready;
 mod page;
 mod request_checks;
+mod route_table;
 mod snapshot;
 mod status;
-#[doc(hidden)]
 pub mod support;
 mod targets;
 mod transfer;
@@ -59,7 +56,8 @@ use bad_request::BadRequest;
 pub use not_ready::explained;
 pub use page::{PageOptions, allow_cross_origin, page};
 pub use request_checks::{is_foreign_page, precondition};
-use targets::{NodeFinder, Target};
+use route_table::{AdminRoute, add_route};
+use targets::Target;
 
 const TIMEOUT_MS_DEFAULT: u64 = 5_000;
 const TIMEOUT_MS_MAX: u64 = 600_000;
@@ -87,7 +85,7 @@ const TIMEOUT_MS_MAX: u64 = 600_000;
 /// # }
 /// ```
 pub fn admin_routes<S: StateMachine>(config: &mut web::ServiceConfig) {
-    add_routes(config, NodeFinder::Group(|request| Ok(RaftHandle::<S>::extract(request).into_inner()?.admin())));
+    add_routes(config, Target::of_handle::<S>);
 }
 
 /// Adds the routes of this [module](self) for all groups of a host. The application's data must contain the
@@ -96,64 +94,18 @@ pub fn admin_routes<S: StateMachine>(config: &mut web::ServiceConfig) {
 /// `?group=N` chooses a group. Without it, the health checks, the metrics, `can-stop` and `/raft/groups` speak for the whole host,
 /// the status and the events are those of the first group, and changes and backups are refused.
 pub fn host_routes(config: &mut web::ServiceConfig) {
-    add_routes(config, NodeFinder::Host);
+    add_routes(config, Target::of_host);
 }
 
-fn add_routes(config: &mut web::ServiceConfig, finder: NodeFinder) {
-    let live: HandlerFuture = |_, node, _| Box::pin(health::live(node).map(Ok));
-    let ready: HandlerFuture = |http, node, _| Box::pin(health::ready(http, node));
-    let status: HandlerFuture = |http, node, _| Box::pin(status::status(http, node));
-    let metrics: HandlerFuture = |http, node, _| Box::pin(groups::metrics(http, node).map(Ok));
-    let groups: HandlerFuture = |_, node, _| Box::pin(groups::groups(node).map(Ok));
-    let events: HandlerFuture = |http, node, _| Box::pin(events::events(http, node));
-    let backup: HandlerFuture = |http, node, _| Box::pin(backup::backup(http, node));
-    let can_stop: HandlerFuture = |http, node, _| Box::pin(membership::can_stop(http, node));
-    let read =
-        |path, answer: HandlerFuture| cross_origin_get(path, finder, web::get().to(answer), web::head().to(answer));
-    let posted = |path, answer: HandlerFuture| post_resource(path, finder, web::post().to(answer));
-    config
-        .service(read("/health/live", live))
-        .service(read("/health/ready", ready))
-        .service(read("/raft/status", status))
-        .service(read("/raft/metrics", metrics))
-        .service(read("/raft/groups", groups))
-        .service(read("/raft/can-stop", can_stop))
-        .service(cross_origin_get("/raft/events", finder, web::get().to(events), web::head().to(events::head)))
-        .service(same_origin_get("/raft/backup", finder, web::get().to(backup), web::head().to(backup::head)))
-        .service(posted("/raft/membership", |http, node, body| Box::pin(membership::membership(http, node, body))))
-        .service(posted("/raft/check", |http, node, _| Box::pin(groups::check(http, node))))
-        .service(posted("/raft/snapshot", |http, node, _| Box::pin(snapshot::snapshot(http, node))))
-        .service(posted("/raft/transfer", |http, node, body| Box::pin(transfer::transfer(http, node, body))));
-}
-
-/// The type of all route handlers. They share one type, because the compiler generates actix-web's code for a route
-/// again for each type.
-type HandlerFuture = fn(HttpRequest, Target, web::Payload) -> LocalBoxFuture<'static, Result<HttpResponse, Error>>;
-
-/// Returns a resource that can be read, also by [pages of other nodes](PageOptions). Load balancers use `HEAD`.
-fn cross_origin_get(path: &str, finder: NodeFinder, get: Route, head: Route) -> impl HttpServiceFactory + 'static {
-    same_origin_get(path, finder, get, head).wrap(from_fn(page::allow_cross_origin))
-}
-
-/// Returns a resource that can be read, but not by pages of other nodes.
-fn same_origin_get(path: &str, finder: NodeFinder, get: Route, head: Route) -> Resource {
-    let resource = resource(path, finder).route(get).route(head);
-    resource.default_service(web::to(|| wrong_method("GET, HEAD")))
-}
-
-/// Returns a resource that accepts a body.
-fn post_resource(path: &str, finder: NodeFinder, post: Route) -> Resource {
-    resource(path, finder).route(post).default_service(web::to(|| wrong_method("POST")))
-}
-
-fn resource(path: &str, finder: NodeFinder) -> Resource {
-    web::resource([path.to_owned(), format!("{path}/")]).app_data(finder)
-}
-
-async fn wrong_method(allowed: &'static str) -> HttpResponse {
-    let mut response = BadRequest::WrongMethod { allowed }.error_response();
-    response.headers_mut().insert(ALLOW, HeaderValue::from_static(allowed));
-    response
+fn add_routes(config: &mut web::ServiceConfig, find: fn(&HttpRequest) -> Result<Target, Error>) {
+    for route in AdminRoute::ALL.iter().copied() {
+        add_route(
+            config,
+            route.path(),
+            route.methods(),
+            Rc::new(move |http, body| route.answer(find(&http), http, body)),
+        );
+    }
 }
 
 /// Returns the timeout of a request that has no other parameter.

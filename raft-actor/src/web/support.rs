@@ -1,13 +1,16 @@
-//! Parts of the routes, with which `raft-actor-server` serves the same paths for a cluster of entities.
+//! Parts of the routes, for a server that answers some of them in its own way. `raft-actor-server` does so for entities.
+//!
+//! Such a server calls [`add_route`] for each [`AdminRoute`], and passes the requests that it leaves alone to [`AdminRoute::answer`].
 
 use std::time::Duration;
 
 use actix_web::{HttpRequest, HttpResponse, Result, web};
 
-use super::Target;
 pub use super::groups::describe_group;
 pub use super::membership::MembershipChange;
+pub use super::route_table::{AdminRoute, Answer, Methods, add_route};
 use super::status::{Freshness, FreshnessQuery};
+pub use super::targets::Target;
 use crate::RaftAdmin;
 
 /// Returns the timeout of a request that has no other parameter.

@@ -20,7 +20,6 @@ mod certificates;
 mod cluster;
 mod comparison;
 mod disk_latency;
-#[doc(hidden)]
 pub mod entities;
 mod failover;
 mod groups;

@@ -23,6 +23,7 @@ use std::marker::PhantomData;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
 use raft_actor::envelope::ForwardKind;
 use raft_actor::{GroupId, NodeId, StateMachine, remote};
 use serde::Serialize;
@@ -56,9 +57,11 @@ pub use options::ClientOptions;
 
 use background_task::SharedClientState;
 use connection_pool::ConnectionPool;
-use environment::AbortOnDrop;
+use environment::{AbortOnDrop, Environment};
 use requests::{Outcome, OutcomeRecipient, PendingRequest, PendingRequests};
 use system::System;
+
+use crate::tls::Tls;
 
 /// Maximum duration until a deadline. It is so long that it makes no difference, and cannot overflow the clock.
 const LONGEST: Duration = Duration::from_secs(30 * 365 * 24 * 3_600);
@@ -115,6 +118,31 @@ struct GroupClient {
 }
 
 impl GroupClient {
+    /// Waits until one of the addresses has answered.
+    fn connect(
+        cluster: String,
+        addresses: Vec<String>,
+        options: ClientOptions,
+        tls: Option<Tls>,
+        environment: Option<Arc<dyn Environment>>,
+    ) -> BoxFuture<'static, Result<Arc<Self>, ConnectError>> {
+        Box::pin(async move {
+            let environment = environment.unwrap_or_else(|| Arc::new(System::new(cluster, tls)));
+            let deadline = deadline_after(options.timeout, environment.now());
+            let pool = ConnectionPool::new(environment, addresses, options.clone());
+            let core = Self::get_or_start(&pool, options);
+            let mut attempts = core.shared.watch_attempts();
+            while !*attempts.borrow_and_update() {
+                if lock(&pool.book).all_failed_permanently()
+                    || !matches!(pool.environment.until(deadline, attempts.changed()).await, Some(Ok(())))
+                {
+                    return Err(ConnectError::new(lock(&pool.book).failures()));
+                }
+            }
+            Ok(core)
+        })
+    }
+
     /// Returns the client of the group that `options` names, and starts it unless it runs.
     fn get_or_start(pool: &Arc<ConnectionPool>, options: ClientOptions) -> Arc<Self> {
         let (mut groups, group) = (lock(&pool.groups), options.group);
@@ -126,6 +154,36 @@ impl GroupClient {
             groups.insert(group, Arc::downgrade(&client));
             client
         })
+    }
+
+    /// Queues encoded requests, and returns where the outcome of each will arrive.
+    fn submit(
+        &self,
+        kind: ForwardKind,
+        encoded: Vec<Result<bytes::Bytes, RemoteError>>,
+        session: Option<u64>,
+        timeout: Duration,
+    ) -> Vec<Result<oneshot::Receiver<Outcome>, RemoteError>> {
+        let shared = &self.shared;
+        let (answers, is_sent) = shared.with_requests(|requests| {
+            let now = shared.now();
+            let is_idle = requests.is_idle();
+            let mut push = |bytes| {
+                let (sender, receiver): (oneshot::Sender<Outcome>, _) = oneshot::channel();
+                let request =
+                    PendingRequest::new(kind, bytes, deadline_after(timeout, now), OutcomeRecipient::Caller(sender));
+                requests.push(request, session).map(|()| receiver)
+            };
+            let pushed: Vec<_> = encoded.into_iter().map(|bytes| bytes.and_then(&mut push)).collect();
+            if is_idle {
+                requests.flush(now);
+            }
+            (pushed, is_idle)
+        });
+        if !is_sent {
+            shared.notify();
+        }
+        answers
     }
 }
 
@@ -189,18 +247,7 @@ impl<S: StateMachine> RemoteClient<S> {
 
     async fn connect_from_builder(builder: ClientBuilder<S>) -> Result<Self, ConnectError> {
         let ClientBuilder { cluster, addresses, options, tls, environment, .. } = builder;
-        let environment = environment.unwrap_or_else(|| Arc::new(System::new(cluster, tls)));
-        let deadline = deadline_after(options.timeout, environment.now());
-        let pool = ConnectionPool::new(environment, addresses, options.clone());
-        let core = GroupClient::get_or_start(&pool, options);
-        let mut attempts = core.shared.watch_attempts();
-        while !*attempts.borrow_and_update() {
-            if lock(&pool.book).all_failed_permanently()
-                || !matches!(pool.environment.until(deadline, attempts.changed()).await, Some(Ok(())))
-            {
-                return Err(ConnectError::new(lock(&pool.book).failures()));
-            }
-        }
+        let core = GroupClient::connect(cluster, addresses, options, tls, environment).await?;
         let (session, timeout) = (Some(SessionGuard::new(&core.shared)), core.shared.options.timeout);
         Ok(Self { core, session, timeout, machine: PhantomData })
     }
@@ -320,31 +367,9 @@ impl<S: StateMachine> RemoteClient<S> {
     where
         A: DeserializeOwned + Send,
     {
-        let shared = &self.core.shared;
         let is_write = kind == ForwardKind::Write;
         let session = self.session.as_ref().filter(|_| is_write).map(|session| session.id);
-        let (answers, is_sent) = shared.with_requests(|requests| {
-            let now = shared.now();
-            let is_idle = requests.is_idle();
-            let mut push = |bytes| {
-                let (sender, receiver): (oneshot::Sender<Outcome>, _) = oneshot::channel();
-                let request = PendingRequest::new(
-                    kind,
-                    bytes,
-                    deadline_after(self.timeout, now),
-                    OutcomeRecipient::Caller(sender),
-                );
-                requests.push(request, session).map(|()| receiver)
-            };
-            let pushed: Vec<_> = encoded.into_iter().map(|bytes| bytes.and_then(&mut push)).collect();
-            if is_idle {
-                requests.flush(now);
-            }
-            (pushed, is_idle)
-        });
-        if !is_sent {
-            shared.notify();
-        }
+        let answers = self.core.submit(kind, encoded, session, self.timeout);
         let keep = self.session.as_ref().filter(|_| is_write);
         answers
             .into_iter()

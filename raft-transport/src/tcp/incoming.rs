@@ -272,8 +272,8 @@ async fn handshake(
         Err(HandshakeError::Tls) => {
             shared.counters.increment(TcpCounterKind::NotAHandshake);
             shared.counters.increment(TcpCounterKind::TlsUnexpected);
-            let advice = "it uses TLS, and this node does not. Start this node with a certificate (--tls-ca, --tls-cert, \
-                          --tls-key), or the other side without one";
+            let advice = "it uses TLS, and this node does not. Start this node with a certificate, \
+                          or the other side without one";
             shared.warn_of_tls(
                 TcpCounterKind::TlsUnexpected,
                 format_args!("closed a connection from {address}: {advice}"),

@@ -4,6 +4,7 @@
 //! to change as well.
 
 mod api_docs;
+mod boundaries;
 mod documents;
 mod licences;
 mod source;
@@ -11,9 +12,10 @@ mod source;
 use source::{find_forbidden_words, manifest_keys, read, sources};
 
 /// The directories with Rust code of this project.
-const CRATES: [&str; 12] = [
+const CRATES: [&str; 14] = [
     "raft-actor/src",
     "raft-actor/core/src",
+    "raft-actor/ctl/src",
     "raft-actor/entities/src",
     "raft-actor/explorer/src",
     "raft-actor/simulator/src",
@@ -23,6 +25,7 @@ const CRATES: [&str; 12] = [
     "raft-transport/src",
     "raft-examples/src",
     "raft-examples/bench/src",
+    "raft-examples/kv/src",
     "tests",
 ];
 
@@ -224,9 +227,14 @@ fn specification_is_short_and_independent() {
 #[test]
 fn examples_use_only_public_api() {
     let mut found = find_forbidden_words("raft-examples/src", &["consensus::", "raft_actor_core"]);
-    for folder in
-        ["raft-examples/examples", "raft-examples/bench/src", "raft-actor/server/src", "raft-actor/sqlite/src"]
-    {
+    for folder in [
+        "raft-examples/examples",
+        "raft-examples/bench/src",
+        "raft-examples/kv/src",
+        "raft-actor/ctl/src",
+        "raft-actor/server/src",
+        "raft-actor/sqlite/src",
+    ] {
         found.extend(find_forbidden_words(folder, &["consensus::", "raft_actor_core"]));
     }
     assert_none(found, "if an example needs an internal item, a user would need it as well");

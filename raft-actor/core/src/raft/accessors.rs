@@ -222,7 +222,6 @@ impl Raft {
     }
 
     /// Asks the processor for the memory that this member points to, and that its next step probably needs.
-    #[doc(hidden)]
     #[inline]
     pub fn prefetch(&self) {
         self.log().prefetch();
@@ -233,7 +232,6 @@ impl Raft {
     }
 
     /// Like [`prefetch`](Self::prefetch), for what that memory points to.
-    #[doc(hidden)]
     #[inline]
     pub fn prefetch_indirect(&self) {
         if let RoleState::Leader(leader) = &self.role {

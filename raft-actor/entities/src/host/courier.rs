@@ -18,13 +18,13 @@ use tokio::sync::Notify;
 
 use super::members::ShardMember;
 use super::pacing::Pacing;
+use crate::EntityError;
 use crate::routing::{Router, UNEXPECTED};
 use crate::shard::batch::{BYTES_MAX, Batch, MESSAGES_MAX, Piece};
 use crate::shard::protocol::{
     Delivery, DeliveryContent, Receipt, ShardAnswer, ShardCommand, ShardQuery, ShardResponse,
 };
 use crate::shard::queues::PendingMessages;
-use crate::{EntityError, EntityTypes};
 
 /// How long receipts are collected for one entry in the sender's log.
 const ACKNOWLEDGE_AFTER: Duration = Duration::from_millis(50);
@@ -33,7 +33,7 @@ const PATIENCE: u32 = 30;
 /// Skips all messages for a shard that has a batch in flight.
 const IN_FLIGHT: u64 = u64::MAX;
 
-pub(super) async fn run<T: EntityTypes>(member: &ShardMember<T>, has_sent: &Notify) {
+pub(super) async fn run(member: &ShardMember, has_sent: &Notify) {
     let ShardMember { raft, router, elected, .. } = member;
     let shards = router.directory.wait_for(|directory| directory.shard_count() > 0).await.shard_count();
     loop {
@@ -49,15 +49,15 @@ pub(super) async fn run<T: EntityTypes>(member: &ShardMember<T>, has_sent: &Noti
 }
 
 /// Returns if this member cannot read its state.
-async fn deliver_all<T: EntityTypes>(member: &ShardMember<T>, has_sent: &Notify, shards: u32) {
-    let (raft, router, clock) = (&member.raft, &*member.router, member.router.host.clock());
+async fn deliver_all(member: &ShardMember, has_sent: &Notify, shards: u32) {
+    let (state, router, clock) = (&member.state, &*member.router, member.router.host.clock());
     let (mut skipped, mut versions) = (vec![0; shards as usize], vec![0; shards as usize]);
     let (mut deliveries, mut unacknowledged) = (FuturesUnordered::new(), BTreeMap::<u32, Receipt>::new());
     let (mut acknowledging, mut pause) = (pin!(Fuse::terminated()), pin!(Fuse::terminated()));
     let mut pacing = Pacing::new(shards);
     loop {
         let only_full = !pause.is_terminated();
-        let Ok(answer) = raft.read_local(ShardQuery::Pending { skipped: skipped.clone(), only_full }).await else {
+        let Ok(answer) = state.read_local(ShardQuery::Pending { skipped: skipped.clone(), only_full }).await else {
             return;
         };
         let now = router.now();
@@ -95,11 +95,11 @@ async fn deliver_all<T: EntityTypes>(member: &ShardMember<T>, has_sent: &Notify,
 }
 
 /// Lets the shard forget the messages that have arrived, and waits until it is time for the next receipts.
-async fn acknowledge<T: EntityTypes>(member: &ShardMember<T>, receipts: BTreeMap<u32, Receipt>) {
+async fn acknowledge(member: &ShardMember, receipts: BTreeMap<u32, Receipt>) {
     let cut = receipts.values().map(|receipt| receipt.cut).max().unwrap_or(0);
     loop {
         let received = receipts.iter().map(|(to, receipt)| (*to, receipt.received)).collect();
-        let is_written = member.raft.write(ShardCommand::Acknowledge { cut, received }).await.is_ok();
+        let is_written = member.state.acknowledge(cut, received).await.is_ok();
         member.router.sleep(ACKNOWLEDGE_AFTER).await;
         if is_written {
             return;

@@ -4,39 +4,42 @@
 //! So it never undoes what it has reported, and never takes a new disk for the member that the old one held.
 
 use std::collections::BTreeMap;
+use std::rc::Rc;
 use std::sync::Arc;
 
 use actix::prelude::{Actor, Context, Handler};
 use futures_util::future::{join, join_all};
 use futures_util::{FutureExt, StreamExt, TryStreamExt, stream};
 use raft_actor::consensus::Time;
-use raft_actor::{BecameLeader, GroupError, GroupId, GroupOptions, RaftHandle, RaftHost, StartError, StopReason};
+use raft_actor::{BecameLeader, GroupError, GroupId, GroupOptions, RaftAdmin, RaftHost, StartError, StopReason};
 use tokio::sync::Notify;
 
+use super::any_shard::{AnyShard, StartShard};
 use super::{OwnedTask, courier, mover};
+use crate::EntityOptions;
 use crate::directory::{Directory, DirectoryCommand, HostRecord, Placement, Report, shard_of_group};
 use crate::routing::Router;
-use crate::shard::Shard;
-use crate::{EntityOptions, EntityTypes};
 
 /// Maximum number of shards that load their snapshots at the same time.
 const OPENING_MAX: usize = 4;
 /// How long a member that has failed waits for its next start, in election timeouts.
 const RESTART_AFTER: u32 = 10;
 
-pub(super) struct LocalMembers<T: EntityTypes> {
+pub(super) struct LocalMembers {
     host: RaftHost,
     router: Arc<Router>,
     options: EntityOptions,
-    running: BTreeMap<GroupId, (RaftHandle<Shard<T>>, OwnedTask)>,
+    start_shard: StartShard,
+    running: BTreeMap<GroupId, (RaftAdmin, OwnedTask)>,
     /// When each member was last started, with or without success.
     started_at: BTreeMap<GroupId, Time>,
 }
 
 /// This host's member of a shard, as its tasks see it.
-pub(super) struct ShardMember<T: EntityTypes> {
+pub(super) struct ShardMember {
     pub(super) shard: u32,
-    pub(super) raft: RaftHandle<Shard<T>>,
+    pub(super) raft: RaftAdmin,
+    pub(super) state: Rc<dyn AnyShard>,
     pub(super) router: Arc<Router>,
     /// Wakes the tasks that wait when the member is elected.
     pub(super) elected: Arc<Notify>,
@@ -61,9 +64,9 @@ fn group_options() -> GroupOptions {
     GroupOptions::default().add_nodes(false).replace_after(None).spread_leaders(false)
 }
 
-impl<T: EntityTypes> LocalMembers<T> {
-    pub(super) fn new(host: RaftHost, router: Arc<Router>, options: EntityOptions) -> Self {
-        Self { host, router, options, running: BTreeMap::new(), started_at: BTreeMap::new() }
+impl LocalMembers {
+    pub(super) fn new(host: RaftHost, router: Arc<Router>, options: EntityOptions, start_shard: StartShard) -> Self {
+        Self { host, router, options, start_shard, running: BTreeMap::new(), started_at: BTreeMap::new() }
     }
 
     /// Returns the groups of shards on this host's disk.
@@ -88,15 +91,13 @@ impl<T: EntityTypes> LocalMembers<T> {
         shard: u32,
         group: GroupId,
         new: Option<GroupOptions>,
-    ) -> Result<(RaftHandle<Shard<T>>, OwnedTask), GroupError> {
-        let machine = Shard::<T>::default();
-        let (has_sent, queue_bytes_max) = (Arc::clone(&machine.has_sent), self.options.queue_bytes_max);
-        let raft = match new {
-            Some(options) => self.host.create_group(group, machine, options).await?,
-            None => self.host.open_group(group, machine, group_options()).await?,
-        };
+    ) -> Result<(RaftAdmin, OwnedTask), GroupError> {
+        let (is_new, queue_bytes_max) = (new.is_some(), self.options.queue_bytes_max);
+        let (state, has_sent) =
+            (self.start_shard)(&self.host, group, new.unwrap_or_else(group_options), is_new).await?;
+        let raft = state.admin();
         let member =
-            ShardMember { shard, raft: raft.clone(), router: Arc::clone(&self.router), elected: Arc::default() };
+            ShardMember { shard, raft: raft.clone(), state, router: Arc::clone(&self.router), elected: Arc::default() };
         let tasks = OwnedTask::spawn(async move {
             let listener = ElectionListener(Arc::clone(&member.elected)).start();
             member.raft.subscribe::<BecameLeader>(listener.clone());
@@ -139,9 +140,8 @@ impl<T: EntityTypes> LocalMembers<T> {
 
     async fn restart_failed(&mut self) {
         for (group, shard) in self.stored() {
-            let has_failed = |raft: &RaftHandle<Shard<T>>| {
-                !matches!(raft.stopped().now_or_never(), None | Some(StopReason::ShutDown))
-            };
+            let has_failed =
+                |raft: &RaftAdmin| !matches!(raft.stopped().now_or_never(), None | Some(StopReason::ShutDown));
             if self.running.get(&group).is_none_or(|(raft, _)| has_failed(raft)) {
                 self.try_to_start(shard, group, None).await;
             }

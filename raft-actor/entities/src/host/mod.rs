@@ -7,6 +7,7 @@
 //! | `courier` | beside each shard's leader | delivers the messages that the shard's entities have sent |
 //! | `planning` | beside the directory's leader | watches the hosts, and writes the next plan |
 
+mod any_shard;
 mod courier;
 mod members;
 mod mover;
@@ -15,7 +16,7 @@ mod planning;
 
 use std::sync::Arc;
 
-use futures_util::future::join;
+use futures_util::future::{BoxFuture, LocalBoxFuture, join};
 use raft_actor::{HostBuilder, RaftHost, StartError};
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::{JoinHandle, spawn_local};
@@ -25,6 +26,7 @@ use crate::directory::view::DirectoryView;
 use crate::routing::exchange::Exchange;
 use crate::routing::{QUEUED_MAX, Router, calls};
 use crate::{Entities, EntityAdmin, EntityOptions, EntityTypes};
+use any_shard::{StartShard, start_shard};
 use members::LocalMembers;
 
 /// One host of a cluster of entities, for an application that embeds it. The crate `raft-actor-server` makes a whole program of it.
@@ -41,7 +43,7 @@ struct OwnedTask(JoinHandle<()>);
 
 impl OwnedTask {
     fn spawn(task: impl Future<Output = ()> + 'static) -> Self {
-        Self(spawn_local(task))
+        Self(spawn_local(Box::pin(task) as LocalBoxFuture<'static, ()>))
     }
 }
 
@@ -61,53 +63,11 @@ impl<T: EntityTypes> EntityHost<T> {
     /// # Errors
     /// The errors of [`HostBuilder::start`], also for invalid options and for a shard that cannot be opened.
     pub async fn start(builder: HostBuilder, options: EntityOptions) -> Result<Self, StartError> {
-        options.check().and_then(|()| check_versions::<T>()).map_err(|what| StartError::Settings { what })?;
-        let (host, directory) = builder.start_host_with(Directory::default()).await?;
-        let started = Self::start_tasks(host.clone(), DirectoryView::new(directory), options).await;
-        if started.is_err() {
-            host.shutdown().await;
-        }
-        started
-    }
-
-    async fn start_tasks(host: RaftHost, directory: DirectoryView, options: EntityOptions) -> Result<Self, StartError> {
-        let exchange = Arc::new(Exchange::default());
-        let extension = host.extend(Arc::clone(&exchange) as _).await.map_err(|_| StartError::Crashed)?;
-        let ((attempts, to_send), (calls, to_dispatch)) = (mpsc::channel(QUEUED_MAX), mpsc::channel(QUEUED_MAX));
-        let router = Arc::new(Router::new(host.node(), Arc::clone(&extension), directory, attempts));
-        let started = Self {
-            entities: Entities::on_host(Arc::clone(&router), calls),
-            admin: EntityAdmin::new(host.clone(), Arc::clone(&router)),
-        };
-        let shards = options.shards;
-        let (opened, has_opened) = oneshot::channel();
-        extension.spawn(async move || {
-            let [sends, dispatches, follows, saves] = [(); 4].map(|()| Arc::clone(&router));
-            let mut members = LocalMembers::<T>::new(host.clone(), router, options.clone());
-            let mut dispatcher = OwnedTask::spawn(async move { calls::dispatch(&dispatches, to_dispatch).await });
-            let _others = [
-                OwnedTask::spawn(async move { exchange.run(&sends.host, to_send).await }),
-                // Both watch the directory's status. As two tasks, they would wake in a random order, and a seed would not repeat.
-                OwnedTask::spawn(
-                    async move { join(follows.directory.follow(), planning::run(&follows, &options)).await.0 },
-                ),
-                OwnedTask::spawn(async move {
-                    warn_of_other_shard_count(&saves, shards).await;
-                    save_directory(&saves).await;
-                }),
-                OwnedTask::spawn(async move {
-                    // The caller may have given up.
-                    let _ = opened.send(members.open_all().await);
-                    members.follow_directory().await;
-                }),
-            ];
-            tokio::select! {
-                biased;
-                _ = host.stopped() => {}
-                _ = &mut dispatcher.0 => {}
-            }
-        });
-        has_opened.await.unwrap_or(Err(StartError::Crashed)).map(|()| started)
+        let versions = T::default().tables().map(|table| (table.version(), table.name())).collect();
+        let (calls, queue) = mpsc::channel(QUEUED_MAX);
+        let dispatch: Dispatch = Box::new(|router| Box::pin(calls::dispatch(router, queue)));
+        let admin = start(builder, options, TypedParts { versions, start_shard: start_shard::<T>, dispatch }).await?;
+        Ok(Self { entities: Entities::on_host(Arc::clone(&admin.router), calls), admin })
     }
 
     /// Returns the entities of the whole cluster.
@@ -126,14 +86,79 @@ impl<T: EntityTypes> EntityHost<T> {
     }
 }
 
+/// Serves the calls of this host.
+type Dispatch = Box<dyn FnOnce(&Router) -> LocalBoxFuture<'_, ()> + Send>;
+
+/// All that a host needs of its entity types.
+struct TypedParts {
+    /// The version and the name of each type.
+    versions: Vec<(u32, &'static str)>,
+    start_shard: StartShard,
+    dispatch: Dispatch,
+}
+
+fn start(
+    builder: HostBuilder,
+    options: EntityOptions,
+    parts: TypedParts,
+) -> BoxFuture<'static, Result<EntityAdmin, StartError>> {
+    Box::pin(async move {
+        options.check().and_then(|()| check_versions(&parts.versions)).map_err(|what| StartError::Settings { what })?;
+        let (host, directory) = builder.start_host_with(Directory::default()).await?;
+        let started = start_tasks(host.clone(), DirectoryView::new(directory), options, parts).await;
+        if started.is_err() {
+            host.shutdown().await;
+        }
+        started
+    })
+}
+
+async fn start_tasks(
+    host: RaftHost,
+    directory: DirectoryView,
+    options: EntityOptions,
+    parts: TypedParts,
+) -> Result<EntityAdmin, StartError> {
+    let exchange = Arc::new(Exchange::default());
+    let extension = host.extend(Arc::clone(&exchange) as _).await.map_err(|_| StartError::Crashed)?;
+    let (attempts, to_send) = mpsc::channel(QUEUED_MAX);
+    let router = Arc::new(Router::new(host.node(), Arc::clone(&extension), directory, attempts));
+    let started = EntityAdmin::new(host.clone(), Arc::clone(&router));
+    let shards = options.shards;
+    let (opened, has_opened) = oneshot::channel();
+    extension.spawn(async move || {
+        let [sends, dispatches, follows, saves] = [(); 4].map(|()| Arc::clone(&router));
+        let mut members = LocalMembers::new(host.clone(), router, options.clone(), parts.start_shard);
+        let mut dispatcher = OwnedTask::spawn(async move { (parts.dispatch)(&dispatches).await });
+        let _others = [
+            OwnedTask::spawn(async move { exchange.run(&sends.host, to_send).await }),
+            // Both watch the directory's status. As two tasks, they would wake in a random order, and a seed would not repeat.
+            OwnedTask::spawn(
+                async move { join(follows.directory.follow(), planning::run(&follows, &options)).await.0 },
+            ),
+            OwnedTask::spawn(async move {
+                warn_of_other_shard_count(&saves, shards).await;
+                save_directory(&saves).await;
+            }),
+            OwnedTask::spawn(async move {
+                // The caller may have given up.
+                let _ = opened.send(members.open_all().await);
+                members.follow_directory().await;
+            }),
+        ];
+        tokio::select! {
+            biased;
+            _ = host.stopped() => {}
+            _ = &mut dispatcher.0 => {}
+        }
+    });
+    has_opened.await.unwrap_or(Err(StartError::Crashed)).map(|()| started)
+}
+
 /// A shard has one version for all types. A type that counted for itself would take its new version for agreed, and diverge.
-fn check_versions<T: EntityTypes>() -> Result<(), String> {
-    let versions: Vec<_> = T::default()
-        .tables()
-        .map(|table| (table.version(), table.name()))
-        .filter(|(version, _)| *version > 0)
-        .collect();
-    match (versions.iter().min(), versions.iter().max()) {
+fn check_versions(versions: &[(u32, &str)]) -> Result<(), String> {
+    let versions = versions.iter().filter(|(version, _)| *version > 0);
+    match (versions.clone().min(), versions.max()) {
         (Some((low, older)), Some((high, newer))) if low != high => Err(format!(
             "the entity type {older} has version {low}, and {newer} has {high}. All types share one version: let each that has one \
              return the same constant, and raise that for every change"

@@ -12,9 +12,8 @@ use raft_actor::consensus::{PeerState, Time};
 use raft_actor::{DesiredMembership, NodeId, Role, Status};
 
 use super::members::ShardMember;
-use crate::EntityTypes;
 use crate::directory::{Directory, Placement, Report};
-use crate::shard::protocol::{Layout, ShardCommand};
+use crate::shard::protocol::Layout;
 
 // All these times are in election timeouts.
 /// How long a follower leaves a move to its leader, whose host may not hear the directory.
@@ -40,9 +39,9 @@ impl<V: PartialEq> Unchanged<V> {
     }
 }
 
-pub(super) async fn run<T: EntityTypes>(member: &ShardMember<T>, queue_bytes_max: u64) {
-    let ShardMember { shard, raft, router, elected } = member;
-    let (unit, group, mut hand_over_after) = (router.election_timeout(), raft.admin().group(), HAND_OVER_AFTER);
+pub(super) async fn run(member: &ShardMember, queue_bytes_max: u64) {
+    let ShardMember { shard, raft, router, elected, .. } = member;
+    let (unit, group, mut hand_over_after) = (router.election_timeout(), raft.group(), HAND_OVER_AFTER);
     let (mut epoch, mut leader) = (Unchanged(0, router.now()), Unchanged(None, router.now()));
     loop {
         let (elected, directory, status) = (pin!(elected.notified()), router.directory.latest(), raft.status());
@@ -84,16 +83,12 @@ fn is_current(directory: &Directory, shard: u32, placement: &Placement) -> bool 
     directory.shard(shard).is_some_and(|latest| latest.epoch == placement.epoch)
 }
 
-async fn change_members<T: EntityTypes>(
-    member: &ShardMember<T>,
-    placement: &Placement,
-    layout: Layout,
-) -> Result<(), Box<dyn Error>> {
-    let (directory, raft) =
-        (&member.router.directory, member.raft.with_timeout(member.router.election_timeout() * CHANGE_TIMEOUT));
+async fn change_members(member: &ShardMember, placement: &Placement, layout: Layout) -> Result<(), Box<dyn Error>> {
+    let timeout = member.router.election_timeout() * CHANGE_TIMEOUT;
+    let (directory, raft) = (&member.router.directory, member.raft.with_timeout(timeout));
     if placement.is_founded() {
         // Read the members before the plan. If the plan still holds then, they are not the result of a later one.
-        raft.admin().read_barrier().await?;
+        raft.read_barrier().await?;
         let status = raft.status();
         if !is_current(&*directory.linearizable().await?, member.shard, placement) {
             return Ok(());
@@ -103,9 +98,9 @@ async fn change_members<T: EntityTypes>(
         let mut wanted = DesiredMembership::of_voters(placement.planned().clone());
         wanted.addresses = directory.raft.status().addresses.clone();
         wanted.addresses.retain(|host, _| placement.planned().contains(host));
-        raft.admin().replace_membership(former, wanted).await?;
+        raft.replace_membership(former, wanted).await?;
     } else {
-        raft.write(ShardCommand::Found(layout)).await?;
+        member.state.found(layout, timeout).await?;
     }
     directory.report(member.shard, placement.epoch, Report::Settled).await?;
     Ok(())

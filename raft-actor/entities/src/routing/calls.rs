@@ -128,6 +128,26 @@ struct Session {
     used_at: Time,
 }
 
+/// Resolves to the number of a batch, and its encoded results.
+type Response<'a> = LocalBoxFuture<'a, (u64, Result<Bytes, EntityError>)>;
+
+impl Session {
+    fn write<'a>(
+        &self,
+        router: &'a Router,
+        (shard, number): (u32, u64),
+        batch: Bytes,
+        timeout: Duration,
+    ) -> Response<'a> {
+        let (client, sequence) = (&*self.name, self.sequence);
+        let once = Sequence { client, sequence, acknowledged: sequence - 1, may_open: sequence == 1 };
+        let command = encode(ShardCommand::Calls(batch));
+        let framed = remote::frame(Some(once), &command).expect("the name is short, and the numbers are in order");
+        let response = router.request(shard, ForwardKind::Write, framed, timeout);
+        response.map(move |served| (number, served.map(|(_, response)| response))).boxed_local()
+    }
+}
+
 struct ShardCalls<R> {
     waiting: WaitingCalls<R>,
     idle_sessions: Vec<Session>,
@@ -145,7 +165,7 @@ struct Dispatcher<'a, R> {
     shards: Vec<ShardCalls<R>>,
     /// The batches in flight, by their numbers.
     sent: BTreeMap<u64, SentBatch<R>>,
-    responses: FuturesUnordered<LocalBoxFuture<'a, (u64, Result<Bytes, EntityError>)>>,
+    responses: FuturesUnordered<Response<'a>>,
     batch_count: u64,
 }
 
@@ -210,15 +230,9 @@ impl<R: DeserializeOwned + Send> Dispatcher<'_, R> {
                     used_at: now,
                 },
             };
-            let (client, sequence) = (&*session.name, session.sequence);
-            let once = Sequence { client, sequence, acknowledged: sequence - 1, may_open: sequence == 1 };
-            let command =
-                encode(ShardCommand::Calls(Batch::<()>::of(calls.iter().map(|call| &call.message)).into_bytes()));
-            let framed = remote::frame(Some(once), &command).expect("the name is short, and the numbers are in order");
+            let batch = Batch::<()>::of(calls.iter().map(|call| &call.message)).into_bytes();
             let timeout = calls.iter().map(|call| call.deadline).max().unwrap_or(now).since(now);
-            let response = router.request(shard, ForwardKind::Write, framed, timeout);
-            self.responses
-                .push(response.map(move |served| (number, served.map(|(_, response)| response))).boxed_local());
+            self.responses.push(session.write(router, (shard, number), batch, timeout));
             self.sent.insert(number, SentBatch { shard, session, calls });
         }
     }

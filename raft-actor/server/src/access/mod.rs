@@ -28,7 +28,7 @@ const LOGGED_NAMES_MAX: usize = 100;
 #[non_exhaustive]
 pub enum AccessError {
     /// The token file cannot be read.
-    #[error("cannot read {path} (--tokens): {source}{}", super::failure::owner_advice(source).unwrap_or_default())]
+    #[error("cannot read {path} (--tokens): {source}{}", super::advice::owner_advice(source).unwrap_or_default())]
     Unreadable {
         /// Path of the token file that cannot be read.
         path: PathBuf,

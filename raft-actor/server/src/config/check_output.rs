@@ -2,7 +2,8 @@
 
 use serde_json::json;
 
-use super::{Setting, ValidatedConfig};
+use super::origin::Setting;
+use super::validated::ValidatedConfig;
 use crate::options::Command;
 
 impl ValidatedConfig {

@@ -6,8 +6,10 @@ use std::path::PathBuf;
 
 use clap::Arg;
 
+use super::error::ConfigError;
 use super::option_catalog::{self, OptionValue, is_protection, is_switch, to_arguments};
-use super::{ConfigError, OptionCatalog, OptionEntry, Origin};
+use super::option_catalog::{OptionCatalog, OptionEntry};
+use super::origin::Origin;
 
 /// The configuration that was read from environment variables.
 pub(super) struct EnvConfig {

@@ -3,7 +3,7 @@
 use std::io::{self, Write};
 use std::path::PathBuf;
 
-use super::Origin;
+use super::origin::Origin;
 use crate::options::{OptionsError, UNKNOWN_HOST};
 
 /// Why the program cannot start with a configuration, or a request for help. The text says what to change.

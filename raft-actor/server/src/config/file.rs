@@ -8,8 +8,10 @@ use std::path::Path;
 use toml::Spanned;
 use toml::de::{DeString, DeTable, DeValue};
 
+use super::error::ConfigError;
 use super::option_catalog::{self, OptionValue, to_arguments};
-use super::{ConfigError, OptionCatalog, OptionEntry, Origin};
+use super::option_catalog::{OptionCatalog, OptionEntry};
+use super::origin::Origin;
 
 /// Reads the file that this option or variable names.
 pub(super) fn read(

@@ -3,187 +3,19 @@
 //! The option `--data-dir` is `data-dir` in a file, and the variable `SHOP_DATA_DIR` of the program `shop`. The command line wins over the
 //! environment, and the environment over the file. Values from the environment and the file are added to the command
 //! line, and clap checks the result, so each new option works in all three places.
-//!
-//! | file | content |
-//! |---|---|
-//! | `option_catalog` | the options of the command that runs, and how values become arguments |
-//! | `file`, `environment` | read the values |
-//! | `value_origins` | where each value comes from, for errors and for `--check` |
-//! | `check_output` | what `--check` prints |
-
-use std::ffi::OsString;
-use std::net::SocketAddr;
-use std::path::PathBuf;
-use std::sync::Arc;
-use std::time::Duration;
-
-use clap::parser::ValueSource;
-use clap::{ArgMatches, FromArgMatches};
-use raft_actor::HostBuilder;
-
-use super::application::Application;
-use super::failure::Failure;
-use super::options::{self, Command, CommandLine, OptionsError};
-use super::snapshot_policy::SnapshotPolicy;
-use super::{dev, node};
-use crate::output::LineSender;
 
 mod check_output;
 mod environment;
 mod error;
 mod file;
 mod option_catalog;
+mod origin;
 #[cfg(test)]
 mod tests;
+mod validated;
 mod value_origins;
 
 pub use error::ConfigError;
-use option_catalog::{OptionCatalog, OptionEntry};
-use value_origins::OptionOrigins;
-pub use value_origins::{Origin, Setting};
-
-/// A valid configuration.
-#[derive(Debug)]
-pub struct ValidatedConfig {
-    /// The subcommand to run, with all its options.
-    pub command: Command,
-    /// The options with their values, in the order of `--help`.
-    pub settings: Vec<Setting>,
-    /// Environment variables that begin with the program's name but match no option.
-    pub unknown_variables: Vec<String>,
-}
-
-/// What the command line says beyond the released structs of options, which cannot get new fields.
-#[derive(Debug, Clone)]
-pub(crate) struct MoreOptions {
-    snapshots: SnapshotPolicy,
-    commands_version: Option<u32>,
-    check_state_every: Option<Duration>,
-    /// The value of `--http`, which may have a host name.
-    pub(crate) http_as_typed: Option<String>,
-    pub(crate) app: Option<SocketAddr>,
-    pub(crate) app_base: Option<u16>,
-}
-
-impl MoreOptions {
-    pub(crate) fn apply_to(&self, host: HostBuilder) -> HostBuilder {
-        let host =
-            self.commands_version.into_iter().fold(self.snapshots.apply_to(host), HostBuilder::commands_version_max);
-        self.check_state_every.into_iter().fold(host, HostBuilder::check_state_every)
-    }
-}
-
-impl ValidatedConfig {
-    /// Reads a configuration. `args` begin with the name of the program. Also returns the values of the command that runs.
-    pub(crate) fn read(
-        parser: &clap::Command,
-        mut args: Vec<OsString>,
-        variables: Vec<(OsString, OsString)>,
-    ) -> Result<(Self, ArgMatches), ConfigError> {
-        let lenient = option_catalog::without_required(parser.clone());
-        let all = lenient.clone().try_get_matches_from(&args).map_err(|error| {
-            // Report the error of the parser that still has its required options, because its messages and its help
-            // show the complete usage.
-            ConfigError::usage(parser.clone().try_get_matches_from(&args).err().unwrap_or(error), String::new())
-        })?;
-        let (command, typed) = all.subcommand().unwrap_or(("dev", &all));
-        let known = OptionCatalog::new(lenient, command);
-
-        let variables = environment::read(&known, variables)?;
-        let mut origins = OptionOrigins::default();
-        let path = match typed.get_one::<PathBuf>(option_catalog::CONFIG) {
-            Some(path) => Some((path.clone(), Origin::CommandLine)),
-            None => variables.path(),
-        };
-        let file = path.map(|(path, origin)| file::read(&known, &path, &origin)).transpose()?.unwrap_or_default();
-        for option in known.options() {
-            let name = option.get_long().unwrap_or_default();
-            if typed.value_source(option.get_id().as_str()) == Some(ValueSource::CommandLine) {
-                origins.insert(name, Origin::CommandLine);
-            } else if let Some(given) = variables.given.get(name).or_else(|| file.get(name)) {
-                known.validate_value(given)?;
-                args.extend(given.args.iter().cloned());
-                origins.insert(name, given.origin.clone());
-            }
-        }
-        Self::parse_merged(parser, &args, &known, &origins, variables.unknown)
-    }
-
-    /// Parses the command line after the values from the configuration file and the environment have been added to it.
-    fn parse_merged(
-        parser: &clap::Command,
-        args: &[OsString],
-        known: &OptionCatalog,
-        origins: &OptionOrigins,
-        unknown_variables: Vec<String>,
-    ) -> Result<(Self, ArgMatches), ConfigError> {
-        let explained = |error: clap::Error| {
-            let origins = origins.describe_origins(&error.to_string());
-            ConfigError::usage(error, origins)
-        };
-        let all = parser.clone().try_get_matches_from(args).map_err(explained)?;
-        let matches = all.subcommand().map_or(&all, |(_, matches)| matches);
-        let settings = origins.settings(known, matches);
-        let CommandLine { command, dev } = CommandLine::from_arg_matches(&all).map_err(explained)?;
-        let command = command.unwrap_or(Command::Dev(dev));
-        let has_tls_mode =
-            settings.iter().any(|setting| setting.name == "tls-mode" && setting.origin != Origin::Default);
-        let checked = match &command {
-            Command::Dev(dev) => dev.check(),
-            Command::Node(node) if has_tls_mode && node.tls.files() == Ok(None) => {
-                Err(OptionsError::TlsModeWithoutFiles)
-            }
-            Command::Node(node) => node.check(),
-        };
-        checked.map_err(|error| {
-            let origins = origins.describe_origins(&error.to_string());
-            ConfigError::Options { error, origins }
-        })?;
-        Ok((Self { command, settings, unknown_variables }, matches.clone()))
-    }
-
-    /// Runs the command until the process is asked to stop. `log` is where the program logs.
-    pub(crate) async fn run(self, application: Application, log: Option<LineSender>) -> Result<(), Failure> {
-        let (more, application) = (self.more_options()?, Arc::new(application));
-        match self.command {
-            Command::Node(options) => node::run(application, options, more, log).await,
-            Command::Dev(options) => dev::run(application, options, more, log).await,
-        }
-    }
-
-    fn more_options(&self) -> std::io::Result<MoreOptions> {
-        let typed =
-            |name: &str| Some(self.settings.iter().find(|setting| setting.name == name)?.values.first()?.trim());
-        Ok(MoreOptions {
-            snapshots: self.snapshot_policy(),
-            commands_version: typed(options::COMMANDS_VERSION).and_then(|version| version.parse().ok()),
-            check_state_every: typed(options::CHECK_STATE_EVERY)
-                .and_then(|time| options::parse_check_interval(time).ok()),
-            http_as_typed: typed("http").map(str::to_owned),
-            app: typed(options::APP).map(options::parse_listen_address).transpose().map_err(std::io::Error::other)?,
-            app_base: typed(options::APP_BASE).and_then(|port| port.parse().ok()),
-        })
-    }
-
-    fn snapshot_policy(&self) -> SnapshotPolicy {
-        let is_default = |setting: &Setting| setting.name == "snapshot-every" && setting.origin == Origin::Default;
-        if self.settings.iter().any(is_default) { SnapshotPolicy::BySize } else { SnapshotPolicy::AsOrdered }
-    }
-
-    /// Checks what a start does, up to reading the log: the files that the options name, the data directory and the ports.
-    /// Changes nothing. The node may be running meanwhile.
-    pub(crate) fn check_files(&self, application: &Application) -> Result<(), Failure> {
-        match &self.command {
-            Command::Dev(options) => dev::check(application, options, &self.more_options()?),
-            Command::Node(options) => node::check(application, options, &self.more_options()?),
-        }
-    }
-
-    /// Returns whether `--check` was given: the program prints the configuration and starts nothing.
-    pub fn is_check(&self) -> bool {
-        match &self.command {
-            Command::Dev(dev) => dev.source.check,
-            Command::Node(node) => node.source.check,
-        }
-    }
-}
+pub use origin::{Origin, Setting};
+pub(crate) use validated::MoreOptions;
+pub use validated::ValidatedConfig;

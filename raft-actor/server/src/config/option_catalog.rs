@@ -7,7 +7,8 @@ use clap::builder::Resettable;
 use clap::error::ErrorKind;
 use clap::{Arg, ArgAction, ArgMatches, Command};
 
-use super::{ConfigError, Origin};
+use super::error::ConfigError;
+use super::origin::Origin;
 
 /// The option that names the configuration file.
 pub(super) const CONFIG: &str = "config";

@@ -1,7 +1,10 @@
+use std::ffi::OsString;
 use std::path::Path;
 
+use super::option_catalog::OptionCatalog;
 use super::*;
-use crate::options::{Node, Peer};
+use crate::options::{self, Command, CommandLine, Node, Peer};
+use crate::snapshot_policy::SnapshotPolicy;
 
 const FILE: &str = r#"
 id = 1
@@ -17,7 +20,7 @@ heartbeat-ms = 50
 "#;
 
 fn parser() -> clap::Command {
-    options::command_line(crate::application::Program::named("raft-kv"), |command| command)
+    options::command_line(crate::program::Program::named("raft-kv"), &|option| option, |command| command)
 }
 
 fn read_as_kv(

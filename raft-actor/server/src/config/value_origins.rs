@@ -1,53 +1,11 @@
 //! Where the value of each option comes from.
 
 use std::collections::BTreeMap;
-use std::fmt;
-use std::path::PathBuf;
 
 use clap::ArgMatches;
 
-use super::OptionCatalog;
-
-/// Where the value of an option was set.
-#[derive(Debug, Clone, PartialEq, Eq)]
-#[non_exhaustive]
-pub enum Origin {
-    /// The option was not set, so it has its default value.
-    Default,
-    /// A line of the configuration file.
-    File {
-        /// Path of the configuration file.
-        path: PathBuf,
-        /// The line, counted from 1.
-        line: usize,
-    },
-    /// A variable of the environment.
-    Variable(String),
-    /// The command line.
-    CommandLine,
-}
-
-impl fmt::Display for Origin {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Default => f.write_str("default"),
-            Self::File { path, line } => write!(f, "{}, line {line}", path.display()),
-            Self::Variable(name) => write!(f, "variable {name}"),
-            Self::CommandLine => f.write_str("command line"),
-        }
-    }
-}
-
-/// An option with its value.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Setting {
-    /// The name, without dashes at the front.
-    pub name: String,
-    /// The values: none if the option has no value, several if it is a list.
-    pub values: Vec<String>,
-    /// Where the option's values were set.
-    pub origin: Origin,
-}
+use super::option_catalog::OptionCatalog;
+use super::origin::{Origin, Setting};
 
 /// The origin of each option that is not at its default.
 #[derive(Debug, Default)]

@@ -12,9 +12,10 @@ use actix_web::{HttpRequest, HttpResponse, ResponseError};
 use futures_util::future::LocalBoxFuture;
 use raft_actor::web::PageOptions;
 
-use super::{InvalidRequest, is_for_operators};
+use super::request_errors::InvalidRequest;
 use crate::access::{AccessList, CredentialHolder, ReloadableAccessList, Role};
 use crate::application::{Application, Roles};
+use crate::https::CertificateNames;
 
 /// Paths below `/raft/` that the role `read` may fetch. All other requests below `/raft/` need the role `administer`,
 /// including those to paths that are added later.
@@ -29,9 +30,10 @@ const SHOWN: [&str; 8] = [
     "/raft/log-level",
 ];
 
-/// The names in the certificate of the client on this connection.
-#[derive(Debug, Clone)]
-pub(crate) struct CertificateNames(pub(crate) Vec<String>);
+/// Returns whether a decoded path belongs to the server, and not to the application.
+pub(super) fn is_for_operators(path: &str) -> bool {
+    path == "/" || path.starts_with("/raft/") || path.starts_with("/health/")
+}
 
 /// Returns the role that a request needs, or `None` if everybody may send it: supervisors and load balancers have no
 /// token, and the page at `/` contains no data.

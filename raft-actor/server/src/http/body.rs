@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use actix_web::web;
 
-use super::InvalidRequest;
+use super::request_errors::InvalidRequest;
 use crate::input::strip_byte_order_mark;
 
 /// Maximum size of a short request body, in bytes.

@@ -11,7 +11,8 @@ use serde::Deserialize;
 use serde_json::json;
 
 use super::current_node::CurrentNode;
-use super::{InvalidRequest, body, host_names};
+use super::request_errors::InvalidRequest;
+use super::{body, host_names};
 use crate::node_slot::{ChaosAction, NodeSlot};
 
 /// Paths that are served even while the node is stopped.

@@ -6,8 +6,8 @@ use std::rc::Rc;
 use actix_web::dev::Extensions;
 use tokio::sync::watch;
 
-use crate::application::StartedNode;
 use crate::node_slot::NodeSlot;
+use crate::service::StartedNode;
 
 type NodeWatch = watch::Receiver<Option<StartedNode>>;
 

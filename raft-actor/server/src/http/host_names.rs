@@ -10,7 +10,7 @@ use actix_web::HttpRequest;
 use actix_web::http::Uri;
 use actix_web::http::header::HOST;
 
-use super::InvalidRequest;
+use super::request_errors::InvalidRequest;
 
 /// The host names in a node's options.
 #[derive(Debug, Clone, Default)]

@@ -11,8 +11,8 @@ use raft_actor::RaftAdmin;
 use raft_actor::handle::ConflictReason;
 use serde_json::{Value, json};
 
-use super::InvalidRequest;
 use super::chaos::NodeSlots;
+use super::request_errors::InvalidRequest;
 use crate::node_slot::NodeSlot;
 
 /// How long the node listens for members first. They try to connect to a missing node once a second.

@@ -6,7 +6,8 @@ use actix_web::{HttpRequest, HttpResponse, web};
 use serde::Deserialize;
 use serde_json::json;
 
-use super::{InvalidRequest, body};
+use super::body;
+use super::request_errors::InvalidRequest;
 use crate::output::{LineSender, LogFilter, LogLevel};
 
 #[derive(Debug, Deserialize)]

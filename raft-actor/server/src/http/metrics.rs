@@ -1,21 +1,22 @@
 //! `GET /raft/metrics`: the metrics that `raft-actor` provides for every node, those of the HTTP
 //! port, and the number of log lines that this program has dropped.
 
-use actix_web::HttpRequest;
+use actix_web::{HttpRequest, HttpResponse, Responder};
 use raft_actor::web::Metrics;
-use raft_actor::{RaftHandle, StateMachine};
 
 use super::answers::AnswerBudget;
 use crate::certificates::Certificates;
 use crate::http_server::StalledReaders;
 use crate::output::LineSender;
+use crate::service::Service;
 
 /// Answers `GET /raft/metrics` with the node's status as numbers. It never waits for other nodes.
-pub(super) async fn metrics<S: StateMachine>(http: HttpRequest, raft: RaftHandle<S>) -> Metrics {
-    with_those_of_server(&http, Metrics::of(&raft.admin()))
+pub(super) async fn metrics(service: &dyn Service, http: HttpRequest) -> actix_web::Result<HttpResponse> {
+    let (metrics, is_of_node) = service.metrics(http.clone()).await?;
+    Ok(if is_of_node { with_those_of_server(&http, metrics) } else { metrics }.respond_to(&http))
 }
 
-pub(super) fn with_those_of_server(http: &HttpRequest, mut metrics: Metrics) -> Metrics {
+fn with_those_of_server(http: &HttpRequest, mut metrics: Metrics) -> Metrics {
     if let Some(log) = http.app_data::<Option<LineSender>>().and_then(Option::as_ref) {
         metrics.counter(
             "raft_stderr_lines_dropped_total",

@@ -10,8 +10,10 @@ use actix_web::middleware::Next;
 use actix_web::{Error, HttpResponse, ResponseError};
 use raft_actor::web::{is_foreign_page, precondition};
 
+use super::access::is_for_operators;
+use super::request_errors::InvalidRequest;
 use super::revocable_body::RevocableBody;
-use super::{InvalidRequest, access, answers, chaos, host_names, is_for_operators};
+use super::{access, answers, chaos, host_names};
 use crate::connection_limit;
 
 /// After how many milliseconds a browser asks again for a stream that could not begin.

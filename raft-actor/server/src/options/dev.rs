@@ -5,8 +5,11 @@ use std::path::PathBuf;
 
 use clap::Args;
 
+use super::access::AccessOptions;
+use super::config_source::ConfigSourceOptions;
+use super::error::OptionsError;
 use super::timing::SNAPSHOT_EVERY;
-use super::{AccessOptions, ConfigSourceOptions, OptionsError, Timing};
+use super::timing::Timing;
 use crate::browsers::CorsOptions;
 
 /// Options of the command `dev`.

@@ -4,7 +4,8 @@ use std::path::PathBuf;
 
 use clap::Args;
 
-use super::{OptionsError, Tls};
+use super::error::OptionsError;
+use super::tls::Tls;
 
 /// The certificate for HTTPS.
 #[derive(Debug, Clone, Default, Args)]

@@ -2,7 +2,7 @@
 
 use clap::{Arg, CommandFactory, Parser, Subcommand, value_parser};
 
-use crate::application::Program;
+use crate::program::Program;
 
 mod access;
 mod address;
@@ -73,8 +73,12 @@ pub(crate) fn parse_check_interval(text: &str) -> Result<std::time::Duration, St
     crate::input::parse_time_within(text, "1s", "365d").map_err(|why| format!("{why}; or off"))
 }
 
-/// Returns the parser of a program. `add_own` adds the application's options.
-pub(crate) fn command_line(program: Program, add_own: fn(clap::Command) -> clap::Command) -> clap::Command {
+/// Returns the parser of a program. `adapt` changes the common options, and `add_own` adds the application's.
+pub(crate) fn command_line(
+    program: Program,
+    adapt: &dyn Fn(Arg) -> Arg,
+    add_own: fn(clap::Command) -> clap::Command,
+) -> clap::Command {
     let help =
         "How often the members compare their states, if the state machine gives a digest; off: only for raftctl check";
     let check = option(CHECK_STATE_EVERY, "TIME", help).default_value("5m").value_parser(parse_check_interval);
@@ -86,12 +90,7 @@ pub(crate) fn command_line(program: Program, add_own: fn(clap::Command) -> clap:
         // The description of a struct with options would replace that of the command.
         let about = command.get_about().cloned().unwrap_or_default();
         let command = command.arg(commands_version()).arg(&check).args(program.has_port.then_some(port));
-        // An entry of a shard holds up to 256 calls, and a host has many shards.
-        let command = command.mut_args(|option| match option.get_long() {
-            Some("snapshot-every") if program.has_entities => option.default_value("10000"),
-            _ => option,
-        });
-        add_own(command).about(about).long_about(None).after_help(example)
+        add_own(command.mut_args(adapt)).about(about).long_about(None).after_help(example)
     };
     let command = CommandLine::command().name(program.name).about(program.about);
     let command = complete(
@@ -101,27 +100,7 @@ pub(crate) fn command_line(program: Program, add_own: fn(clap::Command) -> clap:
     )
     .mut_subcommand("dev", |dev| complete(dev, &app_base, dev_example(program)))
     .mut_subcommand("node", |node| complete(node, &app, node_example(program)));
-    crate::input::with_path_parsers(if program.has_entities {
-        command.mut_subcommand("node", explain_shards)
-    } else {
-        command
-    })
-}
-
-/// Says what the options of `node` mean for entities.
-fn explain_shards(node: clap::Command) -> clap::Command {
-    node.mut_args(|option| {
-        let more = match option.get_long() {
-            Some("replace-after") => {
-                "The shards of a host that has been gone for this time are rebuilt on the other hosts. \
-                 Without this option, that happens after five minutes, unless the program sets another time"
-            }
-            Some("label") => "The members of each shard are placed in different zones",
-            _ => return option,
-        };
-        let help = format!("{}. {more}", option.get_help().cloned().unwrap_or_default());
-        option.help(help)
-    })
+    crate::input::with_path_parsers(command)
 }
 
 fn dev_example(Program { name, example, has_port, .. }: Program) -> String {

@@ -7,9 +7,16 @@ use std::path::PathBuf;
 use clap::Args;
 use raft_transport::tcp::NodeAddress;
 
+use super::access::AccessOptions;
 use super::address::parse_listen_address;
+use super::config_source::ConfigSourceOptions;
+use super::error::OptionsError;
+use super::https::Https;
+use super::joining::{JoinOptions, Peer};
+use super::label::Label;
 use super::timing::SNAPSHOT_EVERY;
-use super::{AccessOptions, ConfigSourceOptions, Https, JoinOptions, Label, OptionsError, Peer, Timing, Tls};
+use super::timing::Timing;
+use super::tls::Tls;
 use crate::browsers::{CorsOptions, HttpPeer};
 
 /// Options of the command `node`.

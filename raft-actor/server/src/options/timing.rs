@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use clap::Args;
 
-use super::OptionsError;
+use super::error::OptionsError;
 use crate::input::{parse_time, parse_time_within};
 
 /// Default number of entries between two snapshots.

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use clap::{Args, ValueEnum};
 
-use super::OptionsError;
+use super::error::OptionsError;
 
 /// The files for TLS between the nodes.
 #[derive(Debug, Clone, Default, Args)]

@@ -12,7 +12,7 @@ use raft_actor_core::{Configuration, Entries, EntryPacker, LogIndex, LogPosition
 use super::frame::FrameWriter;
 use super::payload::{PayloadReader, write_varint};
 use super::{CONFIGURATION_BYTES_MAX, DecodeError, EncodeError};
-use crate::encoding::decode_record;
+use crate::encoding::{decode_record, encode_to_vec};
 
 /// Each entry is preceded by a number. This many of its lowest bits hold the entry's kind, and the other bits its
 /// length.
@@ -44,8 +44,7 @@ pub(super) fn write(prev: LogPosition, entries: &Entries, frame: &mut FrameWrite
             }
             SameTermRun::Noop(_) => write_entry(NOOP, &[], out),
             SameTermRun::Configuration(_, configuration) => {
-                let bytes =
-                    rmp_serde::to_vec_named(configuration).expect("sets and maps of numbers and text can be encoded");
+                let bytes = encode_to_vec(configuration).expect("sets and maps of numbers and text can be encoded");
                 write_entry(CONFIGURATION, &bytes, out);
             }
         }

@@ -5,7 +5,7 @@ use bytes::Bytes;
 use super::frame::FrameWriter;
 use super::payload::{PayloadReader, check_count, write_varint};
 use super::{DecodeError, EncodeError, HEADER_BYTES_MAX, REQUESTS_MAX};
-use crate::encoding::decode_record;
+use crate::encoding::{decode_record, encode_to_vec};
 use crate::envelope::ForwardError;
 
 /// Each outcome is preceded by a number. This bit of it is set if the outcome is an error. The other bits hold the
@@ -51,7 +51,7 @@ pub(super) fn write_outcomes(
                 frame.payload().extend_from_slice(answer);
             }
             Err(error) => {
-                let bytes = rmp_serde::to_vec_named(error).expect("a small enum can be encoded");
+                let bytes = encode_to_vec(error).expect("a small enum can be encoded");
                 write_varint(frame.payload(), (bytes.len() as u64) << 1 | ERROR);
                 frame.payload().extend_from_slice(&bytes);
             }

@@ -119,7 +119,7 @@ impl<'a> FrameWriter<'a> {
         let start = out.len();
         out.extend_from_slice(&[0, 0, 0, 0, version, kind, 0, 0, 0, 0]);
         let header_start = out.len();
-        rmp_serde::encode::write_named(out, header).expect("our own header, into memory, has nothing to fail at");
+        crate::encoding::encode_into(header, out).expect("our own header, into memory, has nothing to fail at");
         // A header of 4 GiB or more makes a frame that `finish` refuses.
         let header_bytes = u32::try_from(out.len() - header_start).unwrap_or(u32::MAX);
         out[header_start - 4..header_start].copy_from_slice(&header_bytes.to_be_bytes());

@@ -9,6 +9,7 @@ use super::files::{SpareFile, WalDirectory};
 use super::index::WalIndex;
 use super::record::{HEADER_BYTES, LAST, RecordHeader, RecordKind};
 use super::segment::{FORMAT_VERSION, Segment, SegmentHeader};
+use crate::encoding::encode_to_vec;
 use crate::log_storage::LogError;
 use crate::log_storage::disk::DiskFile;
 use crate::log_storage::error::{io_error, is_out_of_space_error};
@@ -275,12 +276,12 @@ pub(super) fn encode_first_batch(link: SegmentContinuation, index: &WalIndex) ->
         previous_end: link.previous_end,
         groups: index.groups.len() as u64,
     };
-    let encoded = rmp_serde::to_vec_named(&beginning).expect("numbers can be encoded");
+    let encoded = encode_to_vec(&beginning).expect("numbers can be encoded");
     let mut buffer = Vec::new();
     let mut batch = RecordBatch::begin(&mut buffer, 0, link.number, 0);
     batch.record(RecordContentFields::for_segment(RecordKind::Segment, u64::from(link.number)), &encoded);
     for (id, group) in &index.groups {
-        let encoded = rmp_serde::to_vec_named(&group.shape).expect("a shape is plain data");
+        let encoded = encode_to_vec(&group.shape).expect("a shape is plain data");
         let label =
             RecordContentFields { group: id.get(), ..RecordContentFields::for_segment(RecordKind::GroupState, 0) };
         batch.record(label, &encoded);

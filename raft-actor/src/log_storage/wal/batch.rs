@@ -6,6 +6,7 @@
 use raft_actor_core::{Entries, GroupId, HardState, LogIndex, LogPosition, LogWrite, SameTermRun};
 
 use super::record::{DAMAGED, HEADER_BYTES, LAST, MOVED, RecordHeader, RecordKind, VOTED};
+use crate::encoding::encode_to_vec;
 use crate::log_storage::GroupWrite;
 
 /// A batch that is being encoded for a certain place in a segment.
@@ -115,7 +116,7 @@ impl<'a> RecordBatch<'a> {
                 }
                 SameTermRun::Noop(_) => self.record(label, &[]),
                 SameTermRun::Configuration(_, configuration) => {
-                    let encoded = rmp_serde::to_vec_named(configuration).expect("a configuration is plain data");
+                    let encoded = encode_to_vec(configuration).expect("a configuration is plain data");
                     self.record(RecordContentFields { kind: RecordKind::Configuration, ..label }, &encoded);
                 }
             }

@@ -19,6 +19,7 @@ use super::record::{HEADER_BYTES, LAST, MOVED, RecordHeader, RecordKind};
 use super::salvage::SalvagedLog;
 use super::salvaged_group::SalvagedGroup;
 use super::scan::SegmentScanner;
+use crate::encoding::encode_to_vec;
 use crate::log_storage::LogError;
 use crate::log_storage::disk::Disk;
 
@@ -163,7 +164,7 @@ impl KeptGroup<'_> {
         if let Some(configuration) = &self.configuration {
             let LogPosition { term, index } = self.added_configuration_position();
             let (group, term, index) = (id.get(), term.get(), index.get());
-            let encoded = rmp_serde::to_vec_named(configuration).expect("a configuration is plain data");
+            let encoded = encode_to_vec(configuration).expect("a configuration is plain data");
             next.add((
                 RecordContentFields { kind: RecordKind::Configuration, flags: MOVED, group, term, index },
                 encoded,

@@ -23,7 +23,7 @@ use super::super::sessions::{SessionKey, SessionValue, Sessions};
 use super::super::variants::AppliedVariants;
 use super::super::versions::Versions;
 use super::{MachineError, RecordChanges, StateOwner, StoredState};
-use crate::encoding::decode_record;
+use crate::encoding::{decode_record, encode_to_vec};
 use crate::history::IndexGaps;
 
 /// The newest format version of the records that this build writes and reads. It is written for groups that use a
@@ -111,7 +111,7 @@ pub(super) fn changed_records(
     let mut changes = vec![(vec![HEAD], Some(head.encode()))];
     if sessions.variants.mark_stored() || stored.is_none_or(|stored| stored.configured_at != *configured_at) {
         let (configured_at, variants, gaps) = (*configured_at, &sessions.variants, &sessions.gaps);
-        let members = rmp_serde::to_vec_named(&MembersToStore { configuration, configured_at, variants, gaps });
+        let members = encode_to_vec(&MembersToStore { configuration, configured_at, variants, gaps });
         let members = members.map_err(|error| MachineError::Failed {
             action: "be given the list of the members",
             source: std::io::Error::other(error),

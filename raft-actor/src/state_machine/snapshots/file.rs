@@ -17,7 +17,7 @@ use crate::machine_errors::snapshot::{SnapshotError, io_error};
 /// Advice for a snapshot that is found damaged when it is opened.
 const ADVICE: &str = "Move the file away and start again: what the log still holds is then applied anew. If the log \
                       does not reach back far enough, the start says so; then remove this node from the cluster, let it \
-                      join with an empty directory (--join) and add it again, or, if it is the only voter, restore a \
+                      join with an empty directory and add it again, or, if it is the only voter, restore a \
                       backup (raftctl restore)";
 
 /// Advice for a damaged snapshot while the state machine still holds its state.

@@ -10,7 +10,7 @@ use raft_actor_core::{GroupId, SnapshotMeta};
 use serde::{Deserialize, Serialize};
 
 use super::id::SnapshotId;
-use crate::encoding::decode_record;
+use crate::encoding::{decode_record, encode_to_vec};
 use crate::log_storage::disk::{DiskFile, GradualSync};
 use crate::state_machine::Versions;
 
@@ -93,7 +93,7 @@ pub(super) struct SnapshotWriter<'a> {
 impl<'a> SnapshotWriter<'a> {
     pub(super) fn begin(file: &'a dyn DiskFile, group: GroupId, meta: &SnapshotMeta, version: u32) -> io::Result<Self> {
         let header = SnapshotHeader { group, meta: meta.clone() };
-        let header = rmp_serde::to_vec_named(&header).map_err(io::Error::other)?;
+        let header = encode_to_vec(&header).map_err(io::Error::other)?;
         let mut start = Vec::with_capacity(PREAMBLE_BYTES + header.len() + 4);
         start.extend_from_slice(MAGIC);
         start.extend_from_slice(&version.to_le_bytes());

@@ -11,11 +11,13 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 /// A part of the budget. Each kind of answer has its own, so that readers who stall on one kind delay no other kind.
 #[derive(Debug, Clone, Copy)]
 pub enum Share {
-    /// One value, in the answer to a read or a write.
+    /// One value, in the answer to a read or a write: 96 MiB.
     Values,
+    /// Lists of many values: 80 MiB.
     Listings,
+    /// Streams of changes: 64 MiB.
     Watches,
-    /// All other answers, such as the page.
+    /// All other answers, such as the page: 16 MiB.
     Others,
 }
 
@@ -120,10 +122,12 @@ impl AnswerBudget {
         Counted::new(&self.open_watches, 1)
     }
 
+    /// Returns the bytes of all claims.
     pub fn waiting_bytes(&self) -> u64 {
         self.waiting_bytes.load(Relaxed)
     }
 
+    /// Adds the claimed bytes and the number of watches.
     pub fn add_metrics(&self, metrics: &mut Metrics) {
         metrics.gauge("raft_http_watches", "Watches that are open.", self.open_watches.load(Relaxed));
         metrics.gauge(

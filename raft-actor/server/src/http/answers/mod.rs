@@ -1,15 +1,23 @@
 //! Keeps the memory of answers bounded while they wait for their readers.
 //!
-//! `budget` has the bytes that large answers share, and `paced_body` hands every long answer to its connection in small pieces.
-//! The module `http_server` closes the connection of a reader that has stopped.
+//! The server sends every long answer in small pieces, and closes the connection of a reader that has stopped. It refuses a large
+//! answer with 503 if [`Share::Others`] is used up. A route that would rather wait claims its bytes before it builds the answer:
+//!
+//! ```
+//! use actix_web::{HttpRequest, HttpResponse};
+//! use raft_actor_server::http::answers::{AnswerBudget, Share};
+//!
+//! async fn export(http: HttpRequest) -> HttpResponse {
+//!     let claim = AnswerBudget::of(&http).claim(Share::Listings, 8 << 20).await;
+//!     let mut response = HttpResponse::Ok().body(vec![0; 8 << 20]);
+//!     response.extensions_mut().insert(claim); // the server drops it when the body is sent
+//!     response
+//! }
+//! ```
 
 mod budget;
 mod paced_body;
 
 pub use budget::{AnswerBudget, Claim, Counted, Share};
+pub use paced_body::{PIECE_BYTES, UNCOUNTED_BYTES};
 pub(super) use paced_body::{is_long, pace};
-
-/// Size of an answer up to which it needs nothing of the [`AnswerBudget`].
-pub const UNCOUNTED_BYTES: usize = 64 << 10;
-/// Maximum number of bytes that a connection gets at once. It copies them, and asks for more when it has sent them.
-pub const PIECE_BYTES: usize = 32 << 10;

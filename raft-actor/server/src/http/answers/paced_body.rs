@@ -14,9 +14,14 @@ use actix_web::dev::ServiceResponse;
 use actix_web::http::Method;
 use actix_web::web::Bytes;
 
-use super::{AnswerBudget, Claim, PIECE_BYTES, Share, UNCOUNTED_BYTES};
-use crate::http::InvalidRequest;
+use super::budget::{AnswerBudget, Claim, Share};
+use crate::http::request_errors::InvalidRequest;
 use crate::http_server::ConnectionState;
+
+/// Size of an answer up to which it needs nothing of the [`AnswerBudget`].
+pub const UNCOUNTED_BYTES: usize = 64 << 10;
+/// Maximum number of bytes that a connection gets at once. It copies them, and asks for more when it has sent them.
+pub const PIECE_BYTES: usize = 32 << 10;
 
 /// Returns whether a body needs [`pace`].
 pub(crate) fn is_long(body: &impl MessageBody) -> bool {

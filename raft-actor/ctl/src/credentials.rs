@@ -1,0 +1,128 @@
+//! The token and the certificates with which `raftctl` reaches nodes that restrict access.
+
+use std::env;
+
+use ureq::config::ConfigBuilder;
+use ureq::http::HeaderValue;
+use ureq::http::header::AUTHORIZATION;
+use ureq::http::request::Builder;
+use ureq::typestate::AgentScope;
+
+use super::{Failure, RaftCtl};
+
+/// The environment variable that holds the access token if no token file is given.
+const VARIABLE: &str = "RAFT_TOKEN";
+
+/// The token and the TLS settings for requests to a node.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Credentials {
+    /// The group that all requests are for, also those to other nodes.
+    pub(super) group: Option<u64>,
+    /// The value of the `Authorization` header, which contains the token.
+    token: Option<HeaderValue>,
+    /// Whether requests must be encrypted.
+    pub(super) needs_https: bool,
+    /// The CA that must have issued the nodes' certificates, and the client certificate of `raftctl`.
+    #[cfg(feature = "tls")]
+    tls: Option<ureq::tls::TlsConfig>,
+}
+
+impl Credentials {
+    /// Reads the token and the certificates that the command line or the environment gives.
+    pub(super) fn from_options(options: &RaftCtl) -> Result<Self, Failure> {
+        let token = match &options.token_file {
+            Some(path) => {
+                let place = path.display().to_string();
+                let text = raft_actor_server::input::read_text_file(path);
+                let text =
+                    text.map_err(|error| Failure::BadToken { place: place.clone(), reason: error.to_string() })?;
+                Some(authorization_header(&place, &text)?)
+            }
+            None => match env::var(VARIABLE) {
+                Ok(text) if !text.is_empty() => Some(authorization_header(VARIABLE, &text)?),
+                Ok(_) | Err(_) => None,
+            },
+        };
+        Ok(Self {
+            group: None,
+            token,
+            needs_https: options.ca.is_some() || options.cert.is_some(),
+            #[cfg(feature = "tls")]
+            tls: tls_config(options)?,
+        })
+    }
+
+    /// Adds the certificates to the settings of a client.
+    pub(super) fn configure_tls(&self, config: ConfigBuilder<AgentScope>) -> ConfigBuilder<AgentScope> {
+        #[cfg(feature = "tls")]
+        if let Some(tls) = &self.tls {
+            return config.tls_config(tls.clone());
+        }
+        config
+    }
+
+    /// Returns the credentials for other nodes that the one at `url` names. A token that goes there encrypted does so to
+    /// all of them.
+    pub(super) fn for_others_of(&self, url: &str) -> Self {
+        Self { needs_https: self.needs_https || (self.token.is_some() && url.starts_with("https:")), ..self.clone() }
+    }
+
+    /// Adds the token to a request.
+    pub(super) fn authorize(&self, request: Builder) -> Builder {
+        match &self.token {
+            Some(token) => request.header(AUTHORIZATION, token),
+            None => request,
+        }
+    }
+}
+
+#[cfg(feature = "tls")]
+fn tls_config(options: &RaftCtl) -> Result<Option<ureq::tls::TlsConfig>, Failure> {
+    use raft_transport::tls::PemFile;
+    use ureq::tls::{Certificate, ClientCert, PrivateKey, RootCerts, TlsConfig};
+
+    let read = |path| PemFile::read(path).map_err(Failure::TlsFile);
+    let certificates = |file: &PemFile| {
+        let found = file.certificates().map_err(Failure::TlsFile)?;
+        Ok::<Vec<_>, Failure>(found.iter().map(|found| Certificate::from_der(found).to_owned()).collect())
+    };
+    let mut config = TlsConfig::builder();
+    if let Some(ca) = &options.ca {
+        config = config.root_certs(RootCerts::new_with_certs(&certificates(&read(ca)?)?));
+    }
+    if let (Some(certificate), Some(path)) = (&options.cert, &options.key) {
+        let (certificate, key) = (read(certificate)?, read(path)?);
+        // The HTTP client panics if the two do not belong together.
+        certificate.with_key(&key).map_err(Failure::TlsFile)?;
+        let key = PrivateKey::from_pem(key.text().as_bytes());
+        let key = key.map_err(|_| Failure::BadPem { path: path.clone(), wanted: "private key" })?;
+        config = config.client_cert(Some(ClientCert::new_with_certs(&certificates(&certificate)?, key)));
+    }
+    Ok((options.ca.is_some() || options.cert.is_some()).then(|| config.build()))
+}
+
+/// Returns the header with the token in this text. Editors add a new line at the end.
+fn authorization_header(place: &str, text: &str) -> Result<HeaderValue, Failure> {
+    let token = text.trim();
+    let is_token = !token.is_empty() && token.bytes().all(|byte| byte.is_ascii_graphic());
+    let header = HeaderValue::from_str(&format!("Bearer {token}")).ok().filter(|_| is_token);
+    let mut header = header.ok_or_else(|| Failure::BadToken {
+        place: place.to_owned(),
+        reason: "expected a token alone, as raftctl token prints it".into(),
+    })?;
+    // Keeps the token out of debug output.
+    header.set_sensitive(true);
+    Ok(header)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn token_is_a_single_word() {
+        let header = |text: &str| authorization_header("file", text).ok().map(|header| header.as_bytes().to_owned());
+        assert_eq!(header("abc\n"), Some(b"Bearer abc".to_vec()));
+        assert_eq!(["", " \n", "write sha256:12 shop", "a\nb"].map(header), [const { None }; 4]);
+    }
+}

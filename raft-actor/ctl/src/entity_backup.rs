@@ -1,0 +1,161 @@
+//! Checks and restores the backup of a whole cluster of entities.
+
+use std::fs::File;
+use std::io::{self, Read, Seek};
+use std::path::Path;
+
+use raft_actor::backup::BackupWriter;
+use raft_actor_entities::{AdminError, BackupCheck, BackupSummary};
+use raft_actor_server::data_dir::{PENDING_RESTORE_FILE, ProgramRecord};
+use serde_json::{Value, json};
+
+use super::backup_file::{self, CheckedBackup, file_error, is_stdio_name};
+use super::new_cluster_commands::{guess_http_address, shell_quote};
+use super::node_client::NodeClient;
+use super::progress::{ProgressLine, format_size};
+use super::restore::RestoreOptions;
+use super::{Failure, Printer};
+
+/// Number of bytes that are read at once.
+const PIECE_BYTES: usize = 256 << 10;
+
+fn unusable(error: AdminError) -> Failure {
+    Failure::EntityBackup(Box::new(error))
+}
+
+/// Checks a backup that arrives, if its first piece shows that it is one of entities.
+#[derive(Default)]
+pub(super) struct DownloadCheck {
+    has_entities: Option<bool>,
+    check: BackupCheck,
+}
+
+impl DownloadCheck {
+    /// Checks the next piece. Returns `false` if the backup is of another kind.
+    pub(super) fn takes(&mut self, piece: &[u8]) -> Result<bool, Failure> {
+        if !*self.has_entities.get_or_insert_with(|| BackupCheck::recognizes(piece)) {
+            return Ok(false);
+        }
+        self.check.push(piece).map(|()| true).map_err(unusable)
+    }
+
+    /// Checks the end. Returns `None` if the backup is of another kind.
+    pub(super) fn finish(self) -> Result<Option<BackupSummary>, Failure> {
+        (self.has_entities == Some(true)).then(|| self.check.finish().map_err(unusable)).transpose()
+    }
+}
+
+/// An open file that was checked.
+pub(super) struct EntityBackup {
+    file: File,
+    pub(super) summary: BackupSummary,
+}
+
+impl EntityBackup {
+    /// Returns `None` if the file does not begin like a backup of entities.
+    pub(super) fn open(path: &Path, progress: &ProgressLine) -> Result<Option<Self>, Failure> {
+        let mut beginning = [0; 8];
+        let file =
+            File::open(path).and_then(|mut file| file.read_exact(&mut beginning).and(file.rewind()).map(|()| file));
+        let Some(mut file) = file.ok().filter(|_| BackupCheck::recognizes(&beginning)) else { return Ok(None) };
+        let mut check = BackupCheck::default();
+        for_each_piece(progress.reading(&file), path, |piece| check.push(piece).map_err(unusable))?;
+        file.rewind().map_err(file_error("read", path))?;
+        Ok(Some(Self { file, summary: check.finish().map_err(unusable)? }))
+    }
+
+    /// Copies the backup into an empty data directory. The host that starts there restores it.
+    pub(super) fn leave_in(self, data_dir: &Path) -> Result<BackupSummary, Failure> {
+        raft_actor_server::data_dir::create_directory(data_dir)
+            .map_err(file_error("create the directory", data_dir))?;
+        let harmless = ["lost+found", &format!("{PENDING_RESTORE_FILE}.partial")];
+        let mut entries = data_dir.read_dir().map_err(file_error("list", data_dir))?.flatten();
+        if entries.any(|entry| harmless.iter().all(|name| entry.file_name() != *name)) {
+            let advice = "it is not empty. Name a new directory; or leave out --data-dir, for a new cluster that runs";
+            return Err(file_error("restore into", data_dir)(io::Error::other(advice)));
+        }
+        let mut writer = BackupWriter::create(data_dir.join(PENDING_RESTORE_FILE))?;
+        for_each_piece(self.file, Path::new("the backup"), |piece| Ok(writer.append_unchecked(piece)?))?;
+        writer.finish_unchecked()?;
+        let program = ProgramRecord { has_entities: true, ..ProgramRecord::default() };
+        program.write(data_dir).map_err(file_error("name the program in", data_dir))?;
+        Ok(self.summary)
+    }
+}
+
+fn for_each_piece(
+    mut file: impl Read,
+    path: &Path,
+    mut take: impl FnMut(&[u8]) -> Result<(), Failure>,
+) -> Result<(), Failure> {
+    let mut piece = vec![0; PIECE_BYTES];
+    while let length @ 1.. = file.read(&mut piece).map_err(file_error("read", path))? {
+        take(&piece[..length])?;
+    }
+    Ok(())
+}
+
+/// Describes a backup that was checked, as text and as JSON.
+pub(super) fn describe(file: &Path, summary: &BackupSummary) -> (String, Value) {
+    let BackupSummary { cluster, shards, entities, size_bytes, .. } = summary;
+    let (name, size) =
+        (if is_stdio_name(file) { Path::new("The backup") } else { file }.display(), format_size(*size_bytes));
+    (
+        format!("{name} has {entities} entities in the {shards} shards of cluster {cluster:?} ({size}, checked)"),
+        json!({ "file": file, "cluster": cluster, "shards": shards, "entities": entities, "bytes": size_bytes }),
+    )
+}
+
+/// Says how a cluster begins with a backup that was [left in a directory](EntityBackup::leave_in).
+pub(super) fn print_next_steps(
+    out: Printer,
+    options: &RestoreOptions,
+    summary: &BackupSummary,
+    note: &str,
+) -> Result<(), Failure> {
+    let (contents, mut object) = describe(&options.data_dir, summary);
+    (object["file"], object["data_dir"]) = (json!(options.file), json!(options.data_dir));
+    let (id, data_dir) = (options.id, shell_quote(&options.data_dir.to_string_lossy()));
+    let cluster = shell_quote(options.cluster.as_ref().unwrap_or(&summary.cluster));
+    let address = options.address.as_deref().unwrap_or("HOST:PORT");
+    let http = guess_http_address(address);
+    let text = format!(
+        "{contents}.\n{note}\
+         Start one host on it, with your program and your other options. It founds a new cluster, and restores all shards:\n  \
+         PROGRAM node --id {id} --cluster {cluster} --data-dir {data_dir} --listen {address} --http {http} --join\n\
+         Start each other host with --join and an empty directory, and add it. Do not run raftctl init:\n  \
+         raftctl --node http://{http} add ID=HOST:PORT\n\
+         If one host cannot hold all entities, found an empty cluster instead, and restore without --data-dir.\n\
+         Do not start hosts with their old directories: they would continue the old cluster."
+    );
+    out.print(|| text, [object])
+}
+
+/// Restores a backup into a new cluster that runs. A damaged file is refused before the cluster gets any of it.
+pub(super) fn upload(node: &NodeClient, out: Printer, path: &Path) -> Result<(), Failure> {
+    let timeout = node.time_left();
+    let CheckedBackup::Entities(EntityBackup { file, summary }) = backup_file::open(path, &std::env::temp_dir(), out)?
+    else {
+        return Err(Failure::WrongOptions(
+            "this is a backup of one group, which is restored into a directory; add --data-dir DIR",
+        ));
+    };
+    // Reading the file may have taken long.
+    let node = node.at(node.url(), timeout)?;
+    // Send nothing at first. A node that refuses a token closes the connection, and its answer would get lost in a long upload.
+    match node.post("/raft/restore", &Value::Null) {
+        Err(Failure::Refused { error, .. }) if error == "bad_backup" => {}
+        Err(Failure::Refused { error, .. }) if error == "no_such_route" => {
+            return Err(Failure::WrongOptions("this is a backup of entities, and that node runs none; correct --node"));
+        }
+        answer => drop(answer?),
+    }
+    let progress = ProgressLine::new("restored", summary.size_bytes, !out.json);
+    let answer = node.upload("/raft/restore", &mut progress.reading(file))?;
+    drop(progress);
+    let BackupSummary { cluster, shards, entities, .. } = summary;
+    out.print(
+        || format!("{entities} entities of cluster {cluster:?} are restored, and all {shards} shards serve"),
+        [answer],
+    )
+}

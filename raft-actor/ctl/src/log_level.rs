@@ -1,0 +1,47 @@
+//! `raftctl log-level`: what a node logs.
+
+use std::time::Duration;
+
+use clap::Args;
+use serde_json::Value;
+
+use super::node_client::NodeClient;
+use super::{Failure, Printer};
+
+/// Options of `raftctl log-level`.
+#[derive(Debug, Args)]
+pub struct LogLevelOptions {
+    /// What to log from now on, for example debug, or info,raft_actor=debug, as in RUST_LOG. Without it, the present level
+    /// is shown
+    pub level: Option<String>,
+    /// Go back to the usual level after this time, for example 10m
+    #[arg(long = "for", value_name = "TIME", value_parser = raft_actor_server::input::parse_time, requires = "level")]
+    pub time: Option<Duration>,
+}
+
+/// Shows or changes the log level of a node.
+pub(super) fn log_level(node: &NodeClient, out: Printer, options: &LogLevelOptions) -> Result<(), Failure> {
+    let answer = match &options.level {
+        None => node.get("/raft/log-level")?,
+        Some(level) => {
+            let time = options.time.map(|time| format!("?for={}ms", time.as_millis())).unwrap_or_default();
+            node.post_text(&format!("/raft/log-level{time}"), level)?
+        }
+    };
+    out.print(|| format_level(&answer), [answer.clone()])
+}
+
+fn format_level(answer: &Value) -> String {
+    let text = |field: &str| answer[field].as_str().unwrap_or_default().to_owned();
+    match answer["left_ms"].as_u64() {
+        None => format!("the node logs {}", text("level")),
+        Some(ms) => {
+            let left = humantime::format_duration(Duration::from_secs(ms.div_ceil(1000)));
+            format!("the node logs {} for {left}, then {} again", text("level"), text("usual"))
+        }
+    }
+}
+
+#[doc(hidden)]
+#[deprecated(note = "use `LogLevelOptions`")]
+pub type LogLevel = LogLevelOptions;

@@ -1,0 +1,104 @@
+//! The commands that begin a cluster with the data of one node, after a restore or a recovery.
+
+use raft_actor_server::data_dir::ProgramRecord;
+
+/// The only node of a restored or recovered cluster, and the former members that may join it.
+pub(super) struct NewClusterPlan<'a> {
+    /// What the data says about its program.
+    pub(super) program: &'a ProgramRecord,
+    pub(super) cluster: &'a str,
+    pub(super) node: u64,
+    /// Where the node listens for other nodes.
+    pub(super) address: &'a str,
+    pub(super) data_dir: &'a str,
+    /// The ids and addresses of the other nodes that the old cluster had.
+    pub(super) others: &'a [(u64, &'a str)],
+}
+
+impl NewClusterPlan<'_> {
+    /// Returns the shell commands that start the cluster, with instructions for the operator.
+    pub(super) fn commands(&self) -> String {
+        let Self { program, cluster, node, address, data_dir, others } = *self;
+        let name = shell_quote(program.name.as_deref().unwrap_or("raft-kv"));
+        let app = |address| {
+            if program.has_port { format!(" --app {}", guess_address(address, 2_000)) } else { String::new() }
+        };
+        let own_app = app(address);
+        let (cluster, data_dir, http) = (shell_quote(cluster), shell_quote(data_dir), guess_http_address(address));
+        let peers: Vec<String> = [(node, address)].iter().chain(others).map(|(id, at)| format!("{id}={at}")).collect();
+        let peers = shell_quote(&peers.join(","));
+        // With `--join`, no node founds a cluster if its directory is empty one day.
+        let mut text = format!(
+            "Start this node:\n  \
+             {name} node --id {node} --cluster {cluster} --data-dir {data_dir} --listen {address} --http {http}{own_app} --join --peer {peers}\n\
+             Start each other node with --join and an empty directory, and add it:"
+        );
+        let example = [(node + 1, "HOST:PORT")];
+        for (id, address) in if others.is_empty() { &example } else { others } {
+            let (its_http, its_app) = (guess_http_address(address), app(address));
+            text.push_str(&format!(
+                "\n  {name} node --join --id {id} --cluster {cluster} --data-dir NEW_DIRECTORY --listen {address} --http {its_http}{its_app} --peer {peers}\n  \
+                 raftctl --node http://{http} add {id}={address}"
+            ));
+        }
+        if program.name.is_none() {
+            text.push_str(
+                "\nThe data does not name its program. If that is another one, start it with these settings instead.",
+            );
+        }
+        let guessed = if program.has_port { "--http and --app" } else { "--http" };
+        text.push_str(&format!(
+            "\nAdd your other options, such as those for TLS. The addresses after {guessed} are guesses.\n\
+             Do not start nodes with their old directories: a majority of them would continue the old cluster.",
+        ));
+        text
+    }
+}
+
+/// Guesses where a node serves HTTP. The manual has 8101 for the node that listens on 7101, and so on.
+pub(super) fn guess_http_address(address: &str) -> String {
+    guess_address(address, 1_000)
+}
+
+fn guess_address(address: &str, ports_above: u16) -> String {
+    let (host, port) = address.rsplit_once(':').unwrap_or((address, ""));
+    let port = port.parse::<u16>().ok().and_then(|port| port.checked_add(ports_above));
+    port.map_or_else(|| "HOST:PORT".to_owned(), |port| format!("{host}:{port}"))
+}
+
+/// Quotes a word for a shell, if it needs that.
+pub(super) fn shell_quote(text: &str) -> String {
+    let is_plain = |letter: char| letter.is_alphanumeric() || "-_./:=,@%+".contains(letter);
+    if !text.is_empty() && text.chars().all(is_plain) {
+        text.to_owned()
+    } else {
+        format!("'{}'", text.replace('\'', r"'\''"))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn no_printed_command_founds_a_cluster() {
+        let text = NewClusterPlan {
+            program: &ProgramRecord::default(),
+            cluster: "c",
+            node: 1,
+            address: "a:1",
+            data_dir: "d",
+            others: &[(2, "b:2")],
+        }
+        .commands();
+        let starts = text.lines().filter(|line| line.contains("raft-kv node"));
+        let is_safe = |line: &str| line.contains(" --join ") && line.ends_with(" --peer 1=a:1,2=b:2");
+        assert_eq!(starts.map(is_safe).collect::<Vec<_>>(), [true; 2], "{text}");
+    }
+
+    #[test]
+    fn printed_commands_quote_names_and_guess_ports() {
+        assert_eq!([shell_quote("shop"), shell_quote("d 1"), shell_quote("it's")], ["shop", "'d 1'", r"'it'\''s'"]);
+        assert_eq!([guess_http_address("[::1]:7102"), guess_http_address("db:65000")], ["[::1]:8102", "HOST:PORT"]);
+    }
+}

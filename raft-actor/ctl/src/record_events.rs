@@ -1,0 +1,269 @@
+//! Saves the events of all nodes of a cluster to a file, for the page "Raft made visible". docs/reference/EVENTS.md describes the
+//! file.
+
+use std::collections::BTreeSet;
+use std::fs::File;
+use std::io::{BufWriter, Write};
+use std::sync::mpsc::{Receiver, SyncSender, TryRecvError, sync_channel};
+use std::thread;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use raft_actor_server::signals::Signals;
+use serde_json::{Value, json};
+
+use super::credentials::Credentials;
+use super::node_client::NodeClient;
+use super::options::RecordOptions;
+use super::{Failure, Printer, tables};
+
+/// Maximum number of events that wait to be written to the file. If the disk is slower than that, the nodes drop events
+/// and report how many.
+const WAITING_MAX: usize = 10_000;
+/// How long to wait before connecting again to a node that does not answer.
+const RECONNECT_DELAY: Duration = Duration::from_millis(250);
+
+/// What the threads that listen to the nodes send to the thread that writes the file.
+enum RecorderMessage {
+    /// A line of a node's event stream.
+    Line(String),
+    /// The stream of a node has begun, with the node's status.
+    Begins(Value),
+    /// The connection to a node has ended.
+    Gone(u64),
+    /// The user has pressed Ctrl-C.
+    Enough,
+}
+
+/// Records until the user presses Ctrl-C, or until the file is full. Then prints what the file contains.
+pub(super) fn record(node: NodeClient, out: Printer, options: &RecordOptions) -> Result<(), Failure> {
+    let (sender, heard) = sync_channel(WAITING_MAX);
+    let (status, reach) = (node.status()?, node.credentials().clone());
+    let of_others = reach.for_others_of(node.url());
+    let mut nodes = RecordedNodes { known: BTreeSet::new(), heard: BTreeSet::new(), sender, options, reach: of_others };
+    nodes.start_recording(&status, node);
+    for url in &options.also {
+        let node = NodeClient::new(url, RECONNECT_DELAY, reach.clone())?;
+        let status = node.status()?;
+        nodes.start_recording(&status, node);
+    }
+    nodes.discover_nodes(&status);
+    let file = File::options().write(true).create_new(true).open(&options.file);
+    let failed = |source| Failure::Recording { path: options.file.clone(), source };
+    let mut tape = RecordingFile { file: BufWriter::new(file.map_err(failed)?), bytes: 0, events: 0 };
+    let stop = nodes.sender.clone();
+    thread::spawn(move || {
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+        // This thread waits for Ctrl-C. If its runtime cannot be created, Ctrl-C ends the program at once, as usual.
+        let stopped = async {
+            Signals::new()?.stopping_with_terminal().stop().await;
+            Ok(())
+        };
+        if runtime.and_then(|runtime| runtime.block_on(stopped)).is_ok() {
+            let _ = stop.send(RecorderMessage::Enough);
+        }
+    });
+    if !out.json {
+        let ids = nodes.format_ids();
+        out.print(|| format!("recording node {ids} to {}; Ctrl-C ends it", options.file.display()), [])?;
+        if nodes.known.len() < status["voters"].as_array().map_or(0, Vec::len) {
+            let advice = "name them with --also URL, or give the nodes --http-peer";
+            out.print(
+                || {
+                    format!(
+                        "node {} knows no address of the others that can be used from here: {advice}",
+                        status["node_id"]
+                    )
+                },
+                [],
+            )?;
+        }
+    }
+    let is_full = tape.write_events(&heard, &mut nodes, options.max_bytes).map_err(failed)?;
+    let RecordingFile { bytes, events, .. } = tape;
+    let (file, ids) = (options.file.display(), tables::format_ids(&json!(nodes.heard)).unwrap_or_default());
+    let sentence = || {
+        let end = if is_full { "it is full (--max-bytes)" } else { "open it on the page of a node" };
+        format!("{file} has {events} events of node {ids} in {bytes} bytes; {end}")
+    };
+    let object = json!({ "file": options.file, "events": events, "bytes": bytes, "full": is_full,
+        "nodes": nodes.heard });
+    out.print(sentence, [object])
+}
+
+/// The nodes that are being recorded. Each has its own thread.
+struct RecordedNodes<'a> {
+    known: BTreeSet<u64>,
+    /// The nodes whose events have begun to arrive.
+    heard: BTreeSet<u64>,
+    sender: SyncSender<RecorderMessage>,
+    options: &'a RecordOptions,
+    reach: Credentials,
+}
+
+impl RecordedNodes<'_> {
+    fn format_ids(&self) -> String {
+        tables::format_ids(&json!(self.known)).unwrap_or_default()
+    }
+
+    /// Starts recording the events of the node that reported this status, unless they are recorded already.
+    fn start_recording(&mut self, status: &Value, node: NodeClient) {
+        if let Some(id) = status["node_id"].as_u64() {
+            self.start_listener(id, status["cluster"].clone(), node);
+        }
+    }
+
+    /// Starts recording the events of the nodes whose HTTP addresses this status lists.
+    fn discover_nodes(&mut self, status: &Value) {
+        for (id, url) in status["http"].as_object().into_iter().flatten() {
+            let node = url.as_str().and_then(|url| NodeClient::new(url, RECONNECT_DELAY, self.reach.clone()).ok());
+            if let (Ok(id), Some(node)) = (id.parse(), node) {
+                self.start_listener(id, status["cluster"].clone(), node);
+            }
+        }
+    }
+
+    fn start_listener(&mut self, id: u64, cluster: Value, node: NodeClient) {
+        if self.known.insert(id) {
+            let (sender, per_second) = (self.sender.clone(), self.options.per_second);
+            let (of_faults, faults) = ((cluster.clone(), node.clone()), sender.clone());
+            thread::spawn(move || forward_faults(id, &of_faults.0, &of_faults.1, &faults));
+            thread::spawn(move || forward_events(id, &cluster, &node, per_second, &sender));
+        }
+    }
+}
+
+/// Waits until this node of this cluster answers, and says once why it does not. Behind a proxy or a
+/// tunnel, the address that a node has announced may lead elsewhere.
+fn wait_for_node(id: u64, cluster: &Value, node: &NodeClient) {
+    for attempt in 0_u64.. {
+        let reason = match node.status() {
+            Ok(status) if is_member(&status, id, cluster) => return,
+            Ok(_) => format!("another node answers at {}", node.url()),
+            Err(failure) => failure.to_string(),
+        };
+        if attempt == 0 {
+            let _ = writeln!(std::io::stderr(), "raftctl: node {id} is not recorded until it answers: {reason}");
+        }
+        thread::sleep(RECONNECT_DELAY);
+    }
+}
+
+/// Passes on when people let a node hang or cut it off. The node has no event for that, because it does not notice. Ends
+/// if the node does not allow such faults.
+fn forward_faults(id: u64, cluster: &Value, node: &NodeClient, sender: &SyncSender<RecorderMessage>) {
+    while !node.status().is_ok_and(|status| is_member(&status, id, cluster)) {
+        thread::sleep(RECONNECT_DELAY);
+    }
+    let mut faults = [("is_paused", "pause", false), ("is_isolated", "isolate", false)];
+    loop {
+        let conditions = match node.get("/raft/chaos") {
+            Ok(answer) if answer["allowed"] == true => answer,
+            Err(Failure::Unreachable { .. }) => Value::Null,
+            Ok(_) | Err(_) => return,
+        };
+        let own = conditions["nodes"].as_array().into_iter().flatten().find(|condition| condition["node_id"] == id);
+        for (field, kind, lasts) in &mut faults {
+            if own.is_some_and(|own| own[*field] == true) == *lasts {
+                continue;
+            }
+            *lasts = !*lasts;
+            let (event, number) = (if *lasts { "fault" } else { "fault_ended" }, format!("{kind} {id}"));
+            let line = json!({ "event": event, "number": number, "kind": kind, "node": id, "lasts": true });
+            if sender.send(RecorderMessage::Line(line.to_string())).is_err() {
+                return;
+            }
+        }
+        thread::sleep(RECONNECT_DELAY);
+    }
+}
+
+fn is_member(status: &Value, id: u64, cluster: &Value) -> bool {
+    status["node_id"] == id && status["cluster"] == *cluster
+}
+
+/// Passes on the events of a node, also after the node restarts. Ends when the thread that writes the file has ended.
+fn forward_events(
+    id: u64,
+    cluster: &Value,
+    node: &NodeClient,
+    per_second: Option<u32>,
+    sender: &SyncSender<RecorderMessage>,
+) {
+    loop {
+        wait_for_node(id, cluster, node);
+        let mut has_begun = false;
+        for line in node.event_lines(per_second).into_iter().flatten() {
+            let heard = if line.starts_with(r#"{"event":"status""#) {
+                has_begun = true;
+                serde_json::from_str(&line).map_or(RecorderMessage::Line(line), RecorderMessage::Begins)
+            } else {
+                RecorderMessage::Line(line)
+            };
+            if sender.send(heard).is_err() {
+                return;
+            }
+        }
+        if has_begun && sender.send(RecorderMessage::Gone(id)).is_err() {
+            return;
+        }
+        thread::sleep(RECONNECT_DELAY);
+    }
+}
+
+/// The file with the recorded events, its size, and the number of events.
+struct RecordingFile {
+    file: BufWriter<File>,
+    bytes: u64,
+    events: u64,
+}
+
+impl RecordingFile {
+    /// Writes the events as they arrive. Returns whether the file is full.
+    fn write_events(
+        &mut self,
+        heard: &Receiver<RecorderMessage>,
+        nodes: &mut RecordedNodes<'_>,
+        bytes_max: u64,
+    ) -> std::io::Result<bool> {
+        let by = concat!("raftctl ", env!("CARGO_PKG_VERSION"));
+        let mut next = Some(json!({ "event": "recording", "version": 1, "by": by }).to_string());
+        loop {
+            if let Some(line) = next.take() {
+                if self.bytes + line.len() as u64 >= bytes_max {
+                    self.file.flush()?;
+                    return Ok(true);
+                }
+                writeln!(self.file, "{line}")?;
+                self.bytes += line.len() as u64 + 1;
+            }
+            let message = match heard.try_recv() {
+                Ok(message) => message,
+                Err(TryRecvError::Empty) => {
+                    // No event is waiting, so flush the file. If the recorder is killed, only the latest events are
+                    // lost.
+                    self.file.flush()?;
+                    heard.recv().expect("`nodes` has a sender")
+                }
+                Err(TryRecvError::Disconnected) => unreachable!("`nodes` has a sender"),
+            };
+            next = Some(match message {
+                RecorderMessage::Line(line) => {
+                    self.events += 1;
+                    line
+                }
+                RecorderMessage::Begins(mut status) => {
+                    nodes.heard.extend(status["node_id"].as_u64());
+                    nodes.discover_nodes(&status);
+                    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+                    status["unix_ms"] = u64::try_from(now.as_millis()).unwrap_or(u64::MAX).into();
+                    status.to_string()
+                }
+                RecorderMessage::Gone(node) => json!({ "event": "disconnected", "node": node }).to_string(),
+                RecorderMessage::Enough => {
+                    self.file.flush()?;
+                    return Ok(false);
+                }
+            });
+        }
+    }
+}

@@ -1,0 +1,151 @@
+//! `raftctl recover`: lets a node serve alone after a majority was lost for good.
+
+use std::path::{Path, PathBuf};
+
+use clap::Args;
+use raft_actor::recovery::{self, GroupRecovery, RecoveryReport};
+use raft_actor_server::data_dir::{PROGRAM_FILE, ProgramRecord, STATE_DIRECTORY};
+use serde_json::json;
+
+use super::file_owner::run_preserving_owner;
+use super::inspect::ENDS_ABRUPTLY;
+use super::new_cluster_commands::{NewClusterPlan, shell_quote};
+use super::{Failure, Printer, tables};
+
+/// Options of `raftctl recover`.
+#[derive(Debug, Args)]
+#[command(after_help = "\
+Example, after two of three nodes were lost for good:
+  raftctl inspect --data-dir d1          # on each node that is left
+  raftctl recover --data-dir d1          # says what would happen
+  raftctl recover --data-dir d1 --yes")]
+pub struct RecoverOptions {
+    /// The data directory of the node, which must not run
+    #[arg(long, value_name = "DIR")]
+    data_dir: PathBuf,
+    /// Do it. Without this, the command only says what it would do, and what may be lost
+    #[arg(long)]
+    yes: bool,
+}
+
+pub(super) fn run(options: &RecoverOptions, out: Printer) -> Result<(), Failure> {
+    let path = &options.data_dir;
+    if ProgramRecord::read(path).has_entities {
+        return Err(Failure::RecoveryOfShards);
+    }
+    let (recovery, note) = if options.yes {
+        run_preserving_owner(path, || Ok(recovery::recover_copying(path, &[STATE_DIRECTORY, PROGRAM_FILE])?))?
+    } else {
+        (recovery::plan(path)?, String::new())
+    };
+    let mut object = json!(recovery);
+    object["done"] = options.yes.into();
+    let text = || match (recovery.is_needed, options.yes) {
+        (false, _) => format!(
+            "Nothing to do: node {} is the only member of cluster {:?} already. Start it with its usual options. If this \
+             directory is a copy from before other members were added, empty theirs first.",
+            recovery.node_id, recovery.cluster
+        ),
+        (true, false) => describe_plan(&recovery, path),
+        (true, true) => describe_result(&recovery, path, &note),
+    };
+    out.print(text, [object])
+}
+
+/// Returns a description of what `raftctl recover` would do.
+fn describe_plan(recovery: &RecoveryReport, path: &Path) -> String {
+    let RecoveryReport { node_id, cluster, groups, .. } = recovery;
+    let path = shell_quote(&path.to_string_lossy());
+    let mut text =
+        format!("Node {node_id} can become the only member of cluster {cluster:?}. Nothing was changed yet.\n\n");
+    groups.iter().for_each(|group| text.push_str(&describe_group_data(recovery, group)));
+    text.push_str(&describe_damage(recovery));
+    text.push_str(&format!(
+        "
+Writes that were acknowledged are lost if this node did not have them. Writes that were in progress may have happened.
+
+Do this only if a majority of the voters is lost for good. If they can be started again, start them instead.
+If other nodes are left, run `raftctl inspect` on each of them first. Recover only one: the one whose last entry has the
+highest term, and among those the highest index. Stop all others.
+
+To go on: raftctl recover --data-dir {path} --yes"
+    ));
+    text
+}
+
+/// Returns a description of the data that this node has for one Raft group.
+fn describe_group_data(recovery: &RecoveryReport, group: &GroupRecovery) -> String {
+    let of_group = if recovery.groups.len() == 1 { String::new() } else { format!("Group {}: ", group.group) };
+    let voters = tables::format_id_set(&group.voters);
+    let GroupRecovery { last_log_index, last_log_term, .. } = group;
+    let mut text = format!(
+        "{of_group}The last entry that it has is {last_log_index} of term {last_log_term}. The voters were {voters}.\n"
+    );
+    if group.learners.contains(&recovery.node_id) {
+        text.push_str("It was a learner, so it may lack more than a voter. Prefer a voter if one is left.\n");
+    } else if !group.voters.contains(&recovery.node_id) {
+        text.push_str("It was no member any more, so it may lack much. Prefer a member if one is left.\n");
+    }
+    text + &describe_losses(group)
+}
+
+/// Returns the lines that name the entries of a group which the node had and which are not kept.
+fn describe_losses(group: &GroupRecovery) -> String {
+    let mut text = String::new();
+    if let Some((first, last)) = group.lost {
+        text.push_str(&format!(
+            "Entries {first} to {last} are lost, because entry {first} cannot be read or may not follow the one before.\n"
+        ));
+    }
+    if group.may_have_lost_more {
+        text.push_str(
+            "Further entries may be lost: it is unknown what a part of the log held. The last entries that are kept may be \
+             writes that had failed, in place of acknowledged ones.\n",
+        );
+    }
+    text
+}
+
+/// Returns the lines that name the damaged places.
+fn describe_damage(recovery: &RecoveryReport) -> String {
+    let places = recovery.damage.iter().take(PLACES_MAX);
+    let places =
+        places.map(|place| format!("Damaged: {}, byte {}: {}\n", place.file.display(), place.byte, place.what));
+    let more = recovery.damage.len().checked_sub(PLACES_MAX).filter(|more| *more > 0);
+    let more = more.map(|more| format!("{more} more places are damaged; --json lists them.\n"));
+    places.chain(more).chain(recovery.ends_abruptly.then(|| format!("{ENDS_ABRUPTLY}\n"))).collect()
+}
+
+/// Maximum number of damaged places that are listed as text.
+const PLACES_MAX: usize = 10;
+
+/// Returns a description of the completed recovery, and the operator's next steps.
+fn describe_result(recovery: &RecoveryReport, path: &Path, note: &str) -> String {
+    let RecoveryReport { node_id, cluster, groups, copy, .. } = recovery;
+    let mut text = format!("Node {node_id} is the only member of cluster {cluster:?} now.\n");
+    for group in groups {
+        let of_group = if groups.len() == 1 { String::new() } else { format!(" of group {}", group.group) };
+        text.push_str(&format!("It has the log{of_group} through entry {}.\n", group.last_log_index));
+        text.push_str(&describe_losses(group));
+    }
+    text.push_str(&describe_damage(recovery));
+    text.push_str(
+        "Its indexes will continue above all that the cluster has used. Recover no other node of this cluster.\n",
+    );
+    text.push_str(note);
+    if let Some(copy) = copy {
+        text.push_str(&format!("The data directory as it was before: {}\n", copy.display()));
+    }
+    let addresses = groups.first().map(|group| &group.addresses);
+    let own = addresses.and_then(|addresses| addresses.get(node_id)).map_or("HOST:PORT", String::as_str);
+    let others = addresses.into_iter().flatten().filter(|(id, _)| *id != node_id);
+    let others: Vec<(u64, &str)> = others.map(|(id, address)| (id.get(), address.as_str())).collect();
+    let data_dir = &path.to_string_lossy();
+    let program = &ProgramRecord::read(path);
+    let beginning = NewClusterPlan { program, cluster, node: node_id.get(), address: own, data_dir, others: &others };
+    text + &beginning.commands()
+}
+
+#[doc(hidden)]
+#[deprecated(note = "use `RecoverOptions`")]
+pub type Recovering = RecoverOptions;

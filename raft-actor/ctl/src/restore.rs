@@ -1,0 +1,174 @@
+//! `raftctl restore`: begins a new cluster with a backup.
+
+use std::path::PathBuf;
+use std::time::SystemTime;
+
+use clap::Args;
+use raft_actor::LogIndex;
+use raft_actor::backup::{self, BackupError, BackupFile, BackupInfo, NewCluster, RestoreReport};
+use raft_actor_server::data_dir::ProgramRecord;
+use raft_transport::tcp::{AddressError, NodeAddress};
+use serde_json::json;
+
+use super::backup_file::{CheckedBackup, file_error};
+use super::file_owner::run_preserving_owner;
+use super::new_cluster_commands::{NewClusterPlan, shell_quote};
+use super::{Failure, Printer, backup_file, entity_backup, tables};
+
+const EXAMPLE: &str = "\
+Example, on the machine of node 1, after all nodes of the old cluster were stopped:
+  raftctl restore shop-monday.backup --data-dir /var/lib/shop-new
+Restore on one node only: each restore begins a cluster of its own. The command prints how to start the node, and how the
+others join it with empty directories. Indexes and terms continue above all that the old cluster has used.
+
+A backup of entities can also go into a new cluster that runs already, with any number of hosts:
+  raftctl --node http://127.0.0.1:8101 init
+  raftctl --node http://127.0.0.1:8101 restore bank-monday.backup";
+
+const INDEXES_USED_AGAIN: &str = "\
+The indexes of later writes are used again, so the cluster cannot refuse a watch that resumes from one of them.
+Let every client that watches list the keys again.";
+
+/// Makes `--data-dir` optional. Without it, the backup goes into the cluster of `--node`.
+pub(super) fn with_optional_directory(command: clap::Command) -> clap::Command {
+    command.mut_args(|option| match option.get_id().as_str() {
+        "file" => option,
+        "data_dir" => option.required(false),
+        _ => option.requires("data_dir"),
+    })
+}
+
+/// Options of `raftctl restore`.
+#[derive(Debug, Args)]
+#[command(after_help = EXAMPLE)]
+pub struct RestoreOptions {
+    /// The file that raftctl backup has made; - reads it from standard input
+    pub file: PathBuf,
+    /// Directory for the data of the new cluster's first node; empty or absent. Only a backup of entities can do without
+    #[arg(long, value_name = "DIR")]
+    pub data_dir: PathBuf,
+    /// Number of this node
+    #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u64).range(1..))]
+    pub id: u64,
+    /// Name of the new cluster. By default, it keeps its name
+    #[arg(long, value_name = "NAME")]
+    pub cluster: Option<String>,
+    /// Address where the node will listen for other nodes (--listen). By default, the one that it had when the backup was
+    /// made
+    #[arg(long, value_name = "HOST:PORT", value_parser = parse_address)]
+    pub address: Option<String>,
+}
+
+/// The options of `raftctl restore` that choose the indexes of the new cluster.
+#[derive(Debug, Default, Args)]
+pub(super) struct StartIndexOptions {
+    /// Continue with the index after the backup's last entry. Those of later writes are then used again. By default, the
+    /// clock chooses an index above all earlier ones
+    #[arg(long, conflicts_with = "above")]
+    keep_indexes: bool,
+    /// Continue above this index at least, also if the clock is wrong
+    #[arg(long, value_name = "INDEX")]
+    above: Option<u64>,
+}
+
+fn parse_address(text: &str) -> Result<String, String> {
+    let _: NodeAddress = text.trim().parse().map_err(|error: AddressError| error.to_string())?;
+    Ok(text.trim().to_owned())
+}
+
+/// What a restore has put into a data directory.
+enum Restored {
+    Group(Box<(BackupInfo, RestoreReport)>),
+    Entities(raft_actor_entities::BackupSummary),
+}
+
+pub(super) fn restore(out: Printer, options: &RestoreOptions, indexes: &StartIndexOptions) -> Result<(), Failure> {
+    let data_dir = &options.data_dir;
+    let (restored, note) = run_preserving_owner(data_dir, || match backup_file::open(&options.file, data_dir, out)? {
+        CheckedBackup::Group(backup) => Ok(Restored::Group(Box::new(restore_group(*backup, options, indexes)?))),
+        CheckedBackup::Entities(_) if indexes.keep_indexes || indexes.above.is_some() => Err(Failure::WrongOptions(
+            "the clock chooses the indexes of restored entities; leave out --keep-indexes and --above",
+        )),
+        CheckedBackup::Entities(backup) => backup.leave_in(data_dir).map(Restored::Entities),
+    })?;
+    match restored {
+        Restored::Group(group) => report(out, options, indexes, *group, note),
+        Restored::Entities(summary) => entity_backup::print_next_steps(out, options, &summary, &note),
+    }
+}
+
+fn program_of(info: &BackupInfo) -> ProgramRecord {
+    ProgramRecord::parse(info.program.as_deref().unwrap_or_default())
+}
+
+fn restore_group(
+    backup: BackupFile,
+    options: &RestoreOptions,
+    indexes: &StartIndexOptions,
+) -> Result<(BackupInfo, RestoreReport), Failure> {
+    let mut cluster = NewCluster::of(options.id);
+    if let Some(above) = indexes.above {
+        cluster = cluster.above(LogIndex::new(above));
+    }
+    if let Some(name) = &options.cluster {
+        cluster = cluster.name(name);
+    }
+    if let Some(address) = &options.address {
+        cluster = cluster.address(address);
+    }
+    let cluster = if indexes.keep_indexes { cluster.keep_indexes() } else { cluster.at(SystemTime::now()) };
+    let info = backup.info().clone();
+    let restored = match backup::restore(&[backup], &options.data_dir, &cluster) {
+        Err(BackupError::NoAddress { node }) if !info.configuration.addresses.is_empty() => {
+            let members = info.configuration.addresses.keys().copied().collect();
+            return Err(Failure::NotInBackup { id: node.get(), members: tables::format_id_set(&members) });
+        }
+        restored => restored?,
+    };
+    program_of(&info).write(&options.data_dir).map_err(file_error("name the program in", &options.data_dir))?;
+    Ok((info, restored))
+}
+
+fn report(
+    out: Printer,
+    options: &RestoreOptions,
+    indexes: &StartIndexOptions,
+    (info, restored): (BackupInfo, RestoreReport),
+    note: String,
+) -> Result<(), Failure> {
+    let note = if info.may_be_old { format!("{}\n{note}", super::backup::MAY_BE_OLD) } else { note };
+    let note = if indexes.keep_indexes { format!("{INDEXES_USED_AGAIN}\n{note}") } else { note };
+    let others: Vec<(u64, &str)> = missing_members(&info, &restored);
+    let object = json!({ "data_dir": options.data_dir, "cluster": restored.cluster, "node_id": restored.node,
+        "address": restored.address, "index": info.position.index, "continues_above": restored.continues_above,
+        "may_be_old": info.may_be_old,
+        "others": others.iter().map(|(id, address)| json!({ "id": id, "address": address })).collect::<Vec<_>>() });
+    out.print(|| next_steps(options, &info, &restored, &others, &note), [object])
+}
+
+/// Returns the members of the old cluster that the new one does not have yet.
+fn missing_members<'a>(info: &'a BackupInfo, restored: &RestoreReport) -> Vec<(u64, &'a str)> {
+    let others = info.configuration.addresses.iter().filter(|(id, _)| **id != restored.node);
+    others.map(|(id, address)| (id.get(), address.as_str())).collect()
+}
+
+/// Returns what was done, and the commands that come next.
+fn next_steps(
+    options: &RestoreOptions,
+    info: &BackupInfo,
+    restored: &RestoreReport,
+    others: &[(u64, &str)],
+    note: &str,
+) -> String {
+    let RestoreReport { cluster, node, address, continues_above, .. } = restored;
+    let (index, data_dir) = (info.position.index, &options.data_dir.to_string_lossy());
+    let beginning = NewClusterPlan { program: &program_of(info), cluster, node: node.get(), address, data_dir, others };
+    format!(
+        "{} has the state of cluster {:?} after entry {index}, as a new cluster with node {node} alone.\n\
+         Its indexes continue above {continues_above}.\n\
+         Restore on one node only: a second restore would begin a second cluster.\n{note}{}",
+        shell_quote(data_dir),
+        info.cluster,
+        beginning.commands()
+    )
+}

@@ -1,0 +1,102 @@
+//! `raftctl token`: makes tokens for the HTTP interface of the nodes.
+
+use std::fs::{self, File};
+use std::io::{self, ErrorKind, IsTerminal, Write};
+use std::path::{Path, PathBuf};
+
+use clap::Args;
+use raft_actor_server::access::{AccessList, Role};
+use serde_json::json;
+
+use super::{Failure, Printer};
+
+/// Options of `raftctl token`.
+#[derive(Debug, Args)]
+pub struct TokenOptions {
+    /// What the holder may do: read, write or administer. Each includes the ones before it. Roles count on
+    /// HTTP only: on the Raft port, every certificate of the CA may read and write
+    pub role: Role,
+    /// Name of the holder, for the log of the nodes
+    pub name: String,
+    /// Add the token to this file, which the nodes get as --tokens. If there is none, it is created
+    #[arg(long, value_name = "FILE")]
+    pub tokens: PathBuf,
+}
+
+/// Makes a token, adds its hash to the file, and prints the token.
+pub(super) fn create(out: Printer, options: &TokenOptions) -> Result<(), Failure> {
+    let token = add_new_token(options)?;
+    raft_actor_server::output::restrict_stdout();
+    let TokenOptions { role, name, tokens } = options;
+    let object = json!({ "token": token, "role": role.to_string(), "name": name, "file": tokens });
+    out.print(|| token.clone(), [object])
+}
+
+/// Makes a token, and adds its hash to the file.
+fn add_new_token(TokenOptions { role, name, tokens: path }: &TokenOptions) -> Result<String, Failure> {
+    let token: String = rand::random::<[u8; 32]>().iter().map(|byte| format!("{byte:02x}")).collect();
+    let failed = |reason: String| Failure::TokenNotAdded { path: path.clone(), reason };
+    let present = match fs::read_to_string(path) {
+        Err(error) if error.kind() == ErrorKind::NotFound => String::new(),
+        Err(error) if error.kind() == ErrorKind::InvalidData => return Err(failed("it is not text in UTF-8".into())),
+        present => present.map_err(|error| failed(error.to_string()))?,
+    };
+    let end = if present.is_empty() || present.ends_with('\n') { "" } else { "\n" };
+    let line = format!("{end}{}\n", AccessList::line(*role, &token, name));
+    // Refuse a name with a line break, because it would add a second entry to the token file.
+    let is_line = line.trim().lines().count() == 1;
+    let checked = format!("{present}{line}").parse::<AccessList>().map_err(|error| error.to_string());
+    checked.and_then(|_| is_line.then_some(()).ok_or("the name has to be on one line".into())).map_err(failed)?;
+    // Scripts expect nothing but the token.
+    if io::stderr().is_terminal() {
+        let has_name = |old: &str| !old.starts_with('#') && old.ends_with(&format!(" {name}"));
+        if present.is_empty() {
+            eprintln!("raftctl: {} is a new file; give it to the nodes as --tokens", path.display());
+        } else if present.lines().any(has_name) {
+            eprintln!("raftctl: {name} has another token in {}, which keeps working", path.display());
+        }
+    }
+    append_line(path, &line).map_err(|error| failed(error.to_string()))?;
+    Ok(token)
+}
+
+fn append_line(path: &Path, line: &str) -> io::Result<()> {
+    let mut options = File::options();
+    options.create(true).append(true);
+    #[cfg(unix)]
+    std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
+    let mut file = options.open(path)?;
+    file.write_all(line.as_bytes())?;
+    file.sync_all()
+}
+
+#[doc(hidden)]
+#[deprecated(note = "use `TokenOptions`")]
+pub type Token = TokenOptions;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn new_token_is_appended_to_existing_ones() {
+        let dir = tempfile::tempdir().expect("a temporary directory");
+        let path = dir.path().join("tokens");
+        let make = |name: &str| {
+            add_new_token(&TokenOptions { role: Role::Write, name: name.to_owned(), tokens: path.clone() })
+        };
+        make("shop").expect("a new file");
+        let text = fs::read_to_string(&path).expect("a file");
+        fs::write(&path, format!("# ours\n{}", text.trim_end())).expect("a file");
+        make("the till").expect("another line");
+        let text = fs::read_to_string(&path).expect("a file");
+        assert!(
+            text.lines().count() == 3 && text.ends_with(" the till\n") && text.parse::<AccessList>().is_ok(),
+            "{text}"
+        );
+        for name in ["", "a\nadminister sha256:x b"] {
+            assert!(make(name).is_err());
+            assert_eq!(fs::read_to_string(&path).expect("a file"), text);
+        }
+    }
+}

@@ -1,0 +1,64 @@
+//! The door between the entity types and the tasks of a host, which are compiled once.
+
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::LocalBoxFuture;
+use futures_util::{FutureExt, TryFutureExt};
+use raft_actor::{GroupError, GroupId, GroupOptions, RaftAdmin, RaftHandle, RaftHost, ReadError, WriteError};
+use tokio::sync::Notify;
+
+use crate::EntityTypes;
+use crate::shard::Shard;
+use crate::shard::protocol::{Layout, ShardAnswer, ShardCommand, ShardQuery};
+
+/// The handle of a shard with any entity types.
+pub(super) trait AnyShard {
+    fn admin(&self) -> RaftAdmin;
+    fn found(&self, layout: Layout, timeout: Duration) -> LocalBoxFuture<'static, Result<(), WriteError>>;
+    fn acknowledge(&self, cut: u64, received: Vec<(u32, u64)>) -> LocalBoxFuture<'static, Result<(), WriteError>>;
+    fn read_local(&self, query: ShardQuery) -> LocalBoxFuture<'static, Result<ShardAnswer, ReadError>>;
+}
+
+impl<T: EntityTypes> AnyShard for RaftHandle<Shard<T>> {
+    fn admin(&self) -> RaftAdmin {
+        self.admin()
+    }
+
+    fn found(&self, layout: Layout, timeout: Duration) -> LocalBoxFuture<'static, Result<(), WriteError>> {
+        self.with_timeout(timeout).write(ShardCommand::Found(layout)).map_ok(drop).boxed_local()
+    }
+
+    fn acknowledge(&self, cut: u64, received: Vec<(u32, u64)>) -> LocalBoxFuture<'static, Result<(), WriteError>> {
+        self.write(ShardCommand::Acknowledge { cut, received }).map_ok(drop).boxed_local()
+    }
+
+    fn read_local(&self, query: ShardQuery) -> LocalBoxFuture<'static, Result<ShardAnswer, ReadError>> {
+        self.read_local(query).boxed_local()
+    }
+}
+
+/// Resolves to a member's handle, and to what tells its courier of new messages.
+type Starting<'a> = LocalBoxFuture<'a, Result<(Rc<dyn AnyShard>, Arc<Notify>), GroupError>>;
+/// [`start_shard`], for any entity types.
+pub(super) type StartShard = fn(&RaftHost, GroupId, GroupOptions, bool) -> Starting<'_>;
+
+/// Creates or opens this host's member of a shard.
+pub(super) fn start_shard<T: EntityTypes>(
+    host: &RaftHost,
+    group: GroupId,
+    options: GroupOptions,
+    is_new: bool,
+) -> Starting<'_> {
+    Box::pin(async move {
+        let machine = Shard::<T>::default();
+        let has_sent = Arc::clone(&machine.has_sent);
+        let raft = if is_new {
+            host.create_group(group, machine, options).await
+        } else {
+            host.open_group(group, machine, options).await
+        };
+        Ok((Rc::new(raft?) as Rc<dyn AnyShard>, has_sent))
+    })
+}

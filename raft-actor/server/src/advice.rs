@@ -1,0 +1,33 @@
+//! Adds to the library's errors and warnings what the operator of a service has to type.
+
+use std::error::Error;
+use std::fmt::Display;
+use std::io;
+
+/// The words with which the library advises a setting, and the options for it. An embedded node has no options.
+const OPTIONS: [(&str, &str); 8] = [
+    ("with an empty directory", "--join"),
+    ("check the data directory", "--data-dir"),
+    ("the id of the node", "--id"),
+    ("a number of its own", "--id"),
+    ("one of the nodes was started with", "--id"),
+    ("the name of the cluster", "--cluster"),
+    ("side with a certificate", "--tls-ca, --tls-cert, --tls-key"),
+    ("node with a certificate", "--tls-ca, --tls-cert, --tls-key"),
+];
+
+/// Returns a message of the library, with the option behind each setting that it advises.
+pub(crate) fn with_options(message: &dyn Display) -> String {
+    OPTIONS
+        .iter()
+        .fold(message.to_string(), |text, (words, option)| text.replace(words, &format!("{words} ({option})")))
+}
+
+/// Returns advice if the cause of an error is that this user may not use a file.
+pub(crate) fn owner_advice(error: &(dyn Error + 'static)) -> Option<&'static str> {
+    let mut causes = std::iter::successors(Some(error), |error| (*error).source())
+        .filter_map(|cause| cause.downcast_ref::<io::Error>());
+    causes
+        .any(|cause| cause.kind() == io::ErrorKind::PermissionDenied)
+        .then_some("; give it to the user of the node (chown)")
+}

@@ -1,0 +1,74 @@
+//! The door between the generic builder and the rest of the server. An `async fn` is compiled in the crate that polls it, so these
+//! functions return boxed futures.
+
+use std::io::{Write, stderr, stdout};
+use std::process::ExitCode;
+use std::sync::Arc;
+
+use futures_util::future::{BoxFuture, LocalBoxFuture};
+
+use crate::application::Application;
+use crate::config::ValidatedConfig;
+use crate::failure::Failure;
+use crate::options::Command;
+use crate::output::{LineSender, log_to_stderr};
+use crate::{dev, node};
+
+pub(crate) fn block_on(program: LocalBoxFuture<'_, ExitCode>) -> ExitCode {
+    actix_rt::System::new().block_on(program)
+}
+
+/// Runs or checks the command, and prints its failure.
+pub(crate) fn run_program(
+    config: ValidatedConfig,
+    application: Application,
+    log_target: &str,
+) -> BoxFuture<'_, ExitCode> {
+    Box::pin(async move {
+        let name = application.program.name;
+        if config.is_check() {
+            let _warnings = log_to_stderr("warn");
+            // Ignore a failure to write: the reader has exited, as with `| head -1`.
+            let (_, code) = match check(&config, &application) {
+                Ok(()) => (writeln!(stdout(), "{}", config.overview()), ExitCode::SUCCESS),
+                Err(failure) => (writeln!(stderr(), "{name}: {failure}"), ExitCode::from(failure.exit_code())),
+            };
+            return code;
+        }
+        // `dev` prints the important events itself, so the library logs only warnings. `node` also logs its role, which members it
+        // waits for, and what administrators do.
+        let log = log_to_stderr(&match config.command {
+            Command::Node(_) => format!("warn,raft_actor=info,{log_target}=info,raft_transport::tls=info"),
+            Command::Dev(_) => "warn".to_owned(),
+        });
+        match run(config, application, Some(log.lines())).await {
+            Ok(()) => ExitCode::SUCCESS,
+            Err(failure) => {
+                log.lines().push_line(format_args!("{name}: {failure}"));
+                ExitCode::from(failure.exit_code())
+            }
+        }
+    })
+}
+
+/// Runs the command until the process is asked to stop.
+pub(crate) fn run(
+    config: ValidatedConfig,
+    application: Application,
+    log: Option<LineSender>,
+) -> BoxFuture<'static, Result<(), Failure>> {
+    Box::pin(async move {
+        let (more, application) = (config.more_options()?, Arc::new(application));
+        match config.command {
+            Command::Node(options) => node::run(application, options, more, log).await,
+            Command::Dev(options) => dev::run(application, options, more, log).await,
+        }
+    })
+}
+
+pub(crate) fn check(config: &ValidatedConfig, application: &Application) -> Result<(), Failure> {
+    match &config.command {
+        Command::Dev(options) => dev::check(application, options, &config.more_options()?),
+        Command::Node(options) => node::check(application, options, &config.more_options()?),
+    }
+}

@@ -1,0 +1,94 @@
+//! `POST /raft/membership`, which adds and removes whole hosts.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use actix_web::web::Payload;
+use actix_web::{HttpRequest, HttpResponse, Result};
+use futures_util::future::try_join_all;
+use raft_actor::NodeId;
+use raft_actor::web::explained;
+use raft_actor::web::support::{self, MembershipChange};
+use raft_actor_entities::{AdminError, EntityAdmin};
+use serde_json::json;
+use tokio::time::{Instant, timeout_at};
+
+use super::requests::{TIMEOUT_MS_DEFAULT, admin_of, http_error, is_for_one_shard, refuse_if, timed_out};
+use crate::http::request_errors::InvalidRequest;
+
+/// Adds the hosts in `peers`, and then drains and removes those that the request does not name. Answers when the shards have moved.
+pub(super) async fn membership(http: HttpRequest, body: Payload) -> Result<HttpResponse> {
+    refuse_if(
+        is_for_one_shard(&http)?,
+        "the cluster chooses the members of each shard. Choose no group, and add or remove a whole host",
+    )?;
+    let timeout = support::timeout(&http, TIMEOUT_MS_DEFAULT)?;
+    let (admin, deadline) = (admin_of(&http).with_timeout(timeout), Instant::now() + timeout);
+    let MembershipChange { former, wanted, is_forced, .. } = MembershipChange::read(body, timeout).await?;
+    refuse_if(
+        is_forced,
+        "no shard is moved by force. A dead host can be removed without that; if a shard has lost its majority for good, \
+         restore a backup",
+    )?;
+    let directory = admin.directory().with_timeout(timeout);
+    directory.read_barrier().await.map_err(explained(&directory))?;
+    let (voters, learners) = directory_members(&admin);
+    if former.is_some_and(|former| former.voters != voters || former.learners != learners) {
+        return Err(InvalidRequest::Outdated.into());
+    }
+    refuse_if(
+        !wanted.learners.is_subset(&learners),
+        "every host holds shards, and the cluster chooses which hosts vote in its directory. Add the host as a voter",
+    )?;
+    let (present, named) = (&voters | &learners, &wanted.voters | &wanted.learners);
+    if let Some(host) = named.difference(&present).find(|host| !wanted.addresses.contains_key(host)) {
+        return Err(InvalidRequest::NoAddress { host: host.get() }.into());
+    }
+    let outcome = timeout_at(deadline, change_hosts(&admin, &wanted.addresses, &present - &named)).await;
+    outcome.map_err(|_elapsed| timed_out(describe_rest(&admin)))?.map_err(|error| http_error(&admin, error))?;
+    let (status, (voters, learners)) = (directory.status(), directory_members(&admin));
+    Ok(HttpResponse::Ok()
+        .json(json!({ "index": status.commit_index, "term": status.term, "voters": voters, "learners": learners })))
+}
+
+/// Returns the voters and the learners of the directory, after the change that is in progress.
+fn directory_members(admin: &EntityAdmin) -> (BTreeSet<NodeId>, BTreeSet<NodeId>) {
+    let status = admin.directory().status();
+    let (voters, learners) = status.members_after_change();
+    (voters.iter().copied().collect(), learners.iter().copied().collect())
+}
+
+/// No host is drained before the new ones hold shards. So a wrong address costs no shard a member.
+async fn change_hosts(
+    admin: &EntityAdmin,
+    added: &BTreeMap<NodeId, String>,
+    removed: BTreeSet<NodeId>,
+) -> Result<(), AdminError> {
+    for (host, address) in added {
+        admin.add_host(*host, address).await?;
+    }
+    if !added.is_empty() || removed.is_empty() {
+        admin.wait_until_balanced().await?;
+    }
+    // This host goes last, because it learns nothing of the others once it is removed.
+    let own = admin.host().node();
+    try_join_all(removed.iter().filter(|host| **host != own).map(|host| admin.remove_host(*host))).await?;
+    if removed.contains(&own) { admin.remove_host(own).await } else { Ok(()) }
+}
+
+/// Says what a change still waits for.
+fn describe_rest(admin: &EntityAdmin) -> String {
+    let (shards, status) = (admin.shards(), admin.directory().status());
+    let is_unused = |host: &&NodeId| shards.iter().all(|shard| !shard.members.contains(host));
+    let reason = match (
+        shards.iter().filter(|shard| shard.moving_to.is_some()).count(),
+        status.addresses.keys().find(is_unused),
+    ) {
+        (0, Some(host)) => format!(
+            "host {host} holds no shard. Check that it runs with --join, and that {} is its --listen address; or remove it",
+            status.addresses[host]
+        ),
+        (0, None) => "no shard can move now. Check with raftctl members that enough hosts answer".to_owned(),
+        (moving, _) => format!("{moving} shards are moving, as raftctl groups shows"),
+    };
+    format!("the change is not complete yet: {reason}. What has begun goes on; repeat the request to complete it")
+}

@@ -1,0 +1,151 @@
+//! The service of entities. Its routes for operators act on the whole cluster.
+
+use std::any::type_name;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use actix_web::web::Payload;
+use actix_web::{HttpRequest, HttpResponse, Result};
+use futures_util::FutureExt;
+use futures_util::future::LocalBoxFuture;
+use raft_actor::web::support::{self, AdminRoute, Answer, Target};
+use raft_actor::{HostBuilder, Metrics};
+use raft_actor_entities::{Entities, EntityAdmin, EntityHost, EntityOptions, EntityTypes};
+use serde_json::json;
+
+use crate::node_context::RunningNode;
+use crate::server::Server;
+use crate::service::{Launch, NodePlace, Service, StartFuture};
+
+mod backup;
+mod hosts;
+mod overview;
+mod requests;
+mod start;
+
+use requests::{TIMEOUT_MS_DEFAULT, admin_of, chosen_member, is_for_one_shard, refuse_if};
+
+impl Server<()> {
+    /// Begins a program that runs the entities `T` of the crate `raft-actor-entities`. Routes take [`Entities<T>`] as an argument, and
+    /// tasks call [`RunningNode::entities`]. `raftctl` then acts on the whole cluster, as `docs/operate/SHARDS.md` describes.
+    ///
+    /// The option `--replace-after` overrides [`EntityOptions::rebuild_after`].
+    ///
+    /// ```no_run
+    /// use raft_actor_entities::prelude::*;
+    /// use raft_actor_server::Server;
+    /// # fn run<Bank: raft_actor_entities::EntityTypes>() -> std::process::ExitCode {
+    ///
+    /// Server::entities::<Bank>("bank", EntityOptions::new(16)).main()
+    /// # }
+    /// ```
+    pub fn entities<T: EntityTypes>(name: &'static str, shards: EntityOptions) -> Server<Entities<T>> {
+        Self::entities_with_options(name, move |_: &()| shards.clone())
+    }
+
+    /// Like [`entities`](Self::entities), for an application with [options of its own](Server::with_options). These may choose the
+    /// number of shards, for example.
+    pub fn entities_with_options<T: EntityTypes, O: clap::Args + Send + Sync + 'static>(
+        name: &'static str,
+        shards: impl Fn(&O) -> EntityOptions + Send + Sync + 'static,
+    ) -> Server<Entities<T>, O> {
+        let launch = move |host, place, options: Arc<O>| start::launch::<T>(host, place, shards(&options)).boxed();
+        Server::begin(name, type_name::<T>(), &EntityService, Box::new(launch))
+    }
+}
+
+impl<T: EntityTypes, O> RunningNode<Entities<T>, O> {
+    /// Returns the entities of the whole cluster.
+    pub fn entities(&self) -> &Entities<T> {
+        self.handle::<EntityHost<T>>().entities()
+    }
+
+    /// Returns the operator's handle of the cluster, which also knows this host.
+    pub fn admin(&self) -> &EntityAdmin {
+        self.handle::<EntityHost<T>>().admin()
+    }
+}
+
+struct EntityService;
+
+impl Service for EntityService {
+    fn has_entities(&self) -> bool {
+        true
+    }
+
+    fn adapt_option(&self, option: clap::Arg) -> clap::Arg {
+        let more = match option.get_long() {
+            Some("replace-after") => {
+                "The shards of a host that has been gone for this time are rebuilt on the other hosts. \
+                 Without this option, that happens after five minutes, unless the program sets another time"
+            }
+            Some("label") => "The members of each shard are placed in different zones",
+            // An entry of a shard holds up to 256 calls, and a host has many shards.
+            Some("snapshot-every") => return option.default_value("10000"),
+            _ => return option,
+        };
+        let help = format!("{}. {more}", option.get_help().cloned().unwrap_or_default());
+        option.help(help)
+    }
+
+    fn pending_restore(&self, place: &NodePlace) -> Option<PathBuf> {
+        start::pending_restore(place)
+    }
+
+    fn start(&self, host: HostBuilder, place: NodePlace, launch: &Launch) -> StartFuture {
+        start::start(host, place, launch)
+    }
+
+    fn target(&self, http: &HttpRequest) -> Result<Target> {
+        Target::of_host(http)
+    }
+
+    fn metrics(&self, http: HttpRequest) -> LocalBoxFuture<'static, Result<(Metrics, bool)>> {
+        Box::pin(overview::metrics(http))
+    }
+
+    fn groups(&self, http: HttpRequest, _: Payload) -> Answer {
+        Box::pin(overview::groups(http))
+    }
+
+    fn back_up(&self, http: HttpRequest, _: Payload) -> Answer {
+        Box::pin(backup::backup(http))
+    }
+
+    fn restore(&self, http: HttpRequest, body: Payload) -> Answer {
+        Box::pin(backup::restore(http, body))
+    }
+
+    fn change_hosts(&self, http: HttpRequest, body: Payload) -> Answer {
+        Box::pin(hosts::membership(http, body))
+    }
+
+    fn snapshot(&self, http: HttpRequest, _: Payload) -> Answer {
+        Box::pin(snapshot(http))
+    }
+
+    fn transfer(&self, http: HttpRequest, body: Payload) -> Answer {
+        Box::pin(transfer(http, body))
+    }
+}
+
+/// `POST /raft/snapshot`: takes a snapshot of each group of this host, one after another.
+async fn snapshot(http: HttpRequest) -> Result<HttpResponse> {
+    let (timeout, mut indexes) = (support::timeout(&http, TIMEOUT_MS_DEFAULT)?, Vec::new());
+    let members = chosen_member(&http)?.map_or_else(|| admin_of(&http).host().admins(), |member| vec![member]);
+    for member in members.iter().filter(|member| members.len() == 1 || !member.status().voters.is_empty()) {
+        indexes.push(member.with_timeout(timeout).snapshot().await?);
+    }
+    Ok(HttpResponse::Ok().json(json!({ "index": indexes.first(), "groups": indexes.len() })))
+}
+
+/// `POST /raft/transfer`: moves the leadership of the directory.
+async fn transfer(http: HttpRequest, body: Payload) -> Result<HttpResponse> {
+    refuse_if(
+        is_for_one_shard(&http)?,
+        "the cluster chooses the leaders of its shards, and would undo this. A host hands them over when it gets SIGTERM, \
+         and raftctl remove takes all its shards away",
+    )?;
+    let directory = admin_of(&http).directory();
+    AdminRoute::Transfer.answer(Ok(Target::Group(directory)), http, body).await
+}

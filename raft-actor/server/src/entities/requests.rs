@@ -1,0 +1,67 @@
+//! What the routes for entities share: the group that a request names, and their errors.
+
+use actix_web::error::InternalError;
+use actix_web::http::StatusCode;
+use actix_web::{HttpRequest, HttpResponse, Result};
+use raft_actor::RaftAdmin;
+use raft_actor::web::explained;
+use raft_actor_entities::{AdminError, EntityAdmin};
+use serde_json::json;
+
+use crate::http::request_errors::InvalidRequest;
+
+/// Default timeout of requests that move or save shards.
+pub(super) const TIMEOUT_MS_DEFAULT: u64 = 60_000;
+
+pub(super) fn admin_of(http: &HttpRequest) -> &EntityAdmin {
+    http.app_data().expect("the middleware answers while the host is stopped")
+}
+
+/// Returns the value of `?group=`.
+pub(super) fn chosen_group(http: &HttpRequest) -> Result<Option<u64>, InvalidRequest> {
+    let mut values = http.query_string().split('&').filter_map(|pair| pair.strip_prefix("group="));
+    match (values.next().map(str::parse).transpose(), values.next()) {
+        (Ok(group), None) => Ok(group),
+        _ => Err(InvalidRequest::BadParameter { detail: "group takes the number of one group".to_owned() }),
+    }
+}
+
+/// Returns whether `?group=` names another group than the directory, whose members are the hosts.
+pub(super) fn is_for_one_shard(http: &HttpRequest) -> Result<bool, InvalidRequest> {
+    Ok(chosen_group(http)?.is_some_and(|group| group != admin_of(http).directory().group().get()))
+}
+
+/// Returns this host's member of the group in `?group=`.
+pub(super) fn chosen_member(http: &HttpRequest) -> Result<Option<RaftAdmin>, InvalidRequest> {
+    let find = |group| admin_of(http).host().admins().into_iter().find(|member| member.group().get() == group);
+    chosen_group(http)?.map(|group| find(group).ok_or(InvalidRequest::NoSuchGroup)).transpose()
+}
+
+/// Refuses a request that makes sense only for a single group.
+pub(super) fn refuse_if(is_refused: bool, advice: &'static str) -> Result<(), InvalidRequest> {
+    if is_refused { Err(InvalidRequest::NotForShards { advice }) } else { Ok(()) }
+}
+
+pub(super) fn http_error(admin: &EntityAdmin, error: AdminError) -> actix_web::Error {
+    let (status, code) = match error {
+        AdminError::Shard(error) => return error.into(),
+        AdminError::DirectoryRead(error) => return explained(&admin.directory())(error),
+        AdminError::DirectoryWrite(error) => return explained(&admin.directory())(error),
+        AdminError::Membership(error) => return explained(&admin.directory())(error),
+        AdminError::LastHost(_) => (StatusCode::BAD_REQUEST, "bad_membership"),
+        AdminError::BadBackup { .. } => (StatusCode::BAD_REQUEST, "bad_backup"),
+        AdminError::Io(_) => (StatusCode::BAD_REQUEST, "bad_body"),
+        AdminError::Superseded { .. } => (StatusCode::CONFLICT, "backup_superseded"),
+        AdminError::NotEmpty { .. } | AdminError::OtherShardCount { .. } | AdminError::OtherBuild { .. } => {
+            (StatusCode::CONFLICT, "cannot_restore")
+        }
+        _ => return timed_out(error.to_string()),
+    };
+    let response = HttpResponse::build(status).json(json!({ "error": code, "detail": error.to_string() }));
+    InternalError::from_response(error, response).into()
+}
+
+pub(super) fn timed_out(detail: String) -> actix_web::Error {
+    let body = json!({ "error": "timeout", "maybe_applied": true, "leader_id": null, "detail": detail });
+    InternalError::from_response(detail, HttpResponse::ServiceUnavailable().json(body)).into()
+}

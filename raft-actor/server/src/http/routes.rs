@@ -1,0 +1,91 @@
+//! The one table of the routes for operators. `docs/reference/HTTP.md` describes them.
+
+use std::rc::Rc;
+
+use actix_web::dev::Url;
+use actix_web::error::JsonPayloadError;
+use actix_web::guard::{GuardContext, fn_guard};
+use actix_web::http::Method;
+use actix_web::http::header::{ALLOW, HeaderValue};
+use actix_web::{HttpRequest, HttpResponse, ResponseError, web};
+use futures_util::{FutureExt, TryFutureExt};
+use raft_actor::StateMachine;
+use raft_actor::web::page;
+use raft_actor::web::support::{AdminRoute, Answer, Methods, add_route};
+
+use super::access::is_for_operators;
+use super::request_errors::InvalidRequest;
+use super::{chaos, init, log_level, metrics, metrics_history};
+use crate::application::Application;
+use crate::one_group::OneGroup;
+use crate::service::Service;
+
+/// Adds all routes of a service. Those for operators are behind one quick test of the path, so that other requests are not compared
+/// with each of them.
+pub(crate) fn add_all(config: &mut web::ServiceConfig, application: &Application) {
+    let routes = |config: &mut _| add_operator_routes(config, application.service);
+    let guard = |request: &GuardContext<'_>| match &request.head().uri {
+        uri if uri.path().contains('%') => is_for_operators(Url::new(uri.clone()).path()),
+        uri => is_for_operators(uri.path()),
+    };
+    let scope = web::scope("").guard(fn_guard(guard)).configure(routes).default_service(web::to(no_such_route));
+    config.app_data(json_config()).service(scope).default_service(web::to(no_such_route));
+    application.routes.iter().for_each(|add| add(config));
+}
+
+/// Adds the page, and all routes below `/raft` and `/health`, to an application whose data contains a `RaftHandle<S>`.
+pub fn operator_routes<S: StateMachine>(config: &mut web::ServiceConfig) {
+    add_operator_routes(config, OneGroup::of::<S>());
+}
+
+fn add_operator_routes(config: &mut web::ServiceConfig, service: &'static dyn Service) {
+    for route in AdminRoute::ALL.iter().copied() {
+        let answer = move |http, body| match route {
+            AdminRoute::Metrics => metrics::metrics(service, http).boxed_local(),
+            AdminRoute::Groups => service.groups(http, body),
+            AdminRoute::Backup => service.back_up(http, body),
+            AdminRoute::Membership => service.change_hosts(http, body),
+            AdminRoute::Snapshot => service.snapshot(http, body),
+            AdminRoute::Transfer => service.transfer(http, body),
+            _ => route.answer(service.target(&http), http, body),
+        };
+        add_route(config, route.path(), route.methods(), Rc::new(answer));
+    }
+    let mut add = |path, methods, answer: fn(&dyn Service, HttpRequest, web::Payload) -> Answer| {
+        add_route(config, path, methods, Rc::new(move |http, body| answer(service, http, body)));
+    };
+    add("/raft/restore", Methods::Post, |service, http, body| service.restore(http, body));
+    add("/raft/init", Methods::Post, |_, http, _| init::init(http).boxed_local());
+    add("/raft/metrics/history", Methods::SharedGet, |_, http, _| metrics_history::history(http).map(Ok).boxed_local());
+    add("/raft/chaos", Methods::SharedGetAndPost, |_, http, body| match *http.method() {
+        Method::POST => chaos::post_action(http, body).boxed_local(),
+        _ => chaos::get_conditions(http).map(Ok).boxed_local(),
+    });
+    add("/raft/log-level", Methods::SharedGetAndPost, |_, http, body| match *http.method() {
+        Method::POST => log_level::set_log_level(http, body).err_into().boxed_local(),
+        _ => log_level::get_log_level(http).err_into().boxed_local(),
+    });
+    config.service(web::resource("/").route(page()).default_service(web::to(|| wrong_method("GET, HEAD"))));
+}
+
+/// Lets `web::Json` take any content type, and answer errors as all other routes do. The content type need not keep the forms of
+/// other sites out, because the middleware does.
+fn json_config() -> web::JsonConfig {
+    web::JsonConfig::default().content_type_required(false).error_handler(|error, _| match error {
+        JsonPayloadError::Overflow { limit } | JsonPayloadError::OverflowKnownLength { limit, .. } => {
+            InvalidRequest::TooLarge { bytes_max: limit }.into()
+        }
+        other => InvalidRequest::BadJson { detail: other.to_string() }.into(),
+    })
+}
+
+/// Answers a request whose path exists only with other methods.
+pub async fn wrong_method(allowed: &'static str) -> HttpResponse {
+    let mut response = InvalidRequest::WrongMethod { allowed }.error_response();
+    response.headers_mut().insert(ALLOW, HeaderValue::from_static(allowed));
+    response
+}
+
+async fn no_such_route(request: HttpRequest) -> HttpResponse {
+    InvalidRequest::NoSuchRoute { path: request.path().to_owned() }.error_response()
+}

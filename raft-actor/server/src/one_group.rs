@@ -1,0 +1,101 @@
+//! The service of one state machine in one group. The library's own routes answer its operators.
+
+use std::any::Any;
+use std::io;
+use std::path::PathBuf;
+
+use actix_web::web::Payload;
+use actix_web::{FromRequest, HttpRequest, Result};
+use futures_util::future::{BoxFuture, LocalBoxFuture, ready};
+use raft_actor::web::support::{AdminRoute, Answer, Target};
+use raft_actor::{HostBuilder, Metrics, RaftAdmin, RaftHandle, StateMachine};
+
+use crate::failure::{BoxError, Failure};
+use crate::http::request_errors::InvalidRequest;
+use crate::service::{Launch, NodePlace, Service, StartFuture, StartedNode};
+
+pub(crate) struct OneGroup {
+    /// Finds the node's typed handle in the data of a request.
+    find: fn(&HttpRequest) -> Result<RaftAdmin>,
+}
+
+impl OneGroup {
+    pub(crate) fn of<S: StateMachine>() -> &'static Self {
+        const { &Self { find: |http| Ok(RaftHandle::<S>::extract(http).into_inner()?.admin()) } }
+    }
+}
+
+/// Opens the state machine, and starts a node with it.
+pub(crate) async fn launch<S: StateMachine>(
+    host: HostBuilder,
+    id: u64,
+    open: impl FnOnce() -> Result<S, BoxError> + Send + 'static,
+) -> Result<StartedNode, Failure> {
+    let machine = open_on_other_thread(id, Box::new(|| Ok(Box::new(open()?)))).await?;
+    let machine: S = *machine.downcast().expect("`open` returns this type");
+    let raft = host.start(machine).await.map_err(|source| Failure::Start { id, source })?;
+    Ok(StartedNode::new(raft.admin(), raft, |raft, data| drop(data.insert(raft.clone()))))
+}
+
+type AnyMachine = Box<dyn Any + Send>;
+
+fn open_on_other_thread(
+    id: u64,
+    open: Box<dyn FnOnce() -> Result<AnyMachine, BoxError> + Send>,
+) -> BoxFuture<'static, Result<AnyMachine, Failure>> {
+    Box::pin(async move {
+        let machine = tokio::task::spawn_blocking(open).await.map_err(io::Error::other)?;
+        machine.map_err(|source| Failure::Machine { id, source })
+    })
+}
+
+impl Service for OneGroup {
+    fn has_entities(&self) -> bool {
+        false
+    }
+
+    fn adapt_option(&self, option: clap::Arg) -> clap::Arg {
+        option
+    }
+
+    /// `raftctl restore` builds the whole data directory, so nothing is left to do.
+    fn pending_restore(&self, _: &NodePlace) -> Option<PathBuf> {
+        None
+    }
+
+    fn start(&self, host: HostBuilder, place: NodePlace, launch: &Launch) -> StartFuture {
+        launch(host, place)
+    }
+
+    fn target(&self, http: &HttpRequest) -> Result<Target> {
+        (self.find)(http).map(Target::Group)
+    }
+
+    fn metrics(&self, http: HttpRequest) -> LocalBoxFuture<'static, Result<(Metrics, bool)>> {
+        Box::pin(ready((self.find)(&http).map(|node| (Metrics::of(&node), true))))
+    }
+
+    fn restore(&self, http: HttpRequest, _: Payload) -> Answer {
+        Box::pin(ready(Err(InvalidRequest::NoSuchRoute { path: http.path().to_owned() }.into())))
+    }
+
+    fn groups(&self, http: HttpRequest, body: Payload) -> Answer {
+        AdminRoute::Groups.answer(self.target(&http), http, body)
+    }
+
+    fn back_up(&self, http: HttpRequest, body: Payload) -> Answer {
+        AdminRoute::Backup.answer(self.target(&http), http, body)
+    }
+
+    fn change_hosts(&self, http: HttpRequest, body: Payload) -> Answer {
+        AdminRoute::Membership.answer(self.target(&http), http, body)
+    }
+
+    fn snapshot(&self, http: HttpRequest, body: Payload) -> Answer {
+        AdminRoute::Snapshot.answer(self.target(&http), http, body)
+    }
+
+    fn transfer(&self, http: HttpRequest, body: Payload) -> Answer {
+        AdminRoute::Transfer.answer(self.target(&http), http, body)
+    }
+}

@@ -1,0 +1,94 @@
+//! The seam between the server and the kinds of services that it runs.
+
+use std::any::Any;
+use std::net::TcpListener;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use actix_web::dev::Extensions;
+use actix_web::web::Payload;
+use actix_web::{HttpRequest, Result};
+use futures_util::future::{BoxFuture, LocalBoxFuture};
+use raft_actor::web::support::{Answer, Target};
+use raft_actor::{HostBuilder, Metrics, RaftAdmin, RaftHost};
+
+use crate::access::ReloadableAccessList;
+use crate::failure::{BoxError, Failure};
+
+pub(crate) type TaskFuture = BoxFuture<'static, Result<(), BoxError>>;
+pub(crate) type StartFuture = BoxFuture<'static, Result<StartedNode, Failure>>;
+/// Starts a node with the application's types.
+pub(crate) type Launch = dyn Fn(HostBuilder, NodePlace) -> StartFuture + Send + Sync;
+
+/// A kind of service: one group, or entities. The rest of the server does not know which one it runs.
+pub(crate) trait Service: Sync {
+    /// Returns what the data directory and the backups record about this kind.
+    fn has_entities(&self) -> bool;
+    /// Adapts the default and the help of an option.
+    fn adapt_option(&self, option: clap::Arg) -> clap::Arg;
+
+    /// Returns the backup that a node has to restore before it serves. The node then founds a cluster.
+    fn pending_restore(&self, place: &NodePlace) -> Option<PathBuf>;
+    /// Starts a node, up to the moment from which it may serve.
+    fn start(&self, host: HostBuilder, place: NodePlace, launch: &Launch) -> StartFuture;
+
+    /// Returns the groups for the routes that are the same for all kinds, such as the status and the health checks.
+    fn target(&self, http: &HttpRequest) -> Result<Target>;
+    /// Returns the metrics of the groups, and whether they are those of the whole node.
+    fn metrics(&self, http: HttpRequest) -> LocalBoxFuture<'static, Result<(Metrics, bool)>>;
+    /// Answers `GET /raft/groups`.
+    fn groups(&self, http: HttpRequest, body: Payload) -> Answer;
+    /// Answers `GET /raft/backup`.
+    fn back_up(&self, http: HttpRequest, body: Payload) -> Answer;
+    /// Answers `POST /raft/restore`.
+    fn restore(&self, http: HttpRequest, body: Payload) -> Answer;
+    /// Answers `POST /raft/membership`.
+    fn change_hosts(&self, http: HttpRequest, body: Payload) -> Answer;
+    /// Answers `POST /raft/snapshot`.
+    fn snapshot(&self, http: HttpRequest, body: Payload) -> Answer;
+    /// Answers `POST /raft/transfer`.
+    fn transfer(&self, http: HttpRequest, body: Payload) -> Answer;
+}
+
+/// What stays the same for all starts of a node within this process.
+#[derive(Clone)]
+pub(crate) struct NodePlace {
+    pub(crate) id: u64,
+    pub(crate) data_dir: PathBuf,
+    pub(crate) access: Option<Arc<ReloadableAccessList>>,
+    /// The application's own port. It stays open while the node restarts.
+    pub(crate) port: Option<Arc<TcpListener>>,
+    /// The value of `--replace-after`.
+    #[cfg_attr(not(feature = "entities"), expect(dead_code, reason = "one group gets it with its settings"))]
+    pub(crate) replace_after: Option<Duration>,
+}
+
+/// One run of a node.
+#[derive(Clone)]
+pub(crate) struct StartedNode {
+    /// The only group, or the directory of the shards.
+    pub(crate) admin: RaftAdmin,
+    /// The host, if it has further groups.
+    pub(crate) host: Option<RaftHost>,
+    /// The typed handle, for a [`RunningNode`](crate::RunningNode).
+    pub(crate) handle: Arc<dyn Any + Send + Sync>,
+    /// Adds the node's typed handle to the data of requests.
+    pub(crate) add_handle: Arc<dyn Fn(&mut Extensions) + Send + Sync>,
+}
+
+impl StartedNode {
+    /// Returns a node with one group.
+    pub(crate) fn new<H: Any + Send + Sync>(admin: RaftAdmin, handle: H, add: fn(&H, &mut Extensions)) -> Self {
+        let handle = Arc::new(handle);
+        Self { admin, host: None, handle: handle.clone(), add_handle: Arc::new(move |data| add(&handle, data)) }
+    }
+
+    /// Stops all groups of the node in order.
+    pub(crate) async fn shut_down(&self) {
+        match &self.host {
+            Some(host) => host.shutdown().await,
+            None => self.admin.shutdown().await,
+        }
+    }
+}

@@ -1,0 +1,139 @@
+//! The door between a user's state machine and the host. Behind it, the code that starts a group is compiled once.
+
+use std::any::Any;
+use std::io;
+use std::sync::{Arc, Mutex};
+
+use raft_actor_core::{Entries, LogIndex, SnapshotMeta};
+
+use super::StartError;
+use crate::clock::Clock;
+use crate::handle::{ClientQueue, HandleParts, NodeChannels, QueueLimits, RaftHandle, RequestQueue, SessionState};
+use crate::state_machine::snapshots::SnapshotStore;
+use crate::state_machine::{
+    InitialState, LoadedMachineProgress, MachineActorSetup, OnDisk, REVISION, Replay, Sessions, SnapshotError,
+    StateMachine, StateMachineActor, check_stored, freeze, load, save,
+};
+
+/// A state machine of any type, whose group does not run yet.
+pub(super) type AnyMachine = Box<dyn UnstartedMachine>;
+
+/// Returns the next entries of a log, or `None` at its end.
+type NextEntries<'a> = dyn FnMut() -> Result<Option<Entries>, StartError> + 'a;
+
+/// What the start of a group needs of a [`StateMachine`].
+pub(super) trait UnstartedMachine: Send {
+    fn on_disk(&mut self) -> Option<&mut dyn OnDisk>;
+    fn durable_through(&self) -> Option<LogIndex>;
+    fn has_digest(&self) -> bool;
+    /// See [`check_stored`].
+    fn check_stored(&self, sessions: &mut Sessions) -> io::Result<()>;
+    /// See [`load`].
+    fn load(&mut self, body: &mut dyn io::Read) -> Result<Sessions, SnapshotError>;
+    /// See [`save`].
+    fn save(
+        &self,
+        snapshots: &SnapshotStore,
+        meta: SnapshotMeta,
+        sessions: &Sessions,
+    ) -> Result<SnapshotMeta, SnapshotError>;
+    /// Applies entries without a node.
+    fn replay(
+        self: Box<Self>,
+        setup: MachineActorSetup,
+        next: &mut NextEntries<'_>,
+    ) -> Result<(AnyMachine, LoadedMachineProgress), StartError>;
+    /// Creates the client queue, and also returns its callers' side. `is_new`: whether nothing has been applied.
+    fn prepare(self: Box<Self>, limits: QueueLimits, clock: Clock, is_new: bool) -> (MachineToStart, AnyQueue);
+}
+
+/// The [`RequestQueue`] of any state machine.
+type AnyQueue = Arc<dyn Any + Send + Sync>;
+
+/// A state machine that is about to become an actor.
+pub(super) struct MachineToStart {
+    /// The version of commands that the state machine understands.
+    pub(super) version: u32,
+    /// The newest revision that the state machine can use.
+    pub(super) revision: u32,
+    /// What a state machine that has applied nothing contains.
+    pub(super) initial: InitialState,
+    pub(super) queue: ClientQueue,
+    pub(super) into_actor: Box<dyn FnOnce(MachineActorSetup) -> StateMachineActor + Send>,
+}
+
+/// The handle of a group, without the type of its state machine.
+pub(super) struct StartedGroup {
+    pub(super) queue: AnyQueue,
+    pub(super) node: Arc<NodeChannels>,
+    pub(super) session: Arc<SessionState>,
+}
+
+impl StartedGroup {
+    pub(super) fn into_handle<S: StateMachine>(self) -> RaftHandle<S> {
+        let queue = self.queue.downcast().expect("the caller has passed a state machine of this type");
+        RaftHandle::new(HandleParts { gateway: Mutex::default(), queue, node: self.node, session: self.session })
+    }
+}
+
+pub(super) fn erase<S: StateMachine>(machine: S) -> AnyMachine {
+    Box::new(Typed(machine))
+}
+
+struct Typed<S>(S);
+
+impl<S: StateMachine> UnstartedMachine for Typed<S> {
+    fn on_disk(&mut self) -> Option<&mut dyn OnDisk> {
+        self.0.on_disk()
+    }
+
+    fn durable_through(&self) -> Option<LogIndex> {
+        self.0.durable_through()
+    }
+
+    fn has_digest(&self) -> bool {
+        self.0.digest().is_some()
+    }
+
+    fn check_stored(&self, sessions: &mut Sessions) -> io::Result<()> {
+        check_stored(&self.0, sessions)
+    }
+
+    fn load(&mut self, body: &mut dyn io::Read) -> Result<Sessions, SnapshotError> {
+        let known = self.0.version();
+        load(&mut self.0, known, body)
+    }
+
+    fn save(
+        &self,
+        snapshots: &SnapshotStore,
+        meta: SnapshotMeta,
+        sessions: &Sessions,
+    ) -> Result<SnapshotMeta, SnapshotError> {
+        save::<S>(snapshots, meta, sessions, freeze(&self.0)?)
+    }
+
+    fn replay(
+        self: Box<Self>,
+        setup: MachineActorSetup,
+        next: &mut NextEntries<'_>,
+    ) -> Result<(AnyMachine, LoadedMachineProgress), StartError> {
+        let mut replay = Replay::new(self.0, setup);
+        while let Some(entries) = next()? {
+            replay.apply(entries)?;
+        }
+        let (machine, loaded) = replay.finish();
+        Ok((erase(machine), loaded))
+    }
+
+    fn prepare(self: Box<Self>, limits: QueueLimits, clock: Clock, is_new: bool) -> (MachineToStart, AnyQueue) {
+        let (mut machine, (queue, node_queue)) = (self.0, RequestQueue::<S>::new(limits, clock));
+        let (version, views) = (machine.version(), Arc::clone(queue.views()));
+        let mut initial = if is_new { InitialState::of(&machine) } else { InitialState::default() };
+        initial.needs_revision |= S::needs_revision();
+        // A machine that is durable without the framework's records would forget the revision at its next start.
+        let revision = if machine.on_disk().is_none() && machine.durable_through().is_some() { 0 } else { REVISION };
+        let into_actor = Box::new(|parts| StateMachineActor::new(machine, views, parts));
+        (MachineToStart { version, revision, initial, queue: node_queue, into_actor }, queue)
+    }
+}

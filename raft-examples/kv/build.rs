@@ -1,0 +1,1 @@
+../../raft-actor/ctl/build.rs

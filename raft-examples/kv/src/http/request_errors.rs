@@ -1,0 +1,281 @@
+//! Errors for invalid requests. `raft-actor` itself answers requests that the cluster cannot serve at the moment (503).
+
+use actix_web::http::StatusCode;
+use actix_web::{HttpResponse, ResponseError};
+use raft_actor_server::access::Role;
+use serde_json::json;
+
+use super::{KEY_BYTES_MAX, VALUE_BYTES_MAX};
+
+/// A request that is not valid. The text says what to change.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum InvalidRequest {
+    /// The key is not text.
+    #[error("the key is not percent-encoded UTF-8; encode it byte by byte as %XX")]
+    BadKey,
+    /// The key is too long.
+    #[error("the key has {bytes} bytes; at most {KEY_BYTES_MAX} are allowed")]
+    KeyTooLong {
+        /// The length of the key in bytes.
+        bytes: usize,
+    },
+    /// The value is not text.
+    #[error("the value is not UTF-8; encode binary values, for example as base64")]
+    BadValue,
+    /// The value is too long.
+    #[error("the value is too long; at most {VALUE_BYTES_MAX} bytes are allowed")]
+    ValueTooLong,
+    /// The query parameters are not valid.
+    #[error("{detail}")]
+    BadParameter {
+        /// A message that names the invalid parameter and the allowed values.
+        detail: String,
+    },
+    /// The body is not the expected JSON.
+    #[error("{detail}; expected {{\"expect\":\"old value\" or null,\"value\":\"new value\"}}")]
+    BadJson {
+        /// The error of the parser.
+        detail: String,
+    },
+    /// The body is not a valid transaction.
+    #[error(r#"{detail}; expected {{"if":[{{"key":"a","equals":"x" or null}}],"then":[{{"put":"a","value":"y","ttl":"30s"}},{{"delete":"b"}},{{"delete_prefix":"p/"}}]}}"#)]
+    #[non_exhaustive]
+    BadTransaction {
+        /// What is wrong with it.
+        detail: String,
+    },
+    /// A transaction exceeds a limit.
+    #[error("{detail}, so nothing was changed; divide it into several")]
+    #[non_exhaustive]
+    TransactionTooLarge {
+        /// The limit.
+        detail: String,
+    },
+    /// The body is not a valid request for a leadership transfer.
+    #[deprecated(since = "0.1.1", note = "`raft_actor::web` answers these requests")]
+    #[error("{detail}; expected {{\"to\":2}}, or {{}} for any other voter")]
+    BadTransfer {
+        /// Why the body is not a valid request for a leadership transfer.
+        detail: String,
+    },
+    /// The body is not a valid membership.
+    #[deprecated(since = "0.1.1", note = "`raft_actor::web` answers these requests")]
+    #[error("{detail}; expected {{\"voters\":[1,2,4],\"learners\":[5],\"peers\":{{\"4\":\"127.0.0.1:7104\"}}}}")]
+    BadMembership {
+        /// Why the body is not a valid membership.
+        detail: String,
+    },
+    /// This node does not allow people to stop, pause or cut it off.
+    #[error(
+        "nobody may stop, pause or cut off this node here; start it with --allow-chaos to allow that, for demonstrations \
+         and tests"
+    )]
+    ChaosNotAllowed,
+    /// The request comes from a page that this node does not serve.
+    #[error(
+        "only pages that this node serves may do that; open the page of the node itself. If a proxy shows it under another \
+         address, name that in --http-peer"
+    )]
+    ForeignPage,
+    /// The request names a host that the node does not know as its own, so it may come from a page of another site.
+    #[error(
+        "{host} is not known as a name of this node, and a page of another site could use it. Ask the node by its address, \
+         or start it with --allow-origin http://{host}"
+    )]
+    UnknownHost {
+        /// The value of the header `Host`.
+        host: String,
+    },
+    /// The request has a condition that the route cannot evaluate.
+    #[error(
+        "the header {header} is not supported here, so nothing was done. PUT takes If-None-Match: *, and POST \
+         /kv/{{key}}/cas changes a key only if it has a certain value"
+    )]
+    BadPrecondition {
+        /// The name of the header.
+        header: String,
+    },
+    /// A `PUT` with `If-None-Match: *` has found a value.
+    #[error("the key has a value already, so nothing was changed")]
+    KeyExists,
+    /// The large bodies that are arriving take all the memory that they may.
+    #[error("this node is receiving too many large values at once; ask another node, or try later")]
+    TooManyBodies,
+    /// The large answers that wait for their readers take all the memory that they may.
+    #[error("too many large answers of this node wait for their readers; ask another node, or try later")]
+    TooManyAnswers {
+        /// Whether the request was a write that may have been applied.
+        maybe_applied: bool,
+    },
+    /// The body does not name a valid action on a node, such as `stop` or `pause`.
+    #[error(
+        "{detail}; expected {{\"act\":\"stop\",\"node\":2}}, with stop, resume, restart, pause, unpause, isolate or heal"
+    )]
+    BadAct {
+        /// Why the body is not a valid action on a node.
+        detail: String,
+    },
+    /// The body is not a log level.
+    #[error("{detail}")]
+    BadLogLevel {
+        /// Why the body is not a log level, and which form is expected.
+        detail: String,
+    },
+    /// The request has no token, and the node asks for one.
+    #[error("this node asks for a token; send it in the header Authorization: Bearer TOKEN")]
+    NoToken,
+    /// The token is not in the node's list.
+    #[error("this node does not know the token; it may have been revoked or replaced, or belong to another cluster")]
+    UnknownToken,
+    /// The request has no token, and the client's certificate is not in the node's list.
+    #[error("the certificate of this client ({names}) is not in the node's list; add it there, or send a token")]
+    UnknownCertificate {
+        /// The names in the certificate.
+        names: String,
+    },
+    /// The client's token or certificate has a lower role than the request needs.
+    #[error("{name} may only {has}; this needs a token that may {needed}")]
+    RoleTooLow {
+        /// The client's name in the access list.
+        name: String,
+        /// The role that the client has.
+        has: Role,
+        /// The role that the request needs.
+        needed: Role,
+    },
+    /// The connection ended before the whole body had arrived.
+    #[error("the body could not be read: {detail}")]
+    BadBody {
+        /// The error that the HTTP server reported while reading the body.
+        detail: String,
+    },
+    /// The body did not arrive within the request's timeout.
+    #[error("the body did not arrive within {timeout_ms} ms; nothing was changed")]
+    BodyTooSlow {
+        /// The request's timeout in milliseconds.
+        timeout_ms: u64,
+    },
+    /// The headers that name the client and number its write, so that it is applied only once, are not valid.
+    #[error(
+        "{detail}; for a write that is applied once send both Raft-Client-Id, 1 to 128 characters of your own, and \
+         Raft-Sequence, which counts from 1"
+    )]
+    BadSession {
+        /// Why the headers with the client's name and sequence number are not valid.
+        detail: &'static str,
+    },
+    /// The key has no value.
+    #[error("the key has no value")]
+    NoSuchKey,
+    /// There is no such path.
+    #[error("nothing is served at {path}; {}", route_advice(path))]
+    NoSuchRoute {
+        /// The requested path.
+        path: String,
+    },
+    /// The path exists, but not with this method.
+    #[error("this path takes {allowed}")]
+    WrongMethod {
+        /// The allowed methods.
+        allowed: &'static str,
+    },
+    /// The node cannot found a cluster, usually because one exists.
+    #[error("{detail}")]
+    CannotFound {
+        /// The reason, and what to do.
+        detail: String,
+    },
+}
+
+/// Says what to ask for in place of a path that does not exist.
+fn route_advice(path: &str) -> String {
+    match path.strip_prefix("/kv/").filter(|key| key.contains('/')) {
+        Some(key) => {
+            let (key, route) = key.strip_suffix("/cas").map_or((key, ""), |key| (key, "/cas"));
+            format!("write a slash in a key as %2F: /kv/{}{route}", key.replace('/', "%2F"))
+        }
+        None => {
+            "try /kv/{key}, /kv/{key}/cas, /kv?prefix=, /txn, /watch, /raft/status, /raft/events, /raft/metrics or \
+                 /health/ready"
+                .to_owned()
+        }
+    }
+}
+
+#[allow(deprecated)]
+impl InvalidRequest {
+    /// Returns a short error code for programs. The `Display` text is for people.
+    pub fn code(&self) -> &'static str {
+        match self {
+            Self::BadKey => "bad_key",
+            Self::KeyTooLong { .. } => "key_too_long",
+            Self::BadValue => "bad_value",
+            Self::ValueTooLong => "value_too_long",
+            Self::BadParameter { .. } => "bad_parameter",
+            Self::BadJson { .. } | Self::BadTransaction { .. } | Self::BadTransfer { .. } => "bad_json",
+            Self::TransactionTooLarge { .. } => "too_large",
+            Self::BadMembership { .. } => "bad_membership",
+            Self::ChaosNotAllowed => "chaos_not_allowed",
+            Self::ForeignPage | Self::UnknownHost { .. } => "foreign_page",
+            Self::BadPrecondition { .. } => "bad_precondition",
+            Self::KeyExists => "key_exists",
+            Self::TooManyBodies | Self::TooManyAnswers { .. } => "overloaded",
+            Self::BadAct { .. } => "bad_act",
+            Self::BadLogLevel { .. } => "bad_log_level",
+            Self::NoToken => "token_missing",
+            Self::UnknownToken => "token_unknown",
+            Self::UnknownCertificate { .. } => "certificate_unknown",
+            Self::RoleTooLow { .. } => "role_missing",
+            Self::BadBody { .. } => "bad_body",
+            Self::BodyTooSlow { .. } => "body_too_slow",
+            Self::BadSession { .. } => "bad_session",
+            Self::NoSuchKey => "no_such_key",
+            Self::NoSuchRoute { .. } => "no_such_route",
+            Self::WrongMethod { .. } => "wrong_method",
+            Self::CannotFound { .. } => "cannot_found",
+        }
+    }
+}
+
+#[allow(deprecated)]
+impl ResponseError for InvalidRequest {
+    fn status_code(&self) -> StatusCode {
+        match self {
+            Self::BadKey
+            | Self::BadValue
+            | Self::BadParameter { .. }
+            | Self::BadJson { .. }
+            | Self::BadTransaction { .. }
+            | Self::BadTransfer { .. }
+            | Self::BadMembership { .. }
+            | Self::BadAct { .. }
+            | Self::BadLogLevel { .. }
+            | Self::BadBody { .. }
+            | Self::BadPrecondition { .. }
+            | Self::BadSession { .. } => StatusCode::BAD_REQUEST,
+            Self::NoToken | Self::UnknownToken | Self::UnknownCertificate { .. } => StatusCode::UNAUTHORIZED,
+            Self::ChaosNotAllowed | Self::ForeignPage | Self::UnknownHost { .. } | Self::RoleTooLow { .. } => {
+                StatusCode::FORBIDDEN
+            }
+            Self::KeyExists => StatusCode::PRECONDITION_FAILED,
+            Self::TooManyBodies | Self::TooManyAnswers { .. } => StatusCode::SERVICE_UNAVAILABLE,
+            Self::NoSuchKey | Self::NoSuchRoute { .. } => StatusCode::NOT_FOUND,
+            Self::WrongMethod { .. } => StatusCode::METHOD_NOT_ALLOWED,
+            Self::CannotFound { .. } => StatusCode::CONFLICT,
+            Self::BodyTooSlow { .. } => StatusCode::REQUEST_TIMEOUT,
+            Self::KeyTooLong { .. } | Self::ValueTooLong | Self::TransactionTooLarge { .. } => {
+                StatusCode::PAYLOAD_TOO_LARGE
+            }
+        }
+    }
+
+    fn error_response(&self) -> HttpResponse {
+        let mut body = json!({ "error": self.code(), "detail": self.to_string() });
+        if self.status_code() == StatusCode::SERVICE_UNAVAILABLE {
+            let maybe_applied = *self == Self::TooManyAnswers { maybe_applied: true };
+            (body["maybe_applied"], body["leader_id"]) = (json!(maybe_applied), json!(null));
+        }
+        HttpResponse::build(self.status_code()).json(body)
+    }
+}

@@ -1,0 +1,167 @@
+//! What one package may use of another, and one module of the server of another.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::assert_none;
+use crate::source::{SourceFile, sources};
+
+/// The published packages with their sources. Each may use those before it.
+const PACKAGES: [(&str, &str); 13] = [
+    ("raft_actor_core", "raft-actor/core/src"),
+    ("raft_actor_spec", "raft-actor/spec/src"),
+    ("raft_actor", "raft-actor/src"),
+    ("raft_simulator", "raft-actor/simulator/src"),
+    ("raft_transport", "raft-transport/src"),
+    ("raft_actor_entities", "raft-actor/entities/src"),
+    ("raft_actor_sqlite", "raft-actor/sqlite/src"),
+    ("raft_actor_server", SERVER),
+    ("raft_actor_ctl", "raft-actor/ctl/src"),
+    ("raft_kv", "raft-examples/kv/src"),
+    ("raft_actor_bench", "raft-examples/bench/src"),
+    ("raft_examples", "raft-examples/src"),
+    ("examples", "raft-examples/examples"),
+];
+const SERVER: &str = "raft-actor/server/src";
+
+/// Returns the product code of each file.
+fn code_in(folder: &str) -> BTreeMap<String, String> {
+    let code = |file: &SourceFile| file.product_code().flat_map(|(_, line)| [line, "\n"]).collect();
+    sources(folder).iter().filter(|file| !file.is_test()).map(|file| (file.path.clone(), code(file))).collect()
+}
+
+fn is_of_name(letter: char) -> bool {
+    letter.is_alphanumeric() || letter == '_'
+}
+
+fn names(code: &str) -> impl Iterator<Item = &str> {
+    code.split(|letter| !is_of_name(letter)).filter(|name| !name.is_empty())
+}
+
+/// Returns all paths of several names. `a::{b, c}` gives `a::b` and `a::c`.
+fn paths(code: &str) -> Vec<String> {
+    let (mut found, mut prefixes) = (Vec::new(), Vec::<String>::new());
+    for piece in code.split_inclusive(|letter| !is_of_name(letter) && letter != ':') {
+        let rest = piece.trim_end_matches(|letter| !is_of_name(letter));
+        let path = format!("{}{rest}", prefixes.last().map_or("", String::as_str));
+        if piece.ends_with("::{") {
+            prefixes.push(path + "::");
+        } else if path.contains("::") && !rest.is_empty() {
+            found.push(path);
+        }
+        prefixes.pop_if(|_| piece.ends_with('}'));
+    }
+    found
+}
+
+/// Returns the kind and the name of each item that is hidden, with the functions of a hidden `impl`.
+fn hidden_items(code: &str) -> Vec<(&str, &str)> {
+    let mut found = Vec::new();
+    for mut item in code.split("#[doc(hidden)]").skip(1).map(str::trim_start) {
+        while item.starts_with("#[") {
+            item = item.split_once("]\n").map_or("", |(_, rest)| rest.trim_start());
+        }
+        let mut words = names(item).filter(|word| !["pub", "const", "async"].contains(word));
+        match words.next() {
+            Some("impl") => {
+                let functions = item.split("\n}").next().unwrap_or_default().split("pub fn ").skip(1);
+                found.extend(functions.filter_map(|function| Some(("fn", names(function).next()?))));
+            }
+            // These are shorter paths of documented items.
+            Some("use") if item.starts_with("pub use self::{") => {}
+            Some("use") => {
+                let exports = item.split(';').next().unwrap_or_default().split(',');
+                found.extend(exports.filter_map(|export| Some(("use", names(export).last()?))));
+            }
+            kind => found.extend(kind.zip(words.next())),
+        }
+    }
+    found
+}
+
+#[test]
+fn packages_use_only_documented_items_of_other_packages() {
+    let code = PACKAGES.map(|(_, folder)| code_in(folder));
+    let whole = code.each_ref().map(|files| files.values().map(String::as_str).collect::<String>());
+    let mut found = Vec::new();
+    for (lower, (package, _)) in PACKAGES.into_iter().enumerate() {
+        let hidden = hidden_items(&whole[lower]);
+        // The compiler finds the uses of deprecated functions, whose names are often common words.
+        let deprecated: Vec<_> = whole[lower]
+            .split("#[deprecated")
+            .skip(1)
+            .filter_map(|item| names(item.split_once("fn ")?.1).next())
+            .collect();
+        for (file, text) in
+            (lower + 1..code.len()).filter(|upper| whole[*upper].contains(package)).flat_map(|upper| &code[upper])
+        {
+            let paths = paths(text);
+            // A former name may be passed on, if it stays hidden.
+            let passed_on = hidden_items(text);
+            let is_used = |(kind, name): &&(&str, &str)| match *kind {
+                _ if passed_on.contains(&("use", name)) => false,
+                // Only its macro implements these functions of the entities, and their names are common words too.
+                "fn" if deprecated.contains(name) || ["handle", "tables", "unwrap", "wrap"].contains(name) => false,
+                "fn" => {
+                    [".", "::", "fn "].iter().any(|before| text.contains(&format!("{before}{name}(")))
+                        || paths.iter().any(|path| path.ends_with(&format!("::{name}")))
+                }
+                _ => paths.iter().any(|path| {
+                    names(path).next() == Some(package)
+                        && names(path).any(|part| part == *name)
+                        && !path.starts_with("raft_actor::web::support")
+                }),
+            };
+            found.extend(hidden.iter().filter(is_used).map(|(_, name)| format!("{file}: `{name}` of {package}")));
+        }
+    }
+    assert_none(found, "what another package needs, a user needs as well; document it");
+}
+
+#[test]
+fn modules_of_the_server_form_no_cycle() {
+    let module_of = |file: &str| {
+        let path = file[SERVER.len()..].trim_end_matches(".rs").trim_end_matches("/mod").trim_end_matches("/lib");
+        format!("crate{}", path.replace('/', "::"))
+    };
+    let parent = |path: &str| path.rsplit_once("::").map(|(parent, _)| parent.to_owned());
+    let code: BTreeMap<_, _> = code_in(SERVER).into_iter().map(|(file, text)| (module_of(&file), text)).collect();
+    let mut uses = BTreeMap::new();
+    for (module, text) in &code {
+        let used = paths(text).into_iter().filter_map(|path| {
+            let absolute = match path.split_once("::")? {
+                ("crate", _) => path,
+                ("super", rest) => format!("{}::{rest}", parent(module)?),
+                _ => format!("{module}::{path}"),
+            };
+            std::iter::successors(Some(absolute), |path| parent(path)).find(|path| code.contains_key(path))
+        });
+        uses.insert(module, used.filter(|used| used != module).collect::<BTreeSet<_>>());
+    }
+    // Take away modules that use none of the remaining ones. Only cycles and their users stay.
+    while let Some(lowest) =
+        uses.keys().copied().find(|module| uses[module].iter().all(|used| !uses.contains_key(used)))
+    {
+        uses.remove(lowest);
+    }
+    let left = uses
+        .iter()
+        .map(|(module, used)| format!("{module} uses {:?}", used.iter().find(|used| uses.contains_key(used))));
+    assert_none(left.collect(), "the modules of the server can be read from the bottom to the top");
+}
+
+#[test]
+fn library_names_no_option_of_the_server() {
+    let options = ["--join", "--id", "--cluster", "--data-dir", "--listen", "--peer", "--http", "--tls-"];
+    let files = ["raft-actor/src", "raft-transport/src", "raft-actor/entities/src", "raft-actor/sqlite/src"]
+        .into_iter()
+        .flat_map(code_in);
+    let found = files.filter(|(_, text)| options.iter().any(|option| text.contains(option))).map(|(file, _)| file);
+    assert_none(found.collect(), "an embedded node has no options; advice.rs of the server adds them");
+}
+
+#[test]
+fn scanner_finds_nested_paths_and_hidden_items() {
+    assert_eq!(paths("use a::{b::{C, d}, E};\nfn f(g: H) { i::j() }"), ["a::b::C", "a::b::d", "a::E", "i::j"]);
+    let code = "#[doc(hidden)]\n#[must_use]\npub const fn a() {}\n#[doc(hidden)]\npub use b::{c, D as E};\npub mod f;";
+    assert_eq!(hidden_items(code), [("fn", "a"), ("use", "c"), ("use", "E")]);
+}
