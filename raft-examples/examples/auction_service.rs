@@ -1,7 +1,7 @@
 //! Auctions as a complete service, with options, TLS, tokens, metrics, a page, and all that `raftctl` needs.
 //!
 //! ```text
-//! cargo run -p raft-examples --example auction_service -- dev --data-dir auction-data
+//! cargo run -p raft-demos --bin auction_service -F server -- dev --data-dir auction-data
 //! curl 127.0.0.1:8101/auctions/vase/bids -d 5
 //! curl 127.0.0.1:8103/auctions/vase
 //! ```

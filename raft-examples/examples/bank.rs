@@ -1,7 +1,7 @@
 //! A bank with an entity for each account, in 16 shards. A transfer is a message between two accounts, which arrives exactly once.
 //!
 //! ```text
-//! cargo run -p raft-examples --example bank -- dev --data-dir bank-data
+//! cargo run -p raft-demos --bin bank -F entities -- dev --data-dir bank-data
 //! curl 127.0.0.1:8101/accounts/ada/deposit -d '{"amount":100}'
 //! curl 127.0.0.1:8102/accounts/ada/transfer -d '{"to":"grace","amount":30}'
 //! curl 127.0.0.1:8103/accounts/grace

@@ -1,7 +1,7 @@
 //! A replicated counter: three nodes in one process, and a hundred clients. Then the leader stops, and the other two
 //! nodes continue.
 //!
-//! Run it with: cargo run -p raft-examples --example counter
+//! Run it with: cargo run -p raft-demos --bin counter
 
 use std::error::Error;
 use std::time::Instant;

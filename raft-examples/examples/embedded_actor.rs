@@ -1,6 +1,6 @@
 //! An actix application with an embedded node. Each node has a worker, which only works while its node is the leader.
 //!
-//! Run it with: cargo run -p raft-examples --example embedded_actor
+//! Run it with: cargo run -p raft-demos --bin embedded_actor
 
 use std::error::Error;
 use std::time::Duration;

@@ -1,6 +1,6 @@
 //! A job queue that has a worker on every node. Each job is done at least once, even if a worker or its node fails.
 //!
-//! Run it with: cargo run -p raft-examples --example job_queue
+//! Run it with: cargo run -p raft-demos --bin job_queue
 
 use actix::Message;
 use raft_actor::prelude::*;

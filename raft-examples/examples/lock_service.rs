@@ -1,6 +1,6 @@
 //! Locks with leases, waiters and fencing tokens. A holder that crashes loses its lock when the lease ends.
 //!
-//! Run it with: cargo run -p raft-examples --example lock_service
+//! Run it with: cargo run -p raft-demos --bin lock_service
 
 use std::{collections::BTreeMap, time::Duration};
 

@@ -1,7 +1,7 @@
 //! A state machine that keeps its state in an embedded database. After a restart, no command is applied again, and a
 //! client that repeats a request gets the first answer. The state machine is in `raft-examples/src/accounts.rs`.
 //!
-//! Run it with: cargo run -p raft-examples --example on_disk
+//! Run it with: cargo run -p raft-demos --bin on_disk -F redb
 
 use std::error::Error;
 use std::path::Path;

@@ -1,6 +1,6 @@
 //! A chat between three terminals. Each terminal runs one node of a cluster, and the nodes are connected over TCP.
 //!
-//! Run it with: cargo run -p raft-examples --example remote_nodes -- 1 127.0.0.1:7201 127.0.0.1:7202 127.0.0.1:7203
+//! Run it with: cargo run -p raft-demos --bin remote_nodes -F tcp -- 1 127.0.0.1:7201 127.0.0.1:7202 127.0.0.1:7203
 //! Run the same in two other terminals, with 2 and 3 instead of 1. On several machines, use their addresses.
 //! Then type a line and press enter. Ctrl-D stops a node; the other two are still a majority.
 

@@ -1,6 +1,6 @@
 //! An ordinary actix actor that has become a replicated one. The comments say what has changed.
 //!
-//! Run it with: cargo run -p raft-examples --example replicated_actor
+//! Run it with: cargo run -p raft-demos --bin replicated_actor
 
 use std::collections::BTreeMap;
 

@@ -1,6 +1,6 @@
 //! Finds a bug in a state machine. It runs whole clusters in a simulation, one seed after another.
 //!
-//! Run it with: cargo run -p raft-examples --example simulate --release [SEEDS]
+//! Run it with: cargo run -p raft-demos --bin simulate -F sim --release [SEEDS]
 
 use std::collections::HashSet;
 use std::time::Duration;

@@ -1,7 +1,7 @@
 //! Notes in a replicated SQLite database, behind axum and under plain tokio. Operators use the ports from 8101 on.
 //!
 //! ```text
-//! cargo run -p raft-examples --example sqlite_service -- dev --data-dir notes-data
+//! cargo run -p raft-demos --bin sqlite_service -F sqlite -- dev --data-dir notes-data
 //! curl -X PUT 127.0.0.1:9101/notes/shopping -d milk
 //! curl 127.0.0.1:9103/notes/shopping
 //! ```

@@ -1,6 +1,6 @@
 //! A new command in a cluster that is upgraded node by node. It is written only when all nodes understand it.
 //!
-//! Run it with: cargo run -p raft-examples --example upgrade
+//! Run it with: cargo run -p raft-demos --bin upgrade
 
 use std::error::Error;
 use std::sync::Arc;

@@ -2,9 +2,9 @@
 //! each with its own number and HTTP port. The list of nodes is the same:
 //!
 //!     nodes="127.0.0.1:7201 127.0.0.1:7202 127.0.0.1:7203"
-//!     cargo run -p raft-examples --example web_service -- 1 127.0.0.1:8201 $nodes
-//!     cargo run -p raft-examples --example web_service -- 2 127.0.0.1:8202 $nodes
-//!     cargo run -p raft-examples --example web_service -- 3 127.0.0.1:8203 $nodes
+//!     cargo run -p raft-demos --bin web_service -F web -- 1 127.0.0.1:8201 $nodes
+//!     cargo run -p raft-demos --bin web_service -F web -- 2 127.0.0.1:8202 $nodes
+//!     cargo run -p raft-demos --bin web_service -F web -- 3 127.0.0.1:8203 $nodes
 //!     # then, from a fourth terminal, through any of them:
 //!     curl -X POST 127.0.0.1:8201/seats/12/ada       # reserved
 //!     curl -X POST 127.0.0.1:8202/seats/12/grace     # 409: ada has it

@@ -4,6 +4,7 @@ use std::fmt;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
 use futures_util::future::{join_all, try_join_all};
 use raft_actor::{DesiredMembership, GroupId, MembershipError, NodeId, RaftAdmin, RaftHost, Role};
 
@@ -242,8 +243,10 @@ impl EntityAdmin {
     }
 
     /// Changes the directory, and returns its revision.
-    pub(crate) async fn write(&self, command: DirectoryCommand) -> Result<u64, AdminError> {
-        Ok(self.router.directory.raft.with_timeout(self.timeout).session().write(command).await?)
+    pub(crate) fn write(&self, command: DirectoryCommand) -> BoxFuture<'_, Result<u64, AdminError>> {
+        Box::pin(
+            async move { Ok(self.router.directory.raft.with_timeout(self.timeout).session().write(command).await?) },
+        )
     }
 }
 

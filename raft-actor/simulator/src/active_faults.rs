@@ -9,7 +9,7 @@ use raft_actor::StateMachine;
 use raft_actor::consensus::NodeId;
 use raft_actor::log_storage::sim_disk::DiskFaultCounts;
 
-use super::event_loop::{Node, SYNC, Sim, node_index};
+use super::event_loop::{Engine, Node, SYNC, node_index};
 use super::faults::NetworkFaultRates;
 use super::virtual_time::WorkDurationRange;
 
@@ -53,7 +53,7 @@ pub(super) struct ServerFaults {
     pub(super) own_rate: Option<u64>,
 }
 
-impl<S: StateMachine> Node<S> {
+impl Node {
     /// Sets how long syncing and applying take on this server. If several faults slow the server down, the slowest
     /// counts.
     pub(super) fn apply_slowdowns(&self) {
@@ -77,7 +77,7 @@ impl<S: StateMachine> Node<S> {
     }
 }
 
-impl<S: StateMachine> Sim<S> {
+impl Engine {
     /// Sets the rate of this server's clock. The latest fault in force decides.
     pub(super) fn apply_clock_rate(&mut self, id: NodeId) {
         let ServerFaults { rate, own_rate, .. } = &self.node(id).broken;

@@ -2,11 +2,10 @@
 
 use std::time::Duration;
 
-use raft_actor::StateMachine;
 use raft_actor::consensus::NodeId;
 use raft_actor::envelope::{Envelope, codec};
 
-use super::event_loop::Sim;
+use super::event_loop::Engine;
 use super::faults::DELAY_US;
 
 /// A link with a queue. Urgent messages pass the queue, as on a connection of their own, but use the same bandwidth.
@@ -17,10 +16,13 @@ pub(super) struct LimitedLink {
     free_at_us: u64,
 }
 
-impl<S: StateMachine> Sim<S> {
-    /// Limits the link from one server to another to this many bytes in a second, or removes its limit. Messages wait in the
-    /// order of their sending, except for [urgent](raft_actor::transport::Outbound::send_urgent) ones.
-    pub fn set_bandwidth(&mut self, from: impl Into<NodeId>, to: impl Into<NodeId>, bytes_per_second: Option<u64>) {
+impl Engine {
+    pub(crate) fn set_bandwidth(
+        &mut self,
+        from: impl Into<NodeId>,
+        to: impl Into<NodeId>,
+        bytes_per_second: Option<u64>,
+    ) {
         let link = (from.into(), to.into());
         match bytes_per_second {
             Some(bytes) => self.limited_links.entry(link).or_default().bytes_per_second = bytes.max(1),
@@ -28,8 +30,7 @@ impl<S: StateMachine> Sim<S> {
         }
     }
 
-    /// Returns how long a [limited](Self::set_bandwidth) link needs for the messages that wait for it.
-    pub fn link_backlog(&self, from: impl Into<NodeId>, to: impl Into<NodeId>) -> Duration {
+    pub(crate) fn link_backlog(&self, from: impl Into<NodeId>, to: impl Into<NodeId>) -> Duration {
         let free_at_us = self.limited_links.get(&(from.into(), to.into())).map_or(0, |link| link.free_at_us);
         Duration::from_micros(free_at_us.saturating_sub(self.now_us()))
     }

@@ -12,7 +12,7 @@ use raft_actor::state_machine::SnapshotError;
 
 use super::checker::Violation;
 use super::durable::{RecordContent, RecordLocation};
-use super::event_loop::{Node, Sim, node_index};
+use super::event_loop::{Engine, Node, node_index};
 
 /// The bits that were flipped on a server's disk.
 #[derive(Debug, Default)]
@@ -41,7 +41,7 @@ impl FlippedBits {
     }
 }
 
-impl<S: StateMachine> Node<S> {
+impl Node {
     /// Returns whether an injected fault justifies that this server stops with this log error. Either the error names a
     /// record with a flipped bit, or the disk has failed since the process started.
     pub(super) fn may_stop_for_log(&self, error: &LogError) -> bool {
@@ -73,7 +73,7 @@ fn choose_record(records: &[RecordLocation], which: u64) -> Option<(PathBuf, Ran
     Some((path.clone(), *offset..offset + length))
 }
 
-impl<S: StateMachine> Sim<S> {
+impl Engine {
     /// Kills the process, then flips a bit in a durable record, except those in the last batch. Returns whether there
     /// is such a record.
     pub(super) fn flip_a_bit(&mut self, id: NodeId, which: u64, bit: u64) -> bool {
@@ -140,8 +140,7 @@ impl<S: StateMachine> Sim<S> {
     /// Checks that damaged disks hold up no other member: each gets the entries that it lacks from this leader or the
     /// next. Then restarts the servers with damaged disks, so that they find the damage.
     pub(super) fn check_rot_blocks_no_member(&mut self, limit: Duration) -> Result<(), Violation> {
-        let has_rotted =
-            |node: &Node<S>| node.is_up() && (node.rot.has_damaged_log() || node.rot.has_damaged_snapshot());
+        let has_rotted = |node: &Node| node.is_up() && (node.rot.has_damaged_log() || node.rot.has_damaged_snapshot());
         if !self.nodes.iter().any(has_rotted) {
             return Ok(());
         }

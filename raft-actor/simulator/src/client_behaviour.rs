@@ -3,18 +3,17 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use raft_actor::QueryContext;
 use raft_actor::clock::TimeSource as _;
 use raft_actor::consensus::{LogIndex, NodeId};
-use raft_actor::{QueryContext, StateMachine};
 
+use super::any_types::{AnyRequest, RequestInfo};
 use super::client_sessions::SessionCommand;
 use super::clients::{AnswerDeadline, Attempt, ClientOutcome, FinishedRequest, Outcome, Request};
-use super::event_loop::{Event, Sim};
+use super::event_loop::{Engine, Event};
 use super::faults::FaultKind;
 use super::group_lifecycle::Group;
-use super::oracle::{ReportedOutcome, RequestKind};
-use super::stable_hash::hash_of;
-use super::workload::{EndedRequest, StartedRequest};
+use super::oracle::RequestKind;
 
 /// Time between an answer and the next request of a client, in microseconds.
 const THINK_TIME_US: std::ops::RangeInclusive<u64> = 15_000..=200_000;
@@ -33,21 +32,20 @@ const ANSWERS_WITHIN: Duration = Duration::from_millis(100);
 
 /// Failed requests that clients without a session send again in a storm of retries. Servers cannot recognize such a
 /// repetition, so it counts as a new request.
-pub(super) struct RetryStorm<S: StateMachine> {
-    next: BTreeMap<usize, Request<S::Command, S::Query>>,
+pub(super) struct RetryStorm {
+    next: BTreeMap<usize, AnyRequest>,
     /// Number of consecutive failures of each client.
     in_vain: BTreeMap<usize, u32>,
 }
 
-impl<S: StateMachine> RetryStorm<S> {
+impl RetryStorm {
     pub(super) fn new() -> Self {
         Self { next: BTreeMap::new(), in_vain: BTreeMap::new() }
     }
 }
 
-impl<S: StateMachine> Sim<S> {
-    /// Adds clients of the group. Each sends one request at a time.
-    pub fn add_clients(&mut self, count: usize) {
+impl Engine {
+    pub(crate) fn add_clients(&mut self, count: usize) {
         for _ in 0..count {
             let client = self.clients.add(self.selected);
             self.maybe_enable_sessions(client);
@@ -56,8 +54,7 @@ impl<S: StateMachine> Sim<S> {
         }
     }
 
-    /// Stops the clients of the group from beginning new requests.
-    pub fn stop_new_requests(&mut self) {
+    pub(crate) fn stop_new_requests(&mut self) {
         self.group_mut().is_quiet = true;
     }
 
@@ -126,9 +123,9 @@ impl<S: StateMachine> Sim<S> {
     }
 
     /// Sends a client's request to a server. Returns its number, or `None` if the server does not run.
-    pub(super) fn request(&mut self, client: usize, node: NodeId, what: Request<S::Command, S::Query>) -> Option<u64> {
+    pub(super) fn request(&mut self, client: usize, node: NodeId, what: AnyRequest) -> Option<u64> {
         let now_us = self.now_us();
-        let number = match &what {
+        let number = match what.kind {
             Request::Write(_) if self.handle(node).is_some() => self.sessions.next_sequence(client, now_us),
             Request::Write(_) | Request::Read(_) | Request::ReadLease(_) | Request::ReadLocal(_) => None,
         };
@@ -141,7 +138,7 @@ impl<S: StateMachine> Sim<S> {
         &mut self,
         client: usize,
         node: NodeId,
-        what: Request<S::Command, S::Query>,
+        what: AnyRequest,
         number: Option<SessionCommand>,
     ) -> Option<u64> {
         drop(self.handle(node)?);
@@ -149,9 +146,9 @@ impl<S: StateMachine> Sim<S> {
         let at_us = self.now_us();
         let group = self.group().id;
         if !self.workload_is_over {
-            self.workload.called(&StartedRequest { request, group, client, node, at_us, what: &what });
+            self.workload.called(RequestInfo { request, group, client, node, at_us }, &what);
         }
-        let kind = match &what {
+        let kind = match what.kind {
             Request::Write(_) => RequestKind::Write,
             Request::Read(_) | Request::ReadLease(_) => RequestKind::Read,
             Request::ReadLocal(_) => RequestKind::LocalRead(node),
@@ -168,18 +165,17 @@ impl<S: StateMachine> Sim<S> {
         client: usize,
         node: NodeId,
         request: u64,
-        what: Request<S::Command, S::Query>,
+        what: AnyRequest,
         number: Option<SessionCommand>,
     ) -> bool {
         let Some(handle) = self.handle(node) else { return false };
-        let handle = handle.with_timeout(self.setup.request_timeout);
         let asked = self.node(node);
         let due = asked.clock.now().after(self.setup.request_timeout + ANSWERS_WITHIN);
         let answer_due = AnswerDeadline { run: asked.run, at: due };
         let attempt = self.clients.send(
             client,
             node,
-            &handle,
+            (&handle, self.setup.request_timeout),
             answer_due,
             Attempt { request, number, what, asked_us: self.now_us() },
         );
@@ -228,7 +224,7 @@ impl<S: StateMachine> Sim<S> {
         }
     }
 
-    fn on_request_finished(&mut self, returned: FinishedRequest<S>) {
+    fn on_request_finished(&mut self, returned: FinishedRequest) {
         self.check_latency(&returned);
         let FinishedRequest { client, request, number, node, outcome, is_forgotten, .. } = returned;
         let is_numbered = number.is_some();
@@ -249,7 +245,7 @@ impl<S: StateMachine> Sim<S> {
         request: u64,
         node: NodeId,
         is_numbered: bool,
-        outcome: ClientOutcome<S>,
+        outcome: ClientOutcome,
     ) {
         let at_us = self.now_us();
         let index = match &outcome {
@@ -257,13 +253,7 @@ impl<S: StateMachine> Sim<S> {
             Outcome::Answered(told) => Some(told.index),
             Outcome::Failed | Outcome::Unknown => None,
         };
-        let shown = match &outcome {
-            Outcome::Applied(told) => Outcome::Applied(&told.value),
-            Outcome::Answered(told) => Outcome::Answered(&told.value),
-            Outcome::Failed => Outcome::Failed,
-            Outcome::Unknown => Outcome::Unknown,
-        };
-        match &shown {
+        match &outcome {
             Outcome::Applied(_) => {
                 self.acked_writes += 1;
                 self.group_mut().acked_at.insert(node);
@@ -271,15 +261,15 @@ impl<S: StateMachine> Sim<S> {
             Outcome::Answered(_) => self.answered_reads += 1,
             Outcome::Failed | Outcome::Unknown => self.unanswered += 1,
         }
-        let is_answered = matches!(shown, Outcome::Applied(_) | Outcome::Answered(_));
+        let is_answered = matches!(outcome, Outcome::Applied(_) | Outcome::Answered(_));
         let is_over = is_answered || is_numbered || self.retry_storms == 0;
         let again = if is_over { None } else { self.group().replay.pending_request(request) };
         let ctx = if let Outcome::Answered(told) = &outcome { told.context() } else { QueryContext::default() };
-        self.check_answer(request, (index.unwrap_or_default(), ctx), &shown);
+        self.check_answer(request, (index.unwrap_or_default(), ctx), &outcome);
         let group = self.group().id;
-        let back = EndedRequest { request, group, client, node, at_us, index, outcome: shown };
         if !self.workload_is_over
-            && let Err(what) = self.workload.returned(&back)
+            && let Err(what) =
+                self.workload.returned(RequestInfo { request, group, client, node, at_us }, index, &outcome)
         {
             self.checks.flag_violation("workload", None, what);
         }
@@ -296,7 +286,7 @@ impl<S: StateMachine> Sim<S> {
     }
 
     /// In a storm of retries, lets a client repeat a request that was not answered.
-    fn maybe_retry_in_storm(&mut self, client: usize, what: Option<Request<S::Command, S::Query>>) {
+    fn maybe_retry_in_storm(&mut self, client: usize, what: Option<AnyRequest>) {
         let Some(what) = what else {
             self.repeats.in_vain.remove(&client);
             return;
@@ -309,24 +299,13 @@ impl<S: StateMachine> Sim<S> {
     }
 
     /// Checks an answer against the log and against what the state machine would have answered.
-    fn check_answer(
-        &mut self,
-        request: u64,
-        (at, ctx): (LogIndex, QueryContext),
-        told: &Outcome<&S::Response, &S::Answer>,
-    ) {
-        let fate = match told {
-            Outcome::Applied(response) => ReportedOutcome::Done { index: at, answer: hash_of(response) },
-            Outcome::Answered(answer) => ReportedOutcome::Done { index: at, answer: hash_of(answer) },
-            Outcome::Failed => ReportedOutcome::Failed,
-            Outcome::Unknown => ReportedOutcome::Unknown,
-        };
+    fn check_answer(&mut self, request: u64, (at, ctx): (LogIndex, QueryContext), told: &ClientOutcome) {
         let Group { id, replay, .. } = &mut self.groups[self.selected];
-        self.checks.on_outcome(*id, request, fate);
+        self.checks.on_outcome(*id, request, replay.report(at, told));
         self.checks.check_with_log(*id, |log, words| match told {
             Outcome::Applied(_) => replay.follow(log, words),
             Outcome::Answered(answer) => {
-                replay.follow(log, words).and_then(|()| replay.answered_with_context(request, (at, ctx), answer))
+                replay.follow(log, words).and_then(|()| replay.answered(request, (at, ctx), &*answer.value))
             }
             Outcome::Failed | Outcome::Unknown => {
                 replay.unanswered(request, matches!(told, Outcome::Unknown));

@@ -8,12 +8,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use raft_actor::StateMachine;
 use raft_actor::consensus::NodeId;
 use raft_actor::remote::Sequence;
 
 use super::clients::{ClientOutcome, Outcome};
-use super::event_loop::Sim;
+use super::event_loop::Engine;
 use super::faults::FaultKind;
 use super::seeded_rng::SimRng;
 
@@ -203,7 +202,7 @@ impl Session {
     }
 }
 
-impl<S: StateMachine> Sim<S> {
+impl Engine {
     /// Lets some of the clients write in sessions, as the seed decides.
     pub(super) fn maybe_enable_sessions(&mut self, client: usize) {
         if self.chance.happens(self.setup.session_parts) {
@@ -243,9 +242,9 @@ impl<S: StateMachine> Sim<S> {
         client: usize,
         request: u64,
         mut number: SessionCommand,
-        outcome: ClientOutcome<S>,
+        outcome: ClientOutcome,
         is_forgotten: bool,
-    ) -> Option<ClientOutcome<S>> {
+    ) -> Option<ClientOutcome> {
         let now_us = self.now_us();
         number.may_have_happened |= matches!(outcome, Outcome::Unknown);
         if is_forgotten {

@@ -1,17 +1,17 @@
 //! The clients of a simulated cluster. Each waits for one request at a time.
 
+use std::any::Any;
 use std::future::Future;
 use std::pin::Pin;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::task::{Context, Poll, Wake, Waker};
+use std::time::Duration;
 
 use raft_actor::consensus::{NodeId, Time};
-use raft_actor::handle::PendingRead;
-use raft_actor::{StateMachine, WriteError};
 
+use super::any_types::{AnyRequest, Handle};
 use super::client_sessions::SessionCommand;
-use super::observed_machine::{CommandWithRequestId, IndexedValue, ObservedMachine, ObservedQuery};
-use super::server_process::Handle;
+use super::observed_machine::IndexedValue;
 
 /// A request of a client.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -40,17 +40,16 @@ pub enum Outcome<R, A> {
 }
 
 /// The outcome of a request. An answer comes with the index of the last command in the state that gave it.
-pub(super) type ClientOutcome<S> =
-    Outcome<IndexedValue<<S as StateMachine>::Response>, IndexedValue<<S as StateMachine>::Answer>>;
+pub(super) type ClientOutcome = Outcome<IndexedValue<Box<dyn Any>>, IndexedValue<Box<dyn Any>>>;
 
 /// The outcome of a request, and whether the servers had forgotten the client's session.
-type AttemptResult<S> = (ClientOutcome<S>, bool);
+pub(super) type AttemptResult = (ClientOutcome, bool);
 
 /// The future of a request in progress.
-type RequestFuture<S> = Pin<Box<dyn Future<Output = AttemptResult<S>>>>;
+pub(super) type RequestFuture = Pin<Box<dyn Future<Output = AttemptResult>>>;
 
 /// A request that a client waits for.
-struct PendingRequest<S: StateMachine> {
+struct PendingRequest {
     request: u64,
     /// The number of this attempt to send the request. A request in a session may take many attempts.
     attempt: u64,
@@ -58,15 +57,15 @@ struct PendingRequest<S: StateMachine> {
     node: NodeId,
     answer_due: AnswerDeadline,
     asked_us: u64,
-    future: RequestFuture<S>,
+    future: RequestFuture,
 }
 
 /// A request as it is sent to a server.
-pub(super) struct Attempt<S: StateMachine> {
+pub(super) struct Attempt {
     pub(super) request: u64,
     /// The sequence number of a write in a session.
     pub(super) number: Option<SessionCommand>,
-    pub(super) what: Request<S::Command, S::Query>,
+    pub(super) what: AnyRequest,
     pub(super) asked_us: u64,
 }
 
@@ -80,8 +79,8 @@ pub(super) struct AnswerDeadline {
 }
 
 /// All clients of a cluster.
-pub(super) struct Clients<S: StateMachine> {
-    waiting: Vec<Option<PendingRequest<S>>>,
+pub(super) struct Clients {
+    waiting: Vec<Option<PendingRequest>>,
     /// The index of the Raft group that each client uses.
     groups: Vec<usize>,
     wakers: Vec<Waker>,
@@ -105,19 +104,19 @@ impl Wake for ClientWaker {
 }
 
 /// A request that has ended.
-pub(super) struct FinishedRequest<S: StateMachine> {
+pub(super) struct FinishedRequest {
     pub(super) client: usize,
     pub(super) request: u64,
     pub(super) number: Option<SessionCommand>,
     pub(super) node: NodeId,
     /// When the request was sent to this server.
     pub(super) asked_us: u64,
-    pub(super) outcome: ClientOutcome<S>,
+    pub(super) outcome: ClientOutcome,
     /// Whether the servers had forgotten the client's session.
     pub(super) is_forgotten: bool,
 }
 
-impl<S: StateMachine> Clients<S> {
+impl Clients {
     pub(super) fn new() -> Self {
         Self {
             waiting: Vec::new(),
@@ -158,24 +157,12 @@ impl<S: StateMachine> Clients<S> {
         &mut self,
         client: usize,
         node: NodeId,
-        handle: &Handle<S>,
+        (handle, timeout): (&Handle, Duration),
         answer_due: AnswerDeadline,
-        attempt: Attempt<S>,
+        attempt: Attempt,
     ) -> u64 {
         let Attempt { request, number, what, asked_us } = attempt;
-        let future: RequestFuture<S> = match (what, &number) {
-            (Request::Write(command), None) => {
-                let pending = handle.write(CommandWithRequestId::new(request, command));
-                Box::pin(async move { pending.await.map_or_else(write_outcome::<S>, applied_result::<S>) })
-            }
-            (Request::Write(command), Some(number)) => {
-                let pending = handle.write_sequenced(number.sequence(), CommandWithRequestId::new(request, command));
-                Box::pin(async move { pending.await.map_or_else(write_outcome::<S>, applied_result::<S>) })
-            }
-            (Request::Read(query), _) => read_future::<S>(handle.read(ObservedQuery::Read(query))),
-            (Request::ReadLease(query), _) => read_future::<S>(handle.read_lease(ObservedQuery::Read(query))),
-            (Request::ReadLocal(query), _) => read_future::<S>(handle.read_local(ObservedQuery::Read(query))),
-        };
+        let future = handle.typed.send(timeout, request, number.as_ref(), what);
         self.last_attempt += 1;
         let attempt = self.last_attempt;
         self.waiting[client] = Some(PendingRequest { request, attempt, number, node, answer_due, asked_us, future });
@@ -202,17 +189,17 @@ impl<S: StateMachine> Clients<S> {
     }
 
     /// Stops waiting for the client's request.
-    pub(super) fn give_up(&mut self, client: usize) -> Option<FinishedRequest<S>> {
+    pub(super) fn give_up(&mut self, client: usize) -> Option<FinishedRequest> {
         self.finish(client, (Outcome::Unknown, false))
     }
 
-    fn finish(&mut self, client: usize, (outcome, is_forgotten): AttemptResult<S>) -> Option<FinishedRequest<S>> {
+    fn finish(&mut self, client: usize, (outcome, is_forgotten): AttemptResult) -> Option<FinishedRequest> {
         let PendingRequest { request, number, node, asked_us, .. } = self.waiting[client].take()?;
         Some(FinishedRequest { client, request, number, node, asked_us, outcome, is_forgotten })
     }
 
     /// Returns a request that has ended, if there is one.
-    pub(super) fn next_finished_request(&mut self) -> Option<FinishedRequest<S>> {
+    pub(super) fn next_finished_request(&mut self) -> Option<FinishedRequest> {
         loop {
             let client = self.ready.lock().unwrap_or_else(PoisonError::into_inner).pop()?;
             let Some(waiting) = &mut self.waiting[client] else { continue };
@@ -222,18 +209,4 @@ impl<S: StateMachine> Clients<S> {
             }
         }
     }
-}
-
-fn applied_result<S: StateMachine>(response: IndexedValue<S::Response>) -> AttemptResult<S> {
-    (Outcome::Applied(response), false)
-}
-
-fn write_outcome<S: StateMachine>(error: WriteError) -> AttemptResult<S> {
-    let outcome = if error.maybe_applied() { Outcome::Unknown } else { Outcome::Failed };
-    (outcome, matches!(error, WriteError::SessionExpired { .. }))
-}
-
-fn read_future<S: StateMachine>(pending: PendingRead<ObservedMachine<S>>) -> RequestFuture<S> {
-    // A read changes nothing, so a failed one certainly had no effect.
-    Box::pin(async move { (pending.await.map_or(Outcome::Failed, Outcome::Answered), false) })
 }

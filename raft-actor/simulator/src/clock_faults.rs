@@ -6,10 +6,10 @@
 
 use std::time::Duration;
 
+use raft_actor::Settings;
 use raft_actor::consensus::{LeaseReadSettings, NodeId};
-use raft_actor::{Settings, StateMachine};
 
-use super::event_loop::{Sim, node_index};
+use super::event_loop::{Engine, node_index};
 use super::faults::FaultKind;
 use super::seeded_rng::SimRng;
 use super::virtual_time::CORRECT_RATE;
@@ -55,7 +55,7 @@ impl ClockErrorBound {
     }
 }
 
-impl<S: StateMachine> Sim<S> {
+impl Engine {
     /// Gives each clock a wrong rate from the beginning, if clock errors are limited.
     pub(super) fn skew_clocks(&mut self) {
         let Some(bound) = self.setup.clock_bound else { return };

@@ -2,23 +2,27 @@
 
 use std::collections::BTreeSet;
 use std::fmt;
+use std::marker::PhantomData;
 use std::sync::Arc;
 use std::time::Duration;
 
 use raft_actor::log_storage::disk::Disk;
 use raft_actor::{Settings, StateMachine};
 
+use super::any_types::TypedWorkload;
 use super::applications::ApplicationFactory;
 use super::checker::{RareSituationCounts, Violation};
 use super::clients::Request;
 use super::clock_faults::ClockErrorBound;
 use super::event_listener::{Listener, Notification};
-use super::event_loop::{AutopilotSetup, Sim, SimSetup};
+use super::event_loop::{AutopilotSetup, SimSetup};
 use super::faults::{self, Fault, FaultKind, FaultTally, Faults};
 use super::lifecycle::{self, LifecycleEvent};
 use super::observed_machine::MachineFactory;
+use super::script::Sim;
 use super::seeded_rng::SimRng;
 use super::small_disks;
+use super::whole_run::{self, Storm};
 use super::workload::Workload;
 
 /// Configures simulated clusters of a state machine. The actors are the same as in production, on a simulated network,
@@ -76,7 +80,7 @@ pub struct SimCluster<S> {
     piece_bytes_max: Option<u64>,
     traced: bool,
     listener: Option<Listener>,
-    pub(super) applications: Vec<ApplicationFactory<S>>,
+    pub(super) applications: Vec<ApplicationFactory>,
     machine: MachineFactory<S>,
 }
 
@@ -130,9 +134,6 @@ impl fmt::Display for Failure {
     }
 }
 
-/// Number of events before a failure that its report shows.
-const EVENTS_KEPT: usize = 100;
-
 /// How much of the log servers keep in memory: all of it, or so little that they read most entries from disk before
 /// they send or apply them.
 const LOG_CACHE_BYTES: [u64; 3] = [16 << 20, 4_000, 0];
@@ -151,9 +152,6 @@ const LIFETIMES: [Duration; 3] = [Duration::from_secs(10), Duration::from_secs(1
 /// Session lifetimes in runs with large clock jumps. A jump of the leader's clock makes sessions expire earlier. So a
 /// short lifetime could pass while a client is still opening its session, and that client would fail for good.
 const LONG_LIFETIMES: [Duration; 1] = [Duration::from_secs(3_600)];
-
-/// Maximum time after the end of the faults until all servers agree.
-const RECOVERY_MAX: Duration = Duration::from_secs(60);
 
 impl<S: StateMachine + Default> SimCluster<S> {
     /// Configures clusters of `nodes` servers, each with a state machine that begins as `S::default()`.
@@ -334,7 +332,7 @@ impl<S: StateMachine> SimCluster<S> {
         self
     }
 
-    pub(super) fn setup(&self, seed: u64) -> SimSetup<S> {
+    pub(super) fn setup(&self, seed: u64) -> SimSetup {
         let is_drawn = self.settings.is_none();
         let settings = self.settings.clone().unwrap_or_else(|| random_settings(&mut SimRng::for_purpose(seed, 2)));
         let settings =
@@ -374,7 +372,7 @@ impl<S: StateMachine> SimCluster<S> {
             staggers_snapshots: is_drawn && *scale.pick(&[false, false, true]),
             spreads_leaders: (has_groups && *scale.pick(&[false, false, true])) || self.spreads_leaders,
             streams_backups: is_drawn && *scale.pick(&[false, true]),
-            machine: self.machine,
+            machine: Box::new(self.machine),
             saves_alike: self.saves_alike,
             request_timeout: Duration::from_secs(2),
             session_parts,
@@ -427,33 +425,17 @@ impl<S: StateMachine> SimCluster<S> {
         let has_small_disks = self.faults.has_small_disks() && self.lifecycle_events().is_empty();
         let [setup, earlier] =
             [(); 2].map(|()| SimSetup { upgrades: true, ..self.setup(seed) }.with_lifecycle(self.lifecycle_events()));
-        let servers = self.nodes;
-        self.run_on_own_thread(setup, seed, workload, move |sim| {
-            sim.found_earlier_cluster(earlier, RECOVERY_MAX)?;
-            let small_disks = has_small_disks.then(|| sim.make_disks_small());
-            sim.plan_faults(&planned);
-            if clocks_are_off {
-                sim.skew_clocks();
-            }
-            for group in 0..sim.groups.len() {
-                sim.with_group(group, |sim| sim.add_clients(clients));
-            }
-            // A short run may have no fault, so that nobody adds the servers that wait for a change of the members.
-            let is_calm = planned.is_empty() && !sim.setup.members_change;
-            if is_calm && !clocks_are_off && !sim.has_operator() && !has_small_disks {
-                sim.await_first_leader(RECOVERY_MAX)?;
-            }
-            sim.run_with_operator(servers, lasting)?;
-            (0..sim.groups.len()).try_for_each(|group| sim.with_group(group, Sim::end_fault_free_period))?;
-            small_disks.iter().try_for_each(|small| sim.check_space_is_freed(small, RECOVERY_MAX))?;
-            if loses_its_majority {
-                sim.lose_majority()?;
-            }
-            sim.finish_operator_work(RECOVERY_MAX)?;
-            sim.recover(RECOVERY_MAX)?;
-            sim.check_old_member_refused(RECOVERY_MAX)
-        })
-        .map_err(|mut failure| {
+        let storm = Storm {
+            earlier,
+            planned,
+            servers: self.nodes,
+            clients,
+            lasting,
+            clocks_are_off,
+            loses_its_majority,
+            has_small_disks,
+        };
+        self.run_on_own_thread(setup, seed, workload, move |sim| sim.engine.run_storm(storm)).map_err(|mut failure| {
             failure.faults = faults;
             failure
         })
@@ -496,32 +478,16 @@ impl<S: StateMachine> SimCluster<S> {
 
     pub(super) fn run_on_own_thread(
         &self,
-        setup: SimSetup<S>,
+        setup: SimSetup,
         seed: u64,
         workload: impl Workload<S> + Send,
         script: impl FnOnce(&mut Sim<S>) -> Result<(), Violation> + Send,
     ) -> Result<Report, Box<Failure>> {
-        let traced = self.traced;
-        let run = move || {
-            let mut sim = Sim::new(setup, Box::new(workload));
-            sim.checks.trace(EVENTS_KEPT, traced.then(|| Box::new(std::io::stdout()) as _));
-            for id in sim.ids() {
-                sim.start(id);
-            }
-            let outcome = script(&mut sim).and_then(|()| sim.finish());
-            let report = sim.report();
-            outcome.map(|()| report.clone()).map_err(|violation| {
-                let (at, trace) = (sim.now(), sim.checks.last_events());
-                Box::new(Failure { seed, at, violation, faults: Vec::new(), trace, report })
-            })
+        let script = |engine| {
+            let mut sim = Sim { engine, machine: PhantomData };
+            (script(&mut sim), sim.engine)
         };
-        std::thread::scope(|scope| {
-            let thread = std::thread::Builder::new().name("raft-sim".to_owned()).spawn_scoped(scope, run);
-            match thread.expect("a thread can be started").join() {
-                Ok(outcome) => outcome,
-                Err(panic) => std::panic::resume_unwind(panic),
-            }
-        })
+        whole_run::run(setup, (seed, self.traced), Box::new(TypedWorkload(workload, PhantomData)), Box::new(script))
     }
 }
 

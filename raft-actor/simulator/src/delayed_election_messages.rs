@@ -4,11 +4,10 @@
 //! this network delivers a late reply exactly when a candidate could mistake it for a reply to its current campaign.
 
 use raft_actor::NodeId;
-use raft_actor::StateMachine;
 use raft_actor::consensus::{DirectoryId, Message, Term};
 use raft_actor::envelope::{Body, Envelope};
 
-use super::event_loop::{DeliveryFault, Event, Sim};
+use super::event_loop::{DeliveryFault, Engine, Event};
 
 /// Maximum number of messages held back at a time. Further ones arrive as usual.
 const HELD_MAX: usize = 32;
@@ -53,7 +52,7 @@ impl HeldMessages {
     }
 }
 
-impl<S: StateMachine> Sim<S> {
+impl Engine {
     /// Holds back a message, at random. Returns the message if it is to travel as usual.
     pub(super) fn maybe_hold_message(
         &mut self,

@@ -3,11 +3,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use raft_actor::Status;
 use raft_actor::consensus::{GroupId, NodeId};
 use raft_actor::events::Event;
-use raft_actor::{StateMachine, Status};
 
-use super::event_loop::{Sim, node_index};
+use super::event_loop::{Engine, node_index};
 use super::faults::Fault;
 
 /// A notification that the simulator passes to a [listener](super::SimCluster::listener).
@@ -39,7 +39,7 @@ pub enum Notification<'a> {
 /// A callback that receives each notification, with the virtual time since the beginning of the run.
 pub(super) type Listener = Arc<dyn Fn(Duration, Notification<'_>) + Send + Sync>;
 
-impl<S: StateMachine> Sim<S> {
+impl Engine {
     /// Passes a notification to the listener, if there is one.
     pub(super) fn notify_listener(&self, notification: Notification<'_>) {
         if let Some(listener) = &self.setup.listener {

@@ -5,13 +5,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use raft_actor::Settings;
 use raft_actor::consensus::{DirectoryId, NodeId};
 use raft_actor::envelope::{Body, Envelope};
 use raft_actor::log_storage::sim_disk::SimDisk;
 use raft_actor::transport::{FlowControlCredit, Hello, Refusal};
-use raft_actor::{Settings, StateMachine};
 
 use super::active_faults::{ActiveFaults, ServerFaults};
+use super::any_types::{AnyWorkload, MachineType};
 use super::applications::ApplicationFactory;
 use super::bandwidth::LimitedLink;
 use super::bit_rot::FlippedBits;
@@ -34,13 +35,11 @@ use super::lost_majority::RecoveredCluster;
 use super::membership_changes::PendingChanges;
 use super::message_interception::ActiveInterceptRule;
 use super::network::{Link, Network, OutgoingPacket};
-use super::observed_machine::MachineFactory;
 use super::programs::Program;
 use super::script_requests::ScriptClient;
 use super::seeded_rng::SimRng;
 use super::server_process::Process;
 use super::virtual_time::{NodeClock, VirtualTime, WorkDurationRange};
-use super::workload::Workload;
 
 /// The time between two moments in which a server with many groups runs.
 const BUSY_US: u64 = 5_000;
@@ -48,25 +47,22 @@ const BUSY_US: u64 = 5_000;
 /// Duration of a sync on a healthy disk, in microseconds.
 pub(super) const SYNC: WorkDurationRange = WorkDurationRange { min_us: 80, max_us: 400 };
 
-/// A simulated cluster of servers with their clients, determined by one seed.
-///
-/// Every fault is a method here. Scripts call these methods in any order, and a [storm](super::SimCluster::faults)
-/// calls them at random. The checks run all the time.
-pub struct Sim<S: StateMachine> {
-    pub(super) setup: SimSetup<S>,
+/// A [`Sim`](crate::Sim) without the type of its state machine, so that it is compiled once. `Sim` documents the methods that both have.
+pub(crate) struct Engine {
+    pub(super) setup: SimSetup,
     pub(super) time: VirtualTime,
     pub(super) schedule: EventQueue<Event>,
     /// The random number generator for the network, the order of simultaneous events, and restarts.
     pub(super) chance: SimRng,
     pub(super) network: Network,
     pub(super) checks: ClusterChecks,
-    pub(super) nodes: Vec<Node<S>>,
-    pub(super) clients: Clients<S>,
+    pub(super) nodes: Vec<Node>,
+    pub(super) clients: Clients,
     pub(super) sessions: Sessions,
-    pub(super) repeats: RetryStorm<S>,
-    pub(super) workload: Box<dyn Workload<S>>,
+    pub(super) repeats: RetryStorm,
+    pub(super) workload: Box<dyn AnyWorkload>,
     /// All groups that were ever created. The first one has the id 1.
-    pub(super) groups: Vec<Group<S>>,
+    pub(super) groups: Vec<Group>,
     /// The index of the Raft group to which methods like `leader` and `write` refer.
     pub(super) selected: usize,
     pub(super) noises: ActiveFaults<NetworkFaultRates>,
@@ -91,7 +87,7 @@ pub struct Sim<S: StateMachine> {
     pub(super) answered_reads: u64,
     pub(super) unanswered: u64,
     /// The client that scripts use, and the answers it got.
-    pub(super) scripted: Option<ScriptClient<S>>,
+    pub(super) scripted: Option<ScriptClient>,
     pub(super) changes: PendingChanges,
     pub(super) interception: ActiveInterceptRule,
     outgoing: Vec<OutgoingPacket>,
@@ -110,7 +106,7 @@ pub struct Sim<S: StateMachine> {
 }
 
 /// The configuration of a simulated cluster.
-pub(super) struct SimSetup<S> {
+pub(super) struct SimSetup {
     pub(super) seed: u64,
     /// Number of Raft groups at the beginning. If it is 1, no other group is ever created.
     pub(super) groups: u64,
@@ -141,7 +137,7 @@ pub(super) struct SimSetup<S> {
     pub(super) staggers_snapshots: bool,
     pub(super) spreads_leaders: bool,
     pub(super) streams_backups: bool,
-    pub(super) machine: MachineFactory<S>,
+    pub(super) machine: Box<dyn MachineType>,
     pub(super) saves_alike: bool,
     pub(super) request_timeout: Duration,
     /// Probability that a client writes in a session, in parts per million.
@@ -156,7 +152,7 @@ pub(super) struct SimSetup<S> {
     /// Whether the servers run a [program](crate::programs) that creates their groups.
     pub(super) runs_program: bool,
     pub(super) listener: Option<Listener>,
-    pub(super) applications: Vec<ApplicationFactory<S>>,
+    pub(super) applications: Vec<ApplicationFactory>,
 }
 
 /// The membership changes that leaders may make without an operator: adding nodes and replacing absent voters.
@@ -167,18 +163,18 @@ pub(super) struct AutopilotSetup {
 }
 
 /// A server: its disk and clock, and the process that runs on it, if any.
-pub(super) struct Node<S: StateMachine> {
+pub(super) struct Node {
     pub(super) id: NodeId,
     pub(super) disk: SimDisk,
     pub(super) clock: Arc<NodeClock>,
-    pub(super) process: Option<Process<S>>,
+    pub(super) process: Option<Process>,
     /// How often this server's process was started.
     pub(super) run: u64,
     /// The version of commands that this server's build understands, if the script has chosen one.
     pub(super) version: Option<u32>,
     /// The version of commands of the running build, if that is an old one which the next start replaces.
     pub(super) old_build: Option<u32>,
-    pub(super) build: InstalledBuild<S>,
+    pub(super) build: InstalledBuild,
     /// Number of faults in force that pause this server's process.
     pub(super) pauses: u32,
     pub(super) start_is_planned: bool,
@@ -238,8 +234,8 @@ pub(super) enum Event {
     Mend(Fault),
 }
 
-impl<S: StateMachine> Sim<S> {
-    pub(super) fn new(setup: SimSetup<S>, workload: Box<dyn Workload<S>>) -> Self {
+impl Engine {
+    pub(super) fn new(setup: SimSetup, workload: Box<dyn AnyWorkload>) -> Self {
         let checks = ClusterChecks::default();
         let mut sim = Self {
             chance: SimRng::for_purpose(setup.seed, 0),
@@ -334,8 +330,7 @@ impl<S: StateMachine> Sim<S> {
         self.time.now()
     }
 
-    /// Returns the virtual time since the beginning.
-    pub fn now(&self) -> Duration {
+    pub(crate) fn now(&self) -> Duration {
         Duration::from_micros(self.now_us())
     }
 
@@ -345,19 +340,15 @@ impl<S: StateMachine> Sim<S> {
         self.schedule.add(at, event, self.chance.rng());
     }
 
-    pub(super) fn node(&self, id: NodeId) -> &Node<S> {
+    pub(super) fn node(&self, id: NodeId) -> &Node {
         &self.nodes[node_index(id)]
     }
 
-    pub(super) fn node_mut(&mut self, id: NodeId) -> &mut Node<S> {
+    pub(super) fn node_mut(&mut self, id: NodeId) -> &mut Node {
         &mut self.nodes[node_index(id)]
     }
 
-    /// Runs the simulation for this long.
-    ///
-    /// # Errors
-    /// The first violation that a check finds.
-    pub fn run_for(&mut self, duration: Duration) -> Result<(), Violation> {
+    pub(crate) fn run_for(&mut self, duration: Duration) -> Result<(), Violation> {
         let end = self.now_us() + u64::try_from(duration.as_micros()).unwrap_or(u64::MAX / 2);
         self.run_until_idle()?;
         while self.schedule.next_event_time().is_some_and(|at| at <= end) {
@@ -367,21 +358,33 @@ impl<S: StateMachine> Sim<S> {
         Ok(())
     }
 
-    /// Runs the simulation until `wanted` holds. Returns whether it did within `limit`.
-    ///
-    /// # Errors
-    /// The first violation that a check finds.
-    pub fn run_until(&mut self, limit: Duration, mut wanted: impl FnMut(&mut Self) -> bool) -> Result<bool, Violation> {
-        let end = self.now_us() + u64::try_from(limit.as_micros()).unwrap_or(u64::MAX / 2);
-        self.run_until_idle()?;
+    pub(crate) fn run_until(
+        &mut self,
+        limit: Duration,
+        mut wanted: impl FnMut(&mut Self) -> bool,
+    ) -> Result<bool, Violation> {
+        let end = self.begin_wait(limit)?;
         while !wanted(self) {
-            if self.schedule.next_event_time().is_none_or(|at| at > end) {
-                self.time.set(end);
+            if !self.advance_towards(end)? {
                 return Ok(false);
             }
-            self.process_event()?;
         }
         Ok(true)
+    }
+
+    /// Runs all that is due now, and returns when a wait with this limit ends.
+    pub(super) fn begin_wait(&mut self, limit: Duration) -> Result<u64, Violation> {
+        let end = self.now_us() + u64::try_from(limit.as_micros()).unwrap_or(u64::MAX / 2);
+        self.run_until_idle().map(|()| end)
+    }
+
+    /// Processes the next event. Returns `false` if the time reaches `end` first.
+    pub(super) fn advance_towards(&mut self, end: u64) -> Result<bool, Violation> {
+        if self.schedule.next_event_time().is_none_or(|at| at > end) {
+            self.time.set(end);
+            return Ok(false);
+        }
+        self.process_event().map(|()| true)
     }
 
     /// Processes one event and all its consequences at the same moment.

@@ -5,7 +5,7 @@ use raft_actor::consensus::{NodeId, Role};
 
 use super::active_faults::{ActiveFaults, ServerFaults};
 use super::event_listener::Notification;
-use super::event_loop::{Event, Node, Sim};
+use super::event_loop::{Engine, Event, Node};
 use super::faults::{DELAY_US, Fault, FaultKind, NetworkFaultRates};
 use super::group_lifecycle::Group;
 use super::network::Link;
@@ -94,7 +94,7 @@ impl FaultUndo {
     }
 }
 
-impl<S: StateMachine> Sim<S> {
+impl Engine {
     /// Schedules these faults.
     pub(super) fn plan_faults(&mut self, faults: &[Fault]) {
         for fault in faults {
@@ -487,8 +487,7 @@ impl<S: StateMachine> Sim<S> {
         }
     }
 
-    /// Ends all faults, and starts every server that can run.
-    pub fn heal_all(&mut self) {
+    pub(crate) fn heal_all(&mut self) {
         self.schedule.retain(|event| !matches!(event, Event::Break(_) | Event::Mend(_)));
         for (fault, repair) in std::mem::take(&mut self.repairs) {
             self.notify_listener(Notification::FaultEnds(fault));
@@ -520,7 +519,7 @@ impl<S: StateMachine> Sim<S> {
             return self.has_majority_without(victim);
         }
         // Another server must remember the cluster. Otherwise, the next start would found a new one.
-        let knows = |node: &Node<S>| node.id.get() <= self.setup.founders && node.id != victim && node.is_intact();
+        let knows = |node: &Node| node.id.get() <= self.setup.founders && node.id != victim && node.is_intact();
         self.node(victim).is_intact() && self.nodes.iter().any(knows)
     }
 
@@ -537,16 +536,15 @@ impl<S: StateMachine> Sim<S> {
             Some(_) => self.setup.founders as usize,
             None => self.nodes.len(),
         };
-        let bears = |group: &Group<S>| {
-            let is_lost = |node: &&Node<S>| !node.is_intact() || group.ends.contains_key(&node.id);
+        let bears = |group: &Group| {
+            let is_lost = |node: &&Node| !node.is_intact() || group.ends.contains_key(&node.id);
             let lost = self.nodes.iter().filter(|node| node.id != victim).filter(is_lost).count();
             (lost + 1) * 2 < voters
         };
         self.node(victim).is_intact() && self.groups.iter().filter(|group| !group.is_over).all(bears)
     }
 
-    /// Returns the server that leads in the latest term.
-    pub fn leader(&self) -> Option<NodeId> {
+    pub(crate) fn leader(&self) -> Option<NodeId> {
         let leading = self.running().into_iter().filter(|seen| seen.role == Role::Leader);
         leading.max_by_key(|seen| seen.term).map(|seen| seen.node)
     }

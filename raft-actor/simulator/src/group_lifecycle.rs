@@ -9,14 +9,13 @@ use std::time::Duration;
 use raft_actor::consensus::{GroupId, NodeId};
 use raft_actor::log_storage::LogError;
 use raft_actor::state_machine::SnapshotError;
-use raft_actor::{GroupError, GroupOptions, StartError, StateMachine, StopReason};
+use raft_actor::{GroupError, GroupOptions, StartError, StopReason};
 
+use super::any_types::{AnyMachine, AnyReplay, MachinePlace};
 use super::applications::Applications;
 use super::checker::Violation;
-use super::event_loop::Sim;
+use super::event_loop::Engine;
 use super::latency_check::FaultFreePeriod;
-use super::observed_machine::ObservedMachine;
-use super::replay::ReplayChecker;
 use super::server_process::{HostCommand, Process};
 
 /// Maximum number of groups that are ever created.
@@ -29,7 +28,7 @@ const SLEEP_PARTS: u32 = 10_000;
 const SLEEP_US: std::ops::RangeInclusive<u64> = 300_000..=6_000_000;
 
 /// A group, as its clients see it.
-pub(super) struct Group<S: StateMachine> {
+pub(super) struct Group {
     pub(super) id: GroupId,
     pub(super) founders: BTreeSet<NodeId>,
     /// The founders that still have the disk which they had when the group was created while the hosts ran.
@@ -37,8 +36,8 @@ pub(super) struct Group<S: StateMachine> {
     /// The servers that do not host the group until the faults end.
     pub(super) elsewhere: BTreeSet<NodeId>,
     /// A separate state machine that applies the same log. The servers' answers must equal its answers.
-    pub(super) replay: ReplayChecker<S>,
-    pub(super) applications: Applications<S>,
+    pub(super) replay: Box<dyn AnyReplay>,
+    pub(super) applications: Applications,
     /// The servers that have acknowledged a write.
     pub(super) acked_at: BTreeSet<NodeId>,
     /// Whether clients begin no new requests. Clients with sessions still repeat unfinished writes.
@@ -70,7 +69,7 @@ pub(super) enum DestroyProgress {
     Forgotten,
 }
 
-impl<S: StateMachine> Group<S> {
+impl Group {
     /// Returns whether this server hosts the group.
     pub(super) fn runs_on(&self, node: NodeId) -> bool {
         !self.elsewhere.contains(&node) && !self.ends.contains_key(&node)
@@ -82,23 +81,18 @@ impl<S: StateMachine> Group<S> {
     }
 }
 
-impl<S: StateMachine> Sim<S> {
-    /// Makes all methods that concern a group (`leader`, `write`, `observed_state` and others) refer to this group from
-    /// now on. At the beginning they refer to the first one.
-    ///
-    /// # Panics
-    /// If the simulation has no Raft group with this id.
-    pub fn select_group(&mut self, group: impl Into<GroupId>) {
+impl Engine {
+    pub(crate) fn select_group(&mut self, group: impl Into<GroupId>) {
         let group = group.into();
         let place = self.groups.iter().position(|known| known.id == group);
         self.selected = place.unwrap_or_else(|| panic!("there is no group {group}"));
     }
 
-    pub(super) fn group(&self) -> &Group<S> {
+    pub(super) fn group(&self) -> &Group {
         &self.groups[self.selected]
     }
 
-    pub(super) fn group_mut(&mut self) -> &mut Group<S> {
+    pub(super) fn group_mut(&mut self) -> &mut Group {
         &mut self.groups[self.selected]
     }
 
@@ -119,7 +113,7 @@ impl<S: StateMachine> Sim<S> {
             founders,
             first_disks: BTreeSet::new(),
             elsewhere: BTreeSet::new(),
-            replay: ReplayChecker::with_factory(self.setup.machine),
+            replay: self.setup.machine.new_replay(),
             applications: Applications::new(&self.setup.applications),
             acked_at: BTreeSet::new(),
             is_quiet: false,
@@ -134,10 +128,7 @@ impl<S: StateMachine> Sim<S> {
         id
     }
 
-    /// Creates a group with these founders while the hosts run. The other servers wait to be added. Returns its id.
-    ///
-    /// The cluster must have several [groups](super::SimCluster::groups).
-    pub fn create_group(&mut self, founders: impl IntoIterator<Item = NodeId>) -> GroupId {
+    pub(crate) fn create_group(&mut self, founders: impl IntoIterator<Item = NodeId>) -> GroupId {
         let id = self.register_group(founders.into_iter().collect());
         self.with_group(self.groups.len() - 1, |sim| {
             sim.group_mut().first_disks = sim.group().founders.clone();
@@ -148,8 +139,7 @@ impl<S: StateMachine> Sim<S> {
         id
     }
 
-    /// Destroys the group on this server as soon as the server runs. This cannot be undone.
-    pub fn destroy_group(&mut self, node: impl Into<NodeId>) {
+    pub(crate) fn destroy_group(&mut self, node: impl Into<NodeId>) {
         let node = node.into();
         if self.group().ends.contains_key(&node) {
             return;
@@ -160,9 +150,7 @@ impl<S: StateMachine> Sim<S> {
         self.send_group_command_to_host(node, |_, id, _| HostCommand::Destroy(id));
     }
 
-    /// Stops the group on this server at once, until it is [opened](Self::open_group) again. The process continues. The
-    /// cluster must have several [groups](super::SimCluster::groups).
-    pub fn stop_group(&mut self, node: impl Into<NodeId>) {
+    pub(crate) fn stop_group(&mut self, node: impl Into<NodeId>) {
         let (node, id) = (node.into(), self.group().id);
         self.group_mut().stopped_on = Some(node);
         if let Some(process) = &mut self.node_mut(node).process {
@@ -178,25 +166,19 @@ impl<S: StateMachine> Sim<S> {
         }
     }
 
-    /// Opens a group again after [`stop_group`](Self::stop_group).
-    pub fn open_group(&mut self, node: impl Into<NodeId>) {
+    pub(crate) fn open_group(&mut self, node: impl Into<NodeId>) {
         let node = node.into();
         if self.group_mut().stopped_on.take_if(|stopped| *stopped == node).is_some() {
             self.start_hosting_group(node);
         }
     }
 
-    /// Returns whether this server has confirmed that the group is destroyed there.
-    pub fn is_destroyed(&self, node: impl Into<NodeId>) -> bool {
+    pub(crate) fn is_destroyed(&self, node: impl Into<NodeId>) -> bool {
         self.group().ends.get(&node.into()) == Some(&DestroyProgress::Done)
     }
 
     /// Sends an order about the current Raft group to a host. A host that does not run gets its orders when it starts.
-    fn send_group_command_to_host(
-        &self,
-        node: NodeId,
-        order: impl FnOnce(&Self, GroupId, &Process<S>) -> HostCommand<S>,
-    ) {
+    fn send_group_command_to_host(&self, node: NodeId, order: impl FnOnce(&Self, GroupId, &Process) -> HostCommand) {
         if let Some(process) = &self.node(node).process {
             process.send_command(order(self, self.group().id, process));
         }
@@ -221,15 +203,10 @@ impl<S: StateMachine> Sim<S> {
         });
     }
 
-    fn open_machine(&self, node: NodeId, process: &Process<S>) -> Box<ObservedMachine<S>> {
-        let (machine, run) = (self.setup.machine.open(process.disk()), self.node(node).run);
-        Box::new(ObservedMachine::new(
-            machine,
-            (self.group().id, node),
-            run,
-            self.checks_of(node),
-            self.setup.saves_alike,
-        ))
+    fn open_machine(&self, node: NodeId, process: &Process) -> Box<dyn AnyMachine> {
+        let (member, saves_alike) = ((self.group().id, node), self.setup.saves_alike);
+        let place = MachinePlace { member, run: self.node(node).run, checks: self.checks_of(node), saves_alike };
+        self.setup.machine.open_observed(process.disk(), None, place, &mut |_| None)
     }
 
     /// Returns the options with which a server creates the group. A server that has lost its disk does not found the

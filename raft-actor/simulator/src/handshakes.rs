@@ -1,9 +1,8 @@
 //! Opens connections between servers: a host introduces itself, and the other one admits or refuses it.
 
-use raft_actor::StateMachine;
 use raft_actor::transport::{Hello, Refusal};
 
-use super::event_loop::{Event, Sim};
+use super::event_loop::{Engine, Event};
 use super::network::Link;
 
 /// Time before a node retries to connect to a peer, in microseconds.
@@ -11,7 +10,7 @@ const RECONNECT_US: std::ops::RangeInclusive<u64> = 50_000..=250_000;
 /// Time before a node that waits to be added retries to connect to a peer that has refused it, in microseconds.
 const REFUSED_RETRY_US: u64 = 1_000_000;
 
-impl<S: StateMachine> Sim<S> {
+impl Engine {
     /// Begins to connect a node to a peer.
     pub(super) fn connect(&mut self, link: Link) {
         let Some(station) = self.network.listening_host(link.0).filter(|_| !self.is_second_founder(link.0)) else {

@@ -7,11 +7,10 @@ mod long_idle;
 
 use std::time::Duration;
 
-use raft_actor::StateMachine;
 use raft_actor::consensus::NodeId;
 
 use super::checker::Violation;
-use super::event_loop::Sim;
+use super::event_loop::Engine;
 use super::seeded_rng::SimRng;
 
 /// Fraction of runs without requests after the faults, in parts per million.
@@ -30,7 +29,7 @@ pub(super) struct LeaderlessPeriod {
     pub(super) to_us: u64,
 }
 
-impl<S: StateMachine> Sim<S> {
+impl Engine {
     /// In some runs, stops all clients after the faults. In some others, cuts all links for a long time.
     pub(super) fn maybe_stop_clients(&mut self) -> Result<(), Violation> {
         let mut chance = SimRng::for_purpose(self.setup.seed, PURPOSE);

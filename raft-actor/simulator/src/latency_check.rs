@@ -2,11 +2,9 @@
 
 use std::time::Duration;
 
-use raft_actor::StateMachine;
-
 use super::checker::Violation;
 use super::clients::{FinishedRequest, Outcome};
-use super::event_loop::Sim;
+use super::event_loop::Engine;
 
 /// A period in which nothing in a group is broken and all members follow one leader.
 #[derive(Debug, Clone, Copy)]
@@ -18,7 +16,7 @@ pub(super) struct FaultFreePeriod {
     snapshots: u64,
 }
 
-impl<S: StateMachine> Sim<S> {
+impl Engine {
     /// Returns the maximum duration of a request while nothing is broken. A request takes a few round trips and syncs,
     /// and at most one heartbeat interval of waiting. That fits into an election timeout, or else leaders could not
     /// keep their leadership.
@@ -58,7 +56,7 @@ impl<S: StateMachine> Sim<S> {
     }
 
     /// Checks how long a request took.
-    pub(super) fn check_latency(&self, returned: &FinishedRequest<S>) {
+    pub(super) fn check_latency(&self, returned: &FinishedRequest) {
         let FinishedRequest { request, node, ref outcome, is_forgotten, asked_us, .. } = *returned;
         let began_in_calm = self.group().calm.is_some_and(|calm| asked_us >= calm.since_us);
         if !began_in_calm || is_forgotten || !self.intact_servers().contains(&node) {

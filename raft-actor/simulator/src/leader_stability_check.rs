@@ -2,11 +2,10 @@
 
 use std::time::Duration;
 
-use raft_actor::StateMachine;
 use raft_actor::consensus::{NodeId, Role, Term};
 
 use super::checker::Violation;
-use super::event_loop::Sim;
+use super::event_loop::Engine;
 
 /// How long the leader must stay undisturbed, in maximum election timeouts.
 const STABLE_TIMEOUTS: u32 = 3;
@@ -20,7 +19,7 @@ const HAND_OVERS_MAX: u64 = 1;
 
 const CALM: &str = "all members follow one leader after the faults";
 
-impl<S: StateMachine> Sim<S> {
+impl Engine {
     /// Waits until all members follow a leader, in runs without faults. From then on, requests must be answered
     /// promptly.
     pub(super) fn await_first_leader(&mut self, limit: Duration) -> Result<(), Violation> {

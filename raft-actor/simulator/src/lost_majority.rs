@@ -7,7 +7,6 @@
 
 use std::time::Duration;
 
-use raft_actor::StateMachine;
 use raft_actor::consensus::{LogIndex, LogPosition, NodeId, Role};
 use raft_actor::recovery::{RecoveryError, recover_on};
 use raft_actor::transport::Refusal;
@@ -15,8 +14,7 @@ use raft_actor::transport::Refusal;
 use super::bit_rot::FlippedBits;
 use super::checker::Violation;
 use super::disk_readers::GROUP;
-use super::durable::applied_on_disk;
-use super::event_loop::{Event, Sim};
+use super::event_loop::{Engine, Event};
 use super::lifecycle::ForeignDiskOrigin;
 use super::seeded_rng::SimRng;
 use super::server_lifecycle::DATA_DIRECTORY;
@@ -50,7 +48,7 @@ pub(super) enum RecoverySource {
     Backup(LogPosition),
 }
 
-impl<S: StateMachine> Sim<S> {
+impl Engine {
     /// Crashes all servers, recovers one of them, and wipes most other disks. Recovers none if no server has enough
     /// data.
     pub(super) fn lose_majority(&mut self) -> Result<(), Violation> {
@@ -142,7 +140,7 @@ impl<S: StateMachine> Sim<S> {
     pub(super) fn begin_new_history(&mut self, survivor: NodeId, source: RecoverySource, old_members: &[NodeId]) {
         let old_disks: Vec<_> = old_members.iter().map(|id| (*id, self.node(*id).disk.fork())).collect();
         let is_damaged = !self.node(survivor).is_intact();
-        let applied = applied_on_disk(&mut self.setup.machine.open(&self.node(survivor).disk.fork().process()));
+        let applied = self.setup.machine.applied_on(&self.node(survivor).disk.fork().process());
         for id in self.ids() {
             self.drop_messages_of(id);
             if id != survivor {

@@ -8,10 +8,10 @@ use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
 use raft_actor::consensus::NodeId;
-use raft_actor::{DesiredMembership, LeaseReadSettings, LeaseReadsChange, StateMachine};
+use raft_actor::{DesiredMembership, LeaseReadSettings, LeaseReadsChange};
 
 use super::checker::Violation;
-use super::event_loop::Sim;
+use super::event_loop::Engine;
 use super::faults::FaultKind;
 use super::task_set::WakeFlag;
 
@@ -58,23 +58,19 @@ impl PendingChanges {
     }
 }
 
-impl<S: StateMachine> Sim<S> {
-    /// Asks a server to change the members of the cluster. [`voters`](Self::voters) shows the result. Returns whether
-    /// that server is running.
-    pub fn change_membership(&mut self, node: impl Into<NodeId>, membership: DesiredMembership) -> bool {
+impl Engine {
+    pub(crate) fn change_membership(&mut self, node: impl Into<NodeId>, membership: DesiredMembership) -> bool {
         self.request_membership(node.into(), membership, false)
     }
 
-    /// Like [`change_membership`](Self::change_membership), but the leader does not check first that enough voters are
-    /// present. So even a leader that is cut off begins the change.
-    pub fn force_membership(&mut self, node: impl Into<NodeId>, membership: DesiredMembership) -> bool {
+    pub(crate) fn force_membership(&mut self, node: impl Into<NodeId>, membership: DesiredMembership) -> bool {
         self.request_membership(node.into(), membership, true)
     }
 
     fn request_membership(&mut self, node: NodeId, membership: DesiredMembership, is_forced: bool) -> bool {
         let Some(handle) = self.handle(node) else { return false };
         self.checks.set_replacement_check(false);
-        let admin = handle.admin().with_timeout(CHANGE_TIMEOUT);
+        let admin = handle.with_timeout(CHANGE_TIMEOUT);
         let status = handle.status();
         // Count the change only if the requested membership differs from the present one.
         let is_other = !membership.voters.iter().eq(&status.voters)
@@ -88,8 +84,7 @@ impl<S: StateMachine> Sim<S> {
         true
     }
 
-    /// Asks a server to transfer the leadership to this server, or to any. Returns whether a process runs there.
-    pub fn transfer_leadership(&mut self, node: impl Into<NodeId>, to: Option<NodeId>) -> bool {
+    pub(crate) fn transfer_leadership(&mut self, node: impl Into<NodeId>, to: Option<NodeId>) -> bool {
         let Some(handle) = self.handle(node.into()) else { return false };
         let (before, transfer) = (handle.status().leader_id, handle.transfer_leadership(to));
         // The transfer counts only if the leader has changed.
@@ -114,8 +109,7 @@ impl<S: StateMachine> Sim<S> {
         }
     }
 
-    /// Returns the voters that the leader knows, or the cluster's initial voters if there is no leader.
-    pub fn voters(&self) -> BTreeSet<NodeId> {
+    pub(crate) fn voters(&self) -> BTreeSet<NodeId> {
         let leader = self.leader().and_then(|leader| self.handle(leader));
         match leader {
             Some(leader) => leader.status().voters.iter().copied().collect(),

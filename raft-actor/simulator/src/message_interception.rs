@@ -4,7 +4,7 @@ use raft_actor::StateMachine;
 use raft_actor::consensus::NodeId;
 use raft_actor::envelope::Envelope;
 
-use super::event_loop::{Event, Sim};
+use super::event_loop::{Engine, Event};
 use super::faults::FaultKind;
 
 /// What happens to a message that is sent; see [`Sim::intercept`].
@@ -31,46 +31,37 @@ pub(super) struct ActiveInterceptRule {
     held: Vec<Envelope>,
 }
 
-impl<S: StateMachine> Sim<S> {
-    /// Sets the rule that decides what happens to each message when it is sent, unless a [cut](Self::cut) link drops
-    /// it. It replaces the previous rule.
-    pub fn intercept(&mut self, rule: impl FnMut(&Envelope) -> InterceptAction + 'static) {
+impl Engine {
+    pub(crate) fn intercept(&mut self, rule: impl FnMut(&Envelope) -> InterceptAction + 'static) {
         self.interception.rule = Some(Box::new(rule));
     }
 
-    /// Removes the script's rule for intercepting messages, so that all messages arrive. Messages that are already held
-    /// back are not released.
-    pub fn intercept_nothing(&mut self) {
+    pub(crate) fn intercept_nothing(&mut self) {
         self.interception.rule = None;
     }
 
-    /// Returns the messages that are held back, in the order in which they were sent.
-    pub fn held(&self) -> impl Iterator<Item = &Envelope> {
+    pub(crate) fn held(&self) -> impl Iterator<Item = &Envelope> {
         self.interception.held.iter()
     }
 
-    /// Sends all messages that are held back. From now on, they take as long to arrive as any other message.
-    pub fn send_held(&mut self) {
+    pub(crate) fn send_held(&mut self) {
         self.send_held_if(|_| true);
     }
 
-    /// Sends those of the held messages that are `wanted`.
-    pub fn send_held_if(&mut self, mut wanted: impl FnMut(&Envelope) -> bool) {
+    pub(crate) fn send_held_if(&mut self, mut wanted: impl FnMut(&Envelope) -> bool) {
         let released: Vec<Envelope> = self.interception.held.extract_if(.., |envelope| wanted(envelope)).collect();
         for envelope in released {
             self.schedule_delivery(Box::new(envelope), false);
         }
     }
 
-    /// Sends the newest of the held messages.
-    pub fn send_newest_held(&mut self) {
+    pub(crate) fn send_newest_held(&mut self) {
         if let Some(envelope) = self.interception.held.pop() {
             self.schedule_delivery(Box::new(envelope), false);
         }
     }
 
-    /// Drops the messages that are held back.
-    pub fn discard_held(&mut self) {
+    pub(crate) fn discard_held(&mut self) {
         self.interception.held.clear();
     }
 

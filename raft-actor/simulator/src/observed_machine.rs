@@ -1,5 +1,6 @@
 //! Wraps the user's state machine to report each command that it applies, on which member, with its response.
 
+use std::any::Any;
 use std::fmt;
 use std::hash::Hasher;
 use std::io::{self, Read, Write};
@@ -57,6 +58,13 @@ pub(super) struct IndexedValue<R> {
 }
 
 impl<R> IndexedValue<R> {
+    pub(super) fn erased(self) -> IndexedValue<Box<dyn Any>>
+    where
+        R: Any,
+    {
+        IndexedValue { index: self.index, value: Box::new(self.value), context: self.context }
+    }
+
     pub(super) fn context(&self) -> QueryContext {
         let (index, time, version) = self.context.unwrap_or_default();
         QueryContext::for_test(index.get(), time).with_version(version)

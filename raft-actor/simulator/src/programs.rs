@@ -11,6 +11,7 @@ use raft_actor::consensus::{Configuration, GroupId, NodeId};
 use raft_actor::{ApplyContext, HostBuilder, RaftHost, StartError, StateMachine, StopReason};
 use serde::{Deserialize, Serialize};
 
+use super::event_loop::Engine;
 use crate::disk_readers::GROUP;
 use crate::event_loop::{Node, SimSetup};
 use crate::server_process::ProcessReport;
@@ -79,89 +80,89 @@ impl SimCluster<NoMachine> {
 impl World {
     /// Starts the program on all servers, and schedules the faults. The script has to change the members and to wipe disks itself.
     pub fn install_program(&mut self, program: Program, faults: &[Fault]) {
-        self.program = Some(program);
-        self.checks.expect_program();
-        self.plan_faults(faults);
-        self.ids().into_iter().for_each(|id| self.start(id));
+        self.engine.program = Some(program);
+        self.engine.checks.expect_program();
+        self.engine.plan_faults(faults);
+        self.engine.ids().into_iter().for_each(|id| self.engine.start(id));
     }
 
     /// Returns a function that tells the virtual time.
     pub fn true_clock(&self) -> Box<dyn Fn() -> Duration> {
-        let time = self.time.clone();
+        let time = self.engine.time.clone();
         Box::new(move || Duration::from_micros(time.now()))
     }
 
     /// Runs a task in a server's process. It is dropped when that ends.
     pub fn spawn_on(&self, node: NodeId, task: LocalBoxFuture<'static, ()>) {
-        if let Some(process) = &self.node(node).process {
+        if let Some(process) = &self.engine.node(node).process {
             process.spawn(task);
         }
     }
 
     /// Adds a line to the trace.
     pub fn note(&self, node: NodeId, what: &'static str) {
-        self.checks.trace_event(Some(node), what, 0);
+        self.engine.checks.trace_event(Some(node), what, 0);
     }
 
     /// Returns the counts of rare situations, so that the script can add its own.
     pub fn situations_mut(&mut self) -> &mut RareSituationCounts {
-        &mut self.situations
+        &mut self.engine.situations
     }
 
     /// Counts a fault that the script has caused.
     pub fn count_fault(&mut self, kind: FaultKind) {
-        self.tally.count(kind);
+        self.engine.tally.count(kind);
     }
 
     /// Returns what the checks have seen of a group.
     pub fn observe_group(&self, group: GroupId) -> ObservedGroup {
-        self.checks.observe_group(group, &self.ids())
+        self.engine.checks.observe_group(group, &self.engine.ids())
     }
 
     /// Returns whether each group keeps a majority if this server is lost for good.
     pub fn can_spare(&self, node: NodeId) -> bool {
-        self.all_groups_can_spare(node)
+        self.engine.all_groups_can_spare(node)
     }
 
     /// Returns whether no server is shutting down, or waits for a sync that a fault has delayed.
     pub fn is_calm(&self) -> bool {
-        self.nodes.iter().all(|node| !node.is_leaving && node.clock.sync_time_left() < Duration::from_millis(1))
+        self.engine.nodes.iter().all(|node| !node.is_leaving && node.clock.sync_time_left() < Duration::from_millis(1))
     }
 
     /// Cuts a server's power, until it is [switched on](Self::switch_on).
     pub fn switch_off(&mut self, node: NodeId) {
-        self.crash_machine(node);
-        self.node_mut(node).is_lost = true;
+        self.engine.crash_machine(node);
+        self.engine.node_mut(node).is_lost = true;
     }
 
     /// Starts a server that was switched off.
     pub fn switch_on(&mut self, node: NodeId) {
-        self.node_mut(node).is_lost = false;
-        self.start(node);
+        self.engine.node_mut(node).is_lost = false;
+        self.engine.start(node);
     }
 
     /// Starts a server with an empty disk, and with the option to join.
     pub fn join_with_new_disk(&mut self, id: NodeId) {
-        self.wipe(id);
-        self.checks.on_log_opened(id);
-        self.configure_to_join(id);
-        let node = self.node_mut(id);
+        self.engine.wipe(id);
+        self.engine.checks.on_log_opened(id);
+        self.engine.configure_to_join(id);
+        let node = self.engine.node_mut(id);
         (node.is_wiped, node.disk_is_damaged, node.rot) = Default::default();
         self.switch_on(id);
     }
 
     /// Restarts the servers that have not found the flipped bits on their disks yet.
     pub fn restart_damaged_servers(&mut self) {
-        for id in self.ids() {
-            if self.node(id).rot.has_damaged_log() || self.node(id).rot.has_damaged_snapshot() {
-                self.crash(id);
-                self.start(id);
+        for id in self.engine.ids() {
+            if self.engine.node(id).rot.has_damaged_log() || self.engine.node(id).rot.has_damaged_snapshot() {
+                self.engine.crash(id);
+                self.engine.start(id);
             }
         }
     }
 }
 
-impl<S: StateMachine> Sim<S> {
+impl Engine {
     pub(super) fn all_groups_can_spare(&self, victim: NodeId) -> bool {
         let can_spare = |group| {
             let seen = self.checks.observe_group(group, &self.ids());
@@ -177,7 +178,7 @@ impl<S: StateMachine> Sim<S> {
                 || sets.all(|voters| 2 * voters.iter().filter(stays).count() > voters.len())
         };
         // A group may yet move to a server that has not found the damage on its disk.
-        let hides_damage = |node: &Node<S>| !node.is_lost && !node.is_intact();
+        let hides_damage = |node: &Node| !node.is_lost && !node.is_intact();
         self.node(victim).is_intact()
             && !self.nodes.iter().any(hides_damage)
             && self.checks.groups().into_iter().all(can_spare)

@@ -2,12 +2,11 @@
 
 use std::time::Duration;
 
-use raft_actor::StateMachine;
 use raft_actor::consensus::NodeId;
 
 use super::checker::Violation;
 use super::cluster::Report;
-use super::event_loop::{Node, Sim};
+use super::event_loop::{Engine, Node};
 use super::faults::FaultKind;
 use super::group_lifecycle::Group;
 
@@ -15,14 +14,8 @@ use super::group_lifecycle::Group;
 /// that do not answer as unreachable.
 const SETTLES_AFTER: Duration = Duration::from_secs(10);
 
-impl<S: StateMachine> Sim<S> {
-    /// Ends all faults, and checks that each group recovers. A leader must be elected, and every healthy server must
-    /// serve a new write. The leader must keep the leadership, and be replaced when it crashes. The clients' last
-    /// requests must end, and all servers must agree.
-    ///
-    /// # Errors
-    /// If that does not happen within `limit` of virtual time, or another check fails.
-    pub fn recover(&mut self, limit: Duration) -> Result<(), Violation> {
+impl Engine {
+    pub(crate) fn recover(&mut self, limit: Duration) -> Result<(), Violation> {
         self.heal_all();
         if self.setup.majority_may_be_lost {
             return self.record_write_availability();
@@ -73,8 +66,8 @@ impl<S: StateMachine> Sim<S> {
         self.check(limit, "damaged logs of voters are repaired after the faults", |sim| {
             let voters = sim.voters();
             // Servers on which the group was destroyed need no repair, even if other members still count on them.
-            let is_there = |node: &Node<S>| !sim.group().ends.contains_key(&node.id);
-            let is_damaged = |node: &Node<S>| is_there(node) && node.may_be_repaired() && !sim.is_intact(node);
+            let is_there = |node: &Node| !sim.group().ends.contains_key(&node.id);
+            let is_damaged = |node: &Node| is_there(node) && node.may_be_repaired() && !sim.is_intact(node);
             !sim.nodes.iter().any(|node| voters.contains(&node.id) && is_damaged(node))
         })
     }
@@ -153,13 +146,15 @@ impl<S: StateMachine> Sim<S> {
         claim: &str,
         wanted: impl FnMut(&mut Self) -> bool,
     ) -> Result<(), Violation> {
-        if self.run_until(limit, wanted)? {
-            return Ok(());
-        }
+        if self.run_until(limit, wanted)? { Ok(()) } else { Err(self.missed(limit, claim)) }
+    }
+
+    /// Returns the violation for a claim that has not come true in time.
+    pub(super) fn missed(&self, limit: Duration, claim: &str) -> Violation {
         let state: Vec<String> = self.running().iter().map(ToString::to_string).collect();
         let whose = self.group().group_label();
         let what = format!("it does not hold within {}s that {claim}{whose}: {}", limit.as_secs(), state.join("; "));
-        Err(Violation { invariant: "liveness", node: None, what })
+        Violation { invariant: "liveness", node: None, what }
     }
 
     /// Returns the servers whose disks have lost nothing of the group, and on which it was not destroyed.
@@ -167,7 +162,7 @@ impl<S: StateMachine> Sim<S> {
         self.nodes.iter().filter(|node| self.is_intact(node)).map(|node| node.id).collect()
     }
 
-    fn is_intact(&self, node: &Node<S>) -> bool {
+    fn is_intact(&self, node: &Node) -> bool {
         // Damage to other Raft groups on this server does not matter here.
         let is_whole = || node.may_be_repaired() && self.checks.is_intact_in(self.group().id, node.id);
         let is_member = self.group().runs_on(node.id) && !self.is_foreign(node.id);
@@ -191,7 +186,7 @@ impl<S: StateMachine> Sim<S> {
             self.checks.check_with_log(*id, |log, words| replay.follow(log, words));
             self.checks.check_with_states(*id, |log, states| replay.finish(log, states));
             self.checks
-                .check_with_log(*id, |log, _| applications.all.iter().try_for_each(|task| task.check(replay, log)));
+                .check_with_log(*id, |log, _| applications.all.iter().try_for_each(|task| task.check(&**replay, log)));
         }
         self.checks.finish()?;
         let finished = if self.workload_is_over { Ok(()) } else { self.workload.finished() };

@@ -278,7 +278,7 @@ fn encode(value: &impl Serialize) -> Option<Vec<u8>> {
 }
 
 fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Option<T> {
-    rmp_serde::from_slice(bytes).ok()
+    raft_actor::remote::decode(bytes).ok()
 }
 
 // Former names, so that programs written against earlier releases still compile.

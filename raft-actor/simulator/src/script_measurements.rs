@@ -3,23 +3,20 @@
 
 use std::time::Duration;
 
-use raft_actor::StateMachine;
 use raft_actor::consensus::NodeId;
 
-use super::event_loop::Sim;
+use super::event_loop::Engine;
 use super::network::Link;
 
-impl<S: StateMachine> Sim<S> {
-    /// Moves two servers apart. From now on, each message between them takes this much longer, in both directions.
-    pub fn set_distance(&mut self, one: impl Into<NodeId>, other: impl Into<NodeId>, one_way: Duration) {
+impl Engine {
+    pub(crate) fn set_distance(&mut self, one: impl Into<NodeId>, other: impl Into<NodeId>, one_way: Duration) {
         let (one, other) = (one.into(), other.into());
         let one_way_us = u64::try_from(one_way.as_micros()).unwrap_or(u64::MAX / 4);
         self.distances.insert((one, other), one_way_us);
         self.distances.insert((other, one), one_way_us);
     }
 
-    /// Returns how often this server has synced a file since the beginning, with snapshots.
-    pub fn syncs(&self, node: impl Into<NodeId>) -> u64 {
+    pub(crate) fn syncs(&self, node: impl Into<NodeId>) -> u64 {
         self.node(node.into()).clock.sync_count()
     }
 

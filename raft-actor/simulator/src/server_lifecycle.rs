@@ -8,11 +8,11 @@ use raft_actor::log_storage::LogError;
 use raft_actor::state_machine::SnapshotError;
 use raft_actor::{Placement, RaftHost, StartError, StateMachine, StopReason};
 
+use super::any_types::{Handle, MachinePlace};
 use super::disk_readers::GROUP;
-use super::event_loop::{Event, Node, Sim, node_index};
+use super::event_loop::{Engine, Event, Node, node_index};
 use super::faults::{FaultKind, FaultTally};
-use super::observed_machine::ObservedMachine;
-use super::server_process::{Handle, Process, ProcessReport};
+use super::server_process::{Process, ProcessReport};
 
 /// The server's data directory on its simulated disk.
 pub(super) const DATA_DIRECTORY: &str = "/data";
@@ -24,7 +24,7 @@ const RESTART_DELAY_US: std::ops::RangeInclusive<u64> = 5_000..=400_000;
 /// leaders replace absent voters.
 const LONG_ABSENCE_PARTS: u32 = 200_000;
 
-impl<S: StateMachine> Node<S> {
+impl Node {
     pub(super) fn is_up(&self) -> bool {
         self.process.is_some()
     }
@@ -44,37 +44,32 @@ impl<S: StateMachine> Node<S> {
     }
 }
 
-impl<S: StateMachine> Sim<S> {
-    /// Returns the ids of all servers, running or not.
-    pub fn ids(&self) -> Vec<NodeId> {
+impl Engine {
+    pub(crate) fn ids(&self) -> Vec<NodeId> {
         self.nodes.iter().map(|node| node.id).collect()
     }
 
-    /// Returns whether a process runs on this server.
-    pub fn is_up(&self, node: impl Into<NodeId>) -> bool {
+    pub(crate) fn is_up(&self, node: impl Into<NodeId>) -> bool {
         self.node(node.into()).is_up()
     }
 
-    /// Returns whether this server cannot start because its disk is damaged and its peers cannot repair it. Only an
-    /// operator could help.
-    pub fn is_lost(&self, node: impl Into<NodeId>) -> bool {
+    pub(crate) fn is_lost(&self, node: impl Into<NodeId>) -> bool {
         self.node(node.into()).is_lost
     }
 
-    /// Returns why this server's process last ended by itself or refused to start.
-    pub fn exit_reason(&self, node: impl Into<NodeId>) -> Option<&str> {
+    pub(crate) fn exit_reason(&self, node: impl Into<NodeId>) -> Option<&str> {
         self.node(node.into()).exit_reason.as_deref()
     }
 
-    /// Starts a server's process, if it does not run.
-    pub fn start(&mut self, node: impl Into<NodeId>) {
+    pub(crate) fn start(&mut self, node: impl Into<NodeId>) {
         self.start_in(node, "simulated");
     }
 
-    /// Starts a server's process with the name of another cluster and the addresses of this one, as if an operator had
-    /// confused them.
-    pub fn start_in(&mut self, node: impl Into<NodeId>, cluster: &str) {
-        let id = node.into();
+    pub(crate) fn start_in(&mut self, node: impl Into<NodeId>, cluster: &str) {
+        self.start_process(node.into(), cluster);
+    }
+
+    fn start_process(&mut self, id: NodeId, cluster: &str) {
         if self.node(id).is_up() || self.node(id).is_lost || (self.setup.runs_program && self.program.is_none()) {
             return;
         }
@@ -88,16 +83,15 @@ impl<S: StateMachine> Sim<S> {
         node.rot.on_process_start();
         let (run, disk) = (node.run, node.disk.process());
         checks.on_start(id, run);
-        let maker = self.setup.machine;
         let is_upgraded_later = self.setup.upgrades && node.run == 1 && !joins;
         node.old_build = None;
         let mut machine = |disk| {
-            let machine = node.build.machine.map_or_else(|| maker.open(disk), |(create, _)| create());
-            node.old_build = machine.version().checked_sub(1).filter(|_| is_upgraded_later && node.version.is_none());
-            let version = node.version.or(node.old_build);
-            ObservedMachine::new(machine, (GROUP, id), run, checks.clone(), self.setup.saves_alike)
-                .with_version(version)
-                .with_decoder(node.build.machine.map(|(_, decoder)| decoder))
+            let place =
+                MachinePlace { member: (GROUP, id), run, checks: checks.clone(), saves_alike: self.setup.saves_alike };
+            self.setup.machine.open_observed(disk, node.build.machine.as_deref(), place, &mut |own| {
+                node.old_build = own.checked_sub(1).filter(|_| is_upgraded_later && node.version.is_none());
+                node.version.or(node.old_build)
+            })
         };
         let machine = (self.setup.groups == 1 && !self.setup.runs_program).then(|| machine(&disk));
         let builder = RaftHost::builder()
@@ -141,14 +135,11 @@ impl<S: StateMachine> Sim<S> {
         }
     }
 
-    /// Installs another build on a server: from its next start on, its state machine understands commands up to this
-    /// [`version`](StateMachine::version). Only for clusters with one group.
-    pub fn install_version(&mut self, node: impl Into<NodeId>, version: u32) {
+    pub(crate) fn install_version(&mut self, node: impl Into<NodeId>, version: u32) {
         self.node_mut(node.into()).version = Some(version);
     }
 
-    /// Kills the process, as with SIGKILL. The page cache survives.
-    pub fn crash(&mut self, node: impl Into<NodeId>) {
+    pub(crate) fn crash(&mut self, node: impl Into<NodeId>) {
         let id = node.into();
         if self.node(id).is_up() {
             self.node(id).disk.kill_process();
@@ -168,9 +159,7 @@ impl<S: StateMachine> Sim<S> {
         }
     }
 
-    /// Kills the process like [`crash`](Self::crash), but its peers are not notified, as if the network to it had
-    /// failed as well.
-    pub fn crash_in_silence(&mut self, node: impl Into<NodeId>) {
+    pub(crate) fn crash_in_silence(&mut self, node: impl Into<NodeId>) {
         let id = node.into();
         if self.node(id).is_up() {
             self.node(id).disk.kill_process();
@@ -178,8 +167,7 @@ impl<S: StateMachine> Sim<S> {
         }
     }
 
-    /// Asks the process to stop, as with SIGTERM. Its supervisor will start it again. Returns whether one runs.
-    pub fn shut_down(&mut self, node: impl Into<NodeId>) -> bool {
+    pub(crate) fn shut_down(&mut self, node: impl Into<NodeId>) -> bool {
         let id = node.into();
         let Some(process) = self.node(id).process.as_ref().filter(|process| process.has_started()) else {
             return false;
@@ -189,16 +177,14 @@ impl<S: StateMachine> Sim<S> {
         true
     }
 
-    /// Crashes the whole machine. Any part of the unsynced data may be lost.
-    pub fn crash_machine(&mut self, node: impl Into<NodeId>) {
+    pub(crate) fn crash_machine(&mut self, node: impl Into<NodeId>) {
         let id = node.into();
         self.node(id).disk.crash_machine();
         self.checks.trace_event(Some(id), "loses its power", 0);
         self.end_process(id, false);
     }
 
-    /// Erases the server's disk. The server is empty when it is started again.
-    pub fn wipe(&mut self, node: impl Into<NodeId>) {
+    pub(crate) fn wipe(&mut self, node: impl Into<NodeId>) {
         let id = node.into();
         let had_vote = id.get() <= self.setup.founders || self.checks.is_voter(id);
         let node = self.node_mut(id);
@@ -213,7 +199,7 @@ impl<S: StateMachine> Sim<S> {
 
     /// Returns the handle to the group's member on this server. Returns `None` if no member runs there, or if the
     /// server has the disk of another history.
-    pub(super) fn handle(&self, id: NodeId) -> Option<Handle<S>> {
+    pub(super) fn handle(&self, id: NodeId) -> Option<Handle> {
         if self.is_foreign(id) {
             return None;
         }
@@ -247,14 +233,11 @@ impl<S: StateMachine> Sim<S> {
         node.pauses = 0;
     }
 
-    /// Pauses the process, as with SIGSTOP, while time goes on. If a process was paused several times, it continues
-    /// after as many calls of [`resume`](Self::resume).
-    pub fn pause(&mut self, node: impl Into<NodeId>) {
+    pub(crate) fn pause(&mut self, node: impl Into<NodeId>) {
         self.node_mut(node.into()).pauses += 1;
     }
 
-    /// Undoes one [`pause`](Self::pause).
-    pub fn resume(&mut self, node: impl Into<NodeId>) {
+    pub(crate) fn resume(&mut self, node: impl Into<NodeId>) {
         let node = self.node_mut(node.into());
         node.pauses = node.pauses.saturating_sub(1);
     }
@@ -299,7 +282,7 @@ impl<S: StateMachine> Sim<S> {
         self.schedule_restart(id);
     }
 
-    fn on_report(&mut self, id: NodeId, report: ProcessReport<S>) {
+    fn on_report(&mut self, id: NodeId, report: ProcessReport) {
         match report {
             ProcessReport::Started(_) if self.setup.runs_program => self.checks.on_log_opened(id),
             ProcessReport::GroupStopped(group, reason) if self.setup.runs_program => {

@@ -8,22 +8,19 @@ use std::sync::Arc;
 use raft_actor::consensus::GroupId;
 use raft_actor::events::Events;
 use raft_actor::log_storage::disk::Disk;
-use raft_actor::{GroupError, GroupOptions, HostBuilder, RaftHandle, RaftHost, StartError, StateMachine, StopReason};
+use raft_actor::{GroupError, GroupOptions, HostBuilder, RaftHost, StartError, StopReason};
 use tokio::sync::mpsc::{Sender, channel};
 use tokio::task::{AbortHandle, spawn_local};
 
+use super::any_types::{AnyMachine, Handle};
 use super::disk_readers::GROUP;
-use super::observed_machine::ObservedMachine;
 use super::task_set::{LivelockError, TaskSet};
 
 /// Maximum number of orders from the simulation, such as to run or destroy a group, that can wait for a process.
 const ORDERS_MAX: usize = 256;
 
-/// A handle to a member of a simulated group.
-pub(super) type Handle<S> = RaftHandle<ObservedMachine<S>>;
-
 /// Reports of a process about itself and its groups.
-pub(super) enum ProcessReport<S: StateMachine> {
+pub(super) enum ProcessReport {
     /// The process has started, and its log contains these Raft groups. If the host has a single group, that group runs
     /// as well.
     Started(Vec<GroupId>),
@@ -32,7 +29,7 @@ pub(super) enum ProcessReport<S: StateMachine> {
     /// The process has stopped.
     Stopped(StopReason),
     /// A group runs.
-    Runs(GroupId, Handle<S>),
+    Runs(GroupId, Handle),
     /// A group cannot start.
     GroupFails(GroupId, GroupError),
     /// A group has stopped.
@@ -44,50 +41,50 @@ pub(super) enum ProcessReport<S: StateMachine> {
 }
 
 /// Orders for a host of several groups.
-pub(super) enum HostCommand<S: StateMachine> {
+pub(super) enum HostCommand {
     /// Run this group: open it if it exists, otherwise create it.
-    Serve(GroupId, Box<ObservedMachine<S>>, GroupOptions),
+    Serve(GroupId, Box<dyn AnyMachine>, GroupOptions),
     /// Destroy this group.
     Destroy(GroupId),
     /// Try to create a group again that was destroyed.
-    Revive(GroupId, Box<ObservedMachine<S>>, GroupOptions),
+    Revive(GroupId, Box<dyn AnyMachine>, GroupOptions),
     /// Shut down, as after a SIGTERM.
     ShutDown,
 }
 
 /// Reports in the order in which they were made.
-type ReportQueue<S> = Rc<RefCell<VecDeque<ProcessReport<S>>>>;
+type ReportQueue = Rc<RefCell<VecDeque<ProcessReport>>>;
 
 /// A simulated process. Dropping it is a crash: everything that runs in it ends at once.
 ///
 /// The tasks of the process run in their own set. Not polling that set pauses the process, like SIGSTOP.
-pub(super) struct Process<S: StateMachine> {
+pub(super) struct Process {
     // The handles are dropped first, because dropping one may still send a message to the tasks.
-    pub(super) handles: BTreeMap<GroupId, Handle<S>>,
+    pub(super) handles: BTreeMap<GroupId, Handle>,
     /// The event stream of each group's member, if the simulation has a listener for events.
     pub(super) events: BTreeMap<GroupId, Events>,
     /// The host of a [program](crate::programs), once that has started.
     pub(super) host: Rc<OnceCell<RaftHost>>,
-    commands: Option<Sender<HostCommand<S>>>,
+    commands: Option<Sender<HostCommand>>,
     /// The disk of the server, as this process sees it.
     disk: Arc<dyn Disk>,
-    reports: ReportQueue<S>,
+    reports: ReportQueue,
     /// The tasks of the applications of each group.
     applications: Vec<(GroupId, AbortHandle)>,
     tasks: TaskSet,
 }
 
-impl<S: StateMachine> Process<S> {
+impl Process {
     /// Creates a process that will start a host with one group.
-    pub(super) fn new(builder: HostBuilder, disk: Arc<dyn Disk>, machine: ObservedMachine<S>) -> Self {
+    pub(super) fn new(builder: HostBuilder, disk: Arc<dyn Disk>, machine: Box<dyn AnyMachine>) -> Self {
         let process = Self::without_tasks(disk, None);
         let reports = Rc::clone(&process.reports);
         process.tasks.spawn(async move {
-            let handle = match builder.start(machine).await {
+            let handle = match machine.start(builder).await {
                 Ok(handle) => handle,
                 Err(error) => return reports.borrow_mut().push_back(ProcessReport::Fails(error)),
             };
-            let end = handle.admin().stopped();
+            let end = handle.stopped();
             reports.borrow_mut().extend([ProcessReport::Started(vec![GROUP]), ProcessReport::Runs(GROUP, handle)]);
             let reason = end.await;
             reports.borrow_mut().push_back(ProcessReport::Stopped(reason));
@@ -138,7 +135,7 @@ impl<S: StateMachine> Process<S> {
     }
 
     /// Runs a task that ends with a report.
-    pub(super) fn spawn_report(&self, task: impl Future<Output = ProcessReport<S>> + 'static) {
+    pub(super) fn spawn_report(&self, task: impl Future<Output = ProcessReport> + 'static) {
         let reports = Rc::clone(&self.reports);
         self.spawn(async move {
             let report = task.await;
@@ -150,7 +147,7 @@ impl<S: StateMachine> Process<S> {
         self.tasks.spawn(task);
     }
 
-    fn without_tasks(disk: Arc<dyn Disk>, commands: Option<Sender<HostCommand<S>>>) -> Self {
+    fn without_tasks(disk: Arc<dyn Disk>, commands: Option<Sender<HostCommand>>) -> Self {
         let (handles, events, reports) = (BTreeMap::new(), BTreeMap::new(), ReportQueue::default());
         Self {
             handles,
@@ -179,7 +176,7 @@ impl<S: StateMachine> Process<S> {
     }
 
     /// Adds an order to the queue of a host with several groups. Returns false if the host has a single group.
-    pub(super) fn send_command(&self, order: HostCommand<S>) -> bool {
+    pub(super) fn send_command(&self, order: HostCommand) -> bool {
         self.commands.as_ref().is_some_and(|commands| commands.try_send(order).is_ok())
     }
 
@@ -211,27 +208,29 @@ impl<S: StateMachine> Process<S> {
     }
 
     /// Removes and returns the oldest report.
-    pub(super) fn take_report(&mut self) -> Option<ProcessReport<S>> {
+    pub(super) fn take_report(&mut self) -> Option<ProcessReport> {
         self.reports.borrow_mut().pop_front()
     }
 }
 
-async fn execute_host_command<S: StateMachine>(host: &RaftHost, order: HostCommand<S>, reports: &ReportQueue<S>) {
+async fn execute_host_command(host: &RaftHost, order: HostCommand, reports: &ReportQueue) {
     let new = match order {
-        HostCommand::Serve(group, machine, options) => match serve_group(host, group, *machine, options).await {
-            Ok(handle) => {
-                let (end, of_the_end) = (handle.admin().stopped(), Rc::clone(reports));
-                spawn_local(async move {
-                    let reason = end.await;
-                    of_the_end.borrow_mut().push_back(ProcessReport::GroupStopped(group, reason));
-                });
-                ProcessReport::Runs(group, handle)
+        HostCommand::Serve(group, machine, options) => {
+            match machine.start_group(host, group, options, !host.groups().contains_key(&group)).await {
+                Ok(handle) => {
+                    let (end, of_the_end) = (handle.stopped(), Rc::clone(reports));
+                    spawn_local(async move {
+                        let reason = end.await;
+                        of_the_end.borrow_mut().push_back(ProcessReport::GroupStopped(group, reason));
+                    });
+                    ProcessReport::Runs(group, handle)
+                }
+                Err(error) => ProcessReport::GroupFails(group, error),
             }
-            Err(error) => ProcessReport::GroupFails(group, error),
-        },
+        }
         HostCommand::Destroy(group) => ProcessReport::Destroyed(group, host.destroy_group(group).await),
         HostCommand::Revive(group, machine, options) => {
-            ProcessReport::Revived(group, host.create_group(group, *machine, options).await.map(drop))
+            ProcessReport::Revived(group, machine.start_group(host, group, options, true).await.map(drop))
         }
         HostCommand::ShutDown => {
             // Dropping the future does not cancel the shutdown.
@@ -240,17 +239,4 @@ async fn execute_host_command<S: StateMachine>(host: &RaftHost, order: HostComma
         }
     };
     reports.borrow_mut().push_back(new);
-}
-
-async fn serve_group<S: StateMachine>(
-    host: &RaftHost,
-    group: GroupId,
-    machine: ObservedMachine<S>,
-    options: GroupOptions,
-) -> Result<Handle<S>, GroupError> {
-    if host.groups().contains_key(&group) {
-        host.open_group(group, machine, options).await
-    } else {
-        host.create_group(group, machine, options).await
-    }
 }

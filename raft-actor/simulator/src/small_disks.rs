@@ -5,14 +5,13 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
+use raft_actor::Settings;
 use raft_actor::consensus::{DiskSpace, NodeId};
 use raft_actor::log_storage::sim_disk::SimDisk;
-use raft_actor::{Settings, StateMachine};
 
 use super::checker::Violation;
 use super::disk_readers::WAL_DIRECTORY;
-use super::event_loop::Sim;
-use super::observed_machine::MachineFactory;
+use super::event_loop::Engine;
 use super::seeded_rng::SimRng;
 use super::server_lifecycle::SEGMENT_BYTES;
 
@@ -42,7 +41,7 @@ fn durable_bytes(disk: &SimDisk, counts: impl Fn(&PathBuf) -> bool) -> u64 {
     files.filter_map(|path| disk.with_durable(&path, <[u8]>::len)).sum::<usize>() as u64
 }
 
-impl<S: StateMachine> Sim<S> {
+impl Engine {
     /// Gives one server, a majority or all servers a disk of a few segments. They must not have run yet.
     pub(super) fn make_disks_small(&mut self) -> SmallDisks {
         let (mut chance, count) = (SimRng::for_purpose(self.setup.seed, 50), self.nodes.len() as u64);
@@ -61,7 +60,7 @@ impl<S: StateMachine> Sim<S> {
         self.await_free_space(&small.0, limit)?;
         self.enlarge_disks(small);
         // A state machine on disk stops its server when it finds no space at all.
-        if matches!(self.setup.machine, MachineFactory::OnDisk(_)) {
+        if self.setup.machine.is_on_disk() {
             return Ok(());
         }
         let has_grown = |sim: &Self, id: NodeId| sim.node(id).disk.bytes() >= GROWN_BYTES + STATE_BYTES_MAX;

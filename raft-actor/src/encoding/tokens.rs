@@ -391,9 +391,11 @@ impl<'de> Tokens<'de> {
         self.peeked = Some(start);
         match start {
             Start::Byte(MAP_OF_ONE) => {}
-            Start::Byte(first @ (0x80..=0x8f | 0xde | 0xdf)) if self.is_plain() => match self.count(first)? {
-                1 => {}
-                count => return Err(Error::LengthMismatch(count)),
+            Start::Byte(first @ (0x80..=0x8f | 0xde | 0xdf)) if self.is_plain() => match self.count(first) {
+                Ok(1) => {}
+                Ok(count) => return Err(Error::LengthMismatch(count)),
+                // The input has ended, which the reader of the name reports.
+                Err(_) => return Ok(false),
             },
             Start::Byte(_) | Start::Somes(_) => return Ok(false),
         }

@@ -1,6 +1,7 @@
 //! The handle as a [`RaftClient`], and writes that only a leader may make.
 
 use std::pin::pin;
+use std::sync::Arc;
 use std::time::Duration;
 
 use actix::Message;
@@ -10,6 +11,7 @@ use futures_util::future::{Either, select};
 use raft_actor_core::{Commands, Term};
 use tokio::sync::oneshot;
 
+use super::admin::NodeChannels;
 use super::admin::wait_for_answer;
 use super::queue::TypeErasedQueue;
 use super::{DirectRequest, RaftHandle, ReadError, WriteBatch, WriteError};
@@ -46,23 +48,7 @@ impl<S: StateMachine> RaftClient<S> for RaftHandle<S> {
         query: Bytes,
         seen: Option<LastSeenAnswer>,
     ) -> BoxFuture<'static, Result<ObservedAnswer, ReadError>> {
-        let raft = self.clone();
-        Box::pin(async move {
-            if let Some(seen) = seen {
-                let _permit = raft.node().waiter_limit.admit(&query)?;
-                let interrupted = pin!(raft.node().waiter_limit.interruption.notified());
-                let (caller, changed) = oneshot::channel();
-                raft.send(DirectRequest::Wait(Waiter {
-                    query: query.clone(),
-                    seen,
-                    caller: WaiterReply::Local(caller),
-                }));
-                if let Either::Left((Ok(observed), _)) = select(changed, interrupted).await {
-                    return Ok(observed);
-                }
-            }
-            raft.request::<ObservedReads>(query, 0, DirectRequest::Read).await
-        })
+        self.direct().observe(query, seen)
     }
 
     fn sleep(&self, duration: Duration) -> BoxFuture<'static, ()> {
@@ -101,7 +87,7 @@ impl<S: StateMachine> RaftHandle<S> {
         command: S::Command,
     ) -> BoxFuture<'static, Result<S::Response, WriteError>> {
         match self.queue().encode_unqueued_command(command) {
-            Ok(framed) => self.request::<WriteRequests<S>>((), framed.len() as u64, |waiting| {
+            Ok(framed) => self.direct().request::<WriteRequests<S>>((), framed.len() as u64, |waiting| {
                 DirectRequest::WriteAsLeader(term, WriteBatch { commands: Commands::from(vec![framed]), waiting })
             }),
             Err(failure) => Box::pin(async { Err(failure.into()) }),
@@ -124,6 +110,42 @@ impl<S: StateMachine> RaftHandle<S> {
         Box::pin(async { S::unwrap_response(response.await?).ok_or(WriteError::BadResponse {}) })
     }
 
+    fn direct(&self) -> DirectSender {
+        DirectSender { node: self.admin().node, queue: Arc::clone(self.queue()) as _, timeout: self.timeout() }
+    }
+}
+
+/// The part of a handle that sends a [`DirectRequest`].
+struct DirectSender {
+    node: Arc<NodeChannels>,
+    queue: Arc<dyn TypeErasedQueue>,
+    timeout: Duration,
+}
+
+impl DirectSender {
+    fn observe(
+        self,
+        query: Bytes,
+        seen: Option<LastSeenAnswer>,
+    ) -> BoxFuture<'static, Result<ObservedAnswer, ReadError>> {
+        Box::pin(async move {
+            if let Some(seen) = seen {
+                let _permit = self.node.waiter_limit.admit(&query)?;
+                let interrupted = pin!(self.node.waiter_limit.interruption.notified());
+                let (caller, changed) = oneshot::channel();
+                self.send(DirectRequest::Wait(Waiter {
+                    query: query.clone(),
+                    seen,
+                    caller: WaiterReply::Local(caller),
+                }));
+                if let Either::Left((Ok(observed), _)) = select(changed, interrupted).await {
+                    return Ok(observed);
+                }
+            }
+            self.request::<ObservedReads>(query, 0, DirectRequest::Read).await
+        })
+    }
+
     /// Sends a request past the queue, but within its limits. `bytes`: the size of its command.
     fn request<R: RequestKind>(
         &self,
@@ -131,18 +153,13 @@ impl<S: StateMachine> RaftHandle<S> {
         bytes: u64,
         wrap: impl FnOnce(WaitingCallers) -> DirectRequest,
     ) -> BoxFuture<'static, Result<R::Output, R::Error>> {
-        let permit = match self.queue().admit(RequestCountAndBytes { requests: 1, bytes }) {
+        let permit = match self.queue.admit(RequestCountAndBytes { requests: 1, bytes }) {
             Ok(permit) => permit,
             Err(failure) => return Box::pin(async { Err(failure.into()) }),
         };
         let (answer, answered) = oneshot::channel();
-        self.send(wrap(WaitingCallers::single::<R>(
-            input,
-            answer,
-            self.queue().deadline(self.timeout()),
-            (permit, bytes),
-        )));
-        let mut stopped = self.node().stopped.clone();
+        self.send(wrap(WaitingCallers::single::<R>(input, answer, self.queue.deadline(self.timeout), (permit, bytes))));
+        let mut stopped = self.node.stopped.clone();
         Box::pin(async move {
             let lost = |reason| Err(Failure::NodeStopped { reason, maybe_applied: true }.into());
             wait_for_answer(answered, &mut stopped).await.unwrap_or_else(lost)
@@ -151,6 +168,6 @@ impl<S: StateMachine> RaftHandle<S> {
 
     /// If the node has stopped, the request is dropped, which answers its caller.
     fn send(&self, request: DirectRequest) {
-        self.node().requests.do_send(request);
+        self.node.requests.do_send(request);
     }
 }

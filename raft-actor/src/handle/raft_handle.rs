@@ -68,10 +68,6 @@ impl<S: StateMachine> RaftHandle<S> {
         &self.shared.session
     }
 
-    pub(super) fn node(&self) -> &NodeChannels {
-        &self.shared.node
-    }
-
     pub(crate) fn new(parts: HandleParts<S>) -> Self {
         Self { shared: Arc::new(parts), timeout: DEFAULT_TIMEOUT }
     }

@@ -33,7 +33,7 @@ use crate::state_machine::snapshots::SnapshotStore;
 use crate::state_machine::waiters::WaiterLimit;
 use crate::state_machine::{
     InitialState, LoadedMachineProgress, MachineActorSetup, MachineReportRecipients, RecentDigests, SharedSessions,
-    StateMachine, StateMachineActor, command,
+    StateMachineActor, command,
 };
 use crate::transport::Outbound;
 

@@ -21,7 +21,7 @@ use super::reconcile_group::{OpenedGroup, stored_state};
 use crate::clock::Clock;
 use crate::history::{TERMS_APART, index_above};
 use crate::log_storage::{GroupWrite, LogReader, LogStorage};
-use crate::state_machine::{LoadedMachineProgress, MachineError, SnapshotError, StateMachine, command, on_disk};
+use crate::state_machine::{LoadedMachineProgress, MachineError, SnapshotError, command, on_disk};
 
 /// Maximum size of the entries that are read and applied at a time.
 const BATCH_BYTES_MAX: u64 = 4 << 20;

@@ -16,7 +16,7 @@ use super::open_storage::StorageLocation;
 use crate::log_storage::{GroupWrite, LogStorage, RecoveredGroup, is_configured_in_snapshot};
 use crate::state_machine::on_disk::{self, StoredRecordTracker, StoredState};
 use crate::state_machine::snapshots::{SnapshotFile, SnapshotStore};
-use crate::state_machine::{LoadedMachineProgress, MachineError, StateMachine, StateOwner};
+use crate::state_machine::{LoadedMachineProgress, MachineError, StateOwner};
 
 /// Reads a group's log. If a crash prevented the log from being reset to the newest snapshot, resets it first.
 pub(super) fn recover(

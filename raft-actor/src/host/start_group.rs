@@ -17,7 +17,6 @@ use super::reconcile_group::{OpenedGroup, recover};
 use super::threads::run_on_new_thread;
 use super::{GroupError, StartError};
 use crate::log_storage::RecoveredGroup;
-use crate::state_machine::StateMachine;
 use crate::state_machine::snapshots::SnapshotStore;
 
 /// Whether a group stops together with its host, or on its own.

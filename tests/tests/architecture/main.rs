@@ -145,7 +145,9 @@ fn no_static_variables_exist() {
     // A constant block of bytes is no state.
     found.retain(|place| !place.contains("static ZEROS: [u8;"));
     // A program chooses its allocator with a static.
-    found.retain(|place| !(place.contains("/src/bin/") && place.contains("static ALLOCATOR:")));
+    found.retain(|place| {
+        !((place.contains("/src/bin/") || place.contains("/main.rs")) && place.contains("static ALLOCATOR:"))
+    });
     assert_none(found, "hosts, clusters and tests run in one process, so there must be no global state");
 }
 

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
+use raft_actor::RaftHandle;
 use raft_actor::client::RequestError;
 use raft_actor::consensus::{GroupId, NodeId};
 use raft_actor::remote::{self, LastSeenAnswer, ObservedAnswer};
@@ -13,16 +14,16 @@ use raft_actor::{QueryContext, RaftClient, ReadError, StateMachine, WriteError};
 use tokio::sync::Notify;
 
 use crate::invariant_checks::ClusterChecks;
+use crate::observed_machine::ObservedMachine;
 use crate::observed_machine::{CommandWithRequestId, IndexedValue, ObservedQuery, UNREQUESTED};
 use crate::replay::{RecordedAnswer, hash_of_answer};
-use crate::server_process::Handle;
 
 /// The [`RaftClient`] of an [application](crate::SimCluster::server_task) on a simulated server.
 ///
 /// Every answer to a waiting read is checked: the first one is linearizable, later ones never go back, and each is what a
 /// replay of the log answers. When the faults are over, no read may wait whose answer has changed.
 pub struct SimClient<S: StateMachine> {
-    pub(super) handle: Handle<S>,
+    pub(super) handle: RaftHandle<ObservedMachine<S>>,
     pub(super) member: (GroupId, NodeId),
     pub(super) checks: ClusterChecks,
     pub(super) audit: Arc<LostWakeUpAudit>,

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use actix::Message;
 use futures_util::future::LocalBoxFuture;
+use raft_actor::RaftHandle;
 use raft_actor::collections::{AskOutbox, FeedPage, OutboxStep};
 use raft_actor::consensus::{GroupId, LogIndex, NodeId};
 use raft_actor::messages::{HandlesCommand, HandlesQuery};
@@ -15,11 +16,13 @@ use serde::Serialize;
 
 use super::checker::{RareSituationCounts, Verdict, Violation};
 use super::cluster::SimCluster;
-use super::event_loop::Sim;
+use super::event_loop::Engine;
+use super::invariant_checks::ClusterChecks;
 use super::invariant_checks::group_index;
 use super::oracle::Oracle;
 use super::replay::ReplayChecker;
 use super::seeded_rng::SimRng;
+use crate::any_types::{AnyReplay, Handle, typed};
 
 mod client;
 mod feed_consumers;
@@ -75,16 +78,66 @@ pub(super) trait ApplicationTasks<S> {
     fn count(&self, _situations: &mut RareSituationCounts) {}
 }
 
-pub(super) type ApplicationFactory<S> = Arc<dyn Fn() -> Box<dyn ApplicationTasks<S>> + Send + Sync>;
+/// What a [`SimClient`] is made of.
+pub(super) struct ClientParts<'a> {
+    handle: Handle,
+    timeout: Duration,
+    member: (GroupId, NodeId),
+    checks: &'a ClusterChecks,
+    audit: &'a Arc<LostWakeUpAudit>,
+}
+
+struct TypedTasks<S>(Box<dyn ApplicationTasks<S>>);
+
+/// Any [`ApplicationTasks`].
+pub(crate) trait AnyTasks {
+    fn start(&self, client: &ClientParts<'_>, chance: SimRng) -> LocalBoxFuture<'static, Verdict>;
+    fn backlog(&self, replay: &dyn AnyReplay, oracle: &Oracle, nodes: &[NodeId]) -> Option<&'static str>;
+    fn set_bad_messages(&self, phase: BadMessages);
+    fn check(&self, replay: &dyn AnyReplay, oracle: &Oracle) -> Verdict;
+    fn on_history_lost(&self, has_replaced_commits: bool);
+    fn count(&self, situations: &mut RareSituationCounts);
+}
+
+impl<S: StateMachine> AnyTasks for TypedTasks<S> {
+    fn start(&self, client: &ClientParts<'_>, chance: SimRng) -> LocalBoxFuture<'static, Verdict> {
+        let handle = typed::<RaftHandle<_>>(&*client.handle.typed).with_timeout(client.timeout);
+        let (checks, audit) = (client.checks.clone(), Arc::clone(client.audit));
+        self.0.start(SimClient { handle, member: client.member, checks, audit }, chance)
+    }
+
+    fn backlog(&self, replay: &dyn AnyReplay, oracle: &Oracle, nodes: &[NodeId]) -> Option<&'static str> {
+        let (state, ctx) = typed::<ReplayChecker<S>>(replay).state(oracle)?;
+        self.0.backlog(state, &ctx, nodes)
+    }
+
+    fn set_bad_messages(&self, phase: BadMessages) {
+        self.0.set_bad_messages(phase);
+    }
+
+    fn check(&self, replay: &dyn AnyReplay, oracle: &Oracle) -> Verdict {
+        self.0.check(typed(replay), oracle)
+    }
+
+    fn on_history_lost(&self, has_replaced_commits: bool) {
+        self.0.on_history_lost(has_replaced_commits);
+    }
+
+    fn count(&self, situations: &mut RareSituationCounts) {
+        self.0.count(situations);
+    }
+}
+
+pub(super) type ApplicationFactory = Arc<dyn Fn() -> Box<dyn AnyTasks> + Send + Sync>;
 
 /// The applications of a group.
-pub(super) struct Applications<S: StateMachine> {
-    pub(super) all: Vec<Box<dyn ApplicationTasks<S>>>,
+pub(super) struct Applications {
+    pub(super) all: Vec<Box<dyn AnyTasks>>,
     audit: Arc<LostWakeUpAudit>,
 }
 
-impl<S: StateMachine> Applications<S> {
-    pub(super) fn new(factories: &[ApplicationFactory<S>]) -> Self {
+impl Applications {
+    pub(super) fn new(factories: &[ApplicationFactory]) -> Self {
         Self { all: factories.iter().map(|factory| factory()).collect(), audit: Arc::default() }
     }
 }
@@ -109,7 +162,7 @@ impl<S: StateMachine> SimCluster<S> {
     where
         T: Future<Output = Result<(), String>> + 'static,
     {
-        self.applications.push(Arc::new(move || Box::new(UserTask(task.clone()))));
+        self.applications.push(Arc::new(move || Box::new(TypedTasks::<S>(Box::new(UserTask(task.clone()))))));
         self
     }
 
@@ -121,7 +174,8 @@ impl<S: StateMachine> SimCluster<S> {
     where
         S: HandlesCommand<OutboxStep<M>> + HandlesQuery<AskOutbox<M>>,
     {
-        self.applications.push(Arc::new(|| Box::new(outbox_workers::OutboxWorkers::<M>::default())));
+        self.applications
+            .push(Arc::new(|| Box::new(TypedTasks::<S>(Box::new(outbox_workers::OutboxWorkers::<M>::default())))));
         self
     }
 
@@ -134,24 +188,23 @@ impl<S: StateMachine> SimCluster<S> {
         Q: Message<Result = FeedPage<E>> + 'static,
         E: Serialize + Send + 'static,
     {
-        self.applications.push(Arc::new(move || Box::new(feed_consumers::FeedConsumers::new(query))));
+        self.applications
+            .push(Arc::new(move || Box::new(TypedTasks::<S>(Box::new(feed_consumers::FeedConsumers::new(query))))));
         self
     }
 }
 
-impl<S: StateMachine> Sim<S> {
+impl Engine {
     /// Starts the applications of a group that has started on this server.
     pub(super) fn start_applications(&mut self, node: NodeId, group: GroupId) {
         let Some(handle) = self.node(node).process.as_ref().and_then(|process| process.handles.get(&group)) else {
             return;
         };
         let Applications { all, audit } = &self.groups[group_index(group)].applications;
-        let (handle, checks) = (handle.with_timeout(self.setup.request_timeout), self.checks.clone());
-        let client = SimClient { handle, member: (group, node), checks, audit: Arc::clone(audit) };
-        let tasks: Vec<_> = all
-            .iter()
-            .map(|application| application.start(client.clone(), SimRng::new(self.chance.number())))
-            .collect();
+        let (handle, timeout) = (handle.clone(), self.setup.request_timeout);
+        let client = ClientParts { handle, timeout, member: (group, node), checks: &self.checks, audit };
+        let tasks: Vec<_> =
+            all.iter().map(|application| application.start(&client, SimRng::new(self.chance.number()))).collect();
         for task in tasks {
             let checks = self.checks.clone();
             let Some(process) = &mut self.node_mut(node).process else { return };
@@ -166,12 +219,12 @@ impl<S: StateMachine> Sim<S> {
     /// Shows the state after the last command that any member has applied. Returns `None` if there is no replay.
     fn with_latest_state<R>(
         &mut self,
-        look: impl FnOnce(&S, &QueryContext, &Applications<S>) -> Option<R>,
+        look: impl FnOnce(&dyn AnyReplay, &Oracle, &Applications) -> Option<R>,
     ) -> Option<R> {
         let (group, mut result) = (&mut self.groups[self.selected], None);
         self.checks.check_with_log(group.id, |log, responses| {
             group.replay.follow(log, responses)?;
-            result = group.replay.state(log).and_then(|(state, ctx)| look(state, &ctx, &group.applications));
+            result = look(&*group.replay, log, &group.applications);
             Ok(())
         });
         result
@@ -179,9 +232,7 @@ impl<S: StateMachine> Sim<S> {
 
     /// Returns the deadline of the group's alarm, and how long after the last command it comes.
     pub(super) fn next_alarm(&mut self) -> Option<(Duration, Duration)> {
-        self.with_latest_state(|state, ctx, _| {
-            state.alarm(ctx).map(|(deadline, _)| (deadline, deadline.saturating_sub(ctx.time())))
-        })
+        self.with_latest_state(|replay, log, _| replay.next_alarm(log))
     }
 
     /// Checks that the applications on these servers finish their work, and that alarms ring in time. Nothing may be
@@ -195,7 +246,9 @@ impl<S: StateMachine> Sim<S> {
 
     fn await_no_backlog(&mut self, nodes: &[NodeId], limit: Duration) -> Verdict {
         let backlog = |sim: &mut Self| {
-            sim.with_latest_state(|state, ctx, tasks| tasks.all.iter().find_map(|task| task.backlog(state, ctx, nodes)))
+            sim.with_latest_state(|replay, log, tasks| {
+                tasks.all.iter().find_map(|task| task.backlog(replay, log, nodes))
+            })
         };
         self.run_until(limit, |sim| backlog(sim).is_none())?;
         // Name the work that is left, which gets the same time again.

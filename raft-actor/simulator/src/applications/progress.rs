@@ -8,12 +8,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use raft_actor::StateMachine;
 use raft_actor::consensus::{DiskSpace, NodeId};
 
 use super::BadMessages;
 use crate::checker::{Verdict, Violation};
-use crate::event_loop::Sim;
+use crate::event_loop::Engine;
 use crate::faults::FaultKind;
 use crate::seeded_rng::SimRng;
 use crate::virtual_time::WorkDurationRange;
@@ -40,7 +39,7 @@ enum Stall {
     HangingMachine,
 }
 
-impl<S: StateMachine> Sim<S> {
+impl Engine {
     /// Causes troubles while the clients still write, stops the clients, and checks the progress of the applications on
     /// these servers. Nothing else may be broken.
     pub(crate) fn check_applications_progress(&mut self, nodes: &[NodeId], limit: Duration) -> Verdict {

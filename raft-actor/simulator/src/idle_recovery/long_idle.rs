@@ -6,14 +6,13 @@
 
 use std::time::Duration;
 
-use raft_actor::StateMachine;
 use raft_actor::consensus::NodeId;
 use raft_actor::remote::Sequence;
 
 use crate::checker::Violation;
 use crate::client_sessions::SessionCommand;
 use crate::clients::Request;
-use crate::event_loop::Sim;
+use crate::event_loop::Engine;
 use crate::seeded_rng::SimRng;
 
 /// Fraction of the runs with faults that end with an idle time, in parts per million.
@@ -25,7 +24,7 @@ const IDLE_SECONDS: [u64; 4] = [17, 17, 25, 65];
 /// How much a change of leader may lose according to the manual, besides two heartbeat intervals.
 const LOSS_MAX: Duration = Duration::from_secs(1);
 
-impl<S: StateMachine> Sim<S> {
+impl Engine {
     /// In some runs, lets the group be idle while its servers restart. Its clients must be quiet.
     pub(crate) fn maybe_run_long_idle(&mut self, limit: Duration) -> Result<(), Violation> {
         let mut chance = SimRng::for_purpose(self.setup.seed, PURPOSE);
@@ -105,7 +104,7 @@ impl<S: StateMachine> Sim<S> {
         let is_over = |sim: &mut Self| sim.clients.is_idle(client) && !sim.sessions.must_retry(client);
         let acked_writes = self.acked_writes;
         let mut requests = (0..20).map(|_| self.workload.next(client, &mut self.chance));
-        let Some(write) = requests.find(|what| matches!(what, Request::Write(_))) else { return Ok(None) };
+        let Some(write) = requests.find(|what| matches!(what.kind, Request::Write(_))) else { return Ok(None) };
         let Some(leader) = self.leader().and_then(|leader| self.observed_state(leader)) else { return Ok(None) };
         let sequence = Sequence { client: session, sequence: 1, acknowledged: 0, may_open: true };
         self.request_in_session(client, leader.node, write, Some(SessionCommand::scripted(sequence, self.now_us())));

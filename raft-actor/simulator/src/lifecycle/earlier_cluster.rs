@@ -1,30 +1,34 @@
 //! Runs an earlier cluster with the same name and options, and keeps its disks.
 
 use std::collections::BTreeSet;
+use std::marker::PhantomData;
 use std::time::Duration;
 
-use raft_actor::StateMachine;
-
 use super::LifecycleEvent;
+use crate::any_types::TypedWorkload;
 use crate::checker::Violation;
 use crate::clients::Request;
-use crate::event_loop::{Sim, SimSetup};
+use crate::event_loop::{Engine, SimSetup};
+use crate::programs::NoMachine;
 use crate::seeded_rng::SimRng;
 
 /// Maximum time for which clients use the earlier cluster before and after all servers are added, in milliseconds.
 const SERVES_MS_MAX: u64 = 3_000;
 
-impl<S: StateMachine> Sim<S> {
+impl Engine {
     /// Runs the earlier cluster, if this one is a second founding. `setup` is the configuration of this one.
-    pub(crate) fn found_earlier_cluster(&mut self, setup: SimSetup<S>, limit: Duration) -> Result<(), Violation> {
+    pub(crate) fn found_earlier_cluster(&mut self, setup: SimSetup, limit: Duration) -> Result<(), Violation> {
         if !self.setup.life.contains(&LifecycleEvent::SecondFounding) {
             return Ok(());
         }
         let setup = SimSetup { seed: self.life.chance.number(), life: BTreeSet::new(), listener: None, ..setup };
-        let no_requests = |_: usize, _: &mut SimRng| -> Request<S::Command, S::Query> {
+        let no_requests = |_: usize, _: &mut SimRng| -> Request<(), ()> {
             unreachable!("only the cluster that has the workload runs")
         };
-        let mut earlier = Self::new(setup, std::mem::replace(&mut self.workload, Box::new(no_requests)));
+        let mut earlier = Self::new(
+            setup,
+            std::mem::replace(&mut self.workload, Box::new(TypedWorkload(no_requests, PhantomData::<NoMachine>))),
+        );
         // The workload only generates the requests, so that its checks concern one cluster.
         earlier.workload_is_over = true;
         let served = earlier.start_all_as_voters(limit);

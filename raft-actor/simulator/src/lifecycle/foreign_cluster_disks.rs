@@ -10,9 +10,9 @@ use raft_actor::consensus::{Effect, GroupId, Input, NodeId, Raft};
 use raft_actor::envelope::{Body, Envelope};
 use raft_actor::log_storage::sim_disk::SimDisk;
 use raft_actor::observer::Observer;
-use raft_actor::{StartError, StateMachine, StopReason};
+use raft_actor::{StartError, StopReason};
 
-use crate::event_loop::{Event, Sim, node_index};
+use crate::event_loop::{Engine, Event, node_index};
 use crate::invariant_checks::ClusterChecks;
 use crate::network::Link;
 use crate::server_process::ProcessReport;
@@ -107,7 +107,7 @@ impl Observer for ForeignMessageCheck {
     }
 }
 
-impl<S: StateMachine> Sim<S> {
+impl Engine {
     /// Returns whether this server's disk belongs to another history than the cluster's.
     pub(crate) fn is_foreign(&self, id: NodeId) -> bool {
         self.life.foreign.servers.contains_key(&id)
@@ -222,7 +222,7 @@ impl<S: StateMachine> Sim<S> {
 
     /// Handles the reports of an outsider's process. It may stop or refuse to start for any reason, but a second founder
     /// that the cluster has stopped must not run again.
-    pub(crate) fn on_foreign_report(&mut self, id: NodeId, report: ProcessReport<S>) {
+    pub(crate) fn on_foreign_report(&mut self, id: NodeId, report: ProcessReport) {
         let has_disk_failed = self.node(id).disk_has_failed();
         let Some(outsider) = self.life.foreign.servers.get_mut(&id) else { return };
         match report {

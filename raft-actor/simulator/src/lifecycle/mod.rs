@@ -20,12 +20,11 @@ use std::pin::Pin;
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
-use raft_actor::StateMachine;
 use raft_actor::consensus::NodeId;
 use raft_actor::log_storage::sim_disk::SimDisk;
 
 use crate::checker::Violation;
-use crate::event_loop::{Sim, SimSetup};
+use crate::event_loop::{Engine, SimSetup};
 use crate::faults::{Fault, FaultKind};
 use crate::seeded_rng::SimRng;
 
@@ -146,7 +145,7 @@ pub(crate) fn plan_lost_disks(seed: u64, life: &BTreeSet<LifecycleEvent>, length
     planned
 }
 
-impl<S: StateMachine> SimSetup<S> {
+impl SimSetup {
     /// Returns the configuration of a cluster with these events in its life.
     pub(crate) fn with_lifecycle(self, life: BTreeSet<LifecycleEvent>) -> Self {
         let founders = if life.contains(&LifecycleEvent::Growth) { 1 } else { self.founders };
@@ -154,7 +153,7 @@ impl<S: StateMachine> SimSetup<S> {
     }
 }
 
-impl<S: StateMachine> Sim<S> {
+impl Engine {
     /// Returns whether an operator looks after this cluster.
     pub(crate) fn has_operator(&self) -> bool {
         !self.setup.life.is_empty()

@@ -6,7 +6,6 @@ use std::ops::RangeInclusive;
 use std::path::Path;
 use std::task::Poll;
 
-use raft_actor::StateMachine;
 use raft_actor::backup::{BackupFile, BackupStream, BackupWriter, NewCluster, restore_on};
 use raft_actor::consensus::{LogIndex, NodeId};
 use raft_actor::log_storage::sim_disk::SimDisk;
@@ -14,7 +13,7 @@ use raft_actor::log_storage::sim_disk::SimDisk;
 use super::{LifecycleEvent, OperatorRequest, VOTERS_MIN};
 use crate::checker::Violation;
 use crate::disk_readers::GROUP;
-use crate::event_loop::Sim;
+use crate::event_loop::Engine;
 use crate::lost_majority::RecoverySource;
 use crate::seeded_rng::SimRng;
 use crate::server_lifecycle::DATA_DIRECTORY;
@@ -50,7 +49,7 @@ impl RestoreOrRecovery {
     }
 }
 
-impl<S: StateMachine> Sim<S> {
+impl Engine {
     pub(super) fn plan_restore_or_recovery(&mut self, servers: u64) {
         let next = match () {
             () if self.setup.groups > 1 => return,
@@ -95,7 +94,7 @@ impl<S: StateMachine> Sim<S> {
             let ids = self.ids();
             let id = *self.life.chance.pick(&ids);
             let Some(handle) = self.handle(id) else { return Ok(RestoreOrRecoveryStep::BackUp(None)) };
-            let (admin, is_streamed) = (handle.admin().clone(), self.setup.streams_backups);
+            let (admin, is_streamed) = (handle.clone(), self.setup.streams_backups);
             let backup = async move {
                 if is_streamed { admin.stream_backup().await } else { admin.backup().await.map(BackupStream::from) }
             };

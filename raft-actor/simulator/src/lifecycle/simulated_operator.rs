@@ -5,11 +5,10 @@ use std::ops::RangeInclusive;
 use std::task::Poll;
 use std::time::Duration;
 
-use raft_actor::StateMachine;
 use raft_actor::consensus::NodeId;
 
 use super::{ForeignDiskOrigin, LifecycleEvent, OperatorRequest};
-use crate::event_loop::Sim;
+use crate::event_loop::Engine;
 
 /// How long a change of the members may take before the operator gets a timeout.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(2);
@@ -62,7 +61,7 @@ impl Operator {
     }
 }
 
-impl<S: StateMachine> Sim<S> {
+impl Engine {
     /// Begins to add servers to each group until it has this many voters.
     pub(super) fn grow_to(&mut self, voters: u64) {
         let voters = usize::try_from(voters).expect("there are few servers");
@@ -208,7 +207,7 @@ impl<S: StateMachine> Sim<S> {
             OperatorMemberChange::Grow(_) | OperatorMemberChange::Add(_) => voters.insert(id),
             OperatorMemberChange::Remove(_) => voters.remove(&id),
         };
-        let answer = leader.admin().with_timeout(CHANGE_TIMEOUT).change_membership(self.membership(voters, learners));
+        let answer = leader.with_timeout(CHANGE_TIMEOUT).change_membership(self.membership(voters, learners));
         if change == OperatorMemberChange::Add(id) && self.is_added_for_the_first_time(id) {
             self.situations.old_volume_added += 1;
         }

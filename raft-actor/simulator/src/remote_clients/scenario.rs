@@ -23,7 +23,7 @@ use super::users::{self, CounterBounds, Habit, User};
 use super::{ClientMachine, ClientPlan, RemoteClients};
 use crate::checker::{Verdict, Violation};
 use crate::cluster::{Failure, Report, SimCluster};
-use crate::event_loop::Sim;
+use crate::event_loop::Engine;
 use crate::seeded_rng::SimRng;
 use crate::task_set::WakeFlag;
 use crate::virtual_time::{NodeClock, WorkDurationRange};
@@ -55,12 +55,13 @@ pub fn run<C: RemoteClients>(seed: u64, traced: bool) -> Result<Report, Box<Fail
     };
     let cluster = SimCluster::<Counter>::of(*chance.pick(&[1, 3, 3, 3])).joiners(SPARES).settings(settings);
     let cluster = cluster.groups(*chance.pick(&[1, 2, 2, 3]));
-    if traced { cluster.traced() } else { cluster }.run_script(seed, |sim| Scenario::new(sim, chance).run::<C>())
+    if traced { cluster.traced() } else { cluster }
+        .run_script(seed, |sim| Scenario::new(&mut sim.engine, chance).run::<C>())
 }
 
 /// A cluster with its remote clients.
 struct Scenario<'a> {
-    sim: &'a mut Sim<Counter>,
+    sim: &'a mut Engine,
     chance: SimRng,
     /// The members that each group should have, and what is known of its counter.
     groups: Vec<(BTreeSet<NodeId>, Rc<CounterBounds>)>,
@@ -87,7 +88,7 @@ impl Drop for Client {
 }
 
 impl<'a> Scenario<'a> {
-    fn new(sim: &'a mut Sim<Counter>, mut chance: SimRng) -> Self {
+    fn new(sim: &'a mut Engine, mut chance: SimRng) -> Self {
         let clock = Arc::new(NodeClock::new(sim.time.clone(), chance.number(), WorkDurationRange::INSTANT));
         let machine =
             ClientMachine::new(Clock::of(Arc::clone(&clock) as _), sim.network.clone(), SimRng::new(chance.number()));
@@ -151,7 +152,7 @@ impl<'a> Scenario<'a> {
     /// The leader's host hangs, dies or is cut off from the others. It returns when the clients have been served without
     /// it, or after a while if a group needs it.
     fn fail_leader(&mut self, group: usize) -> Verdict {
-        let leader = self.sim.with_group(group, Sim::await_leader)?;
+        let leader = self.sim.with_group(group, Engine::await_leader)?;
         let how = self.chance.between(0..=4);
         match how {
             0 | 1 => self.sim.pause(leader),
@@ -213,7 +214,7 @@ impl<'a> Scenario<'a> {
     }
 
     fn change_members(&mut self, group: usize, members: BTreeSet<NodeId>) -> Verdict {
-        let has_changed = |sim: &mut Sim<Counter>| {
+        let has_changed = |sim: &mut Engine| {
             let is_done = |id: &NodeId| {
                 sim.status(*id).is_some_and(|status| status.voters.iter().eq(&members) && status.changing_to.is_none())
             };

@@ -16,7 +16,7 @@ fn snapshot_reader_follows_format_and_detects_flips() {
             sim.write(1, 1_u64 << number);
             sim.run_for(Duration::from_millis(50))?;
         }
-        let disk = sim.node(1.into()).disk.clone();
+        let disk = sim.engine.node(1.into()).disk.clone();
         let group = GroupId::new(1);
         let directory = format!("{}/{group}", crate::disk_readers::SNAPSHOT_DIRECTORY);
         let mut reader = SnapshotReader::new(disk.clone(), directory, group);
