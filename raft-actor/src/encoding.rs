@@ -388,7 +388,8 @@ pub(crate) fn decode<T: DeserializeOwned + Send>(bytes: &[u8]) -> Result<T, deco
 /// Returns whether the stack of any thread is known to be large enough for decoding these bytes.
 #[inline]
 fn is_plain_and_shallow(bytes: &[u8]) -> bool {
-    bytes.first() != Some(&NOT_PLAIN) && is_nested_less_than::<{ SHALLOW as usize }>(bytes)
+    bytes.first() != Some(&NOT_PLAIN)
+        && (bytes.len() < usize::from(SHALLOW) || is_nested_less_than::<{ SHALLOW as usize }>(bytes))
 }
 
 fn decode_on_fitting_stack(bytes: &[u8], decode: &mut Decode<'_>) -> Result<(), decode::Error> {

@@ -1,6 +1,6 @@
 //! A service that uses a cluster without running a node of it. Ten tasks write to raft-kv through one connection.
 //!
-//! In one terminal, start the cluster: cargo run -p raft-examples
+//! In one terminal, start the cluster: cargo run -p raft-kv
 //! In another terminal, run this: cargo run -p raft-demos --bin remote_client -F kv
 //! For another cluster, add its name and the Raft addresses of some of its nodes:
 //! cargo run -p raft-demos --bin remote_client -F kv -- dev 127.0.0.1:7101 127.0.0.1:7102

@@ -9,7 +9,7 @@
 //!     curl -X POST 127.0.0.1:8201/seats/12/ada       # reserved
 //!     curl -X POST 127.0.0.1:8202/seats/12/grace     # 409: ada has it
 //!     curl 127.0.0.1:8203/seats/12                   # ada
-//!     cargo run -p raft-examples --bin raftctl -- --node 127.0.0.1:8201 members
+//!     cargo run -p raft-actor-ctl -- --node 127.0.0.1:8201 members
 use std::collections::BTreeMap;
 
 use actix_web::{App, HttpResponse, HttpServer, Result, web};

@@ -1,5 +1,6 @@
 //! Reads shards, on a host or from a remote client. Queries and answers of entities are encoded here, so this is compiled once.
 
+use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -34,7 +35,9 @@ pub(crate) enum Access {
 }
 
 /// Returns the group of each shard.
-pub(crate) fn find_groups(of_directory: RemoteClient<Directory>) -> Pending<Vec<GroupId>> {
+pub(crate) fn find_groups(
+    of_directory: RemoteClient<Directory>,
+) -> Pin<Box<dyn Future<Output = Result<Vec<GroupId>, EntityError>> + Send + Sync>> {
     Box::pin(async move {
         // The groups of founded shards never change, so an old directory will do.
         let directory = match of_directory.read_local(()).await? {

@@ -31,3 +31,25 @@ pub(crate) fn owner_advice(error: &(dyn Error + 'static)) -> Option<&'static str
         .any(|cause| cause.kind() == io::ErrorKind::PermissionDenied)
         .then_some("; give it to the user of the node (chown)")
 }
+
+#[cfg(test)]
+mod tests {
+    use raft_actor::transport::{DirectoryId, Refusal};
+
+    use super::*;
+
+    #[test]
+    fn refusals_of_the_library_get_their_options() {
+        let node = 2.into();
+        for (refusal, option) in [
+            (Refusal::Incarnation, "--join"),
+            (Refusal::Wiped { node, known: DirectoryId(7) }, "--join"),
+            (Refusal::Identity { node }, "--id"),
+            (Refusal::Target { ours: node }, "--id"),
+            (Refusal::Cluster { ours: "shop".into() }, "--cluster"),
+            (Refusal::Unencrypted, "--tls-ca"),
+        ] {
+            assert!(with_options(&refusal).contains(option), "{refusal}");
+        }
+    }
+}

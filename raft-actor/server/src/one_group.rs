@@ -11,7 +11,6 @@ use raft_actor::web::support::{AdminRoute, Answer, Target};
 use raft_actor::{HostBuilder, Metrics, RaftAdmin, RaftHandle, StateMachine};
 
 use crate::failure::{BoxError, Failure};
-use crate::http::request_errors::InvalidRequest;
 use crate::service::{Launch, NodePlace, Service, StartFuture, StartedNode};
 
 pub(crate) struct OneGroup {
@@ -75,8 +74,8 @@ impl Service for OneGroup {
         Box::pin(ready((self.find)(&http).map(|node| (Metrics::of(&node), true))))
     }
 
-    fn restore(&self, http: HttpRequest, _: Payload) -> Answer {
-        Box::pin(ready(Err(InvalidRequest::NoSuchRoute { path: http.path().to_owned() }.into())))
+    fn restore(&self) -> Option<fn(HttpRequest, Payload) -> Answer> {
+        None
     }
 
     fn groups(&self, http: HttpRequest, body: Payload) -> Answer {

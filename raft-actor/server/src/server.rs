@@ -2,7 +2,6 @@
 
 use std::any::type_name_of_val;
 use std::ffi::OsString;
-use std::io::Write;
 use std::marker::PhantomData;
 use std::process::ExitCode;
 use std::sync::Arc;

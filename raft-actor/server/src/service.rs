@@ -41,8 +41,8 @@ pub(crate) trait Service: Sync {
     fn groups(&self, http: HttpRequest, body: Payload) -> Answer;
     /// Answers `GET /raft/backup`.
     fn back_up(&self, http: HttpRequest, body: Payload) -> Answer;
-    /// Answers `POST /raft/restore`.
-    fn restore(&self, http: HttpRequest, body: Payload) -> Answer;
+    /// Returns the handler of `POST /raft/restore`, if a running cluster can take a backup.
+    fn restore(&self) -> Option<fn(HttpRequest, Payload) -> Answer>;
     /// Answers `POST /raft/membership`.
     fn change_hosts(&self, http: HttpRequest, body: Payload) -> Answer;
     /// Answers `POST /raft/snapshot`.

@@ -1,5 +1,13 @@
 //! The first byte of each MessagePack value, and the nesting depth of values.
 
+pub(super) const NIL: u8 = 0xc0;
+pub(super) const BINARY_8: u8 = 0xc4;
+pub(super) const EXTENSION_OF_TWO: u8 = 0xd5;
+pub(super) const EMPTY_LIST: u8 = 0x90;
+pub(super) const EMPTY_MAP: u8 = 0x80;
+pub(super) const MAP_OF_ONE: u8 = 0x81;
+pub(super) const EMPTY_TEXT: u8 = 0xa0;
+
 /// What the first byte of a value says about the bytes that follow.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct ValueHeader {

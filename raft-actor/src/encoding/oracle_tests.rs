@@ -1,6 +1,6 @@
 //! Compares the plain form with rmp-serde, with which released builds write it, and read it from memory and from streams.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::fmt::{self, Debug};
 use std::io::BufReader;
 
@@ -17,6 +17,8 @@ use super::*;
 struct Probe {
     choices: RefCell<Vec<u8>>,
     seen: RefCell<Vec<String>>,
+    /// Set within the name of a variant. No type ignores an error there, because it could not choose the variant.
+    is_in_name: Cell<bool>,
 }
 
 impl Probe {
@@ -62,7 +64,7 @@ impl<'de> DeserializeSeed<'de> for &Probe {
         };
         self.record((is_part, &outcome))?;
         // Some types take their default after an error. The next value then begins where the decoder has stopped.
-        if !is_part && self.choose(2) == 1 { Ok(()) } else { outcome }
+        if !is_part && !self.is_in_name.get() && self.choose(2) == 1 { Ok(()) } else { outcome }
     }
 }
 
@@ -108,7 +110,10 @@ impl<'de> Visitor<'de> for &Probe {
     }
 
     fn visit_enum<A: EnumAccess<'de>>(self, name: A) -> Result<(), A::Error> {
-        let ((), variant) = name.variant_seed(self)?;
+        let outer = self.is_in_name.replace(true);
+        let named = name.variant_seed(self);
+        self.is_in_name.set(outer);
+        let ((), variant) = named?;
         match self.choose(4) {
             0 => variant.newtype_variant_seed(self),
             1 => variant.unit_variant(),

@@ -5,6 +5,7 @@
 use rmp_serde::decode::Error;
 use serde::de::{Deserialize, DeserializeSeed, Deserializer, EnumAccess, MapAccess, SeqAccess, VariantAccess, Visitor};
 
+use super::head::{EMPTY_LIST, EMPTY_MAP};
 use super::tokens::{Level, Token, Tokens, Wanted};
 
 /// `OF_USER`: whether the values have types of the user, which may accept any token anywhere. The framework's own structs and
@@ -12,6 +13,8 @@ use super::tokens::{Level, Token, Tokens, Wanted};
 pub(super) struct Reader<'de, const OF_USER: bool = true>(pub(super) Tokens<'de>);
 
 impl<'de, const OF_USER: bool> Reader<'de, OF_USER> {
+    /// Passes any token to the visitor. The other functions try a shortcut first.
+    #[inline(never)]
     fn visit<V: Visitor<'de>>(&mut self, wanted: Wanted, visitor: V) -> Result<V::Value, Error> {
         let outer = self.0.level;
         let value = match self.0.next(wanted)? {
@@ -48,16 +51,48 @@ impl<'de, const OF_USER: bool> Reader<'de, OF_USER> {
         }
     }
 
-    /// Reads a struct or a map.
-    fn visit_entries<V: Visitor<'de>>(&mut self, wanted: Wanted, visitor: V) -> Result<V::Value, Error> {
-        if OF_USER {
-            self.visit(wanted, visitor)
-        } else {
-            let outer = self.0.level;
-            self.0.enter_record()?;
-            let value = visitor.visit_map(ItemReader(self));
-            self.leave(outer, value)
+    fn visit_number<V: Visitor<'de>>(&mut self, wanted: Wanted, visitor: V) -> Result<V::Value, Error> {
+        match self.0.short_number() {
+            Some(Token::U8(number)) => visitor.visit_u8(number),
+            Some(Token::U16(number)) => visitor.visit_u16(number),
+            Some(Token::U32(number)) => visitor.visit_u32(number),
+            Some(_) | None => self.visit(wanted, visitor),
         }
+    }
+
+    fn visit_text<V: Visitor<'de>>(&mut self, wanted: Wanted, visitor: V) -> Result<V::Value, Error> {
+        match self.0.short_text() {
+            Some(text) => visitor.visit_borrowed_str(text),
+            None => self.visit(wanted, visitor),
+        }
+    }
+
+    fn visit_bytes<V: Visitor<'de>>(&mut self, wanted: Wanted, visitor: V) -> Result<V::Value, Error> {
+        match self.0.short_bytes() {
+            Some(bytes) => visitor.visit_borrowed_bytes(bytes),
+            None => self.visit(wanted, visitor),
+        }
+    }
+
+    fn visit_elements<V: Visitor<'de>>(&mut self, wanted: Wanted, visitor: V) -> Result<V::Value, Error> {
+        let outer = self.0.level;
+        if !self.0.enter_short(EMPTY_LIST) {
+            return self.visit(wanted, visitor);
+        }
+        let value = visitor.visit_seq(ItemReader(self));
+        self.leave(outer, value)
+    }
+
+    fn visit_entries<V: Visitor<'de>>(&mut self, wanted: Wanted, visitor: V) -> Result<V::Value, Error> {
+        let outer = self.0.level;
+        if !self.0.enter_short(EMPTY_MAP) {
+            if OF_USER {
+                return self.visit(wanted, visitor);
+            }
+            self.0.enter_record()?;
+        }
+        let value = visitor.visit_map(ItemReader(self));
+        self.leave(outer, value)
     }
 }
 
@@ -82,11 +117,12 @@ impl<'de, const OF_USER: bool> Deserializer<'de> for &mut Reader<'de, OF_USER> {
     type Error = Error;
 
     ask_for!(visit(Any): deserialize_any() deserialize_ignored_any() deserialize_unit() deserialize_char());
-    ask_for!(visit(Any): deserialize_str() deserialize_string() deserialize_bytes() deserialize_byte_buf());
+    ask_for!(visit_text(Any): deserialize_str() deserialize_string());
+    ask_for!(visit_bytes(Any): deserialize_bytes() deserialize_byte_buf());
     ask_for!(visit(Number): deserialize_bool() deserialize_f32() deserialize_f64());
-    ask_for!(visit(Number): deserialize_u8() deserialize_u16() deserialize_u32() deserialize_u64());
-    ask_for!(visit(Number): deserialize_i8() deserialize_i16() deserialize_i32() deserialize_i64());
-    ask_for!(visit(List): deserialize_seq() deserialize_tuple(usize) deserialize_tuple_struct(&str, usize));
+    ask_for!(visit_number(Number): deserialize_u8() deserialize_u16() deserialize_u32() deserialize_u64());
+    ask_for!(visit_number(Number): deserialize_i8() deserialize_i16() deserialize_i32() deserialize_i64());
+    ask_for!(visit_elements(List): deserialize_seq() deserialize_tuple(usize) deserialize_tuple_struct(&str, usize));
     ask_for!(visit(UnitStruct): deserialize_unit_struct(&str));
     ask_for!(visit_entries(Any): deserialize_map());
     ask_for!(visit_entries(Fields): deserialize_struct(&str, &[&str]));
@@ -96,19 +132,25 @@ impl<'de, const OF_USER: bool> Deserializer<'de> for &mut Reader<'de, OF_USER> {
     }
 
     fn deserialize_identifier<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
-        if OF_USER { self.visit(Wanted::Any, visitor) } else { visitor.visit_str(self.0.name()?) }
+        if OF_USER { self.visit_text(Wanted::Any, visitor) } else { visitor.visit_str(self.0.name()?) }
     }
 
     fn deserialize_option<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
         let outer = self.0.level;
-        let value = if self.0.enter_option(&visitor)? { visitor.visit_some(&mut *self) } else { visitor.visit_none() };
+        let is_some = match self.0.plain_option() {
+            Some(is_some) => is_some,
+            None => self.0.enter_option(&visitor)?,
+        };
+        let value = if is_some { visitor.visit_some(&mut *self) } else { visitor.visit_none() };
         self.0.level = outer;
         value
     }
 
     fn deserialize_newtype_struct<V: Visitor<'de>>(self, name: &str, visitor: V) -> Result<V::Value, Error> {
         let outer = self.0.level;
-        self.0.enter_newtype(name, &visitor)?;
+        if !self.0.is_plain_newtype(name) {
+            self.0.enter_newtype(name, &visitor)?;
+        }
         let value = visitor.visit_newtype_struct(&mut *self);
         self.0.level = outer;
         value
@@ -116,7 +158,10 @@ impl<'de, const OF_USER: bool> Deserializer<'de> for &mut Reader<'de, OF_USER> {
 
     fn deserialize_enum<V: Visitor<'de>>(self, _: &str, _: &[&str], visitor: V) -> Result<V::Value, Error> {
         let outer = self.0.level;
-        let has_content = self.0.enter_variant(&visitor)?;
+        let has_content = match self.0.plain_variant() {
+            Some(has_content) => has_content,
+            None => self.0.enter_variant(&visitor)?,
+        };
         let value = visitor.visit_enum(VariantReader { reader: self, has_content });
         self.0.level = outer;
         value
@@ -206,7 +251,7 @@ impl<'de, const OF_USER: bool> VariantAccess<'de> for VariantReader<'_, 'de, OF_
     }
 
     fn tuple_variant<V: Visitor<'de>>(self, _: usize, visitor: V) -> Result<V::Value, Error> {
-        self.content("tuple variant")?.visit(Wanted::Fields, visitor)
+        self.content("tuple variant")?.visit_elements(Wanted::Fields, visitor)
     }
 
     fn struct_variant<V: Visitor<'de>>(self, _: &[&str], visitor: V) -> Result<V::Value, Error> {

@@ -3,8 +3,11 @@
 //! Released builds read the plain form with rmp-serde. Two builds must make the same of a committed command, even if its type
 //! has changed or ignores errors. So [`Dialect::Plain`] gives a type the same tokens and errors as rmp-serde does, and consumes
 //! the same bytes. `oracle_tests` compares the two.
+//!
+//! There is one difference. rmp-serde counts each list or map whose error a type has ignored as a level of nesting, so it
+//! misreads a value with more than a thousand of them. Here they do not count.
 
-use std::io::{self, BufReader, ErrorKind, Read};
+use std::io::{self, BufRead, BufReader, ErrorKind, Read};
 use std::str::{Utf8Error, from_utf8};
 
 use rmp::Marker;
@@ -12,14 +15,10 @@ use rmp_serde::MSGPACK_EXT_STRUCT_NAME;
 use rmp_serde::decode::Error;
 use serde::de::{Error as _, Expected, Unexpected};
 
-use super::head::ValueHeader;
+use super::head::{BINARY_8, EMPTY_LIST, EXTENSION_OF_TWO, MAP_OF_ONE, NIL, ValueHeader};
 use super::writer::SOME_AROUND_NIL;
 
-const NIL: u8 = 0xc0;
-const BINARY_8: u8 = 0xc4;
-const EXTENSION_OF_TWO: u8 = 0xd5;
-const EMPTY_LIST: u8 = 0x90;
-const MAP_OF_ONE: u8 = 0x81;
+mod shortcuts;
 
 /// Number of `Some` directly around a nil that do not count towards [`Tokens::deep_somes_left`].
 const SHALLOW_SOMES: u16 = 8;
@@ -154,6 +153,7 @@ impl<'de> Tokens<'de> {
         self.dialect == Dialect::Plain
     }
 
+    #[inline(always)]
     fn read_exact<const N: usize>(&mut self) -> io::Result<[u8; N]> {
         let mut array = [0; N];
         match &mut self.stream {
@@ -167,7 +167,7 @@ impl<'de> Tokens<'de> {
         self.read_exact().map_err(Error::InvalidDataRead)
     }
 
-    #[inline]
+    #[inline(always)]
     fn start(&mut self) -> Result<Start, Error> {
         match self.peeked.take() {
             Some(start) => Ok(start),
@@ -207,30 +207,17 @@ impl<'de> Tokens<'de> {
         };
         // Let the buffer grow with the bytes that arrive, because a damaged length may be huge.
         self.buffer.clear();
+        if let Some(content) = stream.buffer().get(..length as usize) {
+            self.buffer.extend_from_slice(content);
+            stream.consume(length as usize);
+            return Ok(None);
+        }
         let read = stream.take(length.into()).read_to_end(&mut self.buffer).map_err(Error::InvalidDataRead)?;
         if read == length as usize { Ok(None) } else { Err(ended()) }
     }
 
-    /// Reads the next token. Most are in memory, and their first byte holds their value or length.
+    /// Reads the next token.
     pub(super) fn next(&mut self, wanted: Wanted) -> Result<Token<'de, '_>, Error> {
-        let (Items::Values, None, [first, rest @ ..]) = (self.level.items, self.peeked, self.bytes) else {
-            return self.next_of_any_kind(wanted);
-        };
-        let token;
-        (token, self.bytes) = match (*first, rest) {
-            (0x00..=0x7f, _) => (Token::U8(*first), rest),
-            (0xcc, [number, rest @ ..]) => (Token::U8(*number), rest),
-            (NIL, _) => (Token::Nil, rest),
-            (0xa0..=0xbf, _) if wanted != Wanted::Number => {
-                self.bytes = rest;
-                return self.text(u32::from(first & 0x1f));
-            }
-            _ => return self.next_of_any_kind(wanted),
-        };
-        Ok(token)
-    }
-
-    fn next_of_any_kind(&mut self, wanted: Wanted) -> Result<Token<'de, '_>, Error> {
         match self.level.items {
             Items::Values => {}
             Items::BufferedBytes => return Ok(Token::U8(self.buffered_byte())),
@@ -272,7 +259,8 @@ impl<'de> Tokens<'de> {
             0x90..=0x9f => self.enter(u32::from(first & 0x0f)).map(|()| Token::List)?,
             0xdc | 0xdd => self.count(first).and_then(|count| self.enter(count)).map(|()| Token::List)?,
             0xde | 0xdf => self.count(first).and_then(|count| self.enter(count)).map(|()| Token::Map)?,
-            0xa0..=0xbf | 0xd9..=0xdb => return self.count(first).and_then(|length| self.text(length)),
+            0xa0..=0xbf => return self.text(u32::from(first & 0x1f)),
+            0xd9..=0xdb => return self.count(first).and_then(|length| self.text(length)),
             0xc4..=0xc6 => return self.count(first).and_then(|length| self.binary(length, wanted)),
             _ if self.is_plain() => self.enter_extension(first).map(|()| Token::Extension)?,
             _ => return Err(Error::custom(format_args!("no value begins with the byte {first:#x}"))),
@@ -342,6 +330,7 @@ impl<'de> Tokens<'de> {
 
     /// Returns to an outer level. `is_accepted`: whether the type has made a value of the inner one. Returns the error that
     /// replaces its result.
+    #[inline]
     pub(super) fn leave(&mut self, outer: Level, is_accepted: bool) -> Option<Error> {
         let Level { items, count, left, .. } = std::mem::replace(&mut self.level, outer);
         match self.invalid_text.take() {
@@ -456,15 +445,14 @@ impl<'de> Tokens<'de> {
 
     /// Begins a struct or a map of the framework's own.
     pub(super) fn enter_record(&mut self) -> Result<(), Error> {
-        if let Token::Map = self.next_of_any_kind(Wanted::Any)? {
-            Ok(())
-        } else {
-            Err(Error::custom("a record is no map"))
-        }
+        if let Token::Map = self.next(Wanted::Any)? { Ok(()) } else { Err(Error::custom("a record is no map")) }
     }
 
     /// Reads the name of a field or of a variant in one of the framework's own values.
     pub(super) fn name(&mut self) -> Result<&'de str, Error> {
+        if let Some(name) = self.short_text() {
+            return Ok(name);
+        }
         if let Token::BorrowedText(name) = self.next(Wanted::Any)? {
             Ok(name)
         } else {

@@ -13,6 +13,8 @@ use rmp_serde::MSGPACK_EXT_STRUCT_NAME;
 use rmp_serde::encode::Error;
 use serde::ser::{self, Error as _, Serialize, Serializer};
 
+use super::head::{BINARY_8, EMPTY_LIST, EMPTY_MAP, EMPTY_TEXT};
+
 /// Number of bytes that are collected before they go to a stream.
 const FLUSH_BYTES: usize = 8 << 10;
 
@@ -110,6 +112,7 @@ struct Output<'a> {
 
 impl Output<'_> {
     /// Appends bytes. If a stream is due to get them, they are not copied.
+    #[inline]
     fn append(&mut self, content: &[u8]) -> Result<(), Error> {
         if self.stream.is_some() && self.held_from.is_none() && self.bytes.len() + content.len() >= FLUSH_BYTES {
             return self.flush(content);
@@ -118,6 +121,7 @@ impl Output<'_> {
         Ok(())
     }
 
+    #[inline(never)]
     fn flush(&mut self, rest: &[u8]) -> Result<(), Error> {
         let Some(stream) = &mut self.stream else { return Ok(()) };
         let written = stream.write_all(self.bytes).and_then(|()| stream.write_all(rest));
@@ -126,8 +130,17 @@ impl Output<'_> {
     }
 
     fn text(&mut self, text: &str) -> Result<(), Error> {
-        encode::write_str_len(self.bytes, header_count(text.len())?)?;
+        match u8::try_from(text.len()) {
+            Ok(length @ ..32) => self.bytes.push(EMPTY_TEXT | length),
+            _ => _ = encode::write_str_len(self.bytes, header_count(text.len())?)?,
+        }
         self.append(text.as_bytes())
+    }
+
+    #[cold]
+    fn too_deep(&mut self) -> Error {
+        self.notes.is_too_deep = true;
+        Error::custom("it is nested too deeply")
     }
 
     /// Keeps the next value in memory, because its header comes later.
@@ -138,6 +151,10 @@ impl Output<'_> {
     }
 
     fn header(&mut self, is_map: bool, count: usize) -> Result<(), Error> {
+        if let Ok(count @ ..16) = u8::try_from(count) {
+            self.bytes.push(count | if is_map { EMPTY_MAP } else { EMPTY_LIST });
+            return Ok(());
+        }
         let count = header_count(count)?;
         if is_map {
             encode::write_map_len(self.bytes, count)?
@@ -181,11 +198,9 @@ pub(crate) struct ValueWriter<'w, 'a> {
 
 impl<'w, 'a> ValueWriter<'w, 'a> {
     /// Returns the writer for the content of this value.
+    #[inline]
     fn nested(self, somes: u16) -> Result<Self, Error> {
-        let Some(depth_left) = self.depth_left.checked_sub(1) else {
-            self.out.notes.is_too_deep = true;
-            return Err(Error::custom("it is nested too deeply"));
-        };
+        let Some(depth_left) = self.depth_left.checked_sub(1) else { return Err(self.out.too_deep()) };
         // The count of `Some` cannot overflow, because each one also adds to the depth.
         Ok(Self { depth_left, somes: self.somes + somes, ..self })
     }
@@ -269,7 +284,10 @@ impl<'w, 'a> Serializer for ValueWriter<'w, 'a> {
     }
 
     fn serialize_bytes(self, bytes: &[u8]) -> Result<(), Error> {
-        encode::write_bin_len(self.out.bytes, header_count(bytes.len())?)?;
+        match u8::try_from(bytes.len()) {
+            Ok(length) => self.out.bytes.extend_from_slice(&[BINARY_8, length]),
+            Err(_) => _ = encode::write_bin_len(self.out.bytes, header_count(bytes.len())?)?,
+        }
         self.out.append(bytes)
     }
 
@@ -368,6 +386,7 @@ impl<'a> ItemWriter<'_, 'a> {
         Ok(ValueWriter { out: self.out, depth_left: self.depth_left, somes: 0 })
     }
 
+    #[inline]
     fn field(&mut self, name: &str) -> Result<ValueWriter<'_, 'a>, Error> {
         self.out.text(name)?;
         Ok(ValueWriter { out: self.out, depth_left: self.depth_left, somes: 0 })
@@ -394,8 +413,9 @@ macro_rules! write_items {
                 value.serialize(self.$next($($name)?)?)
             })+
 
+            #[inline]
             fn end(self) -> Result<(), Error> {
-                self.finish()
+                if self.held.is_none() { Ok(()) } else { self.finish() }
             }
         }
     )*};

@@ -8,6 +8,7 @@ use std::sync::atomic::AtomicU64;
 use actix::prelude::*;
 use futures_util::future::BoxFuture;
 use raft_actor_core::{Configuration, GroupId, NodeId};
+use sync_wrapper::SyncFuture;
 use tokio::sync::oneshot;
 
 use super::actor::{HostActor, HostLifetimeGuard, RunOnHost};
@@ -194,12 +195,13 @@ impl RaftHost {
         group: GroupId,
         machine: AnyMachine,
         options: GroupOptions,
-    ) -> BoxFuture<'_, Result<StartedGroup, GroupError>> {
-        match start {
+    ) -> SyncFuture<BoxFuture<'_, Result<StartedGroup, GroupError>>> {
+        // The public futures are `Sync` if the state machine is.
+        SyncFuture::new(match start {
             GroupStart::OpenOrCreate => Box::pin(self.open_or_create(group, machine, options)),
             GroupStart::Create => Box::pin(self.create(group, machine, options)),
             GroupStart::Open => Box::pin(self.open(group, machine, options)),
-        }
+        })
     }
 
     async fn open_or_create(

@@ -12,9 +12,6 @@ use crate::state_machine::snapshots::FoundSnapshot;
 
 /// Prefix of the names of the data directory's copies. A number follows.
 const PREFIX: &str = "before-recovery-";
-/// What a copy has anyway, or never needs. Only the administrator may read `lost+found`.
-const NOT_OF_APPLICATION: [&str; 6] =
-    [IDENTITY_FILE, WAL_DIRECTORY, SNAPSHOTS_DIRECTORY, "lock", "disk-check", "lost+found"];
 
 /// Returns the newest complete copy in a data directory.
 pub(super) fn newest(disk: &dyn Disk, path: &Path) -> Result<Option<PathBuf>, LogError> {
@@ -42,12 +39,12 @@ fn find(disk: &dyn Disk, path: &Path) -> Result<(Option<PathBuf>, PathBuf), LogE
 
 /// Copies the identity file, the log, the snapshots and the application's files into a directory below the data directory, and
 /// returns its path. The copy is a complete data directory. Snapshots never change, so they are hard-linked instead, if
-/// the file system supports that. Without `of_application`, all other files that are not hidden count as such.
+/// the file system supports that.
 pub(super) fn copy_directory<'a>(
     disk: &dyn Disk,
     path: &Path,
     snapshots: impl Iterator<Item = (GroupId, &'a FoundSnapshot)>,
-    of_application: Option<&[&str]>,
+    of_application: &[&str],
 ) -> Result<PathBuf, LogError> {
     let (_, target) = find(disk, path)?;
     let (wal, wal_copy) = (path.join(WAL_DIRECTORY), target.join(WAL_DIRECTORY));
@@ -67,15 +64,7 @@ pub(super) fn copy_directory<'a>(
         disk.sync_directory(&directory).map_err(io_error("sync", &directory))?;
     }
     debug_assert!(target.join(SNAPSHOTS_DIRECTORY).starts_with(path), "the copy is inside of the data directory");
-    let is_of_application = |name: &str| match of_application {
-        Some(names) => names.contains(&name),
-        None => !NOT_OF_APPLICATION.contains(&name) && !name.starts_with(PREFIX) && !name.starts_with('.'),
-    };
-    let names = disk.list(path).map_err(io_error("list", path))?;
-    names
-        .iter()
-        .filter(|name| is_of_application(name))
-        .try_for_each(|name| copy_tree(disk, &path.join(name), &target.join(name)))?;
+    of_application.iter().try_for_each(|name| copy_tree(disk, &path.join(name), &target.join(name)))?;
     let identity = path.join(IDENTITY_FILE);
     copy(disk, &identity, &target.join(IDENTITY_FILE)).map_err(io_error("copy", &identity))?;
     disk.sync_directory(&target).map_err(io_error("sync", &target))?;

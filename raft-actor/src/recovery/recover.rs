@@ -29,6 +29,9 @@ use crate::log_storage::{
 use crate::state_machine::SnapshotError;
 use crate::transport::DirectoryId;
 
+/// The application's files that [`recover`] copies. Released programs rely on this list, so it never changes.
+const COPIED_BY_DEFAULT: &[&str] = &["state", "program"];
+
 /// Returns what [`recover`] would do, without changing anything. The node must not run.
 ///
 /// # Errors
@@ -47,7 +50,7 @@ pub fn plan(path: impl AsRef<Path>) -> Result<RecoveryReport, RecoveryError> {
 }
 
 /// Lets a stopped node serve alone, after a majority of its cluster was lost for good. In every group of the host, the
-/// node becomes the only member. A copy of the data directory is kept, with the application's files in it.
+/// node becomes the only member. A copy of the data directory is kept.
 ///
 /// Writes that were acknowledged may be missing, if this node did not have them. Writes that were in progress may have
 /// happened. If several nodes are left, recover only one: the one whose last entry has the highest term, and among
@@ -63,21 +66,18 @@ pub fn plan(path: impl AsRef<Path>) -> Result<RecoveryReport, RecoveryError> {
 /// # Errors
 /// If the directory is in use, if it has lost too much, or if it cannot be written to.
 pub fn recover(path: impl AsRef<Path>) -> Result<RecoveryReport, RecoveryError> {
-    recover_now(path.as_ref(), None)
+    recover_copying(path, COPIED_BY_DEFAULT)
 }
 
-/// Like [`recover`]. Of the application's files and directories in the data directory, the copy has only those with these names.
+/// Like [`recover`]. Of the application's files and directories in the data directory, the copy has those with these names,
+/// instead of `state` and `program`.
 ///
 /// # Errors
 /// As for [`recover`].
-pub fn recover_copying(path: impl AsRef<Path>, names: &[&str]) -> Result<RecoveryReport, RecoveryError> {
-    recover_now(path.as_ref(), Some(names))
-}
-
 #[expect(clippy::disallowed_methods, reason = "the new incarnation and terms must differ from all others")]
-fn recover_now(path: &Path, copied: Option<&[&str]>) -> Result<RecoveryReport, RecoveryError> {
+pub fn recover_copying(path: impl AsRef<Path>, names: &[&str]) -> Result<RecoveryReport, RecoveryError> {
     let disk: Arc<dyn Disk> = Arc::new(HostDisk::default());
-    recover_at(&disk, path, rand::random(), Some(SystemTime::now()), copied)
+    recover_at(&disk, path.as_ref(), rand::random(), Some(SystemTime::now()), names)
 }
 
 /// Like [`recover`], on a given disk instead of the machine's file system, and without its clock. `seed` must be a new
@@ -86,7 +86,7 @@ fn recover_now(path: &Path, copied: Option<&[&str]>) -> Result<RecoveryReport, R
 /// # Errors
 /// As for [`recover`].
 pub fn recover_on(disk: &Arc<dyn Disk>, path: impl AsRef<Path>, seed: u64) -> Result<RecoveryReport, RecoveryError> {
-    recover_at(disk, path.as_ref(), seed, None, None)
+    recover_at(disk, path.as_ref(), seed, None, COPIED_BY_DEFAULT)
 }
 
 fn recover_at(
@@ -94,7 +94,7 @@ fn recover_at(
     path: &Path,
     seed: u64,
     now: Option<SystemTime>,
-    copied: Option<&[&str]>,
+    copied: &[&str],
 ) -> Result<RecoveryReport, RecoveryError> {
     let no_data = || RecoveryError::NoData { path: path.to_owned() };
     if !DirectoryContents::has_node_data(disk.as_ref(), path)? {

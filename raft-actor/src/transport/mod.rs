@@ -366,7 +366,7 @@ pub enum Refusal {
     /// This id was seen before with another data directory, so its disk was wiped or replaced.
     #[error(
         "node {node} has another data directory than the one it was known with ({known}). If a second process runs as node \
-         {node}, stop it. If the disk of node {node} was wiped or replaced, remove it from the cluster, let it join with the \
+         {node}, stop it. If the disk of node {node} was wiped or replaced, remove it from the cluster, let it join with an \
          empty directory, and add it again. If the whole cluster is new, the node that refuses has kept an old \
          directory: empty that one"
     )]

@@ -65,7 +65,8 @@ pub async fn run(options: StateBench) -> Result<(), Box<dyn Error>> {
 async fn measure(options: &StateBench, keys: u32) -> Result<Value, Box<dyn Error>> {
     let settings = RaftBench { data_dir: options.data_dir.clone(), ..RaftBench::parse_from(["raft-bench"]) };
     let mut cluster = ProcessCluster::start(&settings, SLOW_TIMING).await?;
-    let kv = cluster.client().await?.into_inner();
+    // The longest write is a result, so a slow one must not fail.
+    let kv = cluster.client().await?.into_inner().with_timeout(Duration::from_secs(600));
     fill(&kv, keys, options.payload as usize).await?;
     cluster.wait_until_applied().await?;
     // Let automatic snapshots end, so that they are not part of what is measured.

@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 use std::{env, io};
 
 use raft_transport::RemoteClient;
+use raft_transport::client::ClientOptions;
 use tempfile::TempDir;
 use tokio::time::sleep;
 
@@ -195,7 +196,9 @@ impl ProcessCluster {
         if let Some(dir) = &self.certificates {
             client = certificates::configure_client(dir, client)?;
         }
-        let kv = client.connect().await.map_err(io::Error::other)?;
+        let mut options = ClientOptions::default();
+        let timeout = std::mem::replace(&mut options.timeout, ANSWER_TIMEOUT);
+        let kv = client.options(options).connect().await.map_err(io::Error::other)?.with_timeout(timeout);
         Ok(KvClient { kv, keys: KeySequence::default() })
     }
 

@@ -13,6 +13,8 @@ use crate::process::{PortBlock, Process, node_args};
 
 const PROGRAM: &str = env!("CARGO_BIN_EXE_raft-kv");
 const ELECTION_TIMEOUT_MS: u64 = 300;
+/// The election timeout for tests that need their leaders to stay. A busy machine stalls a process or a sync for less.
+pub(crate) const STEADY_TIMEOUT_MS: u64 = 3_000;
 
 /// Starts `raft-kv` with these arguments. Its output goes to `output`.
 pub(crate) fn start_kv(args: Vec<String>, output: &Path) -> Process {
@@ -37,12 +39,22 @@ pub(crate) struct Cluster {
     more_ports: Vec<PortBlock>,
     /// Additional command-line options for the initial members.
     options: Vec<String>,
+    election_timeout_ms: u64,
 }
 
 impl Cluster {
     /// Starts `size` nodes, and waits until they have a leader.
     pub(crate) fn start(size: usize) -> Self {
         Self::start_with(size, &[])
+    }
+
+    /// Like `start`, with [`STEADY_TIMEOUT_MS`].
+    pub(crate) fn start_steady(size: usize) -> Self {
+        let mut cluster = Self::without_processes(size);
+        cluster.election_timeout_ms = STEADY_TIMEOUT_MS;
+        cluster.spawn_first(size);
+        cluster.await_first_leader();
+        cluster
     }
 
     /// Like `start`, with additional command-line options for the initial members.
@@ -61,7 +73,8 @@ impl Cluster {
         let addresses = (0..count).map(|at| {
             let id = self.nodes.len() + 1;
             self.clients.push(ports.client(at));
-            let mut args = node_args(id, &self.data_dir(id - 1), &ports.raft(at), &ports.http(at), ELECTION_TIMEOUT_MS);
+            let mut args =
+                node_args(id, &self.data_dir(id - 1), &ports.raft(at), &ports.http(at), self.election_timeout_ms);
             args.extend(["--join".to_owned(), self.ports.raft(0)]);
             let output = self.dir.path().join(format!("node-{id}.txt"));
             self.nodes.push(start_kv(args, &output));
@@ -102,7 +115,17 @@ impl Cluster {
         let ports = PortBlock::reserve();
         let clients = (0..size).map(|at| ports.client(at)).collect();
         let (nodes, more_ports) = (Vec::new(), Vec::new());
-        Self { dir, nodes, clients, mesh: None, size, ports, more_ports, options: Vec::new() }
+        Self {
+            dir,
+            nodes,
+            clients,
+            mesh: None,
+            size,
+            ports,
+            more_ports,
+            options: Vec::new(),
+            election_timeout_ms: ELECTION_TIMEOUT_MS,
+        }
     }
 
     /// Starts the first `count` of the initial members.
@@ -127,7 +150,7 @@ impl Cluster {
     /// Returns the command line of an initial member of the cluster.
     pub(crate) fn args(&self, at: usize) -> Vec<String> {
         let mut args =
-            node_args(at + 1, &self.data_dir(at), &self.ports.raft(at), &self.ports.http(at), ELECTION_TIMEOUT_MS);
+            node_args(at + 1, &self.data_dir(at), &self.ports.raft(at), &self.ports.http(at), self.election_timeout_ms);
         for peer in 0..self.size {
             let address = match &self.mesh {
                 Some(mesh) if peer != at => mesh.link(at, peer).address().to_string(),

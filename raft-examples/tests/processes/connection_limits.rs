@@ -18,6 +18,8 @@ use crate::process::{PortBlock, Process};
 const FILES_MAX: u64 = 200;
 /// Number of clients that connect.
 const LISTENERS: usize = 240;
+/// Just below the time for which a [`Client`] waits.
+const WRITE_TIMEOUT_MS: u64 = 25_000;
 
 fn limit_open_files(node: &Process) {
     let pid = Pid::from_raw(i32::try_from(node.id()).expect("the number of a process"));
@@ -29,17 +31,17 @@ fn limit_open_files(node: &Process) {
 /// look for the cause need some as well.
 #[test]
 fn node_out_of_descriptors_refuses_new_clients() {
-    let mut cluster = Cluster::start(3);
+    let mut cluster = Cluster::start_steady(3);
     let at = cluster.await_leader();
     limit_open_files(&cluster.nodes[at]);
     let leader = cluster.clients[at].clone();
-    assert_eq!(leader.put("x", "before", 5_000).expect("it leads").status, 200);
+    assert_eq!(leader.put("x", "before", WRITE_TIMEOUT_MS).expect("it leads").status, 200);
     // The server closes a connection that is idle for five seconds, and this client would then be a newcomer.
     let (regular, (stop, stopped)) = (leader.clone(), mpsc::channel::<()>());
     let regular = std::thread::spawn(move || {
         loop {
             let is_last = stopped.recv_timeout(Duration::from_millis(200)) != Err(RecvTimeoutError::Timeout);
-            let answer = regular.put("x", "by a client that was there", 5_000).expect("it is still served");
+            let answer = regular.put("x", "by a client that was there", WRITE_TIMEOUT_MS).expect("it is still served");
             assert_eq!(answer.status, 200, "{answer:?}");
             if is_last {
                 return;
@@ -50,7 +52,7 @@ fn node_out_of_descriptors_refuses_new_clients() {
         (0..LISTENERS).map(|_| PendingResponse::get(&leader, "/raft/events")).collect();
 
     let newcomer = || Client::new(leader.base());
-    let refused = eventually("a newcomer is refused", || newcomer().put("x", "refused", 5_000).ok());
+    let refused = eventually("a newcomer is refused", || newcomer().put("x", "refused", WRITE_TIMEOUT_MS).ok());
     assert_eq!((refused.status, &refused.json()["error"]), (503, &json!("overloaded")), "{refused:?}");
     assert!(!refused.maybe_applied());
     let live = eventually("a supervisor is answered", || newcomer().send("GET", "/health/live", b"").ok());
@@ -58,11 +60,11 @@ fn node_out_of_descriptors_refuses_new_clients() {
     drop(stop);
     regular.join().expect("the client that was there is served all the time");
     let other = &cluster.clients[(at + 1) % 3];
-    assert_eq!(other.put("x", "by another node", 5_000).expect("it forwards the write").status, 200);
+    assert_eq!(other.put("x", "by another node", WRITE_TIMEOUT_MS).expect("it forwards the write").status, 200);
 
     drop(listeners);
     eventually("newcomers are served again", || {
-        newcomer().put("x", "after", 5_000).ok().filter(|answer| answer.status == 200)
+        newcomer().put("x", "after", WRITE_TIMEOUT_MS).ok().filter(|answer| answer.status == 200)
     });
     assert!(cluster.nodes.iter_mut().all(Process::is_running));
 }

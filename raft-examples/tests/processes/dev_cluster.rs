@@ -8,14 +8,23 @@ use crate::examples::example_path;
 use crate::process::{PortBlock, Process};
 
 pub(crate) fn dev_args(dir: &TempDir, ports: &PortBlock, nodes: usize) -> Vec<String> {
+    dev_args_with_timeout(dir, ports, nodes, 300)
+}
+
+pub(crate) fn dev_args_with_timeout(
+    dir: &TempDir,
+    ports: &PortBlock,
+    nodes: usize,
+    election_timeout_ms: u64,
+) -> Vec<String> {
     let mut args: Vec<String> = ["dev"].map(str::to_owned).into();
     let mut option = |name: &str, value: String| args.extend([name.to_owned(), value]);
     option("--nodes", nodes.to_string());
     option("--http-base", ports.port(0).to_string());
     option("--raft-base", ports.port(5).to_string());
     option("--data-dir", dir.path().join("data").display().to_string());
-    option("--election-timeout-ms", "300".into());
-    option("--heartbeat-ms", "30".into());
+    option("--election-timeout-ms", election_timeout_ms.to_string());
+    option("--heartbeat-ms", (election_timeout_ms / 10).to_string());
     args
 }
 

@@ -112,8 +112,8 @@ impl Service for EntityService {
         Box::pin(backup::backup(http))
     }
 
-    fn restore(&self, http: HttpRequest, body: Payload) -> Answer {
-        Box::pin(backup::restore(http, body))
+    fn restore(&self) -> Option<fn(HttpRequest, Payload) -> Answer> {
+        Some(|http, body| Box::pin(backup::restore(http, body)))
     }
 
     fn change_hosts(&self, http: HttpRequest, body: Payload) -> Answer {

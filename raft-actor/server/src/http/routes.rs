@@ -2,6 +2,7 @@
 
 use std::rc::Rc;
 
+use actix_web::body::{BoxBody, MessageBody};
 use actix_web::dev::Url;
 use actix_web::error::JsonPayloadError;
 use actix_web::guard::{GuardContext, fn_guard};
@@ -16,6 +17,7 @@ use raft_actor::web::support::{AdminRoute, Answer, Methods, add_route};
 use super::access::is_for_operators;
 use super::request_errors::InvalidRequest;
 use super::{chaos, init, log_level, metrics, metrics_history};
+use crate::advice::with_options;
 use crate::application::Application;
 use crate::one_group::OneGroup;
 use crate::service::Service;
@@ -49,23 +51,42 @@ fn add_operator_routes(config: &mut web::ServiceConfig, service: &'static dyn Se
             AdminRoute::Transfer => service.transfer(http, body),
             _ => route.answer(service.target(&http), http, body),
         };
-        add_route(config, route.path(), route.methods(), Rc::new(answer));
+        add_route(
+            config,
+            route.path(),
+            route.methods(),
+            Rc::new(move |http, body| answer(http, body).map(name_options).map(Ok).boxed_local()),
+        );
     }
-    let mut add = |path, methods, answer: fn(&dyn Service, HttpRequest, web::Payload) -> Answer| {
-        add_route(config, path, methods, Rc::new(move |http, body| answer(service, http, body)));
+    let mut add = |path, methods, answer: fn(HttpRequest, web::Payload) -> Answer| {
+        add_route(config, path, methods, Rc::new(answer))
     };
-    add("/raft/restore", Methods::Post, |service, http, body| service.restore(http, body));
-    add("/raft/init", Methods::Post, |_, http, _| init::init(http).boxed_local());
-    add("/raft/metrics/history", Methods::SharedGet, |_, http, _| metrics_history::history(http).map(Ok).boxed_local());
-    add("/raft/chaos", Methods::SharedGetAndPost, |_, http, body| match *http.method() {
+    if let Some(restore) = service.restore() {
+        add("/raft/restore", Methods::Post, restore);
+    }
+    add("/raft/init", Methods::Post, |http, _| init::init(http).boxed_local());
+    add("/raft/metrics/history", Methods::SharedGet, |http, _| metrics_history::history(http).map(Ok).boxed_local());
+    add("/raft/chaos", Methods::SharedGetAndPost, |http, body| match *http.method() {
         Method::POST => chaos::post_action(http, body).boxed_local(),
         _ => chaos::get_conditions(http).map(Ok).boxed_local(),
     });
-    add("/raft/log-level", Methods::SharedGetAndPost, |_, http, body| match *http.method() {
+    add("/raft/log-level", Methods::SharedGetAndPost, |http, body| match *http.method() {
         Method::POST => log_level::set_log_level(http, body).err_into().boxed_local(),
         _ => log_level::get_log_level(http).err_into().boxed_local(),
     });
     config.service(web::resource("/").route(page()).default_service(web::to(|| wrong_method("GET, HEAD"))));
+}
+
+/// Adds the server's options to the advice in an error of the library.
+fn name_options(outcome: actix_web::Result<HttpResponse>) -> HttpResponse {
+    let response = outcome.unwrap_or_else(HttpResponse::from_error);
+    if response.status().is_success() {
+        return response;
+    }
+    response.map_body(|_, body| match body.try_into_bytes() {
+        Ok(text) => BoxBody::new(with_options(&String::from_utf8_lossy(&text))),
+        Err(stream) => stream,
+    })
 }
 
 /// Lets `web::Json` take any content type, and answer errors as all other routes do. The content type need not keep the forms of

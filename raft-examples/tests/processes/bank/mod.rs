@@ -8,7 +8,8 @@ use raft_tests::length::is_short_run;
 use serde_json::json;
 
 use crate::client::eventually;
-use crate::dev_cluster::dev_args;
+use crate::cluster::STEADY_TIMEOUT_MS;
+use crate::dev_cluster::dev_args_with_timeout;
 use crate::examples::example_path;
 use crate::process::{PortBlock, Process};
 use crate::raftctl::json_output;
@@ -151,7 +152,7 @@ fn requests_that_do_not_fit_get_advice() {
 #[test]
 fn dev_holds_large_balances_and_shows_its_shards() {
     let (dir, ports) = (tempfile::tempdir().expect("a directory"), PortBlock::reserve());
-    let args = dev_args(&dir, &ports, 3);
+    let args = dev_args_with_timeout(&dir, &ports, 3, STEADY_TIMEOUT_MS);
     let mut process = Process::new(example_path("bank"), args, &dir.path().join("out"));
     process.restart();
     let get = |at, path: &str| ports.client(at).send("GET", path, b"").ok().filter(|answer| answer.status == 200);
@@ -175,7 +176,8 @@ fn dev_holds_large_balances_and_shows_its_shards() {
     eventually("each entity is counted once", || {
         (0..3).map(|at| metric(at, "raft_entities")).sum::<Option<u64>>().filter(|sum| *sum == 2)
     });
-    eventually("it is ready", || get(2, "/health/ready"));
+    // By default, the probe gives the disk less than a second.
+    eventually("it is ready", || get(2, "/health/ready?timeout_ms=25000"));
 
     let Some(mut tab) = Tab::navigate(host.base(), 1280, 800) else { return };
     tab.wait_for("raft.show(), document.querySelectorAll('[data-node][data-role=follower]').length >= 2");

@@ -158,3 +158,15 @@ fn entities_in_routes_api<T: EntityTypes>() {
 fn role_api() {
     let _ = [Role::Read, Role::Write, Role::Administer];
 }
+
+fn _futures_are_sync<E: raft_actor_entities::Entity>(
+    host: &raft_actor::RaftHost,
+    client: &raft_transport::RemoteClient<E>,
+) -> impl Sync {
+    let options = raft_actor::GroupOptions::default;
+    (
+        host.create_group(2, E::default(), options()),
+        host.open_group(3, E::default(), options()),
+        raft_actor_entities::Entities::through(client),
+    )
+}
