@@ -5,7 +5,6 @@
 
 use std::collections::BTreeMap;
 
-use raft_actor::StateMachine;
 use raft_actor::consensus::NodeId;
 use raft_actor::log_storage::sim_disk::DiskFaultCounts;
 

@@ -5,7 +5,6 @@ use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use raft_actor::StateMachine;
 use raft_actor::consensus::{LogIndex, NodeId};
 use raft_actor::log_storage::LogError;
 use raft_actor::state_machine::SnapshotError;

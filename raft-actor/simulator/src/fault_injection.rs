@@ -1,6 +1,5 @@
 //! Carries out the planned faults, and undoes their effects when they end.
 
-use raft_actor::StateMachine;
 use raft_actor::consensus::{NodeId, Role};
 
 use super::active_faults::{ActiveFaults, ServerFaults};

@@ -1,6 +1,5 @@
 //! Lets test scripts drop, hold back or duplicate single messages.
 
-use raft_actor::StateMachine;
 use raft_actor::consensus::NodeId;
 use raft_actor::envelope::Envelope;
 

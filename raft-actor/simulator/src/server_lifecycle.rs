@@ -6,7 +6,7 @@ use raft_actor::clock::Clock;
 use raft_actor::consensus::NodeId;
 use raft_actor::log_storage::LogError;
 use raft_actor::state_machine::SnapshotError;
-use raft_actor::{Placement, RaftHost, StartError, StateMachine, StopReason};
+use raft_actor::{Placement, RaftHost, StartError, StopReason};
 
 use super::any_types::{Handle, MachinePlace};
 use super::disk_readers::GROUP;

@@ -151,8 +151,9 @@ fn readme_program_has_at_most_forty_lines() {
 fn examples_are_short_and_have_run_instructions() {
     for source in sources("raft-examples/examples") {
         let name = source.path.rsplit('/').next().and_then(|file| file.strip_suffix(".rs")).expect("a Rust file");
-        let command = format!("cargo run -p raft-examples --example {name}");
+        let command = format!("cargo run -p raft-demos --bin {name}");
         assert!(source.text.lines().take(12).any(|line| line.contains(&command)), "{} lacks: {command}", source.path);
+        assert!(read("raft-examples/demos/Cargo.toml").contains(&format!("/{name}.rs")), "raft-demos lacks {name}");
         let lines = source.text.lines().count();
         assert!(lines <= 100, "{} has {lines} lines; an example is read at a glance", source.path);
     }
@@ -161,7 +162,7 @@ fn examples_are_short_and_have_run_instructions() {
 #[test]
 fn readme_names_the_two_first_commands() {
     let text = read("README.md");
-    for command in ["cargo run --release -p raft-examples", "cargo test --workspace"] {
+    for command in ["cargo run --release -p raft-kv", "cargo test --workspace"] {
         assert!(text.contains(command), "README.md lacks: {command}");
     }
     let default_run = read("raft-examples/Cargo.toml");
