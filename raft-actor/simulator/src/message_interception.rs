@@ -6,7 +6,7 @@ use raft_actor::envelope::Envelope;
 use super::event_loop::{Engine, Event};
 use super::faults::FaultKind;
 
-/// What happens to a message that is sent; see [`Sim::intercept`].
+/// What happens to a message that is sent; see [`Sim::intercept`](crate::Sim::intercept).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum InterceptAction {
     /// The message arrives.

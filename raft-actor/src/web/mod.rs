@@ -62,7 +62,7 @@ use targets::Target;
 const TIMEOUT_MS_DEFAULT: u64 = 5_000;
 const TIMEOUT_MS_MAX: u64 = 600_000;
 
-/// Adds the routes of this [module](self). The application's data must contain the node's [`RaftHandle`], as for
+/// Adds the routes of this [module](self). The application's data must contain the node's [`RaftHandle`](crate::RaftHandle), as for
 /// handlers that extract one. A host with several groups uses [`host_routes`] instead.
 ///
 /// Anyone who can reach these routes can change the membership, so do not make them public.

@@ -177,7 +177,7 @@ pub(super) const SCOPES: &[Scope] = &[
             processes: &[earlier(1, Founders(FIRST_TWO)), earlier(2, Founders(FIRST_TWO)), process(3, Founders(THIRD))],
             terms: 1,
             appends: 8,
-            budgets: &[(Campaigns, 2), (Changes, 1), (Rejoins, 1), (Crashes, 1), (Heartbeats, 1)],
+            budgets: &[(Campaigns, 2), (Changes, 1), (Rejoins, 1), (Crashes, 1), (Heartbeats, 2)],
             ..REUSED
         }),
     },
