@@ -1,7 +1,7 @@
 //! Counts the instructions of the hot path with callgrind. The result is the same on every run, however busy the
 //! machine is.
 //!
-//! Each benchmark has a limit, which is a few percent above the count when it was set. The program fails if a count
+//! Each benchmark has a limit, which is at least 5 % above the count when it was set. The program fails if a count
 //! exceeds its limit; see docs/internals/BENCHMARKS.md. Needs valgrind.
 
 use std::collections::{BTreeMap, VecDeque};

@@ -13,7 +13,7 @@ pub enum InterceptAction {
     Arrives,
     /// The message is lost, without notice.
     Lost,
-    /// The message is held back until the script [releases](Sim::send_held) it.
+    /// The message is held back until the script [releases](crate::Sim::send_held) it.
     Held,
     /// The message arrives, and a copy is held back. The script can inspect the copy, or let it arrive later as a
     /// duplicate.
