@@ -242,6 +242,20 @@ pub enum Failure {
          left, and run raftctl backup --salvage; see docs/operate/SHARDS.md#a-lost-majority"
     )]
     RecoveryOfShards,
+    /// A fatal entry was to be dropped on a host of entities.
+    #[error(
+        "this host has shards of entities, and dropping an entry here would lose or repeat messages between them. Nothing \
+         was changed. Start the hosts, and run raftctl backup --salvage, which takes the shard as it was before the \
+         entry; see docs/operate/SHARDS.md#a-handler-that-panics"
+    )]
+    FatalEntryOfShard,
+    /// A fatal entry can be dropped only with the evidence of further members.
+    #[error("{steps}")]
+    #[non_exhaustive]
+    EvidenceMissing {
+        /// Which evidence is missing, and the commands that gather it.
+        steps: String,
+    },
     /// A backup of entities is damaged or incomplete.
     #[error(transparent)]
     EntityBackup(Box<raft_actor_entities::AdminError>),

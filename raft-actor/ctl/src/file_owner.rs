@@ -56,7 +56,7 @@ fn change_owner(path: &Path, (user, group): (u32, u32)) -> std::io::Result<()> {
     use std::os::unix::fs::{MetadataExt, lchown};
 
     let is_of_node = |name: &str| {
-        ["identity", "lock", "wal", "snapshots", PROGRAM_FILE, PENDING_RESTORE_FILE, "before-recovery-"]
+        ["identity", "lock", "wal", "snapshots", PROGRAM_FILE, PENDING_RESTORE_FILE, "before-recovery-", "evidence-"]
             .iter()
             .any(|prefix| name.starts_with(prefix))
     };

@@ -127,7 +127,7 @@ pub enum Command {
     Token(TokenOptions),
     /// Shows what the data directory of a stopped node holds, and what in it is damaged. Changes nothing
     Inspect(InspectOptions),
-    /// Lets a node serve alone after a majority of the cluster was lost for good
+    /// Lets a node serve alone after a majority of the cluster was lost for good, or after all members have stopped at one entry
     Recover(RecoverOptions),
 }
 

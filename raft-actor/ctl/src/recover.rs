@@ -1,9 +1,10 @@
-//! `raftctl recover`: lets a node serve alone after a majority was lost for good.
+//! `raftctl recover`: lets a node serve alone after a majority was lost for good, or after a fatal entry.
 
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use raft_actor::recovery::{self, GroupRecovery, RecoveryReport};
+use raft_actor::LogIndex;
+use raft_actor::recovery::{self, CutRefusal, FatalEntry, GroupRecovery, RecoveryError, RecoveryReport};
 use raft_actor_server::data_dir::{PROGRAM_FILE, ProgramRecord, STATE_DIRECTORY};
 use serde_json::json;
 
@@ -18,11 +19,27 @@ use super::{Failure, Printer, tables};
 Example, after two of three nodes were lost for good:
   raftctl inspect --data-dir d1          # on each node that is left
   raftctl recover --data-dir d1          # says what would happen
-  raftctl recover --data-dir d1 --yes")]
+  raftctl recover --data-dir d1 --yes
+
+Example, after all members have stopped at entry 57:
+  raftctl recover --data-dir d1 --fatal-entry             # says which evidence it needs
+  raftctl recover --data-dir d2 --evidence-for 57 --yes   # on each other member
+  raftctl recover --data-dir d1 --fatal-entry --evidence evidence-2 evidence-3 --yes")]
 pub struct RecoverOptions {
     /// The data directory of the node, which must not run
     #[arg(long, value_name = "DIR")]
     data_dir: PathBuf,
+    /// Drop the entry at which this node has stopped, and all later ones. Refuses unless it is certain that no member has
+    /// ever applied it
+    #[arg(long)]
+    fatal_entry: bool,
+    /// The files that --evidence-for has written on the other members
+    #[arg(long, value_name = "FILE", num_args = 1.., requires = "fatal_entry")]
+    evidence: Vec<PathBuf>,
+    /// Recover nothing, but write this member's evidence about a fatal entry into its data directory. The node does not
+    /// start while that file is there
+    #[arg(long, value_name = "INDEX", conflicts_with = "fatal_entry")]
+    evidence_for: Option<u64>,
     /// Do it. Without this, the command only says what it would do, and what may be lost
     #[arg(long)]
     yes: bool,
@@ -36,12 +53,21 @@ pub(super) fn run(options: &RecoverOptions, out: Printer) -> Result<(), Failure>
         std::fs::read(&record).map_err(super::backup_file::file_error("read", &record))?;
     }
     if ProgramRecord::read(path).has_entities {
-        return Err(Failure::RecoveryOfShards);
+        let is_about_entry = options.fatal_entry || options.evidence_for.is_some();
+        return Err(if is_about_entry { Failure::FatalEntryOfShard } else { Failure::RecoveryOfShards });
     }
-    let (recovery, note) = if options.yes {
-        run_preserving_owner(path, || Ok(recovery::recover_copying(path, &[STATE_DIRECTORY, PROGRAM_FILE])?))?
-    } else {
-        (recovery::plan(path)?, String::new())
+    if let Some(entry) = options.evidence_for {
+        return write_evidence(options, LogIndex::new(entry), out);
+    }
+    let (copied, evidence) = (&[STATE_DIRECTORY, PROGRAM_FILE], &options.evidence);
+    let explain = |error| explain_refusal(error, options);
+    let (recovery, note) = match (options.yes, options.fatal_entry) {
+        (true, false) => run_preserving_owner(path, || Ok(recovery::recover_copying(path, copied)?))?,
+        (true, true) => {
+            run_preserving_owner(path, || recovery::recover_past_fatal_entry(path, evidence, copied).map_err(explain))?
+        }
+        (false, false) => (recovery::plan(path)?, String::new()),
+        (false, true) => (recovery::plan_past_fatal_entry(path, evidence).map_err(explain)?, String::new()),
     };
     let mut object = json!(recovery);
     object["done"] = options.yes.into();
@@ -51,10 +77,87 @@ pub(super) fn run(options: &RecoverOptions, out: Printer) -> Result<(), Failure>
              directory is a copy from before other members were added, empty theirs first.",
             recovery.node_id, recovery.cluster
         ),
+        (true, false) if options.fatal_entry => describe_cut(&recovery, options),
         (true, false) => describe_plan(&recovery, path),
         (true, true) => describe_result(&recovery, path, &note),
     };
     out.print(text, [object])
+}
+
+/// Runs `raftctl recover --evidence-for`.
+fn write_evidence(options: &RecoverOptions, entry: LogIndex, out: Printer) -> Result<(), Failure> {
+    let path = &options.data_dir;
+    if !options.yes {
+        recovery::inspect(path)?;
+        let text = format!(
+            "This would write the member's evidence about entry {entry} into its data directory. The node must be stopped, \
+             and does not start while that file is there. Nothing was changed yet.\n\n\
+             To go on: raftctl recover --data-dir {} --evidence-for {entry} --yes",
+            quote_path(path)
+        );
+        return out.print(|| text, [json!({ "file": null, "done": false })]);
+    }
+    let (file, _) = run_preserving_owner(path, || Ok(recovery::write_evidence(path, entry)?))?;
+    let text = format!(
+        "Copy {} to the member that you recover, and leave the original here: it keeps this node from starting.\n\
+         To give up the recovery, delete the file and its copies.",
+        file.display()
+    );
+    out.print(|| text, [json!({ "file": file.to_string_lossy(), "done": true })])
+}
+
+fn quote_path(path: &Path) -> String {
+    shell_quote(&path.to_string_lossy())
+}
+
+/// Returns the command that drops the fatal entry, with the files that were given and with `more`.
+fn cut_command(options: &RecoverOptions, more: impl Iterator<Item = String>) -> String {
+    let files: Vec<String> = options.evidence.iter().map(|file| quote_path(file)).chain(more).collect();
+    let evidence = if files.is_empty() { String::new() } else { format!(" --evidence {}", files.join(" ")) };
+    format!("raftctl recover --data-dir {} --fatal-entry{evidence}", quote_path(&options.data_dir))
+}
+
+/// Adds the commands that gather missing evidence to an error.
+fn explain_refusal(error: RecoveryError, options: &RecoverOptions) -> Failure {
+    let RecoveryError::Cut(CutRefusal::EvidenceMissing { index, nodes, .. }) = &error else { return error.into() };
+    Failure::EvidenceMissing {
+        steps: format!(
+            "{error}. Nothing was changed.\n\
+             1. Stop each of these nodes with SIGTERM if it still runs, and run this on its machine:\n     \
+             raftctl recover --data-dir ITS_DIRECTORY --evidence-for {index} --yes\n\
+             2. Copy the files that this writes to here, and run:\n     {}\n\
+             If the directory of one of them is lost, the entry cannot be dropped. Start the members with a build that can \
+             apply it, or restore a backup.",
+            cut_command(options, nodes.iter().map(|node| format!("evidence-{node}")))
+        ),
+    }
+}
+
+/// Returns a description of what `raftctl recover --fatal-entry` would do.
+fn describe_cut(recovery: &RecoveryReport, options: &RecoverOptions) -> String {
+    format!(
+        "Node {} can become the only member of cluster {:?}, with all acknowledged writes. Nothing was changed yet.\n{}\
+         The other members then join again with empty directories.\n\nTo go on: {} --yes",
+        recovery.node_id,
+        recovery.cluster,
+        describe_fatal_entry(recovery),
+        cut_command(options, std::iter::empty()),
+    )
+}
+
+/// Returns the lines that say what becomes of the entry at which the node has stopped.
+fn describe_fatal_entry(recovery: &RecoveryReport) -> String {
+    let Some(FatalEntry { index, reason, dropped, .. }) = &recovery.fatal_entry else { return String::new() };
+    let outcome = match dropped {
+        Some((first, last)) => format!(
+            "The recovery drops the entries {first} to {last}, which no member has applied. If a client or a timer sends \
+             the fatal command again, the cluster stops again."
+        ),
+        None => "This recovery keeps that entry, so the node starts only if it can apply it. With --fatal-entry, a \
+                 recovery drops it."
+            .to_owned(),
+    };
+    format!("The node has stopped at entry {index}: {reason}\n{outcome}\n")
 }
 
 /// Returns a description of what `raftctl recover` would do.
@@ -64,6 +167,7 @@ fn describe_plan(recovery: &RecoveryReport, path: &Path) -> String {
     let mut text =
         format!("Node {node_id} can become the only member of cluster {cluster:?}. Nothing was changed yet.\n\n");
     groups.iter().for_each(|group| text.push_str(&describe_group_data(recovery, group)));
+    text.push_str(&describe_fatal_entry(recovery));
     text.push_str(&describe_damage(recovery));
     text.push_str(&format!(
         "
@@ -133,6 +237,7 @@ fn describe_result(recovery: &RecoveryReport, path: &Path, note: &str) -> String
         text.push_str(&format!("It has the log{of_group} through entry {}.\n", group.last_log_index));
         text.push_str(&describe_losses(group));
     }
+    text.push_str(&describe_fatal_entry(recovery));
     text.push_str(&describe_damage(recovery));
     text.push_str(
         "Its indexes will continue above all that the cluster has used. Recover no other node of this cluster.\n",

@@ -3,6 +3,7 @@
 use std::error::Error;
 use std::fmt::Display;
 use std::io;
+use std::path::Path;
 
 /// The words with which the library advises a setting, and the options for it. An embedded node has no options.
 const OPTIONS: [(&str, &str); 8] = [
@@ -23,6 +24,15 @@ pub(crate) fn with_options(message: &dyn Display) -> String {
         .fold(message.to_string(), |text, (words, option)| text.replace(words, &format!("{words} ({option})")))
 }
 
+/// Returns the last message of a node, with its data directory in the command that drops a fatal entry.
+pub(crate) fn with_data_dir(message: &dyn Display, data_dir: &Path) -> String {
+    const COMMAND: &str = "raftctl recover --fatal-entry";
+    // The operator's shell may be in another directory than the node.
+    let path = std::path::absolute(data_dir).unwrap_or_else(|_| data_dir.to_owned());
+    let quoted = path.to_string_lossy().replace('\'', r"'\''");
+    message.to_string().replace(COMMAND, &format!("{COMMAND} --data-dir '{quoted}'"))
+}
+
 /// Returns advice if the cause of an error is that this user may not use a file.
 pub(crate) fn owner_advice(error: &(dyn Error + 'static)) -> Option<&'static str> {
     let mut causes = std::iter::successors(Some(error), |error| (*error).source())
@@ -37,6 +47,14 @@ mod tests {
     use raft_actor::transport::{DirectoryId, Refusal};
 
     use super::*;
+
+    #[test]
+    fn last_message_ends_with_the_whole_command() {
+        let reason =
+            raft_actor::StopReason::ApplyPanicked { index: raft_actor::LogIndex::new(57), message: "no".into() };
+        let message = with_data_dir(&crate::Failure::Stopped { id: 1, reason }, Path::new("/data/it's"));
+        assert!(message.ends_with(r"raftctl recover --fatal-entry --data-dir '/data/it'\''s'"), "{message}");
+    }
 
     #[test]
     fn refusals_of_the_library_get_their_options() {

@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use futures_util::future::{BoxFuture, LocalBoxFuture};
 
+use crate::advice::with_data_dir;
 use crate::application::Application;
 use crate::config::ValidatedConfig;
 use crate::failure::Failure;
@@ -41,10 +42,18 @@ pub(crate) fn run_program(
             Command::Node(_) => format!("warn,raft_actor=info,{log_target}=info,raft_transport::tls=info"),
             Command::Dev(_) => "warn".to_owned(),
         });
+        let (data_dir, is_shared) = match &config.command {
+            Command::Node(options) => (options.data_dir.clone(), false),
+            Command::Dev(options) => (options.data_dir.clone(), true),
+        };
         match run(config, application, Some(log.lines())).await {
             Ok(()) => ExitCode::SUCCESS,
             Err(failure) => {
-                log.lines().push_line(format_args!("{name}: {failure}"));
+                let data_dir = match &failure {
+                    Failure::Stopped { id, .. } if is_shared => data_dir.join(id.to_string()),
+                    _ => data_dir,
+                };
+                log.lines().push_line(format_args!("{name}: {}", with_data_dir(&failure, &data_dir)));
                 ExitCode::from(failure.exit_code())
             }
         }

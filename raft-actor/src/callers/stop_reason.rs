@@ -8,6 +8,9 @@ use crate::log_storage::LogError;
 use crate::machine_errors::on_disk::MachineError;
 use crate::machine_errors::snapshot::SnapshotError;
 
+/// The way out if the state machine fails at an entry.
+const FATAL_ENTRY_ADVICE: &str = "If every member stops there, the entry can be dropped: raftctl recover --fatal-entry";
+
 /// The reason why a node, or one of its groups, has stopped. It is cheap to clone, because every waiting caller gets a
 /// copy.
 #[derive(Debug, Clone, thiserror::Error)]
@@ -23,7 +26,7 @@ pub enum StopReason {
     /// restart.
     #[error(
         "the state machine panicked while applying entry {index}: {message}. The entry stays in the log, so a restart \
-         panics again: the node needs a build whose `apply` takes this command"
+         panics again: the node needs a build whose `apply` takes this command. {FATAL_ENTRY_ADVICE}"
     )]
     ApplyPanicked {
         /// The index of the entry that was being applied.
@@ -39,7 +42,7 @@ pub enum StopReason {
     Snapshot(Arc<SnapshotError>),
     /// The state machine keeps its state on a disk of its own, and that disk failed. Commands that it had not committed
     /// there are applied again at the next start.
-    #[error("its state machine failed: {0}")]
+    #[error("its state machine failed: {0}{advice}", advice = machine_advice(.0))]
     Machine(Arc<MachineError>),
     /// The node found that its own state is inconsistent, and stopped before it could do harm.
     #[error("it found its own state broken: {violation}. Keep a copy of its directory and report this as a bug")]
@@ -60,6 +63,12 @@ pub enum StopReason {
         /// The name of the part of the node that ended, such as `state machine`.
         part: &'static str,
     },
+}
+
+/// Returns advice for a failure of the state machine that an entry may have caused.
+fn machine_advice(error: &MachineError) -> String {
+    let is_at_entry = matches!(error, MachineError::Apply { .. } | MachineError::Failed { action: "commit", .. });
+    if is_at_entry { format!(". {FATAL_ENTRY_ADVICE}") } else { String::new() }
 }
 
 /// Returns the explanation for a node that has founded a second cluster. `member` belongs to the existing one.

@@ -32,8 +32,8 @@ use crate::replication::{SnapshotSendLimits, StreamContext};
 use crate::state_machine::snapshots::SnapshotStore;
 use crate::state_machine::waiters::WaiterLimit;
 use crate::state_machine::{
-    InitialState, LoadedMachineProgress, MachineActorSetup, MachineReportRecipients, RecentDigests, SharedSessions,
-    StateMachineActor, command,
+    ApplyLimit, InitialState, LoadedMachineProgress, MachineActorSetup, MachineReportRecipients, RecentDigests,
+    SharedSessions, StateMachineActor, command,
 };
 use crate::transport::Outbound;
 
@@ -42,6 +42,7 @@ pub(super) struct GroupToStart<S> {
     pub(super) group: GroupId,
     pub(super) opened: OpenedGroup<S>,
     pub(super) loaded: LoadedMachineProgress,
+    pub(super) apply_limit: Option<Box<ApplyLimit>>,
     pub(super) config: MemberConfig,
     pub(super) has_digest: bool,
     /// Seeds the group's random numbers, and distinguishes this run of the group from all others.
@@ -66,15 +67,14 @@ struct StartedNode {
 impl HostActor {
     /// Starts a group, and returns its handle.
     pub(super) fn add_group(&mut self, host: &Addr<Self>, new: GroupToStart<AnyMachine>) -> StartedGroup {
-        let GroupToStart { group, opened, loaded, config, has_digest, seed, lifetime, hold } = new;
+        let GroupToStart { group, opened, loaded, apply_limit, config, has_digest, seed, lifetime, hold } = new;
         let OpenedGroup { machine, owner, recovered, snapshots } = opened;
         let is_new = loaded.covered.position == LogPosition::ZERO;
         let (machine, queue) = machine.prepare(config.queue_limits, self.resources.clock.clone(), is_new);
         let opened = OpenedGroup { machine, owner, recovered, snapshots };
         let session = SessionState::shared(seed, config.session_lifetime);
-        let node =
-            self.run_group(host, GroupToStart { group, opened, loaded, config, has_digest, seed, lifetime, hold });
-        StartedGroup { queue, node, session }
+        let new = GroupToStart { group, opened, loaded, apply_limit, config, has_digest, seed, lifetime, hold };
+        StartedGroup { queue, node: self.run_group(host, new), session }
     }
 
     /// Starts a group, and returns the part of its handle that does not depend on the state machine.
@@ -143,7 +143,7 @@ impl HostActor {
 
     /// Starts a group's member on one of the host's nodes, and the actor of its state machine.
     fn start_node(&mut self, host: &Addr<Self>, new: GroupToStart<MachineToStart>) -> StartedNode {
-        let GroupToStart { group, opened, loaded, config, has_digest, seed, lifetime, .. } = new;
+        let GroupToStart { group, opened, loaded, apply_limit, config, has_digest, seed, lifetime, .. } = new;
         let OpenedGroup { machine, owner, recovered, snapshots } = opened;
         let (resources, gate) = (Arc::clone(&self.resources), &self.inbound.gate);
         let clock = resources.clock.clone();
@@ -200,6 +200,7 @@ impl HostActor {
                 covered: loaded.covered,
                 sessions: sessions.clone(),
                 stored: loaded.stored,
+                limit: apply_limit,
                 feedback: MachineReportRecipients { applied, stopped, snapshots: node.recipient() },
                 snapshots,
                 saves_here: resources.is_on_one_thread,
@@ -369,6 +370,7 @@ fn start_machine(
         waiters: addr.clone().recipient(),
         alarm: addr.clone().recipient(),
         take_snapshot: addr.clone().recipient(),
+        record_limit: addr.clone().recipient(),
         restore: addr.recipient(),
     }
 }

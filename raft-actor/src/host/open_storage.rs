@@ -16,11 +16,13 @@ use super::StartError;
 use super::admission::incarnation;
 use super::builder::{HostBuilder, LogLocation};
 use crate::handle::disk_check::DiskCheck;
-use crate::log_storage::directory::{DiskOrigin, WAL_DIRECTORY};
+use crate::log_storage::directory::{DiskOrigin, WAL_DIRECTORY, evidence_file};
 use crate::log_storage::disk::Disk;
-use crate::log_storage::{DataDirectory, GroupWrite, Identity, LogStorage, MemoryLog, RecoveredGroup, Wal, WalOptions};
+use crate::log_storage::{
+    DataDirectory, GroupWrite, Identity, LogError, LogStorage, MemoryLog, RecoveredGroup, Wal, WalOptions, io_error,
+};
 use crate::state_machine::snapshots::{SnapshotFile, SnapshotStore};
-use crate::state_machine::{SnapshotError, StateOwner};
+use crate::state_machine::{ApplyLimit, SnapshotError, StateOwner};
 use crate::transport::{ClusterIncarnationId, DirectoryId, Founding};
 
 /// The only group of a host that is started with a state machine.
@@ -164,6 +166,15 @@ fn check_identity(
     Ok(())
 }
 
+/// Refuses to start a node that has given [evidence](crate::recovery::write_evidence), because it might become untrue.
+fn check_no_evidence(disk: &dyn Disk, path: &Path, node: NodeId) -> Result<(), StartError> {
+    let name = evidence_file(node);
+    if disk.list(path).map_err(io_error("list", path))?.contains(&name) {
+        return Err(StartError::EvidenceGiven { path: path.join(name) });
+    }
+    Ok(())
+}
+
 impl HostBuilder {
     /// Checks the options and the data directory as a start does, but changes nothing and reads neither log nor snapshots.
     /// Blocks while it reads the disk.
@@ -178,6 +189,7 @@ impl HostBuilder {
         let Some((identity, origin)) = DataDirectory::check(disk, path)? else { return Ok(()) };
         identity.check_owner(path, node, &self.cluster)?;
         check_identity(self, &identity, &origin, path)?;
+        check_no_evidence(disk, path, node)?;
         if identity.has_log && disk.is_missing(&path.join(WAL_DIRECTORY)) {
             return Err(StartError::LogMissing { path: path.clone(), node });
         }
@@ -226,6 +238,17 @@ impl StorageLocation {
             }
             None => Ok(SnapshotStore::in_memory(group)),
         }
+    }
+
+    /// Opens the record of how far the member of [`GROUP`] has ever applied its log; see [`ApplyLimit::open`].
+    pub(super) fn apply_limit(
+        &self,
+        recovered: &RecoveredGroup,
+        loaded: LogPosition,
+    ) -> Result<Option<Box<ApplyLimit>>, LogError> {
+        let Some(path) = &self.path else { return Ok(None) };
+        let place = (Arc::clone(&self.disk), DataDirectory::snapshot_directory(path, GROUP));
+        ApplyLimit::open(place, self.directory, recovered, loaded)
     }
 
     /// Opens the newest snapshot of a group on the disk, whether or not the group runs.
@@ -313,6 +336,7 @@ fn open_directory(
             identity
         }
     };
+    check_no_evidence(builder.disk.as_ref(), directory.path(), node)?;
     directory.check_log_owner(&identity)?;
     directory.reserve_space_for_identity();
     // Only the first start may create the log. If it is missing later, it was lost.

@@ -122,6 +122,17 @@ pub enum StartError {
         /// The entry that the log contains at that index.
         in_log: LogPosition,
     },
+    /// The node has given [evidence](crate::recovery::write_evidence) for the recovery of another member.
+    #[error(
+        "{path} is this node's evidence for dropping a fatal entry, and the node must not run while it may be used. Once \
+         another member is recovered, let this node join with an empty directory. If none will be, delete this file and \
+         all its copies"
+    )]
+    #[non_exhaustive]
+    EvidenceGiven {
+        /// Path of the file with the evidence.
+        path: std::path::PathBuf,
+    },
     /// The transport cannot listen.
     #[error("cannot listen on {address}: {source}")]
     Transport {

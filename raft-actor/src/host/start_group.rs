@@ -12,6 +12,7 @@ use super::group_lifecycle::GroupToStart;
 use super::group_table::GroupClaim;
 use super::member_options::MemberConfig;
 use super::new_history::clear_discarded_mark;
+use super::open_storage::GROUP;
 use super::raft_host::RaftHost;
 use super::reconcile_group::{OpenedGroup, recover};
 use super::threads::run_on_new_thread;
@@ -73,11 +74,19 @@ impl RaftHost {
             opened.recovered.hard_state =
                 self.run_on_log(move |log| clear_discarded_mark(log, group, hard_state)).await??;
         }
+        // A recovery drops a fatal entry only on a host that has no other group than this one.
+        let (opened, claim, apply_limit) = if group == GROUP && !home.is_memory() {
+            let (home, applied) = (home.clone(), loaded.covered.position);
+            let open = move || home.apply_limit(&opened.recovered, applied).map(|limit| (opened, claim, limit));
+            self.run_blocking(true, open).await?.map_err(StartError::from)?
+        } else {
+            (opened, claim, None)
+        };
         // Give every start another seed. An odd factor maps different counts to different numbers.
         let starts = self.shared.starts.fetch_add(1, Ordering::Relaxed);
         let seed = self.shared.defaults.seed.wrapping_add(starts.wrapping_mul(0x9e37_79b9_7f4a_7c15));
         let hold = Arc::clone(&self.shared.hold);
-        let new = GroupToStart { group, opened, loaded, config, has_digest, seed, lifetime, hold };
+        let new = GroupToStart { group, opened, loaded, apply_limit, config, has_digest, seed, lifetime, hold };
         let run = move |host: &mut HostActor, ctx: &mut Context<HostActor>| {
             // A host with only one group connects to others here, when that group is ready to run.
             host.connect()?;

@@ -12,7 +12,7 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use raft_actor_core::GroupId;
+use raft_actor_core::{GroupId, NodeId};
 
 use super::LogError;
 use super::disk::{self, Disk, HostDisk, Lock};
@@ -29,6 +29,11 @@ pub(crate) const SNAPSHOTS_DIRECTORY: &str = "snapshots";
 const IDENTITY_BYTES_MAX: usize = 16 << 20;
 /// Number of bytes that are reserved for the next identity beyond twice the present one, for a founding and its members.
 const IDENTITY_GROWTH_BYTES: u64 = 512;
+
+/// Returns the name of the file with a node's [evidence](crate::recovery::write_evidence).
+pub(crate) fn evidence_file(node: NodeId) -> String {
+    format!("evidence-{node}")
+}
 
 /// An open data directory. It stays locked until this is dropped.
 #[derive(Debug)]

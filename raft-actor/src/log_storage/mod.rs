@@ -27,6 +27,7 @@ mod error;
 mod identity;
 mod memory;
 mod reclaim_space;
+mod sealed_file;
 #[cfg(any(test, feature = "sim"))]
 pub mod sim_disk;
 pub(crate) mod tombstone;
@@ -44,6 +45,7 @@ pub use error::LogError;
 pub(crate) use error::{io_error, is_out_of_space_error};
 pub use identity::Identity;
 pub use memory::MemoryLog;
+pub(crate) use sealed_file::SealedFile;
 pub(crate) use wal::{KeptGroup, SalvagedGroup, SalvagedLog, is_configured_in_snapshot, rewrite};
 pub use wal::{Wal, WalOptions};
 

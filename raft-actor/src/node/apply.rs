@@ -12,7 +12,7 @@ use crate::callers::CANNOT_APPLY_ADVICE;
 use crate::events::EventKind;
 use crate::handle::{StopReason, UndecodableEntry};
 use crate::log_storage::LogError;
-use crate::state_machine::Apply;
+use crate::state_machine::{Apply, RecordApplyLimit};
 use crate::tasks::start_blocking;
 
 /// Maximum size of the entries in one message to the state machine.
@@ -199,6 +199,16 @@ pub(super) fn drop_unneeded_entries(cx: &PartContext<'_>) {
     cx.links.streams.cache.borrow_mut().drop_through(through);
 }
 
+/// Lets the state machine record that it has not applied the end of the log. One of those entries may have stopped the
+/// other members, and an operator can drop it only if this member can show that it has never applied it.
+#[cold]
+pub(super) fn record_limit(cx: &PartContext<'_>) {
+    let log_end = cx.raft.log().last();
+    if cx.raft.applied() < log_end.index {
+        cx.links.machine.record_limit.do_send(RecordApplyLimit(log_end));
+    }
+}
+
 #[cold]
 fn read_from_disk(cx: &mut PartContext<'_>, batch: NextBatch) {
     cx.shared.apply.record_read_started();
@@ -269,7 +279,7 @@ fn send_to_machine(cx: &mut PartContext<'_>, pending: &mut PendingRequests, entr
 pub(super) fn halt(cx: &mut PartContext<'_>, pending: &mut PendingRequests, index: LogIndex, reason: Arc<str>) {
     tracing::error!(node = %cx.node(), group = %cx.group(), %index, %reason,
         "this node cannot decode entry {index} and applies nothing any more. It leaves leading to the others. \
-         {CANNOT_APPLY_ADVICE}");
+         {CANNOT_APPLY_ADVICE}. If no build can decode it, the entry can be dropped: raftctl recover --fatal-entry");
     let kind = EventKind::CannotApply { index, reason: reason.to_string() };
     cx.links.handles.events.publish(cx.raft.term(), cx.now, vec![kind]);
     cx.shared.apply.halt(UndecodableEntry::new(index, reason));

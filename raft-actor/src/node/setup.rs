@@ -19,7 +19,8 @@ use crate::observer::Observer;
 use crate::replication::StreamContext;
 use crate::state_machine::waiters::{WaiterLimit, WaitingReadsNotice};
 use crate::state_machine::{
-    Apply, GetDueAlarm, InlineMachine, Query, RecentDigests, RestoreSnapshot, SharedSessions, TakeSnapshot,
+    Apply, GetDueAlarm, InlineMachine, Query, RecentDigests, RecordApplyLimit, RestoreSnapshot, SharedSessions,
+    TakeSnapshot,
 };
 
 /// The state machine's actor, without the types that the application defines.
@@ -33,6 +34,7 @@ pub(crate) struct MachineAddresses {
     pub(crate) alarm: Recipient<GetDueAlarm>,
     pub(crate) take_snapshot: Recipient<TakeSnapshot>,
     pub(crate) restore: Recipient<RestoreSnapshot>,
+    pub(crate) record_limit: Recipient<RecordApplyLimit>,
 }
 
 /// The member's side of the request queue, the status and the events that it shares with its handles.

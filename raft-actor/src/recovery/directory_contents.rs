@@ -16,8 +16,8 @@ use super::plan::awaits_repair;
 use crate::log_storage::directory::{LOCK_FILE, SNAPSHOTS_DIRECTORY, WAL_DIRECTORY, read_identity};
 use crate::log_storage::disk::{Disk, Lock, ReadOnlyDisk};
 use crate::log_storage::{DataDirectory, Identity, LogError, SalvagedGroup, SalvagedLog};
-use crate::state_machine::SnapshotError;
 use crate::state_machine::snapshots::{FoundSnapshot, list_snapshots};
+use crate::state_machine::{ApplyRecord, SnapshotError};
 
 /// Shows what the data directory of a stopped node holds: who owns it, the groups with their terms, members and
 /// entries, the files of the log, the snapshots, and everything that is damaged.
@@ -70,6 +70,8 @@ pub(super) struct DirectoryContents {
     pub(super) before_repair: SalvagedLog,
     /// The snapshots of each group, newest first.
     pub(super) snapshots: LiteMap<GroupId, Vec<FoundSnapshot>>,
+    /// How far the member of a host's only group has ever applied its log, if it has recorded that.
+    pub(super) apply_record: Option<ApplyRecord>,
 }
 
 impl DirectoryContents {
@@ -104,7 +106,11 @@ impl DirectoryContents {
             let holes = log.holes.max(1);
             log.groups.entry(*group).or_insert_with(|| SalvagedGroup::new_after_holes(holes));
         }
-        Ok(Self { path: path.to_owned(), identity, log, before_repair, snapshots })
+        let apply_record = match &identity {
+            Ok(Some(identity)) => super::evidence::read_record(disk, path, identity)?,
+            Ok(None) | Err(_) => None,
+        };
+        Ok(Self { path: path.to_owned(), identity, log, before_repair, snapshots, apply_record })
     }
 
     /// Returns what the newest readable snapshot of a group covers.

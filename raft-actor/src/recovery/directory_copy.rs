@@ -5,10 +5,11 @@ use std::path::{Path, PathBuf};
 
 use raft_actor_core::GroupId;
 
+use super::evidence::GROUP;
 use crate::log_storage::directory::{IDENTITY_FILE, SNAPSHOTS_DIRECTORY, WAL_DIRECTORY};
 use crate::log_storage::disk::{Disk, copy};
 use crate::log_storage::{DataDirectory, LogError, io_error};
-use crate::state_machine::snapshots::FoundSnapshot;
+use crate::state_machine::snapshots::{APPLY_RECORD_FILE, FoundSnapshot};
 
 /// Prefix of the names of the data directory's copies. A number follows.
 const PREFIX: &str = "before-recovery-";
@@ -62,6 +63,13 @@ pub(super) fn copy_directory<'a>(
         let name = snapshot.path.file_name().unwrap_or_default();
         disk.link(&snapshot.path, &directory.join(name)).map_err(io_error("copy", &snapshot.path))?;
         disk.sync_directory(&directory).map_err(io_error("sync", &directory))?;
+    }
+    let [group, group_copy] = [path, &target].map(|path| DataDirectory::snapshot_directory(path, GROUP));
+    if disk.list(&group).is_ok_and(|names| names.iter().any(|name| name == APPLY_RECORD_FILE)) {
+        disk.create_directory(&group_copy).map_err(io_error("create the directory", &group_copy))?;
+        let record = group.join(APPLY_RECORD_FILE);
+        copy(disk, &record, &group_copy.join(APPLY_RECORD_FILE)).map_err(io_error("copy", &record))?;
+        disk.sync_directory(&group_copy).map_err(io_error("sync", &group_copy))?;
     }
     debug_assert!(target.join(SNAPSHOTS_DIRECTORY).starts_with(path), "the copy is inside of the data directory");
     of_application.iter().try_for_each(|name| copy_tree(disk, &path.join(name), &target.join(name)))?;

@@ -1,5 +1,6 @@
 //! Why a data directory cannot be read or recovered.
 
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 use raft_actor_core::{GroupId, LogIndex, NodeId};
@@ -54,4 +55,124 @@ pub enum RecoveryError {
         /// The last entry that was purged from the log.
         log_base: LogIndex,
     },
+    /// It is not certain that a fatal entry can be dropped without a loss.
+    #[error(transparent)]
+    Cut(#[from] CutRefusal),
+}
+
+/// The advice for a fatal entry that cannot be dropped.
+const OTHER_WAYS: &str = "Start all members with a build that can apply the entry, or restore a backup";
+
+/// Why a log is not cut at a fatal entry. Nothing was changed. The message says what to do.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum CutRefusal {
+    /// The evidence of other members is needed; see [`write_evidence`](super::write_evidence).
+    #[error(
+        "entry {index} can be dropped only if no member has applied it, and the evidence of these nodes is missing: {}",
+        nodes.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")
+    )]
+    #[non_exhaustive]
+    EvidenceMissing {
+        /// The entry that the evidence has to be about.
+        index: LogIndex,
+        /// The members without evidence.
+        nodes: BTreeSet<NodeId>,
+    },
+    /// The node has no record of a failure of its state machine.
+    #[error(
+        "node {node} has no record that it has stopped at an entry. Recover a member that has, or start the members \
+         again until this one stops there. A process that is aborted or hangs in an entry leaves no record, and that \
+         entry cannot be dropped. {OTHER_WAYS} in that case"
+    )]
+    #[non_exhaustive]
+    NotStopped {
+        /// The node that was to be recovered.
+        node: NodeId,
+    },
+    /// A member has applied the entry, now or with an earlier build.
+    #[error(
+        "node {node} has applied entry {index}, so later writes may have been acknowledged. Start all members with the \
+         build that has applied it. If node {node} has stopped at a later entry, recover that node instead"
+    )]
+    #[non_exhaustive]
+    Applied {
+        /// The member that has applied the entry.
+        node: NodeId,
+        /// The index of the entry.
+        index: LogIndex,
+    },
+    /// A member has had the entry in a run that has left no record of how far it got.
+    #[error(
+        "node {node} may have applied entry {index}, so later writes may have been acknowledged: it has had the entry in \
+         a run that has left no record of a stop in front of it. {OTHER_WAYS}"
+    )]
+    #[non_exhaustive]
+    MayHaveApplied {
+        /// The member that may have applied the entry.
+        node: NodeId,
+        /// The index of the entry.
+        index: LogIndex,
+    },
+    /// The evidence of a member comes from another data directory than the one with which it was a member.
+    #[error(
+        "the evidence of node {node} is not from the data directory with which it was a member, and only that directory \
+         shows what it has acknowledged. If it is lost, the entry cannot be dropped. {OTHER_WAYS} in that case"
+    )]
+    #[non_exhaustive]
+    OtherDirectory {
+        /// The member whose directory is not shown.
+        node: NodeId,
+    },
+    /// A file has the evidence of another cluster.
+    #[error(
+        "the evidence of node {node} is from another cluster, or from before a recovery or a restore; write it again"
+    )]
+    #[non_exhaustive]
+    OtherCluster {
+        /// The node that has written the evidence.
+        node: NodeId,
+    },
+    /// A file has evidence about an entry that the recovered node has applied.
+    #[error("the evidence of node {node} is about entry {index}, which the cluster has passed; write it again")]
+    #[non_exhaustive]
+    Outdated {
+        /// The node that has written the evidence.
+        node: NodeId,
+        /// The entry that the evidence is about.
+        index: LogIndex,
+    },
+    /// A file has no evidence.
+    #[error("{path} is missing, is damaged, or is no file with evidence; copy it again")]
+    #[non_exhaustive]
+    Unreadable {
+        /// Path of the file.
+        path: PathBuf,
+    },
+    /// The log of a member has lost something, so it does not show what the member has had.
+    #[error(
+        "the log or the snapshot of node {node} is damaged, so it does not show what this node has acknowledged. \
+         {OTHER_WAYS}"
+    )]
+    #[non_exhaustive]
+    Damaged {
+        /// The member with the damaged data.
+        node: NodeId,
+    },
+    /// The log does not reach back far enough to show all members that may have answered the entry.
+    #[error(
+        "the log of node {node} does not show whether a voter was removed just before the entry; recover another member"
+    )]
+    #[non_exhaustive]
+    MembersUnknown {
+        /// The node that was to be recovered.
+        node: NodeId,
+    },
+    /// The host has several groups. A recovery acts on all of them, and the others would lose writes.
+    #[error(
+        "this host has several groups, and a recovery would lose writes of those that still work. Start the hosts with a \
+         build that can apply the entry, or restore a backup of the group. For entities, raftctl backup --salvage takes \
+         a shard as it was before the entry"
+    )]
+    SeveralGroups,
 }

@@ -1,4 +1,5 @@
-//! Looks at the data of a stopped node, and lets a node serve alone after a majority was lost for good.
+//! Looks at the data of a stopped node, and lets a node serve alone after a majority was lost for good, or after
+//! all members have stopped at a fatal entry.
 //!
 //! These functions work on the files of a node that does not run. They do not know the state machine. `raftctl inspect`
 //! and `raftctl recover` call them, and [RECOVERY](crate::manual::operate::recovery) says when to use which.
@@ -8,6 +9,8 @@
 //! | `directory_contents` | reading a data directory without changing anything |
 //! | `inspection` | the result for people and programs |
 //! | `kept_range` | which entries of a group can be kept, and which are lost |
+//! | `evidence` | what a member can show about a fatal entry |
+//! | `fatal_entry` | whether the log can be cut there without a loss |
 //! | `plan` | how all groups of a host go on |
 //! | `recover` | carrying that out, step by step |
 //! | `directory_copy` | the copy of the data directory |
@@ -16,6 +19,8 @@
 mod directory_contents;
 mod directory_copy;
 mod error;
+mod evidence;
+mod fatal_entry;
 pub(crate) mod identity;
 mod inspection;
 mod kept_range;
@@ -25,12 +30,13 @@ mod recover;
 mod tests;
 
 pub use directory_contents::{inspect, inspect_on};
-pub use error::RecoveryError;
+pub use error::{CutRefusal, RecoveryError};
+pub use evidence::write_evidence;
 pub use inspection::{
     InspectedDamage, InspectedGroup, InspectedIdentity, InspectedSegment, InspectedSnapshot, Inspection,
 };
-pub use plan::{GroupRecovery, RecoveryReport};
-pub use recover::{plan, recover, recover_copying, recover_on};
+pub use plan::{FatalEntry, GroupRecovery, RecoveryReport};
+pub use recover::{plan, plan_past_fatal_entry, recover, recover_copying, recover_on, recover_past_fatal_entry};
 
 #[doc(hidden)]
 #[deprecated(note = "use `RecoveryReport`")]

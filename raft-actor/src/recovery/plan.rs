@@ -9,6 +9,8 @@ use raft_actor_core::{Configuration, DamageId, GroupId, HardState, LogIndex, Log
 use serde::Serialize;
 
 use super::directory_contents::DirectoryContents;
+use super::evidence::{Evidence, GROUP, members_at};
+use super::fatal_entry::{decide, first_unapplied};
 use super::kept_range::{GroupRecoveryOutcome, KeptRange};
 use super::{InspectedDamage, RecoveryError};
 use crate::history::term_above;
@@ -36,6 +38,20 @@ pub struct RecoveryReport {
     /// Whether the log ends in the middle of its work. A crash under load leaves it so, and nothing that was
     /// acknowledged is missing then. But the loss of its last sectors looks the same.
     pub ends_abruptly: bool,
+    /// The entry at which the node's state machine has failed, if it has.
+    pub fatal_entry: Option<FatalEntry>,
+}
+
+/// An entry at which a state machine has failed; see [`recover_past_fatal_entry`](super::recover_past_fatal_entry).
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[non_exhaustive]
+pub struct FatalEntry {
+    /// The index of the entry. If the commit of a state machine on disk has failed, the last entry of that batch.
+    pub index: LogIndex,
+    /// Why the state machine has failed.
+    pub reason: String,
+    /// The first and the last of the entries that the recovery drops. `None` if it keeps the fatal entry.
+    pub dropped: Option<(LogIndex, LogIndex)>,
 }
 
 /// The entries that a recovery keeps of one group, and the group's former members.
@@ -76,6 +92,8 @@ pub(super) struct RecoveryPlan<'a> {
     pub(super) begun_with: Option<DirectoryId>,
     /// Whether the node has stopped for good, because it has founded a second cluster. A recovery lets it serve again.
     is_stopped: bool,
+    /// The first and the last of the entries that are dropped because of a fatal entry.
+    dropped: Option<(LogIndex, LogIndex)>,
 }
 
 /// The recovery plan for one group.
@@ -87,7 +105,8 @@ pub(super) struct GroupPlan<'a> {
     pub(super) term: Term,
     lost: Option<(LogIndex, LogIndex)>,
     may_have_lost_more: bool,
-    /// Whether an earlier recovery has given up entries, and the node was not started since.
+    /// Whether this recovery drops a fatal entry, or an earlier one has given up entries and the node was not started
+    /// since.
     has_given_up: bool,
     /// Whether this node is the only member already.
     is_alone: bool,
@@ -115,7 +134,22 @@ impl<'a> RecoveryPlan<'a> {
         let alone = groups.values().filter(|group| group.is_alone);
         let mut recorded = alone.filter_map(|group| group.before.directories.get(&identity.node).copied());
         let begun_with = recorded.find(|recorded| *recorded != identity.directory);
-        Ok(Self { survey, identity, groups, begun_with, is_stopped: origin.stopped_by.is_some() })
+        Ok(Self { survey, identity, groups, begun_with, is_stopped: origin.stopped_by.is_some(), dropped: None })
+    }
+
+    /// Cuts the log in front of the fatal entry, if the evidence of the `others` shows that this loses nothing.
+    pub(super) fn drop_fatal_entry(&mut self, others: &[Evidence]) -> Result<(), RecoveryError> {
+        let own = Evidence::of(self.survey, self.identity)?;
+        let Some(group) = self.groups.get_mut(&GROUP) else { return Err(RecoveryError::Empty { node: own.node }) };
+        if group.has_given_up && group.is_alone {
+            // An earlier recovery has cut the log, and the node has not run since.
+            return Ok(());
+        }
+        let first = members_at(self.survey, self.identity, first_unapplied(&own)?)?;
+        let index = decide(&own, first, others)?;
+        self.dropped = Some((index, group.choice.through));
+        (group.choice.through, group.has_given_up) = (index.prev(), true);
+        Ok(())
     }
 
     /// Returns whether the recovery has to change anything.
@@ -126,11 +160,11 @@ impl<'a> RecoveryPlan<'a> {
             || self.groups.values().any(|group| !group.is_alone)
     }
 
-    /// Returns whether the recovery has to write a new log, because the present one is damaged or has lost entries
-    /// earlier.
+    /// Returns whether the recovery has to write a new log, because the present one is damaged, has lost entries
+    /// earlier, or is cut.
     pub(super) fn needs_new_log(&self) -> bool {
         let is_marked = |remains: &SalvagedGroup| awaits_repair(remains.hard_state);
-        !self.survey.log.damage.is_empty() || self.survey.log.groups.values().any(is_marked)
+        self.dropped.is_some() || !self.survey.log.damage.is_empty() || self.survey.log.groups.values().any(is_marked)
     }
 
     /// Returns the groups that need another configuration, before this node can serve them alone with the given
@@ -181,7 +215,11 @@ impl<'a> RecoveryPlan<'a> {
                 may_have_lost_more: group.may_have_lost_more,
             }
         });
+        let stop = self.survey.apply_record.as_ref().and_then(|record| record.stop.clone());
+        // An interrupted recovery may have dropped the entry already.
+        let stop = stop.filter(|_| self.begun_with.is_none());
         RecoveryReport {
+            fatal_entry: stop.map(|stop| FatalEntry { index: stop.index, reason: stop.reason, dropped: self.dropped }),
             node_id: self.identity.node,
             cluster: self.identity.cluster.clone(),
             is_needed: self.is_needed(),

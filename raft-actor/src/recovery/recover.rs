@@ -2,7 +2,7 @@
 //!
 //! 1. Keep a copy of the data directory.
 //! 2. Append a configuration to the log of each group, in a new term, in which this node is the only member. It records
-//!    a new id for the data directory. If the log is damaged, write a new one from what can be read.
+//!    a new id for the data directory. If the log is damaged or is cut at a fatal entry, write a new one.
 //! 3. Replace the identity: a new incarnation, and the id from step 2.
 //!
 //! After a crash during the recovery, the node does not serve. Before step 2, it needs the other members. Between steps
@@ -12,21 +12,25 @@
 //! The new incarnation keeps the hosts of the old cluster out. Their logs may hold other entries at the same indexes, so
 //! no entry or vote of theirs may count from now on.
 
-use std::path::Path;
+use std::io::ErrorKind;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::SystemTime;
 
 use raft_actor_core::{Entries, Entry, LogPosition, LogWrite, Payload};
 
 use super::directory_contents::DirectoryContents;
+use super::evidence::{Evidence, GROUP};
 use super::identity::new_cluster_identity;
 use super::plan::{RecoveryPlan, RecoveryReport};
 use super::{RecoveryError, directory_copy};
+use crate::log_storage::directory::{evidence_file, read_identity_file};
 use crate::log_storage::disk::{Disk, HostDisk, ReadOnlyDisk};
 use crate::log_storage::{
-    DataDirectory, GroupWrite, LogError, LogStorage, Wal, WalOptions, directory::read_identity_file, rewrite,
+    DataDirectory, GroupWrite, Identity, LogError, LogStorage, Wal, WalOptions, io_error, rewrite,
 };
 use crate::state_machine::SnapshotError;
+use crate::state_machine::snapshots::APPLY_RECORD_FILE;
 use crate::transport::DirectoryId;
 
 /// The application's files that [`recover`] copies. Released programs rely on this list, so it never changes.
@@ -37,7 +41,20 @@ const COPIED_BY_DEFAULT: &[&str] = &["state", "program"];
 /// # Errors
 /// As for [`recover`].
 pub fn plan(path: impl AsRef<Path>) -> Result<RecoveryReport, RecoveryError> {
-    let (path, disk) = (path.as_ref(), ReadOnlyDisk);
+    plan_with(path.as_ref(), None)
+}
+
+/// Returns what [`recover_past_fatal_entry`] would do, without changing anything. The node must not run.
+///
+/// # Errors
+/// As for [`recover_past_fatal_entry`].
+pub fn plan_past_fatal_entry(path: impl AsRef<Path>, evidence: &[PathBuf]) -> Result<RecoveryReport, RecoveryError> {
+    plan_with(path.as_ref(), Some(&Evidence::read_all(evidence)?))
+}
+
+/// Plans a recovery. With the `evidence` of the other members, it drops a fatal entry.
+fn plan_with(path: &Path, evidence: Option<&[Evidence]>) -> Result<RecoveryReport, RecoveryError> {
+    let disk = ReadOnlyDisk;
     if !DirectoryContents::has_node_data(&disk, path)? {
         return Err(RecoveryError::NoData { path: path.to_owned() });
     }
@@ -46,7 +63,9 @@ pub fn plan(path: impl AsRef<Path>) -> Result<RecoveryReport, RecoveryError> {
     let (identity, origin) =
         read_identity_file(&disk, path)?.ok_or_else(|| RecoveryError::NoData { path: path.to_owned() })?;
     let survey = DirectoryContents::read(&disk, path)?;
-    Ok(RecoveryPlan::of(&survey, (&identity, &origin), None)?.report())
+    let mut plan = RecoveryPlan::of(&survey, (&identity, &origin), None)?;
+    evidence.map_or(Ok(()), |others| plan.drop_fatal_entry(others))?;
+    Ok(plan.report())
 }
 
 /// Lets a stopped node serve alone, after a majority of its cluster was lost for good. In every group of the host, the
@@ -77,7 +96,25 @@ pub fn recover(path: impl AsRef<Path>) -> Result<RecoveryReport, RecoveryError> 
 #[expect(clippy::disallowed_methods, reason = "the new incarnation and terms must differ from all others")]
 pub fn recover_copying(path: impl AsRef<Path>, names: &[&str]) -> Result<RecoveryReport, RecoveryError> {
     let disk: Arc<dyn Disk> = Arc::new(HostDisk::default());
-    recover_at(&disk, path.as_ref(), rand::random(), Some(SystemTime::now()), names)
+    recover_at(&disk, path.as_ref(), rand::random(), Some(SystemTime::now()), names, None)
+}
+
+/// Like [`recover_copying`], for a node that has stopped at a *fatal entry*: a committed command at which the state
+/// machine fails on every member. The recovery drops that entry and all later ones, and keeps every acknowledged write.
+///
+/// `evidence` has the copies of the files that [`write_evidence`](super::write_evidence) has written on the other
+/// members. Call this without any to learn which are needed. The other members join with empty directories afterwards.
+///
+/// # Errors
+/// [`RecoveryError::Cut`] unless it is certain that no member has ever applied the entry. Otherwise as for [`recover`].
+#[expect(clippy::disallowed_methods, reason = "the new incarnation and terms must differ from all others")]
+pub fn recover_past_fatal_entry(
+    path: impl AsRef<Path>,
+    evidence: &[PathBuf],
+    names: &[&str],
+) -> Result<RecoveryReport, RecoveryError> {
+    let (disk, others): (Arc<dyn Disk>, _) = (Arc::new(HostDisk::default()), Evidence::read_all(evidence)?);
+    recover_at(&disk, path.as_ref(), rand::random(), Some(SystemTime::now()), names, Some(&others))
 }
 
 /// Like [`recover`], on a given disk instead of the machine's file system, and without its clock. `seed` must be a new
@@ -86,24 +123,32 @@ pub fn recover_copying(path: impl AsRef<Path>, names: &[&str]) -> Result<Recover
 /// # Errors
 /// As for [`recover`].
 pub fn recover_on(disk: &Arc<dyn Disk>, path: impl AsRef<Path>, seed: u64) -> Result<RecoveryReport, RecoveryError> {
-    recover_at(disk, path.as_ref(), seed, None, COPIED_BY_DEFAULT)
+    recover_at(disk, path.as_ref(), seed, None, COPIED_BY_DEFAULT, None)
 }
 
-fn recover_at(
+/// Opens and locks the data directory of a node. Creates none.
+pub(super) fn open(disk: &Arc<dyn Disk>, path: &Path) -> Result<(DataDirectory, Identity), RecoveryError> {
+    let no_data = || RecoveryError::NoData { path: path.to_owned() };
+    if !DirectoryContents::has_node_data(disk.as_ref(), path)? {
+        return Err(no_data());
+    }
+    let directory = DataDirectory::open_on(Arc::clone(disk), path)?;
+    let identity = directory.identity().cloned().ok_or_else(no_data)?;
+    Ok((directory, identity))
+}
+
+pub(super) fn recover_at(
     disk: &Arc<dyn Disk>,
     path: &Path,
     seed: u64,
     now: Option<SystemTime>,
     copied: &[&str],
+    evidence: Option<&[Evidence]>,
 ) -> Result<RecoveryReport, RecoveryError> {
-    let no_data = || RecoveryError::NoData { path: path.to_owned() };
-    if !DirectoryContents::has_node_data(disk.as_ref(), path)? {
-        return Err(no_data());
-    }
-    let mut directory = DataDirectory::open_on(Arc::clone(disk), path)?;
-    let identity = directory.identity().cloned().ok_or_else(no_data)?;
+    let (mut directory, identity) = open(disk, path)?;
     let survey = DirectoryContents::read(disk.as_ref(), path)?;
-    let plan = RecoveryPlan::of(&survey, (&identity, directory.origin()), now)?;
+    let mut plan = RecoveryPlan::of(&survey, (&identity, directory.origin()), now)?;
+    evidence.map_or(Ok(()), |others| plan.drop_fatal_entry(others))?;
     let mut recovery = plan.report();
     if !plan.is_needed() {
         return Ok(recovery);
@@ -125,6 +170,13 @@ fn recover_at(
         rewrite(disk, &directory.wal_path(), &plan.new_log(next.directory))?;
     } else {
         append(disk, &directory, &plan, next.directory)?;
+    }
+    // These files describe a member of the old cluster.
+    for file in [directory.snapshots_path(GROUP).join(APPLY_RECORD_FILE), path.join(evidence_file(identity.node))] {
+        match disk.remove(&file) {
+            Err(error) if error.kind() != ErrorKind::NotFound => return Err(io_error("remove", &file)(error).into()),
+            Ok(()) | Err(_) => {}
+        }
     }
     directory.store(&next)?;
     directory.claim_log(&next);

@@ -16,6 +16,7 @@ use crate::log_storage::{DataDirectory, GroupWrite, Identity, LogStorage, Recove
 use crate::state_machine::snapshots::SnapshotStore;
 use crate::transport::{ClusterIncarnationId, DirectoryId};
 
+mod cut_log;
 mod lost_sectors;
 mod truncated_log;
 

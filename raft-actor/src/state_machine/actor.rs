@@ -17,7 +17,7 @@ use super::sessions::SharedSessions;
 use super::snapshots::{ReceivedSnapshot, SnapshotError, SnapshotStore};
 use super::streaming::StreamedSnapshot;
 use super::waiters::Waiters;
-use super::{DueAlarm, HostBudget, RecentDigests, StateMachine, Versions};
+use super::{ApplyLimit, DueAlarm, HostBudget, RecentDigests, StateMachine, Versions};
 use crate::callers::{AnswerSink, Failure, StopReason};
 use crate::clock::{Clock, SimulatedWork};
 use crate::latency::Histogram;
@@ -133,6 +133,8 @@ pub(crate) struct MachineActorSetup {
     pub(crate) sessions: SharedSessions,
     /// The applied entry and the configuration that a state machine on disk has last stored.
     pub(crate) stored: Option<StoredRecordTracker>,
+    /// Records how far the member has ever applied its log. `None` if the member keeps no such record.
+    pub(crate) limit: Option<Box<ApplyLimit>>,
     /// The group's snapshots.
     pub(crate) snapshots: SnapshotStore,
     /// Whether snapshots are written on this actor's thread, because no other thread may be started.
@@ -174,6 +176,9 @@ pub(super) trait TypeErasedMachine: Send {
     /// Applies the entries and answers their callers. Returns how far the state machine has applied the log. Returns
     /// `None` if the state machine has to stop; the node learns that from a message.
     fn apply_and_answer(&mut self, apply: Apply) -> Option<Applied>;
+
+    /// See [`MachineActorSetup::limit`].
+    fn apply_limit(&mut self) -> Option<&mut ApplyLimit>;
 
     /// See [`InlineMachine::prefetch`].
     fn prefetch(&self);

@@ -17,6 +17,7 @@ use serde::de::DeserializeOwned;
 
 mod actor;
 mod alarm;
+mod apply_limit;
 mod background;
 mod blocking_runtime;
 pub(crate) mod command;
@@ -48,6 +49,9 @@ pub(crate) use actor::{
     SnapshotDone, StateMachineActor, StateMachineStopped, TakeSnapshot,
 };
 pub(crate) use alarm::{DueAlarm, GetDueAlarm};
+#[cfg(test)]
+pub(crate) use apply_limit::ApplyStop;
+pub(crate) use apply_limit::{ApplyLimit, ApplyRecord, RecordApplyLimit, covers};
 pub(crate) use background::HostBudget;
 pub use blocking_runtime::BlockingRuntime;
 pub use context::{QueryContext, Stamped};
@@ -81,6 +85,7 @@ pub use view::View;
 /// # Panics
 /// A panic in `apply` stops the group on this node, and the error names the index of the entry. The command stays in
 /// the log, so the panic would recur on every restart and on every member. Return an error as the response instead.
+/// If it has happened, an operator can [drop the entry](crate::manual::operate::recovery#a-fatal-entry).
 ///
 /// # Example
 /// ```

@@ -45,6 +45,7 @@ impl LoadedMachineProgress {
             covered,
             sessions: sessions.into(),
             stored,
+            limit: None,
             snapshots,
             saves_here: true,
             digests: None,

@@ -25,14 +25,14 @@ pub(super) struct BatchReplies<S: StateMachine> {
     /// The callers without an answer, in descending order of index, so that the next ones are last. Each item holds the index of an entry, and the callers
     /// that wait for that entry and for those directly after it.
     callers: BatchCallers,
-    /// The outcomes that are held back until the end of the batch, because the view that other threads read does not
-    /// contain these commands yet. `None` if there is no such view: each caller then gets its answer at once.
+    /// The outcomes that are held back until the end of the batch, for example because the view that other threads read
+    /// does not contain these commands yet. `None` if each caller gets its answer at once.
     held: Option<Vec<(LogIndex, CommandOutcome<S>)>>,
 }
 
 impl<S: StateMachine> BatchReplies<S> {
-    pub(super) fn new(mut callers: BatchCallers, has_view: bool) -> Self {
-        let held = (has_view && !callers.is_empty()).then(Vec::new);
+    pub(super) fn new(mut callers: BatchCallers, holds_back: bool) -> Self {
+        let held = (holds_back && !callers.is_empty()).then(Vec::new);
         callers.reverse();
         Self { callers, held }
     }
@@ -55,6 +55,11 @@ impl<S: StateMachine> BatchReplies<S> {
     /// Sends the answers that had to wait for the end of the batch.
     pub(super) fn send_deferred_replies(&mut self) {
         self.held.take().into_iter().flatten().for_each(|(index, outcome)| self.send(index, outcome));
+    }
+
+    /// Forgets the answers that were held back. Their callers still wait.
+    pub(super) fn discard_deferred_replies(&mut self) {
+        self.held = None;
     }
 
     fn send(&mut self, index: LogIndex, outcome: CommandOutcome<S>) {

@@ -21,7 +21,9 @@ use super::snapshots::{ReceivedSnapshot, SnapshotError, SnapshotStore};
 use super::streaming::StreamedSnapshot;
 use super::variants::{ProbeDecoder, VariantRecorder};
 use super::waiters::Waiters;
-use super::{ApplyContext, DueAlarm, QueryContext, ReadRequests, RecentDigests, StateMachine, Versions, alarm};
+use super::{
+    ApplyContext, ApplyLimit, DueAlarm, QueryContext, ReadRequests, RecentDigests, StateMachine, Versions, alarm,
+};
 use crate::callers::observation::{ObservedAnswer, fingerprint};
 use crate::callers::{AnswerSink, Failure, StopReason};
 use crate::clock::Clock;
@@ -64,6 +66,10 @@ pub(super) struct MachineRunner<S: StateMachine> {
     pub(super) saves_here: bool,
     pub(super) digests: Option<Arc<RecentDigests>>,
     commits_each_command: bool,
+    /// Whether a state machine on disk commits whole batches. Responses then wait for the commit, because it may fail on
+    /// every member.
+    commits_batches: bool,
+    limit: Option<Box<ApplyLimit>>,
     /// Set when the state machine must not be used any more. Every later caller gets this error.
     pub(super) halted: Option<Failure>,
     pub(super) feedback: MachineReportRecipients,
@@ -83,6 +89,8 @@ impl<S: StateMachine> MachineRunner<S> {
         if !saves_here && S::loader_of_new_state().is_some() {
             snapshots.preload_with(saving::preload::<S>);
         }
+        let mut limit = parts.limit;
+        limit.iter_mut().for_each(|limit| limit.attach(&parts.exists));
         Self {
             variants: VariantRecorder::new(
                 sessions.clone(),
@@ -94,6 +102,8 @@ impl<S: StateMachine> MachineRunner<S> {
             undecodable: None,
             digests: parts.digests,
             commits_each_command: machine.on_disk().is_some_and(|disk| disk.commits_each_command()),
+            commits_batches: machine.on_disk().is_some_and(|disk| !disk.commits_each_command()),
+            limit,
             owner,
             machine,
             covered,
@@ -265,6 +275,16 @@ impl<S: StateMachine> MachineRunner<S> {
         on_disk::commit(disk, &self.owner, &self.covered, self.sessions.lock(), &mut self.stored)
     }
 
+    /// Lets the entries through `applied` become visible. Stops the group and returns `false` if they must not.
+    fn advance_limit(&mut self, applied: LogPosition) -> bool {
+        let advanced = self.limit.as_mut().map_or(Ok(()), |limit| limit.advance(applied));
+        advanced.map_err(|error| self.stop(StopReason::Log(Arc::new(error)))).is_ok()
+    }
+
+    fn record_stop(&mut self, index: LogIndex, reason: &str) {
+        self.limit.iter_mut().for_each(|limit| limit.record_stop(index, reason));
+    }
+
     fn report(&self) -> Applied {
         Applied {
             through: self.applied(),
@@ -302,6 +322,10 @@ impl<S: StateMachine> TypeErasedMachine for MachineRunner<S> {
         self.publisher.publish(&self.machine, ctx);
     }
 
+    fn apply_limit(&mut self) -> Option<&mut ApplyLimit> {
+        self.limit.as_deref_mut()
+    }
+
     fn prefetch(&self) {
         prefetch::value(self);
     }
@@ -334,9 +358,10 @@ impl<S: StateMachine> TypeErasedMachine for MachineRunner<S> {
     }
 
     fn apply_and_answer(&mut self, Apply { entries, answers }: Apply) -> Option<Applied> {
-        let mut replies = BatchReplies::new(answers, self.publisher.has_view());
+        let holds_back = self.commits_batches || self.limit.as_ref().is_some_and(|limit| limit.holds_responses());
+        let mut replies = BatchReplies::new(answers, holds_back || self.publisher.has_view());
         if self.halted.is_none() {
-            let began = self.clock.now();
+            let (began, before) = (self.clock.now(), self.covered.position);
             let applied = catch_unwind(AssertUnwindSafe(|| self.apply(&entries, &mut replies)));
             // Never commit a batch that failed in part, because it is unknown which part took effect.
             let committed = match &applied {
@@ -346,13 +371,32 @@ impl<S: StateMachine> TypeErasedMachine for MachineRunner<S> {
             let took = self.clock.now().since(began);
             self.apply_times.record(took, 1);
             warn_if_slow(self.applied(), entries.len(), took);
+            let mut visible = self.covered.position;
+            if applied.is_err() {
+                // The entry that has panicked is not applied.
+                visible.index = visible.index.prev();
+            } else if committed.is_err() && self.commits_batches {
+                replies.discard_deferred_replies();
+                visible = before;
+            }
+            if !self.advance_limit(visible) {
+                replies.fail_rest(self.halted.as_ref()?);
+                return None;
+            }
             match (&applied, &committed) {
                 (Ok(Ok(())), Ok(())) => self.publish_view(),
                 _ => self.publisher.withdraw(),
             }
             replies.send_deferred_replies();
             match (applied, committed) {
-                (_, Err(error)) | (Ok(Err(HaltReason::Failed(error))), Ok(())) => self.fail(error),
+                (_, Err(error)) => {
+                    self.record_stop(self.applied(), &error.to_string());
+                    self.fail(error);
+                }
+                (Ok(Err(HaltReason::Failed(error))), Ok(())) => {
+                    self.record_stop(self.applied().next(), &error.to_string());
+                    self.fail(error);
+                }
                 // Every caller waits for one of these entries, so all callers have been answered. If any were left,
                 // dropping `replies` would send them an error.
                 (Ok(Ok(())), Ok(())) => {
@@ -364,6 +408,7 @@ impl<S: StateMachine> TypeErasedMachine for MachineRunner<S> {
                 }
                 (Ok(Err(HaltReason::Poison { index, error })), Ok(())) => {
                     tracing::error!(%index, %error, "this build cannot decode a committed command, which another build has written; this node applies nothing any more until it is updated");
+                    self.record_stop(index, &format!("the command cannot be decoded: {error}"));
                     self.feedback.applied.do_send(self.report());
                     self.undecodable = Some(error.clone());
                     let news = StateMachineStopped::Poisoned { index, error: error.into() };
@@ -372,6 +417,7 @@ impl<S: StateMachine> TypeErasedMachine for MachineRunner<S> {
                 (Err(panic), Ok(())) => {
                     let (index, message) = (self.applied(), Arc::from(panic_message(&*panic)));
                     tracing::error!(%index, %message, "the state machine panicked in apply; this group stops");
+                    self.record_stop(index, &format!("the state machine panicked: {message}"));
                     self.stop(StopReason::ApplyPanicked { index, message });
                 }
             }
@@ -424,6 +470,7 @@ impl<S: StateMachine> TypeErasedMachine for MachineRunner<S> {
 
     fn restored(&mut self, outcome: Result<LogPosition, StopReason>) {
         match outcome {
+            Ok(position) if !self.advance_limit(position) => {}
             Ok(position) => {
                 (self.halted, self.undecodable) = (None, None);
                 self.variants.reset();

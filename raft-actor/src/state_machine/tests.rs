@@ -229,6 +229,7 @@ fn parts(node: &Addr<FakeNode>, applied: LogIndex, snapshots: SnapshotStore) -> 
         covered,
         sessions: Sessions::default().into(),
         stored: None,
+        limit: None,
         snapshots,
         saves_here: false,
         feedback,

@@ -18,6 +18,7 @@ mod data_directories;
 mod dev_cluster;
 mod entity_tasks;
 mod examples;
+mod fatal_entry;
 mod host_with_groups;
 mod http_api;
 mod jobs;

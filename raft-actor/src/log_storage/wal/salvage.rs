@@ -279,6 +279,29 @@ impl SalvagedLog {
     pub(super) fn segment(&self, number: u32) -> Option<&Arc<Segment>> {
         self.segments.iter().map(|left| &left.segment).find(|segment| segment.number == number)
     }
+
+    /// Returns whether `is_wanted` holds for a readable command of a group after the first index, through the second.
+    pub(crate) fn has_command(
+        &self,
+        group: &SalvagedGroup,
+        (after, through): (LogIndex, LogIndex),
+        is_wanted: &dyn Fn(LogIndex, &[u8]) -> bool,
+    ) -> Result<bool, LogError> {
+        let mut open: Option<(u32, SegmentScanner)> = None;
+        for index in (1..=through.since(after)).map(|count| after.plus(count)) {
+            let Some(place) = group.location_of(index) else { continue };
+            let mut scanner = match open.take().filter(|(number, _)| *number == place.segment) {
+                Some((_, scanner)) => scanner,
+                None => SegmentScanner::new(self.segment(place.segment).expect("the entry was found there"))?,
+            };
+            let record = scanner.record(place.location.offset)?;
+            if record.is_some_and(|(header, payload)| header.kind == RecordKind::Command && is_wanted(index, payload)) {
+                return Ok(true);
+            }
+            open = Some((place.segment, scanner));
+        }
+        Ok(false)
+    }
 }
 
 impl FoundSegment {

@@ -151,6 +151,11 @@ impl SalvagedGroup {
         self.configurations.range(..=through).next_back().map_or(&self.base_configuration, |(_, last)| last)
     }
 
+    /// Returns the configuration entries by their indexes.
+    pub(crate) fn configurations(&self) -> &BTreeMap<LogIndex, Configuration> {
+        &self.configurations
+    }
+
     /// Returns the configuration in the entry at `index`, if that is a configuration entry.
     pub(super) fn configuration_at(&self, index: LogIndex) -> Option<&Configuration> {
         self.configurations.get(&index)

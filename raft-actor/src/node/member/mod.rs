@@ -150,6 +150,10 @@ impl Member {
                 // This member misses its leader, even if that changes no role.
                 self.parts.mark_all();
                 speed::report_backlog(context!(self, turn));
+                // A member knows its leader at the first timeout, so an ordinary failover does not wait for this write.
+                if self.raft.leader().is_none() {
+                    apply::record_limit(context!(self, turn));
+                }
             }
             context!(self, turn).input(Input::Deadline);
             self.work(turn);
@@ -311,6 +315,7 @@ impl Member {
                 tracing::error!(%node, %group, %reason, "node stops");
             }
             status::publish(context!(self, turn));
+            apply::record_limit(context!(self, turn));
             self.stopped = Some(reason);
         }
         let Some(reason) = &self.stopped else { return };

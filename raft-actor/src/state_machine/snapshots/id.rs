@@ -57,12 +57,16 @@ impl SnapshotFileName {
             return Self::Whole(id);
         }
         let Some(stem) = name.strip_suffix(".tmp") else { return Self::Foreign };
-        if stem.starts_with("written-") {
+        if stem.starts_with("written-") && name != APPLY_RECORD_FILE {
             return Self::Written;
         }
         stem.strip_prefix("received-").and_then(SnapshotId::parse).map_or(Self::Foreign, Self::Received)
     }
 }
+
+/// The file of the [`ApplyRecord`](crate::state_machine::ApplyRecord). Builds up to version 0.1.2 have to remove it, so it
+/// is named like an unfinished snapshot.
+pub(crate) const APPLY_RECORD_FILE: &str = "written-apply-limit.tmp";
 
 /// Returns the temporary name of the `n`th file that this process writes.
 pub(super) fn name_while_writing(n: u64) -> String {

@@ -1,0 +1,142 @@
+//! What a stopped member can say about a fatal entry, and the file in which the operator carries that to another
+//! machine.
+//!
+//! The evidence stays true only while the member applies nothing. So no node starts while its own file is in its data
+//! directory. That also keeps the other members from continuing the old cluster after the recovery.
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use raft_actor_core::{Configuration, GroupId, LogIndex, LogPosition, NodeId};
+use serde::{Deserialize, Serialize};
+
+use super::directory_contents::DirectoryContents;
+use super::kept_range::GroupRecoveryOutcome;
+use super::plan::awaits_repair;
+use super::{CutRefusal, RecoveryError};
+use crate::log_storage::directory::evidence_file;
+use crate::log_storage::disk::{Disk, HostDisk, ReadOnlyDisk};
+use crate::log_storage::{DataDirectory, Identity, SalvagedGroup, SealedFile};
+use crate::state_machine::{ApplyRecord, command};
+use crate::transport::{ClusterIncarnationId, DirectoryId};
+
+/// The group of a host that has only one.
+pub(super) const GROUP: GroupId = GroupId::new(1);
+
+/// A member, and its data directory if that is known.
+pub(super) type MemberDisk = (NodeId, Option<DirectoryId>);
+
+/// What the data directory of a stopped member shows.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Evidence {
+    pub(super) cluster: String,
+    pub(super) incarnation: ClusterIncarnationId,
+    pub(super) node: NodeId,
+    /// The entry that the operator has asked about.
+    pub(super) entry: LogIndex,
+    /// The member's record, completed by its snapshots and the end of its log.
+    pub(super) record: ApplyRecord,
+    /// The members of each configuration that follows the last applied entry, with the index of the configuration.
+    pub(super) later_members: Vec<(LogIndex, BTreeSet<MemberDisk>)>,
+}
+
+impl SealedFile for Evidence {
+    const MAGIC: &[u8; 8] = b"raft-ev\n";
+}
+
+/// Writes a small file into the data directory of a stopped member, and returns its path. The file shows how far the
+/// member has ever applied its log. [`recover_past_fatal_entry`](super::recover_past_fatal_entry) needs a copy of it.
+/// `entry` is the index that [`CutRefusal::EvidenceMissing`] names.
+///
+/// **The node does not start while the file is there**, so that the copies stay true. To give up the recovery, delete
+/// the file and its copies.
+///
+/// # Errors
+/// If the directory is in use or cannot be written to, if it is damaged, or if the host has several groups.
+pub fn write_evidence(path: impl AsRef<Path>, entry: LogIndex) -> Result<PathBuf, RecoveryError> {
+    let (path, disk): (_, Arc<dyn Disk>) = (path.as_ref(), Arc::new(HostDisk::default()));
+    let (_lock, identity) = super::recover::open(&disk, path)?;
+    let survey = DirectoryContents::read(disk.as_ref(), path)?;
+    let name = evidence_file(identity.node);
+    Evidence { entry, ..Evidence::of(&survey, &identity)? }.store(disk.as_ref(), path, &name)?;
+    Ok(path.join(name))
+}
+
+impl Evidence {
+    pub(super) fn read_all(files: &[PathBuf]) -> Result<Vec<Self>, RecoveryError> {
+        let unreadable = |path: &PathBuf| CutRefusal::Unreadable { path: path.clone() }.into();
+        files.iter().map(|path| Self::read(&ReadOnlyDisk, path)?.ok_or_else(|| unreadable(path))).collect()
+    }
+
+    /// Returns the evidence of a data directory, about the entry after the last one that it has applied.
+    pub(super) fn of(survey: &DirectoryContents, identity: &Identity) -> Result<Self, CutRefusal> {
+        let Identity { node, directory, incarnation, .. } = *identity;
+        if survey.log.groups.iter().any(|(id, group)| *id != GROUP && !group.is_destroyed()) {
+            return Err(CutRefusal::SeveralGroups);
+        }
+        let blank = SalvagedGroup::default();
+        let log = survey.log.groups.get(&GROUP).unwrap_or(&blank);
+        let outcome = GroupRecoveryOutcome::of(survey, GROUP, log);
+        let is_intact = survey.log.damage.is_empty() && !awaits_repair(log.hard_state) && !log.is_destroyed();
+        let is_whole = is_intact && outcome.lost.is_none() && !outcome.may_have_lost_more;
+        let limit = outcome.choice.filter(|_| is_whole).ok_or(CutRefusal::Damaged { node })?.last();
+        let unrecorded = ApplyRecord { directory, applied: LogIndex::ZERO, limit, stop: None };
+        let mut record = survey.apply_record.clone().unwrap_or(unrecorded);
+        let snapshots = survey.snapshots.get(&GROUP).into_iter().flatten();
+        record.applied = snapshots.map(|snapshot| snapshot.id.position.index).fold(record.applied, LogIndex::max);
+        let entry = record.applied.next();
+        let later = log.configurations().range(entry..);
+        let later_members = later.map(|(index, later)| (*index, disks(later.members(), later, identity))).collect();
+        Ok(Self { cluster: identity.cluster.clone(), incarnation, node, entry, record, later_members })
+    }
+}
+
+/// Returns the position of an entry of the intact log, and the members that may have answered it.
+///
+/// These are the members of the configuration in force. But a removed voter may lead until it knows that its removal is
+/// committed (dissertation 4.2.2). So the voters of the configuration before count too, unless an entry up to this one
+/// shows that its leader knew of that commit. A removed voter never gets such an entry, so it cannot be elected later.
+pub(super) fn members_at(
+    survey: &DirectoryContents,
+    identity: &Identity,
+    entry: LogIndex,
+) -> Result<(LogPosition, BTreeSet<MemberDisk>), RecoveryError> {
+    let not_stopped = || CutRefusal::NotStopped { node: identity.node };
+    let log = survey.log.groups.get(&GROUP).ok_or_else(not_stopped)?;
+    let position = log.position_at(entry).ok_or_else(not_stopped)?;
+    let snapshot = survey.newest_intact_snapshot(GROUP);
+    let mut in_log = log.configurations().range(..entry).rev().map(|(index, found)| (*index, found));
+    let in_snapshot = snapshot.map(|meta| (meta.configured_at.index, &meta.configuration));
+    let (since, current) = in_log.next().or(in_snapshot).ok_or_else(not_stopped)?;
+    let mut members = disks(current.members(), current, identity);
+    let shows_commit = |index: LogIndex, framed: &[u8]| {
+        command::commit_lag(framed).is_some_and(|lag| index.get().saturating_sub(lag) >= since.get())
+    };
+    let after = since.max(log.base.index);
+    if since > LogIndex::new(1) && !survey.log.has_command(log, (after, entry), &shows_commit)? {
+        let before = log.configuration(since.prev());
+        if since <= log.base.index || before.voters.is_empty() {
+            return Err(CutRefusal::MembersUnknown { node: identity.node }.into());
+        }
+        let removed = before.voter_sets().flatten().copied().filter(|voter| !current.is_member(*voter));
+        members.extend(disks(removed.collect(), before, identity));
+    }
+    Ok((position, members))
+}
+
+/// Returns these members of a configuration with their data directories.
+fn disks(members: BTreeSet<NodeId>, configuration: &Configuration, identity: &Identity) -> BTreeSet<MemberDisk> {
+    // A configuration may lack the directory of a founder, but the founders have recorded each other's.
+    let of_founder = |node| identity.peers.get(&node).filter(|_| configuration.is_voter(node));
+    members.into_iter().map(|node| (node, configuration.directories.get(&node).or(of_founder(node)).copied())).collect()
+}
+
+/// Reads the record of the group [`GROUP`].
+pub(super) fn read_record(
+    disk: &dyn Disk,
+    path: &Path,
+    identity: &Identity,
+) -> Result<Option<ApplyRecord>, RecoveryError> {
+    Ok(ApplyRecord::find(disk, &DataDirectory::snapshot_directory(path, GROUP), identity.directory)?)
+}

@@ -1,0 +1,333 @@
+//! Members that stop at an entry, and the recovery that drops it. The service runs in further processes of this test
+//! program.
+
+use std::collections::BTreeMap;
+use std::io::{self, Read, Write};
+use std::path::PathBuf;
+use std::{env, fs};
+
+use actix_web::web::{self, Json};
+use raft_actor::{ApplyContext, OnDisk, RaftHandle, Records, Snapshot, StateMachine};
+use raft_actor_server::{BoxError, NodeSetup, Server};
+use serde_json::{Value, json};
+use tempfile::TempDir;
+
+use crate::client::eventually;
+use crate::cluster::STEADY_TIMEOUT_MS;
+use crate::process::{PortBlock, Process, node_args};
+use crate::raftctl::{expect_success_on, run_expecting_failure, run_expecting_success};
+
+const TEST: &str = "fatal_entry::panic_is_dropped";
+/// Makes that test run as the service. It contains the arguments, one on each line.
+const ARGS_VARIABLE: &str = "FATAL_ENTRY_ARGS";
+/// Has the fault of the service's build: `panic` in memory, `fail` or `commit` on disk, or `none`.
+const FAULT_VARIABLE: &str = "FATAL_ENTRY_FAULT";
+/// The word at which the fault shows.
+const FATAL: &str = "fatal";
+
+type Pairs = Vec<(Vec<u8>, Vec<u8>)>;
+
+/// A list of words, in memory or in a file.
+struct Words {
+    words: Vec<String>,
+    fault: String,
+    file: Option<PathBuf>,
+    records: BTreeMap<Vec<u8>, Vec<u8>>,
+}
+
+impl Words {
+    fn open(node: &NodeSetup) -> Result<Self, BoxError> {
+        let fault = env::var(FAULT_VARIABLE)?;
+        let file = Some(node.state_dir()?.join("words")).filter(|_| ["fail", "commit"].contains(&fault.as_str()));
+        let stored = file.as_ref().and_then(|file| fs::read(file).ok());
+        let (words, records): (_, Pairs) = stored.map_or(Ok(Default::default()), |all| serde_json::from_slice(&all))?;
+        Ok(Self { words, fault, file, records: records.into_iter().collect() })
+    }
+}
+
+impl StateMachine for Words {
+    type Command = String;
+    type Response = ();
+    type Query = ();
+    type Answer = Vec<String>;
+
+    fn apply(&mut self, ctx: &mut ApplyContext<'_>, word: String) {
+        assert!(word != FATAL || self.fault != "panic", "a bad word");
+        if word == FATAL && self.fault == "fail" {
+            ctx.fail(io::Error::other("a bad word"));
+        }
+        self.words.push(word);
+    }
+
+    fn query(&self, (): ()) -> Vec<String> {
+        self.words.clone()
+    }
+
+    fn on_disk(&mut self) -> Option<&mut dyn OnDisk> {
+        self.file.is_some().then_some(self)
+    }
+}
+
+impl OnDisk for Words {
+    fn commit(&mut self, records: &Records) -> io::Result<()> {
+        if self.words.iter().any(|word| word == FATAL) {
+            return Err(io::Error::other("a bad word"));
+        }
+        for (key, value) in records.iter() {
+            match value {
+                Some(value) => self.records.insert(key.to_vec(), value.to_vec()),
+                None => self.records.remove(key),
+            };
+        }
+        let file = self.file.as_ref().expect("it is on disk");
+        fs::write(file.with_extension("new"), serde_json::to_vec(&(&self.words, self.records()?))?)?;
+        fs::rename(file.with_extension("new"), file)
+    }
+
+    fn records(&self) -> io::Result<Pairs> {
+        Ok(self.records.clone().into_iter().collect())
+    }
+
+    /// These tests kill only processes, which loses no write.
+    fn sync(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+impl Snapshot for Words {
+    type Frozen = Vec<String>;
+
+    fn freeze(&self) -> Vec<String> {
+        self.words.clone()
+    }
+
+    fn save(frozen: Vec<String>, out: &mut dyn Write) -> io::Result<()> {
+        Ok(serde_json::to_writer(out, &frozen)?)
+    }
+
+    fn load(&mut self, input: &mut dyn Read) -> io::Result<()> {
+        self.words = serde_json::from_reader(input)?;
+        Ok(())
+    }
+}
+
+async fn add(raft: RaftHandle<Words>, word: String) -> actix_web::Result<Json<()>> {
+    Ok(Json(raft.write(word).await?))
+}
+
+async fn list(raft: RaftHandle<Words>) -> actix_web::Result<Json<Vec<String>>> {
+    Ok(Json(raft.read(()).await?))
+}
+
+fn run_service(args: &str) {
+    let server = Server::new("words", Words::open)
+        .routes(|app| app.route("/words", web::post().to(add)).route("/words", web::get().to(list)));
+    let (config, options) = server.read_config(args.lines().map(Into::into).collect(), Vec::new()).expect("valid");
+    if let Err(failure) = actix_rt::System::new().block_on(server.run_config(config, options, None)) {
+        eprintln!("{failure}");
+        std::process::exit(1);
+    }
+}
+
+/// Three nodes, counted from 0, that have acknowledged the words `a`, `b` and `c`.
+struct Site {
+    nodes: Vec<Process>,
+    dir: TempDir,
+    ports: PortBlock,
+    /// The fault of the build that is started next.
+    fault: &'static str,
+    election_timeout_ms: u64,
+}
+
+impl Site {
+    fn found(fault: &'static str, election_timeout_ms: u64) -> Self {
+        let (dir, ports) = (TempDir::new().expect("a temporary directory"), PortBlock::reserve());
+        let process = |at| {
+            let this_test = ["--exact", TEST, "--nocapture"].map(str::to_owned).to_vec();
+            Process::new(env::current_exe().expect("this program"), this_test, &dir.path().join(format!("{at}.txt")))
+        };
+        let mut site = Self { nodes: (0..3).map(process).collect(), dir, ports, fault, election_timeout_ms };
+        (0..3).for_each(|at| site.start(at, &[]));
+        (0..3).for_each(|at| site.await_words(at, &[]));
+        ["a", "b", "c"].into_iter().enumerate().for_each(|(at, word)| assert!(site.write(at, word)));
+        site
+    }
+
+    fn data_dir(&self, at: usize) -> String {
+        self.dir.path().join(format!("d{}", at + 1)).display().to_string()
+    }
+
+    fn start(&mut self, at: usize, more: &[&str]) {
+        let (raft, http) = (self.ports.raft(at), self.ports.http(at));
+        let mut args = node_args(at + 1, self.data_dir(at).as_ref(), &raft, &http, self.election_timeout_ms);
+        args.extend((0..3).map(|peer| format!("--peer={}={}", peer + 1, self.ports.raft(peer))));
+        args.extend(more.iter().map(ToString::to_string));
+        let variables = [(ARGS_VARIABLE, format!("words\n{}", args.join("\n"))), (FAULT_VARIABLE, self.fault.into())];
+        self.nodes[at].try_start(|command| command.envs(variables)).expect("it starts");
+    }
+
+    /// Returns whether the write is acknowledged.
+    fn write(&self, at: usize, word: &str) -> bool {
+        self.ports.client(at).send("POST", "/words", word.as_bytes()).is_ok_and(|answer| answer.status == 200)
+    }
+
+    fn await_words(&self, at: usize, expected: &[&str]) {
+        let read = || self.ports.client(at).send("GET", "/words", b"").ok().filter(|answer| answer.status == 200);
+        assert_eq!(eventually("the node serves", read).json(), json!(expected));
+    }
+
+    fn leader(&self) -> usize {
+        let leads = |at: &usize| self.ports.client(*at).status().is_ok_and(|status| status["role"] == "leader");
+        eventually("a node leads", || (0..3).find(leads))
+    }
+
+    /// Restarts these nodes as a supervisor does, until each has stopped twice by itself. Then kills them.
+    fn restart_until_all_have_stopped(&mut self, nodes: &[usize]) {
+        let mut stops = [0; 3];
+        eventually("all members stop at every start", || {
+            for &at in nodes {
+                if !self.nodes[at].is_running() {
+                    self.nodes[at].kill();
+                    stops[at] += 1;
+                    self.start(at, &[]);
+                }
+            }
+            nodes.iter().all(|at| stops[*at] >= 2).then_some(())
+        });
+        for &at in nodes {
+            self.nodes[at].kill();
+            let printed = self.nodes[at].printed();
+            assert!(printed.contains("a bad word") && printed.contains("raftctl recover --fatal-entry"), "{printed}");
+        }
+    }
+
+    fn refusal(&self, at: usize) -> String {
+        run_expecting_failure(&["recover", "--data-dir", &self.data_dir(at), "--fatal-entry", "--yes"])
+    }
+
+    /// Lets the other members write the evidence that node `at` asks for, and returns the files.
+    fn gather_evidence(&self, at: usize) -> Vec<String> {
+        let refusal = self.refusal(at);
+        let entry = refusal.split("--evidence-for ").nth(1).and_then(|rest| rest.split(' ').next());
+        let entry = entry.unwrap_or_else(|| panic!("{refusal}"));
+        let write = |other| {
+            let (data_dir, file) = (self.data_dir(other), format!("{}/evidence-{}", self.data_dir(other), other + 1));
+            run_expecting_success(&["recover", "--data-dir", &data_dir, "--evidence-for", entry]);
+            assert!(fs::metadata(&file).is_err(), "it needs --yes");
+            run_expecting_success(&["recover", "--data-dir", &data_dir, "--evidence-for", entry, "--yes"]);
+            file
+        };
+        (0..3).filter(|other| *other != at).map(write).collect()
+    }
+
+    /// Recovers node `at`, and lets the others join it.
+    fn recover(&mut self, at: usize) {
+        let (data_dir, files) = (self.data_dir(at), self.gather_evidence(at));
+        let command = ["recover", "--data-dir", &data_dir, "--fatal-entry", "--evidence", &files[0]];
+        assert!(run_expecting_failure(&command).contains("evidence of these nodes is missing"));
+        let intended = run_expecting_success(&[&command[..], &[&files[1]]].concat());
+        assert!(intended.contains("Nothing was changed yet") && intended.contains("a bad word"), "{intended}");
+        let done = run_expecting_success(&[&command[..], &[&files[1], "--yes", "--json"]].concat());
+        let done: Value = serde_json::from_str(&done).expect("one object");
+        assert!(done["fatal_entry"]["dropped"].is_array() && done["copy"].is_string(), "{done}");
+
+        self.start(at, &["--join"]);
+        self.await_words(at, &["a", "b", "c"]);
+        let status = self.ports.client(at).status().expect("an answer");
+        assert!(status["last_applied"].as_u64() > done["fatal_entry"]["dropped"][1].as_u64(), "{status}");
+        assert!(self.write(at, "d"));
+        for other in (0..3).filter(|other| *other != at) {
+            self.start(other, &[]);
+            assert!(!self.nodes[other].exited().success() && self.nodes[other].printed().contains("must not run"));
+            fs::remove_dir_all(self.data_dir(other)).expect("its directory");
+            self.start(other, &["--join"]);
+            eventually("it waits to be added", || self.ports.client(other).status().ok());
+            expect_success_on(&self.ports.client(at), &["add", &format!("{}={}", other + 1, self.ports.raft(other))]);
+            self.await_words(other, &["a", "b", "c", "d"]);
+        }
+    }
+}
+
+fn stop_all(fault: &'static str) -> Site {
+    let mut site = Site::found(fault, 1_000);
+    assert!(!site.write(site.leader(), FATAL));
+    site.restart_until_all_have_stopped(&[0, 1, 2]);
+    site
+}
+
+#[test]
+fn panic_is_dropped() {
+    match env::var(ARGS_VARIABLE) {
+        Ok(args) => run_service(&args),
+        Err(_) => stop_all("panic").recover(0),
+    }
+}
+
+#[test]
+fn failure_on_disk_is_dropped() {
+    stop_all("fail").recover(1);
+}
+
+#[test]
+fn failed_commit_is_not_acknowledged_and_is_dropped() {
+    stop_all("commit").recover(2);
+}
+
+/// The leader is ended while it has the entry and does not know its fate. The third member never receives it.
+fn end_member_in_front_of_the_entry(end: impl FnOnce(&mut Site, usize)) {
+    let mut site = Site::found("panic", STEADY_TIMEOUT_MS);
+    let leader = site.leader();
+    let (second, third) = ((leader + 1) % 3, (leader + 2) % 3);
+    [second, third].into_iter().for_each(|at| site.nodes[at].kill());
+    let client = site.ports.client(leader);
+    let last = || client.status().ok().and_then(|status| status["last_log_index"].as_u64());
+    let before = last();
+    std::thread::scope(|scope| {
+        scope.spawn(|| assert!(!client.send("POST", "/words", FATAL.as_bytes()).is_ok_and(|a| a.status == 200)));
+        eventually("the leader has the entry", || (last() > before).then_some(()));
+        assert!(site.refusal(leader).contains("in use by another process"));
+        end(&mut site, leader);
+    });
+    [leader, second].into_iter().for_each(|at| site.start(at, &[]));
+    site.restart_until_all_have_stopped(&[leader, second]);
+    assert!(site.refusal(third).contains("no record that it has stopped"));
+    site.recover(second);
+}
+
+#[test]
+fn member_that_is_shut_down_in_front_of_the_entry_can_show_that() {
+    end_member_in_front_of_the_entry(|site, at| assert!(site.nodes[at].terminate().success()));
+}
+
+#[test]
+fn member_without_a_leader_can_show_that_even_after_a_kill() {
+    end_member_in_front_of_the_entry(|site, at| {
+        let record = format!("{}/snapshots/1/written-apply-limit.tmp", site.data_dir(at));
+        eventually("the member records its limit", || fs::metadata(&record).ok());
+        site.nodes[at].kill();
+    });
+}
+
+/// A corrected build passes the entry, and acknowledges a later one. Then the faulty build returns.
+#[test]
+fn entry_that_an_earlier_run_has_applied_is_not_dropped() {
+    let mut site = stop_all("panic");
+    site.fault = "none";
+    (0..3).for_each(|at| site.start(at, &[]));
+    (0..3).for_each(|at| site.await_words(at, &["a", "b", "c", FATAL]));
+    assert!(site.write(0, "d"));
+    site.nodes.iter_mut().for_each(Process::kill);
+    assert!(site.refusal(0).contains("no record that it has stopped"));
+    site.fault = "panic";
+    (0..3).for_each(|at| site.start(at, &[]));
+    site.restart_until_all_have_stopped(&[0, 1, 2]);
+    (0..3).for_each(|at| assert!(site.refusal(at).contains("may have applied entry")));
+}
+
+#[test]
+fn host_of_entities_is_sent_to_the_salvage() {
+    let dir = TempDir::new().expect("a temporary directory");
+    fs::write(dir.path().join("program"), "bank\nentities").expect("a file");
+    let refusal = run_expecting_failure(&["recover", "--data-dir", &dir.path().to_string_lossy(), "--fatal-entry"]);
+    assert!(refusal.contains("raftctl backup --salvage"), "{refusal}");
+}
