@@ -52,7 +52,7 @@ mod tests {
     fn last_message_ends_with_the_whole_command() {
         let reason =
             raft_actor::StopReason::ApplyPanicked { index: raft_actor::LogIndex::new(57), message: "no".into() };
-        let message = with_data_dir(&crate::Failure::Stopped { id: 1, reason }, Path::new("/data/it's"));
+        let message = with_data_dir(&crate::failure::Failure::Stopped { id: 1, reason }, Path::new("/data/it's"));
         assert!(message.ends_with(r"raftctl recover --fatal-entry --data-dir '/data/it'\''s'"), "{message}");
     }
 

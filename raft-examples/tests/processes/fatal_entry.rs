@@ -9,6 +9,7 @@ use std::{env, fs};
 use actix_web::web::{self, Json};
 use raft_actor::{ApplyContext, OnDisk, RaftHandle, Records, Snapshot, StateMachine};
 use raft_actor_server::{BoxError, NodeSetup, Server};
+use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
@@ -20,12 +21,25 @@ use crate::raftctl::{expect_success_on, run_expecting_failure, run_expecting_suc
 const TEST: &str = "fatal_entry::panic_is_dropped";
 /// Makes that test run as the service. It contains the arguments, one on each line.
 const ARGS_VARIABLE: &str = "FATAL_ENTRY_ARGS";
-/// Has the fault of the service's build: `panic` in memory, `fail` or `commit` on disk, or `none`.
+/// Has the fault of the service's build: `panic` or `decode` in memory, `fail` or `commit` on disk, or `none`.
 const FAULT_VARIABLE: &str = "FATAL_ENTRY_FAULT";
 /// The word at which the fault shows.
 const FATAL: &str = "fatal";
 
 type Pairs = Vec<(Vec<u8>, Vec<u8>)>;
+
+#[derive(Serialize, Deserialize)]
+#[serde(try_from = "String")]
+struct Word(String);
+
+impl TryFrom<String> for Word {
+    type Error = &'static str;
+
+    fn try_from(word: String) -> Result<Self, &'static str> {
+        let is_unknown = word == FATAL && env::var(FAULT_VARIABLE).is_ok_and(|fault| fault == "decode");
+        if is_unknown { Err("a bad word") } else { Ok(Self(word)) }
+    }
+}
 
 /// A list of words, in memory or in a file.
 struct Words {
@@ -46,12 +60,12 @@ impl Words {
 }
 
 impl StateMachine for Words {
-    type Command = String;
+    type Command = Word;
     type Response = ();
     type Query = ();
     type Answer = Vec<String>;
 
-    fn apply(&mut self, ctx: &mut ApplyContext<'_>, word: String) {
+    fn apply(&mut self, ctx: &mut ApplyContext<'_>, Word(word): Word) {
         assert!(word != FATAL || self.fault != "panic", "a bad word");
         if word == FATAL && self.fault == "fail" {
             ctx.fail(io::Error::other("a bad word"));
@@ -112,7 +126,7 @@ impl Snapshot for Words {
 }
 
 async fn add(raft: RaftHandle<Words>, word: String) -> actix_web::Result<Json<()>> {
-    Ok(Json(raft.write(word).await?))
+    Ok(Json(raft.write(Word(word)).await?))
 }
 
 async fn list(raft: RaftHandle<Words>) -> actix_web::Result<Json<Vec<String>>> {
@@ -273,8 +287,9 @@ fn failed_commit_is_not_acknowledged_and_is_dropped() {
     stop_all("commit").recover(2);
 }
 
-/// The leader is ended while it has the entry and does not know its fate. The third member never receives it.
-fn end_member_in_front_of_the_entry(end: impl FnOnce(&mut Site, usize)) {
+/// The leader is ended while it has the entry and does not know its fate. Returns that member, and the two that
+/// have not received the entry.
+fn end_leader_in_front_of_the_entry(end: impl FnOnce(&mut Site, usize)) -> (Site, [usize; 3]) {
     let mut site = Site::found("panic", STEADY_TIMEOUT_MS);
     let leader = site.leader();
     let (second, third) = ((leader + 1) % 3, (leader + 2) % 3);
@@ -288,6 +303,11 @@ fn end_member_in_front_of_the_entry(end: impl FnOnce(&mut Site, usize)) {
         assert!(site.refusal(leader).contains("in use by another process"));
         end(&mut site, leader);
     });
+    (site, [leader, second, third])
+}
+
+/// Lets the first two members stop at the entry, and recovers the second.
+fn recover_without_starting_the_third((mut site, [leader, second, third]): (Site, [usize; 3])) {
     [leader, second].into_iter().for_each(|at| site.start(at, &[]));
     site.restart_until_all_have_stopped(&[leader, second]);
     assert!(site.refusal(third).contains("no record that it has stopped"));
@@ -296,16 +316,32 @@ fn end_member_in_front_of_the_entry(end: impl FnOnce(&mut Site, usize)) {
 
 #[test]
 fn member_that_is_shut_down_in_front_of_the_entry_can_show_that() {
-    end_member_in_front_of_the_entry(|site, at| assert!(site.nodes[at].terminate().success()));
+    recover_without_starting_the_third(end_leader_in_front_of_the_entry(shut_down));
+}
+
+fn shut_down(site: &mut Site, at: usize) {
+    assert!(site.nodes[at].terminate().success());
+}
+
+/// A member that cannot decode an entry keeps running.
+#[test]
+fn undecodable_entry_is_dropped() {
+    let (mut site, [leader, second, _]) = end_leader_in_front_of_the_entry(shut_down);
+    site.fault = "decode";
+    [leader, second].into_iter().for_each(|at| site.start(at, &[]));
+    let halted = |at| site.ports.client(at).status().ok().filter(|status| !status["cannot_apply"].is_null());
+    eventually("both members halt", || halted(leader).and(halted(second)));
+    [leader, second].into_iter().for_each(|at| site.nodes[at].kill());
+    site.recover(leader);
 }
 
 #[test]
 fn member_without_a_leader_can_show_that_even_after_a_kill() {
-    end_member_in_front_of_the_entry(|site, at| {
+    recover_without_starting_the_third(end_leader_in_front_of_the_entry(|site, at| {
         let record = format!("{}/snapshots/1/written-apply-limit.tmp", site.data_dir(at));
         eventually("the member records its limit", || fs::metadata(&record).ok());
         site.nodes[at].kill();
-    });
+    }));
 }
 
 /// A corrected build passes the entry, and acknowledges a later one. Then the faulty build returns.

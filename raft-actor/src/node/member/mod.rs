@@ -149,10 +149,11 @@ impl Member {
             if self.raft.role() != Role::Leader {
                 // This member misses its leader, even if that changes no role.
                 self.parts.mark_all();
-                speed::report_backlog(context!(self, turn));
+                let cx = context!(self, turn);
+                speed::report_backlog(cx);
                 // A member knows its leader at the first timeout, so an ordinary failover does not wait for this write.
-                if self.raft.leader().is_none() {
-                    apply::record_limit(context!(self, turn));
+                if cx.raft.leader().is_none() {
+                    apply::record_limit(cx);
                 }
             }
             context!(self, turn).input(Input::Deadline);
@@ -314,8 +315,9 @@ impl Member {
             } else {
                 tracing::error!(%node, %group, %reason, "node stops");
             }
-            status::publish(context!(self, turn));
-            apply::record_limit(context!(self, turn));
+            let cx = context!(self, turn);
+            status::publish(cx);
+            apply::record_limit(cx);
             self.stopped = Some(reason);
         }
         let Some(reason) = &self.stopped else { return };
