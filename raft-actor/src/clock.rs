@@ -8,7 +8,7 @@ use std::fmt;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use raft_actor_core::Time;
 use tokio::time::Instant;
@@ -139,6 +139,24 @@ impl Clock {
                 all.since(self.now())
             }
             ClockSource::Given(source) => source.suspended(),
+        }
+    }
+
+    /// Returns the date in milliseconds since 1970. It may jump in both directions. A simulation begins in 2027.
+    #[expect(clippy::disallowed_methods, reason = "this is the place")]
+    pub(crate) fn unix_ms(&self) -> u64 {
+        match &self.source {
+            ClockSource::Machine { .. } => SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).map_or(0, millis),
+            ClockSource::Given(source) => 1_800_000_000_000 + millis(source.now().since(Time::ZERO)),
+        }
+    }
+
+    /// Returns bytes that no client can predict. A simulation derives them from its time, so that it can be repeated.
+    #[expect(clippy::disallowed_methods, reason = "a builder's seed is too short for secrets")]
+    pub(crate) fn seed(&self) -> [u8; 32] {
+        match &self.source {
+            ClockSource::Machine { .. } => rand::random(),
+            ClockSource::Given(source) => std::array::from_fn(|at| source.now().as_micros().to_le_bytes()[at % 8]),
         }
     }
 

@@ -107,6 +107,10 @@ pub(super) fn check(node: &NodeClient, out: Printer) -> Result<(), Failure> {
             result => result?,
         };
         (result["group"], checked) = (group.clone(), checked + 1);
+        // A node of an earlier release says that the members agree even if it has left some out.
+        if result["not_compared"].as_object().is_some_and(|left_out| !left_out.is_empty()) {
+            result["agree"] = false.into();
+        }
         let left_out = result["not_compared"].as_object().into_iter().flatten();
         problems.extend(left_out.map(|(id, _)| format!("{prefix}node {id} was not compared")));
         problems.extend(
@@ -130,7 +134,7 @@ fn describe(result: &Value) -> String {
     let members = |field: &str| result[field].as_object().into_iter().flatten();
     let compared = members("digests").filter(|(id, _)| result["not_compared"][id].is_null());
     let (ids, index) = (compared.map(|(id, _)| id.as_str()).collect::<Vec<_>>(), &result["index"]);
-    let mut lines = match (result["agree"] == true, ids.len()) {
+    let mut lines = match (format_ids(&result["diverged"]).is_none(), ids.len()) {
         (true, 0 | 1) => vec![format!("no two states could be compared at entry {index}")],
         (true, _) => vec![format!("nodes {} agree at entry {index}", ids.join(", "))],
         (false, _) => {
@@ -142,7 +146,7 @@ fn describe(result: &Value) -> String {
         let reason = match reason.as_str() {
             Some("no_answer") => "it has not answered in time",
             Some("other_build") => "no other node that has answered runs the same executable",
-            Some(_) | None => "it has no digest at this entry, for example because its build gives none",
+            Some(_) | None => "it has no digest at this entry; its log says why, unless it has just restarted",
         };
         format!("  node {id} was not compared: {reason}")
     }));

@@ -1,58 +1,156 @@
-//! Runs the application's statements, and keeps them away from what the replication depends on.
+//! A connection that runs the application's SQL under the [guard](crate::guard), and for a limited number of steps.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use rusqlite::hooks::{AuthAction, AuthContext, Authorization};
-use rusqlite::types::ValueRef;
-use rusqlite::{Connection, Error, ErrorCode, OpenFlags, Result, ffi, params_from_iter};
+use raft_actor::state_machine::ReadCaller;
+use rusqlite::fallible_iterator::FallibleIterator;
+use rusqlite::hooks::AuthContext;
+use rusqlite::limits::Limit;
+use rusqlite::{Batch, Connection, ErrorCode, OpenFlags, Result, ffi};
 
-use crate::{Rows, SqlError, Statement, Value};
+use crate::errors::{error, may_be_local};
+use crate::functions::Inputs;
+use crate::guard::{Guard, Mode, StatementFacts};
+use crate::{Rows, Statement, Value, math};
 
 /// Maximum size of the rows that a command or a query returns. They travel in one message.
 const RESULT_BYTES_MAX: usize = 16 << 20;
 /// What each value counts beyond its content.
 const VALUE_BYTES: usize = 16;
+/// Maximum size of a value or a row that a statement builds. All members would run out of memory together.
+pub(crate) const VALUE_BYTES_MAX: i32 = 128 << 20;
+/// SQLite recurses for each wildcard of a pattern, and for each table of a `WITH`. These limits keep it within a thread's stack.
+const RECURSION_LIMITS: [(Limit, i32); 2] =
+    [(Limit::SQLITE_LIMIT_LIKE_PATTERN_LENGTH, 5_000), (Limit::SQLITE_LIMIT_CTES, 500)];
+/// Number of steps of SQLite's virtual machine between two looks at the budget.
+const STEPS_PER_LOOK: u16 = 1_000;
+
+/// What the hooks and the functions of a connection share. Never call SQLite while it is locked.
+#[derive(Default)]
+pub(crate) struct Hooks {
+    pub(crate) guard: Guard,
+    pub(crate) inputs: Inputs,
+    /// The budget of the application's statements. `None` once it is used up.
+    pub(crate) steps_left: Option<u64>,
+    pub(crate) caller: Option<ReadCaller>,
+    /// The tables that hold the largest rowid without `AUTOINCREMENT`, and those in which a statement has written it.
+    pub(crate) full_tables: BTreeSet<String>,
+    pub(crate) tables_at_largest_rowid: BTreeSet<String>,
+    /// The rows that were written since a function has read the clock. `None` stands for too many to list.
+    pub(crate) rows_after_clock: BTreeMap<String, Option<Vec<i64>>>,
+}
+
+impl Hooks {
+    /// Takes steps from the budget. Returns whether the statement has to end.
+    pub(crate) fn spend(&mut self, steps: u64) -> bool {
+        if self.guard.mode == Mode::Library {
+            return false;
+        }
+        self.steps_left = self.steps_left.and_then(|left| left.checked_sub(steps));
+        self.steps_left.is_none() || self.caller.as_ref().is_some_and(|caller| !caller.is_waiting())
+    }
+}
+
+#[derive(Clone, Default)]
+pub(crate) struct SharedHooks(Arc<Mutex<Hooks>>);
+
+impl SharedHooks {
+    pub(crate) fn lock(&self) -> MutexGuard<'_, Hooks> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Opens a connection for the library's own SQL. It has the functions that a schema may need.
+pub(crate) fn open_plain(file: &Path, flags: OpenFlags) -> Result<Connection> {
+    let mut db = Connection::open_with_flags(
+        std::path::absolute(file).unwrap_or(file.to_owned()),
+        flags | OpenFlags::SQLITE_OPEN_NO_MUTEX,
+    )?;
+    math::install(&mut db)?;
+    Ok(db)
+}
 
 pub(crate) struct GuardedConnection {
     pub(crate) db: Connection,
-    is_guarding: Arc<AtomicBool>,
+    pub(crate) hooks: SharedHooks,
 }
 
 impl GuardedConnection {
-    pub(crate) fn open(file: &Path, flags: OpenFlags) -> Result<Self> {
-        let (mut db, is_guarding) = (Connection::open_with_flags(file, flags)?, Arc::new(AtomicBool::new(false)));
-        let flag = Arc::clone(&is_guarding);
-        db.authorizer(Some(move |ctx: AuthContext<'_>| {
-            if flag.load(Ordering::Relaxed) && is_forbidden(ctx) { Authorization::Deny } else { Authorization::Allow }
-        }))?;
-        Ok(Self { db, is_guarding })
-    }
-
-    /// Runs the application's statements until one fails.
-    pub(crate) fn run(&self, statements: &[Statement]) -> Result<Vec<Rows>> {
-        let mut bytes = 0;
-        self.is_guarding.store(true, Ordering::Relaxed);
-        let results = statements.iter().map(|statement| self.run_one(statement, &mut bytes)).collect();
-        self.is_guarding.store(false, Ordering::Relaxed);
-        results
-    }
-
-    fn run_one(&self, Statement { sql, params }: &Statement, bytes: &mut usize) -> Result<Rows> {
-        // A cached statement would not pass the guard again.
-        let (mut prepared, changed_before) = (self.db.prepare(sql)?, self.db.total_changes());
-        let (mut found, mut rows) = (prepared.query(params_from_iter(params.iter().map(to_sqlite)))?, Vec::new());
-        while let Some(row) = found.next()? {
-            let values =
-                (0..row.as_ref().column_count()).map(|column| row.get_ref(column)).collect::<Result<Vec<_>>>()?;
-            *bytes += values.iter().map(|value| VALUE_BYTES + value.as_bytes().map_or(0, <[u8]>::len)).sum::<usize>();
-            if *bytes > RESULT_BYTES_MAX {
-                return Err(error(ffi::SQLITE_TOOBIG, "the rows take more than 16 MiB; ask for fewer with LIMIT"));
-            }
-            rows.push(values.into_iter().map(from_sqlite).collect());
+    /// With `has_limits`, statements get the limits that version 0.1.2 did not have.
+    pub(crate) fn new(mut db: Connection, has_limits: bool) -> Result<Self> {
+        let hooks = SharedHooks::default();
+        let (of_guard, of_progress) = (hooks.clone(), hooks.clone());
+        db.authorizer(Some(move |ctx: AuthContext<'_>| of_guard.lock().guard.authorize(ctx)))?;
+        db.progress_handler(STEPS_PER_LOOK.into(), Some(move || of_progress.lock().spend(STEPS_PER_LOOK.into())))?;
+        for (limit, value) in
+            RECURSION_LIMITS.into_iter().chain([(Limit::SQLITE_LIMIT_LENGTH, VALUE_BYTES_MAX)]).filter(|_| has_limits)
+        {
+            db.set_limit(limit, value)?;
         }
-        drop(found);
+        Ok(Self { db, hooks })
+    }
+
+    /// Calls SQLite with the application's SQL, and returns what the guard has seen meanwhile.
+    pub(crate) fn guarded<T>(&self, mode: Mode, call: impl FnOnce() -> Result<T>) -> Result<(T, StatementFacts)> {
+        self.hooks.lock().guard.mode = mode;
+        let result = call();
+        let guard = &mut self.hooks.lock().guard;
+        guard.mode = Mode::Library;
+        let (facts, denial) = (std::mem::take(&mut guard.facts), guard.denial.take());
+        match (result, denial) {
+            (Ok(result), _) => Ok((result, facts)),
+            // A denied function gives another code than a denied statement.
+            (Err(denied), Some(reason))
+                if denied.sqlite_error_code() == Some(ErrorCode::AuthorizationForStatementDenied)
+                    || denied.to_string().starts_with("not authorized") =>
+            {
+                Err(error(ffi::SQLITE_AUTH, format!("not authorized: {reason}")))
+            }
+            (Err(error), _) => Err(error),
+        }
+    }
+
+    /// Prepares a statement, and binds its values. It is not cached, because it would not pass the guard again.
+    pub(crate) fn prepare(
+        &self,
+        mode: Mode,
+        statement: &Statement,
+    ) -> Result<(rusqlite::Statement<'_>, StatementFacts)> {
+        let mut batch = Batch::new(&self.db, &statement.sql);
+        let (prepared, facts) = self.guarded(mode, || batch.next())?;
+        let mut prepared = prepared.ok_or_else(|| error(ffi::SQLITE_ERROR, "the statement is empty"))?;
+        match self.guarded(mode, || batch.next()) {
+            Ok((None, _)) => statement.bind_to(&mut prepared).map(|()| (prepared, facts)),
+            Err(error) if may_be_local(&error) => Err(error),
+            _ => Err(error(
+                ffi::SQLITE_ERROR,
+                "a Statement holds one statement; send several as a list, or a script as a migration",
+            )),
+        }
+    }
+
+    /// Runs a prepared statement. Adds the size of its rows to `bytes`.
+    pub(crate) fn run(&self, mode: Mode, prepared: &mut rusqlite::Statement<'_>, bytes: &mut usize) -> Result<Rows> {
+        let changed_before = self.db.total_changes();
+        let (rows, _) = self.guarded(mode, || {
+            let (mut found, mut rows) = (prepared.raw_query(), Vec::new());
+            while let Some(row) = found.next()? {
+                if mode == Mode::Script {
+                    continue;
+                }
+                let values =
+                    (0..row.as_ref().column_count()).map(|column| row.get_ref(column)).collect::<Result<Vec<_>>>()?;
+                *bytes +=
+                    values.iter().map(|value| VALUE_BYTES + value.as_bytes().map_or(0, <[u8]>::len)).sum::<usize>();
+                if *bytes > RESULT_BYTES_MAX {
+                    return Err(error(ffi::SQLITE_TOOBIG, "the rows take more than 16 MiB; ask for fewer with LIMIT"));
+                }
+                rows.push(values.into_iter().map(Value::of_sqlite).collect());
+            }
+            Ok(rows)
+        })?;
         let columns = prepared.column_names().map(str::to_owned).collect();
         // After a statement that changes no rows, `changes` may still be that of an earlier one.
         Ok(Rows {
@@ -61,84 +159,9 @@ impl GuardedConnection {
             changed: if self.db.total_changes() == changed_before { 0 } else { self.db.changes() },
         })
     }
-}
 
-/// Returns whether an action would end the transaction, touch the framework's records, or make state that no snapshot contains.
-fn is_forbidden(ctx: AuthContext<'_>) -> bool {
-    use AuthAction::*;
-    match ctx.action {
-        Transaction { .. } | Attach { .. } | Detach { .. } => true,
-        Insert { .. } if ctx.database_name == Some("temp") => true,
-        // Full-text search and `ALTER TABLE` use some of these themselves.
-        Pragma { pragma_name, .. } => {
-            let is_allowed = |allowed: &&str| pragma_name.eq_ignore_ascii_case(allowed);
-            !["data_version", "quick_check", "table_info", "table_xinfo", "index_list", "index_info"]
-                .iter()
-                .any(is_allowed)
-        }
-        Read { table_name, .. }
-        | Insert { table_name }
-        | Update { table_name, .. }
-        | Delete { table_name }
-        | DropTable { table_name }
-        | AlterTable { table_name, .. }
-        | CreateIndex { table_name, .. }
-        | CreateTrigger { table_name, .. } => table_name.eq_ignore_ascii_case("raft_records"),
-        _ => false,
-    }
-}
-
-pub(crate) fn error(code: i32, message: &str) -> Error {
-    Error::SqliteFailure(ffi::Error::new(code), Some(message.to_owned()))
-}
-
-/// Returns whether an error comes from this machine, so that other members do not get it.
-pub(crate) fn is_local(error: &Error) -> bool {
-    use ErrorCode::*;
-    matches!(
-        error.sqlite_error_code(),
-        Some(
-            SystemIoFailure
-                | DiskFull
-                | OutOfMemory
-                | DatabaseCorrupt
-                | NotADatabase
-                | CannotOpen
-                | ReadOnly
-                | DatabaseBusy
-                | PermissionDenied
-                | FileLockingProtocolFailed
-        )
-    )
-}
-
-pub(crate) fn refusal(error: &Error) -> SqlError {
-    let advice = match error.sqlite_error_code() {
-        Some(ErrorCode::AuthorizationForStatementDenied) => {
-            "; a command is one transaction by itself, and cannot use PRAGMA, ATTACH, temporary tables or raft_records"
-        }
-        _ => "",
-    };
-    let code = error.sqlite_error().map_or(ffi::SQLITE_ERROR, |error| error.extended_code.get());
-    SqlError { code, message: format!("{:.1000}{advice}", error.to_string()) }
-}
-
-fn to_sqlite(value: &Value) -> ValueRef<'_> {
-    match value {
-        Value::Null => ValueRef::Null,
-        Value::Integer(number) => ValueRef::Integer(*number),
-        Value::Real(number) => ValueRef::Real(*number),
-        Value::Text(text) => ValueRef::Text(text.as_bytes()),
-        Value::Blob { blob } => ValueRef::Blob(blob),
-    }
-}
-
-fn from_sqlite(value: ValueRef<'_>) -> Value {
-    match value {
-        ValueRef::Null => Value::Null,
-        ValueRef::Integer(number) => number.into(),
-        ValueRef::Real(number) => number.into(),
-        ValueRef::Text(text) => str::from_utf8(text).map_or_else(|_| text.to_vec().into(), Value::from),
-        ValueRef::Blob(blob) => blob.to_vec().into(),
+    /// Ends the transaction, unless SQLite has done that already, as it does for `INSERT OR ROLLBACK`.
+    pub(crate) fn roll_back(&self) -> Result<()> {
+        if self.db.is_autocommit() { Ok(()) } else { self.db.execute_batch("ROLLBACK") }
     }
 }

@@ -1,24 +1,45 @@
 //! A replicated SQLite database. Each command is a transaction of SQL statements, and each query is a `SELECT`.
-//!
-//! Use it as it is, or read it as the example for a state machine in a database of your own.
-//! [DATABASES](raft_actor::manual::guide::databases) explains both.
+//! [DATABASES](raft_actor::manual::guide::databases) is the guide, and [SQLITE](raft_actor::manual::reference::sqlite) the reference.
 //!
 //! ```
 //! use raft_actor::prelude::*;
 //! use raft_actor_sqlite::{Sqlite, Statement};
 //!
-//! async fn add_note(raft: &RaftHandle<Sqlite>, text: &str) -> Result<(), Box<dyn std::error::Error>> {
-//!     raft.apply_once(vec![Statement::new("INSERT INTO notes (text) VALUES (?)").bind(text)]).await??;
-//!     println!("{:?}", raft.read(Statement::new("SELECT id, text FROM notes")).await??.rows);
-//!     Ok(())
+//! #[derive(serde::Deserialize)]
+//! struct Note {
+//!     id: i64,
+//!     text: String,
+//! }
+//!
+//! async fn add_note(raft: &RaftHandle<Sqlite>, text: &str) -> Result<Vec<Note>, Box<dyn std::error::Error>> {
+//!     raft.apply_once(vec![Statement::new("INSERT INTO notes (text) VALUES (:text)").bind_named("text", text)]).await??;
+//!     Ok(raft.read(Statement::new("SELECT id, text FROM notes")).await??.parse()?)
 //! }
 //! ```
 #![forbid(unsafe_code)]
 #![warn(missing_docs)]
 
+mod catalog;
 mod connection;
+mod damage;
+mod digest;
+mod errors;
+mod exchange;
+mod functions;
+mod guard;
 mod machine;
+mod math;
+mod preambles;
+mod readers;
+mod rows;
+mod rules;
+mod settings;
+mod snapshots;
 mod statement;
+mod writer;
 
+pub use errors::SqlError;
+pub use exchange::{export, import};
 pub use machine::Sqlite;
-pub use statement::{Rows, SqlError, Statement, Value};
+pub use rows::Rows;
+pub use statement::{Statement, Value};

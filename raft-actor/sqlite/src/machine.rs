@@ -1,43 +1,71 @@
-//! The state machine: transactions, the framework's records, snapshots and digests.
+//! The state machine: its directory, its commands and queries, and the framework's records.
 
 use std::fs::{self, File};
-use std::io::{self, Read, Write};
+use std::io;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::SystemTime;
 
+use raft_actor::state_machine::{DamageReporter, Preamble, Reader};
 use raft_actor::{ApplyContext, Digest, OnDisk, Records, Snapshot, StateMachine};
-use rusqlite::backup::{Backup, StepResult};
-use rusqlite::types::ValueRef;
-use rusqlite::{Connection, OpenFlags, Result, ffi};
-use tempfile::TempDir;
+use rusqlite::{Connection, OpenFlags, OptionalExtension, Result, ffi};
 
-use crate::connection::{GuardedConnection, error, is_local, refusal};
-use crate::{Rows, SqlError, Statement};
+use crate::connection::open_plain;
+use crate::damage::DamageWatch;
+use crate::errors::{Failure, error};
+use crate::functions::Moment;
+use crate::guard::{Mode, turns_keys_off};
+use crate::preambles::{check_keys, create, millis, unix_ms};
+use crate::readers::Readers;
+use crate::rules::Transaction;
+use crate::settings::{Note, Settings, applied_migrations};
+use crate::writer::{Plan, Setup, Writer};
+use crate::{Rows, SqlError, Statement, catalog, digest};
 
-const FILE: &str = "state.db";
+pub(crate) const FILE: &str = "state.db";
+const WAL_FILE: &str = "state.db-wal";
 /// The directory for the copies of the database that snapshots are made from and loaded from.
-const COPIES: &str = "copies";
+pub(crate) const COPIES: &str = "copies";
+/// The revision of the framework from which commands take the date and random numbers from the log.
+const REVISION: u32 = 3;
+/// Minimum for the limit of steps. A tenth of it must be far above what the caches of a connection can save.
+const STEPS_MIN: u64 = 1_000_000;
+/// Number of commits between two looks at the size of SQLite's log.
+const COMMITS_PER_LOOK: u32 = 64;
 
 /// A SQLite database as a state machine. A command runs all its statements or none, and a query runs one that only reads.
 ///
-/// The SQL is part of your program, like the body of any `apply`: a statement that never ends stops all members. So take values
-/// from your clients, but no SQL.
+/// A state machine that contains this one must pass on `version`, `reader` and `on_disk`. If it implements [`OnDisk`] itself, it
+/// must pass on all methods: without preambles, its group keeps the rules of version 0.1.2.
 pub struct Sqlite {
-    reader: GuardedConnection,
-    writer: GuardedConnection,
-    directory: PathBuf,
+    readers: Arc<Readers>,
+    pub(crate) writer: Writer,
+    pub(crate) directory: PathBuf,
+    pub(crate) damage: DamageWatch,
+    /// What this build tells the others while it leads.
+    pub(crate) own: Note,
+    /// `None` in a database of version 0.1.2.
+    pub(crate) settings: Option<Settings>,
+    pub(crate) applied_migrations: usize,
+    /// Each snapshot or digest in progress has a clone.
+    pub(crate) frozen: Arc<()>,
+    /// The writer's generation when the readers were renewed.
+    readers_generation: u64,
+    commits: u32,
     _lock: File,
 }
 
 impl Sqlite {
-    /// Opens the file `state.db` in a directory of its own. A new database begins with the statements of `schema`.
+    /// Opens the file `state.db` in a directory of its own.
     ///
-    /// That is the state before the first command, so it must be the same on all members and in all releases. Change the tables
-    /// later with commands, such as `ALTER TABLE`.
+    /// A new cluster begins with the `schema` of its first leader, on all members. Changing the text later has no effect on that
+    /// cluster, so change the tables with [migrations](Self::with_migrations).
     ///
     /// # Errors
-    /// If the files cannot be used or are in use, or if `schema` is not valid.
+    /// If the files cannot be used, are in use or are damaged, or if `schema` is not valid. Also if the file is a database from
+    /// elsewhere, which has to be [imported](crate::import).
     pub fn open(directory: impl Into<PathBuf>, schema: &str) -> io::Result<Self> {
-        let directory = directory.into();
+        let directory = std::path::absolute(directory.into())?;
         fs::create_dir_all(directory.join(COPIES))?;
         let lock = File::create(directory.join("lock"))?;
         lock.try_lock().map_err(|error| {
@@ -45,66 +73,199 @@ impl Sqlite {
         })?;
         // A crash may have left copies behind.
         fs::remove_dir_all(directory.join(COPIES)).and_then(|()| fs::create_dir(directory.join(COPIES)))?;
-        let open = || {
-            let writer = GuardedConnection::open(&directory.join(FILE), OpenFlags::default())?;
-            // Commits need no fsync, because the Raft log can repeat them until `sync` is called.
-            writer
-                .db
-                .execute_batch("PRAGMA journal_mode = WAL; PRAGMA synchronous = NORMAL; PRAGMA foreign_keys = ON")?;
-            if !writer.db.prepare("SELECT 1 FROM sqlite_schema WHERE name = 'raft_records'")?.exists([])? {
-                let records =
-                    "BEGIN; CREATE TABLE raft_records (key BLOB PRIMARY KEY, value BLOB NOT NULL) WITHOUT ROWID";
-                [records, schema, "COMMIT"].into_iter().try_for_each(|sql| writer.db.execute_batch(sql))?;
-            }
-            Result::<_>::Ok((GuardedConnection::open(&directory.join(FILE), OpenFlags::SQLITE_OPEN_READ_ONLY)?, writer))
+        let (file, damage) = (directory.join(FILE), DamageWatch::new(&directory));
+        keep_temporary_files_in(&directory).map_err(|error| damage.describe(error))?;
+        damage.check_if_marked(&file)?;
+        create_if_empty(&file, schema, &damage)?;
+        let writer = Writer::open(file.clone(), Setup::default()).map_err(|error| damage.describe(error))?;
+        let mut machine = Self {
+            readers: Arc::new(Readers::new(file, damage.clone())),
+            writer,
+            directory,
+            damage,
+            own: Note { schema: Some(schema.to_owned()), ..Note::default() },
+            settings: None,
+            applied_migrations: 0,
+            frozen: Arc::default(),
+            readers_generation: 0,
+            commits: 0,
+            _lock: lock,
         };
-        let (reader, writer) = open().map_err(io::Error::other)?;
-        Ok(Self { reader, writer, directory, _lock: lock })
+        machine.read_settings().map_err(|error| machine.damage.describe(error))?;
+        Ok(machine)
     }
 
-    /// Runs a command in a new transaction, which stays open for `commit` unless the command fails.
-    fn transact(&self, statements: &[Statement]) -> Result<Vec<Rows>> {
-        let db = &self.writer.db;
-        db.prepare_cached("BEGIN")?.execute([])?;
-        let results = self.writer.run(statements).and_then(|results| check_deferred_keys(db).map(|()| results));
-        // With `INSERT OR ROLLBACK`, SQLite has ended the transaction already.
-        if results.is_err() && !db.is_autocommit() {
-            db.execute_batch("ROLLBACK")?;
-        }
-        results
+    /// Lists the scripts that change the schema, in order. The first one has the number 1. Add new ones at the end.
+    ///
+    /// Each is applied once, as soon as all members list it, and the group's [version](raft_actor::RaftHandle::version) then is its
+    /// number. A script runs with foreign keys off, which are checked at its end. If it fails, it changes nothing.
+    ///
+    /// # Errors
+    /// If the database has had another script under one of these numbers. White space does not count.
+    pub fn with_migrations(mut self, scripts: impl IntoIterator<Item = impl AsRef<str>>) -> io::Result<Self> {
+        self.own.migrations = scripts.into_iter().map(|script| script.as_ref().to_owned()).collect();
+        self.check_migrations().map(|()| self)
     }
 
-    fn commit_records(&self, records: &Records) -> Result<()> {
-        let db = &self.writer.db;
-        if db.is_autocommit() {
-            db.prepare_cached("BEGIN")?.execute([])?;
+    /// Sets after how many steps of SQLite's virtual machine a command is refused. The default is 100 million, which is enough to
+    /// update some million rows, and the minimum is one million. A migration may take 100 times as many. All members use the
+    /// leader's limit.
+    #[must_use]
+    pub fn with_steps_max(mut self, steps: u64) -> Self {
+        self.own.engine.steps_max = steps.max(STEPS_MIN);
+        self
+    }
+
+    /// Declares that another version of SQLite, such as `"3.55.0"`, gives the same results for this program's commands. Otherwise a
+    /// member [applies no command](raft_actor::manual::reference::sqlite#another-version-of-sqlite) of a leader with that version.
+    #[must_use]
+    pub fn with_compatible_sqlite(mut self, version: &str) -> Self {
+        self.own.engine.accepted.push(version.to_owned());
+        self
+    }
+
+    fn check_migrations(&self) -> io::Result<()> {
+        let applied = applied_migrations(self.writer.db()).map_err(|error| self.damage.describe(error))?;
+        let words = |script| str::trim_start_matches(script, '\u{feff}').split_whitespace();
+        if let Some(at) =
+            applied.iter().zip(&self.own.migrations).position(|(applied, listed)| words(applied).ne(words(listed)))
+        {
+            return Err(io::Error::other(format!(
+                "migration {} of this build is not the one that the database has had. List that one again, and add new migrations at the \
+                 end. It begins with: {:.200}",
+                at + 1,
+                applied[at].trim()
+            )));
         }
+        self.note_pending_migration();
+        Ok(())
+    }
+
+    /// Reads what the library keeps in a database that was just opened or replaced.
+    pub(crate) fn read_settings(&mut self) -> Result<()> {
+        self.settings = Settings::read(self.writer.db())?;
+        self.applied_migrations = applied_migrations(self.writer.db())?.len();
+        self.readers.renew(self.flags());
+        self.note_pending_migration();
+        Ok(())
+    }
+
+    /// Writes the settings in the transaction that the next commit ends.
+    pub(crate) fn store_settings(&mut self, settings: Settings) -> Result<()> {
+        let db = begin_unless_open(self.writer.db())?;
+        Settings::create_tables(db).and_then(|()| settings.write(db))?;
+        if settings.flags != self.flags() {
+            self.readers.renew(&settings.flags);
+        }
+        self.settings = Some(settings);
+        self.note_pending_migration();
+        Ok(())
+    }
+
+    fn flags(&self) -> &[String] {
+        self.settings.as_ref().map_or(&[], |settings| &settings.flags)
+    }
+
+    fn note_pending_migration(&self) {
+        let (next, refusal) =
+            (self.applied_migrations + 1, self.settings.as_ref().and_then(|settings| settings.refusal.clone()));
+        let waits = || format!("migration {next} waits until all members are running and list it");
+        self.readers.set_pending_migration((next <= self.own.migrations.len()).then(|| refusal.unwrap_or_else(waits)));
+    }
+
+    fn run_command(&mut self, ctx: &ApplyContext<'_>, statements: &[Statement]) -> Result<Vec<Rows>, Failure> {
+        let (has_old_rules, of_tests) = (ctx.revision() < REVISION, Settings::default());
+        let settings = self.settings.as_ref().unwrap_or(&of_tests);
+        let plan = Plan {
+            moment: settings.moment(ctx.index().get(), millis(ctx.time())),
+            steps_max: settings.leader.as_ref().unwrap_or(&self.own.engine).steps_max,
+            are_keys_off: !has_old_rules && matches!(statements, [first, _, ..] if turns_keys_off(&first.sql)),
+        };
+        self.writer.use_setup(has_old_rules, &settings.flags);
+        let mode = if has_old_rules { Mode::OldCommand } else { Mode::Command };
+        let results = self.writer.transact(plan, &|transaction| {
+            let results =
+                statements.iter().map(|statement| transaction.run_statement(mode, statement)).collect::<Result<_>>()?;
+            if plan.are_keys_off || (has_old_rules && has_old_key_check(transaction)?) {
+                check_keys(transaction)?;
+            }
+            Ok(results)
+        })?;
+        if let Some(settings) = self.settings.as_mut().filter(|settings| settings.is_provisional) {
+            settings.is_provisional = false;
+            settings.write(self.writer.db()).map_err(Failure::Local)?;
+        }
+        Ok(results)
+    }
+
+    fn commit_records(&mut self, records: &Records) -> Result<()> {
+        let db = begin_unless_open(self.writer.db())?;
         for (key, value) in records.iter() {
             match value {
-                Some(value) => db.prepare_cached("REPLACE INTO raft_records VALUES (?, ?)")?.execute([key, value])?,
-                None => db.prepare_cached("DELETE FROM raft_records WHERE key = ?")?.execute([key])?,
+                Some(value) => {
+                    db.prepare_cached("REPLACE INTO main.raft_records VALUES (?, ?)")?.execute([key, value])?
+                }
+                None => db.prepare_cached("DELETE FROM main.raft_records WHERE key = ?")?.execute([key])?,
             };
         }
-        db.prepare_cached("COMMIT")?.execute([]).map(drop)
-    }
-
-    /// Returns a connection that keeps seeing the present state, while later commands are committed.
-    fn begin_read(&self) -> Result<Connection> {
-        let db = Connection::open_with_flags(self.directory.join(FILE), OpenFlags::SQLITE_OPEN_READ_ONLY)?;
-        // The transaction begins only with its first read.
-        db.execute_batch("BEGIN")?;
-        db.prepare("SELECT 1 FROM sqlite_schema")?.exists([])?;
-        Ok(db)
+        db.prepare_cached("COMMIT")?.execute([])?;
+        self.writer.reopen_if_stale()?;
+        if std::mem::replace(&mut self.readers_generation, self.writer.generation) != self.writer.generation {
+            self.readers.renew(self.flags());
+        }
+        self.commits = (self.commits + 1) % COMMITS_PER_LOOK;
+        // A snapshot keeps the log for long, so waiting would be in vain.
+        if self.commits == 0 && Arc::strong_count(&self.frozen) == 1 {
+            self.writer.limit_wal(fs::metadata(self.directory.join(WAL_FILE)).map_or(0, |file| file.len()))?;
+        }
+        Ok(())
     }
 }
 
-/// SQLite checks deferred foreign keys at the commit, where an error would stop every member.
-fn check_deferred_keys(db: &Connection) -> Result<()> {
-    let has_any = db.prepare_cached("SELECT 1 FROM sqlite_schema WHERE sql LIKE '%INITIALLY%DEFERRED%'")?.exists([])?;
-    if has_any && db.prepare("PRAGMA foreign_key_check")?.exists([])? {
-        return Err(error(ffi::SQLITE_CONSTRAINT_FOREIGNKEY, "FOREIGN KEY constraint failed"));
+/// SQLite looks for temporary files in `/tmp` and the like, which a container may lack. It has one such setting for the whole
+/// process, so the first database gets it, unless the operator has chosen a place.
+fn keep_temporary_files_in(directory: &Path) -> Result<()> {
+    let db = Connection::open_in_memory()?;
+    let present = db.query_row("PRAGMA temp_store_directory", [], |row| row.get::<_, String>(0)).optional()?;
+    let is_chosen = [present.map(Into::into), std::env::var_os("SQLITE_TMPDIR")]
+        .into_iter()
+        .flatten()
+        .any(|path| Path::new(&path).is_dir());
+    directory
+        .to_str()
+        .filter(|_| !is_chosen)
+        .map_or(Ok(()), |directory| db.pragma_update(None, "temp_store_directory", directory))
+}
+
+fn create_if_empty(file: &Path, schema: &str, damage: &DamageWatch) -> io::Result<()> {
+    let look = || {
+        let db = open_plain(file, OpenFlags::SQLITE_OPEN_READ_WRITE | OpenFlags::SQLITE_OPEN_CREATE)?;
+        Ok((catalog::has_table(&db, "raft_records")?, db.prepare("SELECT 1 FROM sqlite_schema")?.exists([])?))
+    };
+    match look().map_err(|error| damage.describe(error))? {
+        (true, _) => Ok(()),
+        (false, true) => Err(io::Error::other(format!(
+            "{} is a database from outside of the cluster, whose rows the other members would lack. Move it away, and import it with \
+             raft-sqlite; see docs/guide/DATABASES.md#import-and-export",
+            file.display()
+        ))),
+        (false, false) => {
+            let moment = Moment { unix_ms: unix_ms(SystemTime::now()), seed: rand::random(), index: 0 };
+            create(file, schema, moment).map_err(|failure| match failure {
+                Failure::Refused(error) => io::Error::other(format!("the schema is refused: {error}")),
+                Failure::Local(error) => damage.describe(error),
+            })
+        }
     }
-    Ok(())
+}
+
+fn begin_unless_open(db: &Connection) -> Result<&Connection> {
+    if db.is_autocommit() { db.prepare_cached("BEGIN")?.execute([]).map(|_| db) } else { Ok(db) }
+}
+
+/// Returns whether version 0.1.2 checks all keys at the end of a command. That refuses more than `COMMIT` does.
+fn has_old_key_check(transaction: &Transaction<'_>) -> Result<bool> {
+    transaction.db().prepare_cached("SELECT 1 FROM sqlite_schema WHERE sql LIKE '%INITIALLY%DEFERRED%'")?.exists([])
 }
 
 impl StateMachine for Sqlite {
@@ -114,25 +275,37 @@ impl StateMachine for Sqlite {
     type Answer = Result<Rows, SqlError>;
 
     fn apply(&mut self, ctx: &mut ApplyContext<'_>, statements: Vec<Statement>) -> Self::Response {
-        self.transact(&statements).map_err(|error| {
-            let refusal = refusal(&error);
-            if is_local(&error) {
-                ctx.fail(io::Error::other(error));
+        let leader = self.settings.as_ref().and_then(|settings| settings.leader.as_ref());
+        if let Some(Err(reason)) = leader.map(|leader| self.own.engine.check_fits(leader)) {
+            ctx.halt_at_unknown_command(reason.clone());
+            return Err(SqlError::of(&error(ffi::SQLITE_ERROR, reason)));
+        }
+        self.run_command(ctx, &statements).map_err(|failure| match failure {
+            Failure::Refused(refusal) => self.readers.explain(refusal),
+            Failure::Local(error) => {
+                let refusal = SqlError::of(&error);
+                ctx.fail(self.damage.describe(error));
+                refusal
             }
-            refusal
         })
     }
 
     fn query(&self, statement: Statement) -> Self::Answer {
-        let answer = self.reader.run(&[statement]).map(|mut results| results.remove(0));
-        // A `SAVEPOINT` begins a transaction, in which later queries would see an old state.
-        let ended = if self.reader.db.is_autocommit() { Ok(()) } else { self.reader.db.execute_batch("ROLLBACK") };
-        ended.and(answer).map_err(|error| refusal(&error))
+        self.readers.query(&statement, None)
+    }
+
+    fn reader(&self) -> Option<Reader<Self>> {
+        let readers = Arc::clone(&self.readers);
+        Some(Reader::new(move |statement, caller| readers.query(&statement, Some(caller))))
+    }
+
+    fn version(&self) -> u32 {
+        self.own.migrations.len() as u32
     }
 
     fn digest(&self) -> Option<Digest> {
-        let db = self.begin_read();
-        Some(Digest::of_bytes(|out| write_rows(&db.map_err(io::Error::other)?, out).map_err(io::Error::other)))
+        let frozen = self.freeze();
+        Some(Digest::of_bytes(|out| frozen.read(|db, damage| digest::write_rows(db, damage, out))))
     }
 
     fn on_disk(&mut self) -> Option<&mut dyn OnDisk> {
@@ -140,46 +313,21 @@ impl StateMachine for Sqlite {
     }
 }
 
-/// Writes the schema, and the rows of each table in the order of their keys.
-fn write_rows(db: &Connection, out: &mut dyn Write) -> Result<(), Box<dyn std::error::Error + Send + Sync>> {
-    let mut tables = db.prepare(
-        r#"SELECT format('SELECT * FROM "%w" NOT INDEXED', name) FROM sqlite_schema
-           WHERE type = 'table' AND rootpage > 0 AND name != 'raft_records' AND name NOT GLOB 'sqlite_stat*' ORDER BY name"#,
-    )?;
-    let schema = "SELECT type, name, sql FROM sqlite_schema ORDER BY type, name".to_owned();
-    for select in [Ok(schema)].into_iter().chain(tables.query_map([], |row| row.get(0))?) {
-        let mut select = db.prepare(&select?)?;
-        let (columns, mut rows) = (select.column_count(), select.query([])?);
-        while let Some(row) = rows.next()? {
-            for column in 0..columns {
-                let (kind, number, bytes): (_, _, &[u8]) = match row.get_ref(column)? {
-                    ValueRef::Null => (b"n", 0, &[]),
-                    ValueRef::Integer(number) => (b"i", number.cast_unsigned(), &[]),
-                    ValueRef::Real(number) => (b"r", number.to_bits(), &[]),
-                    ValueRef::Text(text) => (b"t", text.len() as u64, text),
-                    ValueRef::Blob(blob) => (b"b", blob.len() as u64, blob),
-                };
-                [&kind[..], &number.to_le_bytes(), bytes].into_iter().try_for_each(|part| out.write_all(part))?;
-            }
-        }
-        out.write_all(b";")?;
-    }
-    Ok(())
-}
-
 impl OnDisk for Sqlite {
     fn commit(&mut self, records: &Records) -> io::Result<()> {
-        self.commit_records(records).map_err(io::Error::other)
+        self.commit_records(records).map_err(|error| self.damage.describe(error))
     }
 
     fn records(&self) -> io::Result<Vec<(Vec<u8>, Vec<u8>)>> {
-        let mut select = self.writer.db.prepare("SELECT key, value FROM raft_records").map_err(io::Error::other)?;
-        select.query_map([], |row| row.try_into()).and_then(Iterator::collect).map_err(io::Error::other)
+        let select = self.writer.db().prepare("SELECT key, value FROM main.raft_records");
+        select
+            .and_then(|mut select| select.query_map([], |row| row.try_into())?.collect())
+            .map_err(|error| self.damage.describe(error))
     }
 
     /// The latest commits are in SQLite's write-ahead log. SQLite syncs the main file before it reuses that log.
     fn sync(&mut self) -> io::Result<()> {
-        File::open(self.directory.join(format!("{FILE}-wal")))?.sync_data()?;
+        File::open(self.directory.join(WAL_FILE))?.sync_data()?;
         File::open(&self.directory)?.sync_all()
     }
 
@@ -187,47 +335,25 @@ impl OnDisk for Sqlite {
     fn commits_each_command(&self) -> bool {
         true
     }
-}
 
-/// A read transaction, and the directory for its copy.
-pub struct FrozenDatabase(Result<Connection>, PathBuf);
-
-/// A snapshot is a database file.
-impl Snapshot for Sqlite {
-    type Frozen = FrozenDatabase;
-
-    fn freeze(&self) -> FrozenDatabase {
-        FrozenDatabase(self.begin_read(), self.directory.join(COPIES))
+    fn preamble_note(&self) -> Option<Vec<u8>> {
+        let is_provisional = self.settings.as_ref().is_some_and(|settings| settings.is_provisional);
+        let note = Note { schema: self.own.schema.clone().filter(|_| is_provisional), ..self.own.clone() };
+        Some(rmp_serde::to_vec_named(&note).expect("a note has only texts and numbers"))
     }
 
-    fn save(FrozenDatabase(db, copies): FrozenDatabase, out: &mut dyn Write) -> io::Result<()> {
-        let place = TempDir::new_in(copies)?;
-        let file = place.path().join(FILE);
-        db.and_then(|db| copy_without_records(&db, &file)).map_err(io::Error::other)?;
-        io::copy(&mut File::open(file)?, out).map(drop)
+    fn apply_preamble(&mut self, preamble: &Preamble<'_>) -> io::Result<u32> {
+        self.apply_leaders_preamble(preamble)
     }
 
-    /// Replaces the whole database in one step. After a crash before the next commit it has no records, so it is loaded again.
-    fn load(&mut self, input: &mut dyn Read) -> io::Result<()> {
-        let place = TempDir::new_in(self.directory.join(COPIES))?;
-        let file = place.path().join(FILE);
-        io::copy(input, &mut File::create(&file)?)?;
-        Connection::open(file).and_then(|saved| copy(&saved, &mut self.writer.db)).map_err(io::Error::other)
+    fn report_damage_to(&mut self, reporter: DamageReporter) {
+        *self.damage.reporter() = Some(reporter);
     }
 }
 
-/// The records name their cluster, and a backup may be restored under another name.
-fn copy_without_records(db: &Connection, file: &Path) -> Result<()> {
-    let mut target = Connection::open(file)?;
-    target.execute_batch("PRAGMA synchronous = OFF")?;
-    copy(db, &mut target)?;
-    target.execute_batch("PRAGMA journal_mode = DELETE; DELETE FROM raft_records")?;
-    target.close().map_err(|(_, error)| error)
-}
-
-fn copy(from: &Connection, to: &mut Connection) -> Result<()> {
-    match Backup::new(from, to)?.step(-1)? {
-        StepResult::Done => Ok(()),
-        _ => Err(error(ffi::SQLITE_BUSY, "another program has locked the database")),
+impl Drop for Sqlite {
+    /// Only a connection that writes can copy SQLite's log into the database, and only if it closes last.
+    fn drop(&mut self) {
+        self.readers.renew(&[]);
     }
 }

@@ -1,5 +1,6 @@
 //! A backup file whose content was checked.
 
+use std::io;
 use std::path::Path;
 
 use raft_actor_core::{Configuration, GroupId, LogPosition};
@@ -8,6 +9,7 @@ use super::error::{BackupError, io_error};
 use super::file_slice::{FileSlice, from_snapshot_error};
 use super::format::{self, BackupHeader};
 use crate::log_storage::disk::{Disk, HostDisk};
+use crate::state_machine::Sessions;
 use crate::state_machine::snapshots::{IncrementalVerifier, SnapshotFile, SnapshotId};
 
 /// A description of a backup: its cluster, group, log position, members and size.
@@ -94,6 +96,15 @@ impl BackupFile {
     /// Returns what the backup contains.
     pub fn info(&self) -> &BackupInfo {
         &self.info
+    }
+
+    /// Returns the bytes that the state machine has [saved](crate::Snapshot::save).
+    ///
+    /// # Errors
+    /// If the file cannot be read.
+    pub fn state(&self) -> io::Result<impl io::Read + use<>> {
+        let mut body = self.snapshot.body();
+        Sessions::load(&mut body).map(|_| body)
     }
 
     pub(super) fn snapshot(&self) -> &SnapshotFile {

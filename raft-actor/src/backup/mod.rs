@@ -41,6 +41,7 @@
 //! | `end_check` | notices a backup that was cut short, without storing it |
 //! | `file` | a backup file that was checked |
 //! | `format` | the beginning of the file; a snapshot follows |
+//! | `from_state` | a backup of data from outside of any cluster |
 //! | `restore` | the data directory of a new cluster |
 
 mod end_check;
@@ -48,6 +49,7 @@ mod error;
 mod file;
 mod file_slice;
 mod format;
+mod from_state;
 mod restore;
 mod stream;
 #[cfg(test)]
@@ -57,6 +59,7 @@ mod writer;
 pub use end_check::BackupEndCheck;
 pub use error::{BackupError, TakeBackupError};
 pub use file::{BackupFile, BackupInfo};
+pub use from_state::write_from_state;
 pub use restore::{NewCluster, RestoreReport, restore, restore_on};
 pub use stream::{Backup, BackupStream};
 pub use writer::BackupWriter;

@@ -10,7 +10,7 @@ use super::format::{self, BackupHeader};
 use crate::state_machine::StreamedSnapshot;
 use crate::state_machine::snapshots::{SNAPSHOT_FORMAT, SnapshotFile};
 
-const WRITTEN_BY: &str = concat!("raft-actor ", env!("CARGO_PKG_VERSION"));
+pub(super) const WRITTEN_BY: &str = concat!("raft-actor ", env!("CARGO_PKG_VERSION"));
 
 /// The content of a backup file, as a stream of bytes. Reading it may wait for the disk of the node.
 ///

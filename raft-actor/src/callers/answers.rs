@@ -172,6 +172,15 @@ impl AnswerSink {
         self.fail_next(&Failure::Unknown);
     }
 
+    /// Takes the callers out, so that they can be answered in any order. They keep their capacity until the last one is.
+    pub(crate) fn take_each(&mut self) -> Vec<SingleCaller> {
+        self.send_remote_outcomes();
+        let all = Arc::new(FinishWhenDropped(std::mem::take(&mut self.shared)));
+        let ranges = self.segments.drain(..).rev();
+        let slots = ranges.flat_map(|mut range| (0..range.len()).map(move |_| range.split_to(1)));
+        slots.map(|slot| SingleCaller { sink: Self::new(&[slot], Arc::default()), _all: Arc::clone(&all) }).collect()
+    }
+
     /// Fails all callers that are left.
     pub(crate) fn fail(mut self, failure: &Failure) {
         self.fail_rest(failure);
@@ -223,6 +232,34 @@ impl Drop for AnswerSink {
         if !self.segments.is_empty() {
             self.fail_rest(&Failure::lost("state machine", true));
         }
+    }
+}
+
+/// One caller that was [taken](AnswerSink::take_each) out of a batch.
+pub(crate) struct SingleCaller {
+    pub(crate) sink: AnswerSink,
+    _all: Arc<FinishWhenDropped>,
+}
+
+impl SingleCaller {
+    /// Returns a function that tells whether the caller still waits for an outcome.
+    pub(crate) fn watch(&self) -> Arc<dyn Fn() -> bool + Send + Sync> {
+        let slot = self.sink.segments.last().cloned();
+        Arc::new(move || {
+            slot.as_ref().is_some_and(|slot| match &slot.callers {
+                CallersOfSlots::Local(page) => page.is_waiting(slot.start),
+                CallersOfSlots::Remote(page) => page.request(slot.start).is_some(),
+                CallersOfSlots::Gone => false,
+            })
+        })
+    }
+}
+
+struct FinishWhenDropped(Arc<SharedQueuePermit>);
+
+impl Drop for FinishWhenDropped {
+    fn drop(&mut self) {
+        self.0.finish();
     }
 }
 

@@ -30,7 +30,7 @@ pub use stop_reason::StopReason;
 pub(crate) use stop_reason::second_founding_message;
 pub use transfer_error::TransferError;
 
-pub(crate) use answers::AnswerSink;
+pub(crate) use answers::{AnswerSink, SingleCaller};
 pub(crate) use barrier::ReadBarrier;
 pub(crate) use error::CANNOT_APPLY_ADVICE;
 pub(crate) use failure::{DEFAULT_TIMEOUT, Failure};

@@ -24,6 +24,8 @@ pub(crate) trait TypeErasedSlotPage: Any + Send + Sync {
     fn bytes(&self, start: usize, end: usize) -> u64;
     /// Settles the slot of one caller with an encoded answer from another node.
     fn settle_encoded(&self, index: usize, answer: &[u8]);
+    /// Returns whether a caller waits in this slot.
+    fn is_waiting(&self, index: usize) -> bool;
 }
 
 impl<R: RequestKind> TypeErasedSlotPage for SlotPage<R> {
@@ -58,6 +60,10 @@ impl<R: RequestKind> TypeErasedSlotPage for SlotPage<R> {
             }
         };
         self.settle(index, || outcome);
+    }
+
+    fn is_waiting(&self, index: usize) -> bool {
+        SlotPage::is_waiting(self, index)
     }
 }
 

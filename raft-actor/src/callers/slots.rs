@@ -190,6 +190,11 @@ impl<R: RequestKind> SlotPage<R> {
         }
     }
 
+    /// Returns whether the caller has no outcome yet, and has not given up.
+    pub(crate) fn is_waiting(&self, index: usize) -> bool {
+        matches!(&self.slot(index).state, SlotState::Open { waiter, .. } if !matches!(waiter, WakeUp::Nobody))
+    }
+
     /// Gives a query back to its caller to run, if the caller is a task that is waiting right now. Returns whether it
     /// has done so.
     pub(crate) fn return_query(&self, index: usize) -> bool {

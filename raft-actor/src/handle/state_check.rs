@@ -18,7 +18,7 @@ pub struct StateCheck {
     pub index: LogIndex,
     /// The digest of each member that gave one, as hexadecimal digits.
     pub digests: BTreeMap<NodeId, String>,
-    /// Whether no member has diverged. See also [`not_compared`](Self::not_compared).
+    /// Whether all members were compared, and none has diverged.
     pub agree: bool,
     /// The members that differ from the majority of those with the same build. Without such a majority, all of them.
     pub diverged: BTreeSet<NodeId>,
@@ -33,7 +33,7 @@ pub struct StateCheck {
 pub enum NotCompared {
     /// It does not answer, or has not finished in time.
     NoAnswer,
-    /// It has no digest at this index: its build gives none, or it has restarted or loaded a snapshot meanwhile.
+    /// It has no digest at this index: its build gives none, its data cannot be read, or it has restarted or loaded a snapshot meanwhile.
     NoDigest,
     /// No other member that gave a digest runs the same executable, or has the same digest.
     OtherBuild,
@@ -83,7 +83,7 @@ impl StateCheck {
                 check.not_compared.insert(id, NotCompared::OtherBuild);
             }
         }
-        Self { agree: check.diverged.is_empty(), ..check }
+        Self { agree: check.diverged.is_empty() && check.not_compared.is_empty(), ..check }
     }
 }
 

@@ -4,11 +4,13 @@ use std::any::Any;
 use std::io;
 use std::sync::{Arc, Mutex};
 
+use bytes::Bytes;
 use raft_actor_core::{Entries, LogIndex, SnapshotMeta};
 
 use super::StartError;
 use crate::clock::Clock;
 use crate::handle::{ClientQueue, HandleParts, NodeChannels, QueueLimits, RaftHandle, RequestQueue, SessionState};
+use crate::state_machine::on_disk::preamble::REVISION_WITH_PREAMBLES;
 use crate::state_machine::snapshots::SnapshotStore;
 use crate::state_machine::{
     InitialState, LoadedMachineProgress, MachineActorSetup, OnDisk, REVISION, Replay, Sessions, SnapshotError,
@@ -59,6 +61,7 @@ pub(super) struct MachineToStart {
     pub(super) revision: u32,
     /// What a state machine that has applied nothing contains.
     pub(super) initial: InitialState,
+    pub(super) preamble_note: Option<Bytes>,
     pub(super) queue: ClientQueue,
     pub(super) into_actor: Box<dyn FnOnce(MachineActorSetup) -> StateMachineActor + Send>,
 }
@@ -139,9 +142,13 @@ impl<S: StateMachine> UnstartedMachine for Typed<S> {
         if let Some(revision) = S::first_revision() {
             (initial.needed_revision, initial.revision_of_new_group) = (revision, revision);
         }
+        let preamble_note = machine.on_disk().and_then(|disk| disk.preamble_note()).map(Bytes::from);
+        if preamble_note.is_some() {
+            initial = InitialState { needed_revision: REVISION_WITH_PREAMBLES, ..InitialState::default() };
+        }
         // A machine that is durable without the framework's records would forget the revision at its next start.
         let revision = if machine.on_disk().is_none() && machine.durable_through().is_some() { 0 } else { REVISION };
         let into_actor = Box::new(|parts| StateMachineActor::new(machine, views, parts));
-        (MachineToStart { version, revision, initial, queue: node_queue, into_actor }, queue)
+        (MachineToStart { version, revision, initial, preamble_note, queue: node_queue, into_actor }, queue)
     }
 }

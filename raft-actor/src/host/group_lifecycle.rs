@@ -210,6 +210,7 @@ impl HostActor {
                 exists,
             };
             let InitialState { saved, needed_revision, revision_of_new_group } = machine.initial;
+            let preamble_note = machine.preamble_note;
             let machine = start_machine(Box::new(|| (machine.into_actor)(parts)), machines.as_ref());
             storage.do_send(LogReplyRecipients { group, failed: node.recipient(), space_notices: node.recipient() });
             let links = MemberLinks {
@@ -241,6 +242,7 @@ impl HostActor {
                 follows_versions: config.follows_versions,
                 budget: Arc::clone(&resources.budget),
                 initial_state_entry: saved.map(|saved| command::initial_state_entry(&saved).into()),
+                preamble_note,
                 sessions,
                 waiter_limit: limit,
                 session_lifetime: config.session_lifetime,

@@ -17,6 +17,8 @@ use super::reconcile_group::{OpenedGroup, recover};
 use super::threads::run_on_new_thread;
 use super::{GroupError, StartError};
 use crate::log_storage::RecoveredGroup;
+use crate::state_machine::MachineError;
+use crate::state_machine::on_disk::preamble::PREAMBLE_HEAD_BYTES;
 use crate::state_machine::snapshots::SnapshotStore;
 
 /// Whether a group stops together with its host, or on its own.
@@ -73,6 +75,7 @@ impl RaftHost {
             opened.recovered.hard_state =
                 self.run_on_log(move |log| clear_discarded_mark(log, group, hard_state)).await??;
         }
+        check_preamble_fits(&mut opened.machine, config.queue_limits.effective_command_bytes_max())?;
         // Give every start another seed. An odd factor maps different counts to different numbers.
         let starts = self.shared.starts.fetch_add(1, Ordering::Relaxed);
         let seed = self.shared.defaults.seed.wrapping_add(starts.wrapping_mul(0x9e37_79b9_7f4a_7c15));
@@ -115,4 +118,17 @@ impl RaftHost {
         let (result, _) = run_on_new_thread("raft-open", work).await?;
         Ok(result)
     }
+}
+
+/// Refuses a state machine whose preamble is larger than a command may be, because the transport might drop it.
+fn check_preamble_fits(machine: &mut AnyMachine, bytes_max: u64) -> Result<(), StartError> {
+    let bytes =
+        machine.on_disk().and_then(|disk| disk.preamble_note()).map_or(0, |note| PREAMBLE_HEAD_BYTES + note.len());
+    if bytes as u64 <= bytes_max {
+        return Ok(());
+    }
+    let source = std::io::Error::other(format!(
+        "they take {bytes} bytes, and an entry at most {bytes_max}; insert large data with commands, or raise command_bytes_max"
+    ));
+    Err(MachineError::Failed { action: "write its schema and migrations into the log", source }.into())
 }

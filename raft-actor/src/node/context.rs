@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use raft_actor_core::{
     Commands, DesiredMembership, GroupId, Input, Introduction, LocalChange, LogIndex, LogPosition, NodeId, ProposalId,
-    Raft, Role, Term, Time, WriteSeq,
+    Raft, ReadId, Role, Term, Time, WriteSeq,
 };
 
 use super::apply::ApplyProgress;
@@ -55,6 +55,8 @@ pub(super) struct SharedState {
     /// Whether a committed configuration has removed this member, in this run.
     pub(super) has_left: bool,
     pub(super) is_shutting_down: bool,
+    /// The reads that wait for a new leader's migrations, each with whether it may use the lease. `None` if reads need not wait.
+    pub(super) held_reads: Option<Vec<(ReadId, bool)>>,
 }
 
 impl SharedState {
@@ -70,6 +72,7 @@ impl SharedState {
             leader_has: LogIndex::ZERO,
             has_left: false,
             is_shutting_down: false,
+            held_reads: None,
         }
     }
 

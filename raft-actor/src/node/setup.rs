@@ -103,6 +103,8 @@ pub(crate) struct MemberSetup {
     pub(crate) budget: Arc<crate::state_machine::HostBudget>,
     /// The entry with the state machine's initial state, if the log of a new group should begin with it.
     pub(crate) initial_state_entry: Option<bytes::Bytes>,
+    /// The state machine's note, if it wants preambles.
+    pub(crate) preamble_note: Option<bytes::Bytes>,
     /// The sessions that the state machine has applied.
     pub(crate) sessions: SharedSessions,
     pub(crate) waiter_limit: WaiterLimit,

@@ -154,7 +154,7 @@ impl StateChecks {
             }
             self.diverged.retain(|id| result.not_compared.contains_key(id));
             self.diverged.extend(result.diverged.iter().filter(|id| cx.raft.log().configuration().is_member(**id)));
-            self.agreed_at_commits = check.commits.filter(|_| result.agree && result.not_compared.is_empty());
+            self.agreed_at_commits = check.commits.filter(|_| result.agree);
             self.last_index = check.index;
             cx.shared.status.set_diverged(&self.diverged);
             status::publish(cx);

@@ -21,20 +21,26 @@
 //! All this holds for the [revision](Versions), too, with one difference: the leader raises it only as far as the state machine
 //! needs. So other groups write nothing that earlier releases do not know.
 //!
+//! In a group with [preambles](crate::state_machine::Preamble), the entry with a version carries its migrations. So the version waits
+//! for the revision that allows preambles, and each new leader that may raise it lets commands and reads wait, not only the first one.
+//! A program that starts with a new migration then never meets the old tables, unless a member is down.
+//!
 //! A group can instead *follow* another one that has all hosts as members, as shards follow their directory. Its leader then asks
 //! nobody, and appends what that group uses.
 
 use std::time::Duration;
 
 use litemap::LiteMap;
-use raft_actor_core::{GroupId, NodeId, Role, Time};
+use raft_actor_core::{GroupId, LogIndex, NodeId, Role, Time};
 
 use super::MemberSetup;
 use super::context::{Order, PartContext};
 use super::parts::RoleChange;
 use super::requests::proposals::{self, OwnEntry};
+use super::requests::reads;
 use super::status::StatusPublisher;
 use crate::envelope::{Carried, PeerAnswer, PeerQuestion};
+use crate::state_machine::on_disk::preamble::REVISION_WITH_PREAMBLES;
 use crate::state_machine::{Applied, Versions};
 
 /// How long the leader waits before it asks a member again that has not answered.
@@ -66,6 +72,11 @@ pub(super) struct CommandVersions {
     first_waits_until: Time,
     /// Half of the minimum election timeout.
     first_wait_max: Duration,
+    has_preambles: bool,
+    /// Whether the log time is still 0, so that no command has been applied.
+    is_unused: bool,
+    /// The last entry with a version that this leader has proposed. Reads that are held wait for its commit.
+    proposed_at: LogIndex,
 }
 
 /// What the leader knows about the state machine of another member.
@@ -94,6 +105,9 @@ impl CommandVersions {
             must_check: true,
             first_waits_until: Time::NEVER,
             first_wait_max: Duration::ZERO,
+            has_preambles: false,
+            is_unused: false,
+            proposed_at: LogIndex::ZERO,
         }
     }
 
@@ -144,7 +158,8 @@ impl CommandVersions {
             lowest = lowest.lowest(*version);
         }
         let present = self.in_use.highest(self.appended);
-        lowest.exceeds(present).then(|| lowest.highest(present))
+        let can_migrate = !self.has_preambles || lowest.highest(present).revision >= REVISION_WITH_PREAMBLES;
+        (lowest.exceeds(present) && can_migrate).then(|| lowest.highest(present))
     }
 
     /// Logs once for each leadership that a member keeps the group at an earlier revision than it needs.
@@ -168,7 +183,7 @@ impl CommandVersions {
     /// leader.
     fn leader_changed(&mut self) {
         self.others.clear();
-        self.appended = Versions::default();
+        (self.appended, self.proposed_at) = (Versions::default(), LogIndex::ZERO);
         self.has_reported_hold = false;
         self.must_check = true;
     }
@@ -189,11 +204,13 @@ impl CommandVersions {
     }
 
     pub(super) fn from_setup(setup: &MemberSetup) -> Self {
-        let (_, in_use) = setup.sessions.time_and_version();
+        let (time_ms, in_use) = setup.sessions.time_and_version();
         let own = Versions { commands: setup.commands_version_max, revision: setup.revision_max };
         let first_wait_max = setup.raft.settings().election_timeout_min() / 2;
         Self {
             first_wait_max,
+            has_preambles: setup.preamble_note.is_some(),
+            is_unused: time_ms == 0,
             needed_revision: setup.needed_revision,
             revision_of_new_group: setup.revision_of_new_group,
             followed: setup.follows_versions.then(Versions::default),
@@ -211,13 +228,19 @@ impl CommandVersions {
             self.raise_version_if_possible(cx);
         }
         if self.delays_first_command() {
-            self.unblock_commands_if_due(cx);
+            self.unblock_commands_if_due(cx, has_unapplied_noop);
+        }
+        if cx.shared.held_reads.is_some() && !self.delays_first_command() && cx.raft.commit() >= self.proposed_at {
+            reads::release_held_reads(cx);
         }
     }
 
-    pub(super) fn on_role_change(&mut self, change: &RoleChange) {
+    pub(super) fn on_role_change(&mut self, cx: &mut PartContext<'_>, change: &RoleChange) {
         self.leader_changed();
-        let waits = change.role == Role::Leader && self.in_use == Versions::default() && self.can_upgrade();
+        reads::release_held_reads(cx);
+        let is_first = self.has_preambles || self.in_use == Versions::default();
+        let waits = change.role == Role::Leader && is_first && self.can_upgrade();
+        cx.shared.held_reads = (waits && self.has_preambles).then(Vec::new);
         self.first_waits_until = if waits { change.now.after(self.first_wait_max) } else { Time::NEVER };
     }
 
@@ -231,6 +254,7 @@ impl CommandVersions {
     }
 
     pub(super) fn on_applied(&mut self, applied: &Applied, status: &mut StatusPublisher) {
+        self.is_unused = applied.time_ms == 0;
         if applied.version != self.in_use {
             self.applied(applied.version);
             status.set_versions(self.in_use);
@@ -258,7 +282,7 @@ impl CommandVersions {
         });
         let (revision, present) = (answers.fold(self.wanted().revision, u32::min), self.in_use.highest(self.appended));
         if revision > present.revision && cx.is_leader() && proposals::may_propose_own(cx) {
-            cx.order(Order::Propose(OwnEntry::Version(Versions { revision, ..present })));
+            self.propose(cx, Versions { revision, ..present });
         }
         revision <= self.in_use.revision
     }
@@ -272,8 +296,13 @@ impl CommandVersions {
         self.report_held_revision();
         let others = cx.raft.log().configuration().members().into_iter().filter(|id| *id != cx.node());
         if let Some(version) = self.next(others) {
-            cx.order(Order::Propose(OwnEntry::Version(version)));
+            self.propose(cx, version);
         }
+    }
+
+    fn propose(&mut self, cx: &mut PartContext<'_>, version: Versions) {
+        self.proposed_at = cx.raft.log().last().index.next();
+        cx.order(Order::Propose(OwnEntry::Version(version)));
     }
 
     pub(super) fn on_proposed(&mut self, version: Versions, is_appended: bool) {
@@ -281,15 +310,26 @@ impl CommandVersions {
             self.appended = version;
         } else {
             // The leader has too many entries that are not committed yet. Try again soon.
-            self.must_check = true;
+            (self.must_check, self.proposed_at) = (true, LogIndex::ZERO);
         }
     }
 
     /// Lets commands pass once the version is decided or the time for that is over, or if they are not the first ones.
-    fn unblock_commands_if_due(&mut self, cx: &mut PartContext<'_>) {
+    fn unblock_commands_if_due(&mut self, cx: &mut PartContext<'_>, has_unapplied_noop: bool) {
+        if self.has_preambles && has_unapplied_noop && !cx.shared.apply.is_halted() {
+            // Commands and reads wait for the no-op anyway, and the version cannot be raised before.
+            self.first_waits_until = cx.now.after(self.first_wait_max);
+            return;
+        }
         let has_answered = |id| id == cx.node() || matches!(self.others.get(&id), Some(PeerVersion::Understands(_)));
         let is_decided = !self.must_check && cx.raft.log().configuration().members().into_iter().all(has_answered);
-        if is_decided || !self.can_upgrade() || cx.shared.log_time.has_commands() || cx.now >= self.first_waits_until {
+        let has_begun = !self.has_preambles && cx.shared.log_time.has_commands();
+        if is_decided || !self.can_upgrade() || has_begun || cx.now >= self.first_waits_until {
+            // A new database must not begin by the old rules only because a member is slow. If that member has an older build, it
+            // applies nothing until it is upgraded.
+            if self.has_preambles && self.is_unused && !is_decided && !has_unapplied_noop {
+                self.raise_revision_without_silent(cx);
+            }
             self.first_waits_until = Time::NEVER;
             cx.order(Order::RetryParked);
         }

@@ -6,6 +6,7 @@
 //! | 0 | the command |
 //! | 1 | log time (u64), lifetime (u32), flags (u8), sequence (u64), acknowledged (u64), length of the client's name (u8), its name, then the command |
 //! | 2 | a version (u32), a revision (u32) unless it is 0, and no command |
+//! | 3 | a [preamble](super::on_disk::preamble), and no command |
 //!
 //! Flags: 1 means that the client may be new. 2 means that no command follows, because the client only extends its
 //! session. The other six bits say how far the leader had committed; see [`note_commit_lag`].
@@ -98,6 +99,11 @@ pub(crate) fn tick(given: LeaderStamp) -> [u8; TICK_BYTES] {
     keep_alive(CLOCK, 0, &mut &mut framed[..]).expect("the name is short");
     stamp(&mut framed, given);
     framed
+}
+
+/// Returns the header of a tick, with which any entry can move the log time on.
+pub(crate) fn tick_header() -> SessionHeader<'static> {
+    SessionHeader { client: CLOCK, sequence: 0, acknowledged: 0, may_open: false }
 }
 
 /// The client's name in the entry of a check.

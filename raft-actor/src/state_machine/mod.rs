@@ -25,6 +25,7 @@ mod digest;
 mod initial_state;
 mod nesting;
 pub(crate) mod on_disk;
+mod reader;
 mod replay;
 mod replies;
 mod requests;
@@ -54,7 +55,8 @@ pub use context::{QueryContext, Stamped};
 pub use digest::Digest;
 pub(crate) use digest::{CheckReached, RecentDigests};
 pub use initial_state::InitialState;
-pub use on_disk::{MachineError, OnDisk, Records, StateOwner, check_on_disk};
+pub use on_disk::{DamageReporter, MachineError, OnDisk, Preamble, Records, StateOwner, check_on_disk};
+pub use reader::{ReadCaller, Reader};
 pub(crate) use replay::{LoadedMachineProgress, Replay};
 pub(crate) use requests::{ReadRequests, WriteRequests};
 pub(crate) use runner::{panic_message, run_query};
@@ -281,6 +283,14 @@ pub trait StateMachine: Snapshot + Send + 'static {
     /// queries. A view must contain everything that was applied before. It may also show later commands, but none
     /// of them in part.
     fn view(&self) -> Option<View<Self>> {
+        None
+    }
+
+    /// Returns a function that answers queries on other threads, beside later commands. It suits a database whose queries may take
+    /// long, because a [view](Self::view) would block its caller's thread. Called once, when the machine starts.
+    ///
+    /// Waiting reads, and reads that return the index of their state, still call [`query_at`](Self::query_at).
+    fn reader(&self) -> Option<Reader<Self>> {
         None
     }
 

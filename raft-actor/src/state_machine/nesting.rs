@@ -54,7 +54,7 @@ impl ApplyContext<'_> {
     }
 
     /// Reports that this build cannot decode a command within this one. The member then applies nothing more, but still votes and
-    /// stores the log. The state must be in memory, because this command is applied again at the next start.
+    /// stores the log. A state on disk must be unchanged, because this command is applied again at the next start.
     pub fn halt_at_unknown_command(&mut self, error: String) {
         self.fail(io::Error::other(UnknownInnerCommand(error)));
     }

@@ -13,7 +13,9 @@ use super::actor::{
 };
 use super::command::{self, LeaderStamp, SessionHeader};
 use super::nesting::UnknownInnerCommand;
-use super::on_disk::{self, MachineError, StateOwner, StoredRecordTracker};
+use super::on_disk::preamble::PreambleEntry;
+use super::on_disk::{self, DamageReporter, MachineError, StateOwner, StoredRecordTracker};
+use super::reader::ReadThreads;
 use super::replies::{BatchReplies, CommandOutcome};
 use super::saving::{self, SnapshotFuture};
 use super::sessions::{DuplicateCheck, SharedSessions};
@@ -70,6 +72,7 @@ pub(super) struct MachineRunner<S: StateMachine> {
     pub(super) clock: Clock,
     apply_times: Arc<Histogram>,
     waiters: Waiters,
+    read_threads: Option<Box<ReadThreads<S>>>,
     /// Declared after `machine`, because fields are dropped in the order of their declaration. So the channel that tells
     /// whether the state machine exists closes only when it no longer does.
     publisher: ViewPublisher<S>,
@@ -83,7 +86,11 @@ impl<S: StateMachine> MachineRunner<S> {
         if !saves_here && S::loader_of_new_state().is_some() {
             snapshots.preload_with(saving::preload::<S>);
         }
+        if let Some(disk) = machine.on_disk() {
+            disk.report_damage_to(damage_reporter(&feedback));
+        }
         Self {
+            read_threads: machine.reader().filter(|_| !saves_here).map(|reader| Box::new(ReadThreads::new(reader))),
             variants: VariantRecorder::new(
                 sessions.clone(),
                 machine.version(),
@@ -169,14 +176,9 @@ impl<S: StateMachine> MachineRunner<S> {
     ) -> Result<(), HaltReason> {
         let poison = |error: String| HaltReason::Poison { index: position.index, error };
         if let Some(version) = command::version_in_entry(command) {
-            version.check(self.machine.version()).map_err(poison)?;
-            self.sessions.lock().raise_versions(version);
-            self.had_commands_at_raise |= self.time_ms > 0;
-            self.version = self.version.highest(version);
-            return Ok(());
+            return self.raise_versions(version).map_err(poison);
         }
-        let framed =
-            command::parse(command).ok_or_else(|| poison("it is no command, or one of a newer build".to_owned()))?;
+        let Some(framed) = command::parse(command) else { return self.apply_preamble(position.index, command) };
         // Log time is 0 before the first entry with a time stamp. Later, an initial state would undo commands.
         if self.time_ms == 0
             && let Some(saved) = command::initial_state_in_entry(command)
@@ -212,6 +214,50 @@ impl<S: StateMachine> MachineRunner<S> {
         }
         replies.reply_to(position.index, outcome);
         Ok(())
+    }
+
+    /// Fails if this build does not understand these versions.
+    fn raise_versions(&mut self, versions: Versions) -> Result<(), String> {
+        versions.check(self.machine.version())?;
+        self.sessions.lock().raise_versions(versions);
+        self.had_commands_at_raise |= self.time_ms > 0;
+        self.version = self.version.highest(versions);
+        Ok(())
+    }
+
+    fn apply_preamble(&mut self, index: LogIndex, framed: &[u8]) -> Result<(), HaltReason> {
+        let poison = |error: String| HaltReason::Poison { index, error };
+        let (Some(entry), Some(disk)) = (PreambleEntry::decode(framed), self.machine.on_disk()) else {
+            return Err(poison("it is no command, or one of a newer build".to_owned()));
+        };
+        Versions { commands: 0, ..entry.versions }.check(0).map_err(poison)?;
+        let reached =
+            disk.apply_preamble(&entry.at(index, self.time_ms == 0)).map_err(|source| match source.kind() {
+                std::io::ErrorKind::Unsupported => poison(source.to_string()),
+                _ => HaltReason::Failed(MachineError::Apply { index, source }),
+            })?;
+        self.raise_versions(Versions { commands: reached, ..entry.versions }).map_err(poison)?;
+        self.time_ms = self.time_ms.max(entry.time_ms);
+        self.sessions.keep_alive(&command::tick_header(), LeaderStamp { time_ms: entry.time_ms, lifetime_ms: 0 });
+        self.commit().map_err(HaltReason::Failed)
+    }
+
+    /// Answers the next caller, unless it has a plain query. Returns that one.
+    fn take_plain_query(&self, ctx: &QueryContext, callers: &mut AnswerSink) -> Option<S::Query> {
+        if let Some(query) = callers.next_observed_query() {
+            match run_encoded_query(&self.machine, (ctx, &self.gaps), &query, 0)
+                .and_then(|observed| observed.ok_or(Failure::Unknown))
+            {
+                Ok(observed) => callers.answer_observed(observed),
+                Err(failure) => callers.fail_next(&failure),
+            }
+            return None;
+        }
+        let query = callers.input::<ReadRequests<S>>();
+        if query.is_none() {
+            callers.skip();
+        }
+        query
     }
 
     fn apply_to_machine(&mut self, position: LogPosition, command: S::Command) -> Result<S::Response, HaltReason> {
@@ -384,25 +430,20 @@ impl<S: StateMachine> TypeErasedMachine for MachineRunner<S> {
 
     fn answer_queries(&mut self, callers: &mut AnswerSink) {
         let ctx = self.query_context();
+        if let Some(threads) = &self.read_threads {
+            for mut caller in callers.take_each() {
+                if let Some(query) = self.take_plain_query(&ctx, &mut caller.sink) {
+                    threads.answer(query, caller, self.existence_guard());
+                }
+            }
+        }
         while !callers.is_empty() {
             // Let the caller answer its query from the published view. The view contains everything that was applied,
             // so it is at least as new as the present state.
             if self.publisher.return_query(callers) {
                 continue;
             }
-            if let Some(query) = callers.next_observed_query() {
-                match run_encoded_query(&self.machine, (&ctx, &self.gaps), &query, 0)
-                    .and_then(|observed| observed.ok_or(Failure::Unknown))
-                {
-                    Ok(observed) => callers.answer_observed(observed),
-                    Err(failure) => callers.fail_next(&failure),
-                }
-                continue;
-            }
-            let Some(query) = callers.input::<ReadRequests<S>>() else {
-                callers.skip();
-                continue;
-            };
+            let Some(query) = self.take_plain_query(&ctx, callers) else { continue };
             match run_query(|| self.machine.query_at(&ctx, query)) {
                 Ok(answer) => callers.answer::<ReadRequests<S>>(answer),
                 Err(failure) => callers.fail_next(&failure),
@@ -440,6 +481,13 @@ impl<S: StateMachine> TypeErasedMachine for MachineRunner<S> {
     fn halt_reason(&self) -> Option<&Failure> {
         self.halted.as_ref()
     }
+}
+
+fn damage_reporter(feedback: &MachineReportRecipients) -> DamageReporter {
+    let node = feedback.stopped.clone();
+    DamageReporter(Arc::new(move |error| {
+        node.do_send(StateMachineStopped::Failed(StopReason::Machine(Arc::new(error))))
+    }))
 }
 
 /// Runs an encoded query. Returns its encoded answer, unless that has the fingerprint `seen`.

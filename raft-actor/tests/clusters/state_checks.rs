@@ -80,10 +80,10 @@ async fn other_builds_and_stopped_members_are_not_compared() {
     let mut cluster = start(Duration::ZERO, 1, &Arc::default()).await;
     let admin = cluster.node(1).admin().with_timeout(PATIENCE);
     let check = admin.check_state().await.expect("served");
-    assert_eq!((check.agree, check.not_compared), (true, [(3.into(), NotCompared::OtherBuild)].into()));
+    assert_eq!((check.agree, check.not_compared), (false, [(3.into(), NotCompared::OtherBuild)].into()));
     cluster.stop(3).await;
     let check = admin.check_state().await.expect("served");
-    assert_eq!((check.agree, check.not_compared), (true, [(3.into(), NotCompared::NoAnswer)].into()));
+    assert_eq!((check.agree, check.not_compared), (false, [(3.into(), NotCompared::NoAnswer)].into()));
 }
 
 #[actix_rt::test]

@@ -91,7 +91,7 @@ impl Member {
         cx.shared.log_time.leader_changed(change.noop, change.now);
         cx.shared.leader_has = LogIndex::ZERO;
         self.proposals.on_role_change(change);
-        self.versions.on_role_change(change);
+        self.versions.on_role_change(cx, change);
         self.commit_notices.on_role_change();
         self.parts.on_role_change(change);
         self.parts.leadership().transfer_if_being_removed(cx);

@@ -143,6 +143,7 @@ impl Member {
     pub(super) fn resume_after_apply(&mut self, applied: &Applied, turn: &mut Turn) {
         let cx = context!(self, turn);
         self.versions.on_applied(applied, &mut cx.shared.status);
+        self.proposals.on_versions(applied.version);
         if self.proposals.announce_leadership(cx, applied.through) {
             // Commands and alarms have waited for the no-op.
             cx.order(Order::RetryParked);

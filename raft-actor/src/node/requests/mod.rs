@@ -19,6 +19,7 @@ pub(super) mod leader_only;
 pub(super) mod leader_request;
 mod new_sessions;
 pub(super) mod pending;
+mod preambles;
 pub(super) mod proposals;
 pub(super) mod reads;
 mod reply_timeouts;

@@ -1,6 +1,6 @@
 //! Passes commands to the core, on the leader.
 //!
-//! The leader may put one entry of its own in front of them: the time, or the state machine's
+//! The leader may put one entry of its own in front of them: the time, a [preamble](super::preambles), or the state machine's
 //! [initial state](crate::state_machine::InitialState). Members replace their state when they apply the latter, so no
 //! command may precede it. A leader knows of the commands of its predecessors once it has applied its no-op.
 
@@ -11,6 +11,7 @@ use raft_actor_core::{Commands, Input, LogIndex, LogPosition, ProposalId, Propos
 
 use super::commit_times::CommitLatencyTracker;
 use super::new_sessions::UnappliedSessionStarts;
+use super::preambles::Preambles;
 use crate::callers::{Failure, WaitingCallers};
 use crate::handle::{BecameLeader, StopReason, WriteBatch};
 use crate::node::MemberSetup;
@@ -28,6 +29,7 @@ pub(in crate::node) struct Proposals {
     unapplied_noop: Option<(Term, LogIndex)>,
     /// The entry with the initial state, as long as the group may still need it.
     initial_state: Option<Bytes>,
+    preambles: Option<Box<Preambles>>,
     /// Whether this node has appended a command or the time since it was elected.
     has_appended: bool,
     new_sessions: UnappliedSessionStarts,
@@ -49,7 +51,9 @@ pub(in crate::node) enum Proposer {
 
 impl Proposals {
     pub(in crate::node) fn new(setup: &MemberSetup) -> Self {
+        let (_, in_use) = setup.sessions.time_and_version();
         Self {
+            preambles: setup.preamble_note.clone().map(|note| Box::new(Preambles::new(note, in_use))),
             proposing: None,
             unapplied_noop: None,
             initial_state: setup.initial_state_entry.clone(),
@@ -83,23 +87,25 @@ impl Proposals {
     /// Proposes the commands of callers, except those that there is no space for.
     pub(in crate::node) fn propose(&mut self, cx: &mut PartContext<'_>, batch: WriteBatch) {
         let Some(WriteBatch { mut commands, waiting }) = disk_space::refuse_if_full(cx, batch) else { return };
-        let initial_state = self.initial_state_if_first(cx);
+        let own_entry = self.entry_before_commands(cx);
         let is_applying = !cx.shared.apply.is_halted();
         // A tick may precede the commands, unless the first one has a stamp itself.
         let may_tick = commands.iter().next().is_some_and(|first| !command::needs_time_stamp(first));
-        let lag = uncommitted(cx) + commands.len() as u64 + u64::from(may_tick || initial_state.is_some());
+        let lag = uncommitted(cx) + commands.len() as u64 + u64::from(may_tick || own_entry.is_some());
         cx.shared.log_time.stamp(&mut commands, cx.now, |framed, time_ms| {
             self.new_sessions.check(framed, time_ms, is_applying);
             command::note_commit_lag(framed, lag);
         });
-        self.propose_with_time(cx, commands, initial_state, Proposer::Callers(waiting));
+        self.propose_with_time(cx, commands, own_entry, Proposer::Callers(waiting));
     }
 
     pub(in crate::node) fn propose_own(&mut self, cx: &mut PartContext<'_>, entry: OwnEntry) {
         cx.wake_group();
         match &entry {
             OwnEntry::Version(version) => {
-                let commands = Commands::from(vec![command::version_entry(*version).into()]);
+                let preamble = self.preambles.as_mut().and_then(|preambles| preambles.with_versions(cx, *version));
+                let commands =
+                    Commands::from(vec![preamble.unwrap_or_else(|| command::version_entry(*version)).into()]);
                 self.queue_input(cx, commands, Proposer::Own(entry), false);
             }
             OwnEntry::Time => {
@@ -112,10 +118,18 @@ impl Proposals {
             }
             OwnEntry::Alarm(due) => {
                 let commands = Commands::from(vec![due.command.clone(); due.copies]);
-                let initial_state = self.initial_state_if_first(cx);
                 cx.shared.log_time.forget_last_stamp();
-                self.propose_with_time(cx, commands, initial_state, Proposer::Own(entry));
+                let own_entry = self.entry_before_commands(cx);
+                self.propose_with_time(cx, commands, own_entry, Proposer::Own(entry));
             }
+        }
+    }
+
+    /// Returns the preamble or the initial state, if the next commands need it. Both have a time stamp.
+    fn entry_before_commands(&mut self, cx: &mut PartContext<'_>) -> Option<Commands> {
+        match &mut self.preambles {
+            Some(preambles) => preambles.before_commands(cx).map(|entry| Commands::from(vec![entry.into()])),
+            None => self.initial_state_if_first(cx),
         }
     }
 
@@ -133,18 +147,18 @@ impl Proposals {
         Some(commands)
     }
 
-    /// Proposes commands after a tick, if they need one. The initial state takes the place of the tick.
+    /// Proposes commands after a tick, if they need one. Another entry of the leader takes the place of the tick.
     fn propose_with_time(
         &mut self,
         cx: &mut PartContext<'_>,
         mut commands: Commands,
-        initial_state: Option<Commands>,
+        own_entry: Option<Commands>,
         proposer: Proposer,
     ) {
-        initial_state.iter().flat_map(Commands::iter).for_each(|entry| commands.prepend(entry));
+        own_entry.iter().flat_map(Commands::iter).for_each(|entry| commands.prepend(entry));
         let uncommitted = uncommitted(cx);
         let has_tick = cx.shared.log_time.tick(&mut commands, cx.now, uncommitted);
-        self.queue_input(cx, commands, proposer, has_tick || initial_state.is_some());
+        self.queue_input(cx, commands, proposer, has_tick || own_entry.is_some());
     }
 
     fn queue_input(&mut self, cx: &mut PartContext<'_>, commands: Commands, proposer: Proposer, has_own_entry: bool) {
@@ -169,6 +183,7 @@ impl Proposals {
             ProposalOutcome::NotLeader { leader } => Err(Failure::NoLeader { leader }),
             ProposalOutcome::Overloaded => Err(Failure::Overloaded),
         };
+        self.preambles.iter_mut().for_each(|preambles| preambles.on_proposed(first.is_ok()));
         match (&proposer, &first) {
             (Proposer::Callers(waiting), Ok(first)) => {
                 let count = waiting.len() as u64;
@@ -196,6 +211,10 @@ impl Proposals {
         self.new_sessions.applied(through);
     }
 
+    pub(in crate::node) fn on_versions(&mut self, in_use: Versions) {
+        self.preambles.iter_mut().for_each(|preambles| preambles.on_applied(in_use));
+    }
+
     /// Tells the subscribers that this node leads, once its no-op is applied here (§8). Returns whether it did.
     pub(in crate::node) fn announce_leadership(&mut self, cx: &PartContext<'_>, applied: LogIndex) -> bool {
         let Some((term, _)) = self.unapplied_noop.take_if(|(_, noop)| *noop <= applied) else { return false };
@@ -207,6 +226,7 @@ impl Proposals {
         self.commit_times.clear();
         self.unapplied_noop = change.noop.map(|index| (change.term, index));
         self.has_appended = false;
+        self.preambles.iter_mut().for_each(|preambles| preambles.on_role_change());
         if change.role == Role::Leader {
             self.new_sessions.on_elected();
         }

@@ -15,9 +15,19 @@ use crate::state_machine::Query;
 /// Asks the core for the read index. The requests arrived before this turn read the clock. So if the lease is valid at
 /// that time, these requests may rely on it.
 pub(in crate::node) fn request_read_index(cx: &mut PartContext<'_>, id: ReadId, by_lease: bool) {
+    if let Some(held) = &mut cx.shared.held_reads {
+        return held.push((id, by_lease));
+    }
     let lease = cx.raft.log().configuration().lease_reads.filter(|_| by_lease).map(|reads| reads.lease());
     let may_use_lease = lease.is_some_and(|lease| lease::is_allowed(cx, lease));
     cx.input(if may_use_lease { Input::ReadByLease { id } } else { Input::Read { id } });
+}
+
+/// Asks the core for the read index of the reads that have [waited](crate::node::versions) for a new leader's migrations.
+pub(in crate::node) fn release_held_reads(cx: &mut PartContext<'_>) {
+    for (id, by_lease) in cx.shared.held_reads.take().into_iter().flatten() {
+        request_read_index(cx, id, by_lease);
+    }
 }
 
 /// Tells a follower the read index for its reads.

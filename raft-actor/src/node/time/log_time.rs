@@ -152,6 +152,19 @@ impl LogTime {
         true
     }
 
+    /// Returns the log time that this leader would stamp, in milliseconds.
+    pub(crate) fn time_ms(&self, now: Time) -> u64 {
+        self.stamp_at(now).time_ms
+    }
+
+    /// Returns the log time for an entry of the leader, so that the commands behind it need no [tick](Self::tick).
+    pub(crate) fn stamp_own_entry(&mut self, now: Time) -> u64 {
+        let time_ms = self.time_ms(now);
+        self.stamped_ms = Some(time_ms);
+        self.clock.proposed(Duration::from_millis(time_ms));
+        time_ms
+    }
+
     /// Makes the next commands get a new time stamp: the last one was not appended, or they need the exact time.
     pub(crate) fn forget_last_stamp(&mut self) {
         self.stamped_ms = None;

@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 use std::io;
 use std::path::Path;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use raft_actor_core::LogIndex;
 use tempfile::TempDir;
 
-use super::{OnDisk, Records};
+use super::{OnDisk, Preamble, Records};
 use crate::encoding::{decode, encode_answer, hash_state};
 use crate::state_machine::{ApplyContext, Digest, StateMachine};
 
@@ -159,7 +159,15 @@ impl<S: StateMachine> Contract<'_, S> {
 
     fn create(&self) -> io::Result<Database<S>> {
         let directory = TempDir::new()?;
-        Ok(Database { machine: (self.open)(directory.path())?, directory })
+        let mut database = Database { machine: (self.open)(directory.path())?, directory };
+        if let Some(note) = database.disk()?.preamble_note() {
+            let date = SystemTime::UNIX_EPOCH + Duration::from_secs(1_800_000_000);
+            let preamble = Preamble::for_test(1, date, database.machine.version(), &note);
+            let reached = database.disk()?.apply_preamble(&preamble)?;
+            require(reached == preamble.version, &format!("the migration to version {} is refused", reached + 1))?;
+            database.commit(0)?;
+        }
+        Ok(database)
     }
 
     fn reopen(&self, Database { machine, directory }: Database<S>) -> io::Result<Database<S>> {

@@ -3,9 +3,10 @@
 //! Such a state machine stores the effects of a batch of commands in one transaction with the [`records`] that the
 //! framework needs after a restart.
 
-use std::io;
 use std::ops::DerefMut;
 use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::Arc;
+use std::{fmt, io};
 
 use bytes::Bytes;
 use raft_actor_core::{LogIndex, LogPosition, SnapshotMeta};
@@ -14,12 +15,14 @@ use super::runner::panic_message;
 use super::sessions::Sessions;
 
 mod contract;
+pub(crate) mod preamble;
 mod records;
 #[cfg(test)]
 mod tests;
 
 pub use crate::machine_errors::on_disk::{MachineError, StateOwner};
 pub use contract::check_on_disk;
+pub use preamble::Preamble;
 pub(crate) use records::StoredRecordTracker;
 
 /// Storage of a state machine that keeps its state in a database or in files of its own.
@@ -181,6 +184,51 @@ pub trait OnDisk {
     /// That is slower, above all if each commit syncs. Called once, when the machine starts.
     fn commits_each_command(&self) -> bool {
         false
+    }
+
+    /// Returns what all members must know of this one while it leads, such as its migrations. Called once, when the machine starts.
+    /// With `Some`, the group has [preambles](Self::apply_preamble). The note must not be empty, nor larger than a command.
+    fn preamble_note(&self) -> Option<Vec<u8>> {
+        None
+    }
+
+    /// Applies a preamble, in a transaction that [`commit`](Self::commit) ends. Store what later commands need of it.
+    ///
+    /// A leader writes one before its first command, when the group's [version](crate::StateMachine::version) rises, and when
+    /// the date and the seed need renewing. It begins with that when all members understand preambles, which commands see as
+    /// [revision](crate::ApplyContext::revision) 3.
+    ///
+    /// Returns the version that the state has reached: that of the preamble, or a lower one if a migration was refused. The next
+    /// leader then tries again.
+    ///
+    /// # Errors
+    /// As for [`commit`](OnDisk::commit). The kind [`Unsupported`](io::ErrorKind::Unsupported) says that only another build can
+    /// apply the preamble, and that nothing has changed. The member then applies nothing more, but still votes.
+    fn apply_preamble(&mut self, preamble: &Preamble<'_>) -> io::Result<u32> {
+        Ok(preamble.version)
+    }
+
+    /// Gives the machine a way to stop its member if a query, a digest or a snapshot meets damaged data. Called once, when the
+    /// machine starts.
+    fn report_damage_to(&mut self, reporter: DamageReporter) {
+        let _ = reporter;
+    }
+}
+
+/// Stops the member of a state machine whose data is damaged. It works on any thread.
+#[derive(Clone)]
+pub struct DamageReporter(pub(super) Arc<dyn Fn(MachineError) + Send + Sync>);
+
+impl DamageReporter {
+    /// Stops the member. The error should tell the operator what to do.
+    pub fn report(&self, error: io::Error) {
+        (self.0)(MachineError::Failed { action: "read its data", source: error });
+    }
+}
+
+impl fmt::Debug for DamageReporter {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("DamageReporter").finish_non_exhaustive()
     }
 }
 

@@ -1,0 +1,71 @@
+//! Questions about the tables of a database.
+
+use rusqlite::{Connection, Result};
+
+/// A table that has rows of its own, which a virtual table has not.
+pub(crate) struct Table {
+    pub(crate) name: String,
+    /// Its columns in quotes, without generated ones.
+    pub(crate) columns: Vec<String>,
+    /// A name for its rowid that no column has. `None` if it has no rowid.
+    pub(crate) rowid: Option<&'static str>,
+}
+
+impl Table {
+    pub(crate) fn read(db: &Connection, name: &str) -> Result<Self> {
+        let mut select = db.prepare_cached("SELECT name, hidden FROM pragma_table_xinfo(?, 'main')")?;
+        let all: Vec<(String, i64)> = select.query_map([name], |row| row.try_into())?.collect::<Result<_>>()?;
+        let is_free = |alias: &&str| !all.iter().any(|(column, _)| column.eq_ignore_ascii_case(alias));
+        let rowid = ["rowid", "_rowid_", "oid"].into_iter().find(is_free);
+        let rowid = rowid.filter(|rowid| db.column_exists(Some("main"), name, rowid).unwrap_or(false));
+        let columns = all.iter().filter(|(_, hidden)| *hidden == 0).map(|(column, _)| quote(column)).collect();
+        Ok(Self { name: name.to_owned(), columns, rowid })
+    }
+
+    pub(crate) fn has_autoincrement(&self, db: &Connection) -> Result<bool> {
+        let Some(rowid) = self.rowid else { return Ok(false) };
+        Ok(db.column_metadata(Some("main"), self.name.as_str(), rowid)?.4)
+    }
+
+    /// Returns its name for a statement.
+    pub(crate) fn path(&self) -> String {
+        format!("main.{}", quote(&self.name))
+    }
+}
+
+/// Returns the names of the tables with rows of their own, in order.
+pub(crate) fn table_names(db: &Connection) -> Result<Vec<String>> {
+    texts(db, "SELECT name FROM main.sqlite_schema WHERE type = 'table' AND rootpage > 0 ORDER BY name")
+}
+
+pub(crate) fn virtual_table_names(db: &Connection) -> Result<Vec<String>> {
+    texts(db, "SELECT name FROM main.sqlite_schema WHERE type = 'table' AND rootpage = 0")
+}
+
+pub(crate) fn has_table(db: &Connection, name: &str) -> Result<bool> {
+    db.prepare_cached("SELECT 1 FROM main.sqlite_schema WHERE type = 'table' AND name = ?")?.exists([name])
+}
+
+/// Returns whether a foreign key may be deferred. A name with that word counts too, which only costs time.
+pub(crate) fn may_defer_keys(db: &Connection) -> Result<bool> {
+    db.prepare("SELECT 1 FROM main.sqlite_schema WHERE type = 'table' AND sql LIKE '%DEFERRED%'")?.exists([])
+}
+
+/// Describes the first row that refers to a missing one, if there is any.
+pub(crate) fn find_broken_key(db: &Connection) -> Result<Option<String>> {
+    let mut check = db.prepare("PRAGMA main.foreign_key_check")?;
+    let mut rows = check.query([])?;
+    let Some(row) = rows.next()? else { return Ok(None) };
+    let (table, rowid, parent): (String, Option<i64>, String) = (row.get(0)?, row.get(1)?, row.get(2)?);
+    let which = rowid.map_or("a row".to_owned(), |rowid| format!("row {rowid}"));
+    Ok(Some(format!("{which} of {table} refers to a row that {parent} does not have")))
+}
+
+/// Returns the first column of each row.
+pub(crate) fn texts(db: &Connection, sql: &str) -> Result<Vec<String>> {
+    db.prepare(sql)?.query_map([], |row| row.get(0))?.collect()
+}
+
+pub(crate) fn quote(name: &str) -> String {
+    format!("\"{}\"", name.replace('"', "\"\""))
+}

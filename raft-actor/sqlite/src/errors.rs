@@ -1,0 +1,95 @@
+//! Tells the errors that every member gets from those of this machine.
+
+use std::io;
+
+use rusqlite::{Error, ErrorCode, ffi};
+use serde::{Deserialize, Serialize};
+
+/// Why SQLite has refused a statement. A command with such a statement has changed nothing.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
+#[error("{message}")]
+#[non_exhaustive]
+pub struct SqlError {
+    /// SQLite's extended result code, such as 2067 for a violated `UNIQUE` constraint.
+    pub code: i32,
+    /// SQLite's message.
+    pub message: String,
+}
+
+impl SqlError {
+    pub(crate) fn of(error: &Error) -> Self {
+        let code = error.sqlite_extended_error_code().unwrap_or(ffi::SQLITE_ERROR);
+        let message = match code {
+            ffi::SQLITE_CORRUPT_VTAB => {
+                "a full-text index and the table with its content disagree. Rebuild the index with \
+                INSERT INTO name (name) VALUES ('rebuild')"
+                    .to_owned()
+            }
+            _ => format!("{:.1000}", error.to_string()),
+        };
+        Self { code, message }
+    }
+}
+
+/// Why a transaction has not succeeded.
+#[derive(Debug)]
+pub(crate) enum Failure {
+    /// Every member gets this error.
+    Refused(SqlError),
+    /// This machine has failed, so the member has to stop.
+    Local(Error),
+}
+
+impl From<Error> for Failure {
+    fn from(error: Error) -> Self {
+        if may_be_local(&error) { Self::Local(error) } else { Self::Refused(SqlError::of(&error)) }
+    }
+}
+
+impl From<Failure> for io::Error {
+    fn from(failure: Failure) -> Self {
+        match failure {
+            Failure::Refused(error) => Self::other(error),
+            Failure::Local(error) => Self::other(error),
+        }
+    }
+}
+
+pub(crate) fn error(code: i32, message: impl Into<String>) -> Error {
+    Error::SqliteFailure(ffi::Error::new(code), Some(message.into()))
+}
+
+/// Returns whether an error can come from this machine. A statement can cause some of them too; see [`Writer`](crate::writer::Writer).
+pub(crate) fn may_be_local(error: &Error) -> bool {
+    use ErrorCode::*;
+    shows_damage(error)
+        || matches!(
+            error.sqlite_error_code(),
+            Some(
+                SystemIoFailure
+                    | DiskFull
+                    | OutOfMemory
+                    | CannotOpen
+                    | ReadOnly
+                    | DatabaseBusy
+                    | PermissionDenied
+                    | FileLockingProtocolFailed
+                    | NoLargeFileSupport
+            )
+        )
+}
+
+/// Returns whether an error says that the file cannot be read as it was written. Statements can make a full-text index or
+/// `sqlite_sequence` inconsistent, so their errors do not count.
+pub(crate) fn shows_damage(error: &Error) -> bool {
+    match error.sqlite_extended_error_code() {
+        Some(ffi::SQLITE_CORRUPT_VTAB | ffi::SQLITE_CORRUPT_SEQUENCE) => false,
+        Some(ffi::SQLITE_IOERR_READ | ffi::SQLITE_IOERR_SHORT_READ | ffi::SQLITE_IOERR_CORRUPTFS) => true,
+        _ => matches!(error.sqlite_error_code(), Some(ErrorCode::DatabaseCorrupt | ErrorCode::NotADatabase)),
+    }
+}
+
+/// Returns `None` for an error that every member would get.
+pub(crate) fn unless_refused<T>(result: rusqlite::Result<T>) -> rusqlite::Result<Option<T>> {
+    result.map(Some).or_else(|error| if may_be_local(&error) { Err(error) } else { Ok(None) })
+}

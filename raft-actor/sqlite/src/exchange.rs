@@ -1,0 +1,147 @@
+//! Converts between ordinary SQLite files and the backups of a cluster.
+
+use std::fs::{self, File};
+use std::io::{self, Read};
+use std::path::Path;
+
+use raft_actor::backup::{self, BackupFile};
+use rusqlite::{Connection, OpenFlags, Result, ffi};
+use tempfile::TempDir;
+
+use crate::catalog::{self, has_table, quote};
+use crate::connection::open_plain;
+use crate::errors::{error, unless_refused};
+use crate::guard::MIGRATIONS_TABLE;
+use crate::settings::{CREATE_RECORDS, Settings, applied_migrations};
+use crate::snapshots::{open_scratch, vacuum_into};
+
+/// How every file of SQLite begins.
+const MAGIC: &[u8; 16] = b"SQLite format 3\0";
+
+/// Turns a SQLite file into a backup, with which `raftctl restore` begins the cluster `cluster`. The file is only read, and
+/// may be in use. Deleted rows are left out.
+///
+/// The database takes the place of the program's schema. It gets all migrations, except for those that an [export] has listed in it.
+///
+/// # Errors
+/// If the database is damaged, breaks a foreign key or needs an extension. Also if `backup` exists, or cannot be written.
+pub fn import(database: impl AsRef<Path>, backup: impl AsRef<Path>, cluster: &str) -> io::Result<()> {
+    import_file(database.as_ref(), backup.as_ref(), cluster)
+}
+
+/// Writes the database of a backup as a file that `sqlite3` opens. Deleted rows are left out. Of the library's tables, the file has
+/// only the list of migrations, if there were any.
+///
+/// # Errors
+/// If the backup is damaged, or of another kind of state machine. Also if `database` exists, or cannot be written.
+pub fn export(backup: impl AsRef<Path>, database: impl AsRef<Path>) -> io::Result<()> {
+    export_file(backup.as_ref(), database.as_ref())
+}
+
+fn import_file(database: &Path, backup: &Path, cluster: &str) -> io::Result<()> {
+    fs::metadata(database).map_err(failed("read", database))?;
+    let place = place_beside(backup)?;
+    let (whole, compact) = (place.path().join("whole"), place.path().join("compact"));
+    let write_copies = || {
+        let source = open_plain(database, OpenFlags::SQLITE_OPEN_READ_ONLY)?;
+        vacuum_into(&source, &whole)?;
+        let db = open_scratch(&whole)?;
+        check_importable(&db)?;
+        remove_remains(&db)?;
+        db.execute_batch(CREATE_RECORDS)?;
+        Settings::create_tables(&db).and_then(|()| Settings::default().write(&db))?;
+        // A database in WAL mode can only be replaced by one with its own size of pages.
+        db.execute_batch("PRAGMA page_size = 4096")?;
+        vacuum_into(&db, &compact)
+    };
+    write_copies().map_err(io::Error::other).map_err(failed("import", database))?;
+    fs::remove_file(whole)?;
+    backup::write_from_state(backup, cluster, &mut File::open(compact)?).map(drop).map_err(io::Error::other)
+}
+
+fn export_file(backup: &Path, database: &Path) -> io::Result<()> {
+    // SQLite would apply the log of an earlier database with this name to the new file.
+    for suffix in ["-wal", "-journal"] {
+        let mut name = database.as_os_str().to_owned();
+        name.push(suffix);
+        refuse_existing(Path::new(&name))?;
+    }
+    let place = place_beside(database)?;
+    let (whole, compact) = (place.path().join("whole"), place.path().join("compact"));
+    let (mut state, mut magic) = (BackupFile::open(backup).map_err(io::Error::other)?.state()?, [0; MAGIC.len()]);
+    if state.read_exact(&mut magic).is_err() || magic != *MAGIC {
+        return Err(io::Error::other(format!(
+            "{} is the backup of another state machine than SQLite",
+            backup.display()
+        )));
+    }
+    io::copy(&mut magic.chain(state), &mut File::create(&whole)?).map_err(failed("write", database))?;
+    let write_copy = || {
+        let db = open_scratch(&whole)?;
+        remove_remains(&db).and_then(|()| vacuum_into(&db, &compact))
+    };
+    write_copy().map_err(io::Error::other).map_err(failed("export", backup))?;
+    fs::set_permissions(&compact, fs::metadata(backup)?.permissions())
+        .and_then(|()| File::open(&compact)?.sync_all())?;
+    refuse_existing(database)?;
+    fs::rename(compact, database).map_err(failed("write", database))?;
+    File::open(directory_of(database))?.sync_all()
+}
+
+fn check_importable(db: &Connection) -> Result<()> {
+    let refused = |message: String| Err(error(ffi::SQLITE_ERROR, message));
+    // This fails if a name is not UTF-8.
+    catalog::texts(db, "SELECT sql FROM sqlite_schema WHERE sql IS NOT NULL")?;
+    for name in catalog::virtual_table_names(db)? {
+        db.prepare(&format!("SELECT * FROM {}", quote(&name)))?;
+    }
+    let report: String = db.query_row("PRAGMA integrity_check(1)", [], |row| row.get(0))?;
+    if report != "ok" {
+        return refused(format!("PRAGMA integrity_check finds: {report}"));
+    }
+    match catalog::find_broken_key(db)? {
+        Some(broken) => refused(format!(
+            "{broken}, and a cluster enforces foreign keys. PRAGMA foreign_key_check lists all such rows"
+        )),
+        None => Ok(()),
+    }
+}
+
+/// Removes what belongs to one cluster, and what full-text indexes and statistics remember of deleted rows.
+fn remove_remains(db: &Connection) -> Result<()> {
+    db.execute_batch(
+        "PRAGMA journal_mode = DELETE; DROP TABLE IF EXISTS raft_records; DROP TABLE IF EXISTS raft_sqlite_settings",
+    )?;
+    if applied_migrations(db)?.is_empty() {
+        db.execute_batch(&format!("DROP TABLE IF EXISTS {MIGRATIONS_TABLE}"))?;
+    }
+    let full_text = "SELECT name FROM sqlite_schema WHERE type = 'table' AND rootpage = 0 AND sql LIKE '%USING%fts%'";
+    for name in catalog::texts(db, full_text)?.iter().map(|name| quote(name)) {
+        unless_refused(db.execute_batch(&format!("INSERT INTO {name} ({name}) VALUES ('optimize')")))?;
+    }
+    if has_table(db, "sqlite_stat4")? { db.execute_batch("DELETE FROM sqlite_stat4") } else { Ok(()) }
+}
+
+/// Returns a directory for the copies, on the disk that will hold the new file.
+fn place_beside(file: &Path) -> io::Result<TempDir> {
+    refuse_existing(file)?;
+    TempDir::with_prefix_in(".raft-sqlite-", directory_of(file)).map_err(failed("write", file))
+}
+
+fn directory_of(file: &Path) -> &Path {
+    file.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."))
+}
+
+fn refuse_existing(file: &Path) -> io::Result<()> {
+    match file.symlink_metadata() {
+        Ok(_) => Err(io::Error::new(
+            io::ErrorKind::AlreadyExists,
+            format!("{} exists; remove it, or choose another name", file.display()),
+        )),
+        Err(_) => Ok(()),
+    }
+}
+
+fn failed(action: &str, file: &Path) -> impl Fn(io::Error) -> io::Error {
+    move |error| io::Error::new(error.kind(), format!("cannot {action} {}: {error}", file.display()))
+}

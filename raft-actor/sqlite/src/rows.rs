@@ -1,0 +1,220 @@
+//! The result of a statement, and how its rows become the application's types.
+
+use std::fmt::Display;
+
+use rusqlite::ffi;
+use serde::de::value::{BorrowedBytesDeserializer, Error, MapDeserializer, SeqDeserializer};
+use serde::de::{self, DeserializeSeed, Deserializer, Error as _, IntoDeserializer, Visitor};
+use serde::{Deserialize, Serialize, forward_to_deserialize_any};
+
+use crate::{SqlError, Value};
+
+/// The result of a [`Statement`](crate::Statement).
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Rows {
+    /// The names of the columns.
+    pub columns: Vec<String>,
+    /// What `SELECT` or `RETURNING` has returned.
+    pub rows: Vec<Vec<Value>>,
+    /// The number of rows that the statement has inserted, updated or deleted, without those of triggers.
+    pub changed: u64,
+}
+
+impl Rows {
+    /// Converts each row to a struct by the names of the columns, or to a tuple by their order. A row with one column can also
+    /// become a number or a text.
+    ///
+    /// `NULL` needs an `Option`. An integer can become a `bool`, a text the variant of an enum, and a blob a `Vec<u8>`.
+    ///
+    /// # Errors
+    /// If a row does not fit. The error names the row and the column, and has the code `SQLITE_MISMATCH` (20).
+    pub fn parse<'a, T: Deserialize<'a>>(&'a self) -> Result<Vec<T>, SqlError> {
+        (0..self.rows.len()).map(|number| self.parse_row(number)).collect()
+    }
+
+    /// Like [`parse`](Self::parse), for the first row, if there is one.
+    ///
+    /// # Errors
+    /// If the row does not fit.
+    pub fn parse_first<'a, T: Deserialize<'a>>(&'a self) -> Result<Option<T>, SqlError> {
+        (!self.rows.is_empty()).then(|| self.parse_row(0)).transpose()
+    }
+
+    fn parse_row<'a, T: Deserialize<'a>>(&'a self, number: usize) -> Result<T, SqlError> {
+        let columns = Columns { left: self.columns.iter().zip(&self.rows[number]), next: None };
+        T::deserialize(columns).map_err(|error| mismatch(number, &error))
+    }
+}
+
+fn mismatch(number: usize, error: &dyn Display) -> SqlError {
+    SqlError { code: ffi::SQLITE_MISMATCH, message: format!("row {}: {:.1000}", number + 1, error.to_string()) }
+}
+
+/// The columns of a row that have not been read yet.
+struct Columns<'a> {
+    left: std::iter::Zip<std::slice::Iter<'a, String>, std::slice::Iter<'a, Value>>,
+    /// The column whose name has just been read.
+    next: Option<(&'a String, &'a Value)>,
+}
+
+impl<'a> Columns<'a> {
+    fn only_one(mut self) -> Result<Cell<'a>, Error> {
+        match (self.left.len(), self.left.next()) {
+            (1, Some((_, value))) => Ok(Cell(value)),
+            (count, _) => Err(Error::custom(format!("it has {count} columns, which need a struct or a tuple"))),
+        }
+    }
+}
+
+fn read_column<'a, S: DeserializeSeed<'a>>(seed: S, (name, value): (&String, &'a Value)) -> Result<S::Value, Error> {
+    let advice = if *value == Value::Null { "; NULL needs an Option" } else { "" };
+    seed.deserialize(Cell(value)).map_err(|error| Error::custom(format!("column {name}: {error}{advice}")))
+}
+
+impl<'a> de::MapAccess<'a> for Columns<'a> {
+    type Error = Error;
+
+    fn next_key_seed<S: DeserializeSeed<'a>>(&mut self, seed: S) -> Result<Option<S::Value>, Error> {
+        self.next = self.left.next();
+        self.next.map(|(name, _)| seed.deserialize(de::value::BorrowedStrDeserializer::new(name))).transpose()
+    }
+
+    fn next_value_seed<S: DeserializeSeed<'a>>(&mut self, seed: S) -> Result<S::Value, Error> {
+        read_column(seed, self.next.take().ok_or_else(|| Error::custom("a value was read before its name"))?)
+    }
+}
+
+impl<'a> de::SeqAccess<'a> for Columns<'a> {
+    type Error = Error;
+
+    fn next_element_seed<S: DeserializeSeed<'a>>(&mut self, seed: S) -> Result<Option<S::Value>, Error> {
+        self.left.next().map(|column| read_column(seed, column)).transpose()
+    }
+}
+
+macro_rules! forward_to_only_column {
+    ($($method:ident)*) => {$(
+        fn $method<V: Visitor<'a>>(self, visitor: V) -> Result<V::Value, Error> {
+            self.only_one()?.$method(visitor)
+        }
+    )*};
+}
+
+impl<'a> Deserializer<'a> for Columns<'a> {
+    type Error = Error;
+
+    fn deserialize_any<V: Visitor<'a>>(self, visitor: V) -> Result<V::Value, Error> {
+        visitor.visit_map(self)
+    }
+
+    fn deserialize_seq<V: Visitor<'a>>(self, visitor: V) -> Result<V::Value, Error> {
+        visitor.visit_seq(self)
+    }
+
+    fn deserialize_tuple<V: Visitor<'a>>(self, length: usize, visitor: V) -> Result<V::Value, Error> {
+        match self.left.len() {
+            count if count == length => visitor.visit_seq(self),
+            count => Err(Error::custom(format!("it has {count} columns, and the tuple has {length}"))),
+        }
+    }
+
+    fn deserialize_tuple_struct<V: Visitor<'a>>(self, _: &str, length: usize, visitor: V) -> Result<V::Value, Error> {
+        self.deserialize_tuple(length, visitor)
+    }
+
+    fn deserialize_newtype_struct<V: Visitor<'a>>(self, _: &str, visitor: V) -> Result<V::Value, Error> {
+        visitor.visit_newtype_struct(self)
+    }
+
+    fn deserialize_enum<V: Visitor<'a>>(
+        self,
+        name: &'static str,
+        variants: &'static [&'static str],
+        visitor: V,
+    ) -> Result<V::Value, Error> {
+        self.only_one()?.deserialize_enum(name, variants, visitor)
+    }
+
+    forward_to_only_column! {
+        deserialize_bool deserialize_i8 deserialize_i16 deserialize_i32 deserialize_i64 deserialize_i128 deserialize_u8 deserialize_u16
+        deserialize_u32 deserialize_u64 deserialize_u128 deserialize_f32 deserialize_f64 deserialize_char deserialize_str
+        deserialize_string deserialize_bytes deserialize_byte_buf deserialize_option deserialize_unit
+    }
+
+    forward_to_deserialize_any! { <W: Visitor<'a>> unit_struct map struct identifier ignored_any }
+}
+
+/// The value of one column.
+struct Cell<'a>(&'a Value);
+
+impl<'a> Deserializer<'a> for Cell<'a> {
+    type Error = Error;
+
+    fn deserialize_any<V: Visitor<'a>>(self, visitor: V) -> Result<V::Value, Error> {
+        match self.0 {
+            Value::Null => visitor.visit_unit(),
+            Value::Integer(number) => visitor.visit_i64(*number),
+            Value::Real(number) => visitor.visit_f64(*number),
+            Value::Text(text) => visitor.visit_borrowed_str(text),
+            // A `Value` would take plain bytes for a text.
+            Value::Blob { blob } => {
+                visitor.visit_map(MapDeserializer::new([("blob", BorrowedBytesDeserializer::new(blob))].into_iter()))
+            }
+        }
+    }
+
+    fn deserialize_bool<V: Visitor<'a>>(self, visitor: V) -> Result<V::Value, Error> {
+        if let Value::Integer(number) = self.0 {
+            visitor.visit_bool(*number != 0)
+        } else {
+            self.deserialize_any(visitor)
+        }
+    }
+
+    fn deserialize_option<V: Visitor<'a>>(self, visitor: V) -> Result<V::Value, Error> {
+        if *self.0 == Value::Null { visitor.visit_none() } else { visitor.visit_some(self) }
+    }
+
+    fn deserialize_bytes<V: Visitor<'a>>(self, visitor: V) -> Result<V::Value, Error> {
+        if let Value::Blob { blob } = self.0 {
+            visitor.visit_borrowed_bytes(blob)
+        } else {
+            self.deserialize_any(visitor)
+        }
+    }
+
+    fn deserialize_byte_buf<V: Visitor<'a>>(self, visitor: V) -> Result<V::Value, Error> {
+        self.deserialize_bytes(visitor)
+    }
+
+    fn deserialize_str<V: Visitor<'a>>(self, visitor: V) -> Result<V::Value, Error> {
+        self.deserialize_bytes(visitor)
+    }
+
+    fn deserialize_string<V: Visitor<'a>>(self, visitor: V) -> Result<V::Value, Error> {
+        self.deserialize_bytes(visitor)
+    }
+
+    fn deserialize_seq<V: Visitor<'a>>(self, visitor: V) -> Result<V::Value, Error> {
+        let Value::Blob { blob } = self.0 else { return self.deserialize_any(visitor) };
+        SeqDeserializer::new(blob.iter().copied()).deserialize_any(visitor)
+    }
+
+    fn deserialize_tuple<V: Visitor<'a>>(self, _: usize, visitor: V) -> Result<V::Value, Error> {
+        self.deserialize_seq(visitor)
+    }
+
+    fn deserialize_newtype_struct<V: Visitor<'a>>(self, _: &str, visitor: V) -> Result<V::Value, Error> {
+        visitor.visit_newtype_struct(self)
+    }
+
+    fn deserialize_enum<V: Visitor<'a>>(self, _: &str, _: &[&str], visitor: V) -> Result<V::Value, Error> {
+        let Value::Text(text) = self.0 else { return self.deserialize_any(visitor) };
+        visitor.visit_enum(text.as_str().into_deserializer())
+    }
+
+    forward_to_deserialize_any! {
+        <W: Visitor<'a>> i8 i16 i32 i64 i128 u8 u16 u32 u64 u128 f32 f64 char unit unit_struct tuple_struct map struct identifier ignored_any
+    }
+}

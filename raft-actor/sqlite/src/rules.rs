@@ -1,0 +1,264 @@
+//! Runs the statements of a transaction, and refuses those whose effect would differ between members or lose rows.
+
+use std::collections::BTreeSet;
+
+use rusqlite::fallible_iterator::FallibleIterator;
+use rusqlite::hooks::Action;
+use rusqlite::{Batch, Connection, Result, config::DbConfig, ffi};
+
+use crate::catalog::{self, Table};
+use crate::connection::{GuardedConnection, Hooks};
+use crate::errors::{error, may_be_local, unless_refused};
+use crate::functions::DATE_FUNCTIONS;
+use crate::guard::{Mode, StatementFacts, is_library_table};
+use crate::{Rows, Statement};
+
+/// Maximum number of rows of a table that are checked one by one for a use of the clock. Beyond it, the whole table is.
+const LISTED_ROWS_MAX: usize = 10_000;
+
+/// One run of a transaction.
+pub(crate) struct Transaction<'a> {
+    connection: &'a GuardedConnection,
+    /// Whether a table held the largest rowid when the connection was opened. No statement can bring that about later.
+    may_have_full_tables: bool,
+    changes_before: u64,
+    result_bytes: usize,
+    written_tables: BTreeSet<String>,
+    pub(crate) has_changed_schema: bool,
+    pub(crate) has_deferred_keys: bool,
+    /// The PRAGMAs that have set flags of the connection.
+    pub(crate) flags: Vec<String>,
+}
+
+impl<'a> Transaction<'a> {
+    pub(crate) fn new(connection: &'a GuardedConnection, may_have_full_tables: bool) -> Self {
+        let (changes_before, written_tables, flags) = (connection.db.total_changes(), BTreeSet::new(), Vec::new());
+        let (has_changed_schema, has_deferred_keys) = (false, false);
+        Self {
+            connection,
+            may_have_full_tables,
+            changes_before,
+            result_bytes: 0,
+            written_tables,
+            has_changed_schema,
+            has_deferred_keys,
+            flags,
+        }
+    }
+
+    /// Returns the connection, for the library's own SQL.
+    pub(crate) fn db(&self) -> &'a Connection {
+        &self.connection.db
+    }
+
+    pub(crate) fn run_statement(&mut self, mode: Mode, statement: &Statement) -> Result<Rows> {
+        let (prepared, facts) = self.connection.prepare(mode, statement)?;
+        self.run(mode, prepared, facts)
+    }
+
+    pub(crate) fn run_script(&mut self, script: &str) -> Result<()> {
+        if script.contains('\0') {
+            return Err(error(ffi::SQLITE_ERROR, "the script contains a zero byte; save it as UTF-8"));
+        }
+        // Without a zero at the end, SQLite copies the rest of the script for each statement.
+        let (connection, script) = (self.connection, format!("{script}\0"));
+        let mut batch = Batch::new(&connection.db, &script);
+        loop {
+            let (prepared, facts) =
+                connection.guarded(Mode::Script, || batch.next()).map_err(|failure| match failure {
+                    rusqlite::Error::SqlInputError { msg, sql, offset, .. } => {
+                        let before =
+                            &script.as_bytes()[..(script.len() - sql.len() + offset as usize).min(script.len())];
+                        error(ffi::SQLITE_ERROR, format!("line {}: {msg}", before.split(|byte| *byte == b'\n').count()))
+                    }
+                    other => other,
+                })?;
+            let Some(prepared) = prepared else { return Ok(()) };
+            self.run(Mode::Script, prepared, facts)?;
+        }
+    }
+
+    fn run(&mut self, mode: Mode, mut prepared: rusqlite::Statement<'_>, facts: StatementFacts) -> Result<Rows> {
+        let (db, hooks) = (self.db(), &self.connection.hooks);
+        self.has_changed_schema |= facts.changes_schema;
+        if mode == Mode::OldCommand {
+            return self.connection.run(mode, &mut prepared, &mut self.result_bytes);
+        }
+        if facts.reads_catalog
+            && (facts.created_table.is_some() || (!facts.changes_schema && !facts.written_tables.is_empty()))
+        {
+            return Err(refusal(
+                "the rows of sqlite_schema and of the statistics differ between members, so a statement that writes cannot read them",
+            ));
+        }
+        if self.may_have_full_tables {
+            let full_tables = find_full_tables(db)?;
+            hooks.lock().full_tables = full_tables;
+        }
+        let changes_before = db.total_changes();
+        hooks.lock().inputs.total_changes = changes_before - self.changes_before;
+        let rows = self.connection.run(mode, &mut prepared, &mut self.result_bytes)?;
+        let at_largest_rowid = std::mem::take(&mut hooks.lock().tables_at_largest_rowid);
+        at_largest_rowid.iter().try_for_each(|table| check_largest_rowid(db, table))?;
+        if let Some(table) = facts
+            .dropped_table
+            .filter(|_| facts.written_tables.len() > 1 && db.total_changes() - changes_before > rows.changed)
+        {
+            return Err(refusal(format!(
+                "dropping {table} would delete or change the rows that refer to it. To rebuild the table, use a migration, or begin the \
+                 command with PRAGMA foreign_keys = OFF. To remove those rows, delete the table's own rows first"
+            )));
+        }
+        facts.created_table.iter().try_for_each(|table| check_column_names(db, table, &prepared))?;
+        self.has_deferred_keys |= facts.defers_keys;
+        self.flags.extend(facts.flag);
+        self.written_tables.extend(facts.written_tables);
+        Ok(rows)
+    }
+
+    /// Checks what only the end of the transaction shows.
+    pub(crate) fn check_at_end(&self) -> Result<()> {
+        let db = self.db();
+        if self.has_changed_schema {
+            let parents = "SELECT key.\"table\" FROM main.sqlite_schema, pragma_foreign_key_list(name, 'main') AS key WHERE type = 'table' AND rootpage > 0";
+            if let Some(parent) = catalog::texts(db, parents)?.into_iter().find(|parent| is_library_table(parent)) {
+                return Err(refusal(format!(
+                    "the table {parent} belongs to the library, so no foreign key can refer to it"
+                )));
+            }
+        }
+        if self.connection.hooks.lock().inputs.has_read_clock { self.check_uses_of_clock() } else { Ok(()) }
+    }
+
+    /// Refuses `'now'` in an index, a constraint or a generated column, as SQLite does: the index would not fit its rows a moment
+    /// later. The replaced functions cannot tell where they are called, so the rows are written once more, without a clock.
+    fn check_uses_of_clock(&self) -> Result<()> {
+        let (db, hooks) = (self.db(), &self.connection.hooks);
+        let names = if self.has_changed_schema {
+            catalog::table_names(db)?
+        } else {
+            Vec::from_iter(self.written_tables.iter().cloned())
+        };
+        for name in names {
+            let Some(table) = unless_refused(Table::read(db, &name))?.filter(|table| !table.columns.is_empty()) else {
+                continue;
+            };
+            let columns = table.columns.iter().map(String::as_str).chain(table.rowid);
+            let update = format!(
+                "UPDATE OR IGNORE {} SET {}",
+                table.path(),
+                Vec::from_iter(columns.map(|column| format!("{column} = {column}"))).join(", ")
+            );
+            if unless_refused(has_dates_in_schema(db, &table, &update))? != Some(true) {
+                continue;
+            }
+            let listed = hooks.lock().rows_after_clock.remove(&name).unwrap_or(Some(Vec::new()));
+            let only = table.rowid.zip(listed).filter(|_| !self.has_changed_schema);
+            let filter =
+                only.map(|(rowid, rows)| format!(" WHERE {rowid} IN (SELECT value FROM json_each('{rows:?}'))"));
+            db.execute_batch("SAVEPOINT raft_sqlite_clock")?;
+            db.set_db_config(DbConfig::SQLITE_DBCONFIG_ENABLE_TRIGGER, false)?;
+            self.switch_clock_off(true);
+            let updated = db.execute_batch(&(update + &filter.unwrap_or_default()));
+            let has_read_clock = self.switch_clock_off(false);
+            db.set_db_config(DbConfig::SQLITE_DBCONFIG_ENABLE_TRIGGER, true)?;
+            updated.or_else(|error| if has_read_clock || may_be_local(&error) { Err(error) } else { Ok(()) })?;
+            db.execute_batch("ROLLBACK TO raft_sqlite_clock; RELEASE raft_sqlite_clock")?;
+        }
+        Ok(())
+    }
+
+    /// Returns whether the clock was read since the last call.
+    fn switch_clock_off(&self, is_off: bool) -> bool {
+        let inputs = &mut self.connection.hooks.lock().inputs;
+        inputs.is_clock_off = is_off;
+        std::mem::take(&mut inputs.has_read_clock)
+    }
+}
+
+/// Notes a row that a statement has written. SQLite calls this for each row of a table with rowids.
+pub(crate) fn note_row(hooks: &mut Hooks, action: Action, (database, table): (&str, &str), rowid: i64) {
+    if hooks.guard.mode == Mode::Library || action == Action::SQLITE_DELETE {
+        return;
+    }
+    if rowid == i64::MAX && !hooks.full_tables.contains(table)
+        || action == Action::SQLITE_INSERT && hooks.full_tables.contains(table)
+    {
+        hooks.tables_at_largest_rowid.insert(if database == "main" {
+            table.to_owned()
+        } else {
+            format!("{database}.{table}")
+        });
+    }
+    if hooks.inputs.has_read_clock {
+        let rows = hooks.rows_after_clock.entry(table.to_owned()).or_insert_with(|| Some(Vec::new()));
+        rows.take_if(|rows| rows.len() == LISTED_ROWS_MAX);
+        rows.iter_mut().for_each(|rows| rows.push(rowid));
+    }
+}
+
+/// Returns the tables for whose next rows SQLite would pick rowids at random. Only an import or an earlier version has any.
+pub(crate) fn find_full_tables(db: &Connection) -> Result<BTreeSet<String>> {
+    let mut full = BTreeSet::new();
+    for name in catalog::table_names(db)? {
+        let table = Table::read(db, &name)?;
+        let Some(rowid) = table.rowid else { continue };
+        let select = format!("SELECT 1 FROM {} WHERE {rowid} = {}", table.path(), i64::MAX);
+        if db.prepare(&select)?.exists([])? && !table.has_autoincrement(db)? {
+            full.insert(name);
+        }
+    }
+    Ok(full)
+}
+
+fn check_largest_rowid(db: &Connection, name: &str) -> Result<()> {
+    if Table::read(db, name)?.has_autoincrement(db)? {
+        return Ok(());
+    }
+    Err(error(
+        ffi::SQLITE_CONSTRAINT_ROWID,
+        format!(
+            "after the rowid {}, SQLite would pick the ids of {name} at random. Use a lower id, and change a row that has this one",
+            i64::MAX
+        ),
+    ))
+}
+
+/// In `CREATE TABLE .. AS SELECT`, SQLite names equal columns `id`, `id:1` and so on, but continues at random after `id:4`.
+fn check_column_names(db: &Connection, table: &str, created_by: &rusqlite::Statement<'_>) -> Result<()> {
+    let mut select = db.prepare_cached("SELECT name FROM pragma_table_xinfo(?)")?;
+    for column in select.query_map([table], |row| row.get::<_, String>(0))? {
+        let column = column?;
+        if let Some((name, number)) = column.rsplit_once(':')
+            && number.parse::<u32>().is_ok_and(|number| number > 4)
+            && !created_by.expanded_sql().is_some_and(|sql| sql.contains(&column))
+        {
+            return Err(refusal(format!(
+                "{table} has more than five columns named {name}; give them names of their own with AS"
+            )));
+        }
+    }
+    Ok(())
+}
+
+/// Returns whether an index, a constraint or a generated column of a table uses a function of dates. `update` writes all its columns.
+fn has_dates_in_schema(db: &Connection, table: &Table, update: &str) -> Result<bool> {
+    let mut select =
+        db.prepare_cached("SELECT 1 FROM main.sqlite_schema WHERE type = 'table' AND rootpage > 0 AND name = ?")?;
+    if !select.exists([&table.name])? {
+        return Ok(false);
+    }
+    let mut explain = db.prepare(&format!("EXPLAIN {update}"))?;
+    let mut program = explain.query([])?;
+    while let Some(step) = program.next()? {
+        let is_date = |call: String| DATE_FUNCTIONS.iter().any(|(name, ..)| call.split('(').next() == Some(name));
+        if step.get_ref("opcode")?.as_bytes().is_ok_and(|opcode| opcode == b"PureFunc") && is_date(step.get("p4")?) {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
+fn refusal(message: impl Into<String>) -> rusqlite::Error {
+    error(ffi::SQLITE_ERROR, message)
+}

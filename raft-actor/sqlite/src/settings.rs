@@ -1,0 +1,129 @@
+//! What commands depend on besides the application's rows. It comes from the log, and is stored in the database.
+
+use raft_actor::Bytes;
+use rusqlite::{Connection, OptionalExtension, Result, ffi};
+use serde::{Deserialize, Serialize};
+
+use crate::catalog::{has_table, texts};
+use crate::errors::error;
+use crate::functions::Moment;
+use crate::guard::MIGRATIONS_TABLE;
+
+/// Default for the maximum number of steps of a command. SQLite takes one to three seconds for them.
+pub(crate) const STEPS_MAX: u64 = 100_000_000;
+/// The date in unit tests that apply no preamble: the beginning of 2027.
+const UNIX_MS_OF_TESTS: u64 = 1_798_761_600_000;
+
+pub(crate) const CREATE_RECORDS: &str =
+    "CREATE TABLE IF NOT EXISTS main.raft_records (key BLOB PRIMARY KEY, value BLOB NOT NULL) WITHOUT ROWID";
+const CREATE_TABLES: &str = "CREATE TABLE IF NOT EXISTS main.raft_sqlite_settings (id INTEGER PRIMARY KEY, settings BLOB NOT NULL);
+    CREATE TABLE IF NOT EXISTS main.raft_sqlite_migrations (number INTEGER PRIMARY KEY, script TEXT NOT NULL, applied_at TEXT NOT NULL)";
+
+/// How a build runs SQL.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Engine {
+    /// Its version of SQLite.
+    pub(crate) sqlite: String,
+    /// The other versions that give the same results, according to the application.
+    pub(crate) accepted: Vec<String>,
+    pub(crate) steps_max: u64,
+}
+
+impl Default for Engine {
+    fn default() -> Self {
+        Self { sqlite: rusqlite::version().to_owned(), accepted: Vec::new(), steps_max: STEPS_MAX }
+    }
+}
+
+impl Engine {
+    /// Fails unless this build gets the same results as the leader's. Another version of SQLite may choose another plan, so that
+    /// rows get other ids, or accept other SQL.
+    pub(crate) fn check_fits(&self, leader: &Self) -> Result<(), String> {
+        let (own, its) = (&self.sqlite, &leader.sqlite);
+        if own == its || self.accepted.contains(its) || leader.accepted.contains(own) {
+            return Ok(());
+        }
+        Err(format!(
+            "the leader has run this entry with SQLite {its}, and this build has SQLite {own}, whose results may differ. Run a build with \
+             {its} here, or see docs/reference/SQLITE.md#another-version-of-sqlite"
+        ))
+    }
+}
+
+/// A leader's note in its preambles.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub(crate) struct Note {
+    pub(crate) engine: Engine,
+    /// The leader's schema, if its database has had no command.
+    pub(crate) schema: Option<String>,
+    pub(crate) migrations: Vec<String>,
+}
+
+/// The one row of `raft_sqlite_settings`, as MessagePack.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) struct Settings {
+    /// Whether the database holds nothing but this member's own schema, which the first leader's replaces.
+    pub(crate) is_provisional: bool,
+    /// The PRAGMAs of the schema.
+    pub(crate) flags: Vec<String>,
+    /// The date and the log time of the last preamble, and its seed.
+    pub(crate) unix_ms: u64,
+    pub(crate) time_ms: u64,
+    pub(crate) seed: Bytes,
+    /// The engine of the last leader. `None` before the first preamble.
+    pub(crate) leader: Option<Engine>,
+    /// Why the next migration was refused, if it was.
+    pub(crate) refusal: Option<String>,
+}
+
+impl Default for Settings {
+    fn default() -> Self {
+        Self {
+            is_provisional: false,
+            flags: Vec::new(),
+            unix_ms: UNIX_MS_OF_TESTS,
+            time_ms: 0,
+            seed: Bytes::new(),
+            leader: None,
+            refusal: None,
+        }
+    }
+}
+
+impl Settings {
+    /// Returns `None` for a database of version 0.1.2.
+    pub(crate) fn read(db: &Connection) -> Result<Option<Self>> {
+        if !has_table(db, "raft_sqlite_settings")? {
+            return Ok(None);
+        }
+        let stored = db
+            .query_row("SELECT settings FROM main.raft_sqlite_settings", [], |row| row.get::<_, Vec<u8>>(0))
+            .optional()?;
+        let settings = stored.and_then(|stored| rmp_serde::from_slice(&stored).ok());
+        settings.map(Some).ok_or_else(|| error(ffi::SQLITE_CORRUPT, "the row of raft_sqlite_settings cannot be read"))
+    }
+
+    pub(crate) fn create_tables(db: &Connection) -> Result<()> {
+        db.execute_batch(CREATE_TABLES)
+    }
+
+    pub(crate) fn write(&self, db: &Connection) -> Result<()> {
+        let stored = rmp_serde::to_vec_named(self).expect("the settings are texts and numbers");
+        db.execute("REPLACE INTO main.raft_sqlite_settings VALUES (1, ?)", [stored]).map(drop)
+    }
+
+    /// Returns the date and the seed of the entry with this index and log time.
+    pub(crate) fn moment(&self, index: u64, time_ms: u64) -> Moment {
+        let unix_ms = self.unix_ms.saturating_add(time_ms.saturating_sub(self.time_ms));
+        Moment { unix_ms, seed: self.seed[..].try_into().unwrap_or_default(), index }
+    }
+}
+
+/// Returns the scripts of the migrations that the database has had.
+pub(crate) fn applied_migrations(db: &Connection) -> Result<Vec<String>> {
+    if has_table(db, MIGRATIONS_TABLE)? {
+        texts(db, "SELECT script FROM main.raft_sqlite_migrations ORDER BY number")
+    } else {
+        Ok(Vec::new())
+    }
+}

@@ -1,0 +1,113 @@
+//! A snapshot is a database file, without the framework's records and without the remains of deleted rows.
+
+use std::fs::{self, File};
+use std::io::{self, Read, Write};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+use raft_actor::Snapshot;
+use rusqlite::backup::{Backup, StepResult};
+use rusqlite::types::ValueRef;
+use rusqlite::{Connection, OpenFlags, Result, ffi};
+use tempfile::TempDir;
+
+use crate::Sqlite;
+use crate::catalog::has_table;
+use crate::connection::open_plain;
+use crate::damage::DamageWatch;
+use crate::errors::error;
+use crate::machine::{COPIES, FILE};
+
+/// A connection that keeps seeing one state, while later commands are committed.
+pub struct FrozenDatabase {
+    db: Result<Connection>,
+    damage: DamageWatch,
+    copies: PathBuf,
+    _count: Arc<()>,
+}
+
+impl FrozenDatabase {
+    pub(crate) fn read(self, read: impl FnOnce(&Connection, &DamageWatch) -> io::Result<()>) -> io::Result<()> {
+        read(&self.db.map_err(|error| self.damage.stop_if_damaged(error))?, &self.damage)
+    }
+}
+
+impl Snapshot for Sqlite {
+    type Frozen = FrozenDatabase;
+
+    fn freeze(&self) -> FrozenDatabase {
+        let db = open_plain(&self.directory.join(FILE), OpenFlags::SQLITE_OPEN_READ_ONLY).and_then(|db| {
+            // The transaction begins only with its first read.
+            db.execute_batch("BEGIN; SELECT 1 FROM sqlite_schema").map(|()| db)
+        });
+        FrozenDatabase {
+            db,
+            damage: self.damage.clone(),
+            copies: self.directory.join(COPIES),
+            _count: Arc::clone(&self.frozen),
+        }
+    }
+
+    /// It takes two copies, because `VACUUM` cannot run in the transaction that holds the frozen state.
+    fn save(FrozenDatabase { db, damage, copies, _count }: FrozenDatabase, out: &mut dyn Write) -> io::Result<()> {
+        let place = TempDir::new_in(copies)?;
+        let (whole, compact) = (place.path().join("whole"), place.path().join("compact"));
+        let write_copies = || {
+            let mut target = open_scratch(&whole)?;
+            copy(&db?, &mut target)?;
+            drop(_count);
+            // The records name their cluster, and a backup may be restored under another name.
+            target.execute_batch("PRAGMA journal_mode = OFF; DELETE FROM raft_records")?;
+            if has_table(&target, "sqlite_stat4")? {
+                target.execute_batch("DELETE FROM sqlite_stat4 WHERE tbl = 'raft_records'")?;
+            }
+            vacuum_into(&target, &compact)
+        };
+        write_copies().map_err(|error| damage.stop_if_damaged(error))?;
+        fs::remove_file(whole)?;
+        io::copy(&mut File::open(compact)?, out).map(drop)
+    }
+
+    /// Replaces the whole database in one step. After a crash before the next commit it has no records, so it is loaded again.
+    fn load(&mut self, input: &mut dyn Read) -> io::Result<()> {
+        let place = TempDir::new_in(self.directory.join(COPIES))?;
+        let file = place.path().join(FILE);
+        io::copy(input, &mut File::create(&file)?)?;
+        self.replace_by(&file)
+    }
+}
+
+impl Sqlite {
+    /// Replaces the whole database by the one in this file, in one transaction.
+    pub(crate) fn replace_by(&mut self, file: &Path) -> io::Result<()> {
+        let replaced = open_scratch(file).and_then(|source| copy(&source, self.writer.db_mut()));
+        replaced.map_err(|error| {
+            io::Error::other(format!("SQLite cannot copy a database into {}: {error}", self.directory.display()))
+        })?;
+        let reloaded = self
+            .writer
+            .reopen(false)
+            .and_then(|()| self.writer.empty_wal(Duration::ZERO))
+            .and_then(|()| self.read_settings());
+        reloaded.map_err(|error| self.damage.describe(error))
+    }
+}
+
+/// Opens or creates a file that no crash has to preserve.
+pub(crate) fn open_scratch(file: &Path) -> Result<Connection> {
+    let db = open_plain(file, OpenFlags::SQLITE_OPEN_READ_WRITE | OpenFlags::SQLITE_OPEN_CREATE)?;
+    db.execute_batch("PRAGMA synchronous = OFF; PRAGMA foreign_keys = OFF").map(|()| db)
+}
+
+/// Writes the rows into a new file. Unlike a plain `VACUUM`, this keeps all rowids.
+pub(crate) fn vacuum_into(db: &Connection, file: &Path) -> Result<()> {
+    db.execute("VACUUM INTO ?", [ValueRef::Text(file.as_os_str().as_encoded_bytes())]).map(drop)
+}
+
+fn copy(from: &Connection, to: &mut Connection) -> Result<()> {
+    match Backup::new(from, to)?.step(-1)? {
+        StepResult::Done => Ok(()),
+        _ => Err(error(ffi::SQLITE_BUSY, "another program has locked the database")),
+    }
+}

@@ -1,0 +1,296 @@
+//! The connection that writes. It makes the outcome of a transaction depend only on the rows and on the log entry.
+//!
+//! **Its state is that of a new connection.** It is opened again after each statement that may have changed the schema, the
+//! statistics or a flag, and each transaction begins with the same `last_insert_rowid()` and `changes()`.
+//!
+//! **An outcome that is in doubt is decided by another run**, which the same inputs make equal to the first:
+//!
+//! | doubt | the other run |
+//! |---|---|
+//! | Has it too many steps? The count depends a little on what the connection has cached. | A transaction that needs more than a tenth of the limit runs on a new connection, where all members count alike. |
+//! | Is the disk full, or is no rowid left? Both have one code. | It runs without writing to the disk. |
+//! | Would `COMMIT` refuse it for a deferred foreign key? The response is needed before the commit. | It runs first with a real `COMMIT`, which a hook stops after the keys have passed. |
+
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use rusqlite::config::DbConfig;
+use rusqlite::{Connection, ErrorCode, OpenFlags, Result, ffi};
+
+use crate::connection::{GuardedConnection, open_plain};
+use crate::errors::{Failure, SqlError, error, shows_damage, unless_refused};
+use crate::functions::{self, Inputs, Moment};
+use crate::rules::{self, Transaction};
+use crate::{catalog, damage};
+
+/// Size of SQLite's write-ahead log in pages at which it is copied into the database, and the size in bytes that the file keeps.
+const CHECKPOINT_PAGES: u32 = 4_000;
+const WAL_BYTES_KEPT: u64 = 32 << 20;
+/// Size of that log from which a write waits for the queries that keep it from being reused.
+const WAL_BYTES_TO_WAIT: u64 = 256 << 20;
+/// How long it waits for each `WAL_BYTES_TO_WAIT`.
+const WAL_WAIT: Duration = Duration::from_millis(250);
+/// How long a write waits while another program has locked the database.
+const LOCK_WAIT: Duration = Duration::from_secs(5);
+
+/// What a connection is opened with.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) struct Setup {
+    /// Whether the group keeps the rules of version 0.1.2, by which commands use the clock and the state of the connection.
+    pub(crate) has_old_rules: bool,
+    /// The PRAGMAs of the schema.
+    pub(crate) flags: Vec<String>,
+}
+
+/// How a transaction is run.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Plan {
+    pub(crate) moment: Moment,
+    pub(crate) steps_max: u64,
+    /// Whether foreign keys are only checked by the transaction itself.
+    pub(crate) are_keys_off: bool,
+}
+
+pub(crate) struct Writer {
+    file: PathBuf,
+    setup: Setup,
+    open: OpenConnection,
+    /// Number of times that the connection was opened again.
+    pub(crate) generation: u64,
+    wal_bytes_to_wait: u64,
+}
+
+/// A connection, and what was true of the database when it was opened.
+struct OpenConnection {
+    connection: GuardedConnection,
+    may_defer_keys: bool,
+    has_virtual_tables: bool,
+    has_full_tables: bool,
+    is_stale: bool,
+}
+
+impl OpenConnection {
+    fn new(file: &Path, setup: &Setup, avoids_disk: bool) -> Result<Self> {
+        let flags = OpenFlags::SQLITE_OPEN_READ_WRITE | OpenFlags::SQLITE_OPEN_CREATE;
+        let db = if setup.has_old_rules { Connection::open(file)? } else { open_plain(file, flags)? };
+        let mut connection = GuardedConnection::new(db, !setup.has_old_rules)?;
+        let (db, hooks) = (&mut connection.db, connection.hooks.clone());
+        // Commits need no fsync, because the Raft log can repeat them until `sync` is called.
+        db.execute_batch(&format!(
+            "PRAGMA journal_mode = WAL; PRAGMA synchronous = NORMAL; PRAGMA foreign_keys = ON;
+             PRAGMA wal_autocheckpoint = {CHECKPOINT_PAGES}; PRAGMA journal_size_limit = {WAL_BYTES_KEPT}"
+        ))?;
+        if avoids_disk {
+            db.execute_batch("PRAGMA cache_spill = OFF; PRAGMA temp_store = MEMORY")?;
+        }
+        db.execute_batch("CREATE TEMP TABLE raft_sqlite_scratch (unused)")?;
+        setup.flags.iter().try_for_each(|flag| db.execute_batch(flag))?;
+        let virtual_tables = catalog::virtual_table_names(db)?;
+        if !setup.has_old_rules {
+            db.set_db_config(DbConfig::SQLITE_DBCONFIG_DEFENSIVE, true)?;
+            functions::install(db, &hooks)?;
+            db.update_hook(Some(move |action, database: &str, table: &str, rowid| {
+                rules::note_row(&mut hooks.lock(), action, (database, table), rowid);
+            }))?;
+            // A virtual table runs SQL at its first use, which the guard must not take for the application's.
+            for name in &virtual_tables {
+                unless_refused(db.prepare(&format!("SELECT * FROM {}", catalog::quote(name))))?;
+            }
+        }
+        let (may_defer_keys, has_full_tables) =
+            (catalog::may_defer_keys(db)?, !rules::find_full_tables(db)?.is_empty());
+        Ok(Self {
+            connection,
+            may_defer_keys,
+            has_virtual_tables: !virtual_tables.is_empty(),
+            has_full_tables,
+            is_stale: avoids_disk,
+        })
+    }
+}
+
+/// Which of the runs of a transaction is next.
+#[derive(Default)]
+struct Run {
+    counts_exactly: bool,
+    avoids_disk: bool,
+    has_passed_commit: bool,
+}
+
+impl Writer {
+    pub(crate) fn open(file: PathBuf, setup: Setup) -> Result<Self> {
+        Ok(Self {
+            open: OpenConnection::new(&file, &setup, false)?,
+            file,
+            setup,
+            generation: 0,
+            wal_bytes_to_wait: WAL_BYTES_TO_WAIT,
+        })
+    }
+
+    /// Returns the connection, for the library's own SQL.
+    pub(crate) fn db(&self) -> &Connection {
+        &self.open.connection.db
+    }
+
+    pub(crate) fn db_mut(&mut self) -> &mut Connection {
+        &mut self.open.connection.db
+    }
+
+    /// Makes the next transaction use this setup.
+    pub(crate) fn use_setup(&mut self, has_old_rules: bool, flags: &[String]) {
+        if self.setup.has_old_rules != has_old_rules || self.setup.flags != flags {
+            (self.setup, self.open.is_stale) = (Setup { has_old_rules, flags: flags.to_vec() }, true);
+        }
+    }
+
+    /// The old connection is closed second, because the last one to close would copy and remove SQLite's log.
+    pub(crate) fn reopen(&mut self, avoids_disk: bool) -> Result<()> {
+        (self.open, self.generation) =
+            (OpenConnection::new(&self.file, &self.setup, avoids_disk)?, self.generation + 1);
+        Ok(())
+    }
+
+    pub(crate) fn reopen_if_stale(&mut self) -> Result<()> {
+        if self.open.is_stale { self.reopen(false) } else { Ok(()) }
+    }
+
+    /// Runs `work` in a new transaction, which stays open if it succeeds. Its commit can then only fail through this machine.
+    pub(crate) fn transact<T>(
+        &mut self,
+        plan: Plan,
+        work: &dyn Fn(&mut Transaction<'_>) -> Result<T>,
+    ) -> Result<T, Failure> {
+        if !self.db().is_autocommit() {
+            return Err(error(ffi::SQLITE_MISUSE, "the command before has not been committed").into());
+        }
+        let (mut run, last_rowid) =
+            (Run::default(), if self.setup.has_old_rules { self.db().last_insert_rowid() } else { 0 });
+        loop {
+            if self.open.is_stale || run.avoids_disk || run.counts_exactly {
+                self.reopen(run.avoids_disk).map_err(Failure::Local)?;
+            }
+            let steps = match run {
+                _ if run.has_passed_commit || self.setup.has_old_rules => u64::MAX,
+                Run { counts_exactly: true, .. } => plan.steps_max,
+                Run { .. } => plan.steps_max / 10,
+            };
+            let result = self.run_once(Plan { steps_max: steps, ..plan }, last_rowid, work);
+            let hooks = self.open.connection.hooks.lock();
+            let (has_run_away, has_changed) = (hooks.steps_left.is_none(), hooks.guard.has_changed_connection);
+            drop(hooks);
+            // A virtual table may keep settings that were rolled back.
+            let may_differ = has_changed || (result.is_err() && self.open.has_virtual_tables);
+            self.open.is_stale |= plan.are_keys_off || (may_differ && !self.setup.has_old_rules);
+            let result = match result {
+                Ok((value, may_fail)) if !has_run_away && (run.has_passed_commit || !may_fail) => return Ok(value),
+                Ok(_) if !has_run_away => self.try_commit(),
+                result => result.map(drop),
+            };
+            self.open.connection.roll_back().map_err(Failure::Local)?;
+            match result {
+                Err(error) if shows_damage(&error) => return Err(self.judge_damage(error)),
+                _ if has_run_away && !run.counts_exactly => run.counts_exactly = true,
+                _ if has_run_away => return Err(runaway(plan.steps_max)),
+                Ok(()) => run.has_passed_commit = true,
+                Err(error) if error.sqlite_error_code() != Some(ErrorCode::DiskFull) => return Err(error.into()),
+                Err(_) if !run.avoids_disk => run.avoids_disk = true,
+                Err(_) => return Err(no_rowid_left()),
+            }
+        }
+    }
+
+    /// Also returns whether the commit may be refused.
+    fn run_once<T>(
+        &mut self,
+        plan: Plan,
+        last_rowid: i64,
+        work: &dyn Fn(&mut Transaction<'_>) -> Result<T>,
+    ) -> Result<(T, bool)> {
+        let OpenConnection { connection, may_defer_keys, has_virtual_tables, has_full_tables, .. } = &mut self.open;
+        let mut hooks = connection.hooks.lock();
+        (hooks.inputs, hooks.steps_left, hooks.guard.are_keys_off) =
+            (Inputs::at(plan.moment), Some(plan.steps_max), plan.are_keys_off);
+        (hooks.tables_at_largest_rowid, hooks.rows_after_clock) = Default::default();
+        drop(hooks);
+        let db = &connection.db;
+        if plan.are_keys_off {
+            db.execute_batch("PRAGMA foreign_keys = OFF")?;
+        }
+        db.prepare_cached("BEGIN")?.execute([])?;
+        // Only an insert sets `last_insert_rowid()`. By the old rules, `changes()` began with the 1 of the framework's record.
+        db.prepare_cached("INSERT INTO temp.raft_sqlite_scratch (rowid) VALUES (?)")?.execute([last_rowid])?;
+        for _ in 0..if self.setup.has_old_rules { 1 } else { 2 } {
+            db.prepare_cached("DELETE FROM temp.raft_sqlite_scratch")?.execute([])?;
+        }
+        let mut transaction = Transaction::new(connection, *has_full_tables);
+        let value = work(&mut transaction)?;
+        if transaction.has_changed_schema {
+            *may_defer_keys |= catalog::may_defer_keys(db)?;
+            *has_virtual_tables |= !catalog::virtual_table_names(db)?.is_empty();
+        }
+        if *has_virtual_tables {
+            // A savepoint makes full-text indexes write what they would otherwise keep until the commit.
+            db.execute_batch("SAVEPOINT raft_sqlite_flush; RELEASE raft_sqlite_flush")?;
+        }
+        transaction.check_at_end()?;
+        Ok((value, !plan.are_keys_off && (*may_defer_keys || transaction.has_deferred_keys)))
+    }
+
+    /// Returns what a commit would, but commits nothing.
+    fn try_commit(&mut self) -> Result<()> {
+        self.db_mut().commit_hook(Some(|| true))?;
+        let committed = self.db().execute_batch("COMMIT");
+        self.db_mut().commit_hook(None::<fn() -> bool>)?;
+        committed.or_else(|error| {
+            if error.sqlite_extended_error_code() == Some(ffi::SQLITE_CONSTRAINT_COMMITHOOK) {
+                Ok(())
+            } else {
+                Err(error)
+            }
+        })
+    }
+
+    /// If the file is intact, the statements have made a virtual table inconsistent, and they do that on every member.
+    fn judge_damage(&self, error: rusqlite::Error) -> Failure {
+        let may_be_logical =
+            self.open.has_virtual_tables && error.sqlite_extended_error_code() == Some(ffi::SQLITE_CORRUPT);
+        if may_be_logical && damage::check_file(&self.file).is_ok() {
+            Failure::Refused(SqlError::of(&error))
+        } else {
+            Failure::Local(error)
+        }
+    }
+
+    /// Keeps SQLite's log from growing without end. It is reused only at a moment when no query reads from it, and queries that
+    /// overlap leave no such moment. Each attempt that fails waits twice as long, at twice the size.
+    pub(crate) fn limit_wal(&mut self, wal_bytes: u64) -> Result<()> {
+        if wal_bytes < self.wal_bytes_to_wait {
+            self.wal_bytes_to_wait = self.wal_bytes_to_wait.min(WAL_BYTES_TO_WAIT.max(2 * wal_bytes));
+            return Ok(());
+        }
+        self.wal_bytes_to_wait = 2 * wal_bytes;
+        self.empty_wal(WAL_WAIT * (wal_bytes / WAL_BYTES_TO_WAIT) as u32)
+    }
+
+    /// Empties SQLite's log, unless queries still read from it after `wait`.
+    pub(crate) fn empty_wal(&self, wait: Duration) -> Result<()> {
+        self.db().busy_timeout(wait)?;
+        self.db().execute_batch("PRAGMA main.wal_checkpoint(TRUNCATE)").and(self.db().busy_timeout(LOCK_WAIT))
+    }
+}
+
+fn runaway(steps_max: u64) -> Failure {
+    let message = format!(
+        "the transaction was ended after {steps_max} steps of SQLite. If it is not endless, split it, add an index, or raise Sqlite::with_steps_max"
+    );
+    Failure::Refused(SqlError { code: ffi::SQLITE_INTERRUPT, message })
+}
+
+fn no_rowid_left() -> Failure {
+    let message = format!(
+        "no id is left, because a table with AUTOINCREMENT has used the id {}. Change that row, and lower seq in sqlite_sequence",
+        i64::MAX
+    );
+    Failure::Refused(SqlError { code: ffi::SQLITE_FULL, message })
+}

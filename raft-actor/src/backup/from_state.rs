@@ -1,0 +1,39 @@
+//! A backup of a state that no cluster has had yet.
+
+use std::io::{self, Read, Write};
+use std::path::Path;
+
+use raft_actor_core::{Configuration, GroupId, LogIndex, LogPosition, SnapshotMeta, Term};
+
+use super::error::{BackupError, io_error};
+use super::file::BackupInfo;
+use super::format::{self, BackupHeader};
+use super::stream::WRITTEN_BY;
+use super::writer::BackupWriter;
+use crate::state_machine::snapshots::{format_version_for, write_snapshot};
+use crate::state_machine::{Sessions, Versions};
+
+/// Writes a backup file with this state, so that a new cluster can begin with existing data. `state` has the bytes that
+/// [`Snapshot::load`](crate::Snapshot::load) reads. The backup has no members, so [`restore`](super::restore) needs an address.
+///
+/// # Errors
+/// As for [`BackupWriter::create`], or if `state` cannot be read.
+pub fn write_from_state(path: &Path, cluster: &str, state: &mut dyn Read) -> Result<BackupInfo, BackupError> {
+    let (position, group) = (LogPosition::new(Term::new(1), LogIndex::new(1)), GroupId::new(1));
+    let meta = SnapshotMeta { position, configuration: Configuration::default(), configured_at: position };
+    let header = BackupHeader {
+        written_by: WRITTEN_BY.to_owned(),
+        cluster: cluster.to_owned(),
+        program: None,
+        group,
+        configuration: meta.configuration.clone(),
+        snapshot_format: format_version_for(Versions::default()),
+        snapshot: None,
+        may_be_old: false,
+    };
+    let mut writer = BackupWriter::create(path)?;
+    writer.append(&format::encode(&header))?;
+    let mut fill = |out: &mut dyn Write| Sessions::default().save(out).and_then(|()| io::copy(state, out).map(drop));
+    write_snapshot(&mut writer, (group, &meta, header.snapshot_format), &mut fill).map_err(io_error("write", path))?;
+    writer.finish()
+}

@@ -1,0 +1,77 @@
+//! Decides when a leader writes a [preamble](crate::state_machine::Preamble).
+//!
+//! A database computes the date of a command from the last preamble and the log time. The log time stands still without a leader,
+//! so each leader writes a preamble before its first command. It writes another one when its clock has been set.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use raft_actor_core::Time;
+
+use crate::node::context::PartContext;
+use crate::state_machine::Versions;
+use crate::state_machine::on_disk::preamble::{PreambleEntry, REVISION_WITH_PREAMBLES};
+
+/// Maximum difference between the leader's clock and the date of its commands, in milliseconds.
+const DRIFT_MS_MAX: u64 = 100;
+/// How long a seed is used. A backup contains the seed, so its reader can predict random numbers for this long.
+const SEED_LIFETIME: Duration = Duration::from_secs(60);
+
+/// The preambles of a group whose state machine wants them.
+pub(super) struct Preambles {
+    note: Bytes,
+    /// Whether this member has applied a preamble.
+    is_in_use: bool,
+    /// Whether this leader has appended a preamble.
+    has_appended: bool,
+    /// The date at log time zero by the last preamble that this leader has proposed, and when it did that.
+    last: Option<(u64, Time)>,
+}
+
+impl Preambles {
+    pub(super) fn new(note: Bytes, in_use: Versions) -> Self {
+        Self { note, is_in_use: in_use.revision >= REVISION_WITH_PREAMBLES, has_appended: false, last: None }
+    }
+
+    /// Returns the preamble that must precede the next commands, if they need one.
+    pub(super) fn before_commands(&mut self, cx: &mut PartContext<'_>) -> Option<Vec<u8>> {
+        // A leader that applies nothing knows no log time, and must not impose its note on the members that do.
+        if !(self.is_in_use || self.has_appended) || cx.shared.apply.is_halted() {
+            return None;
+        }
+        let origin_ms = cx.links.streams.clock.unix_ms().saturating_sub(cx.shared.log_time.time_ms(cx.now));
+        let is_valid = |(last_ms, at): (u64, Time)| {
+            last_ms.abs_diff(origin_ms) <= DRIFT_MS_MAX && cx.now.since(at) < SEED_LIFETIME
+        };
+        if self.last.is_some_and(is_valid) {
+            return None;
+        }
+        Some(self.write(cx, Versions { commands: 0, revision: REVISION_WITH_PREAMBLES }, self.last.is_none()))
+    }
+
+    /// Returns the preamble that raises the versions, if the revision allows one.
+    pub(super) fn with_versions(&mut self, cx: &mut PartContext<'_>, versions: Versions) -> Option<Vec<u8>> {
+        (versions.revision >= REVISION_WITH_PREAMBLES).then(|| self.write(cx, versions, true))
+    }
+
+    fn write(&mut self, cx: &mut PartContext<'_>, versions: Versions, has_note: bool) -> Vec<u8> {
+        let (clock, time_ms) = (&cx.links.streams.clock, cx.shared.log_time.stamp_own_entry(cx.now));
+        let (unix_ms, note) = (clock.unix_ms(), if has_note { &self.note[..] } else { &[] });
+        self.last = Some((unix_ms.saturating_sub(time_ms), cx.now));
+        PreambleEntry { versions, time_ms, unix_ms, seed: clock.seed(), note }.encode()
+    }
+
+    /// The core has appended or refused the entries that were just proposed.
+    pub(super) fn on_proposed(&mut self, is_appended: bool) {
+        self.last = self.last.filter(|_| is_appended);
+        self.has_appended |= self.last.is_some();
+    }
+
+    pub(super) fn on_applied(&mut self, in_use: Versions) {
+        self.is_in_use = in_use.revision >= REVISION_WITH_PREAMBLES;
+    }
+
+    pub(super) fn on_role_change(&mut self) {
+        (self.has_appended, self.last) = (false, None);
+    }
+}
