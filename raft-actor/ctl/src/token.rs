@@ -44,7 +44,7 @@ fn add_new_token(TokenOptions { role, name, tokens: path }: &TokenOptions) -> Re
     let end = if present.is_empty() || present.ends_with('\n') { "" } else { "\n" };
     let line = format!("{end}{}\n", AccessList::line(*role, &token, name));
     // Refuse a name with a line break, because it would add a second entry to the token file.
-    let is_line = line.trim().lines().count() == 1;
+    let is_line = !line.trim().contains(['\n', '\r']);
     let checked = format!("{present}{line}").parse::<AccessList>().map_err(|error| error.to_string());
     checked.and_then(|_| is_line.then_some(()).ok_or("the name has to be on one line".into())).map_err(failed)?;
     // Scripts expect nothing but the token.
@@ -94,7 +94,7 @@ mod tests {
             text.lines().count() == 3 && text.ends_with(" the till\n") && text.parse::<AccessList>().is_ok(),
             "{text}"
         );
-        for name in ["", "a\nadminister sha256:x b"] {
+        for name in ["", "a\nadminister sha256:x b", "a\radminister raft:client/b b"] {
             assert!(make(name).is_err());
             assert_eq!(fs::read_to_string(&path).expect("a file"), text);
         }

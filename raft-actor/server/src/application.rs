@@ -7,6 +7,7 @@ use raft_actor::HostBuilder;
 
 use crate::access::Role;
 use crate::data_dir::ProgramRecord;
+use crate::http::retry_headers::RetryHeaders;
 use crate::program::Program;
 use crate::service::{Launch, NodePlace, Service, StartedNode, TaskFuture};
 
@@ -22,12 +23,17 @@ pub(crate) struct Application {
     pub(crate) tasks: Vec<Box<Task>>,
     pub(crate) routes: Vec<Box<Routes>>,
     pub(crate) roles: Option<Arc<Roles>>,
+    pub(crate) retry_headers: RetryHeaders,
 }
 
 impl Application {
     pub(crate) fn record(&self) -> ProgramRecord {
-        let Program { name, has_port, .. } = self.program;
-        ProgramRecord { name: Some(name.to_owned()), has_port, has_entities: self.service.has_entities() }
+        let Program { name, port, .. } = self.program;
+        ProgramRecord {
+            name: Some(name.to_owned()),
+            has_port: port.is_some(),
+            has_entities: self.service.has_entities(),
+        }
     }
 
     /// Adds the application's settings to those that the options have given.

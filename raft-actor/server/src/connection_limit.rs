@@ -12,6 +12,8 @@ use raft_transport::descriptors::{self, DescriptorAvailability};
 use serde_json::json;
 use socket2::SockRef;
 
+use crate::http::paths::operator_path;
+
 /// Minimum time between two warnings. Refused clients try again, and must not flood the log.
 const WARNING_INTERVAL: Duration = Duration::from_secs(10);
 
@@ -66,7 +68,7 @@ pub(super) fn is_over_limit(request: &ServiceRequest) -> bool {
 pub(super) fn overload_response(request: &ServiceRequest) -> Option<HttpResponse> {
     // Serve these paths even now. A supervisor that gets no answer would stop the node, although it only has too many
     // clients.
-    if !is_over_limit(request) || ALWAYS_ANSWERED.contains(&request.path()) {
+    if !is_over_limit(request) || operator_path(request.request()).is_some_and(|path| ALWAYS_ANSWERED.contains(&path)) {
         return None;
     }
     Some(HttpResponse::ServiceUnavailable().json(json!({

@@ -17,10 +17,12 @@ use super::config::MoreOptions;
 use super::failure::Failure;
 use super::http::host_names::HostNames;
 use super::node_slot::NodeSlot;
+use super::open_ports;
 use super::options::Dev;
+use super::program::PortServer;
 use super::raft_transport_setup::bind;
 use super::serve::{ServedNode, check_start, listen, prepare_process, serve};
-use super::service::NodePlace;
+use super::service::{ApplicationPort, NodePlace};
 use super::status_output::StatusPrinter;
 use crate::output::{LineSender, Output};
 
@@ -78,7 +80,7 @@ pub(super) async fn run(
     let mut ports = Vec::new();
     for (id, raft, http) in members {
         let listener = listen(http, "--http-base")?;
-        let port = app_address(id, &more).map(|app| listen(app, "--app-base").map(Arc::new)).transpose()?;
+        let port = app_address(id, &more).map(|app| listen(app, "--app-base").map(ApplicationPort::new)).transpose()?;
         let data_dir = options.data_dir.join(id.to_string());
         let place =
             NodePlace { id, data_dir, access: guard.clone(), port, replace_after: None, founding: Arc::default() };
@@ -102,6 +104,12 @@ pub(super) async fn run(
         );
         tokio::spawn(report.clone().report_leaders(node.slot.watch_node()));
         nodes.push(node);
+    }
+    if let (Some(first), Some(PortServer::Program)) = (app_address(1, &more), application.program.port) {
+        tracing::warn!(
+            "{}",
+            open_ports::of_program_port(format_args!("each node's port from {first} on (--app-base)"))
+        );
     }
     report.print_hint(&example_commands(&application, &options, &more));
     serve(application, nodes, log, guard, signals).await?;

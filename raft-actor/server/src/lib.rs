@@ -22,7 +22,7 @@
 //! Most programs need none of the modules. [`http`] and [`input`] help with routes and options of your own, and [`data_dir`],
 //! [`access`] and [`signals`] with tools for operators. The others let a program [run with options](Server::run_config) that it has built itself.
 //!
-//! The features `tls` and `entities` are on by default. A program that needs neither builds faster without them.
+//! The features `tls`, `entities` and `tower` are on by default. A program that does not need them builds faster without them.
 #![forbid(unsafe_code)]
 #![warn(missing_docs)]
 #![cfg_attr(docsrs, feature(doc_cfg))]
@@ -47,6 +47,7 @@ mod node;
 mod node_context;
 mod node_slot;
 mod one_group;
+mod open_ports;
 mod program;
 mod raft_transport_setup;
 mod released_paths;
@@ -56,6 +57,8 @@ mod service;
 mod snapshot_policy;
 mod status_output;
 mod tasks;
+#[cfg(feature = "tower")]
+mod tower;
 
 pub mod access;
 pub mod browsers;

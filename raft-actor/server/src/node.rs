@@ -14,14 +14,15 @@ use super::config::MoreOptions;
 use super::failure::Failure;
 use super::http::host_names::HostNames;
 use super::node_slot::NodeSlot;
+use super::open_ports;
 use super::options::{Node, Timing};
 use super::raft_transport_setup::transport;
 use super::serve::{ServedNode, check_start, listen, prepare_process, serve};
-use super::service::NodePlace;
+use super::service::{ApplicationPort, NodePlace};
 use super::status_output::StatusPrinter;
 use crate::output::{LineSender, Output};
 
-/// Checks the options, and loads the files that they name.
+/// Checks the options, loads the files that they name, and warns of the ports that they leave open.
 fn load_files(
     application: &Application,
     options: &Node,
@@ -30,7 +31,11 @@ fn load_files(
     options.check()?;
     application.record().check_owns(&options.data_dir)?;
     let url = http_url(options, more).parse::<Uri>().unwrap_or_default();
-    Ok((options.access.load_access_list()?, Certificates::load(options, url.host().unwrap_or_default())?))
+    let files = (options.access.load_access_list()?, Certificates::load(options, url.host().unwrap_or_default())?);
+    for warning in open_ports::of_node(options, more.app.zip(application.program.port)) {
+        tracing::warn!("{warning}");
+    }
+    Ok(files)
 }
 
 /// Checks what [`run`] does before the node reads its log.
@@ -54,7 +59,7 @@ pub(super) async fn run(
     let report = StatusPrinter::new(&out, options.json);
     let listener = listen(options.http, "--http")?;
     let Node { id, http, listen: raft, ref cluster, .. } = options;
-    let port = more.app.map(|app| listen(app, "--app").map(Arc::new)).transpose()?;
+    let port = more.app.map(|app| listen(app, "--app").map(ApplicationPort::new)).transpose()?;
     let app = more.app.map(|app| format!("; the application on {app}")).unwrap_or_default();
     let replace_after = options.joining.replace_after;
     let place = NodePlace {
@@ -90,11 +95,6 @@ pub(super) async fn run(
         tracing::info!(
             "this node belongs to no cluster yet, and waits. If its cluster exists, add it through a member: raftctl \
              --node URL add {id}=HOST:PORT. If the cluster is new, found it once: raftctl --node {scheme}://{http} init"
-        );
-    }
-    if guard.is_none() && !http.ip().is_loopback() {
-        tracing::warn!(
-            "whoever reaches {http} can read and change all data, and remove nodes; --tokens FILE asks for a token"
         );
     }
     tokio::spawn(report.report_leaders(slot.watch_node()));

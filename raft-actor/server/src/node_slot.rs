@@ -15,7 +15,7 @@ use super::application::Application;
 use super::failure::{BoxError, Failure};
 use super::fault_switch::FaultSwitch;
 use super::history::History;
-use super::service::{Founding, NodePlace, StartedNode};
+use super::service::{ApplicationPort, Founding, NodePlace, StartedNode};
 
 /// A fault that a user can cause or undo on a node, for demonstrations and tests.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
@@ -159,6 +159,11 @@ impl NodeSlot {
         // Ignore an error, because a node has to start on a full disk, too.
         let _ = self.application.record().write(&self.place.data_dir);
         Ok(())
+    }
+
+    /// Returns the application's own port, if it has one.
+    pub(super) fn application_port(&self) -> Option<Arc<ApplicationPort>> {
+        self.place.port.clone()
     }
 
     /// Runs the application's tasks. Ends with the first error, or when all have ended.

@@ -26,6 +26,7 @@ use super::http::host_names::HostNames;
 use super::http::{self, chaos};
 use super::http_server::{StalledReaders, http_server};
 use super::node_slot::NodeSlot;
+use super::program::PortServer;
 use super::signals::{Request, Signals};
 use super::tasks;
 use crate::output::LineSender;
@@ -93,6 +94,7 @@ pub(super) fn check_start(
 
 /// Serves HTTP until the process is asked to stop, or a node stops by itself. If `guard` is set, clients need a token
 /// or certificate from its access list.
+#[cfg_attr(not(feature = "tls"), allow(clippy::clone_on_copy, reason = "the settings for TLS are not `Copy`"))]
 pub(super) async fn serve(
     application: Arc<Application>,
     nodes: Vec<ServedNode>,
@@ -115,24 +117,38 @@ pub(super) async fn serve(
         background.spawn(super::history::record(Arc::clone(&slot.history), move || recorded.node(), log.clone()));
         let history = Arc::clone(&slot.history);
         let page = page.discover_removed_nodes(move || history.removed_urls());
-        let (https, application) = (certificates.start_https(), Arc::clone(&application));
-        // Tokens and certificates keep foreign pages out by themselves.
-        let is_open = guard.is_none() && https.is_none() && listener.local_addr()?.ip().to_canonical().is_loopback();
-        let host_names = host_names.checked_for_all_requests(is_open);
-        let (slots, log) = (chaos::NodeSlots { own: slot, all: slots.clone() }, log.clone());
-        let (guard, answers, stalled) = (guard.clone(), AnswerBudget::default(), StalledReaders::default());
-        let of_server = stalled.clone();
-        let app = move || {
-            let app = App::new().app_data(slots.clone()).app_data(page.clone()).app_data(log.clone());
-            let app =
-                app.app_data(certificates.clone()).app_data(guard.clone()).app_data(CurrentNode::from_slot(&slots.own));
-            let app = app.app_data(host_names.clone()).app_data(Arc::clone(&application));
-            let app = app.app_data(answers.clone()).app_data(stalled.clone());
-            app.wrap(from_fn(http::middleware::check_request))
-                .configure(|config| http::routes::add_all(config, &application))
-        };
-        let server = http_server(listener, https, of_server, app)?;
-        servers.push((server.handle(), tokio::spawn(server)));
+        let (https, answers, stalled) =
+            (certificates.start_https(), AnswerBudget::default(), StalledReaders::default());
+        let mut ports = vec![(listener, None)];
+        if let Some(port) = slot.application_port().filter(|_| application.program.port == Some(PortServer::Node)) {
+            ports.push((port.listener.try_clone()?, Some(port)));
+        }
+        let slots = chaos::NodeSlots { own: slot, all: slots.clone() };
+        // Both ports get their data and their checks here, so that no protection covers only one of them.
+        for (listener, port) in ports {
+            // Tokens and certificates keep foreign pages out by themselves.
+            let is_open =
+                guard.is_none() && https.is_none() && listener.local_addr()?.ip().to_canonical().is_loopback();
+            let host_names = host_names.clone().checked_for_all_requests(is_open);
+            let (slots, page, log, certificates) = (slots.clone(), page.clone(), log.clone(), certificates.clone());
+            let (guard, application) = (guard.clone(), Arc::clone(&application));
+            let (answers, of_app) = (answers.clone(), stalled.clone());
+            let app = move || {
+                let app = App::new().app_data(slots.clone()).app_data(page.clone()).app_data(log.clone());
+                let app = app
+                    .app_data(certificates.clone())
+                    .app_data(guard.clone())
+                    .app_data(CurrentNode::from_slot(&slots.own));
+                let app = app.app_data(host_names.clone()).app_data(Arc::clone(&application));
+                let app = app.app_data(answers.clone()).app_data(of_app.clone());
+                app.wrap(from_fn(http::middleware::check_request)).configure(|config| match port.clone() {
+                    None => http::routes::add_all(config, &application),
+                    Some(port) => http::routes::add_application_port(config, port),
+                })
+            };
+            let server = http_server(listener, https.clone(), stalled.clone(), app)?;
+            servers.push((server.handle(), tokio::spawn(server)));
+        }
     }
 
     let stopped = slots.iter().map(|slot| Box::pin(slot.stopped()));

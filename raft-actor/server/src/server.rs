@@ -16,12 +16,13 @@ use crate::application::{self, Application, Roles, Routes};
 use crate::commands;
 use crate::config::{ConfigError, ValidatedConfig};
 use crate::failure::{BoxError, Failure};
+use crate::http::retry_headers::RetryHeaders;
 use crate::node_context::{NodeSetup, RunningNode};
 use crate::one_group::{self, OneGroup};
 use crate::options::command_line;
 use crate::output::LineSender;
-use crate::program::Program;
-use crate::service::{NodePlace, Service, StartFuture, TaskFuture};
+use crate::program::{PortServer, Program};
+use crate::service::{ApplicationPort, NodePlace, Service, StartFuture, TaskFuture};
 
 type Launch<O> = dyn Fn(HostBuilder, NodePlace, Arc<O>) -> StartFuture + Send + Sync;
 type Task<S, O> = dyn Fn(RunningNode<S, O>, &NodePlace) -> TaskFuture + Send + Sync;
@@ -39,6 +40,7 @@ pub struct Server<S, O = ()> {
     adjust_host: Vec<Box<AdjustHost<O>>>,
     routes: Vec<Box<Routes>>,
     roles: Option<Arc<Roles>>,
+    retry_headers: RetryHeaders,
     tasks: Vec<Box<Task<S, O>>>,
 }
 
@@ -80,7 +82,22 @@ impl<S: 'static, O: clap::Args + Send + Sync + 'static> Server<S, O> {
         let mut words = path.split(|letter: char| !letter.is_alphanumeric() && letter != '_');
         let log_target = words.find(|word| !word.is_empty()).unwrap_or(name);
         let (adjust_host, routes, roles, tasks) = Default::default();
-        Self { program: Program::named(name), log_target, service, launch, adjust_host, routes, roles, tasks }
+        let retry_headers = if service.has_entities() {
+            RetryHeaders::Refused
+        } else {
+            RetryHeaders::Unknown { has_warned: false.into() }
+        };
+        Self {
+            program: Program::named(name),
+            log_target,
+            service,
+            launch,
+            adjust_host,
+            routes,
+            roles,
+            retry_headers,
+            tasks,
+        }
     }
 
     /// Sets the version that `--version` and `raftctl members` show, usually `env!("CARGO_PKG_VERSION")`. Default: that of the
@@ -114,8 +131,22 @@ impl<S: 'static, O: clap::Args + Send + Sync + 'static> Server<S, O> {
 
     /// Sets the role that a request to the application's [routes](Self::routes) needs, by its method, such as `"GET"`, and its
     /// decoded path without a slash at the end. `None` lets it pass without a token.
+    ///
+    /// A path with `%2F`, `//` or `..` has several readings. The function then gets each of them, and the highest role counts. `HEAD`
+    /// also needs the role of `GET`.
     pub fn roles(mut self, roles: impl Fn(&str, &str) -> Option<Role> + Send + Sync + 'static) -> Self {
         self.roles = Some(Arc::new(roles));
+        self
+    }
+
+    /// Says which of the application's routes honour the headers `Raft-Client-Id` and `Raft-Sequence`, usually by passing them to
+    /// [`write_once`](raft_actor::RaftHandle::write_once). The function gets a method and a path, as that of [`roles`](Self::roles)
+    /// does. All other routes answer a change that has these headers with 400, because they would apply a retry twice.
+    ///
+    /// Without this call, entities and the routes of `serve_http` refuse the headers. The [routes](Self::routes) of a single
+    /// group get them, and the node logs a warning at the first such request.
+    pub fn retry_headers(mut self, are_honoured: impl Fn(&str, &str) -> bool + Send + Sync + 'static) -> Self {
+        self.retry_headers = RetryHeaders::Declared(Box::new(are_honoured));
         self
     }
 
@@ -133,25 +164,35 @@ impl<S: 'static, O: clap::Args + Send + Sync + 'static> Server<S, O> {
         self
     }
 
-    /// Adds a [task](Self::task) that serves a port of its own, for example with axum or tonic. The routes for operators stay at
+    /// Adds a [task](Self::task) that serves a port of its own, for example with tonic. The routes for operators stay at
     /// `--http`. The command `node` gets the option `--app HOST:PORT`, and `dev` gets `--app-base PORT`.
     ///
-    /// The task encrypts its connections itself, and checks tokens with [`RunningNode::authorize`].
+    /// The node cannot protect this port, and says so when it starts. The task encrypts its connections itself, and checks tokens
+    /// with [`RunningNode::authorize`]. For axum, prefer `serve_http`, whose port the node protects.
     ///
     /// # Panics
-    /// If it is called twice. A plain task can open further ports.
-    pub fn serve<F, E>(mut self, serve: impl Fn(TcpListener, RunningNode<S, O>) -> F + Send + Sync + 'static) -> Self
+    /// If the application already has a port. A plain task can open further ports.
+    pub fn serve<F, E>(self, serve: impl Fn(TcpListener, RunningNode<S, O>) -> F + Send + Sync + 'static) -> Self
     where
         F: IntoFuture<Output = Result<(), E>, IntoFuture: Send + 'static>,
         E: Into<BoxError>,
     {
-        assert!(!std::mem::replace(&mut self.program.has_port, true), "a server has one port for its application");
-        self.tasks.push(Box::new(move |node, place| {
-            let port = place.port.as_ref().expect("its option is required").try_clone();
+        self.with_port(PortServer::Program, move |node, port| {
+            let port = port.listener.try_clone();
             let listener = port.and_then(|port| port.set_nonblocking(true).and_then(|()| TcpListener::from_std(port)));
             let serving = listener.map(|listener| serve(listener, node).into_future());
             async { serving?.await.map_err(|error| error.into()) }.boxed()
-        }));
+        })
+    }
+
+    /// Gives the application a port of its own, and adds the task that gets it.
+    pub(crate) fn with_port(
+        mut self,
+        server: PortServer,
+        task: impl Fn(RunningNode<S, O>, &ApplicationPort) -> TaskFuture + Send + Sync + 'static,
+    ) -> Self {
+        assert!(self.program.port.replace(server).is_none(), "a server has one port for its application");
+        self.tasks.push(Box::new(move |node, place| task(node, place.port.as_ref().expect("its option is required"))));
         self
     }
 
@@ -210,7 +251,8 @@ impl<S: 'static, O: clap::Args + Send + Sync + 'static> Server<S, O> {
     }
 
     fn into_application(self, options: O) -> Application {
-        let Self { program, service, launch, adjust_host, mut routes, roles, tasks, log_target: _ } = self;
+        let Self { program, service, launch, adjust_host, mut routes, roles, retry_headers, tasks, log_target: _ } =
+            self;
         let options = Arc::new(options);
         let (of_host, of_routes) = (Arc::clone(&options), Data::from(Arc::clone(&options)));
         routes.insert(0, Box::new(move |config| _ = config.app_data(of_routes.clone())));
@@ -229,6 +271,7 @@ impl<S: 'static, O: clap::Args + Send + Sync + 'static> Server<S, O> {
             launch: Box::new(move |host, place| launch(host, place, Arc::clone(&options))),
             routes,
             roles,
+            retry_headers,
         }
     }
 }

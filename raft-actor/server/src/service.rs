@@ -12,6 +12,7 @@ use actix_web::{HttpRequest, Result};
 use futures_util::future::{BoxFuture, LocalBoxFuture};
 use raft_actor::web::support::{Answer, Target};
 use raft_actor::{HostBuilder, Metrics, NodeId, RaftAdmin, RaftHost};
+use tokio::sync::watch;
 
 use crate::access::ReloadableAccessList;
 use crate::failure::{BoxError, Failure};
@@ -64,12 +65,27 @@ pub(crate) struct NodePlace {
     pub(crate) data_dir: PathBuf,
     pub(crate) access: Option<Arc<ReloadableAccessList>>,
     /// The application's own port. It stays open while the node restarts.
-    pub(crate) port: Option<Arc<TcpListener>>,
+    pub(crate) port: Option<Arc<ApplicationPort>>,
     /// The value of `--replace-after`.
     #[cfg_attr(not(feature = "entities"), expect(dead_code, reason = "one group gets it with its settings"))]
     pub(crate) replace_after: Option<Duration>,
     /// Set when `raftctl init` lets this node found its cluster.
     pub(crate) founding: Arc<Mutex<Option<Founding>>>,
+}
+
+/// The port of `--app`.
+pub(crate) struct ApplicationPort {
+    pub(crate) listener: TcpListener,
+    /// Answers the requests, if the node serves this port. Each start of the node sets a new one.
+    pub(crate) handler: watch::Sender<Option<Arc<PortHandler>>>,
+}
+
+pub(crate) type PortHandler = dyn Fn(HttpRequest, Payload) -> Answer + Send + Sync;
+
+impl ApplicationPort {
+    pub(crate) fn new(listener: TcpListener) -> Arc<Self> {
+        Arc::new(Self { listener, handler: watch::Sender::new(None) })
+    }
 }
 
 /// How the operator has asked for a cluster to begin.

@@ -19,6 +19,10 @@ pub(crate) async fn run(slot: &NodeSlot, mut is_ending: watch::Receiver<bool>) -
     let mut starts = slot.watch_node();
     loop {
         let node = starts.borrow_and_update().clone();
+        // The handler of an earlier start has a handle that no longer works.
+        if let Some(port) = slot.application_port() {
+            port.handler.send_replace(None);
+        }
         let until_the_end = async {
             if let Some(node) = node {
                 run_once(slot, node).await.map_err(|reason| Failure::Task { id: slot.id(), reason })?;

@@ -13,7 +13,7 @@ use serde_json::json;
 
 use super::bad_request::BadRequest;
 use super::not_ready::naming_group;
-use super::{TIMEOUT_MS_DEFAULT, Target, explained, read_body, request_timeout, timeout};
+use super::{TIMEOUT_MS_DEFAULT, Target, explained, read_json, request_timeout, timeout};
 use crate::handle::{CanStopError, GroupProblem};
 
 /// Maximum size of the body. This is enough for a thousand members.
@@ -88,8 +88,7 @@ impl MembershipChange {
     /// Reads and checks a body.
     pub async fn read(body: web::Payload, timeout: Duration) -> actix_web::Result<Self> {
         let bad = |detail: String| BadRequest::Membership { detail };
-        let body = read_body(body, BODY_BYTES_MAX, timeout, bad).await?;
-        let mut wanted: MembershipRequest = serde_json::from_slice(&body).map_err(|error| bad(error.to_string()))?;
+        let mut wanted: MembershipRequest = read_json(body, BODY_BYTES_MAX, timeout, bad).await?;
         let former =
             wanted.instead_of.take().map(|was| DesiredMembership::of_voters(was.voters).learners(was.learners));
         Ok(Self { former, is_forced: wanted.force, wanted: validate(wanted).map_err(bad)? })

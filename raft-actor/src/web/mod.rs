@@ -32,6 +32,7 @@ use std::time::Duration;
 
 use actix_web::{Error, HttpRequest, web};
 use serde::Deserialize;
+use serde::de::DeserializeOwned;
 
 use crate::StateMachine;
 
@@ -40,6 +41,7 @@ mod bad_request;
 mod events;
 mod groups;
 mod health;
+mod json;
 mod membership;
 mod not_ready;
 mod page;
@@ -53,6 +55,7 @@ mod transfer;
 
 pub use crate::Metrics;
 use bad_request::BadRequest;
+use json::JsonReader;
 pub use not_ready::explained;
 pub use page::{PageOptions, allow_cross_origin, page};
 pub use request_checks::{is_foreign_page, precondition};
@@ -126,16 +129,15 @@ fn timeout(ms: u64) -> Result<Duration, BadRequest> {
     Err(BadRequest::Parameter { detail: format!("timeout_ms goes from 1 to {TIMEOUT_MS_MAX}") })
 }
 
-/// Reads a short body within the timeout of the request. `bad` makes the error for an invalid body.
-async fn read_body(
+/// Reads a short JSON body within the timeout of the request. `bad` makes the error for an invalid body.
+async fn read_json<T: DeserializeOwned>(
     body: web::Payload,
     bytes_max: usize,
     timeout: Duration,
     bad: impl Fn(String) -> BadRequest,
-) -> Result<web::Bytes, BadRequest> {
+) -> Result<T, BadRequest> {
     let too_slow = |_elapsed| BadRequest::BodyTooSlow { timeout_ms: timeout.as_millis() };
     let body = tokio::time::timeout(timeout, body.to_bytes_limited(bytes_max)).await.map_err(too_slow)?;
     let body = body.map_err(|_| bad("the body is too long".to_owned()))?.map_err(|error| bad(error.to_string()))?;
-    // Some editors begin a file with a byte order mark.
-    Ok(body.slice_ref(body.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&body)))
+    JsonReader::default().parse(&body).map_err(|error| bad(error.to_string()))
 }

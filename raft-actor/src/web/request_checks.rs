@@ -9,6 +9,8 @@ use super::PageOptions;
 
 /// The header in which a browser says where the page that makes a request comes from. No page can set it.
 const FETCH_SITE: HeaderName = HeaderName::from_static("sec-fetch-site");
+const CLIENT_ID: HeaderName = HeaderName::from_static("raft-client-id");
+const SEQUENCE: HeaderName = HeaderName::from_static("raft-sequence");
 
 /// Returns whether a browser sends this request for a page of another origin. A route that changes something must refuse
 /// it: any page that the operator opens can send a form to a node. Programs such as curl are no pages.
@@ -43,6 +45,12 @@ pub fn precondition(request: &HttpRequest) -> Option<HeaderName> {
     let is_condition =
         |name: &HeaderName| request.headers().get(name).is_some_and(|value| !is_cached(name, value.as_bytes()));
     [IF_MATCH, IF_UNMODIFIED_SINCE, CONTENT_RANGE, IF_NONE_MATCH].into_iter().find(is_condition)
+}
+
+/// Returns `Raft-Client-Id` or `Raft-Sequence` if a request that may change something has one of them. Its sender believes that
+/// a retry is safe, so a route has to pass them to [`write_once`](crate::RaftHandle::write_once), or refuse the request.
+pub fn retry_header(request: &HttpRequest) -> Option<HeaderName> {
+    [CLIENT_ID, SEQUENCE].into_iter().find(|name| !request.method().is_safe() && request.headers().contains_key(name))
 }
 
 #[cfg(test)]
@@ -92,5 +100,7 @@ mod tests {
                 assert_eq!(read_body_json::<serde_json::Value, _>(response).await["error"], error);
             }
         }
+        let retried = TestRequest::post().uri("/raft/snapshot").insert_header(("Raft-Sequence", "1"));
+        assert_eq!(call_service(&app, retried.to_request()).await.status(), 400);
     }
 }

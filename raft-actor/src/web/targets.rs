@@ -2,6 +2,7 @@
 
 use actix_web::{Error, FromRequest, HttpRequest};
 
+use super::request_checks::retry_header;
 use super::{BadRequest, is_foreign_page, precondition};
 use crate::{RaftAdmin, RaftHandle, RaftHost, StateMachine};
 
@@ -38,7 +39,8 @@ impl Target {
         if !request.method().is_safe() && is_foreign_page(request) {
             return Err(BadRequest::ForeignPage.into());
         }
-        precondition(request).map_or(Ok(()), |header| Err(BadRequest::Precondition { header }))?;
+        let unsupported = precondition(request).or_else(|| retry_header(request));
+        unsupported.map_or(Ok(()), |header| Err(BadRequest::Precondition { header }))?;
         let mut values = request.query_string().split('&').filter_map(|pair| pair.strip_prefix("group="));
         let Some(value) = values.next() else { return Ok(self) };
         let group = value.parse::<u64>().ok().filter(|_| values.next().is_none());

@@ -6,7 +6,7 @@ use serde::Deserialize;
 use serde_json::json;
 
 use super::bad_request::BadRequest;
-use super::{TIMEOUT_MS_DEFAULT, Target, explained, read_body, request_timeout};
+use super::{TIMEOUT_MS_DEFAULT, Target, explained, read_json, request_timeout};
 
 /// Maximum size of the body.
 const BODY_BYTES_MAX: usize = 1024;
@@ -23,8 +23,7 @@ pub(super) async fn transfer(http: HttpRequest, target: Target, body: web::Paylo
     let node = target.chosen_group()?;
     let timeout = request_timeout(&http, TIMEOUT_MS_DEFAULT)?;
     let bad = |detail: String| BadRequest::Transfer { detail };
-    let body = read_body(body, BODY_BYTES_MAX, timeout, bad).await?;
-    let TransferRequest { to } = serde_json::from_slice(&body).map_err(|error| bad(error.to_string()))?;
+    let TransferRequest { to } = read_json(body, BODY_BYTES_MAX, timeout, bad).await?;
     let new = node.with_timeout(timeout).transfer_leadership(to).await.map_err(explained(&node))?;
     Ok(HttpResponse::Ok().json(json!({ "leader_id": new.leader, "term": new.term })))
 }

@@ -22,6 +22,8 @@ pub enum Role {
 }
 
 impl Role {
+    const ALL: [Self; 3] = [Self::Read, Self::Write, Self::Administer];
+
     fn keyword(self) -> &'static str {
         match self {
             Self::Read => "read",
@@ -41,7 +43,7 @@ impl FromStr for Role {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let found = [Self::Read, Self::Write, Self::Administer].into_iter().find(|role| role.keyword() == text);
+        let found = Self::ALL.into_iter().find(|role| role.keyword() == text);
         // The message must not repeat the text, because it may be a token.
         found.ok_or_else(|| "expected a role; there are read, write and administer".to_owned())
     }
@@ -99,7 +101,7 @@ impl AccessList {
     /// Returns this list without the tokens and certificates that `text` has only in comments.
     pub(super) fn without_commented_out(&self, text: &str) -> Self {
         let credentials = |in_comments: bool| -> HashSet<Credential> {
-            let lines = text.lines().filter(|line| line.trim_start().starts_with('#') == in_comments);
+            let lines = lines(text).filter(|line| line.starts_with('#') == in_comments);
             lines.flat_map(str::split_whitespace).filter_map(|word| parse_credential(word).ok()).collect()
         };
         let (revoked, kept) = (credentials(true), credentials(false));
@@ -131,9 +133,12 @@ impl FromStr for AccessList {
 
     fn from_str(text: &str) -> Result<Self, AccessListError> {
         let mut entries = HashMap::<Credential, CredentialHolder>::new();
-        for (at, line) in text.lines().enumerate() {
-            // Files that were joined may each begin with a byte order mark.
-            let line = line.trim_start_matches('\u{feff}').trim();
+        for (at, line) in lines(text).enumerate() {
+            if hides_an_entry(line) {
+                let reason = "another entry begins within this line, as after joining files without a final line break; \
+                              give each entry a line of its own";
+                return Err(AccessListError { line: at + 1, reason: reason.to_owned() });
+            }
             if line.is_empty() || line.starts_with('#') {
                 continue;
             }
@@ -148,6 +153,26 @@ impl FromStr for AccessList {
         }
         Ok(Self { entries })
     }
+}
+
+/// Returns the trimmed lines, which end with LF, CR LF or CR. Files that were joined may each begin with a byte order mark.
+fn lines(text: &str) -> impl Iterator<Item = &str> {
+    text.lines().flat_map(|line| line.split('\r')).map(|line| line.trim_start_matches('\u{feff}').trim())
+}
+
+/// Returns whether a name or a comment runs into a further entry. An entry in a comment is a revoked one, unless its role is the
+/// end of another word.
+fn hides_an_entry(line: &str) -> bool {
+    let (words, mut is_comment) = (line.split_whitespace(), false);
+    words.clone().zip(words.skip(1)).enumerate().any(|(at, (word, next))| {
+        is_comment |= word.contains('#');
+        let before_role = Role::ALL.iter().find_map(|role| word.strip_suffix(role.keyword()));
+        let is_joined = |before: &str| match is_comment {
+            true => before.ends_with(|last: char| last.is_alphanumeric() || ['.', '\u{feff}'].contains(&last)),
+            false => at > 1,
+        };
+        before_role.is_some_and(is_joined) && parse_credential(next).is_ok()
+    })
 }
 
 fn parse_entry(line: &str) -> Result<(Credential, CredentialHolder), String> {
@@ -212,6 +237,34 @@ mod tests {
         assert_eq!((ada.name.as_str(), ada.role), ("Ada Lovelace", Role::Administer));
         assert_eq!(list.holder_of_certificate(&names[..1]), None);
         assert!(Role::Read < Role::Write && Role::Write < Role::Administer);
+    }
+
+    #[test]
+    fn every_kind_of_line_end_ends_a_line() {
+        let [ada, bob] = ["ada", "bob"].map(|name| AccessList::line(Role::Read, name, name));
+        for end in ["\n", "\r\n", "\r"] {
+            let list: AccessList = ["# ours", &ada, &bob, ""].join(end).parse().expect("a list");
+            let name = |token| list.holder_of_token(token).map(|holder| holder.name.as_str());
+            assert_eq!([name("ada"), name("bob")], [Some("ada"), Some("bob")], "{end:?}");
+            let broken = [&ada, &format!("\u{feff}# {bob}"), "wrong"].join(end);
+            assert_eq!(broken.parse::<AccessList>().expect_err("a wrong line").line, 3);
+            assert_eq!(list.holders_missing_in(&list.without_commented_out(&broken)).collect::<Vec<_>>(), ["bob"]);
+        }
+    }
+
+    #[test]
+    fn files_joined_without_a_line_break_are_refused() {
+        let [ada, bob] = ["ada", "bob"].map(|name| AccessList::line(Role::Write, name, name));
+        for first in [ada.clone(), format!("{ada} "), format!("# {ada}"), "# That is all.".to_owned()] {
+            for second in [&bob, &format!("\u{feff}{bob}"), "read raft:client/bob bob"] {
+                let error = format!("\n{first}{second}\n").parse::<AccessList>().expect_err(second);
+                assert!(error.line == 2 && error.reason.contains("a line of its own"), "{error}");
+            }
+        }
+        let same_name = "write raft:client/a raft:client/a".to_owned();
+        for line in [format!("#{bob}"), format!("# until May: {bob}"), format!("{ada} # was {bob}"), same_name] {
+            assert!(line.parse::<AccessList>().is_ok(), "{line}");
+        }
     }
 
     /// The hash is the one of `printf %s abc | sha256sum`, so that a token needs no program of ours.

@@ -10,7 +10,7 @@ use serde::Deserialize;
 use serde_json::json;
 
 use super::requests::{admin_of, chosen_group, http_error, refuse_if, timed_out};
-use crate::http::body::read_body;
+use crate::http::body::read_json;
 use crate::http::request_errors::InvalidRequest;
 
 const TIMEOUT_MS_DEFAULT: u64 = 5_000;
@@ -34,8 +34,7 @@ pub(super) async fn messages(http: HttpRequest, body: Payload) -> Result<HttpRes
     let bad = |why: String| InvalidRequest::BadParameter {
         detail: format!(r#"{why}. Send a body such as {{"set_aside":{{"type":"room","key":"lobby","kind":"say"}}}}"#),
     };
-    let order =
-        serde_json::from_slice(&read_body(body, BODY_BYTES_MAX, bad).await?).map_err(|error| bad(error.to_string()))?;
+    let order = read_json(body, BODY_BYTES_MAX, bad).await?;
     tracing::warn!("an operator has ordered for messages between entities: {order:?}");
     let count = match order {
         Order::SetAside(filter) => admin.set_aside(filter).await.map(|()| None),

@@ -9,10 +9,8 @@ use serde::de::DeserializeOwned;
 use serde_json::json;
 
 use super::requests::{TIMEOUT_MS_DEFAULT, admin_of, chosen_group, http_error, is_for_one_shard, refuse_if};
-use crate::http::body::read_body;
+use crate::http::body::{SHORT_BYTES_MAX, read_json};
 use crate::http::request_errors::InvalidRequest;
-
-const BODY_BYTES_MAX: usize = 1 << 10;
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -30,7 +28,7 @@ struct Move {
 
 async fn read<Request: DeserializeOwned>(body: Payload, example: &str) -> Result<Request> {
     let bad = |why: String| InvalidRequest::BadParameter { detail: format!("{why}. Send a body such as {example}") };
-    Ok(serde_json::from_slice(&read_body(body, BODY_BYTES_MAX, bad).await?).map_err(|error| bad(error.to_string()))?)
+    Ok(read_json(body, SHORT_BYTES_MAX, bad).await?)
 }
 
 pub(super) async fn transfer(http: HttpRequest, body: Payload) -> Result<HttpResponse> {

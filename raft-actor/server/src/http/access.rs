@@ -12,6 +12,7 @@ use actix_web::{HttpRequest, HttpResponse, ResponseError};
 use futures_util::future::LocalBoxFuture;
 use raft_actor::web::PageOptions;
 
+use super::paths::{for_each_reading, operator_path};
 use super::request_errors::InvalidRequest;
 use crate::access::{AccessList, CredentialHolder, ReloadableAccessList, Role};
 use crate::application::{Application, Roles};
@@ -31,30 +32,33 @@ const SHOWN: [&str; 9] = [
     "/raft/log-level",
 ];
 
-/// Returns whether a decoded path belongs to the server, and not to the application.
-pub(super) fn is_for_operators(path: &str) -> bool {
-    path == "/" || path.starts_with("/raft/") || path.starts_with("/health/")
-}
-
 /// Returns the role that a request needs, or `None` if everybody may send it: supervisors and load balancers have no
 /// token, and the page at `/` contains no data.
-fn required_role(method: &Method, path: &str, of_application: Option<&Roles>) -> Option<Role> {
-    let is_read = [Method::GET, Method::HEAD].contains(method);
-    match path.trim_end_matches('/') {
-        own if !is_for_operators(path) => match of_application {
-            Some(roles) => roles(method.as_str(), own),
-            None => Some(if is_read { Role::Read } else { Role::Write }),
-        },
-        "" | "/health/live" | "/health/ready" if is_read => None,
-        path if is_read && SHOWN.contains(&path) => Some(Role::Read),
-        _ => Some(Role::Administer),
+fn required_role(request: &HttpRequest, of_application: Option<&Roles>) -> Option<Role> {
+    let is_read = [Method::GET, Method::HEAD].contains(request.method());
+    match (operator_path(request), of_application) {
+        (None, Some(roles)) => highest_role(request, roles),
+        (None, None) => Some(if is_read { Role::Read } else { Role::Write }),
+        (Some("/" | "/health/live" | "/health/ready"), _) if is_read => None,
+        (Some(path), _) if is_read && SHOWN.contains(&path) => Some(Role::Read),
+        (Some(_), _) => Some(Role::Administer),
     }
 }
 
+/// Returns the highest role that the application asks for any reading of the request. The handler of `GET` also answers `HEAD`.
+fn highest_role(request: &HttpRequest, roles: &Roles) -> Option<Role> {
+    let mut highest = None;
+    for_each_reading(request, |path| {
+        highest = highest.max(roles(request.method().as_str(), path));
+        if request.method() == Method::HEAD {
+            highest = highest.max(roles("GET", path));
+        }
+    });
+    highest
+}
+
 fn role_of(request: &HttpRequest) -> Option<Role> {
-    let roles = request.app_data::<Arc<Application>>().and_then(|application| application.roles.as_deref());
-    // The router decodes the path before it looks for a route. Other ways to write a path must not need another role.
-    required_role(request.method(), request.match_info().as_str(), roles)
+    required_role(request, request.app_data::<Arc<Application>>().and_then(|application| application.roles.as_deref()))
 }
 
 /// Returns an error response if the node has an access list and the sender lacks the role that the request needs. Also
@@ -164,6 +168,7 @@ mod tests {
     use actix_web::{App, web};
 
     use super::super::middleware;
+    use super::super::paths::OnApplicationPort;
     use super::*;
 
     #[test]
@@ -185,7 +190,61 @@ mod tests {
             (Method::POST, "/", administer),
             (Method::GET, "//", read),
         ] {
-            assert_eq!(required_role(&method, path, None), role, "{method} {path}");
+            let request = TestRequest::with_uri(path).method(method.clone()).to_http_request();
+            assert_eq!(required_role(&request, None), role, "{method} {path}");
+        }
+    }
+
+    fn documents(method: &str, path: &str) -> Option<Role> {
+        let closes_account = path.starts_with("/accounts/") && path.split('/').nth(3) == Some("close");
+        match path {
+            _ if closes_account || (method == "GET" && path.starts_with("/documents/private/")) => {
+                Some(Role::Administer)
+            }
+            "/" | "/café" | "/open" => None,
+            _ => (!path.starts_with("/documents/")).then_some(Role::Read),
+        }
+    }
+
+    #[test]
+    fn no_spelling_of_a_path_lowers_its_role() {
+        let role = |request: TestRequest, path| required_role(&request.uri(path).to_http_request(), Some(&documents));
+        for path in [
+            "/documents/private/plan",
+            "/documents/private%2Fplan",
+            "/documents/private%2fplan",
+            "/documents/private%252Fplan",
+            "/documents/private%%32Fplan",
+            "/documents/%70rivate/plan",
+            "/documents//private/plan",
+            "/documents/%2Fprivate/plan",
+            "//documents/private/plan",
+            "/documents/./private/plan",
+            "/documents/public/../private/plan",
+            "/documents/public/%2E%2e%2Fprivate/plan",
+            "/documents/private/../plan",
+            "/documents//private/../plan",
+            "/../documents/private/plan",
+            "http://localhost/documents/private/plan",
+            "/accounts/a%2Fb/close",
+        ] {
+            for method in [Method::GET, Method::HEAD] {
+                let request = || TestRequest::default().method(method.clone());
+                assert_eq!(role(request(), path), Some(Role::Administer), "{method} {path}");
+                assert_eq!(
+                    role(request().app_data(OnApplicationPort), path),
+                    Some(Role::Administer),
+                    "{method} {path}"
+                );
+            }
+        }
+        for path in ["/documents/public/a%2Fb", "/documents//public/.plan", "/documents/100%25", "/caf%C3%A9", "/open/"]
+        {
+            assert_eq!(role(TestRequest::get(), path), None, "{path}");
+        }
+        // On its own port, the application has all paths, and a router that may not decode them.
+        for (path, needed) in [("/", None), ("/health/live", Some(Role::Read)), ("/%6Fpen", Some(Role::Read))] {
+            assert_eq!(role(TestRequest::get().app_data(OnApplicationPort), path), needed, "{path}");
         }
     }
 

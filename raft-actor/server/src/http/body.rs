@@ -3,25 +3,28 @@
 use std::time::Duration;
 
 use actix_web::web;
+use raft_actor::web::support::JsonReader;
+use serde::de::DeserializeOwned;
 
 use super::request_errors::InvalidRequest;
 use crate::input::strip_byte_order_mark;
 
-/// Maximum size of a short request body, in bytes.
-const BODY_BYTES_MAX: usize = 1024;
+/// Maximum size of a request body that is about one line long.
+pub(crate) const SHORT_BYTES_MAX: usize = 1024;
 /// How long a short request body may take to arrive.
 const BODY_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Reads a request body that is about one line long. `bad` makes the error for a body that is invalid.
-pub(super) async fn read_short_body(
+/// Like [`read_body`], for JSON.
+pub(crate) async fn read_json<T: DeserializeOwned>(
     body: web::Payload,
+    bytes_max: usize,
     bad: impl Fn(String) -> InvalidRequest,
-) -> Result<web::Bytes, InvalidRequest> {
-    read_body(body, BODY_BYTES_MAX, bad).await
+) -> Result<T, InvalidRequest> {
+    JsonReader::default().parse(&read_body(body, bytes_max, &bad).await?).map_err(|error| bad(error.to_string()))
 }
 
-/// Like [`read_short_body`], with another limit.
-pub(crate) async fn read_body(
+/// Reads a request body. `bad` makes the error for a body that is invalid.
+pub(super) async fn read_body(
     body: web::Payload,
     bytes_max: usize,
     bad: impl Fn(String) -> InvalidRequest,

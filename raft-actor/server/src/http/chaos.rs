@@ -11,12 +11,13 @@ use serde::Deserialize;
 use serde_json::json;
 
 use super::current_node::CurrentNode;
+use super::paths::operator_path;
 use super::request_errors::InvalidRequest;
 use super::{body, host_names};
 use crate::node_slot::{ChaosAction, NodeSlot};
 
 /// Paths that are served even while the node is stopped.
-const SERVED_WITHOUT_NODE: [&str; 5] = ["/", "/raft/chaos", "/raft/chaos/", "/raft/log-level", "/raft/log-level/"];
+const SERVED_WITHOUT_NODE: [&str; 3] = ["/", "/raft/chaos", "/raft/log-level"];
 
 /// The nodes that people can stop, pause or cut off through this server: all nodes of this process.
 #[derive(Clone)]
@@ -46,8 +47,7 @@ pub(super) async fn post_action(http: HttpRequest, body: web::Payload) -> actix_
         http.app_data::<NodeSlots>().filter(|slots| slots.own.allows_chaos()).ok_or(InvalidRequest::ChaosNotAllowed)?;
     refuse_cross_site_request(&http)?;
     let bad = |detail: String| InvalidRequest::BadAct { detail };
-    let body = body::read_short_body(body, bad).await?;
-    let ChaosRequest { act, node } = serde_json::from_slice(&body).map_err(|error| bad(error.to_string()))?;
+    let ChaosRequest { act, node } = body::read_json(body, body::SHORT_BYTES_MAX, bad).await?;
     let id = node.unwrap_or(slots.own.id());
     let slot = slots.all.iter().find(|slot| slot.id() == id).cloned();
     let slot = slot.ok_or_else(|| bad(format!("node {id} does not run in this process; ask the node itself")))?;
@@ -77,7 +77,7 @@ pub(super) fn add_current_node(request: &mut ServiceRequest) -> Option<HttpRespo
         request.add_data_container(data);
         return None;
     }
-    if SERVED_WITHOUT_NODE.contains(&request.path()) {
+    if operator_path(request.request()).is_some_and(|path| SERVED_WITHOUT_NODE.contains(&path)) {
         return None;
     }
     let mut answer = node_stopped("this node was stopped on its page; start it there again");
@@ -97,7 +97,7 @@ pub(super) fn or_killed(
     end: Option<LocalBoxFuture<'static, ()>>,
     request: &HttpRequest,
 ) -> Option<LocalBoxFuture<'static, ()>> {
-    let is_stream = request.path().trim_end_matches('/') == "/raft/events";
+    let is_stream = operator_path(request) == Some("/raft/events");
     let slots = is_stream.then(|| request.app_data::<NodeSlots>()).flatten();
     let Some(slots) = slots.filter(|slots| slots.own.allows_chaos()) else { return end };
     let mut node = slots.own.watch_node();

@@ -3,6 +3,8 @@
 //! All checks are in a single middleware, because each additional middleware allocates memory for every request, and
 //! moves the response once more.
 
+use std::sync::Arc;
+
 use actix_web::body::MessageBody;
 use actix_web::dev::{ServiceRequest, ServiceResponse};
 use actix_web::http::{ConnectionType, StatusCode, header};
@@ -10,17 +12,19 @@ use actix_web::middleware::Next;
 use actix_web::{Error, HttpResponse, ResponseError};
 use raft_actor::web::{is_foreign_page, precondition};
 
-use super::access::is_for_operators;
+use super::paths::operator_path;
 use super::request_errors::InvalidRequest;
 use super::revocable_body::RevocableBody;
 use super::{access, answers, chaos, host_names};
+use crate::application::Application;
 use crate::connection_limit;
 
 /// After how many milliseconds a browser asks again for a stream that could not begin.
 const RETRY_MS: u32 = 1000;
 
 /// Lets a request pass, or answers it: if the process runs out of file descriptors, if a foreign page has sent it, if the
-/// sender lacks the role that it needs, or if the node was stopped on its page. Long answers are sent in pieces.
+/// sender lacks the role that it needs, if the route would ignore the headers for a safe retry, or if the node was stopped on its page.
+/// Long answers are sent in pieces.
 pub(crate) async fn check_request(
     mut request: ServiceRequest,
     next: Next<impl MessageBody + 'static>,
@@ -29,12 +33,13 @@ pub(crate) async fn check_request(
     let refusal = connection_limit::overload_response(&request)
         .or_else(|| check_headers(&request).err().map(|invalid| invalid.error_response()))
         .or_else(|| access::denial_response(&request))
+        .or_else(|| check_retry_headers(&request).err().map(|invalid| invalid.error_response()))
         .or_else(|| chaos::add_current_node(&mut request));
     let mut answer = match refusal {
         Some(refusal) => {
             let is_event_source =
                 request.headers().get(header::ACCEPT).is_some_and(|types| types == "text/event-stream");
-            let refusal = if is_event_source && !is_for_operators(request.path()) {
+            let refusal = if is_event_source && operator_path(request.request()).is_none() {
                 retry_if_unavailable(refusal)
             } else {
                 refusal
@@ -64,7 +69,7 @@ pub(crate) async fn check_request(
 /// Refuses a change that a page of another site asks for. The application's routes also take those of `--allow-origin`, and
 /// judge preconditions by themselves.
 fn check_headers(request: &ServiceRequest) -> Result<(), InvalidRequest> {
-    let (http, is_for_operators) = (request.request(), is_for_operators(request.match_info().as_str()));
+    let (http, is_for_operators) = (request.request(), operator_path(request.request()).is_some());
     host_names::check_if_open(http)?;
     if !http.method().is_safe()
         && is_foreign_page(http)
@@ -74,6 +79,12 @@ fn check_headers(request: &ServiceRequest) -> Result<(), InvalidRequest> {
     }
     let header = is_for_operators.then(|| precondition(http)).flatten();
     header.map_or(Ok(()), |header| Err(InvalidRequest::BadPrecondition { header: header.to_string() }))
+}
+
+fn check_retry_headers(request: &ServiceRequest) -> Result<(), InvalidRequest> {
+    request
+        .app_data::<Arc<Application>>()
+        .map_or(Ok(()), |application| application.retry_headers.check(request.request()))
 }
 
 /// A browser's `EventSource` never reconnects after a status other than 200. So it gets an empty stream in place of a 503.

@@ -11,7 +11,9 @@ mod log_level;
 mod metrics;
 mod metrics_history;
 pub(crate) mod middleware;
+pub(crate) mod paths;
 pub(crate) mod request_errors;
+pub(crate) mod retry_headers;
 mod revocable_body;
 pub(crate) mod routes;
 

@@ -29,6 +29,11 @@ pub(crate) enum InvalidRequest {
     UnknownHost { host: String },
     #[error("the header {header} is not supported here, so nothing was done")]
     BadPrecondition { header: String },
+    #[error(
+        "this route does not support the header {header}, and would apply a retry twice, so nothing was done. Send the request \
+         without Raft-Client-Id and Raft-Sequence, and check its effect before you retry it"
+    )]
+    UnsafeRetry { header: String },
     #[error("too many large answers of this node wait for their readers; ask another node, or try later")]
     TooManyAnswers { maybe_applied: bool },
     #[error(
@@ -75,7 +80,7 @@ impl InvalidRequest {
             Self::ChaosNotAllowed => (StatusCode::FORBIDDEN, "chaos_not_allowed"),
             Self::ForeignPage => (StatusCode::FORBIDDEN, "foreign_page"),
             Self::UnknownHost { .. } => (StatusCode::FORBIDDEN, "foreign_page"),
-            Self::BadPrecondition { .. } => (StatusCode::BAD_REQUEST, "bad_precondition"),
+            Self::BadPrecondition { .. } | Self::UnsafeRetry { .. } => (StatusCode::BAD_REQUEST, "bad_precondition"),
             Self::TooManyAnswers { .. } => (StatusCode::SERVICE_UNAVAILABLE, "overloaded"),
             Self::BadAct { .. } => (StatusCode::BAD_REQUEST, "bad_act"),
             Self::BadLogLevel { .. } => (StatusCode::BAD_REQUEST, "bad_log_level"),

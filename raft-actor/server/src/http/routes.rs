@@ -1,6 +1,7 @@
 //! The one table of the routes for operators. `docs/reference/HTTP.md` describes them.
 
 use std::rc::Rc;
+use std::sync::Arc;
 
 use actix_web::body::{BoxBody, MessageBody};
 use actix_web::dev::Url;
@@ -12,15 +13,15 @@ use actix_web::{HttpRequest, HttpResponse, ResponseError, web};
 use futures_util::{FutureExt, TryFutureExt};
 use raft_actor::StateMachine;
 use raft_actor::web::page;
-use raft_actor::web::support::{AdminRoute, Answer, Methods, add_route};
+use raft_actor::web::support::{AdminRoute, Answer, JsonError, Methods, add_route};
 
-use super::access::is_for_operators;
+use super::paths::{OnApplicationPort, is_for_operators};
 use super::request_errors::InvalidRequest;
 use super::{chaos, init, log_level, metrics, metrics_history};
 use crate::advice::with_options;
 use crate::application::Application;
 use crate::one_group::OneGroup;
-use crate::service::Service;
+use crate::service::{ApplicationPort, Service};
 
 /// Adds all routes of a service. Those for operators are behind one quick test of the path, so that other requests are not compared
 /// with each of them.
@@ -33,6 +34,18 @@ pub(crate) fn add_all(config: &mut web::ServiceConfig, application: &Application
     let scope = web::scope("").guard(fn_guard(guard)).configure(routes).default_service(web::to(no_such_route));
     config.app_data(json_config()).service(scope).default_service(web::to(no_such_route));
     application.routes.iter().for_each(|add| add(config));
+}
+
+/// Passes all requests to the handler that the application has given for its own port.
+pub(crate) fn add_application_port(config: &mut web::ServiceConfig, port: Arc<ApplicationPort>) {
+    config.app_data(OnApplicationPort).default_service(web::to(move |http: HttpRequest, body: web::Payload| {
+        let mut handlers = port.handler.subscribe();
+        async move {
+            // The handler comes with the node's tasks, which begin just after each start.
+            let handler = handlers.wait_for(Option::is_some).await.ok().and_then(|handler| handler.clone());
+            handler.expect("the port outlives its requests")(http, body).await
+        }
+    }));
 }
 
 /// Adds the page, and all routes below `/raft` and `/health`, to an application whose data contains a `RaftHandle<S>`.
@@ -103,6 +116,9 @@ fn json_config() -> web::JsonConfig {
     web::JsonConfig::default().content_type_required(false).error_handler(|error, _| match error {
         JsonPayloadError::Overflow { limit } | JsonPayloadError::OverflowKnownLength { limit, .. } => {
             InvalidRequest::TooLarge { bytes_max: limit }.into()
+        }
+        JsonPayloadError::Deserialize(error) => {
+            InvalidRequest::BadJson { detail: JsonError::from(error).to_string() }.into()
         }
         other => InvalidRequest::BadJson { detail: other.to_string() }.into(),
     })

@@ -89,7 +89,7 @@ pub(crate) fn command_line(
     let complete = |command: clap::Command, port: &Arg, example: String| {
         // The description of a struct with options would replace that of the command.
         let about = command.get_about().cloned().unwrap_or_default();
-        let command = command.arg(commands_version()).arg(&check).args(program.has_port.then_some(port));
+        let command = command.arg(commands_version()).arg(&check).args(program.port.map(|_| port));
         add_own(command.mut_args(adapt)).about(about).long_about(None).after_help(example)
     };
     let command = CommandLine::command().name(program.name).about(program.about);
@@ -103,8 +103,8 @@ pub(crate) fn command_line(
     crate::input::with_path_parsers(command)
 }
 
-fn dev_example(Program { name, example, has_port, .. }: Program) -> String {
-    let requests = if has_port {
+fn dev_example(Program { name, example, port, .. }: Program) -> String {
+    let requests = if port.is_some() {
         example("127.0.0.1:9101", "127.0.0.1:9103")
     } else {
         example("127.0.0.1:8101", "127.0.0.1:8103")
@@ -116,9 +116,9 @@ fn dev_example(Program { name, example, has_port, .. }: Program) -> String {
     )
 }
 
-fn node_example(Program { name, has_port, .. }: Program) -> String {
+fn node_example(Program { name, port, .. }: Program) -> String {
     let start = |id| {
-        let app = if has_port { format!(" --app 127.0.0.1:910{id}") } else { String::new() };
+        let app = if port.is_some() { format!(" --app 127.0.0.1:910{id}") } else { String::new() };
         format!(
             "  {name} node --id {id} --cluster demo --data-dir d{id} --listen 127.0.0.1:710{id} --http 127.0.0.1:810{id}{app} --join $ALL"
         )

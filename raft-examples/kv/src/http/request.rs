@@ -6,9 +6,10 @@ use actix_web::http::Method;
 use actix_web::http::header::{self, HeaderName};
 use actix_web::{HttpRequest, web};
 use raft_actor::handle::PendingRead;
+use raft_actor::web::support::{JsonError, JsonReader};
 use raft_actor::web::{is_foreign_page, precondition};
 use raft_actor::{RaftHandle, StateMachine, WriteError};
-use raft_actor_server::input::{parse_time, strip_byte_order_mark};
+use raft_actor_server::input::parse_time;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
@@ -197,16 +198,24 @@ struct CompareAndSwap {
 /// Returns the expected value and the new one. Both are read as text at once, so a list or an object is refused at its
 /// first byte, before it takes memory.
 fn parse_compare_and_swap(body: &[u8]) -> Result<(Option<String>, String), InvalidRequest> {
-    // The parser's error may quote a name or a text of any length.
-    let bad =
-        |error: serde_json::Error| InvalidRequest::BadJson { detail: error.to_string().chars().take(200).collect() };
-    let body = strip_byte_order_mark(body);
-    // The parser would quote all of this text, in up to six times its size.
-    if body.trim_ascii_start().starts_with(b"\"") {
-        return Err(InvalidRequest::BadJson { detail: "the body is a text".into() });
+    let refusal = |error| json_refusal(error, |detail| InvalidRequest::BadJson { detail });
+    let CompareAndSwap { expect, value } = json_reader().parse(body).map_err(refusal)?;
+    Ok((expect, value))
+}
+
+/// Returns the reader for JSON bodies. It refuses each text that is longer than a value.
+pub(super) fn json_reader() -> JsonReader {
+    JsonReader::default().text_bytes_max(VALUE_BYTES_MAX)
+}
+
+/// Names the limit that a body has exceeded. `bad` makes the error for all other mistakes.
+pub(super) fn json_refusal(error: JsonError, bad: fn(String) -> InvalidRequest) -> InvalidRequest {
+    let JsonError::TextTooLong { field: Some(field), bytes, .. } = &error else { return bad(error.to_string()) };
+    match field.as_str() {
+        "value" | "expect" | "equals" => InvalidRequest::ValueTooLong,
+        "key" | "put" | "delete" | "delete_prefix" => InvalidRequest::KeyTooLong { bytes: *bytes },
+        _ => bad(error.to_string()),
     }
-    let CompareAndSwap { expect, value } = serde_json::from_slice(body).map_err(bad)?;
-    if value.len() > VALUE_BYTES_MAX { Err(InvalidRequest::ValueTooLong) } else { Ok((expect, value)) }
 }
 
 /// Refuses a change that a page of another site asks for, and a request with a precondition.
@@ -370,8 +379,10 @@ mod tests {
         let said = refusal(&format!(r#"{{"value":"a","expect":[{}0]}}"#, r#"{"":0},"#.repeat(1000)));
         assert!(said.contains("expected a string at line 1 column 22"), "{said}");
         assert!(refusal(r#"{"value":"a"}"#).contains("missing field `expect`"));
-        assert!(refusal(&format!(r#"{{"{}":1}}"#, "a".repeat(10_000))).len() < 300);
-        assert!(refusal(r#" "{}""#).starts_with("the body is a text"));
+        assert!(refusal(&format!(r#"{{"{}":1}}"#, "a".repeat(10_000))).len() < 400);
+        let long = "\x7f".repeat(VALUE_BYTES_MAX + 1);
+        assert!(refusal(&format!(r#" "{long}""#)).starts_with("a text of 1048577 bytes is too long"));
+        assert!(refusal(&format!(r#"{{"expect":null,"value":"{long}"}}"#)).starts_with("the value is too long"));
         let marked = parse_compare_and_swap("\u{feff}{\"expect\":null,\"value\":\"a\"}".as_bytes());
         assert_eq!(marked, Ok((None, "a".to_owned())));
     }

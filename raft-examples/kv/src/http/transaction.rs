@@ -7,13 +7,13 @@ use actix_web::http::header::ContentType;
 use actix_web::{HttpRequest, HttpResponse, web};
 use raft_actor::RaftHandle;
 use raft_actor::web::explained;
-use raft_actor_server::input::strip_byte_order_mark;
+use raft_actor::web::support::JsonError;
 use serde::Deserialize;
 use serde_json::json;
 
-use super::request::{JSON_BYTES_MAX, KeyRequest, check_key_length, parse_ttl_ms};
+use super::InvalidRequest;
+use super::request::{JSON_BYTES_MAX, KeyRequest, check_key_length, json_reader, json_refusal, parse_ttl_ms};
 use super::watch::await_version;
-use super::{InvalidRequest, VALUE_BYTES_MAX};
 use crate::store::{Command, Condition, DELETED_KEYS_MAX, Operation, Outcome, Store, TRANSACTIONS_VERSION};
 
 /// Maximum number of the conditions and operations of a transaction.
@@ -68,7 +68,13 @@ pub(super) async fn transaction(
             InvalidRequest::BadParameter { detail: "in a transaction, each put has its own ttl".to_owned() }.into()
         );
     }
-    let command = parse_transaction(&request.read_body(&http, body, JSON_BYTES_MAX).await?)?;
+    let command = match request.read_body(&http, body, JSON_BYTES_MAX).await {
+        Err(InvalidRequest::ValueTooLong) => {
+            let detail = format!("this transaction has more than {JSON_BYTES_MAX} bytes of JSON");
+            return Err(InvalidRequest::TransactionTooLarge { detail }.into());
+        }
+        body => parse_transaction(&body?)?,
+    };
     await_version(&raft, TRANSACTIONS_VERSION, request.time_left()).await?;
     match request.write(&raft, command).await.map_err(explained(&raft.admin()))? {
         Outcome::Done { index, .. } => Ok(HttpResponse::Ok().json(json!({ "index": index }))),
@@ -84,20 +90,21 @@ pub(super) async fn transaction(
 }
 
 fn parse_transaction(body: &[u8]) -> Result<Command, InvalidRequest> {
-    // The parser's error may quote a name or a text of any length.
-    let bad = |detail: &str| InvalidRequest::BadTransaction { detail: detail.chars().take(200).collect() };
+    let bad = |detail| InvalidRequest::BadTransaction { detail };
+    let too_large = |detail| InvalidRequest::TransactionTooLarge { detail };
     let TransactionBody { conditions, then } =
-        serde_json::from_slice(strip_byte_order_mark(body)).map_err(|error| bad(&error.to_string()))?;
-    if conditions.len() + then.len() > PARTS_MAX {
-        let detail = format!("this transaction has more than {PARTS_MAX} conditions and operations");
-        return Err(InvalidRequest::TransactionTooLarge { detail });
-    }
+        json_reader().list_items_max(PARTS_MAX).parse(body).map_err(|error| match error {
+            JsonError::TooManyItems => {
+                too_large(format!("this transaction has more than {PARTS_MAX} conditions and operations"))
+            }
+            other => json_refusal(other, bad),
+        })?;
     // An empty prefix would delete everything, for example after a script has failed to set a variable.
-    let check_key =
-        |key: &str| if key.is_empty() { Err(bad("a key or a prefix is empty")) } else { check_key_length(key) };
+    let check_key = |key: &str| {
+        if key.is_empty() { Err(bad("a key or a prefix is empty".to_owned())) } else { check_key_length(key) }
+    };
     conditions.iter().try_for_each(|condition| check_key(&condition.key))?;
     let operations = then.into_iter().map(|CheckedOperation(operation)| match &operation {
-        Operation::Put { value, .. } if value.len() > VALUE_BYTES_MAX => Err(InvalidRequest::ValueTooLong),
         Operation::Put { key, .. } | Operation::Delete { key } | Operation::DeletePrefix { prefix: key } => {
             check_key(key).map(|()| operation)
         }
@@ -121,6 +128,22 @@ mod tests {
             r#"{"then":[{"delete_prefix":""}]}"#,
         ] {
             assert_eq!(parse_transaction(body.as_bytes()).map_err(|error| error.code()), Err("bad_json"), "{body}");
+        }
+    }
+
+    /// The bodies end after their first mistake, so a parser that went on would report `bad_json`.
+    #[test]
+    fn limits_apply_while_parsing() {
+        let code = |body: String| parse_transaction(body.as_bytes()).map(drop).map_err(|error| error.code());
+        let (long, operations) = ("a".repeat(crate::http::VALUE_BYTES_MAX), r#"{"delete":"a"},"#.repeat(PARTS_MAX - 1));
+        assert_eq!(code(format!(r#"{{"then":[{operations}{{"put":"a","value":"{long}"}}]}}"#)), Ok(()));
+        let condition = r#"{"key":"a","equals":null}"#;
+        assert_eq!(code(format!(r#"{{"if":[{condition},{condition}],"then":[{operations}"#)), Err("too_large"));
+        assert_eq!(code(format!(r#"{{"then":[{{"value":"a{long}""#)), Err("value_too_long"));
+        assert_eq!(code(format!(r#"{{"then":[{{"put":"a{long}""#)), Err("key_too_long"));
+        for start in ["", r#"{"then":"#, r#"{"then":["#, "{"] {
+            let said = parse_transaction(format!(r#"{start}"a{long}""#).as_bytes()).expect_err("a text").to_string();
+            assert!(said.starts_with("a text of 1048577 bytes is too long"), "{said}");
         }
     }
 

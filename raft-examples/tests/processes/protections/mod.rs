@@ -5,6 +5,7 @@ mod backups;
 mod options;
 mod reloads;
 mod requests;
+mod services;
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};

@@ -1,0 +1,60 @@
+//! What the path of a request means. The checks before a route read the path only here, so that they agree with the router.
+
+use actix_web::HttpRequest;
+use percent_encoding::percent_decode_str;
+
+/// How often a path is decoded after the router has read it: once for the handler's arguments, and once more for a handler that
+/// passes them on in a URL.
+const DECODINGS: usize = 2;
+
+/// Marks the server of `--app`, where all paths belong to the application.
+pub(crate) struct OnApplicationPort;
+
+/// Returns whether a path, as the router of `--http` reads it, belongs to the server and not to the application.
+pub(super) fn is_for_operators(path: &str) -> bool {
+    path == "/" || path.starts_with("/raft/") || path.starts_with("/health/")
+}
+
+/// Returns the path of a request for the server's own routes, without a slash at its end. Returns `None` if the request is for the
+/// application.
+pub(crate) fn operator_path(request: &HttpRequest) -> Option<&str> {
+    let path = request.match_info().as_str();
+    (is_for_operators(path) && request.app_data::<OnApplicationPort>().is_none()).then(|| without_last_slash(path))
+}
+
+/// Calls `visit` with each path that the application may take this request for, without a slash at its end.
+///
+/// The router of actix-web keeps `%2F`, but a handler's arguments have a slash in its place. A middleware may merge slashes, and
+/// a handler that opens a file resolves `..`. The server cannot know which of them decides, so a rule has to hold for all.
+pub(super) fn for_each_reading(request: &HttpRequest, mut visit: impl FnMut(&str)) {
+    let (sent, routed) = (request.path(), request.match_info().as_str());
+    if !sent.contains('%') && !sent.contains("//") && !sent.contains("/.") {
+        return visit(without_last_slash(sent));
+    }
+    // The routers of other frameworks, such as axum, decode nothing.
+    let first = if request.app_data::<OnApplicationPort>().is_some() { sent } else { routed };
+    let decode = |path: &String| Some(percent_decode_str(path).decode_utf8_lossy().into_owned());
+    for path in std::iter::successors(Some(first.to_owned()), decode).take(1 + DECODINGS) {
+        let segments: Vec<&str> = path.split('/').filter(|segment| !segment.is_empty()).collect();
+        visit(without_last_slash(&path));
+        visit(&format!("/{}", segments.join("/")));
+        visit(&format!("/{}", resolve_dots(&segments).join("/")));
+    }
+}
+
+fn resolve_dots<'a>(segments: &[&'a str]) -> Vec<&'a str> {
+    let mut resolved = Vec::new();
+    for segment in segments {
+        match *segment {
+            "." => {}
+            ".." => _ = resolved.pop(),
+            name => resolved.push(name),
+        }
+    }
+    resolved
+}
+
+/// The root keeps its slash.
+fn without_last_slash(path: &str) -> &str {
+    Some(path.trim_end_matches('/')).filter(|path| !path.is_empty()).unwrap_or("/")
+}

@@ -1,0 +1,221 @@
+//! The protections of other services than `raft-kv`, and of their own ports. A service runs in a further process of this test
+//! program.
+
+use std::net::SocketAddr;
+
+use actix_web::{HttpRequest, web};
+use axum::extract::{Extension, Path};
+use axum::routing::{get, post};
+use raft_actor::prelude::*;
+use raft_actor_server::{Role, RunningNode, Server};
+use serde::{Deserialize, Serialize};
+use ureq::tls::{Certificate, RootCerts, TlsConfig};
+
+use super::{Site, TLS};
+use crate::client::{Client, DEADLINE, PendingResponse, eventually};
+use crate::examples::example_path;
+use crate::process::Process;
+
+const SERVICE_TEST: &str = "protections::services::retry_headers_are_honoured_or_refused";
+/// Makes that test run as the service. It contains the kind of the service and its arguments, one on each line.
+const ARGS_VARIABLE: &str = "PROTECTED_SERVICE_ARGS";
+const ONCE: [(&str, &str); 2] = [("Raft-Client-Id", "till-7"), ("Raft-Sequence", "1")];
+
+#[derive(Clone, Default, Serialize, Deserialize)]
+struct Sum(u64);
+
+impl StateMachine for Sum {
+    type Command = u64;
+    type Response = u64;
+    type Query = ();
+    type Answer = u64;
+
+    fn apply(&mut self, _: &mut ApplyContext<'_>, amount: u64) -> u64 {
+        self.0 += amount;
+        self.0
+    }
+
+    fn query(&self, (): ()) -> u64 {
+        self.0
+    }
+}
+
+async fn add(raft: RaftHandle<Sum>, amount: web::Json<u64>) -> actix_web::Result<String> {
+    Ok(raft.with_timeout(DEADLINE).apply_once(*amount).await?.to_string())
+}
+
+async fn add_once(raft: RaftHandle<Sum>, http: HttpRequest, amount: web::Json<u64>) -> actix_web::Result<String> {
+    let [client, sequence] =
+        ONCE.map(|(name, _)| http.headers().get(name).and_then(|value| value.to_str().ok()).expect(name));
+    Ok(raft.with_timeout(DEADLINE).write_once(client, sequence.parse().expect("a number"), *amount).await?.to_string())
+}
+
+fn router(node: RunningNode<Sum>) -> axum::Router {
+    let add = |amount: String| async move {
+        let sum = node.raft().with_timeout(DEADLINE).apply_once(amount.parse().expect("a number")).await;
+        sum.expect("a leader").to_string()
+    };
+    axum::Router::new()
+        .route("/", get(|Extension(peer): Extension<SocketAddr>| async move { peer.ip().to_string() }))
+        .route("/add", post(add))
+        .route("/echo", post(|body: axum::body::Body| async { body }))
+        .route("/documents/{*name}", get(|Path(name): Path<String>| async { name }))
+}
+
+fn run_service(args: &str) {
+    let server = Server::new("sum", |_| Ok(Sum::default()))
+        .routes(|app| app.route("/add", web::post().to(add)).route("/once", web::post().to(add_once)))
+        .routes(|app| app.route("/documents/{name:.*}", web::to(|name: web::Path<String>| async { name.into_inner() })))
+        .roles(|method, path| match method {
+            "GET" if path.starts_with("/documents/private/") => Some(Role::Administer),
+            "GET" | "HEAD" => None,
+            _ => Some(Role::Write),
+        });
+    let server = match args.lines().next() {
+        Some("listener") => server.serve(|port, node| axum::serve(port, router(node))),
+        _ => server.serve_http(router).retry_headers(|_, path| path == "/once"),
+    };
+    let (config, ()) = server.read_config(args.lines().map(Into::into).collect(), Vec::new()).expect("valid");
+    let log = raft_actor_server::output::log_to_stderr("warn");
+    let runtime = tokio::runtime::Runtime::new().expect("a runtime");
+    runtime.block_on(server.run_config(config, (), Some(log.lines()))).expect("it runs until SIGTERM");
+}
+
+/// Starts the service, with `--app` at the second port. The kind `listener` uses only what the release 0.1.2 has.
+fn start(site: &Site, kind: &str, more: &str) -> Process {
+    let args = format!("{kind}\n{}\n--app={}", site.args(more).join("\n"), site.ports.http(1));
+    let this_test = ["--exact", SERVICE_TEST, "--nocapture"].map(str::to_owned).to_vec();
+    let mut service = Process::new(std::env::current_exe().expect("this program"), this_test, &site.path("out"));
+    service.try_start(|command| command.current_dir(&site.dir).env(ARGS_VARIABLE, args)).expect("it starts");
+    eventually("the node serves", || {
+        assert!(service.is_running(), "{}", service.printed());
+        service.printed().contains(" serves http").then_some(())
+    });
+    service
+}
+
+/// Returns the status, and the code of the error or else the body.
+fn send(client: &Client, method: &str, path: &str, body: &str, headers: &[(&str, &str)]) -> String {
+    let answer = client.send_with(method, path, body.as_bytes(), headers).expect("an answer");
+    format!("{} {}", answer.status, answer.json()["error"].as_str().unwrap_or(&answer.text))
+}
+
+#[test]
+fn retry_headers_are_honoured_or_refused() {
+    if let Ok(args) = std::env::var(ARGS_VARIABLE) {
+        return run_service(&args);
+    }
+    let site = Site::new();
+    let (_service, [http, app]) = (start(&site, "protected", ""), [0, 1].map(|at| site.ports.client(at)));
+    for (client, path) in [(&http, "/add"), (&app, "/add"), (&http, "/raft/snapshot"), (&http, "/raft/init")] {
+        for headers in [&ONCE[..], &ONCE[..1], &ONCE[1..]] {
+            assert_eq!(send(client, "POST", path, "5", headers), "400 bad_precondition", "{path}");
+        }
+    }
+    assert_eq!([0, 1].map(|_| send(&http, "POST", "/once", "5", &ONCE)), ["200 5", "200 5"]);
+    assert_eq!(send(&http, "GET", "/documents/plan", "", &ONCE), "200 plan", "a read is safe to retry");
+}
+
+#[test]
+fn entities_refuse_retry_headers() {
+    let site = Site::new();
+    let mut bank = Process::new(example_path("bank"), site.args(""), &site.path("out"));
+    bank.try_start(|command| command.current_dir(&site.dir)).expect("it starts");
+    let (client, deposit) = (site.client(), r#"{"amount":5}"#);
+    eventually("the bank serves", || {
+        client.send("GET", "/accounts/ada", b"").ok().filter(|answer| answer.status == 200)
+    });
+    assert_eq!(send(&client, "POST", "/accounts/ada/deposit", deposit, &ONCE), "400 bad_precondition");
+    assert_eq!(send(&client, "POST", "/accounts/ada/deposit", deposit, &[]), r#"200 {"balance":5}"#);
+}
+
+#[test]
+fn released_program_keeps_its_headers_and_is_told_of_its_open_port() {
+    let site = Site::new();
+    site.succeed("$CTL token write shop --tokens tokens > shop");
+    let service = start(&site, "listener", "--tokens tokens");
+    let bearer = format!("Bearer {}", site.succeed("cat shop").trim());
+    let headers = [ONCE[0], ONCE[1], ("Authorization", &bearer)];
+    assert_eq!([0, 1].map(|_| send(&site.client(), "POST", "/once", "5", &headers)), ["200 5", "200 5"]);
+    assert_eq!(send(&site.ports.client(1), "POST", "/add", "1", &[]), "200 6");
+    for warning in [&format!("does not protect {} (--app)", site.ports.http(1)), "Server::retry_headers"] {
+        eventually(warning, || service.printed().contains(warning).then_some(()));
+    }
+}
+
+#[test]
+fn application_port_keeps_foreign_pages_out_and_survives_a_restart() {
+    let site = Site::new();
+    let (mut service, app) = (start(&site, "protected", "--allow-chaos"), site.ports.client(1));
+    assert_eq!(send(&app, "POST", "/add", "5", &[("Origin", "http://other.test")]), "403 foreign_page");
+    for path in ["/", "/health/live"] {
+        assert_eq!(send(&app, "GET", path, "", &[("Host", "other.test")]), "403 foreign_page");
+    }
+    assert_eq!(send(&app, "GET", "/", "", &[]), "200 127.0.0.1");
+    assert_eq!(send(&app, "GET", "/raft/status", "", &[]), "404 ");
+    assert_eq!(send(&app, "POST", "/add", "5", &[]), "200 5");
+    assert!(send(&app, "POST", "/add", "no number", &[]).starts_with("500 "));
+    let long = "0123456789".repeat(20_000);
+    assert!(send(&app, "POST", "/echo", &long, &[]) == format!("200 {long}"));
+    let head =
+        PendingResponse::send(&app, "HEAD /documents/plan HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n").answer();
+    assert!(head.contains("content-length: 4\r\n") && head.contains("content-type: text/plain"), "{head}");
+
+    let act = |act| {
+        let body = format!(r#"{{"act":"{act}"}}"#);
+        assert!(
+            send(&site.client(), "POST", "/raft/chaos", &body, &[("Content-Type", "application/json")])
+                .starts_with("200")
+        );
+    };
+    act("stop");
+    assert_eq!(send(&app, "GET", "/", "", &[]), "503 node_stopped");
+    act("resume");
+    assert_eq!(send(&app, "POST", "/add", "1", &[]), "200 6");
+    assert!(service.terminate().success() && !service.printed().contains("does not protect"), "{}", service.printed());
+}
+
+#[test]
+fn https_and_roles_cover_both_ports() {
+    let site = Site::with_certificates();
+    site.succeed("$CTL token administer ada --tokens tokens > ada");
+    let _service = start(&site, "protected", &format!("{TLS} --https --tokens tokens"));
+    let ca = Certificate::from_pem(site.succeed("cat certs/ca.pem").as_bytes()).expect("a certificate");
+    let tls = TlsConfig::builder().root_certs(RootCerts::new_with_certs(&[ca])).build();
+    let agent =
+        ureq::Agent::config_builder().tls_config(tls).http_status_as_error(false).proxy(None).build().new_agent();
+    let ada = format!("Bearer {}", site.succeed("cat ada").trim());
+    for at in [0, 1] {
+        let status = |method, bearer: Option<&String>, path: &str| {
+            let request =
+                ureq::http::Request::builder().method(method).uri(format!("https://{}{path}", site.ports.http(at)));
+            let request = bearer.into_iter().fold(request, |request, bearer| request.header("Authorization", bearer));
+            agent.run(request.body(()).expect("a valid request")).expect("an answer").status().as_u16()
+        };
+        assert!(site.ports.client(at).send("GET", "/documents/plan", b"").is_err(), "there is no plain HTTP");
+        assert_eq!([status("GET", None, "/documents/public%2Fplan"), status("DELETE", None, "/add")], [200, 401]);
+        for name in ["private/plan", "private%2Fplan", "/private/plan", "a/../private/plan"] {
+            let requests = [("GET", None), ("HEAD", None), ("GET", Some(&ada))];
+            let statuses = requests.map(|(method, bearer)| status(method, bearer, &format!("/documents/{name}")));
+            assert_eq!(statuses, [401, 401, 200], "{name}");
+        }
+    }
+}
+
+#[test]
+fn refused_json_of_the_application_gets_a_short_answer() {
+    let site = Site::new();
+    let _service = start(&site, "protected", "");
+    let answer =
+        site.client().send("POST", "/add", format!("\"{}\"", "\x7f".repeat(1 << 20)).as_bytes()).expect("an answer");
+    assert!(answer.status == 400 && answer.text.len() < 400, "{} with {} bytes", answer.status, answer.text.len());
+}
+
+#[test]
+fn long_transaction_is_told_its_own_limit() {
+    let site = Site::new();
+    let _node = site.start("");
+    let request = "POST /txn HTTP/1.1\r\nHost: a\r\nContent-Length: 12582913\r\n\r\n";
+    let answer = PendingResponse::send(&site.client(), request).read_response("}");
+    assert!(answer.contains("too_large") && answer.contains("more than 12582912 bytes of JSON"), "{answer}");
+}
