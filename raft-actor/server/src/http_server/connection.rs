@@ -132,7 +132,7 @@ impl Connection {
         &*self.stream
     }
 
-    fn socket(&self) -> Option<&TcpStream> {
+    pub(super) fn socket(&self) -> Option<&TcpStream> {
         https::socket(self.stream(), &mut Extensions::new())
     }
 

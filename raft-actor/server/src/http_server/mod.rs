@@ -63,7 +63,10 @@ where
                 }
             })
             .finish(map_config(app().into_factory(), |()| AppConfig::default()));
-        let with_protocol = |connection| (connection, Protocol::Http1, None);
+        let with_protocol = |connection: Connection| {
+            let peer = connection.socket().and_then(|socket| socket.peer_addr().ok());
+            (connection, Protocol::Http1, peer)
+        };
         acceptor(https.clone(), stalled.clone()).map(with_protocol).and_then(http.map_err(drop))
     })?;
     Ok(server.run())
