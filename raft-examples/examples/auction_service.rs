@@ -90,7 +90,6 @@ fn main() -> std::process::ExitCode {
     Server::new("auction_service", |_| Ok(Auctions::default()))
         .routes(|app| app.route("/auctions/{item}/bids", web::post().to(bid)))
         .routes(|app| app.route("/auctions/{item}", web::get().to(best)))
-        .retry_headers(|_method, _path| false) // No route calls `write_once`.
         .task(|node| node.raft().deliver_to(DeliveryOptions::default(), send_invoice))
         .main()
 }

@@ -82,11 +82,7 @@ impl<S: 'static, O: clap::Args + Send + Sync + 'static> Server<S, O> {
         let mut words = path.split(|letter: char| !letter.is_alphanumeric() && letter != '_');
         let log_target = words.find(|word| !word.is_empty()).unwrap_or(name);
         let (adjust_host, routes, roles, tasks) = Default::default();
-        let retry_headers = if service.has_entities() {
-            RetryHeaders::Refused
-        } else {
-            RetryHeaders::Unknown { has_warned: false.into() }
-        };
+        let retry_headers = if service.has_entities() { RetryHeaders::Refused } else { RetryHeaders::Unknown };
         Self {
             program: Program::named(name),
             log_target,
@@ -144,7 +140,7 @@ impl<S: 'static, O: clap::Args + Send + Sync + 'static> Server<S, O> {
     /// does. All other routes answer a change that has these headers with 400, because they would apply a retry twice.
     ///
     /// Without this call, entities and the routes of `serve_http` refuse the headers. The [routes](Self::routes) of a single
-    /// group get them, and the node logs a warning at the first such request.
+    /// group get them, with a handle that refuses all writes but `write_once`.
     pub fn retry_headers(mut self, are_honoured: impl Fn(&str, &str) -> bool + Send + Sync + 'static) -> Self {
         self.retry_headers = RetryHeaders::Declared(Box::new(are_honoured));
         self

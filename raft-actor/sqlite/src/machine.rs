@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::SystemTime;
 
-use raft_actor::state_machine::{DamageReporter, Preamble, Reader};
+use raft_actor::state_machine::{DamageReporter, Preamble, PreambleOutcome, Reader};
 use raft_actor::{ApplyContext, Digest, OnDisk, Records, Snapshot, StateMachine};
 use rusqlite::{Connection, OpenFlags, OptionalExtension, Result, ffi};
 
@@ -342,7 +342,7 @@ impl OnDisk for Sqlite {
         Some(rmp_serde::to_vec_named(&note).expect("a note has only texts and numbers"))
     }
 
-    fn apply_preamble(&mut self, preamble: &Preamble<'_>) -> io::Result<u32> {
+    fn apply_preamble(&mut self, preamble: &Preamble<'_>) -> io::Result<PreambleOutcome> {
         self.apply_leaders_preamble(preamble)
     }
 

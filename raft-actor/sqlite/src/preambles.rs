@@ -6,7 +6,7 @@ use std::io::{self, ErrorKind};
 use std::path::Path;
 use std::time::{Duration, SystemTime};
 
-use raft_actor::state_machine::Preamble;
+use raft_actor::state_machine::{Preamble, PreambleOutcome};
 use raft_actor::{Bytes, Snapshot};
 use rusqlite::{OpenFlags, ffi};
 use tempfile::TempDir;
@@ -69,8 +69,8 @@ impl io::Write for Hash {
 }
 
 impl Sqlite {
-    /// Returns the version that the database has reached. Leaves a transaction open.
-    pub(crate) fn apply_leaders_preamble(&mut self, preamble: &Preamble<'_>) -> io::Result<u32> {
+    /// Leaves a transaction open.
+    pub(crate) fn apply_leaders_preamble(&mut self, preamble: &Preamble<'_>) -> io::Result<PreambleOutcome> {
         let unsupported = |reason: String| io::Error::new(ErrorKind::Unsupported, reason);
         let note = (!preamble.note.is_empty()).then(|| rmp_serde::from_slice::<Note>(preamble.note)).transpose();
         let note = note.map_err(|error| unsupported(format!("the leader's note is of a newer build: {error}")))?;
@@ -78,6 +78,7 @@ impl Sqlite {
         (next.unix_ms, next.time_ms, next.seed) =
             (unix_ms(preamble.date), millis(preamble.time), Bytes::copy_from_slice(&preamble.seed));
         let (moment, mut reached) = (next.moment(preamble.index.get(), next.time_ms), preamble.version);
+        let mut outcome = PreambleOutcome::default();
         if let Some(Note { engine, schema, migrations }) = note {
             let schema =
                 schema.filter(|_| preamble.is_first && self.settings.as_ref().is_none_or(|own| own.is_provisional));
@@ -101,10 +102,12 @@ impl Sqlite {
                 next.refusal = self.migrate(plan, &migrations[..wanted])?;
                 reached = if next.refusal.is_some() { 0 } else { reached };
             }
+            outcome.ends_replay = next.leader.is_some_and(|last| last.sqlite != engine.sqlite);
             (next.is_provisional, next.leader) = (false, Some(engine));
         }
         self.store_settings(next).map_err(|error| self.damage.describe(error))?;
-        Ok(reached.max(self.applied_migrations as u32))
+        outcome.version = reached.max(self.applied_migrations as u32);
+        Ok(outcome)
     }
 
     /// Makes the leader's schema the first state, and returns its flags. A crash before the next commit repeats this.

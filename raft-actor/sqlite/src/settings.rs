@@ -109,7 +109,12 @@ impl Settings {
 
     pub(crate) fn write(&self, db: &Connection) -> Result<()> {
         let stored = rmp_serde::to_vec_named(self).expect("the settings are texts and numbers");
-        db.execute("REPLACE INTO main.raft_sqlite_settings VALUES (1, ?)", [stored]).map(drop)
+        // A `REPLACE` would change `last_insert_rowid()`, which a command by the old rules can see.
+        db.execute(
+            "INSERT INTO main.raft_sqlite_settings VALUES (1, ?1) ON CONFLICT DO UPDATE SET settings = ?1",
+            [stored],
+        )
+        .map(drop)
     }
 
     /// Returns the date and the seed of the entry with this index and log time.

@@ -13,7 +13,7 @@ use rusqlite::{Connection, OpenFlags, Result, ffi};
 use tempfile::TempDir;
 
 use crate::Sqlite;
-use crate::catalog::has_table;
+use crate::catalog::{Table, has_table, table_names, texts};
 use crate::connection::open_plain;
 use crate::damage::DamageWatch;
 use crate::errors::error;
@@ -100,9 +100,36 @@ pub(crate) fn open_scratch(file: &Path) -> Result<Connection> {
     db.execute_batch("PRAGMA synchronous = OFF; PRAGMA foreign_keys = OFF").map(|()| db)
 }
 
-/// Writes the rows into a new file. Unlike a plain `VACUUM`, this keeps all rowids.
+/// Writes the rows into a new file.
 pub(crate) fn vacuum_into(db: &Connection, file: &Path) -> Result<()> {
-    db.execute("VACUUM INTO ?", [ValueRef::Text(file.as_os_str().as_encoded_bytes())]).map(drop)
+    db.execute("VACUUM INTO ?", [ValueRef::Text(file.as_os_str().as_encoded_bytes())])?;
+    let copy = open_scratch(file)?;
+    // `VACUUM` leaves this table out if no table has `AUTOINCREMENT` any more, but commands can still use it.
+    if has_table(db, "sqlite_sequence")? && !has_table(&copy, "sqlite_sequence")? {
+        copy.execute_batch(
+            "CREATE TABLE raft_sqlite_counted (id INTEGER PRIMARY KEY AUTOINCREMENT); DROP TABLE raft_sqlite_counted",
+        )?;
+        let mut select = db.prepare("SELECT rowid, name, seq FROM sqlite_sequence")?;
+        let mut rows = select.raw_query();
+        while let Some(row) = rows.next()? {
+            let values = [row.get_ref(0)?, row.get_ref(1)?, row.get_ref(2)?];
+            copy.execute("INSERT INTO sqlite_sequence (rowid, name, seq) VALUES (?, ?, ?)", values)?;
+        }
+    }
+    // `VACUUM INTO` keeps hidden rowids, but SQLite does not promise it. New ones would count from 1 without gaps.
+    for name in table_names(db)? {
+        let table = Table::read(db, &name)?;
+        let Some((rowid, path)) = table.rowid.map(|rowid| (rowid, table.path())) else { continue };
+        let ends =
+            format!("SELECT format('%d %d', (SELECT min({rowid}) FROM {path}), (SELECT max({rowid}) FROM {path}))");
+        if texts(db, &ends)? != texts(&copy, &ends)? {
+            return Err(error(
+                ffi::SQLITE_ERROR,
+                format!("a copy of {name} has other rowids; give the table an INTEGER PRIMARY KEY"),
+            ));
+        }
+    }
+    Ok(())
 }
 
 fn copy(from: &Connection, to: &mut Connection) -> Result<()> {

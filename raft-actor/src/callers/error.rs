@@ -148,6 +148,13 @@ pub enum WriteError {
     #[error("the command was applied, but its response belongs to another message; check the impl of HandlesCommand")]
     #[non_exhaustive]
     BadResponse {},
+    /// An HTTP request has `Raft-Client-Id` or `Raft-Sequence`, and its route has written without
+    /// [`write_once`](crate::RaftHandle::write_once).
+    #[error(
+        "this route does not support Raft-Client-Id and Raft-Sequence, and would apply a retry twice; leave them out"
+    )]
+    #[non_exhaustive]
+    UnsafeRetry {},
 }
 
 impl WriteError {
@@ -164,6 +171,7 @@ impl WriteError {
             | Self::ShuttingDown {}
             | Self::BadRequest { .. }
             | Self::UnknownToLeader {}
+            | Self::UnsafeRetry {}
             | Self::TooLarge { .. } => false,
         }
     }
@@ -183,6 +191,7 @@ impl WriteError {
             | Self::ShuttingDown {}
             | Self::BadRequest { .. }
             | Self::UnknownToLeader {}
+            | Self::UnsafeRetry {}
             | Self::TooLarge { .. } => Self::Unknown {},
         }
     }
@@ -203,6 +212,7 @@ impl WriteError {
             | Self::SessionExpired {}
             | Self::NotLeading { .. }
             | Self::BadResponse {}
+            | Self::UnsafeRetry {}
             | Self::Unknown {} => None,
         }
     }

@@ -356,6 +356,7 @@ impl RequestError for WriteError {
             | Self::TooLarge { .. }
             | Self::CannotApply { .. }
             | Self::NotLeading { .. }
+            | Self::UnsafeRetry {}
             | Self::BadResponse {} => false,
         }
     }

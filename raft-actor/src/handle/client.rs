@@ -28,7 +28,7 @@ impl<S: StateMachine> RaftClient<S> for RaftHandle<S> {
     type ReadError = ReadError;
 
     fn write(&self, command: S::Command) -> BoxFuture<'static, Result<S::Response, WriteError>> {
-        Box::pin(self.shared_session().write(self.queue(), self.timeout(), command))
+        Box::pin(self.write_in(self.shared_session(), command))
     }
 
     fn read(&self, query: S::Query) -> BoxFuture<'static, Result<S::Answer, ReadError>> {
@@ -87,6 +87,7 @@ impl<S: StateMachine> RaftHandle<S> {
         command: S::Command,
     ) -> BoxFuture<'static, Result<S::Response, WriteError>> {
         match self.queue().encode_unqueued_command(command) {
+            _ if self.needs_write_once => Box::pin(async { Err(WriteError::UnsafeRetry {}) }),
             Ok(framed) => self.direct().request::<WriteRequests<S>>((), framed.len() as u64, |waiting| {
                 DirectRequest::WriteAsLeader(term, WriteBatch { commands: Commands::from(vec![framed]), waiting })
             }),

@@ -36,6 +36,8 @@ mod status_watch;
 mod transfer;
 #[cfg(feature = "actix-web")]
 mod web;
+#[cfg(feature = "actix-web")]
+pub(crate) use web::NeedsWriteOnce;
 
 #[cfg(test)]
 mod tests;

@@ -13,7 +13,7 @@ use super::admin::{NodeChannels, RaftAdmin};
 use super::events::RaftEvent;
 use super::gateway::Gateway;
 use super::queue::RequestQueue;
-use super::session::SessionState;
+use super::session::{SessionState, SessionWrite};
 use super::{
     Leadership, MembershipError, ReadError, Status, StatusWatch, StopReason, TakeSnapshotError, TransferError,
     WriteError,
@@ -41,6 +41,8 @@ use crate::state_machine::{ReadRequests, WriteRequests};
 pub struct RaftHandle<S: StateMachine> {
     shared: Arc<HandleParts<S>>,
     timeout: Duration,
+    /// Whether this handle serves a request whose sender relies on `write_once`.
+    pub(super) needs_write_once: bool,
 }
 
 /// The parts from which the host makes a handle.
@@ -69,7 +71,20 @@ impl<S: StateMachine> RaftHandle<S> {
     }
 
     pub(crate) fn new(parts: HandleParts<S>) -> Self {
-        Self { shared: Arc::new(parts), timeout: DEFAULT_TIMEOUT }
+        Self { shared: Arc::new(parts), timeout: DEFAULT_TIMEOUT, needs_write_once: false }
+    }
+
+    #[cfg(feature = "actix-web")]
+    pub(super) fn for_request(&self, needs_write_once: bool) -> Self {
+        Self { needs_write_once, ..self.clone() }
+    }
+
+    /// Writes in a session that the library numbers.
+    pub(super) fn write_in(&self, session: &Arc<SessionState>, command: S::Command) -> SessionWrite<S> {
+        if self.needs_write_once {
+            return SessionWrite::refused(self.queue(), WriteError::UnsafeRetry {});
+        }
+        session.write(self.queue(), self.timeout, command)
     }
 
     /// Replicates a command. Resolves to the state machine's response, once the command is committed and applied.
@@ -96,6 +111,9 @@ impl<S: StateMachine> RaftHandle<S> {
     /// # }
     /// ```
     pub fn write(&self, command: S::Command) -> PendingWrite<S> {
+        if self.needs_write_once {
+            return PendingWrite { pending: CallerFuture::ready(Err(WriteError::UnsafeRetry {})) };
+        }
         PendingWrite { pending: self.shared.queue.write(command, self.timeout) }
     }
 
@@ -114,7 +132,10 @@ impl<S: StateMachine> RaftHandle<S> {
     /// # }
     /// ```
     pub fn write_many(&self, commands: impl IntoIterator<Item = S::Command>) -> PendingWrites<S> {
-        let pending = self.shared.queue.write_many(commands, self.timeout);
+        let pending = match self.needs_write_once {
+            true => commands.into_iter().map(|command| self.write(command).pending).collect(),
+            false => self.shared.queue.write_many(commands, self.timeout),
+        };
         PendingWrites { outcomes: Vec::with_capacity(pending.len()), pending }
     }
 
@@ -198,7 +219,7 @@ impl<S: StateMachine> RaftHandle<S> {
     /// # }
     /// ```
     pub fn with_timeout(&self, timeout: Duration) -> Self {
-        Self { shared: Arc::clone(&self.shared), timeout }
+        Self { shared: Arc::clone(&self.shared), timeout, needs_write_once: self.needs_write_once }
     }
 
     /// Returns the node as an actor, for programs that consist of actors. Its requests have the default timeout.

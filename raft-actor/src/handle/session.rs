@@ -153,7 +153,7 @@ impl<S: StateMachine> Session<S> {
     /// retry is refused after an attempt that may have been applied.
     /// [`WriteError::SessionExpired`] if the cluster has forgotten the session.
     pub fn write(&self, command: S::Command) -> SessionWrite<S> {
-        self.client.write(self.raft.queue(), self.raft.timeout(), command)
+        self.raft.write_in(&self.client, command)
     }
 
     /// Returns the name by which the cluster knows this client, unless it has forgotten it. If the session uses several
@@ -308,6 +308,11 @@ impl<S: StateMachine> SessionWrite<S> {
             Err(failure) => (CallerFuture::ready(Err(failure.into())), Bytes::new()),
         };
         Self { queue, pending, framed, deadline, may_begin_until, tries: 1, outstanding }
+    }
+
+    pub(super) fn refused(queue: &Arc<RequestQueue<S>>, error: WriteError) -> Self {
+        let (queue, pending, framed) = (Arc::clone(queue), CallerFuture::ready(Err(error)), Bytes::new());
+        Self { queue, pending, framed, deadline: Time::ZERO, may_begin_until: Time::ZERO, tries: 1, outstanding: None }
     }
 
     fn retry(&mut self) {

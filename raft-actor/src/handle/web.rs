@@ -5,7 +5,7 @@ use std::future::{Ready, ready};
 use actix_web::body::BoxBody;
 use actix_web::dev::Payload;
 use actix_web::http::StatusCode;
-use actix_web::{Error, FromRequest, HttpRequest, HttpResponse, ResponseError, error, web};
+use actix_web::{Error, FromRequest, HttpMessage, HttpRequest, HttpResponse, ResponseError, error, web};
 use raft_actor_core::NodeId;
 use serde::Serialize;
 
@@ -14,6 +14,9 @@ use super::{
     TransferError, WriteError,
 };
 use crate::state_machine::StateMachine;
+
+/// Marks a request whose handle [writes only with `write_once`](crate::web::support::require_write_once).
+pub(crate) struct NeedsWriteOnce;
 
 /// Extracts the handle from the application's data. Register it with `App::new().app_data(raft.clone())`, or inside of
 /// a [`web::Data`].
@@ -41,7 +44,7 @@ impl<S: StateMachine> FromRequest for RaftHandle<S> {
         let handle = request
             .app_data::<Self>()
             .or_else(|| request.app_data::<web::Data<Self>>().map(web::Data::get_ref))
-            .cloned();
+            .map(|handle| handle.for_request(request.extensions().contains::<NeedsWriteOnce>()));
         ready(handle.ok_or_else(|| {
             tracing::error!(path = request.path(), "no RaftHandle: call App::app_data with a clone of it");
             error::ErrorInternalServerError("the server is not configured: its App has no RaftHandle in app_data")
@@ -69,7 +72,7 @@ impl ErrorBody {
 impl ResponseError for WriteError {
     fn status_code(&self) -> StatusCode {
         match self {
-            Self::BadRequest { .. } => StatusCode::BAD_REQUEST,
+            Self::BadRequest { .. } | Self::UnsafeRetry {} => StatusCode::BAD_REQUEST,
             Self::TooLarge { .. } => StatusCode::PAYLOAD_TOO_LARGE,
             Self::SessionExpired {} | Self::NotLeading { .. } => StatusCode::CONFLICT,
             Self::BadResponse {} => StatusCode::INTERNAL_SERVER_ERROR,
@@ -99,6 +102,7 @@ impl ResponseError for WriteError {
             Self::SessionExpired {} => "session_expired",
             Self::NotLeading { .. } => "not_leading",
             Self::BadResponse {} => "bad_response",
+            Self::UnsafeRetry {} => "bad_precondition",
         };
         let body = ErrorBody {
             error,

@@ -73,6 +73,7 @@ pub mod reference {
     page!(sessions, "reference/SESSIONS.md");
     page!(settings, "reference/SETTINGS.md");
     page!(simulator, "reference/SIMULATOR.md");
+    page!(sqlite, "reference/SQLITE.md");
     page!(state_machine_details, "reference/STATE_MACHINE_DETAILS.md");
     page!(versions, "reference/VERSIONS.md");
 }

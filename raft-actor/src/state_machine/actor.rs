@@ -60,6 +60,8 @@ pub(crate) struct Applied {
     pub(crate) wanted_revision: u32,
     /// Whether a command came before an entry with a version.
     pub(crate) had_commands_at_raise: bool,
+    /// Whether a [preamble](super::PreambleOutcome::ends_replay) among these entries asks for a snapshot.
+    pub(crate) ends_replay: bool,
     /// The deadline of the state machine's alarm after that entry, in milliseconds of log time.
     pub(crate) alarm_ms: Option<u64>,
 }

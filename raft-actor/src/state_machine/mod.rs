@@ -55,7 +55,9 @@ pub use context::{QueryContext, Stamped};
 pub use digest::Digest;
 pub(crate) use digest::{CheckReached, RecentDigests};
 pub use initial_state::InitialState;
-pub use on_disk::{DamageReporter, MachineError, OnDisk, Preamble, Records, StateOwner, check_on_disk};
+pub use on_disk::{
+    DamageReporter, MachineError, OnDisk, Preamble, PreambleOutcome, Records, StateOwner, check_on_disk,
+};
 pub use reader::{ReadCaller, Reader};
 pub(crate) use replay::{LoadedMachineProgress, Replay};
 pub(crate) use requests::{ReadRequests, WriteRequests};

@@ -55,6 +55,7 @@ pub(super) struct MachineRunner<S: StateMachine> {
     wanted_revision: u32,
     /// See [`Applied::had_commands_at_raise`].
     had_commands_at_raise: bool,
+    ends_replay: bool,
     variants: VariantRecorder,
     /// Why the state machine has stopped at a command that it could not decode, if it has.
     pub(super) undecodable: Option<String>,
@@ -98,6 +99,7 @@ impl<S: StateMachine> MachineRunner<S> {
             ),
             wanted_revision: 0,
             had_commands_at_raise: false,
+            ends_replay: false,
             undecodable: None,
             digests: parts.digests,
             commits_each_command: machine.on_disk().is_some_and(|disk| disk.commits_each_command()),
@@ -231,12 +233,13 @@ impl<S: StateMachine> MachineRunner<S> {
             return Err(poison("it is no command, or one of a newer build".to_owned()));
         };
         Versions { commands: 0, ..entry.versions }.check(0).map_err(poison)?;
-        let reached =
+        let outcome =
             disk.apply_preamble(&entry.at(index, self.time_ms == 0)).map_err(|source| match source.kind() {
                 std::io::ErrorKind::Unsupported => poison(source.to_string()),
                 _ => HaltReason::Failed(MachineError::Apply { index, source }),
             })?;
-        self.raise_versions(Versions { commands: reached, ..entry.versions }).map_err(poison)?;
+        self.raise_versions(Versions { commands: outcome.version, ..entry.versions }).map_err(poison)?;
+        self.ends_replay |= outcome.ends_replay;
         self.time_ms = self.time_ms.max(entry.time_ms);
         self.sessions.keep_alive(&command::tick_header(), LeaderStamp { time_ms: entry.time_ms, lifetime_ms: 0 });
         self.commit().map_err(HaltReason::Failed)
@@ -311,13 +314,14 @@ impl<S: StateMachine> MachineRunner<S> {
         on_disk::commit(disk, &self.owner, &self.covered, self.sessions.lock(), &mut self.stored)
     }
 
-    fn report(&self) -> Applied {
+    fn report(&mut self) -> Applied {
         Applied {
             through: self.applied(),
             time_ms: self.time_ms,
             version: self.version,
             wanted_revision: self.wanted_revision,
             had_commands_at_raise: self.had_commands_at_raise,
+            ends_replay: std::mem::take(&mut self.ends_replay),
             alarm_ms: alarm::deadline_ms(&self.machine, &self.query_context()),
         }
     }
@@ -410,7 +414,8 @@ impl<S: StateMachine> TypeErasedMachine for MachineRunner<S> {
                 }
                 (Ok(Err(HaltReason::Poison { index, error })), Ok(())) => {
                     tracing::error!(%index, %error, "this build cannot decode a committed command, which another build has written; this node applies nothing any more until it is updated");
-                    self.feedback.applied.do_send(self.report());
+                    let report = self.report();
+                    self.feedback.applied.do_send(report);
                     self.undecodable = Some(error.clone());
                     let news = StateMachineStopped::Poisoned { index, error: error.into() };
                     self.halt(Failure::CannotApply { index }, news);

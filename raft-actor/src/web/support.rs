@@ -4,7 +4,7 @@
 
 use std::time::Duration;
 
-use actix_web::{HttpRequest, HttpResponse, Result, web};
+use actix_web::{HttpMessage, HttpRequest, HttpResponse, Result, web};
 
 pub use super::groups::describe_group;
 pub use super::health::membership_fault;
@@ -15,6 +15,13 @@ pub use super::route_table::{AdminRoute, Answer, Methods, add_route};
 use super::status::{Freshness, FreshnessQuery};
 pub use super::targets::Target;
 use crate::RaftAdmin;
+use crate::handle::NeedsWriteOnce;
+
+/// Makes the `RaftHandle` that a handler extracts from this request refuse all writes but [`write_once`](crate::RaftHandle::write_once)
+/// and `write_sequenced`. That is for a request with a [`retry_header`], if it is unknown whether its route honours that.
+pub fn require_write_once(http: &HttpRequest) {
+    http.extensions_mut().insert(NeedsWriteOnce);
+}
 
 /// Returns the timeout of a request that has no other parameter.
 pub fn timeout(http: &HttpRequest, default_ms: u64) -> Result<Duration> {

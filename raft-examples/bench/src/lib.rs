@@ -38,6 +38,8 @@ mod report;
 mod resource_usage;
 mod result_row;
 mod slow_transport;
+#[cfg(feature = "sqlite")]
+pub mod sqlite;
 mod target_system;
 pub mod waiters_and_timers;
 mod write_counter;

@@ -179,6 +179,7 @@ Examples:
   raft-bench --peer etcd --payload 256 --repeat 3        # side by side, processes; needs the cargo feature etcd
   raft-bench --peer openraft --json > rows.jsonl && raft-bench plot rows.jsonl
   raft-bench actors                                      # waiting reads and timers; see raft-bench actors --help
+  raft-bench sqlite                                      # beside plain SQLite; needs the feature sqlite
   raft-bench entities                                    # entities beside plain groups; see raft-bench entities --help
   raft-bench http                                        # raft-kv beside a handler that does nothing; see raft-bench http --help
   raft-bench state                                       # snapshots and backups of a large state; see raft-bench state --help

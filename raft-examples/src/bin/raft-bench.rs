@@ -30,6 +30,12 @@ async fn run_command() -> Result<(), Box<dyn std::error::Error>> {
         Some("actors") => waiters_and_timers::run(ActorsBench::parse_from(rest())).await,
         Some("entities") => entities::run(EntitiesBench::parse_from(rest())).await,
         Some("http") => bare_http::run(HttpBench::parse_from(rest())).await,
+        #[cfg(feature = "sqlite")]
+        Some("sqlite") => raft_actor_bench::sqlite::run(Parser::parse_from(rest())).await,
+        #[cfg(not(feature = "sqlite"))]
+        Some("sqlite") => {
+            Err("this build has no SQLite; build one: cargo build --release -p raft-examples --features sqlite".into())
+        }
         Some("state") => large_state::run(StateBench::parse_from(rest())).await,
         _ => {
             let CommandLine { bench, group_threads } = CommandLine::parse();

@@ -162,8 +162,8 @@ impl Site {
             self.read_all(at);
             eventually("all are compared", || {
                 let check = self.json(at, "check --timeout 10s")?;
-                assert_eq!(check["agree"], true, "{check}");
-                (check["not_compared"] == json!({})).then_some(())
+                assert_eq!(check["diverged"], json!([]), "{check}");
+                (check["agree"] == true).then_some(())
             });
         }
     }

@@ -1,10 +1,7 @@
 //! Refuses `Raft-Client-Id` and `Raft-Sequence` where a route would ignore them. Their sender believes that a retry is safe.
 
-use std::sync::atomic::AtomicBool;
-use std::sync::atomic::Ordering::Relaxed;
-
 use actix_web::HttpRequest;
-use raft_actor::web::support::retry_header;
+use raft_actor::web::support::{require_write_once, retry_header};
 
 use super::paths::{OnApplicationPort, for_each_reading, operator_path};
 use super::request_errors::InvalidRequest;
@@ -15,8 +12,8 @@ pub(crate) enum RetryHeaders {
     Declared(Box<HonoursFn>),
     /// No route does. Entities have no `write_once`, so this is their default.
     Refused,
-    /// The program has not said it. A route of actix-web may pass the headers to `write_once`, which the server cannot see.
-    Unknown { has_warned: AtomicBool },
+    /// The program has not said it. A route of actix-web may pass the headers to `write_once`, so its handle refuses only other writes.
+    Unknown,
 }
 
 type HonoursFn = dyn Fn(&str, &str) -> bool + Send + Sync;
@@ -38,17 +35,9 @@ impl RetryHeaders {
                 is_honoured
             }
             Self::Refused => false,
-            Self::Unknown { .. } if request.app_data::<OnApplicationPort>().is_some() => false,
-            Self::Unknown { has_warned } => {
-                if !has_warned.swap(true, Relaxed) {
-                    tracing::warn!(
-                        "a client sends Raft-Client-Id or Raft-Sequence to {} {:.100}. Its retries are applied twice, unless \
-                         the route passes both to write_once. Name the routes that do with Server::retry_headers, so that the \
-                         others refuse these headers",
-                        request.method(),
-                        request.path()
-                    );
-                }
+            Self::Unknown if request.app_data::<OnApplicationPort>().is_some() => false,
+            Self::Unknown => {
+                require_write_once(request);
                 true
             }
         }

@@ -131,7 +131,7 @@ impl Member {
         if cx.shared.log_time.on_applied(applied, cx.now) {
             self.parts.machine_alarm().set_deadline(applied.alarm_ms);
         }
-        if self.versions.ends_rules_by_bytes(applied) {
+        if applied.ends_replay || self.versions.ends_rules_by_bytes(applied) {
             self.parts.snapshots().purge_through(applied.through);
         }
         self.proposals.applied(applied.through);

@@ -340,6 +340,7 @@ impl Snapshots {
             version,
             wanted_revision: 0,
             had_commands_at_raise: false,
+            ends_replay: false,
             alarm_ms: None,
         }
     }

@@ -163,7 +163,7 @@ impl<S: StateMachine> Contract<'_, S> {
         if let Some(note) = database.disk()?.preamble_note() {
             let date = SystemTime::UNIX_EPOCH + Duration::from_secs(1_800_000_000);
             let preamble = Preamble::for_test(1, date, database.machine.version(), &note);
-            let reached = database.disk()?.apply_preamble(&preamble)?;
+            let reached = database.disk()?.apply_preamble(&preamble)?.version;
             require(reached == preamble.version, &format!("the migration to version {} is refused", reached + 1))?;
             database.commit(0)?;
         }

@@ -22,7 +22,7 @@ mod tests;
 
 pub use crate::machine_errors::on_disk::{MachineError, StateOwner};
 pub use contract::check_on_disk;
-pub use preamble::Preamble;
+pub use preamble::{Preamble, PreambleOutcome};
 pub(crate) use records::StoredRecordTracker;
 
 /// Storage of a state machine that keeps its state in a database or in files of its own.
@@ -198,14 +198,11 @@ pub trait OnDisk {
     /// the date and the seed need renewing. It begins with that when all members understand preambles, which commands see as
     /// [revision](crate::ApplyContext::revision) 3.
     ///
-    /// Returns the version that the state has reached: that of the preamble, or a lower one if a migration was refused. The next
-    /// leader then tries again.
-    ///
     /// # Errors
     /// As for [`commit`](OnDisk::commit). The kind [`Unsupported`](io::ErrorKind::Unsupported) says that only another build can
     /// apply the preamble, and that nothing has changed. The member then applies nothing more, but still votes.
-    fn apply_preamble(&mut self, preamble: &Preamble<'_>) -> io::Result<u32> {
-        Ok(preamble.version)
+    fn apply_preamble(&mut self, preamble: &Preamble<'_>) -> io::Result<PreambleOutcome> {
+        Ok(PreambleOutcome { version: preamble.version, ends_replay: false })
     }
 
     /// Gives the machine a way to stop its member if a query, a digest or a snapshot meets damaged data. Called once, when the
@@ -247,6 +244,11 @@ pub struct Records {
 type RecordChanges = Vec<(Vec<u8>, Option<Bytes>)>;
 
 impl Records {
+    /// Returns no changes, for a unit test that commits the entry with this index.
+    pub fn for_test(through: u64) -> Self {
+        Self { through: LogIndex::new(through), changes: Vec::new() }
+    }
+
     /// Returns the keys to write with their values, and the keys to remove with `None`.
     pub fn iter(&self) -> impl Iterator<Item = (&[u8], Option<&[u8]>)> {
         self.changes.iter().map(|(key, value)| (key.as_slice(), value.as_deref()))

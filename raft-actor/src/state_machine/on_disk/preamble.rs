@@ -37,6 +37,17 @@ pub struct Preamble<'a> {
     pub note: &'a [u8],
 }
 
+/// What a state machine has made of a [`Preamble`].
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct PreambleOutcome {
+    /// The version that the state has reached: that of the preamble, or a lower one if a migration was refused. The next leader then
+    /// tries again.
+    pub version: u32,
+    /// Whether later builds may be unable to apply the entries before this one. The member then replaces them by a snapshot.
+    pub ends_replay: bool,
+}
+
 /// A preamble as the log holds it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct PreambleEntry<'a> {

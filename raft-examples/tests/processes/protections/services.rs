@@ -137,10 +137,10 @@ fn released_program_keeps_its_headers_and_is_told_of_its_open_port() {
     let bearer = format!("Bearer {}", site.succeed("cat shop").trim());
     let headers = [ONCE[0], ONCE[1], ("Authorization", &bearer)];
     assert_eq!([0, 1].map(|_| send(&site.client(), "POST", "/once", "5", &headers)), ["200 5", "200 5"]);
+    assert_eq!(send(&site.client(), "POST", "/add", "5", &headers), "400 bad_precondition");
     assert_eq!(send(&site.ports.client(1), "POST", "/add", "1", &[]), "200 6");
-    for warning in [&format!("does not protect {} (--app)", site.ports.http(1)), "Server::retry_headers"] {
-        eventually(warning, || service.printed().contains(warning).then_some(()));
-    }
+    let warning = format!("does not protect {} (--app)", site.ports.http(1));
+    eventually(&warning, || service.printed().contains(&warning).then_some(()));
 }
 
 #[test]

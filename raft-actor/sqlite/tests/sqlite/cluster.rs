@@ -1,0 +1,172 @@
+//! Nodes that can each run another build, and helpers for SQL.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use raft_actor::transport::LocalNetwork;
+use raft_actor::{ApplyContext, DesiredMembership, HostBuilder, RaftClient, RaftHandle, RaftHost, StateMachine};
+use raft_actor_sqlite::{Rows, SqlError, Sqlite, Statement, Value};
+use tempfile::TempDir;
+
+pub(crate) const PATIENCE: Duration = Duration::from_secs(120);
+
+/// Opens the database of a node in a directory.
+pub(crate) trait Build: Fn(&Path) -> io::Result<Sqlite> {}
+
+impl<F: Fn(&Path) -> io::Result<Sqlite>> Build for F {}
+
+pub(crate) fn with_schema(schema: &str) -> impl Build + Copy {
+    move |directory: &Path| Sqlite::open(directory, schema)
+}
+
+pub(crate) struct Cluster {
+    nodes: BTreeMap<u64, RaftHandle<Sqlite>>,
+    network: LocalNetwork,
+    founders: u64,
+    members: u64,
+    /// Changes the settings of each node that starts.
+    pub(crate) adjust: fn(HostBuilder) -> HostBuilder,
+    pub(crate) place: TempDir,
+}
+
+impl Cluster {
+    /// Returns a cluster whose nodes do not run yet.
+    pub(crate) fn new(founders: u64) -> Self {
+        let (nodes, network, place) = (BTreeMap::new(), LocalNetwork::default(), TempDir::new().expect("a directory"));
+        Self { nodes, network, founders, members: founders, adjust: |host| host, place }
+    }
+
+    pub(crate) async fn of_three(build: impl Build) -> Self {
+        let mut cluster = Self::new(3);
+        cluster.restart_all(build).await;
+        cluster
+    }
+
+    pub(crate) fn data_dir(&self, id: u64) -> PathBuf {
+        self.place.path().join(id.to_string())
+    }
+
+    pub(crate) fn state_dir(&self, id: u64) -> PathBuf {
+        self.place.path().join(format!("state-{id}"))
+    }
+
+    pub(crate) async fn stop(&mut self, id: u64) {
+        if let Some(node) = self.nodes.remove(&id) {
+            node.shutdown().await;
+        }
+    }
+
+    pub(crate) async fn restart(&mut self, id: u64, build: impl Build) {
+        self.stop(id).await;
+        let host = RaftHost::builder()
+            .node(id)
+            .cluster("test")
+            .data_dir(self.data_dir(id))
+            .transport(self.network.transport(id));
+        let host = host.peers((1..=self.founders).map(|id| (id, format!("local:{id}")))).log_segment_bytes(1 << 20);
+        let host = (self.adjust)(if id > self.founders { host.join() } else { host });
+        let node = host.start(build(&self.state_dir(id)).expect("the database opens")).await.expect("the node starts");
+        self.nodes.insert(id, node.with_timeout(PATIENCE));
+    }
+
+    /// Restarts one member after another.
+    pub(crate) async fn restart_all(&mut self, build: impl Build) {
+        for id in 1..=self.members {
+            self.restart(id, &build).await;
+        }
+    }
+
+    /// Adds a voter with an empty directory.
+    pub(crate) async fn join(&mut self, build: impl Build) -> u64 {
+        self.members += 1;
+        self.restart(self.members, build).await;
+        let voters =
+            DesiredMembership::of_voters(1..=self.members).address(self.members, format!("local:{}", self.members));
+        self.node(1).change_membership(voters).await.expect("served");
+        self.members
+    }
+
+    pub(crate) fn node(&self, id: u64) -> &RaftHandle<Sqlite> {
+        &self.nodes[&id]
+    }
+
+    pub(crate) fn any(&self) -> &RaftHandle<Sqlite> {
+        self.nodes.values().next().expect("a node runs")
+    }
+
+    pub(crate) async fn lead_with(&self, id: u64) {
+        self.node(id).read(Statement::new("SELECT 1")).await.expect("served").expect("valid");
+        self.node(id).transfer_leadership(Some(id.into())).await.expect("served");
+    }
+
+    /// Runs the statements between the semicolons as one command.
+    pub(crate) async fn run(&self, sql: &str) -> Result<Vec<Rows>, SqlError> {
+        self.any().apply_once(command(sql)).await.expect("no member stops")
+    }
+
+    pub(crate) async fn must(&self, sql: &str) -> Vec<Rows> {
+        self.run(sql).await.unwrap_or_else(|error| panic!("{sql}: {error}"))
+    }
+
+    /// Returns the rows of a query as text, and checks that all running members have the same.
+    pub(crate) async fn select(&self, sql: &str) -> String {
+        let mut answers = Vec::new();
+        for node in self.nodes.values() {
+            let answer = node.read(Statement::new(sql)).await.expect("served");
+            answers.push(text(&answer.unwrap_or_else(|error| panic!("{sql}: {error}"))));
+        }
+        assert!(answers.iter().all(|answer| *answer == answers[0]), "{sql}: {answers:?}");
+        answers.remove(0)
+    }
+
+    pub(crate) async fn assert_agreement(&self) {
+        // A member that has just started takes no digest at an entry that its log had before.
+        self.select("SELECT 1").await;
+        let check = self.any().admin().check_state().await.expect("served");
+        assert!(check.agree && check.digests.len() as u64 == self.members, "{check:?}");
+    }
+
+    pub(crate) async fn shutdown(mut self) {
+        for id in 1..=self.members {
+            self.stop(id).await;
+        }
+    }
+}
+
+/// Splits at "; ", so a trigger has to be written without that space.
+pub(crate) fn command(sql: &str) -> Vec<Statement> {
+    sql.split("; ").map(Statement::new).collect()
+}
+
+/// Writes `|` between columns, and `, ` between rows.
+pub(crate) fn text(rows: &Rows) -> String {
+    let cell = |value: &Value| match value {
+        Value::Integer(number) => number.to_string(),
+        Value::Real(number) => format!("{number:?}"),
+        Value::Text(text) => text.clone(),
+        other => format!("{other:?}"),
+    };
+    Vec::from_iter(rows.rows.iter().map(|row| Vec::from_iter(row.iter().map(cell)).join("|"))).join(", ")
+}
+
+/// Applies one command to a new database, without a cluster. Returns the last statement's rows. The date is 2027-01-01 00:00:01.234.
+pub(crate) fn apply_alone(schema: &str, sql: &str) -> Result<String, SqlError> {
+    let place = TempDir::new().expect("a directory");
+    let mut db = Sqlite::open(place.path(), schema).expect("opens").with_steps_max(0);
+    let mut ctx = ApplyContext::for_test(1, Duration::from_millis(1_234));
+    let result = db.apply(&mut ctx, command(sql));
+    assert!(ctx.take_failure().is_none(), "{sql} stops the node: {result:?}");
+    result.map(|results| text(&results[results.len() - 1]))
+}
+
+#[track_caller]
+pub(crate) fn assert_refused<T: std::fmt::Debug>(result: Result<T, impl ToString>, words: &str) {
+    let message = result.map_err(|error| error.to_string()).expect_err(words);
+    assert!(message.contains(words), "{message}");
+}
+
+pub(crate) fn count_to(last: impl std::fmt::Display) -> String {
+    format!("WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT {last})")
+}

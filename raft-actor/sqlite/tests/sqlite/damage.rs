@@ -1,0 +1,75 @@
+//! Damage stops its member, wherever it is met.
+
+use std::fs::{self, File};
+use std::os::unix::fs::FileExt;
+
+use raft_actor::handle::NotCompared;
+use raft_actor_sqlite::Statement;
+use rusqlite::Connection;
+
+use crate::cluster::{Cluster, assert_refused, command, with_schema};
+
+const SCHEMA: &str = "CREATE TABLE t (v); CREATE INDEX by_v ON t (v); CREATE VIRTUAL TABLE words USING fts5(text)";
+
+#[actix_rt::test]
+async fn member_stops_at_damage_and_stays_stopped_until_its_database_is_rebuilt() {
+    let mut cluster = Cluster::of_three(with_schema(SCHEMA)).await;
+    cluster.must("INSERT INTO t VALUES ('milk')").await;
+    for meets in ["query", "pragma", "command", "check", "snapshot"] {
+        cluster.select("SELECT 1").await;
+        cluster.stop(3).await;
+        let file = cluster.state_dir(3).join("state.db");
+        let root = Connection::open(&file).and_then(|db| {
+            db.query_row("SELECT rootpage FROM sqlite_schema WHERE name = 'by_v'", [], |row| row.get::<_, u32>(0))
+        });
+        let at = u64::from(root.expect("it has the index") - 1) * 4096;
+        File::options().write(true).open(&file).and_then(|file| file.write_all_at(&[0; 4096], at)).expect("a file");
+        cluster.restart(3, with_schema(SCHEMA)).await;
+        let damaged = cluster.node(3);
+        damaged.read(Statement::new("SELECT 1")).await.expect("served").expect("the damage is not met yet");
+        match meets {
+            "query" => assert!(!matches!(
+                damaged.read(Statement::new("SELECT v FROM t INDEXED BY by_v ORDER BY v")).await,
+                Ok(Ok(_))
+            )),
+            "pragma" => assert!(!matches!(damaged.read(Statement::new("PRAGMA integrity_check")).await, Ok(Ok(_)))),
+            "command" => drop(damaged.write(command("INSERT INTO t VALUES ('tea')")).await),
+            "snapshot" => assert!(damaged.snapshot().await.is_err()),
+            _ => {
+                cluster.lead_with(1).await;
+                let check = cluster.node(1).admin().check_state().await.expect("served");
+                assert!(
+                    !check.agree
+                        && matches!(check.not_compared[&3.into()], NotCompared::NoDigest | NotCompared::NoAnswer),
+                    "{check:?}"
+                );
+            }
+        }
+        assert_refused(Err::<(), _>(damaged.stopped().await), "move that directory away");
+        cluster.stop(3).await;
+        assert_refused(with_schema(SCHEMA)(&cluster.state_dir(3)).map(drop), "is damaged");
+        fs::remove_dir_all(cluster.state_dir(3)).expect("it exists");
+        cluster.restart(3, with_schema(SCHEMA)).await;
+        cluster.assert_agreement().await;
+    }
+    cluster.shutdown().await;
+}
+
+#[actix_rt::test]
+async fn digest_shows_hidden_rowids_and_survives_a_failing_generated_column() {
+    let mut cluster = Cluster::of_three(with_schema(SCHEMA)).await;
+    cluster.must("INSERT INTO t VALUES ('no json')").await;
+    cluster.must("ALTER TABLE t ADD COLUMN name AS (v ->> 'name')").await;
+    assert_refused(cluster.run("SELECT name FROM t").await, "malformed JSON");
+    cluster.assert_agreement().await;
+    cluster.must("ALTER TABLE t DROP COLUMN name").await;
+    cluster.select("SELECT 1").await;
+    cluster.stop(3).await;
+    Connection::open(cluster.state_dir(3).join("state.db"))
+        .and_then(|db| db.execute_batch("UPDATE t SET rowid = 7"))
+        .expect("valid");
+    cluster.restart(3, with_schema(SCHEMA)).await;
+    cluster.select("SELECT v FROM t").await;
+    assert_eq!(cluster.any().admin().check_state().await.expect("served").diverged, [3.into()].into());
+    cluster.shutdown().await;
+}

@@ -1,0 +1,137 @@
+//! Import and export.
+
+use std::fs;
+use std::path::Path;
+use std::process::Command;
+
+use raft_actor::backup::{BackupFile, BackupWriter, NewCluster, restore};
+use raft_actor_sqlite::{Sqlite, export, import};
+use rusqlite::Connection;
+
+use crate::cluster::{Build, Cluster, assert_refused, count_to, with_schema};
+
+const MIGRATIONS: [&str; 2] = ["ALTER TABLE notes ADD COLUMN stars DEFAULT 5", "UPDATE notes SET stars = stars + 1"];
+
+fn write_database(file: &Path, sql: &str) -> Connection {
+    let db = Connection::open(file).expect("opens");
+    db.execute_batch(sql).map(|()| db).expect("valid")
+}
+
+fn contains(file: &Path, text: &str) -> bool {
+    fs::read(file).expect("it exists").windows(text.len()).any(|bytes| bytes == text.as_bytes())
+}
+
+pub(crate) async fn begin_with(backup: &Path, build: impl Build) -> Cluster {
+    let mut cluster = Cluster::new(1);
+    let new = NewCluster::of(1).address("local:1").name("test");
+    restore(&[BackupFile::open(backup).expect("intact")], cluster.data_dir(1), &new).expect("restored");
+    cluster.restart(1, build).await;
+    cluster
+}
+
+async fn back_up(cluster: &Cluster, file: &Path) {
+    let (mut stream, mut writer) =
+        (cluster.any().admin().stream_backup().await.expect("served"), BackupWriter::create(file).expect("new"));
+    std::io::copy(&mut stream, &mut writer).expect("there is space");
+    writer.finish().expect("complete");
+}
+
+#[actix_rt::test]
+async fn imported_database_is_migrated_replicated_and_exported_without_deleted_rows() {
+    let place = tempfile::tempdir().expect("a directory");
+    let [old, imported, backup, exported, again] =
+        ["old db", "imported", "backup", "exported", "again"].map(|name| place.path().join(name));
+    let _in_use = write_database(
+        &old,
+        "PRAGMA page_size = 1024; PRAGMA journal_mode = WAL; PRAGMA user_version = 9;
+         CREATE TABLE notes (text); CREATE INDEX by_text ON notes (text); CREATE VIRTUAL TABLE words USING fts5(text);
+         INSERT INTO notes (rowid, text) VALUES (3, 'kept'), (5, 'firstsecret'), (8, 'laterprivate'); INSERT INTO words SELECT * FROM notes;
+         ANALYZE; DELETE FROM notes WHERE rowid = 5; DELETE FROM words WHERE rowid = 2",
+    );
+    import(&old, &imported, "test").expect("imported");
+    assert!(contains(&imported, "laterprivate") && !contains(&imported, "firstsecret"));
+
+    let build = |directory: &Path| Sqlite::open(directory, "CREATE TABLE unused (v)")?.with_migrations(MIGRATIONS);
+    let mut cluster = begin_with(&imported, build).await;
+    assert_eq!(cluster.select("SELECT rowid, * FROM notes").await, "3|kept|6, 8|laterprivate|6");
+    let joined = cluster.join(build).await;
+    cluster.lead_with(joined).await;
+    cluster
+        .must(&format!("{} INSERT INTO notes (text) SELECT format('bulky%.1000c', 'x') FROM n", count_to(3_000)))
+        .await;
+    cluster.must("DELETE FROM notes WHERE rowid > 3; DELETE FROM words WHERE rowid = 3").await;
+    cluster.assert_agreement().await;
+    back_up(&cluster, &backup).await;
+    cluster.shutdown().await;
+    assert!(!contains(&backup, "bulky") && fs::metadata(&backup).expect("it exists").len() < 200_000);
+
+    export(&backup, &exported).expect("exported");
+    assert!(
+        !contains(&exported, "laterprivate")
+            && !contains(&exported, "raft_records")
+            && !contains(&exported, "raft_sqlite_settings")
+    );
+    let summary = "SELECT format('%d %s %d %d %s', notes.rowid, notes.text, stars, user_version, integrity_check)
+                   FROM notes, words('kept'), pragma_user_version, pragma_integrity_check";
+    assert_eq!(write_database(&exported, "").query_row(summary, [], |row| row.get(0)), Ok("3 kept 6 9 ok".to_owned()));
+
+    import(&exported, &again, "test").expect("imported");
+    let cluster = begin_with(&again, build).await;
+    assert_eq!((cluster.select("SELECT stars FROM notes").await.as_str(), cluster.any().version()), ("6", 2));
+    cluster.shutdown().await;
+}
+
+#[actix_rt::test]
+async fn database_in_utf16_is_imported_and_loaded_by_a_new_member() {
+    let place = tempfile::tempdir().expect("a directory");
+    let [old, imported] = ["old", "imported"].map(|name| place.path().join(name));
+    write_database(
+        &old,
+        "PRAGMA encoding = 'UTF-16le'; PRAGMA auto_vacuum = FULL; CREATE TABLE t (v); INSERT INTO t VALUES ('Grüße')",
+    );
+    import(&old, &imported, "test").expect("imported");
+    let mut cluster = begin_with(&imported, with_schema("")).await;
+    cluster.must("INSERT INTO t VALUES (date('now') > '2020')").await;
+    cluster.join(with_schema("")).await;
+    assert_eq!(cluster.select("SELECT * FROM t").await, "Grüße, 1");
+    cluster.assert_agreement().await;
+    cluster.shutdown().await;
+}
+
+#[test]
+fn program_refuses_bad_files_and_overwrites_nothing() {
+    let place = tempfile::tempdir().expect("a directory");
+    let run = |args: &str| {
+        let output = Command::new(env!("CARGO_BIN_EXE_raft-sqlite"))
+            .args(args.split(' '))
+            .current_dir(&place)
+            .output()
+            .expect("it starts");
+        let [out, error] = [output.stdout, output.stderr].map(|bytes| String::from_utf8(bytes).expect("text"));
+        if output.status.success() { Ok(out) } else { Err(error) }
+    };
+    write_database(&place.path().join("good"), "CREATE TABLE t (v)");
+    write_database(
+        &place.path().join("orphans"),
+        "PRAGMA foreign_keys = OFF; CREATE TABLE t (id INTEGER PRIMARY KEY, up REFERENCES t); INSERT INTO t VALUES (4, 5)",
+    );
+    fs::write(place.path().join("text"), "CREATE TABLE t (v); -- a dump is no database".repeat(9)).expect("a file");
+    fs::write(place.path().join("stale-wal"), "").expect("a file");
+    raft_actor::backup::write_from_state(&place.path().join("counter"), "other", &mut &[7_u8][..]).expect("a file");
+    assert!(run("import good backup --cluster notes --json").expect("imported").contains(r#""file":"backup""#));
+    for (args, words) in [
+        ("import good backup --cluster notes", "backup exists"),
+        ("import missing new --cluster notes", "cannot read missing"),
+        ("import text new --cluster notes", "not a database"),
+        ("import orphans new --cluster notes", "row 4 of t refers"),
+        ("import good nowhere/new --cluster notes", "cannot write nowhere/new"),
+        ("export backup good", "good exists"),
+        ("export backup stale", "stale-wal exists"),
+        ("export good new", "no backup"),
+        ("export counter new", "another state machine"),
+    ] {
+        assert_refused(run(args), words);
+    }
+    run("export backup copy").expect("exported");
+    assert_eq!(fs::read_dir(&place).expect("it exists").count(), 7, "only the backup and the copy are new");
+}

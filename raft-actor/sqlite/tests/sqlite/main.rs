@@ -1,0 +1,13 @@
+//! Tests SQLite alone, and in clusters whose nodes have real directories.
+
+mod cluster;
+mod damage;
+mod determinism;
+mod exchange;
+mod first_state;
+mod generated;
+mod migrations;
+mod reads;
+mod refusals;
+mod released;
+mod rows;
