@@ -131,7 +131,7 @@ impl Member {
         if cx.shared.log_time.on_applied(applied, cx.now) {
             self.parts.machine_alarm().set_deadline(applied.alarm_ms);
         }
-        if self.versions.ends_rules_by_bytes(applied) {
+        if applied.ends_replay || self.versions.ends_rules_by_bytes(applied) {
             self.parts.snapshots().purge_through(applied.through);
         }
         self.proposals.applied(applied.through);
@@ -143,6 +143,7 @@ impl Member {
     pub(super) fn resume_after_apply(&mut self, applied: &Applied, turn: &mut Turn) {
         let cx = context!(self, turn);
         self.versions.on_applied(applied, &mut cx.shared.status);
+        self.proposals.on_versions(applied.version);
         if self.proposals.announce_leadership(cx, applied.through) {
             // Commands and alarms have waited for the no-op.
             cx.order(Order::RetryParked);

@@ -3,9 +3,10 @@
 //! Such a state machine stores the effects of a batch of commands in one transaction with the [`records`] that the
 //! framework needs after a restart.
 
-use std::io;
 use std::ops::DerefMut;
 use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::Arc;
+use std::{fmt, io};
 
 use bytes::Bytes;
 use raft_actor_core::{LogIndex, LogPosition, SnapshotMeta};
@@ -14,12 +15,14 @@ use super::runner::panic_message;
 use super::sessions::Sessions;
 
 mod contract;
+pub(crate) mod preamble;
 mod records;
 #[cfg(test)]
 mod tests;
 
 pub use crate::machine_errors::on_disk::{MachineError, StateOwner};
 pub use contract::check_on_disk;
+pub use preamble::{Preamble, PreambleOutcome};
 pub(crate) use records::StoredRecordTracker;
 
 /// Storage of a state machine that keeps its state in a database or in files of its own.
@@ -182,6 +185,48 @@ pub trait OnDisk {
     fn commits_each_command(&self) -> bool {
         false
     }
+
+    /// Returns what all members must know of this one while it leads, such as its migrations. Called once, when the machine starts.
+    /// With `Some`, the group has [preambles](Self::apply_preamble). The note must not be empty, nor larger than a command.
+    fn preamble_note(&self) -> Option<Vec<u8>> {
+        None
+    }
+
+    /// Applies a preamble, in a transaction that [`commit`](Self::commit) ends. Store what later commands need of it.
+    ///
+    /// A leader writes one before its first command, when the group's [version](crate::StateMachine::version) rises, and when
+    /// the date and the seed need renewing. It begins with that when all members understand preambles, which commands see as
+    /// [revision](crate::ApplyContext::revision) 3.
+    ///
+    /// # Errors
+    /// As for [`commit`](OnDisk::commit). The kind [`Unsupported`](io::ErrorKind::Unsupported) says that only another build can
+    /// apply the preamble, and that nothing has changed. The member then applies nothing more, but still votes.
+    fn apply_preamble(&mut self, preamble: &Preamble<'_>) -> io::Result<PreambleOutcome> {
+        Ok(PreambleOutcome { version: preamble.version, ends_replay: false })
+    }
+
+    /// Gives the machine a way to stop its member if a query, a digest or a snapshot meets damaged data. Called once, when the
+    /// machine starts.
+    fn report_damage_to(&mut self, reporter: DamageReporter) {
+        let _ = reporter;
+    }
+}
+
+/// Stops the member of a state machine whose data is damaged. It works on any thread.
+#[derive(Clone)]
+pub struct DamageReporter(pub(super) Arc<dyn Fn(MachineError) + Send + Sync>);
+
+impl DamageReporter {
+    /// Stops the member. The error should tell the operator what to do.
+    pub fn report(&self, error: io::Error) {
+        (self.0)(MachineError::Failed { action: "read its data", source: error });
+    }
+}
+
+impl fmt::Debug for DamageReporter {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("DamageReporter").finish_non_exhaustive()
+    }
 }
 
 /// Changes to the framework's records since the last [`commit`](OnDisk::commit).
@@ -199,6 +244,11 @@ pub struct Records {
 type RecordChanges = Vec<(Vec<u8>, Option<Bytes>)>;
 
 impl Records {
+    /// Returns no changes, for a unit test that commits the entry with this index.
+    pub fn for_test(through: u64) -> Self {
+        Self { through: LogIndex::new(through), changes: Vec::new() }
+    }
+
     /// Returns the keys to write with their values, and the keys to remove with `None`.
     pub fn iter(&self) -> impl Iterator<Item = (&[u8], Option<&[u8]>)> {
         self.changes.iter().map(|(key, value)| (key.as_slice(), value.as_deref()))
