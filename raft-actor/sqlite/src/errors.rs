@@ -19,7 +19,7 @@ pub struct SqlError {
 impl SqlError {
     pub(crate) fn of(error: &Error) -> Self {
         let code = error.sqlite_extended_error_code().unwrap_or(ffi::SQLITE_ERROR);
-        let message = match code {
+        let mut message = match code {
             ffi::SQLITE_CORRUPT_VTAB => {
                 "a full-text index and the table with its content disagree. Rebuild the index with \
                 INSERT INTO name (name) VALUES ('rebuild')"
@@ -27,6 +27,10 @@ impl SqlError {
             }
             _ => format!("{:.1000}", error.to_string()),
         };
+        // SQLite reads all triggers and views when a table is renamed.
+        if ["error in trigger", "error in view"].iter().any(|words| message.contains(words)) {
+            message += ". To rebuild a table, drop the triggers and views that name it first, and create them again at the end";
+        }
         Self { code, message }
     }
 }

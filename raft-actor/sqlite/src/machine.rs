@@ -101,7 +101,7 @@ impl Sqlite {
     /// number. A script runs with foreign keys off, which are checked at its end. If it fails, it changes nothing.
     ///
     /// # Errors
-    /// If the database has had another script under one of these numbers. White space does not count.
+    /// If the database has had more scripts, or another one under one of these numbers. White space does not count.
     pub fn with_migrations(mut self, scripts: impl IntoIterator<Item = impl AsRef<str>>) -> io::Result<Self> {
         self.own.migrations = scripts.into_iter().map(|script| script.as_ref().to_owned()).collect();
         self.check_migrations().map(|()| self)
@@ -132,9 +132,16 @@ impl Sqlite {
         {
             return Err(io::Error::other(format!(
                 "migration {} of this build is not the one that the database has had. List that one again, and add new migrations at the \
-                 end. It begins with: {:.200}",
+                 end. The table raft_sqlite_migrations has its script, which begins with: {:.200}",
                 at + 1,
                 applied[at].trim()
+            )));
+        }
+        if applied.len() > self.own.migrations.len() {
+            return Err(io::Error::other(format!(
+                "the database has had migration {}, and this build lists only {}. Run a build that lists them all",
+                applied.len(),
+                self.own.migrations.len()
             )));
         }
         self.note_pending_migration();
@@ -181,9 +188,16 @@ impl Sqlite {
             steps_max: settings.leader.as_ref().unwrap_or(&self.own.engine).steps_max,
             are_keys_off: !has_old_rules && matches!(statements, [first, _, ..] if turns_keys_off(&first.sql)),
         };
-        self.writer.use_setup(has_old_rules, &settings.flags);
+        // By the old rules, the flags of the schema last until the process ends.
+        if self.settings.is_some() || !has_old_rules || !self.writer.has_old_rules() {
+            self.writer.use_setup(has_old_rules, &settings.flags);
+        }
+        let is_old_database = has_old_rules && settings.is_provisional;
         let mode = if has_old_rules { Mode::OldCommand } else { Mode::Command };
         let results = self.writer.transact(plan, &|transaction| {
+            if is_old_database {
+                Settings::drop_tables(transaction.db())?;
+            }
             let results =
                 statements.iter().map(|statement| transaction.run_statement(mode, statement)).collect::<Result<_>>()?;
             if plan.are_keys_off || (has_old_rules && has_old_key_check(transaction)?) {
@@ -191,7 +205,9 @@ impl Sqlite {
             }
             Ok(results)
         })?;
-        if let Some(settings) = self.settings.as_mut().filter(|settings| settings.is_provisional) {
+        if is_old_database {
+            self.settings = None;
+        } else if let Some(settings) = self.settings.as_mut().filter(|settings| settings.is_provisional) {
             settings.is_provisional = false;
             settings.write(self.writer.db()).map_err(Failure::Local)?;
         }
@@ -250,6 +266,7 @@ fn create_if_empty(file: &Path, schema: &str, damage: &DamageWatch) -> io::Resul
             file.display()
         ))),
         (false, false) => {
+            #[expect(clippy::disallowed_methods, reason = "the first leader's schema replaces this database")]
             let moment = Moment { unix_ms: unix_ms(SystemTime::now()), seed: rand::random(), index: 0 };
             create(file, schema, moment).map_err(|failure| match failure {
                 Failure::Refused(error) => io::Error::other(format!("the schema is refused: {error}")),

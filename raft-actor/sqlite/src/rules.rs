@@ -63,19 +63,22 @@ impl<'a> Transaction<'a> {
         // Without a zero at the end, SQLite copies the rest of the script for each statement.
         let (connection, script) = (self.connection, format!("{script}\0"));
         let mut batch = Batch::new(&connection.db, &script);
-        loop {
-            let (prepared, facts) =
-                connection.guarded(Mode::Script, || batch.next()).map_err(|failure| match failure {
-                    rusqlite::Error::SqlInputError { msg, sql, offset, .. } => {
-                        let before =
-                            &script.as_bytes()[..(script.len() - sql.len() + offset as usize).min(script.len())];
-                        error(ffi::SQLITE_ERROR, format!("line {}: {msg}", before.split(|byte| *byte == b'\n').count()))
-                    }
-                    other => other,
-                })?;
-            let Some(prepared) = prepared else { return Ok(()) };
-            self.run(Mode::Script, prepared, facts)?;
+        for number in 1.. {
+            let locate = |failure: rusqlite::Error| match failure {
+                rusqlite::Error::SqlInputError { msg, sql, offset, .. } => {
+                    let before = &script.as_bytes()[..(script.len() - sql.len() + offset as usize).min(script.len())];
+                    error(ffi::SQLITE_ERROR, format!("line {}: {msg}", before.split(|byte| *byte == b'\n').count()))
+                }
+                rusqlite::Error::SqliteFailure(code, Some(message)) => {
+                    rusqlite::Error::SqliteFailure(code, Some(format!("statement {number}: {message}")))
+                }
+                other => other,
+            };
+            let (prepared, facts) = connection.guarded(Mode::Script, || batch.next()).map_err(locate)?;
+            let Some(prepared) = prepared else { break };
+            self.run(Mode::Script, prepared, facts).map_err(locate)?;
         }
+        Ok(())
     }
 
     fn run(&mut self, mode: Mode, mut prepared: rusqlite::Statement<'_>, facts: StatementFacts) -> Result<Rows> {

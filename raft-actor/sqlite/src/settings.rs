@@ -107,6 +107,11 @@ impl Settings {
         db.execute_batch(CREATE_TABLES)
     }
 
+    /// Makes a new database one of version 0.1.2, whose commands can read the list of tables.
+    pub(crate) fn drop_tables(db: &Connection) -> Result<()> {
+        db.execute_batch("DROP TABLE main.raft_sqlite_settings; DROP TABLE main.raft_sqlite_migrations")
+    }
+
     pub(crate) fn write(&self, db: &Connection) -> Result<()> {
         let stored = rmp_serde::to_vec_named(self).expect("the settings are texts and numbers");
         // A `REPLACE` would change `last_insert_rowid()`, which a command by the old rules can see.

@@ -55,7 +55,11 @@ impl Statement {
             let named = spellings.into_iter().find_map(|spelling| self.named.get_key_value(spelling));
             unused.retain(|key| named.is_none_or(|(used, _)| used != *key));
             let value = named.map(|(_, value)| value).or_else(|| params.next());
-            let value = value.ok_or_else(|| wrong(format!("parameter {number} ({name}) has no value")))?;
+            let value = value.ok_or_else(|| {
+                let given = Vec::from_iter(self.named.keys().map(String::as_str)).join(", ");
+                let hint = if given.is_empty() { given } else { format!("; the names with values are {given}") };
+                wrong(format!("parameter {number} ({name}) has no value{hint}"))
+            })?;
             prepared.raw_bind_parameter(number, value.to_sqlite())?;
         }
         match (unused.first(), params.len()) {

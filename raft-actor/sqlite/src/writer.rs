@@ -137,6 +137,10 @@ impl Writer {
         &mut self.open.connection.db
     }
 
+    pub(crate) fn has_old_rules(&self) -> bool {
+        self.setup.has_old_rules
+    }
+
     /// Makes the next transaction use this setup.
     pub(crate) fn use_setup(&mut self, has_old_rules: bool, flags: &[String]) {
         if self.setup.has_old_rules != has_old_rules || self.setup.flags != flags {

@@ -61,6 +61,8 @@ pub(super) struct CommandVersions {
     followed: Option<Versions>,
     /// Whether this leader has logged that a member holds the revision back.
     has_reported_hold: bool,
+    /// The members of which this leader has last logged that a migration waits for them.
+    awaited: Vec<NodeId>,
     /// The version that the group uses, as far as this node has applied the log.
     in_use: Versions,
     /// The last version of commands that this leader has proposed in a log entry.
@@ -100,6 +102,7 @@ impl CommandVersions {
             revision_of_new_group: 0,
             followed: None,
             has_reported_hold: false,
+            awaited: Vec::new(),
             appended: Versions::default(),
             others: LiteMap::new(),
             must_check: true,
@@ -179,12 +182,30 @@ impl CommandVersions {
         }
     }
 
+    /// Logs for which of the `others` the next migration waits, whenever that changes.
+    fn report_held_migration(&mut self, others: impl Iterator<Item = NodeId>) {
+        let ((node, group), present) = (self.member, self.in_use.highest(self.appended).commands);
+        if !self.has_preambles || self.own.commands <= present || self.delays_first_command() {
+            return;
+        }
+        let lists_it =
+            |id: &NodeId| matches!(self.others.get(id), Some(PeerVersion::Understands(its)) if its.commands > present);
+        let awaited = Vec::from_iter(others.filter(|id| !lists_it(id)));
+        if awaited != self.awaited && !awaited.is_empty() {
+            let members = Vec::from_iter(awaited.iter().map(|id| format!("node {id}"))).join(" and ");
+            tracing::info!(%node, %group,
+                "migration {} waits for {members}: each member has to run, list it, and have no lower limit for the version of commands",
+                present + 1);
+        }
+        self.awaited = awaited;
+    }
+
     /// Forgets the other members' versions when the group gets another leader, which may be this node, or loses its
     /// leader.
     fn leader_changed(&mut self) {
         self.others.clear();
         (self.appended, self.proposed_at) = (Versions::default(), LogIndex::ZERO);
-        self.has_reported_hold = false;
+        (self.has_reported_hold, self.awaited) = (false, Vec::new());
         self.must_check = true;
     }
 
@@ -294,9 +315,10 @@ impl CommandVersions {
             self.revision_of_new_group = 0;
         }
         self.report_held_revision();
-        let others = cx.raft.log().configuration().members().into_iter().filter(|id| *id != cx.node());
-        if let Some(version) = self.next(others) {
-            self.propose(cx, version);
+        let others = || cx.raft.log().configuration().members().into_iter().filter(|id| *id != cx.node());
+        match self.next(others()) {
+            Some(version) => self.propose(cx, version),
+            None => self.report_held_migration(others()),
         }
     }
 
@@ -331,6 +353,7 @@ impl CommandVersions {
                 self.raise_revision_without_silent(cx);
             }
             self.first_waits_until = Time::NEVER;
+            self.must_check |= self.has_preambles;
             cx.order(Order::RetryParked);
         }
     }

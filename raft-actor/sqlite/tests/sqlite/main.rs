@@ -1,5 +1,7 @@
 //! Tests SQLite alone, and in clusters whose nodes have real directories.
 
+#![allow(clippy::disallowed_methods, reason = "these tests run on real disks, with the real clock")]
+
 mod cluster;
 mod damage;
 mod determinism;

@@ -58,6 +58,7 @@ async fn rolling_upgrade_migrates_when_the_last_member_lists_the_scripts() {
         with(&[REBUILD, ADD_COLUMN])(&cluster.state_dir(3)).map(drop),
         "migration 1 of this build is not the one",
     );
+    assert_refused(with(&[ADD_COLUMN])(&cluster.state_dir(3)).map(drop), "has had migration 2");
     with(&[ADD_COLUMN, &REBUILD.replace('\n', "\r\n")])(&cluster.state_dir(3)).expect("white space does not count");
     cluster.shutdown().await;
 }
@@ -97,9 +98,12 @@ async fn refused_migration_changes_nothing_and_is_tried_again() {
     let orphans = "CREATE TABLE half (a); DELETE FROM users WHERE id = 2";
     let typo = "CREATE TABLE half (a);\nCREAT TABLE b (a)";
     let rollback = "CREATE TABLE half (a); INSERT OR ROLLBACK INTO users (id) VALUES (1)";
-    for (script, words) in
-        [(rollback, "UNIQUE"), (orphans, "row 3 of posts refers"), (typo, "line 2: near"), (REBUILD, "users.name")]
-    {
+    for (script, words) in [
+        (rollback, "statement 2: UNIQUE"),
+        (orphans, "row 3 of posts refers"),
+        (typo, "line 2: near"),
+        (REBUILD, "users.name"),
+    ] {
         for id in 1..=3 {
             cluster.stop(id).await;
         }
