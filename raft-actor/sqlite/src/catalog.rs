@@ -1,6 +1,11 @@
 //! Questions about the tables of a database.
+//!
+//! The answers must not depend on the application. So `temp.` keeps its tables from hiding a function of SQLite, and there is no `LIKE`,
+//! which a PRAGMA changes.
 
-use rusqlite::{Connection, Result};
+use rusqlite::{Connection, Error, Result, ffi};
+
+use crate::errors::{error, may_be_local};
 
 /// A table that has rows of its own, which a virtual table has not.
 pub(crate) struct Table {
@@ -13,7 +18,7 @@ pub(crate) struct Table {
 
 impl Table {
     pub(crate) fn read(db: &Connection, name: &str) -> Result<Self> {
-        let mut select = db.prepare_cached("SELECT name, hidden FROM pragma_table_xinfo(?, 'main')")?;
+        let mut select = db.prepare_cached("SELECT name, hidden FROM temp.pragma_table_xinfo(?, 'main')")?;
         let all: Vec<(String, i64)> = select.query_map([name], |row| row.try_into())?.collect::<Result<_>>()?;
         let is_free = |alias: &&str| !all.iter().any(|(column, _)| column.eq_ignore_ascii_case(alias));
         let rowid = ["rowid", "_rowid_", "oid"].into_iter().find(is_free);
@@ -48,7 +53,50 @@ pub(crate) fn has_table(db: &Connection, name: &str) -> Result<bool> {
 
 /// Returns whether a foreign key may be deferred. A name with that word counts too, which only costs time.
 pub(crate) fn may_defer_keys(db: &Connection) -> Result<bool> {
-    db.prepare("SELECT 1 FROM main.sqlite_schema WHERE type = 'table' AND sql LIKE '%DEFERRED%'")?.exists([])
+    db.prepare("SELECT 1 FROM main.sqlite_schema WHERE type = 'table' AND instr(upper(sql), 'DEFERRED')")?.exists([])
+}
+
+/// Returns whether a full-text index takes its content from a table that SQLite, by its name, mistakes for a part of the index.
+pub(crate) fn has_content_named_like_index(db: &Connection) -> Result<bool> {
+    let select = "SELECT 1 FROM main.sqlite_schema WHERE type = 'table' AND rootpage = 0 AND instr(lower(sql), lower(name) || '_content')";
+    db.prepare(select)?.exists([])
+}
+
+/// Checks that the tables and indexes can be created again under these flags, as a snapshot and each new connection need.
+pub(crate) fn check_schema(db: &Connection, flags: &[String]) -> Result<()> {
+    let mut empty = Connection::open_in_memory()?;
+    crate::math::install(&mut empty)?;
+    empty.execute_batch(&flags.join(";"))?;
+    let mut select = db.prepare(
+        "SELECT name, sql, rootpage FROM main.sqlite_schema WHERE type IN ('table', 'index') AND sql NOT NULL AND name NOT GLOB 'sqlite_*'
+         ORDER BY type DESC, name",
+    )?;
+    for row in select.query_map([], |row| row.try_into())? {
+        let (name, sql, root_page): (String, String, i64) = row?;
+        let text = sql.to_ascii_lowercase();
+        let reason = match root_page {
+            0 if ["sqlite_master", "sqlite_schema", "sqlite_stat", "raft_records", "raft_sqlite_"]
+                .iter()
+                .any(|table| text.contains(table)) =>
+            {
+                "its content would differ between members".to_owned()
+            }
+            0 => continue,
+            _ => match empty.execute_batch(&sql) {
+                Ok(()) => continue,
+                Err(failure) if may_be_local(&failure) => return Err(failure),
+                Err(Error::SqlInputError { msg, .. }) => msg,
+                Err(failure) => failure.to_string(),
+            },
+        };
+        let hint = if reason.contains("non-deterministic") {
+            ". LIKE counts as such once PRAGMA case_sensitive_like is used"
+        } else {
+            ""
+        };
+        return Err(error(ffi::SQLITE_ERROR, format!("{name} is not valid: {reason}{hint}")));
+    }
+    Ok(())
 }
 
 /// Describes the first row that refers to a missing one, if there is any.

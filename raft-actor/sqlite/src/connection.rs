@@ -5,18 +5,19 @@ use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use raft_actor::state_machine::ReadCaller;
+use rusqlite::config::DbConfig;
 use rusqlite::fallible_iterator::FallibleIterator;
 use rusqlite::hooks::AuthContext;
 use rusqlite::limits::Limit;
 use rusqlite::{Batch, Connection, ErrorCode, OpenFlags, Result, ffi};
 
-use crate::errors::{error, may_be_local};
+use crate::errors::{error, may_be_local, unless_refused};
 use crate::functions::Inputs;
 use crate::guard::{Guard, Mode, StatementFacts};
-use crate::{Rows, Statement, Value, math};
+use crate::{Rows, Statement, Value, catalog, math};
 
 /// Maximum size of the rows that a command or a query returns. They travel in one message.
-const RESULT_BYTES_MAX: usize = 16 << 20;
+pub(crate) const RESULT_BYTES_MAX: usize = 16 << 20;
 /// What each value counts beyond its content.
 const VALUE_BYTES: usize = 16;
 /// Maximum size of a value or a row that a statement builds. All members would run out of memory together.
@@ -34,6 +35,9 @@ pub(crate) struct Hooks {
     pub(crate) inputs: Inputs,
     /// The budget of the application's statements. `None` once it is used up.
     pub(crate) steps_left: Option<u64>,
+    /// Each step of the running statement counts 4 to the power of this many times; see [`Writer`](crate::writer::Writer).
+    pub(crate) size_class: u32,
+    pub(crate) needs_larger_values: bool,
     pub(crate) caller: Option<ReadCaller>,
     /// The tables that hold the largest rowid without `AUTOINCREMENT`, and those in which a statement has written it.
     pub(crate) full_tables: BTreeSet<String>,
@@ -83,7 +87,14 @@ impl GuardedConnection {
         let hooks = SharedHooks::default();
         let (of_guard, of_progress) = (hooks.clone(), hooks.clone());
         db.authorizer(Some(move |ctx: AuthContext<'_>| of_guard.lock().guard.authorize(ctx)))?;
-        db.progress_handler(STEPS_PER_LOOK.into(), Some(move || of_progress.lock().spend(STEPS_PER_LOOK.into())))?;
+        db.progress_handler(
+            STEPS_PER_LOOK.into(),
+            Some(move || {
+                let mut hooks = of_progress.lock();
+                let steps = u64::from(STEPS_PER_LOOK) << (2 * hooks.size_class);
+                hooks.spend(steps)
+            }),
+        )?;
         for (limit, value) in
             RECURSION_LIMITS.into_iter().chain([(Limit::SQLITE_LIMIT_LENGTH, VALUE_BYTES_MAX)]).filter(|_| has_limits)
         {
@@ -137,7 +148,7 @@ impl GuardedConnection {
         let (rows, _) = self.guarded(mode, || {
             let (mut found, mut rows) = (prepared.raw_query(), Vec::new());
             while let Some(row) = found.next()? {
-                if mode == Mode::Script {
+                if mode.is_script() {
                     continue;
                 }
                 let values =
@@ -158,6 +169,22 @@ impl GuardedConnection {
             rows,
             changed: if self.db.total_changes() == changed_before { 0 } else { self.db.changes() },
         })
+    }
+
+    /// Prepares for the virtual tables that the database has now. Returns whether it has any.
+    pub(crate) fn meet_virtual_tables(&self, is_defensive: bool) -> Result<bool> {
+        let (db, names) = (&self.db, catalog::virtual_table_names(&self.db)?);
+        db.set_db_config(
+            DbConfig::SQLITE_DBCONFIG_DEFENSIVE,
+            is_defensive && !catalog::has_content_named_like_index(db)?,
+        )?;
+        // A virtual table runs SQL at its first use, which the guard must not take for the application's.
+        for name in &names {
+            unless_refused(db.prepare(&format!("SELECT * FROM main.{}", catalog::quote(name))))?;
+        }
+        let has_any = !names.is_empty();
+        self.hooks.lock().guard.virtual_tables = names;
+        Ok(has_any)
     }
 
     /// Ends the transaction, unless SQLite has done that already, as it does for `INSERT OR ROLLBACK`.

@@ -16,7 +16,7 @@ pub(crate) fn write_rows(db: &Connection, damage: &DamageWatch, out: &mut dyn Wr
     let failed = |error| damage.stop_if_damaged(error);
     let mut write = |select: &str| write_result(db, select, out, &failed);
     write("SELECT type, name, sql FROM sqlite_schema WHERE name NOT GLOB 'raft_sqlite_*' ORDER BY type, name")?;
-    write("SELECT * FROM pragma_user_version, pragma_application_id")?;
+    write("SELECT * FROM temp.pragma_user_version, temp.pragma_application_id")?;
     for name in table_names(db).map_err(failed)? {
         let table = check_pages(db, &name).and_then(|()| Table::read(db, &name)).map_err(failed)?;
         let (columns, path) = (table.columns.join(", "), table.path());

@@ -54,9 +54,17 @@ pub(crate) enum Mode {
     /// A command of a group that keeps the rules of version 0.1.2.
     OldCommand,
     Command,
-    /// The schema or a migration. Scripts are often written for `sqlite3`, so lines that do not apply here are skipped.
+    /// A migration. Scripts are often written for `sqlite3`, so lines that do not apply here are skipped.
     Script,
+    /// The script of the schema. All members run it on a new file, so it may also use what later differs between them.
+    Schema,
     Query,
+}
+
+impl Mode {
+    pub(crate) fn is_script(self) -> bool {
+        matches!(self, Self::Script | Self::Schema)
+    }
 }
 
 /// What the guard has seen of the statement that is being prepared.
@@ -70,7 +78,13 @@ pub(crate) struct StatementFacts {
     pub(crate) written_tables: BTreeSet<String>,
     /// Whether it reads `sqlite_schema` or the statistics, whose rows have another order after a snapshot.
     pub(crate) reads_catalog: bool,
+    pub(crate) reads_catalog_rowid: bool,
     pub(crate) checks_integrity: bool,
+    pub(crate) is_recursive: bool,
+    pub(crate) uses_virtual_table: bool,
+    /// What a script asks for with `PRAGMA foreign_keys` or `PRAGMA writable_schema`.
+    pub(crate) wants_keys: Option<bool>,
+    pub(crate) writes_schema: bool,
     pub(crate) defers_keys: bool,
     /// The PRAGMA that sets a flag of the connection.
     pub(crate) flag: Option<String>,
@@ -81,6 +95,7 @@ pub(crate) struct StatementFacts {
 pub(crate) struct Guard {
     pub(crate) mode: Mode,
     pub(crate) are_keys_off: bool,
+    pub(crate) virtual_tables: Vec<String>,
     pub(crate) facts: StatementFacts,
     /// Whether the connection may differ from a new one, also if the statement fails.
     pub(crate) has_changed_connection: bool,
@@ -105,12 +120,24 @@ impl Guard {
     fn note(&mut self, action: AuthAction<'_>) {
         use AuthAction::*;
         let facts = &mut self.facts;
+        if let Read { table_name, .. } | Insert { table_name } | Update { table_name, .. } | Delete { table_name } =
+            action
+            && self.virtual_tables.iter().any(|name| {
+                has_prefix(table_name, name) && matches!(table_name.as_bytes().get(name.len()), None | Some(b'_'))
+            })
+        {
+            facts.uses_virtual_table = true;
+            // A full-text index keeps a part of its state in the connection, also after a commit.
+            self.has_changed_connection |= !matches!(action, Read { .. });
+        }
         match action {
-            Select | Recursive | Function { .. } | Savepoint { .. } | Transaction { .. } | Pragma { .. } => {}
+            Recursive => facts.is_recursive = true,
+            Select | Function { .. } | Savepoint { .. } | Transaction { .. } | Pragma { .. } => {}
             Read { table_name, column_name } => {
                 // Each `CREATE` reads the rowid of its own row there.
-                facts.reads_catalog |=
-                    (table_name == "sqlite_master" || is_statistics(table_name)) && column_name != "ROWID";
+                let reads =
+                    if column_name == "ROWID" { &mut facts.reads_catalog_rowid } else { &mut facts.reads_catalog };
+                *reads |= table_name == "sqlite_master" || is_statistics(table_name);
             }
             Insert { table_name } | Update { table_name, .. } | Delete { table_name } => {
                 facts.changes_schema |= is_statistics(table_name);
@@ -134,7 +161,7 @@ impl Guard {
         let (mode, deny) = (self.mode, |reason: &str| Err(reason.to_owned()));
         let is_replicated = matches!(mode, Mode::Command | Mode::Script);
         match ctx.action {
-            Transaction { operation } if mode == Mode::Script && operation != TransactionOperation::Rollback => {
+            Transaction { operation } if mode.is_script() && operation != TransactionOperation::Rollback => {
                 Ok(Authorization::Ignore)
             }
             Transaction { .. } => {
@@ -143,7 +170,7 @@ impl Guard {
             Attach { .. } | Detach { .. } => {
                 deny("only one database is replicated, so there is no ATTACH and no VACUUM INTO")
             }
-            Insert { .. } if ctx.database_name == Some("temp") && mode != Mode::Script => {
+            Insert { .. } if ctx.database_name == Some("temp") && !mode.is_script() => {
                 deny("temporary tables are not replicated; use WITH, or an ordinary table")
             }
             Pragma { pragma_name, pragma_value } => {
@@ -157,13 +184,15 @@ impl Guard {
             {
                 deny("dbstat differs between members, so only a query can use it")
             }
-            Analyze { table_name } if is_replicated && is_library_table(table_name) => Ok(Authorization::Ignore),
+            Analyze { table_name } if mode != Mode::OldCommand && is_library_table(table_name) => {
+                Ok(Authorization::Ignore)
+            }
             Read { table_name, .. } if table_name.eq_ignore_ascii_case(MIGRATIONS_TABLE) => Ok(Authorization::Allow),
             CreateTable { table_name }
             | CreateTempTable { table_name }
             | CreateTempTrigger { table_name, .. }
             | CreateTempView { view_name: table_name }
-                if is_replicated =>
+                if is_replicated || mode == Mode::Schema =>
             {
                 judge_table(table_name)
             }
@@ -189,6 +218,14 @@ impl Guard {
             (Mode::OldCommand | Mode::Query, "data_version", _) => Ok(Allow),
             (Mode::OldCommand, ..) if DESCRIBING_PRAGMAS[..OLD_DESCRIBING_PRAGMAS].contains(&name) => Ok(Allow),
             (Mode::OldCommand, ..) => Err(format!("PRAGMA {name} needs all members to run a newer build")),
+            (Mode::Script | Mode::Schema, "foreign_keys", Some(value)) => {
+                (self.has_changed_connection, self.facts.wants_keys) = (true, Some(is_on(value)));
+                Ok(Ignore)
+            }
+            (Mode::Schema, "writable_schema", Some(_)) => {
+                (self.has_changed_connection, self.facts.writes_schema) = (true, true);
+                Ok(Allow)
+            }
             (_, "data_version", None) if database.is_some() => Ok(Allow),
             _ if is_constant || DESCRIBING_PRAGMAS.contains(&name) || STORED_PRAGMAS.contains(&name) => Ok(Allow),
             (Mode::Query, ..) if MEMBER_PRAGMAS.contains(&name) => Ok(Allow),
@@ -205,9 +242,9 @@ impl Guard {
             // Switching it off would forget the violations so far.
             (_, "defer_foreign_keys", Some(_)) => Ok(Ignore),
             (Mode::Script, "writable_schema", Some(_)) => {
-                Err("PRAGMA writable_schema could damage all members".to_owned())
+                Err("PRAGMA writable_schema could damage all members. Load a dump with sqlite3, and then use raft-sqlite import".to_owned())
             }
-            (Mode::Script, ..) => Ok(Ignore),
+            (Mode::Script | Mode::Schema, ..) => Ok(Ignore),
             (_, "foreign_keys", Some(value)) if self.are_keys_off || is_on(value) => Ok(Ignore),
             (_, "foreign_keys", _) => {
                 Err("PRAGMA foreign_keys = OFF lasts for one command. Make it the first statement of the \
@@ -254,9 +291,38 @@ fn is_on(value: &str) -> bool {
         || value.parse::<u8>().is_ok_and(|number| number != 0)
 }
 
+/// Returns the first letters and digits of a statement in lower case, without its comments.
+fn first_letters(mut sql: &str) -> String {
+    let mut letters = String::new();
+    while letters.len() < 48
+        && let Some(letter) = sql.chars().next()
+    {
+        let comment =
+            [("--", "\n"), ("/*", "*/")].into_iter().find_map(|(start, end)| Some((sql.strip_prefix(start)?, end)));
+        sql = match comment {
+            Some((rest, end)) => rest.split_once(end).map_or("", |(_, after)| after),
+            None => &sql[letter.len_utf8()..],
+        };
+        letters.extend(letter.is_alphanumeric().then(|| letter.to_ascii_lowercase()));
+    }
+    letters
+}
+
 /// Returns whether a statement is `PRAGMA foreign_keys = OFF`, which has an effect only before a transaction begins.
 pub(crate) fn turns_keys_off(sql: &str) -> bool {
-    let letters = sql.chars().filter(|letter| letter.is_alphanumeric()).take(32);
-    let letters = letters.collect::<String>().to_ascii_lowercase();
-    letters.strip_prefix("pragmaforeignkeys").is_some_and(|value| ["off", "no", "false", "0"].contains(&value))
+    first_letters(sql)
+        .strip_prefix("pragmaforeignkeys")
+        .is_some_and(|value| ["off", "no", "false", "0"].contains(&value))
+}
+
+/// Returns the flags that a script sets, without running it.
+pub(crate) fn flags_in(script: &str) -> Vec<String> {
+    let flag = |statement: &str| {
+        let letters = first_letters(statement);
+        FLAG_PRAGMAS.iter().find_map(|name| {
+            let value = letters.strip_prefix("pragma")?.strip_prefix(&name.replace('_', ""))?;
+            (!value.is_empty()).then(|| format!("PRAGMA {name} = {}", is_on(value)))
+        })
+    };
+    script.split(';').filter_map(flag).collect()
 }

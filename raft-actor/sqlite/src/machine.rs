@@ -14,7 +14,7 @@ use crate::connection::open_plain;
 use crate::damage::DamageWatch;
 use crate::errors::{Failure, error};
 use crate::functions::Moment;
-use crate::guard::{Mode, turns_keys_off};
+use crate::guard::{Mode, flags_in, turns_keys_off};
 use crate::preambles::{check_keys, create, millis, unix_ms};
 use crate::readers::Readers;
 use crate::rules::Transaction;
@@ -83,7 +83,7 @@ impl Sqlite {
             writer,
             directory,
             damage,
-            own: Note { schema: Some(schema.to_owned()), ..Note::default() },
+            own: Note { schema: Some(schema.to_owned()), flags: flags_in(schema), ..Note::default() },
             settings: None,
             applied_migrations: 0,
             frozen: Arc::default(),
@@ -268,7 +268,7 @@ fn create_if_empty(file: &Path, schema: &str, damage: &DamageWatch) -> io::Resul
         (false, false) => {
             #[expect(clippy::disallowed_methods, reason = "the first leader's schema replaces this database")]
             let moment = Moment { unix_ms: unix_ms(SystemTime::now()), seed: rand::random(), index: 0 };
-            create(file, schema, moment).map_err(|failure| match failure {
+            create(file, schema, moment, false).map_err(|failure| match failure {
                 Failure::Refused(error) => io::Error::other(format!("the schema is refused: {error}")),
                 Failure::Local(error) => damage.describe(error),
             })

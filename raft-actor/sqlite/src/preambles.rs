@@ -8,12 +8,14 @@ use std::time::{Duration, SystemTime};
 
 use raft_actor::state_machine::{Preamble, PreambleOutcome};
 use raft_actor::{Bytes, Snapshot};
+use rusqlite::config::DbConfig;
 use rusqlite::{OpenFlags, ffi};
 use tempfile::TempDir;
 
 use crate::connection::open_plain;
 use crate::errors::{Failure, error};
 use crate::functions::Moment;
+use crate::guard::Mode;
 use crate::machine::{COPIES, FILE};
 use crate::rules::Transaction;
 use crate::settings::{CREATE_RECORDS, Note, STEPS_MAX, Settings};
@@ -32,16 +34,28 @@ pub(crate) fn unix_ms(date: SystemTime) -> u64 {
 }
 
 /// Creates a database with the library's tables and those of `schema`, in one transaction.
-pub(crate) fn create(file: &Path, schema: &str, moment: Moment) -> Result<(), Failure> {
+///
+/// Version 0.1.2 ignored `PRAGMA foreign_keys` there, and its logs may build on the result. So `obeys_keys` says which way is tried first.
+pub(crate) fn create(file: &Path, schema: &str, moment: Moment, obeys_keys: bool) -> Result<(), Failure> {
     let mut writer = Writer::open(file.to_owned(), Setup::default())?;
     let plan = Plan { moment, steps_max: STEPS_MAX * SCRIPT_STEPS_FACTOR, are_keys_off: false };
-    writer.transact(plan, &|transaction| {
-        transaction.db().execute_batch(CREATE_RECORDS)?;
-        Settings::create_tables(transaction.db())?;
-        transaction.run_script(schema)?;
-        Settings { is_provisional: true, flags: transaction.flags.clone(), ..Settings::default() }
-            .write(transaction.db())
-    })?;
+    let mut attempt = |obeys_keys| {
+        writer.transact(plan, &|transaction| {
+            transaction.db().execute_batch(CREATE_RECORDS)?;
+            Settings::create_tables(transaction.db())?;
+            transaction.may_switch_keys = obeys_keys;
+            transaction.run_script(Mode::Schema, schema)?;
+            if transaction.has_switched_keys {
+                check_keys(transaction)?;
+            }
+            Settings { is_provisional: true, flags: transaction.flags.clone(), ..Settings::default() }
+                .write(transaction.db())
+        })
+    };
+    match attempt(obeys_keys) {
+        Err(Failure::Refused(_)) => attempt(!obeys_keys),
+        outcome => outcome,
+    }?;
     Ok(writer.db().execute_batch("COMMIT")?)
 }
 
@@ -79,7 +93,7 @@ impl Sqlite {
             (unix_ms(preamble.date), millis(preamble.time), Bytes::copy_from_slice(&preamble.seed));
         let (moment, mut reached) = (next.moment(preamble.index.get(), next.time_ms), preamble.version);
         let mut outcome = PreambleOutcome::default();
-        if let Some(Note { engine, schema, migrations }) = note {
+        if let Some(Note { engine, schema, flags, migrations }) = note {
             let schema =
                 schema.filter(|_| preamble.is_first && self.settings.as_ref().is_none_or(|own| own.is_provisional));
             let wanted = migrations.len().min(preamble.version as usize);
@@ -89,8 +103,7 @@ impl Sqlite {
             if let Some(schema) = schema {
                 next.flags = self.begin_with(&schema, moment)?;
             } else if next.leader.is_none() {
-                // Members that have had commands by the old rules lost these flags at different times.
-                next.flags.clear();
+                next.flags = self.keep_usable(flags)?;
             }
             if wanted > self.applied_migrations {
                 self.writer.use_setup(false, &next.flags);
@@ -110,11 +123,25 @@ impl Sqlite {
         Ok(outcome)
     }
 
+    /// Returns which flags of the leader's schema an imported database gets, or one of version 0.1.2.
+    fn keep_usable(&self, mut flags: Vec<String>) -> io::Result<Vec<String>> {
+        if flags.iter().any(|flag| flag.contains("like"))
+            && let Err(failure) = catalog::check_schema(self.writer.db(), &flags)
+        {
+            let Failure::Refused(refusal) = Failure::from(failure) else {
+                return Err(io::Error::other(format!("SQLite cannot read the schema in {}", self.directory.display())));
+            };
+            tracing::error!("PRAGMA case_sensitive_like of the schema has no effect, because {refusal}");
+            flags.retain(|flag| !flag.contains("like"));
+        }
+        Ok(flags)
+    }
+
     /// Makes the leader's schema the first state, and returns its flags. A crash before the next commit repeats this.
     fn begin_with(&mut self, schema: &str, moment: Moment) -> io::Result<Vec<String>> {
         let place = TempDir::new_in(self.directory.join(COPIES))?;
         let file = place.path().join(FILE);
-        create(&file, schema, moment)?;
+        create(&file, schema, moment, true)?;
         let first = open_plain(&file, OpenFlags::SQLITE_OPEN_READ_WRITE).map_err(io::Error::other)?;
         // Version 0.1.2 may have created this database on top of rows that no log has.
         if self.settings.is_none() {
@@ -145,7 +172,8 @@ impl Sqlite {
                 Settings::create_tables(transaction.db())?;
                 for (script, number) in scripts[..end].iter().zip(1_u32..).skip(applied) {
                     running.set(number as usize);
-                    transaction.run_script(script).and_then(|()| check_keys(transaction))?;
+                    transaction.db().set_db_config(DbConfig::SQLITE_DBCONFIG_ENABLE_FKEY, false)?;
+                    transaction.run_script(Mode::Script, script).and_then(|()| check_keys(transaction))?;
                     let list = "INSERT INTO main.raft_sqlite_migrations VALUES (?, ?, CURRENT_TIMESTAMP)";
                     transaction.db().execute(list, (number, script))?;
                 }

@@ -4,10 +4,11 @@ use std::collections::BTreeSet;
 
 use rusqlite::fallible_iterator::FallibleIterator;
 use rusqlite::hooks::Action;
-use rusqlite::{Batch, Connection, Result, config::DbConfig, ffi};
+use rusqlite::limits::Limit;
+use rusqlite::{Batch, Connection, ErrorCode, Result, config::DbConfig, ffi};
 
 use crate::catalog::{self, Table};
-use crate::connection::{GuardedConnection, Hooks};
+use crate::connection::{GuardedConnection, Hooks, RESULT_BYTES_MAX, VALUE_BYTES_MAX};
 use crate::errors::{error, may_be_local, unless_refused};
 use crate::functions::DATE_FUNCTIONS;
 use crate::guard::{Mode, StatementFacts, is_library_table};
@@ -15,29 +16,41 @@ use crate::{Rows, Statement};
 
 /// Maximum number of rows of a table that are checked one by one for a use of the clock. Beyond it, the whole table is.
 const LISTED_ROWS_MAX: usize = 10_000;
+/// The size of the largest value in a recursive statement whose steps count once.
+const SMALL_VALUE_BYTES: i64 = 2 << 10;
 
 /// One run of a transaction.
 pub(crate) struct Transaction<'a> {
     connection: &'a GuardedConnection,
     /// Whether a table held the largest rowid when the connection was opened. No statement can bring that about later.
     may_have_full_tables: bool,
+    size_class: u32,
     changes_before: u64,
     result_bytes: usize,
     written_tables: BTreeSet<String>,
+    /// Whether the schema has used `PRAGMA writable_schema`, as a dump does.
+    writes_schema: bool,
     pub(crate) has_changed_schema: bool,
     pub(crate) has_deferred_keys: bool,
+    /// Whether a script's `PRAGMA foreign_keys` is obeyed, and whether one was.
+    pub(crate) may_switch_keys: bool,
+    pub(crate) has_switched_keys: bool,
     /// The PRAGMAs that have set flags of the connection.
     pub(crate) flags: Vec<String>,
 }
 
 impl<'a> Transaction<'a> {
-    pub(crate) fn new(connection: &'a GuardedConnection, may_have_full_tables: bool) -> Self {
+    pub(crate) fn new(connection: &'a GuardedConnection, may_have_full_tables: bool, size_class: u32) -> Self {
         let (changes_before, written_tables, flags) = (connection.db.total_changes(), BTreeSet::new(), Vec::new());
         let (has_changed_schema, has_deferred_keys) = (false, false);
         Self {
             connection,
             may_have_full_tables,
             changes_before,
+            size_class,
+            writes_schema: false,
+            may_switch_keys: true,
+            has_switched_keys: false,
             result_bytes: 0,
             written_tables,
             has_changed_schema,
@@ -56,7 +69,7 @@ impl<'a> Transaction<'a> {
         self.run(mode, prepared, facts)
     }
 
-    pub(crate) fn run_script(&mut self, script: &str) -> Result<()> {
+    pub(crate) fn run_script(&mut self, mode: Mode, script: &str) -> Result<()> {
         if script.contains('\0') {
             return Err(error(ffi::SQLITE_ERROR, "the script contains a zero byte; save it as UTF-8"));
         }
@@ -74,9 +87,9 @@ impl<'a> Transaction<'a> {
                 }
                 other => other,
             };
-            let (prepared, facts) = connection.guarded(Mode::Script, || batch.next()).map_err(locate)?;
+            let (prepared, facts) = connection.guarded(mode, || batch.next()).map_err(locate)?;
             let Some(prepared) = prepared else { break };
-            self.run(Mode::Script, prepared, facts).map_err(locate)?;
+            self.run(mode, prepared, facts).map_err(locate)?;
         }
         Ok(())
     }
@@ -85,11 +98,14 @@ impl<'a> Transaction<'a> {
         let (db, hooks) = (self.db(), &self.connection.hooks);
         self.has_changed_schema |= facts.changes_schema;
         if mode == Mode::OldCommand {
-            return self.connection.run(mode, &mut prepared, &mut self.result_bytes);
+            return self.step(mode, &mut prepared, false);
         }
-        if facts.reads_catalog
-            && (facts.created_table.is_some() || (!facts.changes_schema && !facts.written_tables.is_empty()))
-        {
+        let copies_catalog = if facts.changes_schema {
+            facts.reads_catalog && facts.created_table.is_some()
+        } else {
+            (facts.reads_catalog || facts.reads_catalog_rowid) && !facts.written_tables.is_empty()
+        };
+        if copies_catalog && mode != Mode::Schema {
             return Err(refusal(
                 "the rows of sqlite_schema and of the statistics differ between members, so a statement that writes cannot read them",
             ));
@@ -100,12 +116,22 @@ impl<'a> Transaction<'a> {
         }
         let changes_before = db.total_changes();
         hooks.lock().inputs.total_changes = changes_before - self.changes_before;
-        let rows = self.connection.run(mode, &mut prepared, &mut self.result_bytes)?;
+        let mut may_lose_rows = false;
+        for other in facts
+            .written_tables
+            .iter()
+            .filter(|other| facts.dropped_table.as_ref().is_some_and(|dropped| dropped != *other))
+        {
+            let select = db.prepare(&format!("SELECT 1 FROM {}", catalog::quote(other)));
+            may_lose_rows |= unless_refused(select.and_then(|mut select| select.exists([])))? != Some(false);
+        }
+        // A virtual table does not notice when one of its own values is too large.
+        let rows = self.step(mode, &mut prepared, facts.is_recursive && !facts.uses_virtual_table)?;
         let at_largest_rowid = std::mem::take(&mut hooks.lock().tables_at_largest_rowid);
         at_largest_rowid.iter().try_for_each(|table| check_largest_rowid(db, table))?;
         if let Some(table) = facts
             .dropped_table
-            .filter(|_| facts.written_tables.len() > 1 && db.total_changes() - changes_before > rows.changed)
+            .filter(|_| may_lose_rows && mode != Mode::Schema && db.total_changes() - changes_before > rows.changed)
         {
             return Err(refusal(format!(
                 "dropping {table} would delete or change the rows that refer to it. To rebuild the table, use a migration, or begin the \
@@ -114,16 +140,57 @@ impl<'a> Transaction<'a> {
         }
         facts.created_table.iter().try_for_each(|table| check_column_names(db, table, &prepared))?;
         self.has_deferred_keys |= facts.defers_keys;
-        self.flags.extend(facts.flag);
         self.written_tables.extend(facts.written_tables);
+        if let Some(is_on) = facts.wants_keys.filter(|_| self.may_switch_keys) {
+            // Unlike the PRAGMA, this works within a transaction.
+            db.set_db_config(DbConfig::SQLITE_DBCONFIG_ENABLE_FKEY, is_on)?;
+            self.has_switched_keys = true;
+        }
+        self.writes_schema |= facts.writes_schema;
+        if facts.writes_schema {
+            db.set_db_config(DbConfig::SQLITE_DBCONFIG_WRITABLE_SCHEMA, true)?;
+        }
+        if facts.changes_schema || facts.writes_schema {
+            self.connection.meet_virtual_tables(!self.writes_schema)?;
+        }
+        if let Some(flag) = facts.flag {
+            self.flags.push(flag);
+            if self.flags.last().is_some_and(|flag| flag.contains("like")) {
+                catalog::check_schema(db, &self.flags)?;
+            }
+        }
         Ok(rows)
     }
 
+    /// Runs a statement. With `counts_size`, it has a limit for its values, on which the price of its steps depends.
+    fn step(&mut self, mode: Mode, prepared: &mut rusqlite::Statement<'_>, counts_size: bool) -> Result<Rows> {
+        let (db, hooks) = (self.db(), &self.connection.hooks);
+        let bytes_max = (SMALL_VALUE_BYTES << (2 * self.size_class)).min(VALUE_BYTES_MAX.into()) as i32;
+        if counts_size {
+            hooks.lock().size_class = self.size_class;
+            db.set_limit(Limit::SQLITE_LIMIT_LENGTH, bytes_max)?;
+        }
+        let rows = self.connection.run(mode, prepared, &mut self.result_bytes);
+        if counts_size {
+            db.set_limit(Limit::SQLITE_LIMIT_LENGTH, VALUE_BYTES_MAX)?;
+            let is_too_big = rows.as_ref().is_err_and(|failure| failure.sqlite_error_code() == Some(ErrorCode::TooBig));
+            let hooks = &mut hooks.lock();
+            hooks.size_class = 0;
+            hooks.needs_larger_values =
+                is_too_big && bytes_max < VALUE_BYTES_MAX && self.result_bytes <= RESULT_BYTES_MAX;
+        }
+        rows.map_err(|failure| match failure.sqlite_error_code() {
+            Some(ErrorCode::DatabaseBusy) => refusal(format!("{failure} by the statement itself; split it")),
+            _ => failure,
+        })
+    }
+
     /// Checks what only the end of the transaction shows.
-    pub(crate) fn check_at_end(&self) -> Result<()> {
+    pub(crate) fn check_at_end(&self, lasting_flags: &[String]) -> Result<()> {
         let db = self.db();
         if self.has_changed_schema {
-            let parents = "SELECT key.\"table\" FROM main.sqlite_schema, pragma_foreign_key_list(name, 'main') AS key WHERE type = 'table' AND rootpage > 0";
+            catalog::check_schema(db, &[lasting_flags, &self.flags].concat())?;
+            let parents = "SELECT key.\"table\" FROM main.sqlite_schema, temp.pragma_foreign_key_list(name, 'main') AS key WHERE type = 'table' AND rootpage > 0";
             if let Some(parent) = catalog::texts(db, parents)?.into_iter().find(|parent| is_library_table(parent)) {
                 return Err(refusal(format!(
                     "the table {parent} belongs to the library, so no foreign key can refer to it"
@@ -152,19 +219,18 @@ impl<'a> Transaction<'a> {
                 table.path(),
                 Vec::from_iter(columns.map(|column| format!("{column} = {column}"))).join(", ")
             );
-            if unless_refused(has_dates_in_schema(db, &table, &update))? != Some(true) {
+            let has_dates = || has_dates_in_schema(db, &table, &update);
+            if !unless_refused(has_dates())?.map_or_else(|| alone(db, has_dates), Ok)? {
                 continue;
             }
             let listed = hooks.lock().rows_after_clock.remove(&name).unwrap_or(Some(Vec::new()));
             let only = table.rowid.zip(listed).filter(|_| !self.has_changed_schema);
             let filter =
-                only.map(|(rowid, rows)| format!(" WHERE {rowid} IN (SELECT value FROM json_each('{rows:?}'))"));
+                only.map(|(rowid, rows)| format!(" WHERE {rowid} IN (SELECT value FROM temp.json_each('{rows:?}'))"));
             db.execute_batch("SAVEPOINT raft_sqlite_clock")?;
-            db.set_db_config(DbConfig::SQLITE_DBCONFIG_ENABLE_TRIGGER, false)?;
             self.switch_clock_off(true);
-            let updated = db.execute_batch(&(update + &filter.unwrap_or_default()));
+            let updated = alone(db, || db.execute_batch(&(update + &filter.unwrap_or_default())));
             let has_read_clock = self.switch_clock_off(false);
-            db.set_db_config(DbConfig::SQLITE_DBCONFIG_ENABLE_TRIGGER, true)?;
             updated.or_else(|error| if has_read_clock || may_be_local(&error) { Err(error) } else { Ok(()) })?;
             db.execute_batch("ROLLBACK TO raft_sqlite_clock; RELEASE raft_sqlite_clock")?;
         }
@@ -177,6 +243,17 @@ impl<'a> Transaction<'a> {
         inputs.is_clock_off = is_off;
         std::mem::take(&mut inputs.has_read_clock)
     }
+}
+
+/// Runs the library's SQL without triggers and foreign keys, which may name missing tables.
+fn alone<T>(db: &Connection, run: impl FnOnce() -> Result<T>) -> Result<T> {
+    let has_keys = db.db_config(DbConfig::SQLITE_DBCONFIG_ENABLE_FKEY)?;
+    let switch = |is_on| {
+        db.set_db_config(DbConfig::SQLITE_DBCONFIG_ENABLE_TRIGGER, is_on)?;
+        db.set_db_config(DbConfig::SQLITE_DBCONFIG_ENABLE_FKEY, is_on && has_keys)
+    };
+    let result = switch(false).and_then(|_| run());
+    switch(true).and(result)
 }
 
 /// Notes a row that a statement has written. SQLite calls this for each row of a table with rowids.
@@ -229,12 +306,13 @@ fn check_largest_rowid(db: &Connection, name: &str) -> Result<()> {
 
 /// In `CREATE TABLE .. AS SELECT`, SQLite names equal columns `id`, `id:1` and so on, but continues at random after `id:4`.
 fn check_column_names(db: &Connection, table: &str, created_by: &rusqlite::Statement<'_>) -> Result<()> {
-    let mut select = db.prepare_cached("SELECT name FROM pragma_table_xinfo(?)")?;
-    for column in select.query_map([table], |row| row.get::<_, String>(0))? {
-        let column = column?;
+    let mut select = db.prepare_cached("SELECT name FROM temp.pragma_table_xinfo(?)")?;
+    let columns = select.query_map([table], |row| row.get::<_, String>(0))?.collect::<Result<Vec<_>>>()?;
+    for column in &columns {
         if let Some((name, number)) = column.rsplit_once(':')
             && number.parse::<u32>().is_ok_and(|number| number > 4)
-            && !created_by.expanded_sql().is_some_and(|sql| sql.contains(&column))
+            && columns.contains(&format!("{name}:4"))
+            && !created_by.expanded_sql().is_some_and(|sql| sql.contains(column))
         {
             return Err(refusal(format!(
                 "{table} has more than five columns named {name}; give them names of their own with AS"

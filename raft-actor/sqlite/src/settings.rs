@@ -56,6 +56,9 @@ pub(crate) struct Note {
     pub(crate) engine: Engine,
     /// The leader's schema, if its database has had no command.
     pub(crate) schema: Option<String>,
+    /// The flags that the leader's schema sets.
+    #[serde(default)]
+    pub(crate) flags: Vec<String>,
     pub(crate) migrations: Vec<String>,
 }
 

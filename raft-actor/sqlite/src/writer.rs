@@ -1,24 +1,24 @@
 //! The connection that writes. It makes the outcome of a transaction depend only on the rows and on the log entry.
 //!
 //! **Its state is that of a new connection.** It is opened again after each statement that may have changed the schema, the
-//! statistics or a flag, and each transaction begins with the same `last_insert_rowid()` and `changes()`.
+//! statistics, a flag or a virtual table, and each transaction begins with the same `last_insert_rowid()` and `changes()`.
 //!
 //! **An outcome that is in doubt is decided by another run**, which the same inputs make equal to the first:
 //!
 //! | doubt | the other run |
 //! |---|---|
 //! | Has it too many steps? The count depends a little on what the connection has cached. | A transaction that needs more than a tenth of the limit runs on a new connection, where all members count alike. |
+//! | Is a recursive statement endless, with values that make each step slow? | It runs first with small values only. If it needs larger ones, it runs with four times the size, and each step counts four times as much. |
 //! | Is the disk full, or is no rowid left? Both have one code. | It runs without writing to the disk. |
 //! | Would `COMMIT` refuse it for a deferred foreign key? The response is needed before the commit. | It runs first with a real `COMMIT`, which a hook stops after the keys have passed. |
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use rusqlite::config::DbConfig;
 use rusqlite::{Connection, ErrorCode, OpenFlags, Result, ffi};
 
 use crate::connection::{GuardedConnection, open_plain};
-use crate::errors::{Failure, SqlError, error, shows_damage, unless_refused};
+use crate::errors::{Failure, SqlError, error, shows_damage};
 use crate::functions::{self, Inputs, Moment};
 use crate::rules::{self, Transaction};
 use crate::{catalog, damage};
@@ -85,27 +85,18 @@ impl OpenConnection {
         }
         db.execute_batch("CREATE TEMP TABLE raft_sqlite_scratch (unused)")?;
         setup.flags.iter().try_for_each(|flag| db.execute_batch(flag))?;
-        let virtual_tables = catalog::virtual_table_names(db)?;
+        let has_virtual_tables = !catalog::virtual_table_names(db)?.is_empty();
         if !setup.has_old_rules {
-            db.set_db_config(DbConfig::SQLITE_DBCONFIG_DEFENSIVE, true)?;
             functions::install(db, &hooks)?;
             db.update_hook(Some(move |action, database: &str, table: &str, rowid| {
                 rules::note_row(&mut hooks.lock(), action, (database, table), rowid);
             }))?;
-            // A virtual table runs SQL at its first use, which the guard must not take for the application's.
-            for name in &virtual_tables {
-                unless_refused(db.prepare(&format!("SELECT * FROM {}", catalog::quote(name))))?;
-            }
+            connection.meet_virtual_tables(true)?;
         }
+        let db = &connection.db;
         let (may_defer_keys, has_full_tables) =
             (catalog::may_defer_keys(db)?, !rules::find_full_tables(db)?.is_empty());
-        Ok(Self {
-            connection,
-            may_defer_keys,
-            has_virtual_tables: !virtual_tables.is_empty(),
-            has_full_tables,
-            is_stale: avoids_disk,
-        })
+        Ok(Self { connection, may_defer_keys, has_virtual_tables, has_full_tables, is_stale: avoids_disk })
     }
 }
 
@@ -115,6 +106,7 @@ struct Run {
     counts_exactly: bool,
     avoids_disk: bool,
     has_passed_commit: bool,
+    size_class: u32,
 }
 
 impl Writer {
@@ -179,9 +171,10 @@ impl Writer {
                 Run { counts_exactly: true, .. } => plan.steps_max,
                 Run { .. } => plan.steps_max / 10,
             };
-            let result = self.run_once(Plan { steps_max: steps, ..plan }, last_rowid, work);
+            let result = self.run_once(Plan { steps_max: steps, ..plan }, (last_rowid, run.size_class), work);
             let hooks = self.open.connection.hooks.lock();
             let (has_run_away, has_changed) = (hooks.steps_left.is_none(), hooks.guard.has_changed_connection);
+            let needs_larger_values = hooks.needs_larger_values;
             drop(hooks);
             // A virtual table may keep settings that were rolled back.
             let may_differ = has_changed || (result.is_err() && self.open.has_virtual_tables);
@@ -192,11 +185,15 @@ impl Writer {
                 result => result.map(drop),
             };
             self.open.connection.roll_back().map_err(Failure::Local)?;
+            // With a flag that was refused, the connection may not even read the schema.
+            self.reopen_if_stale().map_err(Failure::Local)?;
             match result {
-                Err(error) if shows_damage(&error) => return Err(self.judge_damage(error)),
+                Err(error) if shows_damage(&error) => return Err(self.judge_damage(error, has_changed)),
+                Err(_) if needs_larger_values => run.size_class += 1,
                 _ if has_run_away && !run.counts_exactly => run.counts_exactly = true,
                 _ if has_run_away => return Err(runaway(plan.steps_max)),
                 Ok(()) => run.has_passed_commit = true,
+                Err(error) if is_too_large_for_sqlite(&error) => return Err(too_large()),
                 Err(error) if error.sqlite_error_code() != Some(ErrorCode::DiskFull) => return Err(error.into()),
                 Err(_) if !run.avoids_disk => run.avoids_disk = true,
                 Err(_) => return Err(no_rowid_left()),
@@ -208,26 +205,27 @@ impl Writer {
     fn run_once<T>(
         &mut self,
         plan: Plan,
-        last_rowid: i64,
+        (last_rowid, size_class): (i64, u32),
         work: &dyn Fn(&mut Transaction<'_>) -> Result<T>,
     ) -> Result<(T, bool)> {
         let OpenConnection { connection, may_defer_keys, has_virtual_tables, has_full_tables, .. } = &mut self.open;
         let mut hooks = connection.hooks.lock();
         (hooks.inputs, hooks.steps_left, hooks.guard.are_keys_off) =
             (Inputs::at(plan.moment), Some(plan.steps_max), plan.are_keys_off);
-        (hooks.tables_at_largest_rowid, hooks.rows_after_clock) = Default::default();
+        (hooks.tables_at_largest_rowid, hooks.rows_after_clock, hooks.needs_larger_values) = Default::default();
         drop(hooks);
         let db = &connection.db;
         if plan.are_keys_off {
             db.execute_batch("PRAGMA foreign_keys = OFF")?;
         }
-        db.prepare_cached("BEGIN")?.execute([])?;
+        // From here on, no other program can be in the way. So `SQLITE_BUSY` can only come from the statements.
+        db.prepare_cached("BEGIN IMMEDIATE")?.execute([])?;
         // Only an insert sets `last_insert_rowid()`. By the old rules, `changes()` began with the 1 of the framework's record.
         db.prepare_cached("INSERT INTO temp.raft_sqlite_scratch (rowid) VALUES (?)")?.execute([last_rowid])?;
         for _ in 0..if self.setup.has_old_rules { 1 } else { 2 } {
             db.prepare_cached("DELETE FROM temp.raft_sqlite_scratch")?.execute([])?;
         }
-        let mut transaction = Transaction::new(connection, *has_full_tables);
+        let mut transaction = Transaction::new(connection, *has_full_tables, size_class);
         let value = work(&mut transaction)?;
         if transaction.has_changed_schema {
             *may_defer_keys |= catalog::may_defer_keys(db)?;
@@ -237,8 +235,13 @@ impl Writer {
             // A savepoint makes full-text indexes write what they would otherwise keep until the commit.
             db.execute_batch("SAVEPOINT raft_sqlite_flush; RELEASE raft_sqlite_flush")?;
         }
-        transaction.check_at_end()?;
-        Ok((value, !plan.are_keys_off && (*may_defer_keys || transaction.has_deferred_keys)))
+        if !self.setup.has_old_rules {
+            transaction.check_at_end(&self.setup.flags)?;
+        }
+        Ok((
+            value,
+            (!plan.are_keys_off || transaction.has_switched_keys) && (*may_defer_keys || transaction.has_deferred_keys),
+        ))
     }
 
     /// Returns what a commit would, but commits nothing.
@@ -255,10 +258,11 @@ impl Writer {
         })
     }
 
-    /// If the file is intact, the statements have made a virtual table inconsistent, and they do that on every member.
-    fn judge_damage(&self, error: rusqlite::Error) -> Failure {
-        let may_be_logical =
-            self.open.has_virtual_tables && error.sqlite_extended_error_code() == Some(ffi::SQLITE_CORRUPT);
+    /// If the file is intact, the statements have made a virtual table or the schema inconsistent, and they do that on every member.
+    fn judge_damage(&self, error: rusqlite::Error, has_changed_connection: bool) -> Failure {
+        let may_be_logical = (self.open.has_virtual_tables
+            || (has_changed_connection && error.to_string().contains("malformed database schema")))
+            && error.sqlite_extended_error_code() == Some(ffi::SQLITE_CORRUPT);
         if may_be_logical && damage::check_file(&self.file).is_ok() {
             Failure::Refused(SqlError::of(&error))
         } else {
@@ -286,9 +290,26 @@ impl Writer {
 
 fn runaway(steps_max: u64) -> Failure {
     let message = format!(
-        "the transaction was ended after {steps_max} steps of SQLite. If it is not endless, split it, add an index, or raise Sqlite::with_steps_max"
+        "the transaction was ended after {steps_max} steps of SQLite. If it is not endless, split it, add an index, or raise Sqlite::with_steps_max. \
+         The steps of a recursive statement count more if it has large values"
     );
     Failure::Refused(SqlError { code: ffi::SQLITE_INTERRUPT, message })
+}
+
+/// SQLite reports a lack of memory for any single piece above 2 GiB. That is the cause if this machine grants twice as much.
+fn is_too_large_for_sqlite(error: &rusqlite::Error) -> bool {
+    let mut probe = Vec::<[u8; 1 << 12]>::new();
+    let is_granted =
+        error.sqlite_error_code() == Some(ErrorCode::OutOfMemory) && probe.try_reserve_exact(1 << 20).is_ok();
+    std::hint::black_box(probe);
+    is_granted
+}
+
+fn too_large() -> Failure {
+    Failure::Refused(SqlError {
+        code: ffi::SQLITE_TOOBIG,
+        message: "a function needs more than 2 GiB for one value".to_owned(),
+    })
 }
 
 fn no_rowid_left() -> Failure {

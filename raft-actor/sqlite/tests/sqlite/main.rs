@@ -3,6 +3,7 @@
 #![allow(clippy::disallowed_methods, reason = "these tests run on real disks, with the real clock")]
 
 mod cluster;
+mod corners;
 mod damage;
 mod determinism;
 mod exchange;
