@@ -9,6 +9,7 @@ use clap::{Arg, Args, CommandFactory, FromArgMatches, Parser};
 
 use super::backup::MoreBackupOptions;
 use super::can_stop::MajorityCheckOptions;
+use super::entities::EntitiesOptions;
 use super::messages::MessagesOptions;
 use super::node_client::NodeClient;
 use super::restore::{StartIndexOptions, with_optional_directory};
@@ -30,6 +31,7 @@ pub struct CommandLine {
 pub(super) struct CommandExtras {
     pub(super) added_command: Option<RunCommand>,
     pub(super) messages: Option<MessagesOptions>,
+    pub(super) entities: Option<EntitiesOptions>,
     /// The key of a `locate`.
     pub(super) locate: Option<String>,
     pub(super) moving: Option<MoveOptions>,
@@ -62,6 +64,7 @@ impl CommandLine {
         let command =
             MajorityCheckOptions::add_to_command(command).subcommand(init::command()).subcommands(groups::commands());
         let command = command.subcommand(MessagesOptions::augment_args(clap::Command::new("messages")));
+        let command = command.subcommand(EntitiesOptions::augment_args(clap::Command::new("entities")));
         let command = command.subcommand(shards::locate_command());
         let command = command.subcommand(MoveOptions::augment_args(clap::Command::new("move")));
         let group = Arg::new("group").long("group").global(true).value_name("N").value_parser(clap::value_parser!(u64));
@@ -76,7 +79,7 @@ impl CommandLine {
             Some("init") => Some(|node, out| init::run(node, out, false)),
             Some("groups") => Some(groups::groups),
             Some("check") => Some(groups::check),
-            Some(name @ ("restore" | "recover" | "locate" | "move")) if group.is_some() => {
+            Some(name @ ("restore" | "recover" | "entities" | "locate" | "move")) if group.is_some() => {
                 let message = format!("{name} acts on a whole data directory or cluster, so it takes no --group");
                 RaftCtl::command().error(clap::error::ErrorKind::ArgumentConflict, message).exit()
             }
@@ -86,11 +89,13 @@ impl CommandLine {
         let upload = matches.subcommand_matches("restore").filter(|restore| !restore.contains_id("data_dir"));
         let upload = upload.and_then(|restore| restore.get_one::<PathBuf>("file").cloned());
         let messages = matches.subcommand_matches("messages").map(|_| added_options(&matches, "messages"));
+        let entities = matches.subcommand_matches("entities").map(|_| added_options(&matches, "entities"));
         let locate =
             matches.subcommand_matches("locate").and_then(|locate| locate.get_one::<String>("entity").cloned());
         let moving = matches.subcommand_matches("move").map(|_| added_options(&matches, "move"));
         let options = if added_command.is_some()
             || messages.is_some()
+            || entities.is_some()
             || locate.is_some()
             || moving.is_some()
             || upload.is_some()
@@ -111,7 +116,18 @@ impl CommandLine {
         let (indexes, backup) = (added_options(&matches, "restore"), added_options(&matches, "backup"));
         Self {
             options,
-            extras: CommandExtras { added_command, messages, locate, moving, group, upload, indexes, backup, majority },
+            extras: CommandExtras {
+                added_command,
+                messages,
+                entities,
+                locate,
+                moving,
+                group,
+                upload,
+                indexes,
+                backup,
+                majority,
+            },
         }
     }
 

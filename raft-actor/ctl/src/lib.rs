@@ -36,6 +36,7 @@ mod can_stop_by_status;
 pub mod cert;
 mod command_line;
 mod credentials;
+mod entities;
 mod entity_backup;
 mod errors;
 mod file_owner;
@@ -104,7 +105,7 @@ fn run_command(options: &RaftCtl, extras: &CommandExtras) -> Result<(), Failure>
 /// Runs a command that needs a node.
 fn ask_node(
     options: &RaftCtl,
-    CommandExtras { backup, majority, added_command, group, upload, messages, locate, moving, .. }: &CommandExtras,
+    CommandExtras { backup, majority, added_command, group, upload, messages, entities, locate, moving, .. }: &CommandExtras,
     out: Printer,
 ) -> Result<(), Failure> {
     let node = NodeClient::new(&options.node, options.timeout, Credentials::from_options(options)?)?.for_group(*group);
@@ -113,6 +114,9 @@ fn ask_node(
     }
     if let Some(options) = messages {
         return messages::run(&node, out, options);
+    }
+    if let Some(options) = entities {
+        return entities::list(&node, out, options);
     }
     if let Some(key) = locate {
         return shards::locate(&node, out, key);

@@ -54,6 +54,11 @@ impl NodeClient {
         self
     }
 
+    /// Returns a client with the same connections, whose requests have this time from now on.
+    pub(super) fn with_time_left(&self, timeout: Duration) -> Self {
+        Self { give_up_at: Instant::now() + timeout, ..self.clone() }
+    }
+
     /// Returns the group that `--group` has selected.
     pub(super) fn group(&self) -> Option<u64> {
         self.reach.group

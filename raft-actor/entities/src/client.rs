@@ -12,7 +12,6 @@ use raft_transport::RemoteClient;
 use tokio::sync::mpsc::error::TrySendError;
 use tokio::sync::{mpsc, oneshot};
 
-use crate::EntityError;
 use crate::routing::calls::{Call, TIMEOUT_MAX};
 use crate::routing::{NOT_YET_PAUSE, Router, decode};
 use crate::shard::batch::{encode_message, join};
@@ -20,6 +19,7 @@ use crate::shard::protocol::{Refusal, ShardCommand, ShardResponse};
 use crate::shard::typed::Shard;
 use crate::shard_reader::{Access, Pending, ShardReader, check_size, find_groups};
 use crate::types::{Entity, EntityTypes, Key, KeyHash};
+use crate::{EntityError, Scan};
 
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -94,6 +94,11 @@ impl<T: EntityTypes> Entities<T> {
     /// Returns the address of the entity of type `E` with this key. That sends nothing, and creates no entity.
     pub fn entity<E: Entity<Types = T>>(&self, key: impl AsRef<str>) -> EntityRef<E> {
         EntityRef { entities: self.clone(), key: key.as_ref().into() }
+    }
+
+    /// Begins to go through all entities of type `E`, as in `shop.scan::<Cart>().ask(Contents)`.
+    pub fn scan<E: Entity<Types = T>>(&self) -> Scan<E> {
+        Scan::new(self.reader())
     }
 
     /// Returns the same entities with another timeout for each request. The default is five seconds, and the maximum ten minutes.

@@ -40,7 +40,7 @@
 //! | to | see |
 //! |---|---|
 //! | make entities of replicated actors | [`entities!`], and [`EntityContext`] for their handlers |
-//! | call them, on a host or from a remote client | [`Entities`] |
+//! | call or [scan](Scan) them, on a host or from a remote client | [`Entities`] |
 //! | run a host | the crate `raft-actor-server`, or [`EntityHost`] |
 //! | see the whole cluster, add and remove hosts, back up and restore, set messages aside | [`EntityAdmin`] |
 //! | test them | [`LocalEntityCluster`], and the module `sim` of the feature `sim` |
@@ -69,6 +69,7 @@ mod messages;
 mod options;
 mod placing;
 mod routing;
+mod scan;
 mod shard;
 mod shard_reader;
 #[cfg(feature = "sim")]
@@ -87,6 +88,7 @@ pub use health::view::{ClusterView, DirectorySummary, HostProblem, HostView, Sha
 pub use host::EntityHost;
 pub use local_cluster::LocalEntityCluster;
 pub use options::EntityOptions;
+pub use scan::Scan;
 pub use shard::report::{MessageGroup, MessageReport, MessageState};
 pub use shard::salvage::MessagesInDoubt;
 pub use shard::set_aside::MessageFilter;

@@ -66,22 +66,13 @@ impl ShardReader {
         Box::pin(async move {
             check_size(key.len() + query.len())?;
             let shard = KeyHash::of(&key).shard(self.shard_count().await?);
-            let (query, mut left) =
-                (encode(ShardQuery::Entity { name: name.into(), key, query, position }), self.timeout);
-            let (observed, timeline, life) = loop {
-                let observed = self.observe(shard, query.clone(), seen).await?;
-                match decode(observed.answer())? {
-                    ShardAnswer::Entity(answer, timeline) => {
-                        break (observed.with_answer(answer), timeline, Life::Present);
-                    }
-                    ShardAnswer::Feed(answer, timeline, life) => break (observed.with_answer(answer), timeline, life),
-                    ShardAnswer::Refused(Refusal::NotYet) if left > NOT_YET_PAUSE => {
-                        left = left.saturating_sub(2 * NOT_YET_PAUSE)
-                    }
-                    ShardAnswer::Refused(refusal) => return Err(refusal.into()),
-                    _ => return Err(UNEXPECTED),
+            let query = ShardQuery::Entity { name: name.into(), key, query, position };
+            let (observed, timeline, life) = match self.observe_when_serving(shard, query, seen).await? {
+                (observed, ShardAnswer::Entity(answer, timeline)) => {
+                    (observed.with_answer(answer), timeline, Life::Present)
                 }
-                self.sleep(NOT_YET_PAUSE).await;
+                (observed, ShardAnswer::Feed(answer, timeline, life)) => (observed.with_answer(answer), timeline, life),
+                _ => return Err(UNEXPECTED),
             };
             let timeline = timeline.unwrap_or_default();
             let (index, time) = (timeline.index_after(observed.index()), timeline.time(observed.time()));
@@ -123,10 +114,31 @@ impl ShardReader {
         (*self.entities).as_ref()
     }
 
-    async fn shard_count(&self) -> Result<u32, EntityError> {
+    pub(crate) async fn shard_count(&self) -> Result<u32, EntityError> {
         match self.access() {
             Access::Host(router) => router.shard_count(self.timeout).await,
             Access::Remote(shards) => Ok(shards.len() as u32),
+        }
+    }
+
+    /// Waits while a restore is undecided. Any other refusal is an error.
+    pub(crate) async fn observe_when_serving(
+        &self,
+        shard: u32,
+        query: ShardQuery,
+        seen: Option<LastSeenAnswer>,
+    ) -> Result<(ObservedAnswer, ShardAnswer), EntityError> {
+        let (query, mut left) = (encode(query), self.timeout);
+        loop {
+            let observed = self.observe(shard, query.clone(), seen).await?;
+            match decode(observed.answer())? {
+                ShardAnswer::Refused(Refusal::NotYet) if left > NOT_YET_PAUSE => {
+                    left = left.saturating_sub(2 * NOT_YET_PAUSE)
+                }
+                ShardAnswer::Refused(refusal) => return Err(refusal.into()),
+                answer => return Ok((observed, answer)),
+            }
+            self.sleep(NOT_YET_PAUSE).await;
         }
     }
 

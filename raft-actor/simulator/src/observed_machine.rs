@@ -227,6 +227,14 @@ impl<S: StateMachine> StateMachine for ObservedMachine<S> {
         IndexedValue::answer(self.applied, ctx, query, |query| self.machine.query_at(ctx, query))
     }
 
+    fn topic(&self, query: &Self::Query) -> Option<u64> {
+        if let ObservedQuery::Waiting(query) = query { self.machine.topic(query) } else { None }
+    }
+
+    fn changed_topics(&mut self) -> Option<&mut raft_actor::state_machine::ChangedTopics> {
+        self.machine.changed_topics()
+    }
+
     fn alarm(&self, ctx: &QueryContext) -> Option<(Duration, Self::Command)> {
         let (deadline, command) = self.machine.alarm(ctx)?;
         Some((deadline, CommandWithRequestId { request: UNREQUESTED, command, deadline: Some(deadline) }))

@@ -26,6 +26,7 @@ mod digest;
 mod initial_state;
 mod nesting;
 pub(crate) mod on_disk;
+mod queries;
 mod reader;
 mod replay;
 mod replies;
@@ -36,6 +37,7 @@ pub(crate) mod sessions;
 mod snapshot;
 pub(crate) mod snapshots;
 mod streaming;
+mod topics;
 mod variants;
 mod versions;
 mod view;
@@ -62,15 +64,16 @@ pub use initial_state::InitialState;
 pub use on_disk::{
     DamageReporter, MachineError, OnDisk, Preamble, PreambleOutcome, Records, StateOwner, check_on_disk,
 };
+pub(crate) use queries::{panic_message, run_query};
 pub use reader::{ReadCaller, Reader};
 pub(crate) use replay::{LoadedMachineProgress, Replay};
 pub(crate) use requests::{ReadRequests, WriteRequests};
-pub(crate) use runner::{panic_message, run_query};
 pub(crate) use saving::{check_stored, freeze, load, save};
 pub(crate) use sessions::{Sessions, SharedSessions};
 pub use snapshot::Snapshot;
 pub use snapshots::{SnapshotError, SnapshotId};
 pub(crate) use streaming::StreamedSnapshot;
+pub use topics::ChangedTopics;
 pub(crate) use versions::{REVISION, Versions};
 pub use view::View;
 
@@ -138,6 +141,20 @@ pub trait StateMachine: Snapshot + Send + 'static {
     fn query_at(&self, ctx: &QueryContext, query: Self::Query) -> Self::Answer {
         let _ = ctx;
         self.query(query)
+    }
+
+    /// Returns a number for the part of the state that answers this query, such as the hash of a key. A waiting read with a topic runs
+    /// again only after `apply` has added that topic to the [changed ones](Self::changed_topics), and not after each command. So
+    /// `apply` must add it whenever the answer or the topic may change. A snapshot or a new version wakes all waiting reads.
+    fn topic(&self, query: &Self::Query) -> Option<u64> {
+        let _ = query;
+        None
+    }
+
+    /// Returns where `apply` lists the [topics](Self::topic) that it changes. The node empties the list after each batch of commands.
+    /// With `None`, the default, no query has a topic.
+    fn changed_topics(&mut self) -> Option<&mut ChangedTopics> {
+        None
     }
 
     /// Returns the state's next deadline in [log time](ApplyContext::time), and the command to write then. Called after

@@ -1,11 +1,9 @@
 //! A state machine with its sessions, snapshots and views: applies entries and answers queries.
 
-use std::any::Any;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
 use raft_actor_core::{Entries, LogIndex, LogPosition, SameTermRun, SnapshotMeta, Time, prefetch};
 
 use super::actor::{
@@ -15,6 +13,7 @@ use super::command::{self, LeaderStamp, SessionHeader};
 use super::nesting::UnknownInnerCommand;
 use super::on_disk::preamble::PreambleEntry;
 use super::on_disk::{self, DamageReporter, MachineError, StateOwner, StoredRecordTracker};
+use super::queries::{panic_message, run_encoded_query, run_query, topic_of};
 use super::reader::ReadThreads;
 use super::replies::{BatchReplies, CommandOutcome};
 use super::saving::{self, SnapshotFuture};
@@ -26,10 +25,9 @@ use super::waiters::Waiters;
 use super::{
     ApplyContext, ApplyLimit, DueAlarm, QueryContext, ReadRequests, RecentDigests, StateMachine, Versions, alarm,
 };
-use crate::callers::observation::{ObservedAnswer, fingerprint};
 use crate::callers::{AnswerSink, Failure, StopReason};
 use crate::clock::Clock;
-use crate::encoding::{bytes_to_remember, decode, encode_answer, with_encoded_answer};
+use crate::encoding::{bytes_to_remember, decode, encode_answer};
 use crate::history::IndexGaps;
 use crate::latency::Histogram;
 use crate::state_machine::views::{ViewPublisher, Views};
@@ -233,6 +231,9 @@ impl<S: StateMachine> MachineRunner<S> {
         versions.check(self.machine.version())?;
         self.sessions.lock().raise_versions(versions);
         self.had_commands_at_raise |= self.time_ms > 0;
+        if versions.exceeds(self.version) {
+            self.waiters.wake_topics(None);
+        }
         self.version = self.version.highest(versions);
         Ok(())
     }
@@ -391,9 +392,10 @@ impl<S: StateMachine> TypeErasedMachine for MachineRunner<S> {
     }
 
     fn check_waiters(&mut self) -> Time {
-        let ctx = self.query_context();
-        self.waiters.check(ctx.index(), &self.clock, &|query, seen| {
-            run_encoded_query(&self.machine, (&ctx, &self.gaps), query, seen)
+        let (ctx, has_topics) = (self.query_context(), self.machine.changed_topics().is_some());
+        let observe = |query: &[u8], seen| run_encoded_query(&self.machine, (&ctx, &self.gaps), query, seen);
+        self.waiters.check(ctx.index(), &self.clock, &observe, &|query| {
+            if has_topics { topic_of(&self.machine, query) } else { None }
         })
     }
 
@@ -450,6 +452,10 @@ impl<S: StateMachine> TypeErasedMachine for MachineRunner<S> {
                 // Every caller waits for one of these entries, so all callers have been answered. If any were left,
                 // dropping `replies` would send them an error.
                 (Ok(Ok(())), Ok(())) => {
+                    if let Some(changed) = self.machine.changed_topics() {
+                        self.waiters.wake_topics(changed.listed());
+                        changed.clear();
+                    }
                     if self.waiters.state_changed() {
                         let next = self.check_waiters();
                         self.waiters.schedule_check(next);
@@ -542,21 +548,6 @@ fn damage_reporter(feedback: &MachineReportRecipients) -> DamageReporter {
     }))
 }
 
-/// Runs an encoded query. Returns its encoded answer, unless that has the fingerprint `seen`.
-fn run_encoded_query<S: StateMachine>(
-    machine: &S,
-    (ctx, gaps): (&QueryContext, &IndexGaps),
-    query: &[u8],
-    seen: u64,
-) -> Result<Option<ObservedAnswer>, Failure> {
-    let if_changed = |answer: &[u8]| {
-        (fingerprint(answer) != seen)
-            .then(|| ObservedAnswer::new(Bytes::copy_from_slice(answer), ctx.index(), ctx.time()).with_gaps(gaps))
-    };
-    run_query(|| with_encoded_answer(&mut machine.query_at(ctx, decode(query).ok()?), if_changed).ok())?
-        .ok_or(Failure::BadRequest)
-}
-
 /// Why the state machine applies no more entries.
 enum HaltReason {
     /// This build cannot decode a committed command.
@@ -580,19 +571,4 @@ fn warn_if_slow(through: LogIndex, entries: usize, took: Duration) {
         tracing::warn!(%through, entries, ?took, "the state machine is slow: all later commands and queries wait for it. \
             Let apply do less at a time, and nothing that waits");
     }
-}
-
-/// Calls the user's code for a query. If it panics, only this query fails.
-pub(crate) fn run_query<A>(query: impl FnOnce() -> A) -> Result<A, Failure> {
-    // `query` borrows the state immutably, so a panic in it cannot have changed the state.
-    catch_unwind(AssertUnwindSafe(query)).map_err(|panic| {
-        tracing::error!(message = panic_message(&*panic), "the state machine panicked on a query");
-        Failure::QueryPanicked
-    })
-}
-
-/// Returns the message of a panic.
-pub(crate) fn panic_message(panic: &(dyn Any + Send)) -> &str {
-    let text = panic.downcast_ref::<&'static str>().copied();
-    text.or_else(|| panic.downcast_ref::<String>().map(String::as_str)).unwrap_or("(no message)")
 }

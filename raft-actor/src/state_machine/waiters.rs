@@ -1,7 +1,8 @@
 //! Waiting reads: queries that are run again after entries were applied, until their answers change.
 //!
 //! **No wake-up is lost.** A waiter names the answer that it has seen. It is checked against the present state when it
-//! arrives, and again after every later entry. It may skip states, but it always gets to see the last one.
+//! arrives, and again after every later entry. It may skip states, but it always gets to see the last one. A waiter with a
+//! [topic](super::StateMachine::topic) skips the entries that leave its topic alone.
 //!
 //! **A waiter that is dropped is not lost either.** Its caller then reads linearizably, and gets either the reason as an
 //! error or a fresh answer from which it waits again. So there is one way to end waiters, whatever has happened.
@@ -11,7 +12,7 @@
 //! [`PAUSE_MAX`].
 
 use std::cell::RefCell;
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::pin::pin;
 use std::rc::{Rc, Weak};
 use std::sync::Arc;
@@ -172,6 +173,9 @@ pub(super) struct Waiters {
     /// The waiters that have not been checked against the present state, in the order of their turns.
     unchecked: VecDeque<Waiter>,
     checked: VecDeque<Waiter>,
+    /// The checked waiters that have a topic, by that and by a number of their own.
+    by_topic: BTreeMap<(u64, u64), Waiter>,
+    last_number: u64,
     /// The end of the pauses that checks have earned.
     paused_until: Time,
     /// Waiters that have left are searched at this time, or when there are this many waiters.
@@ -186,6 +190,8 @@ impl Waiters {
         Self {
             unchecked: VecDeque::new(),
             checked: VecDeque::new(),
+            by_topic: BTreeMap::new(),
+            last_number: 0,
             paused_until: Time::ZERO,
             purge_at: (Time::NEVER, 64),
             task_wakes_at: Time::NEVER,
@@ -194,7 +200,7 @@ impl Waiters {
     }
 
     fn len(&self) -> usize {
-        self.unchecked.len() + self.checked.len()
+        self.unchecked.len() + self.checked.len() + self.by_topic.len()
     }
 
     fn add(&mut self, waiter: Waiter) {
@@ -210,8 +216,21 @@ impl Waiters {
         !self.unchecked.is_empty()
     }
 
+    /// Lets the waiters of these topics be checked again, or of all.
+    pub(super) fn wake_topics(&mut self, topics: Option<&[u64]>) {
+        let Some(topics) = topics else {
+            return self.unchecked.extend(std::mem::take(&mut self.by_topic).into_values());
+        };
+        for topic in topics.iter().take(if self.by_topic.is_empty() { 0 } else { usize::MAX }) {
+            while let Some((&key, _)) = self.by_topic.range((*topic, 0)..=(*topic, u64::MAX)).next() {
+                self.unchecked.extend(self.by_topic.remove(&key));
+            }
+        }
+    }
+
     /// The state machine is back from loading a snapshot. Meanwhile the task could not reach the waiters.
     pub(super) fn state_replaced(&mut self) {
+        self.wake_topics(None);
         self.state_changed();
         self.wake_task.notify_one();
     }
@@ -220,10 +239,17 @@ impl Waiters {
     pub(super) fn interrupt(&mut self) {
         self.unchecked = VecDeque::new();
         self.checked = VecDeque::new();
+        self.by_topic.clear();
     }
 
     /// Checks waiters against the state at `applied`, for one slice of time. Returns when to continue.
-    pub(super) fn check(&mut self, applied: LogIndex, clock: &Clock, observe: &ObserveFn<'_>) -> Time {
+    pub(super) fn check(
+        &mut self,
+        applied: LogIndex,
+        clock: &Clock,
+        observe: &ObserveFn<'_>,
+        topic_of: &dyn Fn(&[u8]) -> Option<u64>,
+    ) -> Time {
         let mut now = clock.now();
         if now >= self.purge_at.0 || self.len() >= self.purge_at.1 {
             self.purge(now);
@@ -235,7 +261,16 @@ impl Waiters {
         {
             let waits_on = waiter.check(applied, observe);
             let share = if waits_on.is_some() { UNCHANGED_SHARE } else { CHANGED_SHARE };
-            self.checked.extend(waits_on);
+            if let Some(waiter) = waits_on {
+                // A waiter that is ahead of this member waits for any entry.
+                match (waiter.seen.index <= applied).then(|| topic_of(&waiter.query)).flatten() {
+                    Some(topic) => {
+                        self.last_number += 1;
+                        self.by_topic.insert((topic, self.last_number), waiter);
+                    }
+                    None => self.checked.push_back(waiter),
+                }
+            }
             let began = std::mem::replace(&mut now, clock.now());
             let earned = self.paused_until.max(began).after(now.since(began) * share);
             self.paused_until = earned.min(now.after(BURST + PAUSE_MAX));
@@ -267,6 +302,7 @@ impl Waiters {
         };
         self.unchecked.retain_mut(&mut stays);
         self.checked.retain_mut(&mut stays);
+        self.by_topic.retain(|_, waiter| stays(waiter));
         self.purge_at = (earliest.max(now.after(PURGE_INTERVAL)), 2 * self.len() + 64);
     }
 }

@@ -94,7 +94,7 @@ impl ShardState {
             let mut contents =
                 Contents { timeline: self.contents.timeline.stopped_before(ctx), ..self.contents.clone() };
             // A backup has no deleted entities.
-            contents.lives.forget_due(Duration::MAX, &contents.tables);
+            contents.lives.forget_due(Duration::MAX, &contents.tables, &mut Default::default());
             self.copy = Some(CutCopy {
                 contents: Arc::new(contents),
                 commands: ctx.listed_commands(),

@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use imbl::{OrdMap, Vector};
 use raft_actor::LogIndex;
+use raft_actor::state_machine::ChangedTopics;
 use serde::{Deserialize, Serialize};
 
 use super::protocol::Life;
@@ -63,6 +64,11 @@ fn bucket_of(name: &str, id: EntityId) -> (Key, u64) {
     (name.into(), id.0 % BUCKETS)
 }
 
+/// Returns the topic of the followers that wait for an entity of this bucket to begin.
+pub(super) fn bucket_topic(name: &str, id: EntityId) -> u64 {
+    xxhash_rust::xxh3::xxh3_64_with_seed(name.as_bytes(), id.0 % BUCKETS)
+}
+
 impl Lives {
     fn ended_after(
         &self,
@@ -109,12 +115,14 @@ impl Lives {
         Some(self.deletions.front()?.at + KEPT_FOR + SLACK)
     }
 
-    pub(super) fn forget_due(&mut self, time: Duration, tables: &Tables) {
+    pub(super) fn forget_due(&mut self, time: Duration, tables: &Tables, changed: &mut ChangedTopics) {
         while self.deletions.front().is_some_and(|first| first.at + KEPT_FOR <= time || self.deletions.len() > KEPT_MAX)
             && let Some(deletion) = self.deletions.pop_front()
         {
             let (id, end) = deletion.id();
             self.deleted.remove(&(id, end));
+            changed.add(id.0);
+            changed.add(bucket_topic(&deletion.name, id));
             self.forgotten.insert(id, end);
             if place_of(tables, &deletion.name, &deletion.key).is_none() {
                 self.on_removed(&deletion.name, id);

@@ -36,6 +36,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
 use imbl::OrdSet;
+use raft_actor::state_machine::ChangedTopics;
 use raft_actor::{ApplyContext, QueryContext};
 use serde::{Deserialize, Serialize};
 use tokio::sync::Notify;
@@ -99,6 +100,8 @@ struct ShardCore {
     signals: Arc<Signals>,
     /// The number of calls that this member has applied since its start.
     calls: u64,
+    /// See [`ShardCore::topic`].
+    changed: ChangedTopics,
 }
 
 /// What a snapshot holds of a shard.
@@ -159,7 +162,16 @@ impl ShardCore {
     fn new(types: Types, signals: Arc<Signals>, may_start_threads: bool) -> Self {
         let contents = Contents { tables: (types.empty_tables)(), ..Contents::default() };
         let (state, exporter) = (ShardState { contents, ..ShardState::default() }, Exporter::new(may_start_threads));
-        Self { state, types, schedule: Schedule::default(), repeats: BTreeMap::new(), exporter, signals, calls: 0 }
+        Self {
+            state,
+            types,
+            schedule: Schedule::default(),
+            repeats: BTreeMap::new(),
+            exporter,
+            signals,
+            calls: 0,
+            changed: ChangedTopics::default(),
+        }
     }
 
     fn prefetch(&self, messages: &dyn Messages) {
@@ -211,7 +223,7 @@ impl ShardCore {
         }
         let response = self.try_apply(ctx, command, messages).unwrap_or_else(ShardResponse::Refused);
         let state = &mut self.state;
-        state.contents.lives.forget_due(now.time, &state.contents.tables);
+        state.contents.lives.forget_due(now.time, &state.contents.tables, &mut self.changed);
         if !state.contents.queues.has_full(state.limit(Cause::Timer)) {
             state.senders = Senders::default();
         }
@@ -238,7 +250,10 @@ impl ShardCore {
             ShardCommand::Deliver(delivery) => {
                 return self.receive(ctx, delivery, messages).map(ShardResponse::Receipt);
             }
-            ShardCommand::Found(layout) if self.state.layout.shards == 0 => self.state.layout = layout,
+            ShardCommand::Found(layout) if self.state.layout.shards == 0 => {
+                self.state.layout = layout;
+                self.changed.add_all();
+            }
             ShardCommand::Found(_) => {}
             ShardCommand::Acknowledge { cut, received } => {
                 self.state.make_cut(cut, ctx);
@@ -265,6 +280,7 @@ impl ShardCore {
             }
             ShardCommand::EndCut(cut) => drop(self.state.copy.take_if(|_| cut == self.state.cut)),
             ShardCommand::Restore(restore, step) => {
+                self.changed.add_all();
                 self.restore(ctx, restore, step)?;
                 self.signal_stage();
             }

@@ -198,6 +198,13 @@ pub(crate) enum ShardQuery {
         #[serde(default, skip_serializing_if = "is_default")]
         position: Option<LogIndex>,
     },
+    /// Asks up to `entities_max` entities of a type, from the position before `below` downwards. Without a query, it only lists keys.
+    Scan {
+        name: Key,
+        query: Option<Bytes>,
+        below: u32,
+        entities_max: u32,
+    },
     Summary,
     /// See [`Queues::pending`](super::queues::Queues::pending).
     Pending {
@@ -228,6 +235,8 @@ pub(crate) enum ShardAnswer {
     /// Only a restored shard sends its timeline.
     Entity(Bytes, Option<Timeline>),
     Feed(Bytes, Option<Timeline>, Life),
+    /// Keys with their answers, and the position below which the scan goes on.
+    Scanned(Vec<(Key, Bytes)>, u32),
     Summary(ShardSummary),
     Pending {
         cut: u64,

@@ -2,16 +2,32 @@
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
+use bytes::Bytes;
 use raft_actor::{LogIndex, QueryContext};
 
+use super::lives::bucket_topic;
 use super::protocol::{Refusal, ShardAnswer, ShardQuery, ShardSummary, Stage};
 use super::queues::Cause;
-use super::table::table_number;
+use super::table::{place_of, table_number};
 use super::timeline::Progress;
 use super::{Contents, ShardCore};
 use crate::types::EntityId;
 
+/// A page of a scan ends at this number of entities, or when its keys and answers have this size.
+const SCANNED_MAX: u32 = 4_096;
+const SCANNED_BYTES_MAX: usize = 256 << 10;
+
 impl ShardCore {
+    /// Returns what has to change before the answer to a query can. That is its entity, which each of its handlers reports. A follower
+    /// of an entity without a life also depends on the deletions in its [bucket](super::lives), so each beginning and end of a life
+    /// reports that. A restore and new initial entities wake all.
+    pub(super) fn topic(&self, query: &ShardQuery) -> Option<u64> {
+        let ShardQuery::Entity { name, key, position, .. } = query else { return None };
+        let (Contents { tables, draining, .. }, id) = (&self.state.contents, EntityId::of(name, key));
+        let waits_for_life = position.is_some() && (place_of(tables, name, key).is_none() || draining.contains(&id));
+        Some(if waits_for_life { bucket_topic(name, id) } else { id.0 })
+    }
+
     pub(super) fn query(&self, ctx: &QueryContext, query: ShardQuery) -> Result<ShardAnswer, Refusal> {
         let (state, progress) = (&self.state, Progress::of_query(ctx));
         let Contents { tables, queues, inboxes, set_aside, draining, .. } = &state.contents;
@@ -21,6 +37,9 @@ impl ShardCore {
         Ok(match query {
             ShardQuery::Entity { name, key, query, position } => {
                 self.ask_entity(progress, (&name, &key), &query, position)?
+            }
+            ShardQuery::Scan { name, query, below, entities_max } => {
+                self.scan(progress, &name, query.as_deref(), below, entities_max)?
             }
             ShardQuery::Summary => ShardAnswer::Summary(ShardSummary {
                 entities: tables
@@ -64,6 +83,36 @@ impl ShardCore {
                 ShardAnswer::Export(self.exporter.export(state, cut, page, offset)?)
             }
         })
+    }
+
+    /// **No entity is missed.** All members have the same positions, and an entity only ever moves to a lower one, when it takes the place
+    /// of a removed one. So an entity that the scan has not met yet stays below the scan's position, at any member and at any later time.
+    fn scan(
+        &self,
+        progress: Progress,
+        name: &str,
+        query: Option<&[u8]>,
+        below: u32,
+        entities_max: u32,
+    ) -> Result<ShardAnswer, Refusal> {
+        let Contents { tables, timeline, draining, .. } = &self.state.contents;
+        let table = &tables[table_number(tables, name).ok_or(Refusal::Malformed)?];
+        let (ctx, mut position) = (timeline.query_context(progress), below.min(table.keys().count()));
+        let (end, mut page, mut bytes) = (position.saturating_sub(entities_max.clamp(1, SCANNED_MAX)), Vec::new(), 0);
+        while position > end && bytes < SCANNED_BYTES_MAX {
+            position -= 1;
+            let key = table.keys().at(position);
+            if !draining.is_empty() && draining.contains(&EntityId::of(name, key)) {
+                continue;
+            }
+            let ask = || query.map_or(Ok(Bytes::new()), |query| table.get(position).answer(query, &ctx));
+            let answer = catch_unwind(AssertUnwindSafe(ask)).unwrap_or(Err(Refusal::QueryFailed)).inspect_err(|refusal| {
+                tracing::error!(entity_type = name, key = ?format!("{key:.200}"), ?refusal, "an entity cannot answer the query of a scan");
+            })?;
+            bytes += key.len() + answer.len();
+            page.push((key.clone(), answer));
+        }
+        Ok(ShardAnswer::Scanned(page, position))
     }
 
     /// An entity that does not exist answers as a new one would.

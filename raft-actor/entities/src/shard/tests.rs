@@ -371,3 +371,91 @@ fn handler_that_steps_an_outbox_begins_a_life() {
     assert!(member.call("a", Act::WithdrawJob));
     assert_eq!(member.follow("a", 0).0, ["withdrawn"]);
 }
+
+/// Applies a command that follows from the number, to one of 40 rooms.
+fn act_at_random(member: &mut Member, number: u64) {
+    let (key, act) = (
+        format!("k{}", (number >> 8) % 40),
+        [say("hi"), Act::Delete, Act::Send(1)][(number >> 16) as usize % 3].clone(),
+    );
+    match number % 8 {
+        0 => _ = member.keep_up(),
+        1 => member.time += Duration::from_secs(9),
+        2 => _ = member.call(&key, Act::Later(1, Box::new(act))),
+        3 => _ = member.call(&key, Act::WithdrawJob),
+        _ => _ = member.call(&key, act),
+    }
+}
+
+#[test]
+fn answer_changes_only_with_its_topic_and_a_call_wakes_no_other_entity() {
+    for revision in [1, 2] {
+        let mut member = Member::new(revision);
+        for step in 0..1_000_u64 {
+            let index = member.index;
+            let queries = || {
+                let positions = [None, Some(0), Some(1), Some(index << 8)].map(|at| at.map(LogIndex::new));
+                (0..40).flat_map(move |key| {
+                    positions.map(|position| ShardQuery::Entity {
+                        name: "room".into(),
+                        key: format!("k{key}").into(),
+                        query: encode(Room::wrap_query(Lines)),
+                        position,
+                    })
+                })
+            };
+            let look = |member: &Member| {
+                Vec::from_iter(queries().map(|query| {
+                    (member.shard.topic(&query).unwrap(), encode(member.shard.query_at(&member.context(), query)))
+                }))
+            };
+            let before = look(&member);
+            *member.shard.changed_topics().unwrap() = ChangedTopics::default();
+            let number = xxh3_64(&step.to_le_bytes());
+            act_at_random(&mut member, number);
+            let (after, changed) = (look(&member), member.shard.changed_topics().unwrap());
+            assert!(
+                before.iter().zip(after).all(|(before, after)| *before == after || changed.contains(before.0)),
+                "step {step}"
+            );
+        }
+        member.time += Duration::from_secs(99);
+        member.call("old", say("all deletions are forgotten now"));
+        *member.shard.changed_topics().unwrap() = ChangedTopics::default();
+        member.call("old", say("hi"));
+        let changed = member.shard.changed_topics().unwrap();
+        assert_eq!(
+            format!("{changed:?}"),
+            format!("ChangedTopics {{ listed: [{}], has_all: false }}", EntityId::of("room", "old").0)
+        );
+    }
+}
+
+#[test]
+fn scan_misses_no_entity_while_others_come_and_go() {
+    for seed in 0..50_u64 {
+        let (mut member, mut below, mut met) = (Member::new(2), u32::MAX, Vec::new());
+        let number =
+            |member: &Member| xxh3_64(&(seed << 32 | member.index ^ member.time.as_secs() << 16).to_le_bytes());
+        for at in 0..20 {
+            member.call(&format!("k{at}"), say("hi"));
+            member.call(&format!("lasting{at}"), say("hi"));
+            member.call(&format!("k{}", at + 20), say("hi"));
+        }
+        while below > 0 {
+            let query = ShardQuery::Scan { name: "room".into(), query: None, below, entities_max: 3 };
+            let ShardAnswer::Scanned(page, rest) = member.shard.query_at(&member.context(), query) else {
+                panic!("it is refused")
+            };
+            assert!(page.len() <= 3 && rest < below);
+            met.extend(page.into_iter().map(|(key, _)| key));
+            below = rest;
+            for _ in 0..6 {
+                let number = number(&member);
+                act_at_random(&mut member, number);
+            }
+            member.reload();
+        }
+        assert!((0..20).all(|at| met.contains(&format!("lasting{at}").into())), "seed {seed}: {met:?}");
+    }
+}

@@ -12,7 +12,7 @@ use std::sync::Arc;
 
 use raft_actor::{ApplyContext, QueryContext};
 
-use super::lives::Deletion;
+use super::lives::{Deletion, bucket_topic};
 use super::protocol::Refusal;
 use super::queues::Cause;
 use super::table::{Place, SAME_TYPE, table_number};
@@ -144,8 +144,12 @@ impl<'a, 'b> Turn<'a, 'b> {
         if is_new {
             contents.lives.on_added(name, key);
         }
-        let was_draining =
-            !contents.draining.is_empty() && contents.draining.remove(&EntityId::of(name, key)).is_some();
+        let id = EntityId::of(name, key);
+        let was_draining = !contents.draining.is_empty() && contents.draining.remove(&id).is_some();
+        self.shard.changed.add(id.0);
+        if is_new || was_draining || deletes {
+            self.shard.changed.add(bucket_topic(name, id));
+        }
         let has_no_life = (is_new || was_draining) && (self.cause == Cause::Timer || ctx.has_stepped_outbox());
         match (state.progress.has_old_rules(), deletes) {
             (true, true) => self.remove(place),

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use raft_actor::host::SalvagedState;
-use raft_actor::state_machine::decode_command;
+use raft_actor::state_machine::{ChangedTopics, decode_command};
 use raft_actor::{ApplyContext, Digest, QueryContext, Snapshot, StateMachine, remote};
 use serde::de::Error;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
@@ -161,6 +161,14 @@ impl<T: EntityTypes> StateMachine for Shard<T> {
 
     fn query_at(&self, ctx: &QueryContext, query: ShardQuery) -> ShardAnswer {
         self.0.query(ctx, query).unwrap_or_else(ShardAnswer::Refused)
+    }
+
+    fn topic(&self, query: &ShardQuery) -> Option<u64> {
+        self.0.topic(query)
+    }
+
+    fn changed_topics(&mut self) -> Option<&mut ChangedTopics> {
+        Some(&mut self.0.changed)
     }
 
     fn alarm(&self, ctx: &QueryContext) -> Option<(Duration, Self::Command)> {

@@ -114,6 +114,7 @@ impl ShardCore {
                 return ctx.halt_at_unknown_command(error);
             }
             self.state.initial = Some(initial);
+            self.changed.add_all();
             self.state.contents.set_aside.release_unreadable();
         }
         self.state.contents.queues.set_gauges(&entry.gauges);

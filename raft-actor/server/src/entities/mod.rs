@@ -20,6 +20,7 @@ use crate::service::{Launch, NodePlace, OwnRoute, Service, StartFuture};
 mod backup;
 mod health;
 mod hosts;
+mod keys;
 mod messages;
 mod overview;
 mod placing;
@@ -126,6 +127,7 @@ impl Service for EntityService {
     fn own_routes(&self) -> Vec<OwnRoute> {
         vec![
             ("/raft/cluster", Methods::SharedGet, |http, _| Box::pin(overview::cluster(http))),
+            ("/raft/entities", Methods::Get, |http, _| Box::pin(keys::keys(http))),
             ("/raft/move", Methods::Post, |http, body| Box::pin(placing::move_shard(http, body))),
             ("/raft/backup/salvage", Methods::Get, |http, _| Box::pin(backup::backup(http, true))),
             ("/raft/restore", Methods::Post, |http, body| Box::pin(backup::restore(http, body))),

@@ -11,7 +11,7 @@ use std::{fmt, io};
 use bytes::Bytes;
 use raft_actor_core::{LogIndex, LogPosition, SnapshotMeta};
 
-use super::runner::panic_message;
+use super::panic_message;
 use super::sessions::Sessions;
 
 mod contract;

@@ -13,11 +13,12 @@ struct Fixture {
     waiters: Waiters,
     clock: Arc<ManualClock>,
     queries: Cell<u64>,
+    topic: Option<u64>,
 }
 
 impl Fixture {
     fn new() -> Self {
-        Self { waiters: Waiters::new(), clock: Arc::default(), queries: Cell::new(0) }
+        Self { waiters: Waiters::new(), clock: Arc::default(), queries: Cell::new(0), topic: None }
     }
 
     fn add(&mut self, index: u64, caller: WaiterReply) {
@@ -36,12 +37,17 @@ impl Fixture {
     fn check(&mut self, index: u64, answer: &'static str) -> Time {
         self.waiters.state_changed();
         let (index, clock) = (LogIndex::new(index), Clock::of(Arc::clone(&self.clock) as _));
-        self.waiters.check(index, &clock, &|_, seen| {
-            self.clock.now_us.fetch_add(10, Ordering::Relaxed);
-            self.queries.update(|count| count + 1);
-            Ok((fingerprint(answer.as_bytes()) != seen)
-                .then(|| ObservedAnswer::new(answer.into(), index, Duration::ZERO)))
-        })
+        self.waiters.check(
+            index,
+            &clock,
+            &|_, seen| {
+                self.clock.now_us.fetch_add(10, Ordering::Relaxed);
+                self.queries.update(|count| count + 1);
+                Ok((fingerprint(answer.as_bytes()) != seen)
+                    .then(|| ObservedAnswer::new(answer.into(), index, Duration::ZERO)))
+            },
+            &|_| self.topic,
+        )
     }
 }
 
@@ -55,6 +61,20 @@ fn waiter_wakes_only_for_another_answer_of_a_later_state() {
     }
     fixture.check(7, "new");
     assert_eq!(caller.try_recv(), Ok(ObservedAnswer::new("new".into(), LogIndex::new(7), Duration::ZERO)));
+}
+
+#[test]
+fn waiter_with_a_topic_is_checked_only_when_that_has_changed() {
+    let mut fixture = Fixture { topic: Some(7), ..Fixture::new() };
+    let (mut callers, _ahead) = ([(); 2].map(|()| fixture.add_local(1)), fixture.add_local(3));
+    for (index, changed, queries) in [(1, 7, 0), (2, 6, 0), (3, 8, 0), (4, 8, 0), (5, 7, 3), (6, 0, 3)] {
+        fixture.waiters.wake_topics(Some(&[changed]));
+        fixture.check(index, "old");
+        assert_eq!((fixture.queries.get(), fixture.waiters.by_topic.len()), (queries, 2 + usize::from(index >= 3)));
+    }
+    fixture.waiters.state_replaced();
+    fixture.check(9, "new");
+    assert!(callers.iter_mut().all(|caller| caller.try_recv().is_ok()));
 }
 
 /// The state changes every 100 us for ten seconds.
@@ -80,10 +100,15 @@ fn waiter_checks_share_the_thread_and_miss_no_waiter() {
 fn pause_of_the_process_in_a_check_delays_waiters_by_one_second() {
     let mut fixture = Fixture::new();
     let (mut caller, clock) = (fixture.add_local(1), Clock::of(Arc::clone(&fixture.clock) as _));
-    fixture.waiters.check(LogIndex::new(2), &clock, &|_, _| {
-        fixture.clock.now_us.store(60_000_000, Ordering::Relaxed);
-        Ok(None)
-    });
+    fixture.waiters.check(
+        LogIndex::new(2),
+        &clock,
+        &|_, _| {
+            fixture.clock.now_us.store(60_000_000, Ordering::Relaxed);
+            Ok(None)
+        },
+        &|_| None,
+    );
     assert_eq!(fixture.check(3, "new"), Time::from_millis(61_000));
     fixture.clock.now_us.store(61_000_000, Ordering::Relaxed);
     fixture.check(3, "new");
@@ -96,7 +121,7 @@ fn abandoned_waiters_use_bounded_memory_in_idle_group() {
     let clock = Clock::of(Arc::clone(&fixture.clock) as _);
     for _ in 0..10_000 {
         let _caller = fixture.add_local(1);
-        fixture.waiters.check(LogIndex::new(1), &clock, &|_, _| Ok(None));
+        fixture.waiters.check(LogIndex::new(1), &clock, &|_, _| Ok(None), &|_| None);
         assert!(fixture.waiters.len() <= 66);
     }
 }

@@ -53,6 +53,15 @@ fn sum_survives_hosts_that_come_go_and_die() {
     let (place, shard) = (site.json(4, "locate ada").remove(0), raft_actor_entities::shard_of("ada", 16));
     let listed = site.json(4, "groups").remove(shard as usize);
     assert!(["shard", "group", "voters"].iter().all(|field| place[field] == listed[field]), "{place}");
+    let (accounts, of_all_types) = (site.json(4, "entities account"), site.json(1, "entities"));
+    assert!(accounts.len() as u64 == ACCOUNTS as u64 && accounts == of_all_types, "{accounts:?}");
+    assert!(accounts.contains(&json!({ "type": "account", "key": "0" })));
+    site.fail(4, "entities acount", "the types are account");
+    for parameters in
+        ["type=acount", "type=account&cursor=x", "type=account&cursor=99999999999", "type=account&group=2"]
+    {
+        assert_eq!(site.http.get(4, &format!("/raft/entities?{parameters}")).json()["error"], "bad_parameter");
+    }
     let checks = site.json(4, "check");
     assert_eq!(checks.iter().filter(|check| check["agree"] == true).count(), 17, "all shards, and the directory");
     if is_short_run() {

@@ -4,7 +4,9 @@ use std::error::Error;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use futures_util::future::try_join_all;
+use futures_util::future::{join, try_join_all};
+use futures_util::{StreamExt, TryStreamExt};
+use raft_actor::remote::HOLD_MAX;
 use raft_actor_entities::prelude::*;
 use raft_actor_entities::shard_of;
 use raft_actor_entities::sim::{CheckResult, EntityWorkload, SimCaller};
@@ -50,6 +52,7 @@ impl<B: Build> EntityWorkload<B> for Clients {
         self.audit(caller).await?;
         if caller.restored_from().is_none() {
             self.check_stalled_group(caller).await?;
+            self.check_wake_up(caller).await?;
             self.audit(caller).await?;
         }
         Ok(())
@@ -92,6 +95,7 @@ impl Clients {
                 activity.iter().try_for_each(|shard| self.check_ceiling(shard.waiting_messages))?;
                 activity.err()
             }
+            7 => self.scan(&entities, caller.between(1..=3) as u32).await?,
             11 => return self.make_trouble(caller, office).await,
             _ => {
                 let length = self.history().length(office);
@@ -110,6 +114,49 @@ impl Clients {
                 | EntityError::DiskFull { .. }
         );
         Ok(require(is_explained, "a_fault_explains_each_error", format_args!("{error}"))?)
+    }
+
+    /// Scans the offices, which are never deleted. Returns the error of the scan, if it has failed.
+    async fn scan<B: Build>(
+        &self,
+        entities: &Entities<B>,
+        page_size: u32,
+    ) -> Result<Option<EntityError>, Box<dyn Error>> {
+        let mut lengths = Vec::from_iter((0..OFFICES).map(|office| Some(self.history().length(office))));
+        let mut offices = entities.scan::<B::Office>().page_size(page_size).ask(GetJournal);
+        while let Some(next) = offices.next().await {
+            let (key, journal) = match next {
+                Ok(entry) => entry,
+                Err(error) => return Ok(Some(error)),
+            };
+            let office = (0..OFFICES).find(|office| key_of(*office) == key).ok_or("the key is unknown")?;
+            let length = lengths[office as usize].take().ok_or("an office appears twice, although none is deleted")?;
+            self.history().record_read(office, length, &journal)?;
+        }
+        let missed = lengths.iter().position(|length| length.is_some_and(|length| length > 0));
+        Ok(require(missed.is_none(), "scan_misses_no_entity", format_args!("office {missed:?} is missing"))
+            .map(|()| None)?)
+    }
+
+    /// Checks that a call wakes a waiting read of its entity, long before that would be renewed.
+    async fn check_wake_up<B: Build>(&self, caller: &SimCaller<B>) -> CheckResult {
+        let number = caller.between(0..=OFFICES - 1);
+        let office = caller.with_timeout(PATIENCE).entity::<B::Office>(key_of(number));
+        let before = office.ask(GetJournal).await?.calls.len();
+        let (woken, called) = join(
+            async { office.ask_until(GetJournal, |journal| journal.calls.len() > before).await.map(|_| caller.now()) },
+            async {
+                caller.sleep(POLL_INTERVAL).await;
+                self.dispatch(caller, PATIENCE, vec![vec![number]], None).await.map(|_| caller.now())
+            },
+        )
+        .await;
+        let delay = woken?.saturating_sub(called?);
+        Ok(require(
+            delay < HOLD_MAX / 2,
+            "a_call_wakes_its_followers",
+            format_args!("it takes {delay:?} at office {number}"),
+        )?)
     }
 
     pub(super) fn shard(&self, address: u64) -> u32 {
@@ -170,6 +217,13 @@ impl Clients {
             "unreadable_messages_are_kept",
             format_args!("{kept} are set aside in place of {smudged}"),
         )?;
+        let listed = [
+            entities.scan::<B::Office>().keys(),
+            entities.scan::<B::Relay>().keys(),
+            entities.scan::<B::Ticket>().keys(),
+        ];
+        let listed: Vec<String> = futures_util::stream::iter(listed).flatten().try_collect().await?;
+        require(listed.len() as u64 == used, "scan_misses_no_entity", format_args!("{listed:?} are listed of {used}"))?;
         let stored: u64 = shards.iter().map(|shard| shard.entities).sum();
         Ok(require(
             stored == used,

@@ -1,0 +1,53 @@
+//! `raftctl entities`: lists the keys of entities.
+
+use serde_json::json;
+
+use super::node_client::NodeClient;
+use super::{Failure, Printer, shards};
+
+/// Lists the entities, one on each line. --timeout holds for each page of keys
+#[derive(Debug, Default, clap::Args)]
+#[command(after_help = "Example:\n  raftctl entities cart | sort -u")]
+pub(super) struct EntitiesOptions {
+    /// Only the keys of this type, as entities! names it
+    #[arg(value_name = "TYPE")]
+    entity_type: Option<String>,
+}
+
+pub(super) fn list(
+    node: &NodeClient,
+    out: Printer,
+    EntitiesOptions { entity_type }: &EntitiesOptions,
+) -> Result<(), Failure> {
+    let timeout = node.time_left();
+    shards::require(node)?;
+    let known = node.get("/raft/entities")?;
+    let known = Vec::from_iter(known["types"].as_array().into_iter().flatten().filter_map(|name| name.as_str()));
+    if entity_type.as_deref().is_some_and(|wanted| !known.contains(&wanted)) {
+        let detail = format!("there is no such entity type; the types are {}", known.join(", "));
+        return Err(Failure::Refused { error: "bad_parameter".to_owned(), detail });
+    }
+    for name in known.into_iter().filter(|name| entity_type.as_deref().is_none_or(|wanted| wanted == *name)) {
+        let prefix = if entity_type.is_some() { String::new() } else { format!("{name} ") };
+        let encoded = String::from_iter(name.bytes().map(|byte| format!("%{byte:02X}")));
+        let mut next = Some(0);
+        while let Some(cursor) = next {
+            let node = node.with_time_left(timeout);
+            let page =
+                node.get(&format!("/raft/entities?type={encoded}&cursor={cursor}&{}", node.leader_timeout_ms()))?;
+            let keys = Vec::from_iter(page["keys"].as_array().into_iter().flatten().filter_map(|key| key.as_str()));
+            if !keys.is_empty() {
+                let text = || Vec::from_iter(keys.iter().map(|key| format!("{prefix}{}", printable(key)))).join("\n");
+                out.print(text, keys.iter().map(|key| json!({ "type": name, "key": key })))?;
+            }
+            next = page["next"].as_u64();
+        }
+    }
+    Ok(())
+}
+
+/// Quotes a key that would otherwise not be one visible line.
+fn printable(key: &str) -> String {
+    let is_plain = !key.is_empty() && key == key.trim() && !key.starts_with('"') && !key.contains(char::is_control);
+    if is_plain { key.to_owned() } else { format!("{key:?}") }
+}

@@ -1,0 +1,47 @@
+//! Calls the user's code for queries, whose panics must not stop the group.
+
+use std::any::Any;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+
+use bytes::Bytes;
+
+use super::{QueryContext, StateMachine};
+use crate::callers::Failure;
+use crate::callers::observation::{ObservedAnswer, fingerprint};
+use crate::encoding::{decode, with_encoded_answer};
+use crate::history::IndexGaps;
+
+/// Runs an encoded query. Returns its encoded answer, unless that has the fingerprint `seen`.
+pub(super) fn run_encoded_query<S: StateMachine>(
+    machine: &S,
+    (ctx, gaps): (&QueryContext, &IndexGaps),
+    query: &[u8],
+    seen: u64,
+) -> Result<Option<ObservedAnswer>, Failure> {
+    let if_changed = |answer: &[u8]| {
+        (fingerprint(answer) != seen)
+            .then(|| ObservedAnswer::new(Bytes::copy_from_slice(answer), ctx.index(), ctx.time()).with_gaps(gaps))
+    };
+    run_query(|| with_encoded_answer(&mut machine.query_at(ctx, decode(query).ok()?), if_changed).ok())?
+        .ok_or(Failure::BadRequest)
+}
+
+/// Returns the topic of an encoded query.
+pub(super) fn topic_of<S: StateMachine>(machine: &S, query: &[u8]) -> Option<u64> {
+    run_query(|| machine.topic(&decode(query).ok()?)).ok()?
+}
+
+/// Calls the user's code for a query. If it panics, only this query fails.
+pub(crate) fn run_query<A>(query: impl FnOnce() -> A) -> Result<A, Failure> {
+    // `query` borrows the state immutably, so a panic in it cannot have changed the state.
+    catch_unwind(AssertUnwindSafe(query)).map_err(|panic| {
+        tracing::error!(message = panic_message(&*panic), "the state machine panicked on a query");
+        Failure::QueryPanicked
+    })
+}
+
+/// Returns the message of a panic.
+pub(crate) fn panic_message(panic: &(dyn Any + Send)) -> &str {
+    let text = panic.downcast_ref::<&'static str>().copied();
+    text.or_else(|| panic.downcast_ref::<String>().map(String::as_str)).unwrap_or("(no message)")
+}
