@@ -61,7 +61,7 @@ async fn backup_is_restored_and_exported() {
         let cluster = begin_with(&directory.join("backup"), build).await;
         assert_eq!(cluster.select(SELECT).await, rows, "format {format}");
         let exported = cluster.place.path().join("exported");
-        export(&directory.join("backup"), &exported).expect("exported");
+        export(directory.join("backup"), &exported).expect("exported");
         let count =
             Connection::open(exported).expect("opens").query_row("SELECT count(*) FROM log", [], |row| row.get(0));
         assert_eq!(count, Ok(rows.split(", ").count() as u32));
