@@ -77,6 +77,14 @@ pub fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, Malformed> {
     encoding::decode_deep(bytes).map_err(|_| Malformed)
 }
 
+/// Returns a hash that equal values share, as that of a [digest](crate::Digest::of) does. The value is unchanged afterwards.
+///
+/// # Errors
+/// If the `Serialize` implementation fails.
+pub fn fingerprint<T: Serialize + Send>(value: &mut T) -> Result<u64, Malformed> {
+    encoding::hash_state(value, &|| true).map_err(|_| Malformed)
+}
+
 /// Splits an encoded value into the bytes that name its form, if any, and MessagePack. Behind the same first bytes, each value
 /// within it can be decoded alone.
 pub fn split_form(encoded: &[u8]) -> (&[u8], &[u8]) {

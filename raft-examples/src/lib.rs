@@ -47,3 +47,7 @@ struct EmbeddingGuideDoctests;
 #[cfg(doctest)]
 #[doc = include_str!("../../docs/guide/ENTITIES.md")]
 struct EntitiesGuideDoctests;
+
+#[cfg(doctest)]
+#[doc = include_str!("../../docs/guide/OUTSIDE.md")]
+struct OutsideGuideDoctests;

@@ -58,6 +58,10 @@ pub struct ShardActivity {
     pub full_queues: u64,
     /// The number of messages that it has [set aside](EntityAdmin::set_aside), and not applied or dropped yet.
     pub set_aside_messages: u64,
+    /// The number of its [jobs](crate::EntityContext::start) without a result.
+    pub jobs: u64,
+    /// The number of those of which an attempt has failed.
+    pub failing_jobs: u64,
     /// Whether it serves only when a restore has succeeded.
     pub is_restoring: bool,
 }
@@ -73,6 +77,8 @@ impl ShardActivity {
             longest_queue_bytes,
             full_queues,
             set_aside_messages,
+            jobs: summary.jobs,
+            failing_jobs: summary.failing_jobs,
             is_restoring: summary.stage.is_restoring(),
         }
     }

@@ -2,6 +2,7 @@
 
 use std::fmt;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -15,6 +16,7 @@ use tokio::sync::{mpsc, oneshot};
 use crate::routing::calls::{Call, TIMEOUT_MAX};
 use crate::routing::{NOT_YET_PAUSE, Router, decode};
 use crate::shard::batch::{encode_message, join};
+use crate::shard::keyed_calls::CallKey;
 use crate::shard::protocol::{Refusal, ShardCommand, ShardResponse};
 use crate::shard::typed::Shard;
 use crate::shard_reader::{Access, Pending, ShardReader, check_size, find_groups};
@@ -22,6 +24,7 @@ use crate::types::{Entity, EntityTypes, Key, KeyHash};
 use crate::{EntityError, Scan};
 
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(5);
+const KEY_BYTES_MAX: usize = 255;
 
 /// All entities of a cluster. Any host takes any request, and passes it to the leader of the entity's shard.
 ///
@@ -43,7 +46,7 @@ enum Calls<R> {
 }
 
 /// Sends an encoded call to the shard of its key. Only a program with a remote client compiles this function.
-type RemoteCall<R> = dyn Fn(KeyHash, &Bytes, Duration) -> Pending<ShardResponse<R>> + Send + Sync;
+type RemoteCall<R> = dyn Fn(ShardReader, KeyHash, &Bytes, Option<CallKey>) -> Pending<ShardResponse<R>> + Send + Sync;
 
 impl<T: EntityTypes> AsRef<Access> for Shared<T> {
     fn as_ref(&self) -> &Access {
@@ -70,21 +73,29 @@ impl<T: EntityTypes> Entities<T> {
         // All these clients share their connections.
         let shards: Vec<RemoteClient<Shard<T>>> = groups.iter().map(|group| client.group(*group)).collect();
         let access = Access::Remote(groups.iter().map(|group| client.group(*group).without_session()).collect());
-        let call = move |key: KeyHash, message: &Bytes, timeout: Duration| -> Pending<_> {
-            let client = shards[key.shard(shards.len() as u32) as usize].with_timeout(timeout);
-            let batch = join([message].into_iter());
-            let mut response = client.write(ShardCommand::Calls(batch.clone()).into());
+        let knows_keys = Arc::new(AtomicBool::new(false));
+        let call = move |reader: ShardReader, key: KeyHash, message: &Bytes, once: Option<CallKey>| -> Pending<_> {
+            let client = shards[key.shard(shards.len() as u32) as usize].with_timeout(reader.timeout);
+            let (batch, knows_keys) = (join([message].into_iter()), Arc::clone(&knows_keys));
+            let may_send = once.is_none() || knows_keys.load(Ordering::Relaxed);
+            let send = move |client: &RemoteClient<_>| {
+                client.write(ShardCommand::of_calls(batch.clone(), vec![once.clone()]).into())
+            };
+            let mut sent = may_send.then(|| send(&client));
             Box::pin(async move {
-                let mut left = timeout;
+                if !may_send {
+                    reader.check_keys_are_known(key).await?;
+                    knows_keys.store(true, Ordering::Relaxed);
+                }
+                let mut left = reader.timeout;
                 loop {
-                    match response.await? {
+                    match sent.take().unwrap_or_else(|| send(&client)).await? {
                         ShardResponse::Refused(Refusal::NotYet) => {
                             left = left.checked_sub(2 * NOT_YET_PAUSE).ok_or(Refusal::NotYet)?
                         }
                         response => return Ok(response),
                     }
                     client.sleep(NOT_YET_PAUSE).await;
-                    response = client.write(ShardCommand::Calls(batch.clone()).into());
                 }
             })
         };
@@ -93,12 +104,12 @@ impl<T: EntityTypes> Entities<T> {
 
     /// Returns the address of the entity of type `E` with this key. That sends nothing, and creates no entity.
     pub fn entity<E: Entity<Types = T>>(&self, key: impl AsRef<str>) -> EntityRef<E> {
-        EntityRef { entities: self.clone(), key: key.as_ref().into() }
+        EntityRef { entities: self.clone(), key: key.as_ref().into(), once: None }
     }
 
     /// Begins to go through all entities of type `E`, as in `shop.scan::<Cart>().ask(Contents)`.
     pub fn scan<E: Entity<Types = T>>(&self) -> Scan<E> {
-        Scan::new(self.reader())
+        Scan::new(self.reader(), None)
     }
 
     /// Returns the same entities with another timeout for each request. The default is five seconds, and the maximum ten minutes.
@@ -115,7 +126,7 @@ impl<T: EntityTypes> Entities<T> {
         self.reader().wait_for_version(version).await
     }
 
-    fn reader(&self) -> ShardReader {
+    pub(crate) fn reader(&self) -> ShardReader {
         ShardReader { entities: Arc::clone(&self.shared) as _, timeout: self.timeout }
     }
 }
@@ -134,6 +145,15 @@ impl<T: EntityTypes> fmt::Debug for Entities<T> {
 pub struct EntityRef<E: Entity> {
     entities: Entities<E::Types>,
     key: Key,
+    /// The idempotency key, and the function that hashes a command. Only a program with keys compiles that.
+    once: Option<(Result<Key, EntityError>, Fingerprint<E>)>,
+}
+
+type Fingerprint<E> = fn(&mut <E as StateMachine>::Command) -> Result<u64, remote::Malformed>;
+
+fn check_key(key: &[u8]) -> Result<Key, EntityError> {
+    let key = str::from_utf8(key).ok().filter(|key| (1..=KEY_BYTES_MAX).contains(&key.len()));
+    key.map(Key::from).ok_or(EntityError::BadKey {})
 }
 
 impl<E: Entity> EntityRef<E> {
@@ -142,15 +162,37 @@ impl<E: Entity> EntityRef<E> {
         &self.key
     }
 
-    fn submit(&self, command: E::Command) -> Result<Pending<E::Response>, EntityError> {
+    /// Returns the same address for one call with an idempotency key, which has 1 to 255 bytes of text. With `None`, the call has no key.
+    /// So a route passes on the header as it is: `account.once(headers.get("Idempotency-Key")).call(transfer)`.
+    ///
+    /// For a day, a call to this entity with the same key gets the first result, and is not applied. That holds at any host, and after a
+    /// deletion or a restore. Another message under that key gets [`KeyReused`](EntityError::KeyReused).
+    #[must_use]
+    pub fn once(self, key: Option<impl AsRef<[u8]>>) -> Self {
+        Self { once: key.map(|key| (check_key(key.as_ref()), remote::fingerprint as Fingerprint<E>)), ..self }
+    }
+
+    fn submit(&self, mut command: E::Command) -> Result<Pending<E::Response>, EntityError> {
         const MISFIT: EntityError = EntityError::BadResponse { maybe_applied: true };
         let (key, timeout) = (KeyHash::of(&self.key), self.entities.timeout);
+        let once = match &self.once {
+            Some((key, hash)) => {
+                Some(CallKey(key.clone()?, hash(&mut command).map_err(|_| EntityError::BadRequest {})?))
+            }
+            None => None,
+        };
         let message = encode_message::<E>(&self.key, command).map_err(|_| EntityError::BadRequest {})?;
         check_size(message.len())?;
         Ok(match &self.entities.shared.calls {
             Calls::Host(router, calls) => {
                 let (caller, result) = oneshot::channel();
-                let call = Call { key, message, deadline: router.now().after(timeout), caller: Some(caller) };
+                let call = Call {
+                    key,
+                    message,
+                    once: once.map(Box::new),
+                    deadline: router.now().after(timeout),
+                    caller: Some(caller),
+                };
                 calls.try_send(call).map_err(|refused| match refused {
                     TrySendError::Full(_) => EntityError::Overloaded {},
                     TrySendError::Closed(_) => EntityError::HostStopped { maybe_applied: false },
@@ -161,7 +203,7 @@ impl<E: Entity> EntityRef<E> {
                 })
             }
             Calls::Remote(call) => {
-                let response = call(key, &message, timeout);
+                let response = call(self.entities.reader(), key, &message, once);
                 Box::pin(async {
                     let ShardResponse::Calls(mut results) = response.await? else { return Err(MISFIT) };
                     E::unwrap(results.pop().ok_or(MISFIT)??).ok_or(MISFIT)

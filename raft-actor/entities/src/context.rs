@@ -5,10 +5,11 @@ use std::any::{TypeId, type_name};
 use actix::Message;
 use bytes::Bytes;
 use raft_actor::messages::HandlesCommand;
-use raft_actor::{ApplyContext, StateMachine};
+use raft_actor::{ApplyContext, StateMachine, remote};
 
 use crate::shard::batch::encode_message;
 use crate::types::{Entity, Key, KeyHash};
+use crate::{ChangeEvent, JobId, JobMessage};
 
 const OUTSIDE: &str =
     "this handler belongs to an entity. In a unit test, pass ApplyContext::for_test(..).for_entity(key)";
@@ -20,10 +21,20 @@ pub(crate) struct HandlerScope {
     pub(crate) types: Option<TypeId>,
     pub(crate) key: Key,
     pub(crate) sent: Vec<(KeyHash, Bytes)>,
+    /// The kind, the number and the message of each job.
+    pub(crate) started: Vec<(&'static str, u64, Bytes)>,
+    pub(crate) published: Vec<(&'static str, Bytes)>,
     pub(crate) deletes: bool,
+    pub(crate) shards: u32,
+    pub(crate) last_job: u64,
 }
 
 impl HandlerScope {
+    #[track_caller]
+    fn check_types(&self, types: TypeId, name: &str) {
+        assert!(self.types.is_none_or(|own| own == types), "{name} is listed in another entities!");
+    }
+
     pub(crate) fn of<'a>(ctx: &'a mut ApplyContext<'_>) -> &'a mut Self {
         ctx.extension_mut().as_mut().and_then(|scope| scope.downcast_mut()).expect(OUTSIDE)
     }
@@ -62,6 +73,22 @@ pub trait EntityContext: sealed::Sealed {
     /// If serde cannot write the message and read it back, or if `E` is listed in another `entities!`.
     fn send<E: Entity>(&mut self, key: impl AsRef<str>, message: impl CommandOf<E>);
 
+    /// Starts a job, which a [worker](crate::Entities::work) runs at least once, after all earlier jobs of this entity. If the entity lists
+    /// [`Done<M>`](crate::Done) under its `commands`, it gets the result exactly once, unless it is deleted before.
+    ///
+    /// If the shard has 65 536 jobs of this type, the handler is undone as for a full queue, and its caller gets
+    /// [`TooManyJobs`](crate::EntityError::TooManyJobs).
+    ///
+    /// # Panics
+    /// If serde cannot write the message and read it back, or if `M` is listed in another `entities!`.
+    fn start<M: JobMessage>(&mut self, message: M) -> JobId;
+
+    /// Adds an event to the [changes](crate::ShardRef::changes) of this entity's shard. It stays there when the entity is deleted.
+    ///
+    /// # Panics
+    /// If serde cannot write the event and read it back, or if `C` is listed in another `entities!`.
+    fn publish<C: ChangeEvent>(&mut self, event: C);
+
     /// Deletes this entity with its timers when the handler returns. What it has sent still arrives, and workers still get the messages
     /// of its outboxes. Followers get its last events, and then `Compacted`. The next message to its key begins a new entity.
     fn delete(&mut self);
@@ -71,6 +98,10 @@ pub trait EntityContext: sealed::Sealed {
     fn for_entity(self, key: &str) -> Self;
 }
 
+fn stored(encoded: Result<Bytes, remote::Malformed>, name: &str) -> Bytes {
+    encoded.unwrap_or_else(|error| panic!("{name} cannot be stored: {error}"))
+}
+
 impl EntityContext for ApplyContext<'_> {
     fn key(&self) -> &str {
         &self.extension().and_then(|scope| scope.downcast_ref::<HandlerScope>()).expect(OUTSIDE).key
@@ -78,14 +109,26 @@ impl EntityContext for ApplyContext<'_> {
 
     fn send<E: Entity>(&mut self, key: impl AsRef<str>, message: impl CommandOf<E>) {
         let (scope, key, receiver) = (HandlerScope::of(self), key.as_ref(), type_name::<E>());
-        assert!(
-            scope.types.is_none_or(|own| own == TypeId::of::<E::Types>()),
-            "{receiver} is listed in another entities!"
-        );
+        scope.check_types(TypeId::of::<E::Types>(), receiver);
         match encode_message::<E>(key, message.into_command()) {
             Ok(encoded) => scope.sent.push((KeyHash::of(key), encoded)),
             Err(error) => panic!("a message to {receiver} cannot be sent: {error}"),
         }
+    }
+
+    fn start<M: JobMessage>(&mut self, message: M) -> JobId {
+        let (index, scope) = (self.index().get(), HandlerScope::of(self));
+        scope.check_types(TypeId::of::<M::Types>(), M::NAME);
+        // A restore forgets numbers, but continues above the indexes that were used.
+        scope.last_job = index.max(scope.last_job + 1);
+        scope.started.push((M::NAME, scope.last_job, stored(remote::encode_request(message), M::NAME)));
+        JobId::new(KeyHash::of(&scope.key).shard(scope.shards.max(1)), scope.last_job)
+    }
+
+    fn publish<C: ChangeEvent>(&mut self, event: C) {
+        let scope = HandlerScope::of(self);
+        scope.check_types(TypeId::of::<C::Types>(), C::NAME);
+        scope.published.push((C::NAME, stored(remote::encode_request(event), C::NAME)));
     }
 
     fn delete(&mut self) {

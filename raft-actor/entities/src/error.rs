@@ -4,6 +4,7 @@ use raft_actor::client::RequestError;
 use raft_actor::{MembershipError, NodeId, ReadError, WriteError};
 use raft_transport::client::RemoteError;
 
+use crate::shard::jobs::FIRST_KIND;
 use crate::shard::protocol::Refusal;
 
 /// Why a call or a query to an entity has no result. [`maybe_applied`](Self::maybe_applied) says whether a call may have happened.
@@ -34,6 +35,36 @@ pub enum EntityError {
         /// The shard of the message's receiver.
         shard: u32,
     },
+    /// The handler has started a job, and its shard has too many of that type. All that it had done was undone.
+    #[error("too many jobs wait; check that their workers run and succeed. Nothing was applied: try again later")]
+    #[non_exhaustive]
+    TooManyJobs {},
+    /// The entity knows the [idempotency key](crate::EntityRef::once) from another message.
+    #[error(
+        "the idempotency key was used for another request. Nothing was applied: give each request a key of its own"
+    )]
+    #[non_exhaustive]
+    KeyReused {},
+    /// The idempotency key is empty, too long, or no text.
+    #[error("an idempotency key is a text of 1 to 255 bytes")]
+    #[non_exhaustive]
+    BadKey {},
+    /// The idempotency keys of the last day and their results fill 256 MiB of the entity's shard.
+    #[error(
+        "the shard takes no new idempotency keys until older ones are a day old. Nothing was applied: try again later"
+    )]
+    #[non_exhaustive]
+    TooManyKeys {},
+    /// A host runs a build without idempotency keys, or limits the version of commands.
+    #[error(
+        "idempotency keys work once all hosts are upgraded, and run without --commands-version. Nothing was applied"
+    )]
+    #[non_exhaustive]
+    KeysNeedUpgrade {},
+    /// A remote client has tried to run what belongs beside the leaders of shards.
+    #[error("workers and the tasks of shards run only on the hosts of the cluster")]
+    #[non_exhaustive]
+    NotAHost {},
     /// Too many requests are in progress, or too many reads wait.
     #[error("too many requests are in progress. Nothing was applied: slow down and try again")]
     #[non_exhaustive]
@@ -88,10 +119,40 @@ pub enum EntityError {
 }
 
 fn advice(maybe_applied: bool) -> &'static str {
-    if maybe_applied { "The call may have been applied: read before you try again" } else { "Nothing was applied" }
+    if maybe_applied {
+        "The call may have been applied, or may still be: repeat it only under the same idempotency key"
+    } else {
+        "Nothing was applied"
+    }
 }
 
 impl EntityError {
+    /// Returns whether the same request may succeed later, for example after an election.
+    pub fn is_temporary(&self) -> bool {
+        RequestError::is_temporary(self)
+    }
+
+    /// Returns the HTTP status for this error, and a name for it that programs can rely on.
+    pub fn http_status_and_name(&self) -> (u16, &'static str) {
+        match self {
+            Self::TimedOut { .. } => (503, "timeout"),
+            Self::NoShards {} => (503, "no_leader"),
+            Self::QueueFull { .. } => (503, "queue_full"),
+            Self::TooManyJobs {} => (503, "too_many_jobs"),
+            Self::TooManyKeys {} => (503, "too_many_keys"),
+            Self::KeysNeedUpgrade {} => (503, "upgrade_pending"),
+            Self::Overloaded {} => (503, "overloaded"),
+            Self::DiskFull { .. } => (503, "disk_full"),
+            Self::Restoring {} => (503, "restoring"),
+            Self::HostStopped { .. } => (503, "node_stopped"),
+            Self::Remote(_) => (503, "remote_error"),
+            Self::BadRequest {} | Self::BadKey {} => (400, "bad_request"),
+            Self::TooLarge { .. } => (413, "too_large"),
+            Self::KeyReused {} => (422, "key_reused"),
+            Self::QueryFailed {} | Self::BadResponse { .. } | Self::NotAHost {} => (500, "bad_response"),
+        }
+    }
+
     /// Returns whether the call may have been applied, or may still be. Always `false` for queries.
     pub fn maybe_applied(&self) -> bool {
         match self {
@@ -101,6 +162,12 @@ impl EntityError {
             Self::Remote(error) => error.maybe_applied(),
             Self::NoShards {}
             | Self::QueueFull { .. }
+            | Self::TooManyJobs {}
+            | Self::KeyReused {}
+            | Self::BadKey {}
+            | Self::TooManyKeys {}
+            | Self::KeysNeedUpgrade {}
+            | Self::NotAHost {}
             | Self::Overloaded {}
             | Self::DiskFull { .. }
             | Self::Restoring {}
@@ -123,9 +190,15 @@ impl RequestError for EntityError {
             | Self::QueueFull { .. }
             | Self::Overloaded {}
             | Self::DiskFull { .. }
+            | Self::TooManyJobs {}
+            | Self::TooManyKeys {}
+            | Self::KeysNeedUpgrade {}
             | Self::Restoring {} => true,
             Self::Remote(error) => error.is_temporary(),
             Self::BadRequest {}
+            | Self::KeyReused {}
+            | Self::BadKey {}
+            | Self::NotAHost {}
             | Self::TooLarge { .. }
             | Self::QueryFailed {}
             | Self::BadResponse { .. }
@@ -142,6 +215,9 @@ impl RequestError for EntityError {
 impl From<Refusal> for EntityError {
     fn from(refusal: Refusal) -> Self {
         match refusal {
+            Refusal::QueueFull(FIRST_KIND..) => Self::TooManyJobs {},
+            Refusal::KeyReused => Self::KeyReused {},
+            Refusal::TooManyKeys => Self::TooManyKeys {},
             Refusal::QueueFull(shard) => Self::QueueFull { shard },
             Refusal::Restoring | Refusal::NotYet => Self::Restoring {},
             Refusal::BadResult => Self::BadResponse { maybe_applied: true },
@@ -344,6 +420,8 @@ impl From<Refusal> for AdminError {
             Refusal::QueueFull(_)
             | Refusal::NotYet
             | Refusal::BadResult
+            | Refusal::KeyReused
+            | Refusal::TooManyKeys
             | Refusal::Restoring
             | Refusal::QueryFailed
             | Refusal::Malformed => Self::Shard(refusal.into()),

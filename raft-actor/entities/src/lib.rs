@@ -41,6 +41,7 @@
 //! |---|---|
 //! | make entities of replicated actors | [`entities!`], and [`EntityContext`] for their handlers |
 //! | call or [scan](Scan) them, on a host or from a remote client | [`Entities`] |
+//! | reach the outside | [`Entities::work`] for jobs, [`ShardRef::changes`] for events, and [`EntityRef::once`] for retries |
 //! | run a host | the crate `raft-actor-server`, or [`EntityHost`] |
 //! | see the whole cluster, add and remove hosts, back up and restore, set messages aside | [`EntityAdmin`] |
 //! | test them | [`LocalEntityCluster`], and the module `sim` of the feature `sim` |
@@ -57,6 +58,7 @@ extern crate self as raft_actor_entities;
 
 mod admin;
 mod backup;
+mod changes;
 mod client;
 mod context;
 mod directory;
@@ -64,6 +66,7 @@ mod error;
 mod health;
 mod host;
 mod hosts;
+mod jobs;
 mod local_cluster;
 mod messages;
 mod options;
@@ -71,6 +74,7 @@ mod placing;
 mod routing;
 mod scan;
 mod shard;
+mod shard_part;
 mod shard_reader;
 #[cfg(feature = "sim")]
 pub mod sim;
@@ -80,12 +84,14 @@ mod web;
 
 pub use admin::{EntityAdmin, ShardActivity, ShardPlacement};
 pub use backup::{BackupCheck, BackupSummary, SalvageReport};
+pub use changes::{ChangeEvent, Changes, ShardRef};
 pub use client::{Entities, EntityRef};
 pub use context::{CommandOf, EntityContext};
 pub use error::{AdminError, EntityError};
 pub use health::readiness::NotReady;
 pub use health::view::{ClusterView, DirectorySummary, HostProblem, HostView, ShardProblem, ShardView};
 pub use host::EntityHost;
+pub use jobs::{Done, Job, JobId, JobMessage};
 pub use local_cluster::LocalEntityCluster;
 pub use options::EntityOptions;
 pub use scan::Scan;
@@ -100,7 +106,7 @@ pub mod prelude {
     pub use raft_actor::prelude::*;
 
     #[doc(no_inline)]
-    pub use crate::{Entities, EntityContext, EntityError, EntityOptions, LocalEntityCluster, entities};
+    pub use crate::{Done, Entities, EntityContext, EntityError, EntityOptions, Job, LocalEntityCluster, entities};
 }
 
 /// What the expansion of [`entities!`] uses.
@@ -108,6 +114,9 @@ pub mod prelude {
 pub mod support {
     pub use raft_actor::StateMachine;
 
+    pub use bytes::Bytes;
+
+    pub use crate::jobs::result_probe;
     pub use crate::shard::keys::Keys;
     pub use crate::shard::protocol::Refusal;
     pub use crate::shard::table::{AnyEntity, AnyTable, Table};

@@ -94,7 +94,10 @@ impl EntityAdmin {
             match decode::<ShardResponse>(&response)? {
                 ShardResponse::Count(count) => Ok(count),
                 ShardResponse::Refused(refusal) => Err(AdminError::from(refusal)),
-                ShardResponse::Done | ShardResponse::Calls(_) | ShardResponse::Receipt(_) => Err(UNEXPECTED.into()),
+                ShardResponse::Done
+                | ShardResponse::Calls(_)
+                | ShardResponse::Receipt(_)
+                | ShardResponse::Stepped(_) => Err(UNEXPECTED.into()),
             }
         });
         join_all(counts).await.into_iter().sum()

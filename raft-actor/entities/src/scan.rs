@@ -27,13 +27,14 @@ const PAGE_SIZE: u32 = 512;
 /// A stream reads a page when you have taken the one before. The timeout holds for each page, and the stream ends after an error.
 pub struct Scan<E> {
     reader: ShardReader,
+    only_shard: Option<u32>,
     page_size: u32,
     entity: PhantomData<fn() -> E>,
 }
 
 impl<E: Entity> Scan<E> {
-    pub(crate) fn new(reader: ShardReader) -> Self {
-        Self { reader, page_size: PAGE_SIZE, entity: PhantomData }
+    pub(crate) fn new(reader: ShardReader, only_shard: Option<u32>) -> Self {
+        Self { reader, only_shard, page_size: PAGE_SIZE, entity: PhantomData }
     }
 
     /// Sets how many entities a shard asks at once, from 1 to 4 096. The default is 512. The shard applies nothing meanwhile, so lower
@@ -49,7 +50,7 @@ impl<E: Entity> Scan<E> {
         E: HandlesQuery<Q>,
     {
         let query = remote::encode_request(E::wrap_query(query)).map_err(|_| EntityError::BadRequest {});
-        let entries = entries(self.reader, E::NAME, query.map(Some), self.page_size);
+        let entries = entries(self.reader, self.only_shard, E::NAME, query.map(Some), self.page_size);
         Box::pin(stream::try_unfold(entries, |mut entries| async {
             let Some((key, answer)) = entries.try_next().await? else { return Ok(None) };
             Ok(Some(((key.into(), E::unwrap_answer(decode(&answer)?).ok_or(UNEXPECTED)?), entries)))
@@ -58,7 +59,7 @@ impl<E: Entity> Scan<E> {
 
     /// Returns the key of each entity.
     pub fn keys(self) -> BoxStream<'static, Result<String, EntityError>> {
-        Box::pin(entries(self.reader, E::NAME, Ok(None), self.page_size).map_ok(|(key, _)| key.into()))
+        Box::pin(entries(self.reader, self.only_shard, E::NAME, Ok(None), self.page_size).map_ok(|(key, _)| key.into()))
     }
 }
 
@@ -71,12 +72,16 @@ impl<E: Entity> fmt::Debug for Scan<E> {
 /// Returns the keys with their encoded answers.
 fn entries(
     reader: ShardReader,
+    only_shard: Option<u32>,
     name: &'static str,
     query: Result<Option<Bytes>, EntityError>,
     page_size: u32,
 ) -> BoxStream<'static, Result<(Key, Bytes), EntityError>> {
-    let pages = stream::try_unfold((reader, query, Some(0)), move |(reader, query, cursor)| async move {
-        let Some(cursor) = cursor else { return Ok::<_, EntityError>(None) };
+    let first = only_shard.map_or(0, |shard| u64::from(shard) << 32);
+    let pages = stream::try_unfold((reader, query, Some(first)), move |(reader, query, cursor)| async move {
+        let Some(cursor) = cursor.filter(|cursor| only_shard.is_none() || cursor >> 32 == first >> 32) else {
+            return Ok::<_, EntityError>(None);
+        };
         let (page, next) = read_page(&reader, name, query.clone()?, cursor, page_size).await?;
         Ok(Some((stream::iter(page.into_iter().map(Ok)), (reader, query, next))))
     });

@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
-use raft_actor::client::RequestError;
 use raft_actor::envelope::ForwardKind;
 use raft_actor::remote::{self, LastSeenAnswer, ObservedAnswer};
 use raft_actor::{GroupId, LogIndex, RaftClient};
@@ -15,6 +14,7 @@ use raft_transport::RemoteClient;
 use crate::EntityError;
 use crate::directory::{Directory, DirectoryMachine};
 use crate::routing::{NOT_YET_PAUSE, Router, UNEXPECTED, decode, encode};
+use crate::shard::keyed_calls::REVISION_WITH_KEYS;
 use crate::shard::protocol::{Life, Refusal, ShardAnswer, ShardQuery};
 use crate::types::{Key, KeyHash};
 
@@ -48,6 +48,7 @@ pub(crate) fn find_groups(
     })
 }
 
+#[derive(Clone)]
 pub(crate) struct ShardReader {
     /// The shared part of an [`Entities`](crate::Entities), which keeps the host running.
     pub(crate) entities: Arc<dyn AsRef<Access> + Send + Sync>,
@@ -67,20 +68,30 @@ impl ShardReader {
             check_size(key.len() + query.len())?;
             let shard = KeyHash::of(&key).shard(self.shard_count().await?);
             let query = ShardQuery::Entity { name: name.into(), key, query, position };
-            let (observed, timeline, life) = match self.observe_when_serving(shard, query, seen).await? {
-                (observed, ShardAnswer::Entity(answer, timeline)) => {
-                    (observed.with_answer(answer), timeline, Life::Present)
-                }
-                (observed, ShardAnswer::Feed(answer, timeline, life)) => (observed.with_answer(answer), timeline, life),
-                _ => return Err(UNEXPECTED),
-            };
-            let timeline = timeline.unwrap_or_default();
-            let (index, time) = (timeline.index_after(observed.index()), timeline.time(observed.time()));
-            Ok(match life {
-                Life::Present | Life::Future(_) => observed.renumbered(index, time, &timeline.lost),
-                Life::Ended(end) => observed.renumbered(end, time, &timeline.lost).into_last(),
-                Life::Forgotten => observed.renumbered(index, time, &[(LogIndex::ZERO, index)]),
-            })
+            self.observe_within(shard, query, seen).await
+        })
+    }
+
+    /// Observes an entity or a part of a shard, in the indexes of its entities.
+    pub(crate) async fn observe_within(
+        &self,
+        shard: u32,
+        query: ShardQuery,
+        seen: Option<LastSeenAnswer>,
+    ) -> Result<ObservedAnswer, EntityError> {
+        let (observed, timeline, life) = match self.observe_when_serving(shard, query, seen).await? {
+            (observed, ShardAnswer::Entity(answer, timeline)) => {
+                (observed.with_answer(answer), timeline, Life::Present)
+            }
+            (observed, ShardAnswer::Feed(answer, timeline, life)) => (observed.with_answer(answer), timeline, life),
+            _ => return Err(UNEXPECTED),
+        };
+        let timeline = timeline.unwrap_or_default();
+        let (index, time) = (timeline.index_after(observed.index()), timeline.time(observed.time()));
+        Ok(match life {
+            Life::Present | Life::Future(_) => observed.renumbered(index, time, &timeline.lost),
+            Life::Ended(end) => observed.renumbered(end, time, &timeline.lost).into_last(),
+            Life::Forgotten => observed.renumbered(index, time, &[(LogIndex::ZERO, index)]),
         })
     }
 
@@ -108,6 +119,18 @@ impl ShardReader {
 
     pub(crate) fn into_sleep(self, duration: Duration) -> BoxFuture<'static, ()> {
         Box::pin(async move { self.sleep(duration).await })
+    }
+
+    pub(crate) fn router(&self) -> Result<&Arc<Router>, EntityError> {
+        if let Access::Host(router) = self.access() { Ok(router) } else { Err(EntityError::NotAHost {}) }
+    }
+
+    /// Fails unless all hosts know idempotency keys.
+    pub(crate) async fn check_keys_are_known(&self, key: KeyHash) -> Result<(), EntityError> {
+        match self.read(key.shard(self.shard_count().await?), ShardQuery::Summary).await? {
+            ShardAnswer::Summary(summary) if summary.revision >= REVISION_WITH_KEYS => Ok(()),
+            _ => Err(EntityError::KeysNeedUpgrade {}),
+        }
     }
 
     fn access(&self) -> &Access {

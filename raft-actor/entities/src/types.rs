@@ -83,9 +83,57 @@ pub trait EntityTypes: Clone + Default + Serialize + DeserializeOwned + Send + S
 ///
 /// Logs, snapshots and backups store the names `room` and `user`. So never change or remove a name. You may rename the types,
 /// reorder the list, and add to it.
+///
+/// Two optional lists follow, whose names are stored too: the messages that handlers [start as jobs](crate::EntityContext::start), and the
+/// events that they [publish](crate::EntityContext::publish).
+///
+/// ```text
+/// entities!(Shop { order: Order } jobs { charge: Charge } changes { status: NewStatus });
+/// ```
 #[macro_export]
 macro_rules! entities {
-    ($visibility:vis $types:ident { $($name:ident: $entity:ty),+ $(,)? }) => {
+    (@job $types:ident $name:ident $job:ty [$($entity:ty),+]) => {
+        impl $crate::JobMessage for $job {
+            type Types = $types;
+            const NAME: &'static str = ::core::stringify!($name);
+
+            fn encode_result(
+                entity_type: &str,
+                key: &str,
+                done: $crate::Done<Self>,
+            ) -> ::core::option::Option<::core::result::Result<$crate::support::Bytes, $crate::support::Refusal>> {
+                #[allow(unused_imports)]
+                use $crate::support::result_probe::{Probe, WithHandler as _, WithoutHandler as _};
+                $(if entity_type == <$entity as $crate::Entity>::NAME {
+                    return (&Probe::<$entity, Self>(::core::marker::PhantomData)).receiver().encode(key, done);
+                })+
+                // A newer build has started the job.
+                ::core::option::Option::Some(::core::result::Result::Err($crate::support::Refusal::OtherBuild))
+            }
+        }
+    };
+    (@jobs $types:ident $entities:tt $($name:ident: $job:ty),*) => {
+        $($crate::entities!(@job $types $name $job $entities);)*
+    };
+    (
+        $visibility:vis $types:ident { $($name:ident: $entity:ty),+ $(,)? }
+        $(jobs { $($job_name:ident: $job:ty),* $(,)? })?
+        $(changes { $($change_name:ident: $change:ty),* $(,)? })?
+    ) => {
+        $crate::entities!(@jobs $types [$($entity),+] $($($job_name: $job),*)?);
+
+        $($(impl $crate::ChangeEvent for $change {
+            type Types = $types;
+            const NAME: &'static str = ::core::stringify!($change_name);
+        })*)?
+
+        // Two types must not share a name.
+        #[allow(dead_code, non_camel_case_types)]
+        const _: () = {
+            enum __Jobs { $($($job_name,)*)? }
+            enum __Changes { $($($change_name,)*)? }
+        };
+
         /// The entity types of this application.
         #[derive(Clone, Default, ::serde::Serialize, ::serde::Deserialize)]
         #[serde(default, deny_unknown_fields)]

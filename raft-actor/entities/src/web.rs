@@ -30,35 +30,15 @@ struct ErrorBody {
     detail: String,
 }
 
-fn status_and_name(error: &EntityError) -> (StatusCode, &'static str) {
-    let unavailable = StatusCode::SERVICE_UNAVAILABLE;
-    match error {
-        EntityError::TimedOut { .. } => (unavailable, "timeout"),
-        EntityError::NoShards {} => (unavailable, "no_leader"),
-        EntityError::QueueFull { .. } => (unavailable, "queue_full"),
-        EntityError::Overloaded {} => (unavailable, "overloaded"),
-        EntityError::DiskFull { .. } => (unavailable, "disk_full"),
-        EntityError::Restoring {} => (unavailable, "restoring"),
-        EntityError::HostStopped { .. } => (unavailable, "node_stopped"),
-        EntityError::Remote(_) => (unavailable, "remote_error"),
-        EntityError::BadRequest {} => (StatusCode::BAD_REQUEST, "bad_request"),
-        EntityError::TooLarge { .. } => (StatusCode::PAYLOAD_TOO_LARGE, "too_large"),
-        EntityError::QueryFailed {} | EntityError::BadResponse { .. } => {
-            (StatusCode::INTERNAL_SERVER_ERROR, "bad_response")
-        }
-    }
-}
-
 /// Responds with the JSON fields `{"error", "maybe_applied", "detail"}`, and with status 503 if the request may succeed later.
 impl ResponseError for EntityError {
     fn status_code(&self) -> StatusCode {
-        status_and_name(self).0
+        StatusCode::from_u16(self.http_status_and_name().0).expect("a valid status")
     }
 
     fn error_response(&self) -> HttpResponse {
-        let (status, error) = status_and_name(self);
-        HttpResponse::build(status).json(ErrorBody {
-            error,
+        HttpResponse::build(self.status_code()).json(ErrorBody {
+            error: self.http_status_and_name().1,
             maybe_applied: self.maybe_applied(),
             leader_id: (),
             detail: self.to_string(),

@@ -34,6 +34,7 @@ pub mod guide {
     page!(embedding, "guide/EMBEDDING.md");
     page!(entities, "guide/ENTITIES.md");
     page!(groups, "guide/GROUPS.md");
+    page!(outside, "guide/OUTSIDE.md");
     page!(reads, "guide/READS.md");
     page!(services, "guide/SERVICES.md");
     page!(simulation, "guide/SIMULATION.md");

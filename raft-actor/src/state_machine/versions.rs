@@ -9,7 +9,7 @@
 //! | 0 | the rules of version 0.1.1 |
 //! | 1 | an alarm names its timers; timers with equal deadlines fire in the order in which they were set; an outbox counts an ended claim as a failed attempt |
 //! | 2 | nothing depends on the bytes that a build encodes: not the limit of a feed, the eviction of a session, or a queue of entities |
-//! | 3 | a database gets [preambles](super::Preamble), and SQLite takes the date and random numbers from them |
+//! | 3 | a database gets [preambles](super::Preamble), and SQLite takes the date and random numbers from them; entities take idempotency keys |
 
 /// The newest revision that this build understands.
 pub(crate) const REVISION: u32 = 3;

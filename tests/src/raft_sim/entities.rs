@@ -5,6 +5,7 @@ mod clients;
 mod history;
 mod ledgers;
 mod odd_values;
+mod outside;
 mod post;
 mod tickets;
 mod trouble;
@@ -19,6 +20,7 @@ use raft_simulator::{Failure, FaultKind, Faults, Report, SimRng};
 use super::RunConfig;
 use clients::Clients;
 use ledgers::{Ledgers, Payments};
+use outside::{Customers, Orders};
 use post::{OldPost, Post};
 use trouble::Trouble;
 
@@ -66,10 +68,11 @@ pub(super) fn run(run: &RunConfig, traced: bool) -> Result<Report, Box<Failure>>
     clients.history().add_counts(&mut report);
     // The numbers of `only_faults` are those of the first cluster.
     if run.only_faults.is_none() {
-        let incident = run_incident(run, &mut chance, traced)?;
-        (report.events, report.steps) = (report.events + incident.events, report.steps + incident.steps);
-        (report.lasted, report.hash) = (report.lasted + incident.lasted, report.hash ^ incident.hash);
-        report.situations.add(&incident.situations);
+        for more in [run_incident(run, &mut chance, traced)?, run_outside(run, &mut chance, traced)?] {
+            (report.events, report.steps) = (report.events + more.events, report.steps + more.steps);
+            (report.lasted, report.hash) = (report.lasted + more.lasted, report.hash ^ more.hash);
+            report.situations.add(&more.situations);
+        }
     }
     Ok(report)
 }
@@ -91,6 +94,25 @@ fn run_incident(run: &RunConfig, chance: &mut SimRng, traced: bool) -> Result<Re
         failure.violation.what += " (in the cluster with an incident)";
         failure
     })
+}
+
+/// Runs a third cluster, with jobs, changes and idempotency keys.
+fn run_outside(run: &RunConfig, chance: &mut SimRng, traced: bool) -> Result<Report, Box<Failure>> {
+    let options = EntityOptions::new(*chance.pick(&[1, 2])).rebuild_after(Duration::from_secs(3));
+    let cluster = SimEntityCluster::<Orders>::of(run.nodes, options)
+        .restore_onto(1)
+        .clients(2)
+        .faults(run.faults.clone())
+        .fault_duration(run.lasting / 2)
+        .work_takes_no_time(run.no_time);
+    let customers = Customers::default();
+    let mut report =
+        if traced { cluster.traced() } else { cluster }.run(run.seed, customers.clone()).map_err(|mut failure| {
+            failure.violation.what += " (in the cluster with jobs)";
+            failure
+        })?;
+    report.situations.add(&customers.world().seen_rarely);
+    Ok(report)
 }
 
 #[cfg(test)]

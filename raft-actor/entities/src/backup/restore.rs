@@ -34,7 +34,10 @@ impl Steps<'_> {
         match self.router.write(shard, command, self.timeout).await? {
             ShardResponse::Done => Ok(()),
             ShardResponse::Refused(refusal) => Err(refusal.into()),
-            ShardResponse::Calls(_) | ShardResponse::Receipt(_) | ShardResponse::Count(_) => Err(UNEXPECTED.into()),
+            ShardResponse::Calls(_)
+            | ShardResponse::Receipt(_)
+            | ShardResponse::Count(_)
+            | ShardResponse::Stepped(_) => Err(UNEXPECTED.into()),
         }
     }
 

@@ -257,7 +257,7 @@ impl StateMachine for DirectoryMachine {
     }
 
     fn first_revision() -> Option<u32> {
-        Some(crate::shard::REVISION)
+        Some(crate::shard::keyed_calls::REVISION_WITH_KEYS)
     }
 
     fn query(&self, (): ()) -> Directory {

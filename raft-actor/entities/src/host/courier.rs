@@ -29,7 +29,9 @@ pub(super) async fn run(member: &ShardMember) {
     loop {
         let elected = elected.notified();
         let leads = async {
+            let mut leadership = None;
             while raft.status().role == Role::Leader {
+                leadership.get_or_insert_with(|| router.leading.begin(member.shard));
                 router.sleep(router.election_timeout()).await;
             }
         };

@@ -207,7 +207,9 @@ impl Shipment<'_> {
         match self.router.write(self.batch.to, ShardCommand::Deliver(delivery), self.patience()).await? {
             ShardResponse::Receipt(receipt) => Ok((receipt.received > self.batch.first).then_some(receipt)),
             ShardResponse::Refused(refusal) => Err(refusal.into()),
-            ShardResponse::Done | ShardResponse::Calls(_) | ShardResponse::Count(_) => Err(UNEXPECTED),
+            ShardResponse::Done | ShardResponse::Calls(_) | ShardResponse::Count(_) | ShardResponse::Stepped(_) => {
+                Err(UNEXPECTED)
+            }
         }
     }
 }

@@ -20,6 +20,7 @@ use tokio::sync::{mpsc, oneshot};
 use super::{NOT_YET_PAUSE, Router, encode};
 use crate::EntityError;
 use crate::shard::batch::{BYTES_MAX, MESSAGES_MAX, batch_length, join};
+use crate::shard::keyed_calls::{CallKey, REVISION_WITH_KEYS};
 use crate::shard::protocol::{Refusal, ShardCommand, ShardResponse};
 use crate::types::KeyHash;
 
@@ -47,6 +48,7 @@ const NOT_YET: &[u8] = b"\x81\xa7Refused\xa6NotYet";
 pub(crate) struct Call<R> {
     pub(crate) key: KeyHash,
     pub(crate) message: Bytes,
+    pub(crate) once: Option<Box<CallKey>>,
     pub(crate) deadline: Time,
     /// `None` once the caller has its result.
     pub(crate) caller: Option<oneshot::Sender<Result<R, EntityError>>>,
@@ -143,12 +145,12 @@ impl Session {
         &self,
         router: &'a Router,
         (shard, number): (u32, u64),
-        batch: Bytes,
+        command: ShardCommand,
         timeout: Duration,
     ) -> Response<'a> {
         let (client, sequence) = (&*self.name, self.sequence);
         let once = Sequence { client, sequence, acknowledged: sequence - 1, may_open: sequence == 1 };
-        let command = encode(ShardCommand::Calls(batch));
+        let command = encode(command);
         let framed = remote::frame(Some(once), &command).expect("the name is short, and the numbers are in order");
         Box::pin(async move {
             let response =
@@ -237,7 +239,12 @@ async fn hold_until_founded<R>(router: &Router, queue: &mut mpsc::Receiver<Call<
 impl<R: DeserializeOwned + Send> Dispatcher<'_, R> {
     fn accept(&mut self, calls: &mut Vec<Call<R>>) {
         let mut woken = Vec::new();
-        for call in calls.drain(..) {
+        for mut call in calls.drain(..) {
+            // A member of an earlier build would stop at the entry.
+            if call.once.is_some() && self.router.directory.raft.status().revision < REVISION_WITH_KEYS {
+                call.fail(self.router, EntityError::KeysNeedUpgrade {});
+                continue;
+            }
             let shard = call.key.shard(self.shards.len() as u32);
             let waiting = &mut self.shards[shard as usize].waiting;
             woken.extend(waiting.calls.len().is_multiple_of(CALLS_PER_BATCH_IN_FLIGHT).then_some(shard));
@@ -256,7 +263,9 @@ impl<R: DeserializeOwned + Send> Dispatcher<'_, R> {
                 Some(idle) => Session { sequence: idle.sequence + 1, used_at: now, ..idle },
                 None => Session { name: router.new_session_name(), sequence: 1, used_at: now },
             };
-            let batch = join(calls.iter().map(|call| &call.message));
+            let keyed = calls.iter().rposition(|call| call.once.is_some()).map_or(0, |last| last + 1);
+            let keys = calls[..keyed].iter().map(|call| call.once.as_deref().cloned()).collect();
+            let batch = ShardCommand::of_calls(join(calls.iter().map(|call| &call.message)), keys);
             let timeout = calls.iter().map(|call| call.deadline).max().unwrap_or(now).since(now);
             self.responses.push(session.write(router, (shard, number), batch, timeout));
             self.sent.insert(number, SentBatch { shard, session, calls });

@@ -29,6 +29,7 @@ use crate::directory::view::DirectoryView;
 use crate::directory::{Directory, Placement};
 use crate::health::own::OwnHealth;
 use crate::shard::protocol::{ShardAnswer, ShardCommand, ShardQuery, ShardResponse, ShardSummary};
+use crate::shard_part::Leading;
 use crate::{EntityError, EntityOptions};
 use exchange::{Attempt, AttemptError, Outcome};
 use host_requests::HostRequest;
@@ -61,6 +62,7 @@ pub(crate) struct Router {
     pub(crate) options: EntityOptions,
     pub(crate) links: Arc<Links>,
     pub(crate) health: OwnHealth,
+    pub(crate) leading: Leading,
     /// The number of calls and queries through this host that have failed.
     pub(crate) failed_calls: AtomicU64,
     attempts: mpsc::Sender<Attempt>,
@@ -91,7 +93,7 @@ impl Router {
         links: Arc<Links>,
         attempts: mpsc::Sender<Attempt>,
     ) -> Self {
-        let (health, failed_calls, leaders) = Default::default();
+        let (health, leading, failed_calls, leaders) = Default::default();
         Self {
             node,
             host,
@@ -99,6 +101,7 @@ impl Router {
             options,
             links,
             health,
+            leading,
             failed_calls,
             attempts,
             leaders,

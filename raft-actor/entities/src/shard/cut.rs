@@ -27,7 +27,7 @@ use super::queues::Queue;
 use super::set_aside::SetAside;
 use super::table::{AnyTable, table_number};
 use super::timeline::Timeline;
-use super::{Contents, ShardState};
+use super::{Contents, Outside, ShardState};
 use crate::types::{EntityId, Key};
 
 /// How long a query waits for its page. Calls wait meanwhile.
@@ -63,6 +63,8 @@ pub(super) enum Page {
         set_aside: SetAside,
         draining: OrdSet<EntityId>,
     },
+    /// It is left out if it would be empty. Builds without jobs refuse it.
+    Outside(Box<Outside>),
     Queues(Vec<(u32, Queue)>),
     Entities {
         name: Key,
@@ -75,6 +77,7 @@ pub(super) enum Page {
 pub(crate) enum PageStart {
     Head,
     Unfinished,
+    Outside,
     Queues(u32),
     Entities(Key, u32),
 }
@@ -202,7 +205,9 @@ impl CutCopy {
     }
 
     fn page(&self, start: PageStart) -> Result<(Page, Option<PageStart>), Refusal> {
-        let Contents { tables, queues, inboxes, timeline, set_aside, lives, draining, last_job } = &*self.contents;
+        let Contents { tables, queues, inboxes, timeline, set_aside, lives, draining, last_job, outside } =
+            &*self.contents;
+        let after_unfinished = || if outside.is_unused() { PageStart::Queues(0) } else { PageStart::Outside };
         let type_after = |name: &str| {
             let later = tables.iter().filter(|table| table.keys().count() > 0 && table.name() > name);
             later.map(|table| table.name()).min().map(|name| PageStart::Entities(name.into(), 0))
@@ -214,13 +219,14 @@ impl CutCopy {
                 let is_finished = set_aside.count() == 0 && set_aside.holds.is_empty() && draining.is_empty();
                 (
                     Page::Head { version: self.version, timeline, received, commands, lives, last_job: *last_job },
-                    Some(if is_finished { PageStart::Queues(0) } else { PageStart::Unfinished }),
+                    Some(if is_finished { after_unfinished() } else { PageStart::Unfinished }),
                 )
             }
             PageStart::Unfinished => (
                 Page::Unfinished { set_aside: set_aside.clone(), draining: draining.clone() },
-                Some(PageStart::Queues(0)),
+                Some(after_unfinished()),
             ),
+            PageStart::Outside => (Page::Outside(Box::new(outside.clone())), Some(PageStart::Queues(0))),
             PageStart::Queues(first) => {
                 let page = queues.page_from(first);
                 let next = page.last().map(|(last, _)| PageStart::Queues(last + 1)).or_else(|| type_after(""));

@@ -6,8 +6,11 @@
 //! running build encodes. They stay, so that such logs replay as their callers saw them, and so that a rolling upgrade works.
 
 pub(crate) mod batch;
+pub(crate) mod changes;
 pub(crate) mod cut;
 mod inbox;
+pub(crate) mod jobs;
+pub(crate) mod keyed_calls;
 pub(crate) mod keys;
 mod lives;
 pub(crate) mod protocol;
@@ -41,10 +44,14 @@ use raft_actor::{ApplyContext, QueryContext};
 use serde::{Deserialize, Serialize};
 use tokio::sync::Notify;
 
+use crate::routing::encode;
 use crate::types::{EntityId, Key};
 use batch::Assembly;
+use changes::ChangeFeed;
 use cut::{CutCopy, Exporter};
 use inbox::Inbox;
+use jobs::{FIRST_KIND, Jobs};
+use keyed_calls::KeyedCalls;
 use lives::Lives;
 use protocol::{Layout, Refusal, ShardCommand, ShardResponse, Stage};
 use queues::{Cause, Limit, Queues};
@@ -138,9 +145,38 @@ struct Contents {
     draining: OrdSet<EntityId>,
     /// The last id that any outbox has given.
     last_job: u64,
+    #[serde(default, skip_serializing_if = "Outside::is_unused")]
+    outside: Outside,
+}
+
+/// What a shard keeps for the world outside. Earlier builds do not know it, so it is stored only once it is used.
+#[derive(Clone, Default, Serialize, Deserialize)]
+struct Outside {
+    jobs: Jobs,
+    changes: BTreeMap<Key, ChangeFeed>,
+    keyed_calls: KeyedCalls,
+}
+
+impl Outside {
+    fn is_unused(&self) -> bool {
+        self.jobs.is_unused() && self.changes.is_empty() && self.keyed_calls.count() == 0 && !self.keyed_calls.is_full
+    }
 }
 
 impl ShardState {
+    /// Returns whether the queue to a shard is full, or a kind of jobs.
+    fn is_full(&self, to: u32, cause: Cause) -> bool {
+        if to < FIRST_KIND {
+            self.contents.queues.is_full(to, self.limit(cause))
+        } else {
+            self.contents.outside.jobs.is_full(to, cause)
+        }
+    }
+
+    fn has_full(&self, cause: Cause) -> bool {
+        self.contents.queues.has_full(self.limit(cause)) || self.contents.outside.jobs.has_full(cause)
+    }
+
     fn limit(&self, cause: Cause) -> Limit {
         Limit { bytes: self.layout.queue_bytes_max, cause, has_old_rules: self.progress.has_old_rules() }
     }
@@ -151,10 +187,12 @@ impl ShardState {
 
     /// Returns what members compare besides their entities. It contains no bytes that a member has encoded.
     fn numbers_to_compare(&self) -> Bytes {
-        let Contents { queues, inboxes, timeline, set_aside, draining, last_job, .. } = &self.contents;
+        let Contents { queues, inboxes, timeline, set_aside, draining, last_job, outside, .. } = &self.contents;
         let received: Vec<_> = inboxes.iter().map(|(from, inbox)| (*from, inbox.received)).collect();
         let counts = (set_aside.bytes, set_aside.changes, draining.len(), *last_job);
-        crate::routing::encode((queues.without_bytes(), received, timeline.clone(), self.senders.clone(), counts))
+        let numbers = encode((queues.without_bytes(), received, timeline.clone(), self.senders.clone(), counts));
+        let more = (outside.jobs.counts(), outside.keyed_calls.count(), outside.keyed_calls.is_full);
+        if outside.is_unused() { numbers } else { encode((numbers, more)) }
     }
 }
 
@@ -224,7 +262,7 @@ impl ShardCore {
         let response = self.try_apply(ctx, command, messages).unwrap_or_else(ShardResponse::Refused);
         let state = &mut self.state;
         state.contents.lives.forget_due(now.time, &state.contents.tables, &mut self.changed);
-        if !state.contents.queues.has_full(state.limit(Cause::Timer)) {
+        if !state.has_full(Cause::Timer) {
             state.senders = Senders::default();
         }
         if state.copy.is_none() {
@@ -247,6 +285,25 @@ impl ShardCore {
                 let mut turn = Turn::new(self, ctx, Cause::Call);
                 (0..messages.count()).for_each(|at| _ = messages.handle(at, &mut turn));
             }
+            ShardCommand::KeyedCalls(_, keys) => {
+                self.mark_used()?;
+                self.calls += messages.count() as u64;
+                let (mut turn, mut keys) = (Turn::new(self, ctx, Cause::Call), keys.into_iter());
+                for at in 0..messages.count() {
+                    match keys.next().flatten() {
+                        Some(key) => turn.handle_once(messages, at, key),
+                        None => _ = messages.handle(at, &mut turn),
+                    }
+                }
+            }
+            ShardCommand::StepJobs(name, command) => {
+                self.check_serving()?;
+                return self.step_jobs(ctx, &name, &command).map(ShardResponse::Stepped);
+            }
+            ShardCommand::FinishJob(entity, number, _) => {
+                self.check_serving()?;
+                self.finish_job(ctx, (entity, number), messages)?;
+            }
             ShardCommand::Deliver(delivery) => {
                 return self.receive(ctx, delivery, messages).map(ShardResponse::Receipt);
             }
@@ -262,6 +319,9 @@ impl ShardCore {
             ShardCommand::Alarm | ShardCommand::Upkeep(_) => {
                 self.check_serving()?;
                 self.state.copy.take_if(|copy| copy.expires <= ctx.time());
+                let (of_jobs, outside) = (self.context_of_jobs(ctx), &mut self.state.contents.outside);
+                outside.jobs.release_due(&of_jobs, &mut self.changed);
+                outside.keyed_calls.forget_due(of_jobs.time());
                 if self.state.progress.has_old_rules() {
                     self.fire_by_old_rules(ctx, messages);
                 } else if let ShardCommand::Upkeep(entry) = command {

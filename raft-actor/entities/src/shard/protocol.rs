@@ -8,12 +8,13 @@ use serde::{Deserialize, Serialize};
 
 use super::batch::Piece;
 use super::cut::{ExportedPiece, PageStart};
+use super::keyed_calls::CallKey;
 use super::queues::{Gauge, PendingMessages};
 use super::report::MessageReport;
 use super::set_aside::{MessageFilter, Order, Redelivery};
 use super::timeline::Timeline;
 use super::upkeep::InitialEntities;
-use crate::types::Key;
+use crate::types::{EntityId, Key};
 
 /// A command of a shard.
 ///
@@ -22,6 +23,12 @@ use crate::types::Key;
 pub(crate) enum ShardCommand {
     Found(Layout),
     Calls(Bytes),
+    /// Calls of which some have idempotency keys.
+    KeyedCalls(Bytes, Vec<Option<CallKey>>),
+    /// An encoded command of a worker, for the outbox with the jobs of this kind.
+    StepJobs(Key, Bytes),
+    /// Ends the job of this entity with this number. The batch has its result, unless the entity takes none.
+    FinishJob(EntityId, u64, Bytes),
     Deliver(Delivery),
     /// Other shards have received these numbers of messages. `cut` is the latest that any of them had made.
     Acknowledge {
@@ -40,12 +47,20 @@ pub(crate) enum ShardCommand {
 }
 
 impl ShardCommand {
+    pub(crate) fn of_calls(batch: Bytes, keys: Vec<Option<CallKey>>) -> Self {
+        if keys.iter().any(Option::is_some) { Self::KeyedCalls(batch, keys) } else { Self::Calls(batch) }
+    }
+
     /// Returns the [batch](super::batch::join) of messages within this command, which may be empty.
     pub(crate) fn batch(&self) -> &[u8] {
         match self {
-            Self::Calls(batch) | Self::Deliver(Delivery { content: DeliveryContent::Batch(batch), .. }) => batch,
+            Self::Calls(batch)
+            | Self::KeyedCalls(batch, _)
+            | Self::FinishJob(.., batch)
+            | Self::Deliver(Delivery { content: DeliveryContent::Batch(batch), .. }) => batch,
             Self::Upkeep(entry) => &entry.timers,
             Self::Found(_)
+            | Self::StepJobs(..)
             | Self::Deliver(_)
             | Self::Acknowledge { .. }
             | Self::Alarm
@@ -73,6 +88,8 @@ pub(crate) struct Upkeep {
     /// The type and the position of each entity whose alarm could not be written.
     pub(crate) unwritable: Vec<(Key, u32)>,
     pub(crate) redelivery: Option<Redelivery>,
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(crate) are_keys_full: Option<bool>,
 }
 
 /// What a shard knows of its cluster. It never changes.
@@ -160,13 +177,15 @@ pub(crate) enum ShardResponse<R = ()> {
     Calls(Vec<Result<R, Refusal>>),
     Receipt(Receipt),
     Count(u64),
+    /// The encoded response of an outbox with jobs.
+    Stepped(Bytes),
     Refused(Refusal),
 }
 
 /// Why a request to a shard has no result.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Refusal {
-    /// The handler has sent to this shard, for which too many messages wait.
+    /// The handler has sent to this shard, for which too many messages wait, or has started a job of a kind that has too many.
     QueueFull(u32),
     /// A restore is in progress.
     Restoring,
@@ -186,6 +205,23 @@ pub enum Refusal {
     BadResult,
     /// The shard sets aside too many kinds of messages already.
     TooManyHolds,
+    /// The idempotency key belongs to another message.
+    KeyReused,
+    /// The shard remembers too many idempotency keys.
+    TooManyKeys,
+}
+
+/// What a shard has for each kind of jobs, and for each kind of changes. Both answer like replicated actors.
+#[derive(Clone, Copy, Serialize, Deserialize)]
+pub(crate) enum Part {
+    Jobs,
+    Changes,
+}
+
+impl Part {
+    pub(super) fn topic(self, name: &str) -> u64 {
+        xxhash_rust::xxh3::xxh3_64_with_seed(name.as_bytes(), u64::MAX - self as u64)
+    }
 }
 
 #[derive(Serialize, Deserialize)]
@@ -198,6 +234,8 @@ pub(crate) enum ShardQuery {
         #[serde(default, skip_serializing_if = "is_default")]
         position: Option<LogIndex>,
     },
+    /// An encoded query to the part with this name.
+    Part(Part, Key, Bytes),
     /// Asks up to `entities_max` entities of a type, from the position before `below` downwards. Without a query, it only lists keys.
     Scan {
         name: Key,
@@ -271,6 +309,8 @@ pub(crate) struct ShardSummary {
     pub(crate) revision: u32,
     pub(crate) full_queues: u64,
     pub(crate) set_aside_messages: u64,
+    pub(crate) jobs: u64,
+    pub(crate) failing_jobs: u64,
     pub(crate) is_redelivering: bool,
     pub(crate) lacks_initial_entities: bool,
     /// The number of the latest backup. Version 0.1.2 does not say it.

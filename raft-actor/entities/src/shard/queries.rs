@@ -5,11 +5,13 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use bytes::Bytes;
 use raft_actor::{LogIndex, QueryContext};
 
+use super::changes::ChangeFeed;
+use super::jobs::JobOutbox;
 use super::lives::bucket_topic;
-use super::protocol::{Refusal, ShardAnswer, ShardQuery, ShardSummary, Stage};
+use super::protocol::{Part, Refusal, ShardAnswer, ShardQuery, ShardSummary, Stage};
 use super::queues::Cause;
-use super::table::{place_of, table_number};
-use super::timeline::Progress;
+use super::table::{answer, place_of, table_number};
+use super::timeline::{Progress, Timeline};
 use super::{Contents, ShardCore};
 use crate::types::EntityId;
 
@@ -22,6 +24,9 @@ impl ShardCore {
     /// of an entity without a life also depends on the deletions in its [bucket](super::lives), so each beginning and end of a life
     /// reports that. A restore and new initial entities wake all.
     pub(super) fn topic(&self, query: &ShardQuery) -> Option<u64> {
+        if let ShardQuery::Part(part, name, _) = query {
+            return Some(part.topic(name));
+        }
         let ShardQuery::Entity { name, key, position, .. } = query else { return None };
         let (Contents { tables, draining, .. }, id) = (&self.state.contents, EntityId::of(name, key));
         let waits_for_life = position.is_some() && (place_of(tables, name, key).is_none() || draining.contains(&id));
@@ -30,13 +35,21 @@ impl ShardCore {
 
     pub(super) fn query(&self, ctx: &QueryContext, query: ShardQuery) -> Result<ShardAnswer, Refusal> {
         let (state, progress) = (&self.state, Progress::of_query(ctx));
-        let Contents { tables, queues, inboxes, set_aside, draining, .. } = &state.contents;
+        let Contents { tables, queues, inboxes, set_aside, draining, outside, timeline, .. } = &state.contents;
         if !matches!(query, ShardQuery::Summary) {
             self.check_serving()?;
         }
         Ok(match query {
             ShardQuery::Entity { name, key, query, position } => {
                 self.ask_entity(progress, (&name, &key), &query, position)?
+            }
+            ShardQuery::Part(part, name, query) => {
+                let ctx = timeline.query_context(progress);
+                let answer = match part {
+                    Part::Jobs => answer(outside.jobs.outbox(&name).unwrap_or(&JobOutbox::default()), &query, &ctx),
+                    Part::Changes => answer(outside.changes.get(&name).unwrap_or(&ChangeFeed::default()), &query, &ctx),
+                };
+                ShardAnswer::Entity(answer?, self.restored_timeline())
             }
             ShardQuery::Scan { name, query, below, entities_max } => {
                 self.scan(progress, &name, query.as_deref(), below, entities_max)?
@@ -56,6 +69,8 @@ impl ShardCore {
                 full_queues: queues.all().filter(|(to, _)| queues.is_full(*to, state.limit(Cause::Call))).count()
                     as u64,
                 set_aside_messages: set_aside.count(),
+                jobs: outside.jobs.counts().0,
+                failing_jobs: outside.jobs.counts().1,
                 lacks_initial_entities: !progress.has_old_rules() && state.initial.is_none(),
                 is_redelivering: !set_aside.released.is_empty(),
                 cut: Some(state.cut),
@@ -115,6 +130,10 @@ impl ShardCore {
         Ok(ShardAnswer::Scanned(page, position))
     }
 
+    fn restored_timeline(&self) -> Option<Timeline> {
+        matches!(self.state.stage, Stage::Restored { .. }).then(|| self.state.contents.timeline.clone())
+    }
+
     /// An entity that does not exist answers as a new one would.
     fn ask_entity(
         &self,
@@ -136,7 +155,7 @@ impl ShardCore {
             (_, None) => table.new_entity().answer(query, &ctx),
         }));
         let answer = answer.unwrap_or(Err(Refusal::QueryFailed))?;
-        let timeline = matches!(self.state.stage, Stage::Restored { .. }).then(|| timeline.clone());
+        let timeline = self.restored_timeline();
         Ok(match life {
             Some((life, _)) => ShardAnswer::Feed(answer, timeline, life),
             None => ShardAnswer::Entity(answer, timeline),

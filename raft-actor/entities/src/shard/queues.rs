@@ -40,8 +40,19 @@ pub(super) enum Cause {
     Timer,
     Message,
     /// A message from one of several full queues that wait for each other. If its queue is the longest, this is the receiver of the
-    /// next one, and the handler may go [beyond the allowance](Queues::obstacle).
+    /// next one, and the handler may go [beyond the allowance](Queues::obstacle). The result of a job counts as such a message too.
     Cycle(Option<u32>),
+}
+
+impl Cause {
+    /// Returns how many times its limit the handler may fill a queue to.
+    pub(super) fn allowance(self) -> u64 {
+        match self {
+            Self::Call | Self::Timer => 1,
+            Self::Message => DELIVERY_ALLOWANCE,
+            Self::Cycle(_) => CYCLE_ALLOWANCE,
+        }
+    }
 }
 
 /// Says when a queue is full for a handler.
@@ -55,14 +66,12 @@ pub(super) struct Limit {
 impl Limit {
     /// A caller would see a wrong guess as an error. Timers and messages only wait until the leader has corrected it.
     fn is_reached(self, size: Size) -> bool {
-        let (counted, allowance) = match self.cause {
+        let counted = match self.cause {
             Cause::Cycle(_) if self.has_old_rules => return false,
-            Cause::Call => (size.known, 1),
-            Cause::Timer => (size.expected, 1),
-            Cause::Message => (size.expected, DELIVERY_ALLOWANCE),
-            Cause::Cycle(_) => (size.expected, CYCLE_ALLOWANCE),
+            Cause::Call => size.known,
+            Cause::Timer | Cause::Message | Cause::Cycle(_) => size.expected,
         };
-        (if self.has_old_rules { size.own } else { counted }) >= self.bytes.saturating_mul(allowance)
+        (if self.has_old_rules { size.own } else { counted }) >= self.bytes.saturating_mul(self.cause.allowance())
     }
 }
 

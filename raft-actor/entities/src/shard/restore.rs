@@ -101,6 +101,7 @@ impl ShardCore {
             }
             Page::Unfinished { .. } if has_old_rules => return Err(Refusal::OtherBuild),
             Page::Unfinished { set_aside, draining } => (contents.set_aside, contents.draining) = (set_aside, draining),
+            Page::Outside(outside) => contents.outside = *outside,
             Page::Queues(queues) => contents.queues.import(queues),
             Page::Entities { name, entities } => {
                 let number = table_number(&contents.tables, &name).ok_or(Refusal::OtherBuild)?;

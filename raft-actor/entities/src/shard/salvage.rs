@@ -143,7 +143,7 @@ impl MessageNumbers {
                     (pair.waiting, pair.is_unconfirmed) = (queue.numbers(), !is_committed && to != shard);
                 }
             }
-            Page::Unfinished { .. } | Page::Entities { .. } => {}
+            Page::Unfinished { .. } | Page::Outside(_) | Page::Entities { .. } => {}
         }
         Ok(())
     }

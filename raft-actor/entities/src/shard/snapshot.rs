@@ -20,7 +20,7 @@ use super::queues::Queues;
 use super::schedule::{Schedule, Slot};
 use super::table::{AnyTable, SharedEntity, Tables, place_of, table_number};
 use super::timeline::Timeline;
-use super::{Contents, ShardCore, ShardState};
+use super::{Contents, Outside, ShardCore, ShardState};
 use crate::routing::encode;
 use crate::types::Key;
 
@@ -211,6 +211,8 @@ struct FirstContents<T> {
     queues: Queues,
     inboxes: BTreeMap<u32, Inbox>,
     timeline: Timeline,
+    #[serde(default, skip_serializing_if = "Outside::is_unused")]
+    outside: Outside,
 }
 
 #[derive(Clone, Serialize, Deserialize)]
@@ -223,7 +225,8 @@ struct FirstCopy<T> {
 impl<T> FirstFormat<T> {
     pub(super) fn map<U>(self, convert: fn(T) -> U) -> FirstFormat<U> {
         let Self { layout, stage, contents, deadlines, cut, copy, page } = self;
-        let map = |FirstContents { entities, queues, inboxes, timeline }| FirstContents {
+        let map = |FirstContents { entities, queues, inboxes, timeline, outside }| FirstContents {
+            outside,
             entities: convert(entities),
             queues,
             inboxes,
@@ -250,7 +253,8 @@ impl From<FrozenShard> for FirstFormat<Tables> {
                 &beginning,
             );
         }
-        let first = |Contents { tables, queues, inboxes, timeline, .. }| FirstContents {
+        let first = |Contents { tables, queues, inboxes, timeline, outside, .. }| FirstContents {
+            outside,
             entities: tables,
             queues,
             inboxes,
@@ -274,7 +278,8 @@ impl FirstFormat<Tables> {
         {
             place_of(&contents.entities, &name, &key).into_iter().for_each(|place| schedule.set(place, deadline, None));
         }
-        let whole = |FirstContents { entities, queues, inboxes, timeline }| Contents {
+        let whole = |FirstContents { entities, queues, inboxes, timeline, outside }| Contents {
+            outside,
             tables: entities,
             queues,
             inboxes,

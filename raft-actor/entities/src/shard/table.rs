@@ -8,7 +8,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use raft_actor::collections::CollectionsWithin;
 use raft_actor::state_machine::decode_command;
-use raft_actor::{QueryContext, Snapshot, remote};
+use raft_actor::{QueryContext, Snapshot, StateMachine, remote};
 use serde::ser::SerializeSeq;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
@@ -38,10 +38,15 @@ pub trait AnyEntity: Any + Send + Sync {
     fn encode(self: Arc<Self>, key: Key) -> Result<Bytes, remote::Malformed>;
 }
 
+/// Answers an encoded query.
+pub(super) fn answer<S: StateMachine>(state: &S, query: &[u8], ctx: &QueryContext) -> Result<Bytes, Refusal> {
+    let query = remote::decode_answer(query).map_err(|_| Refusal::Malformed)?;
+    remote::encode_answer(&mut state.query_at(ctx, query)).map_err(|_| Refusal::QueryFailed)
+}
+
 impl<E: Entity> AnyEntity for E {
     fn answer(&self, query: &[u8], ctx: &QueryContext) -> Result<Bytes, Refusal> {
-        let query = remote::decode_answer(query).map_err(|_| Refusal::Malformed)?;
-        remote::encode_answer(&mut self.query_at(ctx, query)).map_err(|_| Refusal::QueryFailed)
+        answer(self, query, ctx)
     }
 
     fn deadline(&self, ctx: &QueryContext) -> Option<Duration> {

@@ -459,3 +459,23 @@ fn scan_misses_no_entity_while_others_come_and_go() {
         assert!((0..20).all(|at| met.contains(&format!("lasting{at}").into())), "seed {seed}: {met:?}");
     }
 }
+
+#[test]
+fn key_is_remembered_for_a_day_and_a_full_table_refuses_only_new_ones() {
+    let mut member = Member::new(3);
+    let call = |member: &mut Member, key: &str| {
+        let keys = vec![Some(keyed_calls::CallKey(key.into(), 7))];
+        let response = member.apply(ShardCommand::KeyedCalls(join([message("k", say(key))].iter()), keys));
+        let ShardResponse::Calls(results) = response else { panic!("it is refused") };
+        results[0].as_ref().err().copied()
+    };
+    assert_eq!(call(&mut member, "first"), None);
+    member.apply(ShardCommand::Upkeep(Box::new(protocol::Upkeep { are_keys_full: Some(true), ..Default::default() })));
+    assert_eq!([call(&mut member, "first"), call(&mut member, "second")], [None, Some(Refusal::TooManyKeys)]);
+    for (seconds, lines) in [(86_400, 1), (86_411, 2)] {
+        member.time = Duration::from_secs(seconds);
+        member.reload();
+        assert!(member.keep_up().is_some() && member.keep_up().is_none());
+        assert_eq!((call(&mut member, "first"), member.follow("k", 0).0.len()), (None, lines));
+    }
+}

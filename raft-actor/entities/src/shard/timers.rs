@@ -74,7 +74,7 @@ impl ShardCore {
     }
 
     fn open_lanes(&self) -> impl Iterator<Item = Slot> {
-        let has_room = |to| !self.state.contents.queues.is_full(to, self.state.limit(Cause::Timer));
+        let has_room = |to| !self.state.is_full(to, Cause::Timer);
         self.schedule.heads().filter(move |head| head.waits_for().is_none_or(has_room))
     }
 

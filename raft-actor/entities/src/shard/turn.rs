@@ -1,6 +1,6 @@
 //! Runs the handlers of entities.
 //!
-//! **A handler is never half done.** It only collects its messages, and the shard queues all of them when it has returned, or none.
+//! **A handler is never half done.** It only collects its messages, jobs and events, and the shard queues all of them when it has returned, or none.
 //! To refuse them, the shard puts back a [clone](super::senders) of the entity. A handler changes nothing but its entity, so that undoes it.
 //!
 //! **A deletion loses no job.** The outboxes with pending messages move to a new entity. Unless a command begins its life, that one is
@@ -10,10 +10,12 @@ use std::any::Any;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::Arc;
 
+use bytes::Bytes;
 use raft_actor::{ApplyContext, QueryContext};
 
+use super::jobs::DueJob;
 use super::lives::{Deletion, bucket_topic};
-use super::protocol::Refusal;
+use super::protocol::{Part, Refusal};
 use super::queues::Cause;
 use super::table::{Place, SAME_TYPE, table_number};
 use super::{ShardCore, Signals};
@@ -29,6 +31,10 @@ pub(super) trait Messages {
     fn handle(&mut self, at: usize, turn: &mut Turn<'_, '_>) -> Result<(), Refusal>;
     /// Decodes a further message, which becomes the last one.
     fn push(&mut self, encoded: &[u8]) -> Result<(), String>;
+    /// Returns the result of the last call that was applied. It is empty if it cannot be encoded.
+    fn encode_last_result(&mut self) -> Bytes;
+    /// Gives the next call a result without applying it.
+    fn add_result(&mut self, encoded: Result<&[u8], Refusal>);
 }
 
 /// A shard while the handlers of one entry run.
@@ -85,8 +91,9 @@ impl<'a, 'b> Turn<'a, 'b> {
         let state = &mut self.shard.state;
         let (limit, shards, id) = (state.limit(self.cause), state.layout.shards, || EntityId::of(name, key));
         let number = table_number(&state.contents.tables, name).expect("each type has a table");
+        let has_full = state.has_full(self.cause);
         let (table, queues) = (&mut state.contents.tables[number], &state.contents.queues);
-        let (found, has_full) = (table.keys().position(key), queues.has_full(limit));
+        let found = table.keys().position(key);
         if found.is_none() && self.cause == Cause::Timer {
             // The entity was deleted after the leader had chosen its timer.
             return Err(Refusal::Superseded);
@@ -97,10 +104,11 @@ impl<'a, 'b> Turn<'a, 'b> {
         catch_unwind(AssertUnwindSafe(|| handler(table.get_mut(position), &mut ctx)))
             .unwrap_or_else(|panic| resume_with_name(&*panic, (name, key), self.cause, &self.shard.signals));
         ctx.take_failure().into_iter().for_each(|error| self.entry.fail(error));
-        let sent = &HandlerScope::of(&mut ctx).sent;
+        let HandlerScope { sent, started, .. } = HandlerScope::of(&mut ctx);
         let forks = if limit.has_old_rules { 0 } else { self.forks.saturating_add(u8::from(sent.len() > 1)) };
         if has_full {
-            match queues.obstacle(sent.iter().map(|(to, _)| to.shard(shards)), forks, limit) {
+            let of_jobs = || state.contents.outside.jobs.obstacle(started.iter().map(|(kind, ..)| *kind), self.cause);
+            match queues.obstacle(sent.iter().map(|(to, _)| to.shard(shards)), forks, limit).or_else(of_jobs) {
                 Some(full) if can_undo => {
                     match before {
                         Some(before) => table.put(position, before),
@@ -128,6 +136,7 @@ impl<'a, 'b> Turn<'a, 'b> {
         *ctx.extension_mut() = Some(self.scope.take().unwrap_or_else(|| Box::new(HandlerScope::default())));
         let scope = HandlerScope::of(&mut ctx);
         (scope.types, scope.key, scope.deletes) = (Some(self.shard.types.id), key.into(), false);
+        (scope.shards, scope.last_job) = (state.layout.shards, state.contents.outside.jobs.last_number);
         ctx
     }
 
@@ -139,12 +148,23 @@ impl<'a, 'b> Turn<'a, 'b> {
             contents.queues.push(to.shard(state.layout.shards), self.entry.version(), forks, message);
             self.has_sent = true;
         }
-        let deletes = scope.deletes;
+        let (id, deletes) = (EntityId::of(name, key), scope.deletes);
+        let (started, published) = (std::mem::take(&mut scope.started), std::mem::take(&mut scope.published));
+        for (kind, number, message) in started {
+            let job = DueJob { entity_type: name.into(), key: key.into(), number, message };
+            contents.outside.jobs.start(kind, job, &ctx, &mut self.shard.changed);
+        }
+        for (kind, event) in published {
+            contents.outside.changes.entry(kind.into()).or_default().push(key, event, &ctx);
+            self.shard.changed.add(Part::Changes.topic(kind));
+        }
+        if deletes {
+            contents.outside.jobs.orphan(id);
+        }
         (self.scope, contents.last_job) = (ctx.extension_mut().take(), *ctx.last_outbox_id_mut());
         if is_new {
             contents.lives.on_added(name, key);
         }
-        let id = EntityId::of(name, key);
         let was_draining = !contents.draining.is_empty() && contents.draining.remove(&id).is_some();
         self.shard.changed.add(id.0);
         if is_new || was_draining || deletes {

@@ -7,6 +7,7 @@ use std::marker::PhantomData;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use raft_actor::host::SalvagedState;
 use raft_actor::state_machine::{ChangedTopics, decode_command};
 use raft_actor::{ApplyContext, Digest, QueryContext, Snapshot, StateMachine, remote};
@@ -90,6 +91,15 @@ impl<T: EntityTypes> Messages for TypedMessages<T> {
         self.messages.push((T::table_name(&command), key, Some(command)));
         Ok(())
     }
+
+    fn encode_last_result(&mut self) -> Bytes {
+        self.results.last_mut().and_then(|result| remote::encode_answer(result).ok()).unwrap_or_default()
+    }
+
+    fn add_result(&mut self, encoded: Result<&[u8], Refusal>) {
+        self.results
+            .push(encoded.and_then(|encoded| remote::decode_answer(encoded).unwrap_or(Err(Refusal::BadResult))));
+    }
 }
 
 impl<T: EntityTypes> Shard<T> {
@@ -130,7 +140,7 @@ impl<T: EntityTypes> StateMachine for Shard<T> {
     type Answer = ShardAnswer;
 
     fn apply(&mut self, ctx: &mut ApplyContext<'_>, TypedCommand(command, mut typed): Self::Command) -> Self::Response {
-        let has_calls = matches!(command, ShardCommand::Calls(_));
+        let has_calls = matches!(command, ShardCommand::Calls(_) | ShardCommand::KeyedCalls(..));
         match self.0.apply(ctx, command, &mut typed) {
             ShardResponse::Done if has_calls => ShardResponse::Calls(typed.results),
             ShardResponse::Refused(refusal) if has_calls && refusal != Refusal::NotYet => {
@@ -140,6 +150,7 @@ impl<T: EntityTypes> StateMachine for Shard<T> {
             ShardResponse::Done | ShardResponse::Calls(_) => ShardResponse::Done,
             ShardResponse::Receipt(receipt) => ShardResponse::Receipt(receipt),
             ShardResponse::Count(count) => ShardResponse::Count(count),
+            ShardResponse::Stepped(response) => ShardResponse::Stepped(response),
             ShardResponse::Refused(refusal) => ShardResponse::Refused(refusal),
         }
     }
@@ -199,10 +210,12 @@ impl<T: EntityTypes> StateMachine for Shard<T> {
 
     fn frees_space(TypedCommand(command, typed): &Self::Command) -> bool {
         match command {
-            ShardCommand::Calls(_) => {
+            ShardCommand::Calls(_) | ShardCommand::KeyedCalls(..) => {
                 typed.messages.iter().all(|(.., command)| command.iter().all(T::is_taken_on_low_disk))
             }
             ShardCommand::Acknowledge { .. }
+            | ShardCommand::StepJobs(..)
+            | ShardCommand::FinishJob(..)
             | ShardCommand::Alarm
             | ShardCommand::Upkeep(_)
             | ShardCommand::Order(..)

@@ -50,9 +50,8 @@ impl ShardCore {
     }
 
     fn can_redeliver(&self) -> bool {
-        let (set_aside, limit) = (&self.state.contents.set_aside, self.state.limit(Cause::Message));
-        !set_aside.released.is_empty()
-            && set_aside.blocked_by.is_none_or(|to| !self.state.contents.queues.is_full(to, limit))
+        let set_aside = &self.state.contents.set_aside;
+        !set_aside.released.is_empty() && set_aside.blocked_by.is_none_or(|to| !self.state.is_full(to, Cause::Message))
     }
 
     /// Returns the log time at which the leader has to write an entry.
@@ -62,9 +61,12 @@ impl ShardCore {
         let is_due_now = !Progress::of_query(ctx).has_old_rules()
             && (self.lacks_initial_entities(ctx.version())
                 || self.can_redeliver()
+                || contents.outside.keyed_calls.better_verdict().is_some()
                 || contents.queues.better_gauges(self.state.layout.queue_bytes_max).next().is_some());
         let copy = self.state.copy.as_ref().map(|copy| copy.expires);
-        [is_due_now.then_some(Duration::ZERO), self.next_timer(), copy, contents.lives.next_deadline()]
+        let [jobs, keys] = [contents.outside.jobs.next_deadline(), contents.outside.keyed_calls.next_deadline()]
+            .map(|deadline| Some(contents.timeline.log_time(deadline?)));
+        [is_due_now.then_some(Duration::ZERO), self.next_timer(), copy, contents.lives.next_deadline(), jobs, keys]
             .into_iter()
             .flatten()
             .min()
@@ -90,7 +92,8 @@ impl ShardCore {
             Redelivery { changes: contents.set_aside.changes, readable }
         });
         let gauges = contents.queues.better_gauges(self.state.layout.queue_bytes_max).collect();
-        let mut entry = Upkeep { after: ctx.index(), initial, redelivery, gauges, ..Upkeep::default() };
+        let are_keys_full = contents.outside.keyed_calls.better_verdict();
+        let mut entry = Upkeep { after: ctx.index(), initial, redelivery, gauges, are_keys_full, ..Upkeep::default() };
         let room = MESSAGES_MAX - redelivery.map_or(0, |redelivery| redelivery.readable);
         Some((self.choose_timers(time, room, &mut entry), ShardCommand::Upkeep(Box::new(entry))))
     }
@@ -118,6 +121,9 @@ impl ShardCore {
             self.state.contents.set_aside.release_unreadable();
         }
         self.state.contents.queues.set_gauges(&entry.gauges);
+        if let Some(is_full) = entry.are_keys_full {
+            self.state.contents.outside.keyed_calls.is_full = is_full;
+        }
         entry.unwritable.iter().for_each(|(name, position)| self.postpone(name, *position));
         let mut turn = Turn::new(self, ctx, Cause::Timer);
         turn.fire_timers(messages);

@@ -166,6 +166,7 @@ async fn run_client<T: EntityTypes>(caller: Rc<SimCaller<T>>, workload: Arc<impl
 /// Lets the script reach this host until its process ends.
 async fn stay_listed<T: EntityTypes>(caller: Rc<SimCaller<T>>, workload: Arc<impl EntityWorkload<T>>) {
     let (admin, hosts) = (caller.admin.clone(), Rc::clone(&caller.hosts));
+    let (own_caller, own_workload) = (Rc::clone(&caller), Arc::clone(&workload));
     let check = Box::new(move |step| {
         let (caller, workload) = (Rc::clone(&caller), Arc::clone(&workload));
         async move {
@@ -178,5 +179,6 @@ async fn stay_listed<T: EntityTypes>(caller: Rc<SimCaller<T>>, workload: Arc<imp
     });
     let host = Rc::new(RunningHost { admin, check });
     hosts.running.borrow_mut().insert(host.admin.router.node, Rc::downgrade(&host));
+    hosts.judge(own_workload.background(&own_caller)).await;
     pending().await
 }

@@ -22,6 +22,12 @@ pub trait EntityWorkload<T: EntityTypes>: Send + Sync + 'static {
     /// dropped if its host crashes, and its call may then have been applied.
     fn request(&self, caller: &SimCaller<T>) -> impl Future<Output = CheckResult>;
 
+    /// Runs on each host from its start until it stops, also in a restored cluster. It suits [workers](Entities::work) and the
+    /// [tasks of shards](Entities::at_leaders), whose error at the stop of their host you should ignore.
+    fn background(&self, _caller: &SimCaller<T>) -> impl Future<Output = CheckResult> {
+        async { Ok(()) }
+    }
+
     /// Runs after the faults, before the simulator waits for all messages. For example, it ends a storm that the requests have begun.
     fn settle(&self, _caller: &SimCaller<T>) -> impl Future<Output = CheckResult> {
         async { Ok(()) }

@@ -10,6 +10,7 @@ mod like_an_actor;
 mod messages;
 mod moves;
 mod office;
+mod outside;
 mod remote_clients;
 mod results;
 mod storms;

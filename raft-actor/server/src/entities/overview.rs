@@ -126,6 +126,10 @@ fn write_led_shards(metrics: &mut Metrics, led: &[ShardActivity]) {
     metrics.gauge("raft_entity_full_queues", help, led.iter().map(|shard| shard.full_queues).sum());
     let help = "Messages that the shards which this host leads have set aside.";
     metrics.gauge("raft_entity_set_aside_messages", help, led.iter().map(|shard| shard.set_aside_messages).sum());
+    let help = "The jobs without a result, in the shards that this host leads.";
+    metrics.gauge("raft_entity_jobs", help, led.iter().map(|shard| shard.jobs).sum());
+    let help = "The jobs of which an attempt has failed, in the shards that this host leads.";
+    metrics.gauge("raft_entity_failing_jobs", help, led.iter().map(|shard| shard.failing_jobs).sum());
 }
 
 fn write_view(metrics: &mut Metrics, ClusterView { node_id, hosts, shards, .. }: &ClusterView) {

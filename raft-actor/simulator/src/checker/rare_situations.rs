@@ -228,6 +228,12 @@ situations! {
     entity_message_set_aside,
     /// The follower of a feed got the last event of a deleted entity.
     entity_follower_saw_deletion,
+    /// A job of an entity has run again.
+    entity_job_repeated,
+    /// A call to an entity was repeated under its idempotency key, and got the first result.
+    entity_key_repeated,
+    /// A consumer of changes has rebuilt its copy by a scan.
+    entity_consumer_rebuilt,
     /// A shard of entities got other voters.
     entity_shard_moved,
     /// A call to an entity was refused because too many messages waited.

@@ -1,6 +1,7 @@
 //! The example `bank`: a cluster of entities, operated as `docs/operate/SHARDS.md` describes. No money appears or disappears.
 
 mod incidents;
+mod outside;
 mod site;
 
 use std::fs;

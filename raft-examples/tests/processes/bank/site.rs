@@ -43,6 +43,17 @@ impl Http {
         self.try_send(id, "POST", path, body.as_ref()).expect("the host runs")
     }
 
+    /// Repeats a `POST` under its key while the host is unavailable.
+    pub(super) fn post_once(&self, id: usize, path: &str, key: &str, body: &str) -> Response {
+        let headers = [("Authorization", &*self.bearer), ("Idempotency-Key", key)];
+        eventually(path, || {
+            self.clients[id - 1]
+                .send_with("POST", path, body.as_bytes(), &headers)
+                .ok()
+                .filter(|answer| answer.status != 503)
+        })
+    }
+
     /// Repeats the request while the host is unavailable.
     pub(super) fn get(&self, id: usize, path: &str) -> Response {
         eventually(path, || self.try_send(id, "GET", path, b"").ok().filter(|answer| answer.status != 503))
@@ -52,6 +63,10 @@ impl Http {
 impl Site {
     /// Starts no host. Hosts 1 and 4 share a zone, and so do hosts 2 and 5.
     pub(super) fn new(options: &[&str]) -> Self {
+        Self::of("bank", options)
+    }
+
+    pub(super) fn of(example: &str, options: &[&str]) -> Self {
         let (dir, ports) = (TempDir::new().expect("a directory"), PortBlock::reserve());
         let host = |at: usize| {
             let (id, seeds) = (at + 1, [0, 1, 2].map(|at| ports.raft(at)).join(","));
@@ -62,7 +77,7 @@ impl Site {
                 at % 3
             );
             args.extend(more.split(' ').chain(options.iter().copied()).map(str::to_owned));
-            Process::new(example_path("bank"), args, &dir.path().join(format!("{id}.txt")))
+            Process::new(example_path(example), args, &dir.path().join(format!("{id}.txt")))
         };
         let http = Http { clients: (0..HOSTS_MAX).map(|at| ports.client(at)).collect(), bearer: String::new() };
         let mut site = Self { hosts: (0..HOSTS_MAX).map(host).collect(), dir, ports, http };

@@ -1,0 +1,238 @@
+//! The types of jobs, and their workers.
+
+use std::fmt;
+use std::sync::Arc;
+use std::time::Duration;
+
+use actix::Message;
+use bytes::Bytes;
+use futures_util::FutureExt;
+use futures_util::future::BoxFuture;
+use raft_actor::RaftClient;
+use raft_actor::client::DeliveryOptions;
+use raft_actor::collections::{Delivery, Retry};
+use raft_actor::remote;
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+
+use crate::routing::Router;
+use crate::shard::batch::join;
+use crate::shard::jobs::{DueJob, JobOutbox};
+use crate::shard::protocol::{Part, Refusal, ShardCommand, ShardResponse};
+use crate::shard_part::{ShardPart, for_each_shard};
+use crate::shard_reader::{ShardReader, check_size};
+use crate::types::{EntityId, EntityTypes};
+use crate::{Entities, EntityError};
+
+/// How long a result waits for its next attempt to reach the entity.
+const RESULT_PAUSE: Duration = Duration::from_millis(200);
+
+/// A message that handlers can [start](crate::EntityContext::start) as a job. Its `Result` is what the worker returns. Only
+/// [`entities!`](crate::entities) implements this trait.
+#[diagnostic::on_unimplemented(message = "`{Self}` is not a job", note = "list it under `jobs` in `entities!`")]
+pub trait JobMessage:
+    Message<Result: Serialize + DeserializeOwned + Send> + Serialize + DeserializeOwned + Send + 'static
+{
+    /// All entity types of the application.
+    type Types: EntityTypes;
+    /// The name under which such jobs are stored.
+    const NAME: &'static str;
+
+    /// Returns `None` if the entity takes no results of such jobs.
+    #[doc(hidden)]
+    fn encode_result(entity_type: &str, key: &str, done: Done<Self>) -> Option<Result<Bytes, Refusal>>;
+}
+
+/// Identifies a job. No other job of the cluster has it, also after a restore. As a text, it suits a provider as an idempotency key.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+pub struct JobId(u32, u64);
+
+impl JobId {
+    pub(crate) fn new(shard: u32, number: u64) -> Self {
+        Self(shard, number)
+    }
+}
+
+impl fmt::Display for JobId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}-{}", self.0, self.1)
+    }
+}
+
+/// A job on its way to a [worker](Entities::work).
+#[derive(Debug, Clone)]
+#[non_exhaustive]
+pub struct Job<M> {
+    /// It is the same in every attempt.
+    pub id: JobId,
+    /// The number of this attempt, from 1.
+    pub attempt: u32,
+    /// The key of the entity that has started the job.
+    pub key: String,
+    /// What its handler has passed to `start`.
+    pub message: M,
+}
+
+/// The command with which an entity gets the result of its job `M`.
+#[derive(Serialize, Deserialize)]
+#[serde(bound(serialize = "M::Result: Serialize", deserialize = "M::Result: DeserializeOwned"))]
+#[non_exhaustive]
+pub struct Done<M: Message> {
+    /// What `start` has returned.
+    pub id: JobId,
+    /// What the worker has returned.
+    pub result: M::Result,
+}
+
+impl<M: Message> Done<M> {
+    /// Returns the command, for a unit test of its handler.
+    pub fn new(id: JobId, result: M::Result) -> Self {
+        Self { id, result }
+    }
+}
+
+impl<M: Message> Message for Done<M> {
+    type Result = ();
+}
+
+impl<M: Message<Result: fmt::Debug>> fmt::Debug for Done<M> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Done").field("id", &self.id).field("result", &self.result).finish()
+    }
+}
+
+/// Runs an attempt. Resolves to the message with its result, if the entity takes one.
+type Worker =
+    dyn Fn(JobId, u32, DueJob) -> BoxFuture<'static, Result<Option<Result<Bytes, Refusal>>, Retry>> + Send + Sync;
+
+impl<T: EntityTypes> Entities<T> {
+    /// Runs the jobs `M` of the shards that this host leads, while the future runs. Run it on every host, for example as a task of its `Server`.
+    ///
+    /// An attempt fails if `work` returns [`Retry`], panics, or outlasts its claim, and the job then runs again after a delay. To give up,
+    /// return a result that says so. The options hold for each shard, so by default a shard runs one such job at a time.
+    ///
+    /// # Errors
+    /// When this host has stopped, and at once in a remote client.
+    pub fn work<M, F>(
+        &self,
+        options: DeliveryOptions,
+        work: impl Fn(Job<M>) -> F + Send + Sync + 'static,
+    ) -> BoxFuture<'static, Result<(), EntityError>>
+    where
+        M: JobMessage<Types = T>,
+        F: Future<Output = Result<M::Result, Retry>> + Send + 'static,
+    {
+        let worker: Arc<Worker> = Arc::new(move |id, attempt, DueJob { entity_type, key, message, .. }| {
+            let message = remote::decode_answer(&message).map_err(|_| report_unreadable(M::NAME, id));
+            let running = message.map(|message| work(Job { id, attempt, key: key.to_string(), message }));
+            Box::pin(async move { Ok(M::encode_result(&entity_type, &key, Done::new(id, running?.await?))) })
+        });
+        run_workers(self.reader(), M::NAME, options, worker)
+    }
+}
+
+fn report_unreadable(job: &str, id: JobId) -> Retry {
+    tracing::error!(job, %id, "this build cannot decode a job, which stays until one can; new fields need #[serde(default)]");
+    Retry
+}
+
+fn run_workers(
+    reader: ShardReader,
+    name: &'static str,
+    options: DeliveryOptions,
+    worker: Arc<Worker>,
+) -> BoxFuture<'static, Result<(), EntityError>> {
+    for_each_shard(reader.clone(), move |router, shard| {
+        let (outbox, worker) =
+            (ShardPart::<JobOutbox>::new(reader.clone(), shard, Part::Jobs, name), Arc::clone(&worker));
+        let (timeout, options) = (reader.timeout, options.clone());
+        async move {
+            router.leading.wait_until(shard, true).await;
+            outbox
+                .deliver_to(options, move |Delivery::<DueJob> { attempt, message: job, .. }| {
+                    let (router, id, entity) = (Arc::clone(&router), JobId(shard, job.number), EntityId::of(&job.entity_type, &job.key));
+                    let running = worker(id, attempt, job);
+                    async move {
+                        let result = running.await?.transpose().map_err(EntityError::from);
+                        write_result(&router, (id, entity), result, timeout).await.map_err(|error| {
+                            tracing::error!(job = name, %id, %error, "the result of a job cannot be stored, so the job will run again");
+                            Retry
+                        })
+                    }
+                })
+                .await
+        }
+        .boxed()
+    })
+}
+
+/// Ends a job. This outlasts failovers and full queues, so that the job need not run again.
+async fn write_result(
+    router: &Router,
+    (JobId(shard, number), entity): (JobId, EntityId),
+    result: Result<Option<Bytes>, EntityError>,
+    timeout: Duration,
+) -> Result<(), EntityError> {
+    let batch = join(result?.iter());
+    check_size(batch.len())?;
+    loop {
+        let error = match router.write(shard, ShardCommand::FinishJob(entity, number, batch.clone()), timeout).await {
+            Ok(ShardResponse::Refused(refusal)) => refusal.into(),
+            Ok(_) => return Ok(()),
+            Err(error) => error,
+        };
+        if !error.is_temporary() {
+            return Err(error);
+        }
+        router.sleep(RESULT_PAUSE).await;
+    }
+}
+
+/// Finds out whether an entity type takes the results of a job. A method without a reference comes first, if its bound holds.
+#[doc(hidden)]
+pub mod result_probe {
+    use std::marker::PhantomData;
+
+    use raft_actor::messages::{HandlesCommand, Update};
+
+    use super::{Bytes, Done, JobMessage, Refusal};
+    use crate::Entity;
+    use crate::shard::batch::encode_message;
+
+    #[derive(Debug)]
+    pub struct Probe<E, M>(pub PhantomData<(E, M)>);
+
+    #[derive(Debug)]
+    pub struct Ignores;
+
+    pub trait WithHandler<E, M> {
+        fn receiver(&self) -> Probe<E, M> {
+            Probe(PhantomData)
+        }
+    }
+
+    pub trait WithoutHandler {
+        fn receiver(&self) -> Ignores {
+            Ignores
+        }
+    }
+
+    impl<E: Update<Done<M>>, M: JobMessage> WithHandler<E, M> for Probe<E, M> {}
+    impl<E, M> WithoutHandler for &Probe<E, M> {}
+
+    impl<E: Entity, M: JobMessage> Probe<E, M> {
+        /// A handler that is not listed under `commands` fails to compile here.
+        pub fn encode(self, key: &str, done: Done<M>) -> Option<Result<Bytes, Refusal>>
+        where
+            E: HandlesCommand<Done<M>>,
+        {
+            Some(encode_message::<E>(key, E::wrap_command(done)).map_err(|_| Refusal::Malformed))
+        }
+    }
+
+    impl Ignores {
+        pub fn encode<M: JobMessage>(self, _: &str, _: Done<M>) -> Option<Result<Bytes, Refusal>> {
+            None
+        }
+    }
+}

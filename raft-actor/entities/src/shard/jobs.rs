@@ -1,0 +1,218 @@
+//! The jobs that entities have started, until their results are applied.
+//!
+//! **A job exists if and only if its handler's change does.** The handler only collects its jobs, like its messages.
+//!
+//! **The jobs of an entity run in order.** Only its oldest job is in an outbox, where workers can claim it.
+//!
+//! **A result is applied once.** One entry runs its handler and removes the job, so a second result finds no job. A deletion marks the
+//! entity's jobs, whose results are then dropped. So none reaches a later life of that key.
+
+use std::ops::RangeInclusive;
+use std::time::Duration;
+
+use bytes::Bytes;
+use imbl::OrdMap;
+use raft_actor::collections::{Outbox, OutboxStep};
+use raft_actor::state_machine::ChangedTopics;
+use raft_actor::{ApplyContext, StateMachine, remote, replicated_actor};
+use serde::{Deserialize, Serialize};
+
+use super::ShardCore;
+use super::batch::MESSAGES_MAX;
+use super::protocol::{Part, Refusal};
+use super::queues::Cause;
+use super::turn::{Messages, Turn};
+use crate::routing::encode;
+use crate::types::{EntityId, Key};
+
+/// Number of jobs of one kind from which a shard refuses calls that start another. It is the capacity of an outbox.
+const JOBS_MAX: u64 = 65_536;
+/// A handler can wait for a full kind of jobs as it does for a full queue. The kinds have the numbers from here on, above all shards.
+pub(crate) const FIRST_KIND: u32 = 1 << 15;
+
+/// A job that a worker can claim.
+#[derive(Clone, Serialize, Deserialize)]
+pub(crate) struct DueJob {
+    pub(crate) entity_type: Key,
+    pub(crate) key: Key,
+    pub(crate) number: u64,
+    pub(crate) message: Bytes,
+}
+
+/// The due jobs of one kind. To its workers it is a replicated actor, so they claim and repeat as those of any outbox do.
+#[derive(Clone, Default, Serialize, Deserialize)]
+pub(crate) struct JobOutbox {
+    due: Outbox<DueJob>,
+}
+
+replicated_actor!(JobOutbox { outboxes { due: DueJob } });
+
+#[derive(Clone, Serialize, Deserialize)]
+struct Kind {
+    name: Key,
+    outbox: JobOutbox,
+    /// The number of its jobs, due or not.
+    count: u64,
+}
+
+#[derive(Clone, Serialize, Deserialize)]
+enum JobState {
+    Waiting(DueJob),
+    /// With its id in the outbox.
+    Due(u64),
+}
+
+#[derive(Clone, Serialize, Deserialize)]
+struct PendingJob {
+    kind: usize,
+    state: JobState,
+    /// Whether the entity that has started it was deleted.
+    is_orphan: bool,
+}
+
+#[derive(Clone, Default, Serialize, Deserialize)]
+pub(super) struct Jobs {
+    /// In the order of their first use.
+    kinds: Vec<Kind>,
+    /// By entity and number.
+    pending: OrdMap<(EntityId, u64), PendingJob>,
+    pub(super) last_number: u64,
+}
+
+fn jobs_of(entity: EntityId) -> RangeInclusive<(EntityId, u64)> {
+    (entity, 0)..=(entity, u64::MAX)
+}
+
+impl Kind {
+    /// Messages and results may start more, so that the work goes on that was accepted.
+    fn is_full(&self, cause: Cause) -> bool {
+        self.count >= JOBS_MAX * cause.allowance()
+    }
+}
+
+impl Jobs {
+    pub(super) fn is_unused(&self) -> bool {
+        self.kinds.is_empty()
+    }
+
+    pub(super) fn has_full(&self, cause: Cause) -> bool {
+        self.kinds.iter().any(|kind| kind.is_full(cause))
+    }
+
+    pub(super) fn is_full(&self, kind: u32, cause: Cause) -> bool {
+        self.kinds.get((kind - FIRST_KIND) as usize).is_some_and(|kind| kind.is_full(cause))
+    }
+
+    /// Returns a full kind among these.
+    pub(super) fn obstacle<'a>(&self, mut started: impl Iterator<Item = &'a str>, cause: Cause) -> Option<u32> {
+        let full = started.find_map(|name| self.kinds.iter().position(|kind| kind.name == name && kind.is_full(cause)));
+        Some(FIRST_KIND + full? as u32)
+    }
+
+    pub(super) fn outbox(&self, name: &str) -> Option<&JobOutbox> {
+        Some(&self.kinds.iter().find(|kind| kind.name == name)?.outbox)
+    }
+
+    pub(super) fn start(&mut self, name: &str, job: DueJob, ctx: &ApplyContext<'_>, changed: &mut ChangedTopics) {
+        let kind = self.kinds.iter().position(|kind| kind.name == name).unwrap_or_else(|| {
+            self.kinds.push(Kind {
+                name: name.into(),
+                outbox: JobOutbox { due: Outbox::with_capacity(u64::MAX) },
+                count: 0,
+            });
+            self.kinds.len() - 1
+        });
+        let entity = EntityId::of(&job.entity_type, &job.key);
+        (self.kinds[kind].count, self.last_number) = (self.kinds[kind].count + 1, job.number);
+        self.pending.insert((entity, job.number), PendingJob { kind, state: JobState::Waiting(job), is_orphan: false });
+        self.release_oldest(entity, ctx, changed);
+    }
+
+    fn release_oldest(&mut self, entity: EntityId, ctx: &ApplyContext<'_>, changed: &mut ChangedTopics) {
+        if let Some((&id, oldest @ PendingJob { state: JobState::Waiting(job), .. })) =
+            self.pending.range(jobs_of(entity)).next()
+        {
+            let kind = &mut self.kinds[oldest.kind];
+            let state =
+                JobState::Due(kind.outbox.due.push(job.clone(), ctx).expect("the outbox has no limit of its own"));
+            changed.add(Part::Jobs.topic(&kind.name));
+            self.pending.insert(id, PendingJob { state, ..*oldest });
+        }
+    }
+
+    pub(super) fn orphan(&mut self, entity: EntityId) {
+        let alive = self.pending.range(jobs_of(entity)).rev().take_while(|(_, job)| !job.is_orphan);
+        for id in Vec::from_iter(alive.map(|(id, _)| *id)) {
+            self.pending[&id].is_orphan = true;
+        }
+    }
+
+    /// Returns when the next claim or delay ends, in the time of the entities.
+    pub(super) fn next_deadline(&self) -> Option<Duration> {
+        self.kinds.iter().filter_map(|kind| kind.outbox.due.next_deadline()).min()
+    }
+
+    pub(super) fn release_due(&mut self, ctx: &ApplyContext<'_>, changed: &mut ChangedTopics) {
+        for kind in
+            self.kinds.iter_mut().filter(|kind| kind.outbox.due.next_deadline().is_some_and(|at| at <= ctx.time()))
+        {
+            kind.outbox.due.release_due(ctx);
+            changed.add(Part::Jobs.topic(&kind.name));
+        }
+    }
+
+    /// Returns the number of all jobs, and of those of which an attempt has failed.
+    pub(super) fn counts(&self) -> (u64, u64) {
+        (self.pending.len() as u64, self.kinds.iter().map(|kind| kind.outbox.due.status().failing).sum())
+    }
+}
+
+impl ShardCore {
+    /// Returns a context for the outboxes, after those of all handlers of the entry.
+    pub(super) fn context_of_jobs(&self, entry: &ApplyContext<'_>) -> ApplyContext<'static> {
+        self.state.contents.timeline.apply_context(entry, MESSAGES_MAX as u64)
+    }
+
+    /// Applies the encoded command of a worker to an outbox, and returns the encoded response.
+    pub(super) fn step_jobs(&mut self, entry: &ApplyContext<'_>, name: &str, command: &[u8]) -> Result<Bytes, Refusal> {
+        let (mut ctx, command) =
+            (self.context_of_jobs(entry), remote::decode_answer(command).map_err(|_| Refusal::Malformed)?);
+        let kind = self
+            .state
+            .contents
+            .outside
+            .jobs
+            .kinds
+            .iter_mut()
+            .find(|kind| kind.name == name)
+            .ok_or(Refusal::Malformed)?;
+        self.changed.add(Part::Jobs.topic(name));
+        Ok(encode(kind.outbox.apply(&mut ctx, command)))
+    }
+
+    /// Ends a job, and gives its entity the result, which is the message in `result` if there is one.
+    pub(super) fn finish_job(
+        &mut self,
+        entry: &mut ApplyContext<'_>,
+        id: (EntityId, u64),
+        result: &mut dyn Messages,
+    ) -> Result<(), Refusal> {
+        let Some(&PendingJob { kind, state: JobState::Due(in_outbox), is_orphan }) =
+            self.state.contents.outside.jobs.pending.get(&id)
+        else {
+            return Ok(());
+        };
+        if !is_orphan && result.count() > 0 {
+            result.handle(0, &mut Turn::new(self, entry, Cause::Cycle(None)))?;
+        }
+        let ctx = self.context_of_jobs(entry);
+        let jobs = &mut self.state.contents.outside.jobs;
+        let kind = &mut jobs.kinds[kind];
+        kind.count -= 1;
+        kind.outbox.due.step(OutboxStep::drop_message(in_outbox), &ctx);
+        self.changed.add(Part::Jobs.topic(&kind.name));
+        jobs.pending.remove(&id);
+        jobs.release_oldest(id.0, &ctx, &mut self.changed);
+        Ok(())
+    }
+}

@@ -1,0 +1,146 @@
+//! Reaches the jobs or the changes of one shard as if they were a replicated actor, and runs work beside the leaders of shards.
+
+use std::collections::BTreeSet;
+use std::marker::PhantomData;
+use std::pin::pin;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures_util::TryStreamExt;
+use futures_util::future::{BoxFuture, select};
+use futures_util::stream::FuturesUnordered;
+use raft_actor::remote::{LastSeenAnswer, ObservedAnswer};
+use raft_actor::{RaftClient, StateMachine};
+use tokio::sync::Notify;
+
+use crate::EntityError;
+use crate::routing::{Router, UNEXPECTED, decode, encode};
+use crate::shard::protocol::{Part, ShardCommand, ShardQuery, ShardResponse};
+use crate::shard_reader::{Pending, ShardReader};
+
+/// The shards that this host leads, as far as it knows.
+#[derive(Default)]
+pub(crate) struct Leading {
+    shards: Mutex<BTreeSet<u32>>,
+    has_changed: Notify,
+}
+
+/// Lists a shard as led until it is dropped.
+pub(crate) struct Leadership<'a>(&'a Leading, u32);
+
+impl Leading {
+    fn shards(&self) -> MutexGuard<'_, BTreeSet<u32>> {
+        self.shards.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(crate) fn begin(&self, shard: u32) -> Leadership<'_> {
+        self.shards().insert(shard);
+        self.has_changed.notify_waiters();
+        Leadership(self, shard)
+    }
+
+    fn leads(&self, shard: u32) -> bool {
+        self.shards().contains(&shard)
+    }
+
+    pub(crate) async fn wait_until(&self, shard: u32, leads: bool) {
+        loop {
+            let changed = self.has_changed.notified();
+            if self.leads(shard) == leads {
+                return;
+            }
+            changed.await;
+        }
+    }
+}
+
+impl Drop for Leadership<'_> {
+    fn drop(&mut self) {
+        self.0.shards().remove(&self.1);
+        self.0.has_changed.notify_waiters();
+    }
+}
+
+/// Runs a future for each shard, until one fails or this host stops.
+pub(crate) fn for_each_shard(
+    reader: ShardReader,
+    run: impl Fn(Arc<Router>, u32) -> Pending<()> + Send + 'static,
+) -> Pending<()> {
+    Box::pin(async move {
+        let router = Arc::clone(reader.router()?);
+        let runs = async {
+            let shards = router.directory.wait_for(|directory| directory.shard_count() > 0).await.shard_count();
+            let run = run;
+            FuturesUnordered::from_iter((0..shards).map(|shard| run(Arc::clone(&router), shard))).try_collect().await
+        };
+        let stops = async {
+            while !router.has_stopped() {
+                router.sleep(router.election_timeout() / 2).await;
+            }
+            Err(EntityError::HostStopped { maybe_applied: false })
+        };
+        select(pin!(runs), pin!(stops)).await.factor_first().0
+    })
+}
+
+/// The client of one [`Part`] of a shard, which is the state machine `S`. The one for jobs works only while this host leads.
+pub(crate) struct ShardPart<S> {
+    reader: ShardReader,
+    shard: u32,
+    part: Part,
+    name: &'static str,
+    machine: PhantomData<fn() -> S>,
+}
+
+impl<S> ShardPart<S> {
+    pub(crate) fn new(reader: ShardReader, shard: u32, part: Part, name: &'static str) -> Self {
+        Self { reader, shard, part, name, machine: PhantomData }
+    }
+}
+
+impl<S> Clone for ShardPart<S> {
+    fn clone(&self) -> Self {
+        Self::new(self.reader.clone(), self.shard, self.part, self.name)
+    }
+}
+
+impl<S: StateMachine> RaftClient<S> for ShardPart<S> {
+    type WriteError = EntityError;
+    type ReadError = EntityError;
+
+    /// Only workers write. A step that is doubled or left out only delays a job until its claim ends.
+    fn write(&self, command: S::Command) -> Pending<S::Response> {
+        let Self { reader, shard, name, .. } = self.clone();
+        Box::pin(async move {
+            let (router, step) = (reader.router()?, encode(command));
+            router.leading.wait_until(shard, true).await;
+            match router.write(shard, ShardCommand::StepJobs(name.into(), step), reader.timeout).await? {
+                ShardResponse::Stepped(response) => decode(&response),
+                ShardResponse::Refused(refusal) => Err(refusal.into()),
+                ShardResponse::Done | ShardResponse::Calls(_) | ShardResponse::Receipt(_) | ShardResponse::Count(_) => {
+                    Err(UNEXPECTED)
+                }
+            }
+        })
+    }
+
+    fn read(&self, query: S::Query) -> Pending<S::Answer> {
+        let observed = self.observe(encode(query), None);
+        Box::pin(async { decode(observed.await?.answer()) })
+    }
+
+    fn observe(&self, query: Bytes, seen: Option<LastSeenAnswer>) -> Pending<ObservedAnswer> {
+        let Self { reader, shard, part, name, .. } = self.clone();
+        Box::pin(async move {
+            if let Part::Jobs = part {
+                reader.router()?.leading.wait_until(shard, true).await;
+            }
+            reader.observe_within(shard, ShardQuery::Part(part, name.into(), query), seen).await
+        })
+    }
+
+    fn sleep(&self, duration: Duration) -> BoxFuture<'static, ()> {
+        self.reader.clone().into_sleep(duration)
+    }
+}
