@@ -112,7 +112,7 @@ pub(super) async fn run(
         );
     }
     report.print_hint(&example_commands(&application, &options, &more));
-    serve(application, nodes, log, guard, signals).await?;
+    serve(application, nodes, log, guard, more.threads, signals).await?;
     report.print("stopped; the data is kept", &json!({ "event": "stopped" }));
     Ok(())
 }
@@ -141,7 +141,7 @@ fn host_builder(application: &Application, id: u64, options: &Dev, more: &MoreOp
         .lease_reads(options.timing.lease_reads)
         .snapshot_every(options.snapshot_every)
         .session_lifetime(options.timing.session_ttl);
-    application.configure(more.apply_to(host))
+    application.configure(more.apply_to(host, application.service.has_entities()))
 }
 
 /// Refuses a directory that contains data of another number of nodes, because the members of a cluster are those of its

@@ -100,6 +100,7 @@ pub(super) async fn serve(
     nodes: Vec<ServedNode>,
     log: Option<LineSender>,
     guard: Option<Arc<ReloadableAccessList>>,
+    threads: usize,
     signals: Signals,
 ) -> Result<(), Failure> {
     let mut background = JoinSet::new();
@@ -146,7 +147,7 @@ pub(super) async fn serve(
                     Some(port) => http::routes::add_application_port(config, port),
                 })
             };
-            let server = http_server(listener, https.clone(), stalled.clone(), app)?;
+            let server = http_server(listener, https.clone(), stalled.clone(), threads, app)?;
             servers.push((server.handle(), tokio::spawn(server)));
         }
     }

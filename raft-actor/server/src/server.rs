@@ -115,8 +115,10 @@ impl<S: 'static, O: clap::Args + Send + Sync + 'static> Server<S, O> {
         self
     }
 
-    /// Adds routes of actix-web to the port of `--http`. Handlers take the node's `RaftHandle<S>` as an argument. They share one
-    /// thread with the health checks, so they must not block. The paths `/`, `/raft/..` and `/health/..` are taken.
+    /// Adds routes of actix-web to the port of `--http`. Handlers take the node's `RaftHandle<S>` as an argument. They share their
+    /// threads with the health checks, so they must not block. The function runs once for each thread, so create shared data outside of it.
+    ///
+    /// The paths `/`, `/raft/..` and `/health/..` are taken.
     /// `web::Json` takes a body of any content type, so that `curl -d` works.
     ///
     /// With `--tokens`, `GET` and `HEAD` need the role `read`, and all other methods `write`; see [`roles`](Self::roles).

@@ -64,7 +64,7 @@ impl<S: 'static, O: clap::Args + Send + Sync + 'static> Server<S, O> {
     }
 }
 
-/// Returns a handler that runs each call in the present runtime, and not on the one thread of the HTTP server.
+/// Returns a handler that runs each call in the present runtime, and not on a thread of the HTTP server.
 fn handler(call: Box<Call>) -> Arc<PortHandler> {
     let runtime = Handle::current();
     Arc::new(move |http, body| {

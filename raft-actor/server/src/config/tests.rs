@@ -266,3 +266,10 @@ fn options_of_the_application_come_from_its_variables() {
         assert!(read(line, "MY_SHOP_MAILSERVER").is_err_and(|why| why.contains("did you mean MY_SHOP_MAIL_SERVER?")));
     }
 }
+
+#[test]
+fn default_threads_follow_the_cores() {
+    let counts = [(1, 1), (2, 1), (8, 1), (8, 3), (128, 1)]
+        .map(|(cores, nodes)| super::validated::default_threads(cores, nodes));
+    assert_eq!(counts, [1, 1, 4, 1, 16]);
+}

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use clap::parser::ValueSource;
 use clap::{ArgMatches, FromArgMatches};
-use raft_actor::HostBuilder;
+use raft_actor::{HostBuilder, Placement};
 
 use super::error::ConfigError;
 use super::option_catalog::{self, OptionCatalog};
@@ -34,14 +34,23 @@ pub(crate) struct MoreOptions {
     snapshots: SnapshotPolicy,
     commands_version: Option<u32>,
     check_state_every: Option<Duration>,
+    /// The number of threads of each node for HTTP, and for shards.
+    pub(crate) threads: usize,
     /// The value of `--http`, which may have a host name.
     pub(crate) http_as_typed: Option<String>,
     pub(crate) app: Option<SocketAddr>,
     pub(crate) app_base: Option<u16>,
 }
 
+/// HTTP and the handlers each get half of the cores. The log and the network have one thread each, so the default ends at 16.
+pub(super) fn default_threads(cores: usize, nodes: usize) -> usize {
+    (cores / 2 / nodes.max(1)).clamp(1, 16)
+}
+
 impl MoreOptions {
-    pub(crate) fn apply_to(&self, host: HostBuilder) -> HostBuilder {
+    pub(crate) fn apply_to(&self, host: HostBuilder, has_entities: bool) -> HostBuilder {
+        let host =
+            if has_entities { host.placement(Placement::own_threads().group_threads(self.threads)) } else { host };
         let host =
             self.commands_version.into_iter().fold(self.snapshots.apply_to(host), HostBuilder::commands_version_max);
         self.check_state_every.into_iter().fold(host, HostBuilder::check_state_every)
@@ -120,7 +129,12 @@ impl ValidatedConfig {
     pub(crate) fn more_options(&self) -> std::io::Result<MoreOptions> {
         let typed =
             |name: &str| Some(self.settings.iter().find(|setting| setting.name == name)?.values.first()?.trim());
+        let nodes = if let Command::Dev(dev) = &self.command { usize::from(dev.nodes) } else { 1 };
+        let cores = std::thread::available_parallelism().map_or(1, usize::from);
         Ok(MoreOptions {
+            threads: typed(options::HOST_THREADS)
+                .and_then(|count| count.parse().ok())
+                .unwrap_or_else(|| default_threads(cores, nodes)),
             snapshots: self.snapshot_policy(),
             commands_version: typed(options::COMMANDS_VERSION).and_then(|version| version.parse().ok()),
             check_state_every: typed(options::CHECK_STATE_EVERY)

@@ -31,12 +31,13 @@ const DISCONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long the requests in progress may take when the server stops, in seconds.
 const SHUTDOWN_TIMEOUT_SECONDS: u64 = 2;
 
-/// Returns a server that answers with `app` on one thread. It runs when it is polled.
+/// Returns a server that answers with `app` on this many threads. It runs when it is polled.
 #[cfg_attr(not(feature = "tls"), allow(clippy::clone_on_copy, reason = "the settings for TLS are not `Copy`"))]
 pub(super) fn http_server<App, Factory, Body>(
     listener: TcpListener,
     https: Option<https::Config>,
     stalled: StalledReaders,
+    threads: usize,
     app: impl Fn() -> App + Clone + Send + 'static,
 ) -> io::Result<Server>
 where
@@ -46,7 +47,7 @@ where
     Factory::InitError: Debug,
     Body: MessageBody + 'static,
 {
-    let server = Server::build().workers(1).shutdown_timeout(SHUTDOWN_TIMEOUT_SECONDS).disable_signals();
+    let server = Server::build().workers(threads).shutdown_timeout(SHUTDOWN_TIMEOUT_SECONDS).disable_signals();
     let shutdown = server.graceful_shutdown_signal();
     let server = server.listen("http", listener, move || {
         let (shutdown, limiter) = (shutdown.clone(), ConnectionLimiter::default());

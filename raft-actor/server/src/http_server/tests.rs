@@ -26,7 +26,7 @@ async fn stalled_reader_is_reset_and_its_answer_is_dropped() {
         ready(HttpResponse::Ok().streaming(stream::repeat(()).map(chunk)))
     };
     let app = move || App::new().wrap(from_fn(check_request)).default_service(web::to(endless.clone()));
-    let server = http_server(listener, None, stalled.clone(), app).expect("a server");
+    let server = http_server(listener, None, stalled.clone(), 1, app).expect("a server");
     let handle = server.handle();
     actix_rt::spawn(server);
 

@@ -52,6 +52,7 @@ pub enum Command {
 // These options are no fields of `Node` and `Dev`, because programs construct those with all their fields.
 pub(crate) const COMMANDS_VERSION: &str = "commands-version";
 pub(crate) const CHECK_STATE_EVERY: &str = "check-state-every";
+pub(crate) const HOST_THREADS: &str = "host-threads";
 pub(crate) const APP: &str = "app";
 pub(crate) const APP_BASE: &str = "app-base";
 
@@ -82,6 +83,8 @@ pub(crate) fn command_line(
     let help =
         "How often the members compare their states, if the state machine gives a digest; off: only for raftctl check";
     let check = option(CHECK_STATE_EVERY, "TIME", help).default_value("5m").value_parser(parse_check_interval);
+    let help = "Threads for HTTP, and as many for the shards of entities [default: half of the cores, shared by the nodes of dev]";
+    let threads = option(HOST_THREADS, "N", help).value_parser(value_parser!(u16).range(1..=256));
     let app = option(APP, "HOST:PORT", "Address on which this node serves the application's clients");
     let app = app.required(true).value_parser(parse_listen_address);
     let app_base = option(APP_BASE, "PORT", "The application's port of node 1; the other nodes use the ports after it");
@@ -89,7 +92,7 @@ pub(crate) fn command_line(
     let complete = |command: clap::Command, port: &Arg, example: String| {
         // The description of a struct with options would replace that of the command.
         let about = command.get_about().cloned().unwrap_or_default();
-        let command = command.arg(commands_version()).arg(&check).args(program.port.map(|_| port));
+        let command = command.arg(commands_version()).args([&check, &threads]).args(program.port.map(|_| port));
         add_own(command.mut_args(adapt)).about(about).long_about(None).after_help(example)
     };
     let command = CommandLine::command().name(program.name).about(program.about);

@@ -61,7 +61,7 @@ impl Http {
 }
 
 impl Site {
-    /// Starts no host. Hosts 1 and 4 share a zone, and so do hosts 2 and 5.
+    /// Starts no host. Hosts 1 and 4 share a zone, and so do hosts 2 and 5. Hosts 2 and 4 have eight threads.
     pub(super) fn new(options: &[&str]) -> Self {
         Self::of("bank", options)
     }
@@ -73,8 +73,9 @@ impl Site {
             let mut args = node_args(id, Path::new(&format!("d{id}")), &ports.raft(at), &ports.http(at), 1000);
             let more = format!(
                 "--join={seeds} --label=zone=z{} --tokens=tokens --tls-ca=certs/ca.pem --tls-cert=certs/node-{id}.pem \
-                 --tls-key=certs/node-{id}.key --snapshot-every=100",
-                at % 3
+                 --tls-key=certs/node-{id}.key --snapshot-every=100 --host-threads={}",
+                at % 3,
+                [1, 8][at % 2]
             );
             args.extend(more.split(' ').chain(options.iter().copied()).map(str::to_owned));
             Process::new(example_path(example), args, &dir.path().join(format!("{id}.txt")))
