@@ -90,7 +90,7 @@ impl Sqlite {
         let note = note.map_err(|error| unsupported(format!("the leader's note is of a newer build: {error}")))?;
         let mut next = self.settings.clone().unwrap_or_default();
         (next.unix_ms, next.time_ms, next.seed) =
-            (unix_ms(preamble.date), millis(preamble.time), Bytes::copy_from_slice(&preamble.seed));
+            (millis(preamble.unix_time), millis(preamble.time), Bytes::copy_from_slice(&preamble.seed));
         let (moment, mut reached) = (next.moment(preamble.index.get(), next.time_ms), preamble.version);
         let mut outcome = PreambleOutcome::default();
         if let Some(Note { engine, schema, flags, migrations }) = note {

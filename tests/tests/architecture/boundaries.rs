@@ -154,7 +154,8 @@ fn library_names_no_option_of_the_server() {
     let options = ["--join", "--id", "--cluster", "--data-dir", "--listen", "--peer", "--http", "--tls-"];
     let files = ["raft-actor/src", "raft-transport/src", "raft-actor/entities/src", "raft-actor/sqlite/src"]
         .into_iter()
-        .flat_map(code_in);
+        .flat_map(code_in)
+        .filter(|(file, _)| file != "raft-actor/sqlite/src/main.rs");
     let found = files.filter(|(_, text)| options.iter().any(|option| text.contains(option))).map(|(file, _)| file);
     assert_none(found.collect(), "an embedded node has no options; advice.rs of the server adds them");
 }

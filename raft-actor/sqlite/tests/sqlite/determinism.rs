@@ -196,16 +196,16 @@ fn member_with_another_sqlite_applies_nothing_unless_a_build_allows_it() {
         let (mut member, note) =
             (open(member_dir.path(), member_accepts), note_of_other_sqlite(&open(leader_dir.path(), leader_accepts)));
         let first =
-            open(leader_dir.path(), member_accepts).apply_preamble(&Preamble::for_test(1, SystemTime::now(), 0, &note));
+            open(leader_dir.path(), member_accepts).apply_preamble(&Preamble::for_test(1, Duration::ZERO, 0, &note));
         assert_eq!(first.err().map(|error| error.kind()), (!applies).then_some(std::io::ErrorKind::Unsupported));
 
-        member.apply_preamble(&Preamble::for_test(2, SystemTime::now(), 0, &note)).expect("it runs no SQL");
+        member.apply_preamble(&Preamble::for_test(2, Duration::ZERO, 0, &note)).expect("it runs no SQL");
         member.commit(&raft_actor::Records::for_test(2)).expect("commits");
         let mut ctx = ApplyContext::for_test(3, Duration::ZERO);
         let result = member.apply(&mut ctx, command("SELECT 1"));
         member.commit(&raft_actor::Records::for_test(3)).expect("commits");
         let own_note = member.preamble_note().expect("it has one");
-        let change = member.apply_preamble(&Preamble::for_test(4, SystemTime::now(), 0, &own_note));
+        let change = member.apply_preamble(&Preamble::for_test(4, Duration::ZERO, 0, &own_note));
         assert!(change.expect("it runs no SQL").ends_replay, "a new member could not replay the earlier entries");
         assert_eq!(ctx.take_failure().is_none(), applies);
         if applies {

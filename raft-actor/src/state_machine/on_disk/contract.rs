@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::io;
 use std::path::Path;
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use raft_actor_core::LogIndex;
 use tempfile::TempDir;
@@ -161,8 +161,7 @@ impl<S: StateMachine> Contract<'_, S> {
         let directory = TempDir::new()?;
         let mut database = Database { machine: (self.open)(directory.path())?, directory };
         if let Some(note) = database.disk()?.preamble_note() {
-            let date = SystemTime::UNIX_EPOCH + Duration::from_secs(1_800_000_000);
-            let preamble = Preamble::for_test(1, date, database.machine.version(), &note);
+            let preamble = Preamble::for_test(1, Duration::from_secs(1_800_000_000), database.machine.version(), &note);
             let reached = database.disk()?.apply_preamble(&preamble)?.version;
             require(reached == preamble.version, &format!("the migration to version {} is refused", reached + 1))?;
             database.commit(0)?;

@@ -3,7 +3,7 @@
 //! It also raises the group's versions, so that a migration and its version take effect in one transaction. Builds before
 //! [revision](crate::state_machine::Versions) 3 stop at it. The layout is in `docs/internals/DISK_FORMAT.md`.
 
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use bytes::{Buf, BufMut};
 use raft_actor_core::LogIndex;
@@ -25,8 +25,8 @@ pub struct Preamble<'a> {
     pub index: LogIndex,
     /// The [log time](crate::ApplyContext::time) of the entry.
     pub time: Duration,
-    /// What the leader's clock showed at that log time. Add the log time that has passed since, to get the date of a command.
-    pub date: SystemTime,
+    /// The leader's time since 1970 at that log time. Add the log time that has passed since, to get the date of a command.
+    pub unix_time: Duration,
     /// Random bytes from the leader's operating system.
     pub seed: [u8; 32],
     /// The [version](crate::StateMachine::version) that the group begins to use, or 0 if the version stays.
@@ -81,9 +81,7 @@ impl<'a> PreambleEntry<'a> {
         Preamble {
             index,
             time: Duration::from_millis(self.time_ms),
-            date: SystemTime::UNIX_EPOCH
-                .checked_add(Duration::from_millis(self.unix_ms))
-                .unwrap_or(SystemTime::UNIX_EPOCH),
+            unix_time: Duration::from_millis(self.unix_ms),
             seed: self.seed,
             version: self.versions.commands,
             is_first,
@@ -94,9 +92,9 @@ impl<'a> PreambleEntry<'a> {
 
 impl<'a> Preamble<'a> {
     /// Creates the preamble at this index and at log time zero, for a unit test. It is the first one if the index is 1.
-    pub fn for_test(index: u64, date: SystemTime, version: u32, note: &'a [u8]) -> Self {
+    pub fn for_test(index: u64, unix_time: Duration, version: u32, note: &'a [u8]) -> Self {
         let seed = std::array::from_fn(|at| index.to_le_bytes()[at % 8]);
-        Self { index: LogIndex::new(index), time: Duration::ZERO, date, seed, version, is_first: index == 1, note }
+        Self { index: LogIndex::new(index), time: Duration::ZERO, unix_time, seed, version, is_first: index == 1, note }
     }
 }
 
