@@ -15,6 +15,7 @@ use actix_web::web::{self, Json, Path, Query};
 use actix_web::{HttpRequest, Result};
 use futures_util::TryStreamExt;
 use raft_actor_entities::prelude::*;
+use raft_actor_entities::{Done, Job};
 use raft_actor_server::Server;
 use serde::{Deserialize, Serialize};
 use serde_json::json;

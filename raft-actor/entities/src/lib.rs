@@ -106,7 +106,7 @@ pub mod prelude {
     pub use raft_actor::prelude::*;
 
     #[doc(no_inline)]
-    pub use crate::{Done, Entities, EntityContext, EntityError, EntityOptions, Job, LocalEntityCluster, entities};
+    pub use crate::{Entities, EntityContext, EntityError, EntityOptions, LocalEntityCluster, entities};
 }
 
 /// What the expansion of [`entities!`] uses.

@@ -21,6 +21,13 @@ fn actors_benchmark_prints_its_rows() {
 }
 
 #[test]
+fn sqlite_benchmark_compares_with_plain_sqlite_and_with_a_scan() {
+    let rows = rows_of("sqlite --clients 2 --run-ms 20 --repeat 1 --scan-mb 1");
+    let systems = Vec::from_iter(rows.iter().filter_map(|row| row["system"].as_str()));
+    assert_eq!(systems, ["sqlite", "raft-actor", "ratio", "without scan", "with scan", "ratio"]);
+}
+
+#[test]
 fn state_benchmark_times_each_step() {
     let row = rows_of("state --keys 2000 --payload 100").remove(0);
     assert!(row["state_bytes"].as_u64() > Some(2000 * 100), "{row}");

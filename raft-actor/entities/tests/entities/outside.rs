@@ -10,8 +10,8 @@ use actix::Message;
 use bytes::Bytes;
 use futures_util::{StreamExt, TryStreamExt, stream};
 use raft_actor::transport::LocalNetwork;
-use raft_actor_entities::EntityHost;
 use raft_actor_entities::prelude::*;
+use raft_actor_entities::{Done, EntityHost, Job};
 use serde::{Deserialize, Serialize};
 
 use crate::backups::back_up;

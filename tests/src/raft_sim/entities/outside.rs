@@ -12,7 +12,7 @@ use futures_util::TryStreamExt;
 use futures_util::future::join;
 use raft_actor_entities::prelude::*;
 use raft_actor_entities::sim::{CheckResult, EntityWorkload, SimCaller};
-use raft_actor_entities::{JobId, ShardRef};
+use raft_actor_entities::{Done, Job, JobId, JobMessage, ShardRef};
 use raft_simulator::{RareSituationCounts, Violation};
 use serde::{Deserialize, Serialize};
 
@@ -173,7 +173,7 @@ impl Customers {
     }
 
     /// Runs the jobs of a kind. Some attempts fail, and some never end.
-    fn work<M: raft_actor_entities::JobMessage<Types = Orders, Result = JobName>>(
+    fn work<M: JobMessage<Types = Orders, Result = JobName>>(
         &self,
         caller: &SimCaller<Orders>,
         name_of: fn(&M) -> JobName,
