@@ -13,11 +13,12 @@ use futures_util::future::{BoxFuture, select};
 use futures_util::stream::{self, BoxStream};
 use futures_util::{FutureExt, TryFutureExt, TryStreamExt};
 use raft_actor::client::{FeedBatch, FollowError};
+use raft_actor::messages::HandlesQuery;
 use raft_actor::{LogIndex, RaftClient};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::routing::decode;
+use crate::routing::{decode, encode};
 use crate::shard::changes::{ChangeFeed, ChangesAfter};
 use crate::shard::protocol::Part;
 use crate::shard_part::{ShardPart, for_each_shard};
@@ -137,7 +138,8 @@ impl<T: EntityTypes> ShardRef<T> {
 
     /// Returns the position after all events that this shard has now.
     pub fn position(&self) -> BoxFuture<'static, Result<LogIndex, EntityError>> {
-        Box::pin(self.feed("").ask_stamped(ChangesAfter(LogIndex::ZERO)).map_ok(|page| page.index))
+        let query = encode(ChangeFeed::wrap_query(ChangesAfter(LogIndex::ZERO)));
+        Box::pin(self.feed("").observe(query, None).map_ok(|observed| observed.index()))
     }
 
     /// Begins to go through the entities of type `E` in this shard.

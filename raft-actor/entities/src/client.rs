@@ -16,7 +16,6 @@ use tokio::sync::{mpsc, oneshot};
 use crate::routing::calls::{Call, TIMEOUT_MAX};
 use crate::routing::{NOT_YET_PAUSE, Router, decode};
 use crate::shard::batch::{encode_message, join};
-use crate::shard::keyed_calls::CallKey;
 use crate::shard::protocol::{Refusal, ShardCommand, ShardResponse};
 use crate::shard::typed::Shard;
 use crate::shard_reader::{Access, Pending, ShardReader, check_size, find_groups};
@@ -46,7 +45,7 @@ enum Calls<R> {
 }
 
 /// Sends an encoded call to the shard of its key. Only a program with a remote client compiles this function.
-type RemoteCall<R> = dyn Fn(ShardReader, KeyHash, &Bytes, Option<CallKey>) -> Pending<ShardResponse<R>> + Send + Sync;
+type RemoteCall<R> = dyn Fn(ShardReader, KeyHash, &Bytes, Option<Key>) -> Pending<ShardResponse<R>> + Send + Sync;
 
 impl<T: EntityTypes> AsRef<Access> for Shared<T> {
     fn as_ref(&self) -> &Access {
@@ -74,7 +73,7 @@ impl<T: EntityTypes> Entities<T> {
         let shards: Vec<RemoteClient<Shard<T>>> = groups.iter().map(|group| client.group(*group)).collect();
         let access = Access::Remote(groups.iter().map(|group| client.group(*group).without_session()).collect());
         let knows_keys = Arc::new(AtomicBool::new(false));
-        let call = move |reader: ShardReader, key: KeyHash, message: &Bytes, once: Option<CallKey>| -> Pending<_> {
+        let call = move |reader: ShardReader, key: KeyHash, message: &Bytes, once: Option<Key>| -> Pending<_> {
             let client = shards[key.shard(shards.len() as u32) as usize].with_timeout(reader.timeout);
             let (batch, knows_keys) = (join([message].into_iter()), Arc::clone(&knows_keys));
             let may_send = once.is_none() || knows_keys.load(Ordering::Relaxed);
@@ -145,11 +144,9 @@ impl<T: EntityTypes> fmt::Debug for Entities<T> {
 pub struct EntityRef<E: Entity> {
     entities: Entities<E::Types>,
     key: Key,
-    /// The idempotency key, and the function that hashes a command. Only a program with keys compiles that.
-    once: Option<(Result<Key, EntityError>, Fingerprint<E>)>,
+    /// The idempotency key.
+    once: Option<Result<Key, EntityError>>,
 }
-
-type Fingerprint<E> = fn(&mut <E as StateMachine>::Command) -> Result<u64, remote::Malformed>;
 
 fn check_key(key: &[u8]) -> Result<Key, EntityError> {
     let key = str::from_utf8(key).ok().filter(|key| (1..=KEY_BYTES_MAX).contains(&key.len()));
@@ -166,21 +163,16 @@ impl<E: Entity> EntityRef<E> {
     /// So a route passes on the header as it is: `account.once(headers.get("Idempotency-Key")).call(transfer)`.
     ///
     /// For a day, a call to this entity with the same key gets the first result, and is not applied. That holds at any host, and after a
-    /// deletion or a restore. Another message under that key gets [`KeyReused`](EntityError::KeyReused).
+    /// deletion. Backups contain the keys. Another message under that key gets [`KeyReused`](EntityError::KeyReused).
     #[must_use]
     pub fn once(self, key: Option<impl AsRef<[u8]>>) -> Self {
-        Self { once: key.map(|key| (check_key(key.as_ref()), remote::fingerprint as Fingerprint<E>)), ..self }
+        Self { once: key.map(|key| check_key(key.as_ref())), ..self }
     }
 
-    fn submit(&self, mut command: E::Command) -> Result<Pending<E::Response>, EntityError> {
+    fn submit(&self, command: E::Command) -> Result<Pending<E::Response>, EntityError> {
         const MISFIT: EntityError = EntityError::BadResponse { maybe_applied: true };
         let (key, timeout) = (KeyHash::of(&self.key), self.entities.timeout);
-        let once = match &self.once {
-            Some((key, hash)) => {
-                Some(CallKey(key.clone()?, hash(&mut command).map_err(|_| EntityError::BadRequest {})?))
-            }
-            None => None,
-        };
+        let once = self.once.clone().transpose()?;
         let message = encode_message::<E>(&self.key, command).map_err(|_| EntityError::BadRequest {})?;
         check_size(message.len())?;
         Ok(match &self.entities.shared.calls {

@@ -8,6 +8,7 @@ use raft_actor::messages::HandlesCommand;
 use raft_actor::{ApplyContext, StateMachine, remote};
 
 use crate::shard::batch::encode_message;
+use crate::shard_reader::check_size;
 use crate::types::{Entity, Key, KeyHash};
 use crate::{ChangeEvent, JobId, JobMessage};
 
@@ -99,7 +100,12 @@ pub trait EntityContext: sealed::Sealed {
 }
 
 fn stored(encoded: Result<Bytes, remote::Malformed>, name: &str) -> Bytes {
-    encoded.unwrap_or_else(|error| panic!("{name} cannot be stored: {error}"))
+    let encoded = encoded.unwrap_or_else(|error| panic!("{name} cannot be stored: {error}"));
+    // Members may encode it in other sizes, so none can refuse it.
+    if let Err(error) = check_size(encoded.len()) {
+        tracing::error!(name, %error, "a job or an event is too large, and may never reach its worker or its consumer");
+    }
+    encoded
 }
 
 impl EntityContext for ApplyContext<'_> {

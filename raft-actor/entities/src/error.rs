@@ -49,7 +49,7 @@ pub enum EntityError {
     #[error("an idempotency key is a text of 1 to 255 bytes")]
     #[non_exhaustive]
     BadKey {},
-    /// The idempotency keys of the last day and their results fill 256 MiB of the entity's shard.
+    /// The calls with idempotency keys of the last day fill 256 MiB of the entity's shard.
     #[error(
         "the shard takes no new idempotency keys until older ones are a day old. Nothing was applied: try again later"
     )]

@@ -133,10 +133,21 @@ impl<S: StateMachine> RaftClient<S> for ShardPart<S> {
     fn observe(&self, query: Bytes, seen: Option<LastSeenAnswer>) -> Pending<ObservedAnswer> {
         let Self { reader, shard, part, name, .. } = self.clone();
         Box::pin(async move {
-            if let Part::Jobs = part {
-                reader.router()?.leading.wait_until(shard, true).await;
+            loop {
+                if let Part::Jobs = part {
+                    reader.router()?.leading.wait_until(shard, true).await;
+                }
+                match (
+                    part,
+                    reader.observe_within(shard, ShardQuery::Part(part, name.into(), query.clone()), seen).await,
+                ) {
+                    // A host without jobs has just taken over.
+                    (Part::Jobs, Err(EntityError::BadRequest {})) => {
+                        reader.clone().into_sleep(reader.router()?.election_timeout()).await
+                    }
+                    (_, outcome) => return outcome,
+                }
             }
-            reader.observe_within(shard, ShardQuery::Part(part, name.into(), query), seen).await
         })
     }
 

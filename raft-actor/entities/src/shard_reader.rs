@@ -90,6 +90,7 @@ impl ShardReader {
         let (index, time) = (timeline.index_after(observed.index()), timeline.time(observed.time()));
         Ok(match life {
             Life::Present | Life::Future(_) => observed.renumbered(index, time, &timeline.lost),
+            Life::Unused => observed.renumbered(LogIndex::ZERO, time, &[]),
             Life::Ended(end) => observed.renumbered(end, time, &timeline.lost).into_last(),
             Life::Forgotten => observed.renumbered(index, time, &[(LogIndex::ZERO, index)]),
         })

@@ -220,7 +220,11 @@ impl<'a> Transaction<'a> {
                 Vec::from_iter(columns.map(|column| format!("{column} = {column}"))).join(", ")
             );
             let has_dates = || has_dates_in_schema(db, &table, &update);
-            if !unless_refused(has_dates())?.map_or_else(|| alone(db, has_dates), Ok)? {
+            let is_at_risk = match unless_refused(has_dates())? {
+                Some(has_dates) => has_dates,
+                None => !is_inner_table(db, &name)? && alone(db, has_dates)?,
+            };
+            if !is_at_risk {
                 continue;
             }
             let listed = hooks.lock().rows_after_clock.remove(&name).unwrap_or(Some(Vec::new()));
@@ -243,6 +247,13 @@ impl<'a> Transaction<'a> {
         inputs.is_clock_off = is_off;
         std::mem::take(&mut inputs.has_read_clock)
     }
+}
+
+/// Returns whether a table is a part of a virtual one, which no statement can write.
+fn is_inner_table(db: &Connection, name: &str) -> Result<bool> {
+    let is_defensive = db.db_config(DbConfig::SQLITE_DBCONFIG_DEFENSIVE)?;
+    Ok(is_defensive
+        && db.prepare_cached("SELECT 1 FROM temp.pragma_table_list(?) WHERE type = 'shadow'")?.exists([name])?)
 }
 
 /// Runs the library's SQL without triggers and foreign keys, which may name missing tables.
@@ -324,9 +335,11 @@ fn check_column_names(db: &Connection, table: &str, created_by: &rusqlite::State
 
 /// Returns whether an index, a constraint or a generated column of a table uses a function of dates. `update` writes all its columns.
 fn has_dates_in_schema(db: &Connection, table: &Table, update: &str) -> Result<bool> {
-    let mut select =
-        db.prepare_cached("SELECT 1 FROM main.sqlite_schema WHERE type = 'table' AND rootpage > 0 AND name = ?")?;
-    if !select.exists([&table.name])? {
+    let mut select = db.prepare_cached(
+        "SELECT lower(sql) FROM main.sqlite_schema WHERE rootpage > 0 AND tbl_name = ? COLLATE NOCASE AND sql NOT NULL",
+    )?;
+    let texts = select.query_map([&table.name], |row| row.get::<_, String>(0))?.collect::<Result<Vec<_>>>()?;
+    if !texts.iter().any(|sql| DATE_FUNCTIONS.iter().any(|(name, ..)| sql.contains(name))) {
         return Ok(false);
     }
     let mut explain = db.prepare(&format!("EXPLAIN {update}"))?;

@@ -221,7 +221,8 @@ where
                 outbox,
                 id,
                 failures,
-                "a message of the outbox keeps failing. Repair its receiver, or remove it with OutboxStep::drop_message"
+                "a message of the outbox keeps failing. Repair its receiver, or let the worker give up on it. OutboxStep::drop_message removes \
+                 it from an Outbox of your own"
             );
         }
         let first = select(self.worker.attempt(delivery), self.client.sleep(self.options.wait_max())).await;

@@ -20,9 +20,9 @@ use tokio::sync::{mpsc, oneshot};
 use super::{NOT_YET_PAUSE, Router, encode};
 use crate::EntityError;
 use crate::shard::batch::{BYTES_MAX, MESSAGES_MAX, batch_length, join};
-use crate::shard::keyed_calls::{CallKey, REVISION_WITH_KEYS};
+use crate::shard::keyed_calls::REVISION_WITH_KEYS;
 use crate::shard::protocol::{Refusal, ShardCommand, ShardResponse};
-use crate::types::KeyHash;
+use crate::types::{Key, KeyHash};
 
 /// Maximum timeout of a call, and the time after which an idle session is given up. A shard remembers a session for an hour, so no
 /// batch can open its session a second time.
@@ -48,7 +48,7 @@ const NOT_YET: &[u8] = b"\x81\xa7Refused\xa6NotYet";
 pub(crate) struct Call<R> {
     pub(crate) key: KeyHash,
     pub(crate) message: Bytes,
-    pub(crate) once: Option<Box<CallKey>>,
+    pub(crate) once: Option<Box<Key>>,
     pub(crate) deadline: Time,
     /// `None` once the caller has its result.
     pub(crate) caller: Option<oneshot::Sender<Result<R, EntityError>>>,

@@ -28,6 +28,17 @@ pub(crate) fn batch_length(sizes: impl Iterator<Item = usize>) -> usize {
     sizes.take(MESSAGES_MAX).enumerate().take_while(fits).count()
 }
 
+/// Returns the first items, as many as fill a page of a backup.
+pub(super) fn fill_page<T>(items: impl Iterator<Item = T>, size: impl Fn(&T) -> usize) -> Vec<T> {
+    let mut bytes = 0;
+    let has_room = |item: &T| {
+        let before = bytes;
+        bytes += size(item);
+        before < BYTES_MAX / 2
+    };
+    items.take_while(has_room).collect()
+}
+
 /// Returns a batch: each message behind its length as a `u32` in little-endian.
 pub(crate) fn join<'a>(messages: impl Iterator<Item = &'a Bytes> + Clone) -> Bytes {
     let mut encoded = Vec::with_capacity(messages.clone().map(|message| 4 + message.len()).sum());

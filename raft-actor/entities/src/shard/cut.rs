@@ -21,6 +21,7 @@ use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::batch::{BYTES_MAX, Piece};
+use super::keyed_calls::SavedCall;
 use super::lives::Lives;
 use super::protocol::Refusal;
 use super::queues::Queue;
@@ -65,6 +66,8 @@ pub(super) enum Page {
     },
     /// It is left out if it would be empty. Builds without jobs refuse it.
     Outside(Box<Outside>),
+    JobMessages(Vec<(usize, u64, Bytes)>),
+    KeyedCalls(Vec<SavedCall>),
     Queues(Vec<(u32, Queue)>),
     Entities {
         name: Key,
@@ -78,6 +81,8 @@ pub(crate) enum PageStart {
     Head,
     Unfinished,
     Outside,
+    JobMessages(usize, u64),
+    KeyedCalls(usize),
     Queues(u32),
     Entities(Key, u32),
 }
@@ -226,7 +231,20 @@ impl CutCopy {
                 Page::Unfinished { set_aside: set_aside.clone(), draining: draining.clone() },
                 Some(after_unfinished()),
             ),
-            PageStart::Outside => (Page::Outside(Box::new(outside.clone())), Some(PageStart::Queues(0))),
+            PageStart::Outside => (Page::Outside(Box::new(outside.head())), Some(PageStart::JobMessages(0, 0))),
+            PageStart::JobMessages(kind, number) => {
+                let page = outside.jobs.page_from((kind, number));
+                let next = page
+                    .last()
+                    .map_or(PageStart::KeyedCalls(0), |(kind, last, _)| PageStart::JobMessages(*kind, last + 1));
+                (Page::JobMessages(page), Some(next))
+            }
+            PageStart::KeyedCalls(first) => {
+                let page = outside.keyed_calls.page_from(first);
+                let next =
+                    if page.is_empty() { PageStart::Queues(0) } else { PageStart::KeyedCalls(first + page.len()) };
+                (Page::KeyedCalls(page), Some(next))
+            }
             PageStart::Queues(first) => {
                 let page = queues.page_from(first);
                 let next = page.last().map(|(last, _)| PageStart::Queues(last + 1)).or_else(|| type_after(""));

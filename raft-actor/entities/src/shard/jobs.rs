@@ -12,13 +12,14 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use imbl::OrdMap;
-use raft_actor::collections::{Outbox, OutboxStep};
+use raft_actor::collections::{AskOutbox, Delivery, Outbox, OutboxStatus, OutboxStep};
+use raft_actor::messages::{Answer, Update};
 use raft_actor::state_machine::ChangedTopics;
-use raft_actor::{ApplyContext, StateMachine, remote, replicated_actor};
+use raft_actor::{ApplyContext, QueryContext, StateMachine, remote, replicated_actor};
 use serde::{Deserialize, Serialize};
 
 use super::ShardCore;
-use super::batch::MESSAGES_MAX;
+use super::batch::{MESSAGES_MAX, fill_page};
 use super::protocol::{Part, Refusal};
 use super::queues::Cause;
 use super::turn::{Messages, Turn};
@@ -36,6 +37,7 @@ pub(crate) struct DueJob {
     pub(crate) entity_type: Key,
     pub(crate) key: Key,
     pub(crate) number: u64,
+    /// It is empty until the job is claimed.
     pub(crate) message: Bytes,
 }
 
@@ -43,16 +45,30 @@ pub(crate) struct DueJob {
 #[derive(Clone, Default, Serialize, Deserialize)]
 pub(crate) struct JobOutbox {
     due: Outbox<DueJob>,
+    /// The message of each job of this kind, due or not, by its number. They are apart, so that a backup can have them in pages.
+    messages: OrdMap<u64, Bytes>,
 }
 
-replicated_actor!(JobOutbox { outboxes { due: DueJob } });
+impl Update<OutboxStep<DueJob>> for JobOutbox {
+    fn update(&mut self, step: OutboxStep<DueJob>, ctx: &mut ApplyContext<'_>) -> Option<Delivery<DueJob>> {
+        let mut claimed = self.due.step(step, ctx)?;
+        claimed.message.message = self.messages.get(&claimed.message.number)?.clone();
+        Some(claimed)
+    }
+}
+
+impl Answer<AskOutbox<DueJob>> for JobOutbox {
+    fn answer(&self, _: AskOutbox<DueJob>, _: &QueryContext) -> OutboxStatus {
+        self.due.status()
+    }
+}
+
+replicated_actor!(JobOutbox { commands { step: OutboxStep<DueJob> } queries { status: AskOutbox<DueJob> } });
 
 #[derive(Clone, Serialize, Deserialize)]
 struct Kind {
     name: Key,
     outbox: JobOutbox,
-    /// The number of its jobs, due or not.
-    count: u64,
 }
 
 #[derive(Clone, Serialize, Deserialize)]
@@ -86,7 +102,7 @@ fn jobs_of(entity: EntityId) -> RangeInclusive<(EntityId, u64)> {
 impl Kind {
     /// Messages and results may start more, so that the work goes on that was accepted.
     fn is_full(&self, cause: Cause) -> bool {
-        self.count >= JOBS_MAX * cause.allowance()
+        self.outbox.messages.len() as u64 >= JOBS_MAX * cause.allowance()
     }
 }
 
@@ -103,8 +119,15 @@ impl Jobs {
         self.kinds.get((kind - FIRST_KIND) as usize).is_some_and(|kind| kind.is_full(cause))
     }
 
-    /// Returns a full kind among these.
-    pub(super) fn obstacle<'a>(&self, mut started: impl Iterator<Item = &'a str>, cause: Cause) -> Option<u32> {
+    /// Returns a full kind among these. A result that only replaces its own job always passes, because nothing else could make room.
+    pub(super) fn obstacle<'a>(
+        &self,
+        mut started: impl ExactSizeIterator<Item = &'a str>,
+        cause: Cause,
+    ) -> Option<u32> {
+        if cause == Cause::Result && started.len() == 1 {
+            return None;
+        }
         let full = started.find_map(|name| self.kinds.iter().position(|kind| kind.name == name && kind.is_full(cause)));
         Some(FIRST_KIND + full? as u32)
     }
@@ -113,17 +136,15 @@ impl Jobs {
         Some(&self.kinds.iter().find(|kind| kind.name == name)?.outbox)
     }
 
-    pub(super) fn start(&mut self, name: &str, job: DueJob, ctx: &ApplyContext<'_>, changed: &mut ChangedTopics) {
+    pub(super) fn start(&mut self, name: &str, mut job: DueJob, ctx: &ApplyContext<'_>, changed: &mut ChangedTopics) {
         let kind = self.kinds.iter().position(|kind| kind.name == name).unwrap_or_else(|| {
-            self.kinds.push(Kind {
-                name: name.into(),
-                outbox: JobOutbox { due: Outbox::with_capacity(u64::MAX) },
-                count: 0,
-            });
+            let outbox = JobOutbox { due: Outbox::with_capacity(u64::MAX), messages: OrdMap::new() };
+            self.kinds.push(Kind { name: name.into(), outbox });
             self.kinds.len() - 1
         });
         let entity = EntityId::of(&job.entity_type, &job.key);
-        (self.kinds[kind].count, self.last_number) = (self.kinds[kind].count + 1, job.number);
+        self.kinds[kind].outbox.messages.insert(job.number, std::mem::take(&mut job.message));
+        self.last_number = job.number;
         self.pending.insert((entity, job.number), PendingJob { kind, state: JobState::Waiting(job), is_orphan: false });
         self.release_oldest(entity, ctx, changed);
     }
@@ -159,6 +180,28 @@ impl Jobs {
             kind.outbox.due.release_due(ctx);
             changed.add(Part::Jobs.topic(&kind.name));
         }
+    }
+
+    pub(super) fn without_messages(&self) -> Self {
+        let mut head = self.clone();
+        head.kinds.iter_mut().for_each(|kind| kind.outbox.messages.clear());
+        head
+    }
+
+    /// Returns the messages from this kind and number on, as many as fill a page of a backup.
+    pub(super) fn page_from(&self, (first_kind, first): (usize, u64)) -> Vec<(usize, u64, Bytes)> {
+        let rest = self.kinds.iter().enumerate().skip(first_kind).flat_map(|(at, kind)| {
+            let messages = kind.outbox.messages.range(if at == first_kind { first } else { 0 }..);
+            messages.map(move |(number, message)| (at, *number, message.clone()))
+        });
+        fill_page(rest, |(.., message)| message.len() + 16)
+    }
+
+    pub(super) fn import(&mut self, page: Vec<(usize, u64, Bytes)>) -> Result<(), Refusal> {
+        for (kind, number, message) in page {
+            self.kinds.get_mut(kind).ok_or(Refusal::Malformed)?.outbox.messages.insert(number, message);
+        }
+        Ok(())
     }
 
     /// Returns the number of all jobs, and of those of which an attempt has failed.
@@ -203,12 +246,12 @@ impl ShardCore {
             return Ok(());
         };
         if !is_orphan && result.count() > 0 {
-            result.handle(0, &mut Turn::new(self, entry, Cause::Cycle(None)))?;
+            result.handle(0, &mut Turn::new(self, entry, Cause::Result))?;
         }
         let ctx = self.context_of_jobs(entry);
         let jobs = &mut self.state.contents.outside.jobs;
         let kind = &mut jobs.kinds[kind];
-        kind.count -= 1;
+        kind.outbox.messages.remove(&id.1);
         kind.outbox.due.step(OutboxStep::drop_message(in_outbox), &ctx);
         self.changed.add(Part::Jobs.topic(&kind.name));
         jobs.pending.remove(&id);

@@ -12,6 +12,7 @@ use bytes::Bytes;
 use imbl::{OrdMap, Vector};
 use serde::{Deserialize, Serialize};
 
+use super::batch::fill_page;
 use super::protocol::Refusal;
 use super::turn::{Messages, Turn};
 use crate::types::{EntityId, Key};
@@ -23,32 +24,49 @@ const KEPT_FOR: Duration = Duration::from_secs(86_400);
 const SLACK: Duration = Duration::from_secs(10);
 /// Maximum number of keys that one entry forgets.
 const FORGOTTEN_MAX: usize = 2_048;
-/// The memory from which a shard refuses new keys, and what each key takes beyond its text and its result.
+/// The memory from which a shard refuses new keys, and what each key takes beyond its text, its message and its result.
 const BYTES_MAX: u64 = 256 << 20;
-const KEY_OVERHEAD_BYTES: u64 = 160;
+const KEY_OVERHEAD_BYTES: u64 = 192;
+/// Maximum size of a message that is kept whole.
+const MESSAGE_BYTES_MAX: usize = 16 << 10;
 
-/// An idempotency key, and the hash of its message.
+/// An entity and one of its idempotency keys.
+type CallId = (EntityId, Key);
+/// A key as a backup has it: when it is forgotten, and its call.
+pub(super) type SavedCall = (Duration, CallId, FirstCall);
+
 #[derive(Clone, Serialize, Deserialize)]
-pub(crate) struct CallKey(pub(crate) Key, pub(crate) u64);
+pub(super) struct FirstCall {
+    message: FirstMessage,
+    result: Bytes,
+}
+
+/// Two builds may write the same message with other fields. So a member compares messages as it decodes them. Members may differ in
+/// that, because a known key applies nothing either way.
+#[derive(Clone, Serialize, Deserialize)]
+enum FirstMessage {
+    Encoded(Bytes),
+    Hashed(Option<u64>),
+}
 
 #[derive(Clone, Default, Serialize, Deserialize)]
 pub(super) struct KeyedCalls {
-    /// The hash of each message, and the encoded result.
-    results: OrdMap<(EntityId, Key), (u64, Bytes)>,
+    calls: OrdMap<CallId, FirstCall>,
     /// When each is forgotten, in the time of the entities.
-    ends: Vector<(Duration, (EntityId, Key))>,
+    ends: Vector<(Duration, CallId)>,
     bytes: u64,
     /// The leader's last verdict.
     pub(super) is_full: bool,
 }
 
-fn size(key: &str, result: &[u8]) -> u64 {
-    (2 * key.len() + result.len()) as u64 + KEY_OVERHEAD_BYTES
+fn size((_, key): &CallId, FirstCall { message, result }: &FirstCall) -> u64 {
+    let message = if let FirstMessage::Encoded(message) = message { message.len() } else { 0 };
+    (2 * key.len() + message + result.len()) as u64 + KEY_OVERHEAD_BYTES
 }
 
 impl KeyedCalls {
     pub(super) fn count(&self) -> u64 {
-        self.results.len() as u64
+        self.calls.len() as u64
     }
 
     /// Returns whether the table is full by this member's bytes, if the log says otherwise.
@@ -65,27 +83,50 @@ impl KeyedCalls {
         for _ in 0..FORGOTTEN_MAX {
             let Some((_, id)) = self.ends.front().filter(|(end, _)| *end < time).cloned() else { return };
             self.ends.pop_front();
-            self.bytes -= self.results.remove(&id).map_or(0, |(_, result)| size(&id.1, &result));
+            self.bytes -= self.calls.remove(&id).map_or(0, |call| size(&id, &call));
         }
+    }
+
+    pub(super) fn add(&mut self, (end, id, call): SavedCall) {
+        self.bytes += size(&id, &call);
+        self.ends.push_back((end, id.clone()));
+        self.calls.insert(id, call);
+    }
+
+    /// Returns the keys from this position on, as many as fill a page of a backup.
+    pub(super) fn page_from(&self, first: usize) -> Vec<SavedCall> {
+        let rest = (first..self.ends.len())
+            .map(|at| &self.ends[at])
+            .map(|(end, id)| (*end, id.clone(), self.calls[id].clone()));
+        fill_page(rest, |(_, id, call)| size(id, call) as usize)
     }
 }
 
 impl Turn<'_, '_> {
     /// Applies a call unless its key is known. Either way, `calls` gets one more result.
-    pub(super) fn handle_once(&mut self, calls: &mut dyn Messages, at: usize, CallKey(key, hash): CallKey) {
-        let (name, receiver) = calls.receiver(at);
+    pub(super) fn handle_once(&mut self, calls: &mut dyn Messages, at: usize, key: Key, message: &[u8]) {
+        let ((name, receiver), hash) = (calls.receiver(at), self.shard.types.hash_message);
         let (id, known) = ((EntityId::of(name, receiver), key), &self.shard.state.contents.outside.keyed_calls);
-        match known.results.get(&id) {
-            Some((first, result)) if *first == hash => calls.add_result(Ok(result)),
+        let is_repeat = |first: &FirstMessage| match first {
+            FirstMessage::Encoded(first) => {
+                first == message || hash(first).is_some_and(|first| Some(first) == hash(message))
+            }
+            FirstMessage::Hashed(first) => first.is_some() && *first == hash(message),
+        };
+        match known.calls.get(&id) {
+            Some(first) if is_repeat(&first.message) => calls.add_result(Ok(&first.result)),
             Some(_) => calls.add_result(Err(Refusal::KeyReused)),
             None if known.is_full => calls.add_result(Err(Refusal::TooManyKeys)),
             None => {
                 let Ok(()) = calls.handle(at, self) else { return };
+                let is_small = message.len() <= MESSAGE_BYTES_MAX;
+                let message = if is_small {
+                    FirstMessage::Encoded(Bytes::copy_from_slice(message))
+                } else {
+                    FirstMessage::Hashed(hash(message))
+                };
                 let (end, result) = (self.shard.state.query_context().time() + KEPT_FOR, calls.encode_last_result());
-                let known = &mut self.shard.state.contents.outside.keyed_calls;
-                known.bytes += size(&id.1, &result);
-                known.ends.push_back((end, id.clone()));
-                known.results.insert(id, (hash, result));
+                self.shard.state.contents.outside.keyed_calls.add((end, id, FirstCall { message, result }));
             }
         }
     }

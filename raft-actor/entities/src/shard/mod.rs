@@ -46,7 +46,7 @@ use tokio::sync::Notify;
 
 use crate::routing::encode;
 use crate::types::{EntityId, Key};
-use batch::Assembly;
+use batch::{Assembly, take_message};
 use changes::ChangeFeed;
 use cut::{CutCopy, Exporter};
 use inbox::Inbox;
@@ -94,6 +94,8 @@ struct Types {
     empty_tables: fn() -> Tables,
     /// Returns why this build cannot decode a message.
     check_message: fn(&[u8]) -> Result<(), String>,
+    /// Returns the hash of a message as this build decodes it.
+    hash_message: fn(&[u8]) -> Option<u64>,
 }
 
 /// One member of a shard, with any entity types.
@@ -158,6 +160,11 @@ struct Outside {
 }
 
 impl Outside {
+    /// Returns what a backup has before the messages of the jobs and the keys.
+    fn head(&self) -> Self {
+        Self { jobs: self.jobs.without_messages(), changes: self.changes.clone(), keyed_calls: KeyedCalls::default() }
+    }
+
     fn is_unused(&self) -> bool {
         self.jobs.is_unused() && self.changes.is_empty() && self.keyed_calls.count() == 0 && !self.keyed_calls.is_full
     }
@@ -234,6 +241,7 @@ impl ShardCore {
         self.check_serving()?;
         if self.state.stage == Stage::Unused {
             self.state.stage = Stage::Used;
+            self.changed.add_all();
         }
         Ok(())
     }
@@ -285,13 +293,14 @@ impl ShardCore {
                 let mut turn = Turn::new(self, ctx, Cause::Call);
                 (0..messages.count()).for_each(|at| _ = messages.handle(at, &mut turn));
             }
-            ShardCommand::KeyedCalls(_, keys) => {
+            ShardCommand::KeyedCalls(batch, keys) => {
                 self.mark_used()?;
                 self.calls += messages.count() as u64;
                 let (mut turn, mut keys) = (Turn::new(self, ctx, Cause::Call), keys.into_iter());
-                for at in 0..messages.count() {
+                let mut rest = &batch[..];
+                for (at, message) in std::iter::from_fn(|| take_message(&mut rest)).enumerate() {
                     match keys.next().flatten() {
-                        Some(key) => turn.handle_once(messages, at, key),
+                        Some(key) => turn.handle_once(messages, at, key, message),
                         None => _ = messages.handle(at, &mut turn),
                     }
                 }

@@ -8,7 +8,6 @@ use serde::{Deserialize, Serialize};
 
 use super::batch::Piece;
 use super::cut::{ExportedPiece, PageStart};
-use super::keyed_calls::CallKey;
 use super::queues::{Gauge, PendingMessages};
 use super::report::MessageReport;
 use super::set_aside::{MessageFilter, Order, Redelivery};
@@ -24,7 +23,7 @@ pub(crate) enum ShardCommand {
     Found(Layout),
     Calls(Bytes),
     /// Calls of which some have idempotency keys.
-    KeyedCalls(Bytes, Vec<Option<CallKey>>),
+    KeyedCalls(Bytes, Vec<Option<Key>>),
     /// An encoded command of a worker, for the outbox with the jobs of this kind.
     StepJobs(Key, Bytes),
     /// Ends the job of this entity with this number. The batch has its result, unless the entity takes none.
@@ -47,7 +46,7 @@ pub(crate) enum ShardCommand {
 }
 
 impl ShardCommand {
-    pub(crate) fn of_calls(batch: Bytes, keys: Vec<Option<CallKey>>) -> Self {
+    pub(crate) fn of_calls(batch: Bytes, keys: Vec<Option<Key>>) -> Self {
         if keys.iter().any(Option::is_some) { Self::KeyedCalls(batch, keys) } else { Self::Calls(batch) }
     }
 
@@ -151,6 +150,8 @@ pub(crate) enum Life {
     Ended(LogIndex),
     /// The position may belong to a life whose events are gone.
     Forgotten,
+    /// The shard has had no call, so a restore may still give it another history. Its changes have no position yet.
+    Unused,
 }
 
 #[derive(Clone, Copy, Serialize, Deserialize)]

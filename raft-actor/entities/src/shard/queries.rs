@@ -8,7 +8,7 @@ use raft_actor::{LogIndex, QueryContext};
 use super::changes::ChangeFeed;
 use super::jobs::JobOutbox;
 use super::lives::bucket_topic;
-use super::protocol::{Part, Refusal, ShardAnswer, ShardQuery, ShardSummary, Stage};
+use super::protocol::{Life, Part, Refusal, ShardAnswer, ShardQuery, ShardSummary, Stage};
 use super::queues::Cause;
 use super::table::{answer, place_of, table_number};
 use super::timeline::{Progress, Timeline};
@@ -49,7 +49,11 @@ impl ShardCore {
                     Part::Jobs => answer(outside.jobs.outbox(&name).unwrap_or(&JobOutbox::default()), &query, &ctx),
                     Part::Changes => answer(outside.changes.get(&name).unwrap_or(&ChangeFeed::default()), &query, &ctx),
                 };
-                ShardAnswer::Entity(answer?, self.restored_timeline())
+                ShardAnswer::Feed(
+                    answer?,
+                    self.restored_timeline(),
+                    if state.stage == Stage::Unused { Life::Unused } else { Life::Present },
+                )
             }
             ShardQuery::Scan { name, query, below, entities_max } => {
                 self.scan(progress, &name, query.as_deref(), below, entities_max)?

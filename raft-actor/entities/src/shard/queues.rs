@@ -40,8 +40,10 @@ pub(super) enum Cause {
     Timer,
     Message,
     /// A message from one of several full queues that wait for each other. If its queue is the longest, this is the receiver of the
-    /// next one, and the handler may go [beyond the allowance](Queues::obstacle). The result of a job counts as such a message too.
+    /// next one, and the handler may go [beyond the allowance](Queues::obstacle).
     Cycle(Option<u32>),
+    /// The result of a job.
+    Result,
 }
 
 impl Cause {
@@ -50,7 +52,7 @@ impl Cause {
         match self {
             Self::Call | Self::Timer => 1,
             Self::Message => DELIVERY_ALLOWANCE,
-            Self::Cycle(_) => CYCLE_ALLOWANCE,
+            Self::Cycle(_) | Self::Result => CYCLE_ALLOWANCE,
         }
     }
 }
@@ -69,7 +71,7 @@ impl Limit {
         let counted = match self.cause {
             Cause::Cycle(_) if self.has_old_rules => return false,
             Cause::Call => size.known,
-            Cause::Timer | Cause::Message | Cause::Cycle(_) => size.expected,
+            Cause::Timer | Cause::Message | Cause::Cycle(_) | Cause::Result => size.expected,
         };
         (if self.has_old_rules { size.own } else { counted }) >= self.bytes.saturating_mul(self.cause.allowance())
     }

@@ -102,6 +102,8 @@ impl ShardCore {
             Page::Unfinished { .. } if has_old_rules => return Err(Refusal::OtherBuild),
             Page::Unfinished { set_aside, draining } => (contents.set_aside, contents.draining) = (set_aside, draining),
             Page::Outside(outside) => contents.outside = *outside,
+            Page::JobMessages(page) => contents.outside.jobs.import(page)?,
+            Page::KeyedCalls(page) => page.into_iter().for_each(|call| contents.outside.keyed_calls.add(call)),
             Page::Queues(queues) => contents.queues.import(queues),
             Page::Entities { name, entities } => {
                 let number = table_number(&contents.tables, &name).ok_or(Refusal::OtherBuild)?;

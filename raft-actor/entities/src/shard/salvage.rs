@@ -143,7 +143,11 @@ impl MessageNumbers {
                     (pair.waiting, pair.is_unconfirmed) = (queue.numbers(), !is_committed && to != shard);
                 }
             }
-            Page::Unfinished { .. } | Page::Outside(_) | Page::Entities { .. } => {}
+            Page::Unfinished { .. }
+            | Page::Outside(_)
+            | Page::JobMessages(_)
+            | Page::KeyedCalls(_)
+            | Page::Entities { .. } => {}
         }
         Ok(())
     }

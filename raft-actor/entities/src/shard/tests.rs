@@ -58,6 +58,9 @@ enum Act {
     Later(u32, Box<Act>),
     Delete,
     WithdrawJob,
+    Pay {
+        amount: u8,
+    },
 }
 
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Message, Serialize, Deserialize)]
@@ -81,6 +84,7 @@ impl Update<Act> for Room {
                 self.lines.push("withdrawn".into(), ctx);
                 self.jobs.step(raft_actor::collections::OutboxStep::drop_message(1), ctx);
             }
+            Act::Pay { amount } => self.lines.push(amount.to_string(), ctx),
             Act::Delete => ctx.delete(),
         }
     }
@@ -464,7 +468,7 @@ fn scan_misses_no_entity_while_others_come_and_go() {
 fn key_is_remembered_for_a_day_and_a_full_table_refuses_only_new_ones() {
     let mut member = Member::new(3);
     let call = |member: &mut Member, key: &str| {
-        let keys = vec![Some(keyed_calls::CallKey(key.into(), 7))];
+        let keys = vec![Some(key.into())];
         let response = member.apply(ShardCommand::KeyedCalls(join([message("k", say(key))].iter()), keys));
         let ShardResponse::Calls(results) = response else { panic!("it is refused") };
         results[0].as_ref().err().copied()
@@ -478,4 +482,30 @@ fn key_is_remembered_for_a_day_and_a_full_table_refuses_only_new_ones() {
         assert!(member.keep_up().is_some() && member.keep_up().is_none());
         assert_eq!((call(&mut member, "first"), member.follow("k", 0).0.len()), (None, lines));
     }
+}
+
+#[test]
+fn repeat_by_a_build_with_a_further_field_is_the_same_message() {
+    #[derive(Serialize, Deserialize)]
+    struct Later {
+        amount: u8,
+        note: Option<String>,
+    }
+    let (mut member, keys) = (Member::new(3), vec![Some("k".into())]);
+    let later = encode((
+        Key::from("k"),
+        BTreeMap::from([(
+            "room".to_owned(),
+            BTreeMap::from([("act".to_owned(), BTreeMap::from([("Pay".to_owned(), Later { amount: 1, note: None })]))]),
+        )]),
+    ));
+    for (message, refusal) in [
+        (later, None),
+        (message("k", Act::Pay { amount: 1 }), None),
+        (message("k", Act::Pay { amount: 2 }), Some(Refusal::KeyReused)),
+    ] {
+        let response = member.apply(ShardCommand::KeyedCalls(join([message].iter()), keys.clone()));
+        assert!(matches!(response, ShardResponse::Calls(results) if results[0].as_ref().err() == refusal.as_ref()));
+    }
+    assert_eq!(member.follow("k", 0).0, ["1"]);
 }

@@ -108,6 +108,7 @@ impl<T: EntityTypes> Shard<T> {
             id: TypeId::of::<T>(),
             empty_tables: || Self::erase(T::default()),
             check_message: Self::check_message,
+            hash_message: |message| remote::fingerprint(&mut decode_command::<(Key, T::Command)>(message).ok()?).ok(),
         };
         Self(ShardCore::new(types, signals, may_start_threads), PhantomData)
     }

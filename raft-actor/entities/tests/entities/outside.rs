@@ -32,6 +32,7 @@ struct Cart {
 enum Act {
     Square(u64),
     Mail(u32),
+    Squares(u32),
     Publish(usize),
     /// Passes the act to a timer, or as a message to another cart.
     Later(Box<Act>),
@@ -61,6 +62,7 @@ impl Update<Act> for Cart {
         match act {
             Act::Square(number) => _ = ctx.start(Square(number)),
             Act::Mail(count) => (0..count).for_each(|_| _ = ctx.start(Mail)),
+            Act::Squares(count) => (0..count).for_each(|_| _ = ctx.start(Square(0))),
             Act::Publish(length) => ctx.publish(Note(vec![7; length].into())),
             Act::Later(act) => self.later.set(*act, Duration::ZERO, ctx),
             Act::Tell(act) => ctx.send::<Cart>("told", *act),
@@ -72,7 +74,10 @@ impl Update<Act> for Cart {
 }
 
 impl Update<Done<Square>> for Cart {
-    fn update(&mut self, done: Done<Square>, _: &mut ApplyContext<'_>) {
+    fn update(&mut self, done: Done<Square>, ctx: &mut ApplyContext<'_>) {
+        if done.result == 0 {
+            ctx.start(Square(0));
+        }
         self.results.push(done.result);
     }
 }
@@ -175,6 +180,37 @@ async fn scan_takes_many_pages_and_a_write_asks_no_other_entity() -> Outcome {
     }
     // Each write would cost about 100 queries. A wait that begins or is renewed costs one.
     assert!(QUERIES.load(Relaxed) <= 1_000, "{QUERIES:?}");
+    Ok(())
+}
+
+#[actix_rt::test]
+async fn results_that_replace_their_jobs_pass_the_ceiling() -> Outcome {
+    let (_cluster, shop) = start(1).await?;
+    shop.entity::<Cart>("a").call(Act::Squares(4 * 65_536 + 9)).await?;
+    run_squares(&shop);
+    in_time(shop.entity::<Cart>("a").ask_until(Show(false), |(_, results)| results.len() > 20)).await?;
+    Ok(())
+}
+
+#[actix_rt::test]
+async fn restore_brings_all_pages_of_jobs_and_keys_to_a_consumer_that_has_waited() -> Outcome {
+    let ((old, shop), (new, restored)) = (start(1).await?, start(1).await?);
+    let call = |shop: &Entities<Shop>, number: u64| {
+        shop.entity::<Cart>(number.to_string()).once(Some("k")).call(Act::Publish(1))
+    };
+    futures_util::future::try_join_all((0..3_000).map(|number| call(&shop, number))).await?;
+    shop.entity::<Cart>("bulk").call(Act::Mail(30_000)).await?;
+    shop.entity::<Cart>("a").call(Act::Square(7)).await?;
+    let shard = restored.shards().await?.remove(0);
+    let early = shard.changes::<Note>(LogIndex::new(1 << 30)).try_next().await?.ok_or("it answers")?;
+    assert_eq!((shard.position().await?, early.position.get()), (LogIndex::ZERO, 1 << 30));
+
+    new.admin(1).restore(stream::iter([Ok(back_up(old.admin(1)).await?.into())]), SystemTime::now()).await?;
+    assert!(matches!(shard.changes::<Note>(early.position).try_next().await, Err(FollowError::Compacted(_))));
+    assert_eq!(futures_util::future::try_join_all((0..3_000).map(|number| call(&restored, number))).await?, [1; 3_000]);
+    assert_eq!(new.admin(1).activity(0).await?.jobs, 30_001);
+    run_squares(&restored);
+    in_time(restored.entity::<Cart>("a").ask_until(Show(false), |(_, results)| *results == [49])).await?;
     Ok(())
 }
 

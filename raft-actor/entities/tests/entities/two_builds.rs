@@ -60,7 +60,7 @@ async fn log_of_the_old_rules_stops_a_changed_build_and_is_purged_by_the_same_on
     let (host, _) = start::<first::Mall>(site.host(1), short_queue()).await?;
     let shard = host.admin().host().admins().remove(1);
     let end = shard.status().last_log_index;
-    eventually(|| shard.status().revision == 2 && shard.status().first_log_index >= end.prev().prev()).await;
+    eventually(|| shard.status().revision >= 2 && shard.status().first_log_index >= end.prev().prev()).await;
     host.shutdown().await;
     check_with_second_build(&site, paid).await
 }

@@ -80,6 +80,7 @@ fn ordinary_statements_are_not_mistaken_for_harmful_ones() {
     for (schema, sql) in [
         (tree, "DROP TABLE n"),
         (tree, "/* a rebuild */ -- of n\nPRAGMA foreign_keys = OFF; DELETE FROM n"),
+        ("CREATE VIRTUAL TABLE dates USING fts5(a)", "CREATE TABLE t AS SELECT date('now')"),
         (content, "INSERT INTO docs_content VALUES ('a')"),
         (areas, "ALTER TABLE t ADD b; INSERT INTO r VALUES (2, 3, 4)"),
         (r#"CREATE TABLE t ("opens 9:30")"#, "CREATE TABLE u AS SELECT * FROM t"),
