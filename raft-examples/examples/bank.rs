@@ -9,7 +9,7 @@
 
 use actix::Message;
 use actix_web::web::{self, Json, Path};
-use actix_web::{HttpRequest, HttpResponse, Result};
+use actix_web::{HttpRequest as Http, HttpResponse, Result};
 use raft_actor_entities::prelude::*;
 use raft_actor_server::Server;
 use serde::{Deserialize, Serialize};
@@ -63,26 +63,16 @@ impl Answer<Show> for Account {
 replicated_actor!(Account { commands { deposit: Deposit, transfer: Transfer } queries { show: Show } });
 entities!(Bank { account: Account });
 
-async fn deposit(
-    bank: Entities<Bank>,
-    name: Path<String>,
-    http: HttpRequest,
-    Json(deposit): Json<Deposit>,
-) -> Result<Json<Account>> {
-    Ok(Json(bank.entity::<Account>(&*name).once(http.headers().get("Idempotency-Key")).call(deposit).await?))
+async fn deposit(bank: Entities<Bank>, name: Path<String>, http: Http, body: Json<Deposit>) -> Result<Json<Account>> {
+    Ok(Json(bank.entity::<Account>(&*name).once(http.headers().get("Idempotency-Key")).call(body.0).await?))
 }
 
-async fn transfer(
-    bank: Entities<Bank>,
-    name: Path<String>,
-    http: HttpRequest,
-    Json(transfer): Json<Transfer>,
-) -> Result<HttpResponse> {
+async fn transfer(bank: Entities<Bank>, name: Path<String>, http: Http, body: Json<Transfer>) -> Result<HttpResponse> {
     // No path could name such an account, so the money would be out of reach.
-    if !(1..=1024).contains(&transfer.to.len()) {
+    if !(1..=1024).contains(&body.to.len()) {
         return Ok(HttpResponse::BadRequest().json(json!({ "error": "bad_name", "detail": "use 1 to 1024 bytes" })));
     }
-    Ok(match bank.entity::<Account>(&*name).once(http.headers().get("Idempotency-Key")).call(transfer).await? {
+    Ok(match bank.entity::<Account>(&*name).once(http.headers().get("Idempotency-Key")).call(body.0).await? {
         Some(account) => HttpResponse::Ok().json(account),
         None => HttpResponse::Conflict().json(json!({ "error": "balance_too_low", "detail": "nothing was sent" })),
     })
