@@ -99,6 +99,8 @@ pub(crate) struct Guard {
     pub(crate) facts: StatementFacts,
     /// Whether the connection may differ from a new one, also if the statement fails.
     pub(crate) has_changed_connection: bool,
+    /// Whether a savepoint may be open, which the next command must not meet.
+    pub(crate) has_used_savepoint: bool,
     /// Why the last action was denied. SQLite itself only says "not authorized".
     pub(crate) denial: Option<String>,
 }
@@ -132,7 +134,8 @@ impl Guard {
         }
         match action {
             Recursive => facts.is_recursive = true,
-            Select | Function { .. } | Savepoint { .. } | Transaction { .. } | Pragma { .. } => {}
+            Savepoint { .. } => self.has_used_savepoint = true,
+            Select | Function { .. } | Transaction { .. } | Pragma { .. } => {}
             Read { table_name, column_name } => {
                 // Each `CREATE` reads the rowid of its own row there.
                 let reads =

@@ -32,6 +32,8 @@ const REVISION: u32 = 3;
 const STEPS_MIN: u64 = 1_000_000;
 /// Number of commits between two looks at the size of SQLite's log.
 const COMMITS_PER_LOOK: u32 = 64;
+/// Maximum number of commands that wait for a later commit.
+const DEFERRED_MAX: usize = 64;
 
 /// A SQLite database as a state machine. A command runs all its statements or none, and a query runs one that only reads.
 ///
@@ -52,6 +54,10 @@ pub struct Sqlite {
     /// The writer's generation when the readers were renewed.
     readers_generation: u64,
     commits: u32,
+    /// The command that has just succeeded.
+    last_command: Option<(Plan, Vec<Statement>)>,
+    /// The commands whose transaction is still open.
+    deferred: Vec<(Plan, Vec<Statement>, Records)>,
     _lock: File,
 }
 
@@ -89,6 +95,8 @@ impl Sqlite {
             frozen: Arc::default(),
             readers_generation: 0,
             commits: 0,
+            last_command: None,
+            deferred: Vec::new(),
             _lock: lock,
         };
         machine.read_settings().map_err(|error| machine.damage.describe(error))?;
@@ -180,41 +188,72 @@ impl Sqlite {
         self.readers.set_pending_migration((next <= self.own.migrations.len()).then(|| refusal.unwrap_or_else(waits)));
     }
 
-    fn run_command(&mut self, ctx: &ApplyContext<'_>, statements: &[Statement]) -> Result<Vec<Rows>, Failure> {
+    fn run_command(&mut self, ctx: &ApplyContext<'_>, statements: Vec<Statement>) -> Result<Vec<Rows>, Failure> {
         let (has_old_rules, of_tests) = (ctx.revision() < REVISION, Settings::default());
         let settings = self.settings.as_ref().unwrap_or(&of_tests);
         let plan = Plan {
             moment: settings.moment(ctx.index().get(), millis(ctx.time())),
             steps_max: settings.leader.as_ref().unwrap_or(&self.own.engine).steps_max,
-            are_keys_off: !has_old_rules && matches!(statements, [first, _, ..] if turns_keys_off(&first.sql)),
+            are_keys_off: !has_old_rules && matches!(&statements[..], [first, _, ..] if turns_keys_off(&first.sql)),
         };
         // By the old rules, the flags of the schema last until the process ends.
         if self.settings.is_some() || !has_old_rules || !self.writer.has_old_rules() {
             self.writer.use_setup(has_old_rules, &settings.flags);
         }
         let is_old_database = has_old_rules && settings.is_provisional;
-        let mode = if has_old_rules { Mode::OldCommand } else { Mode::Command };
-        let results = self.writer.transact(plan, &|transaction| {
+        let work = |transaction: &mut Transaction<'_>| {
             if is_old_database {
                 Settings::drop_tables(transaction.db())?;
             }
-            let results =
-                statements.iter().map(|statement| transaction.run_statement(mode, statement)).collect::<Result<_>>()?;
-            if plan.are_keys_off || (has_old_rules && has_old_key_check(transaction)?) {
-                check_keys(transaction)?;
-            }
-            Ok(results)
-        })?;
+            run_statements(transaction, plan, has_old_rules, &statements)
+        };
+        let results = match self.extend_batch(plan, &work)? {
+            Some(results) => results,
+            None => self.writer.transact(plan, &work)?,
+        };
         if is_old_database {
             self.settings = None;
         } else if let Some(settings) = self.settings.as_mut().filter(|settings| settings.is_provisional) {
             settings.is_provisional = false;
             settings.write(self.writer.db()).map_err(Failure::Local)?;
+        } else {
+            self.last_command = Some((plan, statements));
         }
         Ok(results)
     }
 
-    fn commit_records(&mut self, records: &Records) -> Result<()> {
+    /// Runs a command in the transaction of the commands before it, because a commit costs more than most commands. Returns `None` if it
+    /// needs a transaction of its own. The earlier ones are then committed, if need be after a second run, which has the same effect.
+    fn extend_batch<T>(
+        &mut self,
+        plan: Plan,
+        work: &dyn Fn(&mut Transaction<'_>) -> Result<T>,
+    ) -> Result<Option<T>, Failure> {
+        if self.deferred.is_empty() {
+            return Ok(None);
+        }
+        if plan.are_keys_off || !self.writer.can_extend() {
+            return self.commit_transaction().map(|()| None).map_err(Failure::Local);
+        }
+        if let Some(results) = self.writer.extend(plan, work).map_err(Failure::Local)? {
+            return Ok(Some(results));
+        }
+        for (plan, statements, records) in std::mem::take(&mut self.deferred) {
+            let again =
+                self.writer.transact(plan, &|transaction| run_statements(transaction, plan, false, &statements));
+            again.map_err(|failure| match failure {
+                Failure::Refused(refusal) => Failure::Local(error(
+                    ffi::SQLITE_INTERNAL,
+                    format!("a second run of a command has failed: {refusal}"),
+                )),
+                local => local,
+            })?;
+            self.write_records(&records).and_then(|()| self.commit_transaction()).map_err(Failure::Local)?;
+        }
+        Ok(None)
+    }
+
+    fn write_records(&self, records: &Records) -> Result<()> {
         let db = begin_unless_open(self.writer.db())?;
         for (key, value) in records.iter() {
             match value {
@@ -224,6 +263,12 @@ impl Sqlite {
                 None => db.prepare_cached("DELETE FROM main.raft_records WHERE key = ?")?.execute([key])?,
             };
         }
+        Ok(())
+    }
+
+    fn commit_transaction(&mut self) -> Result<()> {
+        (self.deferred, self.last_command) = Default::default();
+        let db = self.writer.db();
         db.prepare_cached("COMMIT")?.execute([])?;
         self.writer.reopen_if_stale()?;
         if std::mem::replace(&mut self.readers_generation, self.writer.generation) != self.writer.generation {
@@ -276,6 +321,21 @@ fn create_if_empty(file: &Path, schema: &str, damage: &DamageWatch) -> io::Resul
     }
 }
 
+fn run_statements(
+    transaction: &mut Transaction<'_>,
+    plan: Plan,
+    has_old_rules: bool,
+    statements: &[Statement],
+) -> Result<Vec<Rows>> {
+    let mode = if has_old_rules { Mode::OldCommand } else { Mode::Command };
+    let results =
+        statements.iter().map(|statement| transaction.run_statement(mode, statement)).collect::<Result<_>>()?;
+    if plan.are_keys_off || (has_old_rules && has_old_key_check(transaction)?) {
+        check_keys(transaction)?;
+    }
+    Ok(results)
+}
+
 fn begin_unless_open(db: &Connection) -> Result<&Connection> {
     if db.is_autocommit() { db.prepare_cached("BEGIN")?.execute([]).map(|_| db) } else { Ok(db) }
 }
@@ -297,7 +357,7 @@ impl StateMachine for Sqlite {
             ctx.halt_at_unknown_command(reason.clone());
             return Err(SqlError::of(&error(ffi::SQLITE_ERROR, reason)));
         }
-        self.run_command(ctx, &statements).map_err(|failure| match failure {
+        self.run_command(ctx, statements).map_err(|failure| match failure {
             Failure::Refused(refusal) => self.readers.explain(refusal),
             Failure::Local(error) => {
                 let refusal = SqlError::of(&error);
@@ -332,7 +392,17 @@ impl StateMachine for Sqlite {
 
 impl OnDisk for Sqlite {
     fn commit(&mut self, records: &Records) -> io::Result<()> {
-        self.commit_records(records).map_err(|error| self.damage.describe(error))
+        self.write_records(records)
+            .and_then(|()| self.commit_transaction())
+            .map_err(|error| self.damage.describe(error))
+    }
+
+    fn commit_or_defer(&mut self, records: &Records) -> io::Result<bool> {
+        let last = self.last_command.take().filter(|_| self.deferred.len() < DEFERRED_MAX && self.writer.can_extend());
+        let Some((plan, statements)) = last else { return self.commit(records).map(|()| false) };
+        self.write_records(records).map_err(|error| self.damage.describe(error))?;
+        self.deferred.push((plan, statements, records.clone()));
+        Ok(true)
     }
 
     fn records(&self) -> io::Result<Vec<(Vec<u8>, Vec<u8>)>> {
@@ -360,6 +430,9 @@ impl OnDisk for Sqlite {
     }
 
     fn apply_preamble(&mut self, preamble: &Preamble<'_>) -> io::Result<PreambleOutcome> {
+        if !self.deferred.is_empty() {
+            self.commit_transaction().map_err(|error| self.damage.describe(error))?;
+        }
         self.apply_leaders_preamble(preamble)
     }
 

@@ -201,6 +201,29 @@ impl Writer {
         }
     }
 
+    /// Returns whether a further transaction could run within the open one as it would after a commit.
+    pub(crate) fn can_extend(&self) -> bool {
+        let is_plain = !self.open.is_stale && !self.open.may_defer_keys && !self.setup.has_old_rules;
+        is_plain && !self.db().is_autocommit() && !self.open.connection.hooks.lock().guard.has_used_savepoint
+    }
+
+    /// Runs `work` within the open transaction. Unless that succeeds beyond doubt, it rolls the whole transaction back and returns `None`.
+    pub(crate) fn extend<T>(
+        &mut self,
+        plan: Plan,
+        work: &dyn Fn(&mut Transaction<'_>) -> Result<T>,
+    ) -> Result<Option<T>> {
+        let result = self.run_once(Plan { steps_max: plan.steps_max / 10, ..plan }, (0, 0), work);
+        let hooks = self.open.connection.hooks.lock();
+        let (has_run_away, has_changed) = (hooks.steps_left.is_none(), hooks.guard.has_changed_connection);
+        drop(hooks);
+        self.open.is_stale |= has_changed || (result.is_err() && self.open.has_virtual_tables);
+        match result {
+            Ok((value, false)) if !has_run_away => Ok(Some(value)),
+            _ => self.open.connection.roll_back().map(|()| None),
+        }
+    }
+
     /// Also returns whether the commit may be refused.
     fn run_once<T>(
         &mut self,
@@ -213,13 +236,16 @@ impl Writer {
         (hooks.inputs, hooks.steps_left, hooks.guard.are_keys_off) =
             (Inputs::at(plan.moment), Some(plan.steps_max), plan.are_keys_off);
         (hooks.tables_at_largest_rowid, hooks.rows_after_clock, hooks.needs_larger_values) = Default::default();
+        hooks.guard.has_used_savepoint = false;
         drop(hooks);
         let db = &connection.db;
         if plan.are_keys_off {
             db.execute_batch("PRAGMA foreign_keys = OFF")?;
         }
         // From here on, no other program can be in the way. So `SQLITE_BUSY` can only come from the statements.
-        db.prepare_cached("BEGIN IMMEDIATE")?.execute([])?;
+        if db.is_autocommit() {
+            db.prepare_cached("BEGIN IMMEDIATE")?.execute([])?;
+        }
         // Only an insert sets `last_insert_rowid()`. By the old rules, `changes()` began with the 1 of the framework's record.
         db.prepare_cached("INSERT INTO temp.raft_sqlite_scratch (rowid) VALUES (?)")?.execute([last_rowid])?;
         for _ in 0..if self.setup.has_old_rules { 1 } else { 2 } {

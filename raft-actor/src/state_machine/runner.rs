@@ -67,9 +67,10 @@ pub(super) struct MachineRunner<S: StateMachine> {
     pub(super) saves_here: bool,
     pub(super) digests: Option<Arc<RecentDigests>>,
     commits_each_command: bool,
-    /// Whether a state machine on disk commits whole batches. Responses then wait for the commit, because it may fail on
-    /// every member.
-    commits_batches: bool,
+    /// Responses of a state machine on disk wait for the end of their batch, because its commit may fail on every member.
+    is_on_disk: bool,
+    /// Whether it has [deferred](super::OnDisk::commit_or_defer) its last commit.
+    has_deferred_commit: bool,
     limit: Option<Box<ApplyLimit>>,
     /// Set when the state machine must not be used any more. Every later caller gets this error.
     pub(super) halted: Option<Failure>,
@@ -109,7 +110,8 @@ impl<S: StateMachine> MachineRunner<S> {
             undecodable: None,
             digests: parts.digests,
             commits_each_command: machine.on_disk().is_some_and(|disk| disk.commits_each_command()),
-            commits_batches: machine.on_disk().is_some_and(|disk| !disk.commits_each_command()),
+            is_on_disk: machine.on_disk().is_some(),
+            has_deferred_commit: false,
             limit,
             owner,
             machine,
@@ -220,7 +222,7 @@ impl<S: StateMachine> MachineRunner<S> {
             (None, None) => return Err(poison("neither a command nor a session".to_owned())),
         };
         if self.commits_each_command && framed.command.is_some() {
-            self.commit().map_err(HaltReason::Failed)?;
+            self.commit_or_defer().map_err(HaltReason::Failed)?;
         }
         replies.reply_to(position.index, outcome);
         Ok(())
@@ -322,7 +324,19 @@ impl<S: StateMachine> MachineRunner<S> {
     /// needs after a restart.
     pub(super) fn commit(&mut self) -> Result<(), MachineError> {
         let Some(disk) = self.machine.on_disk() else { return Ok(()) };
-        on_disk::commit(disk, &self.owner, &self.covered, self.sessions.lock(), &mut self.stored)
+        if self.has_deferred_commit && self.stored == Some(StoredRecordTracker::of(&self.covered)) {
+            on_disk::commit_deferred(disk, self.covered.position.index)?;
+        }
+        on_disk::commit(disk, &self.owner, &self.covered, self.sessions.lock(), &mut self.stored)?;
+        self.has_deferred_commit = false;
+        Ok(())
+    }
+
+    fn commit_or_defer(&mut self) -> Result<(), MachineError> {
+        let Some(disk) = self.machine.on_disk() else { return Ok(()) };
+        self.has_deferred_commit =
+            on_disk::commit_or_defer(disk, &self.owner, &self.covered, self.sessions.lock(), &mut self.stored)?;
+        Ok(())
     }
 
     /// Lets the entries through `applied` become visible. Stops the group and returns `false` if they must not.
@@ -410,7 +424,7 @@ impl<S: StateMachine> TypeErasedMachine for MachineRunner<S> {
     }
 
     fn apply_and_answer(&mut self, Apply { entries, answers }: Apply) -> Option<Applied> {
-        let holds_back = self.commits_batches || self.limit.as_ref().is_some_and(|limit| limit.holds_responses());
+        let holds_back = self.is_on_disk || self.limit.as_ref().is_some_and(|limit| limit.holds_responses());
         let mut replies = BatchReplies::new(answers, holds_back || self.publisher.has_view());
         if self.halted.is_none() {
             let (began, before) = (self.clock.now(), self.covered.position);
@@ -427,7 +441,7 @@ impl<S: StateMachine> TypeErasedMachine for MachineRunner<S> {
             if applied.is_err() {
                 // The entry that has panicked is not applied.
                 visible.index = visible.index.prev();
-            } else if committed.is_err() && self.commits_batches {
+            } else if committed.is_err() && (self.has_deferred_commit || !self.commits_each_command) {
                 replies.discard_deferred_replies();
                 visible = before;
             }

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use raft_actor_sqlite::Sqlite;
 
-use crate::cluster::{Cluster, apply_alone, assert_refused, count_to, with_schema};
+use crate::cluster::{Cluster, apply_alone, assert_refused, command, count_to, text, with_schema};
 
 const LIKE_INDEX: &str = "CREATE TABLE t (a, b); CREATE INDEX i ON t (a) WHERE b LIKE 'a%'";
 const FULL_TEXT: &str = "CREATE VIRTUAL TABLE f USING fts4(a, b, c, d, e, g, h, i, j, k); INSERT INTO f (a) VALUES ('a'); CREATE TABLE t (v)";
@@ -148,6 +148,46 @@ async fn old_log_with_statistics_replays_and_the_flags_of_the_schema_last() {
     cluster.any().watch().wait_for(|status| status.revision == 3).await.expect("it runs");
     cluster.must("INSERT INTO t VALUES ('a' LIKE 'A')").await;
     assert_eq!(cluster.select("SELECT a, 'a' LIKE 'A' FROM t ORDER BY rowid").await, "3|0, 0|0");
+    cluster.assert_agreement().await;
+    cluster.shutdown().await;
+}
+
+/// The leader applies these in large batches, and the restarted member in others.
+#[actix_rt::test]
+async fn commands_in_one_batch_act_as_if_each_were_alone() {
+    let build = with_schema(
+        "CREATE TABLE t (id INTEGER PRIMARY KEY AUTOINCREMENT, v UNIQUE, r DEFAULT (random())); CREATE TABLE c (p REFERENCES t);
+         CREATE VIRTUAL TABLE f USING fts5(a)",
+    );
+    let mut cluster = Cluster::of_three(build).await;
+    cluster.lead_with(1).await;
+    cluster.stop(3).await;
+    let odd = [
+        ("INSERT OR ROLLBACK INTO t (v) VALUES (0)", false),
+        ("SAVEPOINT a; INSERT INTO c VALUES (1)", true),
+        ("ROLLBACK TO a", false),
+        ("PRAGMA defer_foreign_keys = ON; INSERT INTO c VALUES (-1)", false),
+        ("PRAGMA foreign_keys = OFF; INSERT INTO c VALUES (-1); DELETE FROM c WHERE p < 0", true),
+        ("INSERT INTO f VALUES ('a'); CREATE TABLE IF NOT EXISTS u (v); ANALYZE", true),
+        ("INSERT INTO c VALUES (1); SELECT nothing_there", false),
+    ];
+    let insert =
+        |v: usize| (format!("INSERT INTO t (v) VALUES ({v} + last_insert_rowid() + changes()) RETURNING r"), true);
+    let odd = |at: usize| odd.get(at % 8).map_or_else(|| insert(1_000 + at), |(sql, is_ok)| (sql.to_string(), *is_ok));
+    let all = Vec::from_iter((0..64).flat_map(|at| {
+        [insert(2 * at), insert(2 * at + 1), odd(at), odd(at + 1)].into_iter().take(3 + usize::from(at % 8 == 1))
+    }));
+    let mut returned = Vec::new();
+    for (write, (sql, is_ok)) in
+        Vec::from_iter(all.iter().map(|(sql, _)| cluster.node(1).write(command(sql)))).into_iter().zip(&all)
+    {
+        let result = write.await.expect("served");
+        assert_eq!(result.is_ok(), *is_ok, "{sql}: {result:?}");
+        returned.extend(result.ok().filter(|_| sql.ends_with("RETURNING r")).map(|rows| text(&rows[0])));
+    }
+    cluster.restart(3, build).await;
+    assert_eq!(cluster.select("SELECT r FROM t ORDER BY id").await, returned.join(", "));
+    assert_eq!(cluster.select("SELECT count(*), (SELECT count(*) FROM f) FROM c").await, "8|8");
     cluster.assert_agreement().await;
     cluster.shutdown().await;
 }

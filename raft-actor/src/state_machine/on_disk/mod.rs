@@ -186,6 +186,16 @@ pub trait OnDisk {
         false
     }
 
+    /// Takes the place of [`commit`](Self::commit) after each command, if the machine [commits each](Self::commits_each_command). It may
+    /// keep the transaction open, and then returns `true`. A `commit` then follows before any caller gets its response. Until then, a
+    /// refused command must not undo the earlier ones.
+    ///
+    /// # Errors
+    /// As for [`commit`](OnDisk::commit).
+    fn commit_or_defer(&mut self, records: &Records) -> io::Result<bool> {
+        self.commit(records).map(|()| false)
+    }
+
     /// Returns what all members must know of this one while it leads, such as its migrations. Called once, when the machine starts.
     /// With `Some`, the group has [preambles](Self::apply_preamble). The note must not be empty, nor larger than a command.
     fn preamble_note(&self) -> Option<Vec<u8>> {
@@ -295,6 +305,27 @@ pub(crate) fn commit(
     catch_panic("commit", || disk.commit(&records))?;
     *stored = Some(now);
     Ok(())
+}
+
+/// Like [`commit`], after a command within a batch. Returns whether the machine has deferred the commit.
+pub(crate) fn commit_or_defer(
+    disk: &mut dyn OnDisk,
+    owner: &StateOwner,
+    covered: &SnapshotMeta,
+    mut sessions: impl DerefMut<Target = Sessions>,
+    stored: &mut Option<StoredRecordTracker>,
+) -> Result<bool, MachineError> {
+    let changes = records::changed_records(owner, covered, &mut sessions, *stored)?;
+    drop(sessions);
+    let records = Records { through: covered.position.index, changes };
+    let is_deferred = catch_panic("commit", || disk.commit_or_defer(&records))?;
+    *stored = Some(StoredRecordTracker::of(covered));
+    Ok(is_deferred)
+}
+
+/// Ends a transaction that [`commit_or_defer`] has left open.
+pub(crate) fn commit_deferred(disk: &mut dyn OnDisk, through: LogIndex) -> Result<(), MachineError> {
+    catch_panic("commit", || disk.commit(&Records { through, changes: Vec::new() }))
 }
 
 /// Makes all commits durable.
