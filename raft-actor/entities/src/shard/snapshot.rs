@@ -8,6 +8,7 @@ use std::io::{self, BufReader, BufWriter, Read, Write};
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use raft_actor::collections::Timers;
 use raft_actor::{ApplyContext, Snapshot, remote};
 use serde::{Deserialize, Serialize};
@@ -162,7 +163,7 @@ impl ShardCore {
                 self.state = load_second(&mut BufReader::new(input), &(self.types.empty_tables)())?;
                 self.rebuild_schedule();
             }
-            first => (self.state, self.schedule) = load_first(&mut first.chain(input))?.into_parts(),
+            first => (self.state, self.schedule) = load_first(&mut first.chain(input))?.into_parts()?,
         }
         self.state.contents.queues.find_longest();
         self.signal_stage();
@@ -211,8 +212,9 @@ struct FirstContents<T> {
     queues: Queues,
     inboxes: BTreeMap<u32, Inbox>,
     timeline: Timeline,
-    #[serde(default, skip_serializing_if = "Outside::is_unused")]
-    outside: Outside,
+    /// It is encoded apart, because each application compiles this struct.
+    #[serde(default, skip_serializing_if = "Bytes::is_empty")]
+    outside: Bytes,
 }
 
 #[derive(Clone, Serialize, Deserialize)]
@@ -254,7 +256,7 @@ impl From<FrozenShard> for FirstFormat<Tables> {
             );
         }
         let first = |Contents { tables, queues, inboxes, timeline, outside, .. }| FirstContents {
-            outside,
+            outside: if outside.is_unused() { Bytes::new() } else { encode(outside) },
             entities: tables,
             queues,
             inboxes,
@@ -270,7 +272,7 @@ impl From<FrozenShard> for FirstFormat<Tables> {
 }
 
 impl FirstFormat<Tables> {
-    fn into_parts(self) -> (ShardState, Schedule) {
+    fn into_parts(self) -> io::Result<(ShardState, Schedule)> {
         let (Self { layout, stage, contents, mut deadlines, cut, copy, page }, mut schedule) =
             (self, Schedule::default());
         while let Some(deadline) = deadlines.next_deadline()
@@ -278,20 +280,23 @@ impl FirstFormat<Tables> {
         {
             place_of(&contents.entities, &name, &key).into_iter().for_each(|place| schedule.set(place, deadline, None));
         }
-        let whole = |FirstContents { entities, queues, inboxes, timeline, outside }| Contents {
-            outside,
-            tables: entities,
-            queues,
-            inboxes,
-            timeline,
-            ..Contents::default()
+        let whole = |FirstContents { entities, queues, inboxes, timeline, outside }| {
+            let outside = if outside.is_empty() {
+                Outside::default()
+            } else {
+                remote::decode_answer(&outside).map_err(io::Error::other)?
+            };
+            io::Result::Ok(Contents { tables: entities, queues, inboxes, timeline, outside, ..Contents::default() })
         };
-        let copy = copy.map(|FirstCopy { contents, version, expires }| CutCopy {
-            contents: Arc::new(whole(contents)),
-            version,
-            expires,
-            commands: Default::default(),
+        let copy = copy.map(|FirstCopy { contents, version, expires }| {
+            whole(contents).map(|contents| CutCopy {
+                contents: Arc::new(contents),
+                version,
+                expires,
+                commands: Default::default(),
+            })
         });
-        (ShardState { layout, stage, contents: whole(contents), cut, copy, page, ..ShardState::default() }, schedule)
+        let (contents, copy) = (whole(contents)?, copy.transpose()?);
+        Ok((ShardState { layout, stage, contents, cut, copy, page, ..ShardState::default() }, schedule))
     }
 }
