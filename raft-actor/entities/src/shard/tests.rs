@@ -491,7 +491,7 @@ fn repeat_by_a_build_with_a_further_field_is_the_same_message() {
         amount: u8,
         note: Option<String>,
     }
-    let (mut member, keys) = (Member::new(3), vec![Some("k".into())]);
+    let (mut member, keys) = (Member::new(1), vec![Some("k".into())]);
     let later = encode((
         Key::from("k"),
         BTreeMap::from([(
@@ -506,6 +506,7 @@ fn repeat_by_a_build_with_a_further_field_is_the_same_message() {
     ] {
         let response = member.apply(ShardCommand::KeyedCalls(join([message].iter()), keys.clone()));
         assert!(matches!(response, ShardResponse::Calls(results) if results[0].as_ref().err() == refusal.as_ref()));
+        member.reload();
     }
     assert_eq!(member.follow("k", 0).0, ["1"]);
 }
