@@ -257,7 +257,7 @@ impl StateMachine for DirectoryMachine {
     }
 
     fn first_revision() -> Option<u32> {
-        Some(crate::shard::keyed_calls::REVISION_WITH_KEYS)
+        Some(crate::shard::NEWEST_REVISION)
     }
 
     fn query(&self, (): ()) -> Directory {

@@ -65,6 +65,8 @@ use upkeep::InitialEntities;
 
 /// The revision of the library's rules that shards need.
 pub(crate) const REVISION: u32 = 2;
+/// The revision to which a cluster of entities rises.
+pub(crate) const NEWEST_REVISION: u32 = 4;
 /// Under the old rules, each outbox counted its ids for itself, and may be ahead of the index. The shard's count begins this far ahead.
 const OLD_JOBS_AHEAD_MAX: u64 = 1 << 28;
 
