@@ -43,6 +43,7 @@
 //! [`Ask(query)`]: handle::Ask
 //! [`RaftHandle::write`]: RaftHandle::write
 //! [`maybe_applied`]: WriteError::maybe_applied
+//! [`once`]: RaftHandle::once
 //! [`write_once`]: RaftHandle::write_once
 //! [`write_as_leader`]: RaftHandle::write_as_leader
 //! [`call_as_leader`]: RaftHandle::call_as_leader

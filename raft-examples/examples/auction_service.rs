@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use actix::Message;
 use actix_web::web::{self, Json, Path};
-use actix_web::{Result, error::ErrorBadRequest};
+use actix_web::{HttpRequest, Result, error::ErrorBadRequest};
 use raft_actor::prelude::*;
 use raft_actor_server::Server;
 use serde::{Deserialize, Serialize};
@@ -72,9 +72,9 @@ replicated_actor!(Auctions {
     methods { fn digest(&self) -> Option<Digest> { Some(Digest::of(self.clone())) } }
 });
 
-async fn bid(raft: RaftHandle<Auctions>, item: Path<String>, body: String) -> Result<Json<bool>> {
+async fn bid(raft: RaftHandle<Auctions>, item: Path<String>, http: HttpRequest, body: String) -> Result<Json<bool>> {
     let amount = body.trim().parse().map_err(|_| ErrorBadRequest("the body has to be a whole number, such as 5"))?;
-    Ok(Json(raft.call(Bid(item.into_inner(), amount)).await?))
+    Ok(Json(raft.once(http.headers().get("Idempotency-Key")).call(Bid(item.into_inner(), amount)).await?))
 }
 
 async fn best(raft: RaftHandle<Auctions>, item: Path<String>) -> Result<Option<Json<u64>>> {

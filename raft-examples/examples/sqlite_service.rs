@@ -7,10 +7,9 @@
 //! ```
 
 use axum::extract::{Path, State};
-use axum::http::StatusCode;
+use axum::http::{HeaderMap, StatusCode};
 use axum::routing::get;
 use axum::{Json, Router};
-use raft_actor::prelude::*;
 use raft_actor_server::{RunningNode, Server};
 use raft_actor_sqlite::{Sqlite, Statement};
 
@@ -25,9 +24,10 @@ struct Note {
 type Node = State<RunningNode<Sqlite>>;
 type Reply<T> = Result<T, (StatusCode, String)>;
 
-async fn write_note(node: Node, Path(title): Path<String>, text: String) -> Reply<()> {
+async fn write_note(node: Node, Path(title): Path<String>, headers: HeaderMap, text: String) -> Reply<()> {
     let replace = Statement::new("REPLACE INTO notes (title, text) VALUES (?, ?)").bind(title).bind(text);
-    node.raft().apply_once(vec![replace]).await.map_err(status(503))?.map(drop).map_err(status(409))
+    let written = node.raft().once(headers.get("Idempotency-Key")).apply_once(vec![replace]).await;
+    written.map_err(|error| status(error.http_status_and_name().0)(error))?.map(drop).map_err(status(409))
 }
 
 async fn read_note(node: Node, Path(title): Path<String>) -> Reply<Json<String>> {

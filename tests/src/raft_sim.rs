@@ -3,6 +3,7 @@
 mod command;
 mod entities;
 mod event_recording;
+mod idempotency_keys;
 mod member_replacement;
 mod options;
 mod remote_clients;

@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use futures_util::future::LocalBoxFuture;
+use raft_actor::backup::BackupStream;
 use raft_actor::consensus::{Configuration, GroupId, NodeId, Term};
 use raft_actor::{ApplyContext, HostBuilder, RaftHost, StartError, StateMachine, StopReason};
 use serde::{Deserialize, Serialize};
@@ -151,6 +152,11 @@ impl World {
         let node = self.engine.node_mut(id);
         (node.is_wiped, node.disk_is_damaged, node.rot) = Default::default();
         self.switch_on(id);
+    }
+
+    /// Empties all disks, and starts one server from a backup of the only group.
+    pub fn restore_onto(&mut self, node: NodeId, backup: BackupStream) -> Result<(), Violation> {
+        self.engine.restore_alone(node, backup)
     }
 
     /// Restarts the servers that have not found the flipped bits on their disks yet.

@@ -153,7 +153,7 @@ impl AnswerSink {
         };
         match &segment.callers {
             CallersOfSlots::Local(_) => segment.fail_one(segment.start, failure),
-            CallersOfSlots::Remote(_) => self.remote.push(Err(failure.to_wire())),
+            CallersOfSlots::Remote(_) => self.remote.push(failure.to_remote_outcome()),
             CallersOfSlots::Gone => {}
         }
         self.advance();

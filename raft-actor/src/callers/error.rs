@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use raft_actor_core::{LogIndex, NodeId, Term};
 
-use super::{Failure, StopReason};
+use super::{Failure, KeyRefusal, StopReason};
 
 /// Advice for a node that cannot decode a committed command.
 pub(crate) const CANNOT_APPLY_ADVICE: &str = "If its build is older than the command, run the newer one on it. If its \
@@ -155,6 +155,35 @@ pub enum WriteError {
     )]
     #[non_exhaustive]
     UnsafeRetry {},
+    /// The [idempotency key](crate::RaftHandle::once) belongs to another command. Nothing was applied.
+    #[error(
+        "the idempotency key was used for another request. Nothing was applied: give each request a key of its own"
+    )]
+    #[non_exhaustive]
+    KeyReused {},
+    /// The idempotency key is empty, too long, or no text. Nothing was applied.
+    #[error("an idempotency key is a text of 1 to 255 bytes")]
+    #[non_exhaustive]
+    BadKey {},
+    /// The idempotency keys of the last day and their responses take 256 MiB. Nothing was applied.
+    #[error(
+        "the group takes no new idempotency keys until older ones are a day old. Nothing was applied: try again later"
+    )]
+    #[non_exhaustive]
+    TooManyKeys {},
+    /// The group has had no idempotency key yet, and a member is down, has an earlier build, or limits the version of commands. Nothing
+    /// was applied.
+    #[error(
+        "idempotency keys begin to work once all members run, are upgraded, and have no limit on the version of commands. Nothing was applied"
+    )]
+    #[non_exhaustive]
+    KeysNeedUpgrade {},
+    /// The command was applied before under its idempotency key. Its response was erased, or this build cannot decode it.
+    #[error(
+        "the request with this idempotency key was applied before, but its result is no longer kept; do not repeat it"
+    )]
+    #[non_exhaustive]
+    ResultErased {},
 }
 
 impl WriteError {
@@ -163,7 +192,11 @@ impl WriteError {
     pub fn maybe_applied(&self) -> bool {
         match self {
             Self::TimedOut { maybe_applied } | Self::NodeStopped { maybe_applied, .. } => *maybe_applied,
-            Self::CannotApply { .. } | Self::SessionExpired {} | Self::Unknown {} | Self::BadResponse {} => true,
+            Self::CannotApply { .. }
+            | Self::SessionExpired {}
+            | Self::Unknown {}
+            | Self::BadResponse {}
+            | Self::ResultErased {} => true,
             Self::NoLeader { .. }
             | Self::NotLeading { .. }
             | Self::Overloaded {}
@@ -172,7 +205,34 @@ impl WriteError {
             | Self::BadRequest { .. }
             | Self::UnknownToLeader {}
             | Self::UnsafeRetry {}
+            | Self::KeyReused {}
+            | Self::BadKey {}
+            | Self::TooManyKeys {}
+            | Self::KeysNeedUpgrade {}
             | Self::TooLarge { .. } => false,
+        }
+    }
+
+    /// Returns the HTTP status for this error, and a name for it that programs can rely on.
+    pub fn http_status_and_name(&self) -> (u16, &'static str) {
+        match self {
+            Self::NoLeader { .. } => (503, "no_leader"),
+            Self::Overloaded {} => (503, "overloaded"),
+            Self::DiskFull { .. } => (503, "disk_full"),
+            Self::TimedOut { .. } | Self::Unknown {} => (503, "timeout"),
+            Self::ShuttingDown {} => (503, "shutting_down"),
+            Self::NodeStopped { .. } | Self::CannotApply { .. } => (503, "node_stopped"),
+            Self::UnknownToLeader {} => (503, "unknown_to_leader"),
+            Self::TooManyKeys {} => (503, "too_many_keys"),
+            Self::KeysNeedUpgrade {} => (503, "upgrade_pending"),
+            Self::BadRequest { .. } | Self::BadKey {} => (400, "bad_request"),
+            Self::UnsafeRetry {} => (400, "bad_precondition"),
+            Self::SessionExpired {} => (409, "session_expired"),
+            Self::NotLeading { .. } => (409, "not_leading"),
+            Self::ResultErased {} => (410, "result_erased"),
+            Self::TooLarge { .. } => (413, "too_large"),
+            Self::KeyReused {} => (422, "key_reused"),
+            Self::BadResponse {} => (500, "bad_response"),
         }
     }
 
@@ -181,9 +241,12 @@ impl WriteError {
         match self {
             Self::TimedOut { maybe_applied: _ } => Self::TimedOut { maybe_applied: true },
             Self::NodeStopped { reason, maybe_applied: _ } => Self::NodeStopped { reason, maybe_applied: true },
-            known @ (Self::CannotApply { .. } | Self::SessionExpired {} | Self::Unknown {} | Self::BadResponse {}) => {
-                known
-            }
+            known @ (Self::CannotApply { .. }
+            | Self::SessionExpired {}
+            | Self::Unknown {}
+            | Self::BadResponse {}
+            | Self::KeyReused {}
+            | Self::ResultErased {}) => known,
             Self::NoLeader { .. }
             | Self::NotLeading { .. }
             | Self::Overloaded {}
@@ -192,6 +255,9 @@ impl WriteError {
             | Self::BadRequest { .. }
             | Self::UnknownToLeader {}
             | Self::UnsafeRetry {}
+            | Self::BadKey {}
+            | Self::TooManyKeys {}
+            | Self::KeysNeedUpgrade {}
             | Self::TooLarge { .. } => Self::Unknown {},
         }
     }
@@ -213,6 +279,11 @@ impl WriteError {
             | Self::NotLeading { .. }
             | Self::BadResponse {}
             | Self::UnsafeRetry {}
+            | Self::KeyReused {}
+            | Self::BadKey {}
+            | Self::TooManyKeys {}
+            | Self::KeysNeedUpgrade {}
+            | Self::ResultErased {}
             | Self::Unknown {} => None,
         }
     }
@@ -349,6 +420,9 @@ impl From<Failure> for WriteError {
             Failure::TooLarge { bytes, bytes_max } => Self::TooLarge { bytes, bytes_max },
             Failure::CannotApply { index } => Self::CannotApply { index },
             Failure::SessionExpired => Self::SessionExpired {},
+            Failure::Key(KeyRefusal::Reused) => Self::KeyReused {},
+            Failure::Key(KeyRefusal::TooMany) => Self::TooManyKeys {},
+            Failure::Key(KeyRefusal::ResultErased) => Self::ResultErased {},
             // `query` only answers reads, so a write cannot get `QueryPanicked`. If it did, its outcome would be
             // unknown.
             Failure::QueryPanicked | Failure::Unknown => Self::Unknown {},
@@ -366,9 +440,11 @@ impl From<Failure> for ReadError {
             Failure::Overloaded | Failure::DiskFull { .. } | Failure::TooLarge { .. } => Self::Overloaded {},
             // For a read, the leader only returns an index, which every build can do. So this cannot be an unknown
             // command.
-            Failure::TimedOut { .. } | Failure::SessionExpired | Failure::Unknown | Failure::UnknownToLeader => {
-                Self::TimedOut {}
-            }
+            Failure::TimedOut { .. }
+            | Failure::SessionExpired
+            | Failure::Key(_)
+            | Failure::Unknown
+            | Failure::UnknownToLeader => Self::TimedOut {},
             Failure::ShuttingDown => Self::ShuttingDown {},
             Failure::NodeStopped { reason, .. } => Self::NodeStopped { reason },
             Failure::BadRequest | Failure::NotEncodable { .. } => Self::BadRequest {},

@@ -3,9 +3,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use raft_actor_core::{LogIndex, NodeId, Term};
 
-use super::StopReason;
+use super::{KeyRefusal, StopReason};
 use crate::envelope::ForwardError;
 
 /// The reason why a request was not answered. For the caller it becomes a [`WriteError`](super::WriteError) or a
@@ -71,6 +72,8 @@ pub(crate) enum Failure {
     /// The cluster no longer remembers the session or the answer. So the command was not applied now, but it may have
     /// been applied before.
     SessionExpired,
+    /// The command was not applied now, because of its idempotency key.
+    Key(KeyRefusal),
     /// The outcome is unknown, because the leader changed while the request was in progress. The command may be
     /// applied.
     Unknown,
@@ -100,8 +103,22 @@ impl Failure {
             Self::ShuttingDown => ForwardError::ShuttingDown,
             Self::BadRequest | Self::NotEncodable { .. } | Self::UnknownToLeader => ForwardError::BadRequest,
             Self::SessionExpired => ForwardError::SessionExpired,
-            Self::CannotApply { .. } | Self::QueryPanicked | Self::Unknown => ForwardError::Unknown,
+            Self::CannotApply { .. } | Self::QueryPanicked | Self::Key(_) | Self::Unknown => ForwardError::Unknown,
         }
+    }
+
+    /// Returns the outcome for a caller at another node, whose command has reached the state machine.
+    pub(super) fn to_remote_outcome(&self) -> Result<Bytes, ForwardError> {
+        if let Self::Key(refusal) = self { Ok(refusal.to_answer()) } else { Err(self.to_wire()) }
+    }
+
+    /// Returns the failure for an answer of the leader that this build cannot decode.
+    pub(super) fn of_undecodable_answer(answer: &[u8], error: &rmp_serde::decode::Error) -> Self {
+        if let Some(refusal) = KeyRefusal::from_answer(answer) {
+            return Self::Key(refusal);
+        }
+        tracing::warn!(%error, "an answer from the leader cannot be decoded; do all members run the same build?");
+        Self::Unknown
     }
 
     /// Returns the failure that a leader at another node reported. `None` means that it certainly did not append the

@@ -53,11 +53,7 @@ impl<R: RequestKind> TypeErasedSlotPage for SlotPage<R> {
     fn settle_encoded(&self, index: usize, answer: &[u8]) {
         let outcome = match decode::<R::Output>(answer) {
             Ok(output) => Ok(output),
-            Err(error) => {
-                // The leader has answered the request, but this build cannot decode the answer.
-                tracing::warn!(%error, "an answer from the leader cannot be decoded; do all members run the same build?");
-                Err(Failure::Unknown.into())
-            }
+            Err(error) => Err(Failure::of_undecodable_answer(answer, &error).into()),
         };
         self.settle(index, || outcome);
     }

@@ -349,6 +349,8 @@ impl RequestError for WriteError {
             | Self::TimedOut { .. }
             | Self::UnknownToLeader {}
             | Self::SessionExpired {}
+            | Self::TooManyKeys {}
+            | Self::KeysNeedUpgrade {}
             | Self::Unknown {} => true,
             Self::ShuttingDown {}
             | Self::NodeStopped { .. }
@@ -357,6 +359,9 @@ impl RequestError for WriteError {
             | Self::CannotApply { .. }
             | Self::NotLeading { .. }
             | Self::UnsafeRetry {}
+            | Self::KeyReused {}
+            | Self::BadKey {}
+            | Self::ResultErased {}
             | Self::BadResponse {} => false,
         }
     }

@@ -18,12 +18,43 @@ const ASK_EVERY: u64 = 4096;
 
 /// Returns the hash of a value. Fails early once `is_needed` returns false.
 pub(crate) fn hash_state(value: impl Serialize + Send, is_needed: &(dyn Fn() -> bool + Sync)) -> io::Result<u64> {
-    on_large_stack(move || value.serialize(ValueHasher { depth: 0, is_needed }))?.map_err(io::Error::other)
+    on_large_stack(move || value.serialize(ValueHasher { depth: 0, skips_defaults: false, is_needed }))?
+        .map_err(io::Error::other)
+}
+
+/// Returns the hash by which commands with the same idempotency key are compared. It is stored, so it must never change.
+///
+/// Fields with the default of a standard type do not count, so that a build with a new field recognises the command of an earlier one.
+pub(crate) fn hash_command(value: impl Serialize + Send) -> io::Result<u64> {
+    let hash = move || value.serialize(ValueHasher { depth: 0, skips_defaults: true, is_needed: &|| true });
+    on_large_stack(hash)?.map_err(io::Error::other)
+}
+
+/// Returns the hash of the default of a standard type. The value alone would not do, because 0 and `false` differ in an untagged enum.
+fn hash_of_default(type_name: &str) -> Option<u64> {
+    let path = type_name.trim_start_matches('&').split('<').next()?;
+    let (module, name) = path.rsplit_once("::").unwrap_or(("core", path));
+    if !matches!(module.split("::").next()?, "core" | "alloc" | "std") {
+        return None;
+    }
+    Some(xxh3_64(match name {
+        "Option" => return Some(0),
+        "String" | "str" => b"",
+        "bool" | "u8" | "i8" => &[0; 1],
+        "u16" | "i16" => &[0; 2],
+        "u32" | "i32" | "f32" => &[0; 4],
+        "u64" | "i64" | "f64" | "usize" | "isize" => &[0; 8],
+        "u128" | "i128" => &[0; 16],
+        "Vec" | "VecDeque" | "BTreeSet" | "HashSet" => b"[",
+        "BTreeMap" | "HashMap" => b"{",
+        _ => return None,
+    }))
 }
 
 #[derive(Clone, Copy)]
 struct ValueHasher<'a> {
     depth: u16,
+    skips_defaults: bool,
     is_needed: &'a dyn Fn() -> bool,
 }
 
@@ -35,6 +66,8 @@ struct ItemHasher<'a> {
     sum: u64,
     /// In a map, the hash of the key whose value comes next.
     key: u64,
+    /// What the next field would add to the sum if it had a value that does not count.
+    skipped: Option<u64>,
 }
 
 impl<'a> ValueHasher<'a> {
@@ -47,7 +80,7 @@ impl<'a> ValueHasher<'a> {
     }
 
     fn items(self, name: &str, is_ordered: bool) -> Result<ItemHasher<'a>, Error> {
-        Ok(ItemHasher { outer: self, is_ordered, count: 0, sum: xxh3_64(name.as_bytes()), key: 0 })
+        Ok(ItemHasher { outer: self, is_ordered, count: 0, sum: xxh3_64(name.as_bytes()), key: 0, skipped: None })
     }
 }
 
@@ -58,8 +91,23 @@ impl ItemHasher<'_> {
             return Err(Error::custom("the group has stopped"));
         }
         let place = if self.is_ordered { self.count } else { self.key };
-        self.sum = self.sum.wrapping_add(self.outer.nested(value, place)?);
+        self.add_hash(self.outer.nested(value, place)?);
         Ok(())
+    }
+
+    #[inline]
+    fn add_hash(&mut self, hash: u64) {
+        if self.skipped != Some(hash) {
+            self.sum = self.sum.wrapping_add(hash);
+        }
+    }
+
+    #[inline]
+    fn begin_field(&mut self, name: &str, type_name: &str) {
+        self.key = xxh3_64(name.as_bytes());
+        if self.outer.skips_defaults {
+            self.skipped = hash_of_default(type_name).map(|hash| xxh3_64_with_seed(&hash.to_le_bytes(), self.key));
+        }
     }
 }
 
@@ -189,7 +237,7 @@ macro_rules! hash_items {
             type Error = Error;
 
             fn $method<T: Serialize + ?Sized>(&mut self, $($field: &'static str,)? value: &T) -> Result<(), Error> {
-                $(self.key = xxh3_64($field.as_bytes());)?
+                $(self.begin_field($field, type_name::<T>());)?
                 self.add(value)
             }
 
@@ -250,6 +298,27 @@ mod tests {
         assert_ne!(hash(1..2), hash(std::ops::Range { start: 2, end: 1 }));
         assert_ne!(hash(HashMap::from([(1, 3), (2, 4)])), hash(HashMap::from([(1, 4), (2, 3)])));
         assert_ne!(hash(Some(None::<u8>)), hash(None::<Option<u8>>));
+    }
+
+    #[test]
+    fn command_keeps_its_hash_when_it_gains_a_field_with_a_default() {
+        #[derive(serde::Serialize)]
+        struct Old {
+            items: Vec<(u32, Option<&'static str>)>,
+        }
+        #[derive(serde::Serialize)]
+        struct New<T> {
+            added: T,
+            items: Vec<(u32, Option<&'static str>)>,
+        }
+        fn with(added: impl Serialize + Send) -> u64 {
+            hash_command(New { added, items: vec![(1, None), (2, Some("b"))] }).unwrap()
+        }
+        let old = hash_command(Old { items: vec![(1, None), (2, Some("b"))] }).unwrap();
+        assert_eq!(old, 14_470_045_612_365_864_267, "stored keys depend on it");
+        assert_eq!([with(None::<String>), with(false), with(0_usize), with(0_i32), with(String::new())], [old; 5]);
+        assert_eq!([with(Vec::<u8>::new()), with(HashMap::<u8, u8>::new()), with(HashSet::<u8>::new())], [old; 3]);
+        assert!(![with(Some(0)), with(true), with("["), with(vec![0]), with(serde_json::json!(0))].contains(&old));
     }
 
     #[test]

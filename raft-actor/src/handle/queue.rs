@@ -248,7 +248,7 @@ impl<S: StateMachine> RequestQueue<S> {
     }
 
     /// Appends an encoded command to `out`. The frame of the command begins at `begin`.
-    fn encode(&self, command: S::Command, out: &mut Vec<u8>, begin: usize) -> Result<(), Failure> {
+    pub(super) fn encode(&self, command: S::Command, out: &mut Vec<u8>, begin: usize) -> Result<(), Failure> {
         // If a committed command could not be decoded, no member could apply anything after it. So `encode_request`
         // also checks that the command can be decoded.
         if let Err(error) = encode_request(command, out) {
@@ -477,7 +477,7 @@ impl<S: StateMachine> TypeErasedQueue for RequestQueue<S> {
     }
 
     fn frees_space(&self, bytes: &[u8]) -> bool {
-        let command = command::parse(bytes).and_then(|framed| framed.command);
+        let command = command::parse_past_key(bytes).and_then(|framed| framed.command);
         command
             .is_some_and(|command| decode::<S::Command>(command).is_ok_and(|command| S::is_taken_on_low_disk(&command)))
     }
@@ -490,7 +490,8 @@ impl<S: StateMachine> TypeErasedQueue for RequestQueue<S> {
                     once.is_none_or(|(once, _)| once.is_plausible()) && decode::<S::Command>(command).is_ok()
                 }
             };
-            bytes.len() as u64 <= self.limits.effective_command_bytes_max() && command::parse(bytes).is_some_and(is_one)
+            bytes.len() as u64 <= self.limits.effective_command_bytes_max()
+                && command::parse_past_key(bytes).is_some_and(is_one)
         };
         requests.iter().map(is_command).collect()
     }

@@ -22,7 +22,7 @@ use crate::state_machine::{StateMachine, WriteRequests};
 
 /// Maximum number of times that a command is sent if its outcome is unknown. Each time, the command may have been
 /// appended again. It is still applied only once, but each copy takes space in the log.
-const TRIES_MAX: u32 = 16;
+pub(super) const TRIES_MAX: u32 = 16;
 
 /// A client whose commands are applied exactly once.
 ///

@@ -67,43 +67,15 @@ impl ErrorBody {
     }
 }
 
-/// Responds with status 503 and the JSON fields `{"error", "maybe_applied", "leader_id", "detail"}`. The status is 400
-/// or 413 for a command that cannot be accepted, and 409 for a session that has expired or a leadership that is over.
+/// Responds with the error's [status](WriteError::http_status_and_name) and the JSON fields
+/// `{"error", "maybe_applied", "leader_id", "detail"}`.
 impl ResponseError for WriteError {
     fn status_code(&self) -> StatusCode {
-        match self {
-            Self::BadRequest { .. } | Self::UnsafeRetry {} => StatusCode::BAD_REQUEST,
-            Self::TooLarge { .. } => StatusCode::PAYLOAD_TOO_LARGE,
-            Self::SessionExpired {} | Self::NotLeading { .. } => StatusCode::CONFLICT,
-            Self::BadResponse {} => StatusCode::INTERNAL_SERVER_ERROR,
-            Self::NoLeader { .. }
-            | Self::Overloaded {}
-            | Self::DiskFull { .. }
-            | Self::TimedOut { .. }
-            | Self::ShuttingDown {}
-            | Self::NodeStopped { .. }
-            | Self::CannotApply { .. }
-            | Self::UnknownToLeader {}
-            | Self::Unknown {} => StatusCode::SERVICE_UNAVAILABLE,
-        }
+        StatusCode::from_u16(self.http_status_and_name().0).expect("all statuses are valid")
     }
 
     fn error_response(&self) -> HttpResponse<BoxBody> {
-        let error = match self {
-            Self::NoLeader { .. } => "no_leader",
-            Self::Overloaded {} => "overloaded",
-            Self::DiskFull { .. } => "disk_full",
-            Self::TimedOut { .. } | Self::Unknown {} => "timeout",
-            Self::ShuttingDown {} => "shutting_down",
-            Self::NodeStopped { .. } | Self::CannotApply { .. } => "node_stopped",
-            Self::BadRequest { .. } => "bad_request",
-            Self::UnknownToLeader {} => "unknown_to_leader",
-            Self::TooLarge { .. } => "too_large",
-            Self::SessionExpired {} => "session_expired",
-            Self::NotLeading { .. } => "not_leading",
-            Self::BadResponse {} => "bad_response",
-            Self::UnsafeRetry {} => "bad_precondition",
-        };
+        let (_, error) = self.http_status_and_name();
         let body = ErrorBody {
             error,
             maybe_applied: self.maybe_applied(),

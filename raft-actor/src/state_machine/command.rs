@@ -17,6 +17,7 @@
 //! [initial state](super::InitialState), which builds up to version 0.1.1 skip.
 //!
 //! The entry of a *check* has the same form with another name. All members take a [digest](super::Digest) of their state there.
+//! A command with an [idempotency key](keyed) follows such an entry with a third name.
 //!
 //! An entry with a version says which version of commands the group uses from there on. A build that does not know this
 //! kind of entry stops applying at it, so it cannot apply later commands in another way than the others do. Builds up
@@ -29,6 +30,8 @@
 use bytes::{Buf, BufMut};
 
 use super::Versions;
+
+pub(crate) mod keyed;
 
 /// Maximum length of a client's name, in bytes.
 pub(crate) const CLIENT_BYTES_MAX: usize = 128;
@@ -266,6 +269,13 @@ pub(crate) fn parse(framed: &[u8]) -> Option<FramedCommand<'_>> {
         }
         _ => None,
     }
+}
+
+/// Like [`parse`], but a command with an idempotency key counts as one outside of sessions.
+pub(crate) fn parse_past_key(framed: &[u8]) -> Option<FramedCommand<'_>> {
+    let parsed = parse(framed)?;
+    let keyed = if parsed.command.is_none() { keyed::parse(framed) } else { None };
+    Some(keyed.map_or(parsed, |keyed| FramedCommand { once: None, command: Some(keyed.command) }))
 }
 
 /// Encodes a command outside of any session.

@@ -7,7 +7,10 @@ use super::actor::BatchCallers;
 use super::command::LeaderStamp;
 use super::{StateMachine, WriteRequests};
 use crate::callers::Failure;
-use crate::encoding::encode_to_bytes;
+use crate::encoding::{decode, encode_answer, encode_to_bytes};
+
+/// The size up to which a response fits into a message of the default size.
+const RESPONSE_BYTES_MAX: usize = 30 << 20;
 
 /// The outcome of an entry with a command.
 pub(super) enum CommandOutcome<S: StateMachine> {
@@ -18,6 +21,24 @@ pub(super) enum CommandOutcome<S: StateMachine> {
     KeptAlive(LeaderStamp),
     /// The command was not applied now, for this reason.
     Failed(Failure),
+}
+
+impl<S: StateMachine> CommandOutcome<S> {
+    /// Returns a remembered response, or `otherwise` if this build cannot decode it.
+    pub(super) fn repeated(remembered: &[u8], otherwise: Failure) -> Self {
+        decode(remembered).map_or(Self::Failed(otherwise), |response| Self::Response(response, None))
+    }
+}
+
+/// Encodes a response that has to be remembered. If that fails or is too large, the state machine may repair the response.
+#[inline]
+pub(super) fn encode_response<S: StateMachine>(response: &mut S::Response) -> Result<Bytes, rmp_serde::encode::Error> {
+    let encoded = encode_answer(response);
+    if encoded.as_ref().is_ok_and(|encoded| encoded.len() <= RESPONSE_BYTES_MAX) {
+        return encoded;
+    }
+    S::repair_response(response, RESPONSE_BYTES_MAX);
+    encode_answer(response)
 }
 
 /// The callers that wait for the entries of a batch.

@@ -15,7 +15,7 @@ use super::on_disk::preamble::PreambleEntry;
 use super::on_disk::{self, DamageReporter, MachineError, StateOwner, StoredRecordTracker};
 use super::queries::{panic_message, run_encoded_query, run_query, topic_of};
 use super::reader::ReadThreads;
-use super::replies::{BatchReplies, CommandOutcome};
+use super::replies::{BatchReplies, CommandOutcome, encode_response};
 use super::saving::{self, SnapshotFuture};
 use super::sessions::{DuplicateCheck, SharedSessions};
 use super::snapshots::{ReceivedSnapshot, SnapshotError, SnapshotStore};
@@ -27,15 +27,15 @@ use super::{
 };
 use crate::callers::{AnswerSink, Failure, StopReason};
 use crate::clock::Clock;
-use crate::encoding::{bytes_to_remember, decode, encode_answer};
+use crate::encoding::bytes_to_remember;
 use crate::history::IndexGaps;
 use crate::latency::Histogram;
 use crate::state_machine::views::{ViewPublisher, Views};
 
+mod keyed;
+
 /// How long the state machine may take for the entries of one [`Apply`] before a warning is logged.
 const SLOW: Duration = Duration::from_secs(1);
-/// The size up to which a response fits into a message of the default size.
-const RESPONSE_BYTES_MAX: usize = 30 << 20;
 
 /// The user's state machine, with its sessions, snapshots and views.
 pub(super) struct MachineRunner<S: StateMachine> {
@@ -203,6 +203,7 @@ impl<S: StateMachine> MachineRunner<S> {
         }
         // Decode the command from the log's bytes even on the node that encoded it. If the encoding loses something,
         // all members then still apply the same command.
+        let entry = command;
         let command = framed.command.map(self.machine.command_decoder()).transpose().map_err(poison)?;
         if let Some((_, stamp)) = &framed.once {
             self.time_ms = self.time_ms.max(stamp.time_ms);
@@ -212,13 +213,17 @@ impl<S: StateMachine> MachineRunner<S> {
             (Some((once, stamp)), Some(command)) => {
                 self.apply_deduplicated(&once, stamp, position, command, replies.has_callers())?
             }
-            (Some((once, stamp)), None) if self.sessions.keep_alive(&once, stamp) => CommandOutcome::KeptAlive(stamp),
-            (Some((once, _)), None) => {
-                if self.digests.is_some() && once.client == command::CHECK {
-                    self.begin_digest(position.index).map_err(HaltReason::Failed)?;
+            (Some((once, stamp)), None) => match (self.sessions.keep_alive(&once, stamp), command::keyed::parse(entry))
+            {
+                (_, Some(keyed)) => self.apply_keyed(position, &keyed)?,
+                (true, None) => CommandOutcome::KeptAlive(stamp),
+                (false, None) => {
+                    if self.digests.is_some() && once.client == command::CHECK {
+                        self.begin_digest(position.index).map_err(HaltReason::Failed)?;
+                    }
+                    CommandOutcome::Failed(Failure::SessionExpired)
                 }
-                CommandOutcome::Failed(Failure::SessionExpired)
-            }
+            },
             (None, None) => return Err(poison("neither a command nor a session".to_owned())),
         };
         if self.commits_each_command && framed.command.is_some() {
@@ -300,11 +305,7 @@ impl<S: StateMachine> MachineRunner<S> {
         Ok(match self.sessions.look_up(once, stamp) {
             DuplicateCheck::New => {
                 let mut response = self.apply_to_machine(position, command)?;
-                let mut answer = encode_answer(&mut response);
-                if !answer.as_ref().is_ok_and(|answer| answer.len() <= RESPONSE_BYTES_MAX) {
-                    S::repair_response(&mut response, RESPONSE_BYTES_MAX);
-                    answer = encode_answer(&mut response);
-                }
+                let answer = encode_response::<S>(&mut response);
                 let for_caller = answer.as_ref().ok().filter(|_| is_awaited).cloned();
                 // An answer that cannot be encoded cannot be repeated. A client that retries is told that the outcome
                 // is unknown.
@@ -314,8 +315,7 @@ impl<S: StateMachine> MachineRunner<S> {
                 self.wanted_revision = self.wanted_revision.max(sessions.wanted_revision());
                 CommandOutcome::Response(response, for_caller)
             }
-            DuplicateCheck::Answered(answer) => decode(&answer)
-                .map_or(CommandOutcome::Failed(Failure::Unknown), |response| CommandOutcome::Response(response, None)),
+            DuplicateCheck::Answered(answer) => CommandOutcome::repeated(&answer, Failure::Unknown),
             DuplicateCheck::Forgotten => CommandOutcome::Failed(Failure::SessionExpired),
         })
     }

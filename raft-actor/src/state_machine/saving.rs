@@ -17,7 +17,7 @@ use super::on_disk::{self, MachineError};
 use super::panic_message;
 use super::runner::MachineRunner;
 use super::sessions::Sessions;
-use super::snapshots::{LoadedState, ReceivedSnapshot, SnapshotError, SnapshotStore, format_version_for};
+use super::snapshots::{LoadedState, ReceivedSnapshot, SnapshotError, SnapshotStore};
 use super::variants::{ProbeDecoder, Tally, TallyingReader, UnknownCommand};
 use super::{Snapshot, StateMachine};
 use crate::callers::{Failure, StopReason};
@@ -127,7 +127,7 @@ pub(crate) fn save<S: StateMachine>(
             sessions.save(out)?;
             S::save(frozen, out)
         };
-        snapshots.write_checked(&meta, format_version_for(sessions.versions()), fill, check::<S>)
+        snapshots.write_checked(&meta, sessions.snapshot_format(), fill, check::<S>)
     });
     catch_unwind(written).unwrap_or_else(|panic| Err(panicked("save", &*panic)))?;
     Ok(meta)

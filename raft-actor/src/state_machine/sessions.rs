@@ -14,6 +14,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
+use super::command::keyed::KeyHash;
 use super::command::{LeaderStamp, SessionHeader};
 use super::variants::AppliedVariants;
 use super::versions::Versions;
@@ -22,9 +23,12 @@ use crate::encoding::{accounted_answer_size, decode_record};
 use crate::history::IndexGaps;
 
 mod evicted;
+mod keys;
 mod shared;
 
 use evicted::EvictedClients;
+pub(crate) use keys::FirstCommand;
+use keys::KeyTable;
 pub(crate) use shared::SharedSessions;
 
 /// Maximum number of clients that are remembered. Beyond it, the client that has been idle longest is evicted.
@@ -60,6 +64,8 @@ pub(crate) struct Sessions {
     /// a build that does not record them applies the log in the same way. The leader checks them before it lets a
     /// client open a session.
     evicted: EvictedClients,
+    /// The idempotency keys.
+    keys: KeyTable,
     /// The keys of the records that a state machine on disk has to store again. `None` if the state machine is not on
     /// disk.
     changed: Option<BTreeSet<SessionKey>>,
@@ -77,6 +83,7 @@ pub(crate) enum SessionKey {
     Answer(String, u64),
     /// An evicted client, by the [hash](evicted::hash) of its name.
     Evicted(u64),
+    Idempotency(KeyHash),
 }
 
 /// The value of the record with a given [`SessionKey`].
@@ -94,6 +101,7 @@ pub(crate) enum SessionValue {
     Answer(Bytes),
     /// The record of an evicted client: the end of its session's lifetime, in milliseconds of log time.
     Evicted(u64),
+    Idempotency(FirstCommand),
 }
 
 /// What is remembered of one client.
@@ -138,6 +146,8 @@ struct SessionsToSave<'a> {
     evicted: &'a BTreeMap<u64, u64>,
     #[serde(skip_serializing_if = "IndexGaps::is_empty")]
     gaps: &'a IndexGaps,
+    #[serde(skip_serializing_if = "KeyTable::is_empty")]
+    keys: &'a KeyTable,
 }
 
 /// The sessions, as they are read from a snapshot.
@@ -155,6 +165,8 @@ struct SavedSessions {
     evicted: BTreeMap<u64, u64>,
     #[serde(default)]
     gaps: IndexGaps,
+    #[serde(default)]
+    keys: KeyTable,
 }
 
 impl Sessions {
@@ -336,6 +348,9 @@ impl Sessions {
         while self.ends.first().is_some_and(|(ends_ms, _)| *ends_ms < self.time_ms) {
             self.forget_longest_idle();
         }
+        if self.has_keys() {
+            self.forget_ended_keys();
+        }
         for hash in self.evicted.forget_ended(self.time_ms) {
             record_changed_key(&mut self.changed, || SessionKey::Evicted(hash));
         }
@@ -398,6 +413,7 @@ impl Sessions {
                 self.clients.get(name)?.answers.get(sequence).cloned().map(SessionValue::Answer)
             }
             SessionKey::Evicted(hash) => self.evicted.all().get(hash).copied().map(SessionValue::Evicted),
+            SessionKey::Idempotency(key) => self.keys.first.get(key).cloned().map(SessionValue::Idempotency),
         }
     }
 
@@ -415,6 +431,7 @@ impl Sessions {
             let answers = client.answers.keys().map(|sequence| SessionKey::Answer(name.clone(), *sequence));
             std::iter::once(SessionKey::Client(name.clone())).chain(answers)
         });
+        let clients = clients.chain(self.keys.first.keys().copied().map(SessionKey::Idempotency));
         clients.chain(self.evicted.all().keys().copied().map(SessionKey::Evicted))
     }
 
@@ -423,16 +440,16 @@ impl Sessions {
         !self.evicted.all().is_empty()
     }
 
-    /// Returns the number of clients and the total size of the answers in bytes. A state machine on disk stores both,
+    /// Returns the number of clients and keys, and the size of their answers in bytes. A state machine on disk stores both,
     /// so that missing records are detected.
     pub(crate) fn usage(&self) -> (u64, u64) {
-        (self.clients.len() as u64, self.bytes)
+        ((self.clients.len() + self.keys.first.len()) as u64, self.bytes + self.keys.bytes)
     }
 
     /// Restores the sessions from stored records, in any order. Returns `None` if an answer belongs to no client, or if
     /// the type of a value does not fit its key.
     pub(crate) fn from_records(time_ms: u64, stored: BTreeMap<SessionKey, SessionValue>) -> Option<Self> {
-        let (mut clients, mut evicted) = (BTreeMap::new(), BTreeMap::new());
+        let (mut clients, mut evicted, mut keys) = (BTreeMap::new(), BTreeMap::new(), KeyTable::default());
         // All clients come before the answers, because their keys sort first.
         for (key, value) in stored {
             match (key, value) {
@@ -445,12 +462,17 @@ impl Sessions {
                 (SessionKey::Evicted(hash), SessionValue::Evicted(ends_ms)) => {
                     evicted.insert(hash, ends_ms);
                 }
-                (SessionKey::Client(_), SessionValue::Answer(_) | SessionValue::Evicted(_))
-                | (SessionKey::Answer(..), SessionValue::Client { .. } | SessionValue::Evicted(_))
-                | (SessionKey::Evicted(_), SessionValue::Client { .. } | SessionValue::Answer(_)) => return None,
+                (SessionKey::Idempotency(key), SessionValue::Idempotency(first)) => keys.insert(key, first),
+                (
+                    SessionKey::Client(_)
+                    | SessionKey::Answer(..)
+                    | SessionKey::Evicted(_)
+                    | SessionKey::Idempotency(_),
+                    _,
+                ) => return None,
             }
         }
-        Some(Self::from_clients(time_ms, clients, evicted))
+        Some(Self { keys, ..Self::from_clients(time_ms, clients, evicted) })
     }
 
     fn from_clients(time_ms: u64, clients: BTreeMap<String, Arc<ClientSession>>, evicted: BTreeMap<u64, u64>) -> Self {
@@ -475,6 +497,7 @@ impl Sessions {
             bytes,
             answer_count,
             evicted,
+            keys: self.keys.clone(),
             changed,
             gaps: self.gaps.clone(),
         }
@@ -485,8 +508,8 @@ impl Sessions {
     pub(crate) fn save(&self, out: &mut dyn Write) -> io::Result<()> {
         let (time_ms, version, evicted) = (self.time_ms, self.version, self.evicted.all());
         let (revision, variants) = (self.revision, &self.variants);
-        let saving =
-            SessionsToSave { time_ms, version, revision, variants, clients: &self.clients, evicted, gaps: &self.gaps };
+        let (clients, gaps, keys) = (&self.clients, &self.gaps, &self.keys);
+        let saving = SessionsToSave { time_ms, version, revision, variants, clients, evicted, gaps, keys };
         let saved = encode_to_vec(&saving);
         let saved = saved.map_err(io::Error::other)?;
         out.write_all(&(saved.len() as u64).to_le_bytes())?;
@@ -499,9 +522,9 @@ impl Sessions {
         input.read_exact(&mut length)?;
         let mut saved = Vec::new();
         input.take(u64::from_le_bytes(length)).read_to_end(&mut saved)?;
-        let SavedSessions { time_ms, version, revision, variants, clients, evicted, gaps } =
+        let SavedSessions { time_ms, version, revision, variants, clients, evicted, gaps, keys } =
             decode_record(&saved).map_err(io::Error::other)?;
-        Ok(Self { version, revision, variants, gaps, ..Self::from_clients(time_ms, clients, evicted) })
+        Ok(Self { version, revision, variants, gaps, keys, ..Self::from_clients(time_ms, clients, evicted) })
     }
 }
 

@@ -10,7 +10,7 @@ use super::StateMachine;
 use super::background::start_in_background;
 use super::runner::MachineRunner;
 use super::saving::{check, panicked};
-use super::snapshots::{PipeReader, SnapshotError, SnapshotStore, format_version_for, pipe, write_snapshot};
+use super::snapshots::{PipeReader, SnapshotError, SnapshotStore, pipe, write_snapshot};
 
 /// A snapshot that is being written to a pipe.
 pub(crate) struct StreamedSnapshot {
@@ -31,7 +31,7 @@ impl<S: StateMachine> MachineRunner<S> {
     /// state.
     pub(super) fn start_streaming(&mut self, guard: Box<dyn Send>) -> Result<StreamedSnapshot, SnapshotError> {
         let (frozen, sessions) = (self.freeze_unless_halted()?, self.sessions.frozen());
-        let format = format_version_for(sessions.versions());
+        let format = sessions.snapshot_format();
         let write = Box::new(move |out: &mut dyn Write| sessions.save(out).and_then(|()| S::save(frozen, out)));
         let check = S::checks_snapshots().then_some(check::<S> as CheckState);
         // A frozen state may keep a database open that the next state machine needs.

@@ -1,5 +1,6 @@
 //! The life of a cluster, with the same steps of its operator for `raft-kv` and for other applications of `raft-actor-server`.
 
+use std::cell::OnceCell;
 use std::fs;
 use std::path::{Path, PathBuf};
 
@@ -65,6 +66,8 @@ struct Site {
     own_ports: PortBlock,
     /// Each number up to this one is stored under itself.
     written: u64,
+    /// The answer to the first write with an idempotency key.
+    keyed_answer: OnceCell<String>,
 }
 
 impl Site {
@@ -72,7 +75,8 @@ impl Site {
         let name = service.program.file_name().expect("a file").to_string_lossy().into_owned();
         let (dir, ports, own_ports) =
             (TempDir::new().expect("a directory"), PortBlock::reserve(), PortBlock::reserve());
-        let mut site = Self { service, name, nodes: Vec::new(), dir, ports, own_ports, written: 0 };
+        let mut site =
+            Self { service, name, nodes: Vec::new(), dir, ports, own_ports, written: 0, keyed_answer: OnceCell::new() };
         site.succeed(0, "cert ca");
         site.succeed(0, "cert node 1,2,3 --cluster test");
         for role in ["read", "write", "administer"] {
@@ -129,6 +133,7 @@ impl Site {
 
     fn kill_all(&mut self) {
         self.write(2);
+        self.write_under_key(2);
         self.nodes.iter_mut().for_each(Process::kill);
         (0..3).for_each(|at| self.start(at));
         (0..3).for_each(|at| self.read_all(at));
@@ -251,7 +256,28 @@ impl Site {
         });
     }
 
+    /// Sends a write with the same idempotency key each time. A node that had forgotten the key would accept the other body.
+    fn write_under_key(&self, at: usize) {
+        let node = if self.service.has_own_port { &self.own_ports } else { &self.ports }.client(at);
+        let bearer = format!("Bearer {}", fs::read_to_string(self.path("write")).expect("a file"));
+        let ([method, path], headers) =
+            (self.service.write, [("Authorization", bearer.trim()), ("Idempotency-Key", "order-17")]);
+        let send = |body| {
+            eventually("it serves", || {
+                node.send_with(method, &path.replace("{}", "keyed"), body, &headers)
+                    .ok()
+                    .filter(|answer| answer.status != 503)
+            })
+        };
+        if self.keyed_answer.get().is_some() {
+            assert_eq!(send(b"6").status, 422);
+        }
+        let answer = send(b"5");
+        assert_eq!((answer.status, &answer.text), (200, self.keyed_answer.get_or_init(|| answer.text.clone())));
+    }
+
     fn read_all(&self, at: usize) {
+        self.write_under_key(at);
         for number in 1..=self.written {
             let answer =
                 eventually("it serves", || self.send(at, false, number, "write").filter(|answer| answer.status != 503));

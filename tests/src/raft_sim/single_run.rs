@@ -11,7 +11,9 @@ use raft_simulator::{Failure, Report, SimCluster};
 
 use super::event_recording::EventLogFile;
 use super::run_config::{Machine, RunConfig};
-use super::{member_replacement, remote_clients, replicated_actor, returning_hosts, slow_parts, two_builds};
+use super::{
+    idempotency_keys, member_replacement, remote_clients, replicated_actor, returning_hosts, slow_parts, two_builds,
+};
 use crate::register::{CheckCounts, RegisterClients};
 
 /// The result of a simulated run.
@@ -90,6 +92,9 @@ pub fn attempt_recorded<S: Machine>(run: &RunConfig, traced: bool, recording: Op
                 with_output(cluster, traced, recording.clone()).run(run.seed, replicated_actor::request)?;
             if two_builds::runs_for_seed(run) {
                 report.situations.add(&two_builds::run(run.seed, traced)?.situations);
+            }
+            if !run.no_scripts {
+                idempotency_keys::run(run, traced)?;
             }
             return Ok(report);
         }

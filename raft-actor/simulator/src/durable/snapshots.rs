@@ -13,8 +13,8 @@ use super::{DiskFormatError, damage_at};
 
 const MAGIC: &[u8; 8] = b"raft-sn\n";
 /// The versions of the snapshot format. Version 2 marks snapshots of Raft groups whose commands are versioned, and
-/// version 3 those of groups with a revision.
-const FORMAT_VERSIONS: std::ops::RangeInclusive<u32> = 1..=3;
+/// version 3 those of groups with a revision. Version 4 has idempotency keys.
+const FORMAT_VERSIONS: std::ops::RangeInclusive<u32> = 1..=4;
 /// Size of the magic number, the version and the length of the header.
 const BEFORE_HEADER_BYTES: usize = 16;
 const HEADER_BYTES_MAX: usize = 16 << 20;

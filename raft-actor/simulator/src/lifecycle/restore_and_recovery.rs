@@ -157,6 +157,19 @@ impl Engine {
         Ok(RestoreOrRecoveryStep::EndOldCluster(stays))
     }
 
+    /// Stops all servers, and begins a new cluster on one of them.
+    pub(crate) fn restore_alone(&mut self, id: NodeId, backup: BackupStream) -> Result<(), Violation> {
+        let what = "a backup does not pass its own checks".to_owned();
+        let backup = store_backup(backup).ok_or(Violation { invariant: "backup_is_complete", node: None, what })?;
+        let mut chance = SimRng::new(self.life.chance.number());
+        self.crash_all_servers(&mut chance)?;
+        self.restore(id, &backup, self.index_above_history(&mut chance))?;
+        self.begin_new_history(id, RecoverySource::Backup(backup.info().position), &[]);
+        self.life.reborn = Some(id);
+        self.start(id);
+        Ok(())
+    }
+
     /// Restores a backup on an empty disk. The machine loses its power right afterwards.
     fn restore(&mut self, id: NodeId, backup: &BackupFile, above: LogIndex) -> Result<(), Violation> {
         self.wipe(id);

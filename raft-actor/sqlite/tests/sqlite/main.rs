@@ -9,6 +9,7 @@ mod determinism;
 mod exchange;
 mod first_state;
 mod generated;
+mod idempotency_keys;
 mod migrations;
 mod reads;
 mod refusals;

@@ -25,7 +25,7 @@ fn fixture(format: usize) -> (PathBuf, impl Build + Copy, String) {
     (directory, move |state: &Path| Sqlite::open(state, SCHEMA)?.with_migrations(migrations), text(&rows))
 }
 
-fn copy_directory(from: &Path, to: &Path) {
+pub(crate) fn copy_directory(from: &Path, to: &Path) {
     fs::create_dir_all(to).expect("a directory");
     for entry in fs::read_dir(from).expect("it exists").map(|entry| entry.expect("an entry")) {
         if entry.path().is_dir() {

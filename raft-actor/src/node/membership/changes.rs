@@ -404,6 +404,7 @@ impl From<Failure> for MembershipError {
             | Failure::UnknownToLeader
             | Failure::TooLarge { .. }
             | Failure::QueryPanicked
+            | Failure::Key(_)
             | Failure::SessionExpired => Self::Unknown {},
         }
     }

@@ -167,6 +167,7 @@ impl From<Failure> for TransferError {
             | Failure::UnknownToLeader
             | Failure::TooLarge { .. }
             | Failure::QueryPanicked
+            | Failure::Key(_)
             | Failure::SessionExpired => Self::TimedOut {},
         }
     }

@@ -59,10 +59,11 @@ impl UnappliedSessionStarts {
     }
 
     /// Removes the permission to begin a session from a command whose client may have been known before. `is_applying`:
-    /// this node still applies committed entries, so it knows all sessions.
+    /// this node still applies committed entries, so it knows all sessions. Also decides whether an idempotency key may be new.
     pub(super) fn check(&mut self, framed: &mut [u8], time_ms: u64, is_applying: bool) {
         let is_first = !std::mem::replace(&mut self.has_session_commands, true);
         let is_current = is_first && self.last <= self.applied;
+        command::keyed::decide_on_new_key(framed, || is_applying && self.sessions.lock().has_capacity_for_key(time_ms));
         let Some(client) = command::client_opening_session(framed) else { return };
         let may_begin =
             is_applying && !self.names.contains(client) && self.sessions.lock().may_begin(client, time_ms, is_current);

@@ -3,11 +3,12 @@
 //!
 //! | key | value |
 //! |---|---|
-//! | 0 | version (u8): 4 if the group uses a revision, otherwise 3 if it uses a version of its commands, otherwise 2 if there are records of kind 4, otherwise 1; group, term and index of the last applied entry, log time in ms, number of clients, bytes of answers (u64 each); from version 3 on, the version of commands (u32); with version 4, the revision (u32); name of the cluster |
+//! | 0 | version (u8): 5 if there are records of kind 5, otherwise 4 if the group uses a revision, otherwise 3 if it uses a version of its commands, otherwise 2 if there are records of kind 4, otherwise 1; group, term and index of the last applied entry, log time in ms, number of clients and keys, bytes of answers (u64 each); from version 3 on, the version of commands (u32); from version 4 on, the revision (u32); name of the cluster |
 //! | 1 | MessagePack map: `configuration`, the one in force at that entry; `configured_at`, its position in the log; `variants`, those of the applied commands; `gaps`, after a restore or a recovery |
 //! | 2, name | a client: end of its lifetime in ms of log time, the sequence number through which it has its answers (u64 each) |
 //! | 3, length of the name (u8), name, sequence number (u64) | an answer that the client received |
 //! | 4, hash of the name (u64) | an evicted client: end of its lifetime in ms of log time (u64) |
+//! | 5, hash of the key (16 bytes) | an idempotency key: end of its lifetime in ms of log time, hash of its command (u64 each), the response |
 //!
 //! Record 0 is written with every batch, and the others when their content changes.
 //! The totals in record 0 reveal whether any of the others are missing. The machine's own storage has to protect the
@@ -19,16 +20,18 @@ use bytes::{Buf, BufMut, Bytes};
 use raft_actor_core::{Configuration, GroupId, LogIndex, LogPosition, SnapshotMeta, Term};
 use serde::{Deserialize, Serialize};
 
-use super::super::sessions::{SessionKey, SessionValue, Sessions};
+use super::super::sessions::{FirstCommand, SessionKey, SessionValue, Sessions};
 use super::super::variants::AppliedVariants;
 use super::super::versions::Versions;
 use super::{MachineError, RecordChanges, StateOwner, StoredState};
 use crate::encoding::{decode_record, encode_to_vec};
 use crate::history::IndexGaps;
 
-/// The newest format version of the records that this build writes and reads. It is written for groups that use a
-/// revision.
-pub(super) const VERSION: u8 = 4;
+/// The newest format version of the records that this build writes and reads. It is written for groups that have
+/// idempotency keys.
+pub(super) const VERSION: u8 = 5;
+/// The format version for groups that use a revision.
+const VERSION_WITH_REVISION: u8 = 4;
 /// The format version for groups that use a version of their commands.
 const VERSION_WITH_COMMANDS: u8 = 3;
 /// The format version if there are records of [`EVICTED`] clients.
@@ -41,6 +44,7 @@ const MEMBERS: u8 = 1;
 const CLIENT: u8 = 2;
 const ANSWER: u8 = 3;
 const EVICTED: u8 = 4;
+const IDEMPOTENCY_KEY: u8 = 5;
 /// Size of everything in record 0 before the cluster's name: the version and six numbers. Later versions have more.
 const HEAD_BYTES: usize = 1 + 6 * 8;
 
@@ -102,7 +106,8 @@ pub(super) fn changed_records(
     let (owner, position) = (owner.clone(), *position);
     let (time_ms, extent, commands_version) = (sessions.time_ms(), sessions.usage(), sessions.versions());
     let version = match (commands_version, sessions.has_evicted()) {
-        (Versions { revision: 1.., .. }, _) => VERSION,
+        _ if sessions.has_keys() => VERSION,
+        (Versions { revision: 1.., .. }, _) => VERSION_WITH_REVISION,
         (Versions { commands: 1.., .. }, _) => VERSION_WITH_COMMANDS,
         (_, true) => VERSION_WITH_EVICTED,
         (_, false) => VERSION_PLAIN,
@@ -178,7 +183,7 @@ impl HeadRecord {
         if *version >= VERSION_WITH_COMMANDS {
             out.put_u32_le(commands_version.commands);
         }
-        if *version >= VERSION {
+        if *version >= VERSION_WITH_REVISION {
             out.put_u32_le(commands_version.revision);
         }
         out.put_slice(owner.cluster.as_bytes());
@@ -195,7 +200,8 @@ impl HeadRecord {
         let too_short = || MachineError::Records { what: "the first one is too short" };
         let Some((numbers, mut name)) = rest.split_at_checked(HEAD_BYTES - 1) else { return Err(too_short()) };
         let mut since = |first| if version >= first { name.try_get_u32_le().map_err(|_| too_short()) } else { Ok(0) };
-        let commands_version = Versions { commands: since(VERSION_WITH_COMMANDS)?, revision: since(VERSION)? };
+        let commands_version =
+            Versions { commands: since(VERSION_WITH_COMMANDS)?, revision: since(VERSION_WITH_REVISION)? };
         let cluster = std::str::from_utf8(name)
             .map_err(|_| MachineError::Records { what: "the name of the cluster cannot be decoded" })?;
         bytes = numbers;
@@ -228,6 +234,10 @@ fn encode_key(key: &SessionKey) -> Vec<u8> {
             out.put_u8(EVICTED);
             out.put_u64(*hash);
         }
+        SessionKey::Idempotency(key) => {
+            out.put_u8(IDEMPOTENCY_KEY);
+            out.put_slice(key);
+        }
     }
     out
 }
@@ -242,6 +252,7 @@ fn encode_value(value: SessionValue) -> Bytes {
         }
         SessionValue::Answer(answer) => answer,
         SessionValue::Evicted(ends_ms) => Bytes::copy_from_slice(&ends_ms.to_le_bytes()),
+        SessionValue::Idempotency(first) => first.encode(&[]),
     }
 }
 
@@ -261,6 +272,10 @@ fn decode_session(kind: u8, mut key: &[u8], mut value: Bytes) -> Option<(Session
         EVICTED if (key.len(), value.len()) == (8, 8) => {
             Some((SessionKey::Evicted(key.get_u64()), SessionValue::Evicted(value.get_u64_le())))
         }
+        IDEMPOTENCY_KEY => Some((
+            SessionKey::Idempotency(key.try_into().ok()?),
+            SessionValue::Idempotency(FirstCommand::decode(&value)?),
+        )),
         _ => None,
     }
 }

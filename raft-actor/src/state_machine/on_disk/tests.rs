@@ -327,7 +327,7 @@ fn records_of_later_version_or_other_group_fail() {
         records.insert(vec![77], Vec::new());
         records.get_mut(&vec![0]).expect("it is there")[0] = VERSION + 1;
     });
-    assert!(matches!(later, Some(MachineError::Version { found: 5, supported: 4 })), "{later:?}");
+    assert!(matches!(later, Some(MachineError::Version { found: 6, supported: 5 })), "{later:?}");
     for other in [StateOwner { group: GroupId::new(4), ..owner() }, StateOwner { cluster: "shop".into(), ..owner() }] {
         let error = read_stored(&whole.keeper, &other).expect_err("it is another's");
         let said = format!("holds the state of group 3 of the cluster \"bank\", not of {other}; start each");

@@ -15,9 +15,12 @@ use crate::log_storage::disk::{DiskFile, GradualSync};
 use crate::state_machine::Versions;
 
 const MAGIC: &[u8; 8] = b"raft-sn\n";
-/// The newest format version that this build can read. It marks snapshots of groups that use a revision, so that builds
-/// which know no revisions refuse them. The formats differ only in this number.
-pub(crate) const VERSION: u32 = 3;
+/// The newest format version that this build can read. The formats differ only in this number.
+pub(crate) const VERSION: u32 = VERSION_WITH_KEYS;
+/// The format version that marks snapshots with idempotency keys. An earlier build would drop the keys when it restores a backup.
+pub(crate) const VERSION_WITH_KEYS: u32 = 4;
+/// The format version that marks snapshots of groups that use a revision, so that builds which know no revisions refuse them.
+const VERSION_WITH_REVISION: u32 = 3;
 /// The format version that marks snapshots of groups that use a version of their commands in the same way.
 const VERSION_WITH_COMMANDS: u32 = 2;
 /// The format version of snapshots of all other groups. All builds can read it.
@@ -70,7 +73,7 @@ impl From<io::Error> for FormatError {
 /// Returns the format version of snapshots of a group that uses this version of its commands and this revision.
 pub(crate) fn format_version_for(versions: Versions) -> u32 {
     match versions {
-        Versions { revision: 1.., .. } => VERSION,
+        Versions { revision: 1.., .. } => VERSION_WITH_REVISION,
         Versions { commands: 1.., .. } => VERSION_WITH_COMMANDS,
         Versions { .. } => VERSION_PLAIN,
     }

@@ -36,7 +36,10 @@ mod verifier;
 
 pub use crate::machine_errors::snapshot::SnapshotError;
 pub(crate) use file::SnapshotFile;
-pub(crate) use format::{END_BLOCK_BYTES, VERSION as SNAPSHOT_FORMAT, format_version_for, size_in_end_block};
+pub(crate) use format::{
+    END_BLOCK_BYTES, VERSION as SNAPSHOT_FORMAT, VERSION_WITH_KEYS as SNAPSHOT_FORMAT_WITH_KEYS, format_version_for,
+    size_in_end_block,
+};
 pub(crate) use id::APPLY_RECORD_FILE;
 pub use id::SnapshotId;
 pub(crate) use inspect::{FoundSnapshot, list_snapshots};

@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use actix_web::http::Method;
-use actix_web::http::header::{self, HeaderName};
+use actix_web::http::header::{self, HeaderName, HeaderValue};
 use actix_web::{HttpRequest, web};
 use raft_actor::handle::PendingRead;
 use raft_actor::web::support::{JsonError, JsonReader};
@@ -27,6 +27,8 @@ pub(super) const JSON_BYTES_MAX: usize = 2 * 6 * VALUE_BYTES_MAX;
 const CLIENT_ID: HeaderName = HeaderName::from_static("raft-client-id");
 /// The header that numbers the writes of a client.
 const SEQUENCE: HeaderName = HeaderName::from_static("raft-sequence");
+/// The header with which a client can repeat a write that it has not numbered.
+const IDEMPOTENCY_KEY: HeaderName = HeaderName::from_static("idempotency-key");
 
 /// Maximum length of a client's name, in bytes.
 const CLIENT_BYTES_MAX: usize = 128;
@@ -68,6 +70,7 @@ pub(super) struct KeyRequest {
     deadline: Instant,
     /// The name of the client and the number of its write. With them, a write that is sent again is applied only once.
     once: Option<(String, u64)>,
+    idempotency_key: Option<HeaderValue>,
     /// The size of the body in bytes, if the headers contain it.
     announced: Option<u64>,
 }
@@ -120,6 +123,7 @@ impl KeyRequest {
             timeout,
             deadline: Instant::now() + timeout,
             once: None,
+            idempotency_key: request.headers().get(IDEMPOTENCY_KEY).cloned(),
             announced,
         })
     }
@@ -135,7 +139,7 @@ impl KeyRequest {
         std::mem::take(&mut self.key)
     }
 
-    /// Writes a command. If the client numbers its writes, the command is applied only once.
+    /// Writes a command. If the client numbers its writes or gives an idempotency key, the command is applied only once.
     pub(super) async fn write<S: StateMachine>(
         &self,
         raft: &RaftHandle<S>,
@@ -143,6 +147,9 @@ impl KeyRequest {
     ) -> Result<S::Response, WriteError> {
         let raft = raft.with_timeout(self.time_left());
         match &self.once {
+            None if self.idempotency_key.is_some() => {
+                raft.once(self.idempotency_key.as_ref()).apply_once(command).await
+            }
             None => raft.write(command).await,
             Some((client, sequence)) => raft.write_once(client, *sequence, command).await,
         }

@@ -107,14 +107,14 @@ fn foreign_snapshot_files_get_distinct_errors() {
     let disk = SimDisk::new(1);
     let (path, bytes) = written(&disk, 300);
     let mut newer = bytes.clone();
-    newer[8] = 4;
+    newer[8] = 5;
     let header_end = 16 + u32::from_le_bytes(newer[12..16].try_into().unwrap()) as usize;
     let crc = crc32fast::hash(&newer[..header_end]);
     newer[header_end..header_end + 4].copy_from_slice(&crc.to_le_bytes());
     let newer_disk = disk.fork();
     replace(&newer_disk, &path, &newer);
     let error = open(&newer_disk).unwrap_err();
-    assert!(matches!(error, SnapshotError::Version { found: 4, supported: 3, .. }), "{error}");
+    assert!(matches!(error, SnapshotError::Version { found: 5, supported: 4, .. }), "{error}");
 
     let error = SnapshotStore::open(disk.fork().process(), &directory(), GroupId::new(2)).unwrap_err();
     assert!(error.to_string().contains("another group"), "{error}");

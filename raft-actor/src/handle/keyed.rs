@@ -1,0 +1,154 @@
+//! Commands with a client's idempotency key.
+
+use std::fmt;
+use std::sync::Arc;
+use std::time::Duration;
+
+use actix::Message;
+use bytes::Bytes;
+use futures_core::future::BoxFuture;
+use raft_actor_core::Time;
+
+use super::session::TRIES_MAX;
+use super::{RaftHandle, WriteError};
+use crate::client::RaftClient;
+use crate::clock::Clock;
+use crate::encoding::hash_command;
+use crate::messages::HandlesCommand;
+use crate::state_machine::StateMachine;
+use crate::state_machine::command::keyed::{self, KeyHash};
+
+/// A group's first key makes the leader raise the revision. The command is sent again after these delays, in milliseconds.
+const UPGRADE_DELAYS_MS: [u64; 5] = [4, 16, 64, 256, 1_024];
+
+/// A handle for one command with an idempotency key. [`RaftHandle::once`] returns it.
+#[must_use = "nothing is written before `call` or `apply_once`"]
+pub struct KeyedHandle<S: StateMachine> {
+    raft: RaftHandle<S>,
+    key: Option<Result<KeyHash, WriteError>>,
+}
+
+impl<S: StateMachine> RaftHandle<S> {
+    /// Returns a handle for one command with an idempotency key, which has 1 to 255 bytes of text. With `None`, the command has no key.
+    /// So a route passes on the header as it is: `raft.once(headers.get("Idempotency-Key")).call(bid)`.
+    ///
+    /// For a day, a command with the same key gets the first response at any node, and is not applied. Backups contain the keys.
+    /// [SESSIONS](crate::manual::reference::sessions#idempotency-keys) has the limits.
+    ///
+    /// ```
+    /// use raft_actor::WriteError;
+    /// # use raft_actor::{LocalCluster, test_counter::Counter};
+    /// # #[actix_rt::main]
+    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// # let cluster = LocalCluster::<Counter>::start(3).await?;
+    /// let key = Some("order-17");
+    /// assert_eq!(cluster.node(1).once(key).apply_once(5).await?, 5);
+    /// assert_eq!(cluster.node(2).once(key).apply_once(5).await?, 5, "not applied again");
+    /// assert!(matches!(cluster.node(3).once(key).apply_once(6).await, Err(WriteError::KeyReused { .. })));
+    /// # Ok(())
+    /// # }
+    /// ```
+    pub fn once(&self, key: Option<impl AsRef<[u8]>>) -> KeyedHandle<S> {
+        KeyedHandle {
+            raft: self.clone(),
+            key: key.map(|key| keyed::hash_key(key.as_ref()).ok_or(WriteError::BadKey {})),
+        }
+    }
+}
+
+impl<S: StateMachine> KeyedHandle<S> {
+    /// Like [`RaftClient::apply_once`], but a command whose key is known gets the first response.
+    ///
+    /// # Errors
+    /// The errors of [`RaftHandle::write`], after which you can repeat the command under its key. Also
+    /// [`KeyReused`](WriteError::KeyReused), [`BadKey`](WriteError::BadKey), [`TooManyKeys`](WriteError::TooManyKeys),
+    /// [`KeysNeedUpgrade`](WriteError::KeysNeedUpgrade) and [`ResultErased`](WriteError::ResultErased).
+    ///
+    /// # Panics
+    /// The future needs a tokio runtime with timers, such as that of actix-web or axum.
+    pub fn apply_once(self, command: S::Command) -> BoxFuture<'static, Result<S::Response, WriteError>> {
+        let Some(key) = self.key.filter(|_| !self.raft.needs_write_once) else { return self.raft.apply_once(command) };
+        let framed = match Self::encode(&self.raft, key, command) {
+            Ok(framed) => framed,
+            Err(error) => return Box::pin(async { Err(error) }),
+        };
+        let queue = Arc::clone(self.raft.queue());
+        let mut retries = Retries { deadline: queue.deadline(self.raft.timeout()), unknown: 0, delays: 0 };
+        let mut attempt = queue.enqueue_encoded_command(framed.clone(), retries.deadline);
+        Box::pin(async move {
+            loop {
+                let error = match attempt.await {
+                    Ok(response) => return Ok(response),
+                    Err(error) => error,
+                };
+                retries.pause_after(error, queue.clock())?.await;
+                attempt = queue.enqueue_encoded_command(framed.clone(), retries.deadline);
+            }
+        })
+    }
+
+    /// Like [`apply_once`](Self::apply_once), for a [typed message](crate::messages).
+    ///
+    /// # Errors
+    /// The errors of [`apply_once`](Self::apply_once).
+    pub fn call<M: Message>(self, message: M) -> BoxFuture<'static, Result<M::Result, WriteError>>
+    where
+        S: HandlesCommand<M>,
+    {
+        let response = self.apply_once(S::wrap_command(message));
+        Box::pin(async { S::unwrap_response(response.await?).ok_or(WriteError::BadResponse {}) })
+    }
+
+    fn encode(
+        raft: &RaftHandle<S>,
+        key: Result<KeyHash, WriteError>,
+        mut command: S::Command,
+    ) -> Result<Bytes, WriteError> {
+        let (mut framed, hash) = (Vec::new(), hash_command(&mut command));
+        keyed::write_header(key?, *hash.as_ref().unwrap_or(&0), &mut framed);
+        // Encode even without a hash. The encoder has the better error, and drops a deeply nested command on a large stack.
+        raft.queue().encode(command, &mut framed, 0)?;
+        match hash {
+            Ok(_) => Ok(framed.into_boxed_slice().into()),
+            Err(error) => Err(WriteError::BadRequest { reason: Some(error.to_string().into()) }),
+        }
+    }
+}
+
+impl<S: StateMachine> fmt::Debug for KeyedHandle<S> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("KeyedHandle").field("raft", &self.raft).finish_non_exhaustive()
+    }
+}
+
+/// Decides whether a command is sent again.
+struct Retries {
+    deadline: Time,
+    /// Number of attempts that may have been applied.
+    unknown: u32,
+    /// Number of attempts that came before the revision was raised.
+    delays: usize,
+}
+
+impl Retries {
+    /// Returns what the next attempt waits for, or the error for the caller.
+    fn pause_after<'a>(&mut self, error: WriteError, clock: &'a Clock) -> Result<BoxFuture<'a, ()>, WriteError> {
+        let error = match error {
+            WriteError::Unknown {} if self.unknown + 1 < TRIES_MAX => {
+                self.unknown += 1;
+                return Ok(Box::pin(async {}));
+            }
+            // The group has taken the entry for that of an unknown client.
+            WriteError::SessionExpired {} => {
+                let next = UPGRADE_DELAYS_MS.get(self.delays).map(|ms| clock.now().after(Duration::from_millis(*ms)));
+                self.delays += 1;
+                match next.filter(|next| *next < self.deadline) {
+                    Some(next) => return Ok(Box::pin(clock.sleep_until(next))),
+                    None => WriteError::KeysNeedUpgrade {},
+                }
+            }
+            error => error,
+        };
+        Err(if self.unknown == 0 { error } else { error.adjusted_for_retry() })
+    }
+}

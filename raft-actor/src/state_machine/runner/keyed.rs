@@ -1,0 +1,41 @@
+//! Applies commands with idempotency keys.
+
+use raft_actor_core::LogPosition;
+
+use super::{HaltReason, MachineRunner};
+use crate::callers::{Failure, KeyRefusal};
+use crate::state_machine::StateMachine;
+use crate::state_machine::command::keyed::{KeyedCommand, REVISION_WITH_KEYS};
+use crate::state_machine::replies::{CommandOutcome, encode_response};
+
+impl<S: StateMachine> MachineRunner<S> {
+    /// Applies a command unless its key is known. The sessions already have the time of its entry.
+    #[inline(never)]
+    pub(super) fn apply_keyed(
+        &mut self,
+        position: LogPosition,
+        keyed: &KeyedCommand<'_>,
+    ) -> Result<CommandOutcome<S>, HaltReason> {
+        if self.version.revision < REVISION_WITH_KEYS {
+            // A member of an earlier build applies nothing either, and gives the same answer.
+            self.wanted_revision = self.wanted_revision.max(REVISION_WITH_KEYS);
+            return Ok(CommandOutcome::Failed(Failure::SessionExpired));
+        }
+        let first = self.sessions.lock().look_up_key(keyed);
+        match first {
+            Ok(None) => {}
+            Ok(Some(first)) => return Ok(CommandOutcome::repeated(&first, Failure::Key(KeyRefusal::ResultErased))),
+            Err(refusal) => return Ok(CommandOutcome::Failed(Failure::Key(refusal))),
+        }
+        let mut response = match self.machine.command_decoder()(keyed.command) {
+            Ok(command) => self.apply_to_machine(position, command)?,
+            Err(error) => return Err(HaltReason::Poison { index: position.index, error }),
+        };
+        let encoded = encode_response::<S>(&mut response).ok();
+        self.sessions.lock().remember_key(keyed, encoded.as_ref());
+        if self.commits_each_command {
+            self.commit_or_defer().map_err(HaltReason::Failed)?;
+        }
+        Ok(CommandOutcome::Response(response, encoded))
+    }
+}
