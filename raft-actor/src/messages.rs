@@ -119,7 +119,7 @@ pub trait HandlesQuery<Q: Message>: StateMachine {
 ///     queries { stock: Stock }                     // NAME: TYPE, with impl Answer<TYPE>
 ///     timers { ends, #[since(2)] reminders }       // FIELD, of type Timers<M>, with impl Update<M>
 ///     outboxes { mail: Mail }                      // FIELD: TYPE, for a field of type Outbox<TYPE>
-///     feeds { sales }                              // FIELD, of type Feed<E>, if its events have a maximum age
+///     feeds { sales }                              // FIELD, of type Feed<E>, whose events a maximum age or a purge removes
 ///     frees_space { cancel }                       // NAME of a command that only makes the state smaller
 ///     methods { fn version(&self) -> u32 { 2 } }   // further methods of StateMachine
 /// });
@@ -288,6 +288,10 @@ macro_rules! replicated_actor {
 
                 fn pass_on_outboxes(&mut self, heir: &mut Self) -> bool {
                     false $(| __support::pass_on(self.$outbox.status().pending, &mut self.$outbox, &mut heir.$outbox))*
+                }
+
+                fn erase_history(&mut self, through: $crate::LogIndex) {
+                    $(self.$feed.forget_through(through);)*
                 }
 
                 fn needs_revision() -> bool {

@@ -14,7 +14,7 @@ use super::messages::MessagesOptions;
 use super::node_client::NodeClient;
 use super::restore::{StartIndexOptions, with_optional_directory};
 use super::shards::MoveOptions;
-use super::{Failure, Printer, RaftCtl, groups, init, shards};
+use super::{Failure, Printer, RaftCtl, groups, init, purge, shards};
 
 type RunCommand = fn(&NodeClient, Printer) -> Result<(), Failure>;
 
@@ -65,7 +65,7 @@ impl CommandLine {
             MajorityCheckOptions::add_to_command(command).subcommand(init::command()).subcommands(groups::commands());
         let command = command.subcommand(MessagesOptions::augment_args(clap::Command::new("messages")));
         let command = command.subcommand(EntitiesOptions::augment_args(clap::Command::new("entities")));
-        let command = command.subcommand(shards::locate_command());
+        let command = command.subcommand(shards::locate_command()).subcommand(purge::command());
         let command = command.subcommand(MoveOptions::augment_args(clap::Command::new("move")));
         let group = Arg::new("group").long("group").global(true).value_name("N").value_parser(clap::value_parser!(u64));
         let command = command.arg(group.help("The Raft group to act on, if the node has several"));
@@ -79,10 +79,11 @@ impl CommandLine {
             Some("init") => Some(|node, out| init::run(node, out, false)),
             Some("groups") => Some(groups::groups),
             Some("check") => Some(groups::check),
-            Some(name @ ("restore" | "recover" | "entities" | "locate" | "move")) if group.is_some() => {
+            Some(name @ ("restore" | "recover" | "entities" | "locate" | "move" | "purge")) if group.is_some() => {
                 let message = format!("{name} acts on a whole data directory or cluster, so it takes no --group");
                 RaftCtl::command().error(clap::error::ErrorKind::ArgumentConflict, message).exit()
             }
+            Some("purge") => Some(purge::run),
             Some(_) | None => None,
         };
         let majority = MajorityCheckOptions::from_matches(&matches);

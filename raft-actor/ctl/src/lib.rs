@@ -8,6 +8,7 @@
 //! - `members` computes the next membership from the present one.
 //! - `groups` lists the groups of a host, and compares the states of their members.
 //! - `can_stop` asks whether a node can be stopped.
+//! - `purge` erases deleted data.
 //! - [`cert`] creates certificates for TLS.
 //! - `backup` and `restore` save the state of a cluster to a file, and begin a new cluster with it. `backup_series`
 //!   keeps the newest of several.
@@ -50,6 +51,7 @@ mod new_cluster_commands;
 mod node_client;
 pub mod options;
 mod progress;
+mod purge;
 mod record_events;
 pub mod recover;
 mod restore;

@@ -45,6 +45,10 @@ pub enum EntityError {
     )]
     #[non_exhaustive]
     KeyReused {},
+    /// The call was applied before under its idempotency key, and a purge has erased its result.
+    #[error("the request with this idempotency key was applied before, but its result was erased; do not repeat it")]
+    #[non_exhaustive]
+    ResultErased {},
     /// The idempotency key is empty, too long, or no text.
     #[error("an idempotency key is a text of 1 to 255 bytes")]
     #[non_exhaustive]
@@ -149,6 +153,7 @@ impl EntityError {
             Self::BadRequest {} | Self::BadKey {} => (400, "bad_request"),
             Self::TooLarge { .. } => (413, "too_large"),
             Self::KeyReused {} => (422, "key_reused"),
+            Self::ResultErased {} => (410, "result_erased"),
             Self::QueryFailed {} | Self::BadResponse { .. } | Self::NotAHost {} => (500, "bad_response"),
         }
     }
@@ -160,6 +165,7 @@ impl EntityError {
             | Self::BadResponse { maybe_applied }
             | Self::HostStopped { maybe_applied } => *maybe_applied,
             Self::Remote(error) => error.maybe_applied(),
+            Self::ResultErased {} => true,
             Self::NoShards {}
             | Self::QueueFull { .. }
             | Self::TooManyJobs {}
@@ -197,6 +203,7 @@ impl RequestError for EntityError {
             Self::Remote(error) => error.is_temporary(),
             Self::BadRequest {}
             | Self::KeyReused {}
+            | Self::ResultErased {}
             | Self::BadKey {}
             | Self::NotAHost {}
             | Self::TooLarge { .. }
@@ -217,6 +224,7 @@ impl From<Refusal> for EntityError {
         match refusal {
             Refusal::QueueFull(FIRST_KIND..) => Self::TooManyJobs {},
             Refusal::KeyReused => Self::KeyReused {},
+            Refusal::ResultErased => Self::ResultErased {},
             Refusal::TooManyKeys => Self::TooManyKeys {},
             Refusal::QueueFull(shard) => Self::QueueFull { shard },
             Refusal::Restoring | Refusal::NotYet => Self::Restoring {},
@@ -421,6 +429,7 @@ impl From<Refusal> for AdminError {
             | Refusal::NotYet
             | Refusal::BadResult
             | Refusal::KeyReused
+            | Refusal::ResultErased
             | Refusal::TooManyKeys
             | Refusal::Restoring
             | Refusal::QueryFailed

@@ -231,6 +231,10 @@ impl<S: StateMachine> StateMachine for ObservedMachine<S> {
         if let ObservedQuery::Waiting(query) = query { self.machine.topic(query) } else { None }
     }
 
+    fn erase_history(&mut self, through: raft_actor::LogIndex) {
+        self.machine.erase_history(through);
+    }
+
     fn changed_topics(&mut self) -> Option<&mut raft_actor::state_machine::ChangedTopics> {
         self.machine.changed_topics()
     }

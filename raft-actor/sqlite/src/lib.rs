@@ -30,6 +30,7 @@ mod guard;
 mod machine;
 mod math;
 mod preambles;
+mod purge;
 mod readers;
 mod rows;
 mod rules;

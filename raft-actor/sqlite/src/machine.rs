@@ -16,6 +16,7 @@ use crate::errors::{Failure, error};
 use crate::functions::Moment;
 use crate::guard::{Mode, flags_in, turns_keys_off};
 use crate::preambles::{check_keys, create, millis, unix_ms};
+use crate::purge::PurgeState;
 use crate::readers::Readers;
 use crate::rules::Transaction;
 use crate::settings::{Note, Settings, applied_migrations};
@@ -23,7 +24,7 @@ use crate::writer::{Plan, Setup, Writer};
 use crate::{Rows, SqlError, Statement, catalog, digest};
 
 pub(crate) const FILE: &str = "state.db";
-const WAL_FILE: &str = "state.db-wal";
+pub(crate) const WAL_FILE: &str = "state.db-wal";
 /// The directory for the copies of the database that snapshots are made from and loaded from.
 pub(crate) const COPIES: &str = "copies";
 /// The revision of the framework from which commands take the date and random numbers from the log.
@@ -58,6 +59,7 @@ pub struct Sqlite {
     last_command: Option<(Plan, Vec<Statement>)>,
     /// The commands whose transaction is still open.
     deferred: Vec<(Plan, Vec<Statement>, Records)>,
+    pub(crate) purge: PurgeState,
     _lock: File,
 }
 
@@ -97,6 +99,7 @@ impl Sqlite {
             commits: 0,
             last_command: None,
             deferred: Vec::new(),
+            purge: PurgeState::default(),
             _lock: lock,
         };
         machine.read_settings().map_err(|error| machine.damage.describe(error))?;
@@ -336,7 +339,7 @@ fn run_statements(
     Ok(results)
 }
 
-fn begin_unless_open(db: &Connection) -> Result<&Connection> {
+pub(crate) fn begin_unless_open(db: &Connection) -> Result<&Connection> {
     if db.is_autocommit() { db.prepare_cached("BEGIN")?.execute([]).map(|_| db) } else { Ok(db) }
 }
 
@@ -434,6 +437,15 @@ impl OnDisk for Sqlite {
             self.commit_transaction().map_err(|error| self.damage.describe(error))?;
         }
         self.apply_leaders_preamble(preamble)
+    }
+
+    fn erase_derived(&mut self) -> io::Result<()> {
+        let committed = if self.deferred.is_empty() { Ok(()) } else { self.commit_transaction() };
+        committed.and_then(|()| self.clean_indexes()).map_err(|error| self.damage.describe(error))
+    }
+
+    fn erase_deleted(&mut self) -> io::Result<()> {
+        self.rewrite_files()
     }
 
     fn report_damage_to(&mut self, reporter: DamageReporter) {

@@ -147,6 +147,11 @@ impl Writer {
         Ok(())
     }
 
+    /// Opens the connection again after this transaction.
+    pub(crate) fn mark_stale(&mut self) {
+        self.open.is_stale = true;
+    }
+
     pub(crate) fn reopen_if_stale(&mut self) -> Result<()> {
         if self.open.is_stale { self.reopen(false) } else { Ok(()) }
     }

@@ -193,6 +193,14 @@ impl<E: Clone + Serialize> Feed<E> {
         self.reserve.forget_through(old_through);
     }
 
+    /// Forgets the events of the commands through this index; see [`StateMachine::erase_history`](crate::StateMachine::erase_history).
+    /// Connected consumers then move past the remaining events that they do not want, so that they can outlast the next call.
+    pub fn forget_through(&mut self, through: LogIndex) {
+        while self.pop_oldest_if(|index| index <= through).is_some() {}
+        self.reserve.forget_through(through);
+        self.reserve.moves_on_through = self.events.back().map_or(LogIndex::ZERO, |(index, ..)| *index);
+    }
+
     /// Adds an event of this command.
     ///
     /// Its size must be the same in every build, so it is not quite the encoded one. A struct counts as 32 bytes, plus the items of its
@@ -261,6 +269,7 @@ impl<E: Clone + Serialize> Feed<E> {
         let moves_on = !page.events.is_empty()
             || page.searched >= SKIPPED_MAX.min(self.events_max / 4)
             || page.searched_bytes >= self.bytes_max / 4
+            || after < self.reserve.moves_on_through
             || self.aging.as_ref().is_some_and(|aging| after < aging.old_through);
         FeedPage {
             through: if moves_on { page.through } else { after },

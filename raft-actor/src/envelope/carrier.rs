@@ -81,6 +81,8 @@ pub(crate) enum Carried {
     ClientRequest(#[serde(with = "ForwardHead")] Forward),
     /// What a remote client would get in reply to such requests.
     ClientReply(#[serde(with = "ReplyHead")] ForwardReply),
+    /// A step of a purge, or the reply.
+    Purge(Box<super::purge::PurgeMessage>),
 }
 
 #[derive(Serialize, Deserialize)]
@@ -255,6 +257,7 @@ mod clock_reading {
 mod tests {
     use super::*;
     use crate::envelope::PeerMessage;
+    use crate::envelope::purge::{PurgeMessage, PurgeProgress, PurgeReport, PurgeStep};
 
     fn carrier(head: &[u8]) -> Body {
         let outcomes = vec![Ok(Bytes::copy_from_slice(head))];
@@ -283,6 +286,14 @@ mod tests {
                 b"\x81\xaeFollowerNotice\x82\xa4term\x03\xa6notice\xa8DiskFull"),
             (Carried::CanStop { id: 7, timeout_ms: 5, term: Some(term), member: NodeId::new(2) },
                 b"\x81\xa7CanStop\x84\xa2id\x07\xaatimeout_ms\x05\xa4term\x03\xa6member\x02"),
+            (Carried::Purge(Box::new(PurgeMessage::Request { id: 7, onward: vec![NodeId::new(2)],
+                step: PurgeStep::Clean { purge: 4, through: [(1.into(), index)].into(), timeout_ms: 5 } })),
+                b"\x81\xa5Purge\x81\xa7Request\x83\xa2id\x07\xa6onward\x91\x02\xa4step\
+                  \x81\xa5Clean\x83\xa5purge\x04\xa7through\x81\x01\x09\xaatimeout_ms\x05"),
+            (Carried::Purge(Box::new(PurgeMessage::Reply { id: 7, report: PurgeReport { peers: [].into(),
+                groups: [(1.into(), (term, index))].into(), proposed: [].into(), progress: PurgeProgress::Done(4) } })),
+                b"\x81\xa5Purge\x81\xa5Reply\x82\xa2id\x07\xa6report\
+                  \x84\xa5peers\x90\xa6groups\x81\x01\x92\x03\x09\xa8proposed\x80\xa8progress\x81\xa4Done\x04"),
             (client_request(Vec::new()),
                 b"\x81\xadClientRequest\x84\xa2id\x07\xaatimeout_ms\x05\xa4kind\xa5Write\xa4term\xc0"),
             (Carried::ClientReply(ForwardReply { id: 7, first: 2, outcomes: Vec::new() }),

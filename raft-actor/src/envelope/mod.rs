@@ -13,6 +13,7 @@ mod carrier;
 pub mod codec;
 mod keep_alive;
 mod peer_message;
+pub(crate) mod purge;
 pub(crate) mod released_forms;
 mod snapshot;
 

@@ -39,6 +39,9 @@ pub(crate) trait HostShutdownHandle: Send + Sync + 'static {
 
     /// Runs a task on the thread of the node. Once the host is stopping, the task is dropped instead.
     fn run(&self, task: Box<dyn FnOnce() + Send>);
+
+    /// Begins a [purge](RaftAdmin::purge).
+    fn purge(&self, timeout: Duration, caller: super::PurgeCaller);
 }
 
 /// The parts of a node that a handle uses, apart from the queue.

@@ -22,6 +22,7 @@ pub(crate) enum DirectRequest {
     /// A linearizable read.
     Read(WaitingCallers),
     Wait(Waiter),
+    Purge(super::MemberPurgeRequest),
     /// Write the command only if this node leads in this term.
     WriteAsLeader(Term, WriteBatch),
     /// Compare the states of all members.

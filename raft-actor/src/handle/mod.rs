@@ -23,6 +23,7 @@ mod keyed;
 mod majority;
 mod membership;
 mod metrics;
+mod purge;
 pub(crate) mod queue;
 mod raft_handle;
 mod responder;
@@ -54,6 +55,7 @@ pub use events::{BecameCandidate, BecameFollower, BecameLeader, NodeStopped, Raf
 pub use gateway::{Ask, Call, Gateway, Read, Write};
 pub use keyed::KeyedHandle;
 pub use majority::CanStopError;
+pub use purge::{PurgeError, Purged};
 pub use raft_handle::{PendingRead, PendingWrite, PendingWrites, RaftHandle};
 pub use session::{Session, SessionWrite};
 pub use slowness::{SlowPart, Slowness};
@@ -77,6 +79,7 @@ pub(crate) use group_problem::GroupProblem;
 pub(crate) use membership::{
     ChangeMembership, ChangePurpose, decode_request, encode as encode_wanted, from_wire as change_from_wire,
 };
+pub(crate) use purge::{MemberForPurge, MemberPurgeRequest, PurgeCaller};
 pub(crate) use queue::RequestQueue;
 pub(crate) use raft_handle::HandleParts;
 pub(crate) use responder::Responder;

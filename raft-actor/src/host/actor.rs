@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::pin::{Pin, pin};
 use std::rc::Rc;
 use std::sync::Arc;
+use std::time::Duration;
 
 use actix::prelude::*;
 use futures_util::future::{Either, select};
@@ -17,10 +18,11 @@ use super::inbound::HostInbound;
 use super::keep_alive::Pulses;
 use super::liveness::Liveness;
 use super::outbound::Relay;
+use super::purge::{PurgeEvent, PurgeState};
 use super::threads::{JOIN_MAX, OwnedThreads};
 use crate::clock::Clock;
 use crate::handle::disk_check::DiskCheck;
-use crate::handle::{HostShutdownHandle, StopReason};
+use crate::handle::{HostShutdownHandle, PurgeCaller, StopReason};
 use crate::log_storage::{CloseLog, ForgetLogReplyRecipients, LogCounters, LogReader, LogStorageActor};
 use crate::node::{GroupStopped, MemberAddress, MembersChanged, StopMember, Timer};
 use crate::observer::Observer;
@@ -111,6 +113,7 @@ pub(super) struct HostActor {
     /// Sends and receives signs of life on behalf of quiescent groups.
     pub(super) liveness: Liveness,
     pub(super) pulse_timer: Timer,
+    pub(super) purges: Rc<PurgeState>,
     /// Set once the host accepts no more groups. The host then stops together with its last group.
     pub(super) is_ending: bool,
     /// Set when the last group has stopped.
@@ -330,6 +333,10 @@ impl HostShutdownHandle for HostLifetimeGuard {
             // stopped.
             let _ = stopped.wait_for(Option::is_some).await;
         })
+    }
+
+    fn purge(&self, timeout: Duration, caller: PurgeCaller) {
+        self.host.do_send(PurgeEvent::Requested(timeout, caller));
     }
 
     fn run(&self, task: Box<dyn FnOnce() + Send>) {

@@ -20,6 +20,7 @@ use super::liveness::Liveness;
 use super::open_storage::{HostStorage, StorageLocation};
 use super::operator_labels::KnownLabels;
 use super::outbound::Relay;
+use super::purge::PurgeState;
 use super::raft_host::{GroupDefaults, RaftHost};
 use super::start_group::GroupLifetime;
 use super::threads::{OwnedThreads, spawn_arbiter};
@@ -97,6 +98,7 @@ pub(super) fn assemble(
             storage,
             groups: BTreeMap::new(),
             liveness: Liveness::new(seed),
+            purges: PurgeState::new(opened.home.clone(), seed),
             is_ending: false,
             is_winding_down: false,
             group_threads,

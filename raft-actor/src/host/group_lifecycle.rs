@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::pin::Pin;
 use std::rc::Rc;
 use std::sync::Arc;
+use std::time::Duration;
 
 use actix::prelude::*;
 use raft_actor_core::{GroupId, HardState, IntroductionRules, LogPosition, NodeId, Raft, StartState};
@@ -22,8 +23,8 @@ use super::start_group::GroupLifetime;
 use super::threads::run_on_new_thread;
 use crate::events::EventPublisher;
 use crate::handle::{
-    Conflict, ConflictSource, HostShutdownHandle, NodeChannels, SessionState, Status, StatusReader, StopReason,
-    Subscriptions, shared_status,
+    Conflict, ConflictSource, HostShutdownHandle, NodeChannels, PurgeCaller, SessionState, Status, StatusReader,
+    StopReason, Subscriptions, shared_status,
 };
 use crate::latency::GroupLatencies;
 use crate::log_storage::{LogCache, LogReplyRecipients};
@@ -88,6 +89,7 @@ impl HostActor {
         // This host may have become allowed to vote while the node was being created, so tell it that as well.
         self.inbound.update_group(group, &node);
         self.resources.groups.mark_started(group);
+        self.purges.record_member_start();
         let (control, has_stopped, stopped): (Arc<dyn HostShutdownHandle>, _, _) = match lifetime {
             GroupLifetime::WithHost => (Arc::clone(&hold) as _, hold.stopped.clone(), None),
             GroupLifetime::OfItsOwn => {
@@ -373,6 +375,7 @@ fn start_machine(
         alarm: addr.clone().recipient(),
         take_snapshot: addr.clone().recipient(),
         record_limit: addr.clone().recipient(),
+        erase: addr.clone().recipient(),
         restore: addr.recipient(),
     }
 }
@@ -414,6 +417,10 @@ impl HostShutdownHandle for GroupLifetimeGuard {
             // An error means that the whole host has stopped.
             let _ = stopped.wait_for(Option::is_some).await;
         })
+    }
+
+    fn purge(&self, timeout: Duration, caller: PurgeCaller) {
+        self.host.purge(timeout, caller);
     }
 
     fn run(&self, task: Box<dyn FnOnce() + Send>) {

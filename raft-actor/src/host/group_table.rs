@@ -64,6 +64,12 @@ impl GroupTable {
         states.iter().filter_map(|(group, state)| Some((*group, runs(state)?))).collect()
     }
 
+    /// Returns the groups that were destroyed here, and all others, whatever their state.
+    pub(super) fn destroyed_and_kept(&self) -> (Vec<GroupId>, Vec<GroupId>) {
+        let states = self.lock();
+        states.keys().copied().partition(|group| states.get(group) == Some(&GroupState::Destroyed))
+    }
+
     pub(super) fn record_handle(&self, group: GroupId, handle: &Arc<NodeChannels>) {
         self.handles.lock().unwrap_or_else(PoisonError::into_inner).insert(group, Arc::downgrade(handle));
     }

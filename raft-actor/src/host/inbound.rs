@@ -16,6 +16,7 @@ use super::group_table::GroupTable;
 use super::joining_hosts::{ForgetJoiner, JoiningHosts, SendToHost};
 use super::keep_alive::{PulseReceived, ReportLossAt};
 use super::operator_labels::KnownLabels;
+use super::purge::PurgeEvent;
 use crate::clock::Clock;
 use crate::envelope::{Body, Carried, CarrierReaders, Envelope, ForwardError, PeerMessage, released_forms};
 use crate::handle::{JoiningNode, StopReason};
@@ -241,6 +242,8 @@ impl HostInbound {
             self.send_to_host(SendToHost { to: from, group: None, message: Carried::Pong });
         } else if credit.sender_disk.is_some_and(|disk| disk != directory) {
             tracing::debug!(%from, "dropped a message of a process that another one has displaced");
+        } else if let Carried::Purge(message) = message {
+            self.send_to_host(PurgeEvent::Received(from, (**message).clone()));
         } else if *message == Carried::Pong {
             self.joining_hosts.record_answer(from, directory);
         } else {
@@ -398,7 +401,10 @@ impl Inbound for HostInbound {
         if let PeerMessage::Carried(message @ (Carried::ClientRequest(_) | Carried::ClientReply(_))) = message {
             return self.extension().map_or((), |extension| extension.receive(from, group, message, credit));
         }
-        if let PeerMessage::Carried(message @ (Carried::WaitsToBeAdded | Carried::Ping | Carried::Pong)) = &message {
+        if let PeerMessage::Carried(
+            message @ (Carried::WaitsToBeAdded | Carried::Ping | Carried::Pong | Carried::Purge(_)),
+        ) = &message
+        {
             return self.receive_at_host(from, group, message, &credit);
         }
         if matches!(&message, PeerMessage::Carried(Carried::Introduction { introduction, .. }) if introduction.searches_group())

@@ -21,6 +21,7 @@
 //! | `labels` | the labels of this host and of the others |
 //! | `joining_hosts` | the hosts that wait to be added to a group |
 //! | `liveness`, `keep_alive` | tell quiescent groups whether the hosts of their leaders are alive |
+//! | `purge` | erases deleted data from the files of all hosts |
 
 mod actor;
 mod admission;
@@ -44,6 +45,7 @@ mod new_history;
 mod open_storage;
 mod operator_labels;
 mod outbound;
+mod purge;
 mod raft_host;
 mod reconcile_group;
 mod rejoin;

@@ -45,7 +45,7 @@ pub(super) struct HostStorage {
 pub(super) struct StorageLocation {
     pub(super) node: NodeId,
     cluster: Arc<str>,
-    disk: Arc<dyn Disk>,
+    pub(super) disk: Arc<dyn Disk>,
     /// Path of the data directory. `None` if the host keeps its data in memory.
     pub(super) path: Option<PathBuf>,
     /// The id of the data directory.

@@ -156,6 +156,17 @@ pub trait LogStorage: Send + 'static {
         Ok(false)
     }
 
+    /// Does one piece of the work that durably erases the bytes of removed entries from all files, for a
+    /// [purge](crate::RaftAdmin::purge). That covers the entries that were removed before the last call with `begins`. Writes may
+    /// come between two calls. By default, only a [volatile](Self::is_volatile) log supports it.
+    ///
+    /// # Errors
+    /// An error stops the log, like an error of [`write`](LogStorage::write).
+    fn erase_removed(&mut self, begins: bool) -> Result<Erasure, LogError> {
+        let _ = begins;
+        Ok(if self.is_volatile() { Erasure::Done } else { Erasure::Unsupported })
+    }
+
     /// Closes the log when the host shuts down normally. Nothing is written after this. The log should mark its end
     /// now, so that the next opening notices damage to the last batch. Without a mark, this damage could look like an
     /// interrupted write, and the batch would be dropped without a warning although it was acknowledged.
@@ -166,6 +177,22 @@ pub trait LogStorage: Send + 'static {
     fn close(&mut self) -> Result<(), LogError> {
         Ok(())
     }
+}
+
+/// The outcome of one call of [`LogStorage::erase_removed`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Erasure {
+    /// No file holds a removed entry.
+    Done,
+    /// There is more to do, so call again.
+    Continues,
+    /// A reader uses an old file, so call again after a pause.
+    InUse,
+    /// The disk is too full. The next attempt has to begin again.
+    NoSpace,
+    /// This log cannot erase.
+    Unsupported,
 }
 
 /// Reads logs while their owner continues to write.

@@ -35,6 +35,7 @@ pub(crate) struct MachineAddresses {
     pub(crate) take_snapshot: Recipient<TakeSnapshot>,
     pub(crate) restore: Recipient<RestoreSnapshot>,
     pub(crate) record_limit: Recipient<RecordApplyLimit>,
+    pub(crate) erase: Recipient<crate::state_machine::purge::EraseDeleted>,
 }
 
 /// The member's side of the request queue, the status and the events that it shares with its handles.

@@ -114,6 +114,11 @@ impl CommandVersions {
         }
     }
 
+    /// Returns the latest revision that this member accepts.
+    pub(super) fn revision_max(&self) -> u32 {
+        self.own.revision
+    }
+
     pub(super) fn delays_first_command(&self) -> bool {
         self.first_waits_until != Time::NEVER
     }

@@ -223,6 +223,9 @@ pub(super) trait TypeErasedMachine: Send {
     /// state machine.
     fn restored(&mut self, outcome: Result<LogPosition, StopReason>);
 
+    /// See [`OnDisk::erase_deleted`](super::OnDisk::erase_deleted).
+    fn erase_deleted(&mut self) -> std::io::Result<()>;
+
     /// Why the state machine must not be used any more. Every later caller gets this error.
     fn halt_reason(&self) -> Option<&Failure>;
 }

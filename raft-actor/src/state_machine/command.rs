@@ -7,6 +7,7 @@
 //! | 1 | log time (u64), lifetime (u32), flags (u8), sequence (u64), acknowledged (u64), length of the client's name (u8), its name, then the command |
 //! | 2 | a version (u32), a revision (u32) unless it is 0, and no command |
 //! | 3 | a [preamble](super::on_disk::preamble), and no command |
+//! | 5 | the index of a [purge](super::purge) (u64), and no command |
 //!
 //! Flags: 1 means that the client may be new. 2 means that no command follows, because the client only extends its
 //! session. The other six bits say how far the leader had committed; see [`note_commit_lag`].

@@ -26,6 +26,7 @@ mod digest;
 mod initial_state;
 mod nesting;
 pub(crate) mod on_disk;
+pub(crate) mod purge;
 mod queries;
 mod reader;
 mod replay;
@@ -274,6 +275,14 @@ pub trait StateMachine: Snapshot + Send + 'static {
     fn pass_on_outboxes(&mut self, heir: &mut Self) -> bool {
         let _ = heir;
         false
+    }
+
+    /// Forgets what the state keeps only as a record of the commands through this index, for a [purge](crate::RaftAdmin::purge). Pass
+    /// the index to [`Feed::forget_through`](crate::collections::Feed::forget_through), as `replicated_actor!` does for its `feeds`.
+    ///
+    /// All members call this at the same entries, so it must be deterministic like `apply`. Each purge first calls it with the index 0.
+    fn erase_history(&mut self, through: LogIndex) {
+        let _ = through;
     }
 
     /// Called if the response to a command of a session cannot be encoded in `bytes_max`. A response with the results of several

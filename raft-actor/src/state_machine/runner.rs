@@ -77,11 +77,11 @@ pub(super) struct MachineRunner<S: StateMachine> {
     pub(super) feedback: MachineReportRecipients,
     pub(super) clock: Clock,
     apply_times: Arc<Histogram>,
-    waiters: Waiters,
+    pub(super) waiters: Waiters,
     read_threads: Option<Box<ReadThreads<S>>>,
     /// Declared after `machine`, because fields are dropped in the order of their declaration. So the channel that tells
     /// whether the state machine exists closes only when it no longer does.
-    publisher: ViewPublisher<S>,
+    pub(super) publisher: ViewPublisher<S>,
 }
 
 impl<S: StateMachine> MachineRunner<S> {
@@ -190,7 +190,12 @@ impl<S: StateMachine> MachineRunner<S> {
         if let Some(version) = command::version_in_entry(command) {
             return self.raise_versions(version).map_err(poison);
         }
-        let Some(framed) = command::parse(command) else { return self.apply_preamble(position.index, command) };
+        let Some(framed) = command::parse(command) else {
+            return match super::purge::index_in_entry(command) {
+                Some(through) => self.apply_purge(through).map_err(HaltReason::Failed),
+                None => self.apply_preamble(position.index, command),
+            };
+        };
         // Log time is 0 before the first entry with a time stamp. Later, an initial state would undo commands.
         if self.time_ms == 0
             && let Some(saved) = command::initial_state_in_entry(command)
@@ -548,6 +553,10 @@ impl<S: StateMachine> TypeErasedMachine for MachineRunner<S> {
             }
             Err(reason) => self.stop(reason),
         }
+    }
+
+    fn erase_deleted(&mut self) -> std::io::Result<()> {
+        self.erase_files()
     }
 
     fn halt_reason(&self) -> Option<&Failure> {

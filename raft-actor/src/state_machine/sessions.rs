@@ -22,6 +22,7 @@ use crate::encoding::encode_to_vec;
 use crate::encoding::{accounted_answer_size, decode_record};
 use crate::history::IndexGaps;
 
+mod erase;
 mod evicted;
 mod keys;
 mod shared;

@@ -14,6 +14,7 @@
 //! | `POST /raft/transfer` `{"to":2}` | 200 `{"leader_id":2,"term":N}` once that node is the leader; `{}` selects any other voter |
 //! | `POST /raft/snapshot` | 200 `{"index":N}` once this node has a durable snapshot of everything that it had applied |
 //! | `POST /raft/check` | 200 `{"index":N,"digests":{..},"agree":bool}` once the members have [compared their states](crate::RaftAdmin::check_state) |
+//! | `POST /raft/purge` | 200 `{"purged":true,"hosts":[..],"groups":N}` once all hosts have [erased deleted data](crate::RaftAdmin::purge) |
 //! | `GET /raft/groups` | the leader, the members and the worst problem of each group |
 //! | `GET /raft/backup` | 200 with a [backup](crate::backup): the state at one moment after the request; with `?consistency=stale`, what this node has applied |
 //! | `GET /health/live` | 200 as long as the node runs |
@@ -45,6 +46,7 @@ mod json;
 mod membership;
 mod not_ready;
 mod page;
+mod purge;
 mod request_checks;
 mod route_table;
 mod snapshot;

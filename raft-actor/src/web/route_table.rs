@@ -10,7 +10,8 @@ use actix_web::{HttpRequest, HttpResponse, ResponseError, Result};
 use futures_util::future::LocalBoxFuture;
 
 use super::{
-    BadRequest, Target, allow_cross_origin, backup, events, groups, health, membership, snapshot, status, transfer,
+    BadRequest, Target, allow_cross_origin, backup, events, groups, health, membership, purge, snapshot, status,
+    transfer,
 };
 
 /// The response of a route.
@@ -97,6 +98,8 @@ pub enum AdminRoute {
     Snapshot,
     /// `POST /raft/transfer`
     Transfer,
+    /// `POST /raft/purge`
+    Purge,
 }
 
 impl AdminRoute {
@@ -114,6 +117,7 @@ impl AdminRoute {
         Self::Check,
         Self::Snapshot,
         Self::Transfer,
+        Self::Purge,
     ];
 
     /// Returns the path, without a slash at its end.
@@ -131,6 +135,7 @@ impl AdminRoute {
             Self::Check => "/raft/check",
             Self::Snapshot => "/raft/snapshot",
             Self::Transfer => "/raft/transfer",
+            Self::Purge => "/raft/purge",
         }
     }
 
@@ -141,7 +146,7 @@ impl AdminRoute {
                 Methods::SharedGet
             }
             Self::Backup => Methods::Get,
-            Self::Membership | Self::Check | Self::Snapshot | Self::Transfer => Methods::Post,
+            Self::Membership | Self::Check | Self::Snapshot | Self::Transfer | Self::Purge => Methods::Post,
         }
     }
 
@@ -165,6 +170,7 @@ impl AdminRoute {
                 Self::Check => groups::check(http, target).await,
                 Self::Snapshot => snapshot::snapshot(http, target).await,
                 Self::Transfer => transfer::transfer(http, target, body).await,
+                Self::Purge => purge::purge(http, target).await,
             }
         })
     }

@@ -303,6 +303,10 @@ impl StateMachine for Store {
         Some((deadlines.into_iter().flatten().min()?, Command::Expire))
     }
 
+    fn erase_history(&mut self, through: LogIndex) {
+        self.changes.forget_through(through);
+    }
+
     fn alarms_due(&self, time: Duration) -> usize {
         self.ends.count_due(time)
     }

@@ -27,6 +27,7 @@ mod membership;
 mod nemesis;
 mod protections;
 mod published_packages;
+mod purge;
 mod raftctl;
 mod released_api;
 mod released_data;

@@ -28,6 +28,10 @@ impl Default for ChangeFeed {
 }
 
 impl ChangeFeed {
+    pub(super) fn forget_through(&mut self, through: LogIndex) {
+        self.0.forget_through(through);
+    }
+
     pub(super) fn push(&mut self, key: &str, event: Bytes, ctx: &ApplyContext<'_>) {
         let bytes = (key.len() + event.len()) as u64 + EVENT_OVERHEAD_BYTES;
         self.0.push_sized((key.into(), event), bytes, ctx);

@@ -93,6 +93,20 @@ impl KeyedCalls {
         self.calls.insert(id, call);
     }
 
+    /// Erases all results, and keeps only the hashes of the messages. The keys stay, so no repeat is applied.
+    pub(super) fn erase_contents(&mut self, hash: fn(&[u8]) -> Option<u64>) {
+        let erased = crate::routing::encode(Err::<(), _>(Refusal::ResultErased));
+        for (_, id) in &self.ends {
+            let Some(call) = self.calls.get_mut(id) else { continue };
+            self.bytes -= size(id, call);
+            if let FirstMessage::Encoded(message) = &call.message {
+                call.message = FirstMessage::Hashed(hash(message));
+            }
+            call.result = erased.clone();
+            self.bytes += size(id, call);
+        }
+    }
+
     /// Returns the keys from this position on, as many as fill a page of a backup.
     pub(super) fn page_from(&self, first: usize) -> Vec<SavedCall> {
         let rest = (first..self.ends.len())

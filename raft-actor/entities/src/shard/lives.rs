@@ -14,7 +14,7 @@ use raft_actor::state_machine::ChangedTopics;
 use serde::{Deserialize, Serialize};
 
 use super::protocol::Life;
-use super::table::{SharedEntity, Tables, place_of};
+use super::table::{SharedEntity, Tables, place_of, table_number};
 use crate::types::{EntityId, Key};
 
 /// For how long deleted entities stay, and how many at most.
@@ -116,7 +116,35 @@ impl Lives {
     }
 
     pub(super) fn forget_due(&mut self, time: Duration, tables: &Tables, changed: &mut ChangedTopics) {
-        while self.deletions.front().is_some_and(|first| first.at + KEPT_FOR <= time || self.deletions.len() > KEPT_MAX)
+        self.forget_while(|first| first.at + KEPT_FOR <= time, tables, changed);
+    }
+
+    /// Forgets the entities that were deleted through this index. Later ones only lose their events up to there. `scratch`
+    /// are empty tables, because only a table can change a shared entity.
+    pub(super) fn erase_history(
+        &mut self,
+        through: LogIndex,
+        tables: &Tables,
+        mut scratch: Tables,
+        changed: &mut ChangedTopics,
+    ) {
+        self.forget_while(|first| first.end <= through.next(), tables, changed);
+        for deletion in &self.deletions {
+            let (Some(number), Some(entity)) =
+                (table_number(&scratch, &deletion.name), self.deleted.get_mut(&deletion.id()))
+            else {
+                continue;
+            };
+            let table = &mut scratch[number];
+            let position = table.push(deletion.key.clone(), SharedEntity::clone(entity));
+            table.get_mut(position).erase_through(through);
+            *entity = table.share(position);
+            table.swap_remove(position);
+        }
+    }
+
+    fn forget_while(&mut self, is_due: impl Fn(&Deletion) -> bool, tables: &Tables, changed: &mut ChangedTopics) {
+        while self.deletions.front().is_some_and(|first| is_due(first) || self.deletions.len() > KEPT_MAX)
             && let Some(deletion) = self.deletions.pop_front()
         {
             let (id, end) = deletion.id();

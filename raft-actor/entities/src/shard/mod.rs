@@ -14,6 +14,7 @@ pub(crate) mod keyed_calls;
 pub(crate) mod keys;
 mod lives;
 pub(crate) mod protocol;
+mod purge;
 mod queries;
 pub(crate) mod queues;
 pub(crate) mod report;

@@ -208,6 +208,8 @@ pub enum Refusal {
     TooManyHolds,
     /// The idempotency key belongs to another message.
     KeyReused,
+    /// The call was applied before, and a purge has erased its result.
+    ResultErased,
     /// The shard remembers too many idempotency keys.
     TooManyKeys,
 }

@@ -8,7 +8,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use raft_actor::collections::CollectionsWithin;
 use raft_actor::state_machine::decode_command;
-use raft_actor::{QueryContext, Snapshot, StateMachine, remote};
+use raft_actor::{LogIndex, QueryContext, Snapshot, StateMachine, remote};
 use serde::ser::SerializeSeq;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
@@ -32,6 +32,8 @@ pub trait AnyEntity: Any + Send + Sync {
     fn count_due(&self, time: Duration) -> usize;
     /// Moves the outboxes with pending messages to another entity of this type, and returns whether there was one.
     fn leave_outboxes_to(&mut self, heir: &mut dyn Any) -> bool;
+    /// Erases the history through this index.
+    fn erase_through(&mut self, through: LogIndex);
     /// Returns what others may still read.
     fn collections(&self) -> CollectionsWithin;
     /// Encodes the entity with its key, for a snapshot or a backup.
@@ -64,6 +66,10 @@ impl<E: Entity> AnyEntity for E {
 
     fn leave_outboxes_to(&mut self, heir: &mut dyn Any) -> bool {
         self.pass_on_outboxes(heir.downcast_mut().expect(SAME_TYPE))
+    }
+
+    fn erase_through(&mut self, through: LogIndex) {
+        self.erase_history(through);
     }
 
     fn collections(&self) -> CollectionsWithin {

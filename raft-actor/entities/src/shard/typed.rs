@@ -191,6 +191,10 @@ impl<T: EntityTypes> StateMachine for Shard<T> {
         self.0.alarm_at(ctx, time).map(|(deadline, command)| (deadline, command.into()))
     }
 
+    fn erase_history(&mut self, through: raft_actor::LogIndex) {
+        self.0.erase_history(through);
+    }
+
     fn alarms_due(&self, time: Duration) -> usize {
         self.0.alarms_due(time)
     }

@@ -37,13 +37,23 @@ pub(super) struct Reserve<E: Clone> {
     /// The same for the period before.
     asked_before: u64,
     period_began_ms: u64,
+    /// A purge is about to erase the events through this index, so even an empty page moves its consumer past them.
+    pub(super) moves_on_through: LogIndex,
 }
 
 impl<E: Clone> Reserve<E> {
     pub(super) fn new() -> Self {
         let asked = Arc::new(AtomicU64::new(NOT_ASKED));
         let (events, compacted) = (SmallQueue::new(), LogIndex::ZERO);
-        Self { events, bytes: 0, compacted, asked, asked_before: NOT_ASKED, period_began_ms: 0 }
+        Self {
+            events,
+            bytes: 0,
+            compacted,
+            asked,
+            asked_before: NOT_ASKED,
+            period_began_ms: 0,
+            moves_on_through: LogIndex::ZERO,
+        }
     }
 
     /// Records that a consumer needs the events after this index.

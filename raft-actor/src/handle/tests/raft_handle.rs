@@ -35,6 +35,8 @@ impl HostShutdownHandle for FakeHost {
         Box::pin(std::future::ready(()))
     }
 
+    fn purge(&self, _: Duration, _: crate::handle::PurgeCaller) {}
+
     fn run(&self, task: Box<dyn FnOnce() + Send>) {
         task();
     }

@@ -28,6 +28,7 @@
 //! | `salvage`, `salvaged_group` | reading what is left of a log, whatever is damaged |
 //! | `rewrite` | a new log from what is left |
 //! | `recycle` | moving entries and recycling segments |
+//! | `erase` | erasing the bytes of removed entries |
 //! | `space_reserve` | space in reserve for a full disk |
 //! | `release_space` | giving space back to a disk that is short of it |
 //! | `reader` | reading entries while the writer continues |
@@ -42,6 +43,7 @@ use rustc_hash::{FxBuildHasher, FxHashMap};
 
 mod active_segment;
 mod batch;
+mod erase;
 mod files;
 mod index;
 mod log_metadata;
@@ -79,7 +81,7 @@ use self::recycle::IDLE_AHEAD_BYTES;
 use self::segment::Segment;
 use self::space_reserve::SpaceReserve;
 use super::disk::{Disk, HostDisk};
-use super::{GroupWrite, LogError, LogReader, LogStorage, RecoveredGroup};
+use super::{Erasure, GroupWrite, LogError, LogReader, LogStorage, RecoveredGroup};
 
 /// Number of bytes after which the hard states (term and vote) of all groups are written again. Damage before such a
 /// restatement can be repaired. The number is a fraction of a segment's size, within these bounds. With many groups it
@@ -127,6 +129,8 @@ pub struct Wal {
     is_scarce: bool,
     /// Whether a snapshot may use the space of the reserve, so that the log must not take it back.
     is_lending: bool,
+    /// The segments below this number hold bytes that must be erased, so their files are not used again.
+    erases_below: u32,
 }
 
 impl Wal {
@@ -190,6 +194,7 @@ impl Wal {
             free_bytes: 0,
             is_scarce: false,
             is_lending: false,
+            erases_below: 0,
         };
         wal.recycle_segments(usize::MAX)?;
         wal.is_moving = wal.should_move_entries();
@@ -445,6 +450,10 @@ impl LogStorage for Wal {
 
     fn shrink(&mut self) -> Result<bool, LogError> {
         self.run_and_stop_on_failure(Self::release_space_step)
+    }
+
+    fn erase_removed(&mut self, begins: bool) -> Result<Erasure, LogError> {
+        self.run_and_stop_on_failure(|wal| wal.erase_step(begins))
     }
 
     fn close(&mut self) -> Result<(), LogError> {

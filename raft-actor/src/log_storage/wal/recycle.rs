@@ -68,7 +68,8 @@ impl Wal {
                     return Ok(count);
                 }
             };
-            if self.spare.is_none() && end <= self.limit_bytes && self.active.shortage != MissingResource::Disk {
+            let is_reusable = end <= self.limit_bytes && segment.number >= self.erases_below;
+            if self.spare.is_none() && is_reusable && self.active.shortage != MissingResource::Disk {
                 self.spare = Some(self.files.keep_as_spare(segment)?);
             } else {
                 self.files.remove_segment(segment.number)?;

@@ -11,6 +11,7 @@ use crate::log_storage::contract::{self, ExpectedLog, commands};
 
 mod corruption;
 mod disk_faults;
+mod erasure;
 mod faulty_disk;
 mod full_disk;
 mod random_crashes;

@@ -78,7 +78,8 @@ impl Member {
             (Proposer::Callers(waiting), Err(failure)) => waiting.fail(failure),
             (Proposer::Own(OwnEntry::Version(version)), first) => self.versions.on_proposed(version, first.is_ok()),
             (Proposer::Own(OwnEntry::Time), Ok(_)) => cx.shared.log_time.on_recorded(cx.now),
-            (Proposer::Own(OwnEntry::Time), Err(_)) => {}
+            (Proposer::Own(OwnEntry::Purge(_, answer)), Ok(position)) => drop(answer.send(position)),
+            (Proposer::Own(OwnEntry::Time | OwnEntry::Purge(..)), Err(_)) => {}
             (Proposer::Own(OwnEntry::Alarm(due)), first) => {
                 self.parts.machine_alarm().on_proposed(cx, due, first.is_ok())
             }

@@ -196,7 +196,7 @@ impl Member {
             }
             Carried::NoSuchGroup => self.parts.introductions().on_host_without_group(from),
             // The host handles these itself.
-            Carried::WaitsToBeAdded | Carried::Ping | Carried::Pong => {}
+            Carried::WaitsToBeAdded | Carried::Ping | Carried::Pong | Carried::Purge(_) => {}
             Carried::HasWaiters => self.commit_notices.record_follower_waiters(cx, from),
             Carried::Speed(report) => self.parts.speeds().on_report(cx, from, report),
         }
@@ -313,6 +313,7 @@ impl Member {
                 }
             }
             DirectRequest::Read(waiting) => cx.order(read(waiting)),
+            DirectRequest::Purge(request) => self.on_purge_request(request, turn),
             DirectRequest::Wait(waiter) => self.parts.waiting_reads().add(cx, vec![waiter]),
             DirectRequest::WriteAsLeader(term, batch) => self.parts.leader_only().push(term, batch),
             DirectRequest::CheckState { timeout, answer } => self.parts.state_checks().add_caller(cx, timeout, answer),

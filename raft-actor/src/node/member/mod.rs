@@ -49,6 +49,7 @@ mod effects;
 mod messages;
 mod orders;
 mod prefetch;
+mod purge;
 mod senders;
 
 pub(super) use prefetch::prefetch_members;

@@ -18,7 +18,7 @@ use crate::node::MemberSetup;
 use crate::node::context::PartContext;
 use crate::node::parts::RoleChange;
 use crate::node::snapshots::disk_space;
-use crate::state_machine::{DueAlarm, Versions, command};
+use crate::state_machine::{DueAlarm, Versions, command, purge};
 
 /// What a leader remembers of the commands that it proposes. Their callers wait in [`pending`](super::pending).
 pub(in crate::node) struct Proposals {
@@ -41,6 +41,8 @@ pub(in crate::node) enum OwnEntry {
     Version(Versions),
     Time,
     Alarm(DueAlarm),
+    /// A purge entry with this index, and where its position goes.
+    Purge(LogIndex, tokio::sync::oneshot::Sender<LogPosition>),
 }
 
 /// Who has to learn whether commands were appended.
@@ -106,6 +108,10 @@ impl Proposals {
                 let preamble = self.preambles.as_mut().and_then(|preambles| preambles.with_versions(cx, *version));
                 let commands =
                     Commands::from(vec![preamble.unwrap_or_else(|| command::version_entry(*version)).into()]);
+                self.queue_input(cx, commands, Proposer::Own(entry), false);
+            }
+            OwnEntry::Purge(through, _) => {
+                let commands = Commands::from(vec![purge::entry(*through).into()]);
                 self.queue_input(cx, commands, Proposer::Own(entry), false);
             }
             OwnEntry::Time => {
@@ -193,7 +199,7 @@ impl Proposals {
                 self.has_appended = true;
             }
             (Proposer::Own(OwnEntry::Time | OwnEntry::Alarm(_)), Ok(_)) => self.has_appended = true,
-            (Proposer::Own(OwnEntry::Version(_)), Ok(_)) => {}
+            (Proposer::Own(OwnEntry::Version(_) | OwnEntry::Purge(..)), Ok(_)) => {}
             (_, Err(_)) => {
                 self.new_sessions.proposed(None);
                 cx.shared.log_time.forget_last_stamp();

@@ -191,6 +191,21 @@ impl Snapshots {
         self.purge = Some((index, Time::ZERO));
     }
 
+    /// Like [`purge_through`](Self::purge_through), but also if a snapshot covers the entry already. The caller repeats this until
+    /// the entry has left the log.
+    pub(super) fn purge_with_tail(&mut self, cx: &mut PartContext<'_>, index: LogIndex) {
+        if self.purge.is_some() || self.space.is_freeing() || cx.raft.log().base().index >= index {
+            return;
+        }
+        if cx.raft.snapshot().is_some_and(|snapshot| snapshot.position.index >= index) {
+            cx.change(LocalChange::LogTailLimit(Some(0)));
+            cx.input(Input::TakeSnapshot);
+            cx.change(LocalChange::LogTailLimit(None));
+        } else {
+            self.purge_through(index);
+        }
+    }
+
     fn purge_if_wanted(&mut self, cx: &mut PartContext<'_>) {
         let Some((through, at)) = self.purge else { return };
         if cx.raft.snapshot().is_some_and(|snapshot| snapshot.position.index >= through) {

@@ -215,6 +215,26 @@ pub trait OnDisk {
         Ok(PreambleOutcome { version: preamble.version, ends_replay: false })
     }
 
+    /// Removes the traces of deleted data that commands can read, such as the words in a full-text index. All members call this at the
+    /// same entry of a [purge](crate::RaftAdmin::purge), in a transaction that [`commit`](Self::commit) ends.
+    ///
+    /// # Errors
+    /// As for [`commit`](OnDisk::commit).
+    fn erase_derived(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+
+    /// Durably erases deleted and overwritten data and records from all files of the machine, such as free pages and journals. Each
+    /// member calls this during a [purge](crate::RaftAdmin::purge), between two transactions. It must not change the state.
+    /// Implement it only if [`save`](super::Snapshot::save) writes no deleted data either.
+    ///
+    /// # Errors
+    /// After [`WouldBlock`](io::ErrorKind::WouldBlock), it is called again soon. Any other error fails the purge, as the default
+    /// does. The machine stays in use.
+    fn erase_deleted(&mut self) -> io::Result<()> {
+        Err(super::purge::unsupported())
+    }
+
     /// Gives the machine a way to stop its member if a query, a digest or a snapshot meets damaged data. Called once, when the
     /// machine starts.
     fn report_damage_to(&mut self, reporter: DamageReporter) {
@@ -334,7 +354,7 @@ pub(crate) fn sync(disk: &mut dyn OnDisk) -> Result<(), MachineError> {
 }
 
 /// Turns a panic in the user's code into an error.
-fn catch_panic<T>(action: &'static str, work: impl FnOnce() -> io::Result<T>) -> Result<T, MachineError> {
+pub(super) fn catch_panic<T>(action: &'static str, work: impl FnOnce() -> io::Result<T>) -> Result<T, MachineError> {
     let source = match catch_unwind(AssertUnwindSafe(work)) {
         Ok(Ok(done)) => return Ok(done),
         Ok(Err(source)) => source,

@@ -133,7 +133,6 @@ impl Sessions {
     }
 
     /// Erases the responses of all keys. The keys stay, so that a repeat is still not applied.
-    #[cfg_attr(not(test), expect(dead_code, reason = "it is for a purge"))]
     pub(crate) fn erase_key_results(&mut self) {
         for (key, first) in self.keys.first.clone().iter().filter(|(_, first)| !first.response.is_empty()) {
             self.keys.bytes -= first.response.len() as u64;

@@ -39,6 +39,13 @@ impl IncomingSnapshots {
         Self { leftover, ..Self::default() }
     }
 
+    /// Ends the reception of a snapshot, so that its file can be removed. Returns `false` if it is complete, and so has an owner.
+    pub(super) fn abandon(&mut self, id: SnapshotId) -> bool {
+        self.current.take_if(|current| current.id == id);
+        self.leftover.take_if(|left| *left == id);
+        !self.complete.contains(&id)
+    }
+
     fn is_owned_by(&self, owner: u64) -> bool {
         self.current.as_ref().is_some_and(|current| current.owner == owner)
     }

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use actix::WeakRecipient;
-use raft_actor_core::{GroupId, SnapshotMeta};
+use raft_actor_core::{GroupId, LogIndex, SnapshotMeta};
 
 use super::SnapshotError;
 use super::file::SnapshotFile;
@@ -320,6 +320,30 @@ impl SnapshotStore {
     /// Returns the state machine's part of a snapshot. Reading fails once this store is closed.
     pub(crate) fn body(&self, file: &SnapshotFile) -> impl Read {
         CancellableIo { shared: &self.shared, inner: file.body() }
+    }
+
+    /// Durably removes the whole and partial snapshots that end before `index`, which the newest one must cover. Returns the names of the
+    /// files that are in use and may be as old, or `None` if the store is closed.
+    pub(crate) fn remove_before(&self, index: LogIndex) -> Result<Option<Vec<String>>, SnapshotError> {
+        let StoreState { disk, directory, publishing, .. } = &*self.shared;
+        let (_publishing, mut receptions, mut in_use) = (lock(publishing), self.shared.lock_incoming(), Vec::new());
+        if self.is_closed() {
+            return Ok(None);
+        }
+        for name in disk.list(directory).map_err(io_error("list", directory))? {
+            let path = directory.join(&name);
+            match SnapshotFileName::parse(&name) {
+                SnapshotFileName::Whole(id) | SnapshotFileName::Received(id) if id.position.index >= index => {}
+                SnapshotFileName::Received(id) if !receptions.abandon(id) => in_use.push(name),
+                SnapshotFileName::Whole(_) | SnapshotFileName::Received(_) => {
+                    disk.remove(&path).map_err(io_error("remove", &path))?
+                }
+                SnapshotFileName::Written => in_use.push(name),
+                SnapshotFileName::Foreign => {}
+            }
+        }
+        disk.sync_directory(directory).map_err(io_error("sync", directory))?;
+        Ok(Some(in_use))
     }
 
     /// Closes the store. After this returns, no file in the directory is created, renamed or removed through this

@@ -84,3 +84,17 @@ fn each_order_is_paid_under_one_key_despite_failures_a_kill_and_a_move() {
     assert!(requests.values().all(|keys| keys.len() >= 3 && keys.iter().all(|key| *key == keys[0])), "{requests:?}");
     assert_eq!(BTreeSet::from_iter(requests.values().map(|keys| &keys[0])).len() as u64, ORDERS);
 }
+
+#[test]
+fn purge_under_load_loses_and_repeats_no_transfer() {
+    let mut site = Site::new(&[]);
+    site.found(4);
+    site.open_accounts();
+    site.under_load(&[1, 2, 3], |site| assert_eq!(site.json(4, "purge")[0]["groups"], 17));
+    let token = site.succeed(1, "token write shop --tokens tokens");
+    site.host(1).try_signal("-HUP").expect("it runs");
+    eventually("a writer may not purge", || {
+        let headers = [("Authorization", &*format!("Bearer {}", token.trim()))];
+        site.http.clients[0].send_with("POST", "/raft/purge", b"", &headers).ok().filter(|answer| answer.status == 403)
+    });
+}

@@ -1,0 +1,27 @@
+//! Erases what a shard keeps of its past. Jobs and messages that still wait are live data, and stay.
+
+use raft_actor::LogIndex;
+
+use super::{Contents, ShardCore};
+
+impl ShardCore {
+    /// See [`StateMachine::erase_history`](raft_actor::StateMachine::erase_history).
+    pub(super) fn erase_history(&mut self, entry: LogIndex) {
+        let Contents { tables, timeline, lives, outside, .. } = &mut self.state.contents;
+        let erases = entry > LogIndex::ZERO;
+        let through = if erases { timeline.index_after(entry) } else { LogIndex::ZERO };
+        for table in tables.iter_mut() {
+            (0..table.keys().count()).for_each(|position| table.get_mut(position).erase_through(through));
+        }
+        if erases {
+            outside.changes.values_mut().for_each(|feed| feed.forget_through(through));
+            outside.keyed_calls.erase_contents(self.types.hash_message);
+            lives.erase_history(through, tables, (self.types.empty_tables)(), &mut self.changed);
+            // A backup that still needs this copy fails.
+            self.state.copy = None;
+            self.exporter.clear();
+            // An empty feed has no deadline.
+            self.rebuild_schedule();
+        }
+    }
+}

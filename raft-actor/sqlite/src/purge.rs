@@ -1,0 +1,101 @@
+//! Erases the remains of deleted rows.
+
+use std::fs::{self, File};
+use std::io::{self, ErrorKind};
+use std::sync::Arc;
+use std::time::Duration;
+
+use rusqlite::{OpenFlags, Result};
+use tempfile::TempDir;
+
+use crate::Sqlite;
+use crate::catalog::{has_table, quote, virtual_table_names};
+use crate::connection::open_plain;
+use crate::errors::Failure;
+use crate::functions::Moment;
+use crate::machine::{COPIES, FILE, WAL_FILE, begin_unless_open};
+use crate::snapshots::vacuum_into;
+use crate::writer::Plan;
+
+/// How long commands wait for the queries that still read SQLite's log, in each attempt.
+const QUERY_WAIT: Duration = Duration::from_millis(250);
+
+/// How far this member is with the latest purge.
+#[derive(Default)]
+pub(crate) struct PurgeState {
+    /// Why a table may still hold words of deleted rows.
+    refusal: Option<String>,
+    is_rewritten: bool,
+}
+
+impl Sqlite {
+    /// Removes the words of deleted rows from full-text indexes, and the samples of `ANALYZE`. Commands can read both, so all
+    /// members do this at the same entry.
+    pub(crate) fn clean_indexes(&mut self) -> Result<()> {
+        self.purge = PurgeState::default();
+        let plan =
+            Plan { moment: Moment { unix_ms: 0, seed: [0; 32], index: 0 }, steps_max: u64::MAX, are_keys_off: false };
+        let (mut usable, has_old_rules) = (String::new(), self.writer.has_old_rules());
+        self.writer.use_setup(has_old_rules, self.settings.as_ref().map_or(&[], |settings| &settings.flags));
+        // Try each statement alone, because one that is refused ends its transaction.
+        for sql in self.cleaning_statements()? {
+            match self.writer.transact(plan, &|transaction| transaction.db().execute_batch(&sql)) {
+                Ok(()) => {
+                    self.writer.db().execute_batch("ROLLBACK")?;
+                    usable.push_str(&sql);
+                }
+                Err(Failure::Refused(refusal)) => self.purge.refusal = Some(format!("{sql} fails: {refusal}")),
+                Err(Failure::Local(error)) => return Err(error),
+            }
+            self.writer.reopen(false)?;
+        }
+        self.writer.mark_stale();
+        begin_unless_open(self.writer.db())?.execute_batch(&usable)
+    }
+
+    fn cleaning_statements(&self) -> Result<Vec<String>> {
+        let db = self.writer.db();
+        let mut statements =
+            Vec::from_iter(has_table(db, "sqlite_stat4")?.then(|| "DELETE FROM main.sqlite_stat4;".to_owned()));
+        let mut names = virtual_table_names(db)?;
+        names.sort();
+        for name in names {
+            let has_part = |part: &str| has_table(db, &format!("{name}_{part}"));
+            if (has_part("data")? && has_part("idx")?) || has_part("segdir")? {
+                // Merging does nothing to an index of one segment. But only a table with its own content can be rebuilt safely.
+                let (command, name) = (if has_part("content")? { "rebuild" } else { "optimize" }, quote(&name));
+                statements.push(format!("INSERT INTO main.{name} ({name}) VALUES ('{command}');"));
+            }
+        }
+        Ok(statements)
+    }
+
+    /// Overwrites the database with a compact copy, as if it loaded a snapshot, and empties SQLite's log. A plain `VACUUM` would
+    /// change hidden rowids.
+    pub(crate) fn rewrite_files(&mut self) -> io::Result<()> {
+        let (file, copies) = (self.directory.join(FILE), self.directory.join(COPIES));
+        let busy =
+            |reader| Err(io::Error::new(ErrorKind::WouldBlock, format!("{reader} still reads the old database")));
+        if let Some(refusal) = &self.purge.refusal {
+            return Err(io::Error::other(refusal.clone()));
+        }
+        if Arc::strong_count(&self.frozen) > 1 || fs::read_dir(&copies)?.next().is_some() {
+            return busy("a snapshot, a check or a backup");
+        }
+        if !self.purge.is_rewritten {
+            let place = TempDir::new_in(&copies)?;
+            let compact = place.path().join(FILE);
+            let copied = open_plain(&file, OpenFlags::SQLITE_OPEN_READ_WRITE).and_then(|db| vacuum_into(&db, &compact));
+            copied.map_err(|error| self.damage.stop_if_damaged(error))?;
+            self.replace_by(&compact)?;
+            self.purge.is_rewritten = true;
+        }
+        self.writer.empty_wal(QUERY_WAIT).map_err(|error| self.damage.stop_if_damaged(error))?;
+        let log = self.directory.join(WAL_FILE);
+        if fs::metadata(&log)?.len() > 0 {
+            return busy("a query or another program");
+        }
+        // The checkpoint has synced the database itself.
+        [log, copies].iter().try_for_each(|path| File::open(path)?.sync_all())
+    }
+}

@@ -1,0 +1,32 @@
+//! What a member does for its host during a purge.
+
+use super::Member;
+use crate::handle::{MemberForPurge, MemberPurgeRequest};
+use crate::node::Turn;
+use crate::node::context::Order;
+use crate::node::requests::proposals::{self, OwnEntry};
+use crate::state_machine::purge::{EraseDeleted, REVISION_WITH_PURGES};
+
+impl Member {
+    #[cold]
+    pub(super) fn on_purge_request(&mut self, request: MemberPurgeRequest, turn: &mut Turn) {
+        let cx = context!(self, turn);
+        match request {
+            MemberPurgeRequest::Describe(answer) => drop(answer.send(MemberForPurge {
+                term: cx.raft.term(),
+                commit: cx.raft.commit(),
+                applied: cx.raft.applied(),
+                base: cx.raft.log().base().index,
+                is_held_back: self.versions.revision_max() < REVISION_WITH_PURGES,
+                snapshots: cx.links.streams.snapshots.clone(),
+            })),
+            MemberPurgeRequest::Propose(through, answer) => {
+                if cx.is_leader() && !self.proposals.has_unapplied_noop() && proposals::may_propose_own(cx) {
+                    cx.order(Order::Propose(OwnEntry::Purge(through, answer)));
+                }
+            }
+            MemberPurgeRequest::Compact(through) => self.parts.snapshots().purge_with_tail(cx, through),
+            MemberPurgeRequest::EraseMachine(answer) => cx.links.machine.erase.do_send(EraseDeleted(answer)),
+        }
+    }
+}
