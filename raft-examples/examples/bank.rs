@@ -82,8 +82,15 @@ async fn show(bank: Entities<Bank>, name: Path<String>) -> Result<Json<Account>>
     Ok(Json(bank.entity::<Account>(&*name).ask(Show).await?))
 }
 
+#[derive(clap::Args)]
+struct Options {
+    /// The number of shards of a new cluster
+    #[arg(long, value_name = "N", default_value_t = 16)]
+    shards: u32,
+}
+
 fn main() -> std::process::ExitCode {
-    Server::entities::<Bank>("bank", EntityOptions::new(16))
+    Server::entities_with_options::<Bank, Options>("bank", |options| EntityOptions::new(options.shards))
         .example(|one, two| format!("curl {one}/accounts/ada/deposit -d '{{\"amount\":5}}'\ncurl {two}/accounts/ada"))
         .routes(|app| app.route("/accounts/{name}/deposit", web::post().to(deposit)))
         .routes(|app| app.route("/accounts/{name}/transfer", web::post().to(transfer)))

@@ -40,7 +40,7 @@ impl HttpClient {
 
     /// Sends a request and waits for its response. `line` is the request line without the version. Any status in
     /// `expected` counts as a success.
-    async fn request(&self, line: &str, body: &[u8], expected: &[u16]) -> Result<(), String> {
+    pub(super) async fn request(&self, line: &str, body: &[u8], expected: &[u16]) -> Result<(), String> {
         let idle = self.idle.borrow_mut().pop();
         let mut connection = match idle {
             Some(connection) => connection,

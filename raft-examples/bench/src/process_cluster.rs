@@ -1,4 +1,4 @@
-//! The measured cluster, if each node is a `raft-kv` process. The clients run in this process.
+//! The measured cluster, if each node is a process, usually of `raft-kv`. The clients run in this process.
 
 use std::collections::BTreeMap;
 use std::net::TcpListener;
@@ -33,6 +33,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(5);
 /// The running nodes, with their addresses and directory.
 pub(super) struct ProcessCluster {
     program: PathBuf,
+    /// The options that only this program has.
+    own_options: Vec<String>,
     timing: Timing,
     snapshot_every: Option<u64>,
     lease_reads: bool,
@@ -63,6 +65,16 @@ impl ProcessCluster {
         if !program.is_file() {
             return Err(BenchError::NoProgram { program });
         }
+        Self::start_program(program, Vec::new(), options, timing).await
+    }
+
+    /// Starts a cluster of any program that is built on the server.
+    pub(super) async fn start_program(
+        program: PathBuf,
+        own_options: Vec<String>,
+        options: &RaftBench,
+        timing: Timing,
+    ) -> Result<Self, BenchError> {
         let parent = options.data_dir.clone().unwrap_or_else(env::temp_dir);
         let directory = tempfile::Builder::new().prefix("raft-bench-").tempdir_in(parent)?;
         let mut addresses = BTreeMap::new();
@@ -81,6 +93,7 @@ impl ProcessCluster {
         let timing = options.timing(timing);
         let mut processes = Self {
             program,
+            own_options,
             timing,
             snapshot_every: options.snapshot_every,
             lease_reads: options.read_kind == ReadKind::Lease,
@@ -101,7 +114,9 @@ impl ProcessCluster {
     pub(super) fn restart(&mut self, id: u64) -> Result<(), BenchError> {
         let (raft, http) = &self.addresses[&id];
         let mut command = Command::new(&self.program);
-        command.args(["node", "--cluster", CLUSTER, "--listen", raft, "--http", http, "--json"]);
+        command
+            .args(["node", "--cluster", CLUSTER, "--listen", raft, "--http", http, "--json"])
+            .args(&self.own_options);
         command.args(["--id", &id.to_string(), "--data-dir"]).arg(self.directory.path().join(id.to_string()));
         command.args(["--election-timeout-ms", &self.timing.election_timeout_ms.to_string()]);
         command.args(["--heartbeat-ms", &self.timing.heartbeat_ms.to_string()]);
@@ -202,6 +217,10 @@ impl ProcessCluster {
         Ok(KvClient { kv, keys: KeySequence::default() })
     }
 
+    pub(super) fn http_addresses(&self) -> impl Iterator<Item = &str> {
+        self.addresses.values().map(|(_, http)| http.as_str())
+    }
+
     /// Returns a client of the leader's HTTP interface.
     pub(super) async fn http_client(&self) -> Result<HttpClient, BenchError> {
         let leader = self.leader().await?;
@@ -231,7 +250,11 @@ impl ProcessCluster {
 }
 
 fn fetch_status(http: &str) -> Option<serde_json::Value> {
-    let body = ureq::get(format!("http://{http}/raft/status")).call().ok()?.into_body().read_to_vec().ok()?;
+    fetch_json(http, "/raft/status")
+}
+
+pub(super) fn fetch_json(http: &str, path: &str) -> Option<serde_json::Value> {
+    let body = ureq::get(format!("http://{http}{path}")).call().ok()?.into_body().read_to_vec().ok()?;
     serde_json::from_slice(&body).ok()
 }
 

@@ -25,7 +25,12 @@ impl ResourceMeter {
 
     /// Returns the processor time that this process and the node processes have used so far.
     pub(super) fn cpu_seconds(&self) -> f64 {
-        cpu_seconds() + self.nodes.iter().map(|id| cpu_seconds_of(&id.to_string())).sum::<f64>()
+        cpu_seconds() + self.node_cpu_seconds()
+    }
+
+    /// Returns the processor time of the node processes alone.
+    pub(super) fn node_cpu_seconds(&self) -> f64 {
+        self.nodes.iter().map(|id| cpu_seconds_of(&id.to_string())).sum()
     }
 
     /// Returns the present resident memory of this process and the node processes together.

@@ -38,7 +38,10 @@ fn state_benchmark_times_each_step() {
 
 #[test]
 fn entities_benchmark_compares_and_moves_shards() {
-    let rows = rows_of("entities --entities 500 --shards 4 --clients 4 --seconds 1 --repeat 1 --timeout-ms 120000");
+    let rows = rows_of(
+        "entities --entities 500 --shards 4 --clients 4 --seconds 1 --repeat 1 --timeout-ms 120000 --followers 50 \
+         --bank-shards 1,2 --connections 6",
+    );
     let row = |field: &str, name: &str| {
         rows.iter().find(|row| row[field] == name).unwrap_or_else(|| panic!("no {name} in {rows:?}"))
     };
@@ -48,6 +51,8 @@ fn entities_benchmark_compares_and_moves_shards() {
     if cfg!(target_os = "linux") {
         assert_eq!(row("measured", "idle_entity")["entities"], 500);
     }
+    assert!(row("measured", "scan")["entities"] == 500 && row("measured", "followers")["followers"] == 50, "{rows:?}");
+    assert!(row("system", "purchases")["errors"] == 0 && row("request", "transfer")["shards"] == 1, "{rows:?}");
     let moved = row("measured", "move");
     assert!(moved["calls"].as_u64() > Some(0) && moved["failed_calls"] == 0, "{moved}");
     assert!(moved["moved_shards"] == 3 && moved["entities"] == 500, "{moved}");

@@ -9,6 +9,7 @@ use raft_actor_entities::prelude::*;
 use raft_actor_entities::shard_of;
 use serde::{Deserialize, Serialize};
 
+use super::shop::{Add, Cart, CheckOut, Product};
 use crate::options::ReadKind;
 use crate::target_system::Target;
 use crate::write_counter::Payload;
@@ -46,7 +47,7 @@ impl Update<Transfer> for Account {
 }
 
 replicated_actor!(Account { commands { deposit: Deposit, transfer: Transfer } });
-entities!(pub(super) Bank { account: Account });
+entities!(pub(super) Bank { account: Account, cart: Cart, product: Product });
 
 /// A key such as `account-00000042`. It is made without `format!`, because the clients' work counts in the results.
 pub(super) struct AccountKey([u8; 16]);
@@ -103,6 +104,8 @@ impl AccountSequence {
 pub(super) enum Work {
     Calls,
     Transfers,
+    /// Adds a product to a cart, and checks it out.
+    Purchases,
 }
 
 /// Sends requests to all accounts, through one host.
@@ -113,6 +116,14 @@ pub(super) struct BankClient {
     pub(super) work: Work,
 }
 
+impl BankClient {
+    async fn purchase(&self, user: AccountKey) -> Result<(), EntityError> {
+        let cart = self.bank.entity::<Cart>(user);
+        cart.call(Add::of(self.accounts.next())).await?;
+        cart.call(CheckOut).await
+    }
+}
+
 impl Target for BankClient {
     async fn write(&self, data: Payload) -> Result<(), String> {
         let key = AccountKey::of(self.accounts.next());
@@ -120,6 +131,7 @@ impl Target for BankClient {
         let balance = match self.work {
             Work::Calls => account.call(Deposit(data)).await,
             Work::Transfers => account.call(Transfer(self.accounts.next_in_other_shard(&key), data)).await,
+            Work::Purchases => return self.purchase(key).await.map_err(|error| error.to_string()),
         };
         balance.map(drop).map_err(|error| error.to_string())
     }

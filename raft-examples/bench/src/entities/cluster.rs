@@ -9,6 +9,7 @@ use raft_actor::{HostBuilder, RaftAdmin, RaftClient, Role};
 use raft_actor_entities::{EntityAdmin, EntityHost, EntityOptions, ShardPlacement};
 
 use super::accounts::{Account, AccountKey, AccountSequence, Bank, BankClient, Deposit, Work};
+use super::shop::{Add, Cart};
 use super::{EntitiesBench, Outcome};
 use crate::cluster::SLOW_TIMING;
 use crate::heartbeat_gaps::{HeartbeatGaps, LeaderContact};
@@ -22,7 +23,7 @@ use crate::write_counter::Payload;
 /// Number of calls in progress while the entities are created.
 pub(super) const CREATING_CALLS: u64 = 4_096;
 /// How long to wait for shards, leaders and messages to arrive.
-const STEP_TIMEOUT: Duration = Duration::from_secs(300);
+pub(super) const STEP_TIMEOUT: Duration = Duration::from_secs(300);
 
 pub(super) struct EntityCluster {
     hosts: Vec<EntityHost<Bank>>,
@@ -101,6 +102,18 @@ impl EntityCluster {
         Ok(balances.map_ok(drop).try_collect().await?)
     }
 
+    /// Puts a product into each of this many carts.
+    pub(super) async fn fill_carts(&self, carts: u64) -> Outcome<()> {
+        let shop = self.hosts[0].entities().with_timeout(STEP_TIMEOUT);
+        let call = |number| shop.entity::<Cart>(AccountKey::of(number)).call(Add::of(number));
+        Ok(stream::iter(0..carts)
+            .map(call)
+            .buffer_unordered(CREATING_CALLS as usize)
+            .map_ok(drop)
+            .try_collect()
+            .await?)
+    }
+
     /// Asks the leaders of the shards how many entities they have.
     pub(super) async fn count_entities(&self) -> Outcome<u64> {
         let admin = self.admin();
@@ -125,13 +138,13 @@ impl EntityCluster {
         };
         let name = match work {
             Work::Calls => "calls",
-            Work::Transfers => {
+            Work::Transfers | Work::Purchases => {
                 // Messages that are left from the warm-up take time, but are not counted. So the result is never too high.
                 let (began, cpu_before) = (Instant::now(), cpu_seconds());
                 self.admin().wait_until_delivered().await?;
                 result.seconds += began.elapsed().as_secs_f64();
                 result.cpu_seconds += cpu_seconds() - cpu_before;
-                "transfers"
+                if work == Work::Transfers { "transfers" } else { "purchases" }
             }
         };
         let system = MeasuredSystem { name, ..MeasuredSystem::raft_actor(options) };

@@ -28,16 +28,20 @@ pub(super) async fn measure(bench: &EntitiesBench, report: &Report) -> Outcome<(
     cluster.deposit_into(entities_before..bench.entities).await?;
     let entities = cluster.count_entities().await?;
     let bytes = resident_bytes().saturating_sub(bytes_before) as f64 / (entities - entities_before) as f64;
+    let bytes_before = resident_bytes();
+    cluster.fill_carts(entities).await?;
+    let cart_bytes = resident_bytes().saturating_sub(bytes_before) / entities;
     cluster.shutdown().await;
 
     let (key, state) = (size_of::<AccountKey>(), size_of::<Account>());
     let overhead = bytes - (key + state) as f64;
     let row = json!({
         "measured": "idle_entity", "entities": entities, "shards": bench.shards, "key_bytes": key, "state_bytes": state,
-        "bytes": rounded(bytes, 10.0), "overhead_bytes": rounded(overhead, 10.0),
+        "bytes": rounded(bytes, 10.0), "overhead_bytes": rounded(overhead, 10.0), "cart_bytes": cart_bytes,
     });
     let text = format!(
-        "{entities} idle entities: each takes {overhead:.0} bytes on a member, beyond its key of {key} and its state of {state} bytes"
+        "{entities} idle entities: each takes {overhead:.0} bytes on a member, beyond its key of {key} and its state of {state} bytes. \
+         A cart with a product and a timer takes {cart_bytes} bytes in all"
     );
     report.print_either(&row, &text);
     Ok(())

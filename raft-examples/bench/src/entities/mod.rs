@@ -3,7 +3,7 @@
 use std::error::Error;
 use std::path::PathBuf;
 
-use clap::{Parser, value_parser};
+use clap::{Parser, ValueEnum, value_parser};
 
 use super::comparison::RatioRow;
 use super::groups::PlainGroups;
@@ -12,10 +12,13 @@ use super::report::Report;
 use super::result_row::Row;
 
 mod accounts;
+mod bank_processes;
 mod cluster;
 mod idle_memory;
 mod keyed_groups;
 mod moves;
+mod readers;
+mod shop;
 
 use accounts::{AccountSequence, Work};
 use cluster::EntityCluster;
@@ -34,14 +37,38 @@ The rows:
   transfers    Calls that send a message to an entity of another shard. A run lasts until all messages have arrived. The
                latencies are those of the calls alone.
   move         Calls that fail while a fourth host is added, and gets its share of the shards and of the leaders.
+  scan         Calls of one client to the guide's shop, during a scan of all carts and without one.
+  followers    The time from a call to the follower of its entity, before and after idle followers have joined its shard.
+  purchases    Two calls to a random cart: one adds a product and sets a timer, and one checks out, which adds to feeds.
+  bank         Requests over HTTP to three processes of the example bank, with up to 100 000 accounts and logs on disk. The
+               processor time is that of the hosts, until all messages have arrived. Needs Linux.
 
 Example:
   raft-bench entities --store wal --transport tcp --clients 256,4096";
 
-/// Measures entities beside plain groups, in alternating runs. Both have three hosts in this process.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+enum Part {
+    Accounts,
+    Shop,
+    Bank,
+}
+
+/// Measures entities on three hosts: the simplest accounts beside plain groups, the guide's shop, and the example bank over HTTP.
 #[derive(Debug, Clone, Parser)]
 #[command(name = "raft-bench entities", bin_name = "raft-bench entities", version, after_help = METHOD)]
 pub struct EntitiesBench {
+    /// Measures only this part
+    #[arg(long, value_enum, value_name = "PART")]
+    only: Option<Part>,
+    /// Number of idle followers in one shard of the shop
+    #[arg(long, default_value_t = 10_000, value_name = "N", value_parser = value_parser!(u32).range(0..=60_000))]
+    followers: u32,
+    /// Numbers of shards of bank. The processor time of each is compared with that of the first
+    #[arg(long, default_value = "1,16,256", value_delimiter = ',', value_name = "N,N,..", value_parser = value_parser!(u32).range(1..=4_096))]
+    bank_shards: Vec<u32>,
+    /// Number of connections to bank
+    #[arg(long, default_value_t = 255, value_name = "N", value_parser = value_parser!(u16).range(1..))]
+    connections: u16,
     /// Number of entities
     #[arg(long, default_value_t = 1_000_000, value_name = "N", value_parser = value_parser!(u64).range(100..=accounts::ACCOUNTS_MAX))]
     entities: u64,
@@ -108,14 +135,50 @@ pub async fn run(bench: EntitiesBench) -> Result<(), Box<dyn Error>> {
         return Err("entities are measured in this process: use --threads one, nodes or separate".into());
     }
     let (options, mut report) = (bench.common_options(), Report::new(bench.json));
+    let is_wanted = |part| bench.only.is_none_or(|only| only == part);
+    if is_wanted(Part::Accounts) {
+        measure_accounts(&bench, &options, &mut report).await?;
+    }
+    if is_wanted(Part::Shop) {
+        measure_shop(&bench, &options, &mut report).await?;
+    }
+    if is_wanted(Part::Bank) {
+        match bank_processes::find_program() {
+            Err(error) if bench.only.is_none() => eprintln!("raft-bench: {error}"),
+            program => bank_processes::measure(&program?, &bench, &report).await?,
+        }
+    }
+    Ok(())
+}
+
+async fn measure_shop(bench: &EntitiesBench, options: &RaftBench, report: &mut Report) -> Outcome<()> {
+    report.show_progress(&format!("filling {} carts on {} hosts", bench.entities, options.nodes()));
+    let cluster = EntityCluster::start(bench, options, |builder| builder).await?;
+    cluster.fill_carts(bench.entities).await?;
+    let shop = cluster.clients(Work::Purchases).remove(0).bank;
+    readers::measure_scan(bench, &shop, report).await?;
+    readers::measure_followers(bench, &shop, report).await?;
+    drop(shop);
+    for &clients in &options.clients {
+        let mut runs = Vec::new();
+        for _ in 0..options.repeat {
+            runs.push(cluster.measure(Work::Purchases, options, clients).await?);
+        }
+        report.print_row(&Row::median_of(runs));
+    }
+    cluster.shutdown().await;
+    Ok(())
+}
+
+async fn measure_accounts(bench: &EntitiesBench, options: &RaftBench, report: &mut Report) -> Outcome<()> {
     // This comes first, because later entities would reuse memory that the allocator has kept.
-    idle_memory::measure(&bench, &report).await?;
+    idle_memory::measure(bench, report).await?;
 
     report.show_progress(&format!("creating {} entities on {} hosts", bench.entities, options.nodes()));
-    let mut cluster = EntityCluster::start(&bench, &options, |builder| builder).await?;
+    let mut cluster = EntityCluster::start(bench, options, |builder| builder).await?;
     cluster.deposit_into(0..bench.entities).await?;
-    compare_with_groups(&bench, &cluster, &options, &mut report).await?;
-    moves::measure(&mut cluster, &options, &report).await?;
+    compare_with_groups(bench, &cluster, options, report).await?;
+    moves::measure(&mut cluster, options, report).await?;
     cluster.shutdown().await;
     Ok(())
 }
