@@ -10,6 +10,7 @@ use clap::{Arg, Args, CommandFactory, FromArgMatches, Parser};
 use super::backup::MoreBackupOptions;
 use super::can_stop::MajorityCheckOptions;
 use super::entities::EntitiesOptions;
+use super::jobs::JobsOptions;
 use super::messages::MessagesOptions;
 use super::node_client::NodeClient;
 use super::restore::{StartIndexOptions, with_optional_directory};
@@ -31,6 +32,7 @@ pub struct CommandLine {
 pub(super) struct CommandExtras {
     pub(super) added_command: Option<RunCommand>,
     pub(super) messages: Option<MessagesOptions>,
+    pub(super) jobs: Option<JobsOptions>,
     pub(super) entities: Option<EntitiesOptions>,
     /// The key of a `locate`.
     pub(super) locate: Option<String>,
@@ -64,6 +66,7 @@ impl CommandLine {
         let command =
             MajorityCheckOptions::add_to_command(command).subcommand(init::command()).subcommands(groups::commands());
         let command = command.subcommand(MessagesOptions::augment_args(clap::Command::new("messages")));
+        let command = command.subcommand(JobsOptions::augment_args(clap::Command::new("jobs")));
         let command = command.subcommand(EntitiesOptions::augment_args(clap::Command::new("entities")));
         let command = command.subcommand(shards::locate_command()).subcommand(purge::command());
         let command = command.subcommand(MoveOptions::augment_args(clap::Command::new("move")));
@@ -90,12 +93,14 @@ impl CommandLine {
         let upload = matches.subcommand_matches("restore").filter(|restore| !restore.contains_id("data_dir"));
         let upload = upload.and_then(|restore| restore.get_one::<PathBuf>("file").cloned());
         let messages = matches.subcommand_matches("messages").map(|_| added_options(&matches, "messages"));
+        let jobs = matches.subcommand_matches("jobs").map(|_| added_options(&matches, "jobs"));
         let entities = matches.subcommand_matches("entities").map(|_| added_options(&matches, "entities"));
         let locate =
             matches.subcommand_matches("locate").and_then(|locate| locate.get_one::<String>("entity").cloned());
         let moving = matches.subcommand_matches("move").map(|_| added_options(&matches, "move"));
         let options = if added_command.is_some()
             || messages.is_some()
+            || jobs.is_some()
             || entities.is_some()
             || locate.is_some()
             || moving.is_some()
@@ -120,6 +125,7 @@ impl CommandLine {
             extras: CommandExtras {
                 added_command,
                 messages,
+                jobs,
                 entities,
                 locate,
                 moving,

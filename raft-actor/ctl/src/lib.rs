@@ -44,6 +44,7 @@ mod file_owner;
 mod groups;
 mod init;
 pub mod inspect;
+mod jobs;
 pub mod log_level;
 mod members;
 mod messages;
@@ -107,7 +108,7 @@ fn run_command(options: &RaftCtl, extras: &CommandExtras) -> Result<(), Failure>
 /// Runs a command that needs a node.
 fn ask_node(
     options: &RaftCtl,
-    CommandExtras { backup, majority, added_command, group, upload, messages, entities, locate, moving, .. }: &CommandExtras,
+    CommandExtras { backup, majority, added_command, group, upload, messages, jobs, entities, locate, moving, .. }: &CommandExtras,
     out: Printer,
 ) -> Result<(), Failure> {
     let node = NodeClient::new(&options.node, options.timeout, Credentials::from_options(options)?)?.for_group(*group);
@@ -116,6 +117,9 @@ fn ask_node(
     }
     if let Some(options) = messages {
         return messages::run(&node, out, options);
+    }
+    if let Some(options) = jobs {
+        return jobs::run(&node, out, options);
     }
     if let Some(options) = entities {
         return entities::list(&node, out, options);

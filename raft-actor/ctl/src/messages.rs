@@ -63,7 +63,7 @@ pub(super) fn run(node: &NodeClient, out: Printer, options: &MessagesOptions) ->
     if !shards::exist(node)? {
         return Err(Failure::WrongOptions("that node runs no entities, so it has no such messages; correct --node"));
     }
-    let Some(order) = &options.order else { return list(node, out) };
+    let Some(order) = &options.order else { return list_shards(node, out, ROUTE, format_listing) };
     let (name, filter) = match order {
         Order::SetAside(filter) => ("set_aside", filter),
         Order::Deliver(filter) => ("deliver", filter),
@@ -84,13 +84,19 @@ pub(super) fn run(node: &NodeClient, out: Printer, options: &MessagesOptions) ->
     out.print(|| text, [answer])
 }
 
-fn items(list: &Value) -> impl Iterator<Item = &Value> + Clone {
+pub(super) fn items(list: &Value) -> impl Iterator<Item = &Value> + Clone {
     list.as_array().into_iter().flatten()
 }
 
-fn list(node: &NodeClient, out: Printer) -> Result<(), Failure> {
-    let listing = node.get(&format!("{ROUTE}?{}", node.leader_timeout_ms()))?;
-    let printed = out.print(|| format_listing(&listing["shards"]), items(&listing["shards"]).cloned());
+/// Prints what a route says of each shard, and fails if one is missing.
+pub(super) fn list_shards(
+    node: &NodeClient,
+    out: Printer,
+    route: &str,
+    format: fn(&Value) -> String,
+) -> Result<(), Failure> {
+    let listing = node.get(&format!("{route}?{}", node.leader_timeout_ms()))?;
+    let printed = out.print(|| format(&listing["shards"]), items(&listing["shards"]).cloned());
     let silent: Vec<_> = items(&listing["shards"]).filter(|shard| shard["problem"].is_string()).collect();
     let Some(first) = silent.first() else { return printed };
     let numbers = Value::from_iter(silent.iter().map(|shard| shard["shard"].clone()));

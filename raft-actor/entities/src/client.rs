@@ -169,6 +169,17 @@ impl<E: Entity> EntityRef<E> {
         Self { once: key.map(|key| check_key(key.as_ref())), ..self }
     }
 
+    /// Applies a command once for each client and sequence, as [`RaftHandle::write_once`](raft_actor::RaftHandle::write_once) does. The two
+    /// form the key of [`once`](Self::once), so the sequences need no order. For a message of a replicated actor, use `once(key).call(..)`.
+    pub fn write_once(
+        &self,
+        client: &str,
+        sequence: u64,
+        command: E::Command,
+    ) -> BoxFuture<'static, Result<E::Response, EntityError>> {
+        self.clone().once(Some(format!("{client}\n{sequence}"))).apply_once(command)
+    }
+
     fn submit(&self, command: E::Command) -> Result<Pending<E::Response>, EntityError> {
         const MISFIT: EntityError = EntityError::BadResponse { maybe_applied: true };
         let (key, timeout) = (KeyHash::of(&self.key), self.entities.timeout);

@@ -1,11 +1,12 @@
 //! What a handler can do because its actor is an entity.
 
 use std::any::{TypeId, type_name};
+use std::sync::{Mutex, PoisonError};
 
 use actix::Message;
 use bytes::Bytes;
 use raft_actor::messages::HandlesCommand;
-use raft_actor::{ApplyContext, StateMachine, remote};
+use raft_actor::{ApplyContext, QueryContext, StateMachine, remote};
 
 use crate::shard::batch::encode_message;
 use crate::shard_reader::check_size;
@@ -21,7 +22,8 @@ pub(crate) struct HandlerScope {
     /// The entity types of the shard. A unit test has none.
     pub(crate) types: Option<TypeId>,
     pub(crate) key: Key,
-    pub(crate) sent: Vec<(KeyHash, Bytes)>,
+    /// `send` only borrows the context, so that its arguments can borrow the key.
+    sent: Mutex<Vec<(KeyHash, Bytes)>>,
     /// The kind, the number and the message of each job.
     pub(crate) started: Vec<(&'static str, u64, Bytes)>,
     pub(crate) published: Vec<(&'static str, Bytes)>,
@@ -34,6 +36,18 @@ impl HandlerScope {
     #[track_caller]
     fn check_types(&self, types: TypeId, name: &str) {
         assert!(self.types.is_none_or(|own| own == types), "{name} is listed in another entities!");
+    }
+
+    pub(crate) fn sent(&mut self) -> &mut Vec<(KeyHash, Bytes)> {
+        self.sent.get_mut().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(crate) fn has_effects(&mut self) -> bool {
+        self.deletes || !self.sent().is_empty() || !self.started.is_empty() || !self.published.is_empty()
+    }
+
+    fn borrowed_from<'a>(ctx: &'a ApplyContext<'_>) -> &'a Self {
+        ctx.extension().and_then(|scope| scope.downcast_ref()).expect(OUTSIDE)
     }
 
     pub(crate) fn of<'a>(ctx: &'a mut ApplyContext<'_>) -> &'a mut Self {
@@ -56,6 +70,7 @@ impl<M: Message, S: HandlesCommand<M>> CommandOf<S> for M {
 mod sealed {
     pub trait Sealed {}
     impl Sealed for raft_actor::ApplyContext<'_> {}
+    impl Sealed for raft_actor::QueryContext {}
 }
 
 /// The methods that an [`ApplyContext`] has in the handlers of an entity. They panic in any other state machine.
@@ -72,12 +87,12 @@ pub trait EntityContext: sealed::Sealed {
     ///
     /// # Panics
     /// If serde cannot write the message and read it back, or if `E` is listed in another `entities!`.
-    fn send<E: Entity>(&mut self, key: impl AsRef<str>, message: impl CommandOf<E>);
+    fn send<E: Entity>(&self, key: impl AsRef<str>, message: impl CommandOf<E>);
 
     /// Starts a job, which a [worker](crate::Entities::work) runs at least once, after all earlier jobs of this entity. If the entity lists
     /// [`Done<M>`](crate::Done) under its `commands`, it gets the result exactly once, unless it is deleted before.
     ///
-    /// If the shard has 65 536 jobs of this type, the handler is undone as for a full queue, and its caller gets
+    /// If the shard has 65 536 jobs of this type, or 256 MiB of them, the handler is undone as for a full queue, and its caller gets
     /// [`TooManyJobs`](crate::EntityError::TooManyJobs).
     ///
     /// # Panics
@@ -110,14 +125,14 @@ fn stored(encoded: Result<Bytes, remote::Malformed>, name: &str) -> Bytes {
 
 impl EntityContext for ApplyContext<'_> {
     fn key(&self) -> &str {
-        &self.extension().and_then(|scope| scope.downcast_ref::<HandlerScope>()).expect(OUTSIDE).key
+        &HandlerScope::borrowed_from(self).key
     }
 
-    fn send<E: Entity>(&mut self, key: impl AsRef<str>, message: impl CommandOf<E>) {
-        let (scope, key, receiver) = (HandlerScope::of(self), key.as_ref(), type_name::<E>());
+    fn send<E: Entity>(&self, key: impl AsRef<str>, message: impl CommandOf<E>) {
+        let (scope, key, receiver) = (HandlerScope::borrowed_from(self), key.as_ref(), type_name::<E>());
         scope.check_types(TypeId::of::<E::Types>(), receiver);
         match encode_message::<E>(key, message.into_command()) {
-            Ok(encoded) => scope.sent.push((KeyHash::of(key), encoded)),
+            Ok(encoded) => scope.sent.lock().unwrap_or_else(PoisonError::into_inner).push((KeyHash::of(key), encoded)),
             Err(error) => panic!("a message to {receiver} cannot be sent: {error}"),
         }
     }
@@ -144,5 +159,34 @@ impl EntityContext for ApplyContext<'_> {
     fn for_entity(mut self, key: &str) -> Self {
         *self.extension_mut() = Some(Box::new(HandlerScope { key: key.into(), ..HandlerScope::default() }));
         self
+    }
+}
+
+tokio::task_local! {
+    /// The key of the entity that answers. A `QueryContext` is `Copy` and borrows nothing, so it cannot hold a key.
+    static ANSWERING: Key;
+}
+
+/// The methods that a [`QueryContext`] has while an entity answers a query.
+pub trait EntityQueryContext: sealed::Sealed {
+    /// Returns the key of this entity.
+    ///
+    /// # Panics
+    /// Unless an entity is answering a query on this thread.
+    fn key(&self) -> String;
+
+    /// Runs a query as the entity with this key, as in the unit test `ctx.in_entity("ada", |ctx| cart.answer(Contents, ctx))`.
+    fn in_entity<R>(&self, key: &str, query: impl FnOnce(&Self) -> R) -> R;
+}
+
+impl EntityQueryContext for QueryContext {
+    fn key(&self) -> String {
+        ANSWERING
+            .try_with(Key::to_string)
+            .expect("only a query of an entity has a key. Elsewhere, use ctx.in_entity(key, ..)")
+    }
+
+    fn in_entity<R>(&self, key: &str, query: impl FnOnce(&Self) -> R) -> R {
+        ANSWERING.sync_scope(key.into(), || query(self))
     }
 }

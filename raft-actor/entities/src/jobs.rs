@@ -24,8 +24,9 @@ use crate::shard_reader::{ShardReader, check_size};
 use crate::types::{EntityId, EntityTypes};
 use crate::{Entities, EntityError};
 
-/// How long a result waits for its next attempt to reach the entity.
+/// How long a result waits for its next attempt to reach the entity, and to how many times as long that grows.
 const RESULT_PAUSE: Duration = Duration::from_millis(200);
+const RESULT_PAUSES_MAX: u32 = 8;
 
 /// A message that handlers can [start](crate::EntityContext::start) as a job. Its `Result` is what the worker returns. Only
 /// [`entities!`](crate::entities) implements this trait.
@@ -175,6 +176,7 @@ async fn write_result(
 ) -> Result<(), EntityError> {
     let batch = join(result?.iter());
     check_size(batch.len())?;
+    let mut failures = 0_u32;
     loop {
         let error = match router.write(shard, ShardCommand::FinishJob(entity, number, batch.clone()), timeout).await {
             Ok(ShardResponse::Refused(refusal)) => refusal.into(),
@@ -184,7 +186,11 @@ async fn write_result(
         if !error.is_temporary() {
             return Err(error);
         }
-        router.sleep(RESULT_PAUSE).await;
+        failures = failures.saturating_add(1);
+        if failures >= RESULT_PAUSES_MAX && failures.is_power_of_two() {
+            tracing::warn!(id = %JobId(shard, number), %error, failures, "the result of a job waits for its shard");
+        }
+        router.sleep(RESULT_PAUSE * failures.min(RESULT_PAUSES_MAX)).await;
     }
 }
 

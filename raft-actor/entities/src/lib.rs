@@ -66,6 +66,7 @@ mod error;
 mod health;
 mod host;
 mod hosts;
+mod job_admin;
 mod jobs;
 mod local_cluster;
 mod messages;
@@ -86,7 +87,7 @@ pub use admin::{EntityAdmin, ShardActivity, ShardPlacement};
 pub use backup::{BackupCheck, BackupSummary, SalvageReport};
 pub use changes::{ChangeEvent, Changes, ShardRef};
 pub use client::{Entities, EntityRef};
-pub use context::{CommandOf, EntityContext};
+pub use context::{CommandOf, EntityContext, EntityQueryContext};
 pub use error::{AdminError, EntityError};
 pub use health::readiness::NotReady;
 pub use health::view::{ClusterView, DirectorySummary, HostProblem, HostView, ShardProblem, ShardView};
@@ -95,6 +96,7 @@ pub use jobs::{Done, Job, JobId, JobMessage};
 pub use local_cluster::LocalEntityCluster;
 pub use options::EntityOptions;
 pub use scan::Scan;
+pub use shard::job_report::{FailingJob, JobReport};
 pub use shard::report::{MessageGroup, MessageReport, MessageState};
 pub use shard::salvage::MessagesInDoubt;
 pub use shard::set_aside::MessageFilter;
@@ -106,7 +108,9 @@ pub mod prelude {
     pub use raft_actor::prelude::*;
 
     #[doc(no_inline)]
-    pub use crate::{Entities, EntityContext, EntityError, EntityOptions, LocalEntityCluster, entities};
+    pub use crate::{
+        Entities, EntityContext, EntityError, EntityOptions, EntityQueryContext as _, LocalEntityCluster, entities,
+    };
 }
 
 /// What the expansion of [`entities!`] uses.

@@ -75,9 +75,7 @@ pub(crate) fn for_each_shard(
             FuturesUnordered::from_iter((0..shards).map(|shard| run(Arc::clone(&router), shard))).try_collect().await
         };
         let stops = async {
-            while !router.has_stopped() {
-                router.sleep(router.election_timeout() / 2).await;
-            }
+            router.stopped().await;
             Err(EntityError::HostStopped { maybe_applied: false })
         };
         select(pin!(runs), pin!(stops)).await.factor_first().0

@@ -9,7 +9,8 @@
 //!
 //! **Writers come first.** Checks run in short slices, and each one earns a pause in proportion to its time. While there
 //! are more waiters than fit into that share of the thread, they take turns, and wake later. No pause is longer than
-//! [`PAUSE_MAX`].
+//! [`PAUSE_MAX`]. The first check of a waiter with a topic earns no pause. It costs what any read does, and no write has caused it.
+//! Otherwise the idle waiters would delay all others whenever they are renewed.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, VecDeque};
@@ -168,13 +169,19 @@ impl Waiter {
 /// Runs an encoded query. Returns `None` if the answer has the given fingerprint.
 type ObserveFn<'a> = dyn Fn(&[u8], u64) -> Result<Option<ObservedAnswer>, Failure> + 'a;
 
+struct HeldWaiter {
+    waiter: Waiter,
+    /// Whether it has never been checked.
+    is_new: bool,
+}
+
 /// The waiting reads of one state machine.
 pub(super) struct Waiters {
     /// The waiters that have not been checked against the present state, in the order of their turns.
-    unchecked: VecDeque<Waiter>,
-    checked: VecDeque<Waiter>,
+    unchecked: VecDeque<HeldWaiter>,
+    checked: VecDeque<HeldWaiter>,
     /// The checked waiters that have a topic, by that and by a number of their own.
-    by_topic: BTreeMap<(u64, u64), Waiter>,
+    by_topic: BTreeMap<(u64, u64), HeldWaiter>,
     last_number: u64,
     /// The end of the pauses that checks have earned.
     paused_until: Time,
@@ -205,7 +212,7 @@ impl Waiters {
 
     fn add(&mut self, waiter: Waiter) {
         self.purge_at.0 = self.purge_at.0.min(waiter.until());
-        self.unchecked.push_back(waiter);
+        self.unchecked.push_back(HeldWaiter { waiter, is_new: true });
     }
 
     /// The state has changed. Returns whether there are waiters to check.
@@ -257,18 +264,21 @@ impl Waiters {
         let slice_ends = now.after(SLICE);
         while now < slice_ends
             && self.paused_until <= now.after(BURST)
-            && let Some(waiter) = self.unchecked.pop_front()
+            && let Some(HeldWaiter { waiter, is_new }) = self.unchecked.pop_front()
         {
             let waits_on = waiter.check(applied, observe);
-            let share = if waits_on.is_some() { UNCHANGED_SHARE } else { CHANGED_SHARE };
+            let mut share = if waits_on.is_some() { UNCHANGED_SHARE } else { CHANGED_SHARE };
             if let Some(waiter) = waits_on {
                 // A waiter that is ahead of this member waits for any entry.
                 match (waiter.seen.index <= applied).then(|| topic_of(&waiter.query)).flatten() {
                     Some(topic) => {
                         self.last_number += 1;
-                        self.by_topic.insert((topic, self.last_number), waiter);
+                        self.by_topic.insert((topic, self.last_number), HeldWaiter { waiter, is_new: false });
+                        if is_new {
+                            share = 0;
+                        }
                     }
-                    None => self.checked.push_back(waiter),
+                    None => self.checked.push_back(HeldWaiter { waiter, is_new: false }),
                 }
             }
             let began = std::mem::replace(&mut now, clock.now());
@@ -290,7 +300,7 @@ impl Waiters {
     /// Removes the waiters whose callers have left, and those of remote clients whose time is over.
     fn purge(&mut self, now: Time) {
         let mut earliest = Time::NEVER;
-        let mut stays = |waiter: &mut Waiter| {
+        let mut stays = |HeldWaiter { waiter, .. }: &mut HeldWaiter| {
             if let WaiterReply::Remote(remote) = &mut waiter.caller
                 && remote.until <= now
             {

@@ -5,6 +5,7 @@ mod clients;
 mod history;
 mod ledgers;
 mod odd_values;
+mod orders;
 mod outside;
 mod post;
 mod tickets;
@@ -20,7 +21,8 @@ use raft_simulator::{Failure, FaultKind, Faults, Report, SimRng};
 use super::RunConfig;
 use clients::Clients;
 use ledgers::{Ledgers, Payments};
-use outside::{Customers, Orders};
+use orders::{OldOrders, Orders};
+use outside::Customers;
 use post::{OldPost, Post};
 use trouble::Trouble;
 
@@ -106,11 +108,16 @@ fn run_outside(run: &RunConfig, chance: &mut SimRng, traced: bool) -> Result<Rep
         .fault_duration(run.lasting / 2)
         .work_takes_no_time(run.no_time);
     let customers = Customers::default();
-    let mut report =
-        if traced { cluster.traced() } else { cluster }.run(run.seed, customers.clone()).map_err(|mut failure| {
-            failure.violation.what += " (in the cluster with jobs)";
-            failure
-        })?;
+    let cluster = if traced { cluster.traced() } else { cluster };
+    // Without another build, the hosts begin with the rules of an earlier revision.
+    let outcome = match chance.between(0..=2) {
+        0 => cluster.run(run.seed, customers.clone()),
+        _ => cluster.run_upgrade::<OldOrders>(run.seed, customers.clone(), customers.clone()),
+    };
+    let mut report = outcome.map_err(|mut failure| {
+        failure.violation.what += " (in the cluster with jobs)";
+        failure
+    })?;
     report.situations.add(&customers.world().seen_rarely);
     Ok(report)
 }

@@ -121,10 +121,14 @@ fn modules_use_only_lower_modules() {
     assert_none(found, "move the shared item down to the lower of the two modules");
 }
 
-/// The files that may have thread-local state: a buffer and a stack that are empty between uses, and whether the thread
-/// polls for work.
-const THREAD_LOCAL_FILES: [&str; 3] =
-    ["raft-actor/src/encoding.rs", "raft-actor/src/encoding/large_stack.rs", "raft-actor/src/busy_poll.rs"];
+/// The files that may have thread-local state: a buffer and a stack that are empty between uses, whether the thread
+/// polls for work, and the key of the entity that is answering.
+const THREAD_LOCAL_FILES: [&str; 4] = [
+    "raft-actor/entities/src/context.rs",
+    "raft-actor/src/encoding.rs",
+    "raft-actor/src/encoding/large_stack.rs",
+    "raft-actor/src/busy_poll.rs",
+];
 
 #[test]
 fn no_static_variables_exist() {

@@ -113,6 +113,10 @@ impl Router {
         self.attempts.is_closed()
     }
 
+    pub(crate) async fn stopped(&self) {
+        self.attempts.closed().await;
+    }
+
     pub(crate) fn count_failed_calls(&self, count: usize) {
         if count > 0 {
             self.failed_calls.fetch_add(count as u64, Ordering::Relaxed);

@@ -20,14 +20,21 @@ use serde::{Deserialize, Serialize};
 
 use super::ShardCore;
 use super::batch::{MESSAGES_MAX, fill_page};
-use super::protocol::{Part, Refusal};
+use super::job_report::{FailingJob, JobReport};
+use super::protocol::{Part, Refusal, is_default};
 use super::queues::Cause;
 use super::turn::{Messages, Turn};
 use crate::routing::encode;
 use crate::types::{EntityId, Key};
+use crate::{JobId, shard_of};
 
 /// Number of jobs of one kind from which a shard refuses calls that start another. It is the capacity of an outbox.
 const JOBS_MAX: u64 = 65_536;
+/// The same for the size of their messages, and the revision from which that holds.
+const BYTES_MAX: u64 = 256 << 20;
+const REVISION_WITH_SIZES: u32 = 4;
+/// Maximum number of failing jobs of one kind in a report.
+const REPORTED_MAX: usize = 10;
 /// A handler can wait for a full kind of jobs as it does for a full queue. The kinds have the numbers from here on, above all shards.
 pub(crate) const FIRST_KIND: u32 = 1 << 15;
 
@@ -69,6 +76,12 @@ replicated_actor!(JobOutbox { commands { step: OutboxStep<DueJob> } queries { st
 struct Kind {
     name: Key,
     outbox: JobOutbox,
+    /// The size of the messages, as this member has encoded them.
+    #[serde(skip)]
+    bytes: u64,
+    /// How many times they have reached [`BYTES_MAX`], as the leader has written into the log.
+    #[serde(default, skip_serializing_if = "is_default")]
+    fill: u64,
 }
 
 #[derive(Clone, Serialize, Deserialize)]
@@ -102,7 +115,7 @@ fn jobs_of(entity: EntityId) -> RangeInclusive<(EntityId, u64)> {
 impl Kind {
     /// Messages and results may start more, so that the work goes on that was accepted.
     fn is_full(&self, cause: Cause) -> bool {
-        self.outbox.messages.len() as u64 >= JOBS_MAX * cause.allowance()
+        self.outbox.messages.len() as u64 >= JOBS_MAX * cause.allowance() || self.fill >= cause.allowance()
     }
 }
 
@@ -139,10 +152,11 @@ impl Jobs {
     pub(super) fn start(&mut self, name: &str, mut job: DueJob, ctx: &ApplyContext<'_>, changed: &mut ChangedTopics) {
         let kind = self.kinds.iter().position(|kind| kind.name == name).unwrap_or_else(|| {
             let outbox = JobOutbox { due: Outbox::with_capacity(u64::MAX), messages: OrdMap::new() };
-            self.kinds.push(Kind { name: name.into(), outbox });
+            self.kinds.push(Kind { name: name.into(), outbox, bytes: 0, fill: 0 });
             self.kinds.len() - 1
         });
         let entity = EntityId::of(&job.entity_type, &job.key);
+        self.kinds[kind].bytes += job.message.len() as u64;
         self.kinds[kind].outbox.messages.insert(job.number, std::mem::take(&mut job.message));
         self.last_number = job.number;
         self.pending.insert((entity, job.number), PendingJob { kind, state: JobState::Waiting(job), is_orphan: false });
@@ -184,7 +198,7 @@ impl Jobs {
 
     pub(super) fn without_messages(&self) -> Self {
         let mut head = self.clone();
-        head.kinds.iter_mut().for_each(|kind| kind.outbox.messages.clear());
+        head.kinds.iter_mut().for_each(|kind| (kind.outbox.messages, kind.bytes, kind.fill) = Default::default());
         head
     }
 
@@ -199,9 +213,53 @@ impl Jobs {
 
     pub(super) fn import(&mut self, page: Vec<(usize, u64, Bytes)>) -> Result<(), Refusal> {
         for (kind, number, message) in page {
-            self.kinds.get_mut(kind).ok_or(Refusal::Malformed)?.outbox.messages.insert(number, message);
+            let kind = self.kinds.get_mut(kind).ok_or(Refusal::Malformed)?;
+            kind.bytes += message.len() as u64;
+            kind.outbox.messages.insert(number, message);
         }
         Ok(())
+    }
+
+    /// Counts the bytes, which no snapshot has.
+    pub(super) fn measure(&mut self) {
+        for kind in &mut self.kinds {
+            kind.bytes = kind.outbox.messages.values().map(|message| message.len() as u64).sum();
+        }
+    }
+
+    /// Returns the fills that this member would correct as the leader.
+    pub(super) fn better_fills(&self, revision: u32) -> impl Iterator<Item = (usize, u64)> {
+        let fills = self.kinds.iter().map(|kind| kind.bytes / BYTES_MAX).enumerate();
+        fills.filter(move |(at, fill)| revision >= REVISION_WITH_SIZES && self.kinds[*at].fill != *fill)
+    }
+
+    pub(super) fn set_fills(&mut self, fills: &[(usize, u64)]) {
+        for &(at, fill) in fills {
+            self.kinds.get_mut(at).into_iter().for_each(|kind| kind.fill = fill);
+        }
+    }
+
+    pub(super) fn owner_of_due(&self, number: u64) -> Option<EntityId> {
+        let ((entity, _), job) = self.pending.iter().find(|((_, other), _)| *other == number)?;
+        matches!(job.state, JobState::Due(_)).then_some(*entity)
+    }
+
+    pub(super) fn report(&self, shards: u32) -> Vec<JobReport> {
+        let describe = |Delivery::<&DueJob> { attempt, message: job, .. }| FailingJob {
+            id: JobId::new(shard_of(&job.key, shards), job.number).to_string(),
+            entity_type: job.entity_type.to_string(),
+            key: format!("{:.200}", job.key),
+            attempts: attempt,
+        };
+        let reports = self.kinds.iter().map(|Kind { name, outbox, bytes, .. }| JobReport {
+            job: name.to_string(),
+            count: outbox.messages.len() as u64,
+            bytes: *bytes,
+            ready: outbox.due.status().ready,
+            failing: outbox.due.status().failing,
+            oldest_failing: outbox.due.failing().take(REPORTED_MAX).map(describe).collect(),
+        });
+        reports.filter(|report| report.count > 0).collect()
     }
 
     /// Returns the number of all jobs, and of those of which an attempt has failed.
@@ -251,7 +309,7 @@ impl ShardCore {
         let ctx = self.context_of_jobs(entry);
         let jobs = &mut self.state.contents.outside.jobs;
         let kind = &mut jobs.kinds[kind];
-        kind.outbox.messages.remove(&id.1);
+        kind.bytes -= kind.outbox.messages.remove(&id.1).map_or(0, |message| message.len() as u64);
         kind.outbox.due.step(OutboxStep::drop_message(in_outbox), &ctx);
         self.changed.add(Part::Jobs.topic(&kind.name));
         jobs.pending.remove(&id);

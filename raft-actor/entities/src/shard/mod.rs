@@ -6,9 +6,11 @@
 //! running build encodes. They stay, so that such logs replay as their callers saw them, and so that a rolling upgrade works.
 
 pub(crate) mod batch;
+mod blank;
 pub(crate) mod changes;
 pub(crate) mod cut;
 mod inbox;
+pub(crate) mod job_report;
 pub(crate) mod jobs;
 pub(crate) mod keyed_calls;
 pub(crate) mod keys;
@@ -114,6 +116,8 @@ struct ShardCore {
     calls: u64,
     /// See [`ShardCore::topic`].
     changed: ChangedTopics,
+    /// For each table that was [asked](blank): whether its default entity always has the same bytes.
+    has_stable_default: BTreeMap<usize, bool>,
 }
 
 /// What a snapshot holds of a shard.
@@ -219,6 +223,7 @@ impl ShardCore {
             signals,
             calls: 0,
             changed: ChangedTopics::default(),
+            has_stable_default: BTreeMap::new(),
         }
     }
 

@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use super::batch::Piece;
 use super::cut::{ExportedPiece, PageStart};
+use super::job_report::JobReport;
 use super::queues::{Gauge, PendingMessages};
 use super::report::MessageReport;
 use super::set_aside::{MessageFilter, Order, Redelivery};
@@ -89,6 +90,9 @@ pub(crate) struct Upkeep {
     pub(crate) redelivery: Option<Redelivery>,
     #[serde(default, skip_serializing_if = "is_default")]
     pub(crate) are_keys_full: Option<bool>,
+    /// Kinds of jobs, and how many times each has reached its limit in bytes.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(crate) job_fills: Vec<(usize, u64)>,
 }
 
 /// What a shard knows of its cluster. It never changes.
@@ -263,6 +267,9 @@ pub(crate) enum ShardQuery {
         from: u32,
     },
     Messages,
+    Jobs,
+    /// Which entity has the due job with this number?
+    JobOwner(u64),
     Backlog,
     Export {
         cut: u64,
@@ -290,6 +297,8 @@ pub(crate) enum ShardAnswer {
     },
     Inbox(InboxStatus),
     Messages(MessageReport),
+    Jobs(Vec<JobReport>),
+    JobOwner(Option<EntityId>),
     Backlog {
         /// The number of calls that this member has applied since its start.
         calls: u64,

@@ -13,6 +13,7 @@ use super::queues::Cause;
 use super::table::{answer, place_of, table_number};
 use super::timeline::{Progress, Timeline};
 use super::{Contents, ShardCore};
+use crate::EntityQueryContext;
 use crate::types::EntityId;
 
 /// A page of a scan ends at this number of entities, or when its keys and answers have this size.
@@ -91,6 +92,8 @@ impl ShardCore {
             }
             ShardQuery::Inbox { from } => ShardAnswer::Inbox(self.inbox_status(from)),
             ShardQuery::Messages => ShardAnswer::Messages(state.report()),
+            ShardQuery::Jobs => ShardAnswer::Jobs(outside.jobs.report(state.layout.shards)),
+            ShardQuery::JobOwner(number) => ShardAnswer::JobOwner(outside.jobs.owner_of_due(number)),
             ShardQuery::Backlog => {
                 let waiting = queues.without_bytes().into_iter().filter(|(_, first, end, _)| first < end);
                 ShardAnswer::Backlog {
@@ -124,7 +127,9 @@ impl ShardCore {
             if !draining.is_empty() && draining.contains(&EntityId::of(name, key)) {
                 continue;
             }
-            let ask = || query.map_or(Ok(Bytes::new()), |query| table.get(position).answer(query, &ctx));
+            let ask = || {
+                query.map_or(Ok(Bytes::new()), |query| ctx.in_entity(key, |ctx| table.get(position).answer(query, ctx)))
+            };
             let answer = catch_unwind(AssertUnwindSafe(ask)).unwrap_or(Err(Refusal::QueryFailed)).inspect_err(|refusal| {
                 tracing::error!(entity_type = name, key = ?format!("{key:.200}"), ?refusal, "an entity cannot answer the query of a scan");
             })?;
@@ -153,12 +158,12 @@ impl ShardCore {
             let id = EntityId::of(name, key);
             lives.life_at(name, id, position, found.map(|_| !draining.contains(&id)))
         });
-        let answer = catch_unwind(AssertUnwindSafe(|| match (life, found) {
-            (Some((_, Some(deleted))), _) => deleted.answer(query, &ctx),
-            (_, Some(found)) => table.get(found).answer(query, &ctx),
-            (_, None) => table.new_entity().answer(query, &ctx),
-        }));
-        let answer = answer.unwrap_or(Err(Refusal::QueryFailed))?;
+        let ask = |ctx: &QueryContext| match (life, found) {
+            (Some((_, Some(deleted))), _) => deleted.answer(query, ctx),
+            (_, Some(found)) => table.get(found).answer(query, ctx),
+            (_, None) => table.new_entity().answer(query, ctx),
+        };
+        let answer = catch_unwind(AssertUnwindSafe(|| ctx.in_entity(key, ask))).unwrap_or(Err(Refusal::QueryFailed))?;
         let timeline = self.restored_timeline();
         Ok(match life {
             Some((life, _)) => ShardAnswer::Feed(answer, timeline, life),

@@ -166,6 +166,7 @@ impl ShardCore {
             first => (self.state, self.schedule) = load_first(&mut first.chain(input))?.into_parts()?,
         }
         self.state.contents.queues.find_longest();
+        self.state.contents.outside.jobs.measure();
         self.signal_stage();
         Ok(())
     }

@@ -104,11 +104,12 @@ impl<'a, 'b> Turn<'a, 'b> {
         catch_unwind(AssertUnwindSafe(|| handler(table.get_mut(position), &mut ctx)))
             .unwrap_or_else(|panic| resume_with_name(&*panic, (name, key), self.cause, &self.shard.signals));
         ctx.take_failure().into_iter().for_each(|error| self.entry.fail(error));
-        let HandlerScope { sent, started, .. } = HandlerScope::of(&mut ctx);
-        let forks = if limit.has_old_rules { 0 } else { self.forks.saturating_add(u8::from(sent.len() > 1)) };
+        let scope = HandlerScope::of(&mut ctx);
+        let forks = if limit.has_old_rules { 0 } else { self.forks.saturating_add(u8::from(scope.sent().len() > 1)) };
         if has_full {
-            let of_jobs = || state.contents.outside.jobs.obstacle(started.iter().map(|(kind, ..)| *kind), self.cause);
-            match queues.obstacle(sent.iter().map(|(to, _)| to.shard(shards)), forks, limit).or_else(of_jobs) {
+            let of_jobs =
+                state.contents.outside.jobs.obstacle(scope.started.iter().map(|(kind, ..)| *kind), self.cause);
+            match queues.obstacle(scope.sent().iter().map(|(to, _)| to.shard(shards)), forks, limit).or(of_jobs) {
                 Some(full) if can_undo => {
                     match before {
                         Some(before) => table.put(position, before),
@@ -122,7 +123,12 @@ impl<'a, 'b> Turn<'a, 'b> {
                 None => state.senders.record_other_handler(id()),
             }
         }
-        self.finish(ctx, (name, key), Place { table: number, position }, found.is_none(), forks);
+        let place = Place { table: number, position };
+        if found.is_none() && !scope.has_effects() && self.shard.is_blank(place, &self.after) {
+            self.shard.state.contents.tables[number].swap_remove(position);
+        } else {
+            self.finish(ctx, (name, key), place, found.is_none(), forks);
+        }
         Ok(())
     }
 
@@ -144,7 +150,7 @@ impl<'a, 'b> Turn<'a, 'b> {
     fn finish(&mut self, mut ctx: ApplyContext<'_>, (name, key): (&str, &str), place: Place, is_new: bool, forks: u8) {
         let state = &mut self.shard.state;
         let (contents, scope) = (&mut state.contents, HandlerScope::of(&mut ctx));
-        for (to, message) in scope.sent.drain(..) {
+        for (to, message) in scope.sent().drain(..) {
             contents.queues.push(to.shard(state.layout.shards), self.entry.version(), forks, message);
             self.has_sent = true;
         }

@@ -62,6 +62,7 @@ impl ShardCore {
             && (self.lacks_initial_entities(ctx.version())
                 || self.can_redeliver()
                 || contents.outside.keyed_calls.better_verdict().is_some()
+                || contents.outside.jobs.better_fills(ctx.revision()).next().is_some()
                 || contents.queues.better_gauges(self.state.layout.queue_bytes_max).next().is_some());
         let copy = self.state.copy.as_ref().map(|copy| copy.expires);
         let [jobs, keys] = [contents.outside.jobs.next_deadline(), contents.outside.keyed_calls.next_deadline()]
@@ -94,6 +95,7 @@ impl ShardCore {
         let gauges = contents.queues.better_gauges(self.state.layout.queue_bytes_max).collect();
         let are_keys_full = contents.outside.keyed_calls.better_verdict();
         let mut entry = Upkeep { after: ctx.index(), initial, redelivery, gauges, are_keys_full, ..Upkeep::default() };
+        entry.job_fills = contents.outside.jobs.better_fills(ctx.revision()).collect();
         let room = MESSAGES_MAX - redelivery.map_or(0, |redelivery| redelivery.readable);
         Some((self.choose_timers(time, room, &mut entry), ShardCommand::Upkeep(Box::new(entry))))
     }
@@ -121,6 +123,7 @@ impl ShardCore {
             self.state.contents.set_aside.release_unreadable();
         }
         self.state.contents.queues.set_gauges(&entry.gauges);
+        self.state.contents.outside.jobs.set_fills(&entry.job_fills);
         if let Some(is_full) = entry.are_keys_full {
             self.state.contents.outside.keyed_calls.is_full = is_full;
         }

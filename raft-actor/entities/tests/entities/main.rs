@@ -6,6 +6,7 @@ mod builds;
 mod formats;
 mod handlers;
 mod incidents;
+mod keys_and_jobs;
 mod like_an_actor;
 mod messages;
 mod moves;

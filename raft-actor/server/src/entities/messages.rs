@@ -3,13 +3,12 @@
 use actix_web::http::Method;
 use actix_web::web::Payload;
 use actix_web::{HttpRequest, HttpResponse, Result};
-use futures_util::future::join_all;
 use raft_actor::web::support;
-use raft_actor_entities::{EntityAdmin, MessageFilter};
+use raft_actor_entities::MessageFilter;
 use serde::Deserialize;
 use serde_json::json;
 
-use super::requests::{admin_of, chosen_group, http_error, refuse_if, timed_out};
+use super::requests::{admin_of, chosen_group, http_error, list_shards, refuse_if, timed_out};
 use crate::http::body::read_json;
 use crate::http::request_errors::InvalidRequest;
 
@@ -28,7 +27,7 @@ pub(super) async fn messages(http: HttpRequest, body: Payload) -> Result<HttpRes
     let (admin, group) =
         (admin_of(&http).with_timeout(support::timeout(&http, TIMEOUT_MS_DEFAULT)?), chosen_group(&http)?);
     if http.method() != Method::POST {
-        return list(&admin, group).await;
+        return list_shards(&admin, group, async |shard| Ok(json!(admin.messages(shard).await?))).await;
     }
     refuse_if(group.is_some(), "messages are chosen by type, key and kind; choose no group")?;
     let bad = |why: String| InvalidRequest::BadParameter {
@@ -46,20 +45,4 @@ pub(super) async fn messages(http: HttpRequest, body: Payload) -> Result<HttpRes
         other => http_error(&admin, other),
     })?;
     Ok(HttpResponse::Ok().json(json!({ "messages": count })))
-}
-
-async fn list(admin: &EntityAdmin, group: Option<u64>) -> Result<HttpResponse> {
-    let chosen = admin.shards().into_iter().filter(|shard| group.is_none_or(|group| group == shard.group.get()));
-    let shards = join_all(chosen.map(async |shard| {
-        let report = admin.messages(shard.shard).await;
-        let mut row = report.map_or_else(|error| json!({ "problem": error.to_string() }), |report| json!(report));
-        row["shard"] = json!(shard.shard);
-        row
-    }))
-    .await;
-    match group {
-        Some(_) if shards.is_empty() => Err(InvalidRequest::NoSuchGroup.into()),
-        None if shards.is_empty() => Err(timed_out("this host knows no shards yet".to_owned())),
-        Some(_) | None => Ok(HttpResponse::Ok().json(json!({ "shards": shards }))),
-    }
 }

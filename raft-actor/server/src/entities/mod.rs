@@ -20,6 +20,7 @@ use crate::service::{Launch, NodePlace, OwnRoute, Service, StartFuture};
 mod backup;
 mod health;
 mod hosts;
+mod jobs;
 mod keys;
 mod messages;
 mod overview;
@@ -128,6 +129,7 @@ impl Service for EntityService {
         vec![
             ("/raft/cluster", Methods::SharedGet, |http, _| Box::pin(overview::cluster(http))),
             ("/raft/entities", Methods::Get, |http, _| Box::pin(keys::keys(http))),
+            ("/raft/jobs", Methods::GetAndPost, |http, body| Box::pin(jobs::jobs(http, body))),
             ("/raft/move", Methods::Post, |http, body| Box::pin(placing::move_shard(http, body))),
             ("/raft/backup/salvage", Methods::Get, |http, _| Box::pin(backup::backup(http, true))),
             ("/raft/restore", Methods::Post, |http, body| Box::pin(backup::restore(http, body))),

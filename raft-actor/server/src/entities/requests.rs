@@ -3,10 +3,11 @@
 use actix_web::error::InternalError;
 use actix_web::http::StatusCode;
 use actix_web::{HttpRequest, HttpResponse, Result};
+use futures_util::future::join_all;
 use raft_actor::RaftAdmin;
 use raft_actor::web::explained;
 use raft_actor_entities::{AdminError, EntityAdmin};
-use serde_json::json;
+use serde_json::{Value, json};
 
 use crate::http::request_errors::InvalidRequest;
 
@@ -75,4 +76,24 @@ pub(super) fn http_error(admin: &EntityAdmin, error: AdminError) -> actix_web::E
 pub(super) fn timed_out(detail: String) -> actix_web::Error {
     let body = json!({ "error": "timeout", "maybe_applied": true, "leader_id": null, "detail": detail });
     InternalError::from_response(detail, HttpResponse::ServiceUnavailable().json(body)).into()
+}
+
+/// Answers with a row for each shard, or for the one with this group. The row of a shard that fails has its `problem`.
+pub(super) async fn list_shards(
+    admin: &EntityAdmin,
+    group: Option<u64>,
+    row_of: impl AsyncFn(u32) -> Result<Value, AdminError>,
+) -> Result<HttpResponse> {
+    let chosen = admin.shards().into_iter().filter(|shard| group.is_none_or(|group| group == shard.group.get()));
+    let shards = join_all(chosen.map(async |shard| {
+        let mut row = row_of(shard.shard).await.unwrap_or_else(|error| json!({ "problem": error.to_string() }));
+        row["shard"] = json!(shard.shard);
+        row
+    }))
+    .await;
+    match group {
+        Some(_) if shards.is_empty() => Err(InvalidRequest::NoSuchGroup.into()),
+        None if shards.is_empty() => Err(timed_out("this host knows no shards yet".to_owned())),
+        Some(_) | None => Ok(HttpResponse::Ok().json(json!({ "shards": shards }))),
+    }
 }

@@ -159,3 +159,11 @@ fn large_queries_count_for_each_kib() {
     drop(permits);
     assert_eq!(limit.count(), 0);
 }
+
+#[test]
+fn arrivals_with_a_topic_earn_no_pause() {
+    let mut fixture = Fixture { topic: Some(7), ..Fixture::new() };
+    let _callers = Vec::from_iter((0..10_000).map(|_| fixture.add_local(1)));
+    (0..500).for_each(|_| _ = fixture.check(2, "old"));
+    assert_eq!(fixture.waiters.by_topic.len(), 10_000, "each slice has checked 20");
+}

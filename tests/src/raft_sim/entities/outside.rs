@@ -1,93 +1,31 @@
-//! Orders that start jobs, publish all that happens to them, and get calls with idempotency keys.
+//! Calls the [orders](super::orders) with idempotency keys, runs their jobs, scans them, and copies their changes.
 //!
 //! The events of a shard are its whole history. The checks compare that with what callers, workers and a consumer have seen.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::error::Error;
+use std::pin::pin;
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use actix::Message;
 use futures_util::TryStreamExt;
-use futures_util::future::join;
+use futures_util::future::{join, select};
 use raft_actor_entities::prelude::*;
 use raft_actor_entities::sim::{CheckResult, EntityWorkload, SimCaller};
-use raft_actor_entities::{Done, Job, JobId, JobMessage, ShardRef};
+use raft_actor_entities::{Job, JobId, JobMessage, ShardRef};
 use raft_simulator::{RareSituationCounts, Violation};
-use serde::{Deserialize, Serialize};
 
 use super::clients::PATIENCE;
 use super::history::require;
+use super::orders::{Act, Build, DoNothing, Event, JobName, LastCall, ShardIndex, Written};
 
-const ORDERS: u64 = 5;
+/// The last two orders are never deleted.
+const ORDERS: [&str; 6] = ["o1", "o2", "o3", "o4", "lasting1", "lasting2"];
+/// The number of writes beside an idle follower.
+const OTHER_WRITES: u32 = 12;
 const CLAIM: Duration = Duration::from_millis(500);
 const PAUSE: Duration = Duration::from_millis(100);
-
-#[derive(Clone, Default, Serialize, Deserialize)]
-struct Order {
-    /// The id of the last call.
-    last: usize,
-}
-
-/// Starts jobs, and may delete the order. Returns its index.
-#[derive(Debug, Clone, Copy, Message, Serialize, Deserialize)]
-#[rtype(result = "LogIndex")]
-struct Act {
-    id: usize,
-    jobs: usize,
-    deletes: bool,
-}
-
-/// The id of a call, and the number of one of its jobs.
-type JobName = (usize, usize);
-
-/// The jobs of an order are of two kinds in turn. Each returns its name.
-#[derive(Message, Serialize, Deserialize)]
-#[rtype(result = "JobName")]
-struct Work<const KIND: usize>(JobName);
-
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-enum Event {
-    Acted { id: usize, jobs: Vec<JobId>, deletes: bool },
-    Finished(JobId, JobName),
-}
-
-#[derive(Message, Serialize, Deserialize)]
-#[rtype(result = "usize")]
-struct LastCall;
-
-impl Update<Act> for Order {
-    fn update(&mut self, Act { id, jobs, deletes }: Act, ctx: &mut ApplyContext<'_>) -> LogIndex {
-        let start =
-            |at| if (id + at) % 2 == 0 { ctx.start(Work::<0>((id, at))) } else { ctx.start(Work::<1>((id, at))) };
-        let jobs = (0..jobs).map(start).collect();
-        ctx.publish(Event::Acted { id, jobs, deletes });
-        self.last = id;
-        if deletes {
-            ctx.delete();
-        }
-        ctx.index()
-    }
-}
-
-impl<const KIND: usize> Update<Done<Work<KIND>>> for Order {
-    fn update(&mut self, done: Done<Work<KIND>>, ctx: &mut ApplyContext<'_>) {
-        ctx.publish(Event::Finished(done.id, done.result));
-    }
-}
-
-impl Answer<LastCall> for Order {
-    fn answer(&self, _: LastCall, _: &QueryContext) -> usize {
-        self.last
-    }
-}
-
-replicated_actor!(Order {
-    commands { act: Act, even: Done<Work<0>>, odd: Done<Work<1>> }
-    queries { last: LastCall }
-    methods { fn version(&self) -> u32 { 1 } }
-});
-entities!(pub(super) Orders { order: Order } jobs { even: Work<0>, odd: Work<1> } changes { event: Event });
 
 struct Call {
     order: String,
@@ -120,31 +58,62 @@ pub(super) struct World {
 #[derive(Clone, Default)]
 pub(super) struct Customers(Arc<Mutex<World>>);
 
+fn random_order<B: Build>(caller: &SimCaller<B>) -> &'static str {
+    ORDERS[caller.between(0..=ORDERS.len() as u64 - 1) as usize]
+}
+
+fn is_lasting(order: &str) -> bool {
+    order.starts_with("lasting")
+}
+
+/// Leaves out the orders without a call, which earlier revisions keep.
+async fn last_calls<B: Build>(shard: &ShardRef<B>) -> Result<BTreeMap<String, usize>, EntityError> {
+    let orders: Vec<_> = shard.scan::<B::Order>().page_size(1).ask(LastCall).try_collect().await?;
+    Ok(orders.into_iter().filter_map(|(order, last)| Some((order, last?))).collect())
+}
+
+/// Checks that writes do not run the query of another entity's follower. A renewal or a new leader does, now and then.
+async fn check_idle_follower<B: Build>(caller: &SimCaller<B>) -> CheckResult {
+    let (entities, answers) = (caller.with_timeout(PATIENCE), AtomicU32::new(0));
+    let follows = entities
+        .entity::<B::Order>("idle")
+        .ask_until(ShardIndex, |_| answers.fetch_add(1, Ordering::Relaxed) > OTHER_WRITES);
+    let writes = async {
+        for _ in 0..OTHER_WRITES {
+            caller.sleep(2 * PAUSE).await;
+            drop(entities.entity::<B::Order>("lasting1").call(DoNothing).await);
+        }
+    };
+    select(pin!(follows), pin!(writes)).await;
+    let answers = answers.load(Ordering::Relaxed);
+    Ok(require(answers < OTHER_WRITES, "a_call_wakes_no_other_follower", format_args!("it gets {answers} answers"))?)
+}
+
 impl Customers {
     pub(super) fn world(&self) -> MutexGuard<'_, World> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn new_call(&self, caller: &SimCaller<Orders>, has_key: bool) -> usize {
+    fn new_call<B: Build>(&self, caller: &SimCaller<B>, has_key: bool) -> usize {
         let calls = &mut self.world().calls;
-        let act = Act { id: calls.len(), jobs: caller.between(0..=2) as usize, deletes: caller.between(0..=3) == 0 };
-        calls.push(Call {
-            order: format!("o{}", caller.between(1..=ORDERS)),
-            act,
-            has_key,
-            result: None,
-            may_be_applied: false,
-        });
+        let order = random_order(caller);
+        let deletes = !is_lasting(order) && caller.between(0..=2) == 0;
+        let act = Act { id: calls.len(), jobs: caller.between(0..=2) as usize, deletes };
+        calls.push(Call { order: order.to_owned(), act, has_key, result: None, may_be_applied: false });
         act.id
     }
 
-    async fn send(&self, caller: &SimCaller<Orders>, id: usize, timeout: Duration) -> CheckResult {
+    async fn send<B: Build>(&self, caller: &SimCaller<B>, id: usize, timeout: Duration) -> CheckResult {
         let (order, act, key) = {
             let call = &mut self.world().calls[id];
             call.may_be_applied = true;
-            (caller.with_timeout(timeout).entity::<Order>(&call.order), call.act, call.has_key.then(|| id.to_string()))
+            (
+                caller.with_timeout(timeout).entity::<B::Order>(&call.order),
+                call.act,
+                call.has_key.then(|| id.to_string()),
+            )
         };
-        let result = match order.clone().once(key.clone()).call(act).await {
+        let result = match order.clone().once(key.clone()).call(Written::<B, _>::new(act)).await {
             Ok(result) => result,
             Err(error) => {
                 self.world().calls[id].may_be_applied = key.is_some() || error.maybe_applied();
@@ -162,7 +131,7 @@ impl Customers {
             format_args!("call {id} gets {earlier:?}, and then {result}"),
         )?;
         if key.is_some() && caller.between(0..=3) == 0 {
-            let other = order.once(key).call(Act { jobs: 9, ..act }).await;
+            let other = order.once(key).call(Written::<B, _>::new(Act { jobs: 9, ..act })).await;
             require(
                 other.is_err(),
                 "key_belongs_to_one_message",
@@ -172,10 +141,25 @@ impl Customers {
         Ok(())
     }
 
+    /// Scans slowly, so that deletions move the orders meanwhile.
+    async fn scan<B: Build>(&self, caller: &SimCaller<B>) -> CheckResult {
+        let exists = |call: &&Call| is_lasting(&call.order) && call.result.is_some();
+        let mut missed = BTreeSet::from_iter(self.world().calls.iter().filter(exists).map(|call| call.order.clone()));
+        let mut orders = caller.scan::<B::Order>().page_size(1).keys();
+        while let Ok(next) = orders.try_next().await {
+            let Some(order) = next else {
+                return Ok(require(missed.is_empty(), "scan_misses_no_entity", format_args!("it lacks {missed:?}"))?);
+            };
+            missed.remove(&order);
+            caller.sleep(PAUSE).await;
+        }
+        Ok(())
+    }
+
     /// Runs the jobs of a kind. Some attempts fail, and some never end.
-    fn work<M: JobMessage<Types = Orders, Result = JobName>>(
+    fn work<B: Build, M: JobMessage<Types = B, Result = JobName>>(
         &self,
-        caller: &SimCaller<Orders>,
+        caller: &SimCaller<B>,
         name_of: fn(&M) -> JobName,
     ) -> impl Future {
         let (customers, options) =
@@ -202,9 +186,9 @@ impl Customers {
     }
 
     /// Keeps the copy of a shard. A write counts only if the stored position is still the one that it builds on.
-    async fn consume(self, shard: ShardRef<Orders>) -> Result<(), Box<dyn Error + Send + Sync>> {
+    async fn consume<B: Build>(self, shard: ShardRef<B>) -> Result<(), Box<dyn Error + Send + Sync>> {
         let mut position = self.world().copies.entry(shard.number()).or_default().position;
-        let mut changes = shard.changes::<Event>(position);
+        let mut changes = shard.changes::<B::Event>(position);
         loop {
             let (next, events, scanned) = match changes.try_next().await {
                 Ok(batch) => batch.map(|batch| (batch.position, batch.events, None)).ok_or("the stream has ended")?,
@@ -212,7 +196,7 @@ impl Customers {
                 Err(FollowError::Compacted(_)) => {
                     let next = shard.position().await?;
                     changes = shard.changes(next);
-                    (next, Vec::new(), Some(shard.scan::<Order>().page_size(1).ask(LastCall).try_collect().await?))
+                    (next, Vec::new(), Some(last_calls(&shard).await?))
                 }
             };
             let world = &mut *self.world();
@@ -227,12 +211,12 @@ impl Customers {
                 world.seen_rarely.entity_consumer_rebuilt += 1;
             }
             for (order, event) in events {
-                match event {
+                match *event {
                     Event::Acted { deletes: true, .. } => _ = copy.last_calls.remove(&order),
                     Event::Acted { id, .. } => _ = copy.last_calls.insert(order.clone(), id),
                     Event::Finished(..) => {}
                 }
-                copy.events.push((order, event));
+                copy.events.push((order, event.clone()));
             }
         }
     }
@@ -291,23 +275,28 @@ impl Customers {
     }
 }
 
-impl EntityWorkload<Orders> for Customers {
-    async fn request(&self, caller: &SimCaller<Orders>) -> CheckResult {
+impl<B: Build> EntityWorkload<B> for Customers {
+    async fn request(&self, caller: &SimCaller<B>) -> CheckResult {
+        match caller.between(0..=11) {
+            0 => return self.scan(caller).await,
+            1 => drop(caller.entity::<B::Order>(random_order(caller)).call(DoNothing).await),
+            _ => {}
+        }
         let earlier = caller.between(0..=2 * self.world().calls.len() as u64) as usize;
         let is_repeat = self.world().calls.get(earlier).is_some_and(|call| call.has_key);
         let id = if is_repeat { earlier } else { self.new_call(caller, caller.between(0..=1) == 0) };
         self.send(caller, id, Duration::from_millis(caller.between(50..=2_500))).await
     }
 
-    async fn background(&self, caller: &SimCaller<Orders>) -> CheckResult {
-        let workers = join(self.work(caller, |work: &Work<0>| work.0), self.work(caller, |work: &Work<1>| work.0));
+    async fn background(&self, caller: &SimCaller<B>) -> CheckResult {
+        let workers = join(self.work(caller, |work: &B::Even| work.0), self.work(caller, |work: &B::Odd| work.0));
         let customers = self.clone();
         drop(join(workers, caller.at_leaders(move |shard| customers.clone().consume(shard))).await);
         Ok(())
     }
 
     /// A restored cluster has to know the keys of its backup, and to give new ids.
-    async fn settle(&self, caller: &SimCaller<Orders>) -> CheckResult {
+    async fn settle(&self, caller: &SimCaller<B>) -> CheckResult {
         let Some(began) = caller.restored_from() else { return Ok(()) };
         let is_known = |call: &Call| call.has_key && call.result.is_some_and(|(_, at)| at < began);
         let known = self.world().calls.iter().rposition(is_known);
@@ -317,7 +306,7 @@ impl EntityWorkload<Orders> for Customers {
         Ok(())
     }
 
-    async fn check(&self, caller: &SimCaller<Orders>) -> CheckResult {
+    async fn check(&self, caller: &SimCaller<B>) -> CheckResult {
         let (entities, deadline, mut events) = (caller.with_timeout(PATIENCE), caller.now() + PATIENCE, Vec::new());
         for shard in entities.shards().await? {
             while caller.admin().with_timeout(PATIENCE).activity(shard.number()).await?.jobs > 0 {
@@ -327,11 +316,11 @@ impl EntityWorkload<Orders> for Customers {
             let (end, mut position, mut own) = (shard.position().await?, LogIndex::ZERO, Vec::new());
             // A new stream answers at once, also without events.
             while position < end {
-                let batch = shard.changes::<Event>(position).try_next().await?.ok_or("the stream has ended")?;
+                let batch = shard.changes::<B::Event>(position).try_next().await?.ok_or("the stream has ended")?;
                 position = batch.position;
-                own.extend(batch.events);
+                own.extend(batch.events.into_iter().map(|(order, event)| (order, event.clone())));
             }
-            let orders: BTreeMap<_, _> = shard.scan::<Order>().ask(LastCall).try_collect().await?;
+            let orders = last_calls(&shard).await?;
             let is_copied = |copy: &ShardCopy| {
                 copy.last_calls == orders && (caller.restored_from().is_some() || copy.events == own)
             };
@@ -345,6 +334,7 @@ impl EntityWorkload<Orders> for Customers {
             }
             events.extend(own);
         }
-        Ok(self.audit(&events, caller.restored_from())?)
+        self.audit(&events, caller.restored_from())?;
+        check_idle_follower(caller).await
     }
 }

@@ -1,0 +1,36 @@
+//! What an operator learns about the jobs of a shard.
+
+use serde::{Deserialize, Serialize};
+
+/// The jobs of one type that have no result yet, in one shard.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct JobReport {
+    /// Their name under `jobs` in `entities!`.
+    pub job: String,
+    /// Their number.
+    pub count: u64,
+    /// The size of their messages.
+    pub bytes: u64,
+    /// How many of them wait only for a worker.
+    pub ready: u64,
+    /// How many of them have failed an attempt.
+    pub failing: u64,
+    /// The oldest ten of those.
+    pub oldest_failing: Vec<FailingJob>,
+}
+
+/// A job that has failed an attempt. The later jobs of its entity wait for it.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct FailingJob {
+    /// Its [id](crate::JobId), as a text.
+    pub id: String,
+    /// The type of its entity.
+    #[serde(rename = "type")]
+    pub entity_type: String,
+    /// The key of its entity, cut after 200 characters.
+    pub key: String,
+    /// The number of its attempts.
+    pub attempts: u32,
+}
