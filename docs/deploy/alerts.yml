@@ -75,6 +75,13 @@ groups:
         annotations:
           summary: "{{ $value }} messages between entities are set aside on node {{ $labels.node }} of {{ $labels.cluster }}."
           what_to_do: docs/reference/METRICS.md#messages-set-aside
+      - alert: Jobs wait
+        expr: raft_entity_failing_jobs > 0 or raft_entity_jobs > 10000
+        for: 15m
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $value }} jobs of entities fail or pile up on node {{ $labels.node }} of {{ $labels.cluster }}."
+          what_to_do: docs/reference/METRICS.md#jobs-wait
       - alert: Another cluster
         expr: raft_nodes_of_other_clusters > 0
         for: 5m

@@ -36,6 +36,7 @@ export const ALERTS = new Map(
         "Look for a shard that is down or slow. raftctl messages lists them.",
     ],
     "Messages set aside": [(m) => m("raft_entity_set_aside_messages") > 0, "Deliver or drop them with raftctl messages."],
+    "Jobs wait": [(m) => m("raft_entity_failing_jobs") > 0 || m("raft_entity_jobs") > 10_000, "raftctl jobs shows which."],
     "Another cluster": [(m) => m("raft_nodes_of_other_clusters") > 0, "A node of another cluster connects. Stop it."],
     "Node removed": [(m) => m("raft_removed") === 1, "A removed node serves nothing. Stop it."],
     "Follower far behind": [peersFarBehind, "The disk or the network does not keep up with the leader."],

@@ -22,6 +22,8 @@ pub struct EntityOptions {
     pub(crate) takes_spares: bool,
     /// A larger message travels in pieces. Simulations lower it.
     pub(crate) piece_bytes: usize,
+    /// With this many batches of calls in flight, a host counts as busy. The simulator lowers it.
+    pub(crate) busy_batches: usize,
 }
 
 impl EntityOptions {
@@ -37,6 +39,7 @@ impl EntityOptions {
             awaits_restore: false,
             awaited_hosts: Hosts::new(),
             takes_spares: false,
+            busy_batches: 32,
             piece_bytes: crate::shard::batch::BYTES_MAX,
         }
     }

@@ -10,7 +10,7 @@
 //! | 1 | an alarm names its timers; timers with equal deadlines fire in the order in which they were set; an outbox counts an ended claim as a failed attempt |
 //! | 2 | nothing depends on the bytes that a build encodes: not the limit of a feed, the eviction of a session, or a queue of entities |
 //! | 3 | a database gets [preambles](super::Preamble), and SQLite takes the date and random numbers from them; entities take idempotency keys |
-//! | 4 | any state machine takes idempotency keys; a shard takes several commands in one entry, and limits jobs by their size |
+//! | 4 | any state machine takes idempotency keys; a shard keeps no entity that its first command leaves unchanged, and limits jobs by their size |
 
 /// The newest revision that this build understands.
 pub(crate) const REVISION: u32 = 4;

@@ -151,6 +151,7 @@ impl Cluster {
     pub(crate) fn args(&self, at: usize) -> Vec<String> {
         let mut args =
             node_args(at + 1, &self.data_dir(at), &self.ports.raft(at), &self.ports.http(at), self.election_timeout_ms);
+        args.extend((at == 1).then(|| "--host-threads=8".to_owned()));
         for peer in 0..self.size {
             let address = match &self.mesh {
                 Some(mesh) if peer != at => mesh.link(at, peer).address().to_string(),

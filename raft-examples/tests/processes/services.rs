@@ -209,6 +209,7 @@ impl Site {
 
     fn args(&self, at: usize, data_dir: &str) -> Vec<String> {
         let mut args = node_args(at + 1, Path::new(data_dir), &self.ports.raft(at), &self.ports.http(at), 500);
+        args.extend((at == 1).then(|| "--host-threads=8".to_owned()));
         args.extend(self.service.has_own_port.then(|| format!("--app={}", self.own_ports.http(at))));
         args
     }

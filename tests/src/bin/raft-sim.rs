@@ -7,6 +7,9 @@ use std::process::ExitCode;
 use clap::Parser;
 use raft_tests::raft_sim::{self, Options};
 
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 fn main() -> ExitCode {
     let options = Options::parse();
     match raft_sim::main(&options, &mut io::stdout()) {

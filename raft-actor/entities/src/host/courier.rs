@@ -2,6 +2,9 @@
 //!
 //! It reads only committed state, and the receivers skip what they have. So only progress depends on it. Each receiving shard has one
 //! batch in flight, and waits for no other.
+//!
+//! On a busy host, small batches would cost more than the calls that cause them. So while a shard there has only such batches, its courier
+//! is *thrifty*: it looks for messages less often, lets them leave with calls, and collects receipts for longer.
 
 use std::collections::BTreeMap;
 use std::pin::pin;
@@ -11,6 +14,7 @@ use futures_util::future::{Fuse, FusedFuture, select};
 use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt, StreamExt};
 use raft_actor::Role;
+use raft_actor::consensus::Time;
 
 use super::members::ShardMember;
 use super::pacing::Pacing;
@@ -20,6 +24,12 @@ use crate::shard::protocol::{Receipt, ShardAnswer, ShardQuery};
 
 /// How long receipts are collected for one entry in the sender's log.
 const ACKNOWLEDGE_AFTER: Duration = Duration::from_millis(50);
+/// How often a thrifty courier looks for messages, and how often it acknowledges them.
+const THRIFTY_LOOK_AFTER: Duration = Duration::from_millis(100);
+const THRIFTY_ACKNOWLEDGE_AFTER: Duration = Duration::from_millis(500);
+/// A batch is small below this size, and below this share of a queue.
+const SMALL_BYTES: u64 = 2 << 10;
+const SMALL_SHARE: u64 = 64;
 /// Skips all messages for a shard that has a batch in flight.
 const IN_FLIGHT: u64 = u64::MAX;
 
@@ -47,6 +57,8 @@ async fn deliver_all(member: &ShardMember, shards: u32) {
     let (mut deliveries, mut unacknowledged) = (FuturesUnordered::new(), BTreeMap::<u32, Receipt>::new());
     let (mut acknowledging, mut pause) = (pin!(Fuse::terminated()), pin!(Fuse::terminated()));
     let mut pacing = Pacing::new(shards);
+    let small_bytes = SMALL_BYTES.min(router.options.queue_bytes_max / SMALL_SHARE);
+    let (mut hurries_until, mut acknowledged_at) = (Time::ZERO, Time::ZERO);
     loop {
         let only_full = !pause.is_terminated();
         let Ok(answer) = state.read_local(ShardQuery::Pending { skipped: skipped.clone(), only_full }).await else {
@@ -60,30 +72,51 @@ async fn deliver_all(member: &ShardMember, shards: u32) {
                 }
                 skipped[batch.to as usize] = IN_FLIGHT;
                 let is_new_version = batch.version > std::mem::replace(&mut versions[batch.to as usize], batch.version);
-                let delivery =
-                    Shipment { router, from: member.shard, cut, batch, piece_bytes: router.options.piece_bytes }
-                        .deliver(is_new_version);
-                deliveries.push(delivery.map(move |(to, receipt)| (to, receipt, router.now().since(now))));
+                if batch.bytes() >= small_bytes {
+                    hurries_until = now.after(THRIFTY_ACKNOWLEDGE_AFTER);
+                }
+                let waits = now >= hurries_until && router.is_busy();
+                let shipment =
+                    Shipment { router, from: member.shard, cut, batch, piece_bytes: router.options.piece_bytes };
+                deliveries.push(async move {
+                    if waits {
+                        router.wait_for_calls_to(shipment.batch.to).await;
+                    }
+                    let began = router.now();
+                    let (to, receipt) = shipment.deliver(is_new_version).await;
+                    (to, receipt, router.now().since(began))
+                });
             }
         }
         if !only_full && !pacing.pause(now).is_zero() {
             pause.set(clock.sleep(pacing.pause(now)).fuse());
         }
-        if acknowledging.is_terminated() && !unacknowledged.is_empty() {
+        let has_work = !deliveries.is_empty() || !unacknowledged.is_empty();
+        let is_thrifty = has_work && now >= hurries_until && router.is_busy();
+        let collects_receipts = is_thrifty && now.since(acknowledged_at) < THRIFTY_ACKNOWLEDGE_AFTER;
+        if acknowledging.is_terminated() && !unacknowledged.is_empty() && !collects_receipts {
+            acknowledged_at = now;
             acknowledging.set(acknowledge(member, std::mem::take(&mut unacknowledged)).fuse());
         }
-        let mut delivered = tokio::select! {
-            biased;
-            () = &mut acknowledging => None,
-            () = &mut pause => None,
-            Some(delivered) = deliveries.next() => Some(delivered),
-            () = member.signals.has_sent.notified() => None,
-        };
-        while let Some((to, receipt, took)) = delivered {
-            pacing.record_delivery(took);
-            skipped[to as usize] = receipt.received;
-            unacknowledged.insert(to, receipt);
-            delivered = deliveries.next().now_or_never().flatten();
+        let mut next_look = pin!(if is_thrifty { clock.sleep(THRIFTY_LOOK_AFTER).fuse() } else { Fuse::terminated() });
+        loop {
+            let mut delivered = tokio::select! {
+                biased;
+                () = &mut acknowledging => None,
+                () = &mut pause => None,
+                () = &mut next_look => None,
+                Some(delivered) = deliveries.next() => Some(delivered),
+                () = member.signals.has_sent.notified(), if !is_thrifty => None,
+            };
+            while let Some((to, receipt, took)) = delivered {
+                pacing.record_delivery(took);
+                skipped[to as usize] = receipt.received;
+                unacknowledged.insert(to, receipt);
+                delivered = deliveries.next().now_or_never().flatten();
+            }
+            if next_look.is_terminated() {
+                break;
+            }
         }
     }
 }

@@ -267,6 +267,7 @@ impl<R: DeserializeOwned + Send> Dispatcher<'_, R> {
             let keys = calls[..keyed].iter().map(|call| call.once.as_deref().cloned()).collect();
             let batch = ShardCommand::of_calls(join(calls.iter().map(|call| &call.message)), keys);
             let timeout = calls.iter().map(|call| call.deadline).max().unwrap_or(now).since(now);
+            router.record_departure(shard, self.sent.len() + 1, now);
             self.responses.push(session.write(router, (shard, number), batch, timeout));
             self.sent.insert(number, SentBatch { shard, session, calls });
         }

@@ -4,6 +4,7 @@
 //! until its deadline. Every request may be repeated, so neither a failover, nor a move, nor a [cut link](links) fails one.
 
 pub(crate) mod calls;
+mod departures;
 pub(crate) mod exchange;
 pub(crate) mod host_requests;
 pub(crate) mod links;
@@ -31,6 +32,7 @@ use crate::health::own::OwnHealth;
 use crate::shard::protocol::{ShardAnswer, ShardCommand, ShardQuery, ShardResponse, ShardSummary};
 use crate::shard_part::Leading;
 use crate::{EntityError, EntityOptions};
+use departures::Departures;
 use exchange::{Attempt, AttemptError, Outcome};
 use host_requests::HostRequest;
 use links::{Links, Way};
@@ -66,6 +68,7 @@ pub(crate) struct Router {
     /// The number of calls and queries through this host that have failed.
     pub(crate) failed_calls: AtomicU64,
     attempts: mpsc::Sender<Attempt>,
+    departures: Departures,
     /// The host to ask first, for each shard.
     leaders: Mutex<BTreeMap<u32, NodeId>>,
     sessions: AtomicU64,
@@ -104,6 +107,7 @@ impl Router {
             leading,
             failed_calls,
             attempts,
+            departures: Departures::default(),
             leaders,
             sessions: AtomicU64::new(1),
         }

@@ -170,6 +170,13 @@ pub(crate) struct PendingMessages {
     pub(crate) forks: Bytes,
 }
 
+impl PendingMessages {
+    /// Returns their size, as the limit of a queue counts it.
+    pub(crate) fn bytes(&self) -> u64 {
+        self.messages.iter().map(|message| message.len() as u64 + MESSAGE_OVERHEAD_BYTES).sum()
+    }
+}
+
 impl Queues {
     pub(crate) fn push(&mut self, to: u32, version: u32, forks: u8, message: Bytes) {
         let queue = self.by_receiver.entry(to).or_default();

@@ -177,6 +177,9 @@ impl RunPlan {
         if seed.is_multiple_of(2) && !matches!(old, Some(OldBuild::Limited)) {
             plan.options.piece_bytes = SMALL_PIECE_BYTES;
         }
+        if seed.is_multiple_of(3) {
+            plan.options.busy_batches = 1;
+        }
         let plan = &plan;
         let served = plan
             .servers()

@@ -23,6 +23,8 @@ const SCENES: &[(&str, &str, &str)] = &[
     ("Cannot apply", "warning", r#"two['raft_cannot_apply,group="7"'] = 1"#),
     ("Messages wait", "warning", "two.raft_entity_longest_queue_bytes = 2_000_001"),
     ("Messages wait", "warning", "two.raft_entity_full_queues = 1"),
+    ("Jobs wait", "warning", "two.raft_entity_failing_jobs = 1"),
+    ("Jobs wait", "warning", "two.raft_entity_jobs = 10_001"),
     ("Wrong cluster", "bad", "two.raft_wrong_cluster = 1"),
     ("Follower far behind", "warning", "one.raft_commit_index = one.raft_last_applied = 100_006"),
     ("State machine behind", "warning", "two.raft_commit_index = 10_006"),

@@ -57,6 +57,7 @@ fn sum_survives_hosts_that_come_go_and_die() {
     let (accounts, of_all_types) = (site.json(4, "entities account"), site.json(1, "entities"));
     assert!(accounts.len() as u64 == ACCOUNTS as u64 && accounts == of_all_types, "{accounts:?}");
     assert!(accounts.contains(&json!({ "type": "account", "key": "0" })));
+    assert_eq!(site.json(4, "entities --type account --prefix 0"), [json!({ "type": "account", "key": "0" })]);
     site.fail(4, "entities acount", "the types are account");
     for parameters in
         ["type=acount", "type=account&cursor=x", "type=account&cursor=99999999999", "type=account&group=2"]

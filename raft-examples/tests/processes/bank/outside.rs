@@ -98,3 +98,18 @@ fn purge_under_load_loses_and_repeats_no_transfer() {
         site.http.clients[0].send_with("POST", "/raft/purge", b"", &headers).ok().filter(|answer| answer.status == 403)
     });
 }
+
+#[test]
+fn operator_finds_and_drops_a_job_that_always_fails() {
+    let provider = TcpListener::bind("127.0.0.1:0").expect("a port");
+    let mut site = Site::of("orders", &[&format!("--payments=http://{}/pay", provider.local_addr().expect("bound"))]);
+    thread::spawn(move || provider.incoming().for_each(drop));
+    site.found(3);
+    site.http.post_once(1, "/orders/7", "k", r#"{"cents":1}"#);
+    let failing = || site.json(2, "jobs").iter().find_map(|shard| shard["jobs"][0]["oldest_failing"].get(0).cloned());
+    let job = eventually("the job fails", failing);
+    assert!(job["type"] == "order" && job["key"] == "7", "{job}");
+    let drop_it = format!("jobs drop {}", job["id"].as_str().expect("an id"));
+    assert_eq!((site.json(3, &drop_it), failing()), (vec![json!({ "dropped": job["id"] })], None));
+    site.fail(3, &drop_it, "no job with the id");
+}
