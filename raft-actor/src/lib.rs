@@ -236,9 +236,9 @@ pub use raft_actor_core::{Absence, LeaseChange, LeaseReads, Membership, Shortfal
 #[doc = include_str!("../../docs/internals/LAB.md")]
 struct LabDoctests;
 
-/// Compiles the program in `docs/reference/LEASE_READS.md` as a doctest.
+/// Compiles the program in `docs/guide/READS.md` as a doctest.
 #[cfg(doctest)]
-#[doc = include_str!("../../docs/reference/LEASE_READS.md")]
+#[doc = include_str!("../../docs/guide/READS.md")]
 struct ReadsDoctests;
 
 #[cfg(doctest)]
@@ -254,8 +254,8 @@ struct GroupsDoctests;
 struct ActorsDoctests;
 
 #[cfg(doctest)]
-#[doc = include_str!("../../docs/guide/CHANGING_ACTORS.md")]
-struct ChangingActorsDoctests;
+#[doc = include_str!("../../docs/guide/COMPATIBILITY.md")]
+struct CompatibilityDoctests;
 
 #[cfg(doctest)]
 #[doc = include_str!("../../docs/reference/EVENTS.md")]

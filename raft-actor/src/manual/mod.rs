@@ -26,7 +26,6 @@ macro_rules! page {
 pub mod guide {
     page!(actors, "guide/ACTORS.md");
     page!(calls, "guide/CALLS.md");
-    page!(changing_actors, "guide/CHANGING_ACTORS.md");
     page!(clients, "guide/CLIENTS.md");
     page!(cluster, "guide/CLUSTER.md");
     page!(compatibility, "guide/COMPATIBILITY.md");
@@ -40,6 +39,10 @@ pub mod guide {
     page!(simulation, "guide/SIMULATION.md");
     page!(start, "guide/START.md");
     page!(state_machines, "guide/STATE_MACHINES.md");
+
+    // The released name of a page that was merged into another.
+    #[doc(hidden)]
+    pub use self::compatibility as changing_actors;
 }
 
 /// How to operate a cluster. Begin with [OPERATING](operate::operating).
@@ -66,17 +69,19 @@ pub mod reference {
     page!(glossary, "reference/GLOSSARY.md");
     page!(http, "reference/HTTP.md");
     page!(kv, "reference/KV.md");
-    page!(lease_reads, "reference/LEASE_READS.md");
     page!(metrics, "reference/METRICS.md");
-    page!(on_disk, "reference/ON_DISK.md");
     page!(outboxes_and_feeds, "reference/OUTBOXES_AND_FEEDS.md");
     page!(raftctl, "reference/RAFTCTL.md");
-    page!(sessions, "reference/SESSIONS.md");
     page!(settings, "reference/SETTINGS.md");
     page!(simulator, "reference/SIMULATOR.md");
     page!(sqlite, "reference/SQLITE.md");
-    page!(state_machine_details, "reference/STATE_MACHINE_DETAILS.md");
     page!(versions, "reference/VERSIONS.md");
+
+    // The released names of pages that were merged into the guide.
+    #[doc(hidden)]
+    pub use super::guide::{
+        clients as sessions, databases as on_disk, reads as lease_reads, state_machines as state_machine_details,
+    };
 }
 
 /// How the library works, and how it is tested. Begin with [ARCHITECTURE](internals::architecture).
