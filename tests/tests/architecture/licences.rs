@@ -8,11 +8,13 @@ use serde_json::Value as Json;
 use crate::assert_none;
 use crate::source::{read, workspace};
 
+/// The page that lists the licences of the dependencies.
+const PAGE: &str = "docs/reference/LICENCES.md";
 /// The project's own licences. A dependency that offers one of them asks nothing further of users.
 const OWN: [&str; 2] = ["MIT", "Apache-2.0"];
-/// Licences that ask at most for a copy of their notice, as MIT does. The README must name each one that is needed.
+/// Licences that ask at most for a copy of their notice, as MIT does. The page must name each one that is needed.
 const NOTICE_ONLY: [&str; 6] = ["BSD-3-Clause", "BSL-1.0", "CDLA-Permissive-2.0", "ISC", "Unicode-3.0", "Zlib"];
-/// The packages that may have another licence. The README must name each one, and the published packages that use it.
+/// The packages that may have another licence. The page must name each one, and the published packages that use it.
 const EXCEPTIONS: [(&str, &str); 2] = [("imbl", "MPL-2.0+"), ("imbl-sized-chunks", "MPL-2.0+")];
 
 /// Returns whether a user who accepts only these licences may use a package with this SPDX expression, or `None` if the
@@ -69,45 +71,45 @@ fn dependencies(metadata: &Json) -> Dependencies<'_> {
     found
 }
 
-/// Returns what is wrong with these dependencies, given the README's section on licences.
-fn violations(dependencies: &Dependencies<'_>, section: &str) -> Vec<String> {
-    let named_notices = NOTICE_ONLY.into_iter().filter(|licence| section.contains(licence));
+/// Returns what is wrong with these dependencies, given the text of the page.
+fn violations(dependencies: &Dependencies<'_>, page: &str) -> Vec<String> {
+    let named_notices = NOTICE_ONLY.into_iter().filter(|licence| page.contains(licence));
     let (allowed, named) =
         ([&OWN[..], &NOTICE_ONLY].concat(), OWN.into_iter().chain(named_notices).collect::<Vec<_>>());
-    let is_named = |package: &str| section.contains(&format!("`{package}`"));
+    let is_named = |package: &str| page.contains(&format!("`{package}`"));
     let violations = dependencies.iter().filter_map(|(&(package, licence), users)| {
-        let (is_allowed, is_in_readme) = if EXCEPTIONS.contains(&(package, licence)) {
-            let names_licence = section.contains(licence.trim_end_matches('+'));
+        let (is_allowed, is_on_page) = if EXCEPTIONS.contains(&(package, licence)) {
+            let names_licence = page.contains(licence.trim_end_matches('+'));
             (true, names_licence && is_named(package) && users.iter().all(|user| is_named(user)))
         } else {
             (is_satisfied(licence, &allowed) == Some(true), is_satisfied(licence, &named) == Some(true))
         };
-        let fault = if is_allowed { "the README does not say so" } else { "that is not allowed" };
-        (!is_in_readme).then(|| format!("{package} ({licence}) is used by {users:?}, and {fault}"))
+        let fault = if is_allowed { "the page does not say so" } else { "that is not allowed" };
+        (!is_on_page).then(|| format!("{package} ({licence}) is used by {users:?}, and {fault}"))
     });
     violations.collect()
 }
 
 /// Cargo fetches the packages of other platforms and features from the registry, unless it has them already.
 #[test]
-fn dependencies_have_allowed_licences_and_readme_names_the_exceptions() {
+fn dependencies_have_allowed_licences_and_pages_name_the_exceptions() {
     let mut cargo = Command::new(env!("CARGO"));
     cargo.args(["metadata", "--format-version", "1", "--all-features", "--locked"]).current_dir(workspace());
     let output = cargo.output().expect("cargo runs");
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     let metadata = serde_json::from_slice(&output.stdout).expect("cargo prints JSON");
-    let (dependencies, readme) = (dependencies(&metadata), read("README.md"));
-    let section = readme.split_once("\n## Licence\n").expect("a section on licences").1;
-    assert_none(violations(&dependencies, section), "replace these packages, or allow them here and in the README");
-    for exception in EXCEPTIONS {
-        assert!(dependencies.contains_key(&exception), "{exception:?} is not used; remove it here and in the README");
-        for package in list(&metadata["packages"]) {
-            if dependencies[&exception].iter().any(|user| package["name"] == *user) {
-                let path = package["manifest_path"].as_str().expect("a path").replace("Cargo.toml", "README.md");
-                let (own, (name, licence)) = (read(&path), exception);
-                let is_named = own.contains(&format!("`{name}`")) && own.contains(licence.trim_end_matches('+'));
-                assert!(is_named, "{path} does not say that {name} is under {licence}");
-            }
+    let dependencies = dependencies(&metadata);
+    let advice = format!("replace these packages, or allow them here and in {PAGE}");
+    assert_none(violations(&dependencies, &read(PAGE)), &advice);
+    for exception @ (name, licence) in EXCEPTIONS {
+        assert!(dependencies.contains_key(&exception), "{exception:?} is not used; remove it here and in the pages");
+        let readmes_of_users = list(&metadata["packages"])
+            .filter(|package| dependencies[&exception].iter().any(|user| package["name"] == *user))
+            .map(|package| package["manifest_path"].as_str().expect("a path").replace("Cargo.toml", "README.md"));
+        for path in readmes_of_users.chain(["README.md".to_owned()]) {
+            let readme = read(&path);
+            let is_named = readme.contains(&format!("`{name}`")) && readme.contains(licence.trim_end_matches('+'));
+            assert!(is_named, "{path} does not say that {name} is under {licence}");
         }
     }
     let is_used = |name| dependencies.keys().any(|(package, _)| *package == name);
@@ -137,8 +139,8 @@ fn spdx_expressions_are_evaluated() {
 
 #[test]
 fn foreign_licences_and_unnamed_exceptions_are_refused() {
-    let found = |package, licence, section| {
-        violations(&Dependencies::from([((package, licence), BTreeSet::from(["app"]))]), section).concat()
+    let found = |package, licence, page| {
+        violations(&Dependencies::from([((package, licence), BTreeSet::from(["app"]))]), page).concat()
     };
     let complete = "`app` uses `imbl` and `other` under MPL-2.0, and some under ISC";
     assert_eq!(found("imbl", "MPL-2.0+", complete) + &found("ring", "Apache-2.0 AND ISC", complete), "");
