@@ -129,7 +129,7 @@ mod tests {
         true_ms(lease_reads.lease(), 1.0 - slew) - true_ms(lease_reads.promise(), 1.0 + slew)
     }
 
-    /// Checks the figures that docs/reference/LEASE_READS.md gives.
+    /// Checks the figures that docs/guide/READS.md#lease-reads gives.
     #[test]
     fn slewed_clocks_need_ten_percent_drift_bound() {
         let (chrony, kernel, others) = (0.083_333, 0.1, 0.000_5);

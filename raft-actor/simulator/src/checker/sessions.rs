@@ -26,7 +26,7 @@ const VERSION: u8 = 2;
 const MAY_OPEN: u8 = 1;
 /// Flag: the entry has no command, and only keeps the client's session alive.
 const KEEP_ALIVE: u8 = 2;
-/// Limits from `docs/reference/SESSIONS.md`: number of clients, answers for each client, and total size of all answers.
+/// Limits from `docs/guide/CLIENTS.md#sessions`: number of clients, answers for each client, and total size of all answers.
 /// `ANSWER_BYTES` is the overhead of each answer.
 const CLIENTS_MAX: usize = 65_536;
 const ANSWERS_MAX: usize = 1_024;

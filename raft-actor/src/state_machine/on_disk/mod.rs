@@ -1,4 +1,4 @@
-//! State machines that keep their state on a disk of their own. `docs/reference/ON_DISK.md` has their contract.
+//! State machines that keep their state on a disk of their own. `docs/guide/DATABASES.md#another-database-such-as-rocksdb-or-redb` has their contract.
 //!
 //! Such a state machine stores the effects of a batch of commands in one transaction with the [`records`] that the
 //! framework needs after a restart.
