@@ -152,6 +152,11 @@ impl EntityAdmin {
         self.router.failed_calls.load(Ordering::Relaxed)
     }
 
+    /// Returns how often the [tasks at the leaders](crate::Entities::at_leaders) of this host have failed since its start, for metrics.
+    pub fn failed_tasks(&self) -> u64 {
+        self.router.failed_tasks.load(Ordering::Relaxed)
+    }
+
     /// Adds a host that was started with [`join`](raft_actor::HostBuilder::join), also one that has lost its disk, or calls off its
     /// removal. The host then [gets its share](Self::wait_for_share) of the shards.
     ///

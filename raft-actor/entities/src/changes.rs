@@ -6,6 +6,7 @@ use std::marker::PhantomData;
 use std::panic::AssertUnwindSafe;
 use std::pin::pin;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -95,6 +96,7 @@ fn run_at_leaders(reader: ShardReader, task: Arc<ShardTask>) -> Pending<()> {
                     let ended = AssertUnwindSafe(async { task(reader.clone(), shard).await }).catch_unwind().await;
                     if let Err(error) = ended.unwrap_or_else(|_| Err("it has panicked".into())) {
                         failures += 1;
+                        router.failed_tasks.fetch_add(1, Ordering::Relaxed);
                         if failures.is_power_of_two() || failures.is_multiple_of(64) {
                             tracing::warn!(shard, %error, failures, "the task of a shard has failed, and begins again");
                         }

@@ -70,6 +70,7 @@ mod job_admin;
 mod jobs;
 mod local_cluster;
 mod messages;
+mod mirror;
 mod options;
 mod placing;
 mod routing;
@@ -94,6 +95,7 @@ pub use health::view::{ClusterView, DirectorySummary, HostProblem, HostView, Sha
 pub use host::EntityHost;
 pub use jobs::{Done, Job, JobId, JobMessage};
 pub use local_cluster::LocalEntityCluster;
+pub use mirror::MirrorUpdate;
 pub use options::EntityOptions;
 pub use scan::Scan;
 pub use shard::job_report::{FailingJob, JobReport};

@@ -12,7 +12,7 @@ use raft_actor::messages::HandlesQuery;
 use raft_actor::remote;
 
 use crate::routing::{UNEXPECTED, decode};
-use crate::shard::protocol::{ShardAnswer, ShardQuery};
+use crate::shard::protocol::{Scanned, ShardAnswer, ShardQuery};
 use crate::shard_reader::{Access, ShardReader, check_size};
 use crate::types::{Entity, Key};
 use crate::{AdminError, EntityAdmin, EntityError};
@@ -50,16 +50,29 @@ impl<E: Entity> Scan<E> {
         E: HandlesQuery<Q>,
     {
         let query = remote::encode_request(E::wrap_query(query)).map_err(|_| EntityError::BadRequest {});
-        let entries = entries(self.reader, self.only_shard, E::NAME, query.map(Some), self.page_size);
+        let entries =
+            entries(self.reader, self.only_shard, E::NAME, query.map(Some).map(Scanned::Answer), self.page_size);
         Box::pin(stream::try_unfold(entries, |mut entries| async {
             let Some((key, answer)) = entries.try_next().await? else { return Ok(None) };
             Ok(Some(((key.into(), E::unwrap_answer(decode(&answer)?).ok_or(UNEXPECTED)?), entries)))
         }))
     }
 
+    /// Returns the key of each entity, with a copy of its state. For large entities, [`ask`](Self::ask) for the part that you need.
+    pub fn states(self) -> BoxStream<'static, Result<(String, E), EntityError>> {
+        let entries = entries(self.reader, self.only_shard, E::NAME, Ok(Scanned::State), self.page_size);
+        Box::pin(stream::try_unfold(entries, |mut entries| async {
+            let Some((key, state)) = entries.try_next().await? else { return Ok(None) };
+            Ok(Some(((key.into(), Arc::unwrap_or_clone(decode::<(Key, Arc<E>)>(&state)?.1)), entries)))
+        }))
+    }
+
     /// Returns the key of each entity.
     pub fn keys(self) -> BoxStream<'static, Result<String, EntityError>> {
-        Box::pin(entries(self.reader, self.only_shard, E::NAME, Ok(None), self.page_size).map_ok(|(key, _)| key.into()))
+        Box::pin(
+            entries(self.reader, self.only_shard, E::NAME, Ok(Scanned::Answer(None)), self.page_size)
+                .map_ok(|(key, _)| key.into()),
+        )
     }
 }
 
@@ -74,7 +87,7 @@ fn entries(
     reader: ShardReader,
     only_shard: Option<u32>,
     name: &'static str,
-    query: Result<Option<Bytes>, EntityError>,
+    query: Result<Scanned, EntityError>,
     page_size: u32,
 ) -> BoxStream<'static, Result<(Key, Bytes), EntityError>> {
     let first = only_shard.map_or(0, |shard| u64::from(shard) << 32);
@@ -92,16 +105,21 @@ fn entries(
 async fn read_page(
     reader: &ShardReader,
     name: &str,
-    query: Option<Bytes>,
+    wanted: Scanned,
     cursor: u64,
     entities_max: u32,
 ) -> Result<(Vec<(Key, Bytes)>, Option<u64>), EntityError> {
-    check_size(query.as_ref().map_or(0, Bytes::len))?;
     let (shards, shard, below) = (reader.shard_count().await?, (cursor >> 32) as u32, !(cursor as u32));
     if shard >= shards {
         return Err(EntityError::BadRequest {});
     }
-    let query = ShardQuery::Scan { name: name.into(), query, below, entities_max };
+    let query = match wanted {
+        Scanned::Answer(query) => {
+            check_size(query.as_ref().map_or(0, Bytes::len))?;
+            ShardQuery::Scan { name: name.into(), query, below, entities_max }
+        }
+        Scanned::State => ShardQuery::ScanStates { name: name.into(), below, entities_max },
+    };
     let (_, ShardAnswer::Scanned(page, rest)) = reader.observe_when_serving(shard, query, None).await? else {
         return Err(UNEXPECTED);
     };
@@ -133,7 +151,7 @@ impl EntityAdmin {
         }
         let entities = Arc::new(Access::Host(Arc::clone(&self.router)));
         let reader = ShardReader { entities, timeout: self.timeout };
-        let (page, next) = read_page(&reader, entity_type, None, cursor, u32::MAX).await?;
+        let (page, next) = read_page(&reader, entity_type, Scanned::Answer(None), cursor, u32::MAX).await?;
         Ok((page.into_iter().map(|(key, _)| key.into()).collect(), next))
     }
 }

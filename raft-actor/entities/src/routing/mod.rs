@@ -67,6 +67,8 @@ pub(crate) struct Router {
     pub(crate) leading: Leading,
     /// The number of calls and queries through this host that have failed.
     pub(crate) failed_calls: AtomicU64,
+    /// How often the tasks at its leaders have failed.
+    pub(crate) failed_tasks: AtomicU64,
     attempts: mpsc::Sender<Attempt>,
     departures: Departures,
     /// The host to ask first, for each shard.
@@ -106,6 +108,7 @@ impl Router {
             health,
             leading,
             failed_calls,
+            failed_tasks: AtomicU64::new(0),
             attempts,
             departures: Departures::default(),
             leaders,

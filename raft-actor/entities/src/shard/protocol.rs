@@ -231,6 +231,14 @@ impl Part {
     }
 }
 
+/// What a scan reads of each entity beside its key.
+#[derive(Clone)]
+pub(crate) enum Scanned {
+    /// Its answer to this query, if there is one.
+    Answer(Option<Bytes>),
+    State,
+}
+
 #[derive(Serialize, Deserialize)]
 pub(crate) enum ShardQuery {
     Entity {
@@ -247,6 +255,12 @@ pub(crate) enum ShardQuery {
     Scan {
         name: Key,
         query: Option<Bytes>,
+        below: u32,
+        entities_max: u32,
+    },
+    /// The same, but each entity answers with its state.
+    ScanStates {
+        name: Key,
         below: u32,
         entities_max: u32,
     },

@@ -8,13 +8,13 @@ use raft_actor::{LogIndex, QueryContext};
 use super::changes::ChangeFeed;
 use super::jobs::JobOutbox;
 use super::lives::bucket_topic;
-use super::protocol::{Life, Part, Refusal, ShardAnswer, ShardQuery, ShardSummary, Stage};
+use super::protocol::{Life, Part, Refusal, Scanned, ShardAnswer, ShardQuery, ShardSummary, Stage};
 use super::queues::Cause;
 use super::table::{answer, place_of, table_number};
 use super::timeline::{Progress, Timeline};
 use super::{Contents, ShardCore};
 use crate::EntityQueryContext;
-use crate::types::EntityId;
+use crate::types::{EntityId, Key};
 
 /// A page of a scan ends at this number of entities, or when its keys and answers have this size.
 const SCANNED_MAX: u32 = 4_096;
@@ -57,7 +57,10 @@ impl ShardCore {
                 )
             }
             ShardQuery::Scan { name, query, below, entities_max } => {
-                self.scan(progress, &name, query.as_deref(), below, entities_max)?
+                self.scan(progress, &name, &Scanned::Answer(query), below, entities_max)?
+            }
+            ShardQuery::ScanStates { name, below, entities_max } => {
+                self.scan(progress, &name, &Scanned::State, below, entities_max)?
             }
             ShardQuery::Summary => ShardAnswer::Summary(ShardSummary {
                 entities: tables
@@ -113,7 +116,7 @@ impl ShardCore {
         &self,
         progress: Progress,
         name: &str,
-        query: Option<&[u8]>,
+        wanted: &Scanned,
         below: u32,
         entities_max: u32,
     ) -> Result<ShardAnswer, Refusal> {
@@ -127,8 +130,10 @@ impl ShardCore {
             if !draining.is_empty() && draining.contains(&EntityId::of(name, key)) {
                 continue;
             }
-            let ask = || {
-                query.map_or(Ok(Bytes::new()), |query| ctx.in_entity(key, |ctx| table.get(position).answer(query, ctx)))
+            let ask = || match wanted {
+                Scanned::Answer(None) => Ok(Bytes::new()),
+                Scanned::Answer(Some(query)) => ctx.in_entity(key, |ctx| table.get(position).answer(query, ctx)),
+                Scanned::State => table.share(position).encode(Key::default()).map_err(|_| Refusal::QueryFailed),
             };
             let answer = catch_unwind(AssertUnwindSafe(ask)).unwrap_or(Err(Refusal::QueryFailed)).inspect_err(|refusal| {
                 tracing::error!(entity_type = name, key = ?format!("{key:.200}"), ?refusal, "an entity cannot answer the query of a scan");

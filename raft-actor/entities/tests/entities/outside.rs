@@ -164,6 +164,33 @@ async fn consumer_that_falls_behind_is_told_and_goes_on_after_a_scan() -> Outcom
 }
 
 #[actix_rt::test]
+async fn mirror_begins_with_a_scan_and_scans_again_after_a_gap() -> Outcome {
+    let (_cluster, shop) = start(1).await?;
+    shop.entity::<Cart>("silent").call(Act::Mail(0)).await?;
+    let (sender, mut updates) = tokio::sync::mpsc::unbounded_channel();
+    // An update ends when the test drops its guard.
+    let store = move |update| {
+        let (guard, dropped) = tokio::sync::oneshot::channel::<()>();
+        drop(sender.send((update, guard)));
+        async { dropped.await.or(Ok(())) }
+    };
+    actix_rt::spawn(shop.mirror(|cart: Cart| Note(vec![0; cart.calls as usize].into()), async |_| Ok(0), store));
+    let mut stored = 0;
+    for (replaces_all, events, next_sizes) in
+        [(true, "silent=1 ", vec![5]), (false, "a=5 ", vec![4 << 20; 20]), (true, "a=21 silent=1 ", vec![])]
+    {
+        let (update, _guard) = in_time(updates.recv()).await.ok_or("it goes on")?;
+        let found = String::from_iter(update.events.iter().map(|(key, note)| format!("{key}={} ", note.0.len())));
+        assert_eq!((update.replaces_all, &*found, update.old_position), (replaces_all, events, stored));
+        stored = update.new_position;
+        for size in next_sizes {
+            shop.entity::<Cart>("a").call(Act::Publish(size)).await?;
+        }
+    }
+    Ok(())
+}
+
+#[actix_rt::test]
 async fn scan_takes_many_pages_and_a_write_asks_no_other_entity() -> Outcome {
     let (_cluster, shop) = start(2).await?;
     let keys = BTreeSet::from_iter((0..2_000).map(|number| number.to_string()));

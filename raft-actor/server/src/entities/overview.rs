@@ -107,6 +107,8 @@ pub(super) async fn metrics(http: HttpRequest) -> Result<(Metrics, bool)> {
     metrics.gauge("raft_hosts_draining", "The hosts that are being removed.", admin.draining().len() as u64);
     let help = "Calls and queries through this host that have timed out, or that the cluster has refused.";
     metrics.counter("raft_entity_failed_calls_total", help, admin.failed_calls());
+    let help = "Failures of the mirrors and other tasks of the shards that this host leads.";
+    metrics.counter("raft_entity_failed_tasks_total", help, admin.failed_tasks());
     write_led_shards(&mut metrics, &led);
     // A host that was removed gets no answers, and would report an outage.
     if let Some(view) = view.ok().filter(|view| !view.shards.is_empty() && !admin.directory().status().was_removed) {

@@ -116,6 +116,9 @@ pub(super) trait Build: EntityTypes {
     type Even: JobMessage<Types = Self, Result = JobName> + Deref<Target = Work<0>>;
     type Odd: JobMessage<Types = Self, Result = JobName> + Deref<Target = Work<1>>;
     type Event: ChangeEvent<Types = Self> + Deref<Target = Event>;
+
+    /// Returns an event that gives a copy the state of this order.
+    fn to_event(order: Self::Order) -> Self::Event;
 }
 
 macro_rules! build {
@@ -163,6 +166,10 @@ macro_rules! build {
             type Even = Written<Self, Work<0>>;
             type Odd = Written<Self, Work<1>>;
             type Event = Written<Self, Event>;
+
+            fn to_event(order: Self::Order) -> Self::Event {
+                Written::new(Event::Acted { id: order.unwrap_or(0), jobs: Vec::new(), deletes: order.is_none() })
+            }
         }
     };
 }

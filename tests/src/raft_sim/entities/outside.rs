@@ -10,7 +10,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use futures_util::TryStreamExt;
-use futures_util::future::{join, select};
+use futures_util::future::{join, join3, ready, select};
 use raft_actor_entities::prelude::*;
 use raft_actor_entities::sim::{CheckResult, EntityWorkload, SimCaller};
 use raft_actor_entities::{Job, JobId, JobMessage, ShardRef};
@@ -44,6 +44,17 @@ struct ShardCopy {
     events: Vec<(String, Event)>,
 }
 
+impl ShardCopy {
+    fn add(&mut self, order: String, event: &Event) {
+        match *event {
+            Event::Acted { deletes: true, .. } => _ = self.last_calls.remove(&order),
+            Event::Acted { id, .. } => _ = self.last_calls.insert(order.clone(), id),
+            Event::Finished(..) => {}
+        }
+        self.events.push((order, event.clone()));
+    }
+}
+
 /// All that is outside of the cluster. It stays when the cluster is restored.
 #[derive(Default)]
 pub(super) struct World {
@@ -51,6 +62,7 @@ pub(super) struct World {
     /// The name of each job that has run, and its place in the order of first attempts.
     jobs: BTreeMap<JobId, (JobName, usize)>,
     copies: BTreeMap<u32, ShardCopy>,
+    mirrors: BTreeMap<u32, ShardCopy>,
     violation: Option<Violation>,
     pub(super) seen_rarely: RareSituationCounts,
 }
@@ -210,15 +222,25 @@ impl Customers {
                 copy.last_calls = scanned;
                 world.seen_rarely.entity_consumer_rebuilt += 1;
             }
-            for (order, event) in events {
-                match *event {
-                    Event::Acted { deletes: true, .. } => _ = copy.last_calls.remove(&order),
-                    Event::Acted { id, .. } => _ = copy.last_calls.insert(order.clone(), id),
-                    Event::Finished(..) => {}
-                }
-                copy.events.push((order, event.clone()));
-            }
+            events.into_iter().for_each(|(order, event)| copy.add(order, &event));
         }
+    }
+
+    /// Lets the library keep a second copy.
+    fn mirror<B: Build>(&self, caller: &SimCaller<B>) -> impl Future {
+        let (reader, writer) = (self.clone(), self.clone());
+        let position = move |shard| ready(Ok(reader.world().mirrors.entry(shard).or_default().position.get()));
+        caller.mirror(B::to_event, position, move |update| {
+            let mut world = writer.world();
+            let copy = world.mirrors.entry(update.shard).or_default();
+            if copy.position.get() != update.old_position {
+                return ready(Err("another task is further".into()));
+            }
+            copy.position = LogIndex::new(update.new_position);
+            copy.last_calls.retain(|_, _| !update.replaces_all);
+            update.events.into_iter().for_each(|(order, event)| copy.add(order, &event));
+            ready(Ok(()))
+        })
     }
 
     /// Checks the events of all shards against the calls and the jobs.
@@ -291,7 +313,9 @@ impl<B: Build> EntityWorkload<B> for Customers {
     async fn background(&self, caller: &SimCaller<B>) -> CheckResult {
         let workers = join(self.work(caller, |work: &B::Even| work.0), self.work(caller, |work: &B::Odd| work.0));
         let customers = self.clone();
-        drop(join(workers, caller.at_leaders(move |shard| customers.clone().consume(shard))).await);
+        drop(
+            join3(workers, self.mirror(caller), caller.at_leaders(move |shard| customers.clone().consume(shard))).await,
+        );
         Ok(())
     }
 
@@ -329,6 +353,14 @@ impl<B: Build> EntityWorkload<B> for Customers {
                     caller.now() < deadline,
                     "consumer_gets_each_event_once",
                     format_args!("the copy of shard {} differs", shard.number()),
+                )?;
+                caller.sleep(PAUSE).await;
+            }
+            while self.world().mirrors.get(&shard.number()).is_none_or(|mirror| mirror.last_calls != orders) {
+                require(
+                    caller.now() < deadline,
+                    "mirror_misses_nothing",
+                    format_args!("that of shard {} differs", shard.number()),
                 )?;
                 caller.sleep(PAUSE).await;
             }
