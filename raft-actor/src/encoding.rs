@@ -39,7 +39,7 @@ use head::is_nested_less_than;
 pub(crate) use head::value_length;
 use large_stack::on_large_stack;
 use reader::Reader;
-pub(crate) use state_hash::{hash_command, hash_state};
+pub(crate) use state_hash::{hash_command, hash_in_order, hash_state};
 pub(crate) use stream::{check, read_state, write_state};
 use tokens::{Dialect, Tokens};
 use writer::{EncodingForm, LossyConstructs, Writable, write, write_stream};

@@ -85,6 +85,14 @@ pub fn fingerprint<T: Serialize + Send>(value: &mut T) -> Result<u64, Malformed>
     encoding::hash_state(value, &|| true).map_err(|_| Malformed)
 }
 
+/// Like [`fingerprint`], but the order counts in all collections except hash tables. So it shows whether a value was changed.
+///
+/// # Errors
+/// If the `Serialize` implementation fails.
+pub fn fingerprint_in_order<T: Serialize + Sync>(value: &T) -> Result<u64, Malformed> {
+    encoding::hash_in_order(value).map_err(|_| Malformed)
+}
+
 /// Splits an encoded value into the bytes that name its form, if any, and MessagePack. Behind the same first bytes, each value
 /// within it can be decoded alone.
 pub fn split_form(encoded: &[u8]) -> (&[u8], &[u8]) {

@@ -12,7 +12,7 @@ impl EntityAdmin {
     /// # Errors
     /// If the shard has no leader within the timeout, or one with an older build.
     pub async fn jobs(&self, shard: u32) -> Result<Vec<JobReport>, AdminError> {
-        let answer = self.router.read(shard, ShardQuery::Jobs, self.timeout).await?;
+        let answer = self.router.read(shard, ShardQuery::Jobs(shard), self.timeout).await?;
         if let ShardAnswer::Jobs(report) = answer { Ok(report) } else { Err(UNEXPECTED.into()) }
     }
 

@@ -28,6 +28,16 @@ pub(crate) struct PurgeState {
     is_rewritten: bool,
 }
 
+/// Returns whether a full-text table is declared with `content=`, so that its content is elsewhere or nowhere.
+fn has_content_option(sql: &str) -> bool {
+    let mut words = sql
+        .split('=')
+        .rev()
+        .skip(1)
+        .map(|before| before.trim_end().rsplit(|c: char| !c.is_alphanumeric() && c != '_').next());
+    words.any(|word| word.is_some_and(|word| word.eq_ignore_ascii_case("content")))
+}
+
 impl Sqlite {
     /// Removes the words of deleted rows from full-text indexes, and the samples of `ANALYZE`. Commands can read both, so all
     /// members do this at the same entry.
@@ -63,7 +73,15 @@ impl Sqlite {
             let has_part = |part: &str| has_table(db, &format!("{name}_{part}"));
             if (has_part("data")? && has_part("idx")?) || has_part("segdir")? {
                 // Merging does nothing to an index of one segment. But only a table with its own content can be rebuilt safely.
-                let (command, name) = (if has_part("content")? { "rebuild" } else { "optimize" }, quote(&name));
+                let sql: String = db.query_row(
+                    "SELECT sql FROM main.sqlite_master WHERE type = 'table' AND name = ?",
+                    [&name],
+                    |row| row.get(0),
+                )?;
+                let (command, name) = (
+                    if has_part("content")? && !has_content_option(&sql) { "rebuild" } else { "optimize" },
+                    quote(&name),
+                );
                 statements.push(format!("INSERT INTO main.{name} ({name}) VALUES ('{command}');"));
             }
         }

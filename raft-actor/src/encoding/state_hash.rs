@@ -3,7 +3,7 @@
 //! A `HashMap` or a `HashSet` has another order in each process, and serde writes a set like a list. So the order counts
 //! only where it is known to mean something: in tuples, arrays, slices, `Vec` and `VecDeque`.
 
-use std::any::type_name;
+use std::any::{type_name, type_name_of_val};
 use std::collections::VecDeque;
 use std::io;
 
@@ -18,16 +18,25 @@ const ASK_EVERY: u64 = 4096;
 
 /// Returns the hash of a value. Fails early once `is_needed` returns false.
 pub(crate) fn hash_state(value: impl Serialize + Send, is_needed: &(dyn Fn() -> bool + Sync)) -> io::Result<u64> {
-    on_large_stack(move || value.serialize(ValueHasher { depth: 0, skips_defaults: false, is_needed }))?
-        .map_err(io::Error::other)
+    on_large_stack(move || value.serialize(ValueHasher::new(Purpose::State, is_needed)))?.map_err(io::Error::other)
 }
 
 /// Returns the hash by which commands with the same idempotency key are compared. It is stored, so it must never change.
 ///
 /// Fields with the default of a standard type do not count, so that a build with a new field recognises the command of an earlier one.
 pub(crate) fn hash_command(value: impl Serialize + Send) -> io::Result<u64> {
-    let hash = move || value.serialize(ValueHasher { depth: 0, skips_defaults: true, is_needed: &|| true });
+    let hash = move || value.serialize(ValueHasher::new(Purpose::Command, &|| true));
     on_large_stack(hash)?.map_err(io::Error::other)
+}
+
+/// Returns a hash in which the order counts, except in hash tables.
+pub(crate) fn hash_in_order(value: impl Serialize + Send) -> io::Result<u64> {
+    on_large_stack(move || ValueHasher::new(Purpose::Change, &|| true).nested(&value, 0))?.map_err(io::Error::other)
+}
+
+fn is_hash_table(type_name: &str) -> bool {
+    let name = type_name.split('<').next().and_then(|path| path.rsplit("::").next()).unwrap_or_default();
+    ["HashMap", "HashSet", "DashMap", "DashSet"].contains(&name.trim_start_matches("Generic"))
 }
 
 /// Returns the hash of the default of a standard type. The value alone would not do, because 0 and `false` differ in an untagged enum.
@@ -51,10 +60,19 @@ fn hash_of_default(type_name: &str) -> Option<u64> {
     }))
 }
 
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Purpose {
+    State,
+    Command,
+    Change,
+}
+
 #[derive(Clone, Copy)]
 struct ValueHasher<'a> {
     depth: u16,
-    skips_defaults: bool,
+    purpose: Purpose,
+    /// Whether the order counts even if the next value is a collection of an unknown type.
+    presumes_order: bool,
     is_needed: &'a dyn Fn() -> bool,
 }
 
@@ -71,11 +89,19 @@ struct ItemHasher<'a> {
 }
 
 impl<'a> ValueHasher<'a> {
+    fn new(purpose: Purpose, is_needed: &'a dyn Fn() -> bool) -> Self {
+        Self { depth: 0, purpose, presumes_order: false, is_needed }
+    }
+
+    fn for_type(self, name: &str) -> Self {
+        Self { presumes_order: self.purpose == Purpose::Change && !is_hash_table(name), ..self }
+    }
+
     fn nested(self, value: &(impl Serialize + ?Sized), seed: u64) -> Result<u64, Error> {
         if self.depth > DEPTH_MAX {
             return Err(Error::custom("the state is nested too deeply"));
         }
-        let hash = value.serialize(Self { depth: self.depth + 1, ..self })?;
+        let hash = value.serialize(Self { depth: self.depth + 1, ..self }.for_type(type_name_of_val(value)))?;
         Ok(xxh3_64_with_seed(&hash.to_le_bytes(), seed))
     }
 
@@ -90,7 +116,7 @@ impl ItemHasher<'_> {
         if self.count.is_multiple_of(ASK_EVERY) && !(self.outer.is_needed)() {
             return Err(Error::custom("the group has stopped"));
         }
-        let place = if self.is_ordered { self.count } else { self.key };
+        let place = if self.is_ordered { self.count ^ self.key } else { self.key };
         self.add_hash(self.outer.nested(value, place)?);
         Ok(())
     }
@@ -105,7 +131,7 @@ impl ItemHasher<'_> {
     #[inline]
     fn begin_field(&mut self, name: &str, type_name: &str) {
         self.key = xxh3_64(name.as_bytes());
-        if self.outer.skips_defaults {
+        if self.outer.purpose == Purpose::Command {
             self.skipped = hash_of_default(type_name).map(|hash| xxh3_64_with_seed(&hash.to_le_bytes(), self.key));
         }
     }
@@ -192,11 +218,11 @@ impl<'a> Serializer for ValueHasher<'a> {
     }
 
     fn serialize_seq(self, _: Option<usize>) -> Result<ItemHasher<'a>, Error> {
-        self.items("[", false)
+        self.items("[", self.presumes_order)
     }
 
     fn collect_seq<I: IntoIterator<Item: Serialize>>(self, list: I) -> Result<u64, Error> {
-        let mut items = self.items("[", keeps_order::<I>())?;
+        let mut items = self.items("[", keeps_order::<I>() || self.for_type(type_name::<I>()).presumes_order)?;
         list.into_iter().try_for_each(|item| items.add(&item))?;
         Ok(items.sum)
     }
@@ -214,7 +240,13 @@ impl<'a> Serializer for ValueHasher<'a> {
     }
 
     fn serialize_map(self, _: Option<usize>) -> Result<ItemHasher<'a>, Error> {
-        self.items("{", false)
+        self.items("{", self.presumes_order)
+    }
+
+    fn collect_map<K: Serialize, V: Serialize, I: IntoIterator<Item = (K, V)>>(self, map: I) -> Result<u64, Error> {
+        let mut items = self.for_type(type_name::<I>()).serialize_map(None)?;
+        map.into_iter().try_for_each(|(key, value)| ser::SerializeMap::serialize_entry(&mut items, &key, &value))?;
+        Ok(items.sum)
     }
 
     fn serialize_struct(self, _: &str, _: usize) -> Result<ItemHasher<'a>, Error> {

@@ -33,7 +33,7 @@ impl<S: StateMachine> RaftHandle<S> {
     /// So a route passes on the header as it is: `raft.once(headers.get("Idempotency-Key")).call(bid)`.
     ///
     /// For a day, a command with the same key gets the first response at any node, and is not applied. Backups contain the keys.
-    /// [SESSIONS](crate::manual::reference::sessions#idempotency-keys) has the limits.
+    /// [CLIENTS](crate::manual::guide::clients#idempotency-keys) has the limits.
     ///
     /// ```
     /// use raft_actor::WriteError;

@@ -85,7 +85,7 @@ pub use view::View;
 ///
 /// Commands, responses, queries and answers travel between nodes as MessagePack with named fields, so a field with
 /// `#[serde(default)]` can be added later. Every value that serde can read back is restored exactly, including
-/// `Some(None)` and `Some(())`; see [STATE_MACHINE_DETAILS](crate::manual::reference::state_machine_details). A command
+/// `Some(None)` and `Some(())`; see [STATE_MACHINES](crate::manual::guide::state_machines). A command
 /// that cannot be read back, or is nested deeper than 4 096 levels, is refused with
 /// [`BadRequest`](crate::WriteError::BadRequest) before it reaches the log. Every member applies a command as it was
 /// decoded from the log, even the node that encoded it.

@@ -15,7 +15,7 @@ type LoadNew<S> = fn(&mut dyn Read) -> io::Result<S>;
 ///
 /// Every type that is `Clone + Serialize + DeserializeOwned + Send` implements this trait automatically. Freezing
 /// clones the state, and saving writes it as MessagePack with named fields. Every value that serde can read back is
-/// restored exactly; see [STATE_MACHINE_DETAILS](crate::manual::reference::state_machine_details).
+/// restored exactly; see [STATE_MACHINES](crate::manual::guide::state_machines).
 ///
 /// # What it costs
 /// No command is applied and no query is answered while `freeze` runs. With the automatic implementation, that is the

@@ -12,6 +12,8 @@ pub struct JobReport {
     pub count: u64,
     /// The size of their messages.
     pub bytes: u64,
+    /// The id of the oldest one.
+    pub oldest: String,
     /// How many of them wait only for a worker.
     pub ready: u64,
     /// How many of them have failed an attempt.

@@ -24,9 +24,9 @@ use super::job_report::{FailingJob, JobReport};
 use super::protocol::{Part, Refusal, is_default};
 use super::queues::Cause;
 use super::turn::{Messages, Turn};
+use crate::JobId;
 use crate::routing::encode;
 use crate::types::{EntityId, Key};
-use crate::{JobId, shard_of};
 
 /// Number of jobs of one kind from which a shard refuses calls that start another. It is the capacity of an outbox.
 const JOBS_MAX: u64 = 65_536;
@@ -133,15 +133,21 @@ impl Jobs {
     }
 
     /// Returns a full kind among these. A result that only replaces its own job always passes, because nothing else could make room.
+    /// Such results can fill another kind without end. So while any kind is at its ceiling, only results start jobs.
     pub(super) fn obstacle<'a>(
         &self,
         mut started: impl ExactSizeIterator<Item = &'a str>,
         cause: Cause,
+        revision: u32,
     ) -> Option<u32> {
         if cause == Cause::Result && started.len() == 1 {
             return None;
         }
-        let full = started.find_map(|name| self.kinds.iter().position(|kind| kind.name == name && kind.is_full(cause)));
+        let stops_all =
+            |kind: &Kind| revision >= REVISION_WITH_SIZES && cause != Cause::Result && kind.is_full(Cause::Result);
+        let full = started.find_map(|name| {
+            self.kinds.iter().position(|kind| (kind.name == name && kind.is_full(cause)) || stops_all(kind))
+        });
         Some(FIRST_KIND + full? as u32)
     }
 
@@ -244,9 +250,9 @@ impl Jobs {
         matches!(job.state, JobState::Due(_)).then_some(*entity)
     }
 
-    pub(super) fn report(&self, shards: u32) -> Vec<JobReport> {
+    pub(super) fn report(&self, shard: u32) -> Vec<JobReport> {
         let describe = |Delivery::<&DueJob> { attempt, message: job, .. }| FailingJob {
-            id: JobId::new(shard_of(&job.key, shards), job.number).to_string(),
+            id: JobId::new(shard, job.number).to_string(),
             entity_type: job.entity_type.to_string(),
             key: format!("{:.200}", job.key),
             attempts: attempt,
@@ -255,6 +261,7 @@ impl Jobs {
             job: name.to_string(),
             count: outbox.messages.len() as u64,
             bytes: *bytes,
+            oldest: JobId::new(shard, outbox.messages.get_min().map_or(0, |(number, _)| *number)).to_string(),
             ready: outbox.due.status().ready,
             failing: outbox.due.status().failing,
             oldest_failing: outbox.due.failing().take(REPORTED_MAX).map(describe).collect(),
@@ -315,5 +322,27 @@ impl ShardCore {
         jobs.pending.remove(&id);
         jobs.release_oldest(id.0, &ctx, &mut self.changed);
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::routing::decode;
+    use crate::shard::protocol::Upkeep;
+
+    #[test]
+    fn released_entry_with_a_fill_holds_across_a_snapshot() {
+        let entry = b"\x87\xa5after\x01\xa7initial\xc0\xa6gauges\x90\xa6timers\xc4\x00\xaaunwritable\x90\xaaredelivery\xc0\xa9job_fills\x91\x92\x00\x01";
+        let (mut jobs, ctx) = (Jobs::default(), ApplyContext::for_test(1, Duration::ZERO));
+        let job = DueJob { entity_type: "a".into(), key: "b".into(), number: 1, message: "text".into() };
+        jobs.start("mail", job, &ctx, &mut ChangedTopics::default());
+        jobs.set_fills(&decode::<Upkeep>(entry).expect("it is released").job_fills);
+        let saved = encode(jobs);
+        assert!(saved.windows(6).any(|field| field == b"\xa4fill\x01"));
+        let mut loaded: Jobs = decode(&saved).expect("it was written");
+        loaded.measure();
+        assert!(loaded.has_full(Cause::Call) && !loaded.has_full(Cause::Message));
+        assert_eq!((loaded.kinds[0].bytes, loaded.better_fills(4).collect()), (4, vec![(0, 0)]));
     }
 }

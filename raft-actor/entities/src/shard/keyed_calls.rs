@@ -46,6 +46,7 @@ pub(super) struct FirstCall {
 #[derive(Clone, Serialize, Deserialize)]
 enum FirstMessage {
     Encoded(Bytes),
+    /// Without a hash, as after a purge, any message counts as the repeat. Its client must not be told to use a new key.
     Hashed(Option<u64>),
 }
 
@@ -93,15 +94,13 @@ impl KeyedCalls {
         self.calls.insert(id, call);
     }
 
-    /// Erases all results, and keeps only the hashes of the messages. The keys stay, so no repeat is applied.
-    pub(super) fn erase_contents(&mut self, hash: fn(&[u8]) -> Option<u64>) {
+    /// Erases all messages and results. The keys stay, so no repeat is applied.
+    pub(super) fn erase_contents(&mut self) {
         let erased = crate::routing::encode(Err::<(), _>(Refusal::ResultErased));
         for (_, id) in &self.ends {
             let Some(call) = self.calls.get_mut(id) else { continue };
             self.bytes -= size(id, call);
-            if let FirstMessage::Encoded(message) = &call.message {
-                call.message = FirstMessage::Hashed(hash(message));
-            }
+            call.message = FirstMessage::Hashed(None);
             call.result = erased.clone();
             self.bytes += size(id, call);
         }
@@ -125,7 +124,7 @@ impl Turn<'_, '_> {
             FirstMessage::Encoded(first) => {
                 first == message || hash(first).is_some_and(|first| Some(first) == hash(message))
             }
-            FirstMessage::Hashed(first) => first.is_some() && *first == hash(message),
+            FirstMessage::Hashed(first) => first.is_none() || *first == hash(message),
         };
         match known.calls.get(&id) {
             Some(first) if is_repeat(&first.message) => calls.add_result(Ok(&first.result)),

@@ -116,8 +116,6 @@ struct ShardCore {
     calls: u64,
     /// See [`ShardCore::topic`].
     changed: ChangedTopics,
-    /// For each table that was [asked](blank): whether its default entity always has the same bytes.
-    has_stable_default: BTreeMap<usize, bool>,
 }
 
 /// What a snapshot holds of a shard.
@@ -223,7 +221,6 @@ impl ShardCore {
             signals,
             calls: 0,
             changed: ChangedTopics::default(),
-            has_stable_default: BTreeMap::new(),
         }
     }
 

@@ -281,7 +281,8 @@ pub(crate) enum ShardQuery {
         from: u32,
     },
     Messages,
-    Jobs,
+    /// With the number of this shard, which is a part of each id.
+    Jobs(u32),
     /// Which entity has the due job with this number?
     JobOwner(u64),
     Backlog,

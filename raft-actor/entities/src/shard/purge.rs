@@ -15,7 +15,7 @@ impl ShardCore {
         }
         if erases {
             outside.changes.values_mut().for_each(|feed| feed.forget_through(through));
-            outside.keyed_calls.erase_contents(self.types.hash_message);
+            outside.keyed_calls.erase_contents();
             lives.erase_history(through, tables, (self.types.empty_tables)(), &mut self.changed);
             // A backup that still needs this copy fails.
             self.state.copy = None;

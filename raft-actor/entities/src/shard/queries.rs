@@ -95,7 +95,7 @@ impl ShardCore {
             }
             ShardQuery::Inbox { from } => ShardAnswer::Inbox(self.inbox_status(from)),
             ShardQuery::Messages => ShardAnswer::Messages(state.report()),
-            ShardQuery::Jobs => ShardAnswer::Jobs(outside.jobs.report(state.layout.shards)),
+            ShardQuery::Jobs(shard) => ShardAnswer::Jobs(outside.jobs.report(shard)),
             ShardQuery::JobOwner(number) => ShardAnswer::JobOwner(outside.jobs.owner_of_due(number)),
             ShardQuery::Backlog => {
                 let waiting = queues.without_bytes().into_iter().filter(|(_, first, end, _)| first < end);

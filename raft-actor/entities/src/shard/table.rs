@@ -34,6 +34,8 @@ pub trait AnyEntity: Any + Send + Sync {
     fn leave_outboxes_to(&mut self, heir: &mut dyn Any) -> bool;
     /// Erases the history through this index.
     fn erase_through(&mut self, through: LogIndex);
+    /// Returns a hash that changes with the state.
+    fn state_hash(&self) -> Option<u64>;
     /// Returns what others may still read.
     fn collections(&self) -> CollectionsWithin;
     /// Encodes the entity with its key, for a snapshot or a backup.
@@ -70,6 +72,10 @@ impl<E: Entity> AnyEntity for E {
 
     fn erase_through(&mut self, through: LogIndex) {
         self.erase_history(through);
+    }
+
+    fn state_hash(&self) -> Option<u64> {
+        remote::fingerprint_in_order(self).ok()
     }
 
     fn collections(&self) -> CollectionsWithin {

@@ -13,6 +13,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use raft_actor::{ApplyContext, QueryContext};
 
+use super::blank::{REVISION_WITHOUT_BLANKS, is_blank};
 use super::jobs::DueJob;
 use super::lives::{Deletion, bucket_topic};
 use super::protocol::{Part, Refusal};
@@ -101,14 +102,19 @@ impl<'a, 'b> Turn<'a, 'b> {
         let can_undo = has_full && (found.is_none() || limit.has_old_rules || state.senders.needs_clone(name, id()));
         let before = found.filter(|_| can_undo).map(|position| table.share(position));
         let position = found.unwrap_or_else(|| table.push(key.into(), table.new_entity()));
+        let may_stay_blank = found.is_none() && state.progress.revision >= REVISION_WITHOUT_BLANKS;
+        let blank_hash = may_stay_blank.then(|| table.get(position).state_hash()).flatten();
         catch_unwind(AssertUnwindSafe(|| handler(table.get_mut(position), &mut ctx)))
             .unwrap_or_else(|panic| resume_with_name(&*panic, (name, key), self.cause, &self.shard.signals));
         ctx.take_failure().into_iter().for_each(|error| self.entry.fail(error));
         let scope = HandlerScope::of(&mut ctx);
         let forks = if limit.has_old_rules { 0 } else { self.forks.saturating_add(u8::from(scope.sent().len() > 1)) };
         if has_full {
-            let of_jobs =
-                state.contents.outside.jobs.obstacle(scope.started.iter().map(|(kind, ..)| *kind), self.cause);
+            let of_jobs = state.contents.outside.jobs.obstacle(
+                scope.started.iter().map(|(kind, ..)| *kind),
+                self.cause,
+                state.progress.revision,
+            );
             match queues.obstacle(scope.sent().iter().map(|(to, _)| to.shard(shards)), forks, limit).or(of_jobs) {
                 Some(full) if can_undo => {
                     match before {
@@ -124,8 +130,8 @@ impl<'a, 'b> Turn<'a, 'b> {
             }
         }
         let place = Place { table: number, position };
-        if found.is_none() && !scope.has_effects() && self.shard.is_blank(place, &self.after) {
-            self.shard.state.contents.tables[number].swap_remove(position);
+        if blank_hash.is_some_and(|hash| !scope.has_effects() && is_blank(&**table, position, hash, &self.after)) {
+            table.swap_remove(position);
         } else {
             self.finish(ctx, (name, key), place, found.is_none(), forks);
         }

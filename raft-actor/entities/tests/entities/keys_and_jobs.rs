@@ -1,6 +1,7 @@
 //! What handlers know of their keys, which commands create entities, and the limits and the removal of jobs.
+#![allow(clippy::disallowed_types, clippy::box_collection, reason = "users have such entities")]
 
-use std::collections::{BTreeSet, HashSet};
+use std::collections::{BTreeSet, HashMap, HashSet};
 
 use actix::Message;
 use bytes::Bytes;
@@ -19,11 +20,11 @@ struct User {
 
 /// Its default has other bytes each time.
 #[derive(Clone, Serialize, Deserialize)]
-struct Seats(HashSet<u8>);
+struct Seats(HashSet<u8>, Box<HashMap<u8, u8>>, imbl::HashSet<u8>, imbl::Vector<u8>);
 
 impl Default for Seats {
     fn default() -> Self {
-        Self([1, 2].into())
+        Self([1, 2].into(), Box::new([(1, 1), (2, 2)].into()), imbl::hashset![1, 2], imbl::vector![1, 2])
     }
 }
 
@@ -60,7 +61,12 @@ impl Update<Done<Upload>> for User {
 }
 
 impl Update<Act> for Seats {
-    fn update(&mut self, _: Act, _: &mut ApplyContext<'_>) {}
+    fn update(&mut self, act: Act, _: &mut ApplyContext<'_>) {
+        *self = Self::default();
+        if let Act::Add(1) = act {
+            self.3.swap(0, 1);
+        }
+    }
 }
 
 impl Answer<Show> for User {
@@ -101,9 +107,9 @@ async fn command_without_any_effect_creates_no_entity() -> Outcome {
     }
     assert_eq!(site.scan::<User>().keys().try_collect::<BTreeSet<_>>().await?, ["job".into(), "state".into()].into());
     for hall in 0..30 {
-        site.entity::<Seats>(hall.to_string()).call(Act::Add(0)).await?;
+        site.entity::<Seats>(hall.to_string()).call(Act::Add(hall)).await?;
     }
-    assert_eq!(site.scan::<Seats>().keys().try_collect::<Vec<_>>().await?.len(), 30, "no random order decides");
+    assert_eq!(site.scan::<Seats>().keys().try_collect::<Vec<_>>().await?, ["1"], "only the order of the list counts");
     Ok(())
 }
 

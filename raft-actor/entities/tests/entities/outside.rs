@@ -214,6 +214,10 @@ async fn scan_takes_many_pages_and_a_write_asks_no_other_entity() -> Outcome {
 async fn results_that_replace_their_jobs_pass_the_ceiling() -> Outcome {
     let (_cluster, shop) = start(1).await?;
     shop.entity::<Cart>("a").call(Act::Squares(4 * 65_536 + 9)).await?;
+    assert!(
+        matches!(shop.entity::<Cart>("b").call(Act::Mail(1)).await, Err(EntityError::TooManyJobs { .. })),
+        "of any kind"
+    );
     run_squares(&shop);
     in_time(shop.entity::<Cart>("a").ask_until(Show(false), |(_, results)| results.len() > 20)).await?;
     Ok(())

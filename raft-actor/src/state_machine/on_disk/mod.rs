@@ -27,8 +27,7 @@ pub(crate) use records::StoredRecordTracker;
 
 /// Storage of a state machine that keeps its state in a database or in files of its own.
 ///
-/// [DATABASES](crate::manual::guide::databases) is the guide, and [ON_DISK](crate::manual::reference::on_disk) has the
-/// whole contract.
+/// [DATABASES](crate::manual::guide::databases) is the guide, and has the whole contract.
 ///
 /// Commands take effect in transactions, one for each batch: [`apply`] and [`load`] begin a transaction if none is
 /// open, and [`commit`](OnDisk::commit) ends it. The transaction also contains the framework's [`Records`]: the last

@@ -54,7 +54,7 @@ async fn purge_covers_distant_hosts_and_destroyed_groups() {
 #[tokio::test]
 async fn sqlite_forgets_indexed_words_samples_and_responses_but_no_rowid() {
     const SCHEMA: &str = "CREATE TABLE plain (text); CREATE TABLE indexed_texts (text UNIQUE); CREATE VIRTUAL TABLE words USING fts5(text);
-        CREATE VIRTUAL TABLE bare USING fts5(text, content='', contentless_delete=1)";
+        CREATE VIRTUAL TABLE bare USING fts5(text, content='', contentless_delete=1); CREATE TABLE bare_content (text)";
     let (dir, network, mut nodes) = (TempDir::new().unwrap(), LocalNetwork::default(), Vec::new());
     for id in 1..=3 {
         let db = Sqlite::open(dir.path().join(format!("state-{id}")), SCHEMA).unwrap();
@@ -80,7 +80,7 @@ async fn sqlite_forgets_indexed_words_samples_and_responses_but_no_rowid() {
 #[tokio::test]
 async fn database_that_cannot_erase_fails_the_purge_and_goes_on() {
     let dir = TempDir::new().unwrap();
-    let accounts = Accounts::open(&dir.path().join("accounts")).unwrap();
+    let accounts = Accounts::open(dir.path().join("accounts")).unwrap();
     let node = host(&LocalNetwork::default(), dir.path(), 1, 1).start(accounts).await.unwrap().with_timeout(DEADLINE);
     let refusal = node.admin().purge(DEADLINE).await.unwrap_err().to_string();
     assert!(refusal.contains("OnDisk::erase_deleted"), "{refusal}");

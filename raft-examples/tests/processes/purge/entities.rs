@@ -96,6 +96,6 @@ fn entities_are_erased_while_a_shard_moves() {
 
     service.kill();
     service.try_start(|command| command.env(ARGS_VARIABLE, &args)).expect("starts");
-    assert_eq!([put("0", DELETED, "first").status, put("0", "another text", "first").status], [410, 422]);
+    assert_eq!([put("0", DELETED, "first").status, put("0", "another text", "first").status], [410, 410]);
     assert_eq!(put("0", "", "third").text, KEPT);
 }
