@@ -149,6 +149,11 @@ impl<T: EntityTypes> ShardRef<T> {
         Scan::new(self.reader.clone(), Some(self.number))
     }
 
+    /// Waits for this many election timeouts of the host.
+    pub(crate) fn pause(&self, timeouts: u32) -> Result<BoxFuture<'static, ()>, EntityError> {
+        Ok(self.reader.clone().into_sleep(self.reader.router()?.election_timeout() * timeouts))
+    }
+
     fn feed(&self, name: &'static str) -> ShardPart<ChangeFeed> {
         ShardPart::new(self.reader.clone(), self.number, Part::Changes, name)
     }

@@ -9,11 +9,14 @@ use std::error::Error;
 use std::sync::Arc;
 
 use futures_util::TryStreamExt;
-use futures_util::future::BoxFuture;
+use futures_util::future::{BoxFuture, Either, select};
 use raft_actor::LogIndex;
 use raft_actor::client::FollowError;
 
 use crate::{ChangeEvent, Entities, Entity, EntityError, EntityTypes, ShardRef};
+
+/// After this many election timeouts without an event, a mirror looks whether its store was emptied or set back.
+const CHECK_AFTER: u32 = 10;
 
 type Outcome<V = ()> = Result<V, Box<dyn Error + Send + Sync>>;
 
@@ -55,20 +58,26 @@ impl<T: EntityTypes> Entities<T> {
         P: Future<Output = Outcome<u64>> + Send + 'static,
         S: Future<Output = Outcome> + Send + 'static,
     {
-        let store = Arc::new(store);
+        let (position, store) = (Arc::new(position), Arc::new(store));
         self.at_leaders(move |shard| {
-            let (stored, store) = (position(shard.number()), Arc::clone(&store));
-            async move { mirror_shard(shard, stored.await?, to_event, &*store).await }
+            let (position, store) = (Arc::clone(&position), Arc::clone(&store));
+            async move { mirror_shard(shard, to_event, &*position, &*store).await }
         })
     }
 }
 
-async fn mirror_shard<E: Entity, C: ChangeEvent<Types = E::Types>, S: Future<Output = Outcome>>(
+async fn mirror_shard<
+    E: Entity,
+    C: ChangeEvent<Types = E::Types>,
+    P: Future<Output = Outcome<u64>>,
+    S: Future<Output = Outcome>,
+>(
     shard: ShardRef<E::Types>,
-    mut stored: u64,
     to_event: fn(E) -> C,
+    stored_position: &(dyn Fn(u32) -> P + Sync),
     store: &(dyn Fn(MirrorUpdate<C>) -> S + Sync),
 ) -> Outcome {
+    let mut stored = stored_position(shard.number()).await?;
     let (mut changes, mut replaces_all) = (shard.changes(LogIndex::new(stored)), stored == 0);
     loop {
         let (position, events) = if replaces_all {
@@ -80,7 +89,13 @@ async fn mirror_shard<E: Entity, C: ChangeEvent<Types = E::Types>, S: Future<Out
             changes = shard.changes(position);
             (position, Vec::from_iter(all))
         } else {
-            match changes.try_next().await {
+            let Either::Left((next, _)) = select(changes.try_next(), shard.pause(CHECK_AFTER)?).await else {
+                if stored_position(shard.number()).await? != stored {
+                    return Err("the stored position of a mirror has changed".into());
+                }
+                continue;
+            };
+            match next {
                 // A shard has the position 0 until its first call or its restore, which may bring entities without events.
                 Ok(Some(batch)) if stored == 0 => {
                     replaces_all = batch.position > LogIndex::ZERO;

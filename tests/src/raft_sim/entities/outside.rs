@@ -356,6 +356,10 @@ impl<B: Build> EntityWorkload<B> for Customers {
                 )?;
                 caller.sleep(PAUSE).await;
             }
+            // An idle mirror has to notice that its database was emptied.
+            if shard.number() == 1 && caller.restored_from().is_some() {
+                self.world().mirrors.remove(&1);
+            }
             while self.world().mirrors.get(&shard.number()).is_none_or(|mirror| mirror.last_calls != orders) {
                 require(
                     caller.now() < deadline,
