@@ -77,6 +77,8 @@ async fn imported_database_is_migrated_replicated_and_exported_without_deleted_r
 
     import(&exported, &again, "test").expect("imported");
     let cluster = begin_with(&again, build).await;
+    // A node publishes its status after it has answered reads.
+    cluster.any().wait_for_version(2).await.expect("it runs");
     assert_eq!((cluster.select("SELECT stars FROM notes").await.as_str(), cluster.any().version()), ("6", 2));
     cluster.shutdown().await;
 }

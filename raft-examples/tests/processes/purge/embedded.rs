@@ -54,7 +54,7 @@ async fn purge_covers_distant_hosts_and_destroyed_groups() {
 #[tokio::test]
 async fn sqlite_forgets_indexed_words_samples_and_responses_but_no_rowid() {
     const SCHEMA: &str = "CREATE TABLE plain (text); CREATE TABLE indexed_texts (text UNIQUE); CREATE VIRTUAL TABLE words USING fts5(text);
-        CREATE VIRTUAL TABLE bare USING fts5(text, content='', contentless_delete=1); CREATE TABLE bare_content (text)";
+        CREATE VIRTUAL TABLE bare USING fts5(text, note UNINDEXED, content='', contentless_delete=1, contentless_unindexed=1)";
     let (dir, network, mut nodes) = (TempDir::new().unwrap(), LocalNetwork::default(), Vec::new());
     for id in 1..=3 {
         let db = Sqlite::open(dir.path().join(format!("state-{id}")), SCHEMA).unwrap();
