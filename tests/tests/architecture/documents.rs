@@ -219,6 +219,7 @@ fn deployment_files_keep_their_safeguards() {
         ("kubernetes.yaml", "enableServiceLinks: false", "the variables of services look like options"),
         ("kubernetes.yaml", "whenUnsatisfiable: ScheduleAnyway", "machines without zones have to run pods too"),
         ("kubernetes.yaml", "${ZONE:+--label", "an empty label would count as a zone"),
+        ("restore.yaml", "persistentVolumeClaim: {claimName: raft-kv-backups}", "a restore reads the nightly backups"),
         ("upgrade.sh", "if said=$(can_stop", "ready pods do not prove that every shard keeps its majority"),
         ("raft-kv.service", "Restart=always", "some signals count as a clean end"),
         ("raft-kv.service", "User=raft-kv", "a dynamic user cannot read keys"),
