@@ -246,10 +246,6 @@ struct ReadsDoctests;
 struct StateMachinesDoctests;
 
 #[cfg(doctest)]
-#[doc = include_str!("../../docs/guide/GROUPS.md")]
-struct GroupsDoctests;
-
-#[cfg(doctest)]
 #[doc = include_str!("../../docs/guide/ACTORS.md")]
 struct ActorsDoctests;
 

@@ -19,7 +19,7 @@ pub use raft_actor_ctl as ctl;
 pub use raft_actor_server::output;
 pub use raft_kv as kv;
 
-/// Compiles and runs the programs of the README as doc-tests.
+/// Compiles the program of the README as a doc-test.
 #[cfg(doctest)]
 #[doc = include_str!("../../README.md")]
 pub struct Readme;
@@ -51,3 +51,7 @@ struct EntitiesGuideDoctests;
 #[cfg(doctest)]
 #[doc = include_str!("../../docs/guide/OUTSIDE.md")]
 struct OutsideGuideDoctests;
+
+#[cfg(doctest)]
+#[doc = include_str!("../../docs/guide/GROUPS.md")]
+struct GroupsGuideDoctests;
