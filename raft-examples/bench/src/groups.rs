@@ -92,7 +92,7 @@ pub(super) async fn run(
 
 impl<S: StateMachine + Snapshot + Default> PlainGroups<S> {
     pub(super) async fn start(options: &RaftBench, group_threads: usize) -> Result<Self, BenchError> {
-        let (setup, founders) = HostSetup::new(options, group_threads)?;
+        let (setup, founders) = HostSetup::new(options, options.settings(SLOW_TIMING), group_threads)?;
         let mut hosts = Vec::new();
         for (node, builder) in (1..).zip(founders) {
             hosts.push(builder.start_host().await.map_err(|source| BenchError::Start { node, source })?);

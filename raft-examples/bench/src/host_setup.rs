@@ -1,70 +1,114 @@
-//! Prepares hosts for many groups in this process. Plain groups and shards get the same hosts, so that they can be compared.
+//! Prepares the hosts of every measured cluster in this process, so that the results can be compared.
 
+use std::collections::BTreeMap;
 use std::io;
+use std::path::PathBuf;
 
-use raft_actor::transport::{LocalNetwork, Transport as _};
-use raft_actor::{HostBuilder, NodeThread, Placement, RaftHost};
+use clap::Parser;
+use raft_actor::transport::{self, LocalNetwork};
+use raft_actor::{HostBuilder, NodeThread, Placement, RaftHost, Settings};
 use raft_transport::Tcp;
 use tempfile::TempDir;
 
-use super::cluster::SLOW_TIMING;
 use super::options::{LogStorageKind, RaftBench, ThreadLayout, Transport};
+use super::slow_transport::SlowTransport;
+use super::temporary_directory;
+
+const ANY_PORT: &str = "127.0.0.1:0";
 
 /// The threads, the network and the data directory of the hosts.
 pub(super) struct HostSetup {
     /// The threads that all hosts share, if they do.
     pub(super) threads: Vec<NodeThread>,
-    group_threads: usize,
-    options: RaftBench,
+    placement: Placement,
+    pub(super) options: RaftBench,
+    settings: Settings,
     network: LocalNetwork,
-    founders: Vec<(u64, String)>,
-    directory: TempDir,
+    founders: BTreeMap<u64, String>,
+    pub(super) directory: TempDir,
 }
 
 impl HostSetup {
-    /// Returns the setup, and the builders of the founders, which have the ids 1, 2, 3 and so on.
-    pub(super) fn new(options: &RaftBench, group_threads: usize) -> io::Result<(Self, Vec<HostBuilder>)> {
-        let parent = options.data_dir.clone().unwrap_or_else(std::env::temp_dir);
-        let directory = tempfile::Builder::new().prefix("raft-bench-").tempdir_in(parent)?;
+    /// Returns the setup, and the builders of the founders, which have the ids 1, 2, 3 and so on. Their state machines
+    /// run on the threads of their nodes.
+    pub(super) fn new(
+        options: &RaftBench,
+        settings: Settings,
+        group_threads: usize,
+    ) -> io::Result<(Self, Vec<HostBuilder>)> {
         let threads = match options.threads() {
             ThreadLayout::Separate | ThreadLayout::Processes => Vec::new(),
             ThreadLayout::Nodes | ThreadLayout::One => {
                 (0..group_threads).map(|_| NodeThread::spawn("raft-nodes")).collect::<Result<_, _>>()?
             }
         };
-        let (network, founders) = (LocalNetwork::default(), Vec::new());
-        let mut setup = Self { threads, group_threads, options: options.clone(), network, founders, directory };
+        let placement = Placement::on_threads(&threads).group_threads(group_threads);
+        let mut setup = Self {
+            threads,
+            placement: placement.apply_inline().busy_poll(options.busy_poll()),
+            options: options.clone(),
+            settings,
+            network: LocalNetwork::default(),
+            founders: BTreeMap::new(),
+            directory: temporary_directory(options.data_dir.as_deref())?,
+        };
         // Open all ports first, because every host has to know all addresses.
         let mut builders = Vec::new();
         for id in 1..=options.nodes() {
-            let (address, builder) = setup.bind(id)?;
-            setup.founders.push((id, address));
+            let (address, builder) = setup.bind(id, ANY_PORT)?;
+            setup.founders.insert(id, address);
             builders.push(builder);
         }
         let builders = builders.into_iter().map(|builder| builder.peers(setup.founders.clone())).collect();
         Ok((setup, builders))
     }
 
+    /// Like [`new`](Self::new), for three hosts with the library's default settings and a thread each.
+    pub(super) fn three_over_tcp(
+        store: LogStorageKind,
+        data_dir: Option<PathBuf>,
+    ) -> io::Result<(Self, Vec<HostBuilder>)> {
+        let (transport, threads) = (Transport::Tcp, Some(ThreadLayout::Separate));
+        let options = RaftBench { store, transport, threads, data_dir, ..RaftBench::parse_from(["raft-bench"]) };
+        Self::new(&options, Settings::default(), 1)
+    }
+
     /// Returns the address and the builder of a further host, which waits until it is added.
     pub(super) fn joining_host(&self, id: u64) -> io::Result<(String, HostBuilder)> {
-        let (address, builder) = self.bind(id)?;
+        let (address, builder) = self.bind(id, ANY_PORT)?;
         Ok((address, builder.peers(self.founders.clone()).join()))
     }
 
-    fn bind(&self, id: u64) -> io::Result<(String, HostBuilder)> {
-        let placement = Placement::on_threads(&self.threads).group_threads(self.group_threads).apply_inline();
-        let builder = RaftHost::builder().node(id).cluster("bench").placement(placement);
-        let builder = builder.settings(self.options.settings(SLOW_TIMING));
+    /// Returns the builder of a founder that has stopped, with its former data and address.
+    pub(super) fn restarting_host(&self, id: u64) -> io::Result<HostBuilder> {
+        let (_, builder) = self.bind(id, &self.founders[&id])?;
+        Ok(builder.peers(self.founders.clone()))
+    }
+
+    /// Returns whether this is the slow host. If one host is slow, it is the last founder.
+    pub(super) fn is_slow(&self, id: u64) -> bool {
+        self.options.slow_follower.is_some() && id == self.options.nodes()
+    }
+
+    /// Returns the host's address for the other hosts, and its builder. Only TCP uses `address`.
+    fn bind(&self, id: u64, address: &str) -> io::Result<(String, HostBuilder)> {
+        Ok(match self.options.transport {
+            Transport::Local => self.host_with(id, self.network.transport(id)),
+            Transport::Tcp => self.host_with(id, Tcp::bind(address)?),
+        })
+    }
+
+    fn host_with(&self, id: u64, transport: impl transport::Transport) -> (String, HostBuilder) {
+        let builder = RaftHost::builder().node(id).cluster("bench");
+        let builder = builder.placement(self.placement.clone()).settings(self.settings.clone());
         let builder = match self.options.store {
             LogStorageKind::Memory => builder.in_memory(),
             LogStorageKind::Wal => builder.data_dir(self.directory.path().join(id.to_string())),
         };
-        Ok(match self.options.transport {
-            Transport::Local => (format!("local:{id}"), builder.transport(self.network.transport(id))),
-            Transport::Tcp => {
-                let transport = Tcp::bind("127.0.0.1:0")?;
-                (transport.address(), builder.transport(transport))
-            }
-        })
+        let address = transport.address();
+        match self.options.slow_follower.filter(|_| self.is_slow(id)) {
+            Some(factor) => (address, builder.transport(SlowTransport { transport, factor }).election_priority(0)),
+            None => (address, builder.transport(transport)),
+        }
     }
 }

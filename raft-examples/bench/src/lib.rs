@@ -14,6 +14,7 @@ use std::path::{Path, PathBuf};
 
 use raft_actor::log_storage::LogError;
 use raft_actor::{GroupError, StartError, StopReason, TransferError};
+use tempfile::TempDir;
 
 pub mod bare_http;
 mod certificates;
@@ -34,6 +35,7 @@ mod log_throughput;
 pub mod options;
 mod plot;
 mod process_cluster;
+mod processes;
 mod report;
 mod resource_usage;
 mod result_row;
@@ -131,8 +133,8 @@ pub enum BenchError {
         /// The name of the system, which is also the name of the cargo feature.
         peer: &'static str,
     },
-    /// The other system does not support this configuration.
-    #[error("openraft itself contains neither a log on disk nor a transport: use --store memory --transport local")]
+    /// The nodes of the other system can only pass their messages in memory.
+    #[error("openraft itself contains no transport: use --transport local")]
     PeerInMemoryOnly,
     /// The program of the other system was not found.
     #[error(
@@ -201,6 +203,11 @@ fn profile_of(program: &Path) -> &str {
         Some("debug") | None => "dev",
         Some(directory) => directory,
     }
+}
+
+/// Creates the directory for the files of one measurement, in `data_dir` or among the system's temporary files.
+fn temporary_directory(data_dir: Option<&Path>) -> io::Result<TempDir> {
+    tempfile::Builder::new().prefix("raft-bench-").tempdir_in(data_dir.map_or_else(std::env::temp_dir, Path::to_owned))
 }
 
 /// Runs the requested measurement and prints its results.

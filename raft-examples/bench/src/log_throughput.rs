@@ -10,12 +10,12 @@ use raft_actor::log_storage::{
 };
 use serde::Serialize;
 
-use super::BenchError;
 use super::disk_latency::Appender;
 use super::options::StorageBench;
 use super::report::Report;
 use super::resource_usage::{self, MemoryUsage};
 use super::result_row::{quantile_us, rounded};
+use super::{BenchError, temporary_directory};
 
 const GROUP: GroupId = GroupId::new(1);
 
@@ -73,14 +73,13 @@ struct Timings {
 
 /// Prints a row for each batch size, and then one for opening a log.
 pub(super) fn run(options: &StorageBench, report: &mut Report) -> Result<(), BenchError> {
-    let parent = options.data_dir.clone().unwrap_or_else(std::env::temp_dir);
     for batch in &options.batch {
         report.show_progress(&format!("batches of {batch}"));
-        let directory = tempfile::Builder::new().prefix("raft-bench-").tempdir_in(&parent)?;
+        let directory = temporary_directory(options.data_dir.as_deref())?;
         report.print_append(&measure_append(directory.path(), options, *batch)?);
     }
     report.show_progress(&format!("opening {} entries", options.entries));
-    let directory = tempfile::Builder::new().prefix("raft-bench-").tempdir_in(&parent)?;
+    let directory = temporary_directory(options.data_dir.as_deref())?;
     report.print_open(&measure_open(directory.path(), options)?);
     Ok(())
 }

@@ -227,8 +227,8 @@ pub enum ThreadLayout {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum ComparedSystem {
-    /// The openraft crate, in memory and in one process. Its runtime has 1, 2 and 16 workers, and the best result
-    /// counts
+    /// The openraft crate, in one process, with its logs where --store says. Its runtime has 1, 2 and 16 workers, and
+    /// the best result counts
     Openraft,
     /// The same number of etcd processes, through gRPC over 1, 4 and 16 connections; the best result counts
     Etcd,

@@ -1,22 +1,19 @@
-//! The measured cluster, if each node is a process, usually of `raft-kv`. The clients run in this process.
+//! The measured cluster, if each node is a process of a server such as `raft-kv`. The clients run in this process.
 
-use std::collections::BTreeMap;
-use std::net::TcpListener;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
-use std::time::{Duration, Instant};
+use std::process::Command;
 use std::{env, io};
 
 use raft_transport::RemoteClient;
 use raft_transport::client::ClientOptions;
 use tempfile::TempDir;
-use tokio::time::sleep;
 
 use super::heartbeat_gaps::LeaderContact;
 use super::http_client::HttpClient;
 use super::key_sequence::KeySequence;
 use super::kv_protocol::{self, Kv, Query};
 use super::options::{RaftBench, ReadKind, Timing};
+use super::processes::{ANSWER_TIMEOUT, Addresses, Processes, poll};
 use super::resource_usage::ResourceMeter;
 use super::target_system::Target;
 use super::write_counter::Payload;
@@ -24,13 +21,7 @@ use super::{BenchError, certificates};
 
 const CLUSTER: &str = "bench";
 
-/// How long to wait for an answer of the cluster.
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(30);
-
-/// How often a node is asked whether it is the leader.
-const POLL_INTERVAL: Duration = Duration::from_millis(5);
-
-/// The running nodes, with their addresses and directory.
+/// The running nodes, and the options with which they start.
 pub(super) struct ProcessCluster {
     program: PathBuf,
     /// The options that only this program has.
@@ -38,25 +29,11 @@ pub(super) struct ProcessCluster {
     timing: Timing,
     snapshot_every: Option<u64>,
     lease_reads: bool,
-    /// The Raft address and the HTTP address of each node.
-    addresses: BTreeMap<u64, (String, String)>,
     /// Nodes with higher ids join the cluster.
     founders: u64,
-    running: BTreeMap<u64, ChildGuard>,
-    directory: TempDir,
+    nodes: Processes,
     /// The directory with the nodes' certificates, or `None` without TLS.
     certificates: Option<PathBuf>,
-}
-
-/// A process that is killed when it is dropped.
-pub(super) struct ChildGuard(pub(super) Child);
-
-impl Drop for ChildGuard {
-    fn drop(&mut self) {
-        // Ignore errors, because the process may already have ended.
-        let _ = self.0.kill();
-        let _ = self.0.wait();
-    }
 }
 
 impl ProcessCluster {
@@ -75,18 +52,8 @@ impl ProcessCluster {
         options: &RaftBench,
         timing: Timing,
     ) -> Result<Self, BenchError> {
-        let parent = options.data_dir.clone().unwrap_or_else(env::temp_dir);
-        let directory = tempfile::Builder::new().prefix("raft-bench-").tempdir_in(parent)?;
-        let mut addresses = BTreeMap::new();
-        // Keep the ports open until all have been chosen, so that all are different.
-        let mut held = Vec::new();
-        for id in 1..=options.nodes() {
-            let (raft, http) = (TcpListener::bind("127.0.0.1:0")?, TcpListener::bind("127.0.0.1:0")?);
-            addresses.insert(id, (raft.local_addr()?.to_string(), http.local_addr()?.to_string()));
-            held.extend([raft, http]);
-        }
-        drop(held);
-        let certificates = options.tls.then(|| directory.path().join("certs"));
+        let nodes = Processes::new(options)?;
+        let certificates = options.tls.then(|| nodes.directory().join("certs"));
         if let Some(certificates) = &certificates {
             certificates::create(certificates, CLUSTER, options.nodes())?;
         }
@@ -97,10 +64,8 @@ impl ProcessCluster {
             timing,
             snapshot_every: options.snapshot_every,
             lease_reads: options.read_kind == ReadKind::Lease,
-            addresses,
             founders: options.nodes(),
-            running: BTreeMap::new(),
-            directory,
+            nodes,
             certificates,
         };
         for id in 1..=options.nodes() {
@@ -112,12 +77,12 @@ impl ProcessCluster {
 
     /// Starts a stopped node with its former data.
     pub(super) fn restart(&mut self, id: u64) -> Result<(), BenchError> {
-        let (raft, http) = &self.addresses[&id];
+        let Addresses { raft, http } = &self.nodes.addresses[&id];
         let mut command = Command::new(&self.program);
         command
             .args(["node", "--cluster", CLUSTER, "--listen", raft, "--http", http, "--json"])
             .args(&self.own_options);
-        command.args(["--id", &id.to_string(), "--data-dir"]).arg(self.directory.path().join(id.to_string()));
+        command.args(["--id", &id.to_string()]);
         command.args(["--election-timeout-ms", &self.timing.election_timeout_ms.to_string()]);
         command.args(["--heartbeat-ms", &self.timing.heartbeat_ms.to_string()]);
         if let Some(entries) = self.snapshot_every {
@@ -132,7 +97,7 @@ impl ProcessCluster {
         if id > self.founders {
             command.arg("--join");
         }
-        for (peer, (raft, _)) in self.addresses.range(..=self.founders.max(id)) {
+        for (peer, Addresses { raft, .. }) in self.nodes.addresses.range(..=self.founders.max(id)) {
             command.args(["--peer", &format!("{peer}={raft}")]);
         }
         if let Some(dir) = &self.certificates {
@@ -140,73 +105,54 @@ impl ProcessCluster {
             command.arg("--tls-cert").arg(dir.join(format!("node-{id}.pem")));
             command.arg("--tls-key").arg(dir.join(format!("node-{id}.key")));
         }
-        let child = command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::inherit()).spawn()?;
-        self.running.insert(id, ChildGuard(child));
-        Ok(())
+        Ok(self.nodes.spawn(id, command)?)
     }
 
     /// Starts one more node, and returns the command that asks node `through` to add it.
     pub(super) async fn start_new_node(&mut self, through: u64) -> Result<Command, BenchError> {
-        let ports = [TcpListener::bind("127.0.0.1:0")?, TcpListener::bind("127.0.0.1:0")?];
-        let [raft, http] = ports.map(|port| port.local_addr().map(|address| address.to_string()));
-        let (id, raft, http) = (self.addresses.len() as u64 + 1, raft?, http?);
-        self.addresses.insert(id, (raft.clone(), http.clone()));
+        let id = self.nodes.choose_addresses(1)?;
         self.restart(id)?;
-        let give_up = Instant::now() + ANSWER_TIMEOUT;
-        while fetch_status(&http).is_none() && Instant::now() < give_up {
-            sleep(POLL_INTERVAL).await;
-        }
+        let Addresses { raft, http } = &self.nodes.addresses[&id];
+        // If the node does not answer, the command will report that.
+        poll(|| fetch_status(http)).await;
         Ok(self.raftctl(through, &["add", &format!("{id}={raft}")]))
     }
 
     /// Returns a command that runs the `raftctl` beside the nodes' program.
     pub(super) fn raftctl(&self, id: u64, arguments: &[&str]) -> Command {
         let mut command = Command::new(self.program.with_file_name(format!("raftctl{}", env::consts::EXE_SUFFIX)));
-        command.args(["--node", &format!("http://{}", self.addresses[&id].1), "--timeout", "10m"]).args(arguments);
+        command
+            .args(["--node", &format!("http://{}", self.nodes.addresses[&id].http), "--timeout", "10m"])
+            .args(arguments);
         command
     }
 
     pub(super) fn directory(&self) -> &Path {
-        self.directory.path()
+        self.nodes.directory()
     }
 
     /// Kills a node with SIGKILL.
     pub(super) fn kill(&mut self, id: u64) {
-        self.running.remove(&id);
+        self.nodes.kill(id);
     }
 
     /// Waits for a leader, and returns its id.
     pub(super) async fn leader(&self) -> Result<u64, BenchError> {
-        let give_up = Instant::now() + ANSWER_TIMEOUT;
-        loop {
-            let leads = |id: &u64| fetch_status(&self.addresses[id].1).is_some_and(|status| status["role"] == "leader");
-            if let Some(leader) = self.running.keys().copied().find(leads) {
-                return Ok(leader);
-            }
-            if Instant::now() > give_up {
-                return Err(BenchError::NoLeader { seconds: ANSWER_TIMEOUT.as_secs() });
-            }
-            sleep(POLL_INTERVAL).await;
-        }
+        let leads = |(id, http)| (fetch_status(http)?["role"] == "leader").then_some(id);
+        poll(|| self.nodes.running().find_map(leads)).await.ok_or_else(no_leader)
     }
 
     /// Waits until all nodes run and have applied everything that any of them knows to be committed now.
     pub(super) async fn wait_until_applied(&self) -> Result<(), BenchError> {
-        let give_up = Instant::now() + ANSWER_TIMEOUT;
-        let field = |id: &u64, name: &str| fetch_status(&self.addresses[id].1).and_then(|status| status[name].as_u64());
-        let committed = self.running.keys().filter_map(|id| field(id, "commit_index")).max();
-        while !self.running.keys().all(|id| field(id, "last_applied") >= committed) {
-            if Instant::now() > give_up {
-                return Err(BenchError::NoLeader { seconds: ANSWER_TIMEOUT.as_secs() });
-            }
-            sleep(POLL_INTERVAL).await;
-        }
-        Ok(())
+        let field = |http: &str, name: &str| fetch_status(http).and_then(|status| status[name].as_u64());
+        let committed = self.nodes.running().filter_map(|(_, http)| field(http, "commit_index")).max();
+        let have_applied = || self.nodes.running().all(|(_, http)| field(http, "last_applied") >= committed);
+        poll(|| have_applied().then_some(())).await.ok_or_else(no_leader)
     }
 
     /// Returns a client of the whole cluster.
     pub(super) async fn client(&self) -> Result<KvClient, BenchError> {
-        let addresses = self.addresses.values().map(|(raft, _)| raft.clone());
+        let addresses = self.nodes.addresses.values().map(|node| node.raft.clone());
         let mut client = RemoteClient::builder(CLUSTER, addresses);
         if let Some(dir) = &self.certificates {
             client = certificates::configure_client(dir, client)?;
@@ -218,20 +164,20 @@ impl ProcessCluster {
     }
 
     pub(super) fn http_addresses(&self) -> impl Iterator<Item = &str> {
-        self.addresses.values().map(|(_, http)| http.as_str())
+        self.nodes.addresses.values().map(|node| node.http.as_str())
     }
 
     /// Returns a client of the leader's HTTP interface.
     pub(super) async fn http_client(&self) -> Result<HttpClient, BenchError> {
         let leader = self.leader().await?;
-        Ok(HttpClient::new(&self.addresses[&leader].1))
+        Ok(HttpClient::new(&self.nodes.addresses[&leader].http))
     }
 
     /// Returns each node's term and the longest time that it has not heard from its leader. Both are zero for a node
     /// that does not answer.
     pub(super) fn leader_contacts(&self) -> Vec<Vec<LeaderContact>> {
-        let seen = self.running.keys().map(|id| {
-            let status = fetch_status(&self.addresses[id].1);
+        let seen = self.nodes.running().map(|(_, http)| {
+            let status = fetch_status(http);
             let field = |name: &str| status.as_ref().and_then(|status| status[name].as_u64()).unwrap_or(0);
             LeaderContact { term: field("term"), longest_silence_ms: field("longest_silence_ms") }
         });
@@ -240,13 +186,17 @@ impl ProcessCluster {
 
     /// Returns a meter for the running processes.
     pub(super) fn resource_meter(&self) -> ResourceMeter {
-        ResourceMeter::with_nodes(self.running.values().map(|running| running.0.id()))
+        self.nodes.resource_meter()
     }
 
     /// Stops all nodes, and returns the temporary directory with their data. Dropping that value removes the directory.
     pub(super) fn stop(self) -> TempDir {
-        self.directory
+        self.nodes.stop()
     }
+}
+
+fn no_leader() -> BenchError {
+    BenchError::NoLeader { seconds: ANSWER_TIMEOUT.as_secs() }
 }
 
 fn fetch_status(http: &str) -> Option<serde_json::Value> {

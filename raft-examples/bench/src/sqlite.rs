@@ -7,12 +7,13 @@ use std::time::{Duration, Instant};
 
 use clap::{Parser, value_parser};
 use futures_util::future::{join_all, try_join, try_join_all};
-use raft_actor::transport::Transport;
-use raft_actor::{RaftClient, RaftHandle, RaftHost};
+use raft_actor::{HostBuilder, Placement, RaftClient, RaftHandle};
 use raft_actor_sqlite::{Sqlite, Statement};
-use raft_transport::Tcp;
 use rusqlite::Connection;
 use serde_json::json;
+
+use super::host_setup::HostSetup;
+use super::options::LogStorageKind;
 
 type Outcome<T> = Result<T, Box<dyn Error>>;
 
@@ -104,15 +105,14 @@ impl SqliteBench {
 /// # Errors
 /// If a file cannot be used, or a request fails.
 pub async fn run(options: SqliteBench) -> Outcome<()> {
-    let parent = options.data_dir.clone().unwrap_or_else(std::env::temp_dir);
-    let (place, lasts) =
-        (tempfile::Builder::new().prefix("raft-bench-").tempdir_in(parent)?, Duration::from_millis(options.run_ms));
-    let plain = Mutex::new(Connection::open(place.path().join("plain.db"))?);
+    let (setup, founders) = HostSetup::three_over_tcp(LogStorageKind::Wal, options.data_dir.clone())?;
+    let (place, lasts) = (setup.directory.path(), Duration::from_millis(options.run_ms));
+    let plain = Mutex::new(Connection::open(place.join("plain.db"))?);
     plain
         .lock()
         .unwrap_or_else(PoisonError::into_inner)
         .execute_batch(&format!("PRAGMA journal_mode = WAL; PRAGMA synchronous = FULL; {SCHEMA}"))?;
-    let nodes = start_nodes(place.path()).await?;
+    let nodes = start_nodes(founders, place).await?;
     for &clients in &options.clients {
         let mut pairs = Vec::new();
         for _ in 0..options.repeat {
@@ -141,14 +141,12 @@ pub async fn run(options: SqliteBench) -> Outcome<()> {
     Ok(())
 }
 
-async fn start_nodes(place: &Path) -> Outcome<Vec<RaftHandle<Sqlite>>> {
-    let ports = [Tcp::bind("127.0.0.1:0")?, Tcp::bind("127.0.0.1:0")?, Tcp::bind("127.0.0.1:0")?];
-    let peers: Vec<(u64, String)> = (1..).zip(&ports).map(|(id, tcp)| (id, tcp.address().to_string())).collect();
+async fn start_nodes(founders: Vec<HostBuilder>, place: &Path) -> Outcome<Vec<RaftHandle<Sqlite>>> {
     let mut nodes = Vec::new();
-    for (id, tcp) in (1_u64..).zip(ports) {
-        let host = RaftHost::builder().node(id).cluster("bench").transport(tcp).peers(peers.clone());
+    for (id, host) in (1_u64..).zip(founders) {
         let machine = Sqlite::open(place.join(format!("state-{id}")), SCHEMA)?;
-        nodes.push(host.data_dir(place.join(id.to_string())).start(machine).await?.with_timeout(PATIENCE));
+        // SQLite waits for the disk, so it must not run on its node's thread.
+        nodes.push(host.placement(Placement::own_threads()).start(machine).await?.with_timeout(PATIENCE));
     }
     nodes[0].apply_once(Vec::new()).await??;
     Ok(nodes)

@@ -7,13 +7,14 @@ use std::time::{Duration, Instant};
 
 use clap::Parser;
 use futures_util::future::try_join_all;
+use raft_actor::WriteError;
 use raft_actor::prelude::{ApplyContext, QueryContext, RaftClient, RaftHandle, StateMachine, Timers};
-use raft_actor::transport::Transport;
-use raft_actor::{Placement, RaftHost, WriteError};
-use raft_transport::Tcp;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use tokio::task::{JoinSet, spawn_local};
+
+use super::host_setup::HostSetup;
+use super::options::LogStorageKind;
 
 /// Number of samples of each latency, for each of the repetitions.
 const SAMPLES_PER_REPEAT: u64 = 50;
@@ -99,12 +100,10 @@ struct Nodes(Vec<(RaftHandle<Machine>, Machine)>);
 
 impl Nodes {
     async fn start() -> Result<Self, Box<dyn Error>> {
-        let ports = [Tcp::bind("127.0.0.1:0")?, Tcp::bind("127.0.0.1:0")?, Tcp::bind("127.0.0.1:0")?];
-        let peers: Vec<(u64, String)> = (1..).zip(&ports).map(|(id, tcp)| (id, tcp.address().to_string())).collect();
+        let (_, founders) = HostSetup::three_over_tcp(LogStorageKind::Memory, None)?;
         let mut nodes = Vec::new();
-        for (id, tcp) in (1_u64..).zip(ports) {
-            let host = RaftHost::builder().node(id).cluster("bench").transport(tcp).peers(peers.clone()).in_memory();
-            let (host, machine) = (host.placement(Placement::own_threads().apply_inline()), Machine::default());
+        for host in founders {
+            let machine = Machine::default();
             nodes.push((host.start(machine.clone()).await?, machine));
         }
         nodes[0].0.with_timeout(Duration::from_secs(30)).write(Command::Write).await?;

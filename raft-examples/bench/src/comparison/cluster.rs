@@ -11,18 +11,22 @@ use std::thread;
 use std::time::Duration;
 
 use futures_util::TryStreamExt;
+use openraft::raft::WriteOption;
 use openraft::{Config, Raft, ReadPolicy};
+use tempfile::TempDir;
 use tokio::runtime::Builder;
 use tokio::sync::oneshot;
 use tokio::task::LocalSet;
 
 use super::super::load::{self, LoadResult};
-use super::super::options::{ComparedSystem, RaftBench, ReadKind};
+use super::super::options::{ComparedSystem, LogStorageKind, RaftBench, ReadKind};
 use super::super::resource_usage::ResourceMeter;
 use super::super::target_system::Target;
+use super::super::temporary_directory;
 use super::super::write_counter::Payload;
+use super::log_file::LogFile;
 use super::network::Network;
-use super::store::{Machine, MemoryLog, Types};
+use super::store::{LogStore, Machine, Types};
 use super::{BenchError, Placement};
 
 /// How long to wait for a leader.
@@ -45,7 +49,7 @@ pub(super) async fn run(options: &RaftBench, clients: usize, placement: Placemen
 /// Runs the nodes in a runtime of their own, and the clients on the calling thread.
 async fn run_on_workers(options: &RaftBench, clients: usize, workers: usize) -> Result<LoadResult, BenchError> {
     let runtime = Builder::new_multi_thread().worker_threads(workers).thread_name("openraft").enable_all().build()?;
-    let cluster = runtime.spawn(Cluster::start(options.nodes())).await.map_err(io::Error::other)??;
+    let cluster = runtime.spawn(Cluster::start(options.clone())).await.map_err(io::Error::other)??;
     let result = load::run(&[cluster.leader_client()], options, clients, &ResourceMeter::default()).await;
     runtime.spawn(cluster.shutdown()).await.map_err(io::Error::other)??;
     // End the runtime, so that its threads do not take processor time from the next run. Dropping a runtime needs a
@@ -60,7 +64,7 @@ async fn run_on_one_thread(options: RaftBench, clients: usize) -> Result<LoadRes
     thread::Builder::new().name("openraft".to_owned()).spawn(move || {
         let outcome = Builder::new_current_thread().enable_all().build().map_err(BenchError::Io).and_then(|runtime| {
             LocalSet::new().block_on(&runtime, async {
-                let cluster = Cluster::start(options.nodes()).await?;
+                let cluster = Cluster::start(options.clone()).await?;
                 let result = load::run(&[cluster.leader_client()], &options, clients, &ResourceMeter::default()).await;
                 cluster.shutdown().await?;
                 result
@@ -78,19 +82,25 @@ struct Cluster {
     nodes: Vec<Raft<Types, Machine>>,
     /// The number of writes that the leader's state machine has counted.
     writes: Arc<AtomicU64>,
+    directory: TempDir,
 }
 
 impl Cluster {
-    async fn start(nodes: u64) -> Result<Self, BenchError> {
+    async fn start(options: RaftBench) -> Result<Self, BenchError> {
+        let (nodes, directory) = (options.nodes(), temporary_directory(options.data_dir.as_deref())?);
         let config = Arc::new(openraft_config().validate().map_err(openraft_error)?);
         let network = Network::default();
-        let mut cluster = Self { network: network.clone(), nodes: Vec::new(), writes: Arc::default() };
+        let mut cluster = Self { network: network.clone(), nodes: Vec::new(), writes: Arc::default(), directory };
         for id in 1..=nodes {
             let machine = Machine::default();
             if id == 1 {
                 cluster.writes = Arc::clone(&machine.writes);
             }
-            let (config, log) = (Arc::clone(&config), MemoryLog::default());
+            let file = match options.store {
+                LogStorageKind::Memory => None,
+                LogStorageKind::Wal => Some(LogFile::create(cluster.directory.path(), id)?),
+            };
+            let (config, log) = (Arc::clone(&config), LogStore::new(file));
             let node = Raft::new(id, config, network.clone(), log, machine).await.map_err(openraft_error)?;
             network.insert(id, node.clone());
             cluster.nodes.push(node);
@@ -138,7 +148,7 @@ impl Target for LeaderClient {
     }
 
     async fn write_many(&self, data: Payload, writes: usize) -> Result<(), String> {
-        let answers = self.raft.client_write_many(repeat_n(data, writes)).await;
+        let answers = self.raft.client_write_many(repeat_n(data, writes), WriteOption::default()).await;
         let mut answers = answers.map_err(|error| error.to_string())?;
         while let Some(answer) = answers.try_next().await.map_err(|error| error.to_string())? {
             answer.map_err(|error| error.to_string())?;
@@ -181,7 +191,9 @@ fn openraft_error(error: impl std::fmt::Display) -> BenchError {
 mod tests {
     use bytes::Bytes;
     use clap::Parser;
+    use openraft::EntryPayload;
 
+    use super::super::log_file::{Change, read_changes};
     use super::*;
 
     fn options(arguments: &[&str]) -> RaftBench {
@@ -190,7 +202,7 @@ mod tests {
 
     #[tokio::test]
     async fn openraft_answers_only_applied_writes() {
-        let cluster = Cluster::start(3).await.expect("three nodes start");
+        let cluster = Cluster::start(options(&[])).await.expect("three nodes start");
         let (leader, data) = (cluster.leader_client(), Payload(Bytes::from_static(b"some data")));
         for _ in 0..10 {
             leader.write(data.clone()).await.expect("it is answered");
@@ -198,6 +210,35 @@ mod tests {
         leader.write_many(data, 90).await.expect("all of them are answered");
         leader.read(ReadKind::Linearizable).await.expect("the leader leads");
         assert_eq!(leader.writes.load(Ordering::Acquire), 100);
+        cluster.shutdown().await.expect("all nodes stop");
+    }
+
+    /// The sizes make batches that fit into the zeros of a file, and large and small ones that make it grow.
+    #[tokio::test]
+    async fn majority_has_vote_and_answered_writes_in_its_files() {
+        let cluster = Cluster::start(options(&["--store", "wal"])).await.expect("three nodes start");
+        let mut answered = Vec::new();
+        for bytes in [10, 3 << 20, 20, 30] {
+            let data = Bytes::from(vec![7; bytes]);
+            cluster.leader_client().write_many(Payload(data.clone()), 2).await.expect("both are answered");
+            answered.extend([data.clone(), data]);
+            let has_all = |id: &u64| {
+                let (mut has_voted, mut entries) = (false, Vec::new());
+                for change in read_changes(cluster.directory.path(), *id) {
+                    match change {
+                        Change::Vote(_) => has_voted = true,
+                        Change::Append(more) => entries.extend(more),
+                        Change::TruncateAfter(last) => entries.retain(|entry| Some(entry.log_id) <= last),
+                    }
+                }
+                let writes = entries.iter().filter_map(|entry| match &entry.payload {
+                    EntryPayload::Normal(data) => Some(&data.0),
+                    EntryPayload::Blank | EntryPayload::Membership(_) => None,
+                });
+                has_voted && writes.eq(&answered)
+            };
+            assert!((1..=3).filter(has_all).count() >= 2, "after the writes of {bytes} bytes");
+        }
         cluster.shutdown().await.expect("all nodes stop");
     }
 

@@ -18,6 +18,8 @@ mod cluster;
 mod cluster;
 mod etcd;
 #[cfg(feature = "openraft")]
+mod log_file;
+#[cfg(feature = "openraft")]
 mod network;
 #[cfg(feature = "openraft")]
 mod store;
@@ -68,7 +70,7 @@ pub(super) async fn compare(options: &RaftBench, peer: ComparedSystem, report: &
 
 async fn compare_with_openraft(options: &RaftBench, report: &mut Report) -> Result<(), BenchError> {
     cluster::require_built_in()?;
-    if options.store != LogStorageKind::Memory || options.transport != Transport::Local {
+    if options.transport != Transport::Local {
         return Err(BenchError::PeerInMemoryOnly);
     }
     let placements = Placement::all(options.threads());

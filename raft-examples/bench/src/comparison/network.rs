@@ -9,9 +9,7 @@ use openraft::alias::{SnapshotOf, VoteOf};
 use openraft::base::{BoxFuture, BoxStream};
 use openraft::errors::{Fatal, RPCError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::{RPCOption, RaftNetworkFactory, RaftNetworkV2};
-use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendResult, VoteRequest, VoteResponse,
-};
+use openraft::raft::{AppendEntriesRequest, AppendResult, SnapshotResponse, VoteRequest, VoteResponse};
 use openraft::{OptionalSend, Raft};
 
 use super::super::write_counter::WriteCounter;
@@ -21,7 +19,7 @@ use super::store::{Machine, Types};
 #[derive(Clone, Default)]
 pub(super) struct Network(Arc<Mutex<BTreeMap<u64, Raft<Types, Machine>>>>);
 
-type AppendReplies<'a> = BoxStream<'a, Result<StreamAppendResult<Types>, RPCError<Types>>>;
+type AppendReplies<'a> = BoxStream<'a, Result<AppendResult<Types>, RPCError<Types>>>;
 
 /// A connection to one node.
 pub(super) struct Link {
@@ -70,7 +68,7 @@ impl RaftNetworkV2<Types> for Link {
         &mut self,
         request: AppendEntriesRequest<Types>,
         _: RPCOption,
-    ) -> Result<AppendEntriesResponse<Types>, RPCError<Types>> {
+    ) -> Result<AppendResult<Types>, RPCError<Types>> {
         Ok(self.node()?.append_entries(request).await.map_err(|error| Unreachable::new(&error))?)
     }
 

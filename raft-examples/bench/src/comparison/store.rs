@@ -1,4 +1,4 @@
-//! The log and the state machine of an openraft node. They are in memory and do as little as the crate allows.
+//! The log and the state machine of an openraft node. They do as little as the crate allows.
 
 use std::collections::VecDeque;
 use std::fmt;
@@ -13,6 +13,7 @@ use openraft::storage::{EntryResponder, IOFlushed, LogState, RaftLogStorage, Raf
 use openraft::{EntryPayload, OptionalSend, RaftLogReader, RaftSnapshotBuilder};
 
 use super::super::write_counter::{Payload, WriteCounter};
+use super::log_file::{Change, LogFile};
 
 openraft::declare_raft_types!(
     /// The types for openraft. The payload and the answer are those of raft-actor's state machine.
@@ -26,7 +27,20 @@ impl fmt::Display for Payload {
     }
 }
 
-/// The log of a node. Clones read the same log.
+/// The log of a node. All reads come from memory.
+pub(super) struct LogStore {
+    memory: MemoryLog,
+    /// `None` if the log is not durable.
+    file: Option<LogFile>,
+}
+
+impl LogStore {
+    pub(super) fn new(file: Option<LogFile>) -> Self {
+        Self { memory: MemoryLog::default(), file }
+    }
+}
+
+/// The part of a log that is in memory. Clones read the same log.
 #[derive(Debug, Clone, Default)]
 pub(super) struct MemoryLog(Arc<Mutex<Log>>);
 
@@ -76,21 +90,24 @@ impl RaftLogReader<Types> for MemoryLog {
     }
 }
 
-impl RaftLogStorage<Types> for MemoryLog {
-    type LogReader = Self;
+impl RaftLogStorage<Types> for LogStore {
+    type LogReader = MemoryLog;
 
     async fn get_log_state(&mut self) -> io::Result<LogState<Types>> {
-        let log = self.lock();
+        let log = self.memory.lock();
         let last = log.entries.back().map(|entry| entry.log_id);
         Ok(LogState { last_purged_log_id: log.purged, last_log_id: last.or(log.purged) })
     }
 
-    async fn get_log_reader(&mut self) -> Self {
-        self.clone()
+    async fn get_log_reader(&mut self) -> MemoryLog {
+        self.memory.clone()
     }
 
     async fn save_vote(&mut self, vote: &VoteOf<Types>) -> io::Result<()> {
-        self.lock().vote = Some(*vote);
+        if let Some(file) = &self.file {
+            file.store(Change::Vote(*vote)).await?;
+        }
+        self.memory.lock().vote = Some(*vote);
         Ok(())
     }
 
@@ -99,20 +116,29 @@ impl RaftLogStorage<Types> for MemoryLog {
         I: IntoIterator<Item = EntryOf<Types>> + OptionalSend,
         I::IntoIter: OptionalSend,
     {
-        self.lock().entries.extend(entries);
+        if let Some(file) = &self.file {
+            let entries = Vec::from_iter(entries);
+            self.memory.lock().entries.extend(entries.iter().cloned());
+            return file.submit(Change::Append(entries), flushed).await;
+        }
+        self.memory.lock().entries.extend(entries);
         flushed.io_completed(Ok(()));
         Ok(())
     }
 
     async fn truncate_after(&mut self, last: Option<LogIdOf<Types>>) -> io::Result<()> {
-        let mut log = self.lock();
+        if let Some(file) = &self.file {
+            file.store(Change::TruncateAfter(last)).await?;
+        }
+        let mut log = self.memory.lock();
         let kept = last.map_or(0, |last| log.count_before(last.index() + 1));
         log.entries.truncate(kept);
         Ok(())
     }
 
+    /// The file keeps the entries, because the snapshot that covers them is only in memory.
     async fn purge(&mut self, through: LogIdOf<Types>) -> io::Result<()> {
-        let mut log = self.lock();
+        let mut log = self.memory.lock();
         let gone = log.count_before(through.index() + 1);
         log.entries.drain(..gone);
         log.purged = Some(through);
@@ -206,19 +232,29 @@ impl RaftSnapshotBuilder<Types> for Machine {
 mod tests {
     use openraft::StorageError;
     use openraft::testing::log::{StoreBuilder, Suite};
+    use tempfile::TempDir;
 
     use super::*;
 
-    struct EmptyStoreBuilder;
+    struct EmptyStoreBuilder {
+        is_durable: bool,
+    }
 
-    impl StoreBuilder<Types, MemoryLog, Machine> for EmptyStoreBuilder {
-        async fn build(&self) -> Result<((), MemoryLog, Machine), StorageError<Types>> {
-            Ok(((), MemoryLog::default(), Machine::default()))
+    impl StoreBuilder<Types, LogStore, Machine, TempDir> for EmptyStoreBuilder {
+        async fn build(&self) -> Result<(TempDir, LogStore, Machine), StorageError<Types>> {
+            let directory = tempfile::tempdir().expect("a temporary directory");
+            let file = self.is_durable.then(|| LogFile::create(directory.path(), 1).expect("a new file"));
+            Ok((directory, LogStore::new(file), Machine::default()))
         }
     }
 
     #[tokio::test]
     async fn store_passes_openraft_test_suite() {
-        Suite::test_all(EmptyStoreBuilder).await.expect("its own tests of stores hold");
+        Suite::test_all(EmptyStoreBuilder { is_durable: false }).await.expect("its own tests of stores hold");
+    }
+
+    #[tokio::test]
+    async fn durable_store_passes_openraft_test_suite() {
+        Suite::test_all(EmptyStoreBuilder { is_durable: true }).await.expect("its own tests of stores hold");
     }
 }

@@ -60,10 +60,7 @@ async fn build_without_peer_support_gives_advice() {
 #[cfg(feature = "openraft")]
 #[tokio::test]
 async fn unsupported_comparisons_are_refused() {
-    for arguments in [["--store", "wal"], ["--transport", "tcp"]] {
-        let refused = compare(&options(&arguments), ComparedSystem::Openraft, &mut Report::new(true))
-            .await
-            .expect_err("openraft has none");
-        assert!(matches!(refused, BenchError::PeerInMemoryOnly), "{refused}");
-    }
+    let compared = compare(&options(&["--transport", "tcp"]), ComparedSystem::Openraft, &mut Report::new(true)).await;
+    let refused = compared.expect_err("openraft has no transport");
+    assert!(matches!(refused, BenchError::PeerInMemoryOnly), "{refused}");
 }

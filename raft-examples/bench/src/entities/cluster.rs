@@ -40,7 +40,7 @@ impl EntityCluster {
         options: &RaftBench,
         adjust: fn(HostBuilder) -> HostBuilder,
     ) -> Outcome<Self> {
-        let (setup, founders) = HostSetup::new(options, 1)?;
+        let (setup, founders) = HostSetup::new(options, options.settings(SLOW_TIMING), 1)?;
         let mut cluster = Self {
             hosts: Vec::new(),
             options: EntityOptions::new(bench.shards),
