@@ -15,7 +15,6 @@
 #![warn(missing_docs)]
 #![cfg_attr(docsrs, feature(doc_cfg))]
 
-mod backoff;
 pub mod client;
 pub mod descriptors;
 mod dial;

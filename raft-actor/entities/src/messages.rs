@@ -4,8 +4,6 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use futures_util::future::join_all;
-use raft_actor::envelope::ForwardKind;
-use raft_actor::remote::{self, Sequence};
 
 use crate::routing::{UNEXPECTED, decode, encode};
 use crate::shard::REVISION;
@@ -84,13 +82,12 @@ impl EntityAdmin {
     async fn order(&self, order: Order, filter: MessageFilter) -> Result<u64, AdminError> {
         let shards = self.router.shard_count(self.timeout).await?;
         let only = filter.key.as_deref().map(|key| shard_of(key, shards));
-        // A second copy of an order must not undo a later one, or drop later messages.
-        let once = Sequence { client: &self.router.new_session_name(), sequence: 1, acknowledged: 0, may_open: true };
-        let framed =
-            &remote::frame(Some(once), &encode(ShardCommand::Order(order, filter))).expect("the name is short");
+        let command = &encode(ShardCommand::Order(order, filter));
         let counts = only.map_or(0..shards, |shard| shard..shard + 1).map(|shard| async move {
             self.check_revision(shard).await?;
-            let (_, response) = self.router.request(shard, ForwardKind::Write, framed.clone(), self.timeout).await?;
+            // A second copy of an order must not undo a later one, or drop later messages.
+            let response =
+                self.router.write_in(&mut self.router.new_session(), shard, command.clone(), self.timeout).await?;
             match decode::<ShardResponse>(&response)? {
                 ShardResponse::Count(count) => Ok(count),
                 ShardResponse::Refused(refusal) => Err(AdminError::from(refusal)),

@@ -18,6 +18,7 @@ use crate::messages::{HandlesCommand, HandlesQuery};
 use crate::state_machine::{Stamped, StateMachine};
 
 mod delivery;
+pub mod engine;
 mod follow;
 mod waiting_read;
 mod worker;

@@ -9,9 +9,9 @@ use bytes::Bytes;
 use futures_core::future::BoxFuture;
 use raft_actor_core::Time;
 
-use super::session::TRIES_MAX;
 use super::{RaftHandle, WriteError};
 use crate::client::RaftClient;
+use crate::client::engine::{Attempts, Repetition, Route};
 use crate::clock::Clock;
 use crate::encoding::hash_command;
 use crate::messages::HandlesCommand;
@@ -73,7 +73,9 @@ impl<S: StateMachine> KeyedHandle<S> {
             Err(error) => return Box::pin(async { Err(error) }),
         };
         let queue = Arc::clone(self.raft.queue());
-        let mut retries = Retries { deadline: queue.deadline(self.raft.timeout()), unknown: 0, delays: 0 };
+        let mut attempts = Attempts::new(Repetition::SafeWrite, Route::Connection);
+        attempts.begin(queue.now());
+        let mut retries = Retries { deadline: queue.deadline(self.raft.timeout()), attempts, delays: 0 };
         let mut attempt = queue.enqueue_encoded_command(framed.clone(), retries.deadline);
         Box::pin(async move {
             loop {
@@ -82,6 +84,7 @@ impl<S: StateMachine> KeyedHandle<S> {
                     Err(error) => error,
                 };
                 retries.pause_after(error, queue.clock())?.await;
+                retries.attempts.begin(queue.now());
                 attempt = queue.enqueue_encoded_command(framed.clone(), retries.deadline);
             }
         })
@@ -121,11 +124,10 @@ impl<S: StateMachine> fmt::Debug for KeyedHandle<S> {
     }
 }
 
-/// Decides whether a command is sent again.
+/// Adds the wait for the revision with keys to the retry rule.
 struct Retries {
     deadline: Time,
-    /// Number of attempts that may have been applied.
-    unknown: u32,
+    attempts: Attempts,
     /// Number of attempts that came before the revision was raised.
     delays: usize,
 }
@@ -134,21 +136,21 @@ impl Retries {
     /// Returns what the next attempt waits for, or the error for the caller.
     fn pause_after<'a>(&mut self, error: WriteError, clock: &'a Clock) -> Result<BoxFuture<'a, ()>, WriteError> {
         let error = match error {
-            WriteError::Unknown {} if self.unknown + 1 < TRIES_MAX => {
-                self.unknown += 1;
-                return Ok(Box::pin(async {}));
-            }
             // The group has taken the entry for that of an unknown client.
             WriteError::SessionExpired {} => {
                 let next = UPGRADE_DELAYS_MS.get(self.delays).map(|ms| clock.now().after(Duration::from_millis(*ms)));
                 self.delays += 1;
                 match next.filter(|next| *next < self.deadline) {
-                    Some(next) => return Ok(Box::pin(clock.sleep_until(next))),
+                    Some(next) => {
+                        self.attempts.take_back();
+                        return Ok(Box::pin(clock.sleep_until(next)));
+                    }
                     None => WriteError::KeysNeedUpgrade {},
                 }
             }
             error => error,
         };
-        Err(if self.unknown == 0 { error } else { error.adjusted_for_retry() })
+        self.attempts.on_write_error(error, false)?;
+        Ok(Box::pin(async {}))
     }
 }

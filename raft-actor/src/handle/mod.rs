@@ -83,7 +83,7 @@ pub(crate) use purge::{MemberForPurge, MemberPurgeRequest, PurgeCaller};
 pub(crate) use queue::RequestQueue;
 pub(crate) use raft_handle::HandleParts;
 pub(crate) use responder::Responder;
-pub(crate) use session::{DEFAULT_LIFETIME, SessionState};
+pub(crate) use session::SessionState;
 pub(crate) use shared_status::{StatusReader, StatusWriter, shared_status};
 pub(crate) use snapshot::{RequestSnapshot, RequestSnapshotFile, RequestSnapshotStream};
 pub(crate) use transfer::{

@@ -1,6 +1,5 @@
 //! Sessions: their commands are applied once, even if they are sent several times (§8, dissertation 6.3).
 
-use std::collections::BTreeSet;
 use std::fmt;
 use std::pin::Pin;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -15,14 +14,10 @@ use super::WriteError;
 use super::queue::RequestQueue;
 use super::raft_handle::RaftHandle;
 use crate::callers::slots::CallerFuture;
+use crate::client::engine::{Attempts, ClientSession, Opening, Repetition, Route, safe_time};
 use crate::state_machine::command::Sequence;
 use crate::state_machine::command::{self, SessionHeader};
-use crate::state_machine::sessions::ANSWERS_MAX;
 use crate::state_machine::{StateMachine, WriteRequests};
-
-/// Maximum number of times that a command is sent if its outcome is unknown. Each time, the command may have been
-/// appended again. It is still applied only once, but each copy takes space in the log.
-pub(super) const TRIES_MAX: u32 = 16;
 
 /// A client whose commands are applied exactly once.
 ///
@@ -62,33 +57,7 @@ pub(crate) struct SessionState {
     is_shared: bool,
     /// The client names of the session. A later name is used while all earlier ones have as many commands
     /// in progress as the cluster remembers answers.
-    numbers: Mutex<Vec<SequenceNumbers>>,
-}
-
-struct SequenceNumbers {
-    /// The name by which the cluster knows the client.
-    name: Arc<str>,
-    next: u64,
-    outstanding: BTreeSet<u64>,
-    /// Whether a command under this name has been answered, which shows that the cluster knows the client.
-    is_open: bool,
-    /// The time at which a command was last numbered under this name.
-    used_at: Time,
-}
-
-impl SequenceNumbers {
-    fn new(name: Arc<str>) -> Self {
-        Self { name, next: 1, outstanding: BTreeSet::new(), is_open: false, used_at: Time::ZERO }
-    }
-
-    fn first_outstanding(&self) -> u64 {
-        self.outstanding.first().copied().unwrap_or(self.next)
-    }
-
-    /// Returns whether the cluster would remember the answers to all commands in progress and to one more.
-    fn has_capacity(&self) -> bool {
-        self.next - self.first_outstanding() < ANSWERS_MAX as u64
-    }
+    numbers: Mutex<Vec<ClientSession>>,
 }
 
 impl SessionState {
@@ -106,13 +75,14 @@ impl SessionState {
         timeout: Duration,
         command: S::Command,
     ) -> SessionWrite<S> {
-        let (name, sequence, acknowledged, may_open) = self.number_next_command(queue.now());
+        let now = queue.now();
+        let (name, sequence, acknowledged, may_open) = self.number_next_command(now);
         let once = SessionHeader { client: &name, sequence, acknowledged, may_open };
         let outstanding = OutstandingCommand { client: Arc::clone(self), name: Arc::clone(&name), sequence };
-        SessionWrite::new(queue, (timeout, self.names.lifetime), &once, command, Some(outstanding))
+        SessionWrite::new(queue, now, (timeout, self.names.lifetime), &once, command, Some(outstanding))
     }
 
-    fn numbers(&self) -> MutexGuard<'_, Vec<SequenceNumbers>> {
+    fn numbers(&self) -> MutexGuard<'_, Vec<ClientSession>> {
         // No user code runs while this lock is held, so the data is consistent even if the lock is poisoned.
         self.numbers.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -121,27 +91,23 @@ impl SessionState {
     /// answers have arrived, and whether the cluster may not know the client yet.
     fn number_next_command(&self, now: Time) -> (Arc<str>, u64, u64, bool) {
         let mut all = self.numbers();
-        let place = all.iter().position(SequenceNumbers::has_capacity).unwrap_or(all.len());
-        let is_stale = |numbers: &SequenceNumbers| now.since(numbers.used_at) > self.names.lifetime / 2;
+        let place = all.iter().position(ClientSession::has_capacity).unwrap_or(all.len());
         if place == all.len() {
-            all.push(SequenceNumbers::new(self.names.next()));
-        } else if (place > 0 || self.is_shared) && all[place].outstanding.is_empty() && is_stale(&all[place]) {
-            // This name was not used for long, so the cluster may soon forget it. Continue with a new name.
-            all[place] = SequenceNumbers::new(self.names.next());
+            all.push(self.names.new_session());
+        } else if (place > 0 || self.is_shared) && all[place].is_stale(now) {
+            all[place] = self.names.new_session();
         }
-        let numbers = &mut all[place];
-        let sequence = numbers.next;
-        numbers.next += 1;
-        numbers.used_at = now;
-        numbers.outstanding.insert(sequence);
-        (Arc::clone(&numbers.name), sequence, numbers.first_outstanding() - 1, !numbers.is_open)
+        let session = &mut all[place];
+        let sequence = session.begin_command();
+        let Sequence { acknowledged, may_open, .. } = session.header(sequence, None, now).expect("it is not in doubt");
+        (Arc::clone(session.name()), sequence, acknowledged, may_open)
     }
 }
 
 impl<S: StateMachine> Session<S> {
     pub(super) fn new(raft: RaftHandle<S>) -> Self {
         let names = Arc::clone(&raft.shared_session().names);
-        let numbers = Mutex::new(vec![SequenceNumbers::new(names.next())]);
+        let numbers = Mutex::new(vec![names.new_session()]);
         Self { raft, client: Arc::new(SessionState { names, is_shared: false, numbers }) }
     }
 
@@ -159,7 +125,7 @@ impl<S: StateMachine> Session<S> {
     /// Returns the name by which the cluster knows this client, unless it has forgotten it. If the session uses several
     /// names, returns the first.
     pub fn client(&self) -> Arc<str> {
-        Arc::clone(&self.client.numbers()[0].name)
+        Arc::clone(self.client.numbers()[0].name())
     }
 }
 
@@ -236,6 +202,7 @@ impl<S: StateMachine> RaftHandle<S> {
         let limits = (self.timeout(), self.shared_session().names.lifetime);
         SessionWrite::new(
             self.queue(),
+            self.queue().now(),
             limits,
             &SessionHeader { client, sequence, acknowledged, may_open },
             command,
@@ -249,12 +216,18 @@ impl<S: StateMachine> RaftHandle<S> {
 pub struct SessionWrite<S: StateMachine> {
     queue: Arc<RequestQueue<S>>,
     pending: CallerFuture<WriteRequests<S>>,
+    command: RetriedCommand,
+}
+
+/// The part of a [`SessionWrite`] that does not depend on the user's types.
+struct RetriedCommand {
     framed: Bytes,
     deadline: Time,
-    /// The latest time at which this command may open its session. Later, the cluster may have forgotten a session that
-    /// an earlier attempt opened. It would then take the client for a new one and apply the command again.
-    may_begin_until: Time,
-    tries: u32,
+    /// The deadline of the latest attempt. One that may open the session ends with the safe time, because the node could
+    /// otherwise hold it until the cluster has forgotten the session.
+    attempt_deadline: Time,
+    safe_time: Duration,
+    attempts: Attempts,
     /// Counts the command as in progress. The cluster has to remember its answer until this is dropped.
     outstanding: Option<OutstandingCommand>,
 }
@@ -267,24 +240,72 @@ struct OutstandingCommand {
 }
 
 impl OutstandingCommand {
-    /// Updates the session from the answer: whether the cluster knows the client, or has forgotten it.
-    fn record_answer(&self, is_known: bool) {
-        let mut all = self.client.numbers();
-        let Some(numbers) = all.iter_mut().find(|numbers| *numbers.name == *self.name) else { return };
-        if is_known {
-            numbers.is_open = true;
-        } else {
-            // The other commands in progress under the old name will fail in the same way.
-            *numbers = SequenceNumbers::new(self.client.names.next());
-        }
+    /// Changes the command's session, unless that was replaced.
+    fn with_session<R>(&self, change: impl FnOnce(&mut ClientSession) -> R) -> Option<R> {
+        self.client.numbers().iter_mut().find(|session| *session.name() == self.name).map(change)
+    }
+
+    fn record_answer(&self, sent_at: Time) {
+        self.with_session(|session| session.confirm(sent_at));
     }
 }
 
 impl Drop for OutstandingCommand {
     fn drop(&mut self) {
-        let mut all = self.client.numbers();
-        if let Some(numbers) = all.iter_mut().find(|numbers| *numbers.name == *self.name) {
-            numbers.outstanding.remove(&self.sequence);
+        self.with_session(|session| session.end_command(self.sequence));
+    }
+}
+
+impl RetriedCommand {
+    fn new(deadline: Time, lifetime: Duration, outstanding: Option<OutstandingCommand>) -> Self {
+        let (attempts, safe_time) = (Attempts::new(Repetition::SafeWrite, Route::Connection), safe_time(lifetime));
+        Self { framed: Bytes::new(), deadline, attempt_deadline: deadline, safe_time, attempts, outstanding }
+    }
+
+    fn begin_attempt(&mut self, may_open: bool, now: Time) {
+        self.attempts.begin(now);
+        self.attempt_deadline = if may_open { self.deadline.min(self.safe_until()) } else { self.deadline };
+    }
+
+    fn safe_until(&self) -> Time {
+        // A caller that numbers its commands may have sent this one before, so refusals do not clear it.
+        let since =
+            if self.outstanding.is_some() { self.attempts.in_doubt_since() } else { self.attempts.first_sent_at() };
+        since.map_or(Time::NEVER, |since| since.after(self.safe_time))
+    }
+
+    /// Begins the next attempt, or returns the error for the caller.
+    fn retry(&mut self, error: WriteError, now: Time) -> Result<(), WriteError> {
+        self.attempts.on_write_error(error, (self.attempt_deadline..self.deadline).contains(&now))?;
+        let could_open = command::client_opening_session(&self.framed).is_some();
+        let may_open = could_open && self.may_still_open(now).ok_or(WriteError::SessionExpired {})?;
+        if could_open && !may_open {
+            let mut framed = self.framed.to_vec();
+            command::forbid_new_session(&mut framed);
+            self.framed = framed.into();
+        }
+        self.begin_attempt(may_open, now);
+        Ok(())
+    }
+
+    /// Returns whether the next attempt may open the session, or `None` if it must not be sent.
+    fn may_still_open(&self, now: Time) -> Option<bool> {
+        let admit = |mut opening: Opening| opening.admit(now, self.safe_until());
+        let Some(own) = &self.outstanding else { return admit(Opening::ALLOWED) };
+        own.with_session(|session| Some(session.header(own.sequence, self.attempts.in_doubt_since(), now)?.may_open))
+            .unwrap_or_else(|| admit(Opening::ended_by(now)))
+    }
+
+    /// Tells the session the outcome. The cluster then no longer has to remember the answer.
+    fn finish(&mut self, error: Option<&WriteError>) {
+        let Some(own) = self.outstanding.take() else { return };
+        match error {
+            None => own.record_answer(self.attempts.first_sent_at().unwrap_or_default()),
+            // The other commands in progress under the old name will fail in the same way.
+            Some(WriteError::SessionExpired {}) => {
+                _ = own.with_session(|session| *session = own.client.names.new_session())
+            }
+            Some(_) => {}
         }
     }
 }
@@ -292,58 +313,25 @@ impl Drop for OutstandingCommand {
 impl<S: StateMachine> SessionWrite<S> {
     fn new(
         queue: &Arc<RequestQueue<S>>,
+        now: Time,
         (timeout, lifetime): (Duration, Duration),
         once: &SessionHeader<'_>,
         command: S::Command,
         outstanding: Option<OutstandingCommand>,
     ) -> Self {
-        let queue = Arc::clone(queue);
-        let deadline = queue.deadline(timeout);
-        let may_begin_until = queue.now().after(lifetime / 2);
-        // If a copy of the command waited longer, perhaps for a leader, it could open the session a second time after
-        // the cluster had forgotten the first one.
-        let first_deadline = if once.may_open { deadline.min(may_begin_until) } else { deadline };
-        let (pending, framed) = match queue.encode_session_command(once, command) {
-            Ok(framed) => (queue.enqueue_encoded_command(framed.clone(), first_deadline), framed),
-            Err(failure) => (CallerFuture::ready(Err(failure.into())), Bytes::new()),
+        let mut retried = RetriedCommand::new(queue.deadline(timeout), lifetime, outstanding);
+        retried.framed = match queue.encode_session_command(once, command) {
+            Ok(framed) => framed,
+            Err(failure) => return Self::refused(queue, failure.into()),
         };
-        Self { queue, pending, framed, deadline, may_begin_until, tries: 1, outstanding }
+        retried.begin_attempt(once.may_open, now);
+        let pending = queue.enqueue_encoded_command(retried.framed.clone(), retried.attempt_deadline);
+        Self { queue: Arc::clone(queue), pending, command: retried }
     }
 
     pub(super) fn refused(queue: &Arc<RequestQueue<S>>, error: WriteError) -> Self {
-        let (queue, pending, framed) = (Arc::clone(queue), CallerFuture::ready(Err(error)), Bytes::new());
-        Self { queue, pending, framed, deadline: Time::ZERO, may_begin_until: Time::ZERO, tries: 1, outstanding: None }
-    }
-
-    fn retry(&mut self) {
-        self.tries += 1;
-        let mut deadline = self.deadline;
-        if self.has_earlier_session_open_deadline() {
-            if self.queue.now() >= self.may_begin_until {
-                let mut framed = self.framed.to_vec();
-                command::forbid_new_session(&mut framed);
-                self.framed = framed.into();
-            } else {
-                deadline = self.may_begin_until;
-            }
-        }
-        self.pending = self.queue.enqueue_encoded_command(self.framed.clone(), deadline);
-    }
-
-    /// Returns whether the command may open a session, and the time limit for opening it ends before the caller's
-    /// deadline.
-    fn has_earlier_session_open_deadline(&self) -> bool {
-        self.may_begin_until < self.deadline && command::client_opening_session(&self.framed).is_some()
-    }
-
-    /// Returns whether the command failed only because the time for opening a session is over. The caller's deadline
-    /// has not passed.
-    fn may_continue(&self, error: &WriteError) -> bool {
-        let is_late =
-            matches!(error, WriteError::TimedOut { .. } | WriteError::NoLeader { .. } | WriteError::Unknown {});
-        is_late
-            && self.has_earlier_session_open_deadline()
-            && (self.may_begin_until..self.deadline).contains(&self.queue.now())
+        let command = RetriedCommand::new(Time::ZERO, Duration::ZERO, None);
+        Self { queue: Arc::clone(queue), pending: CallerFuture::ready(Err(error)), command }
     }
 }
 
@@ -354,35 +342,26 @@ impl<S: StateMachine> Future for SessionWrite<S> {
     type Output = Result<S::Response, WriteError>;
 
     fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
-        let this = self.get_mut();
-        loop {
-            match ready!(Pin::new(&mut this.pending).poll(cx)) {
-                // The leader is gone or has lost track of the command. The next leader knows whether it was applied.
-                Err(WriteError::Unknown {}) if this.tries < TRIES_MAX => {
-                    this.retry();
-                }
-                Err(error) if this.may_continue(&error) => this.retry(),
-                outcome => {
-                    // The caller has its answer, so the cluster no longer has to remember it.
-                    match (&outcome, this.outstanding.take()) {
-                        (Ok(_), Some(outstanding)) => outstanding.record_answer(true),
-                        (Err(WriteError::SessionExpired { .. }), Some(outstanding)) => outstanding.record_answer(false),
-                        (Ok(_) | Err(_), _) => {}
+        let Self { queue, pending, command } = self.get_mut();
+        let outcome = loop {
+            match ready!(Pin::new(&mut *pending).poll(cx)) {
+                Ok(response) => break Ok(response),
+                Err(error) => match command.retry(error, queue.now()) {
+                    Ok(()) => {
+                        *pending = queue.enqueue_encoded_command(command.framed.clone(), command.attempt_deadline)
                     }
-                    // The error only describes the last attempt. An earlier one may have been applied.
-                    let is_first = this.tries == 1;
-                    return Poll::Ready(
-                        outcome.map_err(|error| if is_first { error } else { error.adjusted_for_retry() }),
-                    );
-                }
+                    Err(error) => break Err(error),
+                },
             }
-        }
+        };
+        command.finish(outcome.as_ref().err());
+        Poll::Ready(outcome)
     }
 }
 
 impl<S: StateMachine> fmt::Debug for SessionWrite<S> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("SessionWrite").field("tries", &self.tries).finish_non_exhaustive()
+        f.debug_struct("SessionWrite").field("attempts", &self.command.attempts).finish_non_exhaustive()
     }
 }
 
@@ -397,21 +376,20 @@ struct SessionNameGenerator {
 }
 
 impl SessionNameGenerator {
-    fn next(&self) -> Arc<str> {
-        format!("{:016x}-{}", self.run, self.count.fetch_add(1, Ordering::Relaxed)).into()
+    fn new_session(&self) -> ClientSession {
+        let name = format!("{:016x}-{}", self.run, self.count.fetch_add(1, Ordering::Relaxed));
+        ClientSession::new(name.into(), Some(self.lifetime))
     }
 }
-
-/// How long the cluster remembers an idle session, unless the builder says otherwise.
-pub(crate) const DEFAULT_LIFETIME: Duration = Duration::from_secs(3_600);
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::state_machine::sessions::ANSWERS_MAX;
 
     fn client() -> SessionState {
         let names = Arc::clone(&SessionState::shared(7, Duration::from_secs(10)).names);
-        let numbers = Mutex::new(vec![SequenceNumbers::new(names.next())]);
+        let numbers = Mutex::new(vec![names.new_session()]);
         SessionState { names, is_shared: false, numbers }
     }
 
@@ -420,7 +398,8 @@ mod tests {
         let client = SessionState::shared(7, Duration::from_secs(10));
         let write = |at_ms| {
             let (name, sequence, ..) = client.number_next_command(Time::from_millis(at_ms));
-            OutstandingCommand { client: Arc::clone(&client), name: Arc::clone(&name), sequence }.record_answer(true);
+            OutstandingCommand { client: Arc::clone(&client), name: Arc::clone(&name), sequence }
+                .record_answer(Time::from_millis(at_ms));
             (name.to_string(), sequence)
         };
         let name = |count| format!("0000000000000007-{count}");
@@ -441,7 +420,7 @@ mod tests {
         assert_eq!((sequence, acknowledged, may_open), (1, 0, true));
         let answered = |name: &Arc<str>, sequence| {
             let outstanding = OutstandingCommand { client: Arc::clone(&client), name: Arc::clone(name), sequence };
-            outstanding.record_answer(true);
+            outstanding.record_answer(Time::ZERO);
         };
         answered(&first, 2);
         assert_eq!(begin(0).0, second, "the first one is still to be remembered");

@@ -9,7 +9,8 @@ use std::time::Duration;
 use raft_actor_core::{AutopilotRules, Configuration, LeaseReadSettings, Settings};
 
 use super::StartError;
-use crate::handle::{DEFAULT_LIFETIME, QueueLimits};
+use crate::client::engine::DEFAULT_LIFETIME;
+use crate::handle::QueueLimits;
 use crate::state_machine::waiters::DEFAULT_WAITERS_MAX;
 
 /// How many bytes of its newest log entries a group keeps in memory, if it is the only one of its host.

@@ -5,6 +5,7 @@ use std::io;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use raft_actor::client::engine::Backoff;
 use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 
@@ -13,7 +14,6 @@ use super::connection_pool::ConnectionPool;
 use super::deadline_after;
 use super::options::ClientOptions;
 use super::requests::PendingRequests;
-use crate::backoff::Backoff;
 
 /// How long to wait for the answers of a node that no longer leads.
 const DRAIN_TIMEOUT: Duration = Duration::from_millis(200);
@@ -149,7 +149,7 @@ async fn connect_loop(shared: &Arc<SharedClientState>) {
                 shared.attempts.send_replace(false);
             }
         }
-        shared.pool.environment.sleep(wait.next_with(shared.pool.environment.random())).await;
+        shared.pool.environment.sleep(wait.next_delay(shared.pool.environment.random())).await;
     }
 }
 

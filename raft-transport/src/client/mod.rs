@@ -12,8 +12,7 @@
 //! | `connection` | one connection, and whether it is silent |
 //! | `environment` | time, chance, tasks and connections, which come from `system`, or in the simulator from `simulated` |
 //! | `raft_client` | typed messages and waiting reads |
-//! | `requests` | all unanswered requests, and what happens to them |
-//! | `session` | sequence numbers for commands, so that each is applied once |
+//! | `requests` | all unanswered requests, whose fate the [engine](raft_actor::client::engine) decides |
 //! | `address_book` | the addresses of nodes |
 //! | `response_future` | the futures that callers wait for |
 //! | `builder` | options of a connection |
@@ -24,6 +23,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
+use raft_actor::client::engine::Repetition;
 use raft_actor::envelope::ForwardKind;
 use raft_actor::{GroupId, NodeId, StateMachine, remote};
 use serde::Serialize;
@@ -42,7 +42,6 @@ mod options;
 mod raft_client;
 mod requests;
 mod response_future;
-mod session;
 #[cfg(feature = "sim")]
 mod simulated;
 mod system;
@@ -165,14 +164,19 @@ impl GroupClient {
         timeout: Duration,
     ) -> Vec<Result<oneshot::Receiver<Outcome>, RemoteError>> {
         let shared = &self.shared;
+        let repetition = match (kind, session) {
+            (ForwardKind::Write, Some(_)) => Repetition::SafeWrite,
+            (ForwardKind::Write, None) => Repetition::UnsafeWrite,
+            _ => Repetition::Read,
+        };
         let (answers, is_sent) = shared.with_requests(|requests| {
             let now = shared.now();
             let is_idle = requests.is_idle();
             let mut push = |bytes| {
                 let (sender, receiver): (oneshot::Sender<Outcome>, _) = oneshot::channel();
-                let request =
-                    PendingRequest::new(kind, bytes, deadline_after(timeout, now), OutcomeRecipient::Caller(sender));
-                requests.push(request, session).map(|()| receiver)
+                let waiter = OutcomeRecipient::Caller(sender);
+                let request = PendingRequest::new(kind, repetition, bytes, deadline_after(timeout, now), waiter);
+                requests.push(request, session, now).map(|()| receiver)
             };
             let pushed: Vec<_> = encoded.into_iter().map(|bytes| bytes.and_then(&mut push)).collect();
             if is_idle {

@@ -9,8 +9,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use raft_actor::NodeId;
+use raft_actor::client::engine::{Attempts, LeaderSearch, Next, Repetition, Route};
 use raft_actor::envelope::{Body, Envelope, Forward, ForwardError, ForwardKind, ForwardReply};
-use raft_actor::remote::{self, ClientNotice};
+use raft_actor::remote::ClientNotice;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
@@ -18,30 +19,21 @@ use super::connection::{Connection, WaitStart};
 use super::connection_pool::ConnectionPool;
 use super::error::{RemoteError, WaitingFor};
 use super::options::ClientOptions;
-use super::session::{SequenceNumber, Session};
-use crate::backoff::Backoff;
 use crate::shared_writer::PushError;
 use crate::tcp::CLIENT_NODE_ID;
 
 mod search;
+mod sessions;
 mod silence;
 mod timers;
 mod waiting_reads;
+
+use sessions::{SessionKey, SessionQueue};
 
 /// Maximum total size of the requests in one message. A larger request is sent alone.
 const MESSAGE_BYTES_MAX: usize = 1 << 20;
 /// Maximum number of requests in one message.
 const MESSAGE_REQUESTS_MAX: usize = 4_096;
-/// How often a request is repeated after its outcome became unknown. Each time, the command may be appended to the log
-/// again. It is applied only once, but takes up space in the log.
-const UNKNOWN_OUTCOMES_MAX: u32 = 16;
-/// The time that must be left for another attempt after a refusal, unless that is more than a third of the timeout.
-const LAST_ATTEMPT_NEEDS: Duration = Duration::from_millis(200);
-
-/// How long after its first attempt a command may still open its session. Without this limit, a command could be
-/// applied twice: an attempt opens the session and is applied, its answer is lost, the cluster forgets the idle
-/// session, and a later attempt opens the session again. So the limit is half of the default lifetime of sessions.
-const BEGINS_WITHIN: Duration = Duration::from_secs(1_800);
 
 pub(super) type Outcome = Result<Bytes, RemoteError>;
 
@@ -51,12 +43,10 @@ pub(super) struct PendingRequest {
     /// The encoded command or query.
     pub(super) bytes: Bytes,
     /// The session and the sequence number of the command.
-    pub(super) number: Option<SequenceNumber>,
+    number: Option<(SessionKey, u64)>,
     pub(super) deadline: Instant,
     pub(super) waiter: OutcomeRecipient,
-    /// Number of attempts whose outcome is unknown.
-    doubts: u32,
-    first_sent_at: Option<Instant>,
+    attempts: Attempts,
     /// Why the latest attempt brought no answer. Reported to the caller if the deadline passes.
     trouble: Option<WaitingFor>,
 }
@@ -65,34 +55,19 @@ pub(super) struct PendingRequest {
 pub(super) enum OutcomeRecipient {
     Caller(oneshot::Sender<Outcome>),
     /// No caller: this request only tells the cluster that the session is still in use.
-    KeepAlive {
-        session: u64,
-        client: Arc<str>,
-    },
+    KeepAlive(SessionKey),
 }
 
 impl PendingRequest {
-    pub(super) fn new(kind: ForwardKind, bytes: Bytes, deadline: Instant, waiter: OutcomeRecipient) -> Self {
-        Self { kind, bytes, number: None, deadline, waiter, doubts: 0, first_sent_at: None, trouble: None }
-    }
-
-    /// Returns whether the command may have been applied.
-    fn maybe_applied(&self) -> bool {
-        self.kind == ForwardKind::Write && self.doubts > 0
-    }
-
-    /// Returns whether a request that was only refused so far is near its deadline. If that passed in the middle of another
-    /// attempt, the caller would be told "may have been applied" instead of the reason for the refusals.
-    fn is_too_late_to_retry(&self, now: Instant) -> bool {
-        let refused_since = self.first_sent_at.filter(|_| self.trouble.is_some() && self.doubts == 0);
-        refused_since.is_some_and(|at| self.deadline - now < ((self.deadline - at) / 3).min(LAST_ATTEMPT_NEEDS))
-    }
-
-    /// Returns whether the request can safely be repeated although an earlier attempt may have been applied.
-    fn may_be_repeated(&self) -> bool {
-        let is_keep_alive = matches!(self.waiter, OutcomeRecipient::KeepAlive { .. });
-        (self.kind != ForwardKind::Write || self.number.is_some() || is_keep_alive)
-            && self.doubts < UNKNOWN_OUTCOMES_MAX
+    pub(super) fn new(
+        kind: ForwardKind,
+        repetition: Repetition,
+        bytes: Bytes,
+        deadline: Instant,
+        waiter: OutcomeRecipient,
+    ) -> Self {
+        let attempts = Attempts::new(repetition, Route::Connection);
+        Self { kind, bytes, number: None, deadline, waiter, attempts, trouble: None }
     }
 }
 
@@ -130,7 +105,10 @@ pub(super) struct PendingRequests {
     options: Arc<ClientOptions>,
     pool: Arc<ConnectionPool>,
     search: search::Search,
-    pub(super) sessions: BTreeMap<u64, Session>,
+    epoch: timers::Epoch,
+    sessions: BTreeMap<u64, SessionQueue>,
+    /// The answer to the latest keep-alive.
+    session_lifetime: Option<Duration>,
     next_session: u64,
     next_flight: u64,
     /// The id of the last message with requests that had waited for the present connection.
@@ -139,7 +117,7 @@ pub(super) struct PendingRequests {
     queues: [VecDeque<PendingRequest>; 3],
     parked: Vec<PendingRequest>,
     retry_at: Option<Instant>,
-    retry: Backoff,
+    leader_search: LeaderSearch,
     /// Whether the latest answer said that there is no known leader.
     leaderless: bool,
     flights: BTreeMap<u64, InflightBatch>,
@@ -149,8 +127,6 @@ pub(super) struct PendingRequests {
     patience: Duration,
     /// The node to which the client should change.
     destination: Option<NextConnectTarget>,
-    /// Number of consecutive redirects to another node.
-    redirects: u32,
     count: usize,
     bytes: usize,
     closed: bool,
@@ -164,11 +140,13 @@ pub(super) struct PendingRequests {
 impl PendingRequests {
     pub(super) fn new(options: Arc<ClientOptions>, pool: Arc<ConnectionPool>) -> Self {
         Self {
-            retry: Backoff::new(options.retry_delay_min, options.retry_delay_max),
+            leader_search: LeaderSearch::new(options.retry_delay_min, options.retry_delay_max),
             patience: options.patience,
             options,
             search: search::Search::default(),
             sessions: BTreeMap::new(),
+            session_lifetime: None,
+            epoch: timers::Epoch(pool.environment.now()),
             next_session: 0,
             // The connection may still carry replies to an earlier client of the same group.
             next_flight: pool.environment.random() >> 32,
@@ -182,7 +160,6 @@ impl PendingRequests {
             waits: BTreeMap::new(),
             line: None,
             destination: None,
-            redirects: 0,
             count: 0,
             bytes: 0,
             closed: false,
@@ -191,15 +168,13 @@ impl PendingRequests {
         }
     }
 
-    /// Opens another session.
-    pub(super) fn open_session(&mut self) -> u64 {
-        self.next_session += 1;
-        self.sessions.insert(self.next_session, Session::new(self.pool.environment.session_name()));
-        self.next_session
-    }
-
     /// Accepts a request. Returns an error if a limit is exceeded or the client is closed.
-    pub(super) fn push(&mut self, mut request: PendingRequest, session: Option<u64>) -> Result<(), RemoteError> {
+    pub(super) fn push(
+        &mut self,
+        request: PendingRequest,
+        session: Option<u64>,
+        now: Instant,
+    ) -> Result<(), RemoteError> {
         let bytes = request.bytes.len();
         if self.closed {
             return Err(RemoteError::Closed { maybe_applied: false });
@@ -210,16 +185,13 @@ impl PendingRequests {
         self.count += 1;
         self.bytes += bytes;
         self.wake_at(request.deadline);
-        if let Some(id) = session
-            && let Some(session) = self.sessions.get_mut(&id)
-        {
-            request.number = session.next_sequence_number(id);
-            if request.number.is_none() {
-                session.hold_command(request);
-                return Ok(());
+        match session {
+            Some(id) => {
+                self.sessions.get_mut(&id).expect("the caller keeps its session open").held.push_back(request);
+                self.release_held(id, now);
             }
+            None => self.enqueue(request),
         }
-        self.enqueue(request);
         Ok(())
     }
 
@@ -245,25 +217,25 @@ impl PendingRequests {
     /// Sends requests of one kind, as many as fit into one message.
     fn send_batch(&mut self, at: usize, now: Instant) {
         let (mut requests, mut framed, mut bytes) = (Vec::new(), Vec::new(), 0);
-        let mut latest = now;
+        let (mut latest, time) = (now, self.epoch.time(now));
         while let Some(request) = self.queues[at].front()
             && requests.len() < MESSAGE_REQUESTS_MAX
             && (requests.is_empty() || bytes + request.bytes.len() <= MESSAGE_BYTES_MAX)
             && let Some(mut request) = self.queues[at].pop_front()
         {
-            if request.is_too_late_to_retry(now) {
+            if request.trouble.is_some()
+                && request.attempts.is_too_late_to_retry(time, self.epoch.time(request.deadline))
+            {
                 self.parked.push(request);
                 continue;
             }
             let Some(frame) = self.encode_request(&request, now) else {
-                let error = RemoteError::SessionExpired { maybe_applied: request.maybe_applied() };
-                self.complete_request(request, Err(error), now);
+                self.give_up(request, ForwardError::SessionExpired, now);
                 continue;
             };
             bytes += frame.len();
             latest = latest.max(request.deadline);
-            request.doubts += 1;
-            request.first_sent_at.get_or_insert(now);
+            request.attempts.begin(time);
             framed.push(frame);
             requests.push(Some(request));
         }
@@ -280,14 +252,14 @@ impl PendingRequests {
             Err(PushError::Closed) => {
                 self.line = None;
                 for mut request in flight.requests.into_iter().flatten() {
-                    request.doubts -= 1;
+                    request.attempts.take_back();
                     self.enqueue(request);
                 }
             }
             Err(PushError::Unsendable(_)) => {
                 let (bytes, bytes_max) = (bytes as u64, self.options.frame_bytes_max.into());
                 for mut request in flight.requests.into_iter().flatten() {
-                    request.doubts -= 1;
+                    request.attempts.take_back();
                     self.complete_request(request, Err(RemoteError::TooLarge { bytes, bytes_max }), now);
                 }
             }
@@ -303,19 +275,6 @@ impl PendingRequests {
         line.connection
             .send(&Envelope { from: CLIENT_NODE_ID, to: line.connection.node, group: self.options.group, body })
             .map(|()| id)
-    }
-
-    /// Returns the encoded request with its header, or `None` if its session has ended.
-    fn encode_request(&self, request: &PendingRequest, now: Instant) -> Option<Bytes> {
-        match (request.kind, &request.number, &request.waiter) {
-            (ForwardKind::Write, Some(number), OutcomeRecipient::Caller(_)) => {
-                let mut sequence = self.sessions.get(&number.session)?.sequence(number)?;
-                sequence.may_open &= request.first_sent_at.is_none_or(|at| now - at < BEGINS_WITHIN);
-                remote::frame(Some(sequence), &request.bytes).ok()
-            }
-            (ForwardKind::Write, None, OutcomeRecipient::Caller(_)) => remote::frame(None, &request.bytes).ok(),
-            _ => Some(request.bytes.clone()),
-        }
     }
 
     /// Processes an answer from the node that the client is connected to.
@@ -355,51 +314,42 @@ impl PendingRequests {
         notice: Option<&ClientNotice>,
         now: Instant,
     ) {
-        match outcome {
+        let error = match outcome {
             Ok(answer) => {
                 // Any node answers a local read, so that does not end the search for the leader.
                 if request.kind != ForwardKind::ReadLocal {
                     self.on_leader_found();
                 }
                 self.reset_patience();
-                self.complete_request(request, Ok(answer), now);
+                return self.complete_request(request, Ok(answer), now);
             }
-            Err(ForwardError::NotLeader { leader }) => {
-                request.doubts -= 1;
-                self.follow_redirect(leader, request, now);
-            }
-            Err(ForwardError::ShuttingDown) => {
-                request.doubts -= 1;
-                self.on_group_missing(request, notice, now);
-            }
-            Err(ForwardError::Overloaded) => {
-                request.doubts -= 1;
+            Err(error) => error,
+        };
+        // This is also the answer of a healthy node to a ping.
+        if error == ForwardError::BadRequest {
+            self.reset_patience();
+        }
+        match (request.attempts.on_error(error), error) {
+            (Next::FindLeader(_), ForwardError::ShuttingDown) => self.on_group_missing(request, notice, now),
+            (Next::FindLeader(hint), _) => self.follow_redirect(hint, request, now),
+            (Next::Pause, ForwardError::Overloaded) => {
                 let is_full = matches!(notice, Some(ClientNotice::DiskFull(_)));
                 self.retry_later(request, if is_full { WaitingFor::DiskFull } else { WaitingFor::Overloaded }, now);
             }
-            // This is also the answer of a healthy node to a ping.
-            Err(ForwardError::BadRequest) => {
-                self.reset_patience();
-                self.complete_request(request, Err(RemoteError::BadRequest {}), now);
-            }
-            Err(ForwardError::SessionExpired) => {
-                // The leader refused this attempt, so this attempt did not apply the command. An earlier one may have.
-                request.doubts -= 1;
-                let error = RemoteError::SessionExpired { maybe_applied: request.maybe_applied() };
-                self.complete_request(request, Err(error), now);
-            }
-            Err(ForwardError::Unknown | ForwardError::Forgotten) => self.retry_if_safe(request, now),
+            (Next::Pause, _) => self.retry_later(request, WaitingFor::Unanswered, now),
+            _ => self.give_up(request, error, now),
         }
     }
 
-    /// Handles an unknown outcome: repeats the request if that is safe.
-    fn retry_if_safe(&mut self, request: PendingRequest, now: Instant) {
-        if request.may_be_repeated() {
-            self.retry_later(request, WaitingFor::Unanswered, now);
-        } else {
-            let maybe_applied = request.maybe_applied();
-            self.complete_request(request, Err(RemoteError::Unknown { maybe_applied }), now);
-        }
+    /// Fails a request that the engine does not repeat.
+    fn give_up(&mut self, request: PendingRequest, error: ForwardError, now: Instant) {
+        let maybe_applied = request.attempts.maybe_applied();
+        let error = match error {
+            ForwardError::BadRequest => RemoteError::BadRequest {},
+            ForwardError::SessionExpired => RemoteError::SessionExpired { maybe_applied },
+            _ => RemoteError::Unknown { maybe_applied },
+        };
+        self.complete_request(request, Err(error), now);
     }
 
     /// Sends the request again after a delay.
@@ -407,7 +357,7 @@ impl PendingRequests {
         request.trouble = Some(trouble);
         self.parked.push(request);
         if self.retry_at.is_none() {
-            let at = now + self.retry.next_with(self.pool.environment.random());
+            let at = now + self.leader_search.begin_pause(self.pool.environment.random());
             self.retry_at = Some(at);
             self.wake_at(at);
         }
@@ -417,39 +367,12 @@ impl PendingRequests {
     fn complete_request(&mut self, request: PendingRequest, outcome: Outcome, now: Instant) {
         self.count -= 1;
         self.bytes -= request.bytes.len();
-        if let Some(number) = &request.number {
-            self.on_command_done(number, &outcome, now);
+        if let Some((key, sequence)) = &request.number {
+            self.on_command_done(key, *sequence, &outcome, now);
         }
         match request.waiter {
             OutcomeRecipient::Caller(caller) => self.settled.push((caller, outcome)),
-            OutcomeRecipient::KeepAlive { session, client } => self.on_keep_alive_done(session, &client, &outcome, now),
-        }
-    }
-
-    fn on_command_done(&mut self, number: &SequenceNumber, outcome: &Outcome, now: Instant) {
-        let Some(session) = self.sessions.get_mut(&number.session) else { return };
-        let answered_at = outcome.is_ok().then_some(now);
-        session.mark_done(number, answered_at);
-        if matches!(outcome, Err(RemoteError::SessionExpired { .. })) {
-            session.replace_expired(number.client(), self.pool.environment.session_name());
-        }
-        let due = session.next_keep_alive_time();
-        let released = session.release_held(number.session);
-        released.into_iter().for_each(|request| self.enqueue(request));
-        if let Some(due) = due {
-            self.wake_at(due);
-        }
-    }
-
-    fn on_keep_alive_done(&mut self, id: u64, client: &str, outcome: &Outcome, now: Instant) {
-        let Some(session) = self.sessions.get_mut(&id) else { return };
-        let lifetime_ms = outcome.as_ref().ok().and_then(|answer| remote::decode::<u32>(answer).ok());
-        session.keep_alive_answered(client, now, lifetime_ms.map(|ms| Duration::from_millis(ms.into())));
-        if matches!(outcome, Err(RemoteError::SessionExpired { .. })) {
-            session.replace_expired(client, self.pool.environment.session_name());
-        }
-        if let Some(due) = session.next_keep_alive_time() {
-            self.wake_at(due);
+            OutcomeRecipient::KeepAlive(key) => self.on_keep_alive_done(&key, &outcome, now),
         }
     }
 
@@ -467,12 +390,11 @@ impl PendingRequests {
         self.line = None;
         self.interrupt_waiting_reads();
         for flight in std::mem::take(&mut self.flights).into_values() {
-            for request in flight.requests.into_iter().flatten() {
-                if request.may_be_repeated() {
-                    self.enqueue(request);
-                } else {
-                    let maybe_applied = request.maybe_applied();
-                    self.complete_request(request, Err(RemoteError::Unknown { maybe_applied }), now);
+            for mut request in flight.requests.into_iter().flatten() {
+                match request.attempts.on_error(ForwardError::Unknown) {
+                    // The wait for the next connection is the pause.
+                    Next::Pause | Next::FindLeader(_) => self.enqueue(request),
+                    _ => self.give_up(request, ForwardError::Unknown, now),
                 }
             }
         }
@@ -488,27 +410,19 @@ impl PendingRequests {
         self.destination.is_some()
     }
 
-    /// Closes a session that is no longer used.
-    pub(super) fn close_session(&mut self, id: u64, now: Instant) {
-        let Some(mut session) = self.sessions.remove(&id) else { return };
-        for request in std::mem::take(session.held_mut()) {
-            self.complete_request(request, Err(RemoteError::Closed { maybe_applied: false }), now);
-        }
-    }
-
     /// Fails all requests, because the client or its runtime has ended.
     pub(super) fn close(&mut self, now: Instant) {
         self.closed = true;
         self.interrupt_waiting_reads();
         self.line = None;
-        let held = self.sessions.values_mut().flat_map(|session| std::mem::take(session.held_mut()));
+        let held = self.sessions.values_mut().flat_map(|session| std::mem::take(&mut session.held));
         let mut all: Vec<PendingRequest> = held.collect();
         all.extend(self.queues.iter_mut().flat_map(std::mem::take));
         all.append(&mut self.parked);
         let flights = std::mem::take(&mut self.flights).into_values();
         all.extend(flights.flat_map(|flight| flight.requests.into_iter().flatten()));
         for request in all {
-            let maybe_applied = request.maybe_applied();
+            let maybe_applied = request.attempts.maybe_applied();
             self.complete_request(request, Err(RemoteError::Closed { maybe_applied }), now);
         }
     }

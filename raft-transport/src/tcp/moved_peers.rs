@@ -5,11 +5,11 @@ use std::convert::Infallible;
 use std::time::Duration;
 
 use raft_actor::NodeId;
+use raft_actor::client::engine::Backoff;
 
 use super::TransportState;
 use super::peer_addresses::PeerAddresses;
 use super::seed_discovery;
-use crate::backoff::Backoff;
 
 /// How long a connection has to last before the first check whether the peer has moved, in units of
 /// [`reconnect_delay_max`](super::TcpOptions::reconnect_delay_max).
@@ -26,7 +26,7 @@ pub(super) async fn report_move(
 ) -> Infallible {
     let mut wait = Backoff::new(shared.options.reconnect_delay_max * SETTLED_AFTER, POLL_INTERVAL_MAX);
     loop {
-        tokio::time::sleep(wait.next()).await;
+        tokio::time::sleep(wait.next_delay(rand::random())).await;
         let moved = peer_addresses.borrow().detected_move();
         let Some((address, others)) = moved else { continue };
         let mut left = Vec::new();

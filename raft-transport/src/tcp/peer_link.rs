@@ -7,6 +7,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use raft_actor::NodeId;
+use raft_actor::client::engine::Backoff;
 use raft_actor::envelope::Envelope;
 use raft_actor::transport::Refusal;
 use tokio::io::AsyncWriteExt;
@@ -18,7 +19,6 @@ use super::peer_addresses::{self, ConnectFailures, PeerAddresses};
 use super::receipts::Receipts;
 use super::send_queue::{DropReason, SendQueue, SendQueueLimits};
 use super::{TcpCounterKind, TcpOptions, TransportState, moved_peers, urgent_connection};
-use crate::backoff::Backoff;
 use crate::dial::{CandidateAddress, DialError};
 use crate::stream::{SharedStreamHandle, Stream};
 use crate::tls::TlsProblem;
@@ -200,12 +200,12 @@ pub(super) async fn run(link: Rc<PeerLink>, shared: Rc<TransportState>) {
             }
         }
         tokio::select! {
-            () = tokio::time::sleep(wait.next()) => {}
+            () = tokio::time::sleep(wait.next_delay(rand::random())) => {}
             () = link.retry.notified() => {
                 // Keep a short delay. Otherwise two hosts that accept and then disconnect each other would reconnect in
                 // an endless loop.
                 wait.reset();
-                tokio::time::sleep(wait.next()).await;
+                tokio::time::sleep(wait.next_delay(rand::random())).await;
             }
         }
     }

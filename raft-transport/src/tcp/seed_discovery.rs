@@ -9,13 +9,13 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use futures_util::stream::{FuturesUnordered, StreamExt};
+use raft_actor::client::engine::Backoff;
 use tokio::time::{Instant, timeout};
 
 use super::handshake::{self, ClientWelcome, HandshakeError};
 use super::peer_addresses::ConnectFailures;
 use super::peer_link::ConnectError;
 use super::{CLIENT_NODE_ID, TransportState};
-use crate::backoff::Backoff;
 use crate::stream::Stream;
 use crate::tls::TlsProblem;
 
@@ -60,7 +60,7 @@ pub(super) async fn find_members(shared: Rc<TransportState>, seeds: Vec<String>)
         if let Some(refusal) = failures.refusal().filter(|_| is_waiting && !has_found) {
             shared.inbound.still_refused(CLIENT_NODE_ID, &refusal);
         }
-        tokio::time::sleep(wait.next()).await;
+        tokio::time::sleep(wait.next_delay(rand::random())).await;
         if !is_waiting && timeout(RETRY_DELAY_MAX, shared.search.notified()).await.is_err() {
             shared.search.notified().await;
             wait.reset();

@@ -6,9 +6,10 @@
 
 use std::io;
 
+use raft_actor::client::engine::Backoff;
+
 use super::TransportState;
 use super::peer_link::{self, PeerLink};
-use crate::backoff::Backoff;
 
 /// Connects when there is a first urgent message, and writes the queue until the connection breaks.
 pub(super) async fn run(link: &PeerLink, shared: &TransportState) -> io::Error {
@@ -22,6 +23,6 @@ pub(super) async fn run(link: &PeerLink, shared: &TransportState) -> io::Error {
             }
             Err(failures) => tracing::debug!(peer = %link.peer, %failures, "cannot connect for urgent messages"),
         }
-        tokio::time::sleep(wait.next()).await;
+        tokio::time::sleep(wait.next_delay(rand::random())).await;
     }
 }

@@ -11,9 +11,9 @@ use bytes::Bytes;
 use futures_util::StreamExt;
 use futures_util::future::LocalBoxFuture;
 use futures_util::stream::FuturesUnordered;
+use raft_actor::client::engine::ClientSession;
 use raft_actor::consensus::Time;
-use raft_actor::envelope::ForwardKind;
-use raft_actor::remote::{self, Sequence};
+use raft_actor::remote;
 use serde::de::DeserializeOwned;
 use tokio::sync::{mpsc, oneshot};
 
@@ -24,8 +24,7 @@ use crate::shard::keyed_calls::REVISION_WITH_KEYS;
 use crate::shard::protocol::{Refusal, ShardCommand, ShardResponse};
 use crate::types::{Key, KeyHash};
 
-/// Maximum timeout of a call, and the time after which an idle session is given up. A shard remembers a session for an hour, so no
-/// batch can open its session a second time.
+/// Maximum timeout of a call.
 pub(crate) const TIMEOUT_MAX: Duration = Duration::from_secs(600);
 /// Maximum number of batches in flight to one shard.
 const BATCHES_MAX: usize = 4;
@@ -130,37 +129,24 @@ impl<R> WaitingCalls<R> {
     }
 }
 
-struct Session {
-    name: String,
-    /// The number of batches so far.
-    sequence: u64,
-    used_at: Time,
-}
+/// Resolves to the number of a batch, its session, and its encoded results.
+type Response<'a> = LocalBoxFuture<'a, (u64, ClientSession, Result<Bytes, EntityError>)>;
 
-/// Resolves to the number of a batch, and its encoded results.
-type Response<'a> = LocalBoxFuture<'a, (u64, Result<Bytes, EntityError>)>;
-
-impl Session {
-    fn write<'a>(
-        &self,
-        router: &'a Router,
-        (shard, number): (u32, u64),
-        command: ShardCommand,
-        timeout: Duration,
-    ) -> Response<'a> {
-        let (client, sequence) = (&*self.name, self.sequence);
-        let once = Sequence { client, sequence, acknowledged: sequence - 1, may_open: sequence == 1 };
-        let command = encode(command);
-        let framed = remote::frame(Some(once), &command).expect("the name is short, and the numbers are in order");
-        Box::pin(async move {
-            let response =
-                router.request(shard, ForwardKind::Write, framed, timeout).await.map(|(_, response)| response);
-            if response.as_ref().is_ok_and(|response| response == NOT_YET) {
-                router.sleep(NOT_YET_PAUSE).await;
-            }
-            (number, response)
-        })
-    }
+fn write_batch(
+    router: &Router,
+    mut session: ClientSession,
+    (shard, number): (u32, u64),
+    batch: ShardCommand,
+    timeout: Duration,
+) -> Response<'_> {
+    let batch = encode(batch);
+    Box::pin(async move {
+        let response = router.write_in(&mut session, shard, batch, timeout).await;
+        if response.as_ref().is_ok_and(|response| response == NOT_YET) {
+            router.sleep(NOT_YET_PAUSE).await;
+        }
+        (number, session, response)
+    })
 }
 
 /// Decodes each result of a batch alone, so that one that this build cannot read fails only its own call.
@@ -182,13 +168,12 @@ fn split_results(response: &[u8]) -> Option<Vec<Vec<u8>>> {
 
 struct ShardCalls<R> {
     waiting: WaitingCalls<R>,
-    idle_sessions: Vec<Session>,
+    idle_sessions: Vec<ClientSession>,
     in_flight: usize,
 }
 
 struct SentBatch<R> {
     shard: u32,
-    session: Session,
     calls: Vec<Call<R>>,
 }
 
@@ -217,7 +202,7 @@ pub(crate) async fn dispatch<R: DeserializeOwned + Send>(router: &Router, mut qu
                 dispatcher.expire();
                 sweep.set(router.sleep(SWEEP_INTERVAL));
             }
-            Some((number, response)) = dispatcher.responses.next() => dispatcher.finish(number, response),
+            Some((number, session, response)) = dispatcher.responses.next() => dispatcher.finish(number, session, response),
             taken = queue.recv_many(&mut calls, TURN_CALLS_MAX) => if taken == 0 { return },
         }
     }
@@ -259,22 +244,20 @@ impl<R: DeserializeOwned + Send> Dispatcher<'_, R> {
         while *in_flight < BATCHES_MAX && waiting.is_worth_sending(*in_flight) {
             (*in_flight, self.batch_count) = (*in_flight + 1, self.batch_count + 1);
             let (calls, number, now) = (waiting.take_batch(), self.batch_count, router.now());
-            let session = match idle_sessions.pop().filter(|idle| now.since(idle.used_at) < TIMEOUT_MAX) {
-                Some(idle) => Session { sequence: idle.sequence + 1, used_at: now, ..idle },
-                None => Session { name: router.new_session_name(), sequence: 1, used_at: now },
-            };
+            let session =
+                idle_sessions.pop().filter(|idle| !idle.is_stale(now)).unwrap_or_else(|| router.new_session());
             let keyed = calls.iter().rposition(|call| call.once.is_some()).map_or(0, |last| last + 1);
             let keys = calls[..keyed].iter().map(|call| call.once.as_deref().cloned()).collect();
             let batch = ShardCommand::of_calls(join(calls.iter().map(|call| &call.message)), keys);
             let timeout = calls.iter().map(|call| call.deadline).max().unwrap_or(now).since(now);
             router.record_departure(shard, self.sent.len() + 1, now);
-            self.responses.push(session.write(router, (shard, number), batch, timeout));
-            self.sent.insert(number, SentBatch { shard, session, calls });
+            self.responses.push(write_batch(router, session, (shard, number), batch, timeout));
+            self.sent.insert(number, SentBatch { shard, calls });
         }
     }
 
-    fn finish(&mut self, number: u64, response: Result<Bytes, EntityError>) {
-        let SentBatch { shard, session, mut calls } = self.sent.remove(&number).expect("each batch ends once");
+    fn finish(&mut self, number: u64, session: ClientSession, response: Result<Bytes, EntityError>) {
+        let SentBatch { shard, mut calls } = self.sent.remove(&number).expect("each batch ends once");
         let of_shard = &mut self.shards[shard as usize];
         of_shard.in_flight -= 1;
         let response = response.inspect(|response| of_shard.waiting.record_results(calls.len(), response.len()));
@@ -305,7 +288,7 @@ impl<R: DeserializeOwned + Send> Dispatcher<'_, R> {
 
     fn expire(&mut self) {
         let now = self.router.now();
-        for SentBatch { shard, calls, .. } in self.sent.values_mut() {
+        for SentBatch { shard, calls } in self.sent.values_mut() {
             let timed_out = |maybe_applied| EntityError::TimedOut { shard: *shard, maybe_applied };
             calls.iter_mut().for_each(|call| _ = call.expire(self.router, now, &timed_out(true)));
             // Calls wait only for a shard that has batches in flight.

@@ -2,6 +2,7 @@
 //!
 //! A request goes to the host that has answered last, follows the hints of members, and otherwise tries the shard's hosts in turn,
 //! until its deadline. Every request may be repeated, so neither a failover, nor a move, nor a [cut link](links) fails one.
+//! The [engine](raft_actor::client::engine) decides what follows each attempt.
 
 pub(crate) mod calls;
 mod departures;
@@ -17,6 +18,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::{Either, select};
+use raft_actor::client::engine::{Attempts, ClientSession, DEFAULT_LIFETIME, LeaderSearch, Next, Repetition, Route};
 use raft_actor::consensus::Time;
 use raft_actor::envelope::{ForwardError, ForwardKind};
 use raft_actor::host::HostExtension;
@@ -39,8 +41,8 @@ use links::{Links, Way};
 
 /// Maximum number of requests that wait for the host's thread.
 pub(crate) const QUEUED_MAX: usize = 1 << 17;
-/// How many attempts follow each other without a pause.
-const QUICK_ATTEMPTS: u32 = 3;
+/// The first pause in the search for a leader.
+const PAUSE_MIN: Duration = Duration::from_millis(1);
 /// How long a request pauses after a shard has answered [`NotYet`](crate::shard::protocol::Refusal::NotYet).
 pub(crate) const NOT_YET_PAUSE: Duration = Duration::from_millis(20);
 pub(crate) const LOST: Outcome = Err(AttemptError::Member(ForwardError::Unknown));
@@ -83,10 +85,17 @@ struct Request {
     kind: ForwardKind,
     bytes: Bytes,
     deadline: Time,
-    /// Whether a write has been sent. A refusal does not undo this, because the network may have doubled the message.
-    is_sent: bool,
-    /// Whether an attempt to write has ended without an outcome.
-    is_in_doubt: bool,
+    attempts: Attempts,
+}
+
+impl Request {
+    fn error_for_caller(&self, error: AttemptError) -> EntityError {
+        match error {
+            AttemptError::DiskFull => EntityError::DiskFull { shard: self.shard },
+            AttemptError::Member(ForwardError::BadRequest) => EntityError::BadRequest {},
+            AttemptError::Member(_) => EntityError::BadResponse { maybe_applied: self.attempts.maybe_applied() },
+        }
+    }
 }
 
 impl Router {
@@ -167,6 +176,26 @@ impl Router {
         decode(&self.request(shard, ForwardKind::Write, framed, timeout).await?.1)
     }
 
+    /// Writes an encoded command that is applied once, and returns the encoded response.
+    pub(crate) async fn write_in(
+        &self,
+        session: &mut ClientSession,
+        shard: u32,
+        command: Bytes,
+        timeout: Duration,
+    ) -> Result<Bytes, EntityError> {
+        let (sequence, now) = (session.begin_command(), self.now());
+        let once = session.header(sequence, None, now).expect("it is not in doubt");
+        let framed = remote::frame(Some(once), &command).expect("the name is short, and the numbers are in order");
+        drop(command);
+        // All attempts have the same header.
+        let outcome = self.request(shard, ForwardKind::Write, framed, timeout.min(session.safe_time())).await;
+        session.end_command(sequence);
+        let (_, response) = outcome?;
+        session.confirm(now);
+        Ok(response)
+    }
+
     pub(crate) async fn read(
         &self,
         shard: u32,
@@ -186,6 +215,11 @@ impl Router {
         timeout: Duration,
     ) -> Result<ShardAnswer, EntityError> {
         decode(&self.request(shard, ForwardKind::Read, encode(query), timeout).await?.1)
+    }
+
+    /// Begins a session with one shard. Shards do not inherit the lifetime of sessions from their hosts.
+    pub(crate) fn new_session(&self) -> ClientSession {
+        ClientSession::new(self.new_session_name().into(), Some(DEFAULT_LIFETIME))
     }
 
     /// Returns a name for a session that no host has used before.
@@ -228,46 +262,48 @@ impl Router {
         let deadline = self.now().after(timeout);
         let founded = self.directory.wait_for(|directory| directory.shard(shard).is_some_and(Placement::is_founded));
         let group = self.within(timeout, founded).await.ok_or(EntityError::NoShards {})?.shards[shard as usize].group;
-        let mut request = Request { shard, group, kind, bytes, deadline, is_sent: false, is_in_doubt: false };
+        let repetition = if kind == ForwardKind::Write { Repetition::SafeWrite } else { Repetition::Read };
+        let attempts = Attempts::new(repetition, Route::BetweenHosts);
+        let mut request = Request { shard, group, kind, bytes, deadline, attempts };
         let outcome = self.within(deadline.since(self.now()), self.find_leader(&mut request)).await;
-        outcome.unwrap_or(Err(EntityError::TimedOut { shard, maybe_applied: request.is_sent }))
+        outcome.unwrap_or(Err(EntityError::TimedOut { shard, maybe_applied: request.attempts.maybe_applied() }))
     }
 
     async fn find_leader(&self, request: &mut Request) -> Result<(NodeId, Bytes), EntityError> {
-        let (shard, is_write, mut failures) = (request.shard, request.kind == ForwardKind::Write, 0);
-        loop {
-            if self.has_stopped() {
-                return Err(EntityError::HostStopped { maybe_applied: request.is_sent });
-            }
+        let (shard, mut turn) = (request.shard, 0);
+        let mut search = LeaderSearch::new(PAUSE_MIN, self.election_timeout() / 10);
+        while !self.has_stopped() {
             let host = self.likely_leader(shard);
-            request.is_sent = is_write;
+            request.attempts.begin(self.now());
             let error = match self.ask_while_leading(host, request).await {
                 Ok(answer) => return Ok((host, answer)),
-                Err(AttemptError::DiskFull) if !request.is_in_doubt => return Err(EntityError::DiskFull { shard }),
-                Err(AttemptError::DiskFull) => ForwardError::Overloaded,
-                Err(AttemptError::Member(error)) => error,
+                Err(error) => error,
             };
-            match error {
-                ForwardError::BadRequest if !request.is_in_doubt => return Err(EntityError::BadRequest {}),
-                ForwardError::SessionExpired => return Err(EntityError::BadResponse { maybe_applied: true }),
-                ForwardError::BadRequest | ForwardError::Overloaded => {}
-                ForwardError::NotLeader { leader: Some(leader) } => self.redirect(shard, host, leader),
-                ForwardError::NotLeader { leader: None }
-                | ForwardError::ShuttingDown
-                | ForwardError::Unknown
-                | ForwardError::Forgotten => {
-                    if error == ForwardError::Unknown {
-                        self.links.doubt(host);
+            if Err(error) == LOST {
+                self.links.doubt(host);
+            }
+            let next = match error {
+                AttemptError::Member(error) => request.attempts.on_error(error),
+                AttemptError::DiskFull => request.attempts.on_lasting_refusal(),
+            };
+            match next {
+                Next::FindLeader(hint) => {
+                    if let Some(leader) = search.useful_hint(host, hint) {
+                        search.on_redirect();
+                        self.redirect(shard, host, leader);
+                        continue;
                     }
-                    request.is_in_doubt |= is_write && matches!(error, ForwardError::Unknown | ForwardError::Forgotten);
-                    self.redirect(shard, host, other_host(&self.directory.latest(), shard, host, failures));
+                    self.redirect(shard, host, other_host(&self.directory.latest(), shard, host, turn));
+                    turn += 1;
                 }
+                Next::Pause => {}
+                _ => return Err(request.error_for_caller(error)),
             }
-            failures += 1;
-            if let Some(pauses) = failures.checked_sub(QUICK_ATTEMPTS) {
-                self.sleep(Duration::from_millis(1 << pauses.min(10)).min(self.election_timeout() / 20)).await;
-            }
+            let random = xxhash_rust::xxh3::xxh3_64_with_seed(&self.now().as_micros().to_le_bytes(), self.host.seed());
+            self.sleep(search.begin_pause(random)).await;
+            search.end_pause();
         }
+        Err(EntityError::HostStopped { maybe_applied: request.attempts.maybe_applied() })
     }
 
     /// Sends a request to a host, and waits until that answers or another host leads.
@@ -276,7 +312,8 @@ impl Router {
         if let Some(outcome) = self.within(self.election_timeout() / 2, &mut first).await {
             return outcome.unwrap_or(LOST);
         }
-        request.is_in_doubt |= request.kind == ForwardKind::Write;
+        // From here on, an outcome may belong to a copy or a probe, and leaves the first attempt in doubt.
+        request.attempts.begin(self.now());
         self.links.doubt(host);
         let (repeated, replaced) =
             (Box::pin(self.repeat(host, request)), Box::pin(self.wait_for_other_leader(host, request)));

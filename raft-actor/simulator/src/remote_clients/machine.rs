@@ -14,6 +14,7 @@ use raft_actor::transport::{ClientRequest, FlowControlCredit};
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 
 use crate::network::Network;
+use crate::programs::World;
 use crate::seeded_rng::SimRng;
 
 /// How long a message takes between a client and a host, in microseconds.
@@ -70,13 +71,19 @@ impl ClientMachine {
         Self { clock, network, state: Arc::new(Mutex::new(state)) }
     }
 
+    /// Returns a machine for clients that run in the process of a server, on its clock.
+    pub fn of_server(world: &World, node: NodeId) -> Self {
+        let clock = Clock::of(Arc::clone(&world.engine.node(node).clock) as _);
+        Self::new(clock, world.engine.network.clone(), SimRng::new(node.get()))
+    }
+
     pub(super) fn state(&self) -> MutexGuard<'_, MachineState> {
         // Every critical section leaves the state consistent, so a poisoned lock is safe to use.
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Lets all open connections die without a sign. New ones work.
-    pub(super) fn lose_connections(&self) {
+    pub fn lose_connections(&self) {
         let mut state = self.state();
         state.dead_through = state.opened;
     }

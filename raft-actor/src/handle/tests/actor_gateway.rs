@@ -4,8 +4,9 @@ use actix::prelude::*;
 
 use super::support::*;
 use crate::callers::Failure;
+use crate::client::engine::DEFAULT_LIFETIME;
 use crate::handle::queue::RequestQueue;
-use crate::handle::{ClientQueue, DEFAULT_LIFETIME, Gateway, Read, ReadError, SessionState, Write, WriteError};
+use crate::handle::{ClientQueue, Gateway, Read, ReadError, SessionState, Write, WriteError};
 
 fn start_gateway() -> (Addr<Gateway<WordList>>, std::sync::Arc<RequestQueue<WordList>>, ClientQueue) {
     let (queue, node) = words();

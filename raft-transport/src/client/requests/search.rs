@@ -1,4 +1,4 @@
-//! The search for the leader of a group, and the conclusion that the group is destroyed.
+//! Finds the addresses for the search for a leader, and concludes that a group is destroyed.
 
 use std::time::Duration;
 
@@ -14,8 +14,6 @@ use crate::client::lock;
 
 /// How long an unreachable node is avoided, even if another node names it as the leader.
 const AVOID_FOR: Duration = Duration::from_secs(1);
-/// Maximum number of consecutive redirects without a delay. Two nodes may each consider the other one the leader.
-const REDIRECTS_MAX: u32 = 3;
 /// How long the refusal of a node counts. The group may have moved there afterwards.
 const REFUSAL_LIFETIME: Duration = Duration::from_secs(30);
 
@@ -55,8 +53,8 @@ impl PendingRequests {
     }
 
     pub(super) fn on_leader_found(&mut self) {
-        self.retry.reset();
-        (self.leaderless, self.redirects) = (false, 0);
+        self.leader_search.on_leader_found();
+        self.leaderless = false;
         self.search.served_by = self.connected_node();
         self.search.refusals.clear();
     }
@@ -64,14 +62,13 @@ impl PendingRequests {
     /// Handles the answer of a node that is not the leader. The answer may name the leader.
     pub(super) fn follow_redirect(&mut self, leader: Option<NodeId>, request: PendingRequest, now: Instant) {
         self.record_refusal(Refusal::ForNow, now);
-        let here = self.connected_node();
         let since = now.checked_sub(AVOID_FOR).unwrap_or(now);
-        let leader = leader.filter(|leader| Some(*leader) != here && self.redirects < REDIRECTS_MAX);
+        let leader = self.connected_node().and_then(|here| self.leader_search.useful_hint(here, leader));
         let address = leader.and_then(|leader| lock(&self.pool.book).address_of(leader, since).map(str::to_owned));
         match address {
             Some(address) => {
                 if self.destination.replace(NextConnectTarget::Address(address)).is_none() {
-                    self.redirects += 1;
+                    self.leader_search.on_redirect();
                 }
                 self.leave_node();
                 self.enqueue(request);
@@ -91,8 +88,8 @@ impl PendingRequests {
             Some(_) | None => Refusal::ForNow,
         };
         self.record_refusal(refusal, now);
-        if self.is_group_destroyed(request.first_sent_at.unwrap_or(now)) {
-            let error = RemoteError::GroupDestroyed { maybe_applied: request.maybe_applied() };
+        if self.is_group_destroyed(request.attempts.first_sent_at().map_or(now, |at| self.epoch.instant(at))) {
+            let error = RemoteError::GroupDestroyed { maybe_applied: request.attempts.maybe_applied() };
             return self.complete_request(request, Err(error), now);
         }
         self.leaderless = true;
@@ -104,8 +101,7 @@ impl PendingRequests {
         let Some(node) = self.connected_node() else { return };
         self.search.refusals.retain(|_, (at, _)| now - *at < REFUSAL_LIFETIME);
         if self.search.refusals.insert(node, (now, refusal)).is_none() {
-            // The delay grows only when nodes are asked again, so that a round through many hosts is quick.
-            self.retry.reset();
+            self.leader_search.on_new_node();
         }
     }
 

@@ -6,6 +6,7 @@
 
 use std::time::Duration;
 
+use raft_actor::client::engine::Repetition;
 use raft_actor::envelope::ForwardKind;
 use raft_actor::remote;
 use tokio::sync::oneshot;
@@ -58,7 +59,9 @@ impl PendingRequests {
         line.connection.close_if_silent(self.options.patience, now);
         // The requests may just take long. But it is of no use to wait for longer than their callers do.
         let requests = self.flights.values().flat_map(|flight| flight.requests.iter().flatten());
-        let timeout = requests.filter_map(|request| Some(request.deadline - request.first_sent_at?)).max();
+        let timeout = requests
+            .filter_map(|request| Some(request.deadline - self.epoch.instant(request.attempts.first_sent_at()?)))
+            .max();
         self.patience = self.patience.saturating_mul(2).min(timeout.unwrap_or_default()).max(self.options.patience);
         self.destination.get_or_insert(NextConnectTarget::Elsewhere);
         // The node has stopped answering, so do not wait for the requests in progress.
@@ -70,8 +73,9 @@ impl PendingRequests {
         if self.next_ping_time().is_some_and(|due| due <= now) {
             let deadline = deadline_after(self.options.patience.saturating_mul(2).max(IDLE_PING_INTERVAL), now);
             let nobody = OutcomeRecipient::Caller(oneshot::channel().0);
-            let ping = PendingRequest::new(ForwardKind::ReadLocal, remote::encode_ping(), deadline, nobody);
-            if self.push(ping, None).is_err() {
+            let ping =
+                PendingRequest::new(ForwardKind::ReadLocal, Repetition::Read, remote::encode_ping(), deadline, nobody);
+            if self.push(ping, None, now).is_err() {
                 return;
             }
         }

@@ -1,14 +1,26 @@
-//! Deadlines, delays, and the messages that keep idle sessions alive.
+//! Deadlines and delays.
 
 use std::collections::VecDeque;
 
-use raft_actor::envelope::ForwardKind;
-use raft_actor::remote;
+use raft_actor::consensus::Time;
 use tokio::time::Instant;
 
-use super::{NextConnectTarget, OutcomeRecipient, PendingRequest, PendingRequests};
+use super::{NextConnectTarget, PendingRequest, PendingRequests};
 use crate::client::deadline_after;
 use crate::client::error::{RemoteError, WaitingFor};
+
+/// The instant from which the engine's time counts.
+pub(super) struct Epoch(pub(super) Instant);
+
+impl Epoch {
+    pub(super) fn time(&self, instant: Instant) -> Time {
+        Time::ZERO.after(instant - self.0)
+    }
+
+    pub(super) fn instant(&self, time: Time) -> Instant {
+        deadline_after(time.since(Time::ZERO), self.0)
+    }
+}
 
 impl PendingRequests {
     /// Handles all deadlines and delays that have expired. The caller then has to send the waiting requests.
@@ -28,7 +40,7 @@ impl PendingRequests {
     /// Queues the requests again that nodes have returned unprocessed.
     fn requeue_unprocessed(&mut self) {
         self.retry_at = None;
-        self.redirects = 0;
+        self.leader_search.end_pause();
         if std::mem::take(&mut self.leaderless) {
             // The current node knows no leader, but another node may know one.
             self.destination.get_or_insert(NextConnectTarget::Elsewhere);
@@ -51,7 +63,7 @@ impl PendingRequests {
         let mut late = Vec::new();
         let connected = self.line.is_some();
         for session in self.sessions.values_mut() {
-            take_expired(session.held_mut(), now, WaitingFor::Unanswered, &mut late);
+            take_expired(&mut session.held, now, WaitingFor::Unanswered, &mut late);
         }
         let trouble = if connected { WaitingFor::NoLeader } else { WaitingFor::Unconnected };
         for queue in &mut self.queues {
@@ -71,38 +83,17 @@ impl PendingRequests {
         }
         self.flights.retain(|_, flight| flight.left > 0);
         for (request, trouble) in late {
-            let maybe_applied = request.maybe_applied();
+            let maybe_applied = request.attempts.maybe_applied();
             self.complete_request(request, Err(RemoteError::TimedOut { trouble, maybe_applied }), now);
-        }
-    }
-
-    fn send_keep_alives(&mut self, now: Instant) {
-        let mut signs = Vec::new();
-        for (id, session) in &mut self.sessions {
-            if let Some((client, acknowledged)) = session.begin_keep_alive(now)
-                && let Ok(bytes) = remote::keep_alive(&client, acknowledged)
-            {
-                let waiter = OutcomeRecipient::KeepAlive { session: *id, client };
-                signs.push(PendingRequest::new(
-                    ForwardKind::Write,
-                    bytes,
-                    deadline_after(self.options.timeout, now),
-                    waiter,
-                ));
-            }
-        }
-        for sign in signs {
-            self.count += 1;
-            self.bytes += sign.bytes.len();
-            self.enqueue(sign);
         }
     }
 
     /// Schedules the background task to wake at the next deadline, or at the end of the next delay.
     fn schedule_next_wake(&mut self) {
-        let held = self.sessions.values_mut().filter_map(|session| session.held_mut().iter().map(|r| r.deadline).min());
+        let held = self.sessions.values().filter_map(|session| session.held.iter().map(|r| r.deadline).min());
         let mut earliest: Vec<Instant> = held.collect();
-        earliest.extend(self.sessions.values().filter_map(|session| session.next_keep_alive_time()));
+        let keep_alives = self.sessions.values().filter_map(|queue| queue.session.next_keep_alive_time());
+        earliest.extend(keep_alives.map(|due| self.epoch.instant(due)));
         earliest.extend(self.queues.iter().flatten().map(|request| request.deadline).min());
         earliest.extend(self.parked.iter().map(|request| request.deadline).min());
         let flying = self.flights.values().flat_map(|flight| flight.requests.iter().flatten());
