@@ -119,7 +119,7 @@ pub(crate) struct SpeedReport {
     pub(crate) declines_for: Duration,
 }
 
-/// A question of one member to another.
+/// A question of one member to another. Each of these has a released form, so a new question is a variant of [`Carried`] instead.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum PeerQuestion {
     /// Which version of commands does your state machine understand?

@@ -35,6 +35,16 @@ pub(crate) enum CompactMessage {
     Other(Box<Message>),
 }
 
+impl From<Message> for CompactMessage {
+    fn from(message: Message) -> Self {
+        match message {
+            Message::AppendEntries(append) => Self::Append(append),
+            Message::AppendEntriesReply(reply) => Self::Reply(reply),
+            other => Self::Other(Box::new(other)),
+        }
+    }
+}
+
 impl From<CompactMessage> for Message {
     #[inline]
     fn from(message: CompactMessage) -> Self {

@@ -172,13 +172,8 @@ impl HostActor {
         status.revision = loaded.sessions.versions().revision;
         let (publisher, status) = shared_status(status);
         let (subscriptions, events) = (Subscriptions::default(), EventPublisher::new(resources.node, group));
-        let handles = HandleChannels {
-            queue: machine.queue,
-            status: publisher,
-            subscriptions: subscriptions.clone(),
-            events: events.clone(),
-            cluster,
-        };
+        let handles =
+            HandleChannels { queue: machine.queue, subscriptions: subscriptions.clone(), events: events.clone() };
         let sessions = SharedSessions::from(loaded.sessions);
         let (latencies, waiter_limit) = (GroupLatencies::default(), WaiterLimit::new(config.waiters_max));
         let (exists, machine_exists) = watch::channel(());
@@ -221,15 +216,17 @@ impl HostActor {
                 observer: resources.observer.clone(),
                 streams,
                 carrier_readers: Arc::clone(&inbound.carrier_readers),
-                machine,
                 handles,
-                log_counters: Arc::clone(&resources.log.counters),
                 on_stop: host.clone().recipient(),
                 on_members_change: host.recipient(),
             };
             Some(MemberSetup {
                 raft,
                 links,
+                machine,
+                log_counters: Arc::clone(&resources.log.counters),
+                status: publisher,
+                cluster,
                 host: Arc::clone(&inbound) as _,
                 permission: suffrage,
                 may_found,

@@ -1,18 +1,23 @@
 //! Feeds committed entries to the state machine, in order, a bounded amount at a time.
 
+use std::cell::RefCell;
 use std::collections::VecDeque;
+use std::rc::Rc;
 use std::sync::Arc;
 
+use actix::Recipient;
 use raft_actor_core::{Entries, LocalChange, LogIndex, prefetch};
 
+use super::MemberSetup;
 use super::context::{Order, PartContext};
 use super::requests::pending::PendingRequests;
-use super::requests::reads;
-use crate::callers::CANNOT_APPLY_ADVICE;
-use crate::events::EventKind;
+use super::time::log_time::LogTime;
+use crate::callers::{CANNOT_APPLY_ADVICE, WaitingCallers};
+use crate::events::{EventKind, EventPublisher};
 use crate::handle::{StopReason, UndecodableEntry};
-use crate::log_storage::LogError;
-use crate::state_machine::{Apply, RecordApplyLimit};
+use crate::log_storage::{LogCache, LogError, LogReader};
+use crate::state_machine::purge::EraseDeleted;
+use crate::state_machine::{Apply, InlineMachine, Query, RecordApplyLimit};
 use crate::tasks::start_blocking;
 
 /// Maximum size of the entries in one message to the state machine.
@@ -36,8 +41,8 @@ pub(super) struct ApplyProgress {
     reading: bool,
     /// Whether a snapshot is being installed.
     held: bool,
-    /// The committed command that this build does not understand. The state machine has stopped applying there.
-    halted: Option<UndecodableEntry>,
+    /// Whether the state machine has stopped applying, at a command that this build does not understand.
+    halted: bool,
 }
 
 /// The next entries to give to the state machine.
@@ -63,7 +68,7 @@ impl ApplyProgress {
             inflight_bytes: 0,
             reading: false,
             held: false,
-            halted: None,
+            halted: false,
         }
     }
 
@@ -122,25 +127,21 @@ impl ApplyProgress {
     /// it had stopped applying.
     pub(super) fn record_snapshot_installed(&mut self, through: LogIndex) {
         self.held = false;
-        self.halted = None;
+        self.halted = false;
         self.sent = self.sent.max(through);
         self.target = self.target.max(through);
     }
 
     /// Records that the state machine has stopped applying. It still gets entries, so that it can fail their callers.
     /// These do not count towards the limit on unapplied bytes, because it does not apply them.
-    fn halt(&mut self, at: UndecodableEntry) {
-        self.halted = Some(at);
+    fn halt(&mut self) {
+        self.halted = true;
         self.inflight.clear();
         self.inflight_bytes = 0;
     }
 
-    pub(super) fn is_halted(&self) -> bool {
-        self.halted.is_some()
-    }
-
-    pub(super) fn cannot_apply(&self) -> Option<&UndecodableEntry> {
-        self.halted.as_ref()
+    fn is_halted(&self) -> bool {
+        self.halted
     }
 
     /// The state machine has been given these entries.
@@ -173,120 +174,193 @@ impl ApplyProgress {
     }
 }
 
-/// Gives the state machine the entries that it may apply, up to the limit for entries that it has not applied yet.
-pub(super) fn send_entries_to_machine(cx: &mut PartContext<'_>, pending: &mut PendingRequests) {
-    let streams = &cx.links.streams;
-    while let Some(next) = cx.shared.apply.next() {
-        let cached = streams.cache.borrow().read(next.from, next.through, APPLY_BATCH_BYTES_MAX);
-        match cached {
-            Some(entries) => send_to_machine(cx, pending, entries),
-            None if streams.reader_is_fast => {
-                let read = streams.reader.read(streams.group, next.from, next.through, APPLY_BATCH_BYTES_MAX);
-                if !on_entries_read(cx, pending, next, read) {
-                    return;
+/// Gives a member's state machine its entries and its reads.
+pub(super) struct MachineFeed {
+    pub(super) progress: ApplyProgress,
+    cache: Rc<RefCell<LogCache>>,
+    reader: Arc<dyn LogReader>,
+    /// Whether `reader` reads the log without accessing a disk.
+    reader_is_fast: bool,
+    pub(super) inline: Option<Rc<dyn InlineMachine>>,
+    apply: Recipient<Apply>,
+    query: Recipient<Query>,
+    record_limit: Recipient<RecordApplyLimit>,
+    pub(super) erase: Recipient<EraseDeleted>,
+}
+
+impl MachineFeed {
+    pub(super) fn new(setup: &MemberSetup) -> Self {
+        let (streams, machine) = (&setup.links.streams, &setup.machine);
+        Self {
+            progress: ApplyProgress::new(setup.raft.applied()),
+            cache: Rc::clone(&streams.cache),
+            reader: Arc::clone(&streams.reader),
+            reader_is_fast: streams.reader_is_fast,
+            inline: machine.inline.clone(),
+            apply: machine.apply.clone(),
+            query: machine.query.clone(),
+            record_limit: machine.record_limit.clone(),
+            erase: machine.erase.clone(),
+        }
+    }
+
+    /// Gives the state machine the entries that it may apply, up to the limit for entries that it has not applied yet.
+    pub(super) fn send_entries(
+        &mut self,
+        cx: &mut PartContext<'_>,
+        log_time: &mut LogTime,
+        pending: &mut PendingRequests,
+    ) {
+        while let Some(next) = self.progress.next() {
+            let cached = self.cache.borrow().read(next.from, next.through, APPLY_BATCH_BYTES_MAX);
+            match cached {
+                Some(entries) => self.send_to_machine(cx, log_time, pending, entries),
+                None if self.reader_is_fast => {
+                    let read = self.reader.read(cx.group(), next.from, next.through, APPLY_BATCH_BYTES_MAX);
+                    if !self.on_entries_read(cx, log_time, pending, next, read) {
+                        return;
+                    }
+                }
+                None => self.read_from_disk(cx, next),
+            }
+        }
+        self.serve_confirmed_reads(pending);
+    }
+
+    /// Drops the entries from the cache that are applied and durable. A leader keeps those that a peer lacks.
+    pub(super) fn drop_unneeded_entries(&self, cx: &PartContext<'_>) {
+        let own = cx.raft.applied().min(cx.raft.durable());
+        let through = cx.raft.peers().map(|(_, peer)| peer.matched).fold(own, LogIndex::min);
+        self.cache.borrow_mut().drop_through(through);
+    }
+
+    /// Lets the state machine record that it has not applied the end of the log. One of those entries may have stopped the
+    /// other members, and an operator can drop it only if this member can show that it has never applied it.
+    #[cold]
+    pub(super) fn record_limit(&self, cx: &PartContext<'_>) {
+        let log_end = cx.raft.log().last();
+        if cx.raft.applied() < log_end.index {
+            self.record_limit.do_send(RecordApplyLimit(log_end));
+        }
+    }
+
+    #[cold]
+    fn read_from_disk(&mut self, cx: &PartContext<'_>, batch: NextBatch) {
+        self.progress.record_read_started();
+        let (reader, group, member) = (Arc::clone(&self.reader), cx.group(), cx.address().clone());
+        let read = start_blocking(move || reader.read(group, batch.from, batch.through, APPLY_BATCH_BYTES_MAX));
+        actix_rt::spawn(async move {
+            member.do_send(EntriesRead { batch, read: read.await.unwrap_or(Err(LogError::Stopped)) })
+        });
+    }
+
+    pub(super) fn on_read_from_disk(
+        &mut self,
+        cx: &mut PartContext<'_>,
+        log_time: &mut LogTime,
+        pending: &mut PendingRequests,
+        done: EntriesRead,
+    ) {
+        self.progress.record_read_done();
+        // Drop the entries if a snapshot has replaced them meanwhile.
+        if !self.progress.is_next_to_apply(done.batch)
+            || self.on_entries_read(cx, log_time, pending, done.batch, done.read)
+        {
+            self.send_entries(cx, log_time, pending);
+        }
+    }
+
+    /// Gives entries that were read to the state machine. Returns whether to continue with the next ones.
+    fn on_entries_read(
+        &mut self,
+        cx: &mut PartContext<'_>,
+        log_time: &mut LogTime,
+        pending: &mut PendingRequests,
+        next: NextBatch,
+        read: Result<Entries, LogError>,
+    ) -> bool {
+        match read {
+            Ok(entries) if entries.first_index() == Some(next.from) => {
+                self.send_to_machine(cx, log_time, pending, entries);
+                true
+            }
+            // The log has lost this entry: it is committed, and it was durable on this member.
+            Ok(_) => {
+                let violation = format!("the log does not hold committed entry {}", next.from);
+                cx.stop(StopReason::Broken { violation: violation.into() });
+                false
+            }
+            Err(error) => {
+                cx.stop(StopReason::Log(Arc::new(error)));
+                false
+            }
+        }
+    }
+
+    fn send_to_machine(
+        &mut self,
+        cx: &mut PartContext<'_>,
+        log_time: &mut LogTime,
+        pending: &mut PendingRequests,
+        entries: Entries,
+    ) {
+        // A state machine on this thread applies the latest entries in a direct call. It gets a backlog as messages, so
+        // that other actors on the thread get their turns between two batches.
+        let is_final_batch = entries.last_position().is_some_and(|last| self.progress.is_final_batch(last.index));
+        self.progress.record_sent(&entries);
+        log_time.note_commands(&entries);
+        let apply = Apply { answers: pending.apply(&entries), entries };
+        match &self.inline {
+            Some(machine) if is_final_batch => {
+                if let Some(applied) = machine.apply_now(apply) {
+                    cx.order(Order::Applied(applied));
                 }
             }
-            None => read_from_disk(cx, next),
+            Some(_) | None => self.apply.do_send(apply),
+        }
+        if self.progress.is_halted() {
+            // The state machine has stopped applying. Its actor fails the callers of these entries, but does not report
+            // that to the node. So the node can forget the callers now.
+            pending.applied(self.progress.sent());
         }
     }
-    reads::serve_confirmed_reads(cx, pending);
-}
 
-/// Drops the entries from the cache that are applied and durable. A leader keeps those that a peer lacks.
-pub(super) fn drop_unneeded_entries(cx: &PartContext<'_>) {
-    let own = cx.raft.applied().min(cx.raft.durable());
-    let through = cx.raft.peers().map(|(_, peer)| peer.matched).fold(own, LogIndex::min);
-    cx.links.streams.cache.borrow_mut().drop_through(through);
-}
-
-/// Lets the state machine record that it has not applied the end of the log. One of those entries may have stopped the
-/// other members, and an operator can drop it only if this member can show that it has never applied it.
-#[cold]
-pub(super) fn record_limit(cx: &PartContext<'_>) {
-    let log_end = cx.raft.log().last();
-    if cx.raft.applied() < log_end.index {
-        cx.links.machine.record_limit.do_send(RecordApplyLimit(log_end));
+    /// This build does not understand a committed entry. The member continues as a follower, because its log and its vote
+    /// are still useful.
+    pub(super) fn halt(
+        &mut self,
+        cx: &mut PartContext<'_>,
+        log_time: &mut LogTime,
+        events: &EventPublisher,
+        pending: &mut PendingRequests,
+        entry: UndecodableEntry,
+    ) {
+        let UndecodableEntry { index, reason } = entry;
+        tracing::error!(node = %cx.node(), group = %cx.group(), %index, %reason,
+            "this node cannot decode entry {index} and applies nothing any more. It leaves leading to the others. \
+             {CANNOT_APPLY_ADVICE}. If no build can decode it, the entry can be dropped: raftctl recover --fatal-entry");
+        let kind = EventKind::CannotApply { index, reason: reason.to_string() };
+        events.publish(cx.raft.term(), cx.now, vec![kind]);
+        self.progress.halt();
+        pending.applied(self.progress.sent());
+        self.send_entries(cx, log_time, pending);
+        cx.change(LocalChange::CannotApply);
     }
-}
 
-#[cold]
-fn read_from_disk(cx: &mut PartContext<'_>, batch: NextBatch) {
-    cx.shared.apply.record_read_started();
-    let (reader, group, member) = (Arc::clone(&cx.links.streams.reader), cx.group(), cx.links.address.clone());
-    let read = start_blocking(move || reader.read(group, batch.from, batch.through, APPLY_BATCH_BYTES_MAX));
-    actix_rt::spawn(async move {
-        member.do_send(EntriesRead { batch, read: read.await.unwrap_or(Err(LogError::Stopped)) })
-    });
-}
-
-pub(super) fn on_read_from_disk(cx: &mut PartContext<'_>, pending: &mut PendingRequests, done: EntriesRead) {
-    cx.shared.apply.record_read_done();
-    // Drop the entries if a snapshot has replaced them meanwhile.
-    if !cx.shared.apply.is_next_to_apply(done.batch) || on_entries_read(cx, pending, done.batch, done.read) {
-        send_entries_to_machine(cx, pending);
-    }
-}
-
-/// Gives entries that were read to the state machine. Returns whether to continue with the next ones.
-fn on_entries_read(
-    cx: &mut PartContext<'_>,
-    pending: &mut PendingRequests,
-    next: NextBatch,
-    read: Result<Entries, LogError>,
-) -> bool {
-    match read {
-        Ok(entries) if entries.first_index() == Some(next.from) => {
-            send_to_machine(cx, pending, entries);
-            true
-        }
-        // The log has lost this entry: it is committed, and it was durable on this member.
-        Ok(_) => {
-            let violation = format!("the log does not hold committed entry {}", next.from);
-            cx.stop(StopReason::Broken { violation: violation.into() });
-            false
-        }
-        Err(error) => {
-            cx.stop(StopReason::Log(Arc::new(error)));
-            false
+    /// Sends reads to the state machine once it has been given all entries that the reads must see. It handles its
+    /// messages in order, so it applies those entries first.
+    pub(super) fn serve_confirmed_reads(&self, pending: &mut PendingRequests) {
+        let readable = pending.take_answerable_reads(self.progress.sent());
+        if !readable.is_empty() {
+            self.query(pending, readable);
         }
     }
-}
 
-fn send_to_machine(cx: &mut PartContext<'_>, pending: &mut PendingRequests, entries: Entries) {
-    // A state machine on this thread applies the latest entries in a direct call. It gets a backlog as messages, so
-    // that other actors on the thread get their turns between two batches.
-    let is_final_batch = entries.last_position().is_some_and(|last| cx.shared.apply.is_final_batch(last.index));
-    cx.shared.apply.record_sent(&entries);
-    cx.shared.log_time.note_commands(&entries);
-    let apply = Apply { answers: pending.apply(&entries), entries };
-    match &cx.links.machine.inline {
-        Some(machine) if is_final_batch => {
-            if let Some(applied) = machine.apply_now(apply) {
-                cx.order(Order::Applied(applied));
-            }
-        }
-        Some(_) | None => cx.links.machine.apply.do_send(apply),
+    /// Gives reads to the state machine, which answers their callers.
+    pub(super) fn query(&self, pending: &mut PendingRequests, reads: Vec<WaitingCallers>) {
+        let answers = reads.into_iter().map(|waiting| pending.query(waiting)).collect();
+        self.query.do_send(Query { answers });
     }
-    if cx.shared.apply.is_halted() {
-        // The state machine has stopped applying. Its actor fails the callers of these entries, but does not report
-        // that to the node. So the node can forget the callers now.
-        pending.applied(cx.shared.apply.sent());
-    }
-}
-
-/// This build does not understand a committed entry. The member continues as a follower, because its log and its vote
-/// are still useful.
-pub(super) fn halt(cx: &mut PartContext<'_>, pending: &mut PendingRequests, index: LogIndex, reason: Arc<str>) {
-    tracing::error!(node = %cx.node(), group = %cx.group(), %index, %reason,
-        "this node cannot decode entry {index} and applies nothing any more. It leaves leading to the others. \
-         {CANNOT_APPLY_ADVICE}. If no build can decode it, the entry can be dropped: raftctl recover --fatal-entry");
-    let kind = EventKind::CannotApply { index, reason: reason.to_string() };
-    cx.links.handles.events.publish(cx.raft.term(), cx.now, vec![kind]);
-    cx.shared.apply.halt(UndecodableEntry::new(index, reason));
-    pending.applied(cx.shared.apply.sent());
-    send_entries_to_machine(cx, pending);
-    cx.change(LocalChange::CannotApply);
-    cx.shared.status.mark_urgent();
 }
 
 #[cfg(test)]
@@ -326,7 +400,7 @@ mod tests {
         assert!(!feed.is_final_batch(LogIndex::new(2)), "it would overtake the first");
         feed.applied(LogIndex::new(1));
         assert!(feed.is_final_batch(LogIndex::new(2)));
-        feed.halt(UndecodableEntry::new(LogIndex::new(1), "unknown".into()));
+        feed.halt();
         assert!(!feed.is_final_batch(LogIndex::new(2)));
     }
 
@@ -337,7 +411,7 @@ mod tests {
         while let Some(next) = feed.next() {
             feed.record_sent(&entries(next.from.get(), 1 << 20));
         }
-        feed.halt(UndecodableEntry::new(LogIndex::new(1), "unknown".into()));
+        feed.halt();
         while let Some(next) = feed.next() {
             feed.record_sent(&entries(next.from.get(), 1 << 20));
         }

@@ -54,7 +54,8 @@ impl CommitNoticeSchedule {
         (self.send_at, self.has_sent) = (Time::NEVER, false);
     }
 
-    pub(super) fn send_if_due(&mut self, cx: &PartContext<'_>) {
+    /// `is_behind`: whether the node is behind with the requests of many groups.
+    pub(super) fn send_if_due(&mut self, cx: &PartContext<'_>, is_behind: bool) {
         if !cx.is_leader() {
             return;
         }
@@ -74,7 +75,7 @@ impl CommitNoticeSchedule {
         }
         self.send_at = Time::NEVER;
         let is_first = !std::mem::replace(&mut self.has_sent, true);
-        self.is_withheld = !is_first && now >= self.urgent_until && cx.is_behind;
+        self.is_withheld = !is_first && now >= self.urgent_until && is_behind;
         if !self.is_withheld {
             send_notice(cx, |_, status| is_first || status.state == PeerState::Replicate);
         }
@@ -119,9 +120,15 @@ fn send_notice(cx: &PartContext<'_>, needs_it: impl Fn(NodeId, &PeerStatus) -> b
     }
 }
 
-pub(super) fn receive_notice(cx: &mut PartContext<'_>, from: NodeId, term: Term, through: LogIndex) {
+pub(super) fn receive_notice(
+    cx: &mut PartContext<'_>,
+    leader_has: &mut LogIndex,
+    from: NodeId,
+    term: Term,
+    through: LogIndex,
+) {
     if cx.raft.leader() == Some(from) {
-        cx.shared.note_leader_entry(through);
+        *leader_has = through.max(*leader_has);
         cx.input(Input::Committed { term, through });
     }
 }

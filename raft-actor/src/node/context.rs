@@ -1,84 +1,54 @@
-//! What the parts of a member may use.
+//! What every part of a member may use.
 //!
 //! A part owns the state of one feature. It can read the core, but it cannot step it, and it cannot reach another part.
 //! It queues inputs for the core and [orders](Order) for other parts instead. The member's [loop](super::member) takes them
 //! when the part has returned. So no part is ever entered twice, and none sees the core in the middle of a step.
+//!
+//! The context leads to nothing else. A part keeps the addresses that it needs in its own fields. What it shares with other
+//! parts, such as the status or the log time, is an argument of those functions that use it.
 
 use std::collections::VecDeque;
-use std::sync::Arc;
 
 use raft_actor_core::{
-    Commands, DesiredMembership, GroupId, Input, Introduction, LocalChange, LogIndex, LogPosition, NodeId, ProposalId,
-    Raft, ReadId, Role, Term, Time, WriteSeq,
+    Commands, DesiredMembership, GroupId, Input, Introduction, LocalChange, LogIndex, LogPosition, Message, NodeId,
+    ProposalId, Raft, Role, Term, Time, WriteSeq,
 };
 
-use super::apply::ApplyProgress;
 use super::membership::changes::Change;
 use super::requests::RequestIds;
 use super::requests::leader_request::LeaderRequest;
 use super::requests::proposals::OwnEntry;
-use super::speed::OwnSpeed;
-use super::status::StatusPublisher;
-use super::time::lease::LeasePublisher;
-use super::time::log_time::LogTime;
-use super::{MemberLinks, MemberSetup};
+use super::{MemberAddress, MemberLinks};
 use crate::callers::WaitingCallers;
-use crate::envelope::{Body, Envelope, PeerMessage};
-use crate::handle::{StopReason, WriteBatch};
-use crate::log_storage::GroupSpaceUsage;
+use crate::envelope::{Body, CompactMessage, Envelope, PeerMessage};
+use crate::handle::{StopReason, UndecodableEntry, WriteBatch};
 use crate::state_machine::Applied;
 
-/// The view that a part has of its member.
+/// The view that a part has of its member. It can read the core, queue work, and send messages.
 pub(super) struct PartContext<'a> {
     pub(super) raft: &'a Raft,
+    pub(super) condition: &'a Condition,
     /// The time of this turn.
     pub(super) now: Time,
-    /// Whether the node is behind with the requests of many groups.
-    pub(super) is_behind: bool,
-    pub(super) links: &'a MemberLinks,
-    pub(super) shared: &'a mut SharedState,
-    pub(super) queue: &'a mut WorkQueue,
+    links: &'a MemberLinks,
+    ids: &'a mut RequestIds,
+    queue: &'a mut WorkQueue,
 }
 
-/// The state of a member that many of its parts need.
-pub(super) struct SharedState {
-    pub(super) apply: ApplyProgress,
-    pub(super) speed: OwnSpeed,
-    pub(super) log_time: LogTime,
-    pub(super) lease: LeasePublisher,
-    pub(super) status: StatusPublisher,
-    pub(super) ids: RequestIds,
-    /// Where the log's actor reads how much space this group takes up.
-    pub(super) space_usage: Arc<GroupSpaceUsage>,
-    /// The highest index that the present leader is known to have. A wrong value only interrupts waiting reads.
-    pub(super) leader_has: LogIndex,
+/// What keeps a member from working as usual. Parts can only read it, and all of them run when it changes.
+#[derive(Default)]
+pub(super) struct Condition {
+    /// The committed command that this build does not understand.
+    pub(super) cannot_apply: Option<UndecodableEntry>,
     /// Whether a committed configuration has removed this member, in this run.
     pub(super) has_left: bool,
     pub(super) is_shutting_down: bool,
-    /// The reads that wait for a new leader's migrations, each with whether it may use the lease. `None` if reads need not wait.
-    pub(super) held_reads: Option<Vec<(ReadId, bool)>>,
 }
 
-impl SharedState {
-    pub(super) fn new(setup: &MemberSetup) -> Self {
-        Self {
-            apply: ApplyProgress::new(setup.raft.applied()),
-            speed: OwnSpeed::new(&setup.raft),
-            log_time: LogTime::from_setup(setup),
-            lease: LeasePublisher::new(&setup.links.streams.clock),
-            status: StatusPublisher::new(setup),
-            ids: RequestIds::new(setup.run),
-            space_usage: Arc::default(),
-            leader_has: LogIndex::ZERO,
-            has_left: false,
-            is_shutting_down: false,
-            held_reads: None,
-        }
-    }
-
-    /// Notes that the leader has this entry, even if this member does not get or store it.
-    pub(super) fn note_leader_entry(&mut self, index: LogIndex) {
-        self.leader_has = self.leader_has.max(index);
+impl Condition {
+    /// Returns whether the state machine has stopped applying.
+    pub(super) fn is_halted(&self) -> bool {
+        self.cannot_apply.is_some()
     }
 }
 
@@ -101,6 +71,7 @@ impl WorkQueue {
 #[repr(u8)] // A tag of its own is faster to test.
 pub(super) enum CoreInput {
     Propose(ProposalId, Commands),
+    Received(NodeId, CompactMessage),
     Persisted(WriteSeq),
     Applied(LogIndex),
     Other(Box<Input>),
@@ -141,7 +112,28 @@ pub(super) enum Order {
     SnapshotRequested,
 }
 
-impl PartContext<'_> {
+impl<'a> PartContext<'a> {
+    pub(super) fn new(
+        raft: &'a Raft,
+        condition: &'a Condition,
+        now: Time,
+        links: &'a MemberLinks,
+        ids: &'a mut RequestIds,
+        queue: &'a mut WorkQueue,
+    ) -> Self {
+        Self { raft, condition, now, links, ids, queue }
+    }
+
+    /// Returns the member's own address, for the results of work on other threads.
+    pub(super) fn address(&self) -> &MemberAddress {
+        &self.links.address
+    }
+
+    /// Returns a new id for a request to the core or to another member.
+    pub(super) fn next_id(&mut self) -> u64 {
+        self.ids.next_id()
+    }
+
     pub(super) fn node(&self) -> NodeId {
         self.links.streams.node
     }
@@ -168,6 +160,11 @@ impl PartContext<'_> {
             Input::Applied(index) => CoreInput::Applied(index),
             other => CoreInput::Other(Box::new(other)),
         });
+    }
+
+    /// Queues the message of another member for the core.
+    pub(super) fn message(&mut self, from: NodeId, message: Message) {
+        self.queue.inputs.push_back(CoreInput::Received(from, message.into()));
     }
 
     /// Queues a change at this node for the core.

@@ -10,7 +10,7 @@
 //! |---|---|
 //! | `inbox`, `messages` | how messages reach a member, and which ones there are |
 //! | `member` | the loop that steps a member's core, and passes messages, effects and orders to its parts |
-//! | `context`, `parts` | what a part may use, and when it runs |
+//! | `context`, `parts` | what every part may use, when a part runs, and what else it gets then |
 //! | `requests` | writes and reads: served here, or forwarded to the leader |
 //! | `apply`, `versions` | feed the state machine, and agree on the version of its commands |
 //! | `membership` | changes of the members and of the leader, and the addresses of peers |
@@ -289,6 +289,9 @@ impl RaftNode {
                 (Task::Requests { is_queue_closed }, Some(member)) => member.accept_requests(is_queue_closed, turn),
                 (Task::Deadline, Some(member)) => member.expire_queued_requests(turn.now),
                 (Task::Requests { .. } | Task::Deadline, None) => {}
+            }
+            if let Some(member) = place {
+                member.work(turn);
             }
         }
         Some(())

@@ -4,20 +4,20 @@
 //! write neither runs its code nor reads its memory. Using a part marks it, so no caller can forget that.
 //!
 //! To add a feature, write a struct with private fields, implement [`Part`] for it, and add one line to the list at the
-//! end of this file.
+//! end of this file. If the line ends in `=> run(..)`, the part has a method `run`, which ends what has timed out and does
+//! the work that is due. It may be called at any time, and gets the context and the fields of [`Lent`] that the line names.
 
 use raft_actor_core::{LogIndex, NodeId, Role, Term, Time};
 
 use super::context::PartContext;
+use super::status::StatusPublisher;
 use super::{MemberSetup, MembersChanged, membership, requests, shutdown, snapshots, speed, state_checks, time};
-use crate::handle::StopReason;
+use crate::handle::{ClientQueue, StopReason};
+use crate::transport::Outbound;
 
 /// The state of one feature of a member.
 pub(super) trait Part {
     fn from_setup(setup: &MemberSetup) -> Self;
-
-    /// Ends what has timed out, and does the work that is due. It may be called at any time.
-    fn run(&mut self, _cx: &mut PartContext<'_>) {}
 
     /// Returns when the part has to run again at the latest.
     fn next_deadline(&self, _cx: &PartContext<'_>) -> Time {
@@ -50,6 +50,16 @@ pub(super) struct RoleChange {
     /// The index of this member's no-op, if it was elected.
     pub(super) noop: Option<LogIndex>,
     pub(super) now: Time,
+}
+
+/// What the member can lend to a part that runs. No part gets the whole of it.
+pub(super) struct Lent<'a> {
+    pub(super) status: &'a mut StatusPublisher,
+    pub(super) log_time: &'a time::log_time::LogTime,
+    pub(super) own_speed: &'a speed::OwnSpeed,
+    pub(super) queue: &'a ClientQueue,
+    pub(super) outbound: &'a dyn Outbound,
+    pub(super) leader_has: LogIndex,
 }
 
 /// A set of parts, with one bit for each.
@@ -87,13 +97,15 @@ impl Parts {
         self.due != 0
     }
 
-    /// Runs the part with this number, if it is due.
-    pub(super) fn run_if_due(&mut self, number: usize, cx: &mut PartContext<'_>) {
-        if self.due & 1 << number != 0 {
-            self.due &= !(1 << number);
-            self.have_run |= 1 << number;
-            self.all.run(number, cx);
-        }
+    pub(super) fn is_due(&self, number: usize) -> bool {
+        self.due & 1 << number != 0
+    }
+
+    /// Runs the part with this number.
+    pub(super) fn run(&mut self, number: usize, cx: &mut PartContext<'_>, lent: Lent<'_>) {
+        self.due &= !(1 << number);
+        self.have_run |= 1 << number;
+        self.all.run(number, cx, lent);
     }
 
     /// Returns when a part has to run next. A part that was used after it has run stays due, until its deadline or the
@@ -114,7 +126,7 @@ impl Parts {
 
 /// Defines a method of `Parts` for each part, and passes events to all parts, without dynamic dispatch.
 macro_rules! parts {
-    ($($field:ident: $part:ty,)*) => {
+    ($($field:ident: $part:ty $(=> run($($lent:ident),*))?,)*) => {
         #[expect(non_camel_case_types, reason = "the variants number the fields")]
         enum Number {
             $($field,)*
@@ -134,10 +146,10 @@ macro_rules! parts {
                 Self { deadlines: [Time::NEVER; COUNT], $($field: Part::from_setup(setup),)* }
             }
 
-            fn run(&mut self, number: usize, cx: &mut PartContext<'_>) {
-                $(if number == Number::$field as usize {
-                    self.$field.run(cx);
-                })*
+            fn run(&mut self, number: usize, cx: &mut PartContext<'_>, lent: Lent<'_>) {
+                $($(if number == Number::$field as usize {
+                    self.$field.run(cx $(, lent.$lent)*);
+                })?)*
             }
 
             fn plan(&self, number: usize, cx: &PartContext<'_>) -> (Time, bool) {
@@ -176,19 +188,19 @@ macro_rules! parts {
 // The parts run in this order. It decides which message leaves first, so changing it changes the hashes of simulations.
 parts! {
     snapshot_transfers: snapshots::transfers::SnapshotTransfers,
-    snapshots: snapshots::Snapshots,
-    forwarding: requests::forwarding::Forwarding,
-    changes: membership::changes::Changes,
-    leadership: membership::leadership::LeadershipTransfers,
-    peer_addresses: membership::peer_addresses::PeerAddresses,
-    introductions: membership::introductions::Introductions,
-    autopilot: membership::autopilot::AutopilotDriver,
-    removal: membership::removal::OwnRemovalState,
-    leader_only: requests::leader_only::WritesHeldAtLeader,
-    machine_alarm: time::alarm::MachineAlarm,
-    waiting_reads: requests::waiting_reads::WaitingReads,
-    speeds: speed::Speeds,
-    leader_spread: membership::leader_spread::LeaderSpread,
-    state_checks: state_checks::StateChecks,
+    snapshots: snapshots::Snapshots => run(),
+    forwarding: requests::forwarding::Forwarding => run(),
+    changes: membership::changes::Changes => run(status),
+    leadership: membership::leadership::LeadershipTransfers => run(),
+    peer_addresses: membership::peer_addresses::PeerAddresses => run(outbound),
+    introductions: membership::introductions::Introductions => run(status),
+    autopilot: membership::autopilot::AutopilotDriver => run(),
+    removal: membership::removal::OwnRemovalState => run(status),
+    leader_only: requests::leader_only::WritesHeldAtLeader => run(),
+    machine_alarm: time::alarm::MachineAlarm => run(log_time),
+    waiting_reads: requests::waiting_reads::WaitingReads => run(leader_has),
+    speeds: speed::Speeds => run(own_speed, status),
+    leader_spread: membership::leader_spread::LeaderSpread => run(),
+    state_checks: state_checks::StateChecks => run(queue, status),
     shutdown: shutdown::Shutdown,
 }

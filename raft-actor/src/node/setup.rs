@@ -38,13 +38,11 @@ pub(crate) struct MachineAddresses {
     pub(crate) erase: Recipient<crate::state_machine::purge::EraseDeleted>,
 }
 
-/// The member's side of the request queue, the status and the events that it shares with its handles.
+/// The member's side of the request queue and the events that it shares with its handles.
 pub(crate) struct HandleChannels {
     pub(crate) queue: ClientQueue,
-    pub(crate) status: StatusWriter,
     pub(crate) subscriptions: Subscriptions,
     pub(crate) events: EventPublisher,
-    pub(crate) cluster: Arc<str>,
 }
 
 impl HandleChannels {
@@ -60,7 +58,7 @@ impl HandleChannels {
     }
 }
 
-/// What a member talks to. None of it changes while the member runs.
+/// What a member itself talks to, or lends to its parts. None of it changes while the member runs.
 pub(crate) struct MemberLinks {
     /// The member's own address, for the results of work on other threads.
     pub(crate) address: MemberAddress,
@@ -68,18 +66,20 @@ pub(crate) struct MemberLinks {
     /// The transport, the log and the snapshots, which the member shares with its replication streams.
     pub(crate) streams: StreamContext,
     pub(crate) carrier_readers: Arc<CarrierReaders>,
-    pub(crate) machine: MachineAddresses,
     pub(crate) handles: HandleChannels,
-    pub(crate) log_counters: Arc<LogCounters>,
     /// The host's actor, for the two things that the member tells it.
     pub(crate) on_stop: Recipient<GroupStopped>,
     pub(crate) on_members_change: Recipient<MembersChanged>,
 }
 
-/// Everything that the host passes to a new member.
+/// Everything that the host passes to a new member. Each part takes from it what it needs.
 pub(crate) struct MemberSetup {
     pub(crate) raft: Raft,
     pub(crate) links: MemberLinks,
+    pub(crate) machine: MachineAddresses,
+    pub(crate) log_counters: Arc<LogCounters>,
+    pub(crate) status: StatusWriter,
+    pub(crate) cluster: Arc<str>,
     pub(crate) host: Arc<dyn super::JoiningHost>,
     pub(crate) permission: super::VotingPermission,
     /// Whether the member starts with a blank log, to found its group if all founders agree.

@@ -12,9 +12,9 @@ use raft_actor_core::{ProposalId, Time};
 use super::MemberSetup;
 use super::context::{Order, PartContext};
 use super::parts::Part;
-use super::time::log_time;
+use super::time::log_time::LogTime;
 use crate::callers::Failure;
-use crate::handle::StopReason;
+use crate::handle::{ClientQueue, StopReason};
 
 /// The shutdown of a node, once it has begun.
 #[derive(Default)]
@@ -34,6 +34,10 @@ struct ShutdownProgress {
 }
 
 impl Shutdown {
+    pub(super) fn has_begun(&self) -> bool {
+        self.0.is_some()
+    }
+
     /// A leadership transfer has ended, possibly the one that this shutdown has requested.
     pub(super) fn transfer_ended(&mut self, id: ProposalId) {
         if let Some(shutdown) = &mut self.0 {
@@ -42,9 +46,15 @@ impl Shutdown {
     }
 
     /// Handles the host's or a handle's request to stop.
-    pub(super) fn on_stop_request(&mut self, cx: &mut PartContext<'_>, reason: StopReason) {
+    pub(super) fn on_stop_request(
+        &mut self,
+        cx: &mut PartContext<'_>,
+        queue: &ClientQueue,
+        log_time: &mut LogTime,
+        reason: StopReason,
+    ) {
         match reason {
-            StopReason::ShutDown if self.0.is_none() => self.begin(cx),
+            StopReason::ShutDown if self.0.is_none() => self.begin(cx, queue, log_time),
             // The last handle may be dropped while the node shuts down in order. Let the shutdown finish, because nothing
             // waits for the node to stop at once.
             StopReason::ShutDown | StopReason::Dropped if self.0.is_some() => {}
@@ -53,13 +63,12 @@ impl Shutdown {
     }
 
     /// Begins to shut down. The node stops by itself when all callers are answered, or when the time for that is over.
-    fn begin(&mut self, cx: &mut PartContext<'_>) {
-        cx.links.handles.queue.close(Failure::ShuttingDown);
-        cx.shared.is_shutting_down = true;
+    fn begin(&mut self, cx: &mut PartContext<'_>, queue: &ClientQueue, log_time: &mut LogTime) {
+        queue.close(Failure::ShuttingDown);
         let (until, has_led) = (cx.now.after(cx.raft.settings().election_timeout_min()), cx.is_leader());
-        let transfer = has_led.then(|| ProposalId(cx.shared.ids.next_id()));
+        let transfer = has_led.then(|| ProposalId(cx.next_id()));
         self.0 = Some(ShutdownProgress { until, transfer, has_led, done_at: None, check_at: Time::NEVER });
-        log_time::record_before_shutdown(cx);
+        log_time.record_before_shutdown(cx);
         // The time has to be in the log first, because a leader appends nothing while it hands over.
         if let Some(id) = transfer {
             cx.order(Order::HandOver(id, None));
@@ -67,10 +76,10 @@ impl Shutdown {
     }
 
     /// Stops the node if its shutdown is complete or has timed out. `is_answered`: whether no caller waits any more.
-    pub(super) fn stop_if_complete(&mut self, cx: &mut PartContext<'_>, is_answered: bool) {
+    pub(super) fn stop_if_complete(&mut self, cx: &mut PartContext<'_>, log_time: &LogTime, is_answered: bool) {
         let Some(shutdown) = &mut self.0 else { return };
         let (now, heartbeat) = (cx.now, cx.raft.settings().heartbeat());
-        if is_answered && shutdown.transfer.is_none() && !log_time::awaits_record(cx) {
+        if is_answered && shutdown.transfer.is_none() && !log_time.awaits_record(cx) {
             shutdown.done_at.get_or_insert(if shutdown.has_led { now.after(heartbeat) } else { now });
         } else {
             shutdown.done_at = None;

@@ -13,10 +13,12 @@ use tokio::sync::{OwnedSemaphorePermit, oneshot};
 
 use super::context::PartContext;
 use super::parts::{Part, RoleChange};
-use super::{MemberSetup, MembersChanged, status};
+use super::status::StatusPublisher;
+use super::{MemberSetup, MembersChanged};
 use crate::envelope::{Carried, ID_COUNTER_BITS, MemberDigest, PeerQuestion};
-use crate::handle::{ReadError, StateCheck, StateCheckError, StopReason};
+use crate::handle::{ClientQueue, ReadError, StateCheck, StateCheckError, StopReason};
 use crate::latency::Histogram;
+use crate::state_machine::snapshots::SnapshotStore;
 use crate::state_machine::{HostBudget, RecentDigests, command};
 
 /// Maximum number of checks in progress, and of callers that wait for them.
@@ -48,6 +50,7 @@ pub(crate) struct StateChecks {
     /// Each caller waits for a check after an index, until a deadline.
     callers: Vec<(LogIndex, Time, Answer)>,
     budget: Arc<HostBudget>,
+    snapshots: SnapshotStore,
     /// A check that waits for its permit: when to ask for that next, and when to give up.
     wanted: Option<(Time, Time)>,
     /// The permit of the check that this member has begun, and when it ends at the latest.
@@ -69,21 +72,27 @@ struct RunningCheck {
 }
 
 impl StateChecks {
-    pub(in crate::node) fn add_caller(&mut self, cx: &PartContext<'_>, timeout: Duration, answer: Answer) {
+    pub(in crate::node) fn add_caller(
+        &mut self,
+        cx: &PartContext<'_>,
+        queue: &ClientQueue,
+        timeout: Duration,
+        answer: Answer,
+    ) {
         if self.own.is_none() {
             drop(answer.send(Err(StateCheckError::NoDigest {})));
         } else if self.callers.len() >= CHECKS_MAX {
             drop(answer.send(Err(ReadError::Overloaded {}.into())));
         } else {
             self.callers.push((cx.raft.applied(), cx.now.after(timeout), answer));
-            self.request(cx, cx.now.after(timeout));
+            self.request(cx, queue, cx.now.after(timeout));
         }
     }
 
     /// Writes the entry of a check, as soon as the host's budget allows it.
-    fn request(&mut self, cx: &PartContext<'_>, until: Time) {
+    fn request(&mut self, cx: &PartContext<'_>, queue: &ClientQueue, until: Time) {
         let until = self.wanted.take().map_or(until, |(_, earlier)| earlier.max(until));
-        let snapshot_bytes = cx.links.streams.snapshots.newest().map_or(0, |newest| newest.id().size_bytes);
+        let snapshot_bytes = self.snapshots.newest().map_or(0, |newest| newest.id().size_bytes);
         if snapshot_bytes + cx.raft.applied_log_bytes() >= BUDGETED_BYTES_MIN {
             let Ok(permit) = Arc::clone(&self.budget.checks).try_acquire_owned() else {
                 self.wanted = (cx.now < until).then_some((cx.now.after(4 * ASK_AFTER[0]), until));
@@ -91,7 +100,7 @@ impl StateChecks {
             };
             self.permit = Some((permit, cx.now.after(cx.raft.settings().election_timeout_min())));
         }
-        cx.links.handles.queue.write_unanswered(command::check_entry().into(), until);
+        queue.write_unanswered(command::check_entry().into(), until);
     }
 
     /// The state machine has reached the entry of a check.
@@ -143,7 +152,7 @@ impl StateChecks {
             || age > AGE_MAX
     }
 
-    fn finish(&mut self, cx: &mut PartContext<'_>, check: &RunningCheck) {
+    fn finish(&mut self, cx: &PartContext<'_>, status: &mut StatusPublisher, check: &RunningCheck) {
         let result = StateCheck::of(check.index, &check.digests);
         if check.index > self.last_index {
             if !result.diverged.is_subset(&self.diverged) {
@@ -156,8 +165,8 @@ impl StateChecks {
             self.diverged.extend(result.diverged.iter().filter(|id| cx.raft.log().configuration().is_member(**id)));
             self.agreed_at_commits = check.commits.filter(|_| result.agree);
             self.last_index = check.index;
-            cx.shared.status.set_diverged(&self.diverged);
-            status::publish(cx);
+            status.set_diverged(&self.diverged);
+            status.publish(cx);
         }
         let callers = self.callers.extract_if(.., |(after, ..)| *after < check.index);
         callers.for_each(|(.., answer)| drop(answer.send(Ok(result.clone()))));
@@ -165,6 +174,30 @@ impl StateChecks {
 
     fn automatic_check_at(&self, cx: &PartContext<'_>) -> Time {
         if self.own.is_some() && !self.interval.is_zero() && cx.is_leader() { self.due_at } else { Time::NEVER }
+    }
+
+    pub(in crate::node) fn run(&mut self, cx: &PartContext<'_>, queue: &ClientQueue, status: &mut StatusPublisher) {
+        status.set_diverged(&self.diverged);
+        for mut check in std::mem::take(&mut self.running) {
+            if self.collect(cx, &mut check) { self.finish(cx, status, &check) } else { self.running.push(check) }
+        }
+        for (after, _, answer) in self.callers.extract_if(.., |(_, deadline, _)| *deadline <= cx.now) {
+            let check = self.running.iter().find(|check| check.index > after);
+            let so_far = check
+                .map(|check| StateCheck::of(check.index, &check.digests))
+                .filter(|result| result.digests.len() > 1);
+            drop(answer.send(so_far.ok_or(StateCheckError::TimedOut {})));
+        }
+        self.permit.take_if(|(_, until)| *until <= cx.now);
+        if let Some((_, until)) = self.wanted.filter(|(at, _)| *at <= cx.now) {
+            self.request(cx, queue, until);
+        }
+        if self.automatic_check_at(cx) <= cx.now {
+            self.due_at = cx.now.after(self.interval);
+            if self.running.is_empty() && self.agreed_at_commits != Some(self.commits.read().count) {
+                self.request(cx, queue, self.due_at);
+            }
+        }
     }
 }
 
@@ -185,6 +218,7 @@ impl Part for StateChecks {
             running: Vec::new(),
             callers: Vec::new(),
             budget: Arc::clone(&setup.budget),
+            snapshots: setup.links.streams.snapshots.clone(),
             wanted: None,
             permit: None,
             last_index: LogIndex::ZERO,
@@ -201,30 +235,6 @@ impl Part for StateChecks {
             .chain(callers)
             .chain(budget)
             .fold(self.automatic_check_at(cx), Time::min)
-    }
-
-    fn run(&mut self, cx: &mut PartContext<'_>) {
-        cx.shared.status.set_diverged(&self.diverged);
-        for mut check in std::mem::take(&mut self.running) {
-            if self.collect(cx, &mut check) { self.finish(cx, &check) } else { self.running.push(check) }
-        }
-        for (after, _, answer) in self.callers.extract_if(.., |(_, deadline, _)| *deadline <= cx.now) {
-            let check = self.running.iter().find(|check| check.index > after);
-            let so_far = check
-                .map(|check| StateCheck::of(check.index, &check.digests))
-                .filter(|result| result.digests.len() > 1);
-            drop(answer.send(so_far.ok_or(StateCheckError::TimedOut {})));
-        }
-        self.permit.take_if(|(_, until)| *until <= cx.now);
-        if let Some((_, until)) = self.wanted.filter(|(at, _)| *at <= cx.now) {
-            self.request(cx, until);
-        }
-        if self.automatic_check_at(cx) <= cx.now {
-            self.due_at = cx.now.after(self.interval);
-            if self.running.is_empty() && self.agreed_at_commits != Some(self.commits.read().count) {
-                self.request(cx, self.due_at);
-            }
-        }
     }
 
     fn on_role_change(&mut self, change: &RoleChange) {

@@ -6,17 +6,22 @@ use std::time::Duration;
 
 use raft_actor_core::{LogPosition, NodeId, Role, Term, Time};
 
-use super::MemberSetup;
 use super::context::PartContext;
 use super::parts::RoleChange;
-use crate::events::EventKind;
-use crate::handle::{BecameCandidate, BecameFollower, Slowness, Status, SubscribeWithStatus, UncountedMember};
+use crate::events::{EventKind, EventPublisher};
+use crate::handle::{
+    BecameCandidate, BecameFollower, Slowness, Status, StatusWriter, SubscribeWithStatus, Subscriptions,
+    UncountedMember,
+};
+use crate::state_machine::Versions;
 
 /// Minimum time between two notifications of the watchers, unless the change is urgent.
 const NOTIFY_EVERY: Duration = Duration::from_millis(10);
 
 /// Decides when the status is stored and built again, and when its watchers are woken.
 pub(super) struct StatusPublisher {
+    writer: StatusWriter,
+    cluster: Arc<str>,
     /// Whether the core has taken a step since the status was stored.
     has_changed: bool,
     /// The log positions of the configuration in the status and of the beginning of the log, and the last term in the log,
@@ -42,14 +47,16 @@ pub(super) struct StatusPublisher {
 }
 
 impl StatusPublisher {
-    pub(super) fn new(setup: &MemberSetup) -> Self {
+    pub(super) fn new(writer: StatusWriter, cluster: Arc<str>, in_use: Versions, commands_version_max: u32) -> Self {
         Self {
+            writer,
+            cluster,
             has_changed: true,
             built_for: None,
             must_notify: false,
             notify_at: Time::ZERO,
-            versions: (setup.sessions.time_and_version().1.commands, setup.commands_version_max),
-            revision: setup.sessions.time_and_version().1.revision,
+            versions: (in_use.commands, commands_version_max),
+            revision: in_use.revision,
             was_removed: false,
             losses_reported: 0,
             slow: Vec::new(),
@@ -65,7 +72,7 @@ impl StatusPublisher {
         (self.has_changed, self.built_for, self.notify_at) = (true, None, Time::ZERO);
     }
 
-    pub(super) fn set_versions(&mut self, in_use: crate::state_machine::Versions) {
+    pub(super) fn set_versions(&mut self, in_use: Versions) {
         (self.versions.0, self.revision) = (in_use.commands, in_use.revision);
         self.mark_urgent();
     }
@@ -91,119 +98,126 @@ impl StatusPublisher {
         }
     }
 
-    /// Returns whether the status says that this member was removed from the group.
-    pub(super) fn was_removed(&self) -> bool {
-        self.was_removed
-    }
-
     pub(super) fn set_removed(&mut self, was_removed: bool) {
         if std::mem::replace(&mut self.was_removed, was_removed) != was_removed {
             self.mark_urgent();
         }
     }
-}
 
-/// Logs the member's new role, and tells the subscribers.
-pub(super) fn announce_role(cx: &mut PartContext<'_>, &RoleChange { role, term, leader, .. }: &RoleChange) {
-    cx.shared.status.mark_urgent();
-    let (id, group) = (cx.node(), cx.group());
-    // Without a leader, the field is left out.
-    tracing::info!(node = %id, %group, %term, ?role, leader = leader.map(NodeId::get), "role");
-    if let Some(led) = std::mem::replace(&mut cx.shared.status.led_term, (role == Role::Leader).then_some(term)) {
-        log_step_down(cx, led == term);
+    /// Logs the member's new role, and tells the subscribers.
+    pub(super) fn announce_role(
+        &mut self,
+        cx: &PartContext<'_>,
+        subscriptions: &Subscriptions,
+        &RoleChange { role, term, leader, .. }: &RoleChange,
+    ) {
+        self.mark_urgent();
+        let (id, group) = (cx.node(), cx.group());
+        // Without a leader, the field is left out.
+        tracing::info!(node = %id, %group, %term, ?role, leader = leader.map(NodeId::get), "role");
+        if let Some(led) = std::mem::replace(&mut self.led_term, (role == Role::Leader).then_some(term)) {
+            self.log_step_down(cx, led == term);
+        }
+        if role != Role::Leader && cx.raft.is_storage_stuck() {
+            tracing::warn!(node = %id, %group,
+                "the disk has not confirmed a write for too long: until it does, this node neither leads nor votes");
+        }
+        match role {
+            // Subscribers learn of a new leader later, when its no-op is applied. Only then can it serve all requests.
+            Role::Leader => {}
+            Role::Follower | Role::Learner => subscriptions.publish(&BecameFollower { term, leader }),
+            Role::Candidate => subscriptions.publish(&BecameCandidate { term }),
+        }
     }
-    if role != Role::Leader && cx.raft.is_storage_stuck() {
-        tracing::warn!(node = %id, %group,
-            "the disk has not confirmed a write for too long: until it does, this node neither leads nor votes");
+
+    /// Logs why this member no longer leads. `is_own_decision`: whether no later term has ended its leadership.
+    fn log_step_down(&self, cx: &PartContext<'_>, is_own_decision: bool) {
+        let (node, group) = (cx.node(), cx.group());
+        let reason = if !is_own_decision {
+            return tracing::info!(%node, %group, "this leader steps down, because another member has begun a later term");
+        } else if cx.raft.role() == Role::Learner {
+            return tracing::info!(%node, %group, "this leader steps down, because it is no voter any more");
+        } else if !cx.raft.can_apply() {
+            "its state machine cannot apply the log"
+        } else if cx.raft.is_storage_stuck() {
+            "its disk has not confirmed a write for too long"
+        } else if cx.condition.is_shutting_down {
+            // This is no fault if the whole cluster stops.
+            return tracing::info!(%node, %group, "this leader steps down, because it shuts down and too few voters answer");
+        } else {
+            "too few voters have answered it within an election timeout. Check the network, and whether the nodes run and get processor time"
+        };
+        let slow: String = self.slow.iter().map(|slow| format!("; {slow}")).collect();
+        tracing::warn!(%node, %group, "this leader steps down, because {reason}{slow}");
     }
-    match role {
-        // Subscribers learn of a new leader later, when its no-op is applied. Only then can it serve all requests.
-        Role::Leader => {}
-        Role::Follower | Role::Learner => cx.links.handles.subscriptions.publish(&BecameFollower { term, leader }),
-        Role::Candidate => cx.links.handles.subscriptions.publish(&BecameCandidate { term }),
+
+    /// Notes that the core has taken a step. Logs a warning if that has shown that a member has lost entries.
+    pub(super) fn note_step(&mut self, cx: &PartContext<'_>, events: &EventPublisher) {
+        self.has_changed = true;
+        let Some(loss) = cx.raft.latest_loss().filter(|loss| loss.number > self.losses_reported) else { return };
+        self.losses_reported = loss.number;
+        tracing::warn!(node = %cx.node(), group = %cx.group(), peer = %loss.member,
+            acknowledged = %loss.acknowledged, holds = %loss.holds,
+            "node {} has lost entries of its log: it had acknowledged entry {} and now holds {} at most. This leader sends \
+             them again; until that is done, node {} neither votes nor counts. Check its disk, and that nothing puts back \
+             older copies of its data directory",
+            loss.member, loss.acknowledged, loss.holds, loss.member);
+        let (acknowledged_index, holds_index) = (loss.acknowledged, loss.holds);
+        let lost = EventKind::EntriesLost { peer: loss.member, acknowledged_index, holds_index };
+        events.publish(cx.raft.term(), cx.now, vec![lost]);
     }
-}
 
-/// Logs why this member no longer leads. `is_own_decision`: whether no later term has ended its leadership.
-fn log_step_down(cx: &PartContext<'_>, is_own_decision: bool) {
-    let (node, group) = (cx.node(), cx.group());
-    let reason = if !is_own_decision {
-        return tracing::info!(%node, %group, "this leader steps down, because another member has begun a later term");
-    } else if cx.raft.role() == Role::Learner {
-        return tracing::info!(%node, %group, "this leader steps down, because it is no voter any more");
-    } else if !cx.raft.can_apply() {
-        "its state machine cannot apply the log"
-    } else if cx.raft.is_storage_stuck() {
-        "its disk has not confirmed a write for too long"
-    } else if cx.shared.is_shutting_down {
-        // This is no fault if the whole cluster stops.
-        return tracing::info!(%node, %group, "this leader steps down, because it shuts down and too few voters answer");
-    } else {
-        "too few voters have answered it within an election timeout. Check the network, and whether the nodes run and get processor time"
-    };
-    let slow: String = cx.shared.status.slow.iter().map(|slow| format!("; {slow}")).collect();
-    tracing::warn!(%node, %group, "this leader steps down, because {reason}{slow}");
-}
-
-/// Notes that the core has taken a step. Logs a warning if that has shown that a member has lost entries.
-pub(super) fn note_step(cx: &mut PartContext<'_>) {
-    let status = &mut cx.shared.status;
-    status.has_changed = true;
-    let Some(loss) = cx.raft.latest_loss().filter(|loss| loss.number > status.losses_reported) else { return };
-    status.losses_reported = loss.number;
-    tracing::warn!(node = %cx.node(), group = %cx.group(), peer = %loss.member,
-        acknowledged = %loss.acknowledged, holds = %loss.holds,
-        "node {} has lost entries of its log: it had acknowledged entry {} and now holds {} at most. This leader sends \
-         them again; until that is done, node {} neither votes nor counts. Check its disk, and that nothing puts back \
-         older copies of its data directory",
-        loss.member, loss.acknowledged, loss.holds, loss.member);
-    let (acknowledged_index, holds_index) = (loss.acknowledged, loss.holds);
-    let lost = EventKind::EntriesLost { peer: loss.member, acknowledged_index, holds_index };
-    cx.links.handles.events.publish(cx.raft.term(), cx.now, vec![lost]);
-}
-
-/// Stores the status if it has changed, and wakes the watchers if that is due. Returns when to call this again.
-pub(super) fn publish_if_changed(cx: &mut PartContext<'_>) -> Time {
-    if cx.shared.status.has_changed {
-        publish(cx);
+    /// Stores the status if it has changed, and wakes the watchers if that is due. Returns when to call this again.
+    pub(super) fn publish_if_changed(&mut self, cx: &PartContext<'_>) -> Time {
+        if self.has_changed {
+            self.publish(cx);
+        }
+        if self.must_notify && cx.now >= self.notify_at {
+            (self.must_notify, self.notify_at) = (false, cx.now.after(NOTIFY_EVERY));
+            self.writer.notify_watchers();
+        }
+        if self.must_notify { self.notify_at } else { Time::NEVER }
     }
-    let status = &mut cx.shared.status;
-    if status.must_notify && cx.now >= status.notify_at {
-        (status.must_notify, status.notify_at) = (false, cx.now.after(NOTIFY_EVERY));
-        cx.links.handles.status.notify_watchers();
+
+    /// Stores the status at once, for a caller that may read it as soon as it has its answer.
+    pub(super) fn publish(&mut self, cx: &PartContext<'_>) {
+        let log = cx.raft.log();
+        let positions = Some((log.configured_at(), log.base(), log.last().term));
+        let rebuilt = (std::mem::replace(&mut self.built_for, positions) != positions).then(|| self.build(cx));
+        self.must_notify = self.writer.store(cx.raft, cx.now, rebuilt);
+        self.has_changed = false;
     }
-    if status.must_notify { status.notify_at } else { Time::NEVER }
-}
 
-/// Stores the status at once, for a caller that may read it as soon as it has its answer.
-pub(super) fn publish(cx: &mut PartContext<'_>) {
-    let log = cx.raft.log();
-    let positions = Some((log.configured_at(), log.base(), log.last().term));
-    let rebuilt = (std::mem::replace(&mut cx.shared.status.built_for, positions) != positions).then(|| build(cx));
-    cx.shared.status.must_notify = cx.links.handles.status.store(cx.raft, cx.now, rebuilt);
-    cx.shared.status.has_changed = false;
-}
+    #[cold]
+    fn build(&self, cx: &PartContext<'_>) -> Arc<Status> {
+        let cluster = Arc::clone(&self.cluster);
+        let mut status = Status::new(cluster, &cx.raft.status(), self.versions, cx.now);
+        status.revision = self.revision;
+        status.set_log_terms(cx.raft.log());
+        status.cannot_apply = cx.condition.cannot_apply.clone();
+        status.was_removed = self.was_removed;
+        status.slow.clone_from(&self.slow);
+        status.diverged = self.diverged.to_vec();
+        status.uncounted = self.uncounted.to_vec();
+        status.awaited_founders = self.awaited_founders.to_vec();
+        Arc::new(status)
+    }
 
-#[cold]
-fn build(cx: &PartContext<'_>) -> Arc<Status> {
-    let cluster = Arc::clone(&cx.links.handles.cluster);
-    let mut status = Status::new(cluster, &cx.raft.status(), cx.shared.status.versions, cx.now);
-    status.revision = cx.shared.status.revision;
-    status.set_log_terms(cx.raft.log());
-    status.cannot_apply = cx.shared.apply.cannot_apply().cloned();
-    status.was_removed = cx.shared.status.was_removed;
-    status.slow.clone_from(&cx.shared.status.slow);
-    status.diverged = cx.shared.status.diverged.to_vec();
-    status.uncounted = cx.shared.status.uncounted.to_vec();
-    status.awaited_founders = cx.shared.status.awaited_founders.to_vec();
-    Arc::new(status)
-}
+    /// Returns the status and all events after it. The member does this between two steps of the core. So the status contains
+    /// the effect of an event, or the event is sent after the status, but never both.
+    pub(super) fn subscribe(
+        &mut self,
+        cx: &PartContext<'_>,
+        events: &EventPublisher,
+        SubscribeWithStatus { answer }: SubscribeWithStatus,
+    ) {
+        let events = events.listen();
+        self.publish(cx);
+        // The receiver may have been dropped. Ignore the error.
+        drop(answer.send((self.writer.read(), events)));
+    }
 
-/// Returns the status and all events after it. The member does this between two steps of the core. So the status contains
-/// the effect of an event, or the event is sent after the status, but never both.
-pub(super) fn subscribe(cx: &mut PartContext<'_>, SubscribeWithStatus { answer }: SubscribeWithStatus) {
-    let events = cx.links.handles.events.listen();
-    publish(cx);
-    // The receiver may have been dropped. Ignore the error.
-    drop(answer.send((cx.links.handles.status.read(), events)));
+    pub(super) fn writer(&self) -> &StatusWriter {
+        &self.writer
+    }
 }

@@ -37,8 +37,9 @@ use super::MemberSetup;
 use super::context::{Order, PartContext};
 use super::parts::RoleChange;
 use super::requests::proposals::{self, OwnEntry};
-use super::requests::reads;
+use super::requests::reads::ReadIndexRequests;
 use super::status::StatusPublisher;
+use super::time::log_time::LogTime;
 use crate::envelope::{Carried, PeerAnswer, PeerQuestion};
 use crate::state_machine::on_disk::preamble::REVISION_WITH_PREAMBLES;
 use crate::state_machine::{Applied, Versions};
@@ -249,24 +250,37 @@ impl CommandVersions {
     }
 
     /// Does the work of a leader. Until it has applied the entries of its predecessors, it may not know the version in use.
-    pub(super) fn run(&mut self, cx: &mut PartContext<'_>, has_unapplied_noop: bool) {
+    pub(super) fn run(
+        &mut self,
+        cx: &mut PartContext<'_>,
+        log_time: &LogTime,
+        reads: &mut ReadIndexRequests,
+        has_unapplied_noop: bool,
+    ) {
         if self.must_check && !has_unapplied_noop && proposals::may_propose_own(cx) {
-            self.raise_version_if_possible(cx);
+            self.raise_version_if_possible(cx, log_time);
         }
         if self.delays_first_command() {
-            self.unblock_commands_if_due(cx, has_unapplied_noop);
+            self.unblock_commands_if_due(cx, log_time, has_unapplied_noop);
         }
-        if cx.shared.held_reads.is_some() && !self.delays_first_command() && cx.raft.commit() >= self.proposed_at {
-            reads::release_held_reads(cx);
+        if reads.is_holding() && !self.delays_first_command() && cx.raft.commit() >= self.proposed_at {
+            reads.release_held_reads(cx);
         }
     }
 
-    pub(super) fn on_role_change(&mut self, cx: &mut PartContext<'_>, change: &RoleChange) {
+    pub(super) fn on_role_change(
+        &mut self,
+        cx: &mut PartContext<'_>,
+        reads: &mut ReadIndexRequests,
+        change: &RoleChange,
+    ) {
         self.leader_changed();
-        reads::release_held_reads(cx);
+        reads.release_held_reads(cx);
         let is_first = self.has_preambles || self.in_use == Versions::default();
         let waits = change.role == Role::Leader && is_first && self.can_upgrade();
-        cx.shared.held_reads = (waits && self.has_preambles).then(Vec::new);
+        if waits && self.has_preambles {
+            reads.hold_reads();
+        }
         self.first_waits_until = if waits { change.now.after(self.first_wait_max) } else { Time::NEVER };
     }
 
@@ -314,9 +328,9 @@ impl CommandVersions {
     }
 
     /// Proposes an entry with a later version, if all members understand that version.
-    fn raise_version_if_possible(&mut self, cx: &mut PartContext<'_>) {
+    fn raise_version_if_possible(&mut self, cx: &mut PartContext<'_>, log_time: &LogTime) {
         self.must_check = false;
-        if cx.shared.log_time.has_commands() {
+        if log_time.has_commands() {
             self.revision_of_new_group = 0;
         }
         self.report_held_revision();
@@ -342,15 +356,15 @@ impl CommandVersions {
     }
 
     /// Lets commands pass once the version is decided or the time for that is over, or if they are not the first ones.
-    fn unblock_commands_if_due(&mut self, cx: &mut PartContext<'_>, has_unapplied_noop: bool) {
-        if self.has_preambles && has_unapplied_noop && !cx.shared.apply.is_halted() {
+    fn unblock_commands_if_due(&mut self, cx: &mut PartContext<'_>, log_time: &LogTime, has_unapplied_noop: bool) {
+        if self.has_preambles && has_unapplied_noop && !cx.condition.is_halted() {
             // Commands and reads wait for the no-op anyway, and the version cannot be raised before.
             self.first_waits_until = cx.now.after(self.first_wait_max);
             return;
         }
         let has_answered = |id| id == cx.node() || matches!(self.others.get(&id), Some(PeerVersion::Understands(_)));
         let is_decided = !self.must_check && cx.raft.log().configuration().members().into_iter().all(has_answered);
-        let has_begun = !self.has_preambles && cx.shared.log_time.has_commands();
+        let has_begun = !self.has_preambles && log_time.has_commands();
         if is_decided || !self.can_upgrade() || has_begun || cx.now >= self.first_waits_until {
             // A new database must not begin by the old rules only because a member is slow. If that member has an older build, it
             // applies nothing until it is upgraded.
@@ -370,7 +384,7 @@ impl CommandVersions {
             return;
         }
         let question = PeerQuestion::Version;
-        let id = question.id(cx.shared.ids.next_id());
+        let id = question.id(cx.next_id());
         if cx.raft.log().configuration().is_member(member)
             && cx.send(member, Carried::Question { id, question, timeout: ASK_AGAIN_AFTER })
         {

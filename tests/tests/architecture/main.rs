@@ -184,6 +184,20 @@ fn node_contains_no_raft_rules() {
 }
 
 #[test]
+fn only_one_loop_steps_the_core() {
+    const LOOP: &str = "raft-actor/src/node/member/work.rs";
+    let words = [".step(", "Raft::step", "step_local", "step_introduction"];
+    // The host owns a core only until it has passed it to the node.
+    let steps = ["raft-actor/src/host", "raft-actor/src/node"].map(|folder| find_forbidden_words(folder, &words));
+    let (inside, outside): (Vec<_>, Vec<_>) = steps.into_iter().flatten().partition(|place| place.starts_with(LOOP));
+    assert!(!inside.is_empty(), "{LOOP} takes no step: was the loop moved?");
+    assert_none(outside, "queue an input for `Member::work` instead");
+    let mut visible = find_forbidden_words("raft-actor/src/node/member", &["pub"]);
+    visible.retain(|place| place.starts_with(LOOP) && !place.contains("fn work("));
+    assert_none(visible, "other files may call only the loop itself");
+}
+
+#[test]
 fn logs_know_neither_roles_nor_messages() {
     let words = ["Role", "Envelope", "AppendEntries", "RequestVote", "Transport", "Outbound"];
     assert_none(find_forbidden_words("raft-actor/src/log_storage", &words), "to a log, terms and indexes are labels");

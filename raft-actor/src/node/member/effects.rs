@@ -6,11 +6,11 @@ use super::Member;
 use crate::envelope::Body;
 use crate::handle::StopReason;
 use crate::log_storage::{GroupWrite, Persist};
+use crate::node::Turn;
 use crate::node::context::Order;
 use crate::node::parts::RoleChange;
 use crate::node::requests::proposals::{OwnEntry, Proposer};
 use crate::node::requests::reads;
-use crate::node::{Turn, status};
 
 impl Member {
     #[inline(always)]
@@ -19,7 +19,7 @@ impl Member {
         match effect {
             Effect::Persist { seq, hard_state, log } => {
                 if let Some(write) = &log {
-                    let mut cache = cx.links.streams.cache.borrow_mut();
+                    let mut cache = self.links.streams.cache.borrow_mut();
                     cache.shrink(cx.raft.durable());
                     cache.write(write);
                 }
@@ -38,17 +38,19 @@ impl Member {
                 cx.send_body(to, cx.raft.is_urgent(to, &message), Body::Raft(message));
             }
             Effect::Replicate(order) => {
-                self.streams.entry(order.peer).or_default().execute_order(&cx.links.streams, order)
+                self.streams.entry(order.peer).or_default().execute_order(&self.links.streams, order)
             }
             Effect::Apply { through } => {
                 self.proposals.committed(through, cx.now);
                 // The state machine gets the entries in the second half of the turn.
-                cx.shared.apply.allow_through(through);
+                self.machine.progress.allow_through(through);
             }
             Effect::TakeSnapshot => self.parts.snapshots().take(cx),
-            Effect::SendSnapshot(order) => self.parts.snapshot_transfers().send(cx, order),
-            Effect::InstallSnapshot(meta) => self.parts.snapshots().install(cx, meta.position),
-            Effect::DropSnapshot { position } => self.parts.snapshots().drop_received(cx, position),
+            Effect::SendSnapshot(order) => self.parts.snapshot_transfers().send(&self.links.streams, order),
+            Effect::InstallSnapshot(meta) => {
+                self.parts.snapshots().install(cx, &mut self.machine.progress, meta.position)
+            }
+            Effect::DropSnapshot { position } => self.parts.snapshots().drop_received(position),
             Effect::Proposed { id: _, outcome } => self.on_proposed(outcome, turn),
             Effect::MembershipChange { id: _, outcome } => self.parts.changes().on_core_decision(cx, outcome),
             Effect::Transfer { id, outcome } => {
@@ -59,7 +61,7 @@ impl Member {
             }
             Effect::ReadReady { id, index } => {
                 self.pending.confirm(id, cx.raft.term(), index);
-                reads::serve_confirmed_reads(cx, &mut self.pending);
+                self.machine.serve_confirmed_reads(&mut self.pending);
             }
             Effect::ReadRefused { id, leader: _ } => reads::retry_refused_reads(cx, &mut self.pending, id),
             Effect::RoleChanged { role, term, leader, noop } => {
@@ -72,27 +74,27 @@ impl Member {
     /// Tells the part that has proposed commands whether the core has appended them.
     fn on_proposed(&mut self, outcome: ProposalOutcome, turn: &mut Turn) {
         let cx = context!(self, turn);
-        let Some((proposer, first)) = self.proposals.on_core_decision(cx, outcome) else { return };
+        let Some((proposer, first)) = self.proposals.on_core_decision(cx, &mut self.log_time, outcome) else { return };
         match (proposer, first) {
             (Proposer::Callers(waiting), Ok(first)) => self.pending.propose(first, waiting),
             (Proposer::Callers(waiting), Err(failure)) => waiting.fail(failure),
             (Proposer::Own(OwnEntry::Version(version)), first) => self.versions.on_proposed(version, first.is_ok()),
-            (Proposer::Own(OwnEntry::Time), Ok(_)) => cx.shared.log_time.on_recorded(cx.now),
+            (Proposer::Own(OwnEntry::Time), Ok(_)) => self.log_time.on_recorded(cx.now),
             (Proposer::Own(OwnEntry::Purge(_, answer)), Ok(position)) => drop(answer.send(position)),
             (Proposer::Own(OwnEntry::Time | OwnEntry::Purge(..)), Err(_)) => {}
             (Proposer::Own(OwnEntry::Alarm(due)), first) => {
-                self.parts.machine_alarm().on_proposed(cx, due, first.is_ok())
+                self.parts.machine_alarm().on_proposed(cx, &self.log_time, due, first.is_ok())
             }
         }
     }
 
     fn on_role_change(&mut self, change: &RoleChange, turn: &mut Turn) {
         let cx = context!(self, turn);
-        status::announce_role(cx, change);
-        cx.shared.log_time.leader_changed(change.noop, change.now);
-        cx.shared.leader_has = LogIndex::ZERO;
+        self.status.announce_role(cx, &self.links.handles.subscriptions, change);
+        self.log_time.leader_changed(change.noop, change.now);
+        self.leader_has = LogIndex::ZERO;
         self.proposals.on_role_change(change);
-        self.versions.on_role_change(cx, change);
+        self.versions.on_role_change(cx, &mut self.reads, change);
         self.commit_notices.on_role_change();
         self.parts.on_role_change(change);
         self.parts.leadership().transfer_if_being_removed(cx);
@@ -101,18 +103,20 @@ impl Member {
     /// Tells the transport, the parts and the host that the log has another latest configuration, or has committed it.
     #[cold]
     pub(super) fn on_configuration_change(&mut self, turn: &mut Turn) {
+        let streams = &self.links.streams;
+        let change = self.parts.peer_addresses().follow(streams.group, &self.raft, turn.now, &*streams.outbound);
+        self.change_condition().has_left |= change.left.contains(&self.raft.id());
         let cx = context!(self, turn);
-        let change = self.parts.peer_addresses().follow(cx.group(), cx.raft, cx.now, &*cx.links.streams.outbound);
         self.streams.retain(|peer, _| !change.is_gone(*peer));
-        cx.shared.status.mark_urgent();
+        self.status.mark_urgent();
         self.versions.on_members_change();
         self.parts.on_members_change(&change);
         // A new member needs the introduction before the first entries.
         self.parts.introductions().offer(cx);
-        if self.parts.removal().update_from_members(cx, &change) {
+        if self.parts.removal().update_from_members(cx, &mut self.status) {
             reads::fail_reads_after_removal(cx, &mut self.pending);
         }
         self.parts.leadership().transfer_if_being_removed(cx);
-        cx.links.on_members_change.do_send(change);
+        self.links.on_members_change.do_send(change);
     }
 }

@@ -6,26 +6,26 @@ use raft_actor_core::{Input, InstallSnapshot, LocalChange, Message as RaftMessag
 
 use super::Member;
 use crate::envelope::{Carried, CompactMessage, Forward, ForwardKind, PeerAnswer, PeerMessage, PeerQuestion};
-use crate::handle::{ChangeMembership, DirectRequest, StopReason, TakeSnapshotError, TransferLeadership};
+use crate::handle::{
+    ChangeMembership, DirectRequest, StopReason, TakeSnapshotError, TransferLeadership, UndecodableEntry,
+};
 use crate::log_storage::DiskSpaceNotice;
 use crate::node::context::Order;
 use crate::node::membership::{changes, introductions, leadership, removal};
 use crate::node::messages::{MemberMessage, SendReply};
 use crate::node::requests::incoming::{self, AcceptedClientRequest};
 use crate::node::requests::leader_request::LeaderRequest;
-use crate::node::requests::reads;
 use crate::node::snapshots::SnapshotDamaged;
-use crate::node::time::log_time;
 use crate::node::{
     ForwardNotSent, HostSilent, PeerExited, PeerMessageReceived, PeerMoved, RemoteClientRequest, StopMember, Turn,
-    apply, commit_notices, speed, status,
+    commit_notices,
 };
 use crate::replication::{DataForPeerUnreadable, PeerUnreachable, SnapshotReceived};
-use crate::state_machine::{CheckReached, SnapshotDone, StateMachineStopped, TakeSnapshot};
+use crate::state_machine::{CheckReached, SnapshotDone, StateMachineStopped};
 use crate::transport::ClientRequest;
 
 impl Member {
-    /// Takes a message out of its place, and handles it and all that follows from it.
+    /// Takes a message out of its place, and handles it.
     pub(in crate::node) fn receive(&mut self, place: &mut Option<MemberMessage>, turn: &mut Turn) {
         if self.stopped.is_some() {
             return;
@@ -66,8 +66,8 @@ impl Member {
             // The node handles this itself, because there is no member before it.
             MemberMessage::StartMember(_) => {}
             MemberMessage::StopMember(StopMember { reason }) => {
-                self.parts.shutdown().on_stop_request(cx, reason);
-                self.parts.mark_all();
+                self.parts.shutdown().on_stop_request(cx, &self.links.handles.queue, &mut self.log_time, reason);
+                self.change_condition().is_shutting_down = self.parts.shutdown().has_begun();
             }
             MemberMessage::Persisted(seq) => cx.input(Input::Persisted(seq)),
             MemberMessage::StorageFailed(failed) => {
@@ -77,10 +77,7 @@ impl Member {
             MemberMessage::Applied(applied) => self.on_applied(&applied, turn),
             MemberMessage::StateMachineStopped(StateMachineStopped::Failed(reason)) => cx.stop(reason),
             MemberMessage::StateMachineStopped(StateMachineStopped::Poisoned { index, error }) => {
-                apply::halt(cx, &mut self.pending, index, error);
-                // If no other member can lead, requests that wait for a leader must fail.
-                self.parts.forwarding().retry_soon(cx.now);
-                self.parts.mark_all();
+                self.on_undecodable_entry(UndecodableEntry::new(index, error), turn);
             }
             MemberMessage::CheckReached(CheckReached(index)) => self.parts.state_checks().begin(cx, index),
             MemberMessage::SnapshotDone(done) => self.on_snapshot_done(done, turn),
@@ -96,19 +93,24 @@ impl Member {
             MemberMessage::DirectRequest(request) => self.on_direct_request(request, turn),
             MemberMessage::ChangeMembership(request) => self.accept_change(*request, turn),
             MemberMessage::TransferLeadership(request) => self.accept_transfer(request, turn),
-            MemberMessage::RequestSnapshot(request) => self.parts.snapshots().add_caller(cx, request),
-            MemberMessage::RequestSnapshotFile(request) => self.parts.snapshots().provide_file(cx, request),
-            MemberMessage::RequestSnapshotStream(request) => {
-                cx.links.machine.take_snapshot.do_send(TakeSnapshot::Stream(request.guard, request.answer));
+            MemberMessage::RequestSnapshot(request) => {
+                self.parts.snapshots().add_caller(cx, &self.machine.progress, request)
             }
-            MemberMessage::SubscribeWithStatus(request) => status::subscribe(cx, request),
+            MemberMessage::RequestSnapshotFile(request) => self.parts.snapshots().provide_file(cx, request),
+            MemberMessage::RequestSnapshotStream(request) => self.parts.snapshots().provide_stream(request),
+            MemberMessage::SubscribeWithStatus(request) => {
+                self.status.subscribe(cx, &self.links.handles.events, request)
+            }
             MemberMessage::SendReply(SendReply { to, reply }) => drop(cx.send(to, PeerMessage::ForwardReply(reply))),
-            MemberMessage::EntriesRead(read) => apply::on_read_from_disk(cx, &mut self.pending, read),
-            MemberMessage::AlarmAnswered(answer) => self.parts.machine_alarm().on_answer(cx, answer),
+            MemberMessage::EntriesRead(read) => {
+                self.machine.on_read_from_disk(cx, &mut self.log_time, &mut self.pending, read)
+            }
+            MemberMessage::AlarmAnswered(answer) => {
+                self.parts.machine_alarm().on_answer(cx, &self.links.handles.queue, &self.log_time, answer)
+            }
             MemberMessage::SnapshotCopied(copied) => self.parts.snapshots().on_copied(copied),
             MemberMessage::SnapshotDamaged(damaged) => self.replace_damaged_snapshot(damaged, turn),
         }
-        self.work(turn);
     }
 
     #[inline]
@@ -137,10 +139,10 @@ impl Member {
                 if cx.raft.log().last().index.get() <= 1 {
                     self.parts.introductions().on_leader_found(cx, true);
                 }
-                cx.shared.note_leader_entry(chunk.id.position.index);
+                self.leader_has = self.leader_has.max(chunk.id.position.index);
                 // The sender of the snapshot may send more once its flow control credit is released. So keep the credit
                 // until the chunk is written.
-                self.parts.snapshot_transfers().receive_chunk(cx, from, chunk, credit);
+                self.parts.snapshot_transfers().receive_chunk(cx, &self.links.streams, from, chunk, credit);
             }
             PeerMessage::SnapshotReply(reply) => {
                 let received = reply.received;
@@ -171,14 +173,18 @@ impl Member {
             }
             Carried::Answer { id, answer } => match answer {
                 PeerAnswer::Version { commands, revision } => self.versions.on_answer(from, id, commands, revision),
-                PeerAnswer::Membership { removed_at } => self.parts.removal().on_answer(cx, from, id, removed_at),
+                PeerAnswer::Membership { removed_at } => {
+                    self.parts.removal().on_answer(cx, &mut self.status, from, id, removed_at)
+                }
                 PeerAnswer::SnapshotTurn { may_write } => self.parts.snapshots().turns().on_answer(cx, id, may_write),
                 PeerAnswer::CanApply(can_apply) => self.parts.changes().successors().on_answer(from, id, can_apply),
                 PeerAnswer::Digest(digest) => self.parts.state_checks().on_answer(from, id, digest, cx.now),
             },
-            Carried::LogTime(reading) => log_time::receive_reading(cx, from, reading),
-            Carried::RecordLogTime => log_time::receive_request_to_record(cx, from),
-            Carried::CommitNotice(term, through) => commit_notices::receive_notice(cx, from, term, through),
+            Carried::LogTime(reading) => self.log_time.receive_reading(cx, from, reading),
+            Carried::RecordLogTime => self.log_time.receive_request_to_record(cx, from),
+            Carried::CommitNotice(term, through) => {
+                commit_notices::receive_notice(cx, &mut self.leader_has, from, term, through)
+            }
             Carried::FollowerNotice { term, notice } => cx.change(LocalChange::FollowerNotice { from, term, notice }),
             Carried::CanStop { id, timeout_ms, term, member } => {
                 // The question is accepted or refused like one forwarded change.
@@ -232,18 +238,18 @@ impl Member {
             }
         }
         let cx = context!(self, turn);
-        cx.shared.log_time.count_time_if_quiescent(cx.raft, cx.now);
+        self.log_time.count_time_if_quiescent(cx.raft, cx.now);
         // Send the reading first, so that a candidate has it before the vote.
-        log_time::send_reading_if_needed(cx, from, &message);
+        self.log_time.send_reading_if_needed(cx, from, &message);
         if let RaftMessage::AppendEntries(append) = &message
             && cx.raft.leader() == Some(from)
         {
             // Heartbeats name only the entries that this member has.
-            cx.shared.note_leader_entry(append.entries.last_position().unwrap_or(append.prev).index);
+            self.leader_has = self.leader_has.max(append.entries.last_position().unwrap_or(append.prev).index);
         }
         if matches!(message, RaftMessage::TimeoutNow(_)) {
-            speed::report_backlog(cx);
-            if speed::may_be_far_behind(cx) {
+            self.speed.report_backlog(cx, &self.machine.progress);
+            if self.speed.may_be_far_behind(cx, &self.machine.progress) {
                 return;
             }
             self.work(turn);
@@ -251,7 +257,7 @@ impl Member {
                 return;
             }
         } else if let RaftMessage::PreVoteReply(reply) = &message
-            && !cx.links.carrier_readers.contains(from)
+            && !self.links.carrier_readers.contains(from)
             && let Some(notice) = self.denied_pre_votes.decode(cx.raft, from, reply)
         {
             return cx.change(LocalChange::FollowerNotice { from, term: reply.term, notice });
@@ -260,10 +266,10 @@ impl Member {
             let cx = context!(self, turn);
             cx.send(from, Carried::FollowerNotice { term: cx.raft.term(), notice });
         }
-        self.step(|| Input::Received { from, message }, turn);
+        context!(self, turn).message(from, message);
         self.work(turn);
         let cx = context!(self, turn);
-        cx.shared.log_time.on_message_from(from, cx.raft, cx.now);
+        self.log_time.on_message_from(from, cx.raft, cx.now);
         self.versions.ask_if_needed(cx, from);
     }
 
@@ -285,10 +291,11 @@ impl Member {
                 }
             }
             ForwardKind::ReadIndex | ForwardKind::LeaseReadIndex => {
-                reads::reply_read_index(cx, &mut self.pending, origin, &forward);
+                self.reads.reply_read_index(cx, &self.links.handles.queue, &mut self.pending, origin, &forward);
             }
             ForwardKind::Write | ForwardKind::Read | ForwardKind::LeaseRead | ForwardKind::ReadLocal => {
-                let batch = cx.links.handles.queue.accept_forward(forward, cx.now, incoming::reply_sender(cx, origin));
+                let batch =
+                    self.links.handles.queue.accept_forward(forward, cx.now, incoming::reply_sender(cx, origin));
                 self.accept_batch(batch, turn);
             }
         }
@@ -296,7 +303,7 @@ impl Member {
 
     fn serve_remote_client(&mut self, request: ClientRequest, turn: &mut Turn) {
         let cx = context!(self, turn);
-        match incoming::accept_or_refuse(cx, request) {
+        match incoming::accept_or_refuse(cx, &self.links.handles.queue, request) {
             Some(AcceptedClientRequest::Batch(batch)) => self.accept_batch(batch, turn),
             Some(AcceptedClientRequest::Waiters(request)) => self.parts.waiting_reads().add_remote(cx, request),
             None => {}
@@ -308,22 +315,24 @@ impl Member {
         let read = |waiting| Order::Dispatch(LeaderRequest::Read { waiting, by_lease: false });
         match request {
             DirectRequest::Barrier { timeout, answer } => {
-                if let Some(waiting) = cx.links.handles.queue.accept_barrier(timeout, answer) {
+                if let Some(waiting) = self.links.handles.queue.accept_barrier(timeout, answer) {
                     cx.order(read(waiting));
                 }
             }
             DirectRequest::Read(waiting) => cx.order(read(waiting)),
             DirectRequest::Purge(request) => self.on_purge_request(request, turn),
-            DirectRequest::Wait(waiter) => self.parts.waiting_reads().add(cx, vec![waiter]),
+            DirectRequest::Wait(waiter) => self.parts.waiting_reads().add(vec![waiter]),
             DirectRequest::WriteAsLeader(term, batch) => self.parts.leader_only().push(term, batch),
-            DirectRequest::CheckState { timeout, answer } => self.parts.state_checks().add_caller(cx, timeout, answer),
+            DirectRequest::CheckState { timeout, answer } => {
+                self.parts.state_checks().add_caller(cx, &self.links.handles.queue, timeout, answer)
+            }
             DirectRequest::FollowVersions(versions) => self.versions.follow(versions),
             DirectRequest::SettleRevision(answer) => drop(answer.send(self.versions.raise_revision_without_silent(cx))),
             DirectRequest::StoredBytes(answer) => {
-                let snapshot = cx.links.streams.snapshots.newest().map_or(0, |newest| newest.id().size_bytes);
+                let snapshot = self.links.streams.snapshots.newest().map_or(0, |newest| newest.id().size_bytes);
                 let _ = answer.send(snapshot + cx.raft.applied_log_bytes());
             }
-            DirectRequest::LogTime(answer) => drop(answer.send(cx.shared.log_time.present_time(cx.raft, cx.now))),
+            DirectRequest::LogTime(answer) => drop(answer.send(self.log_time.present_time(cx.raft, cx.now))),
         }
     }
 
@@ -346,12 +355,26 @@ impl Member {
         self.parts.forwarding().peer_unreachable(cx, peer);
     }
 
+    fn on_undecodable_entry(&mut self, entry: UndecodableEntry, turn: &mut Turn) {
+        self.change_condition().cannot_apply = Some(entry.clone());
+        let cx = context!(self, turn);
+        self.machine.halt(cx, &mut self.log_time, &self.links.handles.events, &mut self.pending, entry);
+        self.status.mark_urgent();
+        // If no other member can lead, requests that wait for a leader must fail.
+        self.parts.forwarding().retry_soon(cx.now);
+    }
+
     fn on_disk_space_notice(&mut self, notice: DiskSpaceNotice, turn: &mut Turn) {
         let frees_log = matches!(notice, DiskSpaceNotice::FreeLog { .. });
-        self.parts.snapshots().on_disk_space_notice(context!(self, turn), notice);
+        self.parts.snapshots().on_disk_space_notice(
+            context!(self, turn),
+            &mut self.space_usage,
+            &mut self.status,
+            notice,
+        );
         self.work(turn);
         if frees_log {
-            self.parts.snapshots().end_freeing_unless_taking(context!(self, turn));
+            self.parts.snapshots().end_freeing_unless_taking(context!(self, turn), &self.space_usage);
         }
     }
 
@@ -360,13 +383,13 @@ impl Member {
         let SnapshotReceived { from, term, round, snapshot } = received;
         let message = RaftMessage::InstallSnapshot(InstallSnapshot { term, round, snapshot: snapshot.meta().clone() });
         let cx = context!(self, turn);
-        self.parts.snapshots().hold_received(cx, snapshot);
+        self.parts.snapshots().hold_received(snapshot);
         cx.input(Input::Received { from, message });
     }
 
     fn on_snapshot_done(&mut self, done: SnapshotDone, turn: &mut Turn) {
         let cx = context!(self, turn);
-        self.parts.snapshots().report_size(cx);
+        self.parts.snapshots().report_size(cx, &self.space_usage);
         let (input, outcome) = match done {
             SnapshotDone::Taken(meta) => {
                 let through = meta.position.index;
@@ -376,25 +399,24 @@ impl Member {
             SnapshotDone::Restored(position) => {
                 let applied = self.parts.snapshots().report_of_installed(position);
                 cx.input(Input::SnapshotInstalled(position));
-                cx.shared.apply.record_snapshot_installed(position.index);
-                cx.shared.log_time.on_snapshot_loaded(position.index, applied.time_ms, cx.now);
-                cx.shared.status.mark_urgent();
+                self.machine.progress.record_snapshot_installed(position.index);
+                self.log_time.on_snapshot_loaded(position.index, applied.time_ms, cx.now);
+                self.status.mark_urgent();
                 self.pending.on_snapshot_installed(position.index);
-                self.parts.mark_all();
+                self.change_condition().cannot_apply = None;
                 return self.resume_after_apply(&applied, turn);
             }
         };
         self.parts.snapshots().end_taking();
         cx.input(input);
         self.work(turn);
-        self.parts.snapshots().answer_callers(context!(self, turn), &outcome);
+        self.parts.snapshots().answer_callers(context!(self, turn), &self.space_usage, &mut self.status, &outcome);
     }
 
     fn replace_damaged_snapshot(&mut self, damaged: SnapshotDamaged, turn: &mut Turn) {
-        if damaged.report(context!(self, turn)) {
+        if damaged.report(context!(self, turn), &self.links.streams.snapshots) {
             self.work(turn);
-            let cx = context!(self, turn);
-            self.parts.snapshots().turns().begin(cx);
+            self.parts.snapshots().turns().begin();
         }
     }
 }

@@ -5,11 +5,10 @@ use raft_actor_core::{Input, ReadId, Role};
 use super::Member;
 use crate::callers::Failure;
 use crate::handle::{ClientBatch, WriteBatch};
+use crate::node::Turn;
 use crate::node::context::Order;
 use crate::node::membership::{autopilot, removal};
 use crate::node::requests::leader_request::LeaderRequest;
-use crate::node::requests::reads;
-use crate::node::{Turn, apply};
 use crate::state_machine::Applied;
 
 impl Member {
@@ -27,10 +26,12 @@ impl Member {
                     self.parts.leader_only().push(term, batch);
                 }
             }
-            Order::Propose(entry) => self.proposals.propose_own(cx, entry),
+            Order::Propose(entry) => {
+                self.proposals.propose_own(cx, &self.links.handles.queue, &mut self.log_time, entry)
+            }
             Order::ReadAt(index, waiting) => {
                 self.pending.wait_for_index(index, waiting);
-                reads::serve_confirmed_reads(cx, &mut self.pending);
+                self.machine.serve_confirmed_reads(&mut self.pending);
             }
             Order::Applied(applied) => self.on_applied(&applied, turn),
             Order::ChangeInDoubt(term, change) => self.parts.changes().mark_in_doubt(cx, term, change),
@@ -61,7 +62,7 @@ impl Member {
         let ClientBatch { writes, reads, lease_reads, local_reads } = batch;
         let cx = context!(self, turn);
         if let Some(waiting) = local_reads {
-            reads::query(cx, &mut self.pending, vec![waiting]);
+            self.machine.query(&mut self.pending, vec![waiting]);
         }
         if let Some(writes) = writes {
             cx.order(Order::Dispatch(LeaderRequest::Write(writes)));
@@ -104,9 +105,9 @@ impl Member {
                 }
             }
             LeaderRequest::Read { waiting, by_lease } => {
-                let id = ReadId(cx.shared.ids.next_id());
+                let id = ReadId(cx.next_id());
                 self.pending.ask(id, waiting);
-                reads::request_read_index(cx, id, by_lease);
+                self.reads.request_read_index(cx, id, by_lease);
             }
             LeaderRequest::Change(change) => self.parts.changes().begin(cx, change),
             LeaderRequest::Transfer(transfer) => self.parts.leadership().begin(cx, transfer),
@@ -116,10 +117,10 @@ impl Member {
     /// Proposes the commands of callers. Returns them if this leader cannot take them at the moment.
     fn propose(&mut self, batch: WriteBatch, turn: &mut Turn) -> Option<WriteBatch> {
         let cx = context!(self, turn);
-        if self.proposals.must_wait(cx, &batch) || self.versions.delays_first_command() {
+        if self.proposals.must_wait(cx, &self.links.handles.queue, &batch) || self.versions.delays_first_command() {
             return Some(batch);
         }
-        self.proposals.propose(cx, batch);
+        self.proposals.propose(cx, &self.links.handles.queue, &mut self.log_time, batch);
         None
     }
 
@@ -127,8 +128,8 @@ impl Member {
     pub(super) fn on_applied(&mut self, applied: &Applied, turn: &mut Turn) {
         let cx = context!(self, turn);
         cx.input(Input::Applied(applied.through));
-        cx.shared.apply.applied(applied.through);
-        if cx.shared.log_time.on_applied(applied, cx.now) {
+        self.machine.progress.applied(applied.through);
+        if self.log_time.on_applied(applied, cx.now) {
             self.parts.machine_alarm().set_deadline(applied.alarm_ms);
         }
         if applied.ends_replay || self.versions.ends_rules_by_bytes(applied) {
@@ -142,13 +143,13 @@ impl Member {
     /// Continues the work that has waited for the state machine to get this far, by entries or by a snapshot.
     pub(super) fn resume_after_apply(&mut self, applied: &Applied, turn: &mut Turn) {
         let cx = context!(self, turn);
-        self.versions.on_applied(applied, &mut cx.shared.status);
+        self.versions.on_applied(applied, &mut self.status);
         self.proposals.on_versions(applied.version);
-        if self.proposals.announce_leadership(cx, applied.through) {
+        if self.proposals.announce_leadership(&self.links.handles.subscriptions, applied.through) {
             // Commands and alarms have waited for the no-op.
             cx.order(Order::RetryParked);
             self.parts.mark_all();
         }
-        apply::send_entries_to_machine(cx, &mut self.pending);
+        self.machine.send_entries(cx, &mut self.log_time, &mut self.pending);
     }
 }

@@ -12,15 +12,15 @@ pub(in crate::node) fn prefetch_members(members: &[&Member], log: &LogWriter) {
         return;
     }
     members.iter().for_each(|member| prefetch::value(*member));
-    for Member { raft, shared, links, pending, proposals, .. } in members {
+    for Member { raft, machine, status, space_usage, links, pending, proposals, .. } in members {
         raft.prefetch();
-        shared.apply.prefetch();
-        prefetch::value(&*shared.space_usage);
+        machine.progress.prefetch();
+        prefetch::value(&**space_usage);
         prefetch::value(&*links.streams.cache);
         prefetch::line(&*links.streams.outbound);
         links.handles.events.prefetch();
-        links.handles.status.prefetch();
-        links.machine.inline.iter().for_each(|machine| prefetch::line(&**machine));
+        status.writer().prefetch();
+        machine.inline.iter().for_each(|machine| prefetch::line(&**machine));
         if raft.leader() == Some(raft.id()) {
             links.handles.queue.prefetch();
             links.address.prefetch();
@@ -30,10 +30,10 @@ pub(in crate::node) fn prefetch_members(members: &[&Member], log: &LogWriter) {
     }
     // A leader that waits for its followers usually has nothing to write.
     log.prefetch(members.iter().filter(|member| !member.is_busy()).map(|member| member.links.streams.group));
-    for Member { raft, links, .. } in members {
+    for Member { raft, links, machine, .. } in members {
         raft.prefetch_indirect();
         links.streams.cache.borrow().prefetch();
-        links.machine.inline.iter().for_each(|machine| machine.prefetch());
+        machine.inline.iter().for_each(|machine| machine.prefetch());
     }
-    members.iter().flat_map(|member| &member.links.machine.inline).for_each(|machine| machine.prefetch_indirect());
+    members.iter().flat_map(|member| &member.machine.inline).for_each(|machine| machine.prefetch_indirect());
 }

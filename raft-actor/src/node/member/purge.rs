@@ -18,7 +18,7 @@ impl Member {
                 applied: cx.raft.applied(),
                 base: cx.raft.log().base().index,
                 is_held_back: self.versions.revision_max() < REVISION_WITH_PURGES,
-                snapshots: cx.links.streams.snapshots.clone(),
+                snapshots: self.links.streams.snapshots.clone(),
             })),
             MemberPurgeRequest::Propose(through, answer) => {
                 if cx.is_leader() && !self.proposals.has_unapplied_noop() && proposals::may_propose_own(cx) {
@@ -26,7 +26,7 @@ impl Member {
                 }
             }
             MemberPurgeRequest::Compact(through) => self.parts.snapshots().purge_with_tail(cx, through),
-            MemberPurgeRequest::EraseMachine(answer) => cx.links.machine.erase.do_send(EraseDeleted(answer)),
+            MemberPurgeRequest::EraseMachine(answer) => self.machine.erase.do_send(EraseDeleted(answer)),
         }
     }
 }

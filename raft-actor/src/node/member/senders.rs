@@ -14,7 +14,7 @@ impl Member {
         self.versions.forget_peer(peer);
         self.parts.introductions().on_peer_connected(peer);
         let cx = context!(self, turn);
-        cx.shared.log_time.on_peer_connected(peer);
+        self.log_time.on_peer_connected(peer);
         if let Some(directory) = bound {
             cx.change(LocalChange::DiskBound { peer, directory });
         }
@@ -57,6 +57,7 @@ impl Member {
         {
             let held = PeerMessageReceived { from, message, credit: FlowControlCredit::none() };
             self.receive(&mut Some(held.into()), turn);
+            self.work(turn);
         }
     }
 }

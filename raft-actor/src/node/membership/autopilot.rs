@@ -44,6 +44,12 @@ impl AutopilotDriver {
         let waiting: Vec<_> = waiting.map(|node| WaitingServer { id: node.node_id, address: node.address }).collect();
         self.upkeep.poll(raft, &waiting, now)
     }
+
+    pub(in crate::node) fn run(&mut self, cx: &mut PartContext<'_>) {
+        if let Some(wanted) = self.next_change(cx.raft, cx.now) {
+            cx.order(Order::ChangeAutomatically(Box::new(wanted)));
+        }
+    }
 }
 
 impl Part for AutopilotDriver {
@@ -53,12 +59,6 @@ impl Part for AutopilotDriver {
 
     fn next_deadline(&self, cx: &PartContext<'_>) -> Time {
         self.upkeep.next_deadline(cx.raft)
-    }
-
-    fn run(&mut self, cx: &mut PartContext<'_>) {
-        if let Some(wanted) = self.next_change(cx.raft, cx.now) {
-            cx.order(Order::ChangeAutomatically(Box::new(wanted)));
-        }
     }
 
     fn watches(&self, cx: &PartContext<'_>) -> bool {

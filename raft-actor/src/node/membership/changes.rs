@@ -20,11 +20,12 @@ use crate::callers::Failure;
 use crate::envelope::codec::CONFIGURATION_BYTES_MAX;
 use crate::envelope::{Forward, ForwardError};
 use crate::handle::{ChangeMembership, ChangePurpose, MembershipError, Responder, StopReason, decode_request};
+use crate::node::MemberSetup;
 use crate::node::context::{Order, PartContext};
 use crate::node::parts::Part;
 use crate::node::requests::incoming;
 use crate::node::requests::leader_request::LeaderRequest;
-use crate::node::{MemberSetup, status};
+use crate::node::status::StatusPublisher;
 
 /// Maximum number of changes that a node keeps at a time. More than one can be in progress only if each replaces the
 /// one before it.
@@ -99,6 +100,15 @@ impl Changes {
     pub(in crate::node) fn is_checking_automatic_change(&self) -> bool {
         self.checking.iter().any(|(_, change)| change.purpose == ChangePurpose::Change(ChangeOrigin::Automatic))
     }
+
+    pub(in crate::node) fn run(&mut self, cx: &mut PartContext<'_>, status: &mut StatusPublisher) {
+        self.resolve_in_doubt(cx);
+        self.answer_finished_changes(cx, status);
+        let in_doubt = self.in_doubt.extract_if(.., |(_, change)| change.deadline <= cx.now).map(|(_, change)| change);
+        let begun = self.begun.extract_if(.., |(_, change)| change.deadline <= cx.now).map(|(_, change)| change);
+        in_doubt.chain(begun).for_each(|change| change.time_out(cx.raft.log().configuration()));
+        self.continue_checks(cx);
+    }
 }
 
 impl Part for Changes {
@@ -118,15 +128,6 @@ impl Part for Changes {
             .chain(self.begun.iter().map(|(_, change)| change.deadline))
             .min()
             .unwrap_or(Time::NEVER)
-    }
-
-    fn run(&mut self, cx: &mut PartContext<'_>) {
-        self.resolve_in_doubt(cx);
-        self.answer_finished_changes(cx);
-        let in_doubt = self.in_doubt.extract_if(.., |(_, change)| change.deadline <= cx.now).map(|(_, change)| change);
-        let begun = self.begun.extract_if(.., |(_, change)| change.deadline <= cx.now).map(|(_, change)| change);
-        in_doubt.chain(begun).for_each(|change| change.time_out(cx.raft.log().configuration()));
-        self.continue_checks(cx);
     }
 
     fn watches(&self, _: &PartContext<'_>) -> bool {
@@ -174,7 +175,7 @@ impl Changes {
             }
             self.checking.push((check, change));
             // No caller waits for this read. It makes the core ask all members at once.
-            let id = ReadId(cx.shared.ids.next_id());
+            let id = ReadId(cx.next_id());
             cx.input(Input::Read { id });
             cx.order(Order::CheckChanges);
         }
@@ -290,7 +291,7 @@ impl Changes {
     }
 
     /// Answers the callers whose changes have ended.
-    fn answer_finished_changes(&mut self, cx: &mut PartContext<'_>) {
+    fn answer_finished_changes(&mut self, cx: &PartContext<'_>, status: &mut StatusPublisher) {
         let mut ended = Vec::new();
         for (first, change) in std::mem::take(&mut self.begun) {
             let outcome = match cx.raft.membership_change_state(first, &change.wanted) {
@@ -307,7 +308,7 @@ impl Changes {
         }
         if !ended.is_empty() {
             // Publish the status before answering, so that the caller finds the new membership in it.
-            status::publish(cx);
+            status.publish(cx);
         }
         ended.into_iter().for_each(|(change, outcome)| change.answer(outcome));
     }

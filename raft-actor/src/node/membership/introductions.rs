@@ -16,6 +16,7 @@ use crate::envelope::{Carried, PeerMessage};
 use crate::handle::{UncountedMember, UncountedReason};
 use crate::node::context::PartContext;
 use crate::node::parts::Part;
+use crate::node::status::StatusPublisher;
 use crate::node::{MemberSetup, VotingPermission};
 
 /// How often a member says that it waits to be added.
@@ -191,24 +192,8 @@ impl Introductions {
             cx.send(to, Carried::WaitsToBeAdded);
         }
     }
-}
 
-impl Part for Introductions {
-    fn from_setup(setup: &MemberSetup) -> Self {
-        Self {
-            host: Arc::clone(&setup.host),
-            permission: setup.permission,
-            may_found: setup.may_found,
-            search: setup.may_found.then(Box::default),
-            needs_record: setup.may_found,
-            sent: LiteMap::new(),
-            asked: LiteMap::new(),
-            held: VecDeque::new(),
-            announce_at: Time::NEVER,
-        }
-    }
-
-    fn run(&mut self, cx: &mut PartContext<'_>) {
+    pub(in crate::node) fn run(&mut self, cx: &mut PartContext<'_>, status: &mut StatusPublisher) {
         self.asked.retain(|_, again_at| cx.now < *again_at);
         self.held.retain(|held| cx.now < held.until);
         self.held.shrink_to_fit();
@@ -232,7 +217,23 @@ impl Part for Introductions {
         } else if cx.raft.objection_to(cx.node()).is_some() {
             self.announce_at = self.announce_at.min(cx.now.after(ANNOUNCE_EVERY));
         }
-        report_uncounted(cx, awaited);
+        report_uncounted(cx, status, awaited);
+    }
+}
+
+impl Part for Introductions {
+    fn from_setup(setup: &MemberSetup) -> Self {
+        Self {
+            host: Arc::clone(&setup.host),
+            permission: setup.permission,
+            may_found: setup.may_found,
+            search: setup.may_found.then(Box::default),
+            needs_record: setup.may_found,
+            sent: LiteMap::new(),
+            asked: LiteMap::new(),
+            held: VecDeque::new(),
+            announce_at: Time::NEVER,
+        }
     }
 
     fn next_deadline(&self, _: &PartContext<'_>) -> Time {
@@ -271,7 +272,7 @@ pub(in crate::node) fn warn_of_other_founding(cx: &PartContext<'_>, peer: NodeId
         founders of the present group, and add these nodes");
 }
 
-fn report_uncounted(cx: &mut PartContext<'_>, awaited_founders: Vec<NodeId>) {
+fn report_uncounted(cx: &PartContext<'_>, status: &mut StatusPublisher, awaited_founders: Vec<NodeId>) {
     let uncounted = |node_id| {
         let is_foreign = cx.raft.objection_to(node_id)? == SenderObjection::OtherFounding;
         let reason = if is_foreign { UncountedReason::OtherFounding } else { UncountedReason::OtherDisk };
@@ -281,7 +282,7 @@ fn report_uncounted(cx: &mut PartContext<'_>, awaited_founders: Vec<NodeId>) {
     let mut members = cx.raft.log().configuration().members();
     members.insert(cx.node());
     let uncounted = members.into_iter().filter_map(uncounted).collect();
-    cx.shared.status.set_uncounted(uncounted, awaited_founders);
+    status.set_uncounted(uncounted, awaited_founders);
 }
 
 fn hash_of(introduction: &Introduction) -> u64 {

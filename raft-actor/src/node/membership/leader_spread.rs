@@ -59,34 +59,6 @@ impl Part for LeaderSpread {
         self.check_at
     }
 
-    fn run(&mut self, cx: &mut PartContext<'_>) {
-        let now = cx.now;
-        let must_plan = std::mem::take(&mut self.must_plan);
-        if !must_plan && now < self.check_at {
-            return;
-        }
-        self.check_at = Time::NEVER;
-        self.selected = selected_voter(cx.group(), cx.raft);
-        let test_entry = self.test_entry.take();
-        let Some(to) = self.selected.filter(|to| cx.is_leader() && *to != cx.node() && !cx.shared.is_shutting_down)
-        else {
-            return;
-        };
-        // Each group waits a little longer, so that not all of them hold their elections at once.
-        let delay = self.election_timeout * select(cx.group(), 1000) / 1000;
-        self.check_at = now.after(self.election_timeout * CHECK_AFTER + delay).max(self.retry_at);
-        if must_plan || !answers(cx, to) {
-            return;
-        }
-        match test_entry {
-            None => self.begin_test(cx),
-            Some(index) if cx.raft.peers().any(|(id, peer)| id == to && peer.matched >= index) => {
-                cx.order(Order::SpreadTo(to));
-            }
-            Some(_) => {}
-        }
-    }
-
     fn on_role_change(&mut self, change: &RoleChange) {
         self.must_plan = self.is_wanted;
         // An attempt has failed unless the selected voter has led for a while, even if it has ended this member's term.
@@ -119,8 +91,36 @@ impl LeaderSpread {
         self.retry_after = (self.retry_after * 2).min(RETRY_AFTER_MAX);
         self.retry_at = cx.now.after(self.election_timeout * self.retry_after);
         self.check_at = self.retry_at;
-        let id = ProposalId(cx.shared.ids.next_id());
+        let id = ProposalId(cx.next_id());
         cx.order(Order::HandOver(id, Some(to)));
+    }
+
+    pub(in crate::node) fn run(&mut self, cx: &mut PartContext<'_>) {
+        let now = cx.now;
+        let must_plan = std::mem::take(&mut self.must_plan);
+        if !must_plan && now < self.check_at {
+            return;
+        }
+        self.check_at = Time::NEVER;
+        self.selected = selected_voter(cx.group(), cx.raft);
+        let test_entry = self.test_entry.take();
+        let Some(to) = self.selected.filter(|to| cx.is_leader() && *to != cx.node() && !cx.condition.is_shutting_down)
+        else {
+            return;
+        };
+        // Each group waits a little longer, so that not all of them hold their elections at once.
+        let delay = self.election_timeout * select(cx.group(), 1000) / 1000;
+        self.check_at = now.after(self.election_timeout * CHECK_AFTER + delay).max(self.retry_at);
+        if must_plan || !answers(cx, to) {
+            return;
+        }
+        match test_entry {
+            None => self.begin_test(cx),
+            Some(index) if cx.raft.peers().any(|(id, peer)| id == to && peer.matched >= index) => {
+                cx.order(Order::SpreadTo(to));
+            }
+            Some(_) => {}
+        }
     }
 }
 

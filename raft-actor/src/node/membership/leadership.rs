@@ -58,12 +58,6 @@ impl Part for LeadershipTransfers {
         self.begun.iter().map(|(_, transfer)| transfer.deadline).min().unwrap_or(Time::NEVER)
     }
 
-    fn run(&mut self, cx: &mut PartContext<'_>) {
-        for (_, transfer) in self.begun.extract_if(.., |(_, transfer)| transfer.deadline <= cx.now) {
-            transfer.answer(Err(TransferError::TimedOut {}));
-        }
-    }
-
     fn on_stop(&mut self, reason: &StopReason) {
         for (_, transfer) in self.begun.drain(..) {
             transfer.answer(Err(TransferError::NodeStopped { reason: reason.clone() }));
@@ -88,7 +82,7 @@ impl LeadershipTransfers {
 
     /// Begins a leadership transfer. Only called on the leader.
     pub(in crate::node) fn begin(&mut self, cx: &mut PartContext<'_>, transfer: Transfer) {
-        let (id, to) = (ProposalId(cx.shared.ids.next_id()), transfer.to);
+        let (id, to) = (ProposalId(cx.next_id()), transfer.to);
         self.begun.push((id, transfer));
         cx.order(Order::HandOver(id, to));
     }
@@ -125,11 +119,17 @@ impl LeadershipTransfers {
             }),
         });
     }
+
+    pub(in crate::node) fn run(&mut self, cx: &mut PartContext<'_>) {
+        for (_, transfer) in self.begun.extract_if(.., |(_, transfer)| transfer.deadline <= cx.now) {
+            transfer.answer(Err(TransferError::TimedOut {}));
+        }
+    }
 }
 
 /// Transfers the leadership to any other voter. No caller waits for the outcome.
 pub(in crate::node) fn transfer_to_any_voter(cx: &mut PartContext<'_>) {
-    let id = ProposalId(cx.shared.ids.next_id());
+    let id = ProposalId(cx.next_id());
     cx.order(Order::HandOver(id, None));
 }
 

@@ -120,6 +120,10 @@ impl PeerAddresses {
     fn next_disconnect(&self) -> Time {
         self.leaving.values().copied().min().unwrap_or(Time::NEVER)
     }
+
+    pub(in crate::node) fn run(&mut self, cx: &PartContext<'_>, outbound: &dyn Outbound) {
+        self.disconnect_removed(cx.now, outbound);
+    }
 }
 
 impl Part for PeerAddresses {
@@ -129,10 +133,6 @@ impl Part for PeerAddresses {
 
     fn next_deadline(&self, _: &PartContext<'_>) -> Time {
         self.next_disconnect()
-    }
-
-    fn run(&mut self, cx: &mut PartContext<'_>) {
-        self.disconnect_removed(cx.now, &*cx.links.streams.outbound);
     }
 }
 

@@ -10,9 +10,10 @@ use std::time::Duration;
 use raft_actor_core::{LogIndex, NodeId, Raft, Time};
 
 use crate::envelope::{Carried, PeerAnswer, PeerQuestion};
+use crate::node::MemberSetup;
 use crate::node::context::PartContext;
 use crate::node::parts::Part;
-use crate::node::{MemberSetup, MembersChanged};
+use crate::node::status::StatusPublisher;
 
 /// How long a member without a leader waits before it asks whether it was removed, and before it asks again.
 const ASK_EVERY: Duration = Duration::from_secs(5);
@@ -26,15 +27,16 @@ pub(crate) struct OwnRemovalState {
     next: Option<Time>,
     /// The last index of the log at the node's start.
     started_with: LogIndex,
+    /// Whether the status says that this node was removed.
+    was_removed: bool,
 }
 
 impl OwnRemovalState {
     /// Finds out whether a change of the members has removed this node, or added it again. Returns whether it is removed.
-    pub(in crate::node) fn update_from_members(&self, cx: &mut PartContext<'_>, change: &MembersChanged) -> bool {
-        cx.shared.has_left |= change.left.contains(&cx.node());
-        let is_removed = cx.shared.has_left && is_removed(cx);
+    pub(in crate::node) fn update_from_members(&mut self, cx: &PartContext<'_>, status: &mut StatusPublisher) -> bool {
+        let is_removed = cx.condition.has_left && is_removed(cx);
         let was_removed = is_removed || self.has_started_removed(cx);
-        cx.shared.status.set_removed(was_removed);
+        self.set_removed(status, was_removed);
         is_removed
     }
 
@@ -51,16 +53,17 @@ impl OwnRemovalState {
 
     /// Handles another member's answer to whether this node was removed.
     pub(in crate::node) fn on_answer(
-        &self,
-        cx: &mut PartContext<'_>,
+        &mut self,
+        cx: &PartContext<'_>,
+        status: &mut StatusPublisher,
         member: NodeId,
         id: u64,
         removed_at: Option<LogIndex>,
     ) {
         // A member that has missed the latest changes may know an older configuration than this node.
-        let is_news = |index| index > cx.raft.log().configured_at().index && !cx.shared.status.was_removed();
+        let is_news = |index| index > cx.raft.log().configured_at().index && !self.was_removed;
         if self.asked == Some(id) && removed_at.is_some_and(is_news) {
-            cx.shared.status.set_removed(true);
+            self.set_removed(status, true);
             tracing::warn!(node = %cx.node(), group = %cx.group(),
                 "node {member} says that this node was removed from the cluster while it was away. Its data is not used any \
                  more. To let it join again, start it with an empty data directory, and add it");
@@ -81,6 +84,30 @@ impl OwnRemovalState {
         self.next = Some(now.after(ASK_EVERY));
         true
     }
+
+    /// Asks the other members whether this node is still one of them, if it has had no leader for a while. This needs
+    /// no deadline: a node without a leader wakes often enough, because it tries to be elected.
+    pub(in crate::node) fn run(&mut self, cx: &mut PartContext<'_>, status: &mut StatusPublisher) {
+        let (own, latest) = (cx.node(), cx.raft.log().configuration());
+        if !cx.condition.has_left && !latest.is_member(own) && !self.has_started_removed(cx) {
+            self.set_removed(status, false);
+        }
+        let is_exempt = cx.has_contact_with_leader() || !latest.is_member(own) || self.was_removed;
+        if !self.must_ask(is_exempt, cx.now) {
+            return;
+        }
+        let question = PeerQuestion::Membership;
+        let id = question.id(cx.next_id());
+        self.asked = Some(id);
+        for member in latest.members().into_iter().filter(|member| *member != own) {
+            cx.send(member, Carried::Question { id, question, timeout: ASK_EVERY });
+        }
+    }
+
+    fn set_removed(&mut self, status: &mut StatusPublisher, was_removed: bool) {
+        self.was_removed = was_removed;
+        status.set_removed(was_removed);
+    }
 }
 
 impl Part for OwnRemovalState {
@@ -88,27 +115,8 @@ impl Part for OwnRemovalState {
         Self { started_with: setup.raft.log().last().index, ..Self::default() }
     }
 
-    /// Asks the other members whether this node is still one of them, if it has had no leader for a while. This needs
-    /// no deadline: a node without a leader wakes often enough, because it tries to be elected.
-    fn run(&mut self, cx: &mut PartContext<'_>) {
-        let (own, latest) = (cx.node(), cx.raft.log().configuration());
-        if !cx.shared.has_left && !latest.is_member(own) && !self.has_started_removed(cx) {
-            cx.shared.status.set_removed(false);
-        }
-        let is_exempt = cx.has_contact_with_leader() || !latest.is_member(own) || cx.shared.status.was_removed();
-        if !self.must_ask(is_exempt, cx.now) {
-            return;
-        }
-        let question = PeerQuestion::Membership;
-        let id = question.id(cx.shared.ids.next_id());
-        self.asked = Some(id);
-        for member in latest.members().into_iter().filter(|member| *member != own) {
-            cx.send(member, Carried::Question { id, question, timeout: ASK_EVERY });
-        }
-    }
-
-    fn watches(&self, cx: &PartContext<'_>) -> bool {
-        self.next.is_some() || cx.shared.status.was_removed()
+    fn watches(&self, _: &PartContext<'_>) -> bool {
+        self.next.is_some() || self.was_removed
     }
 }
 
@@ -120,7 +128,7 @@ pub(in crate::node) fn is_removed(cx: &PartContext<'_>) -> bool {
     }
     // The leader sends a removed member the log up to the configuration without it, and no further.
     let log = cx.raft.log();
-    let ends_with_removal = cx.shared.has_left && log.last().index == log.configured_at().index;
+    let ends_with_removal = cx.condition.has_left && log.last().index == log.configured_at().index;
     ends_with_removal || !cx.raft.hears_leader(cx.now)
 }
 

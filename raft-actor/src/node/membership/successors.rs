@@ -20,7 +20,7 @@ impl Successors {
     /// Asks the other voters whether they apply the log. Earlier answers no longer count.
     pub(super) fn ask_voters(&mut self, cx: &mut PartContext<'_>) {
         let (question, timeout) = (PeerQuestion::CanApply, cx.raft.settings().election_timeout_min());
-        let id = question.id(cx.shared.ids.next_id());
+        let id = question.id(cx.next_id());
         *self = Self { asked: Some(id), can_apply: LiteMap::new() };
         for &voter in cx.raft.log().configuration().voters.iter().filter(|voter| **voter != cx.node()) {
             cx.send(voter, Carried::Question { id, question, timeout });

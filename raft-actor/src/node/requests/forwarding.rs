@@ -20,6 +20,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -34,6 +35,7 @@ use crate::envelope::{Carried, Forward, ForwardError, ForwardReply, PeerMessage}
 use crate::handle::{
     ChangePurpose, Leadership, StopReason, UndecodableEntry, WriteBatch, change_from_wire, transfer_from_wire,
 };
+use crate::log_storage::LogCounters;
 use crate::node::MemberSetup;
 use crate::node::context::{Order, PartContext};
 use crate::node::membership::leadership::Transfer;
@@ -92,6 +94,8 @@ pub(crate) struct Forwarding {
     late_answers_for: Duration,
     /// The requests that other nodes have lately forwarded to this one.
     recent: RecentForwards,
+    /// Has the free space of the disk, for the error that it is full.
+    log_counters: Arc<LogCounters>,
 }
 
 impl Forwarding {
@@ -178,6 +182,15 @@ impl Forwarding {
         }
         overdue
     }
+
+    pub(in crate::node) fn run(&mut self, cx: &mut PartContext<'_>) {
+        if cx.now >= self.earliest_deadline {
+            self.expire_requests(cx);
+        }
+        if cx.now >= self.retry_at {
+            self.retry_parked(cx);
+        }
+    }
 }
 
 impl Part for Forwarding {
@@ -193,20 +206,12 @@ impl Part for Forwarding {
             reply_timeouts: ReplyTimeouts::new(election_timeout / 2),
             late_answers_for: election_timeout,
             recent: RecentForwards::default(),
+            log_counters: Arc::clone(&setup.log_counters),
         }
     }
 
     fn next_deadline(&self, _: &PartContext<'_>) -> Time {
         self.earliest_deadline.min(self.retry_at)
-    }
-
-    fn run(&mut self, cx: &mut PartContext<'_>) {
-        if cx.now >= self.earliest_deadline {
-            self.expire_requests(cx);
-        }
-        if cx.now >= self.retry_at {
-            self.retry_parked(cx);
-        }
     }
 
     fn on_role_change(&mut self, change: &RoleChange) {
@@ -243,7 +248,7 @@ impl Forwarding {
 
     /// Keeps a request until this node leads or hears of a leader. Refuses it if neither can happen.
     pub(in crate::node) fn park(&mut self, cx: &PartContext<'_>, request: LeaderRequest) {
-        if let Some(&UndecodableEntry { index, .. }) = cx.shared.apply.cannot_apply()
+        if let Some(UndecodableEntry { index, .. }) = cx.condition.cannot_apply
             && cx.raft.log().members_from(cx.raft.commit()).iter().eq([&cx.node()])
         {
             // This node is the only member, and it cannot lead until it runs a build that understands the entry at
@@ -317,7 +322,7 @@ impl Forwarding {
         if let LeaderRequest::Transfer(transfer) = &mut request {
             transfer.asked = Some(leader);
         }
-        let (id, term, sent_at) = (cx.shared.ids.next_id(), cx.raft.term(), cx.now);
+        let (id, term, sent_at) = (cx.next_id(), cx.raft.term(), cx.now);
         // Round up, so that the deadline passes at this node before it passes at the leader. This node can then give
         // its callers a more exact error than the leader could.
         let timeout_ms = request.latest_deadline().since(sent_at).as_millis() + 1;
@@ -410,7 +415,7 @@ impl Forwarding {
         outcomes: Vec<Result<Bytes, ForwardError>>,
     ) {
         let first = usize::try_from(first).unwrap_or(usize::MAX);
-        if let Some(failure) = disk_space::overload_as_disk_full(cx, &outcomes) {
+        if let Some(failure) = disk_space::overload_as_disk_full(cx, &self.log_counters, &outcomes) {
             let end = first.saturating_add(outcomes.len()).min(batch.waiting.len());
             return batch.waiting.remove_at(first.min(end)..end).fail(failure);
         }

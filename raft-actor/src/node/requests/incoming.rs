@@ -7,10 +7,10 @@ use raft_actor_core::NodeId;
 use super::duplicates::RecentForwards;
 use crate::callers::{ReplySink, observation};
 use crate::envelope::{Forward, ForwardError, ForwardKind, ForwardReply, PeerMessage};
-use crate::handle::ClientBatch;
+use crate::handle::{ClientBatch, ClientQueue};
 use crate::node::context::PartContext;
 use crate::node::messages::SendReply;
-use crate::node::snapshots::disk_space::disk_full_failure;
+use crate::node::snapshots::disk_space;
 use crate::transport::ClientRequest;
 use crate::transport::client_notice::ClientNotice;
 
@@ -87,9 +87,10 @@ pub(in crate::node) enum AcceptedClientRequest {
 /// connects to the leader itself, so its next requests take no detour.
 pub(in crate::node) fn accept_or_refuse(
     cx: &mut PartContext<'_>,
+    queue: &ClientQueue,
     request: ClientRequest,
 ) -> Option<AcceptedClientRequest> {
-    if request.forward.kind == ForwardKind::Write && disk_full_failure(cx).is_some() {
+    if request.forward.kind == ForwardKind::Write && disk_space::is_full(cx) {
         request.notify(ClientNotice::DiskFull);
     }
     let error = match ClientNeed::of(&request.forward) {
@@ -102,7 +103,7 @@ pub(in crate::node) fn accept_or_refuse(
             ForwardError::NotLeader { leader: cx.raft.leader() }
         }
         ClientNeed::Leader | ClientNeed::LocalState => {
-            let batch = cx.links.handles.queue.accept_forward(request.forward, cx.now, request.replies);
+            let batch = queue.accept_forward(request.forward, cx.now, request.replies);
             return Some(AcceptedClientRequest::Batch(batch));
         }
         ClientNeed::NotForClients => ForwardError::BadRequest,
@@ -120,6 +121,6 @@ pub(in crate::node) fn refuse(cx: &PartContext<'_>, origin: NodeId, forward: &Fo
 /// Returns a function that sends answers to the node `origin`, which forwarded the requests. Any thread may call
 /// it.
 pub(in crate::node) fn reply_sender(cx: &PartContext<'_>, origin: NodeId) -> ReplySink {
-    let member = cx.links.address.clone();
+    let member = cx.address().clone();
     Arc::new(move |reply| member.do_send(SendReply { to: origin, reply }))
 }

@@ -19,6 +19,14 @@ impl WritesHeldAtLeader {
     pub(in crate::node) fn push(&mut self, term: Term, batch: WriteBatch) {
         self.0.push((term, batch));
     }
+
+    pub(in crate::node) fn run(&mut self, cx: &mut PartContext<'_>) {
+        for (term, batch) in self.0.drain(..) {
+            if let Some(batch) = batch.remove_expired(cx.now, &Failure::TimedOut { maybe_applied: false }) {
+                cx.order(Order::ProposeAsLeader(term, batch));
+            }
+        }
+    }
 }
 
 impl Part for WritesHeldAtLeader {
@@ -28,14 +36,6 @@ impl Part for WritesHeldAtLeader {
 
     fn next_deadline(&self, _: &PartContext<'_>) -> Time {
         self.0.iter().map(|(_, batch)| batch.waiting.earliest_deadline()).min().unwrap_or(Time::NEVER)
-    }
-
-    fn run(&mut self, cx: &mut PartContext<'_>) {
-        for (term, batch) in self.0.drain(..) {
-            if let Some(batch) = batch.remove_expired(cx.now, &Failure::TimedOut { maybe_applied: false }) {
-                cx.order(Order::ProposeAsLeader(term, batch));
-            }
-        }
     }
 
     fn watches(&self, _: &PartContext<'_>) -> bool {

@@ -8,7 +8,9 @@ use std::time::Duration;
 use bytes::Bytes;
 use raft_actor_core::Time;
 
+use crate::clock::Clock;
 use crate::node::context::PartContext;
+use crate::node::time::log_time::LogTime;
 use crate::state_machine::Versions;
 use crate::state_machine::on_disk::preamble::{PreambleEntry, REVISION_WITH_PREAMBLES};
 
@@ -20,6 +22,7 @@ const SEED_LIFETIME: Duration = Duration::from_secs(60);
 /// The preambles of a group whose state machine wants them.
 pub(super) struct Preambles {
     note: Bytes,
+    clock: Clock,
     /// Whether this member has applied a preamble.
     is_in_use: bool,
     /// Whether this leader has appended a preamble.
@@ -29,33 +32,38 @@ pub(super) struct Preambles {
 }
 
 impl Preambles {
-    pub(super) fn new(note: Bytes, in_use: Versions) -> Self {
-        Self { note, is_in_use: in_use.revision >= REVISION_WITH_PREAMBLES, has_appended: false, last: None }
+    pub(super) fn new(note: Bytes, clock: Clock, in_use: Versions) -> Self {
+        Self { note, clock, is_in_use: in_use.revision >= REVISION_WITH_PREAMBLES, has_appended: false, last: None }
     }
 
     /// Returns the preamble that must precede the next commands, if they need one.
-    pub(super) fn before_commands(&mut self, cx: &mut PartContext<'_>) -> Option<Vec<u8>> {
+    pub(super) fn before_commands(&mut self, cx: &PartContext<'_>, log_time: &mut LogTime) -> Option<Vec<u8>> {
         // A leader that applies nothing knows no log time, and must not impose its note on the members that do.
-        if !(self.is_in_use || self.has_appended) || cx.shared.apply.is_halted() {
+        if !(self.is_in_use || self.has_appended) || cx.condition.is_halted() {
             return None;
         }
-        let origin_ms = cx.links.streams.clock.unix_ms().saturating_sub(cx.shared.log_time.time_ms(cx.now));
+        let origin_ms = self.clock.unix_ms().saturating_sub(log_time.time_ms(cx.now));
         let is_valid = |(last_ms, at): (u64, Time)| {
             last_ms.abs_diff(origin_ms) <= DRIFT_MS_MAX && cx.now.since(at) < SEED_LIFETIME
         };
         if self.last.is_some_and(is_valid) {
             return None;
         }
-        Some(self.write(cx, Versions { commands: 0, revision: REVISION_WITH_PREAMBLES }, self.last.is_none()))
+        Some(self.write(cx, log_time, Versions { commands: 0, revision: REVISION_WITH_PREAMBLES }, self.last.is_none()))
     }
 
     /// Returns the preamble that raises the versions, if the revision allows one.
-    pub(super) fn with_versions(&mut self, cx: &mut PartContext<'_>, versions: Versions) -> Option<Vec<u8>> {
-        (versions.revision >= REVISION_WITH_PREAMBLES).then(|| self.write(cx, versions, true))
+    pub(super) fn with_versions(
+        &mut self,
+        cx: &PartContext<'_>,
+        log_time: &mut LogTime,
+        versions: Versions,
+    ) -> Option<Vec<u8>> {
+        (versions.revision >= REVISION_WITH_PREAMBLES).then(|| self.write(cx, log_time, versions, true))
     }
 
-    fn write(&mut self, cx: &mut PartContext<'_>, versions: Versions, has_note: bool) -> Vec<u8> {
-        let (clock, time_ms) = (&cx.links.streams.clock, cx.shared.log_time.stamp_own_entry(cx.now));
+    fn write(&mut self, cx: &PartContext<'_>, log_time: &mut LogTime, versions: Versions, has_note: bool) -> Vec<u8> {
+        let (clock, time_ms) = (&self.clock, log_time.stamp_own_entry(cx.now));
         let (unix_ms, note) = (clock.unix_ms(), if has_note { &self.note[..] } else { &[] });
         self.last = Some((unix_ms.saturating_sub(time_ms), cx.now));
         PreambleEntry { versions, time_ms, unix_ms, seed: clock.seed(), note }.encode()

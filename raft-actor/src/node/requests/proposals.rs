@@ -13,11 +13,13 @@ use super::commit_times::CommitLatencyTracker;
 use super::new_sessions::UnappliedSessionStarts;
 use super::preambles::Preambles;
 use crate::callers::{Failure, WaitingCallers};
-use crate::handle::{BecameLeader, StopReason, WriteBatch};
+use crate::handle::{BecameLeader, ClientQueue, StopReason, Subscriptions, WriteBatch};
+use crate::log_storage::LogCounters;
 use crate::node::MemberSetup;
 use crate::node::context::PartContext;
 use crate::node::parts::RoleChange;
 use crate::node::snapshots::disk_space;
+use crate::node::time::log_time::LogTime;
 use crate::state_machine::{DueAlarm, Versions, command, purge};
 
 /// What a leader remembers of the commands that it proposes. Their callers wait in [`pending`](super::pending).
@@ -34,6 +36,8 @@ pub(in crate::node) struct Proposals {
     has_appended: bool,
     new_sessions: UnappliedSessionStarts,
     commit_times: CommitLatencyTracker,
+    /// Has the free space of the disk, for the error that it is full.
+    log_counters: Arc<LogCounters>,
 }
 
 /// An entry for which no caller waits.
@@ -55,13 +59,17 @@ impl Proposals {
     pub(in crate::node) fn new(setup: &MemberSetup) -> Self {
         let (_, in_use) = setup.sessions.time_and_version();
         Self {
-            preambles: setup.preamble_note.clone().map(|note| Box::new(Preambles::new(note, in_use))),
+            preambles: setup
+                .preamble_note
+                .clone()
+                .map(|note| Box::new(Preambles::new(note, setup.links.streams.clock.clone(), in_use))),
             proposing: None,
             unapplied_noop: None,
             initial_state: setup.initial_state_entry.clone(),
             has_appended: false,
             new_sessions: UnappliedSessionStarts::new(setup.sessions.clone()),
             commit_times: CommitLatencyTracker::new(Arc::clone(&setup.commit_times)),
+            log_counters: Arc::clone(&setup.log_counters),
         }
     }
 
@@ -71,41 +79,58 @@ impl Proposals {
     }
 
     /// Returns whether this leader cannot take these commands at the moment.
-    pub(in crate::node) fn must_wait(&self, cx: &PartContext<'_>, batch: &WriteBatch) -> bool {
+    pub(in crate::node) fn must_wait(&self, cx: &PartContext<'_>, queue: &ClientQueue, batch: &WriteBatch) -> bool {
         // While leadership is transferred, commands wait until the next leader is known (dissertation 3.10). That takes
         // a minimum election timeout at most.
-        cx.raft.transfer_target().is_some() || self.must_wait_for_noop(cx, batch)
+        cx.raft.transfer_target().is_some() || self.must_wait_for_noop(cx, queue, batch)
     }
 
     /// Returns whether commands have to wait until this leader has applied the entries of its predecessors. Before
     /// that, it knows neither the log time nor all sessions. Commands that it would refuse anyway do not wait.
-    fn must_wait_for_noop(&self, cx: &PartContext<'_>, batch: &WriteBatch) -> bool {
-        let frees_space = |command: &[u8]| disk_space::is_accepted_when_full(cx, command);
+    fn must_wait_for_noop(&self, cx: &PartContext<'_>, queue: &ClientQueue, batch: &WriteBatch) -> bool {
+        let frees_space = |command: &[u8]| disk_space::is_accepted_when_full(cx, queue, command);
         self.has_unapplied_noop()
-            && !cx.shared.apply.is_halted()
-            && (disk_space::disk_full_failure(cx).is_none() || batch.commands.iter().any(frees_space))
+            && !cx.condition.is_halted()
+            && (!disk_space::is_full(cx) || batch.commands.iter().any(frees_space))
     }
 
     /// Proposes the commands of callers, except those that there is no space for.
-    pub(in crate::node) fn propose(&mut self, cx: &mut PartContext<'_>, batch: WriteBatch) {
-        let Some(WriteBatch { mut commands, waiting }) = disk_space::refuse_if_full(cx, batch) else { return };
-        let own_entry = self.entry_before_commands(cx);
-        let is_applying = !cx.shared.apply.is_halted();
+    pub(in crate::node) fn propose(
+        &mut self,
+        cx: &mut PartContext<'_>,
+        queue: &ClientQueue,
+        log_time: &mut LogTime,
+        batch: WriteBatch,
+    ) {
+        let Some(WriteBatch { mut commands, waiting }) =
+            disk_space::refuse_if_full(cx, queue, &self.log_counters, batch)
+        else {
+            return;
+        };
+        let own_entry = self.entry_before_commands(cx, queue, log_time);
+        let is_applying = !cx.condition.is_halted();
         // A tick may precede the commands, unless the first one has a stamp itself.
         let may_tick = commands.iter().next().is_some_and(|first| !command::needs_time_stamp(first));
         let lag = uncommitted(cx) + commands.len() as u64 + u64::from(may_tick || own_entry.is_some());
-        cx.shared.log_time.stamp(&mut commands, cx.now, |framed, time_ms| {
+        log_time.stamp(&mut commands, cx.now, |framed, time_ms| {
             self.new_sessions.check(framed, time_ms, is_applying);
             command::note_commit_lag(framed, lag);
         });
-        self.propose_with_time(cx, commands, own_entry, Proposer::Callers(waiting));
+        self.propose_with_time(cx, log_time, commands, own_entry, Proposer::Callers(waiting));
     }
 
-    pub(in crate::node) fn propose_own(&mut self, cx: &mut PartContext<'_>, entry: OwnEntry) {
+    pub(in crate::node) fn propose_own(
+        &mut self,
+        cx: &mut PartContext<'_>,
+        queue: &ClientQueue,
+        log_time: &mut LogTime,
+        entry: OwnEntry,
+    ) {
         cx.wake_group();
         match &entry {
             OwnEntry::Version(version) => {
-                let preamble = self.preambles.as_mut().and_then(|preambles| preambles.with_versions(cx, *version));
+                let preamble =
+                    self.preambles.as_mut().and_then(|preambles| preambles.with_versions(cx, log_time, *version));
                 let commands =
                     Commands::from(vec![preamble.unwrap_or_else(|| command::version_entry(*version)).into()]);
                 self.queue_input(cx, commands, Proposer::Own(entry), false);
@@ -116,40 +141,50 @@ impl Proposals {
             }
             OwnEntry::Time => {
                 // The entry with the initial state has a time stamp, too.
-                let commands = match self.initial_state_if_first(cx) {
+                let commands = match self.initial_state_if_first(cx, queue, log_time) {
                     Some(initial_state) => initial_state,
-                    None => cx.shared.log_time.time_entry(cx.now, uncommitted(cx)),
+                    None => log_time.time_entry(cx.now, uncommitted(cx)),
                 };
                 self.queue_input(cx, commands, Proposer::Own(entry), false);
             }
             OwnEntry::Alarm(due) => {
                 let commands = Commands::from(vec![due.command.clone(); due.copies]);
-                cx.shared.log_time.forget_last_stamp();
-                let own_entry = self.entry_before_commands(cx);
-                self.propose_with_time(cx, commands, own_entry, Proposer::Own(entry));
+                log_time.forget_last_stamp();
+                let own_entry = self.entry_before_commands(cx, queue, log_time);
+                self.propose_with_time(cx, log_time, commands, own_entry, Proposer::Own(entry));
             }
         }
     }
 
     /// Returns the preamble or the initial state, if the next commands need it. Both have a time stamp.
-    fn entry_before_commands(&mut self, cx: &mut PartContext<'_>) -> Option<Commands> {
+    fn entry_before_commands(
+        &mut self,
+        cx: &PartContext<'_>,
+        queue: &ClientQueue,
+        log_time: &mut LogTime,
+    ) -> Option<Commands> {
         match &mut self.preambles {
-            Some(preambles) => preambles.before_commands(cx).map(|entry| Commands::from(vec![entry.into()])),
-            None => self.initial_state_if_first(cx),
+            Some(preambles) => preambles.before_commands(cx, log_time).map(|entry| Commands::from(vec![entry.into()])),
+            None => self.initial_state_if_first(cx, queue, log_time),
         }
     }
 
     /// Returns the stamped entry with the initial state, if this leader is about to propose the group's first command.
-    fn initial_state_if_first(&mut self, cx: &PartContext<'_>) -> Option<Commands> {
+    fn initial_state_if_first(
+        &mut self,
+        cx: &PartContext<'_>,
+        queue: &ClientQueue,
+        log_time: &LogTime,
+    ) -> Option<Commands> {
         if self.has_appended || self.has_unapplied_noop() {
             return None;
         }
-        if cx.shared.log_time.has_commands() {
+        if log_time.has_commands() {
             self.initial_state = None;
         }
-        let entry = self.initial_state.clone().filter(|entry| cx.links.handles.queue.is_valid_command(entry))?;
+        let entry = self.initial_state.clone().filter(|entry| queue.is_valid_command(entry))?;
         let mut commands = Commands::from(vec![entry]);
-        cx.shared.log_time.stamp(&mut commands, cx.now, |_, _| {});
+        log_time.stamp(&mut commands, cx.now, |_, _| {});
         Some(commands)
     }
 
@@ -157,13 +192,14 @@ impl Proposals {
     fn propose_with_time(
         &mut self,
         cx: &mut PartContext<'_>,
+        log_time: &mut LogTime,
         mut commands: Commands,
         own_entry: Option<Commands>,
         proposer: Proposer,
     ) {
         own_entry.iter().flat_map(Commands::iter).for_each(|entry| commands.prepend(entry));
         let uncommitted = uncommitted(cx);
-        let has_tick = cx.shared.log_time.tick(&mut commands, cx.now, uncommitted);
+        let has_tick = log_time.tick(&mut commands, cx.now, uncommitted);
         self.queue_input(cx, commands, proposer, has_tick || own_entry.is_some());
     }
 
@@ -176,7 +212,8 @@ impl Proposals {
     /// position of the first one or the reason why none was appended.
     pub(in crate::node) fn on_core_decision(
         &mut self,
-        cx: &mut PartContext<'_>,
+        cx: &PartContext<'_>,
+        log_time: &mut LogTime,
         outcome: ProposalOutcome,
     ) -> Option<(Proposer, Result<LogPosition, Failure>)> {
         let (proposer, has_own_entry) = self.proposing.take()?;
@@ -202,7 +239,7 @@ impl Proposals {
             (Proposer::Own(OwnEntry::Version(_) | OwnEntry::Purge(..)), Ok(_)) => {}
             (_, Err(_)) => {
                 self.new_sessions.proposed(None);
-                cx.shared.log_time.forget_last_stamp();
+                log_time.forget_last_stamp();
             }
         }
         Some((proposer, first))
@@ -222,9 +259,9 @@ impl Proposals {
     }
 
     /// Tells the subscribers that this node leads, once its no-op is applied here (§8). Returns whether it did.
-    pub(in crate::node) fn announce_leadership(&mut self, cx: &PartContext<'_>, applied: LogIndex) -> bool {
+    pub(in crate::node) fn announce_leadership(&mut self, subscriptions: &Subscriptions, applied: LogIndex) -> bool {
         let Some((term, _)) = self.unapplied_noop.take_if(|(_, noop)| *noop <= applied) else { return false };
-        cx.links.handles.subscriptions.publish(&BecameLeader { term });
+        subscriptions.publish(&BecameLeader { term });
         true
     }
 
@@ -253,7 +290,7 @@ impl Proposals {
 
 /// Returns whether this leader may append an entry of its own: it is not transferring its leadership, and has space.
 pub(in crate::node) fn may_propose_own(cx: &PartContext<'_>) -> bool {
-    cx.raft.transfer_target().is_none() && disk_space::disk_full_failure(cx).is_none()
+    cx.raft.transfer_target().is_none() && !disk_space::is_full(cx)
 }
 
 /// Returns the number of entries in the log that are not known to be committed.

@@ -9,6 +9,7 @@
 
 use std::time::Duration;
 
+use actix::Recipient;
 use bytes::Bytes;
 use raft_actor_core::{LogIndex, Time};
 
@@ -27,6 +28,7 @@ const STUCK_AFTER_MIN: Duration = Duration::from_secs(1);
 
 /// What a node knows of its waiting reads. The state machine's actor keeps them.
 pub(crate) struct WaitingReads {
+    machine: Recipient<WaitingReadsNotice>,
     limit: WaiterLimit,
     /// Whether the actor has got a waiter since the last interruption.
     has_passed_any: bool,
@@ -42,6 +44,7 @@ pub(crate) struct WaitingReads {
 impl Part for WaitingReads {
     fn from_setup(setup: &MemberSetup) -> Self {
         Self {
+            machine: setup.machine.waiters.clone(),
             limit: setup.waiter_limit.clone(),
             has_passed_any: false,
             arrived: 0,
@@ -54,18 +57,6 @@ impl Part for WaitingReads {
     /// The loss of the leader needs no deadline, because the core has one for its election timeout.
     fn next_deadline(&self, _: &PartContext<'_>) -> Time {
         self.progress.1
-    }
-
-    fn run(&mut self, cx: &mut PartContext<'_>) {
-        if self.has_waiters() {
-            self.notice_requests.ask_if_due(cx, self.arrived);
-        }
-        let will_learn_of_commits = cx.has_contact_with_leader() && !cx.shared.is_shutting_down;
-        if self.has_passed_any && (!will_learn_of_commits || self.is_stuck(cx)) {
-            (self.has_passed_any, self.progress.1) = (false, Time::NEVER);
-            self.limit.interruption.notify_waiters();
-            cx.links.machine.waiters.do_send(WaitingReadsNotice::Interrupt);
-        }
     }
 
     fn watches(&self, _: &PartContext<'_>) -> bool {
@@ -83,9 +74,9 @@ impl WaitingReads {
     }
 
     /// Follows the node's progress. Returns whether the node has lacked entries and applied none for too long.
-    fn is_stuck(&mut self, cx: &PartContext<'_>) -> bool {
+    fn is_stuck(&mut self, cx: &PartContext<'_>, leader_has: LogIndex) -> bool {
         let (applied, now) = (cx.raft.applied(), cx.now);
-        let known = cx.shared.leader_has.max(cx.raft.log().last().index);
+        let known = leader_has.max(cx.raft.log().last().index);
         if applied >= known {
             self.progress = (applied, Time::NEVER);
         } else if applied > self.progress.0 || self.progress.1 == Time::NEVER {
@@ -101,10 +92,10 @@ impl WaitingReads {
         is_stuck
     }
 
-    pub(in crate::node) fn add(&mut self, cx: &PartContext<'_>, waiters: Vec<Waiter>) {
+    pub(in crate::node) fn add(&mut self, waiters: Vec<Waiter>) {
         self.has_passed_any = true;
         self.arrived += 1;
-        cx.links.machine.waiters.do_send(WaitingReadsNotice::Add(waiters));
+        self.machine.do_send(WaitingReadsNotice::Add(waiters));
     }
 
     /// Accepts a remote client's message with waiting reads. Those that are malformed or too many are refused.
@@ -126,7 +117,20 @@ impl WaitingReads {
         };
         let waiters: Vec<Waiter> = (0..).zip(&forward.requests).filter_map(accept).collect();
         if !waiters.is_empty() {
-            self.add(cx, waiters);
+            self.add(waiters);
+        }
+    }
+
+    /// `leader_has`: the highest index that the leader is known to have.
+    pub(in crate::node) fn run(&mut self, cx: &PartContext<'_>, leader_has: LogIndex) {
+        if self.has_waiters() {
+            self.notice_requests.ask_if_due(cx, self.arrived);
+        }
+        let will_learn_of_commits = cx.has_contact_with_leader() && !cx.condition.is_shutting_down;
+        if self.has_passed_any && (!will_learn_of_commits || self.is_stuck(cx, leader_has)) {
+            (self.has_passed_any, self.progress.1) = (false, Time::NEVER);
+            self.limit.interruption.notify_waiters();
+            self.machine.do_send(WaitingReadsNotice::Interrupt);
         }
     }
 }

@@ -8,7 +8,8 @@ use raft_actor_core::{CommandPacker, DiskSpace, Input, LocalChange, Time};
 
 use crate::callers::Failure;
 use crate::envelope::ForwardError;
-use crate::handle::WriteBatch;
+use crate::handle::{ClientQueue, WriteBatch};
+use crate::log_storage::{GroupSpaceUsage, LogCounters};
 use crate::node::context::PartContext;
 use crate::node::membership::leadership;
 
@@ -34,7 +35,7 @@ impl SpaceRecovery {
 
     pub(super) fn next_deadline(&self, cx: &PartContext<'_>) -> Time {
         let is_full_leader = cx.raft.disk_space() != DiskSpace::Enough && cx.is_leader();
-        if is_full_leader && !cx.shared.is_shutting_down { self.transfer_at } else { Time::NEVER }
+        if is_full_leader && !cx.condition.is_shutting_down { self.transfer_at } else { Time::NEVER }
     }
 
     /// Transfers the leadership if this node leads and its disk is nearly full. Commands wait meanwhile, for an election
@@ -59,47 +60,55 @@ impl SpaceRecovery {
     }
 
     /// Tells the log's actor how the snapshot that it waits for has ended, if there is one.
-    pub(super) fn end_freeing(&mut self, cx: &mut PartContext<'_>, has_failed: bool) {
+    pub(super) fn end_freeing(&mut self, cx: &mut PartContext<'_>, usage: &GroupSpaceUsage, has_failed: bool) {
         if std::mem::take(&mut self.is_freeing) {
             cx.change(LocalChange::LogTailLimit(None));
-            report_log_size(cx);
-            cx.shared.space_usage.report_reclaim_outcome(has_failed);
+            report_log_size(cx, usage);
+            usage.report_reclaim_outcome(has_failed);
         }
     }
 }
 
 /// Tells the log's actor how much log a snapshot would free.
-pub(in crate::node) fn report_log_size(cx: &PartContext<'_>) {
-    cx.shared.space_usage.log_bytes.store(cx.raft.applied_log_bytes(), Ordering::Relaxed);
+pub(in crate::node) fn report_log_size(cx: &PartContext<'_>, usage: &GroupSpaceUsage) {
+    usage.log_bytes.store(cx.raft.applied_log_bytes(), Ordering::Relaxed);
 }
 
-/// Returns the failure for commands that this node does not take, because its disk is nearly full, or because it
-/// leads and too many followers could not store them.
-pub(in crate::node) fn disk_full_failure(cx: &PartContext<'_>) -> Option<Failure> {
-    let is_full = cx.raft.disk_space() != DiskSpace::Enough || cx.raft.needs_full_followers();
-    is_full.then(|| Failure::DiskFull { free_bytes: cx.links.log_counters.read().disk_free_bytes })
+/// Returns whether this node takes no commands, because its disk is nearly full, or because it leads and too many followers
+/// could not store them.
+pub(in crate::node) fn is_full(cx: &PartContext<'_>) -> bool {
+    cx.raft.disk_space() != DiskSpace::Enough || cx.raft.needs_full_followers()
+}
+
+fn disk_full_failure(cx: &PartContext<'_>, counters: &LogCounters) -> Option<Failure> {
+    is_full(cx).then(|| Failure::DiskFull { free_bytes: counters.read().disk_free_bytes })
 }
 
 /// Returns whether a leader whose disk is nearly full takes this command. Commands that make the state smaller may use
 /// the last free space, but no member's reserve.
-pub(in crate::node) fn is_accepted_when_full(cx: &PartContext<'_>, command: &[u8]) -> bool {
-    command.len() <= FREEING_BYTES_MAX && may_use_last_space(cx, command)
+pub(in crate::node) fn is_accepted_when_full(cx: &PartContext<'_>, queue: &ClientQueue, command: &[u8]) -> bool {
+    command.len() <= FREEING_BYTES_MAX && may_use_last_space(cx, queue, command)
 }
 
 /// Like [`is_accepted_when_full`], for a command of any size. The command of an alarm may list many timers.
-pub(in crate::node) fn may_use_last_space(cx: &PartContext<'_>, command: &[u8]) -> bool {
+pub(in crate::node) fn may_use_last_space(cx: &PartContext<'_>, queue: &ClientQueue, command: &[u8]) -> bool {
     let is_low = cx.raft.disk_space() == DiskSpace::Low && !cx.raft.needs_full_followers();
-    is_low && cx.links.handles.queue.frees_space(command)
+    is_low && queue.frees_space(command)
 }
 
 /// Refuses the commands that there is no space for, and returns the others, if there are any.
-pub(in crate::node) fn refuse_if_full(cx: &PartContext<'_>, batch: WriteBatch) -> Option<WriteBatch> {
-    let Some(failure) = disk_full_failure(cx) else { return Some(batch) };
+pub(in crate::node) fn refuse_if_full(
+    cx: &PartContext<'_>,
+    queue: &ClientQueue,
+    counters: &LogCounters,
+    batch: WriteBatch,
+) -> Option<WriteBatch> {
+    let Some(failure) = disk_full_failure(cx, counters) else { return Some(batch) };
     let WriteBatch { commands, mut waiting } = batch;
     let (mut taken, mut their_callers) = (CommandPacker::default(), waiting.split_to(0));
     let mut refused = 0;
     for command in commands.iter() {
-        if is_accepted_when_full(cx, command) {
+        if is_accepted_when_full(cx, queue, command) {
             waiting.split_to(std::mem::take(&mut refused)).fail(failure.clone());
             their_callers.append(waiting.split_to(1));
             taken.copy(command);
@@ -115,8 +124,9 @@ pub(in crate::node) fn refuse_if_full(cx: &PartContext<'_>, batch: WriteBatch) -
 /// nearly full. A leader that refuses commands for lack of space only answers that it is overloaded.
 pub(in crate::node) fn overload_as_disk_full<T>(
     cx: &PartContext<'_>,
+    counters: &LogCounters,
     outcomes: &[Result<T, ForwardError>],
 ) -> Option<Failure> {
     let is_overloaded = |outcome: &Result<T, ForwardError>| matches!(outcome, Err(ForwardError::Overloaded));
-    disk_full_failure(cx).filter(|_| outcomes.iter().all(is_overloaded))
+    disk_full_failure(cx, counters).filter(|_| outcomes.iter().all(is_overloaded))
 }

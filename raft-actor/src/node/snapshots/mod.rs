@@ -3,15 +3,18 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+use actix::Recipient;
 use litemap::LiteMap;
 use raft_actor_core::{Input, LocalChange, LogIndex, LogPosition, Time};
 use tokio::sync::oneshot;
 
+use super::MemberSetup;
+use super::apply::ApplyProgress;
 use super::context::{Order, PartContext};
 use super::parts::{Part, RoleChange};
-use super::{MemberSetup, status};
-use crate::handle::{RequestSnapshot, RequestSnapshotFile, StopReason, TakeSnapshotError};
-use crate::log_storage::DiskSpaceNotice;
+use super::status::StatusPublisher;
+use crate::handle::{RequestSnapshot, RequestSnapshotFile, RequestSnapshotStream, StopReason, TakeSnapshotError};
+use crate::log_storage::{DiskSpaceNotice, GroupSpaceUsage};
 use crate::replication::run_blocking;
 use crate::state_machine::snapshots::{ReceivedSnapshot, SnapshotError, SnapshotFile, SnapshotId, SnapshotStore};
 use crate::state_machine::{Applied, RestoreSnapshot, SharedSessions, TakeSnapshot};
@@ -60,6 +63,10 @@ pub(crate) struct Snapshots {
     space: SpaceRecovery,
     /// The entry through which the log has to be purged, and when to try that next.
     purge: Option<(LogIndex, Time)>,
+    store: SnapshotStore,
+    /// Whether the log and the snapshots are read without accessing a disk.
+    reader_is_fast: bool,
+    restore: Recipient<RestoreSnapshot>,
 }
 
 /// The state machine has written a snapshot into memory, or has failed to.
@@ -79,8 +86,8 @@ pub(crate) struct SnapshotDamaged {
 impl SnapshotDamaged {
     /// Tells the core, unless the snapshot was replaced already, and returns whether it did. The state machine is intact,
     /// so the core orders another snapshot, which can be sent to peers.
-    pub(super) fn report(self, cx: &mut PartContext<'_>) -> bool {
-        let is_newest = cx.links.streams.snapshots.newest().is_some_and(|newest| newest.id() == self.id);
+    pub(super) fn report(self, cx: &mut PartContext<'_>, store: &SnapshotStore) -> bool {
+        let is_newest = store.newest().is_some_and(|newest| newest.id() == self.id);
         if is_newest {
             tracing::error!(node = %cx.node(), group = %cx.group(), error = %self.error,
                 "a snapshot cannot be read any more; another one is taken in its place");
@@ -103,20 +110,13 @@ impl Part for Snapshots {
             requested_through: LogIndex::ZERO,
             received: LiteMap::new(),
             sessions: setup.sessions.clone(),
-            turns: SnapshotTurns::new(setup.staggers_snapshots_from_bytes),
+            turns: SnapshotTurns::new(setup.machine.take_snapshot.clone(), setup.staggers_snapshots_from_bytes),
             space: SpaceRecovery::default(),
             purge: None,
+            store: setup.links.streams.snapshots.clone(),
+            reader_is_fast: setup.links.streams.reader_is_fast,
+            restore: setup.machine.restore.clone(),
         }
-    }
-
-    fn run(&mut self, cx: &mut PartContext<'_>) {
-        for caller in self.callers.extract_if(.., |caller| caller.deadline <= cx.now) {
-            caller.answer(Err(TakeSnapshotError::TimedOut {}));
-        }
-        self.request_for_callers(cx);
-        self.purge_if_wanted(cx);
-        self.turns.run(cx, !self.callers.is_empty() || self.space.is_freeing());
-        self.space.transfer_if_due(cx);
     }
 
     fn next_deadline(&self, cx: &PartContext<'_>) -> Time {
@@ -147,9 +147,9 @@ impl Snapshots {
     }
 
     /// Tells the core how large the log may grow after the newest snapshot. The core does not know the sizes of files.
-    pub(super) fn report_size(&self, cx: &mut PartContext<'_>) {
-        let bytes = cx.links.streams.snapshots.newest().map_or(0, |newest| newest.id().size_bytes);
-        cx.shared.space_usage.snapshot_bytes.store(bytes, Ordering::Relaxed);
+    pub(super) fn report_size(&self, cx: &mut PartContext<'_>, usage: &GroupSpaceUsage) {
+        let bytes = self.store.newest().map_or(0, |newest| newest.id().size_bytes);
+        usage.snapshot_bytes.store(bytes, Ordering::Relaxed);
         cx.change(LocalChange::SnapshotSize(bytes));
         cx.change(LocalChange::PostponeSnapshots(bytes.saturating_mul(self.expansion.into())));
     }
@@ -158,7 +158,7 @@ impl Snapshots {
     /// that it has been given.
     pub(super) fn take(&mut self, cx: &mut PartContext<'_>) {
         self.is_taking = true;
-        self.turns.take_in_turn(cx);
+        self.turns.take_in_turn(cx, &self.store);
     }
 
     pub(super) fn end_taking(&mut self) {
@@ -166,11 +166,16 @@ impl Snapshots {
         self.turns.end();
     }
 
-    pub(super) fn add_caller(&mut self, cx: &PartContext<'_>, RequestSnapshot { timeout, answer }: RequestSnapshot) {
+    pub(super) fn add_caller(
+        &mut self,
+        cx: &PartContext<'_>,
+        apply: &ApplyProgress,
+        RequestSnapshot { timeout, answer }: RequestSnapshot,
+    ) {
         // The state machine may have applied entries and answered their callers before the core learns of it. The
         // snapshot must contain what these callers know. So it has to cover all entries that the state machine has been
         // given.
-        let through = if cx.shared.apply.is_halted() { cx.raft.applied() } else { cx.shared.apply.sent() };
+        let through = if cx.condition.is_halted() { cx.raft.applied() } else { apply.sent() };
         self.callers.push(SnapshotCaller { through, deadline: cx.now.after(timeout), answer });
     }
 
@@ -231,27 +236,39 @@ impl Snapshots {
     }
 
     /// Answers the callers when a snapshot was taken or has failed. Those whose entries it does not cover get the next one.
-    pub(super) fn answer_callers(&mut self, cx: &mut PartContext<'_>, outcome: &Result<LogIndex, TakeSnapshotError>) {
-        self.space.end_freeing(cx, outcome.is_err());
+    pub(super) fn answer_callers(
+        &mut self,
+        cx: &mut PartContext<'_>,
+        usage: &GroupSpaceUsage,
+        status: &mut StatusPublisher,
+        outcome: &Result<LogIndex, TakeSnapshotError>,
+    ) {
+        self.space.end_freeing(cx, usage, outcome.is_err());
         if !self.callers.is_empty() {
             // Publish the status before answering, so that the caller finds the snapshot in it.
-            status::publish(cx);
+            status.publish(cx);
         }
         let is_answered = |caller: &mut SnapshotCaller| !matches!(outcome, Ok(through) if *through < caller.through);
         self.callers.extract_if(.., is_answered).for_each(|caller| caller.answer(outcome.clone()));
     }
 
-    pub(super) fn on_disk_space_notice(&mut self, cx: &mut PartContext<'_>, notice: DiskSpaceNotice) {
+    pub(super) fn on_disk_space_notice(
+        &mut self,
+        cx: &mut PartContext<'_>,
+        usage: &mut Arc<GroupSpaceUsage>,
+        status: &mut StatusPublisher,
+        notice: DiskSpaceNotice,
+    ) {
         match notice {
-            DiskSpaceNotice::Watched(usage) => {
-                cx.shared.space_usage = usage;
-                self.report_size(cx);
-                disk_space::report_log_size(cx);
+            DiskSpaceNotice::Watched(watched) => {
+                *usage = watched;
+                self.report_size(cx, usage);
+                disk_space::report_log_size(cx, usage);
             }
             DiskSpaceNotice::Allowance(bytes) => cx.change(LocalChange::FullDiskAllowance(bytes)),
             DiskSpaceNotice::Changed(space) => {
                 cx.change(LocalChange::DiskSpace(space));
-                cx.shared.status.mark_urgent();
+                status.mark_urgent();
                 self.space.forget_last_transfer();
             }
             DiskSpaceNotice::FreeLog { tail_bytes_max } => self.space.begin_freeing(cx, tail_bytes_max),
@@ -259,10 +276,20 @@ impl Snapshots {
     }
 
     /// Answers the log's actor at once if the core has freed the log without a snapshot, or cannot take one.
-    pub(super) fn end_freeing_unless_taking(&mut self, cx: &mut PartContext<'_>) {
+    pub(super) fn end_freeing_unless_taking(&mut self, cx: &mut PartContext<'_>, usage: &GroupSpaceUsage) {
         if !cx.raft.is_taking_snapshot() {
-            self.space.end_freeing(cx, cx.raft.installing().is_some());
+            self.space.end_freeing(cx, usage, cx.raft.installing().is_some());
         }
+    }
+
+    pub(in crate::node) fn run(&mut self, cx: &mut PartContext<'_>) {
+        for caller in self.callers.extract_if(.., |caller| caller.deadline <= cx.now) {
+            caller.answer(Err(TakeSnapshotError::TimedOut {}));
+        }
+        self.request_for_callers(cx);
+        self.purge_if_wanted(cx);
+        self.turns.run(cx, !self.callers.is_empty() || self.space.is_freeing());
+        self.space.transfer_if_due(cx);
     }
 }
 
@@ -277,11 +304,11 @@ impl Snapshots {
         if in_memory {
             return self.copy_into_memory(cx, answer);
         }
-        let Some(file) = cx.links.streams.snapshots.newest() else {
+        let Some(file) = self.store.newest() else {
             return drop(answer.send(Err(Arc::new(SnapshotError::Over { reason: "this node has no snapshot" }))));
         };
-        let verified = run_blocking(cx.links.streams.reader_is_fast, move || (file.verify(), file));
-        let member = cx.links.address.clone();
+        let verified = run_blocking(self.reader_is_fast, move || (file.verify(), file));
+        let member = cx.address().clone();
         actix_rt::spawn(async move {
             match verified.await {
                 Some((Ok(()), file)) => drop(answer.send(Ok(file))),
@@ -301,8 +328,8 @@ impl Snapshots {
             return drop(caller.send(Err(Arc::new(busy))));
         }
         let (store, (saved, outcome)) = (SnapshotStore::in_memory(cx.group()), oneshot::channel());
-        cx.links.machine.take_snapshot.do_send(TakeSnapshot::InMemory(store.clone(), saved));
-        let member = cx.links.address.clone();
+        self.turns.machine.do_send(TakeSnapshot::InMemory(store.clone(), saved));
+        let member = cx.address().clone();
         actix_rt::spawn(async move {
             let outcome = outcome.await.unwrap_or(Err(SnapshotError::Over { reason: "the state machine has stopped" }));
             member.do_send(SnapshotCopied {
@@ -310,6 +337,10 @@ impl Snapshots {
                 caller,
             });
         });
+    }
+
+    pub(super) fn provide_stream(&self, RequestSnapshotStream { guard, answer }: RequestSnapshotStream) {
+        self.turns.machine.do_send(TakeSnapshot::Stream(guard, answer));
     }
 
     pub(super) fn on_copied(&mut self, SnapshotCopied { file, caller }: SnapshotCopied) {
@@ -322,27 +353,27 @@ impl Snapshots {
 /// Snapshots from the leader.
 impl Snapshots {
     /// Keeps a complete snapshot, until the core orders to install or to drop it.
-    pub(super) fn hold_received(&mut self, cx: &PartContext<'_>, snapshot: ReceivedSnapshot) {
-        discard(cx, self.received.insert(snapshot.meta().position, snapshot));
+    pub(super) fn hold_received(&mut self, snapshot: ReceivedSnapshot) {
+        discard(self.reader_is_fast, self.received.insert(snapshot.meta().position, snapshot));
     }
 
     /// Asks the state machine to load a snapshot (Figure 13, rule 8).
-    pub(super) fn install(&mut self, cx: &mut PartContext<'_>, position: LogPosition) {
+    pub(super) fn install(&mut self, cx: &mut PartContext<'_>, apply: &mut ApplyProgress, position: LogPosition) {
         let Some(snapshot) = self.received.remove(&position) else {
             let violation = format!("the snapshot of {position} that is to be installed has not been received");
             return cx.stop(StopReason::Broken { violation: violation.into() });
         };
         // Give the state machine no entries until the snapshot is loaded. The snapshot covers the next ones, which may
         // be gone from the log by then.
-        cx.shared.apply.pause_for_snapshot();
+        apply.pause_for_snapshot();
         // The state machine gets orders in the sequence in which the core has given them.
-        self.turns.begin(cx);
-        cx.links.machine.restore.do_send(RestoreSnapshot { snapshot });
+        self.turns.begin();
+        self.restore.do_send(RestoreSnapshot { snapshot });
     }
 
     /// Drops a snapshot that the core does not need.
-    pub(super) fn drop_received(&mut self, cx: &PartContext<'_>, position: LogPosition) {
-        discard(cx, self.received.remove(&position));
+    pub(super) fn drop_received(&mut self, position: LogPosition) {
+        discard(self.reader_is_fast, self.received.remove(&position));
     }
 
     /// Returns what the state machine would report if it had applied the entries of the snapshot that it has loaded.
@@ -362,8 +393,8 @@ impl Snapshots {
 }
 
 /// Deletes a received snapshot, on another thread because deleting a large file takes long.
-fn discard(cx: &PartContext<'_>, unwanted: Option<ReceivedSnapshot>) {
-    if let Some(unwanted) = unwanted.filter(|_| !cx.links.streams.reader_is_fast) {
+fn discard(reader_is_fast: bool, unwanted: Option<ReceivedSnapshot>) {
+    if let Some(unwanted) = unwanted.filter(|_| !reader_is_fast) {
         drop(start_blocking(move || drop(unwanted)));
     }
 }

@@ -11,7 +11,7 @@ use crate::handle::StopReason;
 use crate::node::context::PartContext;
 use crate::node::parts::{Part, RoleChange};
 use crate::node::{MemberSetup, MembersChanged};
-use crate::replication::{OutgoingTransfer, SnapshotReceiverHandle};
+use crate::replication::{OutgoingTransfer, SnapshotReceiverHandle, StreamContext};
 use crate::transport::FlowControlCredit;
 
 /// The transfers in progress. Dropping this ends all of them.
@@ -45,20 +45,21 @@ impl Part for SnapshotTransfers {
 impl SnapshotTransfers {
     /// Sends the newest snapshot to a peer, as the core has ordered. This is a new round, so it replaces a transfer to
     /// that peer that is in progress.
-    pub(in crate::node) fn send(&mut self, cx: &PartContext<'_>, order: SendSnapshotOrder) {
-        let Some(file) = cx.links.streams.snapshots.newest() else {
+    pub(in crate::node) fn send(&mut self, streams: &StreamContext, order: SendSnapshotOrder) {
+        let Some(file) = streams.snapshots.newest() else {
             tracing::warn!(peer = %order.peer, "there is no snapshot to send");
-            return cx.links.streams.cannot_send_to(order.peer);
+            return streams.cannot_send_to(order.peer);
         };
-        tracing::info!(node = %cx.node(), peer = %order.peer, position = %file.id().position,
+        tracing::info!(node = %streams.node, peer = %order.peer, position = %file.id().position,
         bytes = file.id().size_bytes, "sends a snapshot");
-        let sending = OutgoingTransfer::start(cx.links.streams.clone(), order, file);
+        let sending = OutgoingTransfer::start(streams.clone(), order, file);
         self.sendings.insert(order.peer, sending);
     }
 
     pub(in crate::node) fn receive_chunk(
         &mut self,
         cx: &PartContext<'_>,
+        streams: &StreamContext,
         from: NodeId,
         chunk: SnapshotChunk,
         credit: FlowControlCredit,
@@ -75,7 +76,7 @@ impl SnapshotTransfers {
             cx.send(from, PeerMessage::SnapshotReply(reply));
             return;
         }
-        let start = || SnapshotReceiverHandle::start(cx.links.streams.clone(), cx.links.address.recipient());
+        let start = || SnapshotReceiverHandle::start(streams.clone(), cx.address().recipient());
         self.reception.get_or_insert_with(start).accept_chunk(from, chunk, credit);
     }
 

@@ -10,12 +10,14 @@
 
 use std::time::Duration;
 
+use actix::Recipient;
 use litemap::LiteMap;
 use raft_actor_core::{NodeId, Time};
 
 use crate::envelope::{Carried, PeerQuestion};
 use crate::node::context::PartContext;
 use crate::state_machine::TakeSnapshot;
+use crate::state_machine::snapshots::SnapshotStore;
 
 /// A turn ends when its member has not asked for this many heartbeat intervals.
 const TURN_HEARTBEATS: u32 = 2;
@@ -24,6 +26,7 @@ const WAIT_MAX: Duration = Duration::from_secs(300);
 
 /// This member's turn, and on a leader those of all members.
 pub(crate) struct SnapshotTurns {
+    pub(super) machine: Recipient<TakeSnapshot>,
     /// The size from which a snapshot waits for its turn.
     bytes_min: u64,
     waiting: Option<WaitingSnapshot>,
@@ -45,8 +48,8 @@ struct WaitingSnapshot {
 }
 
 impl SnapshotTurns {
-    pub(super) fn new(bytes_min: u64) -> Self {
-        Self { bytes_min, waiting: None, ask_at: Time::NEVER, question: None, given: LiteMap::new() }
+    pub(super) fn new(machine: Recipient<TakeSnapshot>, bytes_min: u64) -> Self {
+        Self { machine, bytes_min, waiting: None, ask_at: Time::NEVER, question: None, given: LiteMap::new() }
     }
 
     pub(super) fn next_deadline(&self) -> Time {
@@ -60,7 +63,7 @@ impl SnapshotTurns {
     /// Ends the wait if it is too long or `is_needed_now` holds, and asks the leader again if that is due.
     pub(super) fn run(&mut self, cx: &PartContext<'_>, is_needed_now: bool) {
         if self.waiting.as_ref().is_some_and(|waiting| is_needed_now || waiting.must_begin(cx)) {
-            self.begin(cx);
+            self.begin();
         }
         if cx.now >= self.ask_at {
             self.ask(cx);
@@ -68,20 +71,20 @@ impl SnapshotTurns {
     }
 
     /// Begins a snapshot when it is this member's turn.
-    pub(super) fn take_in_turn(&mut self, cx: &mut PartContext<'_>) {
+    pub(super) fn take_in_turn(&mut self, cx: &mut PartContext<'_>, store: &SnapshotStore) {
         let (now, log_bytes) = (cx.now, cx.raft.applied_log_bytes());
-        let expected_bytes = cx.links.streams.snapshots.newest().map_or(log_bytes, |newest| newest.id().size_bytes);
+        let expected_bytes = store.newest().map_or(log_bytes, |newest| newest.id().size_bytes);
         self.waiting = Some(WaitingSnapshot { since: now, answered_at: now, log_bytes });
         if expected_bytes < self.bytes_min {
-            return self.begin(cx);
+            return self.begin();
         }
-        (self.ask_at, self.question) = (now, Some(PeerQuestion::SnapshotTurn.id(cx.shared.ids.next_id())));
+        (self.ask_at, self.question) = (now, Some(PeerQuestion::SnapshotTurn.id(cx.next_id())));
     }
 
     /// Begins the snapshot that waits for its turn, if there is one.
-    pub(in crate::node) fn begin(&mut self, cx: &PartContext<'_>) {
+    pub(in crate::node) fn begin(&mut self) {
         if self.waiting.take().is_some() {
-            cx.links.machine.take_snapshot.do_send(TakeSnapshot::ForLog);
+            self.machine.do_send(TakeSnapshot::ForLog);
         }
     }
 
@@ -132,9 +135,9 @@ impl SnapshotTurns {
         }
         match may_write {
             Some(false) => self.waiting.iter_mut().for_each(|waiting| waiting.answered_at = cx.now),
-            Some(true) => self.begin(cx),
+            Some(true) => self.begin(),
             None => {
-                self.begin(cx);
+                self.begin();
                 self.end();
             }
         }

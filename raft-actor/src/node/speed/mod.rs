@@ -12,6 +12,7 @@ use raft_actor_core::{LocalChange, NodeId, ProposalId, SuccessorRank, Time};
 use super::context::{Order, PartContext};
 use super::membership::leader_spread;
 use super::parts::{Part, RoleChange};
+use super::status::StatusPublisher;
 use super::{MemberSetup, MembersChanged};
 use crate::envelope::{Carried, SpeedReport};
 use crate::handle::{SlowPart, Slowness};
@@ -19,7 +20,7 @@ use crate::handle::{SlowPart, Slowness};
 mod own;
 mod rules;
 
-pub(super) use own::{OwnSpeed, may_be_far_behind, measure, report_backlog};
+pub(super) use own::OwnSpeed;
 use rules::{HandOverRule, LastingDelay, NOTICED, SAMPLE_EVERY, is_much_slower};
 
 /// How often a slow member repeats its report, and how long the others believe it.
@@ -60,16 +61,6 @@ impl Part for Speeds {
     /// A member that has replayed its log reports that at once, because an operator may wait to hand over to it.
     fn watches(&self, _: &PartContext<'_>) -> bool {
         is_much_slower(self.machine.get(), Duration::ZERO)
-    }
-
-    fn run(&mut self, cx: &mut PartContext<'_>) {
-        let Some(sample_at) = self.sample_at else { return };
-        if cx.now >= sample_at || (self.watches(cx) && own::sample(cx).machine < NOTICED) {
-            self.sample(cx);
-            self.hand_over_if_slower(cx);
-            self.report_if_due(cx);
-        }
-        cx.shared.status.set_slow(self.slow_parts(cx));
     }
 
     fn on_role_change(&mut self, change: &RoleChange) {
@@ -135,8 +126,8 @@ impl Speeds {
         }
     }
 
-    fn sample(&mut self, cx: &PartContext<'_>) {
-        let own = own::sample(cx);
+    fn sample(&mut self, cx: &PartContext<'_>, own_speed: &OwnSpeed) {
+        let own = own_speed.sample(cx);
         self.disk.record(own.disk);
         self.machine.record(own.machine);
         let mut is_any_slow = self.disk.has_begun() || self.machine.has_begun();
@@ -153,7 +144,7 @@ impl Speeds {
         self.sample_at = is_any_slow.then(|| cx.now.after(SAMPLE_EVERY));
     }
 
-    fn hand_over_if_slower(&mut self, cx: &mut PartContext<'_>) {
+    fn hand_over_if_slower(&mut self, cx: &mut PartContext<'_>, own_speed: &OwnSpeed) {
         let own = self.own_report(cx.now);
         // An older build sends no reports, but its acknowledgements show a slow disk, too.
         let delay_of = |voter| self.peer(voter).report.delay().max(self.peer(voter).acks.get());
@@ -164,13 +155,13 @@ impl Speeds {
         let avoidable = if are_enough { own.delay() } else { own.machine };
         let successor =
             leader_spread::choose_successor(cx, |voter| is_faster(voter, avoidable) && self.is_willing(cx, voter));
-        if self.hand_over.is_due(successor.is_some(), cx.now) && own::is_slow_now(cx) {
+        if self.hand_over.is_due(successor.is_some(), cx.now) && own_speed.is_slow_now(cx) {
             tracing::warn!(node = %cx.node(), group = %cx.group(), sync = ?own.disk, apply = ?own.machine,
                 to = successor.map(NodeId::get),
                 "this leader hands over, because its disk or its state machine is much slower than that of another voter");
             self.hand_over.record_attempt(cx.now);
             self.report(cx);
-            let id = ProposalId(cx.shared.ids.next_id());
+            let id = ProposalId(cx.next_id());
             cx.order(Order::HandOver(id, successor));
         }
     }
@@ -206,5 +197,20 @@ impl Speeds {
             slow.extend(parts.map(|(part, delay)| Slowness { node_id, part, delay }));
         }
         slow
+    }
+
+    pub(in crate::node) fn run(
+        &mut self,
+        cx: &mut PartContext<'_>,
+        own_speed: &OwnSpeed,
+        status: &mut StatusPublisher,
+    ) {
+        let Some(sample_at) = self.sample_at else { return };
+        if cx.now >= sample_at || (self.watches(cx) && own_speed.sample(cx).machine < NOTICED) {
+            self.sample(cx, own_speed);
+            self.hand_over_if_slower(cx, own_speed);
+            self.report_if_due(cx);
+        }
+        status.set_slow(self.slow_parts(cx));
     }
 }

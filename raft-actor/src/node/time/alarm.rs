@@ -8,10 +8,13 @@
 
 use std::time::Duration;
 
+use actix::Recipient;
 use raft_actor_core::{LogIndex, Time};
 use tokio::sync::oneshot;
 
+use super::log_time::LogTime;
 use crate::clock::millis;
+use crate::handle::ClientQueue;
 use crate::node::MemberSetup;
 use crate::node::context::{Order, PartContext};
 use crate::node::parts::{Part, RoleChange};
@@ -28,6 +31,7 @@ const LOOK_AGAIN_AFTER: Duration = Duration::from_millis(10);
 
 /// The state machine's alarm, as its node sees it.
 pub(in crate::node) struct MachineAlarm {
+    machine: Recipient<GetDueAlarm>,
     /// The deadline in log time that the state machine has named last.
     deadline: Option<Duration>,
     phase: Phase,
@@ -97,27 +101,10 @@ pub(crate) struct AlarmAnswered {
 }
 
 impl Part for MachineAlarm {
-    fn from_setup(_: &MemberSetup) -> Self {
+    fn from_setup(setup: &MemberSetup) -> Self {
         let (phase, not_before, rings_at) = (Phase::Waiting, Time::ZERO, Time::NEVER);
-        Self { deadline: None, phase, not_before, rings_at, last: None, has_reported_full_disk: false }
-    }
-
-    fn run(&mut self, cx: &mut PartContext<'_>) {
-        self.rings_at = Time::NEVER;
-        if matches!(self.phase, Phase::Appended(last) if last <= cx.raft.applied()) {
-            self.phase = Phase::Waiting;
-        }
-        let Some(deadline) = self.deadline.filter(|_| self.phase == Phase::Waiting) else { return };
-        let Some(time) = cx.shared.log_time.leader_time(cx.now).filter(|_| !cx.shared.is_shutting_down) else { return };
-        let rings_at = cx.now.after(deadline.saturating_sub(time)).max(self.not_before);
-        if cx.now < rings_at {
-            self.rings_at = rings_at;
-            return;
-        }
-        self.phase = Phase::Asking;
-        let ((answer, answered), member) = (oneshot::channel(), cx.links.address.clone());
-        cx.links.machine.alarm.do_send(GetDueAlarm { time, answer });
-        actix_rt::spawn(async move { member.do_send(AlarmAnswered { asked_for: deadline, due: answered.await.ok() }) });
+        let machine = setup.machine.alarm.clone();
+        Self { machine, deadline: None, phase, not_before, rings_at, last: None, has_reported_full_disk: false }
     }
 
     fn next_deadline(&self, _: &PartContext<'_>) -> Time {
@@ -143,10 +130,16 @@ impl MachineAlarm {
         (self.deadline, self.not_before) = (alarm_ms.map(Duration::from_millis), Time::ZERO);
     }
 
-    pub(in crate::node) fn on_answer(&mut self, cx: &mut PartContext<'_>, answer: AlarmAnswered) {
+    pub(in crate::node) fn on_answer(
+        &mut self,
+        cx: &mut PartContext<'_>,
+        queue: &ClientQueue,
+        log_time: &LogTime,
+        answer: AlarmAnswered,
+    ) {
         self.phase = Phase::Waiting;
         if let Some(due) = answer.due {
-            self.write_if_due(cx, due);
+            self.write_if_due(cx, queue, log_time, due);
         } else if self.deadline == Some(answer.asked_for) {
             // If a command has just cancelled the alarm, the report of that command ends the delay.
             self.not_before = cx.now.after(RETRY_AFTER);
@@ -154,15 +147,15 @@ impl MachineAlarm {
     }
 
     /// Proposes the alarm's command. The state machine may have moved its deadline since it was asked.
-    fn write_if_due(&mut self, cx: &mut PartContext<'_>, due: DueAlarm) {
+    fn write_if_due(&mut self, cx: &mut PartContext<'_>, queue: &ClientQueue, log_time: &LogTime, due: DueAlarm) {
         let (now, deadline) = (cx.now, Duration::from_millis(due.deadline_ms));
-        if cx.shared.log_time.leader_time(now).is_none_or(|time| time < deadline) {
+        if log_time.leader_time(now).is_none_or(|time| time < deadline) {
             return;
         }
         let before = cx.raft.log().last().index;
         if self.last.as_ref().is_some_and(|last| last.delays(&due, before, now)) {
             self.not_before = now.after(LOOK_AGAIN_AFTER);
-        } else if self.may_propose(cx, &due) {
+        } else if self.may_propose(cx, queue, &due) {
             self.phase = Phase::Proposing(before);
             cx.order(Order::Propose(OwnEntry::Alarm(due)));
         } else {
@@ -170,13 +163,13 @@ impl MachineAlarm {
         }
     }
 
-    fn may_propose(&mut self, cx: &PartContext<'_>, due: &DueAlarm) -> bool {
-        if !cx.links.handles.queue.is_valid_command(&due.command) {
+    fn may_propose(&mut self, cx: &PartContext<'_>, queue: &ClientQueue, due: &DueAlarm) -> bool {
+        if !queue.is_valid_command(&due.command) {
             tracing::error!(node = %cx.node(), group = %cx.group(), bytes = due.command.len(),
                 "the command of the alarm is larger than the queue's limits allow; it is not written");
             return false;
         }
-        let has_space = disk_space::disk_full_failure(cx).is_none() || disk_space::may_use_last_space(cx, &due.command);
+        let has_space = !disk_space::is_full(cx) || disk_space::may_use_last_space(cx, queue, &due.command);
         if !std::mem::replace(&mut self.has_reported_full_disk, !has_space) && !has_space {
             tracing::warn!(node = %cx.node(), group = %cx.group(),
                 "the alarm of the state machine is due, but its command is not written until the disks have more space");
@@ -185,12 +178,18 @@ impl MachineAlarm {
     }
 
     /// The core has appended or refused the command of this alarm.
-    pub(in crate::node) fn on_proposed(&mut self, cx: &PartContext<'_>, due: DueAlarm, is_appended: bool) {
+    pub(in crate::node) fn on_proposed(
+        &mut self,
+        cx: &PartContext<'_>,
+        log_time: &LogTime,
+        due: DueAlarm,
+        is_appended: bool,
+    ) {
         let (Phase::Proposing(before), true) = (self.phase, is_appended) else {
             (self.phase, self.not_before) = (Phase::Waiting, cx.now.after(RETRY_AFTER));
             return;
         };
-        let (last, time_ms) = (cx.raft.log().last().index, cx.shared.log_time.leader_time(cx.now).map_or(0, millis));
+        let (last, time_ms) = (cx.raft.log().last().index, log_time.leader_time(cx.now).map_or(0, millis));
         self.phase = Phase::Appended(last);
         let earlier_repeats = self.last.as_ref().map_or(0, |last| last.repeats);
         let repeats = self.last.as_ref().map_or(0, |last| last.repeats_of(&due, before));
@@ -201,5 +200,23 @@ impl MachineAlarm {
                  alarms_due");
         }
         self.last = Some(WrittenAlarm { due, at: cx.now, time_ms, last, repeats });
+    }
+
+    pub(in crate::node) fn run(&mut self, cx: &PartContext<'_>, log_time: &LogTime) {
+        self.rings_at = Time::NEVER;
+        if matches!(self.phase, Phase::Appended(last) if last <= cx.raft.applied()) {
+            self.phase = Phase::Waiting;
+        }
+        let Some(deadline) = self.deadline.filter(|_| self.phase == Phase::Waiting) else { return };
+        let Some(time) = log_time.leader_time(cx.now).filter(|_| !cx.condition.is_shutting_down) else { return };
+        let rings_at = cx.now.after(deadline.saturating_sub(time)).max(self.not_before);
+        if cx.now < rings_at {
+            self.rings_at = rings_at;
+            return;
+        }
+        self.phase = Phase::Asking;
+        let ((answer, answered), member) = (oneshot::channel(), cx.address().clone());
+        self.machine.do_send(GetDueAlarm { time, answer });
+        actix_rt::spawn(async move { member.do_send(AlarmAnswered { asked_for: deadline, due: answered.await.ok() }) });
     }
 }

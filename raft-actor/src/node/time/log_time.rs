@@ -191,6 +191,58 @@ impl LogTime {
         self.applied(applied.through, applied.time_ms, now);
         std::mem::replace(&mut self.alarm_ms, applied.alarm_ms) != applied.alarm_ms
     }
+
+    /// Sends a reading to the member that has sent `message`, if that member needs one.
+    pub(in crate::node) fn send_reading_if_needed(&mut self, cx: &PartContext<'_>, to: NodeId, message: &RaftMessage) {
+        // The first test is false in a busy group. It saves the lookup, which would wait for memory.
+        if self.clock.reading_for(message, None, cx.now).is_some()
+            && let Some(reading) = self.clock.reading_for(message, self.readings_sent.get(&to).copied(), cx.now)
+            && cx.send(to, Carried::LogTime(reading))
+        {
+            self.readings_sent.insert(to, cx.now);
+        }
+    }
+
+    /// Handles another member's reading of the log time.
+    pub(in crate::node) fn receive_reading(&mut self, cx: &PartContext<'_>, from: NodeId, reading: ClockReading) {
+        if is_member(cx.raft, from) {
+            self.clock.adopt_reading(reading, cx.now);
+        }
+    }
+
+    /// Handles the request of a member that [shuts down](Self::record_before_shutdown).
+    pub(in crate::node) fn receive_request_to_record(&mut self, cx: &PartContext<'_>, from: NodeId) {
+        self.is_record_requested |= is_member(cx.raft, from);
+    }
+
+    /// Gets the present time into the log, because this member begins to shut down.
+    ///
+    /// If all members shut down, the leader may be the last one, and the next leader may lack its entry. So while an alarm
+    /// is set, a follower asks for an entry too, and waits for it for one heartbeat interval at most.
+    pub(in crate::node) fn record_before_shutdown(&mut self, cx: &mut PartContext<'_>) {
+        let Some(leader) = cx.raft.leader() else { return };
+        if cx.is_leader() {
+            self.is_record_requested = true;
+            self.record_if_due(cx);
+        } else if self.alarm_ms.is_some() && cx.send(leader, Carried::RecordLogTime) {
+            let until = cx.now.after(cx.raft.settings().heartbeat());
+            self.awaited_record = (cx.raft.log().last().index.next(), until);
+        }
+    }
+
+    /// Returns whether this follower still waits for the entry that it has [asked for](Self::record_before_shutdown).
+    pub(in crate::node) fn awaits_record(&self, cx: &PartContext<'_>) -> bool {
+        let (index, until) = self.awaited_record;
+        cx.raft.durable() < index && cx.now < until
+    }
+
+    /// Proposes an entry that only holds the time, if this leader has been idle for long, or a member shuts down.
+    pub(in crate::node) fn record_if_due(&mut self, cx: &mut PartContext<'_>) {
+        if self.clock.must_record(self.is_record_requested, cx.now) && proposals::may_propose_own(cx) {
+            self.is_record_requested = false;
+            cx.order(Order::Propose(OwnEntry::Time));
+        }
+    }
 }
 
 fn tick_entry(stamp: LeaderStamp, uncommitted: u64) -> [u8; command::TICK_BYTES] {
@@ -199,62 +251,8 @@ fn tick_entry(stamp: LeaderStamp, uncommitted: u64) -> [u8; command::TICK_BYTES]
     tick
 }
 
-/// Sends a reading to the member that has sent `message`, if that member needs one.
-pub(in crate::node) fn send_reading_if_needed(cx: &mut PartContext<'_>, to: NodeId, message: &RaftMessage) {
-    let time = &cx.shared.log_time;
-    // The first test is false in a busy group. It saves the lookup, which would wait for memory.
-    if time.clock.reading_for(message, None, cx.now).is_some()
-        && let Some(reading) = time.clock.reading_for(message, time.readings_sent.get(&to).copied(), cx.now)
-        && cx.send(to, Carried::LogTime(reading))
-    {
-        cx.shared.log_time.readings_sent.insert(to, cx.now);
-    }
-}
-
-/// Handles another member's reading of the log time.
-pub(in crate::node) fn receive_reading(cx: &mut PartContext<'_>, from: NodeId, reading: ClockReading) {
-    if is_member(cx.raft, from) {
-        cx.shared.log_time.clock.adopt_reading(reading, cx.now);
-    }
-}
-
-/// Handles the request of a member that [shuts down](record_before_shutdown).
-pub(in crate::node) fn receive_request_to_record(cx: &mut PartContext<'_>, from: NodeId) {
-    cx.shared.log_time.is_record_requested |= is_member(cx.raft, from);
-}
-
 fn is_member(raft: &Raft, node: NodeId) -> bool {
     raft.leader() == Some(node) || raft.log().configuration().is_member(node)
-}
-
-/// Gets the present time into the log, because this member begins to shut down.
-///
-/// If all members shut down, the leader may be the last one, and the next leader may lack its entry. So while an alarm
-/// is set, a follower asks for an entry too, and waits for it for one heartbeat interval at most.
-pub(in crate::node) fn record_before_shutdown(cx: &mut PartContext<'_>) {
-    let Some(leader) = cx.raft.leader() else { return };
-    if cx.is_leader() {
-        cx.shared.log_time.is_record_requested = true;
-        record_if_due(cx);
-    } else if cx.shared.log_time.alarm_ms.is_some() && cx.send(leader, Carried::RecordLogTime) {
-        let until = cx.now.after(cx.raft.settings().heartbeat());
-        cx.shared.log_time.awaited_record = (cx.raft.log().last().index.next(), until);
-    }
-}
-
-/// Returns whether this follower still waits for the entry that it has [asked for](record_before_shutdown).
-pub(in crate::node) fn awaits_record(cx: &PartContext<'_>) -> bool {
-    let (index, until) = cx.shared.log_time.awaited_record;
-    cx.raft.durable() < index && cx.now < until
-}
-
-/// Proposes an entry that only holds the time, if this leader has been idle for long, or a member shuts down.
-pub(in crate::node) fn record_if_due(cx: &mut PartContext<'_>) {
-    let time = &cx.shared.log_time;
-    if time.clock.must_record(time.is_record_requested, cx.now) && proposals::may_propose_own(cx) {
-        cx.shared.log_time.is_record_requested = false;
-        cx.order(Order::Propose(OwnEntry::Time));
-    }
 }
 
 #[cfg(test)]
