@@ -127,9 +127,9 @@ impl World {
         self.engine.all_groups_can_spare(node)
     }
 
-    /// Returns whether no server is shutting down, or waits for a sync that a fault has delayed.
+    /// Returns whether no server is shutting down, or is still at work that a fault has made slow.
     pub fn is_calm(&self) -> bool {
-        self.engine.nodes.iter().all(|node| !node.is_leaving && node.clock.sync_time_left() < Duration::from_millis(1))
+        self.engine.nodes.iter().all(|node| !node.is_leaving && node.clock.work_time_left() < Duration::from_millis(1))
     }
 
     /// Cuts a server's power, until it is [switched on](Self::switch_on).

@@ -74,6 +74,8 @@ struct ClockState {
     applies: u64,
     /// When the latest sync ends or has ended.
     synced_at: Time,
+    /// When all work that has begun ends or has ended.
+    busy_until: Time,
     chance: ChaCha8Rng,
 }
 
@@ -118,6 +120,7 @@ impl NodeClock {
             syncs: 0,
             applies: 0,
             synced_at: Time::ZERO,
+            busy_until: Time::ZERO,
             chance: ChaCha8Rng::seed_from_u64(seed),
         };
         Self { world, takes_no_time: false, state: Mutex::new(state) }
@@ -205,7 +208,7 @@ impl NodeClock {
     /// Drops the timers of a process that has ended.
     pub(super) fn drop_timers(&self) {
         let mut state = self.state();
-        state.synced_at = Time::ZERO;
+        (state.synced_at, state.busy_until) = (Time::ZERO, Time::ZERO);
         let gone = std::mem::take(&mut state.sleepers);
         drop(state);
         drop(gone);
@@ -215,6 +218,13 @@ impl NodeClock {
     pub(super) fn sync_time_left(&self) -> Duration {
         let state = self.state();
         state.synced_at.since(Time::from_micros(state.at(self.world.now())))
+    }
+
+    /// Returns how long the disk and the state machines still need for the work that they have begun. Its duration is drawn at its
+    /// start, so it can outlast the fault that has made it slow.
+    pub(super) fn work_time_left(&self) -> Duration {
+        let now = self.now();
+        self.state().busy_until.since(now)
     }
 }
 
@@ -249,10 +259,11 @@ impl TimeSource for NodeClock {
             SimulatedWork::Sync | SimulatedWork::Save => state.syncs += 1,
             SimulatedWork::Apply { .. } | SimulatedWork::Load => state.applies += 1,
         }
-        match work {
+        let now = Time::from_micros(state.at(self.world.now()));
+        let duration = match work {
             SimulatedWork::Sync => {
                 let duration = state.sync.draw(&mut state.chance);
-                state.synced_at = Time::from_micros(state.at(self.world.now())).after(duration);
+                state.synced_at = now.after(duration);
                 duration
             }
             SimulatedWork::Apply { entries } => {
@@ -261,7 +272,9 @@ impl TimeSource for NodeClock {
             // A snapshot syncs a file and its directory. The disk is as slow for them as it is for the log.
             SimulatedWork::Save => state.sync.draw(&mut state.chance) * 2,
             SimulatedWork::Load => state.apply.draw(&mut state.chance) * 100,
-        }
+        };
+        state.busy_until = state.busy_until.max(now.after(duration));
+        duration
     }
 }
 
@@ -284,6 +297,19 @@ mod tests {
         world.set(5_000);
         clock.wake_due_timers();
         assert_eq!(clock.next_timer_expiry(), None);
+    }
+
+    #[test]
+    fn slow_batch_outlasts_its_fault() {
+        let (world, clock) = clock();
+        clock.set_apply_duration(WorkDurationRange::constant(Duration::from_millis(10)));
+        clock.duration_of(SimulatedWork::Apply { entries: 1_000 });
+        world.set(1_000_000);
+        clock.set_apply_duration(WorkDurationRange::INSTANT);
+        clock.duration_of(SimulatedWork::Apply { entries: 1 });
+        assert_eq!(clock.work_time_left(), Duration::from_secs(9));
+        clock.drop_timers();
+        assert_eq!(clock.work_time_left(), Duration::ZERO);
     }
 
     #[test]

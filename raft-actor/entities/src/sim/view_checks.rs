@@ -121,6 +121,12 @@ impl Run<'_> {
                 });
             require(is_clean, "quiet_view_shows_nothing", || format!("ready: {is_ready}; {view:?}"))
         };
+        // The workload's checks may just have stalled the directory. Its quiescent followers learn of that only from their former
+        // leader's pre-vote, so the next election can begin four election timeouts later.
+        let read = self.complete_on(&hosts, "directory_recovers", async |host| {
+            Ok(host.admin.router.directory.linearizable().await.map(drop))
+        })?;
+        require(read.is_ok(), "directory_recovers", || format!("a read after the faults gets {read:?}"))?;
         // A host notices within two election timeouts that it holds its share.
         self.pause(Duration::from_millis(1_500))?;
         for node in hosts.iter().copied() {
