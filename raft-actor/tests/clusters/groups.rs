@@ -10,10 +10,11 @@ use raft_actor::{
     ApplyContext, DesiredMembership, GroupError, GroupId, GroupOptions, LeaseReadSettings, LeaseReadsChange,
     NodeThread, Placement, RaftHandle, RaftHost, Role, Settings, StateMachine,
 };
+use raft_test_support::wait::wait_until;
 use serde::{Deserialize, Serialize};
 
 use crate::length::scaled;
-use crate::support::{LONG_TIMEOUT, wait_until};
+use crate::support::LONG_TIMEOUT;
 
 /// A second type of state machine besides [`Counter`]. It remembers the last word.
 #[derive(Clone, Default, Serialize, Deserialize)]

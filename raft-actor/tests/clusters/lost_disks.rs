@@ -6,8 +6,9 @@ use std::time::Duration;
 use raft_actor::test_counter::Counter;
 use raft_actor::transport::LocalNetwork;
 use raft_actor::{DesiredMembership, GroupOptions, HostBuilder, RaftHandle, RaftHost, Role, StartError, StopReason};
+use raft_test_support::wait::wait_until;
 
-use crate::support::{LONG_TIMEOUT, host_on_disk, local_peers, wait_until};
+use crate::support::{LONG_TIMEOUT, host_on_disk, local_peers};
 
 async fn start_counter(host: HostBuilder) -> RaftHandle<Counter> {
     host.start(Counter::default()).await.expect("starts").with_timeout(LONG_TIMEOUT)

@@ -9,9 +9,10 @@ use raft_actor::log_storage::{GroupWrite, LogStorage, MemoryLog};
 use raft_actor::test_counter::Counter;
 use raft_actor::transport::LocalNetwork;
 use raft_actor::{DesiredMembership, GroupError, GroupOptions, RaftHandle, RaftHost, Role};
+use raft_test_support::wait::wait_until;
 use tracing::span;
 
-use crate::support::{host_on_this_thread, in_virtual_time, local_peers, wait_until};
+use crate::support::{host_on_this_thread, in_virtual_time, local_peers};
 
 const GROUP: u64 = 7;
 

@@ -34,16 +34,6 @@ pub(crate) async fn restart_all<S: StateMachine>(cluster: &mut LocalCluster<S>) 
     }
 }
 
-/// Waits until a condition holds, of which no event tells.
-pub(crate) async fn wait_until(mut holds: impl FnMut() -> bool) {
-    let clock = raft_actor::clock::Clock::start();
-    let give_up = clock.now().after(LONG_TIMEOUT);
-    while !holds() {
-        assert!(clock.now() < give_up, "the condition never held");
-        clock.sleep(Duration::from_millis(10)).await;
-    }
-}
-
 /// Runs a test in which time passes only while all tasks wait. Its hosts must use `Placement::current_thread`.
 pub(crate) fn in_virtual_time(test: impl Future<Output = ()>) {
     let paused = || tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build();

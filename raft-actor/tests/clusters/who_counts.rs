@@ -12,9 +12,10 @@ use raft_actor::handle::UncountedReason;
 use raft_actor::test_counter::Counter;
 use raft_actor::transport::{Hello, Inbound, LocalNetwork, LocalTransport, Outbound, Transport};
 use raft_actor::{DesiredMembership, GroupOptions, NodeId, RaftHandle, RaftHost};
+use raft_test_support::wait::wait_until;
 use tokio::time::sleep;
 
-use crate::support::{LONG_TIMEOUT, host_on_this_thread, in_virtual_time, local_peers, wait_until};
+use crate::support::{LONG_TIMEOUT, host_on_this_thread, in_virtual_time, local_peers};
 
 type Member = RaftHandle<Counter>;
 type Started = Arc<OnceLock<(Hello, Arc<dyn Inbound>)>>;

@@ -3,12 +3,10 @@
 use std::path::Path;
 use std::process::Output;
 
+use raft_test_clusters::spawn;
 use serde_json::json;
-use tempfile::TempDir;
 
-use crate::client::{Client, eventually};
-use crate::cluster::start_kv;
-use crate::process::{PortBlock, spawn};
+use crate::kv;
 use crate::tab::Tab;
 
 fn raftctl(args: &[&str], token_file: Option<&Path>) -> Output {
@@ -18,8 +16,9 @@ fn raftctl(args: &[&str], token_file: Option<&Path>) -> Output {
 
 #[test]
 fn node_configured_by_file_requires_token() {
-    let (dir, ports) = (TempDir::new().expect("a temporary directory"), PortBlock::reserve());
-    let file = |name: &str| dir.path().join(name);
+    let mut cluster = kv::cluster();
+    let dir = cluster.dir.clone();
+    let file = |name: &str| dir.join(name);
     let tokens = file("tokens");
     let token_of = |role: &str| {
         let made = raftctl(&["token", role, "ada", "--tokens", &tokens.display().to_string()], None);
@@ -28,16 +27,14 @@ fn node_configured_by_file_requires_token() {
         String::from_utf8(made.stdout).expect("text").trim().to_owned()
     };
     let (reader, _administrator) = (token_of("read"), token_of("administer"));
-    let (http, raft) = (ports.port(0), ports.port(5));
+    let [http, raft, _] = cluster.ports.bases();
     let config =
         json!({ "nodes": 1, "http-base": http, "raft-base": raft, "data-dir": file("data"), "tokens": tokens });
     let lines = config.as_object().expect("an object").iter().map(|(name, value)| format!("{name} = {value}\n"));
     std::fs::write(file("dev.toml"), lines.collect::<String>()).expect("a temporary directory");
-    let args = ["dev", "--config", &file("dev.toml").display().to_string()].map(str::to_owned);
-    let mut process = start_kv(args.into(), &file("dev.txt"));
-    let node = Client::new(&format!("http://127.0.0.1:{http}"));
-    eventually("it is ready, and tells that to everybody", || {
-        assert!(process.is_running(), "{}", process.printed());
+    cluster.add_command("dev --config dev.toml").restart();
+    let node = cluster.ports.client(0);
+    cluster.expect("it is ready, and tells that to everybody", |_| {
         node.send("GET", "/health/ready", b"").ok().filter(|answer| answer.status == 200)
     });
 
@@ -71,32 +68,23 @@ fn node_configured_by_file_requires_token() {
 
 #[test]
 fn client_certificate_replaces_token_over_https() {
-    let (dir, ports) = (TempDir::new().expect("a temporary directory"), PortBlock::reserve());
-    let file = |name: &str| dir.path().join(name).display().to_string();
+    let mut cluster = kv::cluster();
+    let dir = cluster.dir.clone();
+    let file = |name: &str| dir.join(name).display().to_string();
     for args in ["ca", "node 1 --cluster demo", "client ada --cluster demo"] {
         let (args, place) = (args.split(' ').collect::<Vec<_>>(), file(""));
         let made = raftctl(&[&["cert"], &args[..], &["--dir", &place]].concat(), None);
         assert!(made.status.success(), "{made:?}");
     }
     std::fs::write(file("tokens"), "administer raft:demo/client/ada Ada").expect("a temporary directory");
-    let (raft, http) = (ports.raft(0), ports.http(0));
-    let mut args: Vec<String> = ["node", "--id=1", "--cluster=demo", "--https"].map(str::to_owned).into();
-    args.extend([format!("--peer=1={raft}"), format!("--listen={raft}"), format!("--http={http}")]);
-    let files = [
-        ("data-dir", "data"),
-        ("tokens", "tokens"),
-        ("tls-ca", "ca.pem"),
-        ("tls-cert", "node-1.pem"),
-        ("tls-key", "node-1.key"),
-    ];
-    args.extend(files.map(|(option, name)| format!("--{option}={}", file(name))));
-    let mut process = start_kv(args, &dir.path().join("node.txt"));
+    let options = "--https --tokens=tokens --tls-ca=ca.pem --tls-cert=node-1.pem --tls-key=node-1.key";
+    cluster = cluster.with_founders(1, options);
+    cluster.nodes[0].set("--cluster", "demo").restart();
 
-    let node = format!("https://{http}");
+    let node = format!("https://{}", cluster.ports.http(0));
     let ask = |more: &[&str]| raftctl(&[&["--node", &node, "snapshot"], more].concat(), None);
     let (ca, certificate, key) = (file("ca.pem"), file("client-ada.pem"), file("client-ada.key"));
-    eventually("Ada may take a snapshot", || {
-        assert!(process.is_running(), "{}", process.printed());
+    cluster.expect("Ada may take a snapshot", |_| {
         ask(&["--ca", &ca, "--cert", &certificate, "--key", &key]).status.success().then_some(())
     });
     let refused = |more: &[&str]| String::from_utf8_lossy(&ask(more).stderr).into_owned();

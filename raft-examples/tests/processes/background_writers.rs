@@ -3,7 +3,7 @@
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::thread::JoinHandle;
 
-use crate::client::{Client, eventually};
+use raft_test_clusters::{Client, eventually};
 
 /// Writes a key, with its name as the value, to one of the nodes. It panics if the write fails.
 type WriteFn = fn(nodes: &[Client], writer: usize, turn: usize, key: &str);

@@ -5,31 +5,18 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use raft_test_clusters::{Client, Process, eventually, spawn};
 use serde_json::{Value, json};
 
-use crate::client::{Client, eventually};
-use crate::cluster::{Cluster, start_kv};
-use crate::process::{Process, spawn};
+use crate::kv;
 use crate::raftctl::{run, run_expecting_failure, run_expecting_success};
-
-/// Returns the command line of an initial member with another data directory. With `joins`, the node joins a cluster.
-fn args_with_data_dir(cluster: &Cluster, at: usize, data_dir: &Path, joins: bool) -> Vec<String> {
-    let mut args = cluster.args(at);
-    let place = args.iter().position(|arg| arg == "--data-dir").expect("each node has one");
-    args[place + 1] = data_dir.display().to_string();
-    while let Some(peer) = args.iter().position(|arg| arg == "--peer").filter(|_| joins) {
-        args.drain(peer..peer + 2);
-    }
-    args.extend(joins.then(|| "--join".to_owned()));
-    args
-}
 
 /// The new cluster refuses the members of the old one.
 #[test]
 fn backup_under_load_restores_a_new_cluster() {
-    let mut cluster = Cluster::start(3);
+    let mut cluster = kv::start(3);
     cluster.await_leader();
-    let place = cluster.dir.path().to_owned();
+    let place = cluster.dir.clone();
     let (file, new) = (place.join("one.backup"), place.join("new-1"));
     let (file, new) = (file.to_str().expect("text"), new.to_str().expect("text"));
     let node = cluster.clients[1].clone();
@@ -65,12 +52,12 @@ fn backup_under_load_restores_a_new_cluster() {
     assert!(full.contains("is not empty"), "{full}");
     let said = run_expecting_success(&["restore", file, "--data-dir", new]);
     assert!(said.contains("raft-kv node --id 1 --cluster test") && said.contains("--join --id 2"), "{said}");
-    assert!(said.contains(&format!("add 3={}", cluster.raft_address(2))), "{said}");
+    assert!(said.contains(&format!("add 3={}", cluster.ports.raft(2))), "{said}");
 
     // The first node starts with its usual options, apart from the directory.
-    cluster.nodes[0] = start_kv(args_with_data_dir(&cluster, 0, Path::new(new), false), &place.join("new-1.txt"));
+    cluster.nodes[0].set("--data-dir", new).restart();
     let first = cluster.clients[0].clone();
-    eventually("it leads alone", || (first.status().ok()?["role"] == "leader").then_some(()));
+    eventually("it leads alone", || cluster.leader_among([0]));
     for number in 0..20 {
         assert_eq!(first.get(&format!("k{number}"), 30_000).expect("it leads").text, number.to_string());
     }
@@ -80,10 +67,9 @@ fn backup_under_load_restores_a_new_cluster() {
     eventually("it is refused", || cluster.nodes[2].printed().contains("another node refuses this one").then_some(()));
     cluster.nodes[2].kill();
     for at in [1, 2] {
-        let output = place.join(format!("new-{}.txt", at + 1));
-        let args = args_with_data_dir(&cluster, at, &place.join(format!("new-{}", at + 1)), true);
-        cluster.nodes[at] = start_kv(args, &output);
-        run_expecting_success(&["--node", first.base(), "add", &format!("{}={}", at + 1, cluster.raft_address(at))]);
+        cluster.nodes[at].args = cluster.node_args(at, "--join");
+        cluster.nodes[at].set("--data-dir", format!("new-{}", at + 1)).restart();
+        run_expecting_success(&["--node", first.base(), "add", &format!("{}={}", at + 1, cluster.ports.raft(at))]);
     }
     cluster.nodes[0].kill();
     cluster.write_until_accepted("after", "the restore");
@@ -104,9 +90,9 @@ fn run_in_shell(place: &Path, line: &str) -> String {
 /// The restored cluster continues above the old indexes.
 #[test]
 fn piped_backup_verifies_and_restores() {
-    let cluster = Cluster::start(1);
+    let cluster = kv::start(1);
     cluster.write_until_accepted("x", "1");
-    let (place, node) = (cluster.dir.path(), cluster.clients[0].base());
+    let (place, node) = (&cluster.dir, cluster.clients[0].base());
     let described = run_in_shell(place, &format!("$0 --node {node} backup - | tee one | $0 inspect -"));
     assert!(described.contains("of cluster \"test\"") && described.contains("Nothing is damaged"), "{described}");
     let object = |line: &str| serde_json::from_str::<Value>(&run_in_shell(place, line)).expect("an object");
@@ -125,10 +111,10 @@ fn piped_backup_verifies_and_restores() {
 /// One backup finds no leader, and another one is interrupted.
 #[test]
 fn failed_backup_is_reported_and_leaves_no_file() {
-    let mut cluster = Cluster::start(3);
+    let mut cluster = kv::start(3);
     cluster.await_leader();
     cluster.nodes[1..].iter_mut().for_each(Process::kill);
-    let (file, partial) = (cluster.dir.path().join("one"), cluster.dir.path().join("one.partial"));
+    let (file, partial) = (cluster.path("one"), cluster.path("one.partial"));
     let args = ["--node", cluster.clients[0].base(), "backup", file.to_str().expect("text")];
     let said = run_expecting_failure(&[&args[..], &["--timeout", "500ms"]].concat());
     assert!(said.contains("a leader has to confirm") && !said.contains("stale"), "{said}");
@@ -136,7 +122,7 @@ fn failed_backup_is_reported_and_leaves_no_file() {
     eventually("it has no leader", || cluster.clients[0].status().ok()?["leader_id"].is_null().then_some(()));
     let mut waiting = spawn(Command::new(env!("CARGO_BIN_EXE_raftctl")).args(args));
     eventually("it has begun", || partial.exists().then_some(()));
-    run_in_shell(cluster.dir.path(), &format!("kill -INT {}", waiting.id()));
+    run_in_shell(&cluster.dir, &format!("kill -INT {}", waiting.id()));
     assert_eq!(waiting.wait().expect("a child of ours").code(), Some(130));
     assert!(!partial.exists() && !file.exists());
 }
@@ -150,16 +136,16 @@ fn released_backup_restores_with_sessions() {
 
 /// `index` is that of the write which the backup's session remembers.
 fn restore_and_repeat_write(file: &str, index: u64) {
-    let mut cluster = Cluster::start(1);
+    let mut cluster = kv::start(1);
     cluster.terminate(0);
-    let (new, output) = (cluster.dir.path().join("new"), cluster.dir.path().join("new.txt"));
-    let address = cluster.raft_address(0);
+    let new = cluster.path("new");
+    let address = cluster.ports.raft(0);
     let directory = new.to_str().expect("text");
     run_expecting_success(&["restore", file, "--data-dir", directory, "--cluster", "test", "--address", &address]);
 
-    cluster.nodes[0] = start_kv(args_with_data_dir(&cluster, 0, &new, false), &output);
+    cluster.nodes[0].set("--data-dir", directory).restart();
     let node = &cluster.clients[0];
-    eventually("it leads alone", || (node.status().ok()?["role"] == "leader").then_some(()));
+    eventually("it leads alone", || cluster.leader_among([0]));
     assert_eq!(node.get("colour", 30_000).expect("it leads").text, "red");
     let headers = [("Raft-Client-Id", "till-7"), ("Raft-Sequence", "1")];
     let repeated = node.send_with("PUT", "/kv/shape", b"square", &headers).expect("it leads");

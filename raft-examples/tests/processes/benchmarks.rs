@@ -8,7 +8,7 @@ use serde_json::Value;
 fn rows_of(arguments: &str) -> Vec<Value> {
     let mut bench = Command::new(env!("CARGO_BIN_EXE_raft-bench"));
     let bench = bench.args(arguments.split(' ')).arg("--json").stdout(Stdio::piped()).stderr(Stdio::piped());
-    let output = crate::process::spawn(bench).wait_with_output().expect("a child of ours");
+    let output = raft_test_clusters::spawn(bench).wait_with_output().expect("a child of ours");
     let text = String::from_utf8_lossy(&output.stdout);
     assert!(output.status.success(), "{}: {text}{}", output.status, String::from_utf8_lossy(&output.stderr));
     text.lines().map(|line| serde_json::from_str(line).expect("an object")).collect()

@@ -2,14 +2,15 @@
 
 use std::io::{PipeReader, Read, Write, pipe};
 
-use crate::client::eventually;
-use crate::cluster::Cluster;
+use raft_test_clusters::{ProcessCluster, eventually};
+
+use crate::kv;
 
 /// The capacity of a pipe on Linux. After that, a write waits until the pipe is read.
 const PIPE_BYTES: usize = 64 * 1024;
 
 /// Restarts the nodes of a cluster with pipes for their output.
-fn start_with_pipes(cluster: &mut Cluster, are_full: bool) -> Vec<PipeReader> {
+fn start_with_pipes(cluster: &mut ProcessCluster, are_full: bool) -> Vec<PipeReader> {
     for node in &mut cluster.nodes {
         assert!(node.terminate().success(), "{}", node.printed());
     }
@@ -27,7 +28,7 @@ fn start_with_pipes(cluster: &mut Cluster, are_full: bool) -> Vec<PipeReader> {
 
 #[test]
 fn nodes_serve_after_output_reader_exits() {
-    let mut cluster = Cluster::start(3);
+    let mut cluster = kv::start(3);
     let readers = start_with_pipes(&mut cluster, false);
     cluster.write_until_accepted("x", "before");
     drop(readers);
@@ -41,7 +42,7 @@ fn nodes_serve_after_output_reader_exits() {
 
 #[test]
 fn nodes_serve_and_stop_while_output_reader_stalls() {
-    let mut cluster = Cluster::start(3);
+    let mut cluster = kv::start(3);
     let mut readers = start_with_pipes(&mut cluster, true);
     cluster.write_until_accepted("x", "stalled");
     cluster.terminate(0);

@@ -2,11 +2,10 @@
 
 use std::fs;
 
+use raft_test_clusters::{Client, Process, ProcessCluster, eventually};
 use serde_json::json;
 
-use crate::client::{Client, eventually};
-use crate::cluster::{Cluster, start_kv};
-use crate::process::{PortBlock, Process};
+use crate::kv;
 use crate::raftctl::{expect_failure_on, expect_success_on, json_output};
 
 fn is_unready_as(node: &Client, error: &str) -> Option<()> {
@@ -14,20 +13,21 @@ fn is_unready_as(node: &Client, error: &str) -> Option<()> {
     (answer.status == 503 && answer.json()["error"] == error).then_some(())
 }
 
+/// Starts three nodes that know the addresses of the first `seeds` of them, and waits until the first has met the others.
+fn start_unfounded(seeds: usize) -> ProcessCluster {
+    let mut cluster = ProcessCluster::new(kv::program(), 1_000);
+    let seeds = Vec::from_iter((0..seeds).map(|at| cluster.ports.raft(at))).join(",");
+    (0..3).for_each(|_| cluster.add(&format!("--join {seeds}")).restart());
+    let first = &cluster.clients[0];
+    eventually("the nodes meet", || (first.status().ok()?["joining"].as_array()?.len() == 2).then_some(()));
+    cluster
+}
+
 /// The same command on an empty directory serves nothing.
 #[test]
 fn init_founds_only_once() {
-    let (dir, ports) = (tempfile::tempdir().expect("a temporary directory"), PortBlock::reserve());
-    let all = [0, 1, 2].map(|at| ports.raft(at)).join(",");
-    let data_dir = |at: usize| dir.path().join(format!("data-{at}"));
-    let mut nodes = [0, 1, 2].map(|at| {
-        let (id, raft, http) = (at + 1, ports.raft(at), ports.http(at));
-        let line = format!("node --id {id} --cluster test --listen {raft} --http {http} --join {all} --data-dir");
-        let args = line.split(' ').map(str::to_owned).chain([data_dir(at).display().to_string()]);
-        start_kv(args.collect(), &dir.path().join(format!("node-{id}.txt")))
-    });
-    let [first, second, _] = &[0, 1, 2].map(|at| ports.client(at));
-    eventually("the nodes meet", || (first.status().ok()?["joining"].as_array()?.len() == 2).then_some(()));
+    let mut cluster = start_unfounded(3);
+    let [first, second] = &[0, 1].map(|at| cluster.ports.client(at));
     let waits = expect_success_on(first, &["status"]);
     assert!(waits.contains("raftctl init") && waits.contains("raftctl add"), "{waits}");
 
@@ -39,27 +39,27 @@ fn init_founds_only_once() {
     }
 
     // The founder loses its disk while no other member answers.
-    nodes.iter_mut().for_each(Process::kill);
-    fs::remove_dir_all(data_dir(0)).expect("its directory");
-    nodes[0].restart();
+    cluster.nodes.iter_mut().for_each(Process::kill);
+    cluster.destroy(0);
+    cluster.nodes[0].restart();
     let write = eventually("it answers", || first.put("x", "lost", 5_000).ok());
     assert_eq!((write.status, write.maybe_applied()), (503, false), "{}", write.text);
     assert_eq!(first.status().expect("it runs")["voters"], json!([]));
 
-    nodes[1..].iter_mut().for_each(Process::restart);
+    cluster.nodes[1..].iter_mut().for_each(Process::restart);
     eventually("the members meet it", || {
         let status = second.status().ok()?;
         (status["joining"][0]["is_reached"] == true && !status["leader_id"].is_null()).then_some(())
     });
     let exists = expect_failure_on(first, &["init"]);
     assert!(exists.contains("the cluster exists already"), "{exists}");
-    expect_success_on(second, &["add", &format!("1={}", ports.raft(0))]);
+    expect_success_on(second, &["add", &format!("1={}", cluster.ports.raft(0))]);
     assert_eq!(first.get("x", 30_000).expect("it runs").text, "kept");
 }
 
 #[test]
 fn removed_node_reports_removal_after_restart() {
-    let mut cluster = Cluster::start(3);
+    let mut cluster = kv::start(3);
     let leader = cluster.await_leader();
     let at = (leader + 1) % 3;
     expect_success_on(&cluster.clients[leader], &["remove", &(at + 1).to_string()]);
@@ -71,9 +71,9 @@ fn removed_node_reports_removal_after_restart() {
 
 #[test]
 fn separately_restored_nodes_are_not_ready() {
-    let mut cluster = Cluster::start(3);
+    let mut cluster = kv::start(3);
     cluster.write_until_accepted("x", "1");
-    let (file, node) = (cluster.dir.path().join("backup").display().to_string(), cluster.clients[0].clone());
+    let (file, node) = (cluster.path("backup").display().to_string(), cluster.clients[0].clone());
     expect_success_on(&node, &["backup", &file]);
     cluster.nodes.iter_mut().for_each(Process::kill);
     for at in 0..3 {
@@ -92,21 +92,13 @@ fn separately_restored_nodes_are_not_ready() {
 /// Nodes 2 and 3 know only the address of node 1, and their logs have the old addresses of each other.
 #[test]
 fn members_that_all_move_find_each_other_through_a_third() {
-    let (dir, ports, moved) =
-        (tempfile::tempdir().expect("a temporary directory"), PortBlock::reserve(), PortBlock::reserve());
-    let args = |at: usize, raft: String| {
-        let (id, http, seed) = (at + 1, ports.http(at), ports.raft(0));
-        let line = format!("node --id {id} --cluster test --listen {raft} --http {http} --join {seed} --data-dir");
-        line.split(' ').map(str::to_owned).chain([dir.path().join(id.to_string()).display().to_string()]).collect()
-    };
-    let mut nodes = [0, 1, 2].map(|at| start_kv(args(at, ports.raft(at)), &dir.path().join(format!("{at}.txt"))));
-    let clients = [0, 1, 2].map(|at| Client::new(&format!("http://{}", ports.http(at))));
-    eventually("the nodes meet", || (clients[0].status().ok()?["joining"].as_array()?.len() == 2).then_some(()));
+    let mut cluster = start_unfounded(1);
+    let clients = cluster.clients.clone();
     expect_success_on(&clients[0], &["init"]);
-    nodes.iter_mut().for_each(Process::kill);
-    (1..3).for_each(|at| nodes[at].restart_with(args(at, moved.raft(at))));
+    cluster.nodes.iter_mut().for_each(Process::kill);
+    (1..3).for_each(|at| cluster.nodes[at].set("--listen", cluster.ports.raft(at + 3)).restart());
     eventually("they run", || clients[1].status().and(clients[2].status()).ok());
-    nodes[0].restart_with([args(0, ports.raft(0)), vec!["--election-priority".into(), "0".into()]].concat());
+    cluster.nodes[0].set("--election-priority", 0).restart();
     for client in &clients {
         eventually("all are ready", || client.send("GET", "/health/ready", b"").ok().filter(|got| got.status == 200));
     }

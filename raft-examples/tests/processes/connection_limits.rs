@@ -5,14 +5,11 @@ use std::net::TcpStream;
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::time::Duration;
 
+use raft_test_clusters::{Client, DEADLINE, PendingResponse, Process, ProcessCluster, eventually};
 use rustix::process::{Pid, Resource, Rlimit, prlimit};
 use serde_json::json;
-use tempfile::TempDir;
 
-use crate::client::{Client, DEADLINE, PendingResponse, eventually};
-use crate::cluster::Cluster;
-use crate::dev_cluster;
-use crate::process::{PortBlock, Process};
+use crate::kv;
 
 /// Maximum number of open files of the node.
 const FILES_MAX: u64 = 200;
@@ -31,7 +28,7 @@ fn limit_open_files(node: &Process) {
 /// look for the cause need some as well.
 #[test]
 fn node_out_of_descriptors_refuses_new_clients() {
-    let mut cluster = Cluster::start_steady(3);
+    let mut cluster = ProcessCluster::new(kv::program(), kv::STEADY_TIMEOUT_MS).with_founders(3, "").elected();
     let at = cluster.await_leader();
     limit_open_files(&cluster.nodes[at]);
     let leader = cluster.clients[at].clone();
@@ -88,13 +85,12 @@ fn bytes_waiting_for(client: &TcpStream) -> Option<u64> {
 /// operating system, so the node has to wait for the client.
 #[test]
 fn large_responses_arrive_complete_and_in_order() {
-    let (dir, ports) = (TempDir::new().expect("a temporary directory"), PortBlock::reserve());
-    let (_process, nodes) = dev_cluster::start_dev_cluster(&dir, &ports, 1);
+    let dev = kv::start_dev(1);
     let values: Vec<String> = ('a'..='l').map(|letter| letter.to_string().repeat(1 << 20)).collect();
     for (at, value) in values.iter().enumerate() {
-        assert_eq!(nodes[0].put(&at.to_string(), value, 20_000).expect("an answer").status, 200);
+        assert_eq!(dev.clients[0].put(&at.to_string(), value, 20_000).expect("an answer").status, 200);
     }
-    let address = nodes[0].base().strip_prefix("http://").expect("a plain address");
+    let address = dev.clients[0].base().strip_prefix("http://").expect("a plain address");
     let mut connection = TcpStream::connect(address).expect("the node listens");
     connection.set_read_timeout(Some(DEADLINE)).expect("a socket");
     for at in 0..values.len() {

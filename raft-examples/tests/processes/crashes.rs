@@ -2,11 +2,10 @@
 
 use std::time::{Duration, Instant};
 
+use raft_test_clusters::{Client, PendingResponse, Process, eventually};
 use raft_tests::kv::load::{Load, LoadPlan};
 
-use crate::client::{Client, PendingResponse, eventually};
-use crate::cluster::Cluster;
-use crate::process::Process;
+use crate::kv;
 
 /// How often the leader is killed. Set `RAFT_KV_LEADER_KILLS=100` for a soak test.
 fn leader_kill_count() -> usize {
@@ -16,7 +15,7 @@ fn leader_kill_count() -> usize {
 /// First the leaders are killed, and then all nodes.
 #[test]
 fn kill_9_under_load_loses_no_acked_write() {
-    let mut cluster = Cluster::start(3);
+    let mut cluster = kv::start(3);
     // A write returns the value that it replaces, so a lost or repeated write shows even if it is overwritten later.
     let pause = Duration::from_millis(1);
     let plan = LoadPlan { clients: 4, keys: 16, reads_percent: 0, pause, timeout_ms: 1_500, retries: false, seed: 1 };
@@ -41,7 +40,7 @@ fn kill_9_under_load_loses_no_acked_write() {
     println!("kill -9 of all: a write was accepted again after {:?}", killed.elapsed());
     load.await_progress();
 
-    cluster.stop_and_check(load);
+    kv::stop_and_check(&mut cluster, load);
 }
 
 /// Repeats a linearizable read until it is answered.
@@ -59,7 +58,7 @@ fn read_until_answered(client: &Client, key: &str) -> Option<String> {
 
 #[test]
 fn sigterm_exits_cleanly_and_keeps_data() {
-    let mut cluster = Cluster::start(3);
+    let mut cluster = kv::start(3);
     cluster.write_until_accepted("x", "3");
     (0..3).for_each(|at| cluster.terminate(at));
     cluster.nodes.iter_mut().for_each(Process::restart);
@@ -70,7 +69,7 @@ fn sigterm_exits_cleanly_and_keeps_data() {
 
 #[test]
 fn paused_leader_serves_no_stale_read() {
-    let mut cluster = Cluster::start(3);
+    let mut cluster = kv::start(3);
     for round in 1..=3 {
         cluster.write_until_accepted("x", &format!("before {round}"));
         let paused = cluster.await_leader();
@@ -99,7 +98,7 @@ fn paused_leader_serves_no_stale_read() {
 #[test]
 fn killed_founding_can_be_resumed() {
     for round in 0..6 {
-        let mut cluster = Cluster::spawn(3);
+        let mut cluster = kv::cluster().with_founders(3, "").started();
         // Kill the nodes at another moment in each round, from before the first file exists until after the first
         // election. This does not wait for an event.
         std::thread::sleep(Duration::from_millis(round * round * 20));

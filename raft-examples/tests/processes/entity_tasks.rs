@@ -3,16 +3,12 @@
 use actix::Message;
 use raft_actor_entities::prelude::*;
 use raft_actor_server::{BoxError, RunningNode, Server};
+use raft_test_clusters::{DEADLINE, ProcessCluster, Program, eventually, service_args};
 use serde::{Deserialize, Serialize};
-use tempfile::TempDir;
 
-use crate::client::{DEADLINE, eventually};
-use crate::dev_cluster::dev_args;
-use crate::process::{PortBlock, Process};
+use crate::kv;
 
 const TEST: &str = "entity_tasks::tasks_and_own_port_reach_entities_and_options";
-/// Makes the test run as the service. It contains the arguments, one on each line.
-const ARGS_VARIABLE: &str = "ENTITY_TASKS_ARGS";
 
 #[derive(Clone, Default, Serialize, Deserialize)]
 struct Tally(u32);
@@ -41,30 +37,28 @@ async fn add(node: &RunningNode<Entities<Tallies>, TallyOptions>, amount: u32) -
     Ok(node.entities().with_timeout(DEADLINE).entity::<Tally>("all").call(Add(amount)).await?)
 }
 
-fn run_service(args: &str) {
+fn run_service(args: Vec<std::ffi::OsString>) {
     let server = Server::entities_with_options("tallies", |options: &TallyOptions| EntityOptions::new(options.shards))
         .task(|node| async move { add(&node, node.options().shards).await.map(drop) })
         .serve(|port, node| {
             let show = || async move { format!("{:?} in {}", add(&node, 0).await.ok(), node.admin().shards().len()) };
             axum::serve(port, axum::Router::new().route("/", axum::routing::get(show)))
         });
-    let (config, options) = server.read_config(args.lines().map(Into::into).collect(), Vec::new()).expect("valid");
+    let (config, options) = server.read_config(args, Vec::new()).expect("valid");
     let runtime = tokio::runtime::Runtime::new().expect("a runtime");
     runtime.block_on(server.run_config(config, options, None)).expect("it runs until SIGTERM");
 }
 
 #[test]
 fn tasks_and_own_port_reach_entities_and_options() {
-    if let Ok(args) = std::env::var(ARGS_VARIABLE) {
-        return run_service(&args);
+    if let Some(args) = service_args() {
+        return run_service(args);
     }
-    let (dir, ports) = (TempDir::new().expect("a temporary directory"), PortBlock::reserve());
-    let args = format!("tallies\n{}\n--shards=3\n--app-base={}", dev_args(&dir, &ports, 2).join("\n"), ports.port(2));
-    let this_test = ["--exact", TEST, "--nocapture"].map(str::to_owned).to_vec();
-    let mut service = Process::new(std::env::current_exe().expect("this program"), this_test, &dir.path().join("out"));
-    service.try_start(|command| command.env(ARGS_VARIABLE, args)).expect("starts");
+    let mut dev = ProcessCluster::new(Program::test(TEST), kv::ELECTION_TIMEOUT_MS).with_dev(2);
+    let [.., app_base] = dev.ports.bases();
+    dev.nodes[0].set("--shards", 3).set("--app-base", app_base).restart();
     eventually("the tasks of both hosts have run", || {
-        ports.client(3).send("GET", "/", b"").ok().filter(|answer| answer.text == "Some(6) in 3")
+        dev.ports.app_client(1).send("GET", "/", b"").ok().filter(|answer| answer.text == "Some(6) in 3")
     });
-    assert!(service.terminate().success(), "{}", service.printed());
+    dev.terminate(0);
 }

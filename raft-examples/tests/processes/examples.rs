@@ -3,12 +3,11 @@
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
 
+use raft_test_clusters::{Client, Process, ProcessCluster, Program, eventually};
 use raft_tests::length::scaled;
 use tempfile::TempDir;
 
-use crate::client::{Client, eventually};
-use crate::cluster::Cluster;
-use crate::process::{PortBlock, Process};
+use crate::kv;
 
 /// Returns the path of an example.
 pub(crate) fn example_path(name: &str) -> PathBuf {
@@ -18,17 +17,21 @@ pub(crate) fn example_path(name: &str) -> PathBuf {
     program
 }
 
-/// Starts a program in `dir`, where it stores its data.
-fn start(program: &Path, args: &[String], dir: &TempDir) -> Process {
-    let output = dir.path().join(format!("output-{}.txt", args.first().map_or("", String::as_str)));
-    let mut process = Process::new(program, args.to_vec(), &output);
-    let started = process.try_start(|command| command.current_dir(dir).stdin(Stdio::piped()).env_remove("RUST_LOG"));
-    started.expect("the program can be started");
-    process
+/// Starts an example as a user does, who can type and has chosen no log level.
+fn start(example: &mut Process) {
+    example.try_start(|command| command.stdin(Stdio::piped()).env_remove("RUST_LOG")).expect("it can be started");
+}
+
+/// Starts three nodes. Their arguments are their id, `more`, and the addresses of all.
+fn start_three(program: &Path, more: &str) -> ProcessCluster {
+    let mut cluster = ProcessCluster::new(Program::plain(program), kv::ELECTION_TIMEOUT_MS);
+    let addresses = [0, 1, 2].map(|at| cluster.ports.raft(at)).join(" ");
+    (1..=3).for_each(|id| start(cluster.add_command(&format!("{id} {more} {addresses}"))));
+    cluster
 }
 
 /// Waits until an example has ended without an error, and returns its output.
-fn await_output(mut example: Process) -> String {
+fn await_output(example: &mut Process) -> String {
     let status = example.exited();
     assert!(status.success(), "{status}: {}", example.printed());
     example.printed()
@@ -37,7 +40,9 @@ fn await_output(mut example: Process) -> String {
 /// Runs an example in a directory of its own, and returns its output.
 fn run_example(name: &str, args: &[String]) -> String {
     let dir = TempDir::new().expect("a temporary directory");
-    await_output(start(&example_path(name), args, &dir))
+    let mut example = Process::new(Program::plain(example_path(name)), args.to_vec(), dir.path(), name);
+    start(&mut example);
+    await_output(&mut example)
 }
 
 #[test]
@@ -94,27 +99,24 @@ fn simulation_example_finds_only_planted_bug() {
 
 #[test]
 fn remote_client_example_counts_across_processes() {
-    let cluster = Cluster::start(3);
+    let cluster = kv::start(3);
     // One address is enough, because that node tells the client the others.
-    let printed = run_example("remote_client", &["test".to_owned(), cluster.raft_address(1)]);
+    let printed = run_example("remote_client", &["test".to_owned(), cluster.ports.raft(1)]);
     assert_eq!(printed.matches("came to 10").count(), 10, "{printed}");
     assert!(printed.contains("task-9 = 10") && printed.contains("before that 9"), "{printed}");
 }
 
 #[test]
 fn chat_shows_every_line_at_every_node() {
-    let (dir, ports) = (TempDir::new().expect("a temporary directory"), PortBlock::reserve());
-    let addresses = [0, 1, 2].map(|at| ports.raft(at));
-    let args = |id: usize| [vec![id.to_string()], addresses.to_vec()].concat();
-    let mut nodes: Vec<Process> = (1..=3).map(|id| start(&example_path("remote_nodes"), &args(id), &dir)).collect();
-    for node in &mut nodes {
+    let mut cluster = start_three(&example_path("remote_nodes"), "");
+    for node in &mut cluster.nodes {
         node.type_line("hello");
     }
     eventually("every line is shown everywhere", || {
         let shows_all = |text: String| (1..=3).all(|id| text.contains(&format!("{id}: hello")));
-        nodes.iter().map(Process::printed).all(shows_all).then_some(())
+        cluster.nodes.iter().map(Process::printed).all(shows_all).then_some(())
     });
-    for node in nodes {
+    for node in &mut cluster.nodes {
         await_output(node);
     }
 }
@@ -126,11 +128,8 @@ fn web_example_reserves_each_seat_once() {
 
 /// Runs the web service as three processes, and stops one of them.
 pub(crate) fn seats_are_reserved_once(program: &Path) {
-    let (dir, ports) = (TempDir::new().expect("a temporary directory"), PortBlock::reserve());
-    let addresses = [0, 1, 2].map(|at| ports.raft(at));
-    let args = |id: usize| [vec![id.to_string(), "127.0.0.1:0".to_owned()], addresses.to_vec()].concat();
-    let nodes = [1, 2, 3].map(|id| start(program, &args(id), &dir));
-    let urls = nodes.each_ref().map(|node| {
+    let mut cluster = start_three(program, "127.0.0.1:0");
+    let urls = [0, 1, 2].map(|at| &cluster.nodes[at]).map(|node| {
         eventually("the node serves", || node.printed().trim().rsplit_once(' ').map(|(_, url)| url.to_owned()))
     });
     let send = |node: usize, method: &str, path: &str| {
@@ -148,8 +147,7 @@ pub(crate) fn seats_are_reserved_once(program: &Path) {
     assert_eq!(status["voters"], serde_json::json!([1, 2, 3]));
     assert!(get(1, "/raft/metrics").1.contains("raft_commit_index{cluster=\"seats\",node=\"2\"}"));
 
-    let [first, ..] = nodes;
-    drop(first);
+    cluster.nodes[0].kill();
     let answer = eventually("the others go on", || Some(get(2, "/seats/12")).filter(|(status, _)| *status == 200));
     assert_eq!(answer.1, "ada\n");
 }

@@ -9,18 +9,15 @@ use std::{env, fs};
 use actix_web::web::{self, Json};
 use raft_actor::{ApplyContext, OnDisk, RaftHandle, Records, Snapshot, StateMachine};
 use raft_actor_server::{BoxError, NodeSetup, Server};
+use raft_test_clusters::{Process, ProcessCluster, Program, eventually, service_args};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use crate::client::eventually;
-use crate::cluster::STEADY_TIMEOUT_MS;
-use crate::process::{PortBlock, Process, node_args};
+use crate::kv;
 use crate::raftctl::{expect_success_on, run_expecting_failure, run_expecting_success};
 
 const TEST: &str = "fatal_entry::panic_is_dropped";
-/// Makes that test run as the service. It contains the arguments, one on each line.
-const ARGS_VARIABLE: &str = "FATAL_ENTRY_ARGS";
 /// Has the fault of the service's build: `panic` or `decode` in memory, `fail` or `commit` on disk, or `none`.
 const FAULT_VARIABLE: &str = "FATAL_ENTRY_FAULT";
 /// The word at which the fault shows.
@@ -133,10 +130,10 @@ async fn list(raft: RaftHandle<Words>) -> actix_web::Result<Json<Vec<String>>> {
     Ok(Json(raft.read(()).await?))
 }
 
-fn run_service(args: &str) {
+fn run_service(args: Vec<std::ffi::OsString>) {
     let server = Server::new("words", Words::open)
         .routes(|app| app.route("/words", web::post().to(add)).route("/words", web::get().to(list)));
-    let (config, options) = server.read_config(args.lines().map(Into::into).collect(), Vec::new()).expect("valid");
+    let (config, options) = server.read_config(args, Vec::new()).expect("valid");
     if let Err(failure) = actix_rt::System::new().block_on(server.run_config(config, options, None)) {
         eprintln!("{failure}");
         std::process::exit(1);
@@ -145,22 +142,15 @@ fn run_service(args: &str) {
 
 /// Three nodes, counted from 0, that have acknowledged the words `a`, `b` and `c`.
 struct Site {
-    nodes: Vec<Process>,
-    dir: TempDir,
-    ports: PortBlock,
+    cluster: ProcessCluster,
     /// The fault of the build that is started next.
     fault: &'static str,
-    election_timeout_ms: u64,
 }
 
 impl Site {
     fn found(fault: &'static str, election_timeout_ms: u64) -> Self {
-        let (dir, ports) = (TempDir::new().expect("a temporary directory"), PortBlock::reserve());
-        let process = |at| {
-            let this_test = ["--exact", TEST, "--nocapture"].map(str::to_owned).to_vec();
-            Process::new(env::current_exe().expect("this program"), this_test, &dir.path().join(format!("{at}.txt")))
-        };
-        let mut site = Self { nodes: (0..3).map(process).collect(), dir, ports, fault, election_timeout_ms };
+        let cluster = ProcessCluster::new(Program::test(TEST), election_timeout_ms).with_founders(3, "");
+        let mut site = Self { cluster, fault };
         (0..3).for_each(|at| site.start(at, &[]));
         (0..3).for_each(|at| site.await_words(at, &[]));
         ["a", "b", "c"].into_iter().enumerate().for_each(|(at, word)| assert!(site.write(at, word)));
@@ -168,31 +158,24 @@ impl Site {
     }
 
     fn data_dir(&self, at: usize) -> String {
-        self.dir.path().join(format!("d{}", at + 1)).display().to_string()
+        self.cluster.data_dir(at).display().to_string()
     }
 
     fn start(&mut self, at: usize, more: &[&str]) {
-        let (raft, http) = (self.ports.raft(at), self.ports.http(at));
-        let mut args = node_args(at + 1, self.data_dir(at).as_ref(), &raft, &http, self.election_timeout_ms);
-        args.extend((0..3).map(|peer| format!("--peer={}={}", peer + 1, self.ports.raft(peer))));
-        args.extend(more.iter().map(ToString::to_string));
-        let variables = [(ARGS_VARIABLE, format!("words\n{}", args.join("\n"))), (FAULT_VARIABLE, self.fault.into())];
-        self.nodes[at].try_start(|command| command.envs(variables)).expect("it starts");
+        let args = self.cluster.args(at).into_iter().chain(more.iter().map(ToString::to_string)).collect();
+        self.cluster.nodes[at].variables.insert(FAULT_VARIABLE.into(), self.fault.into());
+        self.cluster.nodes[at].restart_with(args);
     }
 
     /// Returns whether the write is acknowledged.
     fn write(&self, at: usize, word: &str) -> bool {
-        self.ports.client(at).send("POST", "/words", word.as_bytes()).is_ok_and(|answer| answer.status == 200)
+        self.cluster.ports.client(at).send("POST", "/words", word.as_bytes()).is_ok_and(|answer| answer.status == 200)
     }
 
     fn await_words(&self, at: usize, expected: &[&str]) {
-        let read = || self.ports.client(at).send("GET", "/words", b"").ok().filter(|answer| answer.status == 200);
+        let read =
+            || self.cluster.ports.client(at).send("GET", "/words", b"").ok().filter(|answer| answer.status == 200);
         assert_eq!(eventually("the node serves", read).json(), json!(expected));
-    }
-
-    fn leader(&self) -> usize {
-        let leads = |at: &usize| self.ports.client(*at).status().is_ok_and(|status| status["role"] == "leader");
-        eventually("a node leads", || (0..3).find(leads))
     }
 
     /// Restarts these nodes as a supervisor does, until each has stopped twice by itself. Then kills them.
@@ -200,8 +183,8 @@ impl Site {
         let mut stops = [0; 3];
         eventually("all members stop at every start", || {
             for &at in nodes {
-                if !self.nodes[at].is_running() {
-                    self.nodes[at].kill();
+                if !self.cluster.nodes[at].is_running() {
+                    self.cluster.nodes[at].kill();
                     stops[at] += 1;
                     self.start(at, &[]);
                 }
@@ -209,8 +192,8 @@ impl Site {
             nodes.iter().all(|at| stops[*at] >= 2).then_some(())
         });
         for &at in nodes {
-            self.nodes[at].kill();
-            let printed = self.nodes[at].printed();
+            self.cluster.nodes[at].kill();
+            let printed = self.cluster.nodes[at].printed();
             assert!(printed.contains("a bad word") && printed.contains("raftctl recover --fatal-entry"), "{printed}");
         }
     }
@@ -247,16 +230,22 @@ impl Site {
 
         self.start(at, &["--join"]);
         self.await_words(at, &["a", "b", "c"]);
-        let status = self.ports.client(at).status().expect("an answer");
+        let status = self.cluster.ports.client(at).status().expect("an answer");
         assert!(status["last_applied"].as_u64() > done["fatal_entry"]["dropped"][1].as_u64(), "{status}");
         assert!(self.write(at, "d"));
         for other in (0..3).filter(|other| *other != at) {
             self.start(other, &[]);
-            assert!(!self.nodes[other].exited().success() && self.nodes[other].printed().contains("must not run"));
-            fs::remove_dir_all(self.data_dir(other)).expect("its directory");
+            assert!(
+                !self.cluster.nodes[other].exited().success()
+                    && self.cluster.nodes[other].printed().contains("must not run")
+            );
+            self.cluster.destroy(other);
             self.start(other, &["--join"]);
-            eventually("it waits to be added", || self.ports.client(other).status().ok());
-            expect_success_on(&self.ports.client(at), &["add", &format!("{}={}", other + 1, self.ports.raft(other))]);
+            eventually("it waits to be added", || self.cluster.ports.client(other).status().ok());
+            expect_success_on(
+                &self.cluster.ports.client(at),
+                &["add", &format!("{}={}", other + 1, self.cluster.ports.raft(other))],
+            );
             self.await_words(other, &["a", "b", "c", "d"]);
         }
     }
@@ -264,16 +253,16 @@ impl Site {
 
 fn stop_all(fault: &'static str) -> Site {
     let mut site = Site::found(fault, 1_000);
-    assert!(!site.write(site.leader(), FATAL));
+    assert!(!site.write(eventually("a node leads", || site.cluster.leader()), FATAL));
     site.restart_until_all_have_stopped(&[0, 1, 2]);
     site
 }
 
 #[test]
 fn panic_is_dropped() {
-    match env::var(ARGS_VARIABLE) {
-        Ok(args) => run_service(&args),
-        Err(_) => stop_all("panic").recover(0),
+    match service_args() {
+        Some(args) => run_service(args),
+        None => stop_all("panic").recover(0),
     }
 }
 
@@ -290,11 +279,11 @@ fn failed_commit_is_not_acknowledged_and_is_dropped() {
 /// The leader is ended while it has the entry and does not know its fate. Returns that member, and the two that
 /// have not received the entry.
 fn end_leader_in_front_of_the_entry(end: impl FnOnce(&mut Site, usize)) -> (Site, [usize; 3]) {
-    let mut site = Site::found("panic", STEADY_TIMEOUT_MS);
-    let leader = site.leader();
+    let mut site = Site::found("panic", kv::STEADY_TIMEOUT_MS);
+    let leader = eventually("a node leads", || site.cluster.leader());
     let (second, third) = ((leader + 1) % 3, (leader + 2) % 3);
-    [second, third].into_iter().for_each(|at| site.nodes[at].kill());
-    let client = site.ports.client(leader);
+    [second, third].into_iter().for_each(|at| site.cluster.nodes[at].kill());
+    let client = site.cluster.ports.client(leader);
     let last = || client.status().ok().and_then(|status| status["last_log_index"].as_u64());
     let before = last();
     std::thread::scope(|scope| {
@@ -320,7 +309,7 @@ fn member_that_is_shut_down_in_front_of_the_entry_can_show_that() {
 }
 
 fn shut_down(site: &mut Site, at: usize) {
-    assert!(site.nodes[at].terminate().success());
+    site.cluster.terminate(at);
 }
 
 /// A member that cannot decode an entry keeps running.
@@ -329,9 +318,9 @@ fn undecodable_entry_is_dropped() {
     let (mut site, [leader, second, _]) = end_leader_in_front_of_the_entry(shut_down);
     site.fault = "decode";
     [leader, second].into_iter().for_each(|at| site.start(at, &[]));
-    let halted = |at| site.ports.client(at).status().ok().filter(|status| !status["cannot_apply"].is_null());
+    let halted = |at| site.cluster.ports.client(at).status().ok().filter(|status| !status["cannot_apply"].is_null());
     eventually("both members halt", || halted(leader).and(halted(second)));
-    [leader, second].into_iter().for_each(|at| site.nodes[at].kill());
+    [leader, second].into_iter().for_each(|at| site.cluster.nodes[at].kill());
     site.recover(leader);
 }
 
@@ -340,7 +329,7 @@ fn member_without_a_leader_can_show_that_even_after_a_kill() {
     recover_without_starting_the_third(end_leader_in_front_of_the_entry(|site, at| {
         let record = format!("{}/snapshots/1/written-apply-limit.tmp", site.data_dir(at));
         eventually("the member records its limit", || fs::metadata(&record).ok());
-        site.nodes[at].kill();
+        site.cluster.nodes[at].kill();
     }));
 }
 
@@ -352,7 +341,7 @@ fn entry_that_an_earlier_run_has_applied_is_not_dropped() {
     (0..3).for_each(|at| site.start(at, &[]));
     (0..3).for_each(|at| site.await_words(at, &["a", "b", "c", FATAL]));
     assert!(site.write(0, "d"));
-    site.nodes.iter_mut().for_each(Process::kill);
+    site.cluster.nodes.iter_mut().for_each(Process::kill);
     assert!(site.refusal(0).contains("no record that it has stopped"));
     site.fault = "panic";
     (0..3).for_each(|at| site.start(at, &[]));

@@ -6,10 +6,10 @@ use actix_web::{App, HttpServer};
 use raft_actor::transport::LocalNetwork;
 use raft_actor::web::{PageOptions, host_routes, page};
 use raft_actor::{ApplyContext, Digest, GroupOptions, RaftClient, RaftHandle, RaftHost, StateMachine};
+use raft_test_clusters::{Client, eventually};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-use crate::client::{Client, eventually};
 use crate::raftctl::{expect_failure_on, expect_success_on, json_output, run};
 use crate::tab::Tab;
 use crate::watches::send;

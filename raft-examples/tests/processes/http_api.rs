@@ -1,11 +1,9 @@
 //! The HTTP responses of a single node, one request at a time.
 
+use raft_test_clusters::{Client, PendingResponse, Response};
 use serde_json::{Value, json};
-use tempfile::TempDir;
 
-use crate::client::{Client, PendingResponse, Response};
-use crate::dev_cluster;
-use crate::process::PortBlock;
+use crate::kv;
 
 fn send_request(node: &Client, method: &str, path: &str, body: &str) -> Response {
     node.send(method, path, body.as_bytes()).expect("an answer")
@@ -13,9 +11,8 @@ fn send_request(node: &Client, method: &str, path: &str, body: &str) -> Response
 
 #[test]
 fn http_surface_is_as_documented() {
-    let (dir, ports) = (TempDir::new().expect("a temporary directory"), PortBlock::reserve());
-    let (_process, nodes) = dev_cluster::start_dev_cluster(&dir, &ports, 1);
-    let node = &nodes[0];
+    let dev = kv::start_dev(1);
+    let node = &dev.clients[0];
     check_writes_and_reads(node);
     check_swaps(node);
     check_bad_input(node);

@@ -7,17 +7,14 @@ use actix::prelude::*;
 use raft_actor::RaftHost;
 use raft_actor::consensus::Settings;
 use raft_actor::prelude::*;
+use raft_test_clusters::{DEADLINE, Process, ProcessCluster, Program, service_args};
 use raft_tests::length::scaled;
 use raft_transport::{RemoteClient, Tcp};
 use serde::{Deserialize, Serialize};
-use tempfile::TempDir;
 
-use crate::client::DEADLINE;
-use crate::process::{PortBlock, Process};
+use crate::kv;
 
 const TEST: &str = "jobs::no_job_is_lost_while_leaders_are_killed";
-/// Makes the test run as a node. It contains the node's id, and the addresses of all nodes.
-const NODE_VARIABLE: &str = "JOBS_NODE";
 
 #[derive(Clone, Default, Serialize, Deserialize)]
 struct Jobs {
@@ -53,8 +50,9 @@ impl Handler<Delivery<u64>> for Worker {
     }
 }
 
-async fn run_node(description: &str) {
-    let words: Vec<&str> = description.split(' ').collect();
+/// The arguments are the node's id, and the addresses of all three nodes.
+async fn run_node(args: &[std::ffi::OsString]) {
+    let words: Vec<&str> = args[1..=4].iter().map(|word| word.to_str().expect("text")).collect();
     let id: usize = words[0].parse().expect("an id");
     let settings = Settings { election_timeout_ms_min: 300, heartbeat_ms: 50, ..Settings::default() };
     let host =
@@ -68,22 +66,13 @@ async fn run_node(description: &str) {
 
 #[actix::test]
 async fn no_job_is_lost_while_leaders_are_killed() {
-    if let Ok(description) = std::env::var(NODE_VARIABLE) {
-        return run_node(&description).await;
+    if let Some(args) = service_args() {
+        return run_node(&args).await;
     }
-    let (dir, ports) = (TempDir::new().expect("a temporary directory"), PortBlock::reserve());
-    let addresses = [0, 1, 2].map(|at| ports.raft(at));
-    let start = |node: &mut Process, id: u64| {
-        let description = format!("{id} {}", addresses.join(" "));
-        node.try_start(|command| command.current_dir(&dir).env(NODE_VARIABLE, description)).expect("starts");
-    };
-    let mut nodes = [1, 2, 3].map(|id| {
-        let args = ["--exact", TEST, "--nocapture"].map(str::to_owned).to_vec();
-        let mut node =
-            Process::new(std::env::current_exe().expect("this program"), args, &dir.path().join(format!("{id}.txt")));
-        start(&mut node, id);
-        node
-    });
+    let mut cluster = ProcessCluster::new(Program::test(TEST), kv::ELECTION_TIMEOUT_MS);
+    let addresses = [0, 1, 2].map(|at| cluster.ports.raft(at));
+    (1..=3).for_each(|id| cluster.add_command(&format!("{id} {}", addresses.join(" "))).restart());
+    let nodes = &mut cluster.nodes;
     let client = loop {
         match RemoteClient::<Jobs>::connect("jobs", addresses.clone()).await {
             Ok(client) => break client.with_timeout(DEADLINE),
@@ -96,7 +85,7 @@ async fn no_job_is_lost_while_leaders_are_killed() {
         if let Some(leader) = client.connected_to().filter(|_| job % 40 == 30) {
             let node = &mut nodes[leader.get() as usize - 1];
             node.kill();
-            start(node, leader.get());
+            node.restart();
         }
     }
     let all_done = client.ask_until(AskOutbox::<u64>::default(), |jobs| jobs.pending == 0);

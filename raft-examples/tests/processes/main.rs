@@ -9,7 +9,6 @@ mod backup;
 mod bank;
 mod benchmarks;
 mod blocked_output;
-mod cluster;
 mod cluster_founding;
 #[cfg(target_os = "linux")]
 mod connection_limits;
@@ -22,6 +21,7 @@ mod fatal_entry;
 mod host_with_groups;
 mod http_api;
 mod jobs;
+mod kv;
 mod majority_loss_recovery;
 mod membership;
 mod nemesis;
@@ -44,4 +44,3 @@ mod web_page_in_browser;
 mod without_majority;
 
 use raft_test_support::tab;
-use raft_tests::kv::{client, process};

@@ -1,15 +1,15 @@
 //! Lets a node serve alone after the others were lost, and keeps old members out.
 
+use raft_test_clusters::{ProcessCluster, eventually};
 use serde_json::json;
 
-use crate::client::eventually;
-use crate::cluster::Cluster;
+use crate::kv;
 use crate::raftctl::{expect_failure_on, expect_success_on, json_output};
 
 /// New members join, and an old one is refused.
 #[test]
 fn single_survivor_recovers_and_regrows_cluster() {
-    let mut cluster = Cluster::start(3);
+    let mut cluster = kv::start(3);
     cluster.write_until_accepted("x", "before");
     cluster.await_leader();
     let (survivor, old) = (0, 1);
@@ -40,8 +40,9 @@ fn single_survivor_recovers_and_regrows_cluster() {
     assert_eq!(read.text, "before");
 
     cluster.nodes[old].restart();
-    let is_told =
-        |at: usize, cluster: &Cluster| cluster.nodes[at].printed().contains("different clusters of the same name");
+    let is_told = |at: usize, cluster: &ProcessCluster| {
+        cluster.nodes[at].printed().contains("different clusters of the same name")
+    };
     eventually("both sides say why", || (is_told(survivor, &cluster) && is_told(old, &cluster)).then_some(()));
 
     let addresses = cluster.start_joining_nodes(2);

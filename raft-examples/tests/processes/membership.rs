@@ -1,11 +1,10 @@
 //! Replaces all members over HTTP while clients write.
 
+use raft_test_clusters::{Client, eventually};
 use serde_json::{Value, json};
 
 use crate::background_writers::Writers;
-use crate::client::{Client, eventually};
-use crate::cluster::Cluster;
-use crate::process::PortBlock;
+use crate::kv;
 
 /// Sends a write to one node after another, as long as it certainly was not applied. Any other failure fails the test.
 fn write_through_any_node(clients: &[Client], writer: usize, turn: usize, key: &str) {
@@ -29,7 +28,7 @@ fn change_membership(node: &Client, wanted: Value) {
 
 #[test]
 fn cluster_adds_pending_nodes_if_allowed() {
-    let mut cluster = Cluster::start_with(1, &["--auto", "--label", "zone=a"]);
+    let mut cluster = kv::start_with(1, "--auto --label zone=a");
     cluster.write_until_accepted("x", "3");
     cluster.start_joining_nodes(2);
     eventually("all are voters", || (cluster.clients[2].status().ok()?["voters"] == json!([1, 2, 3])).then_some(()));
@@ -42,13 +41,13 @@ fn cluster_adds_pending_nodes_if_allowed() {
 /// The `--peer` options of the others still name the old address.
 #[test]
 fn moved_members_address_is_recorded_in_log() {
-    let mut cluster = Cluster::start(3);
+    let mut cluster = kv::start(3);
     let at = (cluster.await_leader() + 1) % 3;
-    let (old, ports) = (cluster.raft_address(at), PortBlock::reserve());
-    let args = cluster.args(at).iter().map(|arg| arg.replace(&old, &ports.raft(0))).collect();
+    let (old, new) = (cluster.ports.raft(at), cluster.ports.raft(3));
+    let args = cluster.args(at).iter().map(|arg| arg.replace(&old, &new)).collect();
     cluster.nodes[at].terminate();
     cluster.nodes[at].restart_with(args);
-    let (id, new) = ((at + 1).to_string(), json!(ports.raft(0)));
+    let (id, new) = ((at + 1).to_string(), json!(new));
     eventually("all logs have the new address", || {
         let has_it = |client: &Client| client.status().is_ok_and(|status| status["addresses"][&id] == new);
         cluster.clients.iter().all(has_it).then_some(())
@@ -57,7 +56,7 @@ fn moved_members_address_is_recorded_in_log() {
 
 #[test]
 fn replacing_all_members_fails_no_write() {
-    let mut cluster = Cluster::start_with(3, &["--snapshot-every", "100"]);
+    let mut cluster = kv::start_with(3, "--snapshot-every 100");
     let load = Writers::start(&cluster.clients, 8, write_through_any_node);
     eventually("the founders let go of the beginning of their logs", || {
         let lacks_the_beginning =

@@ -3,11 +3,11 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use raft_test_clusters::spawn;
 use raft_tests::length::is_short_run;
 use tempfile::TempDir;
 
 use crate::examples::seats_are_reserved_once;
-use crate::process::spawn;
 
 const PACKAGES: [&str; 5] = ["raft-actor-core", "raft-actor-spec", "raft-actor", "raft-simulator", "raft-transport"];
 

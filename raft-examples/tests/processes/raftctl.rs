@@ -1,14 +1,12 @@
 //! Tests `raftctl` in the way in which an operator uses it.
 
-use std::fs;
 use std::io::{BufRead, BufReader};
 use std::process::{Child, Command, Output, Stdio};
 
+use raft_test_clusters::{Client, eventually, spawn};
 use serde_json::{Value, json};
 
-use crate::client::{Client, eventually};
-use crate::cluster::Cluster;
-use crate::process::spawn;
+use crate::kv;
 
 /// Returns a command that runs `raftctl` without input, with pipes for its output.
 pub(crate) fn command(args: &[&str]) -> Command {
@@ -69,7 +67,7 @@ fn roles(members: &[Value]) -> Vec<(u64, &str)> {
 
 #[test]
 fn raftctl_changes_members_and_leader() {
-    let mut cluster = Cluster::start(3);
+    let mut cluster = kv::start(3);
     cluster.await_leader();
     let address = cluster.start_joining_nodes(1).remove(0);
     let [first, second] = &[0, 1].map(|at| cluster.clients[at].clone());
@@ -86,8 +84,7 @@ fn raftctl_changes_members_and_leader() {
     assert!(expect_success_on(second, &["add", &peer]).contains("voters 1, 2, 3, 4"));
 
     // The disk of node 4 is replaced. A single command adds the node again, with its old id and the new disk.
-    cluster.nodes[3].kill();
-    fs::remove_dir_all(cluster.data_dir(3)).expect("the directory of the killed node");
+    cluster.destroy(3);
     cluster.nodes[3].restart();
     let again = format!("node 4 waits to be added again, with a new disk: raftctl --node {} add {peer}", second.base());
     eventually("node 2 has refused node 4", || expect_success_on(second, &["members"]).contains(&again).then_some(()));
@@ -120,9 +117,9 @@ fn raftctl_changes_members_and_leader() {
 /// Adding a member again reports that it is there already.
 #[test]
 fn members_are_listed_without_a_leader() {
-    let mut cluster = Cluster::start(3);
+    let mut cluster = kv::start(3);
     let leader = cluster.await_leader();
-    let (first, address) = (cluster.clients[leader].clone(), cluster.raft_address(leader));
+    let (first, address) = (cluster.clients[leader].clone(), cluster.ports.raft(leader));
     let again = expect_success_on(&first, &["add", &format!("{}={address}", leader + 1)]);
     assert!(again.contains("nothing was changed") && again.contains("voter"), "{again}");
     let other = (leader + 1) % 3;
@@ -140,7 +137,7 @@ fn members_are_listed_without_a_leader() {
 
 #[test]
 fn closed_stdout_is_not_a_failure() {
-    let cluster = Cluster::start(1);
+    let cluster = kv::start(1);
     for args in [["status"], ["members"]] {
         let mut child = start(&cluster.clients[0], &args);
         drop(child.stdout.take());
@@ -151,7 +148,7 @@ fn closed_stdout_is_not_a_failure() {
 
 #[test]
 fn watch_prints_events_until_node_stops() {
-    let mut cluster = Cluster::start(3);
+    let mut cluster = kv::start(3);
     let leader = cluster.await_leader();
     let node = cluster.clients[leader].clone();
     let mut watching = start(&node, &["watch", "--json", "--only", "status", "--only", "role_changed"]);
@@ -178,9 +175,9 @@ fn watch_prints_events_until_node_stops() {
 
 #[test]
 fn errors_come_with_advice() {
-    let cluster = Cluster::start(1);
+    let cluster = kv::start(1);
     let node = &cluster.clients[0];
-    eventually("it leads", || (node.status().ok()?["role"] == "leader").then_some(()));
+    eventually("it leads", || cluster.leader_among([0]));
     let last = expect_failure_on(node, &["remove", "1"]);
     assert!(last.contains("last voter"), "{last}");
     let usage = expect_failure_on(node, &["add", "4"]);
@@ -198,7 +195,7 @@ fn errors_come_with_advice() {
 /// The follower is paused, so no connection breaks, and the leader has heard from it a moment ago.
 #[test]
 fn needed_voter_is_stopped_or_removed_only_by_force() {
-    let mut cluster = Cluster::start(3);
+    let mut cluster = kv::start(3);
     let leader = cluster.await_leader();
     let (healthy, silent) = ((leader + 1) % 3, (leader + 2) % 3);
     let (asked, id) = (cluster.clients[healthy].clone(), (healthy + 1).to_string());

@@ -5,10 +5,10 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use raft_examples::kv::state_machine::{Command, Kv, Outcome, Query};
+use raft_test_clusters::eventually;
 use raft_transport::RemoteClient;
 
-use crate::client::eventually;
-use crate::cluster::Cluster;
+use crate::kv;
 
 /// How long a write may take while leaders are killed.
 const WAIT_MAX: Duration = Duration::from_secs(60);
@@ -59,8 +59,8 @@ fn run_counting_clients(addresses: Vec<String>, stop: &Arc<AtomicBool>, counted:
 
 #[test]
 fn remote_client_counts_exactly_across_leader_kills() {
-    let mut cluster = Cluster::start(3);
-    let addresses = (0..3).map(|at| cluster.raft_address(at)).collect();
+    let mut cluster = kv::start(3);
+    let addresses = (0..3).map(|at| cluster.ports.raft(at)).collect();
     let (stop, counted) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicU64::new(0)));
     let client = {
         let (stop, counted) = (Arc::clone(&stop), Arc::clone(&counted));

@@ -1,10 +1,10 @@
 //! A rolling restart: each node in turn is stopped and started again, and no client's write fails.
 
+use raft_test_clusters::{Client, NoResponse, ProcessCluster, eventually};
 use serde_json::json;
 
 use crate::background_writers::Writers;
-use crate::client::{Client, NoResponse, eventually};
-use crate::cluster::Cluster;
+use crate::kv;
 
 /// Sends a write to one node after another until one accepts it. A node that is stopping refuses the write, or its
 /// socket is closed. The write then goes to the next node with the same number, so that it cannot be applied twice. Any
@@ -30,7 +30,7 @@ pub(crate) fn write_until_accepted(clients: &[Client], writer: usize, turn: usiz
 }
 
 /// Stops a node and starts it again, with these arguments. Returns when the next one can be stopped.
-pub(crate) fn restart(cluster: &mut Cluster, load: &Writers, at: usize, args: Vec<String>) {
+pub(crate) fn restart(cluster: &mut ProcessCluster, load: &Writers, at: usize, args: Vec<String>) {
     cluster.terminate(at);
     load.await_progress();
     cluster.nodes[at].restart_with(args);
@@ -45,7 +45,7 @@ pub(crate) fn restart(cluster: &mut Cluster, load: &Writers, at: usize, args: Ve
 
 #[test]
 fn rolling_restart_under_load_shows_no_failed_write() {
-    let mut cluster = Cluster::start(3);
+    let mut cluster = kv::start(3);
     let load = Writers::start(&cluster.clients, 4, write_until_accepted);
     load.await_progress();
     for round in 0..2 {

@@ -2,14 +2,12 @@
 
 use std::cell::OnceCell;
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
+use raft_test_clusters::{Client, Process, ProcessCluster, Program, Response, eventually, spawn};
 use serde_json::{Value, json};
-use tempfile::TempDir;
 
-use crate::client::{Client, Response, eventually};
 use crate::examples::example_path;
-use crate::process::{PortBlock, Process, node_args, spawn};
 use crate::raftctl;
 
 /// A program, and how it stores a number under a key, which stands for `{}` in the paths.
@@ -56,14 +54,11 @@ fn operate(service: Service) {
     site.restore_under_another_name();
 }
 
-/// Three nodes with TLS and tokens. All commands run in `dir`.
+/// Three nodes with TLS and tokens. All commands run in the cluster's directory.
 struct Site {
     service: Service,
     name: String,
-    nodes: Vec<Process>,
-    dir: TempDir,
-    ports: PortBlock,
-    own_ports: PortBlock,
+    cluster: ProcessCluster,
     /// Each number up to this one is stored under itself.
     written: u64,
     /// The answer to the first write with an idempotency key.
@@ -73,79 +68,70 @@ struct Site {
 impl Site {
     fn found(service: Service) -> Self {
         let name = service.program.file_name().expect("a file").to_string_lossy().into_owned();
-        let (dir, ports, own_ports) =
-            (TempDir::new().expect("a directory"), PortBlock::reserve(), PortBlock::reserve());
-        let mut site =
-            Self { service, name, nodes: Vec::new(), dir, ports, own_ports, written: 0, keyed_answer: OnceCell::new() };
+        let cluster = ProcessCluster::new(Program::server(&service.program), 500);
+        let mut site = Self { service, name, cluster, written: 0, keyed_answer: OnceCell::new() };
         site.succeed(0, "cert ca");
         site.succeed(0, "cert node 1,2,3 --cluster test");
         for role in ["read", "write", "administer"] {
-            fs::write(site.path(role), site.succeed(0, &format!("token {role} {role}er --tokens tokens")))
+            fs::write(site.cluster.path(role), site.succeed(0, &format!("token {role} {role}er --tokens tokens")))
                 .expect("a file");
         }
-        let all = [0, 1, 2].map(|at| site.ports.raft(at));
-        fs::write(site.path("all.toml"), format!("join = {all:?}\ntls-ca = 'certs/ca.pem'")).expect("a file");
+        let all = [0, 1, 2].map(|at| site.cluster.ports.raft(at));
+        fs::write(site.cluster.path("all.toml"), format!("join = {all:?}\ntls-ca = 'certs/ca.pem'")).expect("a file");
         for (at, id) in (0..3).zip(1..) {
-            let mut args = site.args(at, &format!("d{id}"));
-            args.extend([
-                "--config=all.toml".into(),
-                format!("--tls-cert=certs/node-{id}.pem"),
-                format!("--tls-key=certs/node-{id}.key"),
-            ]);
-            site.nodes.push(Process::new(&site.service.program, args, &site.path(&format!("{id}.txt"))));
-            site.start(at);
+            let tls = format!("--tls-cert=certs/node-{id}.pem --tls-key=certs/node-{id}.key");
+            let node = site.cluster.add(&format!("--config=all.toml {tls} {}", site.app_option(at)));
+            node.variables.insert(format!("{}_TOKENS", site.name.to_uppercase().replace('-', "_")), "tokens".into());
+            node.restart();
         }
         eventually("the nodes meet", || (site.json(0, "status")?["joining"].as_array()?.len() == 2).then_some(()));
         assert!(site.succeed(0, "init").contains("voters 1, 2, 3"));
         (0..3).for_each(|at| site.write(at));
         assert_eq!(site.json(0, "groups").map(|group| group["voters"].clone()), Some(json!([1, 2, 3])));
         assert!(site.succeed(1, "log-level debug --for 1s").contains("the node logs debug"));
-        assert!(site.ports.client(0).send("GET", "/", b"").is_ok_and(|page| page.text.contains("raft-node")));
+        assert!(site.cluster.ports.client(0).send("GET", "/", b"").is_ok_and(|page| page.text.contains("raft-node")));
         site
     }
 
     fn enforce_and_reload_tokens(&self) {
         let status = |is_write, role| self.send(1, is_write, 1, role).map(|answer| answer.status);
         assert_eq!([status(false, "none"), status(true, "read"), status(false, "read")], [401, 403, 200].map(Some));
-        let tokens = fs::read_to_string(self.path("tokens")).expect("a file");
+        let tokens = fs::read_to_string(self.cluster.path("tokens")).expect("a file");
         let others: String = tokens.split_inclusive('\n').filter(|line| !line.contains("reader")).collect();
-        fs::write(self.path("new"), others)
-            .and_then(|()| fs::rename(self.path("new"), self.path("tokens")))
+        fs::write(self.cluster.path("new"), others)
+            .and_then(|()| fs::rename(self.cluster.path("new"), self.cluster.path("tokens")))
             .expect("a file");
-        self.nodes[1].try_signal("-HUP").expect("it runs");
+        self.cluster.nodes[1].try_signal("-HUP").expect("it runs");
         eventually("the token is revoked", || status(false, "read").filter(|status| *status == 401));
     }
 
     fn renew_certificate(&self) {
-        let metric = |name: &str| {
-            let metrics = self.request(&self.ports.client(0), ["GET", "/raft/metrics"], "", "write")?.text;
-            metrics.lines().find(|line| line.starts_with(name))?.rsplit(' ').next()?.parse::<u64>().ok()
-        };
+        let metric = |name| self.request(&self.cluster.clients[0], ["GET", "/raft/metrics"], "", "write")?.metric(name);
+        let expiry = || metric("raft_tls_certificate_expiry_timestamp_seconds");
         assert_eq!(metric("raft_unencrypted_connections"), Some(0));
-        let before = metric("raft_tls_certificate_expiry").expect("the alert needs it");
+        let before = expiry().expect("the alert needs it");
         self.succeed(0, "cert node 1 --cluster test --days 30 --out short");
         for file in ["node-1.key", "node-1.pem"] {
-            fs::rename(self.path("short").join(file), self.path("certs").join(file)).expect("a file");
+            fs::rename(self.cluster.path("short").join(file), self.cluster.path("certs").join(file)).expect("a file");
         }
-        self.nodes[0].try_signal("-HUP").expect("it runs");
-        eventually("the new one is in use", || metric("raft_tls_certificate_expiry").filter(|expiry| *expiry < before));
+        self.cluster.nodes[0].try_signal("-HUP").expect("it runs");
+        eventually("the new one is in use", || expiry().filter(|expiry| *expiry < before));
     }
 
     fn kill_all(&mut self) {
         self.write(2);
         self.write_under_key(2);
-        self.nodes.iter_mut().for_each(Process::kill);
-        (0..3).for_each(|at| self.start(at));
+        self.cluster.nodes.iter_mut().for_each(Process::kill);
+        (0..3).for_each(|at| self.cluster.nodes[at].restart());
         (0..3).for_each(|at| self.read_all(at));
     }
 
     fn replace_lost_disk(&mut self) {
-        self.nodes[0].kill();
-        fs::remove_dir_all(self.path("d1")).expect("its directory");
+        self.cluster.destroy(0);
         self.write(1);
-        self.start(0);
+        self.cluster.nodes[0].restart();
         eventually("a member meets it", || (self.json(1, "status")?["joining"][0]["is_reached"] == true).then_some(()));
-        eventually("it is added", || self.json(1, &format!("add 1={}", self.ports.raft(0))));
+        eventually("it is added", || self.json(1, &format!("add 1={}", self.cluster.ports.raft(0))));
         self.read_all(0);
     }
 
@@ -153,17 +139,17 @@ impl Site {
     fn upgrade(&mut self) {
         // If this process wrote the file, a child of another test could inherit it, and it would be too busy to run.
         let mut copy = std::process::Command::new("sh");
-        copy.args(["-c", r#"cp "$0" next && echo >> next"#]).arg(&self.service.program).current_dir(&self.dir);
+        copy.args(["-c", r#"cp "$0" next && echo >> next"#]).arg(&self.service.program).current_dir(&self.cluster.dir);
         assert!(spawn(&mut copy).wait().is_ok_and(|status| status.success()));
         for at in 0..3 {
             eventually("the others keep a majority", || {
                 self.json(at, &format!("can-stop {}", at + 1))?["can_stop"].as_bool()?.then_some(())
             });
             self.succeed(at, "snapshot");
-            assert!(self.nodes[at].terminate().success(), "{}", self.nodes[at].printed());
+            self.cluster.terminate(at);
             self.write((at + 1) % 3);
-            self.nodes[at].program = self.path("next");
-            self.start(at);
+            self.cluster.nodes[at].program = Program::server(self.cluster.path("next"));
+            self.cluster.nodes[at].restart();
             self.read_all(at);
             eventually("all are compared", || {
                 let check = self.json(at, "check --timeout 10s")?;
@@ -175,55 +161,43 @@ impl Site {
 
     fn restore_under_another_name(&mut self) {
         self.succeed(1, "backup monday");
-        self.nodes.iter_mut().for_each(Process::kill);
-        for command in ["restore monday --data-dir restored --cluster other", "recover --data-dir d1 --yes"] {
+        self.cluster.nodes.iter_mut().for_each(Process::kill);
+        for command in ["restore monday --data-dir restored --cluster other", "recover --data-dir data-1 --yes"] {
             let advice = self.succeed(0, command);
             assert!(advice.contains(&format!("  {} node --id 1 ", self.name)), "{advice}");
             assert!(self.name == "raft-kv" || !advice.contains("raft-kv"), "{advice}");
             let mut starts = advice.lines().filter(|line| line.contains(" --listen "));
             assert!(starts.all(|line| line.contains(" --app ") == self.service.has_own_port), "{advice}");
         }
-        for file in fs::read_dir(self.path("d1/state")).into_iter().flatten().flatten() {
-            let copy = self.path("d1/before-recovery-1/state").join(file.file_name());
+        for file in fs::read_dir(self.cluster.path("data-1/state")).into_iter().flatten().flatten() {
+            let copy = self.cluster.path("data-1/before-recovery-1/state").join(file.file_name());
             assert!(fs::read(&copy).ok() == fs::read(file.path()).ok(), "{copy:?} differs");
         }
-        self.start(0);
+        self.cluster.nodes[0].restart();
         self.read_all(0);
-        let args = self.args(0, "restored").into_iter().map(|arg| if arg == "test" { "other".to_owned() } else { arg });
-        self.nodes[0] = Process::new(
-            &self.service.program,
-            args.chain(["--join".to_owned()]).collect(),
-            &self.path("restored.txt"),
-        );
+        self.cluster.nodes[0].kill();
+        self.cluster.nodes[0].args = self.cluster.node_args(0, &format!("{} --join", self.app_option(0)));
+        self.cluster.nodes[0].program = Program::server(&self.service.program);
+        self.cluster.nodes[0].set("--data-dir", "restored").set("--cluster", "other");
         for _ in 0..2 {
-            self.start(0);
+            self.cluster.nodes[0].restart();
             self.write(0);
             self.read_all(0);
-            self.nodes[0].kill();
+            self.cluster.nodes[0].kill();
         }
     }
 
-    fn path(&self, name: &str) -> PathBuf {
-        self.dir.path().join(name)
+    fn app_option(&self, at: usize) -> String {
+        if self.service.has_own_port { format!("--app={}", self.cluster.ports.app(at)) } else { String::new() }
     }
 
-    fn args(&self, at: usize, data_dir: &str) -> Vec<String> {
-        let mut args = node_args(at + 1, Path::new(data_dir), &self.ports.raft(at), &self.ports.http(at), 500);
-        args.extend((at == 1).then(|| "--host-threads=8".to_owned()));
-        args.extend(self.service.has_own_port.then(|| format!("--app={}", self.own_ports.http(at))));
-        args
-    }
-
-    fn start(&mut self, at: usize) {
-        let variable = format!("{}_TOKENS", self.name.to_uppercase().replace('-', "_"));
-        self.nodes[at]
-            .try_start(|command| command.current_dir(&self.dir).env(variable, "tokens"))
-            .expect("it can be started");
+    fn app_client(&self, at: usize) -> Client {
+        if self.service.has_own_port { self.cluster.ports.app_client(at) } else { self.cluster.ports.client(at) }
     }
 
     fn raftctl(&self, at: usize, line: &str) -> std::process::Output {
-        let mut command = raftctl::command(&["--node", &self.ports.http(at), "--token-file", "administer"]);
-        spawn(command.args(line.split(' ')).current_dir(&self.dir)).wait_with_output().expect("a child of ours")
+        let mut command = raftctl::command(&["--node", &self.cluster.ports.http(at), "--token-file", "administer"]);
+        spawn(command.args(line.split(' ')).current_dir(&self.cluster.dir)).wait_with_output().expect("a child of ours")
     }
 
     #[track_caller]
@@ -238,16 +212,15 @@ impl Site {
     }
 
     fn request(&self, node: &Client, [method, path]: [&str; 2], body: &str, role: &str) -> Option<Response> {
-        let bearer = format!("Bearer {}", fs::read_to_string(self.path(role)).unwrap_or_default());
+        let bearer = format!("Bearer {}", fs::read_to_string(self.cluster.path(role)).unwrap_or_default());
         node.send_with(method, path, body.as_bytes(), &[("Authorization", bearer.trim())]).ok()
     }
 
     fn send(&self, at: usize, is_write: bool, number: u64, role: &str) -> Option<Response> {
-        let (ports, number) =
-            (if self.service.has_own_port { &self.own_ports } else { &self.ports }, number.to_string());
+        let number = number.to_string();
         let ([method, path], body) =
             if is_write { (self.service.write, &*number) } else { (["GET", self.service.read], "") };
-        self.request(&ports.client(at), [method, &path.replace("{}", &number)], body, role)
+        self.request(&self.app_client(at), [method, &path.replace("{}", &number)], body, role)
     }
 
     fn write(&mut self, at: usize) {
@@ -259,21 +232,15 @@ impl Site {
 
     /// Sends a write with the same idempotency key each time. A node that had forgotten the key would accept the other body.
     fn write_under_key(&self, at: usize) {
-        let node = if self.service.has_own_port { &self.own_ports } else { &self.ports }.client(at);
-        let bearer = format!("Bearer {}", fs::read_to_string(self.path("write")).expect("a file"));
+        let node = self.app_client(at);
+        let bearer = format!("Bearer {}", fs::read_to_string(self.cluster.path("write")).expect("a file"));
         let ([method, path], headers) =
             (self.service.write, [("Authorization", bearer.trim()), ("Idempotency-Key", "order-17")]);
-        let send = |body| {
-            eventually("it serves", || {
-                node.send_with(method, &path.replace("{}", "keyed"), body, &headers)
-                    .ok()
-                    .filter(|answer| answer.status != 503)
-            })
-        };
+        let send = |body| node.served(method, &path.replace("{}", "keyed"), body, &headers);
         if self.keyed_answer.get().is_some() {
-            assert_eq!(send(b"6").status, 422);
+            assert_eq!(send("6").status, 422);
         }
-        let answer = send(b"5");
+        let answer = send("5");
         assert_eq!((answer.status, &answer.text), (200, self.keyed_answer.get_or_init(|| answer.text.clone())));
     }
 

@@ -2,14 +2,14 @@
 
 use std::time::Duration;
 
+use raft_test_clusters::{Client, ProcessCluster, eventually, spawn};
 use raft_tests::proxy::{FlowMode, LinkFaults};
 
-use crate::client::{Client, eventually};
-use crate::cluster::Cluster;
+use crate::kv;
 
 /// Writes a value at the leader. Returns the parts that it has named as slow meanwhile, if the write has succeeded without
 /// an election. Callers try again, because a busy machine can cause one, too.
-fn write_in_one_term(cluster: &mut Cluster, value: &str) -> Option<Vec<String>> {
+fn write_in_one_term(cluster: &mut ProcessCluster, value: &str) -> Option<Vec<String>> {
     let leader = cluster.await_leader();
     let client: &Client = &cluster.clients[leader].impatient(Duration::from_secs(30));
     let (term, mut named) = (client.status().ok()?["term"].clone(), Vec::new());
@@ -28,9 +28,9 @@ fn write_in_one_term(cluster: &mut Cluster, value: &str) -> Option<Vec<String>> 
 
 #[test]
 fn large_value_passes_a_slow_link_without_an_election() {
-    let mut cluster = Cluster::start_with_proxies(3);
+    let (mut cluster, mesh) = kv::start_with_proxies(3);
     let there = FlowMode::Trickle { bytes: 1_000, pause: Duration::from_millis(10) };
-    cluster.mesh.as_ref().expect("proxies").set(|_, _| LinkFaults { there, ..LinkFaults::default() });
+    mesh.set(|_, _| LinkFaults { there, ..LinkFaults::default() });
     eventually("a value that takes two seconds is written, and the link is named", || {
         write_in_one_term(&mut cluster, &"x".repeat(200_000))?.contains(&"link".to_owned()).then_some(())
     });
@@ -39,11 +39,10 @@ fn large_value_passes_a_slow_link_without_an_election() {
 #[cfg(target_os = "linux")]
 #[test]
 fn slow_disks_elect_a_leader_that_stays() {
-    let mut cluster = Cluster::start(3);
-    let (library, flag) = (cluster.dir.path().join("slow_sync.so"), cluster.dir.path().join("is-slow"));
+    let mut cluster = kv::start(3);
+    let (library, flag) = (cluster.path("slow_sync.so"), cluster.path("is-slow"));
     let source = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/processes/slow_sync.c");
-    let mut compiler =
-        crate::process::spawn(std::process::Command::new("cc").args(["-shared", "-fPIC", source, "-o"]).arg(&library));
+    let mut compiler = spawn(std::process::Command::new("cc").args(["-shared", "-fPIC", source, "-o"]).arg(&library));
     assert!(compiler.wait().expect("the compiler runs").success());
     cluster.write_until_accepted("key", "first");
     for node in &mut cluster.nodes {

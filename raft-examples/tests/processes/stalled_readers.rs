@@ -2,17 +2,15 @@
 
 use std::io::{BufRead, BufReader};
 
+use raft_test_clusters::{Client, PendingResponse, eventually};
 use serde_json::{Value, json};
 
-use crate::client::{Client, PendingResponse, eventually};
-use crate::cluster::Cluster;
+use crate::kv;
 
 const WAITING_BYTES: &str = "raft_http_waiting_answer_bytes";
 
 fn metric(node: &Client, name: &str) -> u64 {
-    let metrics = node.send("GET", "/raft/metrics", b"").expect("an answer").text;
-    let line = metrics.lines().find(|line| line.starts_with(&format!("{name}{{")));
-    line.and_then(|line| line.rsplit(' ').next()?.parse().ok()).expect("the node has this metric")
+    node.send("GET", "/raft/metrics", b"").expect("an answer").metric(name).expect("the node has this metric")
 }
 
 /// Returns a value of 1 MiB, which has 6 MiB as JSON.
@@ -36,7 +34,7 @@ fn stall_until_refused(node: &Client, request: &str) -> Vec<PendingResponse> {
 
 #[test]
 fn stalled_listings_share_a_budget_and_delay_no_other_request() {
-    let cluster = Cluster::start(1);
+    let cluster = kv::start(1);
     let node = &cluster.clients[0];
     for (key, value) in [("big-1", large_value()), ("big-2", large_value()), ("small", "v".to_owned())] {
         cluster.write_until_accepted(key, &value);
@@ -55,7 +53,7 @@ fn stalled_listings_share_a_budget_and_delay_no_other_request() {
 
 #[test]
 fn write_whose_answer_finds_no_room_changes_nothing() {
-    let cluster = Cluster::start(1);
+    let cluster = kv::start(1);
     let node = &cluster.clients[0];
     cluster.write_until_accepted("big", &large_value());
     let body = r#"{"expect":null,"value":"v"}"#;
@@ -79,7 +77,7 @@ fn write_whose_answer_finds_no_room_changes_nothing() {
 
 #[test]
 fn stalled_watch_gives_its_memory_back_and_then_misses_nothing() {
-    let cluster = Cluster::start(1);
+    let cluster = kv::start(1);
     let node = &cluster.clients[0];
     let agent = ureq::Agent::config_builder().proxy(None).build().new_agent();
     let watch = agent.get(format!("{}/watch?timeout_ms=30000", node.base())).call().expect("a watch");

@@ -8,7 +8,7 @@ use raft_transport::RemoteClient;
 use raft_transport::tls::Tls;
 
 use crate::background_writers::Writers;
-use crate::cluster::Cluster;
+use crate::kv;
 use crate::rolling_restart::{self, restart};
 
 /// Runs `raftctl cert` to create certificates, and returns its output.
@@ -33,8 +33,8 @@ async fn connect_and_write(addresses: &[String], tls: Option<Tls>) -> Result<(),
 
 #[test]
 fn rolling_switch_to_tls_fails_no_write() {
-    let mut cluster = Cluster::start(3);
-    let dir: PathBuf = cluster.dir.path().join("certs");
+    let mut cluster = kv::start(3);
+    let dir: PathBuf = cluster.path("certs");
     run_raftctl_cert(&dir, "ca");
     let options = run_raftctl_cert(&dir, "node 1 2 3 --cluster test");
     run_raftctl_cert(&dir, "client counter --cluster test");
@@ -52,17 +52,13 @@ fn rolling_switch_to_tls_fails_no_write() {
     load.stop_and_verify(&cluster.clients);
 
     for client in &cluster.clients {
-        let metrics = client.send("GET", "/raft/metrics", b"").expect("metrics").text;
-        let value = |name: &str| {
-            let line =
-                metrics.lines().find(|line| line.starts_with(name)).unwrap_or_else(|| panic!("{name}: {metrics}"));
-            line.rsplit(' ').next().expect("a value").parse::<u64>().expect("a number")
-        };
+        let metrics = client.send("GET", "/raft/metrics", b"").expect("metrics");
+        let value = |name: &str| metrics.metric(name).unwrap_or_else(|| panic!("{name}: {}", metrics.text));
         assert_eq!(value("raft_unencrypted_connections"), 0);
         assert!(value("raft_tls_certificate_expiry_timestamp_seconds") > 1_700_000_000);
     }
 
-    let addresses: Vec<String> = (0..3).map(|at| cluster.raft_address(at)).collect();
+    let addresses: Vec<String> = (0..3).map(|at| cluster.ports.raft(at)).collect();
     let file = |name: &str| dir.join(name);
     let tls =
         Tls::from_files(file("ca.pem"), file("client-counter.pem"), file("client-counter.key")).expect("a client");

@@ -1,14 +1,14 @@
 //! `POST /txn`, and the time that a key has left.
 
+use raft_test_clusters::{PendingResponse, eventually};
 use serde_json::{Value, json};
 
-use crate::client::{PendingResponse, eventually};
-use crate::cluster::Cluster;
+use crate::kv;
 use crate::watches::{send, watch};
 
 #[test]
 fn only_the_holder_releases_a_lock() {
-    let cluster = Cluster::start(3);
+    let cluster = kv::start(3);
     let node = &cluster.clients[1];
     let take = r#"{"if":[{"key":"lock","equals":null}],"then":[{"put":"lock","value":"ada","ttl":"1h"},{"put":"n","value":"1"}]}"#;
     let once = [("Raft-Client-Id", "ada"), ("Raft-Sequence", "1")];
@@ -36,7 +36,7 @@ fn only_the_holder_releases_a_lock() {
 
 #[test]
 fn watch_that_is_cut_off_within_a_transaction_misses_nothing() {
-    let cluster = Cluster::start(1);
+    let cluster = kv::start(1);
     let node = &cluster.clients[0];
     let puts = Vec::from_iter((100..300).map(|key| json!({ "put": format!("p/{key}"), "value": "v".repeat(1000) })));
     let first = send(node, "POST", "/txn", &json!({ "then": puts }).to_string()).json()["index"].clone();
@@ -53,7 +53,7 @@ fn watch_that_is_cut_off_within_a_transaction_misses_nothing() {
 
 #[test]
 fn transactions_wait_for_their_version() {
-    let cluster = Cluster::start_with(1, &["--commands-version", "1"]);
+    let cluster = kv::start_with(1, "--commands-version 1");
     cluster.write_until_accepted("a", "1");
     let refused = send(&cluster.clients[0], "POST", "/txn?timeout_ms=300", r#"{"then":[{"delete":"a"}]}"#);
     assert_eq!((refused.status, &refused.json()["error"]), (503, &json!("upgrade_pending")));

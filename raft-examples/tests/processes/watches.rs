@@ -6,11 +6,11 @@ use std::sync::mpsc;
 use std::thread;
 use std::time::{Duration, Instant};
 
+use raft_test_clusters::{Client, DEADLINE, PendingResponse, Response, eventually};
 use raft_tests::length::scaled;
 use serde_json::{Value, json};
 
-use crate::client::{Client, DEADLINE, PendingResponse, Response, eventually};
-use crate::cluster::Cluster;
+use crate::kv;
 
 pub(crate) fn send(node: &Client, method: &str, path: &str, body: &str) -> Response {
     node.send(method, path, body.as_bytes()).expect("the node answers")
@@ -25,7 +25,7 @@ pub(crate) fn watch(node: &Client, query: &str) -> impl Iterator<Item = Value> +
 
 #[test]
 fn listing_has_pages_and_watch_continues_it() {
-    let cluster = Cluster::start(3);
+    let cluster = kv::start(3);
     let [first, second, third] = &cluster.clients[..] else { panic!("three nodes") };
     for key in ["b2", "a", "b1", "c", "b3"] {
         assert_eq!(send(first, "PUT", &format!("/kv/{key}"), key).status, 200);
@@ -65,7 +65,7 @@ fn listing_has_pages_and_watch_continues_it() {
 
 #[test]
 fn watch_of_forgotten_changes_is_gone() {
-    let cluster = Cluster::start(1);
+    let cluster = kv::start(1);
     let (node, value) = (&cluster.clients[0], "x".repeat(1 << 20));
     let indexes: Vec<Value> = (0..33).map(|_| send(node, "PUT", "/kv/large", &value).json()["index"].clone()).collect();
     let gone = send(node, "GET", "/watch?after=0", "");
@@ -82,7 +82,7 @@ fn lines(node: &Client, query: &str) -> impl Iterator<Item = String> + use<> {
 
 #[test]
 fn watch_tells_its_position_first_while_it_skips_and_last() {
-    let mut cluster = Cluster::start_with(1, &["--history-changes", "8"]);
+    let mut cluster = kv::start_with(1, "--history-changes 8");
     let node = cluster.clients[0].clone();
     let put = || send(&node, "PUT", "/kv/busy", "x").json()["index"].as_u64().expect("an index");
     let is_limited = || put() > 0 && node.send("HEAD", "/watch?after=0", b"").is_ok_and(|answer| answer.status == 410);
@@ -107,7 +107,7 @@ fn watch_tells_its_position_first_while_it_skips_and_last() {
 
 #[test]
 fn browser_is_told_to_retry_while_there_is_no_leader() {
-    let mut cluster = Cluster::start(3);
+    let mut cluster = kv::start(3);
     cluster.await_leader();
     cluster.nodes[1..].iter_mut().for_each(|node| node.kill());
     let node = &cluster.clients[0];
@@ -118,7 +118,7 @@ fn browser_is_told_to_retry_while_there_is_no_leader() {
 
 #[test]
 fn deleted_value_leaves_an_idle_history_at_its_age() {
-    let cluster = Cluster::start_with(1, &["--history-age", "1s"]);
+    let cluster = kv::start_with(1, "--history-age 1s");
     let node = &cluster.clients[0];
     cluster.write_until_accepted("password", "hunter2-hunter2");
     send(node, "DELETE", "/kv/password", "");
@@ -131,7 +131,7 @@ fn deleted_value_leaves_an_idle_history_at_its_age() {
 
 #[test]
 fn held_back_version_refuses_ttl_and_watch() {
-    let mut cluster = Cluster::start_with(1, &["--commands-version", "0"]);
+    let mut cluster = kv::start_with(1, "--commands-version 0");
     let node = cluster.clients[0].clone();
     let before = send(&node, "PUT", "/kv/old", "1").json()["index"].clone();
     for (method, path) in [("PUT", "/kv/x?ttl=1s&timeout_ms=500"), ("GET", "/watch?timeout_ms=500")] {
@@ -149,7 +149,7 @@ fn held_back_version_refuses_ttl_and_watch() {
 #[test]
 fn watch_and_ttl_hold_while_leaders_are_killed() {
     const TTL: Duration = Duration::from_millis(700);
-    let (mut cluster, kills) = (Cluster::start(3), 1 + scaled(8));
+    let (mut cluster, kills) = (kv::start(3), 1 + scaled(8));
     let (nodes, keys, (seen, changes)) = (cluster.clients.clone(), 30 * kills, mpsc::channel());
     let watcher = thread::spawn(move || {
         let (mut after, mut count) = (0, 0);

@@ -5,13 +5,10 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::process::Command;
 
+use raft_test_clusters::{Client, PendingResponse, ProcessCluster, Response, eventually, spawn};
 use serde_json::{Value, json};
-use tempfile::TempDir;
 
-use crate::client::{Client, PendingResponse, Response, eventually};
-use crate::cluster::Cluster;
-use crate::process::{PortBlock, spawn};
-use crate::{dev_cluster, raftctl};
+use crate::{kv, raftctl};
 
 const JSON: (&str, &str) = ("Content-Type", "application/json");
 
@@ -29,20 +26,17 @@ fn apply_chaos(node: &Client, what: &str, id: u64) -> Value {
 }
 
 /// Waits until one of these nodes, counted from 1, leads in a term after `term`, and returns it.
-fn await_leader_among(nodes: &[Client], ids: &[u64], term: u64) -> u64 {
+fn await_leader_among(dev: &ProcessCluster, ids: &[u64], term: u64) -> u64 {
     eventually("one of them leads", || {
-        ids.iter().copied().find(|id| {
-            let status = nodes[usize::try_from(*id).expect("small") - 1].status();
-            status.is_ok_and(|status| status["role"] == "leader" && status["term"].as_u64() > Some(term))
-        })
+        let (at, status) = dev.leader_among(ids.iter().map(|id| *id as usize - 1))?;
+        (status["term"].as_u64() > Some(term)).then_some(at as u64 + 1)
     })
 }
 
 #[test]
 fn every_dev_node_serves_page_and_lists_peers() {
-    let (dir, ports) = (TempDir::new().expect("a temporary directory"), PortBlock::reserve());
-    let (_process, nodes) = dev_cluster::start_dev_cluster(&dir, &ports, 3);
-    for node in &nodes {
+    let dev = kv::start_dev(3);
+    for node in &dev.clients {
         let answer = PendingResponse::get(node, "/").answer();
         let (head, page) = answer.split_once("\r\n\r\n").expect("a head");
         let head = head.to_lowercase();
@@ -50,31 +44,35 @@ fn every_dev_node_serves_page_and_lists_peers() {
         assert!(head.contains("content-security-policy: default-src 'none'") && head.contains("etag:"), "{head}");
         assert!(!head.contains("content-encoding"), "{head}");
         let http = &node.status().expect("an answer")["http"];
-        assert_eq!(*http, json!({ "1": nodes[0].base(), "2": nodes[1].base(), "3": nodes[2].base() }));
+        assert_eq!(
+            *http,
+            json!({ "1": dev.clients[0].base(), "2": dev.clients[1].base(), "3": dev.clients[2].base() })
+        );
     }
     // The page of one node may read the other nodes, but a foreign page may not.
-    let origin =
-        format!("GET /raft/status HTTP/1.1\r\nHost: x\r\nConnection: close\r\nOrigin: {}\r\n\r\n", nodes[0].base());
-    let answer = PendingResponse::send(&nodes[1], &origin).answer().to_lowercase();
-    assert!(answer.contains(&format!("access-control-allow-origin: {}\r\n", nodes[0].base())), "{answer}");
-    let stranger = origin.replace(nodes[0].base(), "http://evil.example");
-    let answer = PendingResponse::send(&nodes[1], &stranger).answer().to_lowercase();
+    let origin = format!(
+        "GET /raft/status HTTP/1.1\r\nHost: x\r\nConnection: close\r\nOrigin: {}\r\n\r\n",
+        dev.clients[0].base()
+    );
+    let answer = PendingResponse::send(&dev.clients[1], &origin).answer().to_lowercase();
+    assert!(answer.contains(&format!("access-control-allow-origin: {}\r\n", dev.clients[0].base())), "{answer}");
+    let stranger = origin.replace(dev.clients[0].base(), "http://evil.example");
+    let answer = PendingResponse::send(&dev.clients[1], &stranger).answer().to_lowercase();
     assert!(!answer.contains("access-control"), "{answer}");
 }
 
 #[test]
 fn page_can_stop_pause_and_isolate_dev_nodes() {
-    let (dir, ports) = (TempDir::new().expect("a temporary directory"), PortBlock::reserve());
-    let (mut process, nodes) = dev_cluster::start_dev_cluster(&dir, &ports, 3);
-    let mut leader = await_leader_among(&nodes, &[1, 2, 3], 0);
+    let mut dev = kv::start_dev(3);
+    let mut leader = await_leader_among(&dev, &[1, 2, 3], 0);
     for (harm, repair) in [("stop", "resume"), ("pause", "unpause"), ("isolate", "heal")] {
-        let node = &nodes[usize::try_from(leader).expect("small") - 1];
+        let node = &dev.clients[usize::try_from(leader).expect("small") - 1];
         let others: Vec<u64> = (1..=3).filter(|id| *id != leader).collect();
         let term = node.status().expect("an answer")["term"].as_u64().expect("a number");
         let harmed = apply_chaos(node, harm, leader);
         assert_eq!(harmed["node_id"], json!(leader));
-        let next = await_leader_among(&nodes, &others, term);
-        let witness = &nodes[usize::try_from(next).expect("small") - 1];
+        let next = await_leader_among(&dev, &others, term);
+        let witness = &dev.clients[usize::try_from(next).expect("small") - 1];
         eventually("the others serve", || witness.put("x", harm, 5000).ok().filter(|put| put.status == 200));
         if harm == "stop" {
             let status = node.send("GET", "/raft/status", b"").expect("an answer");
@@ -90,17 +88,17 @@ fn page_can_stop_pause_and_isolate_dev_nodes() {
             (status["leader_id"].is_u64() && status["last_applied"].as_u64() > Some(1)).then_some(())
         });
         eventually("it has what they wrote", || (node.get("x", 5000).ok()?.text == harm).then_some(()));
-        leader = await_leader_among(&nodes, &[1, 2, 3], term);
+        leader = await_leader_among(&dev, &[1, 2, 3], term);
     }
-    assert_eq!(apply_chaos(&nodes[0], "restart", 2)["is_running"], json!(true));
+    assert_eq!(apply_chaos(&dev.clients[0], "restart", 2)["is_running"], json!(true));
     // A node that hangs does not keep the process from ending.
-    apply_chaos(&nodes[0], "pause", 1);
-    assert!(process.terminate().success(), "{}", process.printed());
+    apply_chaos(&dev.clients[0], "pause", 1);
+    dev.terminate(0);
 }
 
 #[test]
 fn stream_begins_with_the_whole_status() {
-    let cluster = Cluster::start_with(1, &["--label", "zone=b"]);
+    let cluster = kv::start_with(1, "--label zone=b");
     let node = &cluster.clients[0];
     let text = PendingResponse::get(node, "/raft/events").read_response("}\n\n");
     let line = text.lines().find_map(|line| line.strip_prefix("data: ")).expect("an event");
@@ -114,10 +112,9 @@ fn stream_begins_with_the_whole_status() {
 
 #[test]
 fn stopped_leader_tells_no_more_than_a_killed_one() {
-    let (dir, ports) = (TempDir::new().expect("a temporary directory"), PortBlock::reserve());
-    let (_process, nodes) = dev_cluster::start_dev_cluster(&dir, &ports, 3);
-    let leader = await_leader_among(&nodes, &[1, 2, 3], 0);
-    let node = &nodes[usize::try_from(leader).expect("small") - 1];
+    let dev = kv::start_dev(3);
+    let leader = await_leader_among(&dev, &[1, 2, 3], 0);
+    let node = &dev.clients[usize::try_from(leader).expect("small") - 1];
     let mut events = PendingResponse::get(node, "/raft/events");
     events.read_response("append_entries_reply");
     apply_chaos(node, "stop", leader);
@@ -127,7 +124,7 @@ fn stopped_leader_tells_no_more_than_a_killed_one() {
 
 #[test]
 fn page_is_read_only_without_allow_chaos() {
-    let cluster = Cluster::start(1);
+    let cluster = kv::start(1);
     let node = &cluster.clients[0];
     assert_eq!(node.send("GET", "/", b"").expect("an answer").status, 200);
     assert_eq!(
@@ -141,7 +138,7 @@ fn page_is_read_only_without_allow_chaos() {
 
 #[test]
 fn chaos_is_accepted_only_from_own_page() {
-    let cluster = Cluster::start_with(1, &["--allow-chaos", "--http-peer", "1=http://node-1:8101"]);
+    let cluster = kv::start_with(1, "--allow-chaos --http-peer 1=http://node-1:8101");
     let node = &cluster.clients[0];
     let own = node.base().strip_prefix("http://").expect("a plain address");
     let body = br#"{"act":"isolate"}"#;
@@ -169,16 +166,16 @@ fn recording_lines(file: &Path) -> Vec<Value> {
 
 #[test]
 fn recording_covers_all_nodes_and_ends_on_ctrl_c() {
-    let (dir, ports) = (TempDir::new().expect("a temporary directory"), PortBlock::reserve());
-    let (_process, nodes) = dev_cluster::start_dev_cluster(&dir, &ports, 3);
-    let file = dir.path().join("incident.jsonl");
-    let record = |args: &[&str]| spawn(raftctl::command(&["--node", nodes[1].base(), "record"]).arg(&file).args(args));
+    let dev = kv::start_dev(3);
+    let file = dev.path("incident.jsonl");
+    let record =
+        |args: &[&str]| spawn(raftctl::command(&["--node", dev.clients[1].base(), "record"]).arg(&file).args(args));
     let recorder = record(&[]);
     eventually("all nodes are recorded", || {
         let begun = recording_lines(&file).iter().filter(|line| line["event"] == "status").count();
         (begun == 3).then_some(())
     });
-    assert_eq!(nodes[0].put("x", "3", 20_000).expect("an answer").status, 200);
+    assert_eq!(dev.clients[0].put("x", "3", 20_000).expect("an answer").status, 200);
     let applied_by = |id: u64| move |line: &Value| line["event"] == "applied" && line["node"].as_u64() == Some(id);
     eventually("all have applied it", || {
         (1..=3).all(|id| recording_lines(&file).iter().any(applied_by(id))).then_some(())

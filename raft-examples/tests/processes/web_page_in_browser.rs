@@ -4,16 +4,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use raft_test_clusters::{Client, eventually};
 use raft_tests::raft_sim::{EventLogFile, RunConfig, attempt_recorded};
 use raft_tests::register::Register;
 use serde_json::{Value, json};
-use tempfile::TempDir;
 
-use crate::client::{Client, eventually};
-use crate::cluster::Cluster;
-use crate::process::PortBlock;
 use crate::tab::Tab;
-use crate::{dev_cluster, raftctl};
+use crate::{kv, raftctl};
 
 /// What the page draws of each server: its role and term, the last entry of its log, and the last committed one.
 const READ_PICTURE_JS: &str = r#"[...document.querySelectorAll("[data-node]")].map((server) => {
@@ -65,30 +62,32 @@ fn click_server_button(tab: &mut Tab, label: &str) {
 /// The picture equals the status of the nodes while a user stops them on the page.
 #[test]
 fn live_picture_matches_node_status() {
-    let (dir, ports) = (TempDir::new().expect("a temporary directory"), PortBlock::reserve());
-    let (_process, nodes) = dev_cluster::start_dev_cluster(&dir, &ports, 3);
-    let Some(mut tab) = Tab::navigate(nodes[1].base(), 1280, 800) else { return };
-    assert_eq!(nodes[0].put("x", "1", 20_000).expect("an answer").status, 200);
-    assert_shows(&mut tab, &nodes);
+    let dev = kv::start_dev(3);
+    let Some(mut tab) = Tab::navigate(dev.clients[1].base(), 1280, 800) else { return };
+    assert_eq!(dev.clients[0].put("x", "1", 20_000).expect("an answer").status, 200);
+    assert_shows(&mut tab, &dev.clients);
     tab.wait_for("document.querySelector('#source').textContent.includes('cluster dev')");
     tab.wait_for("document.querySelector('#health').textContent.includes('majority: 3 of 3 voters · no lag')");
 
-    let leader = nodes[0].status().expect("an answer")["leader_id"].clone();
+    let leader = dev.clients[0].status().expect("an answer")["leader_id"].clone();
     tab.click(&format!("[data-node='{leader}'] .disc"));
     click_server_button(&mut tab, "Stop");
     tab.wait_for(&format!("document.querySelector(`[data-node='{leader}']`).dataset.role === 'stopped'"));
-    let others: Vec<&Client> = (1..).zip(&nodes).filter(|(id, _)| leader != json!(id)).map(|(_, node)| node).collect();
+    let others: Vec<&Client> =
+        (1..).zip(&dev.clients).filter(|(id, _)| leader != json!(id)).map(|(_, node)| node).collect();
     eventually("the others serve", || others[0].put("x", "2", 5000).ok().filter(|put| put.status == 200));
-    assert_shows(&mut tab, &nodes);
+    assert_shows(&mut tab, &dev.clients);
     click_server_button(&mut tab, "Resume");
-    eventually("it runs", || reported_statuses(&nodes).iter().all(|node| node["role"] != "stopped").then_some(()));
-    assert_shows(&mut tab, &nodes);
+    eventually("it runs", || {
+        reported_statuses(&dev.clients).iter().all(|node| node["role"] != "stopped").then_some(())
+    });
+    assert_shows(&mut tab, &dev.clients);
 
     // The button switches to the lab, which simulates five servers, and back to the real cluster.
     tab.click("#live-button");
     tab.wait_for("raft.player.view.servers.length === 5 && !document.body.dataset.source");
     tab.click("#live-button");
-    assert_shows(&mut tab, &nodes);
+    assert_shows(&mut tab, &dev.clients);
 }
 
 /// Waits until an element of the page contains a text. The page may be loading.
@@ -98,18 +97,17 @@ fn await_text(tab: &mut Tab, selector: &str, part: &str) {
 
 #[test]
 fn page_follows_the_replacement_of_members() {
-    let mut cluster = Cluster::start_with(3, &["--label", "zone=b"]);
+    let mut cluster = kv::start_with(3, "--label zone=b");
     let Some(mut tab) = Tab::navigate(cluster.clients[0].base(), 1280, 800) else { return };
     await_text(&mut tab, "[data-member='3'] [data-column=ready]", "yes");
-    await_text(&mut tab, "[data-member='3']", &format!("{}{}", cluster.raft_address(2), env!("CARGO_PKG_VERSION")));
+    await_text(&mut tab, "[data-member='3']", &format!("{}{}", cluster.ports.raft(2), env!("CARGO_PKG_VERSION")));
     await_text(&mut tab, "[data-member='3'] [data-column=labels]", "zone=b");
 
-    cluster.nodes[2].kill();
-    std::fs::remove_dir_all(cluster.data_dir(2)).expect("the directory of the killed node");
+    cluster.destroy(2);
     let joining = [cluster.args(2), vec!["--join".to_owned()]].concat();
     cluster.nodes[2].restart_with(joining);
     await_text(&mut tab, "#health", "S3 waits to be added again, with a new disk");
-    await_text(&mut tab, "#member-table ul", &format!("add 3={}", cluster.raft_address(2)));
+    await_text(&mut tab, "#member-table ul", &format!("add 3={}", cluster.ports.raft(2)));
 
     let address = cluster.start_joining_nodes(1).remove(0);
     await_text(&mut tab, "[data-member='4']", &format!("waiting{address}"));
@@ -122,7 +120,7 @@ fn page_follows_the_replacement_of_members() {
 /// The page is opened after the elections and after the removal, so it knows of both only from the nodes' histories.
 #[test]
 fn new_page_knows_alerts_that_began_before_it() {
-    let mut cluster = Cluster::start(3);
+    let mut cluster = kv::start(3);
     eventually("node 1 has seen four more terms", || {
         cluster.clients[0].send("POST", "/raft/transfer", b"{}").ok()?;
         let history = cluster.clients[0].send("GET", "/raft/metrics/history", b"").ok()?.json();
@@ -151,33 +149,31 @@ fn drop_recording(tab: &mut Tab, text: &str) {
 
 #[test]
 fn recording_of_a_cluster_shows_that_a_node_was_cut_off() {
-    let (dir, ports) = (TempDir::new().expect("a temporary directory"), PortBlock::reserve());
-    let (_process, nodes) = dev_cluster::start_dev_cluster(&dir, &ports, 3);
-    let file = dir.path().join("incident.jsonl");
-    let mut recorder = crate::raftctl::start(&nodes[0], &["record", file.to_str().expect("text")]);
+    let dev = kv::start_dev(3);
+    let file = dev.path("incident.jsonl");
+    let mut recorder = crate::raftctl::start(&dev.clients[0], &["record", file.to_str().expect("text")]);
     let recorded =
         |part: &str| eventually(part, || std::fs::read_to_string(&file).ok().filter(|text| text.contains(part)));
     recorded(r#""event":"status""#);
     for (act, event) in [("isolate", r#""event":"fault""#), ("heal", r#""event":"fault_ended""#)] {
         let body = json!({ "act": act, "node": 2 }).to_string();
         let answer =
-            nodes[0].send_with("POST", "/raft/chaos", body.as_bytes(), &[("Content-Type", "application/json")]);
+            dev.clients[0].send_with("POST", "/raft/chaos", body.as_bytes(), &[("Content-Type", "application/json")]);
         assert_eq!(answer.expect("an answer").status, 200);
         recorded(event);
     }
     recorder.kill().and_then(|()| recorder.wait()).expect("a child of ours");
 
-    let Some(mut tab) = Tab::navigate(nodes[0].base(), 1280, 800) else { return };
+    let Some(mut tab) = Tab::navigate(dev.clients[0].base(), 1280, 800) else { return };
     drop_recording(&mut tab, &recorded(r#""kind":"isolate""#));
     tab.wait_for("document.querySelectorAll('[data-mark=fault]').length === 1");
 }
 
 #[test]
 fn simulation_recording_plays_forward_and_back() {
-    let (dir, ports) = (TempDir::new().expect("a temporary directory"), PortBlock::reserve());
-    let (_process, nodes) = dev_cluster::start_dev_cluster(&dir, &ports, 1);
-    let Some(mut tab) = Tab::navigate(nodes[0].base(), 1280, 800) else { return };
-    let file = dir.path().join("run.jsonl");
+    let dev = kv::start_dev(1);
+    let Some(mut tab) = Tab::navigate(dev.clients[0].base(), 1280, 800) else { return };
+    let file = dev.path("run.jsonl");
     let faults = "crash,loss".parse().expect("kinds of faults");
     let run = RunConfig { nodes: 3, groups: 1, lasting: Duration::from_secs(3), faults, ..RunConfig::of(5) };
     let recording = Arc::new(EventLogFile::create(&file, "a test").expect("a file"));
@@ -211,10 +207,9 @@ fn simulation_recording_plays_forward_and_back() {
 
 #[test]
 fn counterexample_opens_as_a_recording() {
-    let (dir, ports) = (TempDir::new().expect("a temporary directory"), PortBlock::reserve());
-    let (_process, nodes) = dev_cluster::start_dev_cluster(&dir, &ports, 1);
-    let Some(mut tab) = Tab::navigate(nodes[0].base(), 1280, 800) else { return };
-    let file = dir.path().join("counterexample.jsonl");
+    let dev = kv::start_dev(1);
+    let Some(mut tab) = Tab::navigate(dev.clients[0].base(), 1280, 800) else { return };
+    let file = dev.path("counterexample.jsonl");
     let arguments = ["raft-verify", "--scope", "example_unknown_disks", "--events", file.to_str().expect("text")];
     raft_tests::verify::main(&clap::Parser::parse_from(arguments), &mut std::io::sink()).expect("there is room");
     let text = std::fs::read_to_string(&file).expect("it was written");

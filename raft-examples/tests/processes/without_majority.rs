@@ -1,11 +1,12 @@
 //! What a node still serves without a majority.
 
-use crate::client::{Client, eventually};
-use crate::cluster::Cluster;
+use raft_test_clusters::{Client, Process, eventually};
+
+use crate::kv;
 
 #[test]
 fn minority_serves_only_stale_reads_and_status() {
-    let mut cluster = Cluster::start(3);
+    let mut cluster = kv::start(3);
     cluster.write_until_accepted("x", "before");
     let leader = cluster.await_leader();
     // Keep the leader running, because it is the node most likely to serve requests wrongly.
@@ -43,7 +44,8 @@ fn minority_serves_only_stale_reads_and_status() {
 
 #[test]
 fn new_cluster_names_missing_initial_member() {
-    let mut cluster = Cluster::spawn_without_the_last(3);
+    let mut cluster = kv::cluster().with_founders(3, "");
+    cluster.nodes[..2].iter_mut().for_each(Process::restart);
     let node = cluster.clients[0].clone();
     let waits = || node.status().ok().filter(|status| status["waiting_for"] == serde_json::json!([3]));
     eventually("two of three have met", waits);

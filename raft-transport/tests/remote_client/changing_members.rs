@@ -1,48 +1,44 @@
 //! Clients of groups that move to other hosts, are destroyed, or have no disk space.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use raft_actor::client::RequestError;
 use raft_actor::consensus::DiskSpace;
 use raft_actor::log_storage::sim_disk::SimDisk;
 use raft_actor::test_counter::Counter;
-use raft_actor::transport::Transport;
-use raft_actor::{DesiredMembership, GroupOptions, RaftClient, RaftHandle, RaftHost};
+use raft_actor::{DesiredMembership, GroupOptions, HostBuilder, RaftClient, RaftHandle, RaftHost};
+use raft_test_clusters::TcpCluster;
+use raft_transport::RemoteClient;
 use raft_transport::client::{RemoteError, WaitingFor};
-use raft_transport::{RemoteClient, Tcp};
 use tokio::sync::mpsc;
 
-use super::sum_hosts::host_builder;
+use super::sum_hosts::{client_of, cluster_of, counter};
 
 const LONG: Duration = Duration::from_secs(60);
 
 /// Host 1 with group 1, whose only member it is, and a client that was connected before host 2 existed.
 struct Pair {
-    hosts: [RaftHost; 2],
+    hosts: TcpCluster<RaftHost>,
     members: [RaftHandle<Counter>; 2],
-    addresses: BTreeMap<u64, String>,
     client: RemoteClient<Counter>,
 }
 
 impl Pair {
     async fn start() -> Self {
-        let (first, second) = (Tcp::bind("127.0.0.1:0").unwrap(), Tcp::bind("127.0.0.1:0").unwrap());
-        let addresses = BTreeMap::from([(1, first.address()), (2, second.address())]);
-        let founder = [(1, first.address())];
-        let first =
-            host_builder(1, first).in_memory().peers(founder.clone()).join().found().start_host().await.unwrap();
-        let options = GroupOptions::default().founders(founder);
+        let mut hosts = cluster_of(1);
+        let addresses = [1, 2].map(|id| (id, hosts.address(id)));
+        let first = hosts.start(1, async |host| host.in_memory().join().found().start_host().await).await;
+        let options = GroupOptions::default().founders([addresses[0].clone()]);
         let one = first.create_group(1, Counter::default(), options.clone()).await.unwrap().with_timeout(LONG);
-        let client = RemoteClient::connect("sum", [addresses[&1].clone()]).await.unwrap().with_timeout(LONG);
+        let client = client_of(&hosts).await.with_timeout(LONG);
         assert_eq!(client.write(1).await.unwrap(), 1);
-        let second = host_builder(2, second).in_memory().peers(addresses.clone()).join().start_host().await.unwrap();
+        let second = hosts.start(2, async |host| host.in_memory().peers(addresses).start_host().await).await;
         let two = second.create_group(1, Counter::default(), options.join()).await.unwrap().with_timeout(LONG);
-        Self { hosts: [first, second], members: [one, two], addresses, client }
+        Self { hosts, members: [one, two], client }
     }
 
     async fn set_voters(&self, voters: &[u64]) {
-        let wanted = DesiredMembership::of_voters(voters.iter().copied()).address(2, self.addresses[&2].clone());
+        let wanted = DesiredMembership::of_voters(voters.iter().copied()).address(2, self.hosts.address(2));
         self.members[0].change_membership(wanted).await.unwrap();
     }
 }
@@ -53,38 +49,35 @@ async fn client_outlives_the_only_host_that_it_has_met() {
     pair.set_voters(&[1, 2]).await;
     assert_eq!(pair.client.write(1).await.unwrap(), 2);
     pair.set_voters(&[2]).await;
-    pair.hosts[0].shutdown().await;
+    pair.hosts.host(1).shutdown().await;
     assert_eq!(pair.client.write(1).await.unwrap(), 3);
-    pair.hosts[1].shutdown().await;
+    pair.hosts.host(2).shutdown().await;
 }
 
 #[tokio::test]
 async fn waiting_read_ends_for_good_when_no_host_has_the_group() {
     let pair = Pair::start().await;
     pair.set_voters(&[2]).await;
-    pair.hosts[0].destroy_group(1).await.unwrap();
+    pair.hosts.host(1).destroy_group(1).await.unwrap();
     assert_eq!(pair.client.write(1).await.unwrap(), 2, "the group has only moved");
     let (seen, mut answers) = mpsc::unbounded_channel();
     let waiter = tokio::spawn(pair.client.wait_for((), move |sum| seen.send(*sum).is_err()));
     assert_eq!(answers.recv().await, Some(2));
-    pair.hosts[1].destroy_group(1).await.unwrap();
+    pair.hosts.host(2).destroy_group(1).await.unwrap();
     let error = waiter.await.unwrap().unwrap_err();
     assert!(matches!(error, RemoteError::GroupDestroyed { .. }) && !error.is_temporary(), "{error}");
     let error = pair.client.write(1).await.unwrap_err();
     assert!(matches!(error, RemoteError::GroupDestroyed { maybe_applied: false, .. }), "{error}");
-    for host in pair.hosts {
-        host.shutdown().await;
-    }
+    pair.hosts.shut_down().await;
 }
 
 #[tokio::test]
 async fn refusal_for_lack_of_space_names_the_disks() {
-    let (tcp, disk) = (Tcp::bind("127.0.0.1:0").unwrap(), SimDisk::new(1));
-    let address = tcp.address();
+    let disk = SimDisk::new(1);
     disk.set_quota(Some(8 << 20));
-    let builder = host_builder(1, tcp).peers([(1, address.clone())]).disk(disk.process()).data_dir("/data");
-    let raft = builder.log_segment_bytes(64 << 10).start(Counter::default()).await.unwrap();
-    let client = RemoteClient::<Counter>::connect("sum", [address]).await.unwrap();
+    let start = |host: HostBuilder| counter(host.disk(disk.process()).data_dir("/data").log_segment_bytes(64 << 10));
+    let hosts = cluster_of(1).found(start).await;
+    let (raft, client) = (hosts.host(1), client_of(&hosts).await);
     assert_eq!(client.with_timeout(LONG).write(1).await.unwrap(), 1);
     disk.set_quota(Some(disk.bytes()));
     raft.watch().wait_for(|status| status.disk_room != DiskSpace::Enough).await.unwrap();

@@ -3,14 +3,13 @@
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use raft_actor::transport::Transport;
 use raft_actor::{ApplyContext, RaftClient, StateMachine};
 use raft_transport::client::ClientOptions;
-use raft_transport::{RemoteClient, Tcp, TcpCounterKind, TcpOptions};
+use raft_transport::{RemoteClient, TcpCounterKind};
 use serde::{Deserialize, Serialize};
 use tokio::sync::mpsc;
 
-use super::sum_hosts::host_builder;
+use super::sum_hosts::cluster_of;
 
 /// Answers a query with its number, and a text of the length that the last command has set.
 #[derive(Clone, Default, Serialize, Deserialize)]
@@ -36,12 +35,12 @@ async fn reads_wait_for_room_and_each_gets_its_own_answer() {
     const READS: u64 = 80;
     const PAGE_BYTES: usize = 400_000;
     let long = Duration::from_secs(120);
-    let options = TcpOptions { client_queue_bytes_max: 256 << 10, ..TcpOptions::default() };
-    let tcp = Tcp::bind("127.0.0.1:0").unwrap().options(options);
-    let (address, counters) = (tcp.address(), tcp.counters());
-    let raft = host_builder(1, tcp).in_memory().peers([(1, address.clone())]).start(Pages::default()).await.unwrap();
+    let mut hosts = cluster_of(1);
+    hosts.options.client_queue_bytes_max = 256 << 10;
+    hosts.start(1, async |host| host.in_memory().start(Pages::default()).await).await;
+    let counters = &hosts.counters[&1];
     let options = ClientOptions { timeout: long, patience: long, ..ClientOptions::default() };
-    let client = RemoteClient::<Pages>::connect_with("sum", [address], options).await.unwrap();
+    let client = RemoteClient::<Pages>::connect_with("sum", hosts.addresses(), options).await.unwrap();
     client.write(0).await.unwrap();
     let connections = counters.get(TcpCounterKind::ClientsAdmitted);
 
@@ -61,5 +60,5 @@ async fn reads_wait_for_room_and_each_gets_its_own_answer() {
         assert!(sizes.eq((0..READS).map(|number| (number, PAGE_BYTES))));
     }
     assert_eq!(counters.get(TcpCounterKind::ClientsAdmitted), connections);
-    raft.shutdown().await;
+    hosts.shut_down().await;
 }

@@ -13,6 +13,5 @@ mod multiple_groups;
 mod real_clusters;
 mod silent_nodes;
 mod sum_hosts;
-mod test_cluster;
 mod tls;
 mod waiting_reads;

@@ -9,15 +9,15 @@ use raft_transport::RemoteClient;
 use raft_transport::client::{AttemptError, RemoteError};
 use tokio::sync::watch;
 
-use super::test_cluster::TestCluster;
+use super::sum_hosts::{client_of, cluster_of, counter};
 
 const WAIT_MAX: Duration = Duration::from_secs(60);
 
 #[tokio::test]
 async fn client_finds_and_follows_leader_from_any_node() {
-    let hosts = TestCluster::start().await;
+    let hosts = cluster_of(3).found(counter).await;
     let mut written = 0;
-    for address in hosts.addresses.values() {
+    for address in hosts.addresses() {
         let client = RemoteClient::<Counter>::connect("sum", [address]).await.unwrap().with_timeout(WAIT_MAX);
         written += 1;
         assert_eq!(client.write(1).await.unwrap(), written);
@@ -33,8 +33,8 @@ async fn client_finds_and_follows_leader_from_any_node() {
 
 #[tokio::test]
 async fn thousands_of_pipelined_commands_are_answered() {
-    let hosts = TestCluster::start().await;
-    let client = hosts.client().await.with_timeout(WAIT_MAX);
+    let hosts = cluster_of(3).found(counter).await;
+    let client = client_of(&hosts).await.with_timeout(WAIT_MAX);
     // A session may not have that many commands in progress. The client sends the rest later, and the caller does not
     // notice the limit.
     let outcomes = client.write_many((0..5_000).map(|_| 1)).await;
@@ -90,15 +90,15 @@ impl Writers {
 
 #[tokio::test]
 async fn commands_apply_once_across_leader_deaths() {
-    let mut hosts = TestCluster::start().await;
-    let client = hosts.client().await.with_timeout(WAIT_MAX);
+    let mut hosts = cluster_of(3).found(counter).await;
+    let client = client_of(&hosts).await.with_timeout(WAIT_MAX);
     let mut writers = Writers::start(&client, 16);
     for _ in 0..2 {
         writers.await_progress().await;
         let leader = hosts.leader().await;
         hosts.crash(leader).await;
         writers.await_progress().await;
-        hosts.restart(leader).await;
+        hosts.start(leader, counter).await;
     }
     // Also shut down a leader without a crash, so that it transfers its leadership.
     let leader = hosts.leader().await;
@@ -112,8 +112,8 @@ async fn commands_apply_once_across_leader_deaths() {
 /// Commands that it sends meanwhile are applied once.
 #[tokio::test]
 async fn client_survives_restart_of_all_nodes() {
-    let mut hosts = TestCluster::start().await;
-    let client = hosts.client().await.with_timeout(WAIT_MAX);
+    let mut hosts = cluster_of(3).found(counter).await;
+    let client = client_of(&hosts).await.with_timeout(WAIT_MAX);
     assert_eq!(client.write(1).await.unwrap(), 1);
     for id in 1..=3 {
         hosts.crash(id).await;
@@ -123,7 +123,7 @@ async fn client_survives_restart_of_all_nodes() {
     let impatient = client.with_timeout(Duration::from_millis(50)).write(1).await.unwrap_err();
     assert!(matches!(impatient, RemoteError::TimedOut { .. }), "{impatient}");
     for id in 1..=3 {
-        hosts.restart(id).await;
+        hosts.start(id, counter).await;
     }
     assert!(waiting.await.iter().all(Result::is_ok));
     assert!(read.await.unwrap() >= 1);
@@ -134,8 +134,8 @@ async fn client_survives_restart_of_all_nodes() {
 
 #[tokio::test]
 async fn client_of_another_cluster_is_refused_at_once() {
-    let hosts = TestCluster::start().await;
-    let refused = RemoteClient::<Counter>::connect("product", hosts.addresses.values().cloned()).await.unwrap_err();
+    let hosts = cluster_of(3).found(counter).await;
+    let refused = RemoteClient::<Counter>::connect("product", hosts.addresses()).await.unwrap_err();
     assert_eq!(refused.attempts().len(), 3);
     for (_, error) in refused.attempts() {
         assert!(matches!(error, AttemptError::Refused(Refusal::Cluster { ours }) if ours == "sum"), "{error}");

@@ -1,20 +1,21 @@
 //! Hosts that replicate a sum, which reveals how often a command was applied.
 
-use std::collections::BTreeMap;
+use raft_actor::test_counter::Counter;
+use raft_actor::{HostBuilder, RaftHandle, StartError};
+use raft_test_clusters::TcpCluster;
+use raft_transport::RemoteClient;
 
-use raft_actor::consensus::Settings;
-use raft_actor::transport::Transport;
-use raft_actor::{HostBuilder, RaftHost};
-use raft_transport::Tcp;
-
-/// Binds the ports of hosts 1 to 3. Returns their transports and addresses.
-pub(crate) fn bind_three() -> (BTreeMap<u64, Tcp>, BTreeMap<u64, String>) {
-    let transports: BTreeMap<u64, Tcp> = (1..=3).map(|id| (id, Tcp::bind("127.0.0.1:0").unwrap())).collect();
-    let addresses = transports.iter().map(|(id, tcp)| (*id, tcp.address())).collect();
-    (transports, addresses)
+/// Returns the cluster `sum`, whose hosts do not run yet.
+pub(crate) fn cluster_of<H>(founders: u64) -> TcpCluster<H> {
+    let mut hosts = TcpCluster::new("sum", founders);
+    (hosts.settings.election_timeout_ms_min, hosts.settings.heartbeat_ms) = (500, 50);
+    hosts
 }
 
-pub(crate) fn host_builder(id: u64, tcp: Tcp) -> HostBuilder {
-    let settings = Settings { election_timeout_ms_min: 500, heartbeat_ms: 50, ..Settings::default() };
-    RaftHost::builder().node(id).cluster("sum").transport(tcp).settings(settings)
+pub(crate) async fn counter(host: HostBuilder) -> Result<RaftHandle<Counter>, StartError> {
+    host.start(Counter::default()).await
+}
+
+pub(crate) async fn client_of<H>(hosts: &TcpCluster<H>) -> RemoteClient<Counter> {
+    RemoteClient::connect("sum", hosts.addresses()).await.unwrap()
 }

@@ -9,12 +9,12 @@ use raft_transport::RemoteClient;
 use tokio::sync::mpsc;
 
 use super::fake_node::spawn_scripted_node;
-use super::test_cluster::TestCluster;
+use super::sum_hosts::{client_of, cluster_of, counter};
 
 #[tokio::test]
 async fn waiter_sees_rising_answers_across_crashes() {
-    let mut hosts = TestCluster::start().await;
-    let client = hosts.client().await.with_timeout(Duration::from_secs(60));
+    let mut hosts = cluster_of(3).found(counter).await;
+    let client = client_of(&hosts).await.with_timeout(Duration::from_secs(60));
     let (seen, mut answers) = mpsc::unbounded_channel();
     let waiter = tokio::spawn(client.wait_for((), move |sum| seen.send(*sum).is_ok() && *sum == 4));
     assert_eq!(answers.recv().await, Some(0));
@@ -23,7 +23,7 @@ async fn waiter_sees_rising_answers_across_crashes() {
             let leader = client.connected_to().expect("it has just been answered").get();
             hosts.crash(leader).await;
             client.write(1).await.unwrap();
-            hosts.restart(leader).await;
+            hosts.start(leader, counter).await;
         } else {
             client.write(1).await.unwrap();
         }

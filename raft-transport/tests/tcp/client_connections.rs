@@ -78,7 +78,7 @@ fn client_gets_member_addresses_and_replies() {
     assert_eq!(read_reply(&mut client), (2, 100_000));
     assert_eq!(host.count(TcpCounterKind::ClientsAdmitted), 1);
     client.close_and_wait();
-    host.eventually("the client is gone", |host| host.count(TcpCounterKind::ClosedByPeer) == 1);
+    host.wait_for_counters("the client is gone", |host| host.count(TcpCounterKind::ClosedByPeer) == 1);
 }
 
 #[test]
@@ -112,7 +112,7 @@ fn client_limit_holds_and_slots_are_reused() {
     assert_eq!(expect_refusal(&greeting(), &host), Refusal::Crowded);
     assert_eq!(host.count(TcpCounterKind::RefusedCrowded), 1);
     first.close_and_wait();
-    host.eventually("the first is gone", |host| host.count(TcpCounterKind::ClosedByPeer) == 1);
+    host.wait_for_counters("the first is gone", |host| host.count(TcpCounterKind::ClosedByPeer) == 1);
     connect_client(&host);
 }
 
@@ -124,7 +124,7 @@ fn client_cannot_send_host_messages() {
         client.write(&frame(&message(from, pair.target.id, 5)));
         client.wait_closed();
     }
-    pair.target.eventually("both are counted", |host| host.count(TcpCounterKind::ClosedPresumptuous) == 2);
+    pair.target.wait_for_counters("both are counted", |host| host.count(TcpCounterKind::ClosedPresumptuous) == 2);
     pair.assert_serves_only_peer();
 }
 
@@ -136,7 +136,7 @@ fn host_message_of_client_is_not_decoded() {
     let mut bytes = Vec::new();
     FrameWriter::begin(&mut bytes, codec::VERSION, 20, &(), u32::MAX).finish().unwrap();
     client.write(&bytes);
-    host.eventually("its connection is closed", |host| host.count(TcpCounterKind::ClosedPresumptuous) == 1);
+    host.wait_for_counters("its connection is closed", |host| host.count(TcpCounterKind::ClosedPresumptuous) == 1);
     assert_eq!(host.count(TcpCounterKind::IgnoredMalformed), 0);
 }
 
@@ -154,7 +154,7 @@ fn client_that_never_reads_is_disconnected() {
     other.write(&request_frame(1, 10));
     assert_eq!(read_reply(&mut other), (1, 10));
     pair.assert_serves_only_peer();
-    pair.target.eventually("its connection is closed", |host| host.count(TcpCounterKind::ClosedSlowClient) == 1);
+    pair.target.wait_for_counters("its connection is closed", |host| host.count(TcpCounterKind::ClosedSlowClient) == 1);
     let asked = pair.target.count(TcpCounterKind::MessagesIn);
     assert!(asked < 500, "{asked} of 1000 requests with answers of 100 kB were accepted from a client that reads none");
     let end = client.0.read_to_end(&mut Vec::new());

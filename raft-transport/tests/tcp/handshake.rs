@@ -142,7 +142,8 @@ fn trickled_bytes_do_not_extend_handshake_timeout() {
     }
     assert!(closed, "a byte from time to time keeps a connection open");
     // The timeout closes the socket first, and is counted afterwards.
-    pair.target.eventually("the timeout is counted", |target| target.count(TcpCounterKind::HandshakeTimedOut) == 1);
+    pair.target
+        .wait_for_counters("the timeout is counted", |target| target.count(TcpCounterKind::HandshakeTimedOut) == 1);
     pair.assert_serves_only_peer();
 }
 

@@ -45,7 +45,7 @@ fn snapshot_chunks_use_separate_connection() {
     }
     assert_eq!((a.count(TcpCounterKind::BulkConnected), a.count(TcpCounterKind::Connected)), (1, 1));
     assert!(b.count(TcpCounterKind::BulkBytesIn) > 20 * CHUNK_BYTES as u64);
-    a.eventually("they are counted", |a| a.count(TcpCounterKind::BulkBytesOut) > 20 * CHUNK_BYTES as u64);
+    a.wait_for_counters("they are counted", |a| a.count(TcpCounterKind::BulkBytesOut) > 20 * CHUNK_BYTES as u64);
 }
 
 #[test]
@@ -118,11 +118,11 @@ fn stalled_bulk_connection_is_replaced() {
     a.send(chunk(&a, node(7), 0));
     let (_never_read, _) = RawSocket::accept_as_node_7(&listener);
     (1..150).for_each(|at| a.send(chunk(&a, node(7), at)));
-    a.eventually("the stalled connection is given up", |a| a.count(TcpCounterKind::BulkDisconnected) == 1);
+    a.wait_for_counters("the stalled connection is given up", |a| a.count(TcpCounterKind::BulkDisconnected) == 1);
     // Parts of the snapshot that are sent during the reconnect delay are dropped. The first part after it opens a
     // connection.
     listener.set_nonblocking(true).unwrap();
-    a.eventually("another one is opened", |a| {
+    a.wait_for_counters("another one is opened", |a| {
         a.send(chunk(a, node(7), 1_000));
         a.await_sends_processed();
         listener.accept().is_ok()
@@ -139,7 +139,7 @@ fn idle_bulk_connection_closes_and_reopens() {
     for round in 1..=3 {
         a.send(chunk(&a, b.id, round));
         assert_eq!(message_id(&b.next_delivered()), round);
-        a.eventually("it is closed", |a| a.count(TcpCounterKind::BulkClosedIdle) == round);
+        a.wait_for_counters("it is closed", |a| a.count(TcpCounterKind::BulkClosedIdle) == round);
     }
     assert_eq!(a.count(TcpCounterKind::BulkConnected), 3);
     assert_eq!((a.count(TcpCounterKind::Disconnected), a.count(TcpCounterKind::BulkDisconnected)), (0, 0));
@@ -152,7 +152,7 @@ fn snapshot_for_silent_peer_is_dropped_in_time() {
     let (a, _listener, mut raft) = node_with_fake_peer(options);
     // The kernel accepts the connection, but no answer ever comes.
     a.send(chunk(&a, node(7), 0));
-    a.eventually("the attempt ends", |a| a.count(TcpCounterKind::ConnectFailed) == 1);
+    a.wait_for_counters("the attempt ends", |a| a.count(TcpCounterKind::ConnectFailed) == 1);
     a.send(chunk(&a, node(7), 1));
     a.await_sends_processed();
     a.send(message(a.id, node(7), 5));

@@ -14,6 +14,7 @@ use raft_actor::envelope::{Body, Envelope, Forward, ForwardKind, ForwardReply, c
 use raft_actor::transport::{
     ClientRequest, ClusterIncarnationId, DirectoryId, FlowControlCredit, Hello, Inbound, Refusal, Transport,
 };
+use raft_test_clusters::Patience;
 use raft_transport::{Tcp, TcpCounterKind, TcpCounters, TcpOptions};
 use serde::{Deserialize, Serialize};
 
@@ -290,15 +291,9 @@ impl Node {
     }
 
     /// Waits for a condition that only the counters show.
-    pub(crate) fn eventually(&self, what: &str, mut is_so: impl FnMut(&Self) -> bool) {
-        let pause = Duration::from_millis(2);
-        for _ in 0..WAIT_MAX.as_millis() / pause.as_millis() {
-            if is_so(self) {
-                return;
-            }
-            std::thread::sleep(pause);
-        }
-        panic!("not in time: {what}; {:?}", self.counters);
+    pub(crate) fn wait_for_counters(&self, what: &str, mut is_so: impl FnMut(&Self) -> bool) {
+        let patience = Patience { limit: WAIT_MAX, pause: Duration::from_millis(2) };
+        assert!(patience.poll(|| is_so(self).then_some(())).is_some(), "not in time: {what}; {:?}", self.counters);
     }
 
     /// Makes the transport treat all further received messages as unprocessed, by withholding their flow-control

@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 
 use raft_simulator::history::Key;
 use raft_simulator::linearizable;
+use raft_test_clusters::Client;
 
-use super::client::Client;
 use super::load::{LoadRecord, key_name};
 use crate::log_order;
 

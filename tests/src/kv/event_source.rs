@@ -2,10 +2,9 @@
 
 use std::io::{BufRead, BufReader, Lines};
 
+use raft_test_clusters::{Client, DEADLINE};
 use serde_json::Value;
 use ureq::{Agent, BodyReader};
-
-use super::client::{Client, DEADLINE};
 
 /// A watch that can continue at any node. It yields the changes of its present connection, until that ends.
 pub struct EventSource {

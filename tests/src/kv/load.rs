@@ -8,10 +8,9 @@ use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
 use raft_simulator::history::{Action, Answer as Told, History, Key, Operation, Outcome, Value};
+use raft_test_clusters::{Client, DEADLINE, NoResponse, Response, eventually};
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
-
-use super::client::{Client, DEADLINE, NoResponse, Response, eventually};
 
 /// Number of operations of each client after which they use new keys, so that the history of each key stays short.
 const OPERATIONS_PER_KEYS: u64 = 4_000;

@@ -4,6 +4,8 @@ use std::collections::BTreeMap;
 use std::io;
 use std::net::SocketAddr;
 
+use raft_test_clusters::PortBlock;
+
 use super::{Link, LinkCounts, LinkFaults, ProxyRuntime};
 
 /// A link for every ordered pair of nodes. The nodes are numbered from 0.
@@ -27,6 +29,17 @@ impl ProxyMesh {
             }
         }
         Ok(Self { links, _proxies: proxies })
+    }
+
+    /// Opens links between the founders of a cluster, which use them from their start on.
+    ///
+    /// # Panics
+    /// If there are no free ports.
+    pub fn between(ports: &mut PortBlock, founders: usize) -> Self {
+        let targets = Vec::from_iter((0..founders).map(|at| ports.raft(at).parse().expect("an address")));
+        let mesh = Self::start(&targets).expect("free ports");
+        ports.proxies = mesh.links().map(|(from, to, link)| ((from, to), link.address())).collect();
+        mesh
     }
 
     /// Returns the link over which `from` connects to `to`.

@@ -3,14 +3,13 @@
 use std::path::Path;
 use std::{fs, io};
 
+use raft_test_clusters::{ProcessCluster, Program, eventually};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value as Json, json};
 
 use super::disk_archive::pack_directory;
 use super::is_within;
-use crate::kv::client::{Client, eventually};
 use crate::kv::event_source::EventSource;
-use crate::kv::process::{PortBlock, Process, node_args};
 
 /// The keys whose short time to live has not ended when the node stops, in the order of their deadlines. The first is in
 /// the snapshot.
@@ -23,40 +22,32 @@ pub struct KvView {
     changes: Vec<Json>,
 }
 
-struct RunningKv {
-    process: Process,
-    client: Client,
-    _ports: PortBlock,
-}
+struct RunningKv(ProcessCluster);
 
 impl RunningKv {
     /// Starts a single node whose data directory is `place/data`.
-    fn start(program: &Path, place: &Path) -> Self {
-        let ports = PortBlock::reserve();
-        let mut args = node_args(1, &place.join("data"), &ports.raft(0), &ports.http(0), 300);
-        args.extend(["--peer".to_owned(), format!("1={}", ports.raft(0))]);
-        let (mut process, client) = (Process::new(program, args, &place.join("output.txt")), ports.client(0));
-        process.restart();
-        eventually("the node leads", || (client.status().ok()?["role"] == "leader").then_some(()));
-        Self { process, client, _ports: ports }
+    fn start(program: Program, place: &Path) -> Self {
+        let mut cluster = ProcessCluster::new(program, 300).with_founders(1, "");
+        cluster.nodes[0].set("--data-dir", place.join("data").display());
+        Self(cluster.elected())
     }
 
     fn send(&self, method: &str, path: &str, body: &str) -> Json {
         let path = format!("{path}{}timeout_ms=25000", if path.contains('?') { '&' } else { '?' });
-        let response = self.client.send(method, &path, body.as_bytes()).expect("the node answers");
+        let response = self.0.clients[0].send(method, &path, body.as_bytes()).expect("the node answers");
         assert_eq!(response.status, 200, "{method} {path}: {}", response.text);
         response.json()
     }
 
     fn await_expiry(&self, key: &str) {
-        eventually("the key expires", || (self.client.get(key, 5_000).ok()?.status == 404).then_some(()));
+        eventually("the key expires", || (self.0.clients[0].get(key, 5_000).ok()?.status == 404).then_some(()));
     }
 
     /// Resumes a watch at a position, and returns the changes up to the one at the index `last`.
     fn changes(&self, position: &Json, last: &Json) -> Vec<Json> {
         let mut watch = EventSource::new("timeout_ms=25000");
         watch.last_event_id = Some(position.to_string());
-        assert_eq!(watch.connect(&self.client), Some(200), "the watch after {position}");
+        assert_eq!(watch.connect(&self.0.clients[0]), Some(200), "the watch after {position}");
         let mut changes: Vec<Json> = Vec::new();
         while changes.last().is_none_or(|change| change["index"] != *last) {
             changes.push(watch.next().unwrap_or_else(|| panic!("the watch after {position} ended: {changes:?}")));
@@ -76,7 +67,7 @@ impl KvView {
     pub fn write(program: &Path) -> io::Result<(Vec<u8>, Self)> {
         let place = tempfile::tempdir()?;
         let unusable = |error| io::Error::other(format!("{}: {error}; build raft-kv first", program.display()));
-        let mut kv = RunningKv::start(&fs::canonicalize(program).map_err(unusable)?, place.path());
+        let mut kv = RunningKv::start(Program::plain(fs::canonicalize(program).map_err(unusable)?), place.path());
         let mut last = Json::Null;
         for (round, expiring) in (1..).zip(EXPIRING) {
             kv.send("PUT", &format!("/kv/plain-{round}"), "a\nb");
@@ -93,7 +84,7 @@ impl KvView {
             }
         }
         let view = Self { changes: kv.changes(&json!(0), &last), listing: kv.send("GET", "/kv", "") };
-        kv.process.terminate();
+        kv.0.nodes[0].terminate();
         if view.listing["items"].as_array().map(Vec::len) != Some(8) {
             return Err(io::Error::other("keys have expired too early; try again when the machine is less busy"));
         }
@@ -106,7 +97,7 @@ impl KvView {
     /// # Panics
     /// If the keys or the changes differ, or a request fails.
     pub fn check_and_continue(&self, program: &Path, place: &Path) {
-        let mut kv = RunningKv::start(program, place);
+        let mut kv = RunningKv::start(Program::server(program), place);
         EXPIRING.iter().for_each(|key| kv.await_expiry(key));
         let mut items = self.listing["items"].as_array().expect("a list").clone();
         items.retain(|item| !EXPIRING.iter().any(|key| item["key"] == *key));
@@ -121,8 +112,8 @@ impl KvView {
         for is_restarted in [false, true] {
             if is_restarted {
                 kv.send("POST", "/raft/snapshot", "");
-                kv.process.terminate();
-                kv = RunningKv::start(program, place);
+                kv.0.nodes[0].terminate();
+                kv = RunningKv::start(Program::server(program), place);
             }
             for position in self.changes.iter().map(|change| &change["index"]).chain([&first, end]) {
                 let lacking = self.changes.iter().filter(|change| change["index"].as_u64() > position.as_u64());

@@ -5,11 +5,10 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-use tempfile::{NamedTempFile, tempdir};
+use raft_test_clusters::{ProcessCluster, Program, eventually, spawn};
+use tempfile::tempdir;
 
 use super::disk_archive::{pack_directory, unpack_directory};
-use crate::kv::client::eventually;
-use crate::kv::process::{PortBlock, Process, node_args, spawn};
 
 /// The title and the text of each write. Released builds have written data with them, so they must never change.
 const WRITES: [(&str, &str); 5] = [("a", "milk"), ("b", "it's\nGrüße"), ("c", "7"), ("a", "tea"), ("d", "last")];
@@ -26,16 +25,20 @@ pub struct NotesService {
 }
 
 /// A single node, which is killed when this value is dropped.
-struct RunningNotes {
-    _process: Process,
-    _output: NamedTempFile,
-    ports: PortBlock,
-}
+struct RunningNotes(ProcessCluster);
 
 impl RunningNotes {
+    fn start(program: Program, data_dir: &Path) -> io::Result<Self> {
+        let mut cluster = ProcessCluster::new(program, 300).with_founders(1, "");
+        let (node, app) = (&mut cluster.nodes[0], cluster.ports.app_client(0));
+        node.set("--data-dir", data_dir.display()).set("--app", cluster.ports.app(0)).try_start(|command| command)?;
+        eventually("the node serves", || app.send("GET", "/notes/none", b"").ok().filter(|got| got.status == 404));
+        Ok(Self(cluster))
+    }
+
     fn write(&self, writes: &[(&str, &str)]) {
         for (title, text) in writes {
-            let answer = self.ports.client(1).send("PUT", &format!("/notes/{title}"), text.as_bytes());
+            let answer = self.0.ports.app_client(0).send("PUT", &format!("/notes/{title}"), text.as_bytes());
             assert_eq!(answer.expect("the node answers").status, 200, "note {title}");
         }
     }
@@ -43,7 +46,8 @@ impl RunningNotes {
     fn check(&self, writes: &[(&str, &str)]) {
         let expected = BTreeMap::from_iter(writes.iter().copied());
         for (title, _) in WRITES {
-            let found = self.ports.client(1).send("GET", &format!("/notes/{title}"), b"").expect("the node answers");
+            let found =
+                self.0.ports.app_client(0).send("GET", &format!("/notes/{title}"), b"").expect("the node answers");
             let expected = expected.get(title).map_or((404, None), |text| (200, Some(*text)));
             assert_eq!((found.status, found.json().as_str()), expected, "note {title}");
         }
@@ -60,10 +64,10 @@ impl NotesService {
     /// If a request fails.
     pub fn write(&self) -> io::Result<Vec<u8>> {
         let place = tempdir()?;
-        let notes = self.start(&place.path().join("data"))?;
+        let notes = RunningNotes::start(Program::plain(&self.program), &place.path().join("data"))?;
         notes.write(&WRITES[..IN_BACKUP]);
-        self.run_raftctl(place.path(), &["--node", &notes.ports.http(0), "snapshot"])?;
-        self.run_raftctl(place.path(), &["--node", &notes.ports.http(0), "backup", "notes.backup"])?;
+        self.run_raftctl(place.path(), &["--node", &notes.0.ports.http(0), "snapshot"])?;
+        self.run_raftctl(place.path(), &["--node", &notes.0.ports.http(0), "backup", "notes.backup"])?;
         notes.write(&WRITES[IN_BACKUP..]);
         drop(notes);
         pack_directory(place.path())
@@ -81,25 +85,14 @@ impl NotesService {
         unpack_directory(packed, place.path())?;
         self.run_raftctl(place.path(), &["restore", "notes.backup", "--data-dir", "restored"])?;
         for (directory, writes) in [("data", &WRITES[..]), ("restored", &WRITES[..IN_BACKUP])] {
-            let notes = self.start(&place.path().join(directory))?;
+            let start = || RunningNotes::start(Program::server(&self.program), &place.path().join(directory));
+            let notes = start()?;
             notes.check(writes);
             notes.write(&later);
             drop(notes);
-            self.start(&place.path().join(directory))?.check(&[writes, &later].concat());
+            start()?.check(&[writes, &later].concat());
         }
         Ok(())
-    }
-
-    fn start(&self, data_dir: &Path) -> io::Result<RunningNotes> {
-        let (ports, output) = (PortBlock::reserve(), NamedTempFile::new()?);
-        let mut args = node_args(1, data_dir, &ports.raft(0), &ports.http(0), 300);
-        args.extend([format!("--peer=1={}", ports.raft(0)), format!("--app={}", ports.http(1))]);
-        let mut process = Process::new(&self.program, args, output.path());
-        process.try_start(|command| command)?;
-        eventually("the node serves", || {
-            ports.client(1).send("GET", "/notes/none", b"").ok().filter(|answer| answer.status == 404)
-        });
-        Ok(RunningNotes { _process: process, _output: output, ports })
     }
 
     fn run_raftctl(&self, place: &Path, args: &[&str]) -> io::Result<()> {

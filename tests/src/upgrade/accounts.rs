@@ -7,10 +7,10 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::SeqCst};
 use std::thread;
 use std::time::Duration;
 
+use raft_test_clusters::{Client, NoResponse, poll};
 use serde_json::json;
 
 use super::options::Program;
-use crate::kv::client::{Client, NoResponse, poll};
 
 /// The numbers of the accounts, which are also the groups of `many_groups`.
 pub(super) const ACCOUNTS: std::ops::RangeInclusive<u64> = 1..=40;

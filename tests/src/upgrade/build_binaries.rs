@@ -53,12 +53,14 @@ pub enum BuildError {
 }
 
 impl Build {
+    pub(super) const WORKSPACE: &str = "workspace";
+
     /// Builds the files of the workspace as they are.
     pub(super) fn of_workspace(workspace: &Path, kind: Program) -> Result<Self, BuildError> {
         eprintln!("building {} of the workspace", cargo_target(kind)[2]);
         let target = std::env::var_os("CARGO_TARGET_DIR").map_or_else(|| workspace.join("target"), PathBuf::from);
         let program = cargo_build(workspace, &target, &[], kind)?;
-        Ok(Self { name: "workspace".to_owned(), program })
+        Ok(Self { name: Self::WORKSPACE.to_owned(), program })
     }
 
     /// Takes `source` as it is if it is the path of a file. Otherwise builds the commit that it names.

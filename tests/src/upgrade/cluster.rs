@@ -1,15 +1,14 @@
 //! Three processes, each of which can run another build after a restart.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::time::Duration;
 use std::{fs, io};
 
+use raft_test_clusters::{DEADLINE, ProcessCluster, Program, poll};
 use serde_json::Value;
 
 use super::build_binaries::Build;
-use super::options::{Options, Program};
-use crate::kv::client::{Client, DEADLINE, poll};
-use crate::kv::process::{PortBlock, Process, node_args};
+use super::options::{self, Options};
 
 pub(super) const NODES: usize = 3;
 
@@ -58,53 +57,42 @@ fn io_error(action: impl Into<String>) -> impl FnOnce(io::Error) -> ClusterError
 }
 
 pub(super) struct Cluster {
-    /// Each node's process, and the name of its build.
-    nodes: Vec<(Process, String)>,
-    pub(super) clients: Vec<Client>,
+    pub(super) processes: ProcessCluster,
+    /// The name of each node's build.
+    builds: [String; NODES],
+    program: options::Program,
     /// The highest version of commands that nodes may use from their next start on. Without a limit, the cluster begins
     /// the version of the new build, and cannot go back.
     pub(super) commands_version_max: Option<u64>,
-    pub(super) ports: PortBlock,
-    data_dirs: [PathBuf; NODES],
-    /// Whether a node has lost its disk, so that it must start with `--join`.
-    joins: [bool; NODES],
 }
 
 impl Cluster {
     /// Prepares a cluster that keeps its data and its output in `dir`. Starts no node.
-    pub(super) fn new(dir: &Path, options: &Options) -> Result<Self, ClusterError> {
+    pub(super) fn new(dir: &Path, first: &Build, options: &Options) -> Result<Self, ClusterError> {
         fs::create_dir_all(dir).map_err(io_error(format!("create {}", dir.display())))?;
-        let ports = PortBlock::reserve();
-        let data_dirs: [_; NODES] = std::array::from_fn(|at| dir.join(format!("data-{}", at + 1)));
-        let snapshot_every = if options.program == Program::Kv { SNAPSHOT_EVERY } else { SNAPSHOT_EVERY_IN_GROUP };
-        let node = |at: usize| {
-            let mut args =
-                node_args(at + 1, &data_dirs[at], &ports.raft(at), &ports.http(at), options.election_timeout_ms);
-            args.extend(["--snapshot-every".to_owned(), snapshot_every.to_string()]);
-            args.extend(
-                (0..NODES).flat_map(|peer| ["--peer".to_owned(), format!("{}={}", peer + 1, ports.raft(peer))]),
-            );
-            (Process::new("raft-kv", args, &dir.join(format!("node-{}.txt", at + 1))), String::new())
-        };
-        let clients = (0..NODES).map(|at| ports.client(at).impatient(WAIT_MAX)).collect();
-        let nodes = (0..NODES).map(node).collect();
-        Ok(Self { nodes, clients, commands_version_max: None, ports, data_dirs, joins: [false; NODES] })
+        let program = options.program;
+        let snapshot_every = if program == options::Program::Kv { SNAPSHOT_EVERY } else { SNAPSHOT_EVERY_IN_GROUP };
+        let mut processes = ProcessCluster::new(Program::plain(&first.program), options.election_timeout_ms);
+        processes.dir = dir.to_owned();
+        let mut processes = processes.with_founders(NODES, &format!("--snapshot-every {snapshot_every}"));
+        processes.clients.iter_mut().for_each(|client| *client = client.impatient(WAIT_MAX));
+        Ok(Self { processes, builds: Default::default(), program, commands_version_max: None })
     }
 
     /// Starts a node with this build.
     pub(super) fn start(&mut self, at: usize, build: &Build) -> Result<(), ClusterError> {
-        let (process, name) = &mut self.nodes[at];
-        (process.program, *name) = (build.program.clone(), build.name.clone());
+        let (process, path) = (&mut self.processes.nodes[at], &build.program);
+        let is_current_server = build.name == Build::WORKSPACE && self.program != options::Program::Groups;
+        process.program = if is_current_server { Program::server(path) } else { Program::plain(path) };
+        self.builds[at] = build.name.clone();
         // Builds without this option ignore the variable.
         let limit = self.commands_version_max.map(|version| ("RAFT_KV_COMMANDS_VERSION", version.to_string()));
-        process
-            .try_start(|command| command.envs(limit).args(self.joins[at].then_some("--join")))
-            .map_err(io_error(format!("run {}", build.program.display())))
+        process.try_start(|command| command.envs(limit)).map_err(io_error(format!("run {}", path.display())))
     }
 
     /// Stops a node, and waits until its process has ended.
     pub(super) fn stop(&mut self, at: usize, kill: bool) -> Result<(), ClusterError> {
-        let (process, _) = &mut self.nodes[at];
+        let process = &mut self.processes.nodes[at];
         if !kill {
             process.try_signal("-TERM").map_err(io_error("run the command `kill`"))?;
             poll(|| process.has_exited())
@@ -114,10 +102,11 @@ impl Cluster {
         Ok(())
     }
 
-    /// Deletes the data directory of a stopped node.
+    /// Deletes the data directory of a stopped node, which must then start with `--join`.
     pub(super) fn delete_data(&mut self, at: usize) -> Result<(), ClusterError> {
-        self.joins[at] = true;
-        fs::remove_dir_all(&self.data_dirs[at]).map_err(io_error(format!("delete {}", self.data_dirs[at].display())))
+        self.processes.nodes[at].args = [self.processes.args(at), vec!["--join".to_owned()]].concat();
+        let data_dir = self.processes.data_dir(at);
+        fs::remove_dir_all(&data_dir).map_err(io_error(format!("delete {}", data_dir.display())))
     }
 
     /// Polls until `found` returns a value. Fails if a node ends meanwhile.
@@ -132,19 +121,14 @@ impl Cluster {
 
     /// Returns an error if a node has ended by itself.
     fn check_none_exited(&mut self) -> Option<ClusterError> {
-        (1..).zip(&mut self.nodes).find_map(|(node, (process, build))| {
-            process.has_exited().map(|_| ClusterError::Ended {
-                node,
-                build: build.clone(),
-                output: process.last_lines(),
-            })
-        })
+        let at = self.processes.nodes.iter_mut().position(|node| node.has_exited().is_some())?;
+        let (build, output) = (self.builds[at].clone(), self.processes.nodes[at].last_lines());
+        Some(ClusterError::Ended { node: at + 1, build, output })
     }
 
     /// Returns the node that leads in the latest term, if one says so.
     pub(super) fn leader(&self) -> Option<(usize, Value)> {
-        let statuses = self.clients.iter().enumerate().filter_map(|(at, client)| Some((at, client.status().ok()?)));
-        statuses.filter(|(_, status)| status["role"] == "leader").max_by_key(|(_, status)| status["term"].as_u64())
+        self.processes.leader_among(0..NODES)
     }
 
     /// Returns the version of commands that the cluster uses, once that is the latest that the leader's build knows.
@@ -157,7 +141,7 @@ impl Cluster {
     /// Returns the index of a listing. A watch from there must miss nothing.
     pub(super) fn listing_index(&self) -> Option<u64> {
         // The history begins shortly after the version. A listing from before that may be too old to watch from.
-        let node = &self.clients[self.leader()?.0];
+        let node = &self.processes.clients[self.leader()?.0];
         node.send("HEAD", "/watch", b"").ok().filter(|response| response.status == 200)?;
         node.send("GET", "/kv?limit=1", b"").ok()?.json()["index"].as_u64()
     }
@@ -169,7 +153,7 @@ impl Cluster {
 
     /// Returns the last index in the log of a node.
     pub(super) fn last_log_index(&self, at: usize) -> Option<u64> {
-        self.clients[at].status().ok()?["last_log_index"].as_u64()
+        self.processes.clients[at].status().ok()?["last_log_index"].as_u64()
     }
 
     /// Returns whether a node has all entries except the last few.

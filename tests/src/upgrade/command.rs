@@ -73,7 +73,7 @@ pub fn main(options: &Options, out: &mut dyn Write) -> Result<ExitCode, Error> {
     };
     let temporary = tempfile::Builder::new().prefix("raft-upgrade-").tempdir()?;
     let dir: PathBuf = options.data_dir.clone().unwrap_or_else(|| temporary.path().to_owned());
-    let mut cluster = Cluster::new(&dir, options)?;
+    let mut cluster = Cluster::new(&dir, &from, options)?;
     for node in 0..NODES {
         cluster.start(node, &from)?;
     }
@@ -81,7 +81,7 @@ pub fn main(options: &Options, out: &mut dyn Write) -> Result<ExitCode, Error> {
         return many_groups::run(&mut cluster, (&from, &to), options, out);
     }
     cluster.wait_for("a leader is elected", Cluster::leader)?;
-    let (nodes, clients, pause) = (cluster.clients.clone(), options.clients.into(), Duration::from_millis(1));
+    let (nodes, clients, pause) = (cluster.processes.clients.clone(), options.clients.into(), Duration::from_millis(1));
     let plan = LoadPlan { clients, keys: 8, reads_percent: 25, pause, timeout_ms: 5_000, retries: true, seed: 0 };
     let load = Load::start(&nodes, plan);
     await_writes(&mut cluster, &load)?;
@@ -121,7 +121,7 @@ fn start_watcher(cluster: &mut Cluster, commands_version: u64) -> Result<Option<
         return Ok(None);
     }
     let index = cluster.wait_for("the cluster serves watches", Cluster::listing_index)?;
-    Ok(Some(Watcher::start(&cluster.clients, index)))
+    Ok(Some(Watcher::start(&cluster.processes.clients, index)))
 }
 
 /// Restarts all nodes with another build, one by one, and prints each step. The leader comes first or last.

@@ -24,7 +24,7 @@ pub(super) fn run(
     options: &Options,
     out: &mut dyn Write,
 ) -> Result<ExitCode, Error> {
-    let (nodes, stop) = (cluster.clients.clone(), AtomicBool::new(false));
+    let (nodes, stop) = (cluster.processes.clients.clone(), AtomicBool::new(false));
     for node in 0..NODES {
         await_success(cluster, node, "GET", "/health/ready", "")?;
     }
@@ -99,10 +99,10 @@ impl Trial<'_> {
         self.cluster.start(node, build)?;
         await_success(self.cluster, node, "GET", "/health/live", "")?;
         let (id, through) = (node + 1, 1);
-        let add = json!({ "voters": [1, 2, 3], "peers": { id.to_string(): self.cluster.ports.raft(node) } });
+        let add = json!({ "voters": [1, 2, 3], "peers": { id.to_string(): self.cluster.processes.ports.raft(node) } });
         if self.options.program == Program::Bank {
             self.cluster.wait_for("node 2 sees the new disk", |cluster| {
-                let status = cluster.clients[through].status().ok()?;
+                let status = cluster.processes.clients[through].status().ok()?;
                 let is_new_disk = |host: &Value| host["node_id"] == id && host["has_other_disk"] == true;
                 status["joining"].as_array()?.iter().any(is_new_disk).then_some(())
             })?;
@@ -136,7 +136,7 @@ impl Trial<'_> {
 fn await_success(cluster: &mut Cluster, node: usize, method: &str, path: &str, body: &str) -> Result<(), ClusterError> {
     let (what, mut last) = (format!("node {} accepts {method} {path} {body}", node + 1), String::new());
     let outcome = cluster.wait_for(&what, |cluster| {
-        let answer = cluster.clients[node].send(method, path, body.as_bytes()).ok()?;
+        let answer = cluster.processes.clients[node].send(method, path, body.as_bytes()).ok()?;
         last = answer.text;
         (answer.status == 200).then_some(())
     });

@@ -6,9 +6,9 @@ use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
 use raft_simulator::history::{Action, Answer, Operation, Outcome};
+use raft_test_clusters::{Client, poll};
 use serde_json::{Value, json};
 
-use crate::kv::client::{Client, poll};
 use crate::kv::event_source::EventSource;
 use crate::kv::load::key_name;
 

@@ -8,3 +8,5 @@ pub mod fuzz;
 pub mod length;
 #[cfg(feature = "browser")]
 pub mod tab;
+#[cfg(feature = "wait")]
+pub mod wait;

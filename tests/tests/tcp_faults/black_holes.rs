@@ -1,9 +1,10 @@
 //! Links that accept all data and deliver nothing.
 
+use raft_test_clusters::eventually_async;
 use raft_tests::proxy::{FlowMode, LinkFaults};
 use raft_transport::TcpCounterKind;
 
-use crate::cluster::{Cluster, FAST_ELECTIONS, SLOW_ELECTIONS, TermAndLeader, eventually, options};
+use crate::cluster::{Cluster, FAST_ELECTIONS, SLOW_ELECTIONS, TermAndLeader, options};
 
 #[tokio::test]
 async fn black_holed_follower_is_harmless_and_catches_up() {
@@ -14,7 +15,7 @@ async fn black_holed_follower_is_harmless_and_catches_up() {
         cluster.commit_lines(at, 100, 1000).await;
     }
     // The node that is cut off campaigns without success, because the others hear their leader.
-    eventually("the lost node gives up its leader", async || {
+    eventually_async("the lost node gives up its leader", async || {
         cluster.nodes[lost].status().leader_id.is_none().then_some(())
     })
     .await;
@@ -22,7 +23,7 @@ async fn black_holed_follower_is_harmless_and_catches_up() {
     cluster.assert_still_leads(reign);
     assert!(cluster.mesh.counts().swallowed_there_bytes > 0);
     cluster.mesh.heal();
-    eventually("it follows again", async || (cluster.await_leader().await == reign).then_some(())).await;
+    eventually_async("it follows again", async || (cluster.await_leader().await == reign).then_some(())).await;
     cluster.assert_still_leads(reign);
     cluster.heal_and_check().await;
 }
@@ -48,7 +49,7 @@ async fn assert_leader_replaced(from_it: FlowMode, to_it: FlowMode) {
     let (cluster, TermAndLeader { leader: lost, term }) = Cluster::start(FAST_ELECTIONS, options()).await;
     let others = Cluster::followers(lost);
     cluster.set_flows_of(lost, from_it, to_it);
-    let new = eventually("the others elect another", async || {
+    let new = eventually_async("the others elect another", async || {
         let reign = cluster.await_leader_among(&others).await;
         (reign.term > term).then_some(reign)
     })
@@ -57,7 +58,7 @@ async fn assert_leader_replaced(from_it: FlowMode, to_it: FlowMode) {
         cluster.commit_lines(at, 50, 100).await;
     }
     assert!(!cluster.write(lost, 100).await, "a node that is cut off acknowledged a write");
-    eventually("the lost one steps down", async || {
+    eventually_async("the lost one steps down", async || {
         (cluster.nodes[lost].status().role != raft_actor::Role::Leader).then_some(())
     })
     .await;
@@ -74,7 +75,7 @@ async fn black_hole_between_two_deposes_no_leader() {
     for (from, to) in [(reign.leader, lost), (lost, reign.leader)] {
         cluster.mesh.link(from, to).set(LinkFaults::black_hole());
     }
-    eventually("the lost node gives up its leader", async || {
+    eventually_async("the lost node gives up its leader", async || {
         cluster.nodes[lost].status().leader_id.is_none().then_some(())
     })
     .await;
@@ -94,7 +95,7 @@ async fn refusing_port_costs_only_connection_attempts() {
     // The leader also tries the address at which the other follower reaches the node.
     for line in [line, cluster.mesh.link(friend, refusing)] {
         line.set(LinkFaults { refuse: true, ..LinkFaults::default() });
-        eventually("the port refuses connections", async || (line.counts().deaf == 1).then_some(())).await;
+        eventually_async("the port refuses connections", async || (line.counts().deaf == 1).then_some(())).await;
     }
     line.reset();
     cluster.commit_lines(friend, 50, 100).await;

@@ -1,21 +1,17 @@
 //! Three hosts, with a proxy for each direction between them.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-use raft_actor::transport::Transport;
-use raft_actor::{RaftHandle, RaftHost, Settings, Status};
+use raft_actor::{HostBuilder, RaftHandle, Settings, Status};
+use raft_test_clusters::{DEADLINE, TcpCluster, eventually_async};
 use raft_tests::proxy::{FlowMode, LinkFaults, ProxyMesh};
-use raft_transport::{Tcp, TcpCounterKind, TcpCounters, TcpOptions};
-use tempfile::TempDir;
+use raft_transport::{TcpCounterKind, TcpCounters, TcpOptions};
 use tokio::sync::Mutex;
 
 use crate::write_outcomes::{LedgerLine, LineCounter, WriteOutcomes};
 
-/// How long a test waits for an expected event. Only a failing test waits that long.
-const WAIT_MAX: Duration = Duration::from_secs(60);
 /// Timeout of client requests. It is short, so that a client soon continues after a failure.
 const CLIENT_TIMEOUT: Duration = Duration::from_secs(2);
 /// Number of clients that write during `run_load`.
@@ -57,7 +53,7 @@ pub(crate) struct Cluster {
     pub(crate) mesh: ProxyMesh,
     pub(crate) nodes: Vec<Node>,
     known: Mutex<WriteOutcomes>,
-    _dir: TempDir,
+    hosts: TcpCluster<RaftHandle<LineCounter>>,
 }
 
 pub(crate) struct Node {
@@ -96,32 +92,14 @@ impl Cluster {
         options: TcpOptions,
         lease_drift_percent_max: Option<u8>,
     ) -> (Self, TermAndLeader) {
-        let dir = TempDir::new().expect("a temporary directory");
-        let transports: Vec<Tcp> = (0..3).map(|_| Tcp::bind("127.0.0.1:0").expect("a port")).collect();
-        let targets: Vec<_> = transports.iter().map(Tcp::local_addr).collect();
-        let mesh = ProxyMesh::start(&targets).expect("ports");
-        let mut nodes = Vec::new();
-        for (at, tcp) in transports.into_iter().enumerate() {
-            let own = tcp.address();
-            let peers = (0..3).map(|to| {
-                let address = if to == at { own.clone() } else { mesh.link(at, to).address().to_string() };
-                (node_id_at(to), address)
-            });
-            let peers: BTreeMap<u64, String> = peers.collect();
-            let counters = tcp.counters();
-            let host = RaftHost::builder()
-                .node(node_id_at(at))
-                .cluster("fire")
-                .data_dir(dir.path().join(at.to_string()))
-                .log_segment_bytes(4 << 20)
-                .lease_reads(lease_drift_percent_max)
-                .transport(tcp.options(options.clone()))
-                .peers(peers)
-                .settings(settings.clone());
-            let raft = host.start(LineCounter::default()).await.expect("starts");
-            nodes.push(Node { raft: raft.with_timeout(CLIENT_TIMEOUT), counters });
-        }
-        let cluster = Self { mesh, nodes, known: Mutex::default(), _dir: dir };
+        let mut hosts = TcpCluster::new("fire", 3);
+        (hosts.settings, hosts.options) = (settings, options);
+        let mesh = ProxyMesh::between(&mut hosts.ports, 3);
+        let adjust = |host: HostBuilder| host.log_segment_bytes(4 << 20).lease_reads(lease_drift_percent_max);
+        let hosts = hosts.found(|host| adjust(host).start(LineCounter::default())).await;
+        let node =
+            |id| Node { raft: hosts.host(id).with_timeout(CLIENT_TIMEOUT), counters: hosts.counters[&id].clone() };
+        let cluster = Self { mesh, nodes: (1..=3).map(node).collect(), known: Mutex::default(), hosts };
         cluster.await_leader().await;
         cluster.await_connected().await;
         let reign = cluster.await_leader().await;
@@ -130,24 +108,13 @@ impl Cluster {
 
     /// Waits until all nodes agree on the leader.
     pub(crate) async fn await_leader(&self) -> TermAndLeader {
-        eventually("all nodes agree on a leader", async || self.agreed_leader(&[0, 1, 2])).await
+        self.await_leader_among(&[0, 1, 2]).await
     }
 
     /// Waits until these nodes agree on one of them as leader.
     pub(crate) async fn await_leader_among(&self, nodes: &[usize]) -> TermAndLeader {
-        eventually("some nodes agree on one of them", async || {
-            self.agreed_leader(nodes).filter(|reign| nodes.contains(&reign.leader))
-        })
-        .await
-    }
-
-    fn agreed_leader(&self, nodes: &[usize]) -> Option<TermAndLeader> {
-        let mut reigns = nodes.iter().map(|at| {
-            let status = self.nodes[*at].status();
-            Some(TermAndLeader { leader: index_of(status.leader_id?.get()), term: status.term.get() })
-        });
-        let first = reigns.next()??;
-        reigns.all(|reign| reign == Some(first)).then_some(first)
+        let (leader, term) = self.hosts.leader_among(&Vec::from_iter(nodes.iter().copied().map(node_id_at))).await;
+        TermAndLeader { leader: index_of(leader), term }
     }
 
     /// Returns the followers of `leader`.
@@ -187,7 +154,7 @@ impl Cluster {
 
     /// Writes lines of text, each `bytes` long, on node `at` until this number of them was acknowledged.
     pub(crate) async fn commit_lines(&self, at: usize, lines: usize, bytes: usize) {
-        let give_up = Instant::now() + WAIT_MAX;
+        let give_up = Instant::now() + DEADLINE;
         let mut acknowledged = 0;
         while acknowledged < lines {
             assert!(Instant::now() < give_up, "node {at} commits nothing: {:?}", self.nodes[at].status());
@@ -214,12 +181,12 @@ impl Cluster {
     /// Waits until another line is acknowledged.
     pub(crate) async fn await_next_ack(&self) {
         let before = self.acknowledged().await;
-        eventually("a line is acknowledged", async || (self.acknowledged().await > before).then_some(())).await;
+        eventually_async("a line is acknowledged", async || (self.acknowledged().await > before).then_some(())).await;
     }
 
     /// Waits until every node is connected to all others.
     pub(crate) async fn await_connected(&self) {
-        eventually("all connections are open", async || {
+        eventually_async("all connections are open", async || {
             let up = |node: &Node| node.count(TcpCounterKind::Connected) - node.count(TcpCounterKind::Disconnected);
             self.nodes.iter().all(|node| up(node) == 2).then_some(())
         })
@@ -230,7 +197,7 @@ impl Cluster {
     pub(crate) async fn await_count(&self, at: usize, count: TcpCounterKind, before: u64, more: u64) {
         let node = &self.nodes[at];
         let claim = format!("{count:?} of node {at} grows from {before} by {more}");
-        eventually(&claim, async || (node.count(count) >= before + more).then_some(())).await;
+        eventually_async(&claim, async || (node.count(count) >= before + more).then_some(())).await;
     }
 
     /// Returns the sum of a counter over all nodes.
@@ -248,7 +215,7 @@ impl Cluster {
         }
         let mut states = Vec::new();
         for node in &self.nodes {
-            let state = eventually("a read is answered", async || node.raft.read(()).await.ok()).await;
+            let state = eventually_async("a read is answered", async || node.raft.read(()).await.ok()).await;
             self.known.lock().await.check(&state);
             states.push(state);
         }
@@ -258,9 +225,7 @@ impl Cluster {
         {
             assert_eq!(self.total_count(impossible), 0, "a broken link must not damage messages: {impossible:?}");
         }
-        for node in &self.nodes {
-            node.raft.shutdown().await;
-        }
+        self.hosts.shut_down().await;
     }
 }
 
@@ -270,16 +235,4 @@ fn node_id_at(place: usize) -> u64 {
 
 fn index_of(id: u64) -> usize {
     usize::try_from(id - 1).expect("few nodes")
-}
-
-/// Calls the closure `what` repeatedly until it returns a value.
-pub(crate) async fn eventually<T>(claim: &str, mut what: impl AsyncFnMut() -> Option<T>) -> T {
-    let give_up = Instant::now() + WAIT_MAX;
-    loop {
-        if let Some(result) = what().await {
-            return result;
-        }
-        assert!(Instant::now() < give_up, "not within {WAIT_MAX:?}: {claim}");
-        tokio::time::sleep(Duration::from_millis(5)).await;
-    }
 }

@@ -2,10 +2,11 @@
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use raft_test_clusters::eventually_async;
 use raft_tests::proxy::LinkFaults;
 use raft_transport::TcpCounterKind;
 
-use crate::cluster::{Cluster, SLOW_ELECTIONS, eventually, options};
+use crate::cluster::{Cluster, SLOW_ELECTIONS, options};
 
 /// Cuts connections at all kinds of positions: within the length, the head, the header and the entries of a frame.
 #[tokio::test]
@@ -19,7 +20,7 @@ async fn connections_cut_mid_frame_lose_nothing() {
             // few frames pass first, so that some messages arrive.
             cluster.mesh.set(|_, _| LinkFaults::cut(2 + round % 5, [1, 3, 4, 7, 30, 200, 5_000][(round % 7) as usize]));
             let claim = format!("connections are cut, round {round}");
-            eventually(&claim, async || (cluster.mesh.counts().cuts >= before + 10).then_some(())).await;
+            eventually_async(&claim, async || (cluster.mesh.counts().cuts >= before + 10).then_some(())).await;
         }
         stop.store(true, Ordering::Relaxed);
     };
@@ -62,7 +63,7 @@ async fn repeated_resets_of_all_links_cause_no_election() {
             let disconnected = cluster.total_count(TcpCounterKind::Disconnected);
             cluster.mesh.links().for_each(|(_, _, line)| line.reset());
             let claim = format!("all nodes notice it, round {round}");
-            eventually(&claim, async || {
+            eventually_async(&claim, async || {
                 (cluster.total_count(TcpCounterKind::Disconnected) >= disconnected + 6).then_some(())
             })
             .await;

@@ -1,9 +1,10 @@
 //! Links that work in one direction only, without notice to the sender.
 
+use raft_test_clusters::eventually_async;
 use raft_tests::proxy::{FlowMode, LinkFaults};
 use raft_transport::TcpCounterKind;
 
-use crate::cluster::{Cluster, SLOW_ELECTIONS, eventually, options};
+use crate::cluster::{Cluster, SLOW_ELECTIONS, options};
 
 /// The link drops what the leader sends. This is as if the follower's machine had lost power and returned. The leader's
 /// kernel still accepts the data.
@@ -18,7 +19,7 @@ async fn leader_serves_and_heals_half_open_connection() {
     for at in [reign.leader, friend] {
         cluster.commit_lines(at, 100, 1000).await;
     }
-    eventually("the link drops data", async || (line.counts().swallowed_there_bytes > 0).then_some(())).await;
+    eventually_async("the link drops data", async || (line.counts().swallowed_there_bytes > 0).then_some(())).await;
     cluster.assert_still_leads(reign);
     assert_eq!(
         cluster.nodes[reign.leader].count(TcpCounterKind::Disconnected),

@@ -4,10 +4,11 @@ use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use raft_test_clusters::eventually_async;
 use raft_tests::proxy::LinkFaults;
 use raft_transport::{TcpCounterKind, TcpOptions};
 
-use crate::cluster::{Cluster, SLOW_ELECTIONS, eventually, options};
+use crate::cluster::{Cluster, SLOW_ELECTIONS, options};
 
 const RECONNECTS: u64 = 2_000;
 /// Number of resets between two checks for a commit.
@@ -48,7 +49,7 @@ async fn thousands_of_reconnects_leak_nothing() {
     println!("{} reconnects, {acknowledged} lines acknowledged meanwhile", connected - connected_before);
     assert!(acknowledged > 0, "nothing was acknowledged during the resets");
     // Each accepted connection must be counted as closed, except those that are open now: two on each of the six links.
-    eventually("every accepted connection except the last is closed", async || {
+    eventually_async("every accepted connection except the last is closed", async || {
         let closed =
             cluster.total_count(TcpCounterKind::ClosedByPeer) + cluster.total_count(TcpCounterKind::ClosedReplaced);
         (cluster.total_count(TcpCounterKind::Admitted) <= closed + 12).then_some(())
@@ -68,9 +69,9 @@ async fn storm_of_refused_attempts_ends_when_ports_are_back() {
     for round in 1..=5 {
         let failed = cluster.total_count(TcpCounterKind::ConnectFailed);
         cluster.mesh.set(|_, _| LinkFaults { refuse: true, ..LinkFaults::default() });
-        eventually("nobody listens", async || (cluster.mesh.counts().deaf == 6 * round).then_some(())).await;
+        eventually_async("nobody listens", async || (cluster.mesh.counts().deaf == 6 * round).then_some(())).await;
         cluster.mesh.links().for_each(|(_, _, link)| link.reset());
-        eventually("everybody tries", async || {
+        eventually_async("everybody tries", async || {
             (cluster.total_count(TcpCounterKind::ConnectFailed) >= failed + 30).then_some(())
         })
         .await;

@@ -3,10 +3,11 @@
 use std::time::Duration;
 
 use raft_actor::Settings;
+use raft_test_clusters::eventually_async;
 use raft_tests::proxy::{FlowMode, LinkFaults};
 use raft_transport::{TcpCounterKind, TcpOptions};
 
-use crate::cluster::{Cluster, SLOW_ELECTIONS, WINDOW_BYTES, eventually, options};
+use crate::cluster::{Cluster, SLOW_ELECTIONS, WINDOW_BYTES, options};
 
 const LINE_BYTES: usize = 16 << 10;
 /// Number of lines to write. With 16 MiB in total, they are much more than a window and the kernel's buffers can hold.
@@ -27,7 +28,7 @@ async fn slow_reader_costs_only_one_window_of_memory() {
     });
 
     cluster.commit_lines(friend, LINES, LINE_BYTES).await;
-    eventually("the slow one reads slowly", async || (line.counts().trickles >= 20).then_some(())).await;
+    eventually_async("the slow one reads slowly", async || (line.counts().trickles >= 20).then_some(())).await;
     cluster.assert_still_leads(reign);
     let leader = &cluster.nodes[reign.leader];
     assert!(cluster.nodes[slow].status().last_log_index < leader.status().commit_index, "it was not slow");

@@ -5,20 +5,13 @@ use std::time::Duration;
 use futures_util::TryStreamExt;
 use raft_actor_entities::prelude::*;
 use raft_actor_entities::{AdminError, ClusterView, EntityAdmin, HostProblem, SalvageReport, ShardProblem};
+use raft_test_support::wait::{eventually_async, wait_until};
 
 use crate::backups::{back_up, restore};
 use crate::office::*;
 
 async fn view_when(admin: &EntityAdmin, holds: impl Fn(&ClusterView) -> bool) -> ClusterView {
-    in_time(async {
-        loop {
-            if let Some(view) = admin.view().await.ok().filter(&holds) {
-                return view;
-            }
-            tokio::time::sleep(Duration::from_millis(50)).await;
-        }
-    })
-    .await
+    eventually_async("the view is as expected", async || admin.view().await.ok().filter(&holds)).await
 }
 
 fn is_healthy(view: &ClusterView) -> bool {
@@ -54,7 +47,7 @@ async fn salvage_applies_the_whole_log_of_a_host_that_has_restarted_alone() -> O
     for member in old.admin(1).host().admins() {
         member.with_timeout(PATIENCE).read_barrier().await?;
     }
-    eventually(|| {
+    wait_until(|| {
         let directory = old.admin(1).directory().status();
         directory.snapshot_index.get() > 0 && directory.snapshot_index.get() + 2 >= directory.last_applied.get()
     })
@@ -140,7 +133,7 @@ async fn salvage_sets_the_message_aside_that_has_stopped_its_receiver() -> Outco
 async fn salvage_at_a_host_that_has_missed_moves_finds_the_later_replicas() -> Outcome {
     let mut old = Cluster::start(3, EntityOptions::new(2).rebuild_after(Duration::from_secs(2))).await?;
     view_when(old.admin(3), is_healthy).await;
-    eventually(|| {
+    wait_until(|| {
         let directory = old.admin(3).directory().status();
         directory.snapshot_index.get() > 0 && directory.snapshot_index.get() + 2 >= directory.last_applied.get()
     })
@@ -202,7 +195,7 @@ async fn backups_need_no_directory() -> Outcome {
     for host in 2..=3 {
         old.admin(host).directory().shutdown().await;
     }
-    eventually(|| old.admin(1).directory().status().leader_id.is_none()).await;
+    wait_until(|| old.admin(1).directory().status().leader_id.is_none()).await;
     assert_eq!(old.admin(1).view().await?.directory.leader_id, None);
     for balance in 1..=2 {
         office(&old, 1).entity::<Desk>(key_in(1, 2)).call(add(1)).await?;

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use raft_actor_entities::AdminError;
 use raft_actor_entities::prelude::*;
+use raft_test_support::wait::wait_until;
 
 use crate::office::*;
 
@@ -21,7 +22,7 @@ async fn cluster_grows_from_one_host_and_shards_return_to_their_old_hosts() -> O
             cluster.add_host(host).await?;
         }
         // Each host keeps the directory and three shards.
-        eventually(|| {
+        wait_until(|| {
             (1..=4).all(|host| shards_on(&cluster, host) == 3 && cluster.admin(host).host().groups().len() == 4)
         })
         .await;
@@ -40,11 +41,11 @@ async fn shards_of_a_dead_host_are_rebuilt_and_it_gets_a_share_when_it_returns()
     let mut cluster = Cluster::start(4, EntityOptions::new(4).rebuild_after(Duration::from_secs(3))).await?;
     under_load(&office(&cluster, 1), async {
         cluster.network().isolate(4);
-        eventually(|| shards_on(&cluster, 4) == 0).await;
+        wait_until(|| shards_on(&cluster, 4) == 0).await;
         cluster.stop(4).await;
         cluster.network().rejoin(4);
         cluster.restart(4).await?;
-        eventually(|| shards_on(&cluster, 4) == 3).await;
+        wait_until(|| shards_on(&cluster, 4) == 3).await;
         Ok(())
     })
     .await?;
@@ -57,10 +58,10 @@ async fn requests_go_on_while_the_directory_has_no_leader() -> Outcome {
     let hosts: Vec<_> = cluster.admin(1).shards().iter().map(|shard| shard.members[0]).collect();
     let founded = cluster.admin(hosts[0]).directory().status().last_applied;
     cluster.admin(hosts[0]).wait_until_balanced().await?;
-    eventually(|| cluster.admin(hosts[0]).directory().status().snapshot_index >= founded).await;
+    wait_until(|| cluster.admin(hosts[0]).directory().status().snapshot_index >= founded).await;
     cluster.stop(hosts[2]).await;
     cluster.stop(hosts[3]).await;
-    eventually(|| cluster.admin(hosts[0]).directory().status().leader_id.is_none()).await;
+    wait_until(|| cluster.admin(hosts[0]).directory().status().leader_id.is_none()).await;
     cluster.restart(hosts[0]).await?;
     let [payee, payer] = [0, 1].map(|shard| office(&cluster, hosts[0]).entity::<Desk>(key_in(shard, 4)));
     payer.call(pay(payee.key())).await?;

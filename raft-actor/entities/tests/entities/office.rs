@@ -129,15 +129,6 @@ pub(crate) async fn in_time<F: Future>(future: F) -> F::Output {
     tokio::time::timeout(PATIENCE, future).await.expect("it ends in time")
 }
 
-pub(crate) async fn eventually(mut holds: impl FnMut() -> bool) {
-    in_time(async {
-        while !holds() {
-            tokio::time::sleep(Duration::from_millis(20)).await;
-        }
-    })
-    .await;
-}
-
 const PAYERS: i64 = 12;
 
 /// Lets each payer pay its own payee again and again while `work` runs. No call may fail, or be applied twice.

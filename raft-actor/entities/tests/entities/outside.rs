@@ -12,6 +12,7 @@ use futures_util::{StreamExt, TryStreamExt, stream};
 use raft_actor::transport::LocalNetwork;
 use raft_actor_entities::prelude::*;
 use raft_actor_entities::{Done, EntityHost, Job};
+use raft_test_support::wait::wait_until;
 use serde::{Deserialize, Serialize};
 
 use crate::backups::back_up;
@@ -200,7 +201,7 @@ async fn scan_takes_many_pages_and_a_write_asks_no_other_entity() -> Outcome {
     for cart in keys.iter().take(200).map(|key| shop.entity::<Cart>(key)) {
         actix_rt::spawn(cart.ask_until(Show(true), |_| false));
     }
-    crate::office::eventually(|| QUERIES.load(Relaxed) >= 200).await;
+    wait_until(|| QUERIES.load(Relaxed) >= 200).await;
     for calls in 1..=50 {
         let busy = shop.entity::<Cart>("busy");
         tokio::try_join!(busy.ask_until(Show(false), move |(now, _)| *now >= calls), busy.call(Act::Mail(0)))?;

@@ -7,10 +7,11 @@ use futures_util::stream;
 use raft_actor::HostBuilder;
 use raft_actor_entities::prelude::*;
 use raft_actor_entities::{AdminError, EntityHost, EntityTypes, MessageState};
+use raft_test_support::wait::wait_until;
 
 use crate::backups::back_up;
 use crate::builds::{Act, Refund, Site, Sum, first, second, third};
-use crate::office::{Outcome, PATIENCE, eventually, in_time, key_in};
+use crate::office::{Outcome, PATIENCE, in_time, key_in};
 
 async fn start<T: EntityTypes>(host: HostBuilder, options: EntityOptions) -> Outcome<(EntityHost<T>, Entities<T>)> {
     let host = EntityHost::start(host, options).await?;
@@ -60,7 +61,7 @@ async fn log_of_the_old_rules_stops_a_changed_build_and_is_purged_by_the_same_on
     let (host, _) = start::<first::Mall>(site.host(1), short_queue()).await?;
     let shard = host.admin().host().admins().remove(1);
     let end = shard.status().last_log_index;
-    eventually(|| shard.status().revision >= 2 && shard.status().first_log_index >= end.prev().prev()).await;
+    wait_until(|| shard.status().revision >= 2 && shard.status().first_log_index >= end.prev().prev()).await;
     host.shutdown().await;
     check_with_second_build(&site, paid).await
 }

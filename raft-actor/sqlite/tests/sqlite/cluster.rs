@@ -1,13 +1,13 @@
 //! Nodes that can each run another build, and helpers for SQL.
 
-use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use raft_actor::transport::LocalNetwork;
-use raft_actor::{ApplyContext, DesiredMembership, HostBuilder, RaftClient, RaftHandle, RaftHost, StateMachine};
+use raft_actor::{ApplyContext, DesiredMembership, HostBuilder, RaftClient, RaftHandle, StateMachine};
 use raft_actor_sqlite::{Rows, SqlError, Sqlite, Statement, Value};
+use raft_test_clusters::TcpCluster;
 use tempfile::TempDir;
 
 pub(crate) const PATIENCE: Duration = Duration::from_secs(120);
@@ -22,20 +22,19 @@ pub(crate) fn with_schema(schema: &str) -> impl Build + Copy {
 }
 
 pub(crate) struct Cluster {
-    nodes: BTreeMap<u64, RaftHandle<Sqlite>>,
-    network: LocalNetwork,
-    founders: u64,
+    pub(crate) hosts: TcpCluster<RaftHandle<Sqlite>>,
     members: u64,
     /// Changes the settings of each node that starts.
     pub(crate) adjust: fn(HostBuilder) -> HostBuilder,
-    pub(crate) place: TempDir,
 }
 
 impl Cluster {
     /// Returns a cluster whose nodes do not run yet.
     pub(crate) fn new(founders: u64) -> Self {
-        let (nodes, network, place) = (BTreeMap::new(), LocalNetwork::default(), TempDir::new().expect("a directory"));
-        Self { nodes, network, founders, members: founders, adjust: |host| host, place }
+        let mut hosts = TcpCluster::new("test", founders);
+        // The data of the releases has the addresses of a local network.
+        hosts.local_network = Some(LocalNetwork::default());
+        Self { hosts, members: founders, adjust: |host| host }
     }
 
     pub(crate) async fn of_three(build: impl Build) -> Self {
@@ -44,31 +43,15 @@ impl Cluster {
         cluster
     }
 
-    pub(crate) fn data_dir(&self, id: u64) -> PathBuf {
-        self.place.path().join(id.to_string())
-    }
-
     pub(crate) fn state_dir(&self, id: u64) -> PathBuf {
-        self.place.path().join(format!("state-{id}"))
-    }
-
-    pub(crate) async fn stop(&mut self, id: u64) {
-        if let Some(node) = self.nodes.remove(&id) {
-            node.shutdown().await;
-        }
+        self.hosts.dir.path().join(format!("state-{id}"))
     }
 
     pub(crate) async fn restart(&mut self, id: u64, build: impl Build) {
-        self.stop(id).await;
-        let host = RaftHost::builder()
-            .node(id)
-            .cluster("test")
-            .data_dir(self.data_dir(id))
-            .transport(self.network.transport(id));
-        let host = host.peers((1..=self.founders).map(|id| (id, format!("local:{id}")))).log_segment_bytes(1 << 20);
-        let host = (self.adjust)(if id > self.founders { host.join() } else { host });
-        let node = host.start(build(&self.state_dir(id)).expect("the database opens")).await.expect("the node starts");
-        self.nodes.insert(id, node.with_timeout(PATIENCE));
+        self.hosts.stop(id).await;
+        let database = build(&self.state_dir(id)).expect("the database opens");
+        let adjust = |host: HostBuilder| (self.adjust)(host.log_segment_bytes(1 << 20));
+        self.hosts.start(id, async |host| Ok(adjust(host).start(database).await?.with_timeout(PATIENCE))).await;
     }
 
     /// Restarts one member after another.
@@ -83,17 +66,17 @@ impl Cluster {
         self.members += 1;
         self.restart(self.members, build).await;
         let voters =
-            DesiredMembership::of_voters(1..=self.members).address(self.members, format!("local:{}", self.members));
+            DesiredMembership::of_voters(1..=self.members).address(self.members, self.hosts.address(self.members));
         self.node(1).change_membership(voters).await.expect("served");
         self.members
     }
 
     pub(crate) fn node(&self, id: u64) -> &RaftHandle<Sqlite> {
-        &self.nodes[&id]
+        self.hosts.host(id)
     }
 
     pub(crate) fn any(&self) -> &RaftHandle<Sqlite> {
-        self.nodes.values().next().expect("a node runs")
+        self.hosts.running.values().next().expect("a node runs")
     }
 
     pub(crate) async fn lead_with(&self, id: u64) {
@@ -113,7 +96,7 @@ impl Cluster {
     /// Returns the rows of a query as text, and checks that all running members have the same.
     pub(crate) async fn select(&self, sql: &str) -> String {
         let mut answers = Vec::new();
-        for node in self.nodes.values() {
+        for node in self.hosts.running.values() {
             let answer = node.read(Statement::new(sql)).await.expect("served");
             answers.push(text(&answer.unwrap_or_else(|error| panic!("{sql}: {error}"))));
         }
@@ -126,12 +109,6 @@ impl Cluster {
         self.select("SELECT 1").await;
         let check = self.any().admin().check_state().await.expect("served");
         assert!(check.agree && check.digests.len() as u64 == self.members, "{check:?}");
-    }
-
-    pub(crate) async fn shutdown(mut self) {
-        for id in 1..=self.members {
-            self.stop(id).await;
-        }
     }
 }
 

@@ -48,7 +48,7 @@ async fn statement_that_would_stop_all_members_is_refused() {
         cluster.node(1).snapshot().await.expect("a snapshot");
         cluster.join(with_schema(schema)).await;
         cluster.assert_agreement().await;
-        cluster.shutdown().await;
+        cluster.hosts.shut_down().await;
     }
     let place = tempfile::tempdir().expect("a directory");
     assert_refused(
@@ -100,7 +100,7 @@ async fn restarted_member_writes_the_same_full_text_index() {
     cluster.must("INSERT INTO f (rowid, a) VALUES (2, 'two')").await;
     assert_eq!(cluster.select("PRAGMA integrity_check").await, "ok");
     cluster.assert_agreement().await;
-    cluster.shutdown().await;
+    cluster.hosts.shut_down().await;
 }
 
 #[actix_rt::test]
@@ -128,7 +128,7 @@ async fn dump_is_a_schema_and_scripts_switch_foreign_keys() {
         "second|10|word"
     );
     cluster.assert_agreement().await;
-    cluster.shutdown().await;
+    cluster.hosts.shut_down().await;
 }
 
 #[actix_rt::test]
@@ -141,7 +141,7 @@ async fn old_log_with_statistics_replays_and_the_flags_of_the_schema_last() {
         .must("INSERT INTO t SELECT count(*) FROM sqlite_schema; ANALYZE; CREATE TABLE k (x REFERENCES raft_records)")
         .await;
     cluster.must("DROP TABLE k").await;
-    cluster.stop(3).await;
+    cluster.hosts.stop(3).await;
     std::fs::remove_dir_all(cluster.state_dir(3)).expect("it exists");
     cluster.adjust = |host| host;
     cluster.restart_all(build).await;
@@ -149,7 +149,7 @@ async fn old_log_with_statistics_replays_and_the_flags_of_the_schema_last() {
     cluster.must("INSERT INTO t VALUES ('a' LIKE 'A')").await;
     assert_eq!(cluster.select("SELECT a, 'a' LIKE 'A' FROM t ORDER BY rowid").await, "3|0, 0|0");
     cluster.assert_agreement().await;
-    cluster.shutdown().await;
+    cluster.hosts.shut_down().await;
 }
 
 /// The leader applies these in large batches, and the restarted member in others.
@@ -161,7 +161,7 @@ async fn commands_in_one_batch_act_as_if_each_were_alone() {
     );
     let mut cluster = Cluster::of_three(build).await;
     cluster.lead_with(1).await;
-    cluster.stop(3).await;
+    cluster.hosts.stop(3).await;
     let odd = [
         ("INSERT OR ROLLBACK INTO t (v) VALUES (0)", false),
         ("SAVEPOINT a; INSERT INTO c VALUES (1)", true),
@@ -189,5 +189,5 @@ async fn commands_in_one_batch_act_as_if_each_were_alone() {
     assert_eq!(cluster.select("SELECT r FROM t ORDER BY id").await, returned.join(", "));
     assert_eq!(cluster.select("SELECT count(*), (SELECT count(*) FROM f) FROM c").await, "8|8");
     cluster.assert_agreement().await;
-    cluster.shutdown().await;
+    cluster.hosts.shut_down().await;
 }

@@ -17,7 +17,7 @@ async fn member_stops_at_damage_and_stays_stopped_until_its_database_is_rebuilt(
     cluster.must("INSERT INTO t VALUES ('milk')").await;
     for meets in ["query", "pragma", "command", "check", "snapshot"] {
         cluster.select("SELECT 1").await;
-        cluster.stop(3).await;
+        cluster.hosts.stop(3).await;
         let file = cluster.state_dir(3).join("state.db");
         let root = Connection::open(&file).and_then(|db| {
             db.query_row("SELECT rootpage FROM sqlite_schema WHERE name = 'by_v'", [], |row| row.get::<_, u32>(0))
@@ -46,13 +46,13 @@ async fn member_stops_at_damage_and_stays_stopped_until_its_database_is_rebuilt(
             }
         }
         assert_refused(Err::<(), _>(damaged.stopped().await), "move that directory away");
-        cluster.stop(3).await;
+        cluster.hosts.stop(3).await;
         assert_refused(with_schema(SCHEMA)(&cluster.state_dir(3)).map(drop), "is damaged");
         fs::remove_dir_all(cluster.state_dir(3)).expect("it exists");
         cluster.restart(3, with_schema(SCHEMA)).await;
         cluster.assert_agreement().await;
     }
-    cluster.shutdown().await;
+    cluster.hosts.shut_down().await;
 }
 
 #[actix_rt::test]
@@ -64,12 +64,12 @@ async fn digest_shows_hidden_rowids_and_survives_a_failing_generated_column() {
     cluster.assert_agreement().await;
     cluster.must("ALTER TABLE t DROP COLUMN name").await;
     cluster.select("SELECT 1").await;
-    cluster.stop(3).await;
+    cluster.hosts.stop(3).await;
     Connection::open(cluster.state_dir(3).join("state.db"))
         .and_then(|db| db.execute_batch("UPDATE t SET rowid = 7"))
         .expect("valid");
     cluster.restart(3, with_schema(SCHEMA)).await;
     cluster.select("SELECT v FROM t").await;
     assert_eq!(cluster.any().admin().check_state().await.expect("served").diverged, [3.into()].into());
-    cluster.shutdown().await;
+    cluster.hosts.shut_down().await;
 }

@@ -92,11 +92,11 @@ async fn members_that_apply_later_or_after_a_snapshot_get_the_same_dates_and_num
     cluster.must(insert).await;
     cluster.node(1).snapshot().await.expect("a snapshot");
     cluster.join(build).await;
-    cluster.stop(3).await;
+    cluster.hosts.stop(3).await;
     cluster.must(insert).await;
     // The log time stands still while no member runs, and the date must not.
     for id in 1..=4 {
-        cluster.stop(id).await;
+        cluster.hosts.stop(id).await;
     }
     tokio::time::sleep(Duration::from_secs(3)).await;
     let before = unix_seconds();
@@ -106,7 +106,7 @@ async fn members_that_apply_later_or_after_a_snapshot_get_the_same_dates_and_num
     assert!((before - 1..=unix_seconds() + 1).contains(&last), "{last} is not now");
     assert_eq!(cluster.select("SELECT count(DISTINCT token), count(DISTINCT n) FROM t").await, "4|4");
     cluster.assert_agreement().await;
-    cluster.shutdown().await;
+    cluster.hosts.shut_down().await;
 }
 
 #[actix_rt::test]
@@ -142,7 +142,7 @@ async fn restarted_member_has_the_state_of_a_running_connection() {
     assert_eq!(cluster.select("SELECT * FROM tagged").await, "1|1|1, 0|0|0");
     assert_eq!(cluster.select("SELECT * FROM audit").await, "red");
     cluster.assert_agreement().await;
-    cluster.shutdown().await;
+    cluster.hosts.shut_down().await;
 }
 
 #[actix_rt::test]
@@ -173,7 +173,7 @@ async fn old_rules_hold_until_all_members_agree_and_then_no_rowid_is_random() {
     assert_refused(cluster.run("UPDATE ids SET id = 9223372036854775807 WHERE id = 7").await, "at random");
     assert_eq!(cluster.select("SELECT * FROM ids ORDER BY id").await, "7|last, 8|next");
     cluster.assert_agreement().await;
-    cluster.shutdown().await;
+    cluster.hosts.shut_down().await;
 }
 
 /// Returns a note in which the leader has a version of SQLite that does not exist.

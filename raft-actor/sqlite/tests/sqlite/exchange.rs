@@ -24,7 +24,7 @@ fn contains(file: &Path, text: &str) -> bool {
 pub(crate) async fn begin_with(backup: &Path, build: impl Build) -> Cluster {
     let mut cluster = Cluster::new(1);
     let new = NewCluster::of(1).address("local:1").name("test");
-    restore(&[BackupFile::open(backup).expect("intact")], cluster.data_dir(1), &new).expect("restored");
+    restore(&[BackupFile::open(backup).expect("intact")], cluster.hosts.data_dir(1), &new).expect("restored");
     cluster.restart(1, build).await;
     cluster
 }
@@ -62,7 +62,7 @@ async fn imported_database_is_migrated_replicated_and_exported_without_deleted_r
     cluster.must("DELETE FROM notes WHERE rowid > 3; DELETE FROM words WHERE rowid = 3").await;
     cluster.assert_agreement().await;
     back_up(&cluster, &backup).await;
-    cluster.shutdown().await;
+    cluster.hosts.shut_down().await;
     assert!(!contains(&backup, "bulky") && fs::metadata(&backup).expect("it exists").len() < 200_000);
 
     export(&backup, &exported).expect("exported");
@@ -80,7 +80,7 @@ async fn imported_database_is_migrated_replicated_and_exported_without_deleted_r
     // A node publishes its status after it has answered reads.
     cluster.any().wait_for_version(2).await.expect("it runs");
     assert_eq!((cluster.select("SELECT stars FROM notes").await.as_str(), cluster.any().version()), ("6", 2));
-    cluster.shutdown().await;
+    cluster.hosts.shut_down().await;
 }
 
 #[actix_rt::test]
@@ -97,7 +97,7 @@ async fn database_in_utf16_is_imported_and_loaded_by_a_new_member() {
     cluster.join(with_schema("")).await;
     assert_eq!(cluster.select("SELECT * FROM t").await, "Grüße, 1");
     cluster.assert_agreement().await;
-    cluster.shutdown().await;
+    cluster.hosts.shut_down().await;
 }
 
 #[test]

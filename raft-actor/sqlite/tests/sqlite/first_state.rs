@@ -26,7 +26,7 @@ async fn all_members_begin_with_the_schema_of_the_first_leader() {
     );
     assert_eq!(cluster.select("SELECT count(*) FROM t").await, "3");
     cluster.assert_agreement().await;
-    cluster.shutdown().await;
+    cluster.hosts.shut_down().await;
 }
 
 #[test]
@@ -72,7 +72,7 @@ async fn member_with_rows_that_no_log_has_stops_and_keeps_them() {
     assert_refused(Err::<(), _>(cluster.node(3).stopped().await), "other tables or rows than the cluster begins with");
     let db = Connection::open(cluster.state_dir(3).join("state.db")).expect("opens");
     assert_eq!(db.query_row("SELECT group_concat(v) FROM t", [], |row| row.get(0)), Ok("own".to_owned()));
-    cluster.shutdown().await;
+    cluster.hosts.shut_down().await;
 }
 
 #[actix_rt::test]

@@ -183,7 +183,7 @@ async fn run_seed(seed: u64) -> usize {
         })
     };
     cluster.restart_all(build).await;
-    let (plain, mut accepted) = (cluster.place.path().join("plain.db"), 0);
+    let (plain, mut accepted) = (cluster.hosts.dir.path().join("plain.db"), 0);
     Connection::open(&plain).and_then(|db| db.execute_batch(&schema)).expect("valid");
     let joins_at = generator.0.random_range(20..COMMANDS - 20);
     for number in 0..COMMANDS {
@@ -211,7 +211,7 @@ async fn run_seed(seed: u64) -> usize {
             0..3 => cluster.restart(member, build).await,
             3 => {
                 cluster.node(member).snapshot().await.expect("a snapshot");
-                cluster.stop(member).await;
+                cluster.hosts.stop(member).await;
                 std::fs::remove_dir_all(cluster.state_dir(member)).expect("it exists");
                 cluster.restart(member, build).await;
             }
@@ -234,7 +234,7 @@ async fn run_seed(seed: u64) -> usize {
         }
     }
     cluster.assert_agreement().await;
-    cluster.shutdown().await;
+    cluster.hosts.shut_down().await;
     accepted
 }
 

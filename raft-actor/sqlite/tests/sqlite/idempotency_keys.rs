@@ -42,7 +42,7 @@ async fn keys_reach_new_members_and_outlive_restarts() {
     cluster.lead_with(new).await;
     insert_twice(cluster.node(1)).await;
     cluster.assert_agreement().await;
-    cluster.shutdown().await;
+    cluster.hosts.shut_down().await;
 }
 
 #[actix_rt::test]
@@ -50,16 +50,16 @@ async fn released_database_log_and_backup_keep_their_keys() {
     let (directory, build) = (Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released/keys"), with_schema(SCHEMA));
     for has_database in [true, false] {
         let mut cluster = Cluster::new(1);
-        copy_directory(&directory.join("data"), &cluster.data_dir(1));
+        copy_directory(&directory.join("data"), &cluster.hosts.data_dir(1));
         if has_database {
             copy_directory(&directory.join("state"), &cluster.state_dir(1));
         }
         cluster.restart(1, build).await;
         assert_eq!(cluster.select("SELECT count(*) FROM t").await, "2");
         insert_twice(cluster.node(1)).await;
-        cluster.shutdown().await;
+        cluster.hosts.shut_down().await;
     }
     let cluster = begin_with(&directory.join("backup"), build).await;
     insert_twice(cluster.any()).await;
-    cluster.shutdown().await;
+    cluster.hosts.shut_down().await;
 }

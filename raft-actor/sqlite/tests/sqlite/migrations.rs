@@ -36,7 +36,7 @@ async fn rolling_upgrade_migrates_when_the_last_member_lists_the_scripts() {
     cluster.must(&format!("{ROWS}; UPDATE users SET name = 'bob' WHERE id = 2")).await;
     cluster.restart(1, new).await;
     cluster.restart(2, new).await;
-    cluster.stop(3).await;
+    cluster.hosts.stop(3).await;
     assert_refused(cluster.run("SELECT seen FROM users").await, "migration 1 waits until all members");
 
     cluster.restart(3, with(&[ADD_COLUMN])).await;
@@ -53,14 +53,14 @@ async fn rolling_upgrade_migrates_when_the_last_member_lists_the_scripts() {
     assert_refused(cluster.run("SELECT * FROM saved").await, "no such table");
     cluster.assert_agreement().await;
 
-    cluster.stop(3).await;
+    cluster.hosts.stop(3).await;
     assert_refused(
         with(&[REBUILD, ADD_COLUMN])(&cluster.state_dir(3)).map(drop),
         "migration 1 of this build is not the one",
     );
     assert_refused(with(&[ADD_COLUMN])(&cluster.state_dir(3)).map(drop), "has had migration 2");
     with(&[ADD_COLUMN, &REBUILD.replace('\n', "\r\n")])(&cluster.state_dir(3)).expect("white space does not count");
-    cluster.shutdown().await;
+    cluster.hosts.shut_down().await;
 }
 
 #[actix_rt::test]
@@ -72,7 +72,7 @@ async fn first_requests_of_a_cluster_find_the_migrated_tables() {
             (&[ADD_COLUMN, "CREATE TABLE later (a)"], "SELECT a FROM later"),
         ] {
             for id in 1..=nodes {
-                cluster.stop(id).await;
+                cluster.hosts.stop(id).await;
             }
             // A loaded machine must not make the leader give up on a member's answer.
             cluster.adjust = |host| {
@@ -87,7 +87,7 @@ async fn first_requests_of_a_cluster_find_the_migrated_tables() {
             read.await.expect("served").expect("the table is there");
             write.await.expect("served").expect("the table is there");
         }
-        cluster.shutdown().await;
+        cluster.hosts.shut_down().await;
     }
 }
 
@@ -105,7 +105,7 @@ async fn refused_migration_changes_nothing_and_is_tried_again() {
         (REBUILD, "users.name"),
     ] {
         for id in 1..=3 {
-            cluster.stop(id).await;
+            cluster.hosts.stop(id).await;
         }
         cluster.restart_all(with(&[ADD_COLUMN, script])).await;
         let select = Statement::new("SELECT * FROM half");
@@ -123,21 +123,21 @@ async fn refused_migration_changes_nothing_and_is_tried_again() {
     cluster.any().wait_for_version(2).await.expect("it runs");
     assert_eq!(cluster.select("SELECT count(*) FROM posts").await, "3");
     cluster.assert_agreement().await;
-    cluster.shutdown().await;
+    cluster.hosts.shut_down().await;
 }
 
 #[actix_rt::test]
 async fn member_that_lacks_an_applied_migration_applies_nothing() {
     let mut cluster = Cluster::of_three(with(&[ADD_COLUMN])).await;
     cluster.any().wait_for_version(1).await.expect("it runs");
-    cluster.stop(3).await;
+    cluster.hosts.stop(3).await;
     std::fs::remove_dir_all(cluster.state_dir(3)).expect("it exists");
     cluster.restart(3, with(&[])).await;
     cluster.node(3).watch().wait_for(|status| status.cannot_apply.is_some()).await.expect("it still votes");
     cluster.must(ROWS).await;
     cluster.restart(3, with(&[ADD_COLUMN])).await;
     cluster.assert_agreement().await;
-    cluster.shutdown().await;
+    cluster.hosts.shut_down().await;
 }
 
 #[actix_rt::test]
@@ -155,5 +155,5 @@ async fn command_rebuilds_a_table_only_with_foreign_keys_off() {
     assert_eq!(cluster.select("SELECT count(*) FROM posts").await, "3");
     assert_refused(cluster.run("INSERT INTO posts VALUES (404)").await, "FOREIGN KEY");
     cluster.must("DELETE FROM posts; DROP TABLE users").await;
-    cluster.shutdown().await;
+    cluster.hosts.shut_down().await;
 }

@@ -33,7 +33,7 @@ async fn endless_queries_delay_nothing_and_end_with_their_callers() {
     assert_eq!(cluster.select("SELECT v FROM t").await, "20");
     // A shutdown waits for the database to be closed.
     let running = cluster.node(3).read_local(endless());
-    cluster.shutdown().await;
+    cluster.hosts.shut_down().await;
     assert!(running.await.is_err());
 }
 
@@ -64,7 +64,7 @@ async fn reads_beside_writes_never_go_back() {
         }
     };
     tokio::join!(write, read(1), read(2), read(3));
-    cluster.shutdown().await;
+    cluster.hosts.shut_down().await;
 }
 
 #[actix_rt::test]
@@ -77,5 +77,5 @@ async fn log_of_sqlite_is_small_after_a_large_snapshot() {
     let joined = cluster.join(build).await;
     assert_eq!(cluster.select("SELECT count(*), integrity_check FROM t, pragma_integrity_check").await, "8|ok");
     assert!(std::fs::metadata(cluster.state_dir(joined).join("state.db-wal")).expect("it exists").len() < 1_000_000);
-    cluster.shutdown().await;
+    cluster.hosts.shut_down().await;
 }

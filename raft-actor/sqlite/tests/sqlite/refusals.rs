@@ -117,7 +117,7 @@ async fn ordinary_statements_stop_no_member_by_either_rules() {
         cluster.restart_all(with_schema(SCHEMA)).await;
         assert_eq!(cluster.select("SELECT * FROM t ORDER BY id").await, "1|a, 2|last, 3|next");
         cluster.assert_agreement().await;
-        cluster.shutdown().await;
+        cluster.hosts.shut_down().await;
     }
 }
 
@@ -146,7 +146,7 @@ async fn command_that_runs_away_ends_alike_on_all_members() {
     assert!((10_000..100_000).contains(&passes), "{passes}");
     assert_eq!(cluster.select("SELECT max(v) FROM t").await, passes.to_string());
     cluster.assert_agreement().await;
-    cluster.shutdown().await;
+    cluster.hosts.shut_down().await;
 }
 
 #[actix_rt::test]
@@ -172,5 +172,5 @@ async fn acknowledged_rows_survive_refusals_a_snapshot_and_a_restart() {
     cluster.restart(joined, with_schema(SCHEMA)).await;
     assert_eq!(cluster.select("SELECT count(*) FROM t").await, "128");
     cluster.assert_agreement().await;
-    cluster.shutdown().await;
+    cluster.hosts.shut_down().await;
 }

@@ -40,7 +40,7 @@ pub(crate) fn copy_directory(from: &Path, to: &Path) {
 async fn node_opens_its_database_or_replays_its_log() {
     for (format, has_database) in [(1, true), (1, false), (2, true), (2, false)] {
         let ((directory, build, rows), mut cluster) = (fixture(format), Cluster::new(1));
-        copy_directory(&directory.join("data"), &cluster.data_dir(1));
+        copy_directory(&directory.join("data"), &cluster.hosts.data_dir(1));
         if has_database {
             copy_directory(&directory.join("state"), &cluster.state_dir(1));
         }
@@ -50,7 +50,7 @@ async fn node_opens_its_database_or_replays_its_log() {
         cluster.must("INSERT INTO log (a, b) VALUES (random(), CURRENT_TIMESTAMP)").await;
         assert!(cluster.select(SELECT).await.starts_with(&rows));
         cluster.assert_agreement().await;
-        cluster.shutdown().await;
+        cluster.hosts.shut_down().await;
     }
 }
 
@@ -60,11 +60,11 @@ async fn backup_is_restored_and_exported() {
         let (directory, build, rows) = fixture(format);
         let cluster = begin_with(&directory.join("backup"), build).await;
         assert_eq!(cluster.select(SELECT).await, rows, "format {format}");
-        let exported = cluster.place.path().join("exported");
+        let exported = cluster.hosts.dir.path().join("exported");
         export(directory.join("backup"), &exported).expect("exported");
         let count =
             Connection::open(exported).expect("opens").query_row("SELECT count(*) FROM log", [], |row| row.get(0));
         assert_eq!(count, Ok(rows.split(", ").count() as u32));
-        cluster.shutdown().await;
+        cluster.hosts.shut_down().await;
     }
 }

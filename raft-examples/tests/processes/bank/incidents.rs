@@ -2,17 +2,12 @@
 
 use std::fs;
 
+use raft_test_clusters::eventually;
 use raft_tests::length::is_short_run;
 use serde_json::{Value, json};
 
 use super::bank_of;
 use super::site::{ACCOUNTS, Site};
-use crate::client::eventually;
-
-fn metric(site: &Site, id: usize, name: &str) -> Option<u64> {
-    let text = site.http.get(id, "/raft/metrics").text;
-    text.lines().find(|line| line.starts_with(&format!("{name}{{")))?.rsplit(' ').next()?.parse().ok()
-}
 
 fn await_health(site: &Site, through: usize) -> Value {
     eventually("nothing is wrong", || {
@@ -27,7 +22,7 @@ fn await_health(site: &Site, through: usize) -> Value {
 fn two_lost_disks_are_named_and_salvaged() {
     let mut site = bank_of(5, &[]);
     assert_eq!(site.shares(2), [8, 8, 16, 8, 8]);
-    let log = fs::read_to_string(site.path("1.txt")).expect("its log");
+    let log = site.host(1).printed();
     assert!(!log.contains("a shard moves"), "the shards were founded on all hosts: {log}");
     let before = site.audit(2);
     eventually("all hosts vote", || (site.json(2, "status")[0]["voters"] == json!([1, 2, 3, 4, 5])).then_some(()));
@@ -36,9 +31,9 @@ fn two_lost_disks_are_named_and_salvaged() {
     (3..=4).for_each(|id| site.destroy(id));
 
     eventually("the shards on both hosts are unavailable", || {
-        (metric(&site, 1, "raft_shards_unavailable")? == 8).then_some(())
+        (site.http.get(1, "/raft/metrics").metric("raft_shards_unavailable")? == 8).then_some(())
     });
-    assert_eq!(metric(&site, 5, "raft_hosts_silent"), Some(2));
+    assert_eq!(site.http.get(5, "/raft/metrics").metric("raft_hosts_silent"), Some(2));
     assert!(site.succeed(1, "groups").contains("--salvage"));
     [1, 2, 5].into_iter().for_each(|id| drop(site.http.get(id, "/health/ready?timeout_ms=25000")));
     site.fail(1, "can-stop 2", "do not stop node 2");
@@ -73,7 +68,9 @@ fn host_with_a_damaged_shard_starts_and_is_ready_when_it_is_rebuilt() {
     site.host(3).kill();
     // Group 2 has lost the end of its snapshot, and group 3 has a flipped bit.
     for group in [2, 3] {
-        for file in fs::read_dir(site.path(&format!("d3/snapshots/{group}"))).expect("its snapshots").flatten() {
+        for file in
+            fs::read_dir(site.cluster.path(format!("data-3/snapshots/{group}"))).expect("its snapshots").flatten()
+        {
             let mut bytes = fs::read(file.path()).expect("a file");
             let middle = bytes.len() / 2;
             if group == 2 {
@@ -91,7 +88,7 @@ fn host_with_a_damaged_shard_starts_and_is_ready_when_it_is_rebuilt() {
         shards[..2].iter().all(|shard| shard["voters"] == json!([1, 2, 3]) && shard["last_applied"].as_u64() > Some(0)),
         "{shards:?}"
     );
-    let log = fs::read_to_string(site.path("3.txt")).expect("its log");
+    let log = site.host(3).printed();
     assert!(log.contains("copy of a shard is damaged") && !log.contains("runs on this host already"), "{log}");
     await_health(&site, 1);
     site.host(1).kill();

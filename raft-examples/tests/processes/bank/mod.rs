@@ -6,14 +6,12 @@ mod site;
 
 use std::fs;
 
+use raft_test_clusters::{ProcessCluster, Program, eventually};
 use raft_tests::length::is_short_run;
 use serde_json::json;
 
-use crate::client::eventually;
-use crate::cluster::STEADY_TIMEOUT_MS;
-use crate::dev_cluster::dev_args_with_timeout;
 use crate::examples::example_path;
-use crate::process::{PortBlock, Process};
+use crate::kv;
 use crate::raftctl::json_output;
 use crate::tab::Tab;
 use site::{ACCOUNTS, Site};
@@ -94,13 +92,13 @@ fn backup_under_load_is_restored_onto_other_numbers_of_hosts() {
     let mut site = bank_of(3, &[]);
     site.under_load(&[1, 2, 3], |site| assert_eq!(site.json(2, "backup monday")[0]["entities"], ACCOUNTS));
     site.fail(1, "restore monday", "has data already");
-    site.fail(1, "restore monday --data-dir d1", "not empty");
+    site.fail(1, "restore monday --data-dir data-1", "not empty");
     (1..=3).for_each(|id| site.destroy(id));
 
     site.found(4);
-    let backup = fs::read(site.path("monday")).expect("a file");
+    let backup = fs::read(site.cluster.path("monday")).expect("a file");
     let half = &backup[..backup.len() / 2];
-    fs::write(site.path("half"), half).expect("a file");
+    fs::write(site.cluster.path("half"), half).expect("a file");
     site.fail(1, "restore half", "cut short");
     assert_eq!(site.http.post(1, "/raft/restore", half).json()["error"], "bad_backup");
     assert_eq!(site.http.post(2, "/accounts/0/deposit", r#"{"amount":1}"#).json()["error"], "restoring");
@@ -112,15 +110,15 @@ fn backup_under_load_is_restored_onto_other_numbers_of_hosts() {
     site.under_load(&[1, 2, 3, 4], |_| ());
     (1..=4).for_each(|id| site.destroy(id));
 
-    site.succeed(1, "restore monday --data-dir d1");
+    site.succeed(1, "restore monday --data-dir data-1");
     site.start(1);
     assert_eq!(site.audit(1), restored);
     // The host dies after the restore, before it has deleted the backup.
     site.host(1).kill();
-    fs::write(site.path("d1/restore.backup"), &backup).expect("a file");
+    fs::write(site.cluster.path("data-1/restore.backup"), &backup).expect("a file");
     site.start(1);
     assert_eq!(site.audit(1), restored);
-    assert!(!site.path("d1/restore.backup").exists());
+    assert!(!site.cluster.path("data-1/restore.backup").exists());
     site.under_load(&[1], |site| {
         site.host(1).kill();
         site.start(1);
@@ -162,7 +160,7 @@ fn requests_that_do_not_fit_get_advice() {
     let site = bank_of(1, &[]);
     let new = format!("add 2={}", site.address(2));
     for (line, advice) in [
-        ("recover --data-dir d1 --yes", "--salvage"),
+        ("recover --data-dir data-1 --yes", "--salvage"),
         (&format!("{new} --group 3"), "whole host"),
         (&format!("{new} --learner"), "as a voter"),
         (&format!("{new} --force"), "by force"),
@@ -202,15 +200,11 @@ fn requests_that_do_not_fit_get_advice() {
 
 #[test]
 fn dev_holds_large_balances_and_shows_its_shards() {
-    let (dir, ports) = (tempfile::tempdir().expect("a directory"), PortBlock::reserve());
-    let args = dev_args_with_timeout(&dir, &ports, 3, STEADY_TIMEOUT_MS);
-    let mut process = Process::new(example_path("bank"), args, &dir.path().join("out"));
+    let mut dev = ProcessCluster::new(Program::server(example_path("bank")), kv::STEADY_TIMEOUT_MS).with_dev(3);
+    let (process, ports) = (&mut dev.nodes[0], &dev.ports);
     process.restart();
     let get = |at, path: &str| ports.client(at).send("GET", path, b"").ok().filter(|answer| answer.status == 200);
-    let metric = |at, name: &str| -> Option<u64> {
-        let text = get(at, "/raft/metrics")?.text;
-        text.lines().find(|line| line.starts_with(&format!("{name}{{")))?.rsplit(' ').next()?.parse().ok()
-    };
+    let metric = |at, name: &str| get(at, "/raft/metrics")?.metric(name);
     eventually("the shards are founded", || {
         (metric(0, "raft_shards")? == 16 && metric(0, "raft_shards_moving")? == 0).then_some(())
     });

@@ -6,10 +6,10 @@ use std::net::{TcpListener, TcpStream};
 use std::sync::{Arc, Mutex};
 use std::thread;
 
+use raft_test_clusters::eventually;
 use serde_json::{Value, json};
 
 use super::site::Site;
-use crate::client::eventually;
 
 const ORDERS: u64 = 60;
 

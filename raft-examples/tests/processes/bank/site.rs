@@ -1,29 +1,24 @@
 //! Hosts of the example `bank` with TLS and tokens, and customers who know what each balance has to be.
 
 use std::fs;
-use std::path::{Path, PathBuf};
 use std::process::Output;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::SeqCst};
 use std::thread;
 
+use raft_test_clusters::{Client, NoResponse, Process, ProcessCluster, Program, Response, eventually, spawn};
 use raft_tests::length::scaled;
 use serde_json::{Value, json};
-use tempfile::TempDir;
 
-use crate::client::{Client, NoResponse, Response, eventually};
 use crate::examples::example_path;
-use crate::process::{PortBlock, Process, node_args, spawn};
 use crate::raftctl;
 
 pub(super) const ACCOUNTS: usize = 40;
 const OPENING_BALANCE: u64 = 1_000_000;
 const HOSTS_MAX: usize = 5;
 
-/// Hosts are named by their ids. All commands run in `dir`.
+/// Hosts are named by their ids. All commands run in the cluster's directory.
 pub(super) struct Site {
-    hosts: Vec<Process>,
-    dir: TempDir,
-    ports: PortBlock,
+    pub(super) cluster: ProcessCluster,
     pub(super) http: Http,
 }
 
@@ -45,18 +40,12 @@ impl Http {
 
     /// Repeats a `POST` under its key while the host is unavailable.
     pub(super) fn post_once(&self, id: usize, path: &str, key: &str, body: &str) -> Response {
-        let headers = [("Authorization", &*self.bearer), ("Idempotency-Key", key)];
-        eventually(path, || {
-            self.clients[id - 1]
-                .send_with("POST", path, body.as_bytes(), &headers)
-                .ok()
-                .filter(|answer| answer.status != 503)
-        })
+        self.clients[id - 1].served("POST", path, body, &[("Authorization", &self.bearer), ("Idempotency-Key", key)])
     }
 
     /// Repeats the request while the host is unavailable.
     pub(super) fn get(&self, id: usize, path: &str) -> Response {
-        eventually(path, || self.try_send(id, "GET", path, b"").ok().filter(|answer| answer.status != 503))
+        self.clients[id - 1].served("GET", path, "", &[("Authorization", &self.bearer)])
     }
 }
 
@@ -67,25 +56,21 @@ impl Site {
     }
 
     pub(super) fn of(example: &str, options: &[&str]) -> Self {
-        let (dir, ports) = (TempDir::new().expect("a directory"), PortBlock::reserve());
-        let host = |at: usize| {
-            let (id, seeds) = (at + 1, [0, 1, 2].map(|at| ports.raft(at)).join(","));
-            let mut args = node_args(id, Path::new(&format!("d{id}")), &ports.raft(at), &ports.http(at), 1000);
-            let more = format!(
-                "--join={seeds} --label=zone=z{} --tokens=tokens --tls-ca=certs/ca.pem --tls-cert=certs/node-{id}.pem \
-                 --tls-key=certs/node-{id}.key --snapshot-every=100 --host-threads={}",
-                at % 3,
-                [1, 8][at % 2]
-            );
-            args.extend(more.split(' ').chain(options.iter().copied()).map(str::to_owned));
-            Process::new(example_path(example), args, &dir.path().join(format!("{id}.txt")))
-        };
-        let http = Http { clients: (0..HOSTS_MAX).map(|at| ports.client(at)).collect(), bearer: String::new() };
-        let mut site = Self { hosts: (0..HOSTS_MAX).map(host).collect(), dir, ports, http };
+        let mut cluster = ProcessCluster::new(Program::server(example_path(example)), 1_000);
+        let (seeds, options) = ([0, 1, 2].map(|at| cluster.ports.raft(at)).join(","), options.join(" "));
+        for at in 0..HOSTS_MAX {
+            let (id, zone) = (at + 1, at % 3);
+            let host = cluster.add(&format!(
+                "--join={seeds} --label=zone=z{zone} --tokens=tokens --tls-ca=certs/ca.pem --snapshot-every=100 \
+                 --tls-cert=certs/node-{id}.pem --tls-key=certs/node-{id}.key {options}"
+            ));
+            host.threads = Some([1, 8][at % 2]);
+        }
+        let mut site = Self { http: Http { clients: cluster.clients.clone(), bearer: String::new() }, cluster };
         site.succeed(1, "cert ca");
         site.succeed(1, "cert node 1,2,3,4,5 --cluster test");
         let token = site.succeed(1, "token administer ada --tokens tokens");
-        fs::write(site.path("token"), &token).expect("a file");
+        fs::write(site.cluster.path("token"), &token).expect("a file");
         site.http.bearer = format!("Bearer {}", token.trim());
         site
     }
@@ -97,27 +82,22 @@ impl Site {
         self.succeed(1, "init");
     }
 
-    pub(super) fn path(&self, name: &str) -> PathBuf {
-        self.dir.path().join(name)
-    }
-
     pub(super) fn address(&self, id: usize) -> String {
-        self.ports.raft(id - 1)
+        self.cluster.ports.raft(id - 1)
     }
 
     pub(super) fn host(&mut self, id: usize) -> &mut Process {
-        &mut self.hosts[id - 1]
+        &mut self.cluster.nodes[id - 1]
     }
 
     pub(super) fn start(&mut self, id: usize) {
-        self.hosts[id - 1].try_start(|command| command.current_dir(&self.dir)).expect("it can be started");
+        self.host(id).restart();
         self.http.get(id, "/health/live");
     }
 
     /// Kills a host, and deletes its data.
     pub(super) fn destroy(&mut self, id: usize) {
-        self.host(id).kill();
-        fs::remove_dir_all(self.path(&format!("d{id}"))).expect("its directory");
+        self.cluster.destroy(id - 1);
     }
 
     pub(super) fn await_joining(&self, through: usize, id: usize) {
@@ -138,8 +118,9 @@ impl Site {
     }
 
     pub(super) fn raftctl(&self, id: usize, line: &str) -> Output {
-        let mut command = raftctl::command(&["--node", &self.ports.http(id - 1), "--token-file=token", "--timeout=2m"]);
-        spawn(command.args(line.split(' ')).current_dir(&self.dir)).wait_with_output().expect("a child of ours")
+        let mut command =
+            raftctl::command(&["--node", &self.cluster.ports.http(id - 1), "--token-file=token", "--timeout=2m"]);
+        spawn(command.args(line.split(' ')).current_dir(&self.cluster.dir)).wait_with_output().expect("a child of ours")
     }
 
     #[track_caller]

@@ -5,10 +5,10 @@ use std::fs;
 use std::io::{Seek, SeekFrom, Write};
 use std::path::{Path, PathBuf};
 
+use raft_test_clusters::eventually;
 use rand::RngExt;
 
 use super::Nemesis;
-use crate::client::eventually;
 
 /// Size of a record's header in the log.
 const HEADER_BYTES: usize = 48;

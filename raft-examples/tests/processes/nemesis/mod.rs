@@ -15,15 +15,15 @@ mod status_poller;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
+use raft_test_clusters::{DEADLINE, Process, ProcessCluster, eventually};
 use raft_tests::kv::load::{Load, LoadPlan};
 use raft_tests::length::scaled;
+use raft_tests::proxy::ProxyMesh;
 use rand::rngs::StdRng;
 use rand::seq::SliceRandom;
 use rand::{RngExt, SeedableRng};
 
-use crate::client::{DEADLINE, eventually};
-use crate::cluster::Cluster;
-use crate::process::Process;
+use crate::kv;
 use fault::Fault;
 use status_poller::StatusPoller;
 
@@ -54,7 +54,8 @@ fn env_number(name: &str) -> Option<u64> {
 
 /// Causes faults in a cluster of processes while clients use it.
 struct Nemesis {
-    cluster: Cluster,
+    cluster: ProcessCluster,
+    mesh: ProxyMesh,
     load: Load,
     watch: StatusPoller,
     chance: StdRng,
@@ -63,13 +64,13 @@ struct Nemesis {
 
 impl Nemesis {
     fn start(seed: u64) -> Self {
-        let cluster = Cluster::start_with_proxies(NODES);
+        let (cluster, mesh) = kv::start_with_proxies(NODES);
         let pause = Duration::from_millis(4);
         let plan = LoadPlan { clients: 10, keys: 4, reads_percent: 35, pause, timeout_ms: 1_500, retries: false, seed };
         let load = Load::start(&cluster.clients, plan);
         let watch = StatusPoller::start(&cluster.clients);
         load.await_progress();
-        Self { cluster, load, watch, chance: StdRng::seed_from_u64(seed), happened: BTreeMap::new() }
+        Self { cluster, mesh, load, watch, chance: StdRng::seed_from_u64(seed), happened: BTreeMap::new() }
     }
 
     /// Causes every kind of fault once, and then some combinations. A short test run takes a few of each.
@@ -194,8 +195,8 @@ impl Nemesis {
             assert!(self.happened.contains_key(fault), "{fault:?} did not happen: {:?}", self.happened);
         }
         println!("faults: {:?}", self.happened);
-        println!("lines: {:?}", self.cluster.mesh.as_ref().expect("a cluster under fire").counts());
-        self.cluster.stop_and_check(self.load);
+        println!("lines: {:?}", self.mesh.counts());
+        kv::stop_and_check(&mut self.cluster, self.load);
         println!("terms: {}", self.watch.stop());
     }
 }

@@ -1,28 +1,28 @@
 //! Causes faults in the connections between the nodes.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use raft_tests::proxy::{FlowMode, LinkCounts, LinkFaults, ProxyMesh};
+use raft_test_clusters::{Patience, eventually};
+use raft_tests::proxy::{FlowMode, LinkCounts, LinkFaults};
 use rand::RngExt;
 use rand::seq::SliceRandom;
 
 use super::fault::Fault;
 use super::{NODES, Nemesis};
-use crate::client::eventually;
 
 /// How long to wait until a fault affects a message.
-const SOON: Duration = Duration::from_secs(5);
+const SOON: Patience = Patience { limit: Duration::from_secs(5), pause: Duration::from_millis(5) };
 
 impl Nemesis {
     /// Causes a fault in the connections. Returns when there is evidence that it has affected a message.
     pub(super) fn begin_network_fault(&mut self, fault: Fault) {
         eventually(&format!("there is evidence of {fault:?}"), || {
-            let before = self.mesh().counts();
+            let before = self.mesh.counts();
             self.inject_on_random_nodes(fault);
             // If these nodes send no messages, nothing is lost. Then cause the fault between other nodes.
-            let struck = holds_soon(|| has_evidence(fault, before, self.mesh().counts()));
+            let struck = SOON.poll(|| has_evidence(fault, before, self.mesh.counts()).then_some(())).is_some();
             if !struck {
-                self.mesh().heal();
+                self.mesh.heal();
             }
             struck.then_some(())
         });
@@ -53,11 +53,11 @@ impl Nemesis {
                 self.cut_links(flow, |from, to| matches!((side(from), side(to)), (0, 1) | (1, 0)));
             }
             Fault::LostLeader => self.cut_links(flow, |from, to| from == leader || to == leader),
-            Fault::Resets => self.mesh().set(|from, to| {
+            Fault::Resets => self.mesh.set(|from, to| {
                 let place = u64::try_from(from * NODES + to).expect("few nodes");
                 LinkFaults::cut(20 + place, 1 + place * 7)
             }),
-            Fault::BadLines => self.mesh().set(|from, _| {
+            Fault::BadLines => self.mesh.set(|from, _| {
                 let slow = FlowMode::Trickle { bytes: 256, pause: Duration::from_millis(1) };
                 if from == leader {
                     LinkFaults::both(slow)
@@ -79,35 +79,20 @@ impl Nemesis {
     /// Ends a fault of the connections between the nodes.
     pub(super) fn end_network_fault(&mut self, fault: Fault) {
         if fault == Fault::Resets {
-            self.mesh().links().for_each(|(_, _, link)| link.reset());
+            self.mesh.links().for_each(|(_, _, link)| link.reset());
         }
-        self.mesh().heal();
-    }
-
-    fn mesh(&self) -> &ProxyMesh {
-        self.cluster.mesh.as_ref().expect("a cluster under fire")
+        self.mesh.heal();
     }
 
     /// Loses or delays all messages in the chosen directions, whichever connection they use.
     fn cut_links(&self, flow: FlowMode, lost: impl Fn(usize, usize) -> bool) {
         let of = |lost| if lost { flow } else { FlowMode::Pass };
-        self.mesh().set(|from, to| LinkFaults {
+        self.mesh.set(|from, to| LinkFaults {
             there: of(lost(from, to)),
             back: of(lost(to, from)),
             ..LinkFaults::default()
         });
     }
-}
-
-fn holds_soon(mut it: impl FnMut() -> bool) -> bool {
-    let give_up = Instant::now() + SOON;
-    while !it() {
-        if Instant::now() >= give_up {
-            return false;
-        }
-        std::thread::sleep(Duration::from_millis(5));
-    }
-    true
 }
 
 fn has_evidence(fault: Fault, before: LinkCounts, now: LinkCounts) -> bool {

@@ -6,9 +6,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
+use raft_test_clusters::Client;
 use serde_json::Value;
-
-use crate::client::Client;
 
 /// How long to wait for the status of a node before asking the others.
 const WAIT_MAX: Duration = Duration::from_millis(200);

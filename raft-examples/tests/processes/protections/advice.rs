@@ -1,12 +1,13 @@
 //! What people are told about their mistakes.
 
+use raft_test_clusters::eventually;
+
 use super::{Site, TLS};
-use crate::client::eventually;
-use crate::cluster::Cluster;
+use crate::kv;
 
 #[test]
 fn refused_request_names_its_parameter_or_the_encoding_of_a_slash() {
-    let cluster = Cluster::start(1);
+    let cluster = kv::start(1);
     let node = &cluster.clients[0];
     for (path, status, says) in [
         ("/kv?prefix=a&limit=-1", 400, "limit=-1 is not valid: invalid digit"),
@@ -52,7 +53,7 @@ fn mistakes_with_backups_are_named() {
 fn raft_port_is_told_from_the_http_port() {
     let site = Site::with_certificates();
     let _node = site.start(TLS);
-    let line = format!("$CTL --node {} --ca certs/ca.pem status", site.ports.raft(0));
+    let line = format!("$CTL --node {} --ca certs/ca.pem status", site.cluster.ports.raft(0));
     // The node closes the connection after its alert, so a request may also find it closed.
     eventually("raftctl explains the alert", || {
         let (_, said) = site.run(&line);
@@ -62,7 +63,7 @@ fn raft_port_is_told_from_the_http_port() {
 
 #[test]
 fn removed_node_says_so_and_names_no_leader() {
-    let (mut cluster, site) = (Cluster::start(3), Site::new());
+    let (mut cluster, site) = (kv::start(3), Site::new());
     let leader = cluster.await_leader();
     let removed = (leader + 1) % 3;
     site.succeed(&format!("$CTL --node {} remove {} --force", cluster.clients[leader].base(), removed + 1));

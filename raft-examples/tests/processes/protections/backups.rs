@@ -1,11 +1,10 @@
 //! Who can read data and backups, what a backup never replaces, and backups without a leader.
 
+use raft_test_clusters::{Process, eventually};
 use serde_json::Value;
 
 use super::Site;
-use crate::client::eventually;
-use crate::cluster::Cluster;
-use crate::process::Process;
+use crate::kv;
 
 #[test]
 fn only_their_owner_reads_data_and_backups() {
@@ -16,9 +15,9 @@ fn only_their_owner_reads_data_and_backups() {
          $CTL --node $NODE backup - > piped && $CTL restore new --data-dir restored && \
          $CTL token read ada --tokens tokens > token",
     );
-    let readable = "find data restored new old piped tokens token '(' -perm -004 -o -perm -040 ')'";
+    let readable = "find data-1 restored new old piped tokens token '(' -perm -004 -o -perm -040 ')'";
     assert_eq!(site.succeed(readable), "");
-    assert_eq!(site.succeed("find data restored -prune -perm 700"), "data\nrestored\n");
+    assert_eq!(site.succeed("find data-1 restored -prune -perm 700"), "data-1\nrestored\n");
 }
 
 #[test]
@@ -51,7 +50,7 @@ fn scheduled_backup_keeps_the_newest() {
 
 #[test]
 fn backup_without_a_leader_is_marked_as_possibly_old() {
-    let (mut cluster, site) = (Cluster::start(3), Site::new());
+    let (mut cluster, site) = (kv::start(3), Site::new());
     cluster.write_until_accepted("x", "1");
     let node = cluster.clients[0].clone();
     eventually("it has the write", || (node.get_stale("x").ok()?.text == "1").then_some(()));

@@ -7,23 +7,20 @@ mod reloads;
 mod requests;
 mod services;
 
-use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-use tempfile::TempDir;
+use raft_test_clusters::{Client, Process, ProcessCluster, Program, spawn};
 
-use crate::client::{Client, eventually};
-use crate::process::{PortBlock, Process, node_args, spawn};
+use crate::kv;
 
-/// A directory and ports for a node that is a cluster by itself. Commands run in that directory.
+/// A node that is a cluster by itself. Commands run in its directory.
 struct Site {
-    dir: TempDir,
-    ports: PortBlock,
+    cluster: ProcessCluster,
 }
 
 impl Site {
     fn new() -> Self {
-        Self { dir: TempDir::new().expect("a temporary directory"), ports: PortBlock::reserve() }
+        Self { cluster: kv::cluster().with_founders(1, "") }
     }
 
     /// Also creates a CA, and certificates for nodes 1 and 2 and for the client `ada`.
@@ -33,30 +30,18 @@ impl Site {
         site
     }
 
-    fn path(&self, name: &str) -> PathBuf {
-        self.dir.path().join(name)
+    /// Returns a process for the node, with more options.
+    fn node(&self, program: Program, more: &str) -> Process {
+        let args = self.cluster.args(0).into_iter().chain(more.split_whitespace().map(str::to_owned));
+        Process::new(program, args.collect(), &self.cluster.dir, "node")
     }
 
-    fn args(&self, more: &str) -> Vec<String> {
-        let mut args = node_args(1, Path::new("data"), &self.ports.raft(0), &self.ports.http(0), 300);
-        args.push(format!("--peer=1={}", self.ports.raft(0)));
-        args.extend(more.split_whitespace().map(str::to_owned));
-        args
-    }
-
-    /// Starts the node with more options, and waits until it serves.
     fn start(&self, more: &str) -> Process {
-        let mut node = Process::new(env!("CARGO_BIN_EXE_raft-kv"), self.args(more), &self.path("node.txt"));
-        node.try_start(|command| command.current_dir(self.dir.path())).expect("the program can be started");
-        eventually("the node serves", || {
-            assert!(node.is_running(), "{}", node.printed());
-            node.printed().contains(" serves http").then_some(())
-        });
-        node
+        self.node(kv::program(), more).serving()
     }
 
     fn client(&self) -> Client {
-        self.ports.client(0)
+        self.cluster.ports.client(0)
     }
 
     /// Runs a line of the shell with the usual umask. `$KV` is the command of the node, `$CTL` is `raftctl`, and `$NODE` the
@@ -65,10 +50,13 @@ impl Site {
         let mut command = Command::new("sh");
         command
             .args(["-c", &format!("umask 022; exec 2>&1; {line}")])
-            .current_dir(self.dir.path())
+            .current_dir(&self.cluster.dir)
             .env_remove("RAFT_TOKEN");
-        command.env("KV", format!("{} {}", env!("CARGO_BIN_EXE_raft-kv"), self.args("").join(" ")));
-        command.env("CTL", env!("CARGO_BIN_EXE_raftctl")).env("NODE", self.ports.http(0)).stdout(Stdio::piped());
+        command.env("KV", format!("{} {}", env!("CARGO_BIN_EXE_raft-kv"), self.cluster.args(0).join(" ")));
+        command
+            .env("CTL", env!("CARGO_BIN_EXE_raftctl"))
+            .env("NODE", self.cluster.ports.http(0))
+            .stdout(Stdio::piped());
         let output = spawn(&mut command).wait_with_output().expect("a child of ours");
         (output.status.code(), String::from_utf8_lossy(&output.stdout).into_owned())
     }

@@ -21,17 +21,17 @@ fn check_and_start_fail_alike() {
         site.fail(&format!("{line} --check"), code, says);
         site.fail(&line, code, says);
     }
-    let taken = TcpListener::bind(site.ports.raft(0)).expect("the port is ours");
+    let taken = TcpListener::bind(site.cluster.ports.raft(0)).expect("the port is ours");
     site.fail("$KV --check", 1, "in use by another process");
     drop(taken);
     assert!(site.succeed("HOME=. RAFT_KV_CONFIG='~/right.toml' $KV --check").contains("is valid"));
-    assert!(!site.path("data").exists());
+    assert!(!site.cluster.data_dir(0).exists());
 
     let node = site.start(TLS);
     assert!(site.succeed(&format!("$KV {TLS} --check")).contains("is valid"), "also while the node runs");
     site.fail("$(echo $KV | sed 's/--cluster test/--cluster other/') --check", 1, "other");
     drop(node);
-    site.fail("rm -r data/wal; $KV --check", 1, "is gone");
+    site.fail("rm -r data-1/wal; $KV --check", 1, "is gone");
 }
 
 #[test]

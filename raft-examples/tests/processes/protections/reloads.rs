@@ -1,7 +1,8 @@
 //! Tokens and certificates that change while the node runs.
 
+use raft_test_clusters::{PendingResponse, eventually};
+
 use super::{Site, TLS};
-use crate::client::{PendingResponse, eventually};
 
 #[test]
 fn sighup_revokes_a_token_and_ends_its_streams() {
@@ -39,9 +40,8 @@ fn sighup_loads_certificates_and_each_has_a_metric() {
     let site = Site::with_certificates();
     let node = site.start(TLS);
     let expiry = |name: &str| {
-        let metrics = site.client().send("GET", "/raft/metrics", b"").expect("an answer").text;
-        let line = metrics.lines().find(|line| line.starts_with(&format!("raft_{name}_expiry_timestamp_seconds")));
-        line.and_then(|line| line.rsplit(' ').next()?.parse::<u64>().ok())
+        let metrics = site.client().send("GET", "/raft/metrics", b"").expect("an answer");
+        metrics.metric(&format!("raft_{name}_expiry_timestamp_seconds"))
     };
     let before = expiry("tls_certificate");
     assert!(expiry("tls_ca") > before && expiry("https_certificate").is_none());

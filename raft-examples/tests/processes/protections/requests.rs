@@ -1,10 +1,10 @@
 //! Requests of web pages and proxies, and those with preconditions.
 
+use raft_test_clusters::{PendingResponse, eventually};
 use serde_json::json;
 
 use super::Site;
-use crate::client::{PendingResponse, eventually};
-use crate::cluster::Cluster;
+use crate::kv;
 use crate::raftctl::run_expecting_success;
 use crate::tab::Tab;
 
@@ -71,7 +71,7 @@ fn preconditions_are_honoured_or_refused() {
 
 #[test]
 fn members_learn_each_others_versions_and_http_addresses() {
-    let mut cluster = Cluster::start(3);
+    let mut cluster = kv::start(3);
     let urls: Vec<String> = cluster.clients.iter().map(|node| node.base().to_owned()).collect();
     // A follower that was restarted has met nobody yet.
     let restarted = (cluster.await_leader() + 1) % 3;

@@ -8,17 +8,16 @@ use axum::extract::{Extension, Path};
 use axum::routing::{get, post};
 use raft_actor::prelude::*;
 use raft_actor_server::{Role, RunningNode, Server};
+use raft_test_clusters::{Client, DEADLINE, PendingResponse, Process, Program, eventually, service_args};
 use serde::{Deserialize, Serialize};
 use ureq::tls::{Certificate, RootCerts, TlsConfig};
 
 use super::{Site, TLS};
-use crate::client::{Client, DEADLINE, PendingResponse, eventually};
 use crate::examples::example_path;
-use crate::process::Process;
 
 const SERVICE_TEST: &str = "protections::services::retry_headers_are_honoured_or_refused";
-/// Makes that test run as the service. It contains the kind of the service and its arguments, one on each line.
-const ARGS_VARIABLE: &str = "PROTECTED_SERVICE_ARGS";
+/// Has the kind of the service.
+const KIND_VARIABLE: &str = "PROTECTED_SERVICE_KIND";
 const ONCE: [(&str, &str); 2] = [("Raft-Client-Id", "till-7"), ("Raft-Sequence", "1")];
 
 #[derive(Clone, Default, Serialize, Deserialize)]
@@ -62,7 +61,7 @@ fn router(node: RunningNode<Sum>) -> axum::Router {
         .route("/documents/{*name}", get(|Path(name): Path<String>| async { name }))
 }
 
-fn run_service(args: &str) {
+fn run_service(args: Vec<std::ffi::OsString>) {
     let server = Server::new("sum", |_| Ok(Sum::default()))
         .routes(|app| app.route("/add", web::post().to(add)).route("/once", web::post().to(add_once)))
         .routes(|app| app.route("/documents/{name:.*}", web::to(|name: web::Path<String>| async { name.into_inner() })))
@@ -71,27 +70,21 @@ fn run_service(args: &str) {
             "GET" | "HEAD" => None,
             _ => Some(Role::Write),
         });
-    let server = match args.lines().next() {
-        Some("listener") => server.serve(|port, node| axum::serve(port, router(node))),
+    let server = match std::env::var(KIND_VARIABLE).as_deref() {
+        Ok("listener") => server.serve(|port, node| axum::serve(port, router(node))),
         _ => server.serve_http(router).retry_headers(|_, path| path == "/once"),
     };
-    let (config, ()) = server.read_config(args.lines().map(Into::into).collect(), Vec::new()).expect("valid");
+    let (config, ()) = server.read_config(args, Vec::new()).expect("valid");
     let log = raft_actor_server::output::log_to_stderr("warn");
     let runtime = tokio::runtime::Runtime::new().expect("a runtime");
     runtime.block_on(server.run_config(config, (), Some(log.lines()))).expect("it runs until SIGTERM");
 }
 
-/// Starts the service, with `--app` at the second port. The kind `listener` uses only what the release 0.1.2 has.
+/// Starts the service. The kind `listener` uses only what the release 0.1.2 has.
 fn start(site: &Site, kind: &str, more: &str) -> Process {
-    let args = format!("{kind}\n{}\n--app={}", site.args(more).join("\n"), site.ports.http(1));
-    let this_test = ["--exact", SERVICE_TEST, "--nocapture"].map(str::to_owned).to_vec();
-    let mut service = Process::new(std::env::current_exe().expect("this program"), this_test, &site.path("out"));
-    service.try_start(|command| command.current_dir(&site.dir).env(ARGS_VARIABLE, args)).expect("it starts");
-    eventually("the node serves", || {
-        assert!(service.is_running(), "{}", service.printed());
-        service.printed().contains(" serves http").then_some(())
-    });
-    service
+    let mut service = site.node(Program::test(SERVICE_TEST), more);
+    service.set("--app", site.cluster.ports.app(0)).variables.insert(KIND_VARIABLE.into(), kind.into());
+    service.serving()
 }
 
 /// Returns the status, and the code of the error or else the body.
@@ -102,11 +95,11 @@ fn send(client: &Client, method: &str, path: &str, body: &str, headers: &[(&str,
 
 #[test]
 fn retry_headers_are_honoured_or_refused() {
-    if let Ok(args) = std::env::var(ARGS_VARIABLE) {
-        return run_service(&args);
+    if let Some(args) = service_args() {
+        return run_service(args);
     }
     let site = Site::new();
-    let (_service, [http, app]) = (start(&site, "protected", ""), [0, 1].map(|at| site.ports.client(at)));
+    let (_service, [http, app]) = (start(&site, "protected", ""), [site.client(), site.cluster.ports.app_client(0)]);
     for (client, path) in [(&http, "/add"), (&app, "/add"), (&http, "/raft/snapshot"), (&http, "/raft/init")] {
         for headers in [&ONCE[..], &ONCE[..1], &ONCE[1..]] {
             assert_eq!(send(client, "POST", path, "5", headers), "400 bad_precondition", "{path}");
@@ -119,8 +112,8 @@ fn retry_headers_are_honoured_or_refused() {
 #[test]
 fn entities_refuse_retry_headers() {
     let site = Site::new();
-    let mut bank = Process::new(example_path("bank"), site.args(""), &site.path("out"));
-    bank.try_start(|command| command.current_dir(&site.dir)).expect("it starts");
+    let mut bank = site.node(Program::server(example_path("bank")), "");
+    bank.restart();
     let (client, deposit) = (site.client(), r#"{"amount":5}"#);
     eventually("the bank serves", || {
         client.send("GET", "/accounts/ada", b"").ok().filter(|answer| answer.status == 200)
@@ -138,15 +131,15 @@ fn released_program_keeps_its_headers_and_is_told_of_its_open_port() {
     let headers = [ONCE[0], ONCE[1], ("Authorization", &bearer)];
     assert_eq!([0, 1].map(|_| send(&site.client(), "POST", "/once", "5", &headers)), ["200 5", "200 5"]);
     assert_eq!(send(&site.client(), "POST", "/add", "5", &headers), "400 bad_precondition");
-    assert_eq!(send(&site.ports.client(1), "POST", "/add", "1", &[]), "200 6");
-    let warning = format!("does not protect {} (--app)", site.ports.http(1));
+    assert_eq!(send(&site.cluster.ports.app_client(0), "POST", "/add", "1", &[]), "200 6");
+    let warning = format!("does not protect {} (--app)", site.cluster.ports.app(0));
     eventually(&warning, || service.printed().contains(&warning).then_some(()));
 }
 
 #[test]
 fn application_port_keeps_foreign_pages_out_and_survives_a_restart() {
     let site = Site::new();
-    let (mut service, app) = (start(&site, "protected", "--allow-chaos"), site.ports.client(1));
+    let (mut service, app) = (start(&site, "protected", "--allow-chaos"), site.cluster.ports.app_client(0));
     assert_eq!(send(&app, "POST", "/add", "5", &[("Origin", "http://other.test")]), "403 foreign_page");
     for path in ["/", "/health/live"] {
         assert_eq!(send(&app, "GET", path, "", &[("Host", "other.test")]), "403 foreign_page");
@@ -185,14 +178,14 @@ fn https_and_roles_cover_both_ports() {
     let agent =
         ureq::Agent::config_builder().tls_config(tls).http_status_as_error(false).proxy(None).build().new_agent();
     let ada = format!("Bearer {}", site.succeed("cat ada").trim());
-    for at in [0, 1] {
+    for address in [site.cluster.ports.http(0), site.cluster.ports.app(0)] {
         let status = |method, bearer: Option<&String>, path: &str| {
-            let request =
-                ureq::http::Request::builder().method(method).uri(format!("https://{}{path}", site.ports.http(at)));
+            let request = ureq::http::Request::builder().method(method).uri(format!("https://{address}{path}"));
             let request = bearer.into_iter().fold(request, |request, bearer| request.header("Authorization", bearer));
             agent.run(request.body(()).expect("a valid request")).expect("an answer").status().as_u16()
         };
-        assert!(site.ports.client(at).send("GET", "/documents/plan", b"").is_err(), "there is no plain HTTP");
+        let plain = Client::new(&format!("http://{address}"));
+        assert!(plain.send("GET", "/documents/plan", b"").is_err(), "there is no plain HTTP");
         assert_eq!([status("GET", None, "/documents/public%2Fplan"), status("DELETE", None, "/add")], [200, 401]);
         for name in ["private/plan", "private%2Fplan", "/private/plan", "a/../private/plan"] {
             let requests = [("GET", None), ("HEAD", None), ("GET", Some(&ada))];

@@ -8,10 +8,10 @@ use raft_actor::{GroupOptions, HostBuilder, RaftClient, RaftHost};
 use raft_actor_sqlite::{Sqlite, Statement};
 use raft_examples::accounts::Accounts;
 use raft_examples::kv::state_machine::{Command, Kv};
+use raft_test_clusters::DEADLINE;
 use tempfile::TempDir;
 
 use super::{DELETED, KEPT, assert_erased, assert_in_snapshot};
-use crate::client::DEADLINE;
 
 fn peers(ids: impl IntoIterator<Item = u64>) -> Vec<(u64, String)> {
     ids.into_iter().map(|id| (id, format!("local:{id}"))).collect()

@@ -4,18 +4,13 @@ use actix::Message;
 use actix_web::{HttpRequest, web};
 use raft_actor_entities::prelude::*;
 use raft_actor_server::Server;
+use raft_test_clusters::{ProcessCluster, Program, eventually, service_args};
 use serde::{Deserialize, Serialize};
-use tempfile::TempDir;
 
-use super::{DELETED, KEPT, assert_erased, assert_in_snapshot, send};
-use crate::client::eventually;
-use crate::dev_cluster::dev_args_with_timeout;
-use crate::process::{PortBlock, Process};
+use super::{DELETED, KEPT, assert_erased, assert_in_snapshot};
 use crate::raftctl::{self, expect_success_on, json_output};
 
 const TEST: &str = "purge::entities::entities_are_erased_while_a_shard_moves";
-/// Makes the test run as the service. It contains the arguments, one on each line.
-const ARGS_VARIABLE: &str = "PURGE_ENTITIES_ARGS";
 
 #[derive(Clone, Default, Serialize, Deserialize)]
 struct Note {
@@ -54,25 +49,22 @@ async fn edit(
     Ok(notes.entity::<Note>(&*key).once(http.headers().get("Idempotency-Key")).call(Edit(text)).await?)
 }
 
-fn run_service(args: &str) {
+fn run_service(args: Vec<std::ffi::OsString>) {
     let server = Server::entities::<Notes>("notes", EntityOptions::new(4))
         .routes(|app| app.route("/notes/{key}", web::put().to(edit)));
-    let (config, options) = server.read_config(args.lines().map(Into::into).collect(), Vec::new()).expect("valid");
+    let (config, options) = server.read_config(args, Vec::new()).expect("valid");
     let runtime = tokio::runtime::Runtime::new().expect("a runtime");
     runtime.block_on(server.run_config(config, options, None)).expect("it runs until it is killed");
 }
 
 #[test]
 fn entities_are_erased_while_a_shard_moves() {
-    if let Ok(args) = std::env::var(ARGS_VARIABLE) {
-        return run_service(&args);
+    if let Some(args) = service_args() {
+        return run_service(args);
     }
-    let (dir, ports) = (TempDir::new().expect("a temporary directory"), PortBlock::reserve());
-    let (node, args) = (ports.client(0), format!("notes\n{}", dev_args_with_timeout(&dir, &ports, 4, 1000).join("\n")));
-    let this_test = ["--exact", TEST, "--nocapture"].map(str::to_owned).to_vec();
-    let mut service = Process::new(std::env::current_exe().expect("this program"), this_test, &dir.path().join("out"));
-    service.try_start(|command| command.env(ARGS_VARIABLE, &args)).expect("starts");
-    let put = |note: &str, text, key| send(&node, "PUT", &format!("/notes/{note}"), text, &[("Idempotency-Key", key)]);
+    let mut dev = ProcessCluster::new(Program::test(TEST), 1_000).with_dev(4).started();
+    let node = dev.ports.client(0);
+    let put = |note: &str, text, key| node.served("PUT", &format!("/notes/{note}"), text, &[("Idempotency-Key", key)]);
     for number in 0..8 {
         for (note, last_text) in [(format!("{DELETED}{number}"), ""), (number.to_string(), KEPT)] {
             put(&note, DELETED, "first");
@@ -80,7 +72,7 @@ fn entities_are_erased_while_a_shard_moves() {
         }
     }
     expect_success_on(&node, &["snapshot"]);
-    assert_in_snapshot(dir.path());
+    assert_in_snapshot(&dev.dir);
 
     let purge = raftctl::start(&node, &["purge"]);
     eventually("a shard moves", || {
@@ -91,11 +83,11 @@ fn entities_are_erased_while_a_shard_moves() {
     });
     let purged = purge.wait_with_output().expect("a child of ours");
     assert!(purged.status.success(), "{purged:?}");
-    assert_erased(dir.path());
+    assert_erased(&dev.dir);
     eventually("the members agree", || raftctl::run(&["--node", node.base(), "check"]).status.success().then_some(()));
 
-    service.kill();
-    service.try_start(|command| command.env(ARGS_VARIABLE, &args)).expect("starts");
+    dev.nodes[0].kill();
+    dev.nodes[0].restart();
     assert_eq!([put("0", DELETED, "first").status, put("0", "another text", "first").status], [410, 410]);
     assert_eq!(put("0", "", "third").text, KEPT);
 }

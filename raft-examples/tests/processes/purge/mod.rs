@@ -6,15 +6,12 @@ mod entities;
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use raft_test_clusters::{Process, ProcessCluster, Program, eventually};
 use raft_tests::kv::event_source::EventSource;
 use serde_json::json;
-use tempfile::TempDir;
 
-use crate::client::{Client, Response, eventually};
-use crate::cluster::Cluster;
-use crate::dev_cluster::dev_args;
 use crate::examples::example_path;
-use crate::process::{PortBlock, Process};
+use crate::kv;
 use crate::raftctl::{expect_success_on, json_output, run, run_expecting_failure};
 
 const DELETED: &str = "zq7deleted4secret";
@@ -44,16 +41,9 @@ fn assert_erased(path: &Path) {
     eventually("the search finds live data", || files_with(KEPT, path).pop());
 }
 
-/// Repeats a request while the node is unavailable.
-fn send(node: &Client, method: &str, path: &str, body: &str, headers: &[(&str, &str)]) -> Response {
-    eventually(path, || {
-        node.send_with(method, path, body.as_bytes(), headers).ok().filter(|answer| answer.status != 503)
-    })
-}
-
 #[test]
 fn kv_is_erased_on_voters_and_learners_and_applies_no_retry() {
-    let mut cluster = Cluster::start(3);
+    let mut cluster = kv::start(3);
     let (node, address) = (cluster.clients[0].clone(), cluster.start_joining_nodes(1).remove(0));
     expect_success_on(&node, &["add", &format!("4={address}"), "--learner"]);
     let mut quiet_watch = EventSource::new("prefix=quiet");
@@ -61,12 +51,12 @@ fn kv_is_erased_on_voters_and_learners_and_applies_no_retry() {
     let retries =
         [("/kv/a", &[("Raft-Client-Id", "ada"), ("Raft-Sequence", "1")][..]), ("/kv/b", &[("Idempotency-Key", "k")])];
     for (path, headers) in retries {
-        send(&node, "PUT", path, DELETED, &[]);
-        assert_eq!(send(&node, "DELETE", path, "", headers).json()["previous"], DELETED);
-        send(&node, "PUT", path, KEPT, &[]);
+        node.served("PUT", path, DELETED, &[]);
+        assert_eq!(node.served("DELETE", path, "", headers).json()["previous"], DELETED);
+        node.served("PUT", path, KEPT, &[]);
     }
     for (at, node) in cluster.clients.iter().enumerate() {
-        send(node, "GET", "/kv/a", "", &[]);
+        node.served("GET", "/kv/a", "", &[]);
         expect_success_on(node, &["snapshot"]);
         assert_in_snapshot(&cluster.data_dir(at));
     }
@@ -75,28 +65,28 @@ fn kv_is_erased_on_voters_and_learners_and_applies_no_retry() {
     }
 
     assert_eq!(json_output(&node, &["purge"]), [json!({ "purged": true, "hosts": [1, 2, 3, 4], "groups": 1 })]);
-    assert_erased(cluster.dir.path());
+    assert_erased(&cluster.dir);
     assert_eq!(EventSource::new("after=0").connect(&node), Some(410));
-    send(&node, "PUT", "/kv/quiet", "news", &[]);
+    node.served("PUT", "/kv/quiet", "news", &[]);
     assert_eq!(quiet_watch.next().expect("a connected watch goes on")["value"], "news");
 
     cluster.nodes.iter_mut().for_each(Process::kill);
     cluster.nodes.iter_mut().for_each(Process::restart);
     for (path, headers) in retries {
-        assert!(send(&node, "DELETE", path, "", headers).maybe_applied());
-        assert_eq!(send(&node, "GET", path, "", &[]).text, KEPT);
+        assert!(node.served("DELETE", path, "", headers).maybe_applied());
+        assert_eq!(node.served("GET", path, "", &[]).text, KEPT);
     }
 }
 
 #[test]
 fn purge_names_the_node_that_cannot_confirm_it() {
-    let mut cluster = Cluster::start(3);
+    let mut cluster = kv::start(3);
     let node = cluster.clients[0].clone();
     let failure = |timeout| run_expecting_failure(&["--node", node.base(), "purge", "--timeout", timeout]);
-    send(&node, "PUT", "/kv/a", DELETED, &[]);
+    node.served("PUT", "/kv/a", DELETED, &[]);
     eventually("node 3 has the value", || files_with(DELETED, &cluster.data_dir(2)).pop());
     cluster.nodes[2].kill();
-    send(&node, "PUT", "/kv/a", KEPT, &[]);
+    node.served("PUT", "/kv/a", KEPT, &[]);
     assert!(failure("1s").contains("Node 3: it does not answer"));
 
     let limited = [cluster.args(2), vec!["--commands-version=3".to_owned()]].concat();
@@ -112,25 +102,25 @@ fn purge_names_the_node_that_cannot_confirm_it() {
     assert!(!output.status.success() && printed.contains("Node 2: a recovery has left old data"), "{output:?}");
     fs::remove_dir(copy).expect("the purge has left it");
 
-    assert_eq!(send(&node, "POST", "/raft/purge?group=1", "", &[]).status, 400);
+    assert_eq!(node.served("POST", "/raft/purge?group=1", "", &[]).status, 400);
     expect_success_on(&node, &["purge"]);
-    assert_erased(cluster.dir.path());
+    assert_erased(&cluster.dir);
 }
 
 #[test]
 fn sqlite_service_is_erased() {
-    let (dir, ports, own_ports) = (TempDir::new().expect("a directory"), PortBlock::reserve(), PortBlock::reserve());
-    let args = [dev_args(&dir, &ports, 3), vec![format!("--app-base={}", own_ports.port(0))]].concat();
-    let mut service = Process::new(example_path("sqlite_service"), args, &dir.path().join("out"));
-    service.restart();
+    let program = Program::server(example_path("sqlite_service"));
+    let mut dev = ProcessCluster::new(program, kv::ELECTION_TIMEOUT_MS).with_dev(3);
+    let (service, ports, [.., app_base]) = (&mut dev.nodes[0], &dev.ports, dev.ports.bases());
+    service.set("--app-base", app_base).restart();
     // The first purge moves the text from SQLite's log into its main file.
-    send(&own_ports.client(0), "PUT", "/notes/a", &DELETED.repeat(2_000), &[]);
+    ports.app_client(0).served("PUT", "/notes/a", &DELETED.repeat(2_000), &[]);
     expect_success_on(&ports.client(0), &["purge"]);
-    send(&own_ports.client(0), "PUT", "/notes/a", KEPT, &[]);
-    assert_eq!(files_with(DELETED, dir.path()).iter().filter(|file| file.ends_with("state.db")).count(), 3);
+    ports.app_client(0).served("PUT", "/notes/a", KEPT, &[]);
+    assert_eq!(files_with(DELETED, &dev.dir).iter().filter(|file| file.ends_with("state.db")).count(), 3);
     expect_success_on(&ports.client(1), &["purge"]);
-    assert_erased(dir.path());
+    assert_erased(&dev.dir);
     service.kill();
     service.restart();
-    (0..3).for_each(|at| assert_eq!(send(&own_ports.client(at), "GET", "/notes/a", "", &[]).json(), KEPT));
+    (0..3).for_each(|at| assert_eq!(ports.app_client(at).served("GET", "/notes/a", "", &[]).json(), KEPT));
 }

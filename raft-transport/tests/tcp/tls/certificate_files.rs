@@ -23,7 +23,7 @@ fn expired_certificate_is_renewed_without_restart() {
     let certificate = ca.issue(&spec_valid_for(-1));
     let (good, expired) = (start_tls_node(1, ca.issue_for_node(1)), start_tls_node(2, certificate.clone()));
     expired.set_address(good.id, &good.address);
-    expired.eventually("it is refused", |node| node.count(TcpCounterKind::TlsExpired) >= 1);
+    expired.wait_for_counters("it is refused", |node| node.count(TcpCounterKind::TlsExpired) >= 1);
     assert!(!certificate.reload().unwrap(), "the files are the same");
     ca.issue(&spec_valid_for(90));
     assert!(certificate.reload().unwrap());

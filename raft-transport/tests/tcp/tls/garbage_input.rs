@@ -79,7 +79,7 @@ fn tls_port_survives_arbitrary_input() {
         counts.iter().map(|count| node.count(*count)).sum::<u64>()
     };
     let kept = u64::try_from(HANDSHAKES_MAX).unwrap();
-    target.eventually("the others are closed", |node| closed(node) + kept >= CONNECTIONS);
+    target.wait_for_counters("the others are closed", |node| closed(node) + kept >= CONNECTIONS);
 
     // A node that is admitted and then sends records that do not belong to its session.
     for _ in 0..20 {
@@ -90,7 +90,7 @@ fn tls_port_survives_arbitrary_input() {
         let _ = admitted.0.sock.write_all(&record);
         let _ = admitted.0.sock.shutdown(Shutdown::Write);
     }
-    target.eventually("the broken sessions end", |node| {
+    target.wait_for_counters("the broken sessions end", |node| {
         node.count(TcpCounterKind::ClosedByPeer) + node.count(TcpCounterKind::ClosedReplaced) == 20
     });
     friend.assert_reaches(&target, 5);

@@ -69,11 +69,11 @@ fn expired_or_foreign_certificate_is_refused() {
     {
         let (good, bad) = (start_tls_node(1, ca.issue_for_node(1)), start_tls_node(2, certificate));
         bad.set_address(good.id, &good.address);
-        bad.eventually("it refuses or is refused", |node| node.count(reason) >= 1);
-        good.eventually("it refuses", |node| node.count(reason) >= 1);
+        bad.wait_for_counters("it refuses or is refused", |node| node.count(reason) >= 1);
+        good.wait_for_counters("it refuses", |node| node.count(reason) >= 1);
         let so_far = bad.count(reason);
         good.set_address(bad.id, &bad.address);
-        bad.eventually("it is refused as a server", |node| node.count(reason) > so_far);
+        bad.wait_for_counters("it is refused as a server", |node| node.count(reason) > so_far);
         assert_eq!(good.count(TcpCounterKind::Admitted) + bad.count(TcpCounterKind::Admitted), 0);
     }
 }
@@ -85,8 +85,8 @@ fn node_without_certificate_is_refused_with_reason() {
     assert_eq!(plain.wait_refused_by(strict.id), Refusal::Unencrypted);
     assert!(strict.count(TcpCounterKind::TlsMissing) >= 1);
     strict.set_address(plain.id, &plain.address);
-    plain.eventually("TLS is recognized", |node| node.count(TcpCounterKind::TlsUnexpected) >= 1);
-    strict.eventually("it gives up", |node| node.count(TcpCounterKind::TlsFailed) >= 1);
+    plain.wait_for_counters("TLS is recognized", |node| node.count(TcpCounterKind::TlsUnexpected) >= 1);
+    strict.wait_for_counters("it gives up", |node| node.count(TcpCounterKind::TlsFailed) >= 1);
     assert_eq!(strict.count(TcpCounterKind::Admitted) + plain.count(TcpCounterKind::Admitted), 0);
 }
 

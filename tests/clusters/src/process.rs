@@ -1,21 +1,27 @@
-//! Starts, kills and restarts processes, and reserves their ports.
+//! Starts, kills and restarts processes.
 
+use std::collections::BTreeMap;
+use std::env;
+use std::ffi::OsString;
 use std::fs::File;
-use std::hash::{BuildHasher, Hasher, RandomState};
 use std::io::{self, Write};
-use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use super::client::{Client, eventually};
+use crate::eventually;
+
+/// Has the number of threads for every node process that can be given one.
+const THREADS_VARIABLE: &str = "RAFT_TEST_THREADS";
+/// Makes a test run as a service. It contains the arguments, one on each line.
+const ARGS_VARIABLE: &str = "RAFT_TEST_SERVICE_ARGS";
 
 /// Held while a test looks for free ports, and while it starts a process. A new process has copies of all files and
 /// ports that its parent had open, until it runs its own program. So without this lock, it could keep a port in use
 /// that another test only tries.
 static FORK: Mutex<()> = Mutex::new(());
 
-fn lock_out_forks() -> MutexGuard<'static, ()> {
+pub(crate) fn lock_out_forks() -> MutexGuard<'static, ()> {
     FORK.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
@@ -25,21 +31,68 @@ pub fn spawn(command: &mut Command) -> Child {
     command.spawn().expect("the program can be started")
 }
 
+/// The program that a process runs.
+#[derive(Debug, Clone)]
+pub struct Program {
+    path: PathBuf,
+    test: Option<&'static str>,
+    has_thread_option: bool,
+}
+
+impl Program {
+    /// Returns a server of the current build.
+    pub fn server(path: impl AsRef<Path>) -> Self {
+        Self { has_thread_option: true, ..Self::plain(path) }
+    }
+
+    /// Returns a program that may lack `--host-threads`: a released build, or one with a command line of its own.
+    pub fn plain(path: impl AsRef<Path>) -> Self {
+        // The process runs in another directory.
+        Self { path: std::path::absolute(path).expect("a path"), test: None, has_thread_option: false }
+    }
+
+    /// Returns a server that is a test of this test program. That test begins with [`service_args`].
+    pub fn test(name: &'static str) -> Self {
+        Self { test: Some(name), ..Self::server(env::current_exe().expect("this program")) }
+    }
+}
+
+/// Returns the command line if this process is a [`Program::test`]. Its first word stands for the program.
+pub fn service_args() -> Option<Vec<OsString>> {
+    Some(["service"].into_iter().chain(env::var(ARGS_VARIABLE).ok()?.lines()).map(Into::into).collect())
+}
+
 /// A process that can be started several times. It is killed when this value is dropped.
 pub struct Process {
     /// The program of the next start.
-    pub program: PathBuf,
+    pub program: Program,
+    /// Its arguments.
+    pub args: Vec<String>,
+    /// Its further environment variables.
+    pub variables: BTreeMap<String, String>,
+    /// The number of threads of a server, unless `RAFT_TEST_THREADS` is set.
+    pub threads: Option<u16>,
     /// Whether a limit on the size of its files makes the writes of the process fail, instead of killing it.
     pub survives_file_size_limit: bool,
-    args: Vec<String>,
+    dir: PathBuf,
     output: PathBuf,
     child: Option<Child>,
 }
 
 impl Process {
-    /// Returns a process that has not been started yet. Its output is appended to the file `output`.
-    pub fn new(program: impl Into<PathBuf>, args: Vec<String>, output: &Path) -> Self {
-        Self { program: program.into(), survives_file_size_limit: false, args, output: output.to_owned(), child: None }
+    /// Returns a process that has not been started yet. It runs in `dir`, and appends its output to `NAME.txt` there.
+    pub fn new(program: Program, args: Vec<String>, dir: &Path, name: &str) -> Self {
+        let (dir, output, variables) = (dir.to_owned(), dir.join(format!("{name}.txt")), BTreeMap::new());
+        Self { program, args, variables, threads: None, survives_file_size_limit: false, dir, output, child: None }
+    }
+
+    /// Replaces the value of an option for the next start, or adds the option.
+    pub fn set(&mut self, option: &str, value: impl ToString) -> &mut Self {
+        match self.args.iter().position(|arg| arg == option) {
+            Some(at) => self.args[at + 1] = value.to_string(),
+            None => self.args.extend([option.to_owned(), value.to_string()]),
+        }
+        self
     }
 
     /// Starts the process with other arguments.
@@ -53,25 +106,43 @@ impl Process {
         self.try_start(|command| command).expect("the program can be started");
     }
 
-    /// Starts the process. `adjust` may change the command, for example its input or its directory.
+    /// Starts the process. `adjust` may change the command, for example its input.
     pub fn try_start(&mut self, adjust: impl FnOnce(&mut Command) -> &mut Command) -> io::Result<()> {
         assert!(self.child.is_none(), "still running");
         let mut output = File::options().create(true).append(true).open(&self.output)?;
-        let mut command = Command::new(&self.program);
+        let mut command = Command::new(&self.program.path);
         if self.survives_file_size_limit {
             // The signal XFSZ kills a process that exceeds the maximum file size. The shell ignores it, and so does the
             // program that replaces the shell. The output goes through a pipe, to which the limit does not apply.
             let (mut printed, stdout) = io::pipe()?;
             command = Command::new("sh");
-            command.args(["-c", r#"trap '' XFSZ; exec "$0" "$@""#]).arg(&self.program);
+            command.args(["-c", r#"trap '' XFSZ; exec "$0" "$@""#]).arg(&self.program.path);
             command.stderr(stdout.try_clone()?).stdout(stdout);
             std::thread::spawn(move || io::copy(&mut printed, &mut output));
         } else {
             command.stderr(output.try_clone()?).stdout(output);
         }
+        let threads = env::var(THREADS_VARIABLE).ok().or(self.threads.map(|threads| threads.to_string()));
+        let mut args = self.args.clone();
+        args.extend(threads.filter(|_| self.program.has_thread_option).map(|count| format!("--host-threads={count}")));
+        match self.program.test {
+            Some(test) => command.args(["--exact", test, "--nocapture"]).env(ARGS_VARIABLE, args.join("\n")),
+            None => command.args(args),
+        };
+        command.current_dir(&self.dir).env("RUST_LOG", "info").envs(&self.variables).stdin(Stdio::null());
         let _one_at_a_time = lock_out_forks();
-        self.child = Some(adjust(command.args(&self.args).env("RUST_LOG", "info").stdin(Stdio::null())).spawn()?);
+        self.child = Some(adjust(&mut command).spawn()?);
         Ok(())
+    }
+
+    /// Starts a server, and waits until it says that it serves.
+    pub fn serving(mut self) -> Self {
+        self.restart();
+        eventually("the node serves", || {
+            assert!(self.is_running(), "{}", self.printed());
+            self.printed().contains(" serves http").then_some(())
+        });
+        self
     }
 
     /// Writes a line to the standard input of the process, which must be a pipe.
@@ -156,66 +227,5 @@ impl Drop for Process {
         if std::thread::panicking() {
             eprintln!("--- end of {}:\n{}", self.output.display(), self.last_lines());
         }
-    }
-}
-
-/// Returns the command line of `raft-kv node`, without its peers.
-pub fn node_args(id: usize, data_dir: &Path, raft: &str, http: &str, election_timeout_ms: u64) -> Vec<String> {
-    let heartbeat_ms = election_timeout_ms / 10;
-    let args = format!(
-        "node --cluster test --id {id} --listen {raft} --http {http} --election-timeout-ms {election_timeout_ms} \
-         --heartbeat-ms {heartbeat_ms} --data-dir"
-    );
-    args.split(' ').map(str::to_owned).chain([data_dir.display().to_string()]).collect()
-}
-
-/// A block of neighbouring ports that no other test uses while this value exists, even if a node of this test is down
-/// and its port is free. The ports are below the range for outgoing connections.
-pub struct PortBlock {
-    first: u16,
-    /// Holds the port before the block. While it is bound, other tests use another block.
-    _guard: TcpListener,
-}
-
-impl PortBlock {
-    /// The number of ports in a reserved block.
-    const COUNT: u16 = 11;
-
-    /// Finds a free block.
-    pub fn reserve() -> Self {
-        eventually("free ports are found", || {
-            let _no_child_inherits_them = lock_out_forks();
-            let random = RandomState::new().build_hasher().finish() % 1_800;
-            let guard = 10_000 + u16::try_from(random).expect("small") * (Self::COUNT + 1);
-            let bind = |port| TcpListener::bind(("127.0.0.1", port));
-            let ports = Self { first: guard + 1, _guard: bind(guard).ok()? };
-            (0..Self::COUNT).all(|at| bind(ports.port(at)).is_ok()).then_some(ports)
-        })
-    }
-
-    /// Returns a port of the block, counted from 0.
-    pub fn port(&self, at: u16) -> u16 {
-        assert!(at < Self::COUNT, "a block has {} ports", Self::COUNT);
-        self.first + at
-    }
-
-    /// Returns the address with that port.
-    pub fn address(&self, at: u16) -> String {
-        format!("127.0.0.1:{}", self.port(at))
-    }
-
-    /// Returns the HTTP address of node `at`, counted from 0. There are ports for five nodes.
-    pub fn http(&self, at: usize) -> String {
-        self.address(u16::try_from(at).expect("few nodes"))
-    }
-
-    /// Returns a client of node `at`.
-    pub fn client(&self, at: usize) -> Client {
-        Client::new(&format!("http://{}", self.http(at)))
-    }
-
-    /// Returns the Raft address of node `at`, counted from 0. There are ports for five nodes.
-    pub fn raft(&self, at: usize) -> String {
-        self.address(u16::try_from(at).expect("few nodes") + 5)
     }
 }

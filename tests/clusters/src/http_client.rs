@@ -2,14 +2,13 @@
 
 use std::io::{ErrorKind, Read, Write};
 use std::net::TcpStream;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use serde_json::Value;
 use ureq::Agent;
 use ureq::http::Request;
 
-/// How long a test waits for something that must happen. The limit is generous, because the machine may be busy.
-pub const DEADLINE: Duration = Duration::from_secs(60);
+use crate::{DEADLINE, eventually};
 
 /// The response of a node.
 #[derive(Debug, Clone)]
@@ -24,6 +23,11 @@ impl Response {
     /// Returns the body as JSON, or `null` if it is not JSON.
     pub fn json(&self) -> Value {
         serde_json::from_str(&self.text).unwrap_or(Value::Null)
+    }
+
+    /// Returns the first value of a metric in a response of `/raft/metrics`.
+    pub fn metric(&self, name: &str) -> Option<u64> {
+        self.text.lines().find(|line| line.split(['{', ' ']).next() == Some(name))?.rsplit(' ').next()?.parse().ok()
     }
 
     /// Returns whether the write may have been applied, according to this 503 response. Every such response must say
@@ -104,6 +108,13 @@ impl Client {
         Ok(Response { status: response.status().as_u16(), text })
     }
 
+    /// Repeats a request while the node is unavailable.
+    #[track_caller]
+    pub fn served(&self, method: &str, path: &str, body: &str, headers: &[(&str, &str)]) -> Response {
+        let send = || self.send_with(method, path, body.as_bytes(), headers);
+        eventually(path, || send().ok().filter(|answer| answer.status != 503))
+    }
+
     /// Writes a key.
     pub fn put(&self, key: &str, value: &str, timeout_ms: u64) -> Result<Response, NoResponse> {
         self.send("PUT", &format!("/kv/{key}?timeout_ms={timeout_ms}"), value.as_bytes())
@@ -172,23 +183,4 @@ impl PendingResponse {
         self.stream.read_to_string(&mut answer).expect("an answer, and the end of the connection");
         answer
     }
-}
-
-/// Polls until `what` returns a value, for at most [`DEADLINE`].
-pub fn poll<T>(mut what: impl FnMut() -> Option<T>) -> Option<T> {
-    let give_up = Instant::now() + DEADLINE;
-    loop {
-        let found = what();
-        if found.is_some() || Instant::now() >= give_up {
-            return found;
-        }
-        std::thread::sleep(Duration::from_millis(10));
-    }
-}
-
-/// Like [`poll`], but panics with `claim` at the deadline.
-#[track_caller]
-pub fn eventually<T>(claim: &str, what: impl FnMut() -> Option<T>) -> T {
-    let Some(found) = poll(what) else { panic!("not within {DEADLINE:?}: {claim}") };
-    found
 }
