@@ -94,7 +94,7 @@ impl SessionState {
         let place = all.iter().position(ClientSession::has_capacity).unwrap_or(all.len());
         if place == all.len() {
             all.push(self.names.new_session());
-        } else if (place > 0 || self.is_shared) && all[place].is_stale(now) {
+        } else if all[place].has_failed_to_open() || ((place > 0 || self.is_shared) && all[place].is_stale(now)) {
             all[place] = self.names.new_session();
         }
         let session = &mut all[place];

@@ -32,12 +32,13 @@ async fn write_emits_events_on_leader_and_follower() {
     let (leader_id, follower_id) = (leader.status().node_id, follower.status().node_id);
     leader.write(1).await.expect("a majority runs");
 
+    // The leader may put a timestamp before the command.
     let written = find_event(at_leader, |event| match event.kind {
-        EventKind::Appended { first, last, .. } if first == last => Some(last),
+        EventKind::Appended { last, .. } => Some(last),
         _ => None,
     })
     .await;
-    let carries_it = |message: &MessageSummary| matches!(message, MessageSummary::AppendEntries { last, entries: 1, .. } if *last == written);
+    let carries_it = |message: &MessageSummary| matches!(message, MessageSummary::AppendEntries { last, entries: 1..=2, .. } if *last == written);
     events_until(at_leader, |event| match &event.kind {
         EventKind::MessageSent { from, to, message, .. } => {
             *from == leader_id && *to == follower_id && carries_it(message)

@@ -345,7 +345,7 @@ impl PendingRequests {
     fn give_up(&mut self, request: PendingRequest, error: ForwardError, now: Instant) {
         let maybe_applied = request.attempts.maybe_applied();
         let error = match error {
-            ForwardError::BadRequest => RemoteError::BadRequest {},
+            ForwardError::BadRequest if !maybe_applied => RemoteError::BadRequest {},
             ForwardError::SessionExpired => RemoteError::SessionExpired { maybe_applied },
             _ => RemoteError::Unknown { maybe_applied },
         };

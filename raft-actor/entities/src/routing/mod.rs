@@ -271,7 +271,7 @@ impl Router {
 
     async fn find_leader(&self, request: &mut Request) -> Result<(NodeId, Bytes), EntityError> {
         let (shard, mut turn) = (request.shard, 0);
-        let mut search = LeaderSearch::new(PAUSE_MIN, self.election_timeout() / 10);
+        let mut search = LeaderSearch::new(PAUSE_MIN, self.election_timeout() / 20);
         while !self.has_stopped() {
             let host = self.likely_leader(shard);
             request.attempts.begin(self.now());

@@ -106,9 +106,11 @@ impl Attempts {
         self.after_lasting_refusal()
     }
 
-    /// The error for such a refusal says that nothing was applied. But another leader may have accepted an earlier attempt.
+    /// Another leader may have accepted an earlier attempt. Between hosts, that doubt has to be settled, because the calls of a
+    /// refused batch are sent again singly. On a connection, the caller is told of it, so that later commands do not wait.
     fn after_lasting_refusal(&self) -> Next {
-        if self.repetition != Repetition::Read && self.doubts > 0 { Next::Pause } else { Next::GiveUp }
+        let is_in_doubt = self.repetition != Repetition::Read && self.doubts > 0;
+        if is_in_doubt && self.route == Route::BetweenHosts { Next::Pause } else { Next::GiveUp }
     }
 
     fn after_unknown_outcome(&self) -> Next {
@@ -195,9 +197,10 @@ mod tests {
     }
 
     #[test]
-    fn write_in_doubt_never_fails_as_bad_request() {
+    fn bad_request_leaves_an_earlier_attempt_in_doubt() {
         assert_eq!(after(SafeWrite, Connection, &[BadRequest]), (Next::GiveUp, false));
-        assert_eq!(after(SafeWrite, Connection, &[Unknown, BadRequest]), (Next::Pause, true));
+        assert_eq!(after(SafeWrite, Connection, &[Unknown, BadRequest]), (Next::GiveUp, true));
+        assert_eq!(after(SafeWrite, BetweenHosts, &[Unknown, BadRequest]), (Next::Pause, true));
         assert_eq!(after(Read, Connection, &[Unknown, BadRequest]), (Next::GiveUp, false));
     }
 

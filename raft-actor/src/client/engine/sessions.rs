@@ -14,8 +14,6 @@ use crate::state_machine::sessions::ANSWERS_MAX;
 
 /// How long a group remembers an idle session, unless its options say otherwise.
 pub const DEFAULT_LIFETIME: Duration = Duration::from_secs(3_600);
-/// The lifetime that a client assumes until it is told. Its safe time is the default timeout of a request.
-const ASSUMED_LIFETIME: Duration = Duration::from_secs(10);
 /// How long a name must be idle before its first keep-alive, whose answer tells the lifetime.
 const FIRST_KEEP_ALIVE_AFTER: Duration = Duration::from_secs(1);
 /// Minimum time between two keep-alives.
@@ -81,11 +79,12 @@ enum KeepAlive {
 }
 
 impl ClientSession {
-    /// Begins a session under a name that no client has used. An unknown `lifetime` counts as ten seconds.
+    /// Begins a session under a name that no client has used. An unknown `lifetime` counts as the default, because with a
+    /// shorter guess, a first command would not survive an outage that its timeout allows.
     pub fn new(name: Arc<str>, lifetime: Option<Duration>) -> Self {
         Self {
             name,
-            lifetime: lifetime.unwrap_or(ASSUMED_LIFETIME),
+            lifetime: lifetime.unwrap_or(DEFAULT_LIFETIME),
             next: 1,
             outstanding: BTreeSet::new(),
             opening: Opening::ALLOWED,
@@ -108,9 +107,14 @@ impl ClientSession {
     /// Returns whether the next command should begin a new session, because the cluster may have forgotten this one. That
     /// is safe, because no command is in progress.
     pub fn is_stale(&self, now: Time) -> bool {
-        self.outstanding.is_empty()
-            && !self.opening.is_allowed
-            && self.confirmed_at.is_none_or(|at| now.since(at) > self.safe_time())
+        let used_at = self.confirmed_at.or((self.next > 1).then_some(self.opening.last_at));
+        self.has_failed_to_open()
+            || (self.outstanding.is_empty() && used_at.is_some_and(|at| now.since(at) > self.safe_time()))
+    }
+
+    /// Returns whether all commands have ended without an answer, and no further one may open the session.
+    pub(crate) fn has_failed_to_open(&self) -> bool {
+        self.outstanding.is_empty() && self.confirmed_at.is_none() && !self.opening.is_allowed
     }
 
     /// Returns whether the cluster would remember the answers to all commands in progress and to one more.
@@ -193,7 +197,7 @@ mod tests {
 
     /// Returns a session with a safe time of five seconds, and this many commands in progress.
     fn session_with(commands: usize) -> ClientSession {
-        let mut session = ClientSession::new("first".into(), None);
+        let mut session = ClientSession::new("first".into(), Some(Duration::from_secs(10)));
         (0..commands).for_each(|_| _ = session.begin_command());
         session
     }
@@ -255,6 +259,28 @@ mod tests {
         assert!(!session.is_stale(at(6)));
         session.end_command(1);
         assert!(!session.is_stale(at(5)) && session.is_stale(at(6)));
+    }
+
+    #[test]
+    fn unanswered_name_becomes_stale_too() {
+        assert!(!session_with(0).is_stale(at(99)), "the cluster cannot have forgotten it");
+        for (retried_at, stale_at) in [(4, 10), (5, 5)] {
+            let mut session = session_with(1);
+            send(&mut session, 1, Some(0), retried_at);
+            session.end_command(1);
+            assert_eq!((retried_at..99).find(|now| session.is_stale(at(*now))), Some(stale_at));
+        }
+    }
+
+    /// Under a new name, a later command would not keep a delayed copy of an earlier one from being applied.
+    #[test]
+    fn session_of_unknown_lifetime_survives_an_outage() {
+        let mut session = ClientSession::new("first".into(), None);
+        session.begin_command();
+        assert_eq!(send(&mut session, 1, Some(0), 60), Some((0, true)));
+        session.confirm(at(60));
+        session.end_command(1);
+        assert!(!session.is_stale(at(120)));
     }
 
     #[test]

@@ -117,6 +117,10 @@ fn session_that_expires_unnoticed_fails_one_write() {
 #[test]
 fn retry_after_the_lifetime_is_not_applied_again() {
     with_each_client(|cluster| {
+        // A remote client does not know a shortened lifetime at its first command; see docs/guide/CLIENTS.md.
+        if cluster.kind == Kind::Remote {
+            cluster.write(Told::Applied)?;
+        }
         let write = cluster.begin_uncommitted_write()?;
         cluster.lose_client_messages()?;
         cluster.world.pause(cluster.caller);
