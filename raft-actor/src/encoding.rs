@@ -259,7 +259,6 @@ fn try_encode(
 }
 
 /// Writes the value in the first form that loses nothing. `out` already contains the plain form, from `begin` on.
-#[cold]
 fn encode_losslessly(
     value: &dyn Encodable,
     notes: &LossyConstructs,
@@ -389,7 +388,6 @@ pub(crate) fn decode<T: DeserializeOwned + Send>(bytes: &[u8]) -> Result<T, deco
 }
 
 /// Returns whether the stack of any thread is known to be large enough for decoding these bytes.
-#[inline]
 fn is_plain_and_shallow(bytes: &[u8]) -> bool {
     bytes.first() != Some(&NOT_PLAIN)
         && (bytes.len() < usize::from(SHALLOW) || is_nested_less_than::<{ SHALLOW as usize }>(bytes))

@@ -27,7 +27,6 @@ impl<K: Eq + Hash + Ord + Clone, V: Clone> Registry<K, V> {
 
     /// Calls `work` with a value that is expensive to clone. `work` must be quick and must not use this map, or it may
     /// deadlock.
-    #[inline(always)]
     pub(crate) fn with<T>(&self, key: &K, work: impl FnOnce(&V) -> T) -> Option<T> {
         Some(work(self.map.get(key)?.value()))
     }

@@ -75,7 +75,6 @@ impl AppendRoundTracker {
     }
 
     /// Asks the processor for the memory that the next write needs.
-    #[inline]
     pub(crate) fn prefetch(&self) {
         prefetch::back(&self.moments);
     }

@@ -295,7 +295,6 @@ impl CommonState {
 
     /// Gives the election of this term more time if this member's term or vote has waited long for the disk. Returns whether
     /// it still waits in a prolonged election.
-    #[inline]
     pub(crate) fn note_pending_vote(&mut self) -> bool {
         if self.leader_of_term.is_some() || self.outbox.is_hard_state_durable() {
             return false;
@@ -478,7 +477,6 @@ impl CommonState {
     }
 
     /// Handles the configurations among the entries that were just appended, before those are stored.
-    #[cold]
     fn adopt_configurations(&mut self, entries: &mut Entries) {
         if let Some((kept, first)) = crate::own_addresses::keep(&self.log, entries).zip(entries.first_index()) {
             self.log.truncate_after(first.prev());

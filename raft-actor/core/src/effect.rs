@@ -223,7 +223,6 @@ impl Effects {
     }
 
     /// Removes and returns all effects, oldest first. The allocation is kept.
-    #[inline]
     pub fn drain(&mut self) -> impl Iterator<Item = Effect> {
         self.list.drain(..)
     }

@@ -176,7 +176,6 @@ impl ElectionTimer {
         self.max.saturating_sub(self.min).saturating_mul(self.ranges_max)
     }
 
-    #[inline]
     fn apply_prolongation(&mut self) {
         if self.is_prolonged() {
             self.deadline = self.deadline.max(self.election_began.after(self.prolongation).after(self.timeout));

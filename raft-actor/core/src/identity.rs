@@ -160,7 +160,6 @@ impl Identities {
     }
 
     /// Checks the invariant for a message from the disk with which `from` was last met.
-    #[inline]
     pub(crate) fn judge(&self, from: NodeId, message: &Message, log: &Log) -> Result<(), SenderObjection> {
         let configuration = log.configuration();
         match message {
@@ -187,14 +186,12 @@ impl Identities {
     }
 
     /// Checks the invariant for a reply, or for a follower's notice.
-    #[inline]
     pub(crate) fn judge_reply(&self, from: NodeId, configuration: &Configuration) -> Result<(), SenderObjection> {
         self.check_founding(from, None)?;
         self.check_disk(from, configuration)
     }
 
     /// The first half of the invariant: if `id` is a voter, its present disk must have that vote.
-    #[inline]
     pub(crate) fn check_disk(&self, id: NodeId, configuration: &Configuration) -> Result<(), SenderObjection> {
         match self.disk_of_voter(id, configuration) {
             Some(disk) if self.present_disk(id) == Some(disk) => Ok(()),
@@ -206,7 +203,6 @@ impl Identities {
     }
 
     /// The second half of the invariant. `campaigned_in` is the term in which `id` acts as a candidate or a leader.
-    #[inline]
     pub(crate) fn check_founding(&self, id: NodeId, campaigned_in: Option<Term>) -> Result<(), SenderObjection> {
         if !self.compares_foundings {
             return Ok(());
@@ -224,7 +220,6 @@ impl Identities {
     }
 
     /// Checks that a reply is not meant for another disk of this member's node.
-    #[inline]
     fn check_addressee(&self, from: NodeId, reply: &Message, log: &Log) -> Result<(), SenderObjection> {
         if !self.uses_introductions {
             return Ok(());
@@ -265,7 +260,6 @@ impl Identities {
     }
 
     /// Returns whether this disk has joined, and `configuration` leaves its node's vote to a founder.
-    #[inline]
     pub(crate) fn has_vote_of_founder(&self, configuration: &Configuration) -> bool {
         self.has_joined && configuration.is_voter(self.id) && !configuration.directories.contains_key(&self.id)
     }
@@ -285,18 +279,15 @@ impl Identities {
             && self.check_founding(id, None).is_ok()
     }
 
-    #[inline]
     fn disk_of_voter(&self, id: NodeId, configuration: &Configuration) -> Option<DirectoryId> {
         configuration.directories.get(&id).copied().or_else(|| self.peer(id)?.founder)
     }
 
     /// Returns the disk from which the messages of `id` come at present.
-    #[inline]
     pub(crate) fn present_disk(&self, id: NodeId) -> Option<DirectoryId> {
         if id == self.id { self.disk } else { self.peer(id)?.disk }
     }
 
-    #[inline]
     fn peer(&self, id: NodeId) -> Option<&KnownPeer> {
         self.peers.iter().find(|peer| peer.id == id)
     }

@@ -46,7 +46,6 @@ impl InflightWindow {
     }
 
     /// Records how long the acknowledgement of a message of `bytes` took, which was sent while `bytes_before` were in flight.
-    #[inline]
     pub fn record_ack(&mut self, bytes_before: u64, bytes: u64, took: Duration, election_timeout: Duration) {
         let micros = |duration: Duration| u64::try_from(duration.as_micros()).unwrap_or(u64::MAX);
         let took_us = micros(took).max(1);

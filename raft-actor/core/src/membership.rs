@@ -179,7 +179,6 @@ pub(crate) fn begin_change(
 
 /// Returns the next configuration if `current` waits for future voters and all of them have caught up. A server gets a
 /// vote only in a configuration that records its disk; see `identity`.
-#[cold]
 pub(crate) fn promote_future_voters(
     current: &Configuration,
     identities: &Identities,

@@ -271,7 +271,6 @@ impl PeerOutbox {
     }
 
     /// Asks the processor for the memory that the next write needs.
-    #[inline]
     pub(crate) fn prefetch(&self) {
         prefetch::back(&self.writes);
     }

@@ -8,7 +8,6 @@ use crate::{Configuration, Entries, Log, Payload};
 
 /// Returns `entries`, which `log` already holds, with this member's addresses in each configuration that only records disks.
 /// Returns `None` if they have these addresses anyway.
-#[cold]
 pub(crate) fn keep(log: &Log, entries: &Entries) -> Option<Entries> {
     let first = entries.first_index()?;
     if !log.configurations(first, log.last().index).any(|(_, next)| next.only_records()) {

@@ -479,7 +479,6 @@ impl Progress {
     }
 
     /// Asks the processor for the memory that the next write needs.
-    #[inline]
     pub(crate) fn prefetch(&self) {
         prefetch::back(&self.inflight);
     }

@@ -45,7 +45,6 @@ impl HardState {
 impl DamageId {
     /// Returns whether the entries were lost by a fault. Otherwise they were destroyed on purpose, and the member
     /// [rejoins](HardState::for_rejoin). The rules are the same for both, but only a fault is reported.
-    #[inline]
     pub fn is_fault(self) -> bool {
         self.0 / REJOINS != 1
     }

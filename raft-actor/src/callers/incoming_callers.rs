@@ -83,7 +83,6 @@ impl<R: RequestKind> IncomingCallers<R> {
             return None;
         }
         self.open = false;
-        self.page.prefetch(self.next - 1);
         let amount = std::mem::take(&mut self.amount);
         self.came_lately = usize::try_from(amount.requests).unwrap_or(PAGE_SLOTS_MAX);
         let permit = admission.permit(amount);

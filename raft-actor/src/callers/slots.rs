@@ -12,7 +12,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::task::{Context, Poll, Waker, ready};
 
 use actix::dev::OneshotSender;
-use raft_actor_core::{Time, prefetch};
+use raft_actor_core::Time;
 use tokio::task::coop::poll_proceed;
 
 use super::request::RequestKind;
@@ -126,12 +126,6 @@ impl<R: RequestKind> SlotPage<R> {
         let before = self.bytes_before(index);
         self.bytes_through[index].store(before + bytes, Ordering::Relaxed);
         *self.slot(index) = Slot { deadline, state: SlotState::Open { input: Some(input), waiter } };
-    }
-
-    /// Asks the processor for the memory that the answer to this caller and the request of the next one need.
-    pub(crate) fn prefetch(&self, index: usize) {
-        prefetch::value(&self.slots[index..self.len().min(index + 2)]);
-        prefetch::line(&self.bytes_through[index]);
     }
 
     /// Returns the size in bytes of the requests in the slots `start..end`.

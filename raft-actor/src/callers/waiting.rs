@@ -152,12 +152,10 @@ impl WaitingCallers {
     }
 
     /// Fails all callers that have no answer yet.
-    #[inline]
     pub(crate) fn fail(mut self, failure: Failure) {
         self.fail_all(&failure);
     }
 
-    #[inline]
     fn fail_all(&mut self, failure: &Failure) {
         // Each write leaves several empty remainders behind.
         if !self.segments.is_empty() {

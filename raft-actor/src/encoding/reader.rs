@@ -14,7 +14,7 @@ pub(super) struct Reader<'de, const OF_USER: bool = true>(pub(super) Tokens<'de>
 
 impl<'de, const OF_USER: bool> Reader<'de, OF_USER> {
     /// Passes any token to the visitor. The other functions try a shortcut first.
-    #[inline(never)]
+    #[inline(never)] // Otherwise a user's crate would compile a copy for each of those functions.
     fn visit<V: Visitor<'de>>(&mut self, wanted: Wanted, visitor: V) -> Result<V::Value, Error> {
         let outer = self.0.level;
         let value = match self.0.next(wanted)? {

@@ -121,14 +121,12 @@ impl ItemHasher<'_> {
         Ok(())
     }
 
-    #[inline]
     fn add_hash(&mut self, hash: u64) {
         if self.skipped != Some(hash) {
             self.sum = self.sum.wrapping_add(hash);
         }
     }
 
-    #[inline]
     fn begin_field(&mut self, name: &str, type_name: &str) {
         self.key = xxh3_64(name.as_bytes());
         if self.outer.purpose == Purpose::Command {

@@ -125,7 +125,6 @@ pub(super) struct Tokens<'de> {
 
 impl<'de> Tokens<'de> {
     /// `depth_max` does not apply to the plain form.
-    #[inline]
     pub(super) fn new(bytes: &'de [u8], dialect: Dialect, depth_max: u16) -> Self {
         let depth_left = if dialect == Dialect::Plain { PLAIN_DEPTH_MAX } else { depth_max };
         Self {
@@ -153,7 +152,6 @@ impl<'de> Tokens<'de> {
         self.dialect == Dialect::Plain
     }
 
-    #[inline(always)]
     fn read_exact<const N: usize>(&mut self) -> io::Result<[u8; N]> {
         let mut array = [0; N];
         match &mut self.stream {
@@ -167,7 +165,6 @@ impl<'de> Tokens<'de> {
         self.read_exact().map_err(Error::InvalidDataRead)
     }
 
-    #[inline(always)]
     fn start(&mut self) -> Result<Start, Error> {
         match self.peeked.take() {
             Some(start) => Ok(start),
@@ -330,7 +327,6 @@ impl<'de> Tokens<'de> {
 
     /// Returns to an outer level. `is_accepted`: whether the type has made a value of the inner one. Returns the error that
     /// replaces its result.
-    #[inline]
     pub(super) fn leave(&mut self, outer: Level, is_accepted: bool) -> Option<Error> {
         let Level { items, count, left, .. } = std::mem::replace(&mut self.level, outer);
         match self.invalid_text.take() {

@@ -112,7 +112,6 @@ struct Output<'a> {
 
 impl Output<'_> {
     /// Appends bytes. If a stream is due to get them, they are not copied.
-    #[inline]
     fn append(&mut self, content: &[u8]) -> Result<(), Error> {
         if self.stream.is_some() && self.held_from.is_none() && self.bytes.len() + content.len() >= FLUSH_BYTES {
             return self.flush(content);
@@ -121,7 +120,6 @@ impl Output<'_> {
         Ok(())
     }
 
-    #[inline(never)]
     fn flush(&mut self, rest: &[u8]) -> Result<(), Error> {
         let Some(stream) = &mut self.stream else { return Ok(()) };
         let written = stream.write_all(self.bytes).and_then(|()| stream.write_all(rest));
@@ -137,7 +135,6 @@ impl Output<'_> {
         self.append(text.as_bytes())
     }
 
-    #[cold]
     fn too_deep(&mut self) -> Error {
         self.notes.is_too_deep = true;
         Error::custom("it is nested too deeply")
@@ -198,7 +195,6 @@ pub(crate) struct ValueWriter<'w, 'a> {
 
 impl<'w, 'a> ValueWriter<'w, 'a> {
     /// Returns the writer for the content of this value.
-    #[inline]
     fn nested(self, somes: u16) -> Result<Self, Error> {
         let Some(depth_left) = self.depth_left.checked_sub(1) else { return Err(self.out.too_deep()) };
         // The count of `Some` cannot overflow, because each one also adds to the depth.
@@ -377,7 +373,6 @@ pub(crate) struct ItemWriter<'w, 'a> {
 }
 
 impl<'a> ItemWriter<'_, 'a> {
-    #[inline]
     fn item(&mut self) -> Result<ValueWriter<'_, 'a>, Error> {
         self.count += 1;
         if self.out.stream.is_some() && self.out.bytes.len() >= FLUSH_BYTES {
@@ -386,7 +381,6 @@ impl<'a> ItemWriter<'_, 'a> {
         Ok(ValueWriter { out: self.out, depth_left: self.depth_left, somes: 0 })
     }
 
-    #[inline]
     fn field(&mut self, name: &str) -> Result<ValueWriter<'_, 'a>, Error> {
         self.out.text(name)?;
         Ok(ValueWriter { out: self.out, depth_left: self.depth_left, somes: 0 })
@@ -413,7 +407,6 @@ macro_rules! write_items {
                 value.serialize(self.$next($($name)?)?)
             })+
 
-            #[inline]
             fn end(self) -> Result<(), Error> {
                 if self.held.is_none() { Ok(()) } else { self.finish() }
             }

@@ -46,7 +46,6 @@ impl From<Message> for CompactMessage {
 }
 
 impl From<CompactMessage> for Message {
-    #[inline]
     fn from(message: CompactMessage) -> Self {
         match message {
             CompactMessage::Append(append) => Self::AppendEntries(append),
@@ -72,7 +71,6 @@ impl PeerMessage {
     /// Returns `None` for a message that is malformed or unknown, and for a keep-alive, which is a message between hosts.
     ///
     /// The released forms are read from any peer, because it uses them until this host has connected to it.
-    #[inline]
     pub(crate) fn decode(body: Body) -> Option<Self> {
         Some(match body {
             Body::Raft(Message::AppendEntries(append)) => Self::Raft(CompactMessage::Append(append)),

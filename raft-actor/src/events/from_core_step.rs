@@ -21,7 +21,6 @@ type ConfigurationCommitState = (LogPosition, bool);
 impl EventPublisher {
     /// Records the state before a step. Must be called before each step. Returns `None` without listeners.
     /// A change at the node itself has no `input`.
-    #[inline]
     pub(crate) fn before(&self, raft: &Raft, input: Option<&Input>) -> Option<StateBeforeStep> {
         self.has_listeners().then(|| StateBeforeStep::capture(raft, input))
     }

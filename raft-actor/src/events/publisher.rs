@@ -3,7 +3,7 @@
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use raft_actor_core::{GroupId, NodeId, Term, Time, prefetch};
+use raft_actor_core::{GroupId, NodeId, Term, Time};
 use tokio::sync::broadcast;
 
 use super::{Event, EventKind, Events};
@@ -14,14 +14,14 @@ const BEHIND_MAX: usize = 4096;
 /// Sends the events of a node. The node and its handles share it.
 #[derive(Clone)]
 pub(crate) struct EventPublisher {
-    pub(super) shared: Arc<FeedState>,
+    pub(crate) shared: Arc<FeedState>,
 }
 
-pub(super) struct FeedState {
+pub(crate) struct FeedState {
     pub(super) node: NodeId,
     pub(super) group: GroupId,
     /// Whether the channel is open. Every step of the core checks this, so it is an atomic outside the mutex.
-    is_heard: AtomicBool,
+    pub(crate) is_heard: AtomicBool,
     channel: Mutex<ChannelState>,
 }
 
@@ -65,12 +65,6 @@ impl EventPublisher {
         self.publish(term, at, vec![EventKind::Stopped { reason }]);
         self.shared.is_heard.store(false, Ordering::Relaxed);
         *self.shared.channel() = ChannelState::Closed;
-    }
-
-    /// Asks the processor for the memory that the next write needs.
-    #[inline]
-    pub(crate) fn prefetch(&self) {
-        prefetch::value(&self.shared.is_heard);
     }
 }
 

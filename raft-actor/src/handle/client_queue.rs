@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use actix::dev::OneshotSender;
 use bytes::Bytes;
-use raft_actor_core::{CommandPacker, Commands, Time, prefetch};
+use raft_actor_core::{CommandPacker, Commands, Time};
 
 use super::queue::{DrainedRequests, TypeErasedQueue};
 use crate::callers::permits::RequestCountAndBytes;
@@ -25,7 +25,7 @@ const BATCH_BYTES_MAX: usize = 8 << 20;
 ///
 /// Dropping it closes the queue, so that no caller waits for a node that has stopped.
 pub(crate) struct ClientQueue {
-    queue: Arc<dyn TypeErasedQueue>,
+    pub(crate) queue: Arc<dyn TypeErasedQueue>,
     /// Requests that were moved out of the shared client queue, and that the node has not processed yet. Only the node
     /// locks this mutex.
     staged: Mutex<ClientBatch>,
@@ -258,12 +258,6 @@ impl ClientQueue {
 
     fn lock_staged(&self) -> MutexGuard<'_, ClientBatch> {
         self.staged.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    /// Asks the processor for the memory that the next write needs.
-    #[inline]
-    pub(crate) fn prefetch(&self) {
-        prefetch::value(&*self.queue);
     }
 }
 

@@ -7,7 +7,7 @@ use std::fmt;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use raft_actor_core::{DiskSpace, LogIndex, NodeId, Raft, Role, Term, Time, prefetch};
+use raft_actor_core::{DiskSpace, LogIndex, NodeId, Raft, Role, Term, Time};
 use smallvec::SmallVec;
 use tokio::sync::watch;
 
@@ -69,7 +69,7 @@ impl StatusValues {
     }
 }
 
-struct SharedStatus {
+pub(crate) struct SharedStatus {
     /// The values that the member has stored since `status` was last read.
     newer: Option<StatusValues>,
     /// A leader's view of its peers, from the same moment as `newer`.
@@ -79,7 +79,7 @@ struct SharedStatus {
 
 /// The member's side of its status. Dropping it ends all watches.
 pub(crate) struct StatusWriter {
-    shared: Arc<Mutex<SharedStatus>>,
+    pub(crate) shared: Arc<Mutex<SharedStatus>>,
     changes: watch::Sender<()>,
 }
 
@@ -125,12 +125,6 @@ impl StatusWriter {
     pub(crate) fn replace(&self, status: Status) {
         lock(&self.shared).status = Arc::new(status);
         self.notify_watchers();
-    }
-
-    /// Asks the processor for the memory that the next write needs.
-    #[inline]
-    pub(crate) fn prefetch(&self) {
-        prefetch::value(&*self.shared);
     }
 }
 

@@ -94,7 +94,6 @@ impl HostExtension {
         }
     }
 
-    #[cold]
     pub(super) fn receive(&self, sender: NodeId, group: GroupId, message: Carried, credit: FlowControlCredit) {
         if let Carried::ClientRequest(forward) = message {
             let (relay, from) = (self.relay.clone(), self.inbound.gate.hello().node);
@@ -108,7 +107,6 @@ impl HostExtension {
         }
     }
 
-    #[cold]
     pub(super) fn receive_released_form(&self, sender: NodeId, marked: GroupId, body: Body, credit: FlowControlCredit) {
         match released_forms::decode_for_client(marked, body) {
             Some((group, message)) => self.receive(sender, group, message, credit),

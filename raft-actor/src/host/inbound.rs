@@ -185,7 +185,6 @@ impl HostInbound {
         self.host.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    #[cold]
     fn extension(&self) -> Option<Arc<HostExtension>> {
         self.extension.lock().unwrap_or_else(PoisonError::into_inner).upgrade()
     }
@@ -232,7 +231,6 @@ impl HostInbound {
     }
 
     /// Handles a message that concerns this host, and none of its members.
-    #[cold]
     fn receive_at_host(&self, from: NodeId, group: GroupId, message: &Carried, credit: &FlowControlCredit) {
         let Some((directory, address)) = self.gate.admitted_host(from) else {
             // The sender has left all groups since it connected, so it has to connect again and name its address.

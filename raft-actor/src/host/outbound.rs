@@ -27,7 +27,6 @@ pub(super) struct GroupOutbound {
 }
 
 impl GroupOutbound {
-    #[inline(never)]
     fn observed(&self, envelope: Envelope) -> Envelope {
         self.observer.iter().for_each(|observer| observer.on_send(&envelope));
         envelope

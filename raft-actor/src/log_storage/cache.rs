@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 
-use raft_actor_core::{Entries, LogIndex, LogPosition, LogWrite, prefetch};
+use raft_actor_core::{Entries, LogIndex, LogPosition, LogWrite};
 
 /// The most recently written entries, which are read most often.
 ///
@@ -13,14 +13,14 @@ use raft_actor_core::{Entries, LogIndex, LogPosition, LogWrite, prefetch};
 #[derive(Debug, Default)]
 pub(crate) struct LogCache {
     /// The entries, oldest first, in the pieces in which the node added them. No piece is empty.
-    pieces: VecDeque<CachedPiece>,
+    pub(crate) pieces: VecDeque<CachedPiece>,
     bytes: u64,
     bytes_max: u64,
 }
 
 /// Entries with their first index, last index and size, which take a while to compute.
 #[derive(Debug)]
-struct CachedPiece {
+pub(crate) struct CachedPiece {
     first: LogIndex,
     last: LogIndex,
     bytes: u64,
@@ -63,7 +63,6 @@ impl LogCache {
         }
     }
 
-    #[inline(never)]
     fn read_pieces(&self, from: LogIndex, through: LogIndex, bytes_max: u64) -> Option<Entries> {
         let start = self.find_chunk(from);
         let first = self.pieces.get(start)?;
@@ -153,12 +152,6 @@ impl LogCache {
         if let Some(piece) = self.pieces.pop_front() {
             self.bytes -= piece.bytes;
         }
-    }
-
-    /// Asks the processor for the memory that the next write needs.
-    #[inline]
-    pub(crate) fn prefetch(&self) {
-        prefetch::back(&self.pieces);
     }
 }
 

@@ -6,7 +6,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use actix::Recipient;
-use raft_actor_core::{Entries, LocalChange, LogIndex, prefetch};
+use raft_actor_core::{Entries, LocalChange, LogIndex};
 
 use super::MemberSetup;
 use super::context::{Order, PartContext};
@@ -35,7 +35,7 @@ pub(super) struct ApplyProgress {
     /// The last entry that the state machine has been given.
     sent: LogIndex,
     /// The last index and the size of each batch that the state machine has not applied yet.
-    inflight: VecDeque<(LogIndex, u64)>,
+    pub(super) inflight: VecDeque<(LogIndex, u64)>,
     inflight_bytes: u64,
     /// Whether entries are being read from disk.
     reading: bool,
@@ -166,12 +166,6 @@ impl ApplyProgress {
             self.inflight_bytes -= bytes;
         }
     }
-
-    /// Asks the processor for the memory that the next write needs.
-    #[inline]
-    pub(super) fn prefetch(&self) {
-        prefetch::back(&self.inflight);
-    }
 }
 
 /// Gives a member's state machine its entries and its reads.
@@ -236,7 +230,6 @@ impl MachineFeed {
 
     /// Lets the state machine record that it has not applied the end of the log. One of those entries may have stopped the
     /// other members, and an operator can drop it only if this member can show that it has never applied it.
-    #[cold]
     pub(super) fn record_limit(&self, cx: &PartContext<'_>) {
         let log_end = cx.raft.log().last();
         if cx.raft.applied() < log_end.index {
@@ -244,7 +237,6 @@ impl MachineFeed {
         }
     }
 
-    #[cold]
     fn read_from_disk(&mut self, cx: &PartContext<'_>, batch: NextBatch) {
         self.progress.record_read_started();
         let (reader, group, member) = (Arc::clone(&self.reader), cx.group(), cx.address().clone());

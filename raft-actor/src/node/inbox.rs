@@ -9,8 +9,6 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Wake, Waker};
 
-use raft_actor_core::prefetch;
-
 use super::messages::MemberMessage;
 use crate::log_storage::Persisted;
 use crate::member_recipient::{Deliver, MemberKey, MemberRecipient};
@@ -67,7 +65,6 @@ impl Inbox {
         !state.is_closed
     }
 
-    #[inline]
     fn push(&self, member: MemberKey, message: impl Into<MemberMessage>) {
         let Some(mut state) = self.lock_if_open() else { return };
         state.mail.push((member, Some(message.into())));
@@ -110,10 +107,10 @@ pub(crate) struct MemberAddress {
     /// Copies of the fields of `state`, so that a sender need not read the member's memory.
     inbox: Arc<Inbox>,
     key: MemberKey,
-    state: Arc<AddressState>,
+    pub(super) state: Arc<AddressState>,
 }
 
-struct AddressState {
+pub(super) struct AddressState {
     inbox: Arc<Inbox>,
     key: MemberKey,
     is_running: AtomicBool,
@@ -143,14 +140,6 @@ impl MemberAddress {
     pub(super) fn close(&self) {
         self.state.is_running.store(false, Ordering::Release);
         self.inbox.lock().free_slots.push(self.key.slot);
-    }
-
-    /// Asks the processor for the memory that the next write needs.
-    #[inline]
-    pub(super) fn prefetch(&self) {
-        // The reference count, which a waker changes, lies just before the state.
-        prefetch::line(Arc::as_ptr(&self.state).wrapping_byte_sub(2 * size_of::<usize>()));
-        prefetch::value(&*self.state);
     }
 }
 

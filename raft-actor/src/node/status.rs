@@ -188,7 +188,6 @@ impl StatusPublisher {
         self.has_changed = false;
     }
 
-    #[cold]
     fn build(&self, cx: &PartContext<'_>) -> Arc<Status> {
         let cluster = Arc::clone(&self.cluster);
         let mut status = Status::new(cluster, &cx.raft.status(), self.versions, cx.now);

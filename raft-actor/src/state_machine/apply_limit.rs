@@ -112,13 +112,11 @@ impl ApplyLimit {
     }
 
     /// Returns whether responses have to wait for [`advance`](Self::advance).
-    #[inline]
     pub(super) fn holds_responses(&self) -> bool {
         self.may_be_stored
     }
 
     /// Notes that the entries through `applied` are about to become visible. After an error, they must stay invisible.
-    #[inline]
     pub(super) fn advance(&mut self, applied: LogPosition) -> Result<(), LogError> {
         // If the limit does not cover this entry, it covers no later committed entry. So this is the new limit.
         if !covers(self.record.limit, applied) {
@@ -131,7 +129,6 @@ impl ApplyLimit {
         Ok(())
     }
 
-    #[cold]
     fn remove(&mut self) -> Result<(), LogError> {
         let file = self.path.join(APPLY_RECORD_FILE);
         self.is_current = false;
@@ -144,7 +141,6 @@ impl ApplyLimit {
     }
 
     /// Stores that the state machine has failed at `index`.
-    #[cold]
     pub(super) fn record_stop(&mut self, index: LogIndex, reason: &str) {
         self.record.stop = Some(ApplyStop { index, reason: reason.chars().take(REASON_CHARS_MAX).collect() });
         self.store();

@@ -130,7 +130,6 @@ impl RecentDigests {
 
 impl<S: StateMachine> MachineRunner<S> {
     /// Begins to compute the digest of the present state, at the entry of a check.
-    #[cold]
     pub(super) fn begin_digest(&mut self, index: LogIndex) -> Result<(), MachineError> {
         let Some(digests) = self.digests.as_ref().filter(|digests| index > digests.replays_through).map(Arc::clone)
         else {

@@ -364,7 +364,6 @@ pub trait StateMachine: Snapshot + Send + 'static {
 type CommandDecoder<C> = fn(&[u8]) -> Result<C, String>;
 
 /// Decodes a command as it is stored in the log.
-#[inline]
 pub fn decode_command<C: DeserializeOwned + Send>(bytes: &[u8]) -> Result<C, String> {
     crate::encoding::decode(bytes).map_err(|error| error.to_string())
 }

@@ -31,7 +31,6 @@ pub(super) fn index_in_entry(framed: &[u8]) -> Option<LogIndex> {
 }
 
 impl<S: StateMachine> MachineRunner<S> {
-    #[cold]
     pub(super) fn apply_purge(&mut self, through: LogIndex) -> Result<(), MachineError> {
         self.machine.erase_history(through);
         self.waiters.wake_topics(None);

@@ -31,7 +31,6 @@ impl<S: StateMachine> CommandOutcome<S> {
 }
 
 /// Encodes a response that has to be remembered. If that fails or is too large, the state machine may repair the response.
-#[inline]
 pub(super) fn encode_response<S: StateMachine>(response: &mut S::Response) -> Result<Bytes, rmp_serde::encode::Error> {
     let encoded = encode_answer(response);
     if encoded.as_ref().is_ok_and(|encoded| encoded.len() <= RESPONSE_BYTES_MAX) {
@@ -64,7 +63,6 @@ impl<S: StateMachine> BatchReplies<S> {
     }
 
     /// Answers the caller that waits for the entry at `index`, if there is one. Call this for each command, in order.
-    #[inline]
     pub(super) fn reply_to(&mut self, index: LogIndex, outcome: CommandOutcome<S>) {
         match &mut self.held {
             _ if self.callers.is_empty() => {}

@@ -401,8 +401,8 @@ impl<S: StateMachine> TypeErasedMachine for MachineRunner<S> {
     }
 
     fn prefetch_indirect(&self) {
-        self.sessions.prefetch();
-        self.publisher.prefetch();
+        prefetch::value(&*self.sessions.0);
+        prefetch::value(&self.publisher.views.is_read);
         prefetch::value(&*self.apply_times);
     }
 
@@ -580,7 +580,6 @@ enum HaltReason {
 }
 
 impl HaltReason {
-    #[cold]
     fn of_apply(index: LogIndex, error: std::io::Error) -> Self {
         match error.downcast::<UnknownInnerCommand>() {
             Ok(unknown) => Self::Poison { index, error: unknown.to_string() },

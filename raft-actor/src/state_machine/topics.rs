@@ -13,7 +13,6 @@ pub struct ChangedTopics {
 
 impl ChangedTopics {
     /// Records that the answers to the queries of this topic may have changed.
-    #[inline]
     pub fn add(&mut self, topic: u64) {
         if self.listed.len() < LISTED_MAX { self.listed.push(topic) } else { self.add_all() }
     }

@@ -186,7 +186,6 @@ impl VariantRecorder {
         !self.met.contains_key(&key) && self.met.len() < VARIANTS_MAX
     }
 
-    #[cold]
     fn add(&mut self, key: u64, place: &Place<'_>, name: &str) {
         self.met.insert(key, false);
         let probe = place.encode(name);

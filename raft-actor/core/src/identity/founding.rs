@@ -36,7 +36,6 @@ impl Identities {
 
     /// Returns whether this blank member may follow `leader`. One that knows the founders does not follow a leftover of an earlier
     /// group with other founders, unless one of its own founders belongs to that group.
-    #[cold]
     pub(super) fn may_join(&self, leader: NodeId) -> bool {
         let name_at = |id| match &self.peer(id)?.introduction.as_ref()?.origin {
             LogOrigin::Named(name, _) => Some(name),
@@ -113,7 +112,6 @@ impl Identities {
         term == Term::new(1) && self.has_only_named_first_entry(log)
     }
 
-    #[inline]
     pub(super) fn has_only_named_first_entry(&self, log: &Log) -> bool {
         has_only_first_entry(log) && matches!(self.origin, LogOrigin::Named(..))
     }

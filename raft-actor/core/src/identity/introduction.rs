@@ -84,7 +84,6 @@ impl LogOrigin {
 }
 
 /// Returns whether no leader has added anything to this log.
-#[inline]
 pub(super) fn has_only_first_entry(log: &Log) -> bool {
     log.last().index <= LogIndex::new(1) && log.last().index <= log.configured_at().index
 }
@@ -197,7 +196,6 @@ impl Identities {
 
     /// Judges all introductions again, after one of them or the log's configurations have changed. `installing` is the
     /// configuration of a snapshot that is about to replace the log.
-    #[cold]
     pub(crate) fn follow_log(&mut self, log: &Log, installing: Option<&Configuration>) {
         if !self.uses_introductions {
             return;

@@ -58,7 +58,6 @@ impl Raft {
     }
 
     /// Returns whether the log has [damage](Self::damage) because of a [fault](DamageId::is_fault).
-    #[inline]
     pub fn is_damaged(&self) -> bool {
         self.damage().is_some_and(DamageId::is_fault)
     }
@@ -82,7 +81,6 @@ impl Raft {
     /// all entries through [`commit`](Self::commit) may answer a read, as for
     /// [`Input::ReadByLease`](crate::Input::ReadByLease). The next step may extend the lease, or end it early. `None` if
     /// there is no lease.
-    #[inline]
     pub fn lease_until(&self) -> Option<Time> {
         let RoleState::Leader(leader) = &self.role else { return None };
         leader.lease_until(&self.common).filter(|until| !self.is_halted && self.common.now < *until)
@@ -134,7 +132,6 @@ impl Raft {
     ///
     /// Any order of messages is safe. But an AppendEntries that refers to entries in flight has to stay behind them.
     /// Otherwise the peer would refuse it, and the leader would send those entries again.
-    #[inline]
     pub fn is_urgent(&self, to: NodeId, message: &Message) -> bool {
         let Message::AppendEntries(append) = message else { return true };
         let RoleState::Leader(leader) = &self.role else { return false };
@@ -161,14 +158,12 @@ impl Raft {
     }
 
     /// Returns the latest loss of acknowledged entries that this member has noticed as a leader, if any.
-    #[inline]
     pub fn latest_loss(&self) -> Option<LostEntriesReport> {
         self.common.losses.latest()
     }
 
     /// Returns whether this leader knows that `member` lost entries that it had acknowledged. `member` counts towards
     /// no majority until it has them back.
-    #[inline]
     /// Only entries that were lost by a [fault](DamageId::is_fault) count.
     pub fn is_repairing(&self, member: NodeId) -> bool {
         match &self.role {
@@ -180,7 +175,6 @@ impl Raft {
     }
 
     /// Returns a leader's view of the other members, by ascending id. In other roles it is empty.
-    #[inline]
     pub fn peers(&self) -> impl Iterator<Item = (NodeId, PeerStatus)> {
         let leader = match &self.role {
             RoleState::Leader(leader) => Some(leader),
@@ -222,7 +216,6 @@ impl Raft {
     }
 
     /// Asks the processor for the memory that this member points to, and that its next step probably needs.
-    #[inline]
     pub fn prefetch(&self) {
         self.log().prefetch();
         self.common.outbox.prefetch();
@@ -232,7 +225,6 @@ impl Raft {
     }
 
     /// Like [`prefetch`](Self::prefetch), for what that memory points to.
-    #[inline]
     pub fn prefetch_indirect(&self) {
         if let RoleState::Leader(leader) = &self.role {
             leader.prefetch();

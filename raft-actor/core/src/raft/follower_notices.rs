@@ -7,7 +7,6 @@ use crate::{DiskSpace, Effects, FollowerNotice, Message, NodeId, Term};
 impl Raft {
     /// Returns the notice with which this member answers a message of its leader. Call this before the step that receives
     /// the message, and send the notice to `from` with the present [`term`](Self::term), ahead of the step's replies.
-    #[inline]
     pub fn notice_for(&self, from: NodeId, message: &Message) -> Option<FollowerNotice> {
         let notice = if self.disk_space() == DiskSpace::Full && matches!(message, Message::AppendEntries(_)) {
             FollowerNotice::DiskFull

@@ -41,13 +41,11 @@ impl Raft {
     }
 
     /// Returns whether this message of this member is a vote that counts only after a new introduction.
-    #[inline]
     pub fn must_confirm_vote(&self, message: &Message) -> bool {
         matches!(message, Message::RequestVoteReply(vote) if vote.granted && self.common.identities.must_confirm_vote(vote.term))
     }
 
     /// Returns whether this message of this member begins a campaign, so that its introduction should go ahead.
-    #[inline]
     pub fn must_introduce_candidate(&self, message: &Message) -> bool {
         matches!(message, Message::RequestVote(_)) && self.is_introduction_needed()
     }
@@ -102,13 +100,11 @@ impl Raft {
     }
 
     /// Returns the disk with which `peer` was last [met](crate::Input::Met).
-    #[inline]
     pub fn disk_of(&self, peer: NodeId) -> Option<DirectoryId> {
         self.common.identities.present_disk(peer)
     }
 
     /// Returns why [`step`](Self::step) would drop this message because of its sender, if it would.
-    #[inline]
     pub fn objection_to_message(&self, from: NodeId, message: &Message) -> Option<SenderObjection> {
         self.common.identities.judge(from, message, self.log()).err()
     }

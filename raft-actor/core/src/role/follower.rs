@@ -127,7 +127,6 @@ impl Handle<RequestVote> for Follower {
 impl CommonState {
     /// Lets a member without entries turn to another leader of this term, because the two may belong to different
     /// foundings. It forgets no more than in a restart. Returns whether it has done so.
-    #[cold]
     pub(crate) fn leave_leader_if_blank(&mut self) -> bool {
         let is_blank = self.identities.may_enter_any_founding();
         if is_blank {

@@ -406,7 +406,6 @@ impl Leader {
     }
 
     /// Asks the processor for the memory that the next write needs.
-    #[inline]
     pub(crate) fn prefetch(&self) {
         prefetch::value(&self.peers[..]);
         self.rounds.prefetch();

@@ -68,7 +68,6 @@ impl Inbox {
 }
 
 /// Stops the shard on all members, because going on would lose further messages in silence.
-#[cold]
 fn report_loss(ctx: &mut ApplyContext<'_>, proof: String) -> Refusal {
     ctx.fail(io::Error::other(format!(
         "this shard has lost a part of its history: {proof}. Run the build that has written its log, or restore a backup; see \

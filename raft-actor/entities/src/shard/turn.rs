@@ -236,7 +236,6 @@ impl Drop for Turn<'_, '_> {
 }
 
 /// Lets the panic of a handler stop the member, and adds the entity to its message.
-#[cold]
 fn resume_with_name(panic: &(dyn Any + Send), (name, key): (&'static str, &str), cause: Cause, signals: &Signals) -> ! {
     *signals.panicked() = Some((name, key.into(), cause));
     let text = panic.downcast_ref::<String>().map(String::as_str).or(panic.downcast_ref::<&str>().copied());

@@ -5,14 +5,12 @@ use super::{Dialect, Items, Level, MAP_OF_ONE, NIL, Token, Tokens};
 
 impl<'de> Tokens<'de> {
     /// Returns whether the next value begins in `bytes`, and may borrow from there. With a stream, they are empty.
-    #[inline]
     fn has_shortcuts(&self) -> bool {
         self.peeked.is_none()
             && self.level.items == Items::Values
             && matches!(self.dialect, Dialect::Plain | Dialect::Record)
     }
 
-    #[inline]
     pub(in crate::encoding) fn short_number(&mut self) -> Option<Token<'static, 'static>> {
         let number;
         (number, self.bytes) = match self.bytes {
@@ -35,7 +33,6 @@ impl<'de> Tokens<'de> {
         str::from_utf8(text).ok().inspect(|_| self.bytes = rest)
     }
 
-    #[inline]
     pub(in crate::encoding) fn short_bytes(&mut self) -> Option<&'de [u8]> {
         let bytes;
         (bytes, self.bytes) = match self.bytes {
@@ -60,32 +57,27 @@ impl<'de> Tokens<'de> {
     }
 
     /// Returns the first byte of the next value, if an option, a newtype or a variant there begins no level.
-    #[inline]
     fn plain_start(&self) -> Option<u8> {
         self.bytes.first().copied().filter(|_| self.has_shortcuts() && self.dialect == Dialect::Plain)
     }
 
     /// Reads the next byte if it is this one, and returns whether it is.
-    #[inline]
     fn skip_plain(&mut self, byte: u8) -> Option<bool> {
         let is_next = self.plain_start()? == byte;
         self.bytes = &self.bytes[usize::from(is_next)..];
         Some(is_next)
     }
 
-    #[inline]
     pub(in crate::encoding) fn is_plain_newtype(&self, name: &str) -> bool {
         name != super::MSGPACK_EXT_STRUCT_NAME && self.plain_start().is_some()
     }
 
     /// Returns whether an option has content.
-    #[inline]
     pub(in crate::encoding) fn plain_option(&mut self) -> Option<bool> {
         self.skip_plain(NIL).map(|is_nil| !is_nil)
     }
 
     /// Returns whether a variant has content.
-    #[inline]
     pub(in crate::encoding) fn plain_variant(&mut self) -> Option<bool> {
         self.skip_plain(MAP_OF_ONE).filter(|has_content| *has_content || matches!(self.bytes, [0xa0..=0xbf, ..]))
     }

@@ -302,7 +302,6 @@ pub fn decode(bytes: &[u8]) -> Result<Envelope, DecodeError> {
     }
 }
 
-#[cold]
 fn header_too_large() -> DecodeError {
     DecodeError::Header(rmp_serde::decode::Error::Syntax(format!("it has more than {HEADER_BYTES_MAX} bytes")))
 }

@@ -6,7 +6,6 @@ use super::{DecodeError, ITEMS_MAX};
 const VARINT_BYTES_MAX: usize = 10;
 
 /// Appends `value` with seven bits per byte, lowest bits first (LEB128).
-#[inline]
 pub(super) fn write_varint(out: &mut Vec<u8>, mut value: u64) {
     while value >= 0x80 {
         out.push(value.to_le_bytes()[0] | 0x80);
@@ -17,7 +16,6 @@ pub(super) fn write_varint(out: &mut Vec<u8>, mut value: u64) {
 
 /// Fails if `count` exceeds `count_max`, or if `payload` is too short for that many items of at least one byte. Call this
 /// before allocating memory for the items, because the sender may have made up the count.
-#[inline]
 pub(super) fn check_count(payload: &[u8], count: u32, count_max: u32) -> Result<(), DecodeError> {
     if count > count_max || usize::try_from(count).is_ok_and(|count| count > payload.len()) {
         return Err(DecodeError::Payload("it cannot hold as many items as it is said to"));
@@ -57,7 +55,6 @@ impl<'a> PayloadReader<'a> {
         Err(DecodeError::Payload("a number is cut off or exceeds 64 bits"))
     }
 
-    #[inline]
     pub(super) fn take(&mut self, length: u64) -> Result<&'a [u8], DecodeError> {
         let end = usize::try_from(length).ok().and_then(|length| self.at.checked_add(length));
         let end = end.filter(|end| *end <= self.bytes.len());

@@ -101,7 +101,6 @@ pub(super) struct RecordHeader {
 
 impl RecordHeader {
     /// Encodes the header of a record at `offset`.
-    #[inline]
     pub(super) fn encode(&self, offset: u32) -> [u8; HEADER_BYTES] {
         let mut bytes = [0; HEADER_BYTES];
         write_at(&mut bytes, 4, self.payload_crc.to_le_bytes());
@@ -168,7 +167,6 @@ pub(super) fn may_be_header(bytes: &[u8], epoch: u32) -> bool {
 }
 
 /// Stores `value` at `at`. An array of known size costs one instruction, and a slice may cost a call of `memcpy`.
-#[inline]
 fn write_at<const N: usize>(bytes: &mut [u8; HEADER_BYTES], at: usize, value: [u8; N]) {
     *bytes[at..].first_chunk_mut().expect("a field is inside of the header") = value;
 }

@@ -113,7 +113,6 @@ impl Member {
         }
     }
 
-    #[inline]
     fn receive_from_peer(&mut self, received: PeerMessageReceived, turn: &mut Turn) {
         let PeerMessageReceived { from, message, credit } = received;
         if let Some(disk) = credit.sender_disk.filter(|disk| self.raft.disk_of(from) != Some(*disk)) {

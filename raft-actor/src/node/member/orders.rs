@@ -12,7 +12,6 @@ use crate::node::requests::leader_request::LeaderRequest;
 use crate::state_machine::Applied;
 
 impl Member {
-    #[inline]
     pub(super) fn carry_out(&mut self, order: Order, turn: &mut Turn) {
         let cx = context!(self, turn);
         match order {

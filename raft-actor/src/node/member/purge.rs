@@ -8,7 +8,6 @@ use crate::node::requests::proposals::{self, OwnEntry};
 use crate::state_machine::purge::{EraseDeleted, REVISION_WITH_PURGES};
 
 impl Member {
-    #[cold]
     pub(super) fn on_purge_request(&mut self, request: MemberPurgeRequest, turn: &mut Turn) {
         let cx = context!(self, turn);
         match request {

@@ -23,7 +23,6 @@ impl Member {
     }
 
     /// The next message comes from another disk than the last one of this peer.
-    #[cold]
     pub(super) fn on_other_disk(&mut self, peer: NodeId, directory: DirectoryId, turn: &mut Turn) {
         self.versions.forget_peer(peer);
         self.parts.introductions().on_peer_connected(peer);
@@ -32,7 +31,6 @@ impl Member {
     }
 
     /// Passes an introduction to the core, and then the messages that have waited for it.
-    #[cold]
     pub(super) fn on_introduction(
         &mut self,
         from: NodeId,

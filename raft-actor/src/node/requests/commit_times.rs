@@ -3,17 +3,17 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use raft_actor_core::{LogIndex, Time, prefetch};
+use raft_actor_core::{LogIndex, Time};
 
 use crate::latency::Histogram;
 
 /// Commands that this leader has appended, until they are committed. There is one item for each batch, so the limits for
 /// commands in progress also bound their number.
 #[derive(Debug)]
-pub(super) struct CommitLatencyTracker {
+pub(in crate::node) struct CommitLatencyTracker {
     /// The index of the last command of each batch, the number of its commands, and when they were appended.
-    appended: VecDeque<(LogIndex, u64, Time)>,
-    times: Arc<Histogram>,
+    pub(in crate::node) appended: VecDeque<(LogIndex, u64, Time)>,
+    pub(in crate::node) times: Arc<Histogram>,
 }
 
 impl CommitLatencyTracker {
@@ -38,13 +38,6 @@ impl CommitLatencyTracker {
     /// Forgets all commands, because this node no longer leads. It may not learn when the next leader commits them.
     pub(super) fn clear(&mut self) {
         self.appended.clear();
-    }
-
-    /// Asks the processor for the memory that the next write needs.
-    #[inline]
-    pub(super) fn prefetch(&self) {
-        prefetch::back(&self.appended);
-        prefetch::value(&*self.times);
     }
 }
 

@@ -10,14 +10,14 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use bytes::Bytes;
-use raft_actor_core::{Entries, LogIndex, LogPosition, ReadId, Term, Time, prefetch};
+use raft_actor_core::{Entries, LogIndex, LogPosition, ReadId, Term, Time};
 
 use crate::callers::{AnswerSink, Failure, WaitingCallers};
 use crate::handle::StopReason;
 use crate::state_machine::BatchCallers;
 
 /// The callers of consecutive commands in this node's log.
-struct ProposalCallers {
+pub(in crate::node) struct ProposalCallers {
     /// The term and index of the first command.
     first: LogPosition,
     waiting: WaitingCallers,
@@ -42,7 +42,7 @@ impl ProposalCallers {
 
 /// The requests that this node serves and has not answered yet.
 pub(crate) struct PendingRequests {
-    proposed: VecDeque<ProposalCallers>,
+    pub(in crate::node) proposed: VecDeque<ProposalCallers>,
     /// Reads whose read index the core has yet to confirm.
     asked: BTreeMap<ReadId, WaitingCallers>,
     /// The reads in `asked` that other nodes have forwarded. Those nodes answer the reads themselves, and only need the
@@ -51,7 +51,7 @@ pub(crate) struct PendingRequests {
     /// Reads that wait until the state machine has been given the entry with this index.
     confirmed: Vec<(LogIndex, WaitingCallers)>,
     /// The callers of commands that were given to the state machine, with the index of their last command.
-    applying: VecDeque<(LogIndex, WaitingCallers)>,
+    pub(in crate::node) applying: VecDeque<(LogIndex, WaitingCallers)>,
     /// Reads that were given to the state machine, oldest first.
     querying: VecDeque<WaitingCallers>,
     /// A lower bound for the deadlines of all waiting callers.
@@ -254,13 +254,6 @@ impl PendingRequests {
         let readers = asked.chain(self.confirmed.drain(..).map(|(_, waiting)| waiting)).chain(self.querying.drain(..));
         readers.for_each(|waiting| waiting.fail(untouched.clone()));
         self.earliest_deadline = Time::NEVER;
-    }
-
-    /// Asks the processor for the memory that the next write needs.
-    #[inline]
-    pub(crate) fn prefetch(&self) {
-        prefetch::back(&self.proposed);
-        prefetch::back(&self.applying);
     }
 }
 

@@ -35,7 +35,7 @@ pub(in crate::node) struct Proposals {
     /// Whether this node has appended a command or the time since it was elected.
     has_appended: bool,
     new_sessions: UnappliedSessionStarts,
-    commit_times: CommitLatencyTracker,
+    pub(in crate::node) commit_times: CommitLatencyTracker,
     /// Has the free space of the disk, for the error that it is full.
     log_counters: Arc<LogCounters>,
 }
@@ -279,12 +279,6 @@ impl Proposals {
         if let Some((Proposer::Callers(waiting), _)) = self.proposing.take() {
             waiting.fail(Failure::NodeStopped { reason: reason.clone(), maybe_applied: true });
         }
-    }
-
-    /// Asks the processor for the memory that the next write needs.
-    #[inline]
-    pub(in crate::node) fn prefetch(&self) {
-        self.commit_times.prefetch();
     }
 }
 

@@ -37,7 +37,6 @@ impl OwnSpeed {
     }
 
     /// Follows the state machine at the end of a turn. From time to time, returns true if something seems slow.
-    #[inline]
     pub(in crate::node) fn measure(&mut self, cx: &PartContext<'_>, apply: &ApplyProgress) -> bool {
         let backlog = backlog(cx, apply);
         if self.timed.take_if(|timed| backlog.is_none() || *timed <= cx.raft.applied()).is_some() {
@@ -50,7 +49,6 @@ impl OwnSpeed {
         cx.now >= self.check_at && self.seems_slow(cx)
     }
 
-    #[cold]
     fn seems_slow(&mut self, cx: &PartContext<'_>) -> bool {
         self.check_at = cx.now.after(SAMPLE_EVERY);
         self.sample(cx).delay() >= NOTICED || cx.raft.peers().any(|(peer, _)| ack_delay(cx, peer) >= SAMPLE_EVERY)

@@ -10,7 +10,6 @@ use crate::state_machine::replies::{CommandOutcome, encode_response};
 
 impl<S: StateMachine> MachineRunner<S> {
     /// Applies a command unless its key is known. The sessions already have the time of its entry.
-    #[inline(never)]
     pub(super) fn apply_keyed(
         &mut self,
         position: LogPosition,

@@ -5,15 +5,13 @@
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use raft_actor_core::prefetch;
-
 use super::{DuplicateCheck, Sessions};
 use crate::state_machine::Versions;
 use crate::state_machine::command::{LeaderStamp, SessionHeader};
 
 /// The shared sessions. Clones refer to the same sessions.
 #[derive(Debug, Clone)]
-pub(crate) struct SharedSessions(Arc<Mutex<Sessions>>);
+pub(crate) struct SharedSessions(pub(in crate::state_machine) Arc<Mutex<Sessions>>);
 
 impl From<Sessions> for SharedSessions {
     fn from(sessions: Sessions) -> Self {
@@ -53,11 +51,5 @@ impl SharedSessions {
     pub(crate) fn time_and_version(&self) -> (u64, Versions) {
         let sessions = self.lock();
         (sessions.time_ms(), sessions.versions())
-    }
-
-    /// Asks the processor for the memory that the next write needs.
-    #[inline]
-    pub(crate) fn prefetch(&self) {
-        prefetch::value(&*self.0);
     }
 }

@@ -60,7 +60,7 @@ pub(crate) enum Consistency {
 pub(crate) struct Views<S: StateMachine> {
     latest: ArcSwapOption<PublishedView<S>>,
     /// Whether a caller has looked for a view since the state machine's actor asked last.
-    is_read: AtomicBool,
+    pub(super) is_read: AtomicBool,
     /// Whether the node accepts requests. If not, reads go to the node's queue, which refuses them with the reason.
     is_open: AtomicBool,
     lease: SharedLease,

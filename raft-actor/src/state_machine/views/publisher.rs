@@ -3,7 +3,6 @@
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
-use raft_actor_core::prefetch;
 use tokio::sync::watch;
 
 use super::{PublishedView, Views};
@@ -16,7 +15,7 @@ const UNREAD_MAX: u32 = 256;
 
 /// Publishes the views of one state machine. Dropping it withdraws the last one.
 pub(crate) struct ViewPublisher<S: StateMachine> {
-    views: Arc<Views<S>>,
+    pub(in crate::state_machine) views: Arc<Views<S>>,
     /// Keeps a channel open until neither the state machine nor a view of it exists any more. A view may keep a
     /// database open that the next state machine needs.
     exists: Arc<watch::Sender<()>>,
@@ -80,12 +79,6 @@ impl<S: StateMachine> ViewPublisher<S> {
             self.returned.answer::<ReadRequests<S>>(&|query| self.views.answer_returned_query(|| query));
             self.views.latest.store(None);
         }
-    }
-
-    /// Asks the processor for the memory that the next write needs.
-    #[inline]
-    pub(crate) fn prefetch(&self) {
-        prefetch::value(&self.views.is_read);
     }
 }
 

@@ -1,5 +1,5 @@
-//! Makes the log of an openraft node durable. It uses the disk as raft-actor's write-ahead log does, so that the
-//! comparison measures the two libraries, and not two ways to write a file.
+//! Makes the log of an openraft node durable. It uses the disk as raft-actor's write-ahead log does.
+//! docs/internals/BENCHMARKS.md lists the differences that remain.
 //!
 //! A thread writes all waiting changes as one batch, syncs the file, and only then confirms them. A batch consists of
 //! its length (8 bytes), its CRC-32 (4 bytes), and its changes in MessagePack. No measured node restarts, so only the

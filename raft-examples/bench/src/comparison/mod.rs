@@ -85,6 +85,11 @@ async fn compare_with_openraft(options: &RaftBench, report: &mut Report) -> Resu
                 report.show_progress(&format!("{turn}: openraft, {placement:?}"));
                 let memory = MemoryUsage::watch();
                 let result = cluster::run(options, *clients, *placement).await?;
+                if result.errors > 0 {
+                    let reason =
+                        format!("{} writes have failed, so a ratio would be unfair. Run it again", result.errors);
+                    return Err(BenchError::Peer { peer: "openraft", reason });
+                }
                 rows.push(Row::new(options, placement.system(), *clients, &result, memory.read_peak(), None));
             }
         }

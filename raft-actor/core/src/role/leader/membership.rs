@@ -136,7 +136,6 @@ impl Leader {
     }
 
     /// Returns the joint configuration, if all future voters have caught up and enough voters are present.
-    #[cold]
     fn joint_configuration_if_ready(
         &mut self,
         common: &mut CommonState,

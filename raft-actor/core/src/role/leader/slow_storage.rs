@@ -24,7 +24,6 @@ pub(super) struct OvertakenWrite {
 
 impl Leader {
     /// Records the first moment at which a majority is ahead of the leader's oldest unconfirmed write.
-    #[inline]
     pub(super) fn note_faster_majority(&mut self, common: &CommonState) {
         if common.commit() > common.outbox.durable()
             && let Some(ordered_at) = common.outbox.oldest_unconfirmed()
@@ -35,7 +34,6 @@ impl Leader {
     }
 
     /// Returns when this leader steps down, unless its disk confirms a write before.
-    #[inline]
     pub(super) fn storage_deadline(&self, common: &CommonState) -> Time {
         let Some(ordered_at) = common.outbox.oldest_unconfirmed() else { return Time::NEVER };
         let stall = common.settings.storage_stall_max();
