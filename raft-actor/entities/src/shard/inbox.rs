@@ -107,7 +107,6 @@ impl ShardCore {
             let proof = format!("it has confirmed {first} messages of shard {from}, and knows of {}", inbox.received);
             return Err(report_loss(ctx, proof));
         }
-        self.prefetch(messages);
         let cause = if delivery.breaks_deadlock { Cause::Cycle(delivery.passes_to) } else { Cause::Message };
         let mut turn = Turn::new(self, ctx, cause);
         let forks_of = |at: usize| delivery.forks.get(at).copied().unwrap_or(0);

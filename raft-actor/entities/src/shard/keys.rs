@@ -73,17 +73,6 @@ impl Keys {
         self.positions.find(self.hasher.hash_one(key), |at| self.at(*at) == key).copied()
     }
 
-    /// Loads these keys into the processor's caches, and returns their likely positions. A single lookup waits for several cache misses
-    /// in a row. Here each loop takes one step for all keys, so that their misses overlap.
-    pub(super) fn load_into_caches<'a>(&self, keys: impl Iterator<Item = &'a str>) -> Vec<&u32> {
-        let mut hashes = Vec::with_capacity(keys.size_hint().1.unwrap_or(0));
-        hashes.extend(keys.map(|key| self.hasher.hash_one(key)));
-        let positions: Vec<&u32> =
-            hashes.into_iter().filter_map(|hash| self.positions.iter_hash(hash).next()).collect();
-        std::hint::black_box(positions.iter().map(|at| self.at(**at).len()).sum::<usize>());
-        positions
-    }
-
     /// Adds a new key, and returns its position.
     pub(super) fn push(self: &mut Arc<Self>, key: Key) -> u32 {
         let (position, Self { keys, positions, hasher }) = (self.count(), Arc::make_mut(self));

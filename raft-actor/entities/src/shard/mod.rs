@@ -224,15 +224,6 @@ impl ShardCore {
         }
     }
 
-    fn prefetch(&self, messages: &dyn Messages) {
-        for table in self.state.contents.tables.iter().take_while(|_| messages.count() > 1) {
-            let (name, receivers) = (table.name(), (0..messages.count()).map(|at| messages.receiver(at)));
-            for position in table.keys().load_into_caches(receivers.filter(|(of, _)| *of == name).map(|(_, key)| key)) {
-                branches::prefetch_read_data::<u8, 0>(std::ptr::from_ref(table.get(*position)).cast());
-            }
-        }
-    }
-
     fn check_serving(&self) -> Result<(), Refusal> {
         match self.state.stage {
             _ if self.state.layout.shards == 0 => Err(Refusal::Malformed),
@@ -294,7 +285,6 @@ impl ShardCore {
             ShardCommand::Calls(_) => {
                 self.mark_used()?;
                 self.calls += messages.count() as u64;
-                self.prefetch(messages);
                 let mut turn = Turn::new(self, ctx, Cause::Call);
                 (0..messages.count()).for_each(|at| _ = messages.handle(at, &mut turn));
             }
