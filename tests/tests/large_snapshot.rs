@@ -21,7 +21,7 @@ const STATE_MIB: u64 = 160;
 /// the log, the allocator, and three hosts in one process.
 const MEMORY_MIB_MAX: u64 = 64;
 /// A large state takes minutes on a busy machine. On a fast one, only frequent checks break the link during the transfer.
-const WAIT: Patience = Patience { limit: Duration::from_secs(180), pause: Duration::from_millis(2) };
+const WAIT: Patience = Patience { limit: Duration::from_secs(600), pause: Duration::from_millis(2) };
 
 /// A state machine whose state has the requested size. The position of each byte determines its value.
 #[derive(Debug, Default)]

@@ -7,7 +7,7 @@ use actix::prelude::*;
 use raft_actor::RaftHost;
 use raft_actor::consensus::Settings;
 use raft_actor::prelude::*;
-use raft_test_clusters::{DEADLINE, Process, ProcessCluster, Program, service_args};
+use raft_test_clusters::{DEADLINE, Process, ProcessCluster, Program, eventually_async, service_args};
 use raft_tests::length::scaled;
 use raft_transport::{RemoteClient, Tcp};
 use serde::{Deserialize, Serialize};
@@ -73,12 +73,12 @@ async fn no_job_is_lost_while_leaders_are_killed() {
     let addresses = [0, 1, 2].map(|at| cluster.ports.raft(at));
     (1..=3).for_each(|id| cluster.add_command(&format!("{id} {}", addresses.join(" "))).restart());
     let nodes = &mut cluster.nodes;
-    let client = loop {
-        match RemoteClient::<Jobs>::connect("jobs", addresses.clone()).await {
-            Ok(client) => break client.with_timeout(DEADLINE),
-            Err(error) => assert!(nodes.iter_mut().all(Process::is_running), "{error}"),
-        }
-    };
+    let client = eventually_async("the client connects", async || {
+        let client = RemoteClient::<Jobs>::connect("jobs", addresses.clone()).await;
+        client.inspect_err(|error| assert!(nodes.iter_mut().all(Process::is_running), "{error}")).ok()
+    })
+    .await
+    .with_timeout(DEADLINE);
     let mut submitted = BTreeMap::new();
     for job in 0..40 * (1 + scaled(8)) {
         submitted.insert(job, client.call(Submit(job)).await.expect("served").expect("room"));

@@ -6,6 +6,7 @@ use std::time::Duration;
 use raft_actor::log_storage::sim_disk::{KeepUnsynced, SimDisk};
 use raft_actor::transport::LocalNetwork;
 use raft_actor::{LogIndex, Settings, StartError, StateMachine};
+use raft_test_support::wait::wait_until;
 use raft_tests::register::{Command, DiskRegister};
 
 use crate::register_host::{Handle, SessionClient, kill, snapshotting_host, start};
@@ -65,9 +66,7 @@ async fn returning_member_stores_snapshot_in_machine() {
         };
         let through = nodes[0].status().commit_index;
         // A node goes on after some errors of its disk, so it may not notice that its process has died.
-        while raft.status().last_applied < through && !disks[2].was_killed_as_scheduled() {
-            tokio::time::sleep(Duration::from_millis(2)).await;
-        }
+        wait_until(|| raft.status().last_applied >= through || disks[2].was_killed_as_scheduled()).await;
         if !disks[2].was_killed_as_scheduled() {
             break raft;
         }

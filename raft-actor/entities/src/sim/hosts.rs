@@ -34,6 +34,7 @@ pub(super) struct Hosts {
     /// Each request in progress holds a clone.
     pub(super) requests: Rc<()>,
     pub(super) stalled: Cell<Option<GroupId>>,
+    pub(super) has_stalled_directory: Cell<bool>,
     pub(super) restored_from: Cell<Option<Duration>>,
     pub(super) salvage: RefCell<Option<SalvageReport>>,
     pub(super) violation: RefCell<Option<Violation>>,
@@ -81,6 +82,7 @@ impl Hosts {
             not_upgraded,
             requests,
             stalled,
+            has_stalled_directory: Cell::new(false),
             restored_from,
             salvage,
             violation,

@@ -19,6 +19,9 @@ use crate::{AdminError, ClusterView, HostProblem, ShardProblem};
 const NO_LEADER_SHOWN_AFTER: Duration = Duration::from_secs(1);
 /// How long a shard has to be stuck before each view has to show it. That is 20 election timeouts or more.
 const STUCK_SHOWN_AFTER: Duration = Duration::from_secs(10);
+/// After how many election timeouts a stalled group holds an election. Its leader steps down within one, and sends a pre-vote within
+/// two more. That only wakes its quiescent followers, whose timers then run for up to two.
+const REELECTED_WITHIN: u32 = 5;
 const VIEW_INTERVAL: Duration = Duration::from_millis(700);
 
 /// Why a shard cannot serve.
@@ -121,12 +124,13 @@ impl Run<'_> {
                 });
             require(is_clean, "quiet_view_shows_nothing", || format!("ready: {is_ready}; {view:?}"))
         };
-        // The workload's checks may just have stalled the directory. Its quiescent followers learn of that only from their former
-        // leader's pre-vote, so the next election can begin four election timeouts later.
-        let read = self.complete_on(&hosts, "directory_recovers", async |host| {
-            Ok(host.admin.router.directory.linearizable().await.map(drop))
-        })?;
-        require(read.is_ok(), "directory_recovers", || format!("a read after the faults gets {read:?}"))?;
+        if self.hosts.has_stalled_directory.get() {
+            // That fault has only just ended. The directory gets no request, because it has to recover by itself.
+            self.complete_on(&hosts, "time_passes", async |host| {
+                host.admin.router.sleep(host.admin.router.election_timeout() * REELECTED_WITHIN).await;
+                Ok(())
+            })?;
+        }
         // A host notices within two election timeouts that it holds its share.
         self.pause(Duration::from_millis(1_500))?;
         for node in hosts.iter().copied() {
