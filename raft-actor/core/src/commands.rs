@@ -58,6 +58,7 @@ impl CommandRun {
     }
 
     /// Returns the commands in order.
+    #[inline]
     pub fn iter(&self) -> impl Iterator<Item = &[u8]> {
         let mut begin = self.offset(self.start);
         self.common.ends[self.start..self.end].iter().map(move |end| {
@@ -80,6 +81,7 @@ impl CommandRun {
     /// # Panics
     /// If there are not that many commands.
     #[must_use]
+    #[inline]
     pub fn part(&self, start: usize, end: usize) -> Self {
         assert!(start <= end && end <= self.len(), "there are no commands {start}..{end} of {}", self.len());
         Self { common: Arc::clone(&self.common), start: self.start + start, end: self.start + end }

@@ -51,6 +51,7 @@ pub enum SameTermRun<'a> {
 
 impl SameTermRun<'_> {
     /// Returns the position of the first entry.
+    #[inline]
     pub fn first(&self) -> LogPosition {
         match self {
             Self::Commands(first, _) | Self::Noop(first) | Self::Configuration(first, _) => *first,
@@ -58,6 +59,7 @@ impl SameTermRun<'_> {
     }
 
     /// Returns the number of entries.
+    #[inline]
     pub fn count(&self) -> usize {
         match self {
             Self::Commands(_, commands) => commands.len(),
@@ -66,12 +68,14 @@ impl SameTermRun<'_> {
     }
 
     /// Returns the position of the last entry.
+    #[inline]
     pub fn last(&self) -> LogPosition {
         let first = self.first();
         LogPosition::new(first.term, first.index.plus(to_u64(self.count()) - 1))
     }
 
     /// Returns how many bytes the entries count towards any size limit.
+    #[inline]
     fn size_bytes(&self) -> u64 {
         match self {
             Self::Commands(_, commands) => commands.size_bytes(),
@@ -82,6 +86,7 @@ impl SameTermRun<'_> {
 }
 
 impl EntryChunk {
+    #[inline]
     fn run(&self) -> SameTermRun<'_> {
         match &self.content {
             ChunkContent::Commands(commands) => SameTermRun::Commands(self.first, commands),
@@ -101,6 +106,7 @@ impl EntryChunk {
     }
 
     /// Returns the part of this piece with an index in `from ..= through`, if any.
+    #[inline]
     fn range(&self, from: LogIndex, through: LogIndex) -> Option<Self> {
         let count = self.run().count();
         let before = |index: LogIndex| usize::try_from(index.since(self.first.index)).unwrap_or(usize::MAX).min(count);
@@ -120,6 +126,7 @@ impl EntryChunk {
 
 /// A `SmallVec` clones through an iterator, which takes several times as long for a single piece.
 impl Clone for Entries {
+    #[inline]
     fn clone(&self) -> Self {
         match &self.pieces[..] {
             [only] => Self::of_piece(only.clone()),
@@ -162,26 +169,31 @@ impl Entries {
     }
 
     /// Returns the number of entries.
+    #[inline]
     pub fn len(&self) -> usize {
         self.runs().map(|run| run.count()).sum()
     }
 
     /// Returns whether there are no entries.
+    #[inline]
     pub fn is_empty(&self) -> bool {
         self.pieces.is_empty()
     }
 
     /// Returns the position of the first entry.
+    #[inline]
     pub fn first_position(&self) -> Option<LogPosition> {
         self.pieces.first().map(|piece| piece.first)
     }
 
     /// Returns the index of the first entry.
+    #[inline]
     pub fn first_index(&self) -> Option<LogIndex> {
         self.first_position().map(|first| first.index)
     }
 
     /// Returns the position of the last entry.
+    #[inline]
     pub fn last_position(&self) -> Option<LogPosition> {
         self.pieces.last().map(|piece| piece.run().last())
     }
@@ -192,6 +204,7 @@ impl Entries {
     }
 
     /// Returns the entries in order, grouped as they are stored in memory.
+    #[inline]
     pub fn runs(&self) -> impl Iterator<Item = SameTermRun<'_>> {
         self.pieces.iter().map(EntryChunk::run)
     }
@@ -221,10 +234,12 @@ impl Entries {
         }
     }
 
+    #[inline(never)]
     fn clone_pieces(&self) -> Self {
         Self { pieces: self.pieces.clone() }
     }
 
+    #[inline]
     fn of_piece(piece: EntryChunk) -> Self {
         Self { pieces: SmallVec::from_buf([piece]) }
     }
@@ -239,6 +254,7 @@ impl Entries {
     }
 
     /// Returns how many bytes the entries count towards any size limit.
+    #[inline]
     pub fn size_bytes(&self) -> u64 {
         self.runs().map(|run| run.size_bytes()).sum()
     }

@@ -53,6 +53,7 @@ pub(crate) struct InvariantState {
 }
 
 impl InvariantState {
+    #[inline(always)]
     pub(crate) fn of(raft: &Raft) -> Self {
         let (common, log) = (&raft.common, raft.common.log());
         let commit_term = log.term_at(common.commit()).unwrap_or_default();
@@ -91,6 +92,7 @@ macro_rules! ensure {
     };
 }
 
+#[cold]
 fn describe(condition: &str, values: &[(&str, &dyn Debug)]) -> String {
     values.iter().fold(condition.to_owned(), |text, (name, value)| format!("{text}; {name} = {value:?}"))
 }

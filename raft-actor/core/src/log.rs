@@ -70,11 +70,13 @@ impl Log {
     }
 
     /// Returns the position of the last entry. If the log is empty, returns the base: the last entry before it.
+    #[inline]
     pub fn last(&self) -> LogPosition {
         self.last
     }
 
     /// Returns the term of the entry at `index`, if it is in the log or is the last entry before it.
+    #[inline]
     pub fn term_at(&self, index: LogIndex) -> Option<Term> {
         // Check the last term first, because nearly all lookups are for its entries.
         if self.last_term_from <= index {
@@ -86,6 +88,7 @@ impl Log {
         }
     }
 
+    #[inline(never)]
     fn earlier_term_at(&self, index: LogIndex) -> Term {
         self.runs[self.runs.partition_point(|run| run.index <= index) - 1].term
     }

@@ -113,6 +113,7 @@ impl Raft {
     }
 
     /// Returns the position of the step's first effect, or `None` if this member has halted.
+    #[inline]
     fn begin_step(&mut self, now: Time, effects: &Effects) -> Option<usize> {
         if self.is_halted {
             return None;
@@ -126,6 +127,7 @@ impl Raft {
         Some(effects.len())
     }
 
+    #[cold]
     fn compute_facts(&mut self) {
         self.facts = Some(InvariantState::of(self));
     }
@@ -148,6 +150,7 @@ impl Raft {
 
     /// Returns when to call `step` with [`Input::Deadline`] if no other input comes first. Each step can move this
     /// time, forwards or backwards. Calling too early does no harm.
+    #[inline]
     pub fn next_deadline(&self) -> Time {
         let transfer_until = self.common.transfer.as_ref().map_or(Time::NEVER, |transfer| transfer.until);
         match &self.role {
@@ -202,6 +205,7 @@ impl Raft {
     }
 
     /// Processes one input. An error means that this member's own node has reported something impossible.
+    #[inline]
     fn handle_input(&mut self, input: Input, effects: &mut Effects) -> Result<(), String> {
         if self.is_woken_by(&input) {
             self.role.wake(&mut self.common);
@@ -439,12 +443,14 @@ impl Raft {
         }
     }
 
+    #[inline]
     fn change_role(&mut self, transition: Transition, effects: &mut Effects) {
         if !matches!(transition, Transition::Stay) {
             self.make_transition(transition, effects);
         }
     }
 
+    #[cold]
     fn make_transition(&mut self, transition: Transition, effects: &mut Effects) {
         let common = &mut self.common;
         match transition {
@@ -524,6 +530,7 @@ impl Raft {
     }
 
     /// Returns the role. A follower without a vote in the latest configuration is a learner.
+    #[inline]
     pub fn role(&self) -> Role {
         match &self.role {
             RoleState::Follower(_) if !self.common.is_voter => Role::Learner,
@@ -534,6 +541,7 @@ impl Raft {
     }
 
     /// Returns the leader of the current term, if this member has heard from it.
+    #[inline]
     pub fn leader(&self) -> Option<NodeId> {
         match &self.role {
             RoleState::Leader(_) => Some(self.id()),
@@ -557,6 +565,7 @@ impl Raft {
 
     /// Returns whether this member, a leader or a follower, is quiescent: the group is idle and sends no heartbeats.
     /// See [`Settings::rest_after_ms`](crate::Settings::rest_after_ms).
+    #[inline]
     pub fn is_quiescent(&self) -> bool {
         match &self.role {
             RoleState::Follower(follower) => follower.is_quiescent(),

@@ -370,7 +370,8 @@ macro_rules! member_option_setters {
         /// 49 days.
         ///
         /// This is log time: it passes while the group has a leader, as measured by that leader's clock. The leader's
-        /// value applies to all members.
+        /// value applies to all members. A lifetime below the default must be at least twice the longest timeout of any
+        /// remote client, or its first command can be applied twice.
         pub fn session_lifetime(mut self, lifetime: std::time::Duration) -> Self {
             self.member.session_lifetime = Some(lifetime);
             self

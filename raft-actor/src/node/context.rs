@@ -152,6 +152,7 @@ impl<'a> PartContext<'a> {
     }
 
     /// Queues an input for the core.
+    #[inline(always)]
     pub(super) fn input(&mut self, input: Input) {
         self.queue.inputs.push_back(match input {
             Input::Propose { id, commands } => CoreInput::Propose(id, commands),
@@ -200,6 +201,7 @@ impl<'a> PartContext<'a> {
     }
 
     /// Like [`send`](Self::send), for a message that needs no encoding. An urgent one passes the data that waits for the link.
+    #[inline]
     pub(super) fn send_body(&self, to: NodeId, is_urgent: bool, body: Body) -> bool {
         let (outbound, envelope) =
             (&self.links.streams.outbound, Envelope { from: self.node(), to, group: self.group(), body });

@@ -13,6 +13,7 @@ use crate::node::requests::proposals::{OwnEntry, Proposer};
 use crate::node::requests::reads;
 
 impl Member {
+    #[inline(always)]
     pub(super) fn execute(&mut self, effect: Effect, turn: &mut Turn) {
         let cx = context!(self, turn);
         match effect {
@@ -100,6 +101,7 @@ impl Member {
     }
 
     /// Tells the transport, the parts and the host that the log has another latest configuration, or has committed it.
+    #[cold]
     pub(super) fn on_configuration_change(&mut self, turn: &mut Turn) {
         let streams = &self.links.streams;
         let change = self.parts.peer_addresses().follow(streams.group, &self.raft, turn.now, &*streams.outbound);

@@ -15,8 +15,16 @@ impl Member {
     /// The loop: steps the queued inputs and carries out the queued orders, until there are no more.
     ///
     /// The node calls this after each task of the member. So a handler calls it only if it needs the outcome at once.
+    #[inline]
     pub(in crate::node) fn work(&mut self, turn: &mut Turn) {
-        while !turn.queue.is_empty() {
+        if !turn.queue.is_empty() {
+            self.empty_queue(turn);
+        }
+    }
+
+    #[inline(never)]
+    fn empty_queue(&mut self, turn: &mut Turn) {
+        loop {
             if turn.queue.stop.is_some() || self.stopped.is_some() {
                 return self.stop(turn);
             } else if let Some(input) = turn.queue.inputs.pop_front() {
@@ -33,12 +41,15 @@ impl Member {
                 }
             } else if let Some(order) = turn.queue.orders.pop_front() {
                 self.carry_out(order, turn);
+            } else {
+                return;
             }
         }
     }
 
     /// Passes one input to the core, and carries out the effects in their order. `input` builds it in the place where the core
     /// reads it, because an input is slow to move.
+    #[inline]
     fn step(&mut self, input: impl FnOnce() -> Input, turn: &mut Turn) {
         self.log_time.count_time_if_quiescent(&self.raft, turn.now);
         if self.links.observer.is_some() || self.links.handles.events.has_listeners() {
@@ -48,6 +59,7 @@ impl Member {
         self.after_step(None, turn);
     }
 
+    #[inline(never)]
     fn step_observed(&mut self, input: Input, turn: &mut Turn) {
         let (links, group) = (&self.links, self.links.streams.group);
         links.observer.iter().for_each(|observer| observer.before(group, &self.raft, &input));
@@ -57,6 +69,7 @@ impl Member {
     }
 
     /// Like [`step`](Self::step), for a change at this node.
+    #[cold]
     fn step_local(&mut self, change: LocalChange, turn: &mut Turn) {
         let (links, group) = (&self.links, self.links.streams.group);
         self.log_time.count_time_if_quiescent(&self.raft, turn.now);
@@ -67,6 +80,7 @@ impl Member {
     }
 
     /// Like [`step`](Self::step), for the introduction of another member.
+    #[cold]
     fn step_introduction(&mut self, from: NodeId, introduction: Introduction, turn: &mut Turn) {
         let (links, group) = (&self.links, self.links.streams.group);
         self.log_time.count_time_if_quiescent(&self.raft, turn.now);
@@ -104,6 +118,7 @@ impl Member {
 
     /// Stops this member for good if it still runs, and answers the callers of the orders that are left. The node drops the
     /// member after its turn.
+    #[cold]
     fn stop(&mut self, turn: &mut Turn) {
         if let Some(reason) = turn.queue.stop.take().filter(|_| self.stopped.is_none()) {
             let (node, group) = (self.links.streams.node, self.links.streams.group);
